@@ -98,7 +98,8 @@ remove_temporary(const struct controller_config *config)
 
 	if (config->temporary &&
 	    file_remove_tree(config->data_dir, &diag) != OK)
-		log_warn("%s", diag.text);
+		log_warn("cannot remove the temporary data directory: error=%s",
+		    diag.text);
 }
 
 static enum err
@@ -327,7 +328,7 @@ start_agent_services(struct controller *c, struct diag *diag)
 	const struct runtime *rt = &c->rt;
 
 	c->windows = windows_new(rt, c->replica);
-	rpc_register_peer_message(c->rpc, WIRE_SLOTS, windows_serve_backfill,
+	rpc_register_peer_message(c->rpc, WIRE_GET_BLOCKS, windows_serve_backfill,
 	    c->windows);
 	c->registry = agent_registry_new(rt);
 	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);

@@ -29,10 +29,12 @@ warn_if_expiring(struct daemon_credentials *credentials)
 	credentials->warn_ns = now + WARNING_INTERVAL_S * NS_PER_S;
 	pki_identity_write(pki_self(pki), uri);
 	clock_format_rfc3339(pki_until_ns(pki), until);
-	log_warn("certificate %s; issue a new one into --pki-dir: identity=%s "
-		 "expires=%s",
-	    now < pki_until_ns(pki) ? "expires soon" : "has expired", uri,
-	    until);
+	if (now < pki_until_ns(pki))
+		log_warn("certificate expires soon; issue a new one into --pki-dir: "
+		    "identity=%s expires=%s", uri, until);
+	else
+		log_warn("certificate has expired; issue a new one into --pki-dir: "
+		    "identity=%s expires=%s", uri, until);
 }
 
 static void

@@ -97,7 +97,7 @@ run_child(sandbox_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
 /* Parent */
 
 enum err
-sandbox_start(struct sandbox *apart, sandbox_fn *fn, void *data, unsigned ms,
+sandbox_start(struct sandbox *sandbox, sandbox_fn *fn, void *data, unsigned ms,
     unsigned cpu_s, struct diag *diag)
 {
 	int fds[2];
@@ -105,15 +105,15 @@ sandbox_start(struct sandbox *apart, sandbox_fn *fn, void *data, unsigned ms,
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO,
 		    "cannot create the sandbox pipe: %s", strerror(errno));
-	apart->checked_ns = clock_mono_ns();
-	apart->cpu_ns = -1;
-	apart->n_idle_checks = 0;
-	apart->pid = fork();
-	if (apart->pid == 0)
+	sandbox->checked_ns = clock_mono_ns();
+	sandbox->cpu_ns = -1;
+	sandbox->n_idle_checks = 0;
+	sandbox->pid = fork();
+	if (sandbox->pid == 0)
 		run_child(fn, data, ms, cpu_s, fds[1]);
 	close(fds[1]);
-	apart->fd = fds[0];
-	if (apart->pid > 0)
+	sandbox->fd = fds[0];
+	if (sandbox->pid > 0)
 		return OK;
 	close(fds[0]);
 	return err_set(diag, ERR_IO, "cannot fork the sandbox: %s",
@@ -132,48 +132,48 @@ get_cpu_time_ns(pid_t pid)
 }
 
 bool
-sandbox_is_running(struct sandbox *apart, unsigned ms)
+sandbox_is_running(struct sandbox *sandbox, unsigned ms)
 {
-	struct pollfd from = { .fd = apart->fd, .events = POLLIN };
+	struct pollfd from = { .fd = sandbox->fd, .events = POLLIN };
 	int64_t now_ns, cpu_ns;
 
 	if (poll(&from, 1, (int)ms) > 0)
 		return false;
 	now_ns = clock_mono_ns();
-	if (now_ns < apart->checked_ns + IDLE_MS * NS_PER_MS)
+	if (now_ns < sandbox->checked_ns + IDLE_MS * NS_PER_MS)
 		return true;
-	cpu_ns = get_cpu_time_ns(apart->pid);
-	apart->n_idle_checks = cpu_ns == apart->cpu_ns ?
-	    apart->n_idle_checks + 1 :
+	cpu_ns = get_cpu_time_ns(sandbox->pid);
+	sandbox->n_idle_checks = cpu_ns == sandbox->cpu_ns ?
+	    sandbox->n_idle_checks + 1 :
 	    0;
-	apart->cpu_ns = cpu_ns;
-	apart->checked_ns = now_ns;
-	return apart->n_idle_checks < IDLE_MAX;
+	sandbox->cpu_ns = cpu_ns;
+	sandbox->checked_ns = now_ns;
+	return sandbox->n_idle_checks < IDLE_MAX;
 }
 
 enum sandbox_result
-sandbox_wait(struct sandbox *apart, struct buf *output)
+sandbox_wait(struct sandbox *sandbox, struct buf *output)
 {
 	bool deadlocked = false;
 	ssize_t n = 0;
 	int status = 0;
 
 	do {
-		while (apart->n_idle_checks < IDLE_MAX &&
-		    sandbox_is_running(apart, IDLE_MS))
+		while (sandbox->n_idle_checks < IDLE_MAX &&
+		    sandbox_is_running(sandbox, IDLE_MS))
 			;
-		deadlocked = apart->n_idle_checks == IDLE_MAX;
+		deadlocked = sandbox->n_idle_checks == IDLE_MAX;
 		if (deadlocked)
 			break;
 		buf_reserve(output, BUFSIZ);
-		n = read(apart->fd, output->data + output->len, BUFSIZ);
+		n = read(sandbox->fd, output->data + output->len, BUFSIZ);
 		output->len += n > 0 ? (size_t)n : 0;
 	} while (n > 0 || (n < 0 && errno == EINTR));
 	if (deadlocked)
-		IGNORE_RESULT(kill(apart->pid, SIGKILL));
-	while (waitpid(apart->pid, &status, 0) < 0 && errno == EINTR)
+		IGNORE_RESULT(kill(sandbox->pid, SIGKILL));
+	while (waitpid(sandbox->pid, &status, 0) < 0 && errno == EINTR)
 		;
-	close(apart->fd);
+	close(sandbox->fd);
 	if (deadlocked)
 		return SANDBOX_DEADLOCKED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU)

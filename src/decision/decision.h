@@ -69,13 +69,13 @@ struct setting_expects {
 
 struct scale_settings {
 #define TARGET(name, unit, initial, min, max, help) int64_t name;
-#define TARGET_WORD(name, words, initial, help) int64_t name;
+#define TARGET_CHOICE(name, words, initial, help) int64_t name;
 #define TARGET_LIST(name, help) struct setting_##name name;
 #include "decision/settings/settings.def"
 };
 struct breaker_settings {
 #define CIRCUIT(name, unit, initial, min, max, help) int64_t name;
-#define CIRCUIT_WORD(name, words, initial, help) int64_t name;
+#define CIRCUIT_CHOICE(name, words, initial, help) int64_t name;
 #include "decision/settings/settings.def"
 };
 

@@ -324,5 +324,5 @@ regent_eval_fuel(const struct regent_eval *eval)
 struct regent_memory *
 regent_eval_memory(struct regent_eval *eval)
 {
-	return memory_of(eval->arena);
+	return memory_from_arena(eval->arena);
 }

@@ -14,13 +14,13 @@ _Static_assert(_Alignof(struct regent_value) == _Alignof(struct value),
     "regent_value must have the alignment of struct value");
 
 static inline struct arena *
-arena_of(struct regent_memory *memory)
+arena_from_memory(struct regent_memory *memory)
 {
 	return (struct arena *)memory;
 }
 
 static inline struct regent_memory *
-memory_of(struct arena *arena)
+memory_from_arena(struct arena *arena)
 {
 	return (struct regent_memory *)arena;
 }

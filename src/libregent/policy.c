@@ -14,7 +14,7 @@ struct regent_builtin_call {
 struct regent_memory *
 regent_builtin_memory(struct regent_builtin_call *call)
 {
-	return memory_of(call->host->arena);
+	return memory_from_arena(call->host->arena);
 }
 
 enum regent_status

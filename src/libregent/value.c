@@ -8,19 +8,19 @@
 struct regent_memory *
 regent_memory_new(void)
 {
-	return memory_of(arena_new());
+	return memory_from_arena(arena_new());
 }
 
 void
 regent_memory_free(struct regent_memory *memory)
 {
-	arena_free(arena_of(memory));
+	arena_free(arena_from_memory(memory));
 }
 
 void
 regent_memory_reset(struct regent_memory *memory)
 {
-	arena_reset(arena_of(memory));
+	arena_reset(arena_from_memory(memory));
 }
 
 /* -- Scalars -- */
@@ -55,7 +55,7 @@ regent_value_double(struct regent_memory *memory, double d,
 {
 	if (!isfinite(d))
 		return REGENT_INVALID;
-	*ret = value_out(value_number_from_double(arena_of(memory), d));
+	*ret = value_out(value_number_from_double(arena_from_memory(memory), d));
 	return REGENT_OK;
 }
 
@@ -63,7 +63,7 @@ enum regent_status
 regent_value_number(struct regent_memory *memory, const char *text, size_t len,
     struct regent_value *ret)
 {
-	struct arena *arena = arena_of(memory);
+	struct arena *arena = arena_from_memory(memory);
 	struct value v;
 
 	if (len > REGENT_VALUE_TEXT_MAX ||
@@ -81,7 +81,7 @@ regent_value_string(struct regent_memory *memory, const char *text, size_t len,
 
 	if (len > REGENT_VALUE_TEXT_MAX || !utf8_valid(s))
 		return REGENT_INVALID;
-	s.p = arena_strndup(arena_of(memory), text, len);
+	s.p = arena_strndup(arena_from_memory(memory), text, len);
 	*ret = value_out(value_string(s));
 	return REGENT_OK;
 }
@@ -110,7 +110,7 @@ enum regent_status
 regent_value_array(struct regent_memory *memory,
     const struct regent_value *items, size_t n, struct regent_value *ret)
 {
-	struct value *copy = copy_items(arena_of(memory), items, n);
+	struct value *copy = copy_items(arena_from_memory(memory), items, n);
 
 	if (copy == NULL)
 		return REGENT_INVALID;
@@ -122,7 +122,7 @@ enum regent_status
 regent_value_set(struct regent_memory *memory, const struct regent_value *items,
     size_t n, struct regent_value *ret)
 {
-	struct value *copy = copy_items(arena_of(memory), items, n);
+	struct value *copy = copy_items(arena_from_memory(memory), items, n);
 
 	if (copy == NULL)
 		return REGENT_INVALID;
@@ -139,7 +139,7 @@ regent_value_object(struct regent_memory *memory,
 
 	if (n > REGENT_VALUE_ITEMS_MAX)
 		return REGENT_INVALID;
-	pairs = arena_array(arena_of(memory), n, sizeof(*pairs));
+	pairs = arena_array(arena_from_memory(memory), n, sizeof(*pairs));
 	for (size_t i = 0; i < n; i++) {
 		pairs[i].key = value_in(keys[i]);
 		pairs[i].val = value_in(values[i]);
@@ -154,7 +154,7 @@ regent_value_object(struct regent_memory *memory,
 struct regent_value
 regent_value_copy(struct regent_memory *memory, struct regent_value value)
 {
-	return value_out(value_copy(arena_of(memory), value_in(value)));
+	return value_out(value_copy(arena_from_memory(memory), value_in(value)));
 }
 
 /* -- JSON and MessagePack -- */
@@ -166,7 +166,7 @@ regent_value_from_json(struct regent_memory *memory, const char *text,
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_json(arena_of(memory), str_from(text, len), NULL, &v,
+	if (value_from_json(arena_from_memory(memory), str_from(text, len), NULL, &v,
 		&diag) != OK) {
 		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
@@ -182,8 +182,8 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_msgpack(arena_of(memory), str_from(bytes, len), NULL, &v,
-		&diag) != OK) {
+	if (value_from_msgpack(arena_from_memory(memory), str_from(bytes, len),
+		NULL, &v, &diag) != OK) {
 		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
@@ -195,7 +195,8 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 static const char *
 move_to_memory(struct regent_memory *memory, struct buf *out, size_t *ret_len)
 {
-	const char *text = arena_strndup(arena_of(memory), out->data, out->len);
+	const char *text = arena_strndup(arena_from_memory(memory), out->data,
+	    out->len);
 
 	if (ret_len != NULL)
 		*ret_len = out->len;

@@ -420,14 +420,14 @@ compute_digest(const struct value *v)
 static inline bool
 is_duplicate(const struct value *v, struct digest d, const struct value *other)
 {
-	struct digest theirs;
+	struct digest other_digest;
 
 	if (!has_exact_digest(v))
 		return value_eq(*v, *other);
 	if (v->tag != other->tag || v->len != other->len)
 		return false;
-	theirs = compute_digest(other);
-	return d.first == theirs.first && d.last == theirs.last;
+	other_digest = compute_digest(other);
+	return d.first == other_digest.first && d.last == other_digest.last;
 }
 
 /* Removes most duplicates with a hash table and returns the remaining count.

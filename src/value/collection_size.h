@@ -38,9 +38,9 @@ extent_add(struct extent *extent, struct value v)
 static inline uint64_t
 extent_size(struct value v)
 {
-	unsigned bulk = v.extent & ((1u << EXTENT_SIZE_BITS) - 1);
+	unsigned total_size = v.extent & ((1u << EXTENT_SIZE_BITS) - 1);
 
-	return bulk < EXTENT_SMALL_SIZE ? bulk : value_total_size(v);
+	return total_size < EXTENT_SMALL_SIZE ? total_size : value_total_size(v);
 }
 
 /* Stores the accumulated extent in the collection `v` and returns it. */

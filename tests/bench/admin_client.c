@@ -111,7 +111,7 @@ bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id)
 	*ret_id = 0;
 	if (message.type == WIRE_WELCOME)
 		return true;
-	if (message.type != WIRE_ANSWER)
+	if (message.type != WIRE_RESPONSE)
 		return bench_fail("bad response", wire_type_name(message.type));
 	*ret_id = wire_u64_or(message.fields, "id", 0);
 	if (str_eq_c(wire_str_or(message.fields, "code", STR("")), "OK"))

@@ -182,11 +182,11 @@ build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str wee
 		return ERR_INVAL;
 	pipeline_target(tick, row, &none, b->arena, &result);
 	row_proposed_decision_read(result.row, &decision);
-	if (decision.usual.len == 0)
+	if (decision.baseline.len == 0)
 		return ERR_EVAL; /* The baseline did not start a new hour. */
 	*ret = value_copy(b->setup_arena,
 	    value_object_with(b->arena, row, value_string_c("usual"),
-		value_string(decision.usual)));
+		value_string(decision.baseline)));
 	return OK;
 }
 

@@ -356,7 +356,7 @@ record_decision(struct replay *r, const struct pipeline_observed *observed,
 	struct buf body = { 0 };
 	struct value tape;
 
-	if (!history_stats.on || !value_defined(result->row) || result->quiet)
+	if (!history_stats.on || !value_defined(result->row) || result->memory_only)
 		return;
 	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, r->row, observed,
 	    r->arena);
@@ -365,8 +365,8 @@ record_decision(struct replay *r, const struct pipeline_observed *observed,
 	buf_clear(&body);
 	value_to_msgpack(row_write(&row_history_entry_table, r->arena,
 			     &(struct row_history_entry_values){ .decision = result->row,
-				 .was = r->row,
-				 .tape = tape }),
+				 .object_before = r->row,
+				 .recorded_inputs = tape }),
 	    &body);
 	record.body = buf_str(&body);
 	record_put(&record, &history_stats.records);

@@ -160,7 +160,8 @@ add_decision(struct generator *gen, struct arena *arena, size_t target,
 
 	add_record(gen, HISTORY_DECISION, gen->keys[target], tick_ns,
 	    ROW_WRITE(arena, history_entry, .decision = decision,
-		.was = random_input(gen, arena), .tape = random_input(gen, arena)));
+		.object_before = random_input(gen, arena),
+		.recorded_inputs = random_input(gen, arena)));
 }
 
 /* Writes a checkpoint of the observed replicas, which lag the decisions by a minute. */
@@ -188,7 +189,7 @@ add_checkpoint(struct generator *gen, struct arena *arena, int64_t minute)
 		add_record(gen, HISTORY_MINUTE, "eu/*", tick_ns,
 		    ROW_WRITE(arena, checkpoint, .region = value_string_c("eu"),
 			.tick = value_int(tick_ns), .version = value_int(1),
-			.whole = value_bool(is_full),
+			.full = value_bool(is_full),
 			.observed = value_object_from(pairs, n)));
 }
 

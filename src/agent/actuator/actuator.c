@@ -157,8 +157,8 @@ update_lease(struct managed_target *target, const struct row_target *row)
 {
 	struct replica_decision applied = {
 		.timeline = state_cache_timeline(target->actuator->cache),
-		.revision = row->done.revision,
-		.desired = row->done.desired,
+		.revision = row->last_actuation.revision,
+		.desired = row->last_actuation.desired,
 	};
 	uint64_t token;
 
@@ -188,7 +188,7 @@ actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 	struct value *list = arena_array(arena, targets->n, sizeof(*list));
 	uint64_t timeline = state_cache_timeline(actuator->cache);
 	struct map_entry *e;
-	size_t i = 0, n = 0, held = 0;
+	size_t i = 0, n = 0, n_leases = 0;
 
 	while ((e = map_next(targets, &i)) != NULL) {
 		const struct managed_target *target = e->data;
@@ -196,9 +196,9 @@ actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 
 		if (!target->assigned || !target->leased)
 			continue;
-		held += clock_boot_ns() < target->lease_until_ns;
+		n_leases += clock_boot_ns() < target->lease_until_ns;
 		list[n++] = wire_object(arena,
-		    WIRE_FIELDS(claim, .key = value_string_c(target->key),
+		    WIRE_FIELDS(lease_renewal, .key = value_string_c(target->key),
 			.token = wire_u64(arena, target->token),
 			.revision = wire_u64(arena,
 			    same_timeline ? target->applied.revision : 0),
@@ -209,7 +209,7 @@ actuator_lease_claims(struct actuator *actuator, struct arena *arena)
 			    VALUE_UNDEF));
 	}
 	metric_set(actuator->runtime->metrics, METRIC_LEASES, NULL, NULL,
-	    (double)held);
+	    (double)n_leases);
 	return value_array(list, n);
 }
 
@@ -218,13 +218,13 @@ actuator_confirm_leases(struct actuator *actuator, struct value leases,
     int64_t requested_ns)
 {
 	for (uint32_t i = 0; leases.tag == VALUE_ARRAY && i < leases.len; i++) {
-		struct wire_held held;
+		struct wire_granted_lease granted;
 		struct managed_target *target;
 
-		wire_held_read(leases.items[i], &held);
-		target = map_get(&actuator->targets, held.key);
+		wire_granted_lease_read(leases.items[i], &granted);
+		target = map_get(&actuator->targets, granted.key);
 		if (target == NULL || !target->leased ||
-		    target->token != held.token)
+		    target->token != granted.token)
 			continue;
 		target->lease_until_ns = MAX(target->lease_until_ns,
 		    requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS);
@@ -236,14 +236,14 @@ actuator_confirm_leases(struct actuator *actuator, struct value leases,
 static uint64_t
 override_revision(const struct row_target *row)
 {
-	return row->hold.kind == ROW_OVERRIDE_SET ? row->changed.revision : 0;
+	return row->override.kind == ROW_OVERRIDE_SET ? row->changed.revision : 0;
 }
 
 static bool
 is_size_unset(const struct row_target *row)
 {
 	/* An explicit size may be 0, so unset is UINT64_MAX. */
-	return !row->decided.known && !row->hold.known &&
+	return !row->decided.known && !row->override.known &&
 	    row->spec.replicas == UINT64_MAX;
 }
 

@@ -219,7 +219,7 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 			.state = row->state };
 	row_input_read(local.frozen, &frozen);
 	circuit = wire_object(arena, (struct wire_field[]){
-	    { "state", row_enum_value(ROW_WORDS_state, (int)local.state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)local.state) },
 	    { "since", time_text(arena, local.since_ns) },
 	    { "opens", wire_u64(arena, local.opens) },
 	    { NULL, VALUE_UNDEF } });

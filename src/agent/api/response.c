@@ -27,7 +27,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 {
 	return wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(result->key) },
-	    { "state", row_enum_value(ROW_WORDS_state, (int)result->state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
 	    { "allow", value_bool(result->allow) },
 	    { "reason", value_string_c(result->reason) },
 	    { "retry_after_ms", value_int(result->retry_after_ms) },

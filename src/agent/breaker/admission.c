@@ -413,18 +413,18 @@ admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
 	return allotment.local ? 0 : settled;
 }
 
-/* Returns true if a call that began at `began_ns` can have been admitted as a probe. */
+/* Returns true if a call that began at `started_ns` can have been admitted as a probe. */
 static bool
 was_permit_outstanding(const struct permit_pool *pool,
-    const struct allotment *allotment, int64_t began_ns, int64_t now_ns)
+    const struct allotment *allotment, int64_t started_ns, int64_t now_ns)
 {
 	size_t i;
 
 	if (allotment->share != 0)
-		return pool->since_ns <= began_ns;
+		return pool->since_ns <= started_ns;
 	for (i = 0; i < PERMITS_MAX; i++)
 		if (pool->deadlines[i] > now_ns &&
-		    pool->deadlines[i] - allotment->probe_ns <= began_ns)
+		    pool->deadlines[i] - allotment->probe_ns <= started_ns)
 			return true;
 	return false;
 }
@@ -442,7 +442,7 @@ adopt_as_probes(struct breakers *breakers, struct permit_pool *pool,
 
 uint32_t
 admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count,
-    bool failed, int64_t began_ns, int64_t now_ns, uint64_t *ret_generation)
+    bool failed, int64_t started_ns, int64_t now_ns, uint64_t *ret_generation)
 {
 	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
@@ -454,8 +454,8 @@ admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t co
 	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
 	    now_ns);
 	if (!was_permit_outstanding(pool, &allotment,
-		began_ns + TIMING_SLACK_MS * NS_PER_MS, now_ns)) {
-		if (pool->probed || pool->since_ns >= began_ns)
+		started_ns + TIMING_SLACK_MS * NS_PER_MS, now_ns)) {
+		if (pool->probed || pool->since_ns >= started_ns)
 			return 0;
 		adopt_as_probes(breakers, pool, &allotment, count);
 	}
@@ -470,16 +470,16 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 {
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 	uint64_t generation = 0;
-	int64_t began_ns = now_ns;
+	int64_t started_ns = now_ns;
 	uint32_t n = (uint32_t)MIN(ended, METRIC_COUNT_MAX);
 	struct permit_pool *pool;
 
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	/* A caller that checks the circuit makes no other calls. */
 	if (pool == NULL || !pool->probed)
-		began_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
+		started_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
 	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false,
-	    began_ns, now_ns, &generation));
+	    started_ns, now_ns, &generation));
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->ended != 0))
@@ -587,7 +587,7 @@ admission_peek(const struct breakers *breakers, struct str key,
 	if (mode == BREAKER_FORCED_CLOSED) {
 		result.reason = "forced closed";
 	} else if (mode == BREAKER_FORCED_OPEN) {
-		deny_until(&result, "forced open", row->hold.until, now_ns);
+		deny_until(&result, "forced open", row->override.until, now_ns);
 	} else if (row->state != ROW_CLOSED) {
 		if (mode_is_expired(breakers, row, now_ns)) {
 			result.state = ROW_CLOSED;

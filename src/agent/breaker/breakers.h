@@ -74,10 +74,10 @@ uint32_t admission_settle(struct breakers *breakers, struct str key,
     bool *ret_stale);
 
 /* Settles outcomes that carry no generation. They count as probes if a permit was
- * outstanding at `began_ns`, or if no caller checks the circuit; only then is
+ * outstanding at `started_ns`, or if no caller checks the circuit; only then is
  * `*ret_generation` set. Returns the number of permits settled. */
 uint32_t admission_settle_inferred(struct breakers *breakers, struct str key,
-    uint32_t count, bool failed, int64_t began_ns, int64_t now_ns,
+    uint32_t count, bool failed, int64_t started_ns, int64_t now_ns,
     uint64_t *ret_generation);
 
 /* Settles a collector's counts of ended and failed calls, which may arrive separately.

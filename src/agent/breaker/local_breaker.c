@@ -461,7 +461,7 @@ status_value(struct arena *arena, const struct local_breaker *local)
 		"thresholds" };
 
 	return wire_object(arena, (struct wire_field[]){
-	    { "state", row_enum_value(ROW_WORDS_state, (int)local->state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)local->state) },
 	    { "decided_by", value_string_c(names[local->origin]) },
 	    { "why", value_string_c(local->reason == NULL ? "" :
 		arena_strdup(arena, local->reason)) },

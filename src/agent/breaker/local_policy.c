@@ -152,7 +152,7 @@ local_policy_submit(struct breakers *breakers)
 		batch_free(batch);
 		return;
 	}
-	batch->tick.fleet = NULL;
+	batch->tick.windows = NULL;
 	worker->running = true;
 	MUST(net_pool_submit(worker->pool, batch_run, batch_done, batch) == OK);
 }

@@ -16,7 +16,7 @@ mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 {
 	int64_t grace_ns =
 	    (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
-	int64_t until = row->hold.until;
+	int64_t until = row->override.until;
 
 	if (row->mode == ROW_FORCED_OPEN)
 		return until == INT64_MAX ? until : until + grace_ns;
@@ -38,7 +38,7 @@ static bool
 override_is_expired(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
-	int64_t until = row->hold.until;
+	int64_t until = row->override.until;
 
 	return until != INT64_MAX &&
 	    connectivity_is_disconnected(breakers->connectivity) &&

@@ -154,7 +154,7 @@ deny(struct arena *arena, const struct admission_result *admission,
 		    "%lld", (long long)wait_s));
 	ruling->body = encode_json(arena, wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(name) },
-	    { "state", row_enum_value(ROW_WORDS_state, (int)admission->state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
 	    { "reason", value_string_c(admission->reason) },
 	    { NULL, VALUE_UNDEF } }));
 }
@@ -182,7 +182,7 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 	/* The access log returns the circuit and generation to access_log.c. */
 	metadata = wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(admission.key) },
-	    { "state", row_enum_value(ROW_WORDS_state, (int)admission.state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)admission.state) },
 	    { "generation", wire_u64(arena, admission.generation) },
 	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) },
 	    { NULL, VALUE_UNDEF } });

@@ -147,7 +147,7 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	posted.name = posted.object == ROW_CIRCUIT ? decoded.circuit :
 						     decoded.target;
 	e = name_check(NAME_TEXT, posted.name,
-	    row_enum_name(ROW_WORDS_object, (int)posted.object), diag);
+	    row_enum_name(ROW_ENUM_object, (int)posted.object), diag);
 	if (e != OK)
 		return e;
 	posted.instance = decoded.instance;

@@ -128,7 +128,7 @@ with_state(struct value row, struct value part, struct arena *arena)
 
 	row_breaker_state_read(part, &breaker);
 	return ROW_REWRITE(arena, row, breaker_state,
-	    .state = row_enum_value(ROW_WORDS_state, (int)breaker.state),
+	    .state = row_enum_value(ROW_ENUM_state, (int)breaker.state),
 	    .since = value_int(breaker.since),
 	    .opens = wire_u64(arena, breaker.opens),
 	    .open_until = value_int(breaker.open_until),
@@ -360,7 +360,7 @@ have_states(struct value rows)
 		struct needed part;
 
 		needed_read(rows.pairs[i].val, &part);
-		if (!is_enum_name(part.state, ROW_WORDS_state))
+		if (!is_enum_name(part.state, ROW_ENUM_state))
 			return false;
 	}
 	return true;
@@ -387,9 +387,9 @@ validate_row(struct str kind, struct value row)
 		return "value is neither a map nor null";
 	needed_read(row, &fields);
 	if (str_eq_c(kind, "circuit")) {
-		if (!is_enum_name(fields.state, ROW_WORDS_state))
+		if (!is_enum_name(fields.state, ROW_ENUM_state))
 			return "unknown state";
-		if (!is_enum_name(fields.mode, ROW_WORDS_mode))
+		if (!is_enum_name(fields.mode, ROW_ENUM_mode))
 			return "unknown mode";
 		if (!is_count(fields.generation))
 			return "generation is not a non-negative integer";
@@ -425,11 +425,11 @@ is_new(const struct state_cache *cache, struct value item)
 /* Returns true if the changes would exceed STATE_CACHE_ROWS_MAX. Changes to
  * existing rows do not count. */
 static bool
-exceeds_row_limit(const struct state_cache *cache, struct value changes, bool whole)
+exceeds_row_limit(const struct state_cache *cache, struct value changes, bool snapshot)
 {
-	size_t n = whole ? changes.len : cache->rows.n;
+	size_t n = snapshot ? changes.len : cache->rows.n;
 
-	for (uint32_t i = 0; !whole && i < changes.len &&
+	for (uint32_t i = 0; !snapshot && i < changes.len &&
 	    changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX; i++)
 		n += is_new(cache, changes.items[i]);
 	return n > STATE_CACHE_ROWS_MAX;
@@ -437,12 +437,12 @@ exceeds_row_limit(const struct state_cache *cache, struct value changes, bool wh
 
 static bool
 validate_changes(const struct state_cache *cache, struct value changes,
-    bool whole, struct diag *diag)
+    bool snapshot, struct diag *diag)
 {
 	uint32_t i;
 
 	if (changes.tag != VALUE_ARRAY ||
-	    exceeds_row_limit(cache, changes, whole)) {
+	    exceeds_row_limit(cache, changes, snapshot)) {
 		err_set(diag, ERR_LIMIT, "expected a list of changes for at "
 		    "most %d rows", STATE_CACHE_ROWS_MAX);
 		return false;
@@ -517,7 +517,7 @@ state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
 
 enum state_cache_result
 state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
-    uint64_t timeline, uint64_t revision, bool whole, struct value changes,
+    uint64_t timeline, uint64_t revision, bool snapshot, struct value changes,
     struct diag *diag)
 {
 	if (cluster.len == 0 || cluster.len > STATE_CACHE_CLUSTER_MAX ||
@@ -529,15 +529,15 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	    (timeline == cache->timeline && revision < cache->revision))
 		return STATE_CACHE_STALE;
 	if ((timeline != cache->timeline || cache->cluster[0] == '\0') &&
-	    !whole) {
+	    !snapshot) {
 		err_set(diag, ERR_INVAL,
 		    "the response is a delta against a timeline that is not "
 		    "cached");
 		return STATE_CACHE_REJECTED;
 	}
-	if (!validate_changes(cache, changes, whole, diag))
+	if (!validate_changes(cache, changes, snapshot, diag))
 		return STATE_CACHE_REJECTED;
-	if (whole)
+	if (snapshot)
 		clear_rows(cache);
 	apply_changes(cache, changes);
 	memcpy(cache->cluster, cluster.p, cluster.len);

@@ -61,10 +61,10 @@ void state_cache_accept_successor(struct state_cache *cache, struct str cluster,
 enum state_cache_result state_cache_apply_changes(struct state_cache *cache,
     uint64_t timeline, uint64_t previous, uint64_t revision,
     struct value changes, struct diag *diag);
-/* Applies a catch-up response: a delta, or a full snapshot if `whole` is set.
+/* Applies a catch-up response: a delta, or a full snapshot if `snapshot` is set.
  * An empty cache adopts `cluster`. */
 enum state_cache_result state_cache_apply_catch_up(struct state_cache *cache,
-    struct str cluster, uint64_t timeline, uint64_t revision, bool whole,
+    struct str cluster, uint64_t timeline, uint64_t revision, bool snapshot,
     struct value changes, struct diag *diag);
 
 /* Returns the circuit with this key. The result is never NULL; its `known`

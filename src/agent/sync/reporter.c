@@ -106,7 +106,8 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone),
 	    .buckets = buckets,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
-	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks, .own = local_breakers,
+	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks,
+	    .local_breakers = local_breakers,
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;

@@ -164,7 +164,7 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	struct diag diag = { 0 };
 
 	switch (state_cache_apply_catch_up(sync->cache, decoded->cluster,
-	    decoded->timeline, decoded->revision, decoded->whole,
+	    decoded->timeline, decoded->revision, decoded->snapshot,
 	    value_array(sub->changes.items, sub->changes.n), &diag)) {
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
@@ -225,7 +225,7 @@ collect_page(struct subscription *sub, struct str bytes,
 	for (i = 0; i < decoded->changes.len; i++)
 		avec_push(sub->pages_arena, &sub->changes,
 		    decoded->changes.items[i]);
-	sub->cursor = decoded->place;
+	sub->cursor = decoded->cursor;
 	return true;
 }
 
@@ -240,7 +240,7 @@ on_caught_up(struct subscription *sub, struct str bytes)
 		 * only busy, and restarts otherwise. */
 		if (!str_eq_c(decoded.code, err_name(ERR_BUSY)))
 			discard_pages(sub);
-	} else if (value_defined(decoded.place)) {
+	} else if (value_defined(decoded.cursor)) {
 		request_catch_up(sub);
 	} else {
 		apply_catch_up(sub, &decoded);
@@ -257,7 +257,7 @@ request_catch_up(struct subscription *sub)
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .place = sub->cursor);
+	    .cursor = sub->cursor);
 
 	sub->state = STATE_SYNCING;
 	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
@@ -310,7 +310,7 @@ request_registration(struct subscription *sub)
 	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
 	const struct value any = value_string_c("*");
-	const struct wire_field *fields = WIRE_FIELDS(enrol,
+	const struct wire_field *fields = WIRE_FIELDS(enroll,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
@@ -320,7 +320,7 @@ request_registration(struct subscription *sub)
 		VALUE_UNDEF);
 
 	sub->registered_ns = clock_mono_ns();
-	send_request(sub, REQUEST_REGISTER, WIRE_ENROL, fields, on_registered);
+	send_request(sub, REQUEST_REGISTER, WIRE_ENROLL, fields, on_registered);
 	arena_free(arena);
 }
 
@@ -353,7 +353,7 @@ on_acked(struct subscription *sub, struct str bytes)
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
 	    OK && message.type == WIRE_ACKED) {
 		wire_acked_read(message.fields, &decoded);
-		set_duplicate_id(sub, decoded.twin);
+		set_duplicate_id(sub, decoded.duplicate_id);
 		/* The agent was deleted while running. A response from before its
 		 * registration proves nothing. */
 		if (sub->registered &&
@@ -381,9 +381,9 @@ send_ack(struct subscription *sub)
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .refused = sub->rejected_revision == 0 ? VALUE_UNDEF :
+	    .rejected_revision = sub->rejected_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, sub->rejected_revision),
-	    .why = sub->rejected_revision == 0 ? VALUE_UNDEF :
+	    .reason = sub->rejected_revision == 0 ? VALUE_UNDEF :
 		value_string_c(sub->rejection));
 
 	send_request(sub, REQUEST_ACK, WIRE_ACK, fields, on_acked);
@@ -440,7 +440,7 @@ on_leased(struct subscription *sub, struct str bytes)
 {
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct wire_leased decoded = { .taken = false };
+	struct wire_leased decoded = { .held_by_duplicate = false };
 	struct diag diag = { 0 };
 
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
@@ -450,7 +450,8 @@ on_leased(struct subscription *sub, struct str bytes)
 	else
 		wire_leased_read(message.fields, &decoded);
 	if (str_eq_c(decoded.code, "OK")) {
-		handle_id_lease(sub, decoded.taken, decoded.waits);
+		handle_id_lease(sub, decoded.held_by_duplicate,
+		    decoded.holder_is_stale);
 		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
 		    sub->lease_requested_ns);
 		check_id_ownership(sub);
@@ -472,7 +473,7 @@ request_leases(struct subscription *sub)
 	    .hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
 	    .leases = actuator_lease_claims(sync->actuator, arena),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .sole =
+	    .exclusive =
 		value_bool(connectivity_id_lease_until(sync->connectivity) !=
 		    0));
 
@@ -606,7 +607,7 @@ is_relevant(struct subscription *sub, const struct wire_tick *decoded)
 	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
 	state_cache_accept_successor(sub->sync->cache, decoded->cluster,
-	    decoded->was);
+	    decoded->ancestors);
 	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
 	if (decoded->member == 0)

@@ -57,7 +57,7 @@ field_read(const struct row_field *f, struct value v, void *at)
 	case ROW_FLAG:
 		*(bool *)at = v.tag == VALUE_TRUE;
 		break;
-	case ROW_WORD:
+	case ROW_ENUM:
 		enum_read(f, v, at);
 		break;
 	case ROW_PART:

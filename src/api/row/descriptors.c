@@ -5,8 +5,8 @@
 /* Enumerations */
 
 #define X(ident, text) text,
-#define W(words, LIST) static const char *const words##_texts[] = { LIST(X) };
-ROW_WORDS(W)
+#define W(list, LIST) static const char *const list##_texts[] = { LIST(X) };
+ROW_ENUMS(W)
 #undef W
 #undef X
 
@@ -14,22 +14,22 @@ static const struct {
 	const char *const *texts;
 	size_t n;
 } enum_tables[] = {
-#define W(words, LIST) { words##_texts, ARRAY_LEN(words##_texts) },
-	ROW_WORDS(W)
+#define W(list, LIST) { list##_texts, ARRAY_LEN(list##_texts) },
+	ROW_ENUMS(W)
 #undef W
 };
 
 const char *
-row_enum_name(enum row_enum_id words, int word)
+row_enum_name(enum row_enum_id list, int value)
 {
-	return enum_tables[words].texts[word];
+	return enum_tables[list].texts[value];
 }
 
 bool
-row_enum_parse(enum row_enum_id words, struct str text, int *ret)
+row_enum_parse(enum row_enum_id list, struct str text, int *ret)
 {
-	for (size_t i = 0; i < enum_tables[words].n; i++)
-		if (str_eq_c(text, enum_tables[words].texts[i])) {
+	for (size_t i = 0; i < enum_tables[list].n; i++)
+		if (str_eq_c(text, enum_tables[list].texts[i])) {
 			*ret = (int)i;
 			return true;
 		}
@@ -38,39 +38,24 @@ row_enum_parse(enum row_enum_id words, struct str text, int *ret)
 
 /* Field descriptors */
 
-#define FIELD_AS(name, key, help, ...) \
+#define ROW_FIELD(name, key, help, c_type, ...) \
 	{ key, help, sizeof(key) - 1, .offset = offsetof(struct ROW, name), \
 	    __VA_ARGS__ },
-#define FIELD(name, help, ...) FIELD_AS(name, #name, help, __VA_ARGS__)
-#define TEXT(name, help) FIELD(name, help, .type = ROW_TEXT)
-#define COUNT(name, fallback, help) \
-	FIELD(name, help, .type = ROW_COUNT, .count = fallback)
-#define NUMBER(name, fallback, help) \
-	FIELD(name, help, .type = ROW_NUMBER, .number = fallback)
-#define FLAG(name, help) FIELD(name, help, .type = ROW_FLAG)
-#define ENUM(name, list, help) \
-	FIELD(name, help, .type = ROW_WORD, .enum_id = ROW_WORDS_##list)
-#define PART(name, kind, help) \
-	FIELD(name, help, .type = ROW_PART, .part = &row_##kind##_table)
-#define ANY(name, help) FIELD(name, help, .type = ROW_ANY)
-#define OVERRIDE(key, help) \
-	FIELD_AS(hold, key, help, .type = ROW_PART, .part = &row_override_table)
-#define ANY_AS(name, key, help) FIELD_AS(name, key, help, .type = ROW_ANY)
-
 #define ROW_BEGIN(kind) static const struct row_field row_##kind##_fields[] = {
 #define ROW_END };
 #include "api/row/all_kinds.def"
+#undef ROW_FIELD
 #undef ROW_BEGIN
 #undef ROW_END
 
 #define K(kind, help) \
-	static struct row_##kind row_##kind##_absent; \
+	static struct row_##kind row_##kind##_defaults; \
 	static uint8_t row_##kind##_next[ARRAY_LEN(row_##kind##_fields)]; \
-	static struct row_field_index row_##kind##_finder = { &row_##kind##_absent, \
+	static struct row_field_index row_##kind##_index = { &row_##kind##_defaults, \
 		{ 0 }, row_##kind##_next }; \
 	const struct row_table row_##kind##_table = { #kind, help, \
 		sizeof(struct row_##kind), row_##kind##_fields, \
-		ARRAY_LEN(row_##kind##_fields), &row_##kind##_finder };
+		ARRAY_LEN(row_##kind##_fields), &row_##kind##_index };
 ROW_KINDS(K)
 #undef K
 

@@ -9,7 +9,7 @@ has_field_type(const struct row_field *f, struct value v)
 {
 	switch (f->type) {
 	case ROW_TEXT:
-	case ROW_WORD:
+	case ROW_ENUM:
 		return v.tag == VALUE_STRING;
 	case ROW_COUNT:
 	case ROW_NUMBER:

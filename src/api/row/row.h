@@ -16,8 +16,9 @@
  *   ENUM(name, list, help)        enum row_LIST; its first value if absent
  *   PART(name, kind, help)        nested struct row_KIND
  *   ANY(name, help)               struct value; undefined if absent
- *   OVERRIDE(key, help)           struct row_override, stored under `key`
- *   ANY_AS(name, key, help)       like ANY, stored under `key`
+ *
+ * The stored key is the member name. Each macro has a variant, such as
+ * TEXT_AS(name, "key", help), for a member that is stored under another key.
  *
  * Rows are validated on entry (storage/state/command.def,
  * api/wire/message.def), so decoding cannot fail: an absent, null or mistyped
@@ -55,30 +56,30 @@
 	X(IN_PROGRESS, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 
 /* Calls W(name, LIST) for every enumeration. */
-#define ROW_WORDS(W) \
+#define ROW_ENUMS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
-	W(duty, ROW_ENFORCEMENTS) W(held, ROW_OVERRIDE_KINDS) W(role, ROW_ROLES) \
-	W(step, ROW_STEPS) W(course, ROW_PHASES)
+	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
+	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES)
 
 #define ROW_IDENT(ident, text) ROW_##ident,
-#define ROW_ENUM(words, LIST) enum row_##words{ LIST(ROW_IDENT) };
-ROW_WORDS(ROW_ENUM)
-#undef ROW_ENUM
+#define ROW_DEFINE_ENUM(list, LIST) enum row_##list{ LIST(ROW_IDENT) };
+ROW_ENUMS(ROW_DEFINE_ENUM)
+#undef ROW_DEFINE_ENUM
 #undef ROW_IDENT
 
 enum row_enum_id {
-#define ROW_LIST(words, LIST) ROW_WORDS_##words,
-	ROW_WORDS(ROW_LIST)
+#define ROW_LIST(list, LIST) ROW_ENUM_##list,
+	ROW_ENUMS(ROW_LIST)
 #undef ROW_LIST
 };
 /* Returns the stored name of an enum value as a static string. */
-const char *row_enum_name(enum row_enum_id words, int word);
+const char *row_enum_name(enum row_enum_id list, int value);
 
 /* Returns the stored name of an enum value as a string value. */
 static inline struct value
-row_enum_value(enum row_enum_id words, int word)
+row_enum_value(enum row_enum_id list, int value)
 {
-	return value_string_c(row_enum_name(words, word));
+	return value_string_c(row_enum_name(list, value));
 }
 /* Returns `text` as a string value, or undefined if it is empty, so that rows
  * omit it. */
@@ -88,7 +89,7 @@ row_text(struct str text)
 	return text.len == 0 ? VALUE_UNDEF : value_string(text);
 }
 /* Parses the stored name of an enum value. Returns false if the name is unknown. */
-bool row_enum_parse(enum row_enum_id words, struct str text, int *ret);
+bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 
 /* Row kinds */
 
@@ -125,7 +126,7 @@ bool row_enum_parse(enum row_enum_id words, struct str text, int *ret);
 	K(rollout_step, "completed rollout step") \
 	K(rollout, "bundle rollout") \
 	K(active, "active bundle of a region") \
-	K(pull, "polled source") \
+	K(polled_source, "polled source") \
 	K(failure, "latest error") \
 	K(document, "external data document") \
 	K(grant, "role binding") \
@@ -137,7 +138,7 @@ bool row_enum_parse(enum row_enum_id words, struct str text, int *ret);
 	K(proposed_decision, "proposed decision") \
 	K(dropped_decision, "dropped decision") \
 	K(decisions, "result of a decide command") \
-	K(tape, "recorded inputs of a decision") \
+	K(recorded_inputs, "recorded inputs of a decision") \
 	K(history_entry, "decision history entry") \
 	K(checkpoint, "per-minute checkpoint of a region") \
 	K(result, "result of a command") \
@@ -146,61 +147,26 @@ bool row_enum_parse(enum row_enum_id words, struct str text, int *ret);
 	K(change_event, "changed object") \
 	K(feed, "change feed entry")
 
-#define TEXT(name, help) struct str name;
-#define COUNT(name, fallback, help) uint64_t name;
-#define NUMBER(name, fallback, help) int64_t name;
-#define FLAG(name, help) bool name;
-#define ENUM(name, words, help) enum row_##words name;
-#define PART(name, kind, help) struct row_##kind name;
-#define ANY(name, help) struct value name;
-#define OVERRIDE(key, help) struct row_override hold;
-#define ANY_AS(name, key, help) struct value name;
-
+/* Defines struct row_KIND. */
+#define ROW_FIELD(name, key, help, c_type, ...) c_type name;
 #define ROW_BEGIN(kind) \
 	struct row_##kind { \
 		bool known; \
 		struct value raw;
 #define ROW_END };
 #include "api/row/all_kinds.def"
+#undef ROW_FIELD
 #undef ROW_BEGIN
 #undef ROW_END
 
-#undef TEXT
-#undef COUNT
-#undef NUMBER
-#undef FLAG
-#undef ENUM
-#undef PART
-#undef ANY
-#undef OVERRIDE
-#undef ANY_AS
-
 /* Defines struct row_KIND_values, the input of row_write(). */
-#define TEXT(name, help) struct value name;
-#define COUNT(name, fallback, help) struct value name;
-#define NUMBER(name, fallback, help) struct value name;
-#define FLAG(name, help) struct value name;
-#define ENUM(name, words, help) struct value name;
-#define PART(name, kind, help) struct value name;
-#define ANY(name, help) struct value name;
-#define OVERRIDE(key, help) struct value hold;
-#define ANY_AS(name, key, help) struct value name;
-
+#define ROW_FIELD(name, ...) struct value name;
 #define ROW_BEGIN(kind) struct row_##kind##_values {
 #define ROW_END };
 #include "api/row/all_kinds.def"
+#undef ROW_FIELD
 #undef ROW_BEGIN
 #undef ROW_END
-
-#undef TEXT
-#undef COUNT
-#undef NUMBER
-#undef FLAG
-#undef ENUM
-#undef PART
-#undef ANY
-#undef OVERRIDE
-#undef ANY_AS
 
 /* Field descriptors */
 
@@ -209,7 +175,7 @@ enum row_type {
 	ROW_COUNT,
 	ROW_NUMBER,
 	ROW_FLAG,
-	ROW_WORD,
+	ROW_ENUM,
 	ROW_PART,
 	ROW_ANY,
 };

@@ -19,7 +19,7 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 
 	value_to_msgpack(wire_object(arena, (const struct wire_field[]){
 	    { "cluster", value_string(header->cluster) },
-	    { "was", header->was },
+	    { "was", header->ancestors },
 	    { "program", value_string(header->program) },
 	    { "generation", wire_u64(arena, header->timeline) },
 	    { "revision", wire_u64(arena, header->revision) },

@@ -7,7 +7,7 @@
 /* The fields of all messages in one array. An entry without a name starts the
  * next message. */
 static const struct wire_spec specs[] = {
-#define MESSAGE(ident, name, channel, description) { 0 },
+#define MESSAGE(ident, name, wire_name, channel, description) { 0 },
 #define FIELD WIRE_SPEC
 #define FIELD_AS WIRE_SPEC_AS
 #define END
@@ -22,8 +22,8 @@ static const struct {
 	const char *name;
 	enum wire_channel channel;
 } messages[WIRE__COUNT] = {
-#define MESSAGE(ident, id, channel, description) \
-	[WIRE_##ident] = { #id, WIRE_CHANNEL_##channel },
+#define MESSAGE(ident, name, wire_name, channel, description) \
+	[WIRE_##ident] = { wire_name, WIRE_CHANNEL_##channel },
 #define FIELD(name, type, need, description)
 #define FIELD_AS(name, key, type, need, description)
 #define END
@@ -34,7 +34,7 @@ static const struct {
 #undef END
 };
 
-#define MESSAGE(ident, name, channel, context) \
+#define MESSAGE(ident, name, wire_name, channel, context) \
 	const char *const wire_##name##_names[] = {
 #define ITEM(name, context) const char *const wire_##name##_names[] = {
 #define FIELD(name, type, need, context) #name,

@@ -40,7 +40,7 @@ enum wire_channel {
 };
 
 enum wire_type {
-#define MESSAGE(ident, name, channel, help) WIRE_##ident,
+#define MESSAGE(ident, name, wire_name, channel, help) WIRE_##ident,
 #define FIELD(name, type, need, help)
 #define FIELD_AS(name, key, type, need, help)
 #define END
@@ -52,7 +52,7 @@ enum wire_type {
 };
 enum {
 	WIRE__COUNT = 0
-#define MESSAGE(ident, name, channel, help) +1
+#define MESSAGE(ident, name, wire_name, channel, help) +1
 #define FIELD(name, type, need, help)
 #define FIELD_AS(name, key, type, need, help)
 #define END
@@ -293,7 +293,7 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 
 /* Defines a struct and a decoder for each message and nested map, such as
  * struct wire_hello and wire_hello_read(message.fields, &hello). */
-#define MESSAGE(ident, name, channel, help) struct wire_##name {
+#define MESSAGE(ident, name, wire_name, channel, help) struct wire_##name {
 #define ITEM(name, help) struct wire_##name {
 #define FIELD WIRE_MEMBER
 #define FIELD_AS WIRE_MEMBER_AS
@@ -310,7 +310,7 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 	static inline void \
 	wire_##name##_read(struct value from, struct wire_##name *ret) \
 	{
-#define MESSAGE(ident, name, channel, help) WIRE_READER(name)
+#define MESSAGE(ident, name, wire_name, channel, help) WIRE_READER(name)
 #define ITEM(name, help) WIRE_READER(name)
 #define FIELD WIRE_READ
 #define FIELD_AS WIRE_READ_AS
@@ -327,7 +327,7 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 /* WIRE_FIELDS(hello, .protocol = ..., .program = ...) builds a field array for
  * wire_object() or wire_encode_fields() from compiler-checked member names. The
  * array lives until the end of the enclosing block. */
-#define MESSAGE(ident, name, channel, help) struct wire_##name##_values {
+#define MESSAGE(ident, name, wire_name, channel, help) struct wire_##name##_values {
 #define ITEM(name, help) struct wire_##name##_values {
 #define FIELD(name, type, need, help) struct value name;
 #define FIELD_AS(name, key, type, need, help) struct value name;
@@ -339,7 +339,7 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 #undef FIELD
 #undef FIELD_AS
 #undef END
-#define MESSAGE(ident, name, channel, help) \
+#define MESSAGE(ident, name, wire_name, channel, help) \
 	extern const char *const wire_##name##_names[];
 #define ITEM(name, help) extern const char *const wire_##name##_names[];
 #define FIELD(name, type, need, help)
@@ -366,7 +366,8 @@ const struct wire_field *wire_fields(const char *const names[],
 /* Header of a backup file (backup_format.c). */
 #define WIRE_BACKUP(FIELD) \
 	FIELD(cluster, STR, REQUIRED, "cluster id, hexadecimal") \
-	FIELD(was, LIST, OPTIONAL, "ids of the clusters that the state was " \
+	FIELD##_AS(ancestors, "was", LIST, OPTIONAL, \
+	    "ids of the clusters that the state was " \
 	    "restored from") \
 	FIELD(program, STR, REQUIRED, "program name and version") \
 	FIELD##_AS(timeline, "generation", U64, REQUIRED, "current timeline") \

@@ -164,7 +164,7 @@ static void
 write_change(const struct object_change *change, struct buf *out)
 {
 	buf_printf(out, "%s %s " STR_FMT "\n", change_verb(change),
-	    row_enum_name(ROW_WORDS_object, (int)change->kind),
+	    row_enum_name(ROW_ENUM_object, (int)change->kind),
 	    STR_ARG(change->key));
 	for (size_t i = 0; i < change->fields.n; i++) {
 		buf_add_c(out, "  ");
@@ -180,7 +180,7 @@ change_value(struct arena *arena, const struct object_change *change)
 	    (struct wire_field[]){
 		{ "change", value_string_c(change_verb(change)) },
 		{ "object",
-		    row_enum_value(ROW_WORDS_object, (int)change->kind) },
+		    row_enum_value(ROW_ENUM_object, (int)change->kind) },
 		{ "key", value_string(change->key) },
 		{ "fields", change_fields_value(change, arena) },
 		{ NULL, VALUE_UNDEF } });
@@ -218,7 +218,7 @@ send_request(struct apply_ctx *a, const struct object_change *change,
     const char *action, struct value args, struct client_response *ret)
 {
 	const char *cmd = arena_printf(a->call->arena, "%s %s",
-	    row_enum_name(ROW_WORDS_object, (int)change->kind), action);
+	    row_enum_name(ROW_ENUM_object, (int)change->kind), action);
 	enum exit_code code = client_send_request(a->client, cmd, args, STR(""));
 
 	return code == EXIT_OK ?

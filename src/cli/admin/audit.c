@@ -110,14 +110,14 @@ annotate_entries(const struct call *call, struct value rows)
 		row_audit_read(items[i], &row);
 		if (str_eq_c(row.command, "pin_target") ||
 		    str_eq_c(row.command, "force_circuit"))
-			items[i] = with_override(call, items[i], row.asked);
+			items[i] = with_override(call, items[i], row.args);
 		if (str_eq_c(row.command, "restore")) {
 			map_fini(&specs);
 			specs = (struct map){ 0 };
 		} else if (str_starts_with(row.command, STR("delete_"))) {
 			IGNORE_RESULT(map_delete(&specs, row.key));
 		} else if (str_starts_with(row.command, STR("put_"))) {
-			put_read(row.asked, put);
+			put_read(row.args, put);
 			before = map_put(&specs, row.key, put);
 			items[i] = with_changes(call, items[i], before == NULL ?
 			    VALUE_UNDEF : before->spec, put->spec);

@@ -17,11 +17,14 @@ WIRE_STRUCT(status_response, STATUS_RESPONSE)
 	FIELD(applied, ANY, REQUIRED, "last applied index") \
 	FIELD(hash, ANY, OPTIONAL, "state hash") \
 	FIELD(refused, ANY, OPTIONAL, "reason why the member is rejected") \
-	FIELD(rejoins, BOOL, OPTIONAL, "the member lost its data and is " \
+	FIELD##_AS(rejoining, "rejoins", BOOL, OPTIONAL, \
+	    "the member lost its data and is " \
 	    "resynchronizing") \
-	FIELD(part, STR, OPTIONAL, "learner or spare; absent for a voter") \
-	FIELD(behind, U64, OPTIONAL, "replication lag in entries") \
-	FIELD(differs, U64, OPTIONAL, "index of the first hash mismatch; 0 if none")
+	FIELD##_AS(suffrage, "part", STR, OPTIONAL, \
+	    "learner or spare; absent for a voter") \
+	FIELD##_AS(lag, "behind", U64, OPTIONAL, "replication lag in entries") \
+	FIELD##_AS(mismatch_index, "differs", U64, OPTIONAL, \
+	    "index of the first hash mismatch; 0 if none")
 WIRE_STRUCT(member, MEMBER)
 
 /* Returns true if two members have different state hashes at the same applied index. */
@@ -44,17 +47,17 @@ describe_problem(struct value members, uint32_t i, struct buf *out)
 		    STR_ARG(value_str(member.refused)));
 	else if (str_eq_c(member.role, "unreachable"))
 		buf_printf(out, "member %" PRIu64 " is unreachable\n", member.id);
-	else if (member.rejoins)
+	else if (member.rejoining)
 		buf_printf(out, "member %" PRIu64 " is resynchronizing and "
 		    "does not vote yet\n", member.id);
-	else if (member.part.len != 0)
+	else if (member.suffrage.len != 0)
 		buf_printf(out, "member %" PRIu64 " is catching up (%" PRIu64
 		    " entries behind) and does not vote yet\n", member.id,
-		    member.behind);
-	else if (member.differs != 0)
+		    member.lag);
+	else if (member.mismatch_index != 0)
 		buf_printf(out, "member %" PRIu64 " has a state hash mismatch "
 		    "since entry %"
-		    PRIu64 "\n", member.id, member.differs);
+		    PRIu64 "\n", member.id, member.mismatch_index);
 	for (uint32_t k = 0; out->len == 0 && k < i; k++) {
 		member_read(members.items[k], &other);
 		if (hashes_differ(&member, &other))

@@ -27,10 +27,10 @@ print_dry_run(struct value value)
 	struct wire_dry_run result;
 
 	wire_dry_run_read(value, &result);
-	if (result.differs.tag == VALUE_ARRAY && result.differs.len != 0) {
+	if (result.differences.tag == VALUE_ARRAY && result.differences.len != 0) {
 		buf_add_c(&out, "Dry run: with the current input, this "
 		    "version's results differ from the active version's:\n");
-		show_table_text(result.differs, columns, &out);
+		show_table_text(result.differences, columns, &out);
 	}
 	if (result.more != 0)
 		buf_printf(&out, "and %" PRIu64 " more\n", result.more);
@@ -126,7 +126,8 @@ without_dry_run(struct arena *arena, struct value result)
 	return value_object_from(pairs, n);
 }
 
-#define RESPONSE(FIELD) FIELD(trial, ANY, OPTIONAL, "dry run result")
+#define RESPONSE(FIELD) FIELD##_AS(dry_run, "trial", ANY, OPTIONAL, \
+	    "dry run result")
 WIRE_STRUCT(response, RESPONSE)
 
 enum exit_code
@@ -149,8 +150,8 @@ confirm_and_call(const struct confirm_options *confirm,
 	if (code != EXIT_OK)
 		return code;
 	response_read(result, &response);
-	if (value_defined(response.trial)) {
-		print_dry_run(response.trial);
+	if (value_defined(response.dry_run)) {
+		print_dry_run(response.dry_run);
 		if (confirm->strict || (interactive && !prompt_confirm()))
 			return client_error(EXIT_REFUSED,
 			    "aborted; nothing was changed");

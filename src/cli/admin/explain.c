@@ -7,14 +7,16 @@
 #define OBJECT_STATE(FIELD) \
 	FIELD(key, ANY, REQUIRED, "the object's key") \
 	FIELD(desired, ANY, OPTIONAL, "targets only") \
-	FIELD(pin, ANY, OPTIONAL, "a target's override") \
+	FIELD##_AS(target_override, "pin", ANY, OPTIONAL, "a target's override") \
 	FIELD(mode, ANY, OPTIONAL, "circuits only") \
-	FIELD(machine, ANY, OPTIONAL, "the circuit's computed state") \
-	FIELD(forced, ANY, OPTIONAL, "a circuit's override")
+	FIELD##_AS(computed_state, "machine", ANY, OPTIONAL, \
+	    "the circuit's computed state") \
+	FIELD##_AS(circuit_override, "forced", ANY, OPTIONAL, \
+	    "a circuit's override")
 WIRE_STRUCT(object_state, OBJECT_STATE)
 #define OVERRIDE(FIELD) \
 	FIELD(kind, STR, OPTIONAL, "pause or set") \
-	FIELD(by, ANY, REQUIRED, "user") \
+	FIELD##_AS(user, "by", ANY, REQUIRED, "user") \
 	FIELD(time, ANY, REQUIRED, "start time") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(note, ANY, OPTIONAL, "reason")
@@ -28,8 +30,10 @@ override_line(struct value row, struct buf *out)
 	bool is_target;
 
 	object_state_read(row, &object);
-	is_target = value_defined(object.pin);
-	override_read(is_target ? object.pin : object.forced, &override);
+	is_target = value_defined(object.target_override);
+	override_read(is_target ? object.target_override :
+				  object.circuit_override,
+	    &override);
 	show_text(object.key, out);
 	buf_add_byte(out, ' ');
 	if (is_target) {
@@ -38,14 +42,14 @@ override_line(struct value row, struct buf *out)
 		    ": paused by " : ": set by ");
 	} else {
 		show_text(object.mode, out);
-		if (value_defined(object.machine)) {
+		if (value_defined(object.computed_state)) {
 			buf_add_c(out, " (computed: ");
-			show_text(object.machine, out);
+			show_text(object.computed_state, out);
 			buf_add_byte(out, ')');
 		}
 		buf_add_c(out, " by ");
 	}
-	show_text(override.by, out);
+	show_text(override.user, out);
 	buf_add_c(out, " since ");
 	show_time(override.time, out);
 	if (value_defined(override.until)) {
@@ -123,9 +127,9 @@ decision_line(struct value row, struct buf *out)
 	}
 	buf_add_c(out, "  ");
 	show_text(decision.reason, out);
-	if (status.contested.len != 0) {
+	if (status.candidate_divergence.len != 0) {
 		buf_add_c(out, "; ");
-		show_text(value_string(status.contested), out);
+		show_text(value_string(status.candidate_divergence), out);
 	}
 	buf_add_byte(out, '\n');
 }
@@ -135,18 +139,22 @@ decision_line(struct value row, struct buf *out)
 #define EXPLANATION(FIELD) \
 	FIELD(object, ANY, REQUIRED, "the object's row") \
 	FIELD(hook, ANY, OPTIONAL, "result of the last actuation") \
-	FIELD(own, ANY, OPTIONAL, "agents whose local breaker is open") \
+	FIELD##_AS(local_breakers, "own", ANY, OPTIONAL, \
+	    "agents whose local breaker is open") \
 	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
 	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
-	FIELD(now_why_not, ANY, OPTIONAL, "error of evaluating now") \
+	FIELD##_AS(now_error, "now_why_not", ANY, OPTIONAL, \
+	    "error of evaluating now") \
 	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
 	    "input") \
 	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
 	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
-	FIELD(rules_why_not, ANY, OPTIONAL, "error of evaluating the rules") \
-	FIELD(other_data, ANY, OPTIONAL, "data.external has changed since the " \
+	FIELD##_AS(rules_error, "rules_why_not", ANY, OPTIONAL, \
+	    "error of evaluating the rules") \
+	FIELD##_AS(data_changed, "other_data", ANY, OPTIONAL, \
+	    "data.external has changed since the " \
 	    "decision") \
-	FIELD(why, ANY, OPTIONAL, "conditions of each rule")
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "conditions of each rule")
 WIRE_STRUCT(explanation, EXPLANATION)
 
 /* Appends each rule's result for the recorded input. */
@@ -156,14 +164,14 @@ explain_rules(const struct explanation *result, struct buf *out)
 	struct value rules = result->rules;
 	uint32_t i;
 
-	if (value_defined(result->rules_why_not)) {
+	if (value_defined(result->rules_error)) {
 		buf_add_c(out, "\nrules: unavailable: ");
-		show_text(result->rules_why_not, out);
+		show_text(result->rules_error, out);
 		buf_add_byte(out, '\n');
 	}
 	if (rules.tag != VALUE_OBJECT)
 		return;
-	buf_add_c(out, value_defined(result->other_data) ?
+	buf_add_c(out, value_defined(result->data_changed) ?
 	    "\nrules (evaluated with the current data.external, which has "
 	    "changed):\n" :
 	    "\nrules:\n");
@@ -246,7 +254,7 @@ explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 	FIELD(state, ANY, REQUIRED, "state of the local breaker") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(decided_by, ANY, REQUIRED, "policy or thresholds") \
-	FIELD(why, ANY, OPTIONAL, "one-line explanation")
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "one-line explanation")
 WIRE_STRUCT(local_breaker, LOCAL_BREAKER)
 
 /* Appends the agents whose local breaker is open, and the cause. */
@@ -269,9 +277,9 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 		show_time(breaker.until, out);
 		buf_add_c(out, ", decided by ");
 		show_text(breaker.decided_by, out);
-		if (breaker.why.len != 0) {
+		if (breaker.explanation.len != 0) {
 			buf_add_c(out, ": ");
-			show_text(breaker.why, out);
+			show_text(breaker.explanation, out);
 		}
 		buf_add_byte(out, '\n');
 	}
@@ -356,12 +364,12 @@ explain_lease(const struct row_target *target, struct buf *out)
 	buf_printf(out, ", token %llu, since ",
 	    (unsigned long long)lease->token);
 	show_time(value_int(lease->since), out);
-	if (target->done.known) {
+	if (target->last_actuation.known) {
 		buf_printf(out, "; last applied: %llu replicas at revision "
 		    "%llu by ",
-		    (unsigned long long)target->done.desired,
-		    (unsigned long long)target->done.revision);
-		show_text(value_string(target->done.agent), out);
+		    (unsigned long long)target->last_actuation.desired,
+		    (unsigned long long)target->last_actuation.revision);
+		show_text(value_string(target->last_actuation.agent), out);
 	}
 	buf_add_byte(out, '\n');
 }
@@ -373,7 +381,8 @@ explain_lease(const struct row_target *target, struct buf *out)
 	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
 	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
 	FIELD(state, ANY, OPTIONAL, "circuits only") \
-	FIELD(why, ANY, OPTIONAL, "a target's rule conditions or a circuit's " \
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
+	    "a target's rule conditions or a circuit's " \
 	    "reasons") \
 	FIELD(input, ANY, OPTIONAL, "the policy's current input")
 WIRE_STRUCT(evaluation, EVALUATION)
@@ -383,7 +392,7 @@ WIRE_STRUCT(evaluation, EVALUATION)
 static void
 explain_circuit_now(const struct evaluation *now, struct buf *out)
 {
-	struct value reasons = now->why;
+	struct value reasons = now->explanation;
 
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++) {
 		buf_add_c(out, i == 0 ? "now: " : "     ");
@@ -452,7 +461,7 @@ explain_input(struct value input, const struct evaluation *now, struct buf *out)
 		value_to_json(input, JSON_INDENT, out);
 	buf_add_byte(out, '\n');
 	if (target && (!recorded || value_defined(now->failure)))
-		explain_conditions(now->why, "\ncurrent conditions:\n", out);
+		explain_conditions(now->explanation, "\ncurrent conditions:\n", out);
 }
 
 /* Appends a target's anomaly and candidate divergence, if any. */
@@ -462,14 +471,14 @@ explain_anomalies(const struct row_target *target, struct buf *out)
 	struct row_status status;
 
 	row_status_read(target->status, &status);
-	if (status.unusual.len != 0) {
+	if (status.anomaly.len != 0) {
 		buf_add_c(out, "anomaly: baseline is ");
-		show_text(value_string(status.unusual), out);
+		show_text(value_string(status.anomaly), out);
 		buf_add_byte(out, '\n');
 	}
-	if (status.contested.len != 0) {
+	if (status.candidate_divergence.len != 0) {
 		buf_add_c(out, "candidate divergence: ");
-		show_text(value_string(status.contested), out);
+		show_text(value_string(status.candidate_divergence), out);
 		buf_add_byte(out, '\n');
 	}
 }
@@ -489,7 +498,8 @@ explain_object(const struct explanation *result, struct buf *out)
 	if (circuit.spec.mode == ROW_SHADOW)
 		buf_add_c(out, "shadow mode: the state is computed, but no "
 		    "calls are denied\n");
-	explain_local_breakers(result->own, circuit.spec.scope == ROW_AGENT, out);
+	explain_local_breakers(result->local_breakers,
+	    circuit.spec.scope == ROW_AGENT, out);
 }
 
 static void
@@ -507,7 +517,7 @@ explain_decisions(const struct explanation *result, const struct evaluation *now
 	}
 	decision_line(result->decision, out);
 	explain_rules(result, out);
-	explain_conditions(result->why, "\nconditions:\n", out);
+	explain_conditions(result->explanation, "\nconditions:\n", out);
 	buf_add_byte(out, '\n');
 	explain_trace(&decision, out);
 	explain_input(decision.input, now, out);
@@ -523,7 +533,8 @@ explain_write(struct value response, struct buf *out)
 	explanation_read(response, &result);
 	object_state_read(result.object, &object);
 	evaluation_read(result.now, &now);
-	if (value_defined(object.pin) || value_defined(object.forced)) {
+	if (value_defined(object.target_override) ||
+	    value_defined(object.circuit_override)) {
 		buf_add_c(out, "override: ");
 		override_line(result.object, out);
 	}
@@ -531,7 +542,7 @@ explain_write(struct value response, struct buf *out)
 	explain_missing(result.missing, out);
 	explain_object(&result, out);
 	explain_hook(result.hook, out);
-	explain_target_now(&now, result.now_why_not, out);
+	explain_target_now(&now, result.now_error, out);
 	if (value_defined(result.decision))
 		explain_decisions(&result, &now, out);
 	else

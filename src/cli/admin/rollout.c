@@ -103,17 +103,18 @@ run_control(const struct call *call)
 WIRE_STRUCT(region_status, REGION_STATUS)
 #define EXAMPLE(FIELD) \
 	FIELD(key, STR, REQUIRED, "targets only") \
-	FIELD(now, ANY, REQUIRED, "replicas from the active version") \
-	FIELD(then, ANY, REQUIRED, \
+	FIELD##_AS(active, "now", ANY, REQUIRED, \
+	    "replicas from the active version") \
+	FIELD##_AS(candidate, "then", ANY, REQUIRED, \
 	    "replicas from the candidate, or its error")
 WIRE_STRUCT(example, EXAMPLE)
 
 static void
 add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 {
-	const char *step = row_enum_name(ROW_WORDS_step, (int)r->step);
+	const char *step = row_enum_name(ROW_ENUM_step, (int)r->step);
 
-	switch (r->course) {
+	switch (r->phase) {
 	case ROW_DONE:
 		buf_add_c(out, "active since ");
 		show_time(value_int(r->since), out);
@@ -126,12 +127,12 @@ add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
 	case ROW_IN_PROGRESS:
 	case ROW_WAITING:
 		buf_printf(out, "%s, %s", step,
-		    r->course == ROW_IN_PROGRESS ? "in progress" : "paused");
+		    r->phase == ROW_IN_PROGRESS ? "in progress" : "paused");
 		if (r->step != ROW_STEP_REPLAY)
 			buf_printf(out, ", %" PRIu64 " of %" PRIu64 " s",
-			    r->compared.seconds,
-			    r->step == ROW_STEP_SHADOW ? r->release.shadow_s :
-							 r->release.canary_s);
+			    r->comparison.seconds,
+			    r->step == ROW_STEP_SHADOW ? r->rules.shadow_s :
+							 r->rules.canary_s);
 		break;
 	}
 	buf_printf(out, "; version %" PRIu64 " is active\n", active);
@@ -147,8 +148,8 @@ add_comparison(const struct row_rollout_comparison *c, const char *indent,
 		buf_printf(out,
 		    "%stargets: %.1f%% of decisions differ; candidate %" PRIu64
 		    " replicas, current %" PRIu64 "\n",
-		    indent, 100.0 * (double)c->differ / (double)c->targets,
-		    c->then / ticks, c->now / ticks);
+		    indent, 100.0 * (double)c->differing / (double)c->targets,
+		    c->candidate / ticks, c->active / ticks);
 	if (c->circuits != 0)
 		buf_printf(out,
 		    "%scircuits: candidate opens %.1f%% that are currently "
@@ -169,9 +170,9 @@ add_examples(struct value examples, struct buf *out)
 
 		example_read(examples.items[i], &example);
 		buf_printf(out, "  " STR_FMT ": current ", STR_ARG(example.key));
-		show_text(example.now, out);
+		show_text(example.active, out);
 		buf_add_c(out, ", candidate ");
-		show_text(example.then, out);
+		show_text(example.candidate, out);
 		buf_add_byte(out, '\n');
 	}
 }
@@ -193,29 +194,29 @@ add_event(const char *event, int64_t time, struct str by, struct str note,
 static void
 add_history(const struct row_rollout *r, struct buf *out)
 {
-	struct value steps = r->passed;
+	struct value steps = r->completed_steps;
 
-	add_event("started", r->time, r->by, r->note, out);
+	add_event("started", r->time, r->user, r->note, out);
 	for (uint32_t i = 0; steps.tag == VALUE_ARRAY && i < steps.len; i++) {
 		struct row_rollout_step step;
 
 		row_rollout_step_read(steps.items[i], &step);
 		buf_printf(out, "  %s for %" PRIu64 " s",
-		    row_enum_name(ROW_WORDS_step, (int)step.step),
-		    step.compared.seconds);
-		if (step.compared.ticks == 0)
+		    row_enum_name(ROW_ENUM_step, (int)step.step),
+		    step.comparison.seconds);
+		if (step.comparison.ticks == 0)
 			buf_add_c(out, ": no data to compare");
 		if (step.reason.len != 0)
 			buf_printf(out, " stopped: " STR_FMT,
 			    STR_ARG(step.reason));
 		buf_add_byte(out, '\n');
-		add_comparison(&step.compared, "    ", out);
-		if (step.by.len != 0)
-			add_event("  advanced", step.until, step.by,
+		add_comparison(&step.comparison, "    ", out);
+		if (step.user.len != 0)
+			add_event("  advanced", step.until, step.user,
 			    step.note, out);
 	}
-	if (r->course == ROW_STOPPED)
-		add_event("stopped", r->turned, STR(""), STR(""), out);
+	if (r->phase == ROW_STOPPED)
+		add_event("stopped", r->phase_changed, STR(""), STR(""), out);
 }
 
 static enum exit_code
@@ -242,8 +243,8 @@ run_status(const struct call *call)
 		buf_printf(&out, STR_FMT ": version %" PRIu64 ": ",
 		    STR_ARG(region.region), rollout.version);
 		add_phase(&rollout, region.active, &out);
-		add_comparison(&rollout.compared, "  ", &out);
-		add_examples(rollout.compared.examples, &out);
+		add_comparison(&rollout.comparison, "  ", &out);
+		add_examples(rollout.comparison.examples, &out);
 		add_history(&rollout, &out);
 	}
 	if (rows.len == 0)

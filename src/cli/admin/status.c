@@ -20,20 +20,21 @@ struct status_options {
 	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
 	FIELD(active, ANY, REQUIRED, "active bundles") \
 	FIELD(pulls_failed, ANY, OPTIONAL, "bundle and data sources that fail") \
-	FIELD(held, ANY, REQUIRED, "objects with an override") \
-	FIELD(held_more, BOOL, OPTIONAL, "the list of overrides is truncated")
+	FIELD##_AS(overrides, "held", ANY, REQUIRED, "objects with an override") \
+	FIELD##_AS(overrides_truncated, "held_more", BOOL, OPTIONAL, \
+	    "the list of overrides is truncated")
 WIRE_STRUCT(member_status, MEMBER_STATUS)
 #define OVERVIEW(FIELD) \
-	FIELD(needs, ANY, REQUIRED, "alerts, most severe first") \
+	FIELD##_AS(alerts, "needs", ANY, REQUIRED, "alerts, most severe first") \
 	FIELD(more, U64, OPTIONAL, "alerts that are not listed") \
-	FIELD(well_since, I64, OPTIONAL, \
+	FIELD##_AS(healthy_since, "well_since", I64, OPTIONAL, \
 	    "Unix seconds; absent before the first tick") \
-	FIELD(away, U64, OPTIONAL, "members that are down") \
+	FIELD##_AS(members_down, "away", U64, OPTIONAL, "members that are down") \
 	FIELD(agents, U64, REQUIRED, "registered agents") \
 	FIELD(reporting, U64, REQUIRED, "agents that report")
 WIRE_STRUCT(overview, OVERVIEW)
 #define ALERT(FIELD) \
-	FIELD(level, U64, REQUIRED, "0 = critical, 1 = warning") \
+	FIELD##_AS(severity, "level", U64, REQUIRED, "0 = critical, 1 = warning") \
 	FIELD(since, I64, OPTIONAL, "Unix seconds") \
 	FIELD(title, ANY, REQUIRED, "summary") \
 	FIELD(text, ANY, REQUIRED, "details") \
@@ -41,7 +42,7 @@ WIRE_STRUCT(overview, OVERVIEW)
 WIRE_STRUCT(alert, ALERT)
 #define OVERRIDDEN(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
-	FIELD(pin, ANY, OPTIONAL, "targets only")
+	FIELD##_AS(override, "pin", ANY, OPTIONAL, "targets only")
 WIRE_STRUCT(overridden, OVERRIDDEN)
 
 enum { SEVERITY_OVERRIDE = 2 }; /* severity of an operator override */
@@ -62,14 +63,14 @@ add_alerts(const struct overview *overview, struct buf *out)
 {
 	uint64_t n = overview->more;
 
-	for (uint32_t i = 0; i < overview->needs.len; i++) {
+	for (uint32_t i = 0; i < overview->alerts.len; i++) {
 		struct alert alert;
 
-		alert_read(overview->needs.items[i], &alert);
-		if (alert.level == SEVERITY_OVERRIDE)
+		alert_read(overview->alerts.items[i], &alert);
+		if (alert.severity == SEVERITY_OVERRIDE)
 			continue;
 		n++;
-		buf_add_c(out, alert.level == 0 ? "! " : "? ");
+		buf_add_c(out, alert.severity == 0 ? "! " : "? ");
 		show_text(alert.title, out);
 		if (alert.since != 0) {
 			buf_add_c(out, ", since ");
@@ -82,7 +83,7 @@ add_alerts(const struct overview *overview, struct buf *out)
 	if (overview->more != 0)
 		buf_printf(out, "and %" PRIu64 " more; see regent top\n",
 		    overview->more);
-	if (n == 0 && overview->away != 0) { /* down too briefly to raise an alert */
+	if (n == 0 && overview->members_down != 0) { /* down too briefly to raise an alert */
 		n++;
 		buf_add_c(out,
 		    "? A controller is unreachable\n    regent cluster status\n");
@@ -110,20 +111,20 @@ add_source_errors(struct value failed, struct buf *out)
 static void
 add_overrides(const struct member_status *status, struct buf *out)
 {
-	for (uint32_t i = 0; i < status->held.len; i++) {
+	for (uint32_t i = 0; i < status->overrides.len; i++) {
 		struct overridden object;
 
-		overridden_read(status->held.items[i], &object);
+		overridden_read(status->overrides.items[i], &object);
 		buf_add_c(out, "= ");
-		override_line(status->held.items[i], out);
+		override_line(status->overrides.items[i], out);
 		buf_printf(out, "    regent %s " STR_FMT "\n",
-		    value_defined(object.pin) ? "target resume" :
+		    value_defined(object.override) ? "target resume" :
 						 "circuit release",
 		    STR_ARG(object.key));
 	}
-	if (status->held_more)
+	if (status->overrides_truncated)
 		buf_printf(out, "  showing the first %u overrides; see regent "
-		    "target list and regent circuit list\n", status->held.len);
+		    "target list and regent circuit list\n", status->overrides.len);
 }
 
 static void
@@ -161,9 +162,9 @@ add_overall_status(const struct overview *overview, uint64_t n, bool has_bundle,
 {
 	if (n != 0) {
 		buf_add_c(out, "Degraded: ");
-	} else if (overview->well_since != 0) {
+	} else if (overview->healthy_since != 0) {
 		buf_add_c(out, "Healthy since ");
-		show_time(value_int(overview->well_since * NS_PER_S), out);
+		show_time(value_int(overview->healthy_since * NS_PER_S), out);
 		buf_add_c(out, ": ");
 	} else {
 		buf_add_c(out,

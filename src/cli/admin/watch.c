@@ -70,10 +70,10 @@ write_summary(const struct change *change, struct buf *out)
 		buf_printf(out, "%" PRIu64 " replicas", target.desired);
 	} else if (str_eq_c(change->kind, "circuit")) {
 		row_circuit_read(change->value, &circuit);
-		buf_add_c(out, row_enum_name(ROW_WORDS_state, (int)circuit.state));
+		buf_add_c(out, row_enum_name(ROW_ENUM_state, (int)circuit.state));
 		if (circuit.mode != ROW_AUTO)
 			buf_printf(out, ", %s",
-			    row_enum_name(ROW_WORDS_mode, (int)circuit.mode));
+			    row_enum_name(ROW_ENUM_mode, (int)circuit.mode));
 	} else if (str_eq_c(change->kind, "bundle")) {
 		row_active_read(change->value, &active);
 		buf_printf(out, "version %" PRIu64 " active", active.version);

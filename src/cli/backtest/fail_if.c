@@ -190,14 +190,14 @@ fail_if_evaluate_report(const char *condition, const struct replay_report *repor
     bool *ret, struct diag *diag)
 {
 	const struct replay_figure figures[] = {
-#define X(name, help) { #name, report->would.name, report->was.name },
+#define X(name, help) { #name, report->candidate.name, report->baseline.name },
 		REPLAY_TOTALS(X)
 #undef X
 	};
 	/* The last figure counts circuit openings and is available only if
 	 * circuits were replayed. */
 	size_t n = ARRAY_LEN(figures) -
-	    (isnan(report->would.circuits_opened) ? 1 : 0);
+	    (isnan(report->candidate.circuits_opened) ? 1 : 0);
 
 	return fail_if_evaluate(condition, figures, n, ret, diag);
 }

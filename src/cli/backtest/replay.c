@@ -371,8 +371,8 @@ build_report(const struct replay_job *job)
 		.from_s = job->from_s,
 		.to_s = job->to_s };
 
-	report.was.circuits_opened = (double)report.known.opened;
-	report.would.circuits_opened = replays_circuits(job) ?
+	report.baseline.circuits_opened = (double)report.known.opened;
+	report.candidate.circuits_opened = replays_circuits(job) ?
 	    (double)report.known.would_open :
 	    NAN;
 	report.targets = all_targets(job, &report.n_targets);
@@ -380,8 +380,8 @@ build_report(const struct replay_job *job)
 		const struct backtest_target *target = &report.targets[i];
 
 #define X(name, help) \
-	report.was.name += target->recorded.stats.name; \
-	report.would.name += target->candidate.stats.name;
+	report.baseline.name += target->recorded.stats.name; \
+	report.candidate.name += target->candidate.stats.name;
 		BACKTEST_STATS(X)
 #undef X
 	}
@@ -421,7 +421,7 @@ replay_policy(const struct call *call)
 {
 	const struct replay_options *options = call->options;
 	const struct replay_report empty = {
-		.would.circuits_opened = options->target != NULL ||
+		.candidate.circuits_opened = options->target != NULL ||
 			options->since_ns > BLOCK_FINE_RETENTION_S * NS_PER_S ?
 		    NAN :
 		    0

@@ -75,7 +75,7 @@ struct replay_report {
 	const struct backtest_target *targets;
 	size_t n_targets;
 	struct backtest_coverage known;
-	struct replay_totals was, would;
+	struct replay_totals baseline, candidate;
 	int64_t from_s, to_s; /* the requested period */
 	unsigned period_s;
 };

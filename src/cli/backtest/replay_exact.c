@@ -287,7 +287,7 @@ read_decision(struct value row, struct row_decision *ret)
 
 	row_history_entry_read(row, &entry);
 	row_decision_read(entry.decision, ret);
-	return value_defined(entry.tape);
+	return value_defined(entry.recorded_inputs);
 }
 
 /* Replays the decisions for which another member returned a recording. Error
@@ -302,7 +302,8 @@ on_recordings_page(void *data, const struct client_response *response)
 		struct row_history_entry recorded, wanted;
 
 		row_history_entry_read(response->result.items[i], &recorded);
-		for (size_t k = 0; value_defined(recorded.tape) && k < batch->n;
+		for (size_t k = 0;
+		     value_defined(recorded.recorded_inputs) && k < batch->n;
 		     k++) {
 			if (batch->found[k])
 				continue;

@@ -106,8 +106,8 @@ replay_value(struct arena *arena, const struct replay_report *report)
 	return wire_object(arena,
 	    (struct wire_field[]){ { "policy", value_string_c(report->policy) },
 		{ "region", value_string_c(report->region) },
-		{ "was", totals_value(arena, &report->was) },
-		{ "would_be", totals_value(arena, &report->would) },
+		{ "was", totals_value(arena, &report->baseline) },
+		{ "would_be", totals_value(arena, &report->candidate) },
 		{ "signals", coverage_value(arena, report) },
 		{ "targets", value_array(rows, report->n_targets) },
 		{ NULL, VALUE_UNDEF } });
@@ -213,8 +213,8 @@ write_totals(struct arena *arena, const struct replay_report *report,
 #define X(name, help) \
 	wire_object(arena, \
 	    (struct wire_field[]){ { "name", value_string_c(#name) }, \
-		{ "was", total_value(arena, report->was.name) }, \
-		{ "would_be", total_value(arena, report->would.name) }, \
+		{ "was", total_value(arena, report->baseline.name) }, \
+		{ "would_be", total_value(arena, report->candidate.name) }, \
 		{ NULL, VALUE_UNDEF } }),
 		REPLAY_TOTALS(X)
 #undef X
@@ -245,7 +245,7 @@ write_coverage(const struct replay_report *report, struct buf *out)
 	buf_printf(out,
 	    ".\nNot replayed: %snamed gauges, overrides and scale-in freezes "
 	    "by open circuits.\n",
-	    isnan(report->would.circuits_opened) ? "circuits, " : "");
+	    isnan(report->candidate.circuits_opened) ? "circuits, " : "");
 }
 
 void

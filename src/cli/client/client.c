@@ -187,10 +187,10 @@ client_handshake(struct client *client, int64_t deadline)
 	buf_clear(&client->pending_error);
 	buf_fini(&bytes);
 	code = client_receive(client, deadline, &message);
-	if (code == EXIT_OK && message.type == WIRE_ANSWER) { /* rejected */
-		struct wire_answer fields;
+	if (code == EXIT_OK && message.type == WIRE_RESPONSE) { /* rejected */
+		struct wire_response fields;
 
-		wire_answer_read(message.fields, &fields);
+		wire_response_read(message.fields, &fields);
 		code = client_fail(client, EXIT_REFUSED, STR_FMT,
 		    STR_ARG(fields.text));
 	}
@@ -437,7 +437,7 @@ client_receive_response(struct client *client, bool wait,
 	int64_t deadline = wait ? 0 : clock_mono_ns() + client->timeout_ns +
 	    NS_PER_S;
 	struct wire_message message;
-	struct wire_answer fields;
+	struct wire_response fields;
 	enum exit_code code;
 	bool has_age;
 
@@ -445,8 +445,8 @@ client_receive_response(struct client *client, bool wait,
 		code = client_receive(client, deadline, &message);
 		if (code != EXIT_OK)
 			return code;
-		wire_answer_read(message.fields, &fields);
-	} while (message.type != WIRE_ANSWER || fields.id != client->id);
+		wire_response_read(message.fields, &fields);
+	} while (message.type != WIRE_RESPONSE || fields.id != client->id);
 	ret->code = err_from_name(arena_strndup(client->arena, fields.code.p,
 	    fields.code.len));
 	ret->text = sanitize(client->arena, fields.text);

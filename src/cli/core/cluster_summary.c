@@ -6,7 +6,8 @@
 #define COUNTS(FIELD) \
 	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
 	FIELD(members, U64, OPTIONAL, "number of members") \
-	FIELD(away, U64, OPTIONAL, "number of members that are down") \
+	FIELD##_AS(members_down, "away", U64, OPTIONAL, \
+	    "number of members that are down") \
 	FIELD(agents, U64, OPTIONAL, "number of registered agents") \
 	FIELD(reporting, U64, OPTIONAL, "number of agents that report")
 WIRE_STRUCT(counts, COUNTS)
@@ -22,7 +23,7 @@ cluster_summary_write(struct value overview, struct buf *out)
 	else
 		buf_printf(out, "leader %" PRIu64, counts.leader);
 	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " members up",
-	    counts.members - MIN(counts.away, counts.members), counts.members);
+	    counts.members - MIN(counts.members_down, counts.members), counts.members);
 	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting",
 	    counts.reporting, counts.agents);
 }

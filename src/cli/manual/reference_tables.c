@@ -275,12 +275,12 @@ static const struct entry source_signals[] = {
 	{ key, TYPE_##type, NEED_##need, description },
 static const struct entry hook[] = { WIRE_SCALE(FIELD) };
 static const struct entry observer[] = { WIRE_COUNTED(FIELD) };
-static const struct entry sources[] = { SOURCE_KEYS_SOURCES(FIELD) };
-static const struct entry source_statsd[] = { SOURCE_KEYS_STATSD(FIELD) };
-static const struct entry source_scrape[] = { SOURCE_KEYS_SCRAPE(FIELD) };
-static const struct entry source_push[] = { SOURCE_KEYS_PUSH(FIELD) };
-static const struct entry source_group[] = { SOURCE_KEYS_GROUP(FIELD) };
-static const struct entry source_rule[] = { SOURCE_KEYS_RULE(FIELD) };
+static const struct entry sources[] = { COLLECTOR_KEYS_TOP(FIELD) };
+static const struct entry source_statsd[] = { COLLECTOR_KEYS_STATSD(FIELD) };
+static const struct entry source_scrape[] = { COLLECTOR_KEYS_SCRAPE(FIELD) };
+static const struct entry source_push[] = { COLLECTOR_KEYS_PUSH(FIELD) };
+static const struct entry source_group[] = { COLLECTOR_KEYS_GROUP(FIELD) };
+static const struct entry source_rule[] = { COLLECTOR_KEYS_RULE(FIELD) };
 #undef FIELD
 #undef FIELD_AS
 

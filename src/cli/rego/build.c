@@ -174,7 +174,7 @@ read_files(struct builder *b)
 /* Reads one bundle. A single bundle keeps its paths; with several, each gets
  * its own prefix. */
 static MUST_CHECK enum err
-read_bundle(struct builder *b, const char *path, bool alone,
+read_bundle(struct builder *b, const char *path, bool standalone,
     const struct bundle_options *opts)
 {
 	const char *prefix = "";
@@ -192,7 +192,7 @@ read_bundle(struct builder *b, const char *path, bool alone,
 		return err_set(&b->diag, ERR_REFUSED,
 		    "load error: bundle %s: %s", path, text);
 	}
-	if (!alone &&
+	if (!standalone &&
 	    bundle_assign_prefix(b->arena, &b->places, path, &prefix,
 		&b->diag) != OK)
 		return ERR_REFUSED;

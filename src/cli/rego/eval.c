@@ -14,7 +14,7 @@ struct eval_options {
 	const char *package;
 	struct option_list imports;
 	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
-	    show_errors, strict, metrics, instrument, dump_ir, dump_code, why,
+	    show_errors, strict, metrics, instrument, dump_ir, dump_code, explain_why,
 	    partial, shallow, nondeterministic;
 	struct option_list unknowns, no_inline;
 	unsigned format, target, explain;
@@ -132,7 +132,7 @@ static const struct option eval_table[] = {
 	    "Evaluate nondeterministic built-ins (time, random numbers, "
 	    "http.send) during partial evaluation",
 	    NULL },
-	{ "why", 0, OPTION_FLAG, AT(why), NULL,
+	{ "why", 0, OPTION_FLAG, AT(explain_why), NULL,
 	    "Show which conditions of a rule succeed or fail, with their "
 	    "values, instead of the result",
 	    NULL },
@@ -703,7 +703,7 @@ static enum exit_code
 eval_run(const struct call *call)
 {
 	const struct eval_options *options = call->options;
-	bool analyze = options->dump_ir || options->dump_code || options->why;
+	bool analyze = options->dump_ir || options->dump_code || options->explain_why;
 	struct evaluation ev;
 	enum exit_code code;
 	enum err e;

@@ -390,9 +390,9 @@ open_log(struct executor *x, const struct load *load,
 		}
 	}
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	config->ledger.metrics = metrics_new();
+	config->decision_log.metrics = metrics_new();
 	MUST(uv_loop_init(&x->loop) == 0);
-	MUST(decision_log_new(&x->loop, &config->ledger, &config->log.logger,
+	MUST(decision_log_new(&x->loop, &config->decision_log, &config->log.logger,
 	    &diag) == OK);
 	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
 	    .log = config->log });
@@ -411,7 +411,7 @@ close_log(struct executor *x)
 	decision_log_free(x->config.log.logger);
 	IGNORE_RESULT(uv_run(&x->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&x->loop) == 0);
-	metrics_free(x->config.ledger.metrics);
+	metrics_free(x->config.decision_log.metrics);
 }
 
 static MUST_CHECK enum err

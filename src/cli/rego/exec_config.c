@@ -265,8 +265,8 @@ read_log(struct arena *arena, struct value all, struct exec_config *config,
 	if (opa_config_extract_cache_size(arena, &all, &config->cache_bytes,
 		diag) != OK)
 		return ERR_INVAL;
-	return decision_log_config_read(arena, all, SUPPORTED_KEYS, &config->ledger,
-	    &config->log, diag);
+	return decision_log_config_read(arena, all, SUPPORTED_KEYS,
+	    &config->decision_log, &config->log, diag);
 }
 
 enum err

@@ -10,7 +10,7 @@ struct exec_config {
 	VEC(const char *) names;
 	VEC(const char *) paths;
 	VEC(struct str) archives;
-	struct decision_log_config ledger;
+	struct decision_log_config decision_log;
 	struct opa_log log;
 	size_t cache_bytes; /* http.send cache size; 0 for the default */
 };

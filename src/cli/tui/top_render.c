@@ -15,16 +15,17 @@ enum {
 };
 
 #define OVERVIEW(FIELD) \
-	FIELD(needs, LIST, OPTIONAL, "active alerts") \
+	FIELD##_AS(alerts, "needs", LIST, OPTIONAL, "active alerts") \
 	FIELD(more, U64, OPTIONAL, "alerts that are not listed")
 WIRE_STRUCT(overview, OVERVIEW)
 
 #define ALERT(FIELD) \
-	FIELD(level, I64, REQUIRED, "0 = critical, 1 = warning, 2 = override")
+	FIELD##_AS(severity, "level", I64, REQUIRED, \
+	    "0 = critical, 1 = warning, 2 = override")
 WIRE_STRUCT(alert, ALERT)
 
 #define OVERRIDE(FIELD) \
-	FIELD(by, STR, REQUIRED, "user") \
+	FIELD##_AS(user, "by", STR, REQUIRED, "user") \
 	FIELD(note, STR, OPTIONAL, "reason") \
 	FIELD(until, I64, OPTIONAL, "Unix seconds; 0 if there is no expiry")
 WIRE_STRUCT(override, OVERRIDE)
@@ -153,22 +154,22 @@ add_trend(const struct screen_object *object, struct buf *out)
 void
 screen_write_reason(const struct screen_object *object, struct buf *out)
 {
-	struct override held;
+	struct override override;
 
-	if (!value_defined(object->held)) {
+	if (!value_defined(object->override)) {
 		buf_add_str(out, object->reason);
 		return;
 	}
-	override_read(object->held, &held);
+	override_read(object->override, &override);
 	buf_add_c(out, "override ");
-	if (held.until != 0) {
+	if (override.until != 0) {
 		buf_add_c(out, "until ");
-		screen_write_clock(held.until, out);
+		screen_write_clock(override.until, out);
 		buf_add_byte(out, ' ');
 	}
-	buf_printf(out, "by " STR_FMT, STR_ARG(held.by));
-	if (held.note.len != 0)
-		buf_printf(out, ": " STR_FMT, STR_ARG(held.note));
+	buf_printf(out, "by " STR_FMT, STR_ARG(override.user));
+	if (override.note.len != 0)
+		buf_printf(out, ": " STR_FMT, STR_ARG(override.note));
 }
 
 static void
@@ -183,11 +184,11 @@ end_line(struct buf *out)
 static enum screen_severity
 object_severity(const struct screen_object *object)
 {
-	if (str_eq_c(object->needs, "open") || str_eq_c(object->needs, "stuck"))
+	if (str_eq_c(object->alert, "open") || str_eq_c(object->alert, "stuck"))
 		return SCREEN_CRITICAL;
-	if (value_defined(object->held))
+	if (value_defined(object->override))
 		return SCREEN_OVERRIDE;
-	return object->needs.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
+	return object->alert.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
 }
 
 enum screen_severity
@@ -234,12 +235,12 @@ screen_write_status(struct value response, struct buf *out)
 
 	overview_read(response, &now);
 	n_alerts = now.more;
-	for (uint32_t i = 0; value_defined(now.needs) && i < now.needs.len;
+	for (uint32_t i = 0; value_defined(now.alerts) && i < now.alerts.len;
 	     i++) {
 		struct alert need;
 
-		alert_read(now.needs.items[i], &need);
-		n_alerts += need.level < 2;
+		alert_read(now.alerts.items[i], &need);
+		n_alerts += need.severity < 2;
 	}
 	cluster_summary_write(response, out);
 	buf_printf(out, ", alerts: %" PRIu64, n_alerts);

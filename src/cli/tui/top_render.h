@@ -16,7 +16,8 @@ enum screen_severity {
 #define SCREEN_OBJECT(FIELD) \
 	FIELD(key, STR, REQUIRED, "key of the object") \
 	FIELD(circuit, BOOL, REQUIRED, "true for a circuit, false for a target") \
-	FIELD(needs, STR, REQUIRED, "alert kind, such as open or stuck; may be " \
+	FIELD##_AS(alert, "needs", STR, REQUIRED, \
+	    "alert kind, such as open or stuck; may be " \
 	    "empty") \
 	FIELD(desired, ANY, OPTIONAL, "desired replicas") \
 	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
@@ -25,7 +26,7 @@ enum screen_severity {
 	    "after]") \
 	FIELD(state, STR, OPTIONAL, "a circuit's effective state") \
 	FIELD(signals, ANY, OPTIONAL, "a circuit's error_rate series") \
-	FIELD(held, MAP, OPTIONAL, "operator override") \
+	FIELD##_AS(override, "held", MAP, OPTIONAL, "operator override") \
 	FIELD(reason, STR, OPTIONAL, "reason of the last decision")
 WIRE_STRUCT(screen_object, SCREEN_OBJECT)
 

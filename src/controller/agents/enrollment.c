@@ -36,7 +36,8 @@ struct token_proposal {
 	FIELD(agent, STR, REQUIRED, "agent ID") \
 	FIELD(region, STR, REQUIRED, "region of the agent") \
 	FIELD(request, STR, REQUIRED, "certificate signing request, in PEM") \
-	FIELD(proved, STR, REQUIRED, "signature of the request by the token, " \
+	FIELD##_AS(proof, "proved", STR, REQUIRED, \
+	    "signature of the request by the token, " \
 	    "in hex")
 WIRE_STRUCT(enroll_args, ENROLL_ARGS)
 
@@ -149,7 +150,7 @@ redeem_token(struct request *request)
 			enroll_args.region.len),
 		    arena_strndup(arena, enroll_args.agent.p,
 			enroll_args.agent.len),
-		    enroll_args.request, enroll_args.proved, &diag);
+		    enroll_args.request, enroll_args.proof, &diag);
 	/* A repeated request succeeds without a proposal, so replays cannot
 	 * fill the Raft log. */
 	if (e == OK && str_eq_c(token.used, used) &&

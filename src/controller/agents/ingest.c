@@ -22,20 +22,20 @@ static void
 log_duplicate_scrapes(struct agent_server *server,
     const struct metric_report *report)
 {
-	struct duplicate_scrape twice;
+	struct duplicate_scrape duplicate;
 
 	for (size_t i = 0; i < report->n_buckets; i++) {
 		struct str key = report->buckets[i].key;
 
 		if (report->buckets[i].endpoint.len == 0 ||
 		    !window_store_next_duplicate(windows_store(server->windows),
-			key, &twice))
+			key, &duplicate))
 			continue;
 		log_warn("endpoint is scraped by two agents: key=" STR_FMT
 			 " endpoint=%s agent=%s other_agent=%s effect=%s",
-		    STR_ARG(key), twice.endpoint, twice.agents[0],
-		    twice.agents[1],
-		    twice.certain ?
+		    STR_ARG(key), duplicate.endpoint, duplicate.agents[0],
+		    duplicate.agents[1],
+		    duplicate.certain ?
 			"counted once" :
 			"counted twice if it is one process; let one agent scrape it");
 	}
@@ -125,7 +125,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye &&
 	    !value_defined(msg.observed) && !value_defined(msg.hooks) &&
-	    !value_defined(msg.own)) {
+	    !value_defined(msg.local_breakers)) {
 		arena_free(arena);
 		return;
 	}

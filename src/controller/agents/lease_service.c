@@ -110,7 +110,7 @@ propose(struct lease_service *leases, const struct lease_target *leased,
  * actuation was lost and must be repeated under a new revision. */
 static void
 record_actuation(struct lease_service *leases, struct lease_target *leased,
-    const struct wire_claim *claim)
+    const struct wire_lease_renewal *claim)
 {
 	bool lost = claim->lost;
 	struct arena *arena;
@@ -177,8 +177,8 @@ static void
 respond_id_in_use(struct request *request, bool waits)
 {
 	request_done(request, wire_object(request->arena,
-	    WIRE_FIELDS(leased, .taken = value_bool(true),
-	    .waits = waits ? value_bool(true) : VALUE_UNDEF)), 0);
+	    WIRE_FIELDS(leased, .held_by_duplicate = value_bool(true),
+	    .holder_is_stale = waits ? value_bool(true) : VALUE_UNDEF)), 0);
 }
 
 /* Returns the claims that are still valid, and records their actuations. */
@@ -187,26 +187,26 @@ confirm_all(struct request *request, const struct lessee *lessee,
     struct value list)
 {
 	struct lease_service *leases = request->service;
-	struct value *held = arena_array(request->arena, list.len,
-	    sizeof(*held));
+	struct value *granted = arena_array(request->arena, list.len,
+	    sizeof(*granted));
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct wire_claim claim;
+		struct wire_lease_renewal claim;
 		struct lease_target *leased;
 
-		wire_claim_read(list.items[i], &claim);
+		wire_lease_renewal_read(list.items[i], &claim);
 		leased = lessor_confirm(&leases->lessor, lessee, claim.key,
 		    claim.token, clock_mono_ns());
 		if (leased == NULL)
 			continue;
 		record_actuation(leases, leased, &claim);
-		held[n++] = wire_object(request->arena,
-		    WIRE_FIELDS(held,
+		granted[n++] = wire_object(request->arena,
+		    WIRE_FIELDS(granted_lease,
 		    .key = value_string(claim.key),
 		    .token = wire_u64(request->arena, claim.token)));
 	}
-	return value_array(held, n);
+	return value_array(granted, n);
 }
 
 static void
@@ -233,7 +233,7 @@ run_lease_request(struct request *request)
 		    "request");
 		return;
 	}
-	switch (lessor_claim_id(&leases->lessor, lessee, msg.epoch, msg.sole,
+	switch (lessor_claim_id(&leases->lessor, lessee, msg.epoch, msg.exclusive,
 	    clock_mono_ns())) {
 	case LESSOR_ID_GRANTED:
 		break;

@@ -67,8 +67,8 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
 		return;
 	lessor->term = term;
 	lessor->leading = term != 0;
-	lessor->led_ns = now_ns;
-	lessor->led_wall_ns = wall_ns;
+	lessor->leader_since_ns = now_ns;
+	lessor->leader_since_wall_ns = wall_ns;
 	lessor_fini(lessor);
 	lessor->epoch++;
 	lessor->scanned = 0;
@@ -121,13 +121,13 @@ enum lessor_id
 lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
     bool sole, int64_t now_ns)
 {
-	bool is_free = now_ns - (lessee->epoch == 0 ? lessor->led_ns :
+	bool is_free = now_ns - (lessee->epoch == 0 ? lessor->leader_since_ns :
 	    lessee->last_seen_ns) > LESSOR_ID_MS * NS_PER_MS;
 
 	if (epoch != 0 && epoch != lessee->epoch && !is_free) {
 		if (lessee->epoch != 0)
 			return wait_for_id(lessee, epoch, now_ns);
-		if (!sole && lessee->row.first < lessor->led_wall_ns)
+		if (!sole && lessee->row.first < lessor->leader_since_wall_ns)
 			return LESSOR_ID_UNKNOWN;
 	}
 	if (epoch != lessee->epoch)
@@ -370,7 +370,7 @@ merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
 	target->hold_ms = row->lease.hold_ms;
 	target->hook_ms = row->spec.hook_ms == 0 ? LESSOR_HOOK_MS :
 	    row->spec.hook_ms;
-	target->done = MAX(target->done, row->done.revision);
+	target->done = MAX(target->done, row->last_actuation.revision);
 	arena_free(target->arena);
 	target->arena = arena_new();
 	row_actuator_read(value_copy(target->arena, row->spec.actuator.raw),

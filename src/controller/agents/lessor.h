@@ -36,7 +36,7 @@ enum {
 
 struct lessee { /* an agent that can hold leases */
 	char *agent;
-	int64_t last_seen_ns; /* last request; all times but led_wall_ns are monotonic */
+	int64_t last_seen_ns; /* last request; all times but leader_since_wall_ns are monotonic */
 	uint64_t epoch; /* the process that owns the ID, or 0 */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
@@ -71,7 +71,7 @@ struct lessor {
 	bool leading;
 	uint64_t term; /* in which this member leads, or 0 */
 	int64_t polled_ns, ready_ns; /* last poll, and end of the wait of invariant 3 */
-	int64_t led_ns, led_wall_ns; /* when the leadership last changed */
+	int64_t leader_since_ns, leader_since_wall_ns; /* when the leadership last changed */
 	uint64_t epoch; /* incremented when the leadership changes */
 	uint64_t scans, scanned; /* numbers of the last started and last finished scans */
 	int64_t scanned_ns; /* start of the last scan, or 0 */

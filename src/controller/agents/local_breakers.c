@@ -38,7 +38,7 @@ void
 local_breakers_update(struct agent_registry *registry,
     const struct wire_report *report, int64_t now_ns)
 {
-	struct value list = report->own;
+	struct value list = report->local_breakers;
 	struct str agent = report->agent;
 	struct buf json = { 0 };
 	struct breaker_list *entry;
@@ -47,9 +47,9 @@ local_breakers_update(struct agent_registry *registry,
 	    agent.len > METRIC_KEY_MAX)
 		return; /* the report has no list */
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct wire_own breaker;
+		struct wire_local_breaker breaker;
 
-		wire_own_read(list.items[i], &breaker);
+		wire_local_breaker_read(list.items[i], &breaker);
 		if (!report_covers_key(report, breaker.key))
 			return;
 	}
@@ -102,9 +102,9 @@ local_breakers_get(const struct agent_registry *registry, struct arena *arena,
 		    &list, NULL) != OK)
 			continue;
 		for (uint32_t k = 0; k < list.len; k++) {
-			struct wire_own breaker;
+			struct wire_local_breaker breaker;
 
-			wire_own_read(list.items[k], &breaker);
+			wire_local_breaker_read(list.items[k], &breaker);
 			if (str_eq(breaker.key, key))
 				avec_push(arena, &found, value_object_with(
 				    arena, list.items[k],

@@ -42,13 +42,13 @@ static enum err
 publish_heartbeat(struct agent_server *server, struct arena *arena,
     struct state_view *view, struct diag *diag)
 {
-	struct value regions, was;
+	struct value regions, ancestors;
 	struct value_pair *pairs;
 	uint64_t revision = 0;
 	enum err e = state_regions(view, arena, &regions, diag);
 
 	if (e == OK)
-		e = state_ancestor_clusters(view, arena, &was, diag);
+		e = state_ancestor_clusters(view, arena, &ancestors, diag);
 	if (e != OK)
 		return e;
 	pairs = arena_array(arena, regions.len, sizeof(*pairs));
@@ -72,7 +72,7 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 		.leader_ms = value_int(cluster_leader_contact_ms(
 		    replica_cluster(server->replica))),
 		.time = value_int(clock_wall_ns()),
-		.was = was.len == 0 ? VALUE_UNDEF : was));
+		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors));
 	return OK;
 }
 
@@ -173,9 +173,9 @@ handle_register(struct agent_request *call)
 {
 	struct request *request = request_new(call->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
-	struct wire_enrol msg;
+	struct wire_enroll msg;
 
-	wire_enrol_read(call->message.fields, &msg);
+	wire_enroll_read(call->message.fields, &msg);
 	IGNORE_RESULT(liveness_touch(call->server->registry, msg.agent,
 	    clock_mono_ns()));
 	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
@@ -215,9 +215,9 @@ encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *f
 	    .timeline = wire_u64(call->arena, feed->timeline),
 	    .region = value_string(job->msg.region),
 	    .revision = wire_u64(call->arena, feed->revision),
-	    .whole = value_bool(feed->snapshot),
+	    .snapshot = value_bool(feed->snapshot),
 	    .changes = feed->changes,
-	    .place = feed->cursor), str_from("", 0), &job->response,
+	    .cursor = feed->cursor), str_from("", 0), &job->response,
 	    &error) != OK)
 		log_error("cannot encode response to an agent: error=%s",
 		    error.text);
@@ -233,7 +233,7 @@ catch_up_read(void *data)
 		.region = msg->region,
 		.timeline = msg->timeline,
 		.revision = msg->revision,
-		.cursor = msg->place,
+		.cursor = msg->cursor,
 		.bytes = PART_BYTES,
 	};
 	struct state_feed feed = { .cursor = VALUE_UNDEF,
@@ -296,12 +296,14 @@ on_lease_response(struct request *request, enum err code, const char *text,
 	UNUSED(revision);
 	UNUSED(more);
 	wire_leased_read(code == OK ? result : VALUE_UNDEF, &msg);
-	respond(call, WIRE_LEASED, WIRE_FIELDS(leased,
-	    .code = value_string_c(err_name(code)),
-	    .text = wire_text_c(text),
-	    .leases = msg.leases,
-	    .taken = msg.taken ? value_bool(true) : VALUE_UNDEF,
-	    .waits = msg.waits ? value_bool(true) : VALUE_UNDEF), str_from("", 0));
+	respond(call, WIRE_LEASED,
+	    WIRE_FIELDS(leased, .code = value_string_c(err_name(code)),
+		.text = wire_text_c(text), .leases = msg.leases,
+		.held_by_duplicate = msg.held_by_duplicate ? value_bool(true) :
+							     VALUE_UNDEF,
+		.holder_is_stale = msg.holder_is_stale ? value_bool(true) :
+							 VALUE_UNDEF),
+	    str_from("", 0));
 	request_free(request);
 }
 
@@ -420,7 +422,7 @@ respond_ack(struct agent_request *call, enum err code, bool duplicate_id)
 {
 	respond(call, WIRE_ACKED,
 	    WIRE_FIELDS(acked, .code = value_string_c(err_name(code)),
-		.twin = duplicate_id ? value_bool(true) : VALUE_UNDEF),
+		.duplicate_id = duplicate_id ? value_bool(true) : VALUE_UNDEF),
 	    str_from("", 0));
 }
 
@@ -434,9 +436,9 @@ handle_ack(struct agent_request *call)
 	liveness = liveness_touch(call->server->registry, msg.agent,
 	    clock_mono_ns());
 	liveness->revision = msg.revision;
-	liveness->refused = msg.refused;
+	liveness->refused = msg.rejected_revision;
 	IGNORE_RESULT(snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
-	    STR_ARG(msg.why)));
+	    STR_ARG(msg.reason)));
 	if (liveness->refused != 0)
 		log_warn("agent rejected a revision: agent=" STR_FMT
 			 " revision=%llu error=%s",
@@ -472,7 +474,7 @@ static const struct {
 	enum wire_type type;
 	void (*handle)(struct agent_request *call);
 } handlers[] = {
-	{ WIRE_ENROL, handle_register },
+	{ WIRE_ENROLL, handle_register },
 	{ WIRE_CATCH_UP, handle_catch_up },
 	{ WIRE_FETCH, handle_fetch },
 	{ WIRE_LEASE, handle_lease },

@@ -236,9 +236,9 @@ enum err
 agent_peer_check(const struct agent_peer *peer, struct value fields,
     struct diag *diag)
 {
-	struct wire_claimed claimed;
+	struct wire_agent_identity claimed;
 
-	wire_claimed_read(fields, &claimed);
+	wire_agent_identity_read(fields, &claimed);
 	if (peer->session == 0 || (str_eq_c(claimed.agent, peer->agent) &&
 	    (claimed.region.p == NULL || str_eq_c(claimed.region,
 	    peer->region))))

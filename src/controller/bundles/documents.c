@@ -287,7 +287,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .if_revision = d->if_revision,
 	    .note = d->note,
 	    .from = d->pull == 0 ? value_string_c(d->from) : VALUE_UNDEF,
-	    .pull = d->pull == 0 ? VALUE_UNDEF :
+	    .source_revision = d->pull == 0 ? VALUE_UNDEF :
 		wire_u64(submission->arena, d->pull)));
 	e = replica_submit(submission->service->replica, &command, on_committed,
 	    submission, &diag);
@@ -359,7 +359,8 @@ document_submit(struct bundle_service *service, const struct document *document,
 #define DOCUMENT_ARGS(FIELD) \
 	FIELD(path, STR, OPTIONAL, "document path below data.external") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
-	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
+	    "allow an unknown region") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
 	FIELD(from, STR, OPTIONAL, "origin of the content")
 RPC_ARGS(document_args, DOCUMENT_ARGS)

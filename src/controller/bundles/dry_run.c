@@ -107,7 +107,7 @@ findings_value(const struct findings *findings, struct arena *arena)
 		    .current = value_string_c(findings->listed[i].current),
 		    .candidate = value_string_c(findings->listed[i].candidate)));
 	return wire_object(arena, WIRE_FIELDS(dry_run,
-	    .differs = value_array(rows, findings->n),
+	    .differences = value_array(rows, findings->n),
 	    .more = wire_u64(arena, findings->more),
 	    .evaluated = wire_u64(arena, findings->evaluated),
 	    .skipped = wire_u64(arena, findings->skipped)));

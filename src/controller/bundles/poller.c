@@ -60,7 +60,7 @@ struct source {
 	struct buf body, etag;
 	struct verdict verdict; /* only for bundles */
 	bool present; /* found by the current poll */
-	struct row_pull row; /* valid during the current poll */
+	struct row_polled_source row; /* valid during the current poll */
 };
 
 struct source_poller {
@@ -100,7 +100,7 @@ read_row(const struct source *source, struct arena *arena, struct row_document *
 	    &row, NULL);
 	state_view_close(view);
 	row_document_read(row, ret);
-	return e == OK && ret->pull.revision == source->revision;
+	return e == OK && ret->source.revision == source->revision;
 }
 
 static void
@@ -132,7 +132,7 @@ record_status(const struct source *source, const char *error)
 	command.args = wire_object(arena, ARGS_FIELDS(note_pull,
 	    .region = value_string(row.region),
 	    .path = row_text(row.path),
-	    .pull = wire_u64(arena, source->revision),
+	    .source_revision = wire_u64(arena, source->revision),
 	    .error = error == NULL ? VALUE_UNDEF : value_string_c(line)));
 	if (error != NULL)
 		log_warn("cannot update from source: kind=%s key=%s error=%s",
@@ -308,7 +308,7 @@ submit_bundle(struct source *source, const struct row_document *row)
 	request->args = value_copy(request->arena, wire_object(request->arena,
 	    (struct wire_field[]){
 		{ "region", value_string(row->region) },
-		{ "from", value_string(row->pull.url) },
+		{ "from", value_string(row->source.url) },
 		{ NULL, VALUE_UNDEF } }));
 	request_routing_read(request->args, &request->routing);
 	bundle_push(source->poller->service, request, source->revision);
@@ -400,7 +400,7 @@ build_headers(const struct source *source, const char *url, struct arena *arena,
 static void
 start_download(struct source *source, int64_t now_ns)
 {
-	const struct row_pull *row = &source->row;
+	const struct row_polled_source *row = &source->row;
 	struct source_poller *poller = source->poller;
 	int64_t every = every_ns(source);
 	struct arena *arena = arena_new();
@@ -431,7 +431,7 @@ static struct source *
 get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
     const struct row_document *row)
 {
-	uint64_t revision = row->pull.revision;
+	uint64_t revision = row->source.revision;
 	struct buf key = { 0 };
 	struct source *source;
 
@@ -527,9 +527,9 @@ read_sources(struct source_poller *poller, struct state_view *view,
 			return e;
 		for (uint32_t i = 0; i < rows.len; i++) {
 			row_document_read(rows.items[i], &row);
-			if (row.pull.known)
+			if (row.source.known)
 				get_or_add_source(poller, &kinds[k], &row)->row =
-				    row.pull;
+				    row.source;
 		}
 	}
 	return OK;
@@ -607,7 +607,7 @@ source_list_failures(struct request *request, struct state_view *view,
 		if (row.error.known)
 			items[n++] = wire_object(arena, (struct wire_field[]){
 			    { "region", value_string(row.region) },
-			    { "url", value_string(row.pull.url) },
+			    { "url", value_string(row.source.url) },
 			    { "why", value_string(row.error.text) },
 			    { NULL, VALUE_UNDEF } });
 	}

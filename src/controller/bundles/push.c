@@ -158,7 +158,7 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	if (str_eq_c(region, "*") ||
 	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	if (!push->args.new_region &&
+	if (!push->args.create_region &&
 	    !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR("")))
 		request_add_note(request, "region " STR_FMT " has no target, "
@@ -190,7 +190,7 @@ read_rules(struct state_view *view, const struct row_active *active,
 	if (e == OK) {
 		row_data_read(bundle.data, &data);
 		row_bundle_settings_read(data.regent, &regent);
-		*ret = value_copy(arena, regent.release);
+		*ret = value_copy(arena, regent.rollout_rules);
 	}
 	buf_fini(&archive);
 	return e;
@@ -246,8 +246,10 @@ run_dry_run(struct push *push, const struct bundle *bundle)
 		.region = request->routing.region,
 		.bundle = bundle,
 		.sha256 = push->sha256,
-		.percent = push->args.change == UINT64_MAX ? CHANGE_PERCENT :
-		    (unsigned)MIN(push->args.change, (uint64_t)INT32_MAX),
+		.percent = push->args.max_change_percent == UINT64_MAX ?
+		    CHANGE_PERCENT :
+		    (unsigned)MIN(push->args.max_change_percent,
+			(uint64_t)INT32_MAX),
 		.ms = MIN((request_remaining_ms(request) + 1) / 2,
 		    (unsigned)DRY_RUN_MS_MAX),
 		.queried = push->queried,
@@ -352,7 +354,7 @@ with_findings(const struct push *push, struct value result)
 static bool
 needs_confirmation(const struct push *push)
 {
-	if (!push->args.careful || !value_defined(push->findings))
+	if (!push->args.stop_on_difference || !value_defined(push->findings))
 		return false;
 	request_done(push->request, with_findings(push,
 	    value_object_from(NULL, 0)), 0);
@@ -404,8 +406,8 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .note = wire_text(push->args.note),
 	    .from = wire_text(push->args.from),
 	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE),
-	    .release = push->release,
-	    .pull = push->source_revision == 0 ? VALUE_UNDEF :
+	    .rules = push->release,
+	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
 	if (replica_submit(request->replica, &command, on_committed, push,
 	    &diag) != OK)
@@ -473,7 +475,7 @@ on_version_checked(void *data)
 		.args = wire_object(request->arena, ARGS_FIELDS(start_rollout,
 		    .region = wire_text(request->routing.region),
 		    .version = wire_u64(request->arena, push->args.version),
-		    .release = push->release,
+		    .rules = push->release,
 		    .if_revision = push->args.if_revision,
 		    .note = wire_text(push->args.note))),
 		.principal = request->principal,
@@ -559,7 +561,7 @@ bundle_note_source(struct request *request)
 		    " polls a bundle source: this version stays active until a "
 		    "new one appears at " STR_FMT
 		    "; stop polling with `regent bundle source set --stop`",
-		    STR_ARG(region), STR_ARG(pull.pull.url));
+		    STR_ARG(region), STR_ARG(pull.source.url));
 	}
 	state_view_close(view);
 }

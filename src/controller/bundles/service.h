@@ -30,10 +30,13 @@ void bundle_note_source(struct request *request);
 #define PUSH_ARGS(FIELD) \
 	FIELD(version, U64, OPTIONAL, "bundle version") \
 	FIELD(activate, ANY, OPTIONAL, "false stores without activating") \
-	FIELD(careful, BOOL, OPTIONAL, "stop if the dry run differs") \
+	FIELD##_AS(stop_on_difference, "careful", BOOL, OPTIONAL, \
+	    "stop if the dry run differs") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
-	FIELD(change, U64, NO_DEFAULT, "tolerated change, in percent") \
-	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD##_AS(max_change_percent, "change", U64, NO_DEFAULT, \
+	    "tolerated change, in percent") \
+	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
+	    "allow an unknown region") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
 	FIELD(from, STR, OPTIONAL, "origin of the content")

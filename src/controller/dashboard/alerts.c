@@ -237,7 +237,7 @@ add_override_notice(struct alert_list *alerts, struct value row)
 		return;
 	name = arena_strndup(arena, alert.key.p, alert.key.len);
 	name = short_name(str_from_c(name));
-	override = circuit.mode == ROW_AUTO ? &target.hold : &circuit.hold;
+	override = circuit.mode == ROW_AUTO ? &target.override : &circuit.override;
 	if (circuit.mode != ROW_AUTO)
 		alert.title = arena_printf(arena, "%s is forced %s", name,
 		    circuit.mode == ROW_FORCED_OPEN ? "open" : "closed");
@@ -246,7 +246,7 @@ add_override_notice(struct alert_list *alerts, struct value row)
 		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
 		    (unsigned long long)target.desired);
 	alert.text = arena_printf(arena, "By " STR_FMT "%s" STR_FMT,
-	    STR_ARG(override->by), override->note.len == 0 ? "" : ": ",
+	    STR_ARG(override->user), override->note.len == 0 ? "" : ": ",
 	    STR_ARG(override->note));
 	alert.since_s = override->time / NS_PER_S;
 	alert.until_s = override->until == INT64_MAX ?
@@ -295,21 +295,21 @@ add_stopped_rollout(struct alert_list *alerts, const struct row_active *active)
 	struct arena *arena = alerts->ctx->arena;
 	const struct row_rollout *rollout = &active->rollout;
 
-	if (!rollout->known || rollout->course != ROW_STOPPED ||
-	    rollout->taken_back ||
+	if (!rollout->known || rollout->phase != ROW_STOPPED ||
+	    rollout->aborted ||
 	    !region_filter_allows(&alerts->ctx->filter, active->region))
 		return;
 	alert_add(alerts,
 	    &(struct alert){ .severity = 1,
 		.status = "stuck",
 		.region = active->region,
-		.since_s = rollout->turned / NS_PER_S,
+		.since_s = rollout->phase_changed / NS_PER_S,
 		.title = arena_printf(arena,
 		    "The rollout of version %llu in " STR_FMT " has stopped",
 		    (unsigned long long)rollout->version,
 		    STR_ARG(active->region)),
 		.text = arena_printf(arena, "At %s: " STR_FMT,
-		    row_enum_name(ROW_WORDS_step, (int)rollout->step),
+		    row_enum_name(ROW_ENUM_step, (int)rollout->step),
 		    STR_ARG(rollout->reason)),
 		.command = arena_printf(arena,
 		    "regent rollout status --region " STR_FMT,

@@ -62,10 +62,10 @@ annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 		{ "kind", value_string_c(annotations[i].kind) },
 		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
 		{ "region", value_string(region_from_key(row->key)) },
-		{ "by", row_text(row->by) }, { "text", row_text(row->note) },
+		{ "by", row_text(row->user) }, { "text", row_text(row->note) },
 		{ "short",
 		    value_string_c(short_text(arena, row->key,
-			annotations[i].label, row->asked)) },
+			annotations[i].label, row->args)) },
 		{ NULL, VALUE_UNDEF } });
 }
 

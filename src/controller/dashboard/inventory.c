@@ -23,7 +23,7 @@ version_value(struct arena *arena, struct value row)
 	return wire_object(arena, (struct wire_field[]){
 	    { "version", wire_u64(arena, version.version) },
 	    { "time", value_int(version.time / NS_PER_S) },
-	    { "by", row_text(version.by) },
+	    { "by", row_text(version.user) },
 	    { "note", row_text(version.note) },
 	    { "from", row_text(version.from) },
 	    { "size", wire_u64(arena, version.size) },

@@ -133,7 +133,8 @@ call_finish(struct api_call *view)
 
 #define EXPLANATION(FIELD) \
 	FIELD(now, ANY, OPTIONAL, "evaluation for the current moment") \
-	FIELD(why, ANY, OPTIONAL, "a circuit's explanation lines, or a " \
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
+	    "a circuit's explanation lines, or a " \
 	    "target's rules")
 WIRE_STRUCT(explanation, EXPLANATION)
 
@@ -155,7 +156,7 @@ redact_policies(struct arena *arena, struct value result)
 	if (value_defined(parsed.now))
 		ret = value_object_with(arena, ret, value_string_c("now"),
 		    wire_select_fields(arena, parsed.now, now_parts,
-			ARRAY_LEN(now_parts) - (now.why.tag != VALUE_ARRAY)));
+			ARRAY_LEN(now_parts) - (now.explanation.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_why_not"),
 	    value_string_c("viewing rules requires a role, or "
 	    "anonymous-data-api: true for local clients"));
@@ -351,7 +352,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 
 	if (!viewer->rbac_enforced)
 		return value_object_with(arena, roles, value_string_c("*"),
-		    row_enum_value(ROW_WORDS_role,
+		    row_enum_value(ROW_ENUM_role,
 		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
 		return roles;
@@ -359,7 +360,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		NULL) == OK &&
 	    least != STATE_NO_ROLE)
 		roles = value_object_with(arena, roles, value_string_c("*"),
-		    row_enum_value(ROW_WORDS_role, least));
+		    row_enum_value(ROW_ENUM_role, least));
 	if (state_regions(view, arena, &names, NULL) != OK)
 		names = value_array(NULL, 0);
 	for (uint32_t i = 0; i < names.len; i++)
@@ -367,7 +368,7 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		    value_str(names.items[i]), &role, NULL) == OK &&
 		    role > least)
 			roles = value_object_with(arena, roles, names.items[i],
-			    row_enum_value(ROW_WORDS_role, role));
+			    row_enum_value(ROW_ENUM_role, role));
 	state_view_close(view);
 	return roles;
 }

@@ -121,7 +121,7 @@ decision_value(struct arena *arena, const struct row_decision *row)
 	    { "after", row->desired != UINT64_MAX ?
 		wire_u64(arena, row->desired) :
 		!breaker.known || breaker.raw.len == 0 ? VALUE_UNDEF :
-		row_enum_value(ROW_WORDS_state, (int)breaker.state) },
+		row_enum_value(ROW_ENUM_state, (int)breaker.state) },
 	    { "reason", row_text(row->reason) },
 	    { NULL, VALUE_UNDEF } });
 }

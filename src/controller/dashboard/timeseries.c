@@ -61,7 +61,7 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 	row_status_read(row.status, &status);
 	if (kind == ROW_CIRCUIT)
 		return (struct status_step){ .tick_s = row.tick / NS_PER_S,
-			.guard = "", .state = row_enum_parse(ROW_WORDS_state,
+			.guard = "", .state = row_enum_parse(ROW_ENUM_state,
 			status.state, &state) ? (enum row_state)state :
 			breaker.state };
 	if (!value_to_int64(row.proposed, &proposed))
@@ -206,7 +206,7 @@ override_value(struct arena *arena, const struct row_override *override)
 {
 	return !override->known ? VALUE_UNDEF : wire_object(arena,
 	    (struct wire_field[]){
-	    { "by", row_text(override->by) },
+	    { "by", row_text(override->user) },
 	    { "note", row_text(override->note) },
 	    { "until", time_value(override->until == INT64_MAX ? 0 :
 		override->until / NS_PER_S) },
@@ -245,11 +245,11 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 			wire_u64(arena, target.spec.max) },
 		{ "held",
 		    override_value(arena,
-			is_circuit ? &circuit.hold : &target.hold) },
+			is_circuit ? &circuit.override : &target.override) },
 		{ "guard", row_text(str_from_c(step->guard)) },
 		{ "state",
 		    is_circuit ?
-			row_enum_value(ROW_WORDS_state, (int)step->state) :
+			row_enum_value(ROW_ENUM_state, (int)step->state) :
 			VALUE_UNDEF },
 		{ "reason",
 		    row_text(is_circuit ? circuit.reason : target.reason) },

@@ -72,7 +72,7 @@ finish_row(struct arena *arena, const struct checkpoint_region *region,
 	    .region = value_string_c(region->name), .tick = value_int(tick_ns),
 	    .version = value_number_from_u64(arena, region->version),
 	    .external = row_text(str_from_c(region->external)),
-	    .whole = full ? value_bool(true) : VALUE_UNDEF,
+	    .full = full ? value_bool(true) : VALUE_UNDEF,
 	    .observed = value_object_from(arena_memdup(arena, builder->observed,
 					      builder->n *
 						  sizeof(*builder->observed)),

@@ -50,10 +50,10 @@ cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
 }
 
 bool
-cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
     int64_t now_ns)
 {
-	budget->spent_ns += took_ns;
+	budget->spent_ns += elapsed_ns;
 	budget->n++;
 	if (budget->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS +
 	    budget->n * OBJECT_ALLOWANCE_US * NS_PER_US)

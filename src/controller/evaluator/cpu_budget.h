@@ -22,7 +22,7 @@ bool cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
     int64_t now_ns);
 /* Charges an object's CPU time. Returns true if the budget is now exhausted for
  * this tick. */
-bool cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
+bool cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
     int64_t now_ns);
 
 /* Frees the resume keys. */

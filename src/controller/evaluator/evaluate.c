@@ -177,7 +177,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	struct pipeline_tick *tick = &walk->tick;
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT :
 							    ROW_TARGET;
-	struct tick_outcome outcome = { .key = key, .tape = VALUE_UNDEF };
+	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
 
 	rollout_begin(rollout, kind, row, key, tick);
 	outcome.package = package_path(job, tick->active.policy);
@@ -197,12 +197,12 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	}
 	rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
 	if (job->records_inputs && value_defined(outcome.result.row) &&
-	    !outcome.result.quiet)
-		outcome.tape = pipeline_record(tick,
+	    !outcome.result.memory_only)
+		outcome.recorded_inputs = pipeline_record(tick,
 		    windows_store(job->evaluator->windows), kind, row,
 		    &outcome.observed, arena);
 	windows_unlock(job->evaluator->windows);
-	outcome.tape = value_copy(job->arena, outcome.tape);
+	outcome.recorded_inputs = value_copy(job->arena, outcome.recorded_inputs);
 	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome),
 	    job->arena);
 	avec_push(job->arena, &job->outcomes, outcome);
@@ -228,7 +228,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	decide_one(walk, &region->rollout, row, key, arena);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns += spent_ns;
-	region->recorded |= value_defined(vec_last(&job->outcomes).tape);
+	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
 	if (single || !cpu_budget_charge(budget, key, spent_ns, clock_mono_ns()) ||
 	    region->slow_logged)
 		return;

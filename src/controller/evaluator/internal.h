@@ -14,7 +14,7 @@ struct tick_outcome {
 	bool summed;
 	struct pipeline_observed observed; /* only for targets */
 	struct pipeline_result result;
-	struct value tape; /* the recorded inputs, or undefined */
+	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
 
 struct region_usage { /* the CPU time of one region in a tick */
@@ -29,7 +29,7 @@ struct tick_job {
 	enum tick_kind kind;
 	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
 	int64_t newest_ns; /* latest tick of any row */
-	int64_t began_ns; /* monotonic */
+	int64_t started_ns; /* monotonic */
 	struct arena *arena;
 	struct value queried; /* Prometheus results, in `arena` */
 	VEC(struct tick_outcome) outcomes;

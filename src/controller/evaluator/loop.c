@@ -63,7 +63,7 @@ job_done(void *data)
 		    tick_names[job->kind], NULL, 1);
 		metric_time(evaluator->rt->metrics, METRIC_TICK_TIME,
 		    tick_names[job->kind], NULL,
-		    clock_mono_ns() - job->began_ns);
+		    clock_mono_ns() - job->started_ns);
 		for (i = 0; i < job->outcomes.n; i++)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
 		for (i = 0; i < job->skipped.n; i++) {
@@ -94,7 +94,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 
 	job->evaluator = evaluator;
 	job->number = ++evaluator->n_jobs;
-	job->began_ns = clock_mono_ns();
+	job->started_ns = clock_mono_ns();
 	job->watch = step->action == SCHEDULER_SUBSCRIBE;
 	job->kind = job->watch ? TICK_TARGETS : step->kind;
 	job->tick_ns = step->tick_ns;

@@ -17,11 +17,11 @@ log_result(struct tick_job *job, const struct tick_outcome *outcome)
 
 	if (value_defined(result->row))
 		return ROW_REWRITE(arena, result->row, proposed_decision, .input = VALUE_NIL,
-		    .memory = VALUE_NIL, .quiet = VALUE_NIL);
+		    .memory = VALUE_NIL, .memory_only = VALUE_NIL);
 	if (job->kind == TICK_CIRCUITS)
 		return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
 		    .circuit = ROW_WRITE(arena, circuit, .state =
-			row_enum_value(ROW_WORDS_state, result->state)));
+			row_enum_value(ROW_ENUM_state, result->state)));
 	trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	for (size_t i = 0; i < result->n_trace; i++)
 		trace[i] = value_string_c(result->trace[i]);
@@ -36,7 +36,7 @@ tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outco
 {
 	const struct pipeline_result *result = &outcome->result;
 
-	if (value_defined(result->row) && !result->quiet)
+	if (value_defined(result->row) && !result->memory_only)
 		return outcome->package.len > 0;
 	return outcome->package.len > 0 &&
 	    job->evaluator->rt->config->log_ticks &&
@@ -159,11 +159,11 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 		log_warn("decisions were rejected: error=%s", result->text);
 	job->committed = job->committed && e == OK && result->code == OK;
 	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &decoded);
-	for (uint32_t i = 0; decoded.stale.tag == VALUE_ARRAY &&
-	    i < decoded.stale.len; i++) {
+	for (uint32_t i = 0; decoded.dropped.tag == VALUE_ARRAY &&
+	    i < decoded.dropped.len; i++) {
 		struct row_dropped_decision stale;
 
-		row_dropped_decision_read(decoded.stale.items[i], &stale);
+		row_dropped_decision_read(decoded.dropped.items[i], &stale);
 		/* A dropped decision must not appear in the decision log. */
 		IGNORE_RESULT(map_put(&job->stale, str_from(arena_strndup(job->arena,
 		    stale.key.p, stale.key.len), stale.key.len), job));
@@ -176,17 +176,18 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 
 static void
 propose_rows(struct tick_job *job, const struct value *rows,
-    const struct value *tapes, size_t n)
+    const struct value *recordings, size_t n)
 {
 	struct state_command command = { .kind = STATE_DECIDE };
-	struct value tape = VALUE_UNDEF;
+	struct value recorded_inputs = VALUE_UNDEF;
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < n; i++)
-		if (tapes[i].tag != VALUE_NULL)
-			tape = value_array(tapes, n);
+		if (recordings[i].tag != VALUE_NULL)
+			recorded_inputs = value_array(recordings, n);
 	command.args = wire_object(job->arena,
-	    ARGS_FIELDS(decide, .rows = value_array(rows, n), .tapes = tape));
+	    ARGS_FIELDS(decide, .rows = value_array(rows, n),
+		.recorded_inputs = recorded_inputs));
 	if (replica_submit(job->evaluator->replica, &command, on_decisions_done,
 		job, &diag) == OK) {
 		job->proposing++;
@@ -203,34 +204,34 @@ propose_all(struct tick_job *job)
 {
 	struct value *rows = arena_array(job->arena, job->outcomes.n,
 	    sizeof(*rows));
-	struct value *tapes = arena_array(job->arena, job->outcomes.n,
-	    sizeof(*tapes));
+	struct value *recordings = arena_array(job->arena, job->outcomes.n,
+	    sizeof(*recordings));
 	struct buf bytes = { 0 };
 	size_t i, n = 0;
 
 	for (i = 0; i < job->outcomes.n; i++) {
 		struct value row = job->outcomes.items[i].result.row;
-		struct value tape = job->outcomes.items[i].tape;
+		struct value recorded_inputs = job->outcomes.items[i].recorded_inputs;
 
 		if (!value_defined(row))
 			continue;
-		if (!value_defined(tape))
-			tape = VALUE_NIL;
+		if (!value_defined(recorded_inputs))
+			recorded_inputs = VALUE_NIL;
 		value_to_msgpack(row, &bytes);
-		value_to_msgpack(tape, &bytes);
+		value_to_msgpack(recorded_inputs, &bytes);
 		if (n > 0 &&
 		    (bytes.len > TICK_ROWS_BYTES || n == STATE_ROWS_MAX)) {
-			propose_rows(job, rows, tapes, n);
+			propose_rows(job, rows, recordings, n);
 			rows += n;
-			tapes += n;
+			recordings += n;
 			n = 0;
 			buf_clear(&bytes);
 		}
-		tapes[n] = tape;
+		recordings[n] = recorded_inputs;
 		rows[n++] = row;
 	}
 	if (n > 0)
-		propose_rows(job, rows, tapes, n);
+		propose_rows(job, rows, recordings, n);
 	buf_fini(&bytes);
 }
 
@@ -303,7 +304,7 @@ propose_checkpoint(struct tick_job *job)
 	for (uint32_t i = 0; i < rows.len; i++) {
 		command.args = wire_object(arena,
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
-			.minutes = value_array(&rows.items[i], 1)));
+			.checkpoints = value_array(&rows.items[i], 1)));
 		if (replica_submit(job->evaluator->replica, &command,
 			on_checkpoint_done, NULL, &diag) != OK)
 			log_debug("cannot store checkpoint: error=%s",

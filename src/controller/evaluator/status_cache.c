@@ -588,7 +588,7 @@ matches(const struct status_object *object, const struct status_query *query,
 	if (terms->n == 0)
 		return true;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
-	    row_enum_name(ROW_WORDS_object, (int)object->kind),
+	    row_enum_name(ROW_ENUM_object, (int)object->kind),
 	    status_alert_name(status_object_alert(object))));
 	for (char *c = text; *c != '\0'; c++)
 		*c = (char)tolower((unsigned char)*c);
@@ -677,7 +677,7 @@ step_value(const struct status_object *object, const struct status_step *step,
 
 	row[0] = value_int(after_s);
 	if (object->kind == ROW_CIRCUIT) {
-		row[1] = row_enum_value(ROW_WORDS_state, (int)step->state);
+		row[1] = row_enum_value(ROW_ENUM_state, (int)step->state);
 		return value_array(row, 2);
 	}
 	row[1] = value_int(step->proposed);

@@ -16,7 +16,7 @@ struct gauge_object {
 	uint64_t last_tick; /* number of the last tick that visited it */
 	double last[GAUGES_MAX]; /* NAN if not exported */
 	char guard[24];
-	int state, machine, mode; /* -1 if not exported */
+	int state, computed_state, mode; /* -1 if not exported */
 };
 
 struct gauge_region {
@@ -73,7 +73,7 @@ get_object(struct tick_metrics *gauges, enum row_object kind, struct str key,
 		object->key = mem_memdup0(key.p, key.len);
 		for (size_t i = 0; i < GAUGES_MAX; i++)
 			object->last[i] = NAN;
-		object->state = object->machine = object->mode = -1;
+		object->state = object->computed_state = object->mode = -1;
 		IGNORE_RESULT(map_put(map, str_from(object->key, key.len), object));
 	}
 	object->last_tick = tick;
@@ -126,12 +126,12 @@ export_state_set(struct tick_metrics *gauges, enum metric_id id,
 
 static void
 export_state(struct tick_metrics *gauges, struct gauge_object *object, int state,
-    int machine, int mode)
+    int computed_state, int mode)
 {
 	export_state_set(gauges, METRIC_CIRCUIT_STATE, object, states,
 	    &object->state, state);
 	export_state_set(gauges, METRIC_CIRCUIT_COMPUTED_STATE, object, states,
-	    &object->machine, machine);
+	    &object->computed_state, computed_state);
 	export_state_set(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
 	    mode);
 }

@@ -20,14 +20,17 @@ enum {
 	FIELD(begin, I64, OPTIONAL, "start, in Unix seconds") \
 	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
 	FIELD(newest, BOOL, OPTIONAL, "newest first") \
-	FIELD(whole, BOOL, OPTIONAL, "include the recorded inputs") \
-	FIELD(taped, BOOL, OPTIONAL, "prefer a member with recordings") \
-	FIELD(minutes, BOOL, OPTIONAL, "include checkpoints") \
+	FIELD##_AS(with_inputs, "whole", BOOL, OPTIONAL, \
+	    "include the recorded inputs") \
+	FIELD##_AS(prefer_recorded, "taped", BOOL, OPTIONAL, \
+	    "prefer a member with recordings") \
+	FIELD##_AS(checkpoints, "minutes", BOOL, OPTIONAL, "include checkpoints") \
 	FIELD(digest, STR, OPTIONAL, "SHA-256 of the blob") \
 	FIELD(version, U64, OPTIONAL, "bundle version") \
 	FIELD(offset, U64, OPTIONAL, "in bytes") \
 	FIELD(width, U64, OPTIONAL, "block width: 10 or 60 seconds") \
-	FIELD(lacks, BOOL, OPTIONAL, "only report the missing seconds")
+	FIELD##_AS(missing_only, "lacks", BOOL, OPTIONAL, \
+	    "only report the missing seconds")
 RPC_ARGS(history_args, HISTORY_ARGS)
 
 struct history_job {
@@ -88,7 +91,7 @@ time_before(struct history *history, uint64_t number)
 
 /* Computes how much of the range is missing, and describes the gaps in a note. */
 static void
-note_gaps(struct history_job *job, struct history *history,
+report_gaps(struct history_job *job, struct history *history,
     const struct history_query *range)
 {
 	const struct history_query query = { .kinds = 1u << HISTORY_GAP,
@@ -119,7 +122,7 @@ note_gaps(struct history_job *job, struct history *history,
 	history_reader_free(reader);
 	job->missing_s = missing_ns / NS_PER_S;
 	/* A client that asks for recordings has already seen the note. */
-	job->request->note = job->args.taped ? NULL : note;
+	job->request->note = job->args.prefer_recorded ? NULL : note;
 }
 
 /* Returns the row for a record, or undefined if its kind was not requested. */
@@ -131,19 +134,19 @@ record_value(struct history_job *job, const struct history_record *record)
 	struct row_history_entry entry;
 
 	if (record->kind != HISTORY_DECISION &&
-	    (record->kind != HISTORY_MINUTE || !job->args.minutes))
+	    (record->kind != HISTORY_MINUTE || !job->args.checkpoints))
 		return VALUE_UNDEF;
 	job->e = value_from_msgpack(arena, record->body,
 	    &msgpack_limits_default, &body, &job->diag);
 	if (job->e != OK)
 		return VALUE_UNDEF;
 	if (record->kind == HISTORY_MINUTE)
-		return ROW_WRITE(arena, history_entry, .minute = body);
+		return ROW_WRITE(arena, history_entry, .checkpoint = body);
 	row_history_entry_read(body, &entry);
-	if (job->args.taped && !value_defined(entry.tape) &&
+	if (job->args.prefer_recorded && !value_defined(entry.recorded_inputs) &&
 	    job->request->routing.cursor.len == 0)
 		job->missing_s += NO_RECORDING_S;
-	return job->args.whole ? body : entry.decision;
+	return job->args.with_inputs ? body : entry.decision;
 }
 
 static void
@@ -167,8 +170,8 @@ list_read(void *data)
 	if (job->e != OK)
 		return;
 	if (request->routing.cursor.len == 0)
-		note_gaps(job, history, &query);
-	if (job->args.lacks && !job->args.taped)
+		report_gaps(job, history, &query);
+	if (job->args.missing_only && !job->args.prefer_recorded)
 		return;
 	reader = history_read(history, &query);
 	while (job->e == OK && rows.n < limit && bytes < PAGE_BYTES &&
@@ -207,7 +210,7 @@ finish(struct history_job *job, net_fn *respond)
 
 	if (job->e != OK && job->missing_s == 0)
 		request_fail_diag(request, &job->diag);
-	else if (job->args.lacks)
+	else if (job->args.missing_only)
 		request_done(request, value_int(job->missing_s), 0);
 	else
 		history_proxy_search(request, job->missing_s, respond,
@@ -407,7 +410,7 @@ blocks_read(void *data)
 		    block_store_missing_s(windows_blocks(get_handlers(request)
 							     ->windows),
 			width_s, job->args.begin, clock_wall_ns() / NS_PER_S);
-	if (job->args.lacks)
+	if (job->args.missing_only)
 		return;
 	position = block_store_read(windows_blocks(get_handlers(request)->windows),
 	    width_s, job->args.begin, position, &job->bytes);

@@ -51,7 +51,8 @@ RPC_ARGS(list_args, LIST_ARGS)
 #define CREATE_ARGS(FIELD) \
 	FIELD(spec, MAP, OPTIONAL, "specification of the object") \
 	FIELD(url, STR, OPTIONAL, "source URL") \
-	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region")
+	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
+	    "allow an unknown region")
 RPC_ARGS(create_args, CREATE_ARGS)
 
 /* Converts a stored row to the form that clients see, in the request's arena. */

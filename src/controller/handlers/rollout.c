@@ -75,7 +75,7 @@ run_rollout_list(struct request *request)
 }
 
 static void
-set_phase(struct request *request, enum row_course to, bool next)
+set_phase(struct request *request, enum row_phase to, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
 
@@ -83,7 +83,7 @@ set_phase(struct request *request, enum row_course to, bool next)
 	    wire_object(request->arena,
 		ARGS_FIELDS(turn_rollout,
 		    .region = wire_text(request->routing.region),
-		    .to = row_enum_value(ROW_WORDS_course, (int)to),
+		    .to = row_enum_value(ROW_ENUM_phase, (int)to),
 		    .next = value_bool(next), .if_revision = args.if_revision,
 		    .note = wire_text(args.note))));
 }

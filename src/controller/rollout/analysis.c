@@ -6,7 +6,7 @@
 #include "storage/state/args.h"
 
 struct shadow_entry { /* of one target */
-	struct pipeline_shadow beside;
+	struct pipeline_shadow shadow;
 	char key[]; /* not NUL-terminated */
 };
 
@@ -69,7 +69,7 @@ static void
 merge_row(struct rollout *rollout, const struct row_rollout *row)
 {
 	struct row_rollout previous = rollout->row;
-	struct row_rollout_comparison *sums = &rollout->row.compared, state;
+	struct row_rollout_comparison *sums = &rollout->row.comparison, state;
 
 	arena_free(rollout->arena);
 	rollout->arena = arena_new();
@@ -78,15 +78,15 @@ merge_row(struct rollout *rollout, const struct row_rollout *row)
 	row_rollout_read(value_copy(rollout->arena, row->raw), &rollout->row);
 	state = *sums;
 	if (previous.activation != row->activation || previous.step != row->step ||
-	    previous.compared.seconds < state.seconds) {
+	    previous.comparison.seconds < state.seconds) {
 		divergence_log_load(&rollout->divergence, &state);
 		return;
 	}
-	*sums = previous.compared;
+	*sums = previous.comparison;
 	sums->first = state.first;
 	sums->examples = state.examples;
 	sums->periods = state.periods;
-	sums->most = state.most;
+	sums->divergences = state.divergences;
 }
 
 void
@@ -120,7 +120,7 @@ get_shadow(struct rollout *rollout, struct str key)
 		IGNORE_RESULT(map_put(&rollout->shadows,
 		    str_from(entry->key, key.len), entry));
 	}
-	return &entry->beside;
+	return &entry->shadow;
 }
 
 void
@@ -148,17 +148,17 @@ rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
 
 static void
 compare_target(struct rollout *rollout, struct value row,
-    const struct pipeline_shadow *beside, uint64_t tick_s)
+    const struct pipeline_shadow *shadow, uint64_t tick_s)
 {
 	const struct pipeline_version_result *current = rollout->canary ?
-	    &beside->candidate_result :
-	    &beside->active_result;
+	    &shadow->candidate_result :
+	    &shadow->active_result;
 	const struct pipeline_version_result *candidate = rollout->canary ?
-	    &beside->active_result :
-	    &beside->candidate_result;
+	    &shadow->active_result :
+	    &shadow->candidate_result;
 	struct row_object_ref ref;
 
-	pipeline_compare(&rollout->row.compared, current, candidate);
+	pipeline_compare(&rollout->row.comparison, current, candidate);
 	row_object_ref_read(row, &ref);
 	if (current->failure == PIPELINE_OK &&
 	    candidate->failure == PIPELINE_OK)
@@ -204,7 +204,7 @@ compare_circuit(struct rollout *rollout, struct value row,
 	other.active = rollout->other;
 	pipeline_circuit(&other, row, arena, &shadow_result);
 	if (sampled)
-		pipeline_compare_circuit(&rollout->row.compared, current,
+		pipeline_compare_circuit(&rollout->row.comparison, current,
 		    candidate);
 	divergence_log_record(&rollout->divergence, ROW_CIRCUIT, circuit.key,
 	    tick_s, current->state != ROW_CLOSED,
@@ -216,13 +216,13 @@ rollout_compare(struct rollout *rollout, enum row_object kind, struct value row,
     const struct pipeline_result *result, struct pipeline_tick *tick,
     struct arena *arena)
 {
-	const struct pipeline_shadow *beside = tick->shadow;
+	const struct pipeline_shadow *shadow = tick->shadow;
 
 	tick->shadow = NULL; /* a repeated evaluation uses only the deciding version */
 	if (rollout->arena == NULL)
 		return;
-	if (beside != NULL && beside->evaluated)
-		compare_target(rollout, row, beside,
+	if (shadow != NULL && shadow->evaluated)
+		compare_target(rollout, row, shadow,
 		    (uint64_t)(tick->tick_ns / NS_PER_S));
 	else if (kind == ROW_CIRCUIT)
 		compare_circuit(rollout, row, result, tick, arena);
@@ -237,7 +237,7 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 {
 	struct value region_value = value_copy(arena, value_string(region));
 	struct value activation = wire_u64(arena, row->activation);
-	struct value step = row_enum_value(ROW_WORDS_step, (int)row->step);
+	struct value step = row_enum_value(ROW_ENUM_step, (int)row->step);
 
 	if (reason != NULL)
 		log_warn("stopping rollout: region=" STR_FMT
@@ -247,13 +247,13 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(note_rollout, .region = region_value,
 			.activation = activation, .step = step,
-			.compared = value_copy(arena,
-			    pipeline_comparison_value(arena, &row->compared)))) };
+			.comparison = value_copy(arena,
+			    pipeline_comparison_value(arena, &row->comparison)))) };
 	ret[1] = (struct state_command){ .kind = STATE_TURN_ROLLOUT,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(turn_rollout, .region = region_value,
 			.activation = activation, .step = step,
-			.to = row_enum_value(ROW_WORDS_course,
+			.to = row_enum_value(ROW_ENUM_phase,
 			    reason != NULL ? ROW_STOPPED : ROW_IN_PROGRESS),
 			.next = value_bool(reason == NULL),
 			.text = reason == NULL ? VALUE_UNDEF :
@@ -281,7 +281,7 @@ rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
     const struct pipeline_tick *tick, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
-	struct row_rollout_comparison *sums = &rollout->row.compared;
+	struct row_rollout_comparison *sums = &rollout->row.comparison;
 	const char *reason;
 	bool over;
 
@@ -295,11 +295,11 @@ rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
 	pipeline_compare_end(sums, tick->period_ns);
 	divergence_log_store(&rollout->divergence,
 	    (uint64_t)(tick->tick_ns / NS_PER_S), rollout->arena, sums);
-	over = rollout->row.course == ROW_IN_PROGRESS &&
+	over = rollout->row.phase == ROW_IN_PROGRESS &&
 	    sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->seconds >= (rollout->row.step == ROW_STEP_SHADOW ?
-				     rollout->row.release.shadow_s :
-				     rollout->row.release.canary_s);
+				     rollout->row.rules.shadow_s :
+				     rollout->row.rules.canary_s);
 	reason = check_canary(rollout);
 	if (reason == NULL)
 		reason = pipeline_check_rollout(policy, &rollout->row,

@@ -111,9 +111,10 @@ load_history(const struct backtest_job *job, struct backtest *candidate)
 			    &msgpack_limits_default, &body, NULL));
 		row_history_entry_read(body, &entry);
 		IGNORE_RESULT(backtest_add_history(candidate,
-			    decision ? entry.decision :
-				       ROW_WRITE(arena, history_entry, .minute = body),
-			    NULL));
+		    decision ?
+			entry.decision :
+			ROW_WRITE(arena, history_entry, .checkpoint = body),
+		    NULL));
 		arena_free(arena);
 	}
 }
@@ -142,7 +143,7 @@ replay_metrics(const struct backtest_job *job, struct backtest *candidate)
 static const char *
 find_stop_reason(const struct backtest_job *job, const struct row_rollout *rollout)
 {
-	const struct row_rollout_comparison *sums = &rollout->compared;
+	const struct row_rollout_comparison *sums = &rollout->comparison;
 
 	if (sums->ticks < ROLLOUT_TICKS_MIN && sums->failed != 0)
 		return arena_printf(job->arena,
@@ -173,12 +174,12 @@ sandbox_main(void *data, struct buf *out)
 	backtest_begin(candidate, job->current);
 	backtest_set_shadow(candidate, job->candidate);
 	replay_metrics(job, candidate);
-	rollout.compared = backtest_comparison(candidate, arena);
-	rollout.compared.first = job->rollout.compared.first;
+	rollout.comparison = backtest_comparison(candidate, arena);
+	rollout.comparison.first = job->rollout.comparison.first;
 	reason = find_stop_reason(job, &rollout);
 	value_to_json(ROW_WRITE(arena, rollout,
-			  .compared = pipeline_comparison_value(arena,
-			      &rollout.compared),
+			  .comparison = pipeline_comparison_value(arena,
+			      &rollout.comparison),
 			  .reason = reason == NULL ? VALUE_UNDEF :
 						     value_string_c(reason)),
 	    JSON_COMPACT, out);
@@ -203,7 +204,7 @@ sample_rows(struct arena *arena, struct value rows, uint64_t n)
 static void
 choose_resolution(struct backtest_job *job, int64_t now_s)
 {
-	uint64_t length_s = job->rollout.release.replay_s;
+	uint64_t length_s = job->rollout.rules.replay_s;
 	uint64_t tens = length_s / WINDOW_INTERVAL_S + 1;
 	uint64_t minutes = length_s / BLOCK_MINUTE_S + 1;
 	uint64_t n = job->targets.len + (uint64_t)job->circuits.len;
@@ -305,7 +306,7 @@ find_rollout(struct backtester *backtester)
 
 			row_active_read(rows.items[i], &active);
 			found = active.rollout.known &&
-			    active.rollout.course == ROW_IN_PROGRESS &&
+			    active.rollout.phase == ROW_IN_PROGRESS &&
 			    active.rollout.step == ROW_STEP_REPLAY;
 			if (found)
 				e = read_region(job, backtester, view,
@@ -342,7 +343,7 @@ start_sandbox(void *data)
 		 " version=%llu span_s=%llu",
 	    STR_ARG(job->region),
 	    (unsigned long long)job->rollout.version,
-	    (unsigned long long)job->rollout.release.replay_s);
+	    (unsigned long long)job->rollout.rules.replay_s);
 	backtester->runs = sandbox_start(&backtester->sandbox, sandbox_main,
 			    backtester->job, REPLAY_MS,
 			    REPLAY_CPU_S + REPLAY_HISTORY_S, &diag) == OK;
@@ -396,7 +397,7 @@ propose(struct backtester *backtester)
 	struct state_command commands[ROLLOUT_COMMANDS_MAX];
 	size_t n;
 
-	rollout.compared = job->result.compared;
+	rollout.comparison = job->result.comparison;
 	n = rollout_build_commands(job->region, &rollout,
 	    reason.len == 0 ?
 		NULL :

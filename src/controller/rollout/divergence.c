@@ -64,11 +64,11 @@ divergence_log_record(struct divergence_log *log, enum row_object kind,
 	if (counts->times++ == 0)
 		counts->first = tick_s;
 	counts->last = tick_s;
-	if (distance(current, candidate) <= distance(counts->now, counts->then))
+	if (distance(current, candidate) <= distance(counts->active, counts->candidate))
 		return;
 	counts->at = tick_s;
-	counts->now = current;
-	counts->then = candidate;
+	counts->active = current;
+	counts->candidate = candidate;
 }
 
 static bool
@@ -112,8 +112,8 @@ top_objects_value(const struct divergence_log *log, struct arena *arena)
 		    .first = wire_u64(arena, best[i]->first),
 		    .last = wire_u64(arena, best[i]->last),
 		    .at = wire_u64(arena, best[i]->at),
-		    .now = wire_u64(arena, best[i]->now),
-		    .then = wire_u64(arena, best[i]->then));
+		    .active = wire_u64(arena, best[i]->active),
+		    .candidate = wire_u64(arena, best[i]->candidate));
 	return value_array(items, n);
 }
 
@@ -203,14 +203,14 @@ divergence_log_store(struct divergence_log *log, uint64_t tick_s,
 	period_add(log, log->tick, downsample(log, tick_s));
 	log->tick = (struct divergence_period){ 0 };
 	compared->periods = periods_value(log, arena);
-	compared->most = top_objects_value(log, arena);
+	compared->divergences = top_objects_value(log, arena);
 }
 
 void
 divergence_log_load(struct divergence_log *log,
     const struct row_rollout_comparison *compared)
 {
-	struct value periods = compared->periods, list = compared->most;
+	struct value periods = compared->periods, list = compared->divergences;
 
 	divergence_log_fini(log);
 	for (uint32_t i = 0; periods.tag == VALUE_ARRAY && i < periods.len &&

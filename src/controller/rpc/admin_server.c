@@ -68,7 +68,7 @@ static const struct net_stream_config admin_stream = {
 static void
 session_send_limit(struct value id, const char *reason, struct buf *bytes)
 {
-	IGNORE_RESULT(wire_encode_fields(WIRE_ANSWER, WIRE_FIELDS(answer,
+	IGNORE_RESULT(wire_encode_fields(WIRE_RESPONSE, WIRE_FIELDS(response,
 	    .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
 	    .text = value_string_c(reason)), STR(""), bytes, NULL));
 }
@@ -84,7 +84,7 @@ session_send(struct session *session, enum wire_type type,
 	if (e != OK)
 		log_error("cannot encode response: user=%s error=%s",
 		    session->principal.name, diag.text);
-	if (e == ERR_LIMIT && type == WIRE_ANSWER) {
+	if (e == ERR_LIMIT && type == WIRE_RESPONSE) {
 		session_send_limit(fields[0].value, diag.text, &bytes);
 		e = OK;
 	}
@@ -118,7 +118,7 @@ respond_to_session(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
 	struct pending_request *pending = request->owner;
-	const struct wire_field *fields = WIRE_FIELDS(answer,
+	const struct wire_field *fields = WIRE_FIELDS(response,
 	    .id = wire_u64(request->arena, pending->id),
 	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
 	    .result = result, .more = more ? value_bool(true) : VALUE_UNDEF,
@@ -126,7 +126,7 @@ respond_to_session(struct request *request, enum err code, const char *text,
 
 	UNUSED(revision);
 	if (pending->session != NULL)
-		session_send(pending->session, WIRE_ANSWER, fields,
+		session_send(pending->session, WIRE_RESPONSE, fields,
 		    request->reply);
 	if (more)
 		return;
@@ -142,7 +142,7 @@ session_reject(struct session *session, const char *reason)
 {
 	log_warn("rejected admin session: address=%s user=%s error=%s",
 	    net_stream_peer(session->stream), session->principal.name, reason);
-	session_send(session, WIRE_ANSWER, WIRE_FIELDS(answer,
+	session_send(session, WIRE_RESPONSE, WIRE_FIELDS(response,
 	    .id = value_int(0),
 	    .code = value_string_c(err_name(ERR_DENIED)),
 	    .text = value_string_c(reason)), STR(""));
@@ -178,7 +178,7 @@ static bool
 session_admit(struct session *session)
 {
 	struct session *oldest = NULL, *own = NULL, *s;
-	unsigned n = 0, n_own = 0;
+	unsigned n = 0, n_user_sessions = 0;
 
 	if (session->admitted)
 		return true;
@@ -190,7 +190,7 @@ session_admit(struct session *session)
 		    !net_stream_is_open(s->stream))
 			continue;
 		n++;
-		n_own += is_own;
+		n_user_sessions += is_own;
 		if (session_activity(s) == SESSION_BUSY)
 			continue;
 		if (oldest == NULL || evicts_before(s, oldest))
@@ -198,13 +198,13 @@ session_admit(struct session *session)
 		if (is_own && (own == NULL || evicts_before(s, own)))
 			own = s;
 	}
-	if (n_own >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
+	if (n_user_sessions >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
 	if (n >= ADMIN_SESSIONS_MAX)
 		log_warn_ratelimited(&session->admin->limit_warning,
 		    "admin session limit reached: total=%u user_sessions=%u "
 		    "user=%s",
-		    n, n_own, session->principal.name);
+		    n, n_user_sessions, session->principal.name);
 	if (n >= ADMIN_SESSIONS_MAX && oldest == NULL) {
 		session_reject(session, "too many admin sessions have pending "
 		    "requests: try again later");

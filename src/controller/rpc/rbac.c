@@ -153,10 +153,10 @@ rbac_authorize(struct request *request, struct diag *diag)
 		return e;
 	return err_set(diag, ERR_DENIED,
 	    "%s requires the role %s in %s; " STR_FMT " %s%s there", command->name,
-	    row_enum_name(ROW_WORDS_role, (int)command->role),
+	    row_enum_name(ROW_ENUM_role, (int)command->role),
 	    describe_region(request->arena, region), STR_ARG(request->principal),
 	    role == STATE_NO_ROLE ? "has no role" : "is ",
-	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_WORDS_role, role));
+	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_ENUM_role, role));
 }
 
 bool
@@ -197,10 +197,10 @@ rbac_highest_role(const struct replica *replica,
 	struct diag diag = { 0 };
 
 	if (principal->owner)
-		return row_enum_name(ROW_WORDS_role, ROW_ADMIN);
+		return row_enum_name(ROW_ENUM_role, ROW_ADMIN);
 	if (lookup_role(replica, str_from_c(principal->name), STR(""), &role,
 		&diag) != OK)
 		log_error("cannot read roles: user=%s error=%s",
 		    principal->name, diag.text);
-	return role == STATE_NO_ROLE ? NULL : row_enum_name(ROW_WORDS_role, role);
+	return role == STATE_NO_ROLE ? NULL : row_enum_name(ROW_ENUM_role, role);
 }

@@ -107,7 +107,7 @@ typo_check_region(struct request *request, struct str region,
 
 /* Adds a note if no registered agent can actuate the target. */
 static void
-note_actuator(struct request *request, struct state_view *view,
+check_actuator(struct request *request, struct state_view *view,
     struct str region, const struct row_actuator *actuator)
 {
 	const struct state_list_query query = { .region = region,
@@ -150,7 +150,7 @@ note_actuator(struct request *request, struct state_view *view,
 
 /* Adds a note for the first unknown circuit in depends_on. */
 static void
-note_circuits(struct request *request, struct state_view *view,
+check_circuits(struct request *request, struct state_view *view,
     struct value keys)
 {
 	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len; i++) {
@@ -169,7 +169,7 @@ note_circuits(struct request *request, struct state_view *view,
 /* Adds a note if a new object makes a short name ambiguous. Applications may
  * use any unique suffix of a key. */
 static void
-note_ambiguous_name(struct request *request, struct state_view *view,
+check_ambiguous_name(struct request *request, struct state_view *view,
     enum state_table table)
 {
 	struct str key = request->routing.key, other;
@@ -185,7 +185,7 @@ note_ambiguous_name(struct request *request, struct state_view *view,
 
 /* Adds a note if `replicas` has no effect, because it is only the initial count. */
 static void
-note_replicas(struct request *request, struct state_view *view, uint64_t replicas)
+check_replicas(struct request *request, struct state_view *view, uint64_t replicas)
 {
 	struct row_target target;
 	struct value row;
@@ -215,13 +215,13 @@ typo_check_object(struct request *request, enum state_table table,
 	if (state_key_parse(request->routing.key, &key, NULL) != OK ||
 	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	note_ambiguous_name(request, view, table);
+	check_ambiguous_name(request, view, table);
 	row_target_spec_read(table == STATE_TABLE_TARGET ?
 	    raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)
-		note_actuator(request, view, key.region, &spec.actuator);
-	note_circuits(request, view, spec.depends_on);
+		check_actuator(request, view, key.region, &spec.actuator);
+	check_circuits(request, view, spec.depends_on);
 	if (spec.known)
-		note_replicas(request, view, spec.replicas);
+		check_replicas(request, view, spec.replicas);
 	state_view_close(view);
 }

@@ -117,7 +117,7 @@ desired_read(struct value row, uint64_t *ret, struct diag *diag)
 		    "enforce", STR_ARG(target.key));
 	/* The initial count, or the count from before a policy failure, is not
 	 * a decision. */
-	if (!target.hold.known &&
+	if (!target.override.known &&
 	    (target.tick == INT64_MIN || is_failed(&target)))
 		return err_set(diag, ERR_NOLEADER, "no policy decision for "
 		    STR_FMT ": run `regent explain target " STR_FMT "` for the "

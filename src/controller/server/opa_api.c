@@ -36,7 +36,7 @@ struct opa_api {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct rpc *rpc;
-	struct decision_logger *ledger;
+	struct decision_logger *decision_logger;
 	struct opa_server *server;
 	char id[24]; /* the member ID as text */
 	/* The decision log's thread, and its cache of the last region used. */
@@ -113,7 +113,7 @@ new_engine(struct opa_api *api, const char *region)
 		.decision_ids = true,
 		.authorizes = api->rt->config->authorization,
 		.identifies = true,
-		.log = { .logger = api->ledger, .id = api->id,
+		.log = { .logger = api->decision_logger, .id = api->id,
 		    .region = region } };
 
 	return opa_new(&config);
@@ -336,7 +336,7 @@ opa_api_log_decision(void *data, struct str region,
 	if (refresh_log_policy(api, region, &diag) == OK)
 		opa_log_decision(api->logged, decision);
 	else
-		decision_log_count_lost(api->ledger, "region " STR_FMT ": %s",
+		decision_log_count_lost(api->decision_logger, "region " STR_FMT ": %s",
 		    STR_ARG(region), diag.text);
 }
 
@@ -473,7 +473,7 @@ opa_api_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 	api->rt = rt;
 	api->replica = replica;
 	api->rpc = rpc;
-	api->ledger = log;
+	api->decision_logger = log;
 	IGNORE_RESULT(snprintf(api->id, sizeof(api->id), "%llu",
 	    (unsigned long long)rt->config->id));
 	MUST(pthread_mutex_init(&api->lock, NULL) == 0);

@@ -43,7 +43,7 @@ serve_respond(struct serve_job *job, enum err code)
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (wire_encode_fields(WIRE_SLOTTED, WIRE_FIELDS(slotted,
+	if (wire_encode_fields(WIRE_BLOCKS, WIRE_FIELDS(blocks,
 	    .code = value_string_c(err_name(code)),
 	    .position = wire_u64(arena, job->position)),
 	    buf_str(&job->records), &bytes, &diag) != OK)
@@ -66,9 +66,9 @@ windows_serve_backfill(void *data, const struct wire_message *message,
     struct cluster_reply *reply)
 {
 	struct serve_job *job = mem_zalloc(sizeof(*job));
-	struct wire_slots msg;
+	struct wire_get_blocks msg;
 
-	wire_slots_read(message->fields, &msg);
+	wire_get_blocks_read(message->fields, &msg);
 	job->slots = windows_blocks(data);
 	job->reply = reply;
 	job->since_s = msg.since;
@@ -197,15 +197,15 @@ on_fetch_response(enum err e, const unsigned char *bytes, size_t len, void *data
 	struct load_job *job;
 	struct arena *arena;
 	struct wire_message message;
-	struct wire_slotted msg = { .position = 0 };
+	struct wire_blocks msg = { .position = 0 };
 	struct diag diag = { 0 };
 
 	arena = arena_new();
 	if (e == OK)
 		e = wire_decode(arena, str_from((const char *)bytes, len),
 		    WIRE_CHANNEL_PEER, &message, &diag);
-	if (e == OK && message.type == WIRE_SLOTTED)
-		wire_slotted_read(message.fields, &msg);
+	if (e == OK && message.type == WIRE_BLOCKS)
+		wire_blocks_read(message.fields, &msg);
 	if (!str_eq_c(msg.code, "OK")) {
 		try_next_peer(blocks);
 		arena_free(arena);
@@ -235,7 +235,7 @@ fetch_from(struct block_store *blocks, uint64_t member)
 	struct diag diag = { 0 };
 	enum err e;
 
-	e = wire_encode_fields(WIRE_SLOTS, WIRE_FIELDS(slots,
+	e = wire_encode_fields(WIRE_GET_BLOCKS, WIRE_FIELDS(get_blocks,
 	    .since = value_int(oldest_block_s(blocks)),
 	    .position = wire_u64(arena, blocks->fetch_position)),
 	    str_from("", 0), &bytes, &diag);

@@ -28,8 +28,8 @@ struct query {
 	struct str text;
 	int64_t at_ns;
 	struct query *before; /* the query BEFORE_S earlier, or NULL */
-	bool answered;
-	enum promql_result answer;
+	bool responded;
+	enum promql_result outcome;
 	double number;
 	struct http_call *call; /* NULL unless in flight */
 };
@@ -74,7 +74,7 @@ query_add(struct round *round, struct str text, int64_t at_ns)
 	}
 	query = arena_zalloc(round->arena, sizeof(*query));
 	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
-		.answer = PROMQL_FAILED };
+		.outcome = PROMQL_FAILED };
 	avec_push(round->arena, &round->queries, query);
 	return query;
 }
@@ -165,9 +165,9 @@ round_end(struct round *round)
 		if (query->call != NULL)
 			http_call_cancel(query->call);
 		query->call = NULL;
-		n_failed += query->answer == PROMQL_FAILED;
+		n_failed += query->outcome == PROMQL_FAILED;
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
-		    promql_result_name(query->answer), NULL, 1);
+		    promql_result_name(query->outcome), NULL, 1);
 	}
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu",
@@ -194,9 +194,9 @@ on_response(void *owner, const struct http_reply *reply)
 	char error[PROMQL_REASON_MAX] = "";
 
 	query->call = NULL;
-	query->answered = true;
+	query->responded = true;
 	if (reply->e == OK)
-		query->answer = promql_read(reply->status, reply->body,
+		query->outcome = promql_read(reply->status, reply->body,
 		    &query->number, error);
 	if (reply->e != OK || error[0] != '\0')
 		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
@@ -290,7 +290,7 @@ prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 static struct value
 result_value(const struct query *query, struct arena *arena)
 {
-	return query == NULL || query->answer != PROMQL_NUMBER ? VALUE_NIL :
+	return query == NULL || query->outcome != PROMQL_NUMBER ? VALUE_NIL :
 	    value_number_from_double(arena, query->number);
 }
 

@@ -58,7 +58,7 @@ const struct block_store *windows_blocks(const struct windows *windows);
  * as an object in `arena`. */
 struct value windows_status(const struct windows *windows, struct arena *arena);
 
-/* Answers a peer's WIRE_SLOTS request for persisted blocks. `data` is the
+/* Answers a peer's WIRE_GET_BLOCKS request for persisted blocks. `data` is the
  * struct target_windows. */
 void windows_serve_backfill(void *data, const struct wire_message *message,
     struct cluster_reply *reply);

@@ -27,7 +27,7 @@ struct backtest {
 	struct map targets_by_key; /* Maps keys to entries of `targets`. */
 	struct change_log changes;
 	char external[SHA256_HEX_SIZE];
-	struct window_store *fleet;
+	struct window_store *windows;
 	struct pipeline_tick tick;
 	struct pipeline_active shadow; /* The shadow; its policy may be NULL. */
 	struct row_rollout_comparison compared;
@@ -64,7 +64,7 @@ add_decision(struct backtest *c, const struct row_decision *decision,
 	row_circuit_read(decision->circuit, &circuit);
 	if (circuit.known && circuit.state != ROW_CLOSED &&
 	    value_eq(decision->before,
-		row_enum_value(ROW_WORDS_state, ROW_CLOSED)) &&
+		row_enum_value(ROW_ENUM_state, ROW_CLOSED)) &&
 	    change.tick_s >= c->options.from_s)
 		c->coverage.opened++;
 	if (target == NULL || decision->desired > SCALE_REPLICAS_MAX)
@@ -133,7 +133,7 @@ backtest_add_history(struct backtest *c, struct value row, struct diag *diag)
 	struct row_history_entry entry;
 
 	row_history_entry_read(row, &entry);
-	row_checkpoint_read(entry.minute, &checkpoint);
+	row_checkpoint_read(entry.checkpoint, &checkpoint);
 	if (checkpoint.known)
 		return add_checkpoint(c, &checkpoint, diag);
 	row_decision_read(row, &decision);
@@ -321,7 +321,7 @@ decide(struct backtest *c, struct backtest_target *target)
 	    &result);
 	compare(c, target);
 	row_proposed_decision_read(result.row, &proposed);
-	if (proposed.known && !proposed.quiet)
+	if (proposed.known && !proposed.memory_only)
 		target->candidate.replicas = result.desired;
 	if (proposed.known)
 		commit(target, proposed.status, proposed.memory, tick_ns);
@@ -362,20 +362,20 @@ watch(struct backtest *c, enum row_object kind, struct value row)
 	arena_reset(c->tick_arena);
 	if (pipeline_subscription(c->tick.active.policy, kind, row, c->tick_arena,
 		&watch))
-		window_store_watch(c->fleet, &watch);
+		window_store_watch(c->windows, &watch);
 }
 
 /* Expires old metrics, and subscribes to those that the candidate's settings need. */
 static void
 refresh_subscriptions(struct backtest *c, int64_t tick_s)
 {
-	window_store_expire(c->fleet, tick_s);
-	window_store_watch_begin(c->fleet);
+	window_store_expire(c->windows, tick_s);
+	window_store_watch_begin(c->windows);
 	for (size_t i = 0; i < c->n_targets; i++)
 		watch(c, ROW_TARGET, c->targets[i].row.raw);
 	for (size_t i = 0; i < c->circuits.n; i++)
 		watch(c, ROW_CIRCUIT, c->circuits.items[i].raw);
-	window_store_watch_end(c->fleet);
+	window_store_watch_end(c->windows);
 }
 
 /* Starts each target at its recorded count. */
@@ -439,7 +439,7 @@ tick(struct backtest *c, int64_t tick_s)
 	if (c->coverage.from_s == 0)
 		begin(c, tick_s);
 	apply_changes(c, tick_s);
-	window_store_restore_end(c->fleet);
+	window_store_restore_end(c->windows);
 	c->tick.tick_ns = tick_s * NS_PER_S;
 	if (!decide_all(c))
 		return;
@@ -472,7 +472,7 @@ slot_begin(struct backtest *c, const struct block_span *span)
 		return;
 	if (c->metrics_end_s == 0) {
 		/* Coverage starts with the first block. */
-		window_store_tick(c->fleet, span->start_s);
+		window_store_tick(c->windows, span->start_s);
 		while (c->next_s < end_s)
 			c->next_s += c->options.period_s;
 	} else if (gap_s > c->coverage.gap_s &&
@@ -506,7 +506,7 @@ backtest_add_metrics(struct backtest *c, struct str records, struct diag *diag)
 				"cannot read metric block: unexpected size or "
 				"width");
 		slot_begin(c, &span);
-		e = window_store_restore_block(c->fleet,
+		e = window_store_restore_block(c->windows,
 		    str_from(records.p, size), diag);
 		records = str_from(records.p + size, records.len - size);
 	}
@@ -564,8 +564,8 @@ backtest_new(const struct backtest_options *options, struct value targets,
 	c->options = *options;
 	c->arena = arena_new();
 	c->tick_arena = arena_new();
-	c->fleet = window_store_new();
-	window_store_restore_watched(c->fleet);
+	c->windows = window_store_new();
+	window_store_restore_watched(c->windows);
 	c->next_s = options->from_s - options->from_s % options->period_s +
 	    options->period_s;
 	c->targets = arena_array(c->arena, targets.len, sizeof(*c->targets));
@@ -601,7 +601,7 @@ backtest_add_circuits(struct backtest *c, struct value circuits,
 void
 backtest_begin(struct backtest *c, const struct pipeline_policy *policy)
 {
-	c->tick = pipeline_tick_init(c->fleet, 0, c->options.period_s * NS_PER_S,
+	c->tick = pipeline_tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy,
 		.version = 1,
 		.activation = 1,
@@ -669,7 +669,7 @@ backtest_free(struct backtest *c)
 	}
 	map_fini(&c->targets_by_key);
 	change_log_fini(&c->changes);
-	window_store_free(c->fleet);
+	window_store_free(c->windows);
 	arena_free(c->tick.scratch);
 	arena_free(c->tick_arena);
 	arena_free(c->arena);

@@ -64,7 +64,7 @@ rates_read(struct series *s, struct target_ctx *d)
 			s->rates[n++] = s->rates[i];
 	s->n_rates = n;
 	row_metrics_read(d->parsed.metrics, &long_window);
-	row_input_read(d->parsed.window.narrow, &last);
+	row_input_read(d->parsed.window.recent, &last);
 	row_metrics_read(last.metrics, &short_window);
 	if (!value_is_number(long_window.request_rate))
 		return;
@@ -255,10 +255,10 @@ kind_read(struct series *s, struct value kind)
 {
 	int index = ROW_TARGET;
 	bool known = kind.tag == VALUE_STRING &&
-	    row_enum_parse(ROW_WORDS_object, value_str(kind), &index);
+	    row_enum_parse(ROW_ENUM_object, value_str(kind), &index);
 
 	s->kind = (enum row_object)index;
-	s->kind_name = row_enum_name(ROW_WORDS_object, index);
+	s->kind_name = row_enum_name(ROW_ENUM_object, index);
 	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
 	    "target.kind: expected \"target\" or \"circuit\"");
 }

@@ -447,7 +447,7 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 		    &settings));
 	return OBJECT(arena,
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
-	    { "state", row_enum_value(ROW_WORDS_state, (int)b->state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)b->state) },
 	    { "held", text_or_none(t, decision->limited_by) },
 	    { "reason", text_or_none(t, failed ? t->object.text :
 	    decision->reason) },

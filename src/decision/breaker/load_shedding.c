@@ -106,7 +106,7 @@ failure_ratio(struct metric_flow f)
  * `sigmas` standard deviations. Slow calls count as responses, which opening
  * the circuit would lose. */
 static bool
-most_fail(struct metric_flow f, double sigmas)
+majority_fails(struct metric_flow f, double sigmas)
 {
 	return count(f) >= MIN_CALLS &&
 	    (double)f.succeeded <= count(f) / 2 - sigmas * sqrt(count(f)) / 2;
@@ -284,10 +284,10 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	if (b->failure_floor > 0 && now.succeeded != 0 && !almost_all_fail(now) &&
 	    !almost_all_fail(last) && (!more_fail(m, now) || !more_fail(m, all)))
 		return THROTTLE_INEFFECTIVE;
-	m->failure_ratio = rounded(most_fail(last, 0) ?
+	m->failure_ratio = rounded(majority_fails(last, 0) ?
 		MAX(failure_ratio(now), failure_ratio(last)) :
 		failure_ratio(now));
-	if (most_fail(now, 0) || most_fail(last, 0) || count(now) < MIN_CALLS)
+	if (majority_fails(now, 0) || majority_fails(last, 0) || count(now) < MIN_CALLS)
 		return THROTTLE_OPEN;
 	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
 							     THROTTLE_TRIAL;
@@ -477,7 +477,7 @@ limit_tick(struct breaker_ctx *m)
 	    max_s, MIN_CALLS, NULL), backlog;
 	bool fails = more_fail(m, f);
 
-	if (fails && most_fail(f, 0)) {
+	if (fails && majority_fails(f, 0)) {
 		reopen_overloaded(m, f);
 		return;
 	}
@@ -540,7 +540,7 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 	    100 * failure_ratio(f), b->share <= 0 ? "a few probes" :
 	    arena_printf(m->arena, "%.3g%% of the calls", b->share),
 	    100 * b->failures_before, (long long)(duration_s / 60));
-	if (count(f) < MIN_CALLS ? b->failures_before >= 0.5 : most_fail(f, 0))
+	if (count(f) < MIN_CALLS ? b->failures_before >= 0.5 : majority_fails(f, 0))
 		start_generation(m, BREAKER_INEFFECTIVE, demand(m), 100, reason);
 	else
 		breaker_close(m, reason);
@@ -557,7 +557,7 @@ end_trial(struct breaker_ctx *m, struct metric_flow f)
 		breaker_close(m, "too few calls for a conclusion");
 	/* An improvement is more likely than not. Recording the trial as
 	 * ineffective would wrongly suppress the next one. */
-	else if (log_likelihood_ratio(m, f) < 0 && !most_fail(f, 0))
+	else if (log_likelihood_ratio(m, f) < 0 && !majority_fails(f, 0))
 		breaker_close(m,
 		    arena_printf(m->arena,
 			"the failure rate fell "
@@ -604,7 +604,7 @@ trial_tick(struct breaker_ctx *m)
 	struct metric_flow f = sum_recent(m, flows(m)->current, 1, 5, MIN_CALLS,
 	    NULL);
 
-	if (almost_all_fail(f) || (b->failures_before < 0.5 && most_fail(f, 2))) {
+	if (almost_all_fail(f) || (b->failures_before < 0.5 && majority_fails(f, 2))) {
 		reopen(m, f, "most calls now fail");
 		return;
 	}
@@ -639,7 +639,7 @@ ineffective_tick(struct breaker_ctx *m)
 	if (almost_all_fail(now)) {
 		m->ret->limited_by = "";
 		reopen(m, now, "almost all calls now fail");
-	} else if (count(now) >= MIN_CALLS && !most_fail(now, -2)) {
+	} else if (count(now) >= MIN_CALLS && !majority_fails(now, -2)) {
 		breaker_close(m, "most calls succeed");
 	} else if (trial_due || (more_fail(m, now) && more_fail(m, all))) {
 		m->ret->limited_by = "";

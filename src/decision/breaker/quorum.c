@@ -85,25 +85,25 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	uint64_t volume = MIN((uint64_t)MIN(s->quorum_volume, s->min_volume),
 	    in->evidence.samples), agreed_calls = 0;
 	struct voter *voters;
-	size_t n = voters_get(m, &voters), agreed = 0, n_expected, required;
+	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required;
 
 	n_expected = MAX((size_t)in->expected_agents, n);
 	required = MAX((n * (size_t)s->quorum_percent + 99) / 100, (size_t)2);
 	required = MIN(required, n_expected);
 	for (size_t i = 0;
-	     i < n && (agreed < required || agreed_calls < volume); i++) {
+	     i < n && (n_agreeing < required || agreed_calls < volume); i++) {
 		if (!in->agrees(in->ctx, voters[i].share))
 			continue;
-		agreed++;
+		n_agreeing++;
 		agreed_calls += voters[i].share->requests;
 	}
 	if (n_expected == 1)
 		TRACE(m, "quorum 1 of 1 (a single agent is its own quorum)");
 	else
 		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with "
-		    "%llu calls)", agreed, n, required, (unsigned long long)volume);
+		    "%llu calls)", n_agreeing, n, required, (unsigned long long)volume);
 	*ret_reason = n_expected == 1 ? "the only agent reports failures" :
-	    arena_printf(m->arena, "%zu agents report failures", agreed);
-	return n != 0 && agreed >= required && agreed_calls >= volume &&
+	    arena_printf(m->arena, "%zu agents report failures", n_agreeing);
+	return n != 0 && n_agreeing >= required && agreed_calls >= volume &&
 	    holds_without_worst(m, voters, n);
 }

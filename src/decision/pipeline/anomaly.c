@@ -53,7 +53,7 @@ void
 target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 {
 	const struct object *object = &d->object;
-	struct str baseline = object->target->usual, updated;
+	struct str baseline = object->target->baseline, updated;
 	int64_t hour = baseline_hour(object);
 	struct baseline_band band = baseline_at(baseline, hour);
 
@@ -65,10 +65,10 @@ target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 	if (band.days >= d->settings.anomaly_min_days &&
 	    baseline_is_anomalous(&band, desired,
 		d->settings.anomaly_threshold_percent,
-		d->before.unusual.len != 0))
+		d->before.anomaly.len != 0))
 		d->anomaly = describe_baseline(d, &band);
 	d->candidate_divergence = describe_divergence(d, desired,
-	    d->before.contested.len != 0);
+	    d->before.candidate_divergence.len != 0);
 	if (!object->tick->store_baselines)
 		return;
 	updated = baseline_add(object->arena, baseline, hour, desired);

@@ -29,7 +29,7 @@ evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 	d->evaluated = &d->stats;
 	if (sudden) {
 		last = arena_alloc(d->object.arena, sizeof(*last));
-		window_store_read(d->object.tick->fleet, d->metric_key,
+		window_store_read(d->object.tick->windows, d->metric_key,
 		    BREAKER_SUDDEN_S, object_tick_s(&d->object), last);
 		outliers_subtract(d, BREAKER_SUDDEN_S, last);
 		d->evaluated = last;
@@ -46,7 +46,7 @@ voters(void *ctx, const struct window_share **ret_shares)
 	    circuit_agents_max(d), sizeof(*shares));
 
 	*ret_shares = shares;
-	return window_store_shares(d->object.tick->fleet, d->metric_key,
+	return window_store_shares(d->object.tick->windows, d->metric_key,
 	    d->evaluated->window_s, object_tick_s(&d->object), shares,
 	    circuit_agents_max(d));
 }
@@ -63,15 +63,15 @@ static const struct breaker_flows *
 flows(void *ctx)
 {
 	struct circuit_ctx *d = ctx;
-	const struct window_store *fleet = d->object.tick->fleet;
+	const struct window_store *windows = d->object.tick->windows;
 	int64_t at_s = object_tick_s(&d->object);
 	struct breaker_flows *ret = arena_zalloc(d->object.arena, sizeof(*ret));
 
 	if (at_s < WINDOW_EXACT_S)
 		return ret;
-	window_store_flow(fleet, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
+	window_store_flow(windows, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
 	    ret->all);
-	window_store_flow(fleet, d->metric_key, reported_generation(d),
+	window_store_flow(windows, d->metric_key, reported_generation(d),
 	    at_s - WINDOW_EXACT_S, at_s, ret->current);
 	outliers_subtract_flows(d, ret->all);
 	return ret;
@@ -136,7 +136,7 @@ static size_t
 agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 {
 	struct circuit_ctx *d = ctx;
-	const struct window_store *fleet = d->object.tick->fleet;
+	const struct window_store *windows = d->object.tick->windows;
 	int64_t at_s = object_tick_s(&d->object);
 	size_t max = circuit_agents_max(d), n, n_shares, i, k = 0;
 	struct arena *arena = d->object.arena;
@@ -144,8 +144,8 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 	struct str *sorted = arena_array(arena, max, sizeof(*sorted));
 	struct window_share *shares = arena_array(arena, max, sizeof(*shares));
 
-	n = window_store_agents(fleet, d->metric_key, at_s, names, max);
-	n_shares = window_store_shares(fleet, d->metric_key, DEMAND_S, at_s,
+	n = window_store_agents(windows, d->metric_key, at_s, names, max);
+	n_shares = window_store_shares(windows, d->metric_key, DEMAND_S, at_s,
 	    shares, max);
 	for (i = 0; i < n; i++)
 		if (has_calls(shares, n_shares, names[i]))
@@ -170,7 +170,7 @@ demands(void *ctx, const struct window_share **ret_shares,
 
 	*ret_shares = shares;
 	*ret_seconds = DEMAND_S;
-	return window_store_shares(d->object.tick->fleet, d->metric_key, DEMAND_S,
+	return window_store_shares(d->object.tick->windows, d->metric_key, DEMAND_S,
 	    object_tick_s(&d->object), shares, max);
 }
 
@@ -208,7 +208,7 @@ probes_read(struct circuit_ctx *d)
 	struct window_probes *probes = arena_array(object->arena, max,
 	    sizeof(*probes));
 
-	n = window_store_probes(object->tick->fleet, d->metric_key,
+	n = window_store_probes(object->tick->windows, d->metric_key,
 	    reported_generation(d), at_s - WINDOW_EXACT_S, at_s, probes, max);
 	for (i = 0; i < n; i++) {
 		const struct value *v = permits.tag == VALUE_OBJECT ?
@@ -242,7 +242,7 @@ demand_read(struct circuit_ctx *d)
 	d->in.evidence.warm = window_s >= 1;
 	if (window_s < 1)
 		return;
-	window_store_read(d->object.tick->fleet, d->metric_key,
+	window_store_read(d->object.tick->windows, d->metric_key,
 	    (unsigned)window_s, at_s, &stats);
 	d->in.evidence.warm = window_is_complete(&stats);
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
@@ -343,7 +343,7 @@ encode_breaker(struct circuit_ctx *d, struct value input)
 	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED;
 
 	return ROW_WRITE(arena, breaker_state,
-	    .state = row_enum_value(ROW_WORDS_state, (int)b->state),
+	    .state = row_enum_value(ROW_ENUM_state, (int)b->state),
 	    .since = value_int(b->since_ns),
 	    .opens = value_number_from_u64(arena, b->opens),
 	    .open_until = value_int(b->open_until_ns),
@@ -437,7 +437,7 @@ zones_find(struct breaker_set *set)
 	struct circuit_ctx *main_ctx = &set->items[0];
 	struct value states = get_sub_breakers(set, set->row.raw);
 	struct str zones[METRIC_ZONES_MAX];
-	size_t n = window_store_zones(main_ctx->object.tick->fleet,
+	size_t n = window_store_zones(main_ctx->object.tick->windows,
 	    main_ctx->object.key, zones);
 	char buffer[METRIC_ZONE_KEY_MAX];
 	struct str signal;
@@ -471,7 +471,7 @@ build_zones_input(struct breaker_set *set)
 	for (size_t i = 1; i < set->n; i++)
 		pairs[i - 1] = (struct value_pair){
 			value_string(set->items[i].zone), OBJECT(arena,
-			{ "state", row_enum_value(ROW_WORDS_state,
+			{ "state", row_enum_value(ROW_ENUM_state,
 			(int)set->items[i].breaker.state) },
 			{ "metrics", window_stats_to_value(arena,
 			&set->items[i].stats) }) };
@@ -495,7 +495,7 @@ zones_value(struct breaker_set *set)
 
 		if (d->decision.changed)
 			encoded = encode_breaker(d, build_policy_input(d));
-		if (value_defined(encoded) && !d->gone)
+		if (value_defined(encoded) && !d->removed)
 			pairs[n++] = (struct value_pair){ value_string(d->zone),
 				encoded };
 		changed |= d->decision.changed;
@@ -525,7 +525,7 @@ memory_value(const struct breaker_set *set, bool before)
 		const struct circuit_ctx *d = &set->items[i];
 
 		if (has_denied(before ? &d->previous : &d->breaker) &&
-		    (before || !d->gone))
+		    (before || !d->removed))
 			pairs[n++] = (struct value_pair){
 				value_string(d->zone),
 				breaker_memory_value(arena, before ? &d->previous :
@@ -620,7 +620,7 @@ build_reason(const struct breaker_set *set, const struct circuit_ctx *primary)
 		return object_override_text(object);
 	if (override_was_removed(object))
 		return arena_printf(object->arena, "override removed by " STR_FMT,
-		    STR_ARG(object->changed->by));
+		    STR_ARG(object->changed->user));
 	if (strcmp(primary->decision.limited_by, "failed") == 0)
 		return prefix_scope(primary, object->text);
 	if (strcmp(primary->decision.limited_by, "quorum") == 0)
@@ -667,8 +667,8 @@ status_value(const struct circuit_ctx *primary, const char *limited_by)
 	    primary->object.failure != PIPELINE_UNDEFINED;
 
 	return ROW_WRITE(primary->object.arena, status,
-	    .held = row_text(str_from_c(limited_by)),
-	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_WORDS_state,
+	    .limited_by = row_text(str_from_c(limited_by)),
+	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_ENUM_state,
 		(int)breaker_effective(mode, primary->breaker.state)),
 	    .failure = !failed ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(primary->object.failure)));
@@ -722,7 +722,7 @@ circuit_value(struct breaker_set *set, struct value settings)
 }
 
 static struct value
-build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_quiet)
+build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory_only)
 {
 	struct object *object = &primary->object;
 	struct value before = object->status;
@@ -733,23 +733,23 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_quiet)
 	bool recorded_value;
 
 	row_status_read(before, &previous);
-	limited_by = choose_limit_reason(set, primary, previous.held);
+	limited_by = choose_limit_reason(set, primary, previous.limited_by);
 	status = status_value(primary, limited_by);
 	recorded_value = limited_by[0] == '\0' ||
-	    str_eq_c(previous.held, limited_by);
-	*ret_quiet = !primary->decision.changed && recorded_value &&
+	    str_eq_c(previous.limited_by, limited_by);
+	*ret_memory_only = !primary->decision.changed && recorded_value &&
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    !override_was_removed(object) &&
 	    object->version == object->tick->active.version;
-	if (!*ret_quiet || settings_due(&set->items[0]))
+	if (!*ret_memory_only || settings_due(&set->items[0]))
 		settings = settings_value(&set->items[0],
 		    build_policy_input(&set->items[0]));
-	*ret_quiet = *ret_quiet && !value_defined(settings);
-	if (*ret_quiet && value_eq(memory, memory_value(set, true)) &&
+	*ret_memory_only = *ret_memory_only && !value_defined(settings);
+	if (*ret_memory_only && value_eq(memory, memory_value(set, true)) &&
 	    (value_eq(status, before) ||
 	    (!value_defined(before) && status.len == 0)))
 		return VALUE_UNDEF;
-	if (*ret_quiet)
+	if (*ret_memory_only)
 		return object_row(object, true, &(const struct row_proposed_decision_values){
 		    .status = status, .memory = memory });
 	return object_row(object, false,
@@ -797,7 +797,7 @@ zone_is_gone(const struct circuit_ctx *d)
 	return d->zone.len != 0 && d->breaker.state != ROW_CLOSED &&
 	    d->stats.agents_expected == 0 &&
 	    tick->tick_ns - d->breaker.open_until_ns >
-	    WINDOW_EXPECTED_S * NS_PER_S && window_store_counters(tick->fleet,
+	    WINDOW_EXPECTED_S * NS_PER_S && window_store_counters(tick->windows,
 	    tick->tick_ns / NS_PER_S).known_s >= WINDOW_EXPECTED_S;
 }
 
@@ -808,7 +808,7 @@ decide_breaker(struct circuit_ctx *d)
 	if (d->breaker.mode == BREAKER_FORCED_OPEN ||
 	    d->breaker.mode == BREAKER_FORCED_CLOSED || !zone_is_gone(d))
 		return;
-	d->gone = d->object.instance.len != 0;
+	d->removed = d->object.instance.len != 0;
 	d->breaker.state = ROW_CLOSED;
 	d->breaker.since_ns = d->object.tick->tick_ns;
 	d->decision = (struct breaker_decision){ .changed = true, .limited_by = "",
@@ -853,7 +853,7 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 	struct circuit_ctx *primary = find_primary(set);
 
 	ret->text = primary->object.text;
-	ret->row = build_row(set, primary, &ret->quiet);
+	ret->row = build_row(set, primary, &ret->memory_only);
 	ret->evidence = primary->in.evidence;
 	ret->state = worst_state(set);
 	ret->mode = set->items[0].breaker.mode;
@@ -886,7 +886,7 @@ build_explanation(struct breaker_set *set)
 	for (size_t i = 0; i < set->n; i++)
 		lines[i] = prefix_scope(&set->items[i],
 		    circuit_explain(&set->items[i]));
-	return OBJECT(arena, { "state", row_enum_value(ROW_WORDS_state,
+	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state,
 	    (int)circuit_effective_state(&set->row)) },
 	    { "why", texts_value(arena, lines, set->n) },
 	    { "input", build_policy_input(&set->items[0]) });

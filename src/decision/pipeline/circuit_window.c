@@ -38,7 +38,7 @@ circuit_window_read(struct circuit_ctx *d)
 	if (d->breaker.state == ROW_CLOSED)
 		window_s = MIN(window_s, since_s);
 	d->window_s = (unsigned)MAX(window_s, 1);
-	window_store_read(tick->fleet, d->metric_key, d->window_s,
+	window_store_read(tick->windows, d->metric_key, d->window_s,
 	    object_tick_s(&d->object), &d->stats);
 	if (d->breaker.state == ROW_CLOSED && latency_is_old(d))
 		d->stats.latency = (struct hist){ 0 };
@@ -64,7 +64,7 @@ circuit_read_streak(struct circuit_ctx *d)
 {
 	d->streak = d->stats.sums.errors == 0 ?
 	    0 :
-	    window_store_streak(d->object.tick->fleet, d->metric_key,
+	    window_store_streak(d->object.tick->windows, d->metric_key,
 		streak_window_s(d), object_tick_s(&d->object));
 }
 
@@ -77,7 +77,7 @@ circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 		return 0;
 	if (d->streaks == NULL) {
 		d->streaks = arena_array(d->object.arena, max, sizeof(*d->streaks));
-		d->n_streaks = window_store_streaks(d->object.tick->fleet,
+		d->n_streaks = window_store_streaks(d->object.tick->windows,
 		    d->metric_key, streak_window_s(d),
 		    object_tick_s(&d->object), d->streaks, max);
 	}

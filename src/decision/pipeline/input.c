@@ -86,7 +86,7 @@ zone_states(struct arena *arena, const struct row_circuit *row)
 
 		row_breaker_state_read(zones.pairs[i].val, &zone);
 		pairs[i] = (struct value_pair){ zones.pairs[i].key,
-			row_enum_value(ROW_WORDS_state, (int)zone.state) };
+			row_enum_value(ROW_ENUM_state, (int)zone.state) };
 	}
 	return value_object_from(pairs, zones.len);
 }
@@ -120,7 +120,7 @@ circuits_value(const struct object *object)
 		}
 		pairs[n++] = (struct value_pair){ value_string(name),
 			OBJECT(object->arena, { "state",
-			    row_enum_value(ROW_WORDS_state,
+			    row_enum_value(ROW_ENUM_state,
 			    (int)circuit_effective_state(&row)) },
 			    { "zones", zone_states(object->arena, &row) }) };
 	}
@@ -204,7 +204,7 @@ input_circuit(struct object *object, const struct window_stats *stats,
 	struct str service = object->service;
 	struct value metrics = window_stats_to_value(arena, stats);
 	struct value circuit = OBJECT(arena,
-	    { "state", row_enum_value(ROW_WORDS_state, (int)breaker->state) },
+	    { "state", row_enum_value(ROW_ENUM_state, (int)breaker->state) },
 	    { "since", time_value(arena, breaker->since_ns) },
 	    { "opens", value_number_from_u64(arena, breaker->opens) });
 

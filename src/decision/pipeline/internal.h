@@ -151,7 +151,7 @@ void object_breaker_settings(struct object *object,
     struct breaker_settings *ret);
 
 /* Builds a row of a decide command from the common fields and `extra`. */
-struct value object_row(struct object *object, bool quiet,
+struct value object_row(struct object *object, bool memory_only,
     const struct row_proposed_decision_values *extra);
 
 /* Evaluating the policy (policy_result.c) */
@@ -238,7 +238,7 @@ struct circuit_ctx {
 	bool ejected, ejection_limited;
 	struct metric_sums last; /* An instance's most recent seconds. */
 	bool ejection_deferred; /* Not ejected, because the service's circuit limits calls. */
-	bool gone; /* The instance is no longer called. */
+	bool removed; /* The instance is no longer called. */
 	const struct breaker_set *set;
 	struct breaker_input in;
 };

@@ -126,7 +126,7 @@ outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
 		const struct circuit_ctx *d = &all->items[i];
 		struct window_stats part;
 
-		window_store_read(d->object.tick->fleet, d->metric_key, window_s,
+		window_store_read(d->object.tick->windows, d->metric_key, window_s,
 		    object_tick_s(&d->object), &part);
 		known += part.sums.requests;
 		if (!is_outlier(d))
@@ -160,7 +160,7 @@ outliers_subtract_flows(const struct circuit_ctx *service,
 
 		if (!is_outlier(&all->items[i]))
 			continue;
-		window_store_flow(service->object.tick->fleet,
+		window_store_flow(service->object.tick->windows,
 		    all->items[i].metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
 		    out);
 		for (size_t s = 0; s < WINDOW_EXACT_S; s++) {
@@ -201,7 +201,7 @@ outliers_detect(struct breaker_set *all)
 	for (size_t i = 1; i < all->n; i++) {
 		d = &all->items[i];
 		adapt_settings(d);
-		if (!window_store_sums(d->object.tick->fleet, d->metric_key,
+		if (!window_store_sums(d->object.tick->windows, d->metric_key,
 		    BREAKER_SUDDEN_S, object_tick_s(&d->object), &d->last))
 			d->last = (struct metric_sums){ 0 };
 		d->ejected = d->breaker.state != ROW_CLOSED;

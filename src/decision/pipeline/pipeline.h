@@ -132,7 +132,7 @@ struct pipeline_tick {
 	int64_t tick_ns; /* The nominal time, a multiple of the period. */
 	int64_t period_ns;
 	/* No scale-in happens and no circuit opens until the windows are complete. */
-	const struct window_store *fleet;
+	const struct window_store *windows;
 	struct pipeline_active active;
 	/* Set by pipeline_tick_circuits(): all circuit rows by key, and the
 	 * circuits that were open in the last hour by protected service.
@@ -154,7 +154,7 @@ struct pipeline_tick {
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
-struct pipeline_tick pipeline_tick_init(const struct window_store *fleet,
+struct pipeline_tick pipeline_tick_init(const struct window_store *windows,
     int64_t tick_ns, int64_t period_ns, const struct pipeline_active *active);
 /* Makes the circuit `rows` available to targets. The array must outlive the tick. */
 void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
@@ -213,7 +213,7 @@ struct pipeline_result {
 	 * nothing changed. A quiet row updates only guard state, status and
 	 * baseline. */
 	struct value row;
-	bool quiet;
+	bool memory_only;
 	enum pipeline_failure failure;
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
@@ -306,7 +306,7 @@ enum { PIPELINE_RECORDING_MAX = 64 << 10 }; /* Bytes of a recording. */
  * exceeds PIPELINE_RECORDING_MAX. The caller must have exclusive access to the
  * tick's window store. `observed` applies to targets. */
 struct value pipeline_record(const struct pipeline_tick *tick,
-    struct window_store *fleet, enum row_object kind, struct value row,
+    struct window_store *windows, enum row_object kind, struct value row,
     const struct pipeline_observed *observed, struct arena *arena);
 
 struct pipeline_replay_result {

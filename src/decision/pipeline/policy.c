@@ -106,7 +106,7 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 			    STR_ARG(key), nearest);
 	}
 	row_bundle_settings_read(regent, &parts);
-	e = rollout_rules_validate(parts.release, diag);
+	e = rollout_rules_validate(parts.rollout_rules, diag);
 	if (e != OK)
 		return e;
 	e = layers_read(ROW_TARGET, "targets", parts.targets,

@@ -36,7 +36,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 {
 	bool target = object->target != NULL;
 
-	return ROW_WRITE(object->arena, tape,
+	return ROW_WRITE(object->arena, recorded_inputs,
 	    .program = value_string_c(REGENT_VERSION),
 	    .period = value_int(tick->period_ns),
 	    .observed = target ? observed_value(object->arena, observed) :
@@ -61,7 +61,7 @@ fits_limit(struct value recording)
 }
 
 struct value
-pipeline_record(const struct pipeline_tick *tick, struct window_store *fleet,
+pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
     enum row_object kind, struct value row,
     const struct pipeline_observed *observed, struct arena *arena)
 {
@@ -78,12 +78,12 @@ pipeline_record(const struct pipeline_tick *tick, struct window_store *fleet,
 	if (kind == ROW_TARGET)
 		pipeline_scale_settings(tick->active.policy, target.key,
 		    target.spec.raw, &settings);
-	window_store_record_begin(fleet, arena, (uint64_t)settings.min_bad_calls);
+	window_store_record_begin(windows, arena, (uint64_t)settings.min_bad_calls);
 	if (kind == ROW_TARGET)
 		pipeline_target(tick, row, observed, arena, &result);
 	else
 		pipeline_circuit(tick, row, arena, &result);
-	recording = window_store_record_end(fleet);
+	recording = window_store_record_end(windows);
 	valid = kind == ROW_TARGET ?
 	    object_init_target(&object, tick, &target, arena) :
 	    object_init_circuit(&object, tick, &circuit, arena);
@@ -181,8 +181,8 @@ comparable_status(struct arena *arena, struct value status)
 	if (status.tag != VALUE_OBJECT)
 		return status;
 	row_status_read(status, &row);
-	return ROW_REWRITE(arena, status, status, .contested = VALUE_NIL,
-	    .unusual = row.unusual.len != 0 ? value_string_c("") : VALUE_NIL);
+	return ROW_REWRITE(arena, status, status, .candidate_divergence = VALUE_NIL,
+	    .anomaly = row.anomaly.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 
 /* Reduces each line of a target's trace to the guard's current name and its
@@ -193,7 +193,7 @@ comparable_trace(struct arena *arena, struct str kind, struct value trace)
 	struct value *lines;
 
 	if (trace.tag != VALUE_ARRAY ||
-	    str_eq_c(kind, row_enum_name(ROW_WORDS_object, ROW_CIRCUIT)))
+	    str_eq_c(kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
 		return VALUE_UNDEF;
 	lines = arena_array(arena, trace.len, sizeof(*lines));
 	for (uint32_t i = 0; i < trace.len; i++) {
@@ -229,8 +229,8 @@ difference(struct arena *arena, const struct row_decision *original,
 		{ "circuit", original->circuit, replayed->circuit },
 		{ "status", comparable_status(arena, original->status),
 		    comparable_status(arena, replayed->status) },
-		{ "ended", value_bool(original->ended),
-		    value_bool(replayed->ended) },
+		{ "ended", value_bool(original->override_expired),
+		    value_bool(replayed->override_expired) },
 	};
 	struct buf text = { 0 };
 	const char *line = NULL;
@@ -280,10 +280,10 @@ decode_observed(struct value parts)
 
 static struct pipeline_tick
 restore_tick(const struct pipeline_policy *policy,
-    const struct row_decision *decision, const struct row_tape *recording,
-    const struct window_store *fleet, struct arena *arena)
+    const struct row_decision *decision, const struct row_recorded_inputs *recording,
+    const struct window_store *windows, struct arena *arena)
 {
-	struct pipeline_tick tick = pipeline_tick_init(fleet, decision->tick,
+	struct pipeline_tick tick = pipeline_tick_init(windows, decision->tick,
 	    MAX(recording->period, NS_PER_S),
 	    &(struct pipeline_active){ .policy = policy,
 		.version = decision->version,
@@ -311,32 +311,32 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	struct row_decision decision;
 	struct pipeline_tick tick;
 	struct row_history_entry entry;
-	struct row_tape recording;
+	struct row_recorded_inputs recording;
 	struct row_proposed_decision proposed;
-	struct window_store *fleet;
+	struct window_store *windows;
 
 	row_history_entry_read(from, &entry);
 	row_decision_read(entry.decision, &decision);
-	row_tape_read(entry.tape, &recording);
-	if (!recording.known || entry.was.tag != VALUE_OBJECT)
+	row_recorded_inputs_read(entry.recorded_inputs, &recording);
+	if (!recording.known || entry.object_before.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_NOTFOUND,
 		    "the decision's inputs were not recorded");
 	if (decision.tick <= 0)
 		return err_set(diag, ERR_INVAL, "the decision has no tick time");
-	fleet = window_store_from_recording(arena, recording.signals);
-	tick = restore_tick(policy, &decision, &recording, fleet, arena);
+	windows = window_store_from_recording(arena, recording.signals);
+	tick = restore_tick(policy, &decision, &recording, windows, arena);
 	observed = decode_observed(recording.observed);
-	if (str_eq_c(decision.kind, row_enum_name(ROW_WORDS_object, ROW_CIRCUIT)))
-		pipeline_circuit(&tick, entry.was, arena, &result);
+	if (str_eq_c(decision.kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
+		pipeline_circuit(&tick, entry.object_before, arena, &result);
 	else
-		pipeline_target(&tick, entry.was, &observed, arena, &result);
+		pipeline_target(&tick, entry.object_before, &observed, arena, &result);
 	row_proposed_decision_read(result.row, &proposed);
 	*ret = (struct pipeline_replay_result){ .program = recording.program,
 		.difference = difference(arena, &decision, &proposed) };
-	if (ret->difference != NULL && window_store_replay_miss(fleet) != NULL)
+	if (ret->difference != NULL && window_store_replay_miss(windows) != NULL)
 		ret->difference = arena_printf(arena,
 		    "metrics: %s is not in the recording",
-		    window_store_replay_miss(fleet));
-	window_store_free(fleet);
+		    window_store_replay_miss(windows));
+	window_store_free(windows);
 	return OK;
 }

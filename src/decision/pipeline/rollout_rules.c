@@ -107,9 +107,9 @@ pipeline_compare(struct row_rollout_comparison *sums,
 		sums->failed++;
 		return;
 	}
-	sums->now += active->proposed;
-	sums->then += candidate->proposed;
-	sums->differ += active->desired != candidate->desired;
+	sums->active += active->proposed;
+	sums->candidate += candidate->proposed;
+	sums->differing += active->desired != candidate->desired;
 	sums->halved += candidate->proposed < active->proposed &&
 	    2 * (uint64_t)candidate->proposed <= active->proposed;
 }
@@ -139,7 +139,7 @@ void
 pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns)
 {
 	uint64_t *const counts[] = { &sums->ticks, &sums->targets,
-		&sums->differ, &sums->halved, &sums->now, &sums->then,
+		&sums->differing, &sums->halved, &sums->active, &sums->candidate,
 		&sums->circuits, &sums->opened, &sums->failed };
 
 	sums->seconds += (uint64_t)(period_ns / NS_PER_S);
@@ -202,8 +202,8 @@ static const char *
 check_limits(const struct row_rollout_rules *limits,
     const struct row_rollout_comparison *sums, struct arena *arena)
 {
-	unsigned long long active = sums->now / sums->ticks;
-	unsigned long long candidate = sums->then / sums->ticks;
+	unsigned long long active = sums->active / sums->ticks;
+	unsigned long long candidate = sums->candidate / sums->ticks;
 
 	if (exceeds_percent(sums->failed, sums->targets + sums->circuits,
 		limits->failed_percent))
@@ -214,13 +214,13 @@ check_limits(const struct row_rollout_rules *limits,
 			(double)(sums->targets + sums->circuits));
 	/* A difference of one replica never stops a rollout. */
 	if (candidate + 1 < active &&
-	    !exceeds_percent(sums->then, sums->now, limits->least_percent))
+	    !exceeds_percent(sums->candidate, sums->active, limits->least_percent))
 		return arena_printf(arena,
 		    "the candidate proposes %llu replicas and the active "
 		    "version %llu",
 		    candidate, active);
 	if (candidate > active + 1 &&
-	    exceeds_percent(sums->then, sums->now, limits->most_percent))
+	    exceeds_percent(sums->candidate, sums->active, limits->most_percent))
 		return arena_printf(arena,
 		    "the candidate proposes %llu replicas and the active "
 		    "version only %llu",
@@ -247,8 +247,8 @@ check_deny_rule(const struct pipeline_policy *policy,
 		.limits = { .fuel = PIPELINE_FUEL,
 		    .memory = PIPELINE_MEMORY_MAX },
 		.input = ROW_REWRITE(arena, rollout->raw, rollout,
-		    .compared = pipeline_comparison_value(arena,
-			&rollout->compared)) };
+		    .comparison = pipeline_comparison_value(arena,
+			&rollout->comparison)) };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf text = { 0 };
 	struct value deny = VALUE_UNDEF;
@@ -280,9 +280,9 @@ pipeline_check_rollout(const struct pipeline_policy *policy,
 {
 	const char *reason;
 
-	if (rollout->compared.ticks < ROLLOUT_TICKS_MIN)
+	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN)
 		return NULL;
-	reason = check_limits(&rollout->release, &rollout->compared, arena);
+	reason = check_limits(&rollout->rules, &rollout->comparison, arena);
 	return reason != NULL || policy == NULL || !policy->has_rollout_rules ?
 	    reason :
 	    check_deny_rule(policy, rollout, tick_ns, arena);

@@ -53,9 +53,9 @@ pipeline_circuit_for_display(struct arena *arena, struct value value)
 	row_circuit_read(value, &row);
 	state = circuit_effective_state(&row);
 	value = value_object_with(arena, value, value_string_c("machine"),
-	    row_enum_value(ROW_WORDS_state, (int)worst_state(&row)));
+	    row_enum_value(ROW_ENUM_state, (int)worst_state(&row)));
 	value = value_object_with(arena, value, value_string_c("state"),
-	    row_enum_value(ROW_WORDS_state, (int)state));
+	    row_enum_value(ROW_ENUM_state, (int)state));
 	if (circuit_mode(&row) == BREAKER_SHADOW)
 		value = value_object_with(arena, value, value_string_c("mode"),
 		    value_string_c("shadow"));
@@ -259,13 +259,13 @@ project_circuit(struct arena *arena, struct value value)
 
 	row_circuit_read(value, &row);
 	return ROW_WRITE(arena, circuit, .key = value_string(row.key),
-	    .mode = row_enum_value(ROW_WORDS_mode, (int)row.mode),
-	    .state = row_enum_value(ROW_WORDS_state, (int)row.state),
+	    .mode = row_enum_value(ROW_ENUM_mode, (int)row.mode),
+	    .state = row_enum_value(ROW_ENUM_state, (int)row.state),
 	    .since = value_int(row.since),
 	    .opens = value_number_from_u64(arena, row.opens),
 	    .zones = row.zones,
 	    .spec = ROW_WRITE(arena, circuit_spec,
-		.mode = row_enum_value(ROW_WORDS_duty, (int)row.spec.mode),
+		.mode = row_enum_value(ROW_ENUM_enforcement, (int)row.spec.mode),
 		.service = row_text(row.spec.service)));
 }
 

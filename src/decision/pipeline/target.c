@@ -87,7 +87,7 @@ rates_read(struct target_ctx *d, struct str key)
 	evidence->rate = evidence->rate_before = 0;
 	if (rates_are_queried(d) || !d->windows->long_window.known ||
 	    d->settings.drop_s == 0 ||
-	    !window_store_rates(d->object.tick->fleet, key,
+	    !window_store_rates(d->object.tick->windows, key,
 		object_tick_s(&d->object), &rates))
 		return;
 	evidence->rate = rates.now;
@@ -104,9 +104,9 @@ windows_read(struct target_ctx *d)
 	const struct window_stats *long_window = &d->windows->long_window;
 	struct decision_evidence *evidence = &d->in.evidence;
 
-	window_store_read(tick->fleet, key, (unsigned)d->settings.window_s,
+	window_store_read(tick->windows, key, (unsigned)d->settings.window_s,
 	    object_tick_s(object), &d->windows->long_window);
-	window_store_read(tick->fleet, key, (unsigned)d->settings.short_window_s,
+	window_store_read(tick->windows, key, (unsigned)d->settings.short_window_s,
 	    object_tick_s(object), &d->windows->short_window);
 	/* Latency histograms span ten seconds and may predate the short window.
 	 * Discard them if it has no calls. */
@@ -232,7 +232,7 @@ with_imputed(struct target_ctx *d, struct value metrics)
 	row_metrics_read(metrics, &known);
 	if (value_defined(known.request_rate))
 		metrics = metrics_with(arena, metrics,
-		    OBJECT(arena, { "request_rate", window->filled }));
+		    OBJECT(arena, { "request_rate", window->imputed }));
 	metrics = metrics_with(arena, metrics, window->gauges);
 	return d->windows == NULL ? metrics :
 	    metrics_with(arena, metrics, get_query_results(&d->object));
@@ -242,7 +242,7 @@ void
 target_note_missing_agents(struct target_ctx *d)
 {
 	const struct row_window *window = &target_parsed_input(d)->window;
-	struct value known = window->heard, all = window->filled;
+	struct value known = window->reported, all = window->imputed;
 	struct value gauges = window->gauges;
 	bool fewer = value_is_number(known) && value_is_number(all) &&
 	    value_to_double(known) < value_to_double(all);
@@ -275,7 +275,7 @@ propose(void *ctx, const struct scale_variant *variant)
 	what_if.failure = PIPELINE_OK;
 	if (variant->short_window) {
 		/* If a test omits the short window, it equals the long one. */
-		row_input_read(d->parsed.window.narrow, &short_input);
+		row_input_read(d->parsed.window.recent, &short_input);
 		if (short_input.known)
 			metrics = short_input.metrics;
 		if (metrics.tag != VALUE_OBJECT)
@@ -396,13 +396,13 @@ rescale_input(struct target_ctx *d, uint32_t measured)
 		return;
 	d->load = (double)measured / replicas;
 	row_input_read(d->input, &parsed);
-	row_input_read(parsed.window.narrow, &short_input);
+	row_input_read(parsed.window.recent, &short_input);
 	short_input.raw = ROW_REWRITE(arena, short_input.raw, input,
 	    .metrics = with_load(d, short_input.metrics));
 	d->input = ROW_REWRITE(arena, d->input, input,
 	    .metrics = with_load(d, parsed.metrics),
 	    .window = ROW_REWRITE(arena, parsed.window.raw, window,
-		.narrow = short_input.raw));
+		.recent = short_input.raw));
 }
 
 /* Returns true if calls or gauges of a missing agent were imputed. */
@@ -470,8 +470,8 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .observed = d->in.observed_known ? value_int(d->in.observed) :
 					       VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
-	    .unusual = optional_text(d->anomaly),
-	    .contested = optional_text(d->candidate_divergence),
+	    .anomaly = optional_text(d->anomaly),
+	    .candidate_divergence = optional_text(d->candidate_divergence),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
 }
 
@@ -539,34 +539,34 @@ awaits_first_report(const struct target_ctx *d,
  * Otherwise the row is quiet and only updates state, or is omitted. */
 static struct value
 build_row(struct target_ctx *d, const struct scale_decision *decision,
-    const struct scale_memory *previous, bool *ret_quiet)
+    const struct scale_memory *previous, bool *ret_memory_only)
 {
 	struct object *object = &d->object;
 	struct value status = status_value(d, decision), memory;
 	bool same = value_eq(status, d->object.status) &&
 	    !value_defined(d->baseline);
 
-	*ret_quiet = awaits_first_report(d, decision);
-	if (*ret_quiet)
+	*ret_memory_only = awaits_first_report(d, decision);
+	if (*ret_memory_only)
 		return VALUE_UNDEF;
-	*ret_quiet = decision->desired == d->in.desired && !d->adopted &&
+	*ret_memory_only = decision->desired == d->in.desired && !d->adopted &&
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    strcmp(previous->cause, decision->cause) == 0 &&
 	    decision->stuck == d->before.stuck &&
-	    (d->anomaly == NULL || d->before.unusual.len != 0) &&
+	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;
-	if (*ret_quiet && same &&
+	if (*ret_memory_only && same &&
 	    memcmp(previous, d->memory, sizeof(*previous)) == 0)
 		return VALUE_UNDEF;
 	memory = scale_memory_value(object->arena, d->memory);
-	if (*ret_quiet && same && value_eq(memory, object->target->memory))
+	if (*ret_memory_only && same && value_eq(memory, object->target->memory))
 		return VALUE_UNDEF;
-	if (*ret_quiet)
+	if (*ret_memory_only)
 		return object_row(object, true,
 		    &(const struct row_proposed_decision_values){ .status = status,
 			.memory = memory,
-			.usual = d->baseline });
+			.baseline = d->baseline });
 	return object_row(object, false,
 	    &(const struct row_proposed_decision_values){
 		.proposed = d->in.proposal.outcome == POLICY_DEFINED ?
@@ -581,7 +581,7 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		    VALUE_UNDEF,
 		.status = status,
 		.memory = memory,
-		.usual = d->baseline });
+		.baseline = d->baseline });
 }
 
 void
@@ -621,7 +621,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	/* build_row() evaluates the reasons, which can fail separately. */
 	ret->failure = d.object.failure;
 	ret->text = d.object.text;
-	ret->row = build_row(&d, &decision, &previous, &ret->quiet);
+	ret->row = build_row(&d, &decision, &previous, &ret->memory_only);
 	ret->evidence = d.in.evidence;
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;

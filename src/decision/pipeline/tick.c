@@ -45,10 +45,10 @@ pipeline_failure_name(enum pipeline_failure failure)
 }
 
 struct pipeline_tick
-pipeline_tick_init(const struct window_store *fleet, int64_t tick_ns,
+pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
     int64_t period_ns, const struct pipeline_active *active)
 {
-	struct pipeline_tick tick = { .fleet = fleet, .tick_ns = tick_ns,
+	struct pipeline_tick tick = { .windows = windows, .tick_ns = tick_ns,
 		.period_ns = period_ns, .circuits = VALUE_UNDEF,
 		.by_service = VALUE_UNDEF, .queried = VALUE_UNDEF };
 
@@ -212,7 +212,7 @@ override_text(const struct object *object, const struct row_override *override,
 	const char *line;
 
 	buf_printf(&text, "%s by " STR_FMT, override_name(object, override),
-	    STR_ARG(override->by));
+	    STR_ARG(override->user));
 	if (until && override->until != INT64_MAX) {
 		clock_format_rfc3339(override->until / NS_PER_S * NS_PER_S, time);
 		buf_printf(&text, " until %s", time);
@@ -272,7 +272,7 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.target = row, .override = &row->hold, COMMON_FIELDS(row) };
+		.target = row, .override = &row->override, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -281,7 +281,7 @@ object_init_circuit(struct object *object, const struct pipeline_tick *tick,
     const struct row_circuit *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.circuit = row, .override = &row->hold, COMMON_FIELDS(row) };
+		.circuit = row, .override = &row->override, COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -317,7 +317,7 @@ object_fail(struct object *object, enum pipeline_failure failure,
 }
 
 struct value
-object_row(struct object *object, bool quiet,
+object_row(struct object *object, bool memory_only,
     const struct row_proposed_decision_values *extra)
 {
 	const struct pipeline_tick *tick = object->tick;
@@ -327,15 +327,15 @@ object_row(struct object *object, bool quiet,
 	row.activation = value_number_from_u64(object->arena,
 	    tick->active.activation);
 	if (object->override_ended != NULL)
-		row.ended = value_bool(true);
+		row.override_expired = value_bool(true);
 	if (external != NULL && external[0] != '\0')
 		row.external = value_string_c(arena_strdup(object->arena,
 		    external));
 	row.key = value_string(object->key);
-	row.kind = row_enum_value(ROW_WORDS_object,
+	row.kind = row_enum_value(ROW_ENUM_object,
 	    object->circuit != NULL ? ROW_CIRCUIT : ROW_TARGET);
-	if (quiet)
-		row.quiet = value_bool(true);
+	if (memory_only)
+		row.memory_only = value_bool(true);
 	row.revision = value_number_from_u64(object->arena, object->revision);
 	row.tick = value_int(tick->tick_ns);
 	row.version = value_number_from_u64(object->arena,

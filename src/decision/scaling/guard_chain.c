@@ -134,7 +134,7 @@ static void
 compare(struct scale_memory *m, const struct scale_input *in,
     struct scale_decision *d)
 {
-	int64_t now = in->tick_ns, agreed, differed;
+	int64_t now = in->tick_ns, agreement_ns, disagreement_ns;
 	bool agrees = in->observed == d->desired;
 
 	if (!in->observe || !in->observed_known) {
@@ -144,19 +144,19 @@ compare(struct scale_memory *m, const struct scale_input *in,
 		m->compared_ns = 0;
 		return;
 	}
-	agreed = total_time_ns(m, true, now);
-	differed = total_time_ns(m, false, now);
+	agreement_ns = total_time_ns(m, true, now);
+	disagreement_ns = total_time_ns(m, false, now);
 	if (!m->compared || m->agrees != agrees) {
-		m->agreed_ns = agreed;
-		m->differed_ns = differed;
+		m->agreed_ns = agreement_ns;
+		m->differed_ns = disagreement_ns;
 		m->compared = true;
 		m->agrees = agrees;
 		m->compared_ns = now;
 	}
 	d->compared = true;
 	d->agrees = agrees;
-	d->agreement = agreed + differed == 0 ? agrees :
-	    (double)agreed / (double)(agreed + differed);
+	d->agreement = agreement_ns + disagreement_ns == 0 ? agrees :
+	    (double)agreement_ns / (double)(agreement_ns + disagreement_ns);
 }
 
 /* Deciding */

@@ -328,13 +328,13 @@ floor_applies(const struct scale_floor *floor, int64_t at_s)
 	int64_t minute = (local - days * DAY_S) / 60;
 	int64_t today = ((days + THURSDAY) % WEEK + WEEK) % WEEK;
 	bool begins = (floor->days >> today & 1) != 0;
-	bool began = (floor->days >> (today + WEEK - 1) % WEEK & 1) != 0;
+	bool started = (floor->days >> (today + WEEK - 1) % WEEK & 1) != 0;
 
 	if (floor->from_min < floor->to_min)
 		return begins && minute >= floor->from_min &&
 		    minute < floor->to_min;
 	return (begins && minute >= floor->from_min) ||
-	    (began && minute < floor->to_min);
+	    (started && minute < floor->to_min);
 }
 
 void

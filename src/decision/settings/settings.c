@@ -6,13 +6,13 @@
 static const struct setting_info table[] = {
 #define TARGET(name, unit, initial, min, max, help) \
 	{ ROW_TARGET, #name, unit, help, NULL, false, initial, min, max },
-#define TARGET_WORD(name, words, initial, help) \
+#define TARGET_CHOICE(name, words, initial, help) \
 	{ ROW_TARGET, #name, "word", help, words, false, initial, 0, 0 },
 #define TARGET_LIST(name, help) \
 	{ ROW_TARGET, #name, "list", help, NULL, true, 0, 0, 0 },
 #define CIRCUIT(name, unit, initial, min, max, help) \
 	{ ROW_CIRCUIT, #name, unit, help, NULL, false, initial, min, max },
-#define CIRCUIT_WORD(name, words, initial, help) \
+#define CIRCUIT_CHOICE(name, words, initial, help) \
 	{ ROW_CIRCUIT, #name, "word", help, words, false, initial, 0, 0 },
 #include "decision/settings/settings.def"
 };
@@ -21,12 +21,12 @@ static const struct setting_info table[] = {
 static const size_t offsets[] = {
 #define TARGET(name, unit, initial, min, max, help) \
 	offsetof(struct scale_settings, name),
-#define TARGET_WORD(name, words, initial, help) \
+#define TARGET_CHOICE(name, words, initial, help) \
 	offsetof(struct scale_settings, name),
 #define TARGET_LIST(name, help) offsetof(struct scale_settings, name),
 #define CIRCUIT(name, unit, initial, min, max, help) \
 	offsetof(struct breaker_settings, name),
-#define CIRCUIT_WORD(name, words, initial, help) \
+#define CIRCUIT_CHOICE(name, words, initial, help) \
 	offsetof(struct breaker_settings, name),
 #include "decision/settings/settings.def"
 };
@@ -263,13 +263,13 @@ static const struct scale_metric default_metrics[] = {
 
 static const struct scale_settings scale_initial = {
 #define TARGET(name, unit, initial, min, max, help) .name = (initial),
-#define TARGET_WORD(name, words, initial, help) .name = (initial),
+#define TARGET_CHOICE(name, words, initial, help) .name = (initial),
 #include "decision/settings/settings.def"
 	.metrics = { default_metrics, ARRAY_LEN(default_metrics) },
 };
 static const struct breaker_settings breaker_initial = {
 #define CIRCUIT(name, unit, initial, min, max, help) .name = (initial),
-#define CIRCUIT_WORD(name, words, initial, help) .name = (initial),
+#define CIRCUIT_CHOICE(name, words, initial, help) .name = (initial),
 #include "decision/settings/settings.def"
 };
 

@@ -20,7 +20,7 @@ struct accumulator { /* One agent's calls to one instance in the current second.
 
 struct reporter {
 	struct str key;
-	struct window_store *fleet;
+	struct window_store *windows;
 	uint64_t seq;
 	size_t n, n_instances;
 	struct metric_bucket *buckets; /* Buffer for one report. */
@@ -35,7 +35,7 @@ reporter_new(struct str key, size_t n_agents, size_t n_instances)
 	    n_agents * (n_instances + 1) * sizeof(r->accumulators[0]));
 
 	r->key = key;
-	r->fleet = window_store_new();
+	r->windows = window_store_new();
 	r->n = n_agents;
 	r->n_instances = n_instances;
 	r->buckets = mem_calloc(n_instances + 1, sizeof(*r->buckets));
@@ -48,7 +48,7 @@ reporter_new(struct str key, size_t n_agents, size_t n_instances)
 void
 reporter_free(struct reporter *r)
 {
-	window_store_free(r->fleet);
+	window_store_free(r->windows);
 	mem_free(r->buckets);
 	mem_free(r->names);
 	mem_free(r);
@@ -61,17 +61,17 @@ reporter_watch(struct reporter *r, const struct pipeline_policy *policy,
 	struct arena *arena = arena_new();
 	struct window_watch watch;
 
-	window_store_watch_begin(r->fleet);
+	window_store_watch_begin(r->windows);
 	if (pipeline_subscription(policy, kind, row, arena, &watch))
-		window_store_watch(r->fleet, &watch);
-	window_store_watch_end(r->fleet);
+		window_store_watch(r->windows, &watch);
+	window_store_watch_end(r->windows);
 	arena_free(arena);
 }
 
 const struct window_store *
 reporter_windows(const struct reporter *r)
 {
-	return r->fleet;
+	return r->windows;
 }
 
 static struct accumulator *
@@ -221,7 +221,7 @@ reporter_send(struct reporter *r, int64_t start_s)
 			    str_from_c(r->names[i]);
 		}
 		report.agent = str_from_c(agent_name(name, a));
-		IGNORE_RESULT(window_store_add(r->fleet, &report, start_s + 1));
+		IGNORE_RESULT(window_store_add(r->windows, &report, start_s + 1));
 		for (size_t i = 0; i < each; i++)
 			if (acc[i].used)
 				acc[i] = (struct accumulator){

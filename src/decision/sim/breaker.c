@@ -273,14 +273,14 @@ describe_state(const struct regent *r)
 		detail = arena_printf(arena, " %llu permits",
 		    (unsigned long long)row.permits.total);
 	return arena_printf(arena, "%s%s: " STR_FMT,
-	    row_enum_name(ROW_WORDS_state, (int)all->state), detail,
+	    row_enum_name(ROW_ENUM_state, (int)all->state), detail,
 	    STR_ARG(row.reason));
 }
 
 static struct value
 state_value(const struct verdict *verdict)
 {
-	return value_string_c(row_enum_name(ROW_WORDS_state, (int)verdict->state));
+	return value_string_c(row_enum_name(ROW_ENUM_state, (int)verdict->state));
 }
 
 /* Reports the state changes of the newest decision. Instance states are
@@ -322,7 +322,7 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 	if (sim_object_check(&r->object, &result, diag) != OK)
 		return ERR_EVAL;
 	r->opened += result.opened;
-	if (sim_object_commit(&r->object, result.row) && !result.quiet) {
+	if (sim_object_commit(&r->object, result.row) && !result.memory_only) {
 		push_update(r, at_s * 1000);
 		report_transitions(r, at_s);
 	}

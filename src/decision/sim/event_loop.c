@@ -37,7 +37,7 @@ struct run {
 	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
 	unsigned desired, changes, reversals;
-	bool rose; /* Direction of the last change. */
+	bool increased; /* Direction of the last change. */
 };
 
 /* The timing wheel */
@@ -237,9 +237,9 @@ count_change(struct run *r, unsigned previous)
 
 	if (r->desired == previous)
 		return;
-	r->reversals += r->changes != 0 && rises != r->rose;
+	r->reversals += r->changes != 0 && rises != r->increased;
 	r->changes++;
-	r->rose = rises;
+	r->increased = rises;
 }
 
 /* Runs the breaker and the autoscaler at the start of a second. */
@@ -281,13 +281,13 @@ recovery_time_s(const struct run *r, int64_t length_s)
 		if (s->events[i].to_s < (double)length_s)
 			end_s = MAX(end_s, (int64_t)s->events[i].to_s);
 	for (at_s = end_s; end_s != 0 && at_s + RECOVERED_S < length_s; at_s++) {
-		unsigned good = 0, made = 0;
+		unsigned good = 0, attempted = 0;
 
 		for (int64_t i = at_s; i < at_s + RECOVERED_S; i++) {
 			good += r->seconds[i].good;
-			made += r->seconds[i].calls;
+			attempted += r->seconds[i].calls;
 		}
-		if (good >= RECOVERED_RATIO * made)
+		if (good >= RECOVERED_RATIO * attempted)
 			break;
 	}
 	return (double)(at_s - end_s);
@@ -298,7 +298,7 @@ compute_result(const struct run *r, int64_t length_s, struct sim_run_result *ret
 {
 	const struct sim_scenario *s = r->loop.scenario;
 	const struct sim_breaker *rule = r->loop.options->breaker;
-	double good = 0, made = 0, sent = 0, settled = 0, made_settled = 0;
+	double good = 0, attempted = 0, sent = 0, settled = 0, attempted_settled = 0;
 
 	*ret = (struct sim_run_result){ .changes = r->changes,
 		.reversals = r->reversals,
@@ -311,22 +311,22 @@ compute_result(const struct run *r, int64_t length_s, struct sim_run_result *ret
 
 		ret->overloaded_s += at->load > at->capacity * (1 + 1e-9);
 		ret->replica_hours += at->replicas / 3600.0;
-		ret->made += at->calls;
+		ret->attempted += at->calls;
 		ret->denied += at->denied;
 		if (i < (int64_t)s->from_s || i >= (int64_t)s->to_s)
 			continue;
 		good += at->good;
-		made += at->calls;
+		attempted += at->calls;
 		sent += at->sent;
 		if (i < (int64_t)(s->from_s + s->settle_s))
 			continue;
 		settled += at->sent;
-		made_settled += at->calls;
+		attempted_settled += at->calls;
 	}
 	ret->good = good / MAX(s->possible > 0 ? s->possible *
-	    (s->to_s - s->from_s) : made, 1);
-	ret->sent = sent / MAX(made, 1);
-	ret->settled = settled / MAX(made_settled, 1);
+	    (s->to_s - s->from_s) : attempted, 1);
+	ret->sent = sent / MAX(attempted, 1);
+	ret->settled = settled / MAX(attempted_settled, 1);
 }
 
 /* Running a scenario */

@@ -153,9 +153,11 @@ sim_object_commit(struct sim_object *sim_object, struct value decided)
 	after = ROW_REWRITE(arena, sim_object->row, object_common,
 	    .tick = value_int(proposed.tick), .memory = proposed.memory,
 	    .status = proposed.status, .proposed = proposed.proposed,
-	    .desired = proposed.desired == UINT64_MAX ? VALUE_UNDEF :
+	    .desired = proposed.desired == UINT64_MAX ?
+		VALUE_UNDEF :
 		value_int((int64_t)proposed.desired),
-	    .reason = proposed.quiet ? VALUE_UNDEF : value_string(proposed.reason),
+	    .reason = proposed.memory_only ? VALUE_UNDEF :
+					     value_string(proposed.reason),
 	    .version = value_int((int64_t)proposed.version));
 	for (uint32_t i = 0; i < proposed.circuit.len; i++)
 		after = value_object_with(arena, after,

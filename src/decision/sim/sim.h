@@ -185,7 +185,7 @@ struct sim_run_result {
 	double recovery_s;
 	/* Totals of the whole run. */
 	double overloaded_s; /* Seconds in which load exceeded capacity. */
-	double made, denied; /* Calls made, and attempts rejected. */
+	double attempted, denied; /* Calls made, and attempts rejected. */
 	double replica_hours;
 	unsigned changes; /* Changes of the desired count. */
 	unsigned reversals; /* Changes that reversed the direction. */
@@ -203,9 +203,9 @@ MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
 /* X(name, label, decimals, unit, scale, value): the statistics of the result
  * `r`. The displayed number is value * scale. */
 #define SIM_STATS(X) \
-	X("calls", "calls made", 0, "", 1, r->made) \
+	X("calls", "calls made", 0, "", 1, r->attempted) \
 	X("good", "succeeded", 1, "%", 100, r->good) \
-	X("denied", "rejected", 1, "%", 100, r->denied / MAX(r->made, 1)) \
+	X("denied", "rejected", 1, "%", 100, r->denied / MAX(r->attempted, 1)) \
 	X("opened", "circuits opened", 0, "", 1, r->opened) \
 	X("short_minutes", "minutes under capacity", 1, "", 1, \
 	    r->overloaded_s / 60) \

@@ -109,9 +109,9 @@ lane_add(struct circuit_lane *lane, uint64_t key)
 	uint64_t old = atomic_load_explicit(word, memory_order_relaxed);
 
 	for (tries = 0; tries < RING_PROBES_MAX; tries++) {
-		bool mine = old == 0 || (old ^ key) >> RING_COUNT_BITS == 0;
+		bool matches = old == 0 || (old ^ key) >> RING_COUNT_BITS == 0;
 
-		if (mine && (old & RING_COUNT_MAX) != RING_COUNT_MAX) {
+		if (matches && (old & RING_COUNT_MAX) != RING_COUNT_MAX) {
 			/* A failed exchange reloads `old`. */
 			if (atomic_compare_exchange_strong_explicit(word, &old,
 			    (old == 0 ? key : old) + 1, memory_order_acq_rel,

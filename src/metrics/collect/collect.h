@@ -44,7 +44,7 @@ struct metric_update {
 
 /* The result of processing a sample. */
 enum sample_outcome {
-#define X(name, text) SOURCE_##name,
+#define X(name, text) SAMPLE_##name,
 #include "metrics/collect/sample_outcomes.def"
 #undef X
 	SAMPLE_OUTCOME__COUNT

@@ -67,7 +67,7 @@ const char *
 sample_outcome_name(enum sample_outcome outcome)
 {
 	static const char *const texts[SAMPLE_OUTCOME__COUNT] = {
-#define X(name, text) [SOURCE_##name] = text,
+#define X(name, text) [SAMPLE_##name] = text,
 #include "metrics/collect/sample_outcomes.def"
 #undef X
 	};
@@ -80,7 +80,7 @@ collector_emit(const struct collector_sink *owner, const char *source,
     const struct metric_update *update)
 {
 	collector_count(owner, source,
-	    owner->update(owner->arg, update) ? SOURCE_USED : SOURCE_UNKNOWN);
+	    owner->update(owner->arg, update) ? SAMPLE_USED : SAMPLE_UNKNOWN);
 }
 
 enum err
@@ -122,13 +122,13 @@ on_packet(void *owner, struct str packet)
 	statsd_packet(sources->statsd, packet);
 }
 
-WIRE_STRUCT(statsd_config, SOURCE_KEYS_STATSD)
+WIRE_STRUCT(statsd_config, COLLECTOR_KEYS_STATSD)
 
 static enum err
 open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
     bool insecure, struct diag *diag)
 {
-	static const struct wire_spec fields[] = { SOURCE_KEYS_STATSD(WIRE_SPEC) };
+	static const struct wire_spec fields[] = { COLLECTOR_KEYS_STATSD(WIRE_SPEC) };
 	struct statsd_config parsed;
 	struct str address, path;
 	enum err e = wire_check(v, fields, ARRAY_LEN(fields), "statsd", diag);
@@ -170,13 +170,13 @@ sources_poll(void *data)
 		remote_write_poll(sources->remote, clock_wall_ns() / NS_PER_MS);
 }
 
-WIRE_STRUCT(sources_config, SOURCE_KEYS_SOURCES)
+WIRE_STRUCT(sources_config, COLLECTOR_KEYS_TOP)
 
 static enum err
 open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
     bool insecure, struct diag *diag)
 {
-	static const struct wire_spec fields[] = { SOURCE_KEYS_SOURCES(WIRE_SPEC) };
+	static const struct wire_spec fields[] = { COLLECTOR_KEYS_TOP(WIRE_SPEC) };
 	struct sources_config parsed;
 	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources",
 	    diag);

@@ -4,7 +4,7 @@
 #pragma once
 
 /* Keys of `sources`. */
-#define SOURCE_KEYS_SOURCES(FIELD) \
+#define COLLECTOR_KEYS_TOP(FIELD) \
 	FIELD(statsd, MAP, OPTIONAL, \
 	    "receive statsd counters, gauges and timers over UDP or a Unix " \
 	    "socket; supports `@rate`, DogStatsD tags and several lines per " \
@@ -26,7 +26,7 @@
 	    "of the whole machine")
 
 /* Keys of `statsd`. */
-#define SOURCE_KEYS_STATSD(FIELD) \
+#define COLLECTOR_KEYS_STATSD(FIELD) \
 	FIELD(address, STR, OPTIONAL, "UDP address to listen on, as HOST:PORT") \
 	FIELD(socket, STR, OPTIONAL, "path of a Unix datagram socket to listen " \
 	    "on") \
@@ -34,7 +34,7 @@
 	    "circuits")
 
 /* Keys of an entry of `scrape`. */
-#define SOURCE_KEYS_SCRAPE(FIELD) \
+#define COLLECTOR_KEYS_SCRAPE(FIELD) \
 	FIELD(url, STR, REQUIRED, "URL of the metrics endpoint") \
 	FIELD(interval_s, ANY, OPTIONAL, "scrape interval, 1s to 60s; " \
 	    "default 5") \
@@ -46,12 +46,12 @@
 	    "circuits")
 
 /* Keys of `remote_write` and `otlp`. */
-#define SOURCE_KEYS_PUSH(FIELD) \
+#define COLLECTOR_KEYS_PUSH(FIELD) \
 	FIELD(rules, LIST, REQUIRED, "rules that map metrics to targets and " \
 	    "circuits")
 
 /* Keys of an entry of `cgroup`, `process` or `machine`. */
-#define SOURCE_KEYS_GROUP(FIELD) \
+#define COLLECTOR_KEYS_GROUP(FIELD) \
 	FIELD(path, STR, OPTIONAL, "directory of the cgroup") \
 	FIELD(pid_file, STR, OPTIONAL, "file that contains the process ID") \
 	FIELD(target, STR, REQUIRED, "target to report the CPU and memory " \
@@ -69,7 +69,7 @@
 	    "default 5")
 
 /* Keys of an entry of `rules`. */
-#define SOURCE_KEYS_RULE(FIELD) \
+#define COLLECTOR_KEYS_RULE(FIELD) \
 	FIELD(match, STR, REQUIRED, \
 	    "metric name; `*` matches any text without a dot") \
 	FIELD(tags, MAP, OPTIONAL, "required tags or labels; `*` matches any " \

@@ -263,17 +263,17 @@ bool
 rule_accepts_type(const struct mapping_rule *rule,
     const struct exposition_sample *s)
 {
-	if (rule->kind == SOURCE_KIND_TIME || s->type == EXPOSE_FULL_HISTOGRAM)
-		return rule->kind == SOURCE_KIND_TIME &&
+	if (rule->kind == METRIC_KIND_TIME || s->type == EXPOSE_FULL_HISTOGRAM)
+		return rule->kind == METRIC_KIND_TIME &&
 		    s->type == EXPOSE_FULL_HISTOGRAM;
-	return rule->kind == SOURCE_KIND_GAUGE || is_counter(s);
+	return rule->kind == METRIC_KIND_GAUGE || is_counter(s);
 }
 
 bool
 rule_uses_increase(const struct mapping_rule *rule,
     const struct exposition_sample *s)
 {
-	return rule->kind == SOURCE_KIND_COUNT || rule->counter ||
+	return rule->kind == METRIC_KIND_COUNT || rule->counter ||
 	    s->type == EXPOSE_COUNTER;
 }
 

@@ -16,10 +16,10 @@ enum { CAPTURES_MAX = 9 };
 
 static const struct {
 	const char *name;
-	enum source_kind kind;
-} signals[SOURCE_SIGNAL__COUNT] = {
+	enum metric_kind kind;
+} signals[MAPPING_SIGNAL__COUNT] = {
 #define X(ident, name, kind, description) \
-	[SOURCE_SIGNAL_##ident] = { name, SOURCE_KIND_##kind },
+	[MAPPING_SIGNAL_##ident] = { name, METRIC_KIND_##kind },
 #include "metrics/collect/signal_types.def"
 #undef X
 };
@@ -179,7 +179,7 @@ update_from_count(struct mapping_rule *rule, double n, struct str to,
 	struct metric_sums *sums = &builder->update.sums;
 	uint64_t count;
 
-	assert(rule->kind == SOURCE_KIND_COUNT);
+	assert(rule->kind == METRIC_KIND_COUNT);
 	builder_start(rule, to, builder);
 	if (!(n >= 0) || n > COUNT_MAX)
 		return false;
@@ -187,25 +187,25 @@ update_from_count(struct mapping_rule *rule, double n, struct str to,
 	count = (uint64_t)n;
 	rule->remainder = n - (double)count;
 	switch (rule->signal) {
-	case SOURCE_SIGNAL_REQUESTS:
+	case MAPPING_SIGNAL_REQUESTS:
 		sums->requests = count;
 		break;
-	case SOURCE_SIGNAL_FAILURES:
+	case MAPPING_SIGNAL_FAILURES:
 		sums->requests = sums->errors = count;
 		break;
-	case SOURCE_SIGNAL_ERRORS:
+	case MAPPING_SIGNAL_ERRORS:
 		sums->errors = count;
 		break;
-	case SOURCE_SIGNAL_SLOW:
+	case MAPPING_SIGNAL_SLOW:
 		sums->slow = count;
 		break;
-	case SOURCE_SIGNAL_REJECTED:
+	case MAPPING_SIGNAL_REJECTED:
 		sums->rejected = count;
 		break;
-	case SOURCE_SIGNAL_HEALTH:
+	case MAPPING_SIGNAL_HEALTH:
 		sums->health = count;
 		break;
-	case SOURCE_SIGNAL_NEUTRAL:
+	case MAPPING_SIGNAL_NEUTRAL:
 		builder->update.neutral = count;
 		break;
 	default:
@@ -218,7 +218,7 @@ void
 update_begin_histogram(const struct mapping_rule *rule, struct str to,
     struct update_builder *builder)
 {
-	assert(rule->kind == SOURCE_KIND_TIME);
+	assert(rule->kind == METRIC_KIND_TIME);
 	builder_start(rule, to, builder);
 }
 
@@ -236,7 +236,7 @@ builder_add(struct update_builder *builder, unsigned index, uint64_t n)
 		    (uint64_t)COUNT_MAX);
 		return;
 	}
-	assert(update->n_latency < SOURCE_PAIRS_MAX &&
+	assert(update->n_latency < MAPPING_PAIRS_MAX &&
 	    (update->n_latency == 0 || last->index < index));
 	builder->pairs[update->n_latency++] = (struct hist_pair){ (uint16_t)index,
 		(uint32_t)n };
@@ -265,7 +265,7 @@ update_add_range(const struct mapping_rule *rule, double low, double high,
 		return false;
 	high = MIN(high, US_MAX);
 	low = MIN(low, high);
-	if (rule->signal == SOURCE_SIGNAL_CALLS) {
+	if (rule->signal == MAPPING_SIGNAL_CALLS) {
 		sums->requests += n;
 		if (rule->slow_us > 0)
 			sums->slow += n - (uint64_t)llround((double)n *
@@ -299,10 +299,10 @@ update_from_gauge(const struct mapping_rule *rule, double value, struct str to,
 {
 	struct metric_update *update = &builder->update;
 
-	assert(rule->kind == SOURCE_KIND_GAUGE);
+	assert(rule->kind == METRIC_KIND_GAUGE);
 	builder_start(rule, to, builder);
 	value *= rule->scale;
-	if (rule->signal == SOURCE_SIGNAL_GAUGE) {
+	if (rule->signal == MAPPING_SIGNAL_GAUGE) {
 		if (!(fabs(value) <= METRIC_NUMBER_MAX))
 			return false;
 		builder->gauge = (struct metric_gauge){ rule->name, value };
@@ -312,13 +312,13 @@ update_from_gauge(const struct mapping_rule *rule, double value, struct str to,
 	}
 	if (!(value >= 0) || value > METRIC_GAUGE_MAX)
 		return false;
-	if (rule->signal == SOURCE_SIGNAL_CPU) {
+	if (rule->signal == MAPPING_SIGNAL_CPU) {
 		update->sums.cpu_sum = value;
 		update->sums.cpu_n = 1;
-	} else if (rule->signal == SOURCE_SIGNAL_MEMORY) {
+	} else if (rule->signal == MAPPING_SIGNAL_MEMORY) {
 		update->sums.memory_sum = value;
 		update->sums.memory_n = 1;
-	} else if (rule->signal == SOURCE_SIGNAL_READY) {
+	} else if (rule->signal == MAPPING_SIGNAL_READY) {
 		update->has_ready = true;
 		update->ready = (uint64_t)llround(value);
 	} else {
@@ -330,8 +330,8 @@ update_from_gauge(const struct mapping_rule *rule, double value, struct str to,
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(rule_config, SOURCE_KEYS_RULE)
-static const struct wire_spec rule_fields[] = { SOURCE_KEYS_RULE(WIRE_SPEC) };
+WIRE_STRUCT(rule_config, COLLECTOR_KEYS_RULE)
+static const struct wire_spec rule_fields[] = { COLLECTOR_KEYS_RULE(WIRE_SPEC) };
 
 /* Reads a positive number, or `fallback` if the field is absent. */
 static enum err
@@ -356,17 +356,17 @@ parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 {
 	size_t i;
 
-	for (i = 0; i < SOURCE_SIGNAL__COUNT; i++)
+	for (i = 0; i < MAPPING_SIGNAL__COUNT; i++)
 		if (str_eq_c(name, signals[i].name))
 			break;
-	if (i == SOURCE_SIGNAL__COUNT)
+	if (i == MAPPING_SIGNAL__COUNT)
 		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is "
 		    "not one of "
 #define X(ident, text, kind, description) text " "
 #include "metrics/collect/signal_types.def"
 #undef X
 		    , STR_ARG(name));
-	rule->signal = (enum source_signal)i;
+	rule->signal = (enum mapping_signal)i;
 	rule->kind = signals[i].kind;
 	return OK;
 }
@@ -390,7 +390,7 @@ parse_unit(const struct rule_config *parsed, double unit_us,
 	if (e != OK)
 		return e;
 	rule->slow_us = slow_ms * 1e3;
-	if (rule->kind == SOURCE_KIND_TIME)
+	if (rule->kind == METRIC_KIND_TIME)
 		rule->scale *= unit_us;
 	if (unit.len == 0)
 		return OK;
@@ -446,16 +446,16 @@ check_names(const struct mapping_rule *rule, struct str target,
 		    "exactly one of \"target\" and \"circuit\" is required");
 	if (rule->to.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"%s\": must be 1 to %d bytes",
-		    row_enum_name(ROW_WORDS_object, (int)rule->object),
+		    row_enum_name(ROW_ENUM_object, (int)rule->object),
 		    COLLECTOR_NAME_MAX);
-	if (rule->object == ROW_CIRCUIT && rule->kind == SOURCE_KIND_GAUGE)
+	if (rule->object == ROW_CIRCUIT && rule->kind == METRIC_KIND_GAUGE)
 		return err_set(diag, ERR_INVAL,
 		    "\"signal\": a circuit has no %s",
 		    signals[rule->signal].name);
-	if (rule->counter && rule->kind != SOURCE_KIND_GAUGE)
+	if (rule->counter && rule->kind != METRIC_KIND_GAUGE)
 		return err_set(diag, ERR_INVAL, "\"counter\": allowed only for "
 		    "gauges");
-	if ((rule->signal == SOURCE_SIGNAL_GAUGE) != (rule->name.len != 0) ||
+	if ((rule->signal == MAPPING_SIGNAL_GAUGE) != (rule->name.len != 0) ||
 	    rule->name.len > METRIC_GAUGE_NAME_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "\"name\": must be 1 to %d "

@@ -5,17 +5,17 @@
 #include "metrics/collect/config_keys.h"
 #include "metrics/collect/collect.h"
 
-enum source_signal {
-#define X(ident, name, kind, description) SOURCE_SIGNAL_##ident,
+enum mapping_signal {
+#define X(ident, name, kind, description) MAPPING_SIGNAL_##ident,
 #include "metrics/collect/signal_types.def"
 #undef X
-	SOURCE_SIGNAL__COUNT
+	MAPPING_SIGNAL__COUNT
 };
 
-enum source_kind { /* The kind of metric that a signal needs. */
-	SOURCE_KIND_COUNT,
-	SOURCE_KIND_TIME,
-	SOURCE_KIND_GAUGE,
+enum metric_kind { /* The kind of metric that a signal needs. */
+	METRIC_KIND_COUNT,
+	METRIC_KIND_TIME,
+	METRIC_KIND_GAUGE,
 };
 
 struct sample_label {
@@ -34,8 +34,8 @@ struct mapping_rule {
 	size_t n_tags;
 	enum row_object object; /* Target or circuit. */
 	struct str to; /* Name template with $1..$9 and ${TAG}. */
-	enum source_signal signal;
-	enum source_kind kind;
+	enum mapping_signal signal;
+	enum metric_kind kind;
 	struct str name; /* Name of a custom gauge. */
 	double scale; /* Factor; converts durations to microseconds. */
 	double slow_us; /* Slow-call threshold; 0 if none. */
@@ -58,12 +58,12 @@ MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list,
 bool mapping_rule_matches(const struct mapping_rule *rule,
     const struct metric_sample *sample, struct buf *to);
 
-enum { SOURCE_PAIRS_MAX = HIST_BUCKETS };
+enum { MAPPING_PAIRS_MAX = HIST_BUCKETS };
 
 /* An update under construction, with storage for its latencies and gauge. */
 struct update_builder {
 	struct metric_update update;
-	struct hist_pair pairs[SOURCE_PAIRS_MAX];
+	struct hist_pair pairs[MAPPING_PAIRS_MAX];
 	struct metric_gauge gauge;
 };
 

@@ -493,7 +493,7 @@ otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret)
 {
 	static const char reason[] = "points were malformed or exceeded a series "
 	    "limit; see regent_agent_source_samples_total";
-	size_t n = push_rejected(otlp->push), begun;
+	size_t n = push_rejected(otlp->push), started;
 
 	if (is_json) {
 		buf_add_byte(ret, '{');
@@ -503,10 +503,10 @@ otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret)
 			    "\"errorMessage\":\"%s\"}", n, reason);
 		buf_add_byte(ret, '}');
 	} else if (n != 0) {
-		begun = proto_begin(ret, 1);
+		started = proto_begin(ret, 1);
 		proto_put_number(ret, 1, n);
 		proto_add_bytes(ret, 2, str_from_c(reason));
-		proto_end(ret, begun);
+		proto_end(ret, started);
 	}
 }
 

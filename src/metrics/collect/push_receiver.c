@@ -30,7 +30,7 @@ struct push {
 	struct mapping_rules rules;
 	const struct collector_sink *owner;
 	const char *source;
-	int64_t began_ms; /* Series that start later count from zero. */
+	int64_t started_ms; /* Series that start later count from zero. */
 	int64_t now_ms; /* Arrival time of the current request. */
 	size_t n; /* Samples in the current request. */
 	size_t n_rejected;
@@ -55,7 +55,7 @@ reject(struct push *push, enum sample_outcome outcome)
 void
 push_reject_sample(struct push *push)
 {
-	reject(push, SOURCE_BAD);
+	reject(push, SAMPLE_BAD);
 }
 
 void
@@ -107,9 +107,9 @@ get_series(struct push *push, const struct exposition_sample *s)
 	if (n == 0 || push->series.n == PUSH_SERIES_MAX) {
 		rule_matches_fini(matches, n);
 		if (n == 0)
-			collector_count(push->owner, push->source, SOURCE_UNUSED);
+			collector_count(push->owner, push->source, SAMPLE_UNUSED);
 		else
-			reject(push, SOURCE_LIMIT);
+			reject(push, SAMPLE_LIMIT);
 		return NULL;
 	}
 	series = mem_zalloc(sizeof(*series) + n * sizeof(*matches));
@@ -139,7 +139,7 @@ is_late(struct push *push, int64_t time_ms)
 {
 	if (time_ms >= push->now_ms - PUSH_LATE_MS)
 		return false;
-	collector_count(push->owner, push->source, SOURCE_LATE);
+	collector_count(push->owner, push->source, SAMPLE_LATE);
 	return true;
 }
 
@@ -164,12 +164,12 @@ apply_match(struct push *push, const struct series *series,
 	match->gauge = NAN;
 	if (counts && !is_valid_count(s->value)) {
 		push_reject_sample(push);
-	} else if (match->rule->kind == SOURCE_KIND_GAUGE) {
+	} else if (match->rule->kind == METRIC_KIND_GAUGE) {
 		if (!counts)
 			match->gauge = s->value;
 		else if (elapsed_ms != 0)
 			match->gauge = increase * 1000 / (double)elapsed_ms;
-		collector_count(push->owner, push->source, SOURCE_USED);
+		collector_count(push->owner, push->source, SAMPLE_USED);
 	} else if (elapsed_ms != 0 &&
 	    update_from_count(match->rule, increase, match->to, &push->builder)) {
 		smoother_add(push->smoother, &push->builder.update, seconds);
@@ -182,7 +182,7 @@ static int64_t
 known_since(const struct push *push, int64_t last_ms, struct push_time at)
 {
 	int64_t since_ms = at.is_delta || (last_ms == 0 &&
-	    at.since_ms >= push->began_ms) ? at.since_ms : last_ms;
+	    at.since_ms >= push->started_ms) ? at.since_ms : last_ms;
 
 	return since_ms < at.ms && since_ms >= at.ms - PUSH_GAP_MS ?
 	    since_ms : 0;
@@ -262,7 +262,7 @@ buckets_fit(struct push *push, size_t n)
 {
 	if (push->n_buckets + n <= PUSH_BUCKETS_ALL)
 		return true;
-	reject(push, SOURCE_LIMIT);
+	reject(push, SAMPLE_LIMIT);
 	return false;
 }
 
@@ -383,7 +383,7 @@ gauges_repeat(struct push *push, const struct series *series)
 	for (i = 0; i < series->n_matches; i++) {
 		const struct rule_match *match = &series->matches[i];
 
-		if (match->rule->kind == SOURCE_KIND_GAUGE &&
+		if (match->rule->kind == METRIC_KIND_GAUGE &&
 		    !isnan(match->gauge) && update_from_gauge(match->rule,
 		    match->gauge, match->to, &push->builder))
 			IGNORE_RESULT(!smoother_put(push->smoother,
@@ -397,8 +397,8 @@ push_poll(struct push *push, int64_t now_ms)
 	struct map_entry *e;
 	size_t i = 0;
 
-	if (push->began_ms == 0)
-		push->began_ms = now_ms;
+	if (push->started_ms == 0)
+		push->started_ms = now_ms;
 	while ((e = map_next(&push->series, &i)) != NULL) {
 		struct series *series = e->data;
 
@@ -417,8 +417,8 @@ push_poll(struct push *push, int64_t now_ms)
 void
 push_begin(struct push *push, int64_t now_ms)
 {
-	if (push->began_ms == 0)
-		push->began_ms = now_ms;
+	if (push->started_ms == 0)
+		push->started_ms = now_ms;
 	push->now_ms = now_ms;
 	push->n = push->key_bytes = push->n_rejected = push->n_read = 0;
 }
@@ -438,14 +438,14 @@ push_next_sample(struct push *push, struct diag *diag)
 	    "more than %d samples in one request", PUSH_SAMPLES_MAX);
 }
 
-WIRE_STRUCT(push_config, SOURCE_KEYS_PUSH)
+WIRE_STRUCT(push_config, COLLECTOR_KEYS_PUSH)
 
 enum err
 push_open(struct arena *arena, struct value config,
     const struct collector_sink *owner, const char *source, struct push **ret,
     struct diag *diag)
 {
-	static const struct wire_spec fields[] = { SOURCE_KEYS_PUSH(WIRE_SPEC) };
+	static const struct wire_spec fields[] = { COLLECTOR_KEYS_PUSH(WIRE_SPEC) };
 	struct push_config parsed;
 	struct mapping_rules rules = { 0 };
 	struct push *push;

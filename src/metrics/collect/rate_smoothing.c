@@ -156,7 +156,7 @@ smoother_add(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds)
 {
 	collector_count(smoother->owner, smoother->source,
-	    smoother_put(smoother, update, seconds) ? SOURCE_USED : SOURCE_LIMIT);
+	    smoother_put(smoother, update, seconds) ? SAMPLE_USED : SAMPLE_LIMIT);
 }
 
 /* Takes this second's share. All counters get the same fraction, so errors
@@ -219,7 +219,7 @@ smoother_poll(struct smoother *smoother)
 			stream_share(stream, &update);
 			if (!smoother->owner->update(smoother->owner->arg, &update))
 				collector_count(smoother->owner, smoother->source,
-				    SOURCE_UNKNOWN);
+				    SAMPLE_UNKNOWN);
 			continue;
 		}
 		IGNORE_RESULT(map_delete(&smoother->streams, e->key));

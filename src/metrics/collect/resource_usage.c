@@ -196,8 +196,8 @@ groups_poll(struct groups *groups)
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(group_config, SOURCE_KEYS_GROUP)
-static const struct wire_spec group_fields[] = { SOURCE_KEYS_GROUP(WIRE_SPEC) };
+WIRE_STRUCT(group_config, COLLECTOR_KEYS_GROUP)
+static const struct wire_spec group_fields[] = { COLLECTOR_KEYS_GROUP(WIRE_SPEC) };
 
 static enum err
 parse_use(struct str text, const char *name, bool throttled,

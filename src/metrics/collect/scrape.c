@@ -114,7 +114,7 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
-	collector_count(scrape->scrapes->owner, scrape->endpoint.url, SOURCE_LIMIT);
+	collector_count(scrape->scrapes->owner, scrape->endpoint.url, SAMPLE_LIMIT);
 	return true;
 }
 
@@ -133,7 +133,7 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
 	bool known = counter != NULL;
 
 	if (!(s->value >= 0) || !isfinite(s->value)) {
-		scrape_count(scrape, SOURCE_BAD);
+		scrape_count(scrape, SAMPLE_BAD);
 		return false;
 	}
 	if (!known) {
@@ -231,7 +231,7 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 	}
 	if (h->n == SCRAPE_BUCKETS_MAX || !(s->value >= 0) ||
 	    !isfinite(s->value)) {
-		scrape_count(scrape, SOURCE_BAD);
+		scrape_count(scrape, SAMPLE_BAD);
 		return true;
 	}
 	if (h->n < h->n_last && h->buckets[h->n].le != le)
@@ -253,7 +253,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 			smoother_add(scrape->smoother, &scrape->builder.update,
 			    scrape->spread_s);
 		else
-			scrape_count(scrape, SOURCE_BAD);
+			scrape_count(scrape, SAMPLE_BAD);
 	}
 	buckets_set_baseline(h->buckets, h->n);
 	h->n_last = h->n;
@@ -267,7 +267,7 @@ build_update(struct scrape *scrape, struct mapping_rule *rule,
 {
 	struct str to = buf_str(&scrape->to);
 
-	if (rule->kind == SOURCE_KIND_COUNT)
+	if (rule->kind == METRIC_KIND_COUNT)
 		return has_increase &&
 		    update_from_count(rule, increase, to, &scrape->builder);
 	if (!rule_uses_increase(rule, s))
@@ -303,7 +303,7 @@ ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 			    scrape->spread_s);
 	}
 	if (!matched)
-		scrape_count(scrape, SOURCE_UNUSED);
+		scrape_count(scrape, SAMPLE_UNUSED);
 }
 
 static void
@@ -324,13 +324,13 @@ ingest_text(struct scrape *scrape, struct str text)
 
 	while ((step = exposition_next(parser, &sample)) != EXPOSE_END) {
 		if (n++ == SCRAPE_SAMPLES_MAX) {
-			scrape_count(scrape, SOURCE_LIMIT);
+			scrape_count(scrape, SAMPLE_LIMIT);
 			break;
 		}
 		if (step == EXPOSE_SAMPLE)
 			ingest_sample(scrape, &sample);
 		else
-			scrape_count(scrape, SOURCE_BAD);
+			scrape_count(scrape, SAMPLE_BAD);
 	}
 	exposition_free(parser);
 	if (scrape->endpoint.started != scrape->id_started)
@@ -449,8 +449,8 @@ scrapes_poll(struct scrapes *scrapes)
 
 /* -- Configuration -- */
 
-WIRE_STRUCT(scrape_config, SOURCE_KEYS_SCRAPE)
-static const struct wire_spec scrape_fields[] = { SOURCE_KEYS_SCRAPE(WIRE_SPEC) };
+WIRE_STRUCT(scrape_config, COLLECTOR_KEYS_SCRAPE)
+static const struct wire_spec scrape_fields[] = { COLLECTOR_KEYS_SCRAPE(WIRE_SPEC) };
 
 static enum err
 scrape_parse(struct arena *arena, struct value v, bool insecure,

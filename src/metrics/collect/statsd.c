@@ -213,13 +213,13 @@ build_update(struct statsd *statsd, struct mapping_rule *rule, double number,
 	struct str to = buf_str(&statsd->to);
 
 	switch (rule->kind) {
-	case SOURCE_KIND_COUNT: /* A timer sample also counts as a call. */
+	case METRIC_KIND_COUNT: /* A timer sample also counts as a call. */
 		return update_from_count(rule, line->type == STATSD_TIMER ?
 		    1 / line->rate : number / line->rate, to, &statsd->builder);
-	case SOURCE_KIND_TIME:
+	case METRIC_KIND_TIME:
 		return update_from_duration(rule, number, 1 / line->rate, to,
 		    &statsd->builder);
-	case SOURCE_KIND_GAUGE:
+	case METRIC_KIND_GAUGE:
 		return update_from_gauge(rule, gauge, to, &statsd->builder);
 	}
 	return false;
@@ -230,11 +230,11 @@ accepts_type(const struct mapping_rule *rule, const struct statsd_line *line)
 {
 	switch (line->type) {
 	case STATSD_COUNTER:
-		return rule->kind == SOURCE_KIND_COUNT;
+		return rule->kind == METRIC_KIND_COUNT;
 	case STATSD_GAUGE:
-		return rule->kind == SOURCE_KIND_GAUGE;
+		return rule->kind == METRIC_KIND_GAUGE;
 	case STATSD_TIMER:
-		return rule->kind != SOURCE_KIND_GAUGE;
+		return rule->kind != METRIC_KIND_GAUGE;
 	case STATSD_OTHER:
 		break;
 	}
@@ -257,7 +257,7 @@ rule_apply(struct statsd *statsd, struct mapping_rule *rule,
 			collector_emit(statsd->owner, "statsd",
 			    &statsd->builder.update);
 		else
-			collector_count(statsd->owner, "statsd", SOURCE_BAD);
+			collector_count(statsd->owner, "statsd", SAMPLE_BAD);
 	}
 }
 
@@ -297,7 +297,7 @@ statsd_ingest(struct statsd *statsd)
 		rule_apply(statsd, rule, gauge);
 	}
 	if (!matched)
-		collector_count(statsd->owner, "statsd", SOURCE_UNUSED);
+		collector_count(statsd->owner, "statsd", SAMPLE_UNUSED);
 }
 
 void
@@ -313,13 +313,13 @@ statsd_packet(struct statsd *statsd, struct str packet)
 		if (line.len == 0)
 			continue;
 		if (n++ == STATSD_LINES_MAX) {
-			collector_count(statsd->owner, "statsd", SOURCE_LIMIT);
+			collector_count(statsd->owner, "statsd", SAMPLE_LIMIT);
 			return;
 		}
 		if (statsd_parse(line, &statsd->line))
 			statsd_ingest(statsd);
 		else
-			collector_count(statsd->owner, "statsd", SOURCE_BAD);
+			collector_count(statsd->owner, "statsd", SAMPLE_BAD);
 	}
 }
 

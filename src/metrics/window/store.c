@@ -356,10 +356,11 @@ mark_covered(struct window_store *store, int64_t second)
 void
 window_store_cover_interval(struct window_store *store, int64_t step, unsigned n)
 {
-	uint64_t had = coverage_count(&store->covered_intervals, step, step + 1);
+	uint64_t covered_before = coverage_count(&store->covered_intervals,
+	    step, step + 1);
 	int64_t s;
 
-	for (; had < n; had++)
+	for (; covered_before < n; covered_before++)
 		coverage_add(&store->covered_intervals, step);
 	for (s = step * WINDOW_INTERVAL_S; s < step * WINDOW_INTERVAL_S + n; s++)
 		if (!window_store_is_covered(store, s))

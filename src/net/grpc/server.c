@@ -298,10 +298,10 @@ conn_get_principal(void *data, struct str authorization, struct http_principal *
 static bool
 evicts_before(const struct conn *conn, const struct conn *other)
 {
-	bool begun = grpc_session_is_established(conn->session);
+	bool established = grpc_session_is_established(conn->session);
 
-	if (begun != grpc_session_is_established(other->session))
-		return !begun;
+	if (established != grpc_session_is_established(other->session))
+		return !established;
 	return conn->last_read_ns < other->last_read_ns;
 }
 

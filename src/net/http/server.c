@@ -45,7 +45,7 @@ struct http_server {
 	uv_idle_t soon;
 	unsigned handles; /* open libuv handles */
 	struct request_state *deferred; /* requests with a deferred response */
-	struct request_state *held; /* requests suspended until this run ends */
+	struct request_state *suspended; /* requests suspended until this run ends */
 	int64_t run_ends_ns; /* no handler starts after this time */
 	bool running; /* inside MHD_run(), possibly in a handler */
 	bool stopping; /* handlers' dependencies may already be freed */
@@ -66,7 +66,7 @@ struct request_state {
 	struct http_deferred *deferred;
 	struct http_stream *stream; /* NULL unless streaming */
 	struct request_state *prev, *next; /* links in server->deferred */
-	struct request_state *next_held;
+	struct request_state *next_suspended;
 	bool ready;
 	struct http_response response;
 	size_t response_bytes; /* this request's part of the server's total */
@@ -545,8 +545,8 @@ http_hold(struct http_server *server, struct MHD_Connection *connection,
 	    clock_mono_ns() < server->run_ends_ns))
 		return false;
 	pending->connection = connection;
-	pending->next_held = server->held;
-	server->held = pending;
+	pending->next_suspended = server->suspended;
+	server->suspended = pending;
 	MHD_suspend_connection(connection);
 	return true;
 }
@@ -709,10 +709,11 @@ http_run(struct http_server *server, int64_t handlers_ms)
 	IGNORE_RESULT(MHD_run(server->daemon));
 	server->running = false;
 	handshake_throttle_sweep(server->conns.throttle);
-	if (server->held != NULL)
+	if (server->suspended != NULL)
 		http_run_soon(server);
-	for (; server->held != NULL; server->held = server->held->next_held)
-		MHD_resume_connection(server->held->connection);
+	for (; server->suspended != NULL;
+	     server->suspended = server->suspended->next_suspended)
+		MHD_resume_connection(server->suspended->connection);
 	if (MHD_get_timeout(server->daemon, &ms) == MHD_YES && ms == 0)
 		http_run_soon(server);
 }

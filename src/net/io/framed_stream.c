@@ -314,7 +314,7 @@ read_protocol_header(struct net_stream *stream, size_t *at)
 {
 	struct str expected = stream->config.framing->expected;
 
-	if (stream->greeted || expected.len == 0)
+	if (stream->header_received || expected.len == 0)
 		return true;
 	if (stream->in.len < expected.len)
 		return false;
@@ -322,7 +322,7 @@ read_protocol_header(struct net_stream *stream, size_t *at)
 		net_stream_shut(stream, ERR_INVAL, "protocol mismatch");
 		return false;
 	}
-	stream->greeted = true;
+	stream->header_received = true;
 	if (stream->config.peer_is_passive)
 		net_stream_mark_authenticated(stream);
 	*at = expected.len;

@@ -105,7 +105,7 @@ struct exchange {
 	struct str path;
 	VEC(struct param) params;
 	struct stopwatch watch;
-	int64_t began_ns;
+	int64_t started_ns;
 	char id[OPA_ID_SIZE]; /* The decision ID, generated on first use. */
 	struct value error; /* For the decision log; undefined if none. */
 	struct buf json; /* The response body so far. */

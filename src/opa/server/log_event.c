@@ -83,7 +83,7 @@ build_metrics(struct exchange *x)
 			value_int(x->watch.laps.items[i].ns) };
 	pairs[n] = (struct value_pair){
 		value_string(STR("timer_server_handler_ns")),
-		value_int(clock_mono_ns() - x->began_ns) };
+		value_int(clock_mono_ns() - x->started_ns) };
 	return value_object_from(pairs, n + 1);
 }
 

@@ -35,7 +35,7 @@ reply_metrics(struct exchange *x)
 	if (!exchange_flag(x, "metrics") && !exchange_flag(x, "instrument"))
 		return;
 	stopwatch_record(&x->watch, "server_handler",
-	    clock_mono_ns() - x->began_ns);
+	    clock_mono_ns() - x->started_ns);
 	reply_member(x, "metrics");
 	buf_add_str(&x->json, stopwatch_report(&x->watch, x->arena).json);
 }

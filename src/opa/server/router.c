@@ -154,7 +154,7 @@ handle_request(struct opa *opa, const struct opa_request *request,
 {
 	struct exchange x = { .opa = opa, .request = request,
 		.response = response, .cancel = cancel, .arena = arena_new(),
-		.began_ns = clock_mono_ns(), .snapshot = opa_snapshot_acquire(opa),
+		.started_ns = clock_mono_ns(), .snapshot = opa_snapshot_acquire(opa),
 		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX :
 		    opa->config.body_max, .fast_path = fast_path,
 		.has_authz = opa->config.authorizes };

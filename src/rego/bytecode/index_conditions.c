@@ -158,7 +158,7 @@ add_glob(struct reader *r, ir_operand operand, struct value pattern,
 	    strchr("*?", text.p[text.len - 1 - end]) == NULL)
 		end++;
 	if (begin > 0)
-		add(r, operand, INDEX_BEGINS,
+		add(r, operand, INDEX_PREFIX,
 		    value_string(str_from(text.p, begin)));
 	else if (end > 0)
 		add(r, operand, INDEX_ENDS,
@@ -198,7 +198,7 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 		return false;
 	if (strcmp(name, "startswith") == 0 &&
 	    constants[~args[1]].tag == VALUE_STRING)
-		add(r, args[0], INDEX_BEGINS, constants[~args[1]]);
+		add(r, args[0], INDEX_PREFIX, constants[~args[1]]);
 	else if (strcmp(name, "endswith") == 0 &&
 	    constants[~args[1]].tag == VALUE_STRING)
 		add(r, args[0], INDEX_ENDS, constants[~args[1]]);

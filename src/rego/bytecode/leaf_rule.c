@@ -232,7 +232,7 @@ add_list(struct leaf_compiler *s, enum leaf_op op, unsigned step)
 		return in;
 	}
 	in->n_args = (uint8_t)(stmt->n_args / step);
-	in->bulk = (uint8_t)stmt->n_args;
+	in->total_size = (uint8_t)stmt->n_args;
 	in->args = args = arena_array(s->arena, in->n_args, sizeof(*args));
 	for (unsigned i = 0; i < in->n_args; i++)
 		args[i] = from_ir_operand(stmt->args[i * step + step - 1]);
@@ -247,7 +247,7 @@ add_object(struct leaf_compiler *s)
 
 	for (size_t i = 0; i < in->n_args; i++) {
 		keys[i] = s->rule->constants[~s->from->stmt->args[2 * i]];
-		in->bulk += (uint8_t)(keys[i].len / sizeof(*keys));
+		in->total_size += (uint8_t)(keys[i].len / sizeof(*keys));
 		if (keys[i].tag != VALUE_STRING || keys[i].len > KEY_MAX)
 			in->op = LEAF_GIVE_UP;
 	}

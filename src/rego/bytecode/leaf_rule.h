@@ -35,7 +35,7 @@ enum {
 	LEAF_CODE_MAX = 256, /* Bounds the instructions and the constants of the bytecode. */
 	LEAF_LOCALS = 64, /* Fits a 64-bit liveness mask. */
 	LEAF_ARGS_MAX = 2 * CODE_FEW,
-	LEAF_BULK_MAX = 4096, /* The largest value size. */
+	LEAF_VALUE_SIZE_MAX = 4096, /* The largest value size. */
 	LEAF_PLACES = 20, /* Decimal places: 0 to 19. */
 };
 
@@ -58,7 +58,7 @@ struct leaf_instr {
 	uint8_t n_args; /* Operands, or strings of a TEXT. */
 	union {
 		uint8_t n_above; /* The numerator factors of a product. */
-		uint8_t bulk; /* A collection's size if its operands are small. */
+		uint8_t total_size; /* A collection's size if its operands are small. */
 	};
 	uint16_t target; /* The byte offset of a local. */
 	uint16_t fail; /* An instruction index. */

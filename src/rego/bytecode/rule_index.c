@@ -353,7 +353,7 @@ static bool
 is_prefix_glob(struct value pattern, struct value delimiters,
     struct index_row *row)
 {
-	if (row->test != INDEX_BEGINS || pattern.len != row->key.len + 1 ||
+	if (row->test != INDEX_PREFIX || pattern.len != row->key.len + 1 ||
 	    pattern.text[row->key.len] != '*' || delimiters.len > 1)
 		return false;
 	if (delimiters.tag == VALUE_NULL)
@@ -508,7 +508,7 @@ sort_block(struct condition_groups *sorted, const struct condition *conditions,
 			vec_push(&sorted->equal, conditions[i]);
 			equal = true;
 		}
-		if (conditions[i].test == INDEX_BEGINS)
+		if (conditions[i].test == INDEX_PREFIX)
 			begins = &conditions[i];
 		if (conditions[i].test == INDEX_ENDS)
 			ends = &conditions[i];
@@ -725,7 +725,7 @@ find_keys(const struct code_index *index, struct value v,
 
 		if (key.tag != VALUE_STRING)
 			continue;
-		if (value_total_size(key) >= INDEX_BULK_MAX)
+		if (value_total_size(key) >= INDEX_VALUE_SIZE_MAX)
 			return false;
 		add_candidates(index, &find_entry(&index->equal,
 		    hash_value(index->seed, key))->blocks, lists, &n);
@@ -738,14 +738,14 @@ index_find(const struct code_index *index, struct value v,
     struct index_lists *ret)
 {
 	bool affixes = index->begins.n > 0 || index->ends.n > 0;
-	uint64_t bulk = value_is_collection(v) ? value_total_size(v) :
+	uint64_t total_size = value_is_collection(v) ? value_total_size(v) :
 						 1 + v.len / sizeof(v);
 	unsigned n = index->others[0] != INDEX_END;
 
 	index_lists_set(n > 0 ? index->others : NULL, ret);
 	if (!value_defined(v) || (index->by_keys && find_keys(index, v, ret, n)))
 		return;
-	if (!index->by_keys && bulk < INDEX_BULK_MAX &&
+	if (!index->by_keys && total_size < INDEX_VALUE_SIZE_MAX &&
 	    (!affixes || v.tag == VALUE_STRING)) {
 		uint32_t position;
 

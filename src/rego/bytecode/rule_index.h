@@ -25,7 +25,7 @@ enum {
 	/* The threshold for indexing by keys, each of which costs a lookup. */
 	INDEX_KEYS_MIN = 32,
 	INDEX_LISTS = 8, /* Candidate lists per value. */
-	INDEX_BULK_MAX = 64, /* The largest value that is looked up. */
+	INDEX_VALUE_SIZE_MAX = 64, /* The largest value that is looked up. */
 	INDEX_FEW = 32, /* Candidates after intersection, plus the terminator. */
 
 	INDEX_SECONDARY_MAX = 5, /* Documents besides the first. */
@@ -79,7 +79,7 @@ struct index_affixes {
  * becomes several EQUAL conditions. */
 enum index_test {
 	INDEX_EQUAL,
-	INDEX_BEGINS,
+	INDEX_PREFIX,
 	INDEX_ENDS,
 	INDEX_ABOVE,
 	INDEX_FROM,

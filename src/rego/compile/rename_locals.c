@@ -334,7 +334,7 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	struct var_set bound = { 0 }, domain = { 0 }, outputs = { 0 };
 	const unsigned skip = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS |
 	    VARS_SKIP_CLOSURES;
-	bool twice = false;
+	bool duplicate = false;
 
 	in = call->items[call->n - 1];
 	val = call->items[call->n - 2];
@@ -346,11 +346,11 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	VAR_SET_EACH(e, &bound) {
 		if (var_is_wildcard(e->var) || !var_set_has(&domain, e->var))
 			continue;
-		twice = true;
+		duplicate = true;
 		local_error(l, expr->loc, "var " STR_FMT " assigned before",
 		    STR_ARG(e->var));
 	}
-	if (twice)
+	if (duplicate)
 		return;
 	domain = (struct var_set){ 0 };
 	vars_collect_term(c->scratch, &domain, 0, in);

@@ -254,18 +254,18 @@ trim_block(struct gql_lexer *l, struct buf *raw)
 	struct str rest = buf_str(raw), line;
 	struct buf out = { 0 };
 	size_t indent = SIZE_MAX, end = 0;
-	bool first = true, begun = false;
+	bool first = true, started = false;
 
 	while (next_line(&rest, &line))
 		indent = MIN(indent, line_indent(line));
 	for (rest = buf_str(raw); next_line(&rest, &line); first = false) {
 		bool blank = line_indent(line) == SIZE_MAX;
 
-		if (!begun && blank)
+		if (!started && blank)
 			continue;
-		if (begun)
+		if (started)
 			buf_add_byte(&out, '\n');
-		begun = true;
+		started = true;
 		if (!first && indent != SIZE_MAX)
 			line = str_tail(line, MIN(indent, line.len));
 		buf_add_str(&out, line);

@@ -55,7 +55,7 @@ struct partial {
 	unsigned nested; /* The nesting depth of `not` and `every` bodies. */
 	unsigned n_vars; /* The number of generated variables. */
 	bool folded; /* A document was evaluated or a rule was inlined. */
-	bool crowded; /* An expression was kept because it had too many branches. */
+	bool too_large; /* An expression was kept because it had too many branches. */
 };
 
 /* unknowns.c */

@@ -30,7 +30,7 @@ enum {
 	PARTIAL_BRANCHES_MAX = 1024, /* Intermediate branches per rule body. */
 	PARTIAL_VALUE_MAX = 4096, /* Bytes of a substituted value; a larger one stays a ref. */
 	PARTIAL_QUERIES_MAX = 10000, /* Residual queries. */
-	PARTIAL_ANSWER_MAX = 16 << 20, /* Total bytes of their constants. */
+	PARTIAL_RESULT_MAX = 16 << 20, /* Total bytes of their constants. */
 	PARTIAL_EXPRS_MAX = 1000, /* Expressions in a body, above which inlining stops. */
 	/* The depth of rule dependencies and of nested bodies. Anything deeper
 	 * counts as unknown. */
@@ -113,7 +113,7 @@ MUST_CHECK enum err partial_query(const struct plan *plan,
     struct arena *arena, struct partial_result *ret, struct rego_errors *errors);
 
 /* Frees the text of the support modules. */
-void partial_result_fini(struct partial_result *answer);
+void partial_result_fini(struct partial_result *result);
 /* Rewrites the Go escapes \x01, \a, \v and \U, which the printer emits but Rego
  * cannot parse. */
 void partial_fix_escapes(struct buf *text);

@@ -18,7 +18,7 @@ struct residual {
 	struct partial_rules negations;
 	const struct scope *scope;
 	struct var_set written; /* The queries emitted so far. */
-	uint64_t bulk; /* The total size of the constants so far. */
+	uint64_t total_size; /* The total size of the constants so far. */
 	bool needs_input; /* The known input could not be substituted everywhere. */
 	struct partial_result *ret;
 };
@@ -138,12 +138,12 @@ finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 			r->needs_input |= !partial_is_within_unknown(r->p, &term->list);
 	}
 	if (term->kind == TERM_SCALAR)
-		r->bulk += value_total_size(term->scalar);
+		r->total_size += value_total_size(term->scalar);
 	if (term->kind != TERM_REF)
 		return false;
 	head = term->list.items[0];
 	if (head->kind == TERM_SCALAR)
-		r->bulk += value_total_size(head->scalar);
+		r->total_size += value_total_size(head->scalar);
 	/* A folded head needs no further visit. */
 	if (head->kind != TERM_SCALAR && head->kind != TERM_REF)
 		ast_walk_term(visitor, term->list.items[0]);
@@ -239,9 +239,9 @@ finalize_body(struct ast_visitor *visitor, struct ast_body *body)
 static void
 check_size(struct residual *r)
 {
-	size_t max = PARTIAL_ANSWER_MAX / sizeof(struct value);
+	size_t max = PARTIAL_RESULT_MAX / sizeof(struct value);
 
-	if (r->p->stopped != OK || r->bulk <= max)
+	if (r->p->stopped != OK || r->total_size <= max)
 		return;
 	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL, "the residual "
 	    "has more than %zu values: mark large documents as unknown", max);
@@ -574,7 +574,7 @@ attach_known_input(struct residual *r, const struct partial_cases *cases)
 				avec_push(p->arena, &all, expr->with[w]);
 			expr->with = all.items;
 			expr->n_with = (unsigned)all.n;
-			r->bulk += value_total_size(p->eval.input);
+			r->total_size += value_total_size(p->eval.input);
 			check_size(r);
 		}
 }
@@ -603,8 +603,8 @@ partial_query(const struct plan *plan, const struct partial_options *options,
     struct partial_result *ret, struct rego_errors *errors)
 {
 	struct partial p;
-	struct partial_result answer = { 0 };
-	struct residual r = { .p = &p, .ret = &answer };
+	struct partial_result result = { 0 };
+	struct residual r = { .p = &p, .ret = &result };
 	struct ast_body body = query->body;
 	struct partial_cases cases;
 	struct ast_head head;
@@ -616,7 +616,7 @@ partial_query(const struct plan *plan, const struct partial_options *options,
 	body = restore_var_names(&p, query);
 	head = query_head(&p, query->vars, query->n_vars);
 	cases = solve(&r, &head, &body);
-	answer.hit_branch_limit = p.crowded;
+	result.hit_branch_limit = p.too_large;
 	if (!options->queries_only)
 		write_support_rules(&r);
 	if (r.needs_input)
@@ -625,15 +625,15 @@ partial_query(const struct plan *plan, const struct partial_options *options,
 		write_query(&r, &cases.items[i].body);
 	partial_fini(&p);
 	if (p.stopped == OK)
-		*ret = answer;
+		*ret = result;
 	else
-		partial_result_fini(&answer);
+		partial_result_fini(&result);
 	return p.stopped;
 }
 
 void
-partial_result_fini(struct partial_result *answer)
+partial_result_fini(struct partial_result *result)
 {
-	for (size_t i = 0; i < answer->modules.n; i++)
-		buf_fini(&answer->modules.items[i].text);
+	for (size_t i = 0; i < result->modules.n; i++)
+		buf_fini(&result->modules.items[i].text);
 }

@@ -65,7 +65,7 @@ partial_spend(struct partial *p, uint64_t steps)
 bool
 partial_branches_fit(struct partial *p, const struct partial_branches *branches, size_t n)
 {
-	p->crowded |= n > branches->max && p->nested == 0;
+	p->too_large |= n > branches->max && p->nested == 0;
 	return n <= branches->max;
 }
 
@@ -139,10 +139,10 @@ expand_expr(struct search *s, struct ast_expr *expr, struct partial_branches *re
 	if (p->errors != NULL && str_eq_c(internal_name(expr), "print"))
 		return partial_add_branch(p, ret, 0) != NULL;
 	if (partial_is_known(p, expr, &reads)) {
-		bool answered = partial_eval_known(p, expr, s->goals, s->head, ret);
+		bool evaluated = partial_eval_known(p, expr, s->goals, s->head, ret);
 
-		p->folded |= answered && reads;
-		return answered;
+		p->folded |= evaluated && reads;
+		return evaluated;
 	}
 	if (expr->n_with > 0)
 		return false;

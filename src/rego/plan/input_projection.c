@@ -33,7 +33,7 @@ struct path {
 enum edge_kind { SAME, MEMBER, ANY };
 
 struct edge {
-	enum edge_kind way;
+	enum edge_kind edge_kind;
 	struct str key; /* Only for MEMBER. */
 	struct flow_node *to; /* NULL if the value only has to exist. */
 	struct edge *next;
@@ -41,7 +41,7 @@ struct edge {
 
 struct flow_node {
 	struct edge *edges;
-	VEC(struct path *) held;
+	VEC(struct path *) paths;
 	bool escapes;
 };
 
@@ -122,17 +122,17 @@ propagate(struct search *s, struct flow_node *at, struct path *path)
 {
 	if (path->whole || (at->edges == NULL && !at->escapes))
 		return;
-	for (size_t i = 0; i < at->held.n; i++)
-		if (at->held.items[i] == path)
+	for (size_t i = 0; i < at->paths.n; i++)
+		if (at->paths.items[i] == path)
 			return;
-	if (at->escapes || at->held.n == HELD_MAX) {
+	if (at->escapes || at->paths.n == HELD_MAX) {
 		path->whole = true;
 		return;
 	}
-	avec_push(s->arena, &at->held, path);
+	avec_push(s->arena, &at->paths, path);
 	for (const struct edge *e = at->edges; e != NULL; e = e->next) {
 		struct work_item next = { e->to,
-			path_below(s, path, e->way, e->key) };
+			path_below(s, path, e->edge_kind, e->key) };
 
 		if (next.at != NULL)
 			avec_push(s->arena, &s->arrivals, next);
@@ -353,7 +353,7 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 {
 	static const struct {
 		const char *name;
-		enum edge_kind way; /* How deep it reads its operand. */
+		enum edge_kind edge_kind; /* How deep it reads its operand. */
 	} shallow_builtins[] = { { "count", ANY }, { "is_array", SAME },
 		{ "is_boolean", SAME }, { "is_null", SAME },
 		{ "is_number", SAME }, { "is_object", SAME },
@@ -373,7 +373,7 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 	for (size_t i = 0; i < ARRAY_LEN(shallow_builtins); i++) {
 		if (strcmp(name, shallow_builtins[i].name) != 0)
 			continue;
-		add_edge(s, node_for_read(s, args[0]), shallow_builtins[i].way,
+		add_edge(s, node_for_read(s, args[0]), shallow_builtins[i].edge_kind,
 		    (struct str){ 0 }, NULL);
 		node_for_write(s, stmt->target);
 		return true;

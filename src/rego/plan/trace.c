@@ -86,9 +86,9 @@ body_text(struct planner *p, const struct ast_body *body)
 static struct str
 expr_text(struct planner *p, const struct ast_expr *expr)
 {
-	const struct ast_body alone = { .exprs = (struct ast_expr **)&expr,
+	const struct ast_body single = { .exprs = (struct ast_expr **)&expr,
 		.n = 1 };
-	struct ast_body copy = ast_copy_body(p->arena, &alone);
+	struct ast_body copy = ast_copy_body(p->arena, &single);
 	struct ast_every *every = copy.exprs[0]->every;
 
 	if (expr->kind == EXPR_EVERY && every->key != NULL &&

@@ -408,7 +408,7 @@ scan_word(struct lexer *lexer, struct lex_token *token)
 
 /* Operator tokens by first character: alone, and followed by `=`. */
 static const struct {
-	enum token alone, with_equals;
+	enum token plain, with_equals;
 } operators[UCHAR_MAX + 1] = {
 	['['] = { TOKEN_LBRACK },
 	[']'] = { TOKEN_RBRACK },
@@ -440,7 +440,7 @@ scan_operator(struct lexer *lexer, struct lex_token *token)
 {
 	unsigned char c = lexer_peek(lexer, 0);
 
-	token->kind = operators[c].alone;
+	token->kind = operators[c].plain;
 	lexer_advance(lexer);
 	if (operators[c].with_equals != TOKEN_ILLEGAL &&
 	    lexer_peek(lexer, 0) == '=') {

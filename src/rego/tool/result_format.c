@@ -101,17 +101,17 @@ add_stack(const struct rego_error *error, struct buf *out)
 }
 
 void
-report_error_json(const struct rego_error *error, bool alone, struct buf *out)
+report_error_json(const struct rego_error *error, bool standalone, struct buf *out)
 {
 	bool coded = error->code != REGO_OK;
 
 	buf_add_byte(out, '{');
-	if (coded && alone)
+	if (coded && standalone)
 		buf_printf(out, "\"code\":\"%s\",",
 		    rego_code_text(error->code));
 	buf_add_c(out, "\"message\":");
 	add_string(str_from_c(error->text), out);
-	if (coded && !alone)
+	if (coded && !standalone)
 		buf_printf(out, ",\"code\":\"%s\"",
 		    rego_code_text(error->code));
 	if (error->loc.row > 0 || error->loc.file != NULL)

@@ -49,8 +49,8 @@ void report_errors_json(const struct rego_errors *errors, struct buf *out);
 void report_errors(const struct rego_errors *errors, bool loading,
     struct buf *out);
 /* Writes one error as JSON. OPA orders the members differently for a standalone
- * error (`alone`) than for an element of a list. */
-void report_error_json(const struct rego_error *error, bool alone,
+ * error (`standalone`) than for an element of a list. */
+void report_error_json(const struct rego_error *error, bool standalone,
     struct buf *out);
 /* Returns true if the errors arose while reading or parsing files. */
 bool report_is_loading(const struct rego_errors *errors);

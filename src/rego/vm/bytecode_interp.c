@@ -245,7 +245,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 	const ir_operand *args = stmt->args;
 	uint32_t n = stmt->n_args;
 	struct value *items = build_alloc_items(vm, n);
-	uint64_t bulk = n;
+	uint64_t total_size = n;
 
 	if (items == NULL)
 		return false;
@@ -254,14 +254,14 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 
 		if (object) {
 			from = &constants[args[i]];
-			bulk += build_item_size(from);
+			total_size += build_item_size(from);
 			items[i++] = *from;
 		}
 		from = (ir_is_constant(args[i]) ? constants : locals) + args[i];
-		bulk += build_item_size(from);
+		total_size += build_item_size(from);
 		items[i] = *from;
 	}
-	return build_sorted(vm, object, items, n, bulk, ret);
+	return build_sorted(vm, object, items, n, total_size, ret);
 }
 
 /* Dispatch loop */

@@ -5,7 +5,7 @@
 
 enum {
 	CONFLICTS_MAX = 10, /* Values listed in an error. */
-	CONFLICT_BULK_MAX = 1 << 20, /* The largest value that is printed. */
+	CONFLICT_SIZE_MAX = 1 << 20, /* The largest value that is printed. */
 	CONFLICT_TEXT_MAX = 80, /* Characters per value. */
 };
 
@@ -79,7 +79,7 @@ format_value(struct value v, struct buf *out)
 	size_t n = 0, i = 0;
 	bool space = false;
 
-	if (value_total_size(v) <= CONFLICT_BULK_MAX)
+	if (value_total_size(v) <= CONFLICT_SIZE_MAX)
 		value_to_rego(v, &text);
 	else
 		buf_printf(&text, "(a large %s)", value_type_name(v));

@@ -31,7 +31,7 @@ void rego_batch_free(struct rego_batch *batch);
 struct rego_precomputed;
 
 /* Frees precomputed results. Accepts NULL. */
-void rego_precomputed_free(struct rego_precomputed *steady);
+void rego_precomputed_free(struct rego_precomputed *precomputed);
 
 enum rego_op {
 	REGO_OP_BUILTIN_CALL,

@@ -27,7 +27,7 @@ enum {
 	VM_FEW_KEYS = 24, /* Objects up to this size are searched linearly. */
 	VM_NESTED_MAX = JSON_DEPTH_MAX + 200, /* Maximum nesting of a value. */
 	VM_SHARED_MAX = 4, /* A value's unshared size, as a multiple of the memory limit. */
-	VM_BULK_FREE = 4096, /* Values per unit of fuel. */
+	VM_SIZE_UNMETERED = 4096, /* Values per unit of fuel. */
 	VM_TEXT_FREE = 256, /* Bytes of text per unit of fuel. */
 	VM_DIGITS_FREE = 64, /* Digits of a number that cost no fuel. */
 	VM_INTERSECT_FREE = 1024, /* Bitmap bits per unit of fuel. */
@@ -131,7 +131,7 @@ struct vm {
 
 	uint32_t slice; /* Steps until the next check of the limits. */
 	uint64_t fuel; /* Steps left after this slice. */
-	uint64_t bulk_limit; /* The maximum total size of one value. */
+	uint64_t total_size_limit; /* The maximum total size of one value. */
 	bool use_bytecode; /* Runs bytecode if it is available. */
 	bool may_reevaluate; /* Repeated evaluation is unobservable. */
 	unsigned depth_limit;
@@ -538,12 +538,12 @@ static inline const struct value *
 vm_cached_rule(const struct vm *vm, const struct ir_func *rule)
 {
 	const struct value *known = memo_get(vm->scope, rule->id);
-	const struct rego_batch *steady = known == NULL &&
+	const struct rego_batch *precomputed = known == NULL &&
 		vm->eval->precomputed != NULL ?
 	    precomputed_batch(vm) :
 	    NULL;
 
-	return steady != NULL ? batch_get_rule(steady, rule->id) : known;
+	return precomputed != NULL ? batch_get_rule(precomputed, rule->id) : known;
 }
 
 /* instrumentation.c */
@@ -634,14 +634,14 @@ build_item_size(const struct value *item)
 bool build_nested(struct vm *vm, bool object, const struct value *items,
     uint32_t n, struct value *ret);
 /* Creates a collection like build_nested(), with a fast path for flat ones.
- * `bulk` is `n` plus build_item_size() of each item. */
+ * `total_size` is `n` plus build_item_size() of each item. */
 static inline bool
 build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n,
-    uint64_t bulk, struct value *ret)
+    uint64_t total_size, struct value *ret)
 {
-	if (bulk >= VALUE_FLAT_MAX)
+	if (total_size >= VALUE_FLAT_MAX)
 		return build_nested(vm, object, items, n, ret);
 	value_store(ret, value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
-	    n >> object, (unsigned)bulk));
+	    n >> object, (unsigned)total_size));
 	return true;
 }

@@ -49,17 +49,17 @@ gather(const struct leaf_run *r, const struct leaf_instr *in, bool object,
 {
 	const struct leaf_operand *arg = in->args, *end = arg + in->n_args;
 	const struct value *key = in->keys;
-	uint64_t bulk = in->bulk;
+	uint64_t total_size = in->total_size;
 
 	do {
 		const struct value *v = get(r, *arg);
 
-		bulk += packed_extra_size(packed_load(v));
+		total_size += packed_extra_size(packed_load(v));
 		if (object)
 			*items++ = *key++;
 		*items++ = *v;
 	} while (++arg < end);
-	return bulk;
+	return total_size;
 }
 
 static const struct leaf_instr *
@@ -74,7 +74,7 @@ build_slow_path(struct leaf_run *r, const struct leaf_instr *in)
 	v = object ? value_object_sorted((const void *)items, in->n_args) :
 		     value_array(items, in->n_args);
 	*get_target(r, in) = v;
-	return value_total_size(v) <= LEAF_BULK_MAX &&
+	return value_total_size(v) <= LEAF_VALUE_SIZE_MAX &&
 		value_depth(v) <= VM_NESTED_MAX ?
 	    in + 1 :
 	    &bail_out;
@@ -330,13 +330,13 @@ make(struct leaf_run *r, const struct leaf_instr *in, bool object)
 {
 	struct value *items = arena_alloc(r->arena,
 	    ((size_t)in->n_args << object) * sizeof(*items));
-	uint64_t bulk = gather(r, in, object, items);
+	uint64_t total_size = gather(r, in, object, items);
 
-	if (bulk >= VALUE_FLAT_MAX)
+	if (total_size >= VALUE_FLAT_MAX)
 		return slow_path(r, in);
 	value_store(get_target(r, in),
 	    value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items, in->n_args,
-		(unsigned)bulk));
+		(unsigned)total_size));
 	return in + 1;
 }
 
@@ -377,7 +377,7 @@ do_return:
 		in = slow_path(r, in);
 		goto *labels[in->op];
 	}
-	if (!value_is_flat(*a) && value_total_size(*a) > LEAF_BULK_MAX)
+	if (!value_is_flat(*a) && value_total_size(*a) > LEAF_VALUE_SIZE_MAX)
 		return false;
 	*ret = *a;
 	return true;

@@ -113,28 +113,28 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 bool
 vm_check_value(struct vm *vm, struct value v)
 {
-	uint64_t bulk;
+	uint64_t total_size;
 
 	if (v.tag < VALUE_ARRAY)
 		return true;
 	if (value_depth(v) > VM_NESTED_MAX)
 		return vm_fail_limit(vm, "evaluation stopped: a value nested "
 		    "more than %d deep", VM_NESTED_MAX);
-	bulk = value_total_size(v);
-	if (bulk <= VM_BULK_FREE)
+	total_size = value_total_size(v);
+	if (total_size <= VM_SIZE_UNMETERED)
 		return true;
-	if (bulk > vm->bulk_limit)
+	if (total_size > vm->total_size_limit)
 		return vm_fail_limit(vm, "evaluation stopped: a value has more "
 		    "than %llu elements in total",
-		    (unsigned long long)vm->bulk_limit);
+		    (unsigned long long)vm->total_size_limit);
 	return v.tag == VALUE_ARRAY ||
-	    spend(&vm->ctx, bulk / VM_BULK_FREE); /* Sorting compared the elements. */
+	    spend(&vm->ctx, total_size / VM_SIZE_UNMETERED); /* Sorting compared the elements. */
 }
 
 inline bool
 vm_check_result(struct vm *vm, struct value v)
 {
-	uint64_t max_size = vm->bulk_limit / VM_SHARED_MAX;
+	uint64_t max_size = vm->total_size_limit / VM_SHARED_MAX;
 
 	return (value_is_flat(v) && max_size > VALUE_FLAT_MAX) ||
 	    value_total_size(v) <= max_size || fail_memory(vm);
@@ -145,7 +145,7 @@ vm_charge_compare(struct vm *vm, struct value a, struct value b)
 {
 	return a.tag != b.tag || a.tag < VALUE_ARRAY || a.items == b.items ||
 	    spend(&vm->ctx,
-		MIN(value_total_size(a), value_total_size(b)) / VM_BULK_FREE);
+		MIN(value_total_size(a), value_total_size(b)) / VM_SIZE_UNMETERED);
 }
 
 /* Sets the fields individually, because zeroing the whole diag would cost as
@@ -203,7 +203,7 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
 						    REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
-	vm->bulk_limit = memory / sizeof(struct value) * VM_SHARED_MAX;
+	vm->total_size_limit = memory / sizeof(struct value) * VM_SHARED_MAX;
 	vm->ctx.arena = NULL;
 	vm->ctx.spend = spend;
 	vm->ctx.print = eval->print;

@@ -464,11 +464,11 @@ applier_done(const struct applier *applier)
 }
 
 void
-applier_stop(struct applier *applier, net_fn *quiet, void *data)
+applier_stop(struct applier *applier, net_fn *on_quiesced, void *data)
 {
 	struct job *job = job_new(applier, JOB_STOP);
 
-	job->fn = quiet;
+	job->fn = on_quiesced;
 	job->data = data;
 	job_queue(job);
 }

@@ -52,6 +52,6 @@ uint64_t applier_queued(const struct applier *applier);
 
 /* Returns the total number of jobs whose completion the loop has seen. */
 uint64_t applier_done(const struct applier *applier);
-/* Stops the thread once its queue is empty, calls `quiet` on the loop and frees
+/* Stops the thread once its queue is empty, calls `on_quiesced` on the loop and frees
  * the applier. No more jobs may be queued. */
-void applier_stop(struct applier *applier, net_fn *quiet, void *data);
+void applier_stop(struct applier *applier, net_fn *on_quiesced, void *data);

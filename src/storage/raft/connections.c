@@ -129,7 +129,8 @@ record_refusal(struct peers *peers, struct peer *peer, const char *text)
 			return;
 		snprintf(peer->refused, sizeof(peer->refused), "%s", text);
 	}
-	peers_log(peers, LOG_WARN, "%s", text);
+	peers_log(peers, LOG_WARN, "peer connection refused: member=%" PRIu64
+	    " error=%s", peer != NULL ? peer->address.id : 0, text);
 }
 
 /* Refuses the peer. The reason is preceded by the cluster id and member list
@@ -175,7 +176,6 @@ conn_ready(struct conn *conn)
 {
 	struct peers *peers = conn->peers;
 	struct peer *peer = conn->peer;
-	char text[256];
 
 	conn->ready = true;
 	net_stream_mark_authenticated(conn->stream);
@@ -185,9 +185,8 @@ conn_ready(struct conn *conn)
 	peer->dial_wait_ms = REDIAL_MIN_MS;
 	peer->ping_at_ms = 0;
 	peer->refused[0] = 0;
-	snprintf(text, sizeof(text), "connected to member %" PRIu64 " at %s",
-	    peer->address.id, peer->address.address);
-	peers_log(peers, LOG_INFO, "%s", text);
+	peers_log(peers, LOG_INFO, "connected to peer: member=%" PRIu64
+	    " address=%s", peer->address.id, peer->address.address);
 }
 
 /* Returns true if the peer has a ready connection other than `conn`. */
@@ -289,7 +288,8 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	}
 	/* Persist the peer's identity before accepting it. */
 	if (changed && member_save(peers->member, &diag) != OK) {
-		peers_log(peers, LOG_ERROR, "%s", diag.text);
+		peers_log(peers, LOG_ERROR,
+		    "cannot save the peer's identity: error=%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -317,7 +317,8 @@ handle_resync_order(struct peers *peers,
 
 	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	if (member_save_group(member->dir, group, n, &diag) != OK)
-		peers_log(peers, LOG_ERROR, "%s", diag.text);
+		peers_log(peers, LOG_ERROR,
+		    "cannot save the member list: error=%s", diag.text);
 	peers->events.on_lost(text, peers->data);
 }
 
@@ -560,16 +561,15 @@ on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 	struct peers *peers = conn->peers;
 	struct peer *peer = conn->peer;
 	uint64_t now = uv_now(peers->loop);
-	char text[DIAG_TEXT_MAX + 64];
 
 	peer->out = NULL;
 	peer_end_snapshot(peer, peers, RAFT_NOCONNECTION);
 	peer_expire(peer, UINT64_MAX);
 	if (conn->ready) {
 		peer->reconnected = true;
-		snprintf(text, sizeof(text), "lost member %" PRIu64 ": %s",
-		    peer->address.id, reason == OK ? "closed" : diag->text);
-		peers_log(peers, LOG_INFO, "%s", text);
+		peers_log(peers, LOG_INFO, "lost connection to peer: member=%" PRIu64
+		    " error=%s", peer->address.id,
+		    reason == OK ? "closed" : diag->text);
 	} else {
 		if (reason == ERR_DENIED)
 			record_refusal(peers, peer, diag->text);
@@ -642,14 +642,12 @@ on_rejected(const struct diag *diag, void *data)
 {
 	struct peers *peers = data;
 	uint64_t now = uv_now(peers->loop);
-	char text[DIAG_TEXT_MAX + 64];
 
 	peers->n_rejected++;
 	if (now < peers->reject_log_at_ms)
 		return;
-	snprintf(text, sizeof(text), "rejected a peer connection (%" PRIu64
-	    " since start): %s", peers->n_rejected, diag->text);
-	peers_log(peers, LOG_WARN, "%s", text);
+	peers_log(peers, LOG_WARN, "rejected a peer connection: total=%" PRIu64
+	    " error=%s", peers->n_rejected, diag->text);
 	peers->reject_log_at_ms = now + REJECT_LOG_INTERVAL_MS;
 }
 
@@ -682,13 +680,11 @@ recheck(struct peers *peers)
 {
 	for (struct conn *conn = peers->conns; conn != NULL; conn = conn->next) {
 		struct diag diag = { 0 };
-		char text[DIAG_TEXT_MAX + 64];
 
 		if (!conn->ready || net_stream_recheck(conn->stream, &diag) == OK)
 			continue;
-		snprintf(text, sizeof(text), "member %" PRIu64 " must "
-		    "reconnect: %s", conn->peer->address.id, diag.text);
-		peers_log(peers, LOG_WARN, "%s", text);
+		peers_log(peers, LOG_WARN, "peer must reconnect: member=%" PRIu64
+		    " error=%s", conn->peer->address.id, diag.text);
 		net_stream_close(conn->stream);
 	}
 }
@@ -807,7 +803,8 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
 		if (peer != NULL)
 			set_alt_address(peer, members[i].address);
 		else if (add_peer(peers, &members[i], &diag) != OK)
-			peers_log(peers, LOG_ERROR, "%s", diag.text);
+			peers_log(peers, LOG_ERROR, "cannot add peer: member=%" PRIu64
+			    " error=%s", members[i].id, diag.text);
 	}
 }
 

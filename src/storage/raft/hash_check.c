@@ -45,11 +45,11 @@ hash_check_digest(const struct hash_check *check, uint64_t index)
 static void
 compare_pending(const struct hash_check *check, struct hash_check_peer *peer)
 {
-	uint64_t ours = hash_check_digest(check, peer->index);
+	uint64_t local = hash_check_digest(check, peer->index);
 
-	if (peer->digest == 0 || ours == 0)
+	if (peer->digest == 0 || local == 0)
 		return;
-	if (ours == peer->digest) {
+	if (local == peer->digest) {
 		peer->equal_at = peer->index;
 		peer->differs_at = 0;
 	} else if (peer->differs_at == 0) {

@@ -120,8 +120,8 @@ struct cluster {
 	unsigned stalled_ticks;
 	uint64_t stall_done, stall_stored;
 	bool started, quiescing;
-	net_fn *quiet; /* called when the apply thread has stopped */
-	void *quiet_data;
+	net_fn *on_quiesced; /* called when the apply thread has stopped */
+	void *quiesced_data;
 };
 
 /* Ends the process. `data` is the cluster. */

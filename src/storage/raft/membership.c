@@ -153,8 +153,9 @@ report_suffrage(struct cluster *cluster, const struct change *change)
 	    "is now a voter" : change->role == RAFT_STANDBY ?
 	    "is now a learner" : "is no longer a voter";
 
-	cluster_log(cluster, LOG_INFO, "member %" PRIu64 " %s",
-	    change->peer.id, description);
+	cluster_log(cluster, LOG_INFO, "member suffrage changed: member=%" PRIu64
+	    " suffrage=%s", change->peer.id, change->role == RAFT_VOTER ? "voter" :
+	    change->role == RAFT_STANDBY ? "learner" : "spare");
 	if (cluster->ops->on_suffrage != NULL)
 		cluster->ops->on_suffrage(change->peer.id, description,
 		    cluster->data);

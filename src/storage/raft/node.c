@@ -572,9 +572,8 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	    &repaired, diag);
 	if (e == OK && repaired)
 		cluster_log(cluster, LOG_WARN,
-		    "%s/metadata1 and metadata2 "
-		    "were outdated or damaged, and were rebuilt from %s/vote",
-		    raft_dir, raft_dir);
+		    "rebuilt outdated or damaged Raft metadata from the vote "
+		    "file: path=%s", raft_dir);
 	if (e == OK && member->recovery_pending) {
 		/* Start a term that no lost member has led. */
 		cluster->vote = (struct vote){ cluster->vote.term + 1,
@@ -831,30 +830,30 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 }
 
 static void
-on_quiet(void *data)
+on_applier_stopped(void *data)
 {
 	struct cluster *cluster = data;
 
 	/* The entry may be in the log, but is not known to be committed. */
 	if (cluster->inflight.active)
 		proposal_end(cluster, ERR_TIMEOUT, NULL);
-	cluster->quiet(cluster->quiet_data);
+	cluster->on_quiesced(cluster->quiesced_data);
 }
 
 void
-cluster_quiesce(struct cluster *cluster, net_fn *quiet, void *data)
+cluster_quiesce(struct cluster *cluster, net_fn *on_quiesced, void *data)
 {
 	assert(!cluster->quiescing);
 	cluster->quiescing = true;
-	cluster->quiet = quiet;
-	cluster->quiet_data = data;
+	cluster->on_quiesced = on_quiesced;
+	cluster->quiesced_data = data;
 	fail_waiting(cluster);
 	/* Stop the shim, so that nothing is queued after the apply thread's
 	 * stop job. */
 	shim_stop(cluster->shim);
 	net_timer_stop(cluster->watchdog);
 	peers_close(cluster->peers);
-	applier_stop(cluster->applier, on_quiet, cluster);
+	applier_stop(cluster->applier, on_applier_stopped, cluster);
 }
 
 void

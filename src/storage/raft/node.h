@@ -189,9 +189,9 @@ MUST_CHECK enum err cluster_start(uv_loop_t *loop,
 /* Transfers leadership, if possible, before a shutdown. Calls `done` when
  * finished, within three seconds. */
 void cluster_hand_over(struct cluster *cluster, net_fn *done, void *data);
-/* Stops accepting commands, fails the queued ones and calls `quiet` once the
+/* Stops accepting commands, fails the queued ones and calls `on_quiesced` once the
  * apply thread has stopped. */
-void cluster_quiesce(struct cluster *cluster, net_fn *quiet, void *data);
+void cluster_quiesce(struct cluster *cluster, net_fn *on_quiesced, void *data);
 
 /* Queues a copy of a command. Returns ERR_NOTLEADER, or ERR_BUSY if the queue
  * is full. `done` is called exactly once after OK, and otherwise not at all. */

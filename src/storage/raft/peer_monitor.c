@@ -50,7 +50,7 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
 	cluster_log(cluster, LOG_INFO,
-	    "this member has caught up to entry %" PRIu64 " and votes again",
+	    "this member has caught up and votes again: index=%" PRIu64,
 	    cluster->applied);
 }
 
@@ -146,10 +146,10 @@ handle_mismatch(struct cluster *cluster, struct hash_check_peer *other)
 	    "since entry %" PRIu64 " from that of %s", other->id,
 	    other->differs_at, majority ? "a majority" : "this member");
 	if (!other->logged)
-		cluster_log(cluster, LOG_ERROR, "%s%s", reason,
-		    majority ? ": it must resynchronize" :
-			       "; a third member is needed to decide "
-			       "which is correct");
+		cluster_log(cluster, LOG_ERROR, "state hash mismatch: member=%" PRIu64
+		    " index=%" PRIu64 " action=%s", other->id, other->differs_at,
+		    majority ? "the member must resynchronize" :
+			       "a third member is needed to decide which is correct");
 	other->logged = true;
 	if (majority)
 		peers_require_resync(cluster->peers, other->id, reason);

@@ -164,7 +164,8 @@ message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 		    "is malicious", conn->peer->address.id);
 	}
 	if (e != OK) {
-		peers_log(peers, LOG_WARN, "%s", diag.text);
+		peers_log(peers, LOG_WARN, "invalid Raft message: member=%" PRIu64
+		    " error=%s", conn->peer->address.id, diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}

@@ -290,8 +290,8 @@ audit_subject(struct apply *a, const struct args_common *common)
 			return value_string_c(arena_printf(a->arena,
 			    STR_FMT "/" STR_FMT, STR_ARG(common->region),
 			    STR_ARG(parts[i])));
-	if (common->who.p != NULL)
-		return value_string(common->who);
+	if (common->user.p != NULL)
+		return value_string(common->user);
 	return wire_text(common->key.p != NULL ? common->key : common->region);
 }
 
@@ -324,7 +324,7 @@ audit_args(struct apply *a, const struct state_command *c,
 	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;
 
-	if (common->who.p != NULL)
+	if (common->user.p != NULL)
 		return wire_select_fields(a->arena, c->args, granted,
 		    ARRAY_LEN(granted));
 	args_put_target_read(c->args, &args);
@@ -367,9 +367,9 @@ audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 	row = ROW_WRITE(a->arena, audit,
 	    .number = wire_u64(a->arena, a->counters.n[COUNTER_AUDIT_NEXT]),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .time = value_int(a->time), .by = value_string(a->principal),
+	    .time = value_int(a->time), .user = value_string(a->principal),
 	    .command = value_string_c(state_command_name(c->kind)),
-	    .key = audit_subject(a, &common), .asked = audit_args(a, c, &common),
+	    .key = audit_subject(a, &common), .args = audit_args(a, c, &common),
 	    .note = wire_text(common.note), .event = wire_text(common.event),
 	    .text = wire_text(common.text), .args_sha256 = hex_value(a, digest),
 	    .previous = hex_value(a, a->counters.audit_hash));

@@ -120,7 +120,7 @@ write_header(struct writer *w, struct state_view *view, struct str cluster,
 		.timeline = n[COUNTER_TIMELINE],
 		.revision = n[COUNTER_REVISION],
 		.time = (int64_t)n[COUNTER_TIME] };
-	enum err e = state_ancestor_clusters(view, arena, &header.was, w->diag);
+	enum err e = state_ancestor_clusters(view, arena, &header.ancestors, w->diag);
 
 	if (e != OK)
 		return e;

@@ -190,8 +190,8 @@ verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_grant row;
 
 	row_grant_read(value, &row);
-	*ret = key_from_pair(row.who, row.region);
-	return state_principal_check(row.who, v->diag);
+	*ret = key_from_pair(row.principal, row.region);
+	return state_principal_check(row.principal, v->diag);
 }
 
 static enum err
@@ -263,7 +263,7 @@ verify_target(struct verifier *v, struct value value, struct store_key *ret)
 	if (e != OK)
 		return e;
 	*ret = key_from_object(&key);
-	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
+	return verify_size(v, row.spec.raw, &row.override, &row.changed);
 }
 
 static enum err
@@ -282,7 +282,7 @@ verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
 	if (e != OK)
 		return e;
 	*ret = key_from_object(&key);
-	return verify_size(v, row.spec.raw, &row.hold, &row.changed);
+	return verify_size(v, row.spec.raw, &row.override, &row.changed);
 }
 
 /* Whole file */

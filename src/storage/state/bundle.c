@@ -47,13 +47,15 @@ active_get_own(struct apply *a, struct str region, struct row_active *ret)
 static uint32_t
 stack_length(const struct row_active *active)
 {
-	return active->way.tag == VALUE_ARRAY ? active->way.len : 0;
+	return active->rollback_stack.tag == VALUE_ARRAY ?
+	    active->rollback_stack.len :
+	    0;
 }
 
 static uint64_t
 stack_at(const struct row_active *active, uint32_t i)
 {
-	struct value version = active->way.items[i];
+	struct value version = active->rollback_stack.items[i];
 	int64_t n;
 
 	return value_is_number(version) && value_to_int64(version, &n) ?
@@ -87,7 +89,7 @@ stack_after_activate(struct arena *arena, const struct row_active *old,
 
 	for (uint32_t i = len - MIN(len, (uint32_t)STACK_MAX); i < len; i++)
 		if (stack_at(old, i) != version)
-			items[n++] = old->way.items[i];
+			items[n++] = old->rollback_stack.items[i];
 	if (old->known)
 		items[n++] = wire_u64(arena, old->version);
 	return value_array(items, n);
@@ -105,7 +107,7 @@ stack_after_rollback(struct arena *arena, const struct row_active *old,
 
 	for (uint32_t i = 0; i < end; i++)
 		if (end < stack_length(old) || stack_at(old, i) < version)
-			items[n++] = old->way.items[i];
+			items[n++] = old->rollback_stack.items[i];
 	return value_array(items, n);
 }
 
@@ -125,9 +127,9 @@ activate_version(struct apply *a, const struct row_version *version,
 	    .version = number, .sha256 = value_string(version->sha256),
 	    .size = wire_u64(a->arena, version->size), .activation = revision,
 	    .revision = revision, .time = value_int(a->time),
-	    .by = value_string(a->principal), .note = wire_text(note),
+	    .user = value_string(a->principal), .note = wire_text(note),
 	    .kind = value_string_c(rollback ? "rollback" : "activate"),
-	    .way = rollback ?
+	    .rollback_stack = rollback ?
 		stack_after_rollback(a->arena, old, version->version) :
 		stack_after_activate(a->arena, old, version->version),
 	    .previous = wire_u64(a->arena, old->version));
@@ -350,7 +352,7 @@ version_row(struct apply *a, const struct args_put_bundle *args,
 	    .size = wire_u64(a->arena, args->size),
 	    .files = args->files.tag == VALUE_NULL ? VALUE_UNDEF : args->files,
 	    .from = wire_text(args->from), .note = wire_text(args->note),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .revision = wire_u64(a->arena, a->revision));
 }
 
@@ -377,11 +379,11 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 		e = blob_check(a, args.sha256, args.size);
 	if (e == OK)
 		e = active_get_own(a, args.region, &old);
-	if (e == OK && args.pull != UINT64_MAX)
-		e = bundle_source_get(a, args.region, args.pull, &pull);
+	if (e == OK && args.source_revision != UINT64_MAX)
+		e = bundle_source_get(a, args.region, args.source_revision, &pull);
 	if (e == OK)
 		e = stream_ensure(a, args.region);
-	if (e == OK && args.pull != UINT64_MAX)
+	if (e == OK && args.source_revision != UINT64_MAX)
 		e = bundle_source_mark_fetched(a, &pull, args.sha256);
 	if (e != OK)
 		return e;
@@ -395,9 +397,9 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	e = blob_ref(a, args.sha256, args.size);
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .version = wire_u64(a->arena, version.version));
-	if (e == OK && args.activate && value_defined(args.release) &&
+	if (e == OK && args.activate && value_defined(args.rules) &&
 	    old.known)
-		e = begin_rollout(a, &version, &old, args.release, args.note,
+		e = begin_rollout(a, &version, &old, args.rules, args.note,
 		    ret);
 	else if (e == OK && args.activate)
 		e = activate_version(a, &version, &old, false, args.note, ret);

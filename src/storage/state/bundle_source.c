@@ -45,7 +45,7 @@ bundle_source_get(struct apply *a, struct str region, uint64_t revision,
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	return e == OK && ret->pull.revision == revision ? OK :
+	return e == OK && ret->source.revision == revision ? OK :
 	    err_set(a->diag, ERR_CONFLICT, "the region's bundle source was "
 	    "changed or removed");
 }
@@ -87,15 +87,15 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 		e = active_get_own(a, args.region, &active);
 	if (e != OK)
 		return e;
-	pull = ROW_WRITE(a->arena, pull, .url = value_string(args.url),
+	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note));
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
 	return source_put(a, args.region, ROW_WRITE(a->arena, document,
-	    .sha256 = row_text(active.sha256), .pull = pull));
+	    .sha256 = row_text(active.sha256), .source = pull));
 }
 
 enum err
@@ -127,7 +127,7 @@ apply_note_bundle(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_note_bundle_read(c->args, &args);
-	e = bundle_source_get(a, args.region, args.pull, &existing);
+	e = bundle_source_get(a, args.region, args.source_revision, &existing);
 	if (e != OK)
 		return e;
 	if (args.error.p != NULL)

@@ -172,7 +172,7 @@ public_value(struct arena *arena, struct value row)
 
 	row_object_ref_read(row, &object);
 	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
-	    .status = VALUE_NIL, .usual = VALUE_NIL, .tick = VALUE_NIL,
+	    .status = VALUE_NIL, .baseline = VALUE_NIL, .tick = VALUE_NIL,
 	    .proposed = VALUE_NIL,
 	    .changed = !object.changed.known ?
 		VALUE_NIL :
@@ -469,7 +469,7 @@ struct feed_page {
 	uint64_t revision; /* stream revision in this view */
 	struct arena *arena;
 	size_t bytes_left; /* remaining bytes; 0 = full */
-	struct wire_place cursor; /* position after the last change added */
+	struct wire_cursor cursor; /* position after the last change added */
 	struct buf bytes; /* scratch buffer for one change */
 	VEC(struct value) changes;
 	struct diag *diag;
@@ -704,7 +704,7 @@ static enum err
 page_resume(struct feed_page *page, const struct state_feed_query *query,
     uint64_t timeline)
 {
-	wire_place_read(query->cursor, &page->cursor);
+	wire_cursor_read(query->cursor, &page->cursor);
 	if (page->cursor.timeline == timeline &&
 	    page->cursor.at <= page->revision)
 		return OK;
@@ -721,8 +721,8 @@ page_begin(struct feed_page *page, const struct state_feed_query *query,
 	bool snapshot = timeline != query->timeline || query->revision == 0 ||
 	    query->revision > page->revision;
 
-	page->cursor = (struct wire_place){ .timeline = timeline,
-		.at = page->revision, .whole = snapshot,
+	page->cursor = (struct wire_cursor){ .timeline = timeline,
+		.at = page->revision, .snapshot = snapshot,
 		.since = snapshot ? 0 : query->revision };
 }
 
@@ -730,7 +730,7 @@ page_begin(struct feed_page *page, const struct state_feed_query *query,
 static enum err
 page_fill(struct feed_page *page, bool first, bool *ret_last)
 {
-	struct wire_place *position = &page->cursor;
+	struct wire_cursor *position = &page->cursor;
 	enum err e = OK;
 
 	while (e == OK && page->bytes_left > 0) {
@@ -739,7 +739,7 @@ page_fill(struct feed_page *page, bool first, bool *ret_last)
 		e = position->since == 0 ? snapshot(page, &done) :
 		    add_delta(page, &done);
 		if (e == ERR_NOTFOUND && first) {
-			position->whole = true;
+			position->snapshot = true;
 			position->since = 0;
 			e = OK;
 			continue;
@@ -756,13 +756,13 @@ page_fill(struct feed_page *page, bool first, bool *ret_last)
 }
 
 static struct value
-cursor_value(struct arena *arena, const struct wire_place *position)
+cursor_value(struct arena *arena, const struct wire_cursor *position)
 {
-	return wire_object(arena, WIRE_FIELDS(place,
+	return wire_object(arena, WIRE_FIELDS(cursor,
 	    .timeline = wire_u64(arena, position->timeline),
 	    .at = wire_u64(arena, position->at),
 	    .since = wire_u64(arena, position->since),
-	    .whole = value_bool(position->whole),
+	    .snapshot = value_bool(position->snapshot),
 	    .kind = value_string(position->kind),
 	    .key = value_string(position->key)));
 }
@@ -787,7 +787,7 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 		e = page_fill(&page, first, &last);
 	if (e == OK)
 		*ret = (struct state_feed){ .timeline = timeline,
-			.revision = page.revision, .snapshot = page.cursor.whole,
+			.revision = page.revision, .snapshot = page.cursor.snapshot,
 			.cursor = last ? VALUE_UNDEF :
 			    cursor_value(arena, &page.cursor),
 			.changes = value_array(page.changes.items,

@@ -60,7 +60,7 @@ shift_target(struct apply *a, const struct args_rewind *r, struct value row)
 	    .tick = shift_time(r, target.tick),
 	    .memory = shift_times(a, r, target.memory),
 	    .status = shift_times(a, r, target.status),
-	    .hold = shift_override(a, r, &target.hold));
+	    .override = shift_override(a, r, &target.override));
 }
 
 static struct value
@@ -78,7 +78,7 @@ shift_circuit(struct apply *a, const struct args_rewind *r, struct value row)
 	    .permits = shift_times(a, r, circuit.permits.raw),
 	    .zones = shift_times(a, r, circuit.zones),
 	    .instances = shift_times(a, r, circuit.instances),
-	    .hold = shift_override(a, r, &circuit.hold));
+	    .override = shift_override(a, r, &circuit.override));
 }
 
 struct row_update {

@@ -28,26 +28,32 @@ enum {
 static const struct wire_spec args_specs[] = {
 #define COMMAND(ident, id, audited, description) { 0 },
 #define ARG WIRE_SPEC
+#define ARG_AS WIRE_SPEC_AS
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
+#undef ARG_AS
 #undef END
 };
 
 #define COMMAND(ident, name, audited, description) \
 	const char *const args_##name##_names[] = {
 #define ARG(name, type, need, description) #name,
+#define ARG_AS(name, key, type, need, description) key,
 #define END NULL };
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
+#undef ARG_AS
 #undef END
 
 static const struct wire_spec row_specs[] = {
 #define ARG WIRE_SPEC
+#define ARG_AS WIRE_SPEC_AS
 #include "storage/state/decision_args.def"
 #undef ARG
+#undef ARG_AS
 };
 
 static const struct {
@@ -59,10 +65,12 @@ static const struct {
 #define FREEING(ident, id, audited, description) \
 	[STATE_##ident] = { #id, audited, true },
 #define ARG(id, type, need, description)
+#define ARG_AS(id, key, type, need, description)
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
+#undef ARG_AS
 #undef END
 };
 
@@ -88,7 +96,7 @@ has_baseline(const struct args_decide *decide)
 
 	for (uint32_t i = 0; i < decide->rows.len; i++) {
 		args_decision_read(decide->rows.items[i], &row);
-		if (row.usual.p != NULL)
+		if (row.baseline.p != NULL)
 			return true;
 	}
 	return false;
@@ -105,8 +113,8 @@ command_format(const struct state_command *c)
 		args_decide_read(c->args, &decide);
 		if (has_baseline(&decide))
 			return STATE_ENTRY_BASELINE;
-		if (value_defined(decide.tapes) ||
-		    value_defined(decide.minutes))
+		if (value_defined(decide.recorded_inputs) ||
+		    value_defined(decide.checkpoints))
 			return STATE_ENTRY_RECORDED_INPUTS;
 	}
 	if (c->kind == STATE_PUT_CHUNK) {
@@ -116,9 +124,9 @@ command_format(const struct state_command *c)
 	}
 	if (c->kind == STATE_PUT_BUNDLE) {
 		args_put_bundle_read(c->args, &bundle);
-		if (value_defined(bundle.release))
+		if (value_defined(bundle.rules))
 			return STATE_ENTRY_ROLLOUT;
-		if (bundle.pull != UINT64_MAX)
+		if (bundle.source_revision != UINT64_MAX)
 			return STATE_ENTRY_PULL;
 	}
 	return (unsigned char)state_command_min_format(c->kind);
@@ -196,7 +204,7 @@ check_rows(struct value value, struct diag *diag)
 		return err_set(diag, ERR_LIMIT,
 		    "too many decisions in one command: %u, limit %d",
 		    (unsigned)rows.len, STATE_ROWS_MAX);
-	if (value_defined(args.tapes) && args.tapes.len != rows.len)
+	if (value_defined(args.recorded_inputs) && args.recorded_inputs.len != rows.len)
 		return err_set(diag, ERR_INVAL,
 		    "the number of recorded inputs does not match the decisions");
 	for (uint32_t i = 0; i < rows.len; i++) {
@@ -210,7 +218,7 @@ check_rows(struct value value, struct diag *diag)
 		if (e != OK)
 			return e;
 		checked_read(rows.items[i], &row);
-		if (!row_enum_parse(ROW_WORDS_object, row.kind, &kind))
+		if (!row_enum_parse(ROW_ENUM_object, row.kind, &kind))
 			return err_set(diag, ERR_INVAL,
 			    "the kind of a decision must be target or circuit");
 		e = state_object_key(row.key, (enum row_object)kind, &key,
@@ -423,14 +431,14 @@ check_grant(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
 	struct args_grant args;
-	enum err e = state_principal_check(common->who, diag);
+	enum err e = state_principal_check(common->user, diag);
 	int known;
 
 	args_grant_read(c->args, &args);
 	if (e == OK && common->region.p != NULL)
 		e = state_name_check(common->region, "region", true, diag);
 	if (e != OK || c->kind == STATE_REVOKE ||
-	    row_enum_parse(ROW_WORDS_role, args.role, &known))
+	    row_enum_parse(ROW_ENUM_role, args.role, &known))
 		return e;
 	return err_set(diag, ERR_INVAL, "role: expected viewer, operator, "
 	    "author or admin, got %.*s", (int)MIN(args.role.len, (size_t)64),
@@ -657,7 +665,7 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 #define PACKED(FIELD) \
 	FIELD(c, STR, REQUIRED, "command name") \
 	FIELD(a, ANY, REQUIRED, "arguments") \
-	FIELD(by, STR, OPTIONAL, "principal") \
+	FIELD##_AS(user, "by", STR, OPTIONAL, "principal") \
 	FIELD(id, STR, OPTIONAL, "client id") \
 	FIELD(n, U64, OPTIONAL, "client sequence number")
 WIRE_STRUCT(packed, PACKED)
@@ -745,7 +753,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 	if (len > args_max(c.kind))
 		return args_too_long(c.kind, len, diag);
 	c.args = packed.a;
-	c.principal = packed.by;
+	c.principal = packed.user;
 	c.client = packed.id;
 	c.seq = packed.n;
 	e = check_command(&c, diag);

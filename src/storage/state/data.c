@@ -151,9 +151,9 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_put_data_read(c->args, &args);
-	pulled = args.pull != UINT64_MAX;
+	pulled = args.source_revision != UINT64_MAX;
 	e = document_get(a, args.region, args.path, &d);
-	if (e == OK && pulled && args.pull != d.current.pull.revision)
+	if (e == OK && pulled && args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (e == OK && !value_defined(d.row))
 		e = check_new_document(a, d.region, d.path);
@@ -166,10 +166,10 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	e = document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
 	    .sha256 = value_string(args.sha256),
 	    .size = wire_u64(a->arena, args.size),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = text_or_none(args.note),
 	    .from = text_or_none(args.from),
-	    .pull = pulled ? VALUE_UNDEF : VALUE_NIL,
+	    .source = pulled ? VALUE_UNDEF : VALUE_NIL,
 	    .error = VALUE_NIL), ret);
 	old = d.current.sha256;
 	if (e != OK || str_eq(old, args.sha256))
@@ -224,13 +224,13 @@ apply_pull_data(struct apply *a, const struct state_command *c,
 		e = check_new_document(a, d.region, d.path);
 	if (e != OK)
 		return e;
-	pull = ROW_WRITE(a->arena, pull, .url = value_string(args.url),
+	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note));
 	return document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
-	    .pull = pull, .error = VALUE_NIL), ret);
+	    .source = pull, .error = VALUE_NIL), ret);
 }
 
 enum err
@@ -248,7 +248,7 @@ apply_note_pull(struct apply *a, const struct state_command *c,
 		return e;
 	if (!value_defined(d.row))
 		return no_document(a, &d);
-	if (args.pull != d.current.pull.revision)
+	if (args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (args.error.p != NULL)
 		error = ROW_WRITE(a->arena, failure,
@@ -352,7 +352,7 @@ external_rows(struct state_view *view, struct str region, struct arena *arena,
 	struct state_list_query of_region = { .region = region };
 	struct state_list_query of_all = { .region = STR("*") };
 	struct value own = value_array(NULL, 0), all;
-	struct documents ours = { NULL, 0 }, rows = { NULL, 0 };
+	struct documents local = { NULL, 0 }, rows = { NULL, 0 };
 	enum err e;
 
 	e = state_list(view, STATE_TABLE_DATA, &of_all, arena, &all, diag);
@@ -361,11 +361,11 @@ external_rows(struct state_view *view, struct str region, struct arena *arena,
 		    diag);
 	if (e != OK)
 		return e;
-	ours.items = arena_array(arena, own.len, sizeof(*ours.items));
+	local.items = arena_array(arena, own.len, sizeof(*local.items));
 	rows.items = arena_array(arena, (size_t)all.len + own.len,
 	    sizeof(*rows.items));
-	documents_add(&ours, own, &empty);
-	documents_add(&rows, all, &ours);
+	documents_add(&local, own, &empty);
+	documents_add(&rows, all, &local);
 	documents_add(&rows, own, &empty);
 	*ret = rows;
 	return OK;

@@ -13,7 +13,7 @@ struct decision_ctx { /* the decision being applied */
 	struct args_decision row; /* decoded from `raw` */
 	struct value raw, recorded_inputs;
 	enum row_object kind;
-	bool quiet, ended;
+	bool memory_only, override_expired;
 	struct state_key parts;
 	struct store_key key;
 	struct value object; /* the object's current row */
@@ -25,19 +25,19 @@ struct decision_ctx { /* the decision being applied */
 static const struct row_override *
 get_override(const struct decision_ctx *d)
 {
-	return d->kind == ROW_CIRCUIT ? &d->circuit.hold : &d->target.hold;
+	return d->kind == ROW_CIRCUIT ? &d->circuit.override : &d->target.override;
 }
 
 /* Staleness checks */
 
-/* An override ends only through a decision with `ended` set, and only after it
+/* An override ends only through a decision with `override_expired` set, and only after it
  * has expired. */
 static const char *
 check_override(const struct decision_ctx *d, bool overridden)
 {
-	if (d->ended && overridden)
+	if (d->override_expired && overridden)
 		return "the override has not expired yet";
-	if (d->ended && !get_override(d)->known)
+	if (d->override_expired && !get_override(d)->known)
 		return "there is no override";
 	return NULL;
 }
@@ -50,7 +50,7 @@ check_target(const struct decision_ctx *d, bool overridden)
 	    d->row.desired;
 
 	if (overridden && desired != target->desired &&
-	    desired != target->hold.replicas)
+	    desired != target->override.replicas)
 		return "an override sets a different replica count";
 	if (desired < target->spec.min || desired > target->spec.max)
 		return "the count is outside of the target's min and max";
@@ -63,8 +63,7 @@ static const char *
 check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 {
 	static const struct wire_spec fields[] = {
-#define ARG(name, type, need, description) \
-	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, description },
+#define ARG WIRE_SPEC
 #include "storage/state/breaker_args.def"
 #undef ARG
 	};
@@ -77,7 +76,7 @@ check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 		return "the circuit has unknown fields";
 	args_breaker_read(breaker, ret);
 	if (ret->state.p != NULL &&
-	    !row_enum_parse(ROW_WORDS_state, ret->state, &state))
+	    !row_enum_parse(ROW_ENUM_state, ret->state, &state))
 		return "the circuit has an unknown state";
 	return NULL;
 }
@@ -162,10 +161,10 @@ object_after(struct apply *a, const struct decision_ctx *d)
 
 	object = ROW_REWRITE(a->arena, d->object, object_common,
 	    .tick = value_int(row->tick), .memory = row->memory,
-	    .status = row->status, .usual = wire_text(row->usual));
-	if (d->ended)
+	    .status = row->status, .baseline = wire_text(row->baseline));
+	if (d->override_expired)
 		object = override_clear(a, object, d->kind);
-	if (d->quiet)
+	if (d->memory_only)
 		return object;
 	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len;
 	    i++)
@@ -193,7 +192,7 @@ previous_value(struct apply *a, const struct decision_ctx *d)
 		return wire_u64(a->arena, d->target.desired);
 	row_status_read(d->circuit.status, &status);
 	return status.state.len != 0 ? value_string(status.state) :
-	    value_string_c(row_enum_name(ROW_WORDS_state, (int)d->circuit.state));
+	    value_string_c(row_enum_name(ROW_ENUM_state, (int)d->circuit.state));
 }
 
 static struct value
@@ -202,8 +201,8 @@ decision_row(struct apply *a, const struct decision_ctx *d)
 	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 :
 					   d->active.sha256;
 
-	return ROW_REWRITE(a->arena, d->raw, decision, .quiet = VALUE_NIL,
-	    .memory = VALUE_NIL, .usual = VALUE_NIL,
+	return ROW_REWRITE(a->arena, d->raw, decision, .memory_only = VALUE_NIL,
+	    .memory = VALUE_NIL, .baseline = VALUE_NIL,
 	    .revision = wire_u64(a->arena, a->revision),
 	    .from = wire_u64(a->arena, d->row.revision),
 	    .time = value_int(a->time),
@@ -309,8 +308,8 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 
 	args_decision_read(row, &d.row);
 	d.kind = str_eq_c(d.row.kind, "circuit") ? ROW_CIRCUIT : ROW_TARGET;
-	d.ended = d.row.ended;
-	d.quiet = d.row.quiet && !d.ended;
+	d.override_expired = d.row.override_expired;
+	d.memory_only = d.row.memory_only && !d.override_expired;
 	e = state_object_key(d.row.key, d.kind, &d.parts, a->diag);
 	if (e != OK)
 		return e;
@@ -347,7 +346,7 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 
 	*ret_reason = NULL;
 	row_encode(object_after(a, d), &object);
-	if (!d->quiet) {
+	if (!d->memory_only) {
 		committed.decision = decision_row(a, d);
 		row_encode(committed.decision, &decision);
 	}
@@ -355,13 +354,13 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 		*ret_reason = "the decision is too large";
 	} else {
 		e = store_put(a->txn, object_table(d->kind), &d->key, buf_str(&object), a->diag);
-		if (e == OK && d->ended)
+		if (e == OK && d->override_expired)
 			e = override_index_update(a, &d->key, false);
-		if (e == OK && !d->quiet) {
+		if (e == OK && !d->memory_only) {
 			e = decision_put(a, d, buf_str(&decision));
 			avec_push(a->arena, &a->decided, committed);
 			feed_record_change(a, d->parts.region,
-			    row_enum_name(ROW_WORDS_object, (int)d->kind), d->row.key);
+			    row_enum_name(ROW_ENUM_object, (int)d->kind), d->row.key);
 		}
 	}
 	buf_fini(&object);
@@ -380,14 +379,14 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 	args_decide_read(c->args, &args);
 	stale = arena_array(a->arena, args.rows.len, sizeof(*stale));
 	for (uint32_t i = 0;
-	     value_defined(args.minutes) && i < args.minutes.len; i++)
-		avec_push(a->arena, &a->checkpoints, args.minutes.items[i]);
+	     value_defined(args.checkpoints) && i < args.checkpoints.len; i++)
+		avec_push(a->arena, &a->checkpoints, args.checkpoints.items[i]);
 	for (uint32_t i = 0; e == OK && i < args.rows.len; i++) {
 		struct decision_ctx d;
 		const char *reason = NULL;
 
 		e = decision_load(a, args.rows.items[i],
-		    value_get(args.tapes, value_int(i)), &d);
+		    value_get(args.recorded_inputs, value_int(i)), &d);
 		if (e != OK)
 			break;
 		reason = stale_reason(&d);
@@ -402,6 +401,6 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 		e = trim_decisions(a);
 	*ret = ROW_WRITE(a->arena, decisions,
 	    .applied = value_int((int64_t)(args.rows.len - n)),
-	    .stale = value_array(stale, n));
+	    .dropped = value_array(stale, n));
 	return e;
 }

@@ -89,7 +89,7 @@ apply_put_token(struct apply *a, const struct state_command *c,
 	    .region = value_string(args.region),
 	    .proof = value_string(args.proof),
 	    .until = value_int(a->time + (int64_t)args.for_ns),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_TOKEN, &key, row, a->diag);

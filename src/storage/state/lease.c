@@ -129,7 +129,7 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 		    STR_ARG(l.text));
 	/* The previous holder may have started the pending action. */
 	unknown = l.target.lease.known &&
-	    l.target.done.revision != l.target.revision;
+	    l.target.last_actuation.revision != l.target.revision;
 	revision = wire_u64(a->arena, a->revision);
 	lease = ROW_WRITE(a->arena, lease,
 	    .agent = value_string(args.agent), .token = revision,
@@ -147,8 +147,9 @@ reissue_lost_action(struct apply *a, const struct leased_target *l,
 {
 	const struct row_target *target = &l->target;
 
-	if (revision != target->revision || revision != target->done.revision ||
-	    target->done.token == target->lease.token)
+	if (revision != target->revision ||
+	    revision != target->last_actuation.revision ||
+	    target->last_actuation.token == target->lease.token)
 		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
 		    " is not the last action of a previous holder",
 		    (unsigned long long)revision, STR_ARG(l->text));
@@ -175,13 +176,13 @@ apply_done_target(struct apply *a, const struct state_command *c,
 		    "no agent holds the lease of " STR_FMT, STR_ARG(l.text));
 	if (args.lost)
 		return reissue_lost_action(a, &l, args.revision, ret);
-	if (args.revision <= l.target.done.revision ||
+	if (args.revision <= l.target.last_actuation.revision ||
 	    args.revision > l.target.revision)
 		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
 		    " is not pending",
 		    (unsigned long long)args.revision, STR_ARG(l.text));
 	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
-	    .done = ROW_WRITE(a->arena, last_actuation,
+	    .last_actuation = ROW_WRITE(a->arena, last_actuation,
 		.revision = wire_u64(a->arena, args.revision),
 		.desired = wire_u64(a->arena, args.desired),
 		.agent = value_string(lease->agent),

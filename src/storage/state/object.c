@@ -51,7 +51,7 @@ changed_by(struct apply *a)
 {
 	return ROW_WRITE(a->arena, change,
 	    .revision = wire_u64(a->arena, a->revision),
-	    .time = value_int(a->time), .by = value_string(a->principal));
+	    .time = value_int(a->time), .user = value_string(a->principal));
 }
 
 static struct value
@@ -85,10 +85,10 @@ has_override(struct value row, enum row_object kind)
 
 	if (kind == ROW_TARGET) {
 		row_target_read(row, &target);
-		return target.hold.known;
+		return target.override.known;
 	}
 	row_circuit_read(row, &breaker);
-	return breaker.hold.known;
+	return breaker.override.known;
 }
 
 /* Writes the object at the entry's revision and publishes it. The stream must
@@ -106,7 +106,7 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 		e = override_index_update(a, &o->key, has_override(row, kind));
 	if (e == OK)
 		feed_record_change(a, o->parts.region,
-		    row_enum_name(ROW_WORDS_object, kind), o->text);
+		    row_enum_name(ROW_ENUM_object, kind), o->text);
 	return e;
 }
 
@@ -120,13 +120,13 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 	if (e != OK)
 		return e;
 	if (!value_defined(o.row))
-		return no_object(a, &o, row_enum_name(ROW_WORDS_object, kind));
+		return no_object(a, &o, row_enum_name(ROW_ENUM_object, kind));
 	e = store_delete(a->txn, object_table(kind), &o.key, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o.key, false);
 	if (e != OK)
 		return e;
-	feed_record_change(a, o.parts.region, row_enum_name(ROW_WORDS_object, kind),
+	feed_record_change(a, o.parts.region, row_enum_name(ROW_ENUM_object, kind),
 	    o.text);
 	*ret = key_and_revision(a, o.text);
 	return OK;
@@ -139,7 +139,7 @@ static struct value
 new_override(struct apply *a, uint64_t ns, struct str note)
 {
 	return ROW_WRITE(a->arena, override,
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .until = ns == 0 ? VALUE_UNDEF :
 		value_int(a->time + (int64_t)ns),
 	    .note = wire_text(note));
@@ -155,9 +155,9 @@ struct value
 override_clear(struct apply *a, struct value object, enum row_object kind)
 {
 	if (kind == ROW_TARGET)
-		return ROW_REWRITE(a->arena, object, target, .hold = VALUE_NIL);
-	return ROW_REWRITE(a->arena, object, circuit, .hold = VALUE_NIL,
-	    .mode = row_enum_value(ROW_WORDS_mode, ROW_AUTO));
+		return ROW_REWRITE(a->arena, object, target, .override = VALUE_NIL);
+	return ROW_REWRITE(a->arena, object, circuit, .override = VALUE_NIL,
+	    .mode = row_enum_value(ROW_ENUM_mode, ROW_AUTO));
 }
 
 enum err
@@ -166,8 +166,8 @@ override_index_update(struct apply *a, const struct store_key *key, bool overrid
 	enum err e;
 
 	if (overridden)
-		return store_put(a->txn, STORE_HELD, key, STR(""), a->diag);
-	e = store_delete(a->txn, STORE_HELD, key, a->diag);
+		return store_put(a->txn, STORE_OVERRIDE, key, STR(""), a->diag);
+	e = store_delete(a->txn, STORE_OVERRIDE, key, a->diag);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -208,7 +208,7 @@ initial_replicas(const struct row_target_spec *spec)
 bool
 state_is_decided(const struct row_target *target)
 {
-	return target->hold.known ||
+	return target->override.known ||
 	    (target->decided.known &&
 		(target->version != 0 ||
 		    target->desired != initial_replicas(&target->spec)));
@@ -252,7 +252,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .spec = args.spec, .desired = desired,
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .done = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .fence = reassigned ? wire_u64(a->arena, a->revision) :
 		VALUE_UNDEF,
 	    .changed = changed_by(a)));
@@ -303,10 +303,10 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 		    (unsigned long long)clamp(UINT32_MAX, spec));
 	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note),
 	    override, .replicas = wire_u64(a->arena, replicas),
-	    .kind = row_enum_value(ROW_WORDS_held,
+	    .kind = row_enum_value(ROW_ENUM_override_kind,
 		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .hold = hold, .desired = wire_u64(a->arena, replicas),
+	    .override = hold, .desired = wire_u64(a->arena, replicas),
 	    .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
@@ -327,11 +327,11 @@ apply_release_target(struct apply *a, const struct state_command *c,
 		return e;
 	if (!value_defined(o.row))
 		return no_object(a, &o, "target");
-	if (!o.target.hold.known)
+	if (!o.target.override.known)
 		return err_set(a->diag, ERR_REFUSED,
 		    STR_FMT " is neither paused nor set", STR_ARG(o.text));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .hold = VALUE_NIL, .changed = changed_by(a)));
+	    .override = VALUE_NIL, .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
 	return e;
@@ -409,8 +409,8 @@ apply_force_circuit(struct apply *a, const struct state_command *c,
 	mode = str_eq_c(args.state, "open") ? ROW_FORCED_OPEN : ROW_FORCED_CLOSED;
 	hold = new_override(a, args.for_ns, args.note);
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
-	    .mode = value_string_c(row_enum_name(ROW_WORDS_mode, mode)),
-	    .hold = hold,
+	    .mode = value_string_c(row_enum_name(ROW_ENUM_mode, mode)),
+	    .override = hold,
 	    .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
@@ -441,7 +441,7 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	closed = o.circuit.mode == ROW_FORCED_CLOSED;
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = value_string(STR("auto")), .hold = VALUE_NIL,
+	    .mode = value_string(STR("auto")), .override = VALUE_NIL,
 	    .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
@@ -463,7 +463,8 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	row_target_read(previous, &saved);
 	reassigned = actuator_changed(current, &saved.spec);
 	/* Keep the current count unless either version has an override. */
-	keep_count = current->known && !current->hold.known && !saved.hold.known;
+	keep_count = current->known && !current->override.known &&
+	    !saved.override.known;
 	if (!current->known) {
 		o->row = ROW_REWRITE(a->arena, previous, target,
 		    .lease = saved.lease.known ?
@@ -477,9 +478,9 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	    .desired = wire_u64(a->arena, clamp(keep_count ? current->desired :
 		saved.desired, &saved.spec)),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .done = reassigned ? VALUE_NIL : VALUE_UNDEF,
+	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .fence = reassigned ? revision : VALUE_UNDEF,
-	    .hold = saved.hold.known ? saved.hold.raw : VALUE_NIL,
+	    .override = saved.override.known ? saved.override.raw : VALUE_NIL,
 	    .changed = saved.changed.raw));
 }
 
@@ -499,8 +500,8 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = row_enum_value(ROW_WORDS_mode, (int)saved.mode),
-	    .hold = saved.hold.known ? saved.hold.raw : VALUE_NIL,
+	    .mode = row_enum_value(ROW_ENUM_mode, (int)saved.mode),
+	    .override = saved.override.known ? saved.override.raw : VALUE_NIL,
 	    .changed = saved.changed.raw));
 }
 

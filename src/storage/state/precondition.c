@@ -57,7 +57,7 @@ command_subject(struct apply *a, const struct state_command *c,
 		    common->path);
 	case STATE_GRANT:
 	case STATE_REVOKE:
-		return pair_subject(a, STORE_GRANT, common->who,
+		return pair_subject(a, STORE_GRANT, common->user,
 		    common->region.p == NULL ? STR("*") : common->region);
 	case STATE_PUT_KEY:
 	case STATE_DELETE_KEY:
@@ -122,7 +122,7 @@ state_command_subject(const struct state_command *command)
 		return hash_bytes(common.key.p, common.key.len);
 	for (size_t i = 0; i < 5; i++) {
 		struct str part = (struct str[]){ common.region, common.path,
-			common.name, common.who, common.agent }[i];
+			common.name, common.user, common.agent }[i];
 
 		if (part.len != 0)
 			subject = subject * 31 + hash_bytes(part.p, part.len) + i;

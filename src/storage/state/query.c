@@ -13,7 +13,7 @@ static const struct {
 	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
 	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
 	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
-	[STATE_TABLE_OVERRIDE] = { STORE_HELD, "overridden object", true },
+	[STATE_TABLE_OVERRIDE] = { STORE_OVERRIDE, "overridden object", true },
 	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
 	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },

@@ -33,7 +33,7 @@ struct restore {
 /* Deleting old rows */
 
 static void
-note_newest(struct restore *r, struct str region, uint64_t version)
+track_newest(struct restore *r, struct str region, uint64_t version)
 {
 	struct newest newest = { .version = version };
 
@@ -51,7 +51,7 @@ note_newest(struct restore *r, struct str region, uint64_t version)
 }
 
 static void
-note_blob(struct restore *r, struct str sha256)
+track_blob(struct restore *r, struct str sha256)
 {
 	if (sha256.len != 0)
 		avec_push(r->arena, &r->blobs, str_from(arena_strndup(
@@ -65,7 +65,7 @@ old_region(void *data, struct str key, struct str bytes, bool *ret_delete)
 	struct str region = STR("");
 
 	*ret_delete = store_key_read_str(&key, &region);
-	note_newest(r, region, stream_deleted_version(bytes));
+	track_newest(r, region, stream_deleted_version(bytes));
 	return OK;
 }
 
@@ -82,8 +82,8 @@ old_version(void *data, struct str key, struct str bytes, bool *ret_delete)
 		return e;
 	*ret_delete = true;
 	row_version_read(value, &row);
-	note_newest(r, row.region, row.version);
-	note_blob(r, row.sha256);
+	track_newest(r, row.region, row.version);
+	track_blob(r, row.sha256);
 	return OK;
 }
 
@@ -100,7 +100,7 @@ old_document(void *data, struct str key, struct str bytes, bool *ret_delete)
 		return e;
 	*ret_delete = true;
 	row_document_read(value, &row);
-	note_blob(r, row.sha256);
+	track_blob(r, row.sha256);
 	return OK;
 }
 
@@ -271,7 +271,7 @@ put_ancestors(struct restore *r)
 {
 	struct store_key key = key_from_text(STR("was"));
 	struct state_view view = { .txn = r->a->txn };
-	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.header.was;
+	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.header.ancestors;
 	size_t n = 0;
 	enum err e = state_ancestor_clusters(&view, r->arena, &before, r->a->diag);
 
@@ -298,7 +298,7 @@ replace(struct restore *r)
 		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL }, { STORE_KEY, NULL },
-		{ STORE_HELD, NULL }, { STORE_PULL, NULL },
+		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },
 	};
 	struct apply *a = r->a;
 	size_t n;

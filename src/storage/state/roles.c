@@ -36,16 +36,16 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_grant_read(c->args, &args);
-	key = key_from_pair(args.who, args.region);
+	key = key_from_pair(args.user, args.region);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX,
 		    "granted roles");
 	if (e != OK)
 		return e;
-	row = ROW_WRITE(a->arena, grant, .who = value_string(args.who),
+	row = ROW_WRITE(a->arena, grant, .principal = value_string(args.user),
 	    .region = value_string(args.region),
-	    .role = value_string(args.role), .by = value_string(a->principal),
+	    .role = value_string(args.role), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_GRANT, &key, row, a->diag);
@@ -66,7 +66,7 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_revoke_read(c->args, &args);
-	store_key_add_str(&prefix, args.who);
+	store_key_add_str(&prefix, args.user);
 	if (args.region.p != NULL)
 		store_key_add_str(&prefix, args.region);
 	e = rows_delete(a, STORE_GRANT, &prefix, NULL, NULL, &n);
@@ -74,10 +74,10 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 		return e;
 	if (n == 0)
 		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
-		    STR_ARG(args.who), args.region.p == NULL ? "" : " in that "
+		    STR_ARG(args.user), args.region.p == NULL ? "" : " in that "
 		    "region");
 	a->changed = true;
-	*ret = ROW_WRITE(a->arena, result, .who = value_string(args.who),
+	*ret = ROW_WRITE(a->arena, result, .user = value_string(args.user),
 	    .revoked = wire_u64(a->arena, n));
 	return OK;
 }

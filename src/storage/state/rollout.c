@@ -24,7 +24,7 @@ bool
 state_rollout_in_progress(const struct row_rollout *rollout)
 {
 	return rollout->known &&
-	    (rollout->course == ROW_IN_PROGRESS || rollout->course == ROW_WAITING);
+	    (rollout->phase == ROW_IN_PROGRESS || rollout->phase == ROW_WAITING);
 }
 
 /* Returns true if `names` lists the object, by its key without the region or by
@@ -73,7 +73,7 @@ bool
 state_rollout_controls(const struct row_rollout *rollout, struct str key,
     struct value row)
 {
-	const struct row_rollout_rules *release = &rollout->release;
+	const struct row_rollout_rules *release = &rollout->rules;
 	uint64_t position;
 
 	if (!state_rollout_in_progress(rollout) || rollout->step != ROW_STEP_CANARY)
@@ -87,7 +87,7 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 		return false;
 	position = state_canary_position(key);
 	return position * 100 < release->canary_percent * STATE_CANARY_POSITIONS ||
-	    position + 1 == rollout->compared.first;
+	    position + 1 == rollout->comparison.first;
 }
 
 /* Steps */
@@ -136,7 +136,7 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	    e :
 	    rollout_put(a, &active,
 		ROW_REWRITE(a->arena, rollout, rollout,
-		    .course = row_enum_value(ROW_WORDS_course, ROW_DONE)));
+		    .phase = row_enum_value(ROW_ENUM_phase, ROW_DONE)));
 }
 
 /* Returns the completed steps, with the current one appended. */
@@ -145,16 +145,17 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 {
 	VEC(struct value) steps = { 0 };
 
-	for (uint32_t i = 0;
-	     current->passed.tag == VALUE_ARRAY && i < current->passed.len; i++)
-		avec_push(a->arena, &steps, current->passed.items[i]);
+	for (uint32_t i = 0; current->completed_steps.tag == VALUE_ARRAY &&
+	     i < current->completed_steps.len;
+	     i++)
+		avec_push(a->arena, &steps, current->completed_steps.items[i]);
 	avec_push(a->arena, &steps,
 	    ROW_WRITE(a->arena, rollout_step,
-		.step = row_enum_value(ROW_WORDS_step, (int)current->step),
+		.step = row_enum_value(ROW_ENUM_step, (int)current->step),
 		.since = value_int(current->since), .until = value_int(a->time),
-		.compared = current->compared.raw,
+		.comparison = current->comparison.raw,
 		.reason = row_text(current->reason),
-		.by = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
+		.user = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.note = row_text(note)));
 	return value_array(steps.items, steps.n);
 }
@@ -168,14 +169,14 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	enum err e;
 
 	row_rollout_read(rollout, &current);
-	step = step_from(&current.release, step);
+	step = step_from(&current.rules, step);
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
-	    .step = row_enum_value(ROW_WORDS_step, (int)step),
-	    .course = row_enum_value(ROW_WORDS_course, ROW_IN_PROGRESS),
-	    .reason = VALUE_NIL, .taken_back = VALUE_NIL,
+	    .step = row_enum_value(ROW_ENUM_step, (int)step),
+	    .phase = row_enum_value(ROW_ENUM_phase, ROW_IN_PROGRESS),
+	    .reason = VALUE_NIL, .aborted = VALUE_NIL,
 	    .since = value_int(a->time),
-	    .compared = ROW_WRITE(a->arena, rollout_comparison,
-		.first = wire_u64(a->arena, current.compared.first)));
+	    .comparison = ROW_WRITE(a->arena, rollout_comparison,
+		.first = wire_u64(a->arena, current.comparison.first)));
 	if (step == ROW_STEP_ALL)
 		return finish(a, active, rollout, ret);
 	e = rollout_put(a, active, rollout);
@@ -183,7 +184,7 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current.version),
-	    .step = row_enum_value(ROW_WORDS_step, (int)step));
+	    .step = row_enum_value(ROW_ENUM_step, (int)step));
 	return e;
 }
 
@@ -198,9 +199,9 @@ begin_rollout(struct apply *a, const struct row_version *version,
 	    ROW_WRITE(a->arena, rollout,
 		.version = wire_u64(a->arena, version->version),
 		.sha256 = value_string(version->sha256),
-		.size = wire_u64(a->arena, version->size), .release = release,
+		.size = wire_u64(a->arena, version->size), .rules = release,
 		.activation = revision, .revision = revision,
-		.by = value_string(a->principal), .time = value_int(a->time),
+		.user = value_string(a->principal), .time = value_int(a->time),
 		.note = wire_text(note)),
 	    ROW_STEP_REPLAY, ret);
 }
@@ -232,26 +233,26 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu is active in region " STR_FMT " already",
 		    (unsigned long long)args.version, STR_ARG(args.region));
-	return begin_rollout(a, &version, &old, args.release, args.note, ret);
+	return begin_rollout(a, &version, &old, args.rules, args.note, ret);
 }
 
 /* Sets the rollout's phase and its reason. */
 static enum err
-set_phase(struct apply *a, const struct row_active *active, enum row_course to,
+set_phase(struct apply *a, const struct row_active *active, enum row_phase to,
     struct str reason, struct value *ret)
 {
 	const struct row_rollout *current = &active->rollout;
 	enum err e = rollout_put(a, active,
 	    ROW_REWRITE(a->arena, current->raw, rollout,
-		.course = row_enum_value(ROW_WORDS_course, (int)to),
-		.turned = value_int(a->time),
+		.phase = row_enum_value(ROW_ENUM_phase, (int)to),
+		.phase_changed = value_int(a->time),
 		.reason = reason.len == 0 ? VALUE_NIL : value_string(reason)));
 
 	a->changed |= e == OK;
 	*ret = ROW_WRITE(a->arena, result,
 	    .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current->version),
-	    .step = row_enum_value(ROW_WORDS_step, (int)current->step));
+	    .step = row_enum_value(ROW_ENUM_step, (int)current->step));
 	return e;
 }
 
@@ -269,26 +270,26 @@ stop_rollout(struct apply *a, const struct row_active *active, struct str note,
 	struct row_active aborted = *active;
 
 	aborted.rollout.raw = ROW_REWRITE(a->arena, current->raw, rollout,
-	    .taken_back = value_bool(true));
+	    .aborted = value_bool(true));
 	return set_phase(a, &aborted, ROW_STOPPED, str_from_c(reason), ret);
 }
 
 /* Checks that the phase transition is allowed. */
 static enum err
 check_transition(struct apply *a, const struct args_turn_rollout *args,
-    const struct row_rollout *current, enum row_course to)
+    const struct row_rollout *current, enum row_phase to)
 {
 	bool leader = args->activation != UINT64_MAX;
 
 	if (leader &&
 	    (current->activation != args->activation ||
 		!str_eq_c(args->step,
-		    row_enum_name(ROW_WORDS_step, (int)current->step)) ||
+		    row_enum_name(ROW_ENUM_step, (int)current->step)) ||
 		!state_rollout_in_progress(current) ||
-		(args->next && current->course != ROW_IN_PROGRESS)))
+		(args->next && current->phase != ROW_IN_PROGRESS)))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
-	if (!current->known || current->course == ROW_DONE)
+	if (!current->known || current->phase == ROW_DONE)
 		return err_set(a->diag, ERR_NOTFOUND,
 		    "no rollout is in progress in region " STR_FMT,
 		    STR_ARG(args->region));
@@ -296,20 +297,20 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 		return err_set(a->diag, ERR_INVAL,
 		    "a note is required to advance to the next step");
 	if (args->next ||
-	    (to != current->course && current->course != ROW_STOPPED) ||
-	    (to == ROW_STOPPED && !current->taken_back))
+	    (to != current->phase && current->phase != ROW_STOPPED) ||
+	    (to == ROW_STOPPED && !current->aborted))
 		return OK;
-	if (current->course == ROW_STOPPED)
+	if (current->phase == ROW_STOPPED)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu stopped at %s: " STR_FMT
 		    "; use `regent rollout resume --force` to continue with "
 		    "the next step",
 		    (unsigned long long)current->version,
-		    row_enum_name(ROW_WORDS_step, (int)current->step),
+		    row_enum_name(ROW_ENUM_step, (int)current->step),
 		    STR_ARG(current->reason));
 	return err_set(a->diag, ERR_REFUSED, "version %llu is already %s",
 	    (unsigned long long)current->version,
-	    row_enum_name(ROW_WORDS_course, (int)to));
+	    row_enum_name(ROW_ENUM_phase, (int)to));
 }
 
 enum err
@@ -324,23 +325,24 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 	args_turn_rollout_read(c->args, &args);
 	e = active_get_own(a, args.region, &active);
 	if (e == OK &&
-	    (!row_enum_parse(ROW_WORDS_course, args.to, &to) || to == ROW_DONE ||
+	    (!row_enum_parse(ROW_ENUM_phase, args.to, &to) || to == ROW_DONE ||
 		(args.next && to != ROW_IN_PROGRESS)))
 		e = err_set(a->diag, ERR_INVAL,
 		    "the phase must be going, waiting or stopped");
 	if (e == OK)
 		e = check_transition(a, &args, &active.rollout,
-		    (enum row_course)to);
+		    (enum row_phase)to);
 	if (e != OK)
 		return e;
 	if (args.next)
 		return enter_step(a, &active,
 		    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-			.passed = completed_steps(a, &active.rollout, args.note)),
+			.completed_steps = completed_steps(a, &active.rollout,
+			    args.note)),
 		    (enum row_step)(active.rollout.step + 1), ret);
 	if (to == ROW_STOPPED && args.text.len == 0)
 		return stop_rollout(a, &active, args.note, ret);
-	return set_phase(a, &active, (enum row_course)to, args.text, ret);
+	return set_phase(a, &active, (enum row_phase)to, args.text, ret);
 }
 
 /* Like a quiet decision, this changes no revision. */
@@ -360,10 +362,10 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 	if (!state_rollout_in_progress(&active.rollout) ||
 	    active.rollout.activation != args.activation ||
 	    !str_eq_c(args.step,
-		row_enum_name(ROW_WORDS_step, (int)active.rollout.step)))
+		row_enum_name(ROW_ENUM_step, (int)active.rollout.step)))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
 	return rollout_put(a, &active,
 	    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-		.compared = args.compared));
+		.comparison = args.comparison));
 }

@@ -24,7 +24,7 @@ apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
 	    .name = value_string(args.name),
 	    .alg = value_string(args.alg),
 	    .pem = value_string(args.pem),
-	    .by = value_string(a->principal), .time = value_int(a->time),
+	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_KEY, &key, row, a->diag);

@@ -206,7 +206,7 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 		handle_catch_up(fake, message.fields, reply);
 	} else if (message.type == WIRE_FETCH) {
 		handle_fetch(fake, message.fields, reply);
-	} else if (message.type == WIRE_ENROL) {
+	} else if (message.type == WIRE_ENROLL) {
 		if (!fixture->no_leader)
 			handle_registration(fake, reply);
 	} else if (message.type == WIRE_LEASE) {

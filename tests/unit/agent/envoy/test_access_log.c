@@ -15,7 +15,7 @@ enum {
 /* The fields of a test entry. Zero and NULL fields are omitted. */
 struct entry_spec {
 	const char *cluster, *tag, *checked_circuit, *path, *grpc_status;
-	unsigned generation, flag, code, began_ms, ended_ms;
+	unsigned generation, flag, code, started_ms, ended_ms;
 };
 
 static void
@@ -96,7 +96,7 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 	struct access_log_entry entry;
 	size_t part = proto_begin(out, 1), code;
 
-	put_duration(out, 7, spec->began_ms);
+	put_duration(out, 7, spec->started_ms);
 	if (spec->ended_ms != 0) {
 		put_duration(out, 9, spec->ended_ms);
 		put_duration(out, 10, spec->ended_ms);
@@ -182,7 +182,7 @@ only_upstream_failures_are_errors(void **state)
 static void
 duration_excludes_client_time(void **state)
 {
-	struct entry_spec spec = { .cluster = "a", .code = 200, .began_ms = 1500,
+	struct entry_spec spec = { .cluster = "a", .code = 200, .started_ms = 1500,
 		.ended_ms = 1750 };
 	struct buf out = { 0 };
 

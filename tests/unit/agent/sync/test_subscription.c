@@ -296,7 +296,7 @@ unregistered_agent_still_catches_up(void **state)
 	fixture.config.controller_timeout_ms = 60000;
 	fixture_open(&fixture);
 	fixture_run_for(&fixture, 3500); /* Wait for several polls. */
-	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROL], 1);
+	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROLL], 1);
 	fixture.revision = 5;
 	fixture.rows = CHANGE(CLOSED_ROW);
 	fixture_run_until(&fixture, fixture_acked);
@@ -307,7 +307,7 @@ unregistered_agent_still_catches_up(void **state)
 static bool
 registered_twice(struct fixture *fixture)
 {
-	return fixture->fakes[0].requests[WIRE_ENROL] == 2;
+	return fixture->fakes[0].requests[WIRE_ENROLL] == 2;
 }
 
 static void
@@ -318,7 +318,7 @@ deleted_agent_registers_again(void **state)
 	UNUSED(state);
 	begin(&fixture, 1);
 	fixture_run_until(&fixture, fixture_acked);
-	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROL], 1);
+	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROLL], 1);
 	fixture.deleted = true;
 	fixture.revision = 6; /* This triggers an acknowledgment. */
 	fixture_run_until(&fixture, registered_twice);

@@ -54,7 +54,7 @@ fields_and_nested_rows_are_decoded(void **state)
 	assert_int_equal(c.permits.total, 10);
 	assert_int_equal(c.permits.agents.tag, VALUE_OBJECT);
 	assert_int_equal(c.spec.scope, ROW_ZONE);
-	assert_false(c.hold.known);
+	assert_false(c.override.known);
 }
 
 static void
@@ -75,8 +75,8 @@ absent_or_mistyped_field_reads_as_fallback(void **state)
 		assert_int_equal(t.desired, 0);
 		assert_true(t.version == UINT64_MAX);
 		assert_int_equal(t.key.len, 0);
-		assert_false(t.hold.known);
-		assert_true(t.hold.until == INT64_MAX);
+		assert_false(t.override.known);
+		assert_true(t.override.until == INT64_MAX);
 		assert_int_equal(t.spec.max, UINT32_MAX);
 		assert_false(value_defined(t.memory));
 	}
@@ -97,9 +97,9 @@ static void
 encoded_row_uses_decoder_keys(void **state)
 {
 	struct value row = ROW_WRITE(arena, circuit,
-	    .state = row_enum_value(ROW_WORDS_state, ROW_OPEN),
+	    .state = row_enum_value(ROW_ENUM_state, ROW_OPEN),
 	    .opens = value_int(0), .reason = VALUE_UNDEF,
-	    .hold = ROW_WRITE(arena, override, .by = value_string(STR("ann"))));
+	    .override = ROW_WRITE(arena, override, .user = value_string(STR("ann"))));
 	struct row_circuit c;
 
 	UNUSED(state);
@@ -107,7 +107,7 @@ encoded_row_uses_decoder_keys(void **state)
 	    "\"state\":\"open\"}");
 	row_circuit_read(row, &c);
 	assert_int_equal(c.state, ROW_OPEN);
-	assert_true(str_eq_c(c.hold.by, "ann"));
+	assert_true(str_eq_c(c.override.user, "ann"));
 }
 
 static void
@@ -117,11 +117,11 @@ rewrite_preserves_unknown_fields(void **state)
 	    "\"pin\": {}, \"reason\": \"x\"}");
 
 	UNUSED(state);
-	assert_json(ROW_REWRITE(arena, was, target, .hold = VALUE_NIL,
+	assert_json(ROW_REWRITE(arena, was, target, .override = VALUE_NIL,
 	    .desired = value_int(4), .tick = value_int(7)),
 	    "{\"desired\":4,\"later\":[1],\"reason\":\"x\",\"tick\":7}");
 	assert_json(ROW_REWRITE(arena, VALUE_UNDEF, target,
-	    .desired = value_int(4), .hold = VALUE_NIL), "{\"desired\":4}");
+	    .desired = value_int(4), .override = VALUE_NIL), "{\"desired\":4}");
 }
 
 static void
@@ -134,14 +134,14 @@ enum_names_round_trip(void **state)
 	assert_true(row_enum_parse(LIST, STR(text), &word)); \
 	assert_int_equal(word, ROW_##ident); \
 	assert_string_equal(row_enum_name(LIST, word), text);
-#define LIST ROW_WORDS_state
+#define LIST ROW_ENUM_state
 	ROW_STATES(X)
 #undef LIST
-#define LIST ROW_WORDS_mode
+#define LIST ROW_ENUM_mode
 	ROW_MODES(X)
 #undef LIST
 #undef X
-	assert_false(row_enum_parse(ROW_WORDS_state, STR("opened"), &word));
+	assert_false(row_enum_parse(ROW_ENUM_state, STR("opened"), &word));
 }
 
 int

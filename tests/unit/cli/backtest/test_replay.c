@@ -300,7 +300,7 @@ commit(struct live *live, const struct pipeline_result *result)
 	struct row_proposed_decision made;
 
 	row_proposed_decision_read(result->row, &made);
-	if (made.known && !made.quiet) {
+	if (made.known && !made.memory_only) {
 		add_history(live,
 		    arena_printf(live->arena,
 			"{\"kind\": \"target\", \"key\": \"" KEY
@@ -435,8 +435,8 @@ conditions_are_evaluated_over_totals(void **state)
 		{ "reversals > 5 } fails if { 1 < 2", -1 },
 		{ "", -1 },
 	};
-	const struct replay_report report = { .was = { .replica_hours = 10 },
-		.would = { .replica_hours = 13, .reversals = 5 } };
+	const struct replay_report report = { .baseline = { .replica_hours = 10 },
+		.candidate = { .replica_hours = 13, .reversals = 5 } };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

@@ -690,7 +690,7 @@ stored_actuation_is_not_recorded_again(void **state)
 	bool lost;
 
 	acquire(w, "a");
-	w->rows[0].done.revision = 8;
+	w->rows[0].last_actuation.revision = 8;
 	scan(w);
 	assert_false(should_record(w, 8, false, &lost));
 	assert_true(should_record(w, 9, false, &lost));

@@ -305,9 +305,9 @@ action_is_attributed_to_the_operator(void **state)
 	    m.f->arena, &row, NULL), OK);
 	state_view_close(view);
 	row_target_read(row, &target);
-	assert_int_equal(target.hold.replicas, 5);
-	assert_true(str_eq_c(target.hold.by, "ann"));
-	assert_int_equal(target.hold.until - target.hold.time, 60 * NS_PER_S);
+	assert_int_equal(target.override.replicas, 5);
+	assert_true(str_eq_c(target.override.user, "ann"));
+	assert_int_equal(target.override.until - target.override.time, 60 * NS_PER_S);
 	expect_post("resume", "{\"key\":\"" WEB "\",\"note\":\"over\"}", 200, WEB);
 	expect_post("rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
 }

@@ -54,7 +54,7 @@ summarize(int64_t tick_s, const char *external)
 
 		row_checkpoint_read(rows.items[i], &row);
 		buf_printf(&text, STR_FMT " %u%s ", STR_ARG(row.region),
-		    row.observed.len, row.whole ? "!" : "");
+		    row.observed.len, row.full ? "!" : "");
 	}
 	kept = arena_strdup(arena, buf_cstr(&text));
 	buf_fini(&text);
@@ -115,7 +115,7 @@ large_region_is_split_into_rows(void **state)
 	assert_int_equal(rows.len, 3);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		row_checkpoint_read(rows.items[i], &row);
-		assert_true(row.whole);
+		assert_true(row.full);
 		n += row.observed.len;
 	}
 	assert_int_equal(n, N);

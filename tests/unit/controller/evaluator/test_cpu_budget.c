@@ -9,9 +9,9 @@
 
 static const char keys[] = "abcdefghij"; /* one character per object */
 
-/* Runs a tick in which each object takes `took_ns`. Returns the evaluated keys. */
+/* Runs a tick in which each object takes `elapsed_ns`. Returns the evaluated keys. */
 static const char *
-tick(struct cpu_budget *budget, int64_t took_ns, int64_t now_ns)
+tick(struct cpu_budget *budget, int64_t elapsed_ns, int64_t now_ns)
 {
 	static char decided[sizeof(keys)];
 	uint64_t number = budget->tick + 1;
@@ -23,7 +23,7 @@ tick(struct cpu_budget *budget, int64_t took_ns, int64_t now_ns)
 		if (!cpu_budget_allows(budget, number, key, now_ns))
 			continue;
 		decided[n++] = keys[i];
-		IGNORE_RESULT(cpu_budget_charge(budget, key, took_ns, now_ns));
+		IGNORE_RESULT(cpu_budget_charge(budget, key, elapsed_ns, now_ns));
 	}
 	decided[n] = '\0';
 	return decided;

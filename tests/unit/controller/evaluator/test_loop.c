@@ -43,12 +43,12 @@ cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
 }
 
 bool
-cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t took_ns,
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
     int64_t at_ns)
 {
 	UNUSED(budget);
 	UNUSED(key);
-	UNUSED(took_ns);
+	UNUSED(elapsed_ns);
 	UNUSED(at_ns);
 	return false;
 }
@@ -332,13 +332,13 @@ roll_out_halving(struct scenario *p, struct rng *rng, const char *release)
 	int s = 0;
 
 	start_rollout(p, rng, "ceil(data.sizes[input.deployment] / 2)", release);
-	for (; rollout().course == ROW_IN_PROGRESS; s++) {
+	for (; rollout().phase == ROW_IN_PROGRESS; s++) {
 		assert_true(s < 600);
 		run_1_s(p);
-		if (rollout().course == ROW_IN_PROGRESS)
+		if (rollout().phase == ROW_IN_PROGRESS)
 			peak = MAX(peak, count_changed(p));
 	}
-	assert_int_equal(rollout().course, ROW_STOPPED);
+	assert_int_equal(rollout().phase, ROW_STOPPED);
 	assert_true(rollout().reason.len > 0);
 	/* All targets return to their previous size. */
 	for (s = 0; s < 60; s++)
@@ -390,7 +390,7 @@ equivalent_version_is_promoted(void **state)
 	for (int s = 0; s < 90; s++)
 		run_1_s(&p);
 	assert_int_equal(active(), old + 1);
-	assert_int_equal(rollout().course, ROW_DONE);
+	assert_int_equal(rollout().phase, ROW_DONE);
 	assert_int_equal(count_changed(&p), 0);
 }
 
@@ -435,7 +435,7 @@ empty_canary_stops_the_rollout(void **state)
 	    "{\"replay_s\":0,\"shadow_s\":0,\"canary\":[\"shop/deployment/none\"]}");
 	for (int s = 0; s < 60; s++)
 		run_1_s(&p);
-	assert_int_equal(rollout().course, ROW_STOPPED);
+	assert_int_equal(rollout().phase, ROW_STOPPED);
 	assert_non_null(strstr(arena_strndup(m.f->arena, rollout().reason.p,
 				   rollout().reason.len),
 	    "no target or circuit"));

@@ -134,7 +134,7 @@ decision_is_stored_with_its_inputs(void **state)
 {
 	struct row_history_entry entry;
 	struct row_target was;
-	struct row_tape tape;
+	struct row_recorded_inputs tape;
 
 	UNUSED(state);
 	start();
@@ -145,10 +145,10 @@ decision_is_stored_with_its_inputs(void **state)
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.len, 2);
 	row_history_entry_read(m.response.result.items[0], &entry);
-	assert_false(value_defined(entry.tape));
+	assert_false(value_defined(entry.recorded_inputs));
 	row_history_entry_read(m.response.result.items[1], &entry);
-	row_target_read(entry.was, &was);
-	row_tape_read(entry.tape, &tape);
+	row_target_read(entry.object_before, &was);
+	row_recorded_inputs_read(entry.recorded_inputs, &tape);
 	assert_int_equal(was.desired, 2);
 	assert_int_equal(was.tick, 10);
 	assert_true(str_eq_c(tape.program, "1.2.3"));

@@ -132,7 +132,7 @@ backtest_against(const char *now, const char *replicas)
 	push_version(replicas);
 	m.replica.revision = status_of(m.f).revision;
 	for (int ms = 0;
-	     rollout().step == ROW_STEP_REPLAY && rollout().course == ROW_IN_PROGRESS;
+	     rollout().step == ROW_STEP_REPLAY && rollout().phase == ROW_IN_PROGRESS;
 	     ms++) {
 		assert_true(ms < WAIT_MS);
 		fire_timer();
@@ -158,10 +158,10 @@ halving_version_is_stopped(void **state)
 	UNUSED(state);
 	store_traffic(PAST_S);
 	stopped = backtest("input.metrics.request_rate / 2");
-	assert_int_equal(stopped.course, ROW_STOPPED);
+	assert_int_equal(stopped.phase, ROW_STOPPED);
 	assert_true(str_starts_with(stopped.reason, STR("the candidate ")));
-	assert_in_range(stopped.compared.seconds, PAST_S - 60, PAST_S);
-	assert_int_equal(stopped.compared.examples.len, 1);
+	assert_in_range(stopped.comparison.seconds, PAST_S - 60, PAST_S);
+	assert_int_equal(stopped.comparison.examples.len, 1);
 	assert_int_equal(active(), 1);
 }
 
@@ -174,11 +174,11 @@ equivalent_version_advances_to_shadow(void **state)
 	UNUSED(state);
 	store_traffic(PAST_S);
 	going = backtest("input.metrics.request_rate + 0");
-	assert_int_equal(going.course, ROW_IN_PROGRESS);
+	assert_int_equal(going.phase, ROW_IN_PROGRESS);
 	assert_int_equal(going.step, ROW_STEP_SHADOW);
-	row_rollout_step_read(going.passed.items[0], &passed);
-	assert_true(passed.compared.targets > 50);
-	assert_int_equal(passed.compared.differ, 0);
+	row_rollout_step_read(going.completed_steps.items[0], &passed);
+	assert_true(passed.comparison.targets > 50);
+	assert_int_equal(passed.comparison.differing, 0);
 }
 
 /* This happens when both versions are so slow that few ticks fit. */
@@ -190,8 +190,8 @@ failure_with_few_ticks_stops_the_rollout(void **state)
 	UNUSED(state);
 	store_traffic(2 * WINDOW_INTERVAL_S);
 	stopped = backtest("input.metrics.request_rate / 0");
-	assert_int_equal(stopped.course, ROW_STOPPED);
-	assert_in_range(stopped.compared.ticks, 1, ROLLOUT_TICKS_MIN - 1);
+	assert_int_equal(stopped.phase, ROW_STOPPED);
+	assert_in_range(stopped.comparison.ticks, 1, ROLLOUT_TICKS_MIN - 1);
 	assert_true(str_starts_with(stopped.reason, STR("it fails for ")));
 }
 

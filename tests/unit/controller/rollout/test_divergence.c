@@ -46,7 +46,7 @@ periods_grow_and_lose_no_tick(void **state)
 	UNUSED(state);
 	assert_int_equal(compared.periods.len, 48);
 	assert_json(compared.periods.items[1], "[3600060,3600120,6,6,0,30,30]");
-	assert_json(compared.most, "[]");
+	assert_json(compared.divergences, "[]");
 	compared = simulate(arena, 48 * 60 + TICK_S);
 	assert_int_equal(compared.periods.len, 10);
 	assert_json(compared.periods.items[9],
@@ -55,7 +55,7 @@ periods_grow_and_lose_no_tick(void **state)
 	assert_int_equal(compared.periods.len, 30);
 	assert_json(compared.periods.items[1],
 	    "[3603600,3607200,360,360,360,1800,1080]");
-	assert_json(compared.most,
+	assert_json(compared.divergences,
 	    "[{\"at\":3603600,\"first\":3603600,\"key\":\"eu/shop/deployment/web\","
 	    "\"last\":3607190,\"now\":5,\"then\":3,\"times\":360}]");
 	arena_free(arena);
@@ -89,11 +89,11 @@ circuits_rank_first_then_frequency(void **state)
 			    k == 7 ? 9 : 1);
 	divergence_log_record(&log, ROW_CIRCUIT, PAY, 4, 1, 0);
 	divergence_log_store(&log, BEGIN_S, arena, &compared);
-	assert_int_equal(compared.most.len, DIVERGENCE_OBJECTS_MAX);
-	assert_json(compared.most.items[0],
+	assert_int_equal(compared.divergences.len, DIVERGENCE_OBJECTS_MAX);
+	assert_json(compared.divergences.items[0],
 	    "{\"at\":4,\"first\":4,\"key\":\"eu/shop/circuit/pay\",\"last\":4,"
 	    "\"now\":1,\"then\":0,\"times\":1}");
-	assert_json(compared.most.items[DIVERGENCE_OBJECTS_MAX - 1],
+	assert_json(compared.divergences.items[DIVERGENCE_OBJECTS_MAX - 1],
 	    "{\"at\":7,\"first\":1,\"key\":\"t22\",\"last\":22,\"now\":2,"
 	    "\"then\":9,\"times\":22}");
 	assert_json(compared.periods, "[[3600000,3600060,1,465,465,930,657]]");

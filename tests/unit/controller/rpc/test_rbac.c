@@ -69,7 +69,7 @@ static void
 grant(struct fixture *f, const char *who, const char *region, int role)
 {
 	does(f, STATE_GRANT, json(f, "{\"who\":\"%s\",\"region\":\"%s\","
-	    "\"role\":\"%s\"}", who, region, row_enum_name(ROW_WORDS_role, role)));
+	    "\"role\":\"%s\"}", who, region, row_enum_name(ROW_ENUM_role, role)));
 }
 
 #define IN_EU "{\"key\":\"eu/shop/deployment/web\",\"region\":\"eu\"," \

@@ -160,11 +160,11 @@ fixture_commit(struct fixture *w)
 			w->row = value_object_with(w->arena, w->row,
 			    value_string_c(always[i]),
 			    fixture_get(row, always[i]));
-	for (i = 0; !w->result.quiet && i < ARRAY_LEN(fields); i++)
+	for (i = 0; !w->result.memory_only && i < ARRAY_LEN(fields); i++)
 		if (value_defined(fixture_get(row, fields[i])))
 			w->row = value_object_with(w->arena, w->row,
 			    value_string_c(fields[i]), fixture_get(row, fields[i]));
-	if (!w->result.quiet)
+	if (!w->result.memory_only)
 		w->row = value_object_with(w->arena, w->row,
 		    value_string_c("decided"), value_object_from(NULL, 0));
 	for (i = 0; machine.tag == VALUE_OBJECT && i < machine.len; i++)
@@ -181,16 +181,16 @@ fixture_assert_replays(struct fixture *w, enum row_object kind)
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (!value_defined(w->result.row) || w->result.quiet)
+	if (!value_defined(w->result.row) || w->result.memory_only)
 		return;
 	tape = pipeline_record(&w->tick,
-	    (struct window_store *)(uintptr_t)w->tick.fleet, kind, w->row,
+	    (struct window_store *)(uintptr_t)w->tick.windows, kind, w->row,
 	    &w->observed, w->arena);
 	value_to_msgpack(row_write(&row_history_entry_table, w->arena,
 			     &(struct row_history_entry_values){
 				 .decision = w->result.row,
-				 .was = w->row,
-				 .tape = tape }),
+				 .object_before = w->row,
+				 .recorded_inputs = tape }),
 	    &bytes);
 	assert_int_equal(value_from_msgpack(w->arena, buf_str(&bytes),
 			     &msgpack_limits_default, &past, &diag),

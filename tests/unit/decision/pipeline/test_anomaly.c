@@ -85,7 +85,7 @@ deviation_is_flagged_when_it_begins(void **state)
 	/* The flag stays in the status without further decisions. */
 	hours(&w, 1);
 	assert_non_null(w.result.anomaly);
-	assert_true(w.result.quiet);
+	assert_true(w.result.memory_only);
 	decides_now(&w, DAILY);
 	hours(&w, 1);
 	assert_null(w.result.anomaly);
@@ -106,7 +106,7 @@ constant_size_can_be_anomalous(void **state)
 	hours(&w, 1);
 	for (int i = 13; i < 24; i++) {
 		hours(&w, 1);
-		n_published += value_defined(w.result.row) && !w.result.quiet;
+		n_published += value_defined(w.result.row) && !w.result.memory_only;
 		assert_int_equal(w.result.anomaly != NULL, i > 20);
 	}
 	assert_int_equal(n_published, 1);
@@ -157,7 +157,7 @@ divergent_candidate_is_flagged(void **state)
 	w.tick.shadow = &beside;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "contested"), "version 1 would decide 20");
-	assert_true(w.result.quiet);
+	assert_true(w.result.memory_only);
 	/* The flag survives copying the result. */
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
 	pipeline_result_copy(&w.result, false, w.arena);
@@ -185,7 +185,7 @@ baseline_is_written_hourly(void **state)
 	for (int i = 0; i < 5 * 60; i++) {
 		hours(&w, 1);
 		written += value_defined(fixture_get(w.result.row, "usual"));
-		assert_true(!value_defined(w.result.row) || w.result.quiet);
+		assert_true(!value_defined(w.result.row) || w.result.memory_only);
 	}
 	assert_int_equal(written, 6); /* The first hour began earlier. */
 	/* No baseline is stored while a member does not support it. */

@@ -74,11 +74,11 @@ a_targets_last_decision_stays_with_the_reason(void **state)
 			    pipeline_failure_name(w.result.failure),
 			    w.result.text, w.result.desired);
 		/* The failure is recorded once, and again only when it changes. */
-		assert_false(w.result.quiet);
+		assert_false(w.result.memory_only);
 		assert_string_not_equal(fixture_text(&w, w.row, "reason"), "");
 		busy(&w, KEY);
 		fixture_target(&w);
-		assert_true(!value_defined(w.result.row) || w.result.quiet);
+		assert_true(!value_defined(w.result.row) || w.result.memory_only);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}

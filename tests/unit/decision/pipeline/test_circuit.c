@@ -89,7 +89,7 @@ client_settings_update_while_closed(void **state)
 	    "input.metrics.request_rate < 5\n", ROW);
 	for (i = 0; i < 60; i++) {
 		second(&w, 3, 10, 0);
-		rows += value_defined(w.result.row) && !w.result.quiet;
+		rows += value_defined(w.result.row) && !w.result.memory_only;
 	}
 	assert_int_equal(timeout_of(&w), 900);
 	assert_in_range(rows, 1, 2); /* Only the change is written. */
@@ -769,12 +769,12 @@ removed_override_is_recorded(void **state)
 	    "override removed by ann");
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
-	assert_false(w.result.quiet);
+	assert_false(w.result.memory_only);
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 6}"));
 	for (int i = 0; i < 9; i++) {
 		second(&w, 3, 10, 0);
-		assert_true(w.result.quiet || !value_defined(w.result.row));
+		assert_true(w.result.memory_only || !value_defined(w.result.row));
 	}
 	assert_false(value_defined(w.result.row));
 	fixture_fini(&w);

@@ -432,7 +432,7 @@ limiting_reason_is_recorded_once_per_change(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cpu); i++) {
 		report(&w, 10, 0, 0, cpu[i]);
 		assert_int_equal(decide(&w, 6), 6);
-		if (value_defined(w.result.row) && !w.result.quiet)
+		if (value_defined(w.result.row) && !w.result.memory_only)
 			n_published++;
 	}
 	/* Stabilization, then a failure, then stabilization. */

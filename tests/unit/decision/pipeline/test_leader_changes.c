@@ -150,7 +150,7 @@ decide(struct loop *l, struct fixture *w, bool circuit)
 
 	if (l->killing && rng_below(&l->kills, 4) == 0)
 		l->leader = (unsigned)rng_below(&l->kills, CONTROLLERS);
-	w->tick.fleet = l->fleets[l->leader];
+	w->tick.windows = l->fleets[l->leader];
 	row = circuit ? fixture_circuit(w) : fixture_target(w);
 	if (value_defined(row))
 		value_to_msgpack(row, &l->rows);

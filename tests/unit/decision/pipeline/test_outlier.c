@@ -132,7 +132,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 		called(&w, bad);
 		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
 		    "held"), "max_open") == 0;
-		n_published += !w.result.quiet && strstr(fixture_text(&w, w.row,
+		n_published += !w.result.memory_only && strstr(fixture_text(&w, w.row,
 		    "reason"), "max_ejection_percent is reached") != NULL;
 		assert_string_equal(state_of(&w), "closed");
 		assert_in_range(count_open(&w), i < 5 ? 0 : 2, 2);

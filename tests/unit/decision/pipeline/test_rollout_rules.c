@@ -47,7 +47,7 @@ shadow_version_does_not_affect_decisions(void **state)
 	assert_non_null(w.result.candidate_divergence); /* The only visible effect. */
 	watched = ROW_REWRITE(w.arena, w.result.row, proposed_decision,
 	    .status = ROW_REWRITE(w.arena, fixture_get(w.result.row, "status"),
-		status, .contested = VALUE_NIL));
+		status, .candidate_divergence = VALUE_NIL));
 	assert_true(value_eq(alone, watched));
 	assert_true(beside.evaluated);
 	assert_int_equal(beside.active_result.proposed, 12);
@@ -67,16 +67,16 @@ stop_reason(struct fixture *w, struct pipeline_version_result now,
 	struct row_rollout rollout;
 
 	row_rollout_read(ROW_WRITE(w->arena, rollout,
-			     .by = value_string_c("ann"),
-			     .step = row_enum_value(ROW_WORDS_step,
+			     .user = value_string_c("ann"),
+			     .step = row_enum_value(ROW_ENUM_step,
 				 ROW_STEP_SHADOW)),
 	    &rollout);
 	for (int t = 0; t < ticks; t++) {
 		for (int i = 0; i < 10; i++)
-			pipeline_compare(&rollout.compared, &now, &then);
-		pipeline_compare_end(&rollout.compared, 10 * NS_PER_S);
+			pipeline_compare(&rollout.comparison, &now, &then);
+		pipeline_compare_end(&rollout.comparison, 10 * NS_PER_S);
 	}
-	assert_int_equal(rollout.compared.seconds, 10 * ticks);
+	assert_int_equal(rollout.comparison.seconds, 10 * ticks);
 	return pipeline_check_rollout(w->policy, &rollout, w->tick.tick_ns,
 	    w->arena);
 }

@@ -42,7 +42,7 @@ a_number_is_decided_with_reasons_trace_and_input(void **state)
 	busy(&w);
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	row = fixture_target(&w);
-	assert_false(w.result.quiet);
+	assert_false(w.result.memory_only);
 	assert_int_equal(w.result.failure, PIPELINE_OK);
 	assert_int_equal(fixture_int(row, "desired"), 5);
 	assert_int_equal(fixture_int(row, "proposed"), 5);
@@ -147,7 +147,7 @@ new_version_is_recorded_once(void **state)
 	    "desired_replicas := 4", "{}", &diag), OK);
 	busy(&w);
 	fixture_target(&w);
-	assert_false(w.result.quiet);
+	assert_false(w.result.memory_only);
 	assert_int_equal(fixture_int(w.result.row, "version"), 2);
 	busy(&w);
 	fixture_target(&w);
@@ -346,7 +346,7 @@ a_region_without_a_policy_keeps_its_numbers(void **state)
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_NO_POLICY);
 	assert_int_equal(w.result.desired, 5);
-	assert_false(w.result.quiet);
+	assert_false(w.result.memory_only);
 	busy(&w);
 	fixture_target(&w);
 	assert_false(value_defined(w.result.row));
@@ -394,7 +394,7 @@ a_step_is_not_taken_twice_while_it_is_made(void **state)
 		decide_for(&w, 10);
 		/* The limit is recorded once, when it begins. */
 		assert_int_equal(w.result.stuck && !was_stuck,
-		    value_defined(w.result.row) && !w.result.quiet);
+		    value_defined(w.result.row) && !w.result.memory_only);
 	}
 	assert_true(w.result.stuck);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "stuck at 3 "

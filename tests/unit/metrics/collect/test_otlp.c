@@ -252,7 +252,7 @@ sum_with_a_histogram_name_is_rejected(void **state)
 	advance(f, 10);
 	assert_int_equal(recorder_get(&f->recorder, "web")->latency.total, 9);
 	assert_int_equal(sums(f)->requests, 0);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	otlp_write_response(f->otlp, true, &response);
 	assert_non_null(strstr(buf_cstr(&response),
 	    "{\"partialSuccess\":{\"rejectedDataPoints\":\"1\","));
@@ -292,7 +292,7 @@ exponential_histograms_merge_exactly(void **state)
 	assert_int_equal(latency->counts[323], 3);
 	assert_int_equal(latency->counts[324], 2);
 	assert_int_equal(latency->counts[336] + latency->counts[337], 1);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	fixture_free(f);
 }
 
@@ -319,7 +319,7 @@ names_and_attributes_have_a_limit(void **state)
 		    name, points[i]));
 	advance(f, 10);
 	assert_int_equal(f->recorder.n_names, 0);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], ARRAY_LEN(points));
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], ARRAY_LEN(points));
 	fixture_free(f);
 }
 
@@ -340,7 +340,7 @@ attribute_may_exceed_the_key_limit(void **state)
 		    "'dataPoints':[{START,NOW,'asInt':5,'attributes':[{'key':"
 		    "'args','value':{'stringValue':'%s'}}]}]}}", text));
 	}
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	assert_int_equal(f->recorder.n_names, 1);
 	fixture_free(f);
 }

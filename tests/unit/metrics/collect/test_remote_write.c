@@ -147,7 +147,7 @@ invalid_value_resets_the_baseline(void **state)
 		advance(f, 15);
 	}
 	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 30);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 3);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 3);
 	fixture_free(f);
 }
 
@@ -184,7 +184,7 @@ old_backlog_is_dropped(void **state)
 	flush(f);
 	advance(f, 200);
 	assert_in_range(recorder_get(&f->recorder, "a")->sums.requests, 15, 75);
-	assert_in_range(f->recorder.outcomes[SOURCE_LATE], 230, 240);
+	assert_in_range(f->recorder.outcomes[SAMPLE_LATE], 230, 240);
 	fixture_free(f);
 }
 
@@ -214,8 +214,8 @@ buckets_may_arrive_in_separate_requests(void **state)
 	assert_int_equal(a->sums.requests, 20);
 	assert_int_equal(a->sums.slow, 8);
 	assert_int_equal(a->latency.total, 20);
-	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 3);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_UNUSED], 3);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	fixture_free(f);
 }
 
@@ -276,7 +276,7 @@ series_cannot_change_its_type(void **state)
 		advance(f, 15);
 		assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests,
 		    20);
-		assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 3);
+		assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 3);
 		fixture_free(f);
 	}
 }
@@ -298,7 +298,7 @@ names_and_labels_have_a_limit(void **state)
 	send_sample(f, labels, 16);
 	advance(f, 15);
 	assert_int_equal(f->recorder.n_names, 0);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 2);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 2);
 	fixture_free(f);
 }
 

@@ -325,7 +325,7 @@ inconsistent_histogram_is_rejected(void **state)
 	UNUSED(state);
 	scrape(f, HISTOGRAM(1, 1, 1));
 	scrape(f, HISTOGRAM(9, 5, 10)); /* Not cumulative. */
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	scrape(f, "# TYPE d histogram\nd_bucket{job=\"x\",le=\"7\"} 99\n");
 	scrape(f, "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
 	    "d_bucket{job=\"x\",le=\"NaN\"} 9\n");

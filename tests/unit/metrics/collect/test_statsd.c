@@ -66,7 +66,7 @@ several_lines_come_in_one_packet(void **state)
 	assert_int_equal(sums(f, "a")->requests, 3);
 	assert_int_equal(sums(f, "a")->errors, 1);
 	assert_int_equal(sums(f, "b")->requests, 1);
-	assert_int_equal(f->recorder.outcomes[SOURCE_USED], 3);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_USED], 3);
 	fixture_free(f);
 }
 
@@ -128,7 +128,7 @@ signed_gauge_value_is_a_delta(void **state)
 	send_packet(f, "a.n:3|g\na.n:+2|g\na.n:-1|g");
 	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 4);
 	send_packet(f, "a.n:-1|g|#zone:b"); /* A separate gauge, which becomes negative. */
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	send_packet(f, "a.n:0|g\na.n:-0|g");
 	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 0);
 	send_packet(f, "b.cpu:40|g");
@@ -148,7 +148,7 @@ tags_choose_the_circuit(void **state)
 	assert_int_equal(sums(f, "payments")->errors, 1);
 	assert_int_equal(sums(f, "users")->requests, 4);
 	assert_true(recorder_get(&f->recorder, "users")->circuit);
-	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_UNUSED], 1);
 	fixture_free(f);
 }
 
@@ -160,8 +160,8 @@ unsupported_types_are_ignored(void **state)
 	UNUSED(state);
 	send_packet(f, "a.ok:user1|s\n_e{5,4}:title|text\n_sc|db|0|#x:y\n"
 	    "a.ok:1|zz\nother:1|c\na.time:1|g");
-	assert_int_equal(f->recorder.outcomes[SOURCE_UNUSED], 6);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_UNUSED], 6);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	assert_int_equal(f->recorder.n_names, 0);
 	fixture_free(f);
 }
@@ -180,10 +180,10 @@ malformed_lines_are_counted(void **state)
 	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		send_packet(f, bad[i]);
-		if (f->recorder.outcomes[SOURCE_BAD] != i + 1)
+		if (f->recorder.outcomes[SAMPLE_BAD] != i + 1)
 			fail_msg("%s", bad[i]);
 	}
-	assert_int_equal(f->recorder.outcomes[SOURCE_USED], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_USED], 0);
 	fixture_free(f);
 }
 
@@ -194,7 +194,7 @@ nul_byte_does_not_end_the_packet(void **state)
 
 	UNUSED(state);
 	statsd_packet(f->statsd, STR("a.ok:1\0|c\na.ok:2|c"));
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	assert_int_equal(sums(f, "a")->requests, 2);
 	fixture_free(f);
 }
@@ -216,7 +216,7 @@ gauges_whose_tags_hold_a_nul_are_bad(void **state)
 	}
 	statsd_packet(f->statsd, buf_str(&packet));
 	statsd_packet(f->statsd, STR("a\0b.wait:1|g"));
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], MORE + 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], MORE + 1);
 	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges, MORE);
 	buf_fini(&packet);
 	fixture_free(f);
@@ -234,7 +234,7 @@ lines_values_tags_and_gauges_are_limited(void **state)
 		buf_add_c(&packet, "a.ok:1|c\n");
 	statsd_packet(f->statsd, buf_str(&packet));
 	assert_int_equal(sums(f, "a")->requests, STATSD_LINES_MAX);
-	assert_int_equal(f->recorder.outcomes[SOURCE_LIMIT], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_LIMIT], 1);
 	buf_clear(&packet);
 	buf_add_c(&packet, "a.ok");
 	for (i = 0; i <= STATSD_VALUES_MAX; i++)
@@ -243,7 +243,7 @@ lines_values_tags_and_gauges_are_limited(void **state)
 	for (i = 0; i <= STATSD_TAGS_MAX; i++)
 		buf_add_c(&packet, "t:1,");
 	statsd_packet(f->statsd, buf_str(&packet));
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 2);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 2);
 	/* An evicted gauge restarts from 0. */
 	send_packet(f, "a.n:5|g|#i:first");
 	for (i = 0; i < STATSD_GAUGES_MAX; i++) {
@@ -280,7 +280,7 @@ custom_gauge_is_named_by_its_rule(void **state)
 	send_packet(f, "a.wait:1:2:12|g");
 	assert_true(a->gauge == 6);
 	assert_int_equal(a->sums.requests + a->sums.memory_n, 0);
-	assert_int_equal(f->recorder.outcomes[SOURCE_BAD], 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	/* Other metric types and out-of-range values leave the gauge unchanged. */
 	send_packet(f, "a.wait:1|c\na.wait:5|ms\na.wait:1e300|g");
 	assert_true(a->gauge == 6);
@@ -295,7 +295,7 @@ unknown_targets_are_counted(void **state)
 	UNUSED(state);
 	f->recorder.unknown = "ghost";
 	send_packet(f, "ghost.ok:1|c");
-	assert_int_equal(f->recorder.outcomes[SOURCE_UNKNOWN], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_UNKNOWN], 1);
 	fixture_free(f);
 }
 

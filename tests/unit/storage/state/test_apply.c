@@ -239,7 +239,7 @@ baseline_is_kept_until_replaced(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	args = decision(f, 1, 0, 10, 7);
 	row = ROW_REWRITE(f->arena, wire_get(args, "rows").items[0], proposed_decision,
-	    .usual = usual);
+	    .baseline = usual);
 	args = value_object_with(f->arena, args, value_string_c("rows"),
 	    value_array(&row, 1));
 	assert_string_equal(decide(f, args), "");

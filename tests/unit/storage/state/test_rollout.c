@@ -54,14 +54,14 @@ leader_set_phase(struct fixture *f, const char *step, const char *more)
 
 static void
 expect_phase(struct fixture *f, uint64_t version, enum row_step step,
-    enum row_course course)
+    enum row_phase course)
 {
 	struct row_active row = active(f);
 
 	assert_int_equal(row.version, version);
 	assert_int_equal(row.rollout.version, 2);
 	assert_int_equal(row.rollout.step, step);
-	assert_int_equal(row.rollout.course, course);
+	assert_int_equal(row.rollout.phase, course);
 }
 
 /* Returns true if a decision on the object with this activation is applied. */
@@ -166,7 +166,7 @@ canary_is_stable_and_never_empty(void **state)
 {
 	struct row_rollout rollout = { .known = true,
 		.step = ROW_STEP_CANARY,
-		.release = { .canary_percent = 10 } };
+		.rules = { .canary_percent = 10 } };
 	struct str first = STR("");
 	unsigned n = 0;
 	char key[64];
@@ -178,9 +178,9 @@ canary_is_stable_and_never_empty(void **state)
 	}
 	assert_in_range(n, 70, 130);
 	first = STR(WEB);
-	rollout.release.canary_percent = 0;
+	rollout.rules.canary_percent = 0;
 	assert_false(state_rollout_controls(&rollout, first, VALUE_UNDEF));
-	rollout.compared.first = state_canary_position(first) + 1;
+	rollout.comparison.first = state_canary_position(first) + 1;
 	assert_true(state_rollout_controls(&rollout, first, VALUE_UNDEF));
 }
 
@@ -227,7 +227,7 @@ failed_step_needs_note_to_advance(void **state)
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
 	assert_non_null(strstr(set_phase(f, "\"to\":\"going\"")->text,
 	    "it halves all"));
-	assert_false(active(f).rollout.taken_back);
+	assert_false(active(f).rollout.aborted);
 	assert_int_equal(set_phase(f, "\"to\":\"going\",\"next\":true")->code,
 	    ERR_INVAL);
 	assert_int_equal(set_phase(f,
@@ -238,8 +238,8 @@ failed_step_needs_note_to_advance(void **state)
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	assert_int_equal(active(f).rollout.reason.len, 0);
 	/* The completed step records the user and note. */
-	assert_int_equal(active(f).rollout.passed.len, 1);
-	row_rollout_step_read(active(f).rollout.passed.items[0], &passed);
+	assert_int_equal(active(f).rollout.completed_steps.len, 1);
+	row_rollout_step_read(active(f).rollout.completed_steps.items[0], &passed);
 	assert_int_equal(passed.step, ROW_STEP_SHADOW);
 	assert_true(str_eq_c(passed.reason, "it halves all"));
 	assert_true(str_eq_c(passed.note, "it is meant"));
@@ -257,7 +257,7 @@ abort_keeps_stop_reason(void **state)
 	assert_int_equal(set_phase(f, "\"to\":\"stopped\",\"note\":\"so it does\"")
 			     ->code,
 	    OK);
-	assert_true(active(f).rollout.taken_back);
+	assert_true(active(f).rollout.aborted);
 	assert_true(str_starts_with(active(f).rollout.reason,
 	    STR("it halves all; ")));
 	assert_true(str_ends_with(active(f).rollout.reason,
@@ -296,14 +296,14 @@ comparison_is_saved_with_its_step(void **state)
 	    "\"shadow\",\"compared\":{\"seconds\":10,\"first\":7}}",
 	    (unsigned long long)active(f).rollout.activation);
 	does(f, STATE_NOTE_ROLLOUT, found);
-	assert_int_equal(active(f).rollout.compared.seconds, 10);
+	assert_int_equal(active(f).rollout.comparison.seconds, 10);
 	assert_int_equal(status_of(f).revision, revision);
 	assert_int_equal(leader_set_phase(f, "shadow",
 			     "\"to\":\"going\","
 			     "\"next\":true"),
 	    OK);
-	assert_int_equal(active(f).rollout.compared.seconds, 0);
-	assert_int_equal(active(f).rollout.compared.first, 7);
+	assert_int_equal(active(f).rollout.comparison.seconds, 0);
+	assert_int_equal(active(f).rollout.comparison.first, 7);
 	assert_int_equal(apply(f, STATE_NOTE_ROLLOUT, found)->code,
 	    ERR_CONFLICT);
 }
