@@ -10,7 +10,7 @@
 #define REGENT_PROTOCOL_AGENT 6 /* Between controllers and agents. */
 
 #define REGENT_FORMAT_MESSAGE 1 /* Message encoding. */
-#define REGENT_FORMAT_ENTRY 18 /* Raft log entry. */
+#define REGENT_FORMAT_ENTRY 19 /* Raft log entry. */
 #define REGENT_FORMAT_ROW 1 /* Table row. */
 #define REGENT_FORMAT_SNAPSHOT 2 /* Logical dump of all tables. */
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */

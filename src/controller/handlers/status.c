@@ -21,9 +21,14 @@ role_value(enum cluster_role role)
 	return value_string_c(names[role]);
 }
 
-/* Returns this member's own status. */
+/* Key of the hash in a report to another member. Versions before
+ * STATE_ENTRY_STATE_HASH report a different hash as "hash". With separate keys,
+ * the cluster status of neither version compares the two kinds. */
+#define REPORT_HASH_KEY "state_hash"
+
+/* Returns this member's own status, with the state hash under `hash_key`. */
 static struct value
-member_status(struct request *request)
+member_status(struct request *request, const char *hash_key)
 {
 	struct arena *arena = request->arena;
 	struct state_status state = { 0 };
@@ -48,7 +53,7 @@ member_status(struct request *request)
 		{ "revision", wire_u64(arena, state.revision) },
 		{ "timeline", wire_u64(arena, state.timeline) },
 		{ "generation", wire_u64(arena, state.timeline) },
-		{ "hash", value_string_c(arena_strdup(arena, state.hash)) },
+		{ hash_key, value_string_c(arena_strdup(arena, state.hash)) },
 		{ "bytes", wire_u64(arena, state.bytes) },
 		{ "signals",
 		    windows_status(get_handlers(request)->windows, arena) },
@@ -66,7 +71,7 @@ member_status(struct request *request)
 static void
 run_member_status(struct request *request)
 {
-	request_done(request, member_status(request), 0);
+	request_done(request, member_status(request, REPORT_HASH_KEY), 0);
 }
 
 enum { OVERRIDES_LISTED_MAX = 1000 };
@@ -105,7 +110,7 @@ run_status(struct request *request)
 	struct diag diag = { 0 };
 	enum err e;
 
-	status = member_status(request);
+	status = member_status(request, "hash");
 	view = request_view(request);
 	if (view == NULL)
 		return;
@@ -140,7 +145,7 @@ run_status(struct request *request)
 	FIELD(term, ANY, OPTIONAL, "Raft term") \
 	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
-	FIELD(hash, ANY, OPTIONAL, "hash of the state") \
+	FIELD(state_hash, ANY, OPTIONAL, "hash of the state") \
 	FIELD(format, U64, OPTIONAL, "newest supported entry format") \
 	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
 	    "without one")
@@ -194,7 +199,7 @@ respond_cluster_status(struct survey *survey)
 		    { "applied", responded ? report.applied :
 			wire_u64(arena, m->applied_index) },
 		    { "revision", report.revision },
-		    { "hash", report.hash },
+		    { "hash", report.state_hash },
 		    { "certificate_until", report.certificate_until },
 		    { "contact_ms", value_int(m->contact_ms) },
 		    { "part", non_voter_role(m) },
@@ -276,7 +281,7 @@ survey_members(struct request *request, const struct survey *init)
 	if (request->leader_unconfirmed)
 		survey->cluster.leader_id = 0;
 	survey->waiting = 1; /* held until all requests are sent */
-	survey->reports[0] = member_status(request);
+	survey->reports[0] = member_status(request, REPORT_HASH_KEY);
 	for (size_t i = 1; i < survey->cluster.n_members; i++)
 		survey_send(survey, i);
 	if (--survey->waiting == 0)

@@ -554,6 +554,7 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 		.heartbeat_ms = (unsigned)MAX(config->election_ms / 10, 20),
 		.snapshot_entries = (unsigned)config->snapshot_entries,
 		.format = STATE_ENTRY_FORMAT,
+		.digest_format = STATE_ENTRY_STATE_HASH,
 	};
 	enum err e = OK;
 

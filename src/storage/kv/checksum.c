@@ -110,20 +110,35 @@ stamp_add(struct store_stamp *stamp, enum store_table table, struct str key,
 	stamp->bytes += store_row_size(key.len, value.len);
 }
 
+static void
+hash_subtract(unsigned char hash[SHA256_SIZE],
+    const unsigned char part[SHA256_SIZE])
+{
+	unsigned borrow = 0;
+
+	for (unsigned i = 0; i < SHA256_SIZE; i++) {
+		unsigned subtrahend = part[i] + borrow;
+
+		borrow = hash[i] < subtrahend;
+		hash[i] = (unsigned char)(hash[i] - subtrahend);
+	}
+}
+
+void
+store_state_hash(const struct store_txn *txn, unsigned char out[SHA256_SIZE])
+{
+	memcpy(out, txn->stamp.hash, SHA256_SIZE);
+	hash_subtract(out, txn->dedup.hash);
+}
+
 void
 stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key,
     struct str value, struct buf *scratch)
 {
 	unsigned char digest[SHA256_SIZE];
-	unsigned borrow = 0;
 
 	row_digest(table, key, value, scratch, digest);
-	for (unsigned i = 0; i < SHA256_SIZE; i++) {
-		unsigned subtrahend = digest[i] + borrow;
-
-		borrow = stamp->hash[i] < subtrahend;
-		stamp->hash[i] = (unsigned char)(stamp->hash[i] - subtrahend);
-	}
+	hash_subtract(stamp->hash, digest);
 	assert(stamp->rows > 0);
 	stamp->rows--;
 	stamp->bytes -= store_row_size(key.len, value.len);

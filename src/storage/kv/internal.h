@@ -11,10 +11,20 @@ enum {
 	SCHEMA_OLDEST = 1, /* oldest readable schema, which counted raw bytes */
 };
 
+/* The share of STORE_DEDUP in the stamp. It is kept in memory only. */
+struct dedup_sums {
+	struct store_stamp committed;
+	/* A view can see a commit before mdb_txn_commit() returns, so the sum
+	 * is published beforehand, with the id of its LMDB transaction. */
+	struct store_stamp pending;
+	size_t pending_id; /* 0 = no commit is in progress */
+};
+
 /* An open LMDB environment and its tables. */
 struct store_env {
 	MDB_env *env; /* NULL = closed */
 	MDB_dbi tables[STORE__COUNT];
+	struct dedup_sums dedup; /* protected by the store's mutex */
 };
 
 /* State of the free-list defragmentation. */
@@ -43,6 +53,7 @@ struct store_txn {
 	MDB_txn *txn;
 	bool write;
 	struct store_stamp stamp;
+	struct store_stamp dedup; /* the share of STORE_DEDUP in `stamp` */
 	struct buf scratch; /* buffer for hashing a row */
 };
 

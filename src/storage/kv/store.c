@@ -43,31 +43,36 @@ store_failed(struct diag *diag, const char *action, int rc)
 
 /* Environment */
 
+/* Adds all rows of a table to `sum`. Returns an LMDB result code. */
+static int
+sum_table(MDB_txn *txn, const struct store_env *env, enum store_table table,
+    struct store_stamp *sum)
+{
+	struct buf scratch = { 0 };
+	MDB_cursor *cursor;
+	MDB_val key, value;
+	int rc = mdb_cursor_open(txn, env->tables[table], &cursor);
+
+	if (rc != 0)
+		return rc;
+	while ((rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
+		stamp_add(sum, table, str_from(key.mv_data, key.mv_size),
+		    str_from(value.mv_data, value.mv_size), &scratch);
+	mdb_cursor_close(cursor);
+	buf_fini(&scratch);
+	return rc == MDB_NOTFOUND ? 0 : rc;
+}
+
 /* Recomputes the size of a state whose stamp uses the old accounting. */
 static enum err
 recount(MDB_txn *txn, const struct store_env *env, struct store_stamp *stamp,
     struct diag *diag)
 {
 	struct store_stamp found = { 0 };
-	struct buf scratch = { 0 };
-	MDB_cursor *cursor;
 	int rc = 0;
 
-	for (int i = STORE_META + 1; rc == 0 && i < STORE__COUNT; i++) {
-		MDB_val key, value;
-
-		rc = mdb_cursor_open(txn, env->tables[i], &cursor);
-		if (rc != 0)
-			break;
-		while ((rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) ==
-		    0)
-			stamp_add(&found, (enum store_table)i,
-			    str_from(key.mv_data, key.mv_size),
-			    str_from(value.mv_data, value.mv_size), &scratch);
-		mdb_cursor_close(cursor);
-		rc = rc == MDB_NOTFOUND ? 0 : rc;
-	}
-	buf_fini(&scratch);
+	for (int i = STORE_META + 1; rc == 0 && i < STORE__COUNT; i++)
+		rc = sum_table(txn, env, (enum store_table)i, &found);
 	if (rc != 0)
 		return store_failed(diag, "count the rows", rc);
 	stamp->bytes = found.bytes;
@@ -89,6 +94,8 @@ env_tables(struct store_env *env, struct diag *diag)
 	for (int i = 0; rc == 0 && i < STORE__COUNT; i++)
 		rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE,
 		    &env->tables[i]);
+	if (rc == 0)
+		rc = sum_table(txn, env, STORE_DEDUP, &env->dedup.committed);
 	if (rc == 0)
 		rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
 	if (rc == 0)
@@ -260,6 +267,52 @@ store_close(struct store *store)
 
 /* Transactions */
 
+/* Begins the LMDB transaction and selects the dedup sum of the state that it
+ * sees. Returns an LMDB result code. */
+static int
+txn_begin_lmdb(struct store_txn *txn)
+{
+	struct store *store = txn->store;
+	const struct dedup_sums *sums = &store->env.dedup;
+	int rc;
+
+	if (txn->write) {
+		/* Only this thread changes the sums, so it needs no lock. */
+		txn->dedup = sums->committed;
+		return mdb_txn_begin(store->env.env, NULL, MDB_NOMETASYNC,
+		    &txn->txn);
+	}
+	pthread_mutex_lock(&store->mutex);
+	rc = mdb_txn_begin(store->env.env, NULL, MDB_RDONLY, &txn->txn);
+	if (rc == 0)
+		txn->dedup = mdb_txn_id(txn->txn) == sums->pending_id ?
+		    sums->pending : sums->committed;
+	pthread_mutex_unlock(&store->mutex);
+	return rc;
+}
+
+/* Commits the LMDB transaction and publishes its dedup sum, without blocking
+ * views during the disk write. Returns an LMDB result code. */
+static int
+txn_commit_lmdb(struct store_txn *txn)
+{
+	struct store *store = txn->store;
+	struct dedup_sums *sums = &store->env.dedup;
+	int rc;
+
+	pthread_mutex_lock(&store->mutex);
+	sums->pending = txn->dedup;
+	sums->pending_id = mdb_txn_id(txn->txn);
+	pthread_mutex_unlock(&store->mutex);
+	rc = mdb_txn_commit(txn->txn);
+	pthread_mutex_lock(&store->mutex);
+	if (rc == 0)
+		sums->committed = sums->pending;
+	sums->pending_id = 0;
+	pthread_mutex_unlock(&store->mutex);
+	return rc;
+}
+
 static enum err
 txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
     struct diag *diag)
@@ -271,8 +324,7 @@ txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
 
 	txn->store = store;
 	txn->write = write;
-	rc = mdb_txn_begin(store->env.env, NULL,
-	    write ? MDB_NOMETASYNC : MDB_RDONLY, &txn->txn);
+	rc = txn_begin_lmdb(txn);
 	if (rc != 0) {
 		mem_free(txn);
 		return store_failed(diag, "begin", rc);
@@ -362,7 +414,7 @@ store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
 		store_abort(txn);
 		return e;
 	}
-	rc = mdb_txn_commit(txn->txn);
+	rc = txn_commit_lmdb(txn);
 	txn_free(txn);
 	return rc == 0 ? OK : store_failed(diag, "commit", rc);
 }
@@ -460,6 +512,24 @@ key_str(const struct store_key *key)
 	return str_from((const char *)key->bytes, key->len);
 }
 
+static void
+account_add(struct store_txn *txn, enum store_table table, struct str key,
+    struct str value)
+{
+	stamp_add(&txn->stamp, table, key, value, &txn->scratch);
+	if (table == STORE_DEDUP)
+		stamp_add(&txn->dedup, table, key, value, &txn->scratch);
+}
+
+static void
+account_remove(struct store_txn *txn, enum store_table table, struct str key,
+    struct str value)
+{
+	stamp_remove(&txn->stamp, table, key, value, &txn->scratch);
+	if (table == STORE_DEDUP)
+		stamp_remove(&txn->dedup, table, key, value, &txn->scratch);
+}
+
 enum err
 store_get(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct str *ret_value, struct diag *diag)
@@ -495,8 +565,7 @@ store_put(struct store_txn *txn, enum store_table table,
 		    table_names[table], value.len, STORE_VALUE_MAX);
 	e = store_get(txn, table, key, &old, NULL);
 	if (e == OK)
-		stamp_remove(&txn->stamp, table, key_str(key), old,
-		    &txn->scratch);
+		account_remove(txn, table, key_str(key), old);
 	else if (e == ERR_LIMIT)
 		return bad_key(table, diag);
 	else if (e != ERR_NOTFOUND)
@@ -504,7 +573,7 @@ store_put(struct store_txn *txn, enum store_table table,
 	rc = mdb_put(txn->txn, txn->store->env.tables[table], &k, &v, 0);
 	if (rc != 0)
 		return store_failed(diag, "write", rc);
-	stamp_add(&txn->stamp, table, key_str(key), value, &txn->scratch);
+	account_add(txn, table, key_str(key), value);
 	return OK;
 }
 
@@ -521,7 +590,7 @@ store_delete(struct store_txn *txn, enum store_table table,
 	e = store_get(txn, table, key, &old, diag);
 	if (e != OK)
 		return e;
-	stamp_remove(&txn->stamp, table, key_str(key), old, &txn->scratch);
+	account_remove(txn, table, key_str(key), old);
 	rc = mdb_del(txn->txn, txn->store->env.tables[table], &k, NULL);
 	return rc == 0 ? OK : store_failed(diag, "delete", rc);
 }

@@ -3,7 +3,7 @@
  *
  * Only this folder includes <lmdb.h>. Each commit also updates the stamp: the
  * index and term of the last applied Raft entry, and an order-independent hash
- * of all rows (checksum.c) that members compare.
+ * of all rows (checksum.c). Members compare store_state_hash().
  *
  * One thread writes. Views may be used on any thread, by one thread at a time.
  * A view sees one committed state and prevents page reuse, so close it
@@ -138,6 +138,11 @@ void store_abort(struct store_txn *txn);
 
 /* Returns the stamp, including this transaction's own writes. */
 const struct store_stamp *store_stamp(const struct store_txn *txn);
+
+/* Gets the hash that members compare, including this transaction's own writes.
+ * It is the stamp's hash without the rows of STORE_DEDUP, because those contain
+ * messages whose wording depends on the version that applied the entry. */
+void store_state_hash(const struct store_txn *txn, unsigned char out[SHA256_SIZE]);
 
 /* Gets a value, which is valid until the next write or the end of the
  * transaction. Returns ERR_NOTFOUND if it is absent. */

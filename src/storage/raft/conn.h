@@ -61,6 +61,9 @@ struct conn {
 	struct peer *peer; /* NULL until identified */
 	struct net_stream *stream;
 	bool inbound, ready;
+	/* Entry format in the last status on this connection; 0 = none yet. The
+	 * peer's own record can be stale, because it survives a downgrade. */
+	unsigned peer_format;
 	struct buf parts[KIND__COUNT]; /* reassembly buffers, by kind */
 	struct buf snapshot; /* snapshot data being received */
 	struct cluster_reply *replies; /* pending replies */

@@ -130,6 +130,7 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 		.sole_survivor = cluster->member.sole_survivor,
 		.format = MIN(cluster->options.format,
 		    (unsigned)CLUSTER_FORMAT_MAX),
+		.digest_format = cluster->options.digest_format,
 	};
 }
 
@@ -170,11 +171,13 @@ void
 peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *data)
 {
 	struct cluster *cluster = data;
+	bool comparable = !status->rejoining &&
+	    status->format >= cluster->options.digest_format;
 	struct hash_check_peer *other;
 
 	check_complete(cluster);
 	other = hash_check_report(&cluster->hash_check, from, status->digest_index,
-	    status->rejoining ? 0 : status->digest);
+	    comparable ? status->digest : 0);
 	if (status->rejoining) /* its previous state was discarded */
 		other->differs_at = other->equal_at = 0;
 	if (is_ahead_of_leader(cluster, status))

@@ -195,7 +195,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	results->n_decided = a->decided.n;
 	results->checkpoints = value_array(a->checkpoints.items, a->checkpoints.n);
 	e = counters_write(a->txn, &a->counters, a->diag);
-	results->digest = stamp_digest(store_stamp(a->txn));
+	results->digest = state_digest(a->txn);
 	return e;
 }
 

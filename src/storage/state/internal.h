@@ -107,7 +107,7 @@ MUST_CHECK enum err row_put(struct store_txn *txn, enum store_table table,
     const struct store_key *key, struct value row, struct diag *diag);
 
 /* Returns the first 8 bytes of the state hash, never 0. */
-uint64_t stamp_digest(const struct store_stamp *stamp);
+uint64_t state_digest(const struct store_txn *txn);
 
 /* Applying an entry */
 

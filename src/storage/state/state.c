@@ -98,12 +98,14 @@ state_check_dump(struct str dump, struct diag *diag)
 }
 
 uint64_t
-stamp_digest(const struct store_stamp *stamp)
+state_digest(const struct store_txn *txn)
 {
+	unsigned char hash[SHA256_SIZE];
 	uint64_t digest = 0;
 
+	store_state_hash(txn, hash);
 	for (size_t i = 0; i < sizeof(digest); i++)
-		digest = digest << 8 | stamp->hash[i];
+		digest = digest << 8 | hash[i];
 	return digest == 0 ? 1 : digest; /* 0 is reserved for "no digest" */
 }
 
@@ -112,8 +114,10 @@ state_status(struct state_view *view, struct state_status *ret,
     struct diag *diag)
 {
 	const struct store_stamp *stamp = store_stamp(view->txn);
+	unsigned char hash[SHA256_SIZE];
 
 	UNUSED(diag);
+	store_state_hash(view->txn, hash);
 	*ret = (struct state_status){
 		.index = stamp->index,
 		.term = stamp->term,
@@ -122,8 +126,8 @@ state_status(struct state_view *view, struct state_status *ret,
 		.time = (int64_t)view->counters.n[COUNTER_TIME],
 		.rows = stamp->rows,
 		.bytes = stamp->bytes,
-		.digest = stamp_digest(stamp),
+		.digest = state_digest(view->txn),
 	};
-	hex_encode(stamp->hash, SHA256_SIZE, ret->hash);
+	hex_encode(hash, SHA256_SIZE, ret->hash);
 	return OK;
 }

@@ -45,6 +45,7 @@ enum {
 	STATE_ENTRY_RECORDED_INPUTS = 16, /* recorded inputs of decisions */
 	STATE_ENTRY_ROLLOUT = 17, /* rollouts */
 	STATE_ENTRY_BASELINE = 18, /* hourly baselines */
+	STATE_ENTRY_STATE_HASH = 19, /* hash without `dedup`; no entry uses it */
 	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */

@@ -310,6 +310,86 @@ restore_waits_for_open_views(void **state)
 	remove_dir(dir);
 }
 
+/* Commits a cached response and one row of `table`. */
+static void
+put_response(struct store *store, const char *text, enum store_table table)
+{
+	struct store_txn *txn;
+
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	put(txn, STORE_DEDUP, "client", text);
+	put(txn, table, "key", "value");
+	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+}
+
+static bool
+state_hashes_match(struct store *one, struct store *two)
+{
+	struct store *stores[2] = { one, two };
+	unsigned char hashes[2][SHA256_SIZE];
+
+	for (int i = 0; i < 2; i++) {
+		struct store_txn *view;
+
+		assert_int_equal(store_view(stores[i], &view, NULL), OK);
+		assert_int_equal(store_verify(view, NULL), OK);
+		store_state_hash(view, hashes[i]);
+		store_abort(view);
+	}
+	return memcmp(hashes[0], hashes[1], SHA256_SIZE) == 0;
+}
+
+static void
+state_hash_ignores_only_cached_responses(void **state)
+{
+	char *dirs[2] = { temporary_dir(), temporary_dir() };
+	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
+	struct store_key key = key_of("client");
+	struct buf dump = { 0 };
+	struct store_stamp a, b;
+	struct store_txn *txn;
+
+	UNUSED(state);
+	put_response(one, "old wording", STORE_DEDUP_AGE);
+	put_response(two, "a new wording", STORE_DEDUP_AGE);
+	a = stamp_of(one);
+	b = stamp_of(two);
+	assert_memory_not_equal(a.hash, b.hash, SHA256_SIZE);
+	assert_true(state_hashes_match(one, two));
+	/* An abort, a reopening, a restore and a deletion keep the hash. */
+	assert_int_equal(store_begin(two, &txn, NULL), OK);
+	put(txn, STORE_DEDUP, "client", "aborted");
+	store_abort(txn);
+	assert_true(state_hashes_match(one, two));
+	store_close(two);
+	two = open_store(dirs[1]);
+	assert_true(state_hashes_match(one, two));
+	dump_of(one, &dump);
+	assert_int_equal(store_restore(two, buf_str(&dump), NULL), OK);
+	put_response(one, "a third wording", STORE_DEDUP_AGE);
+	assert_true(state_hashes_match(one, two));
+	assert_int_equal(store_begin(two, &txn, NULL), OK);
+	assert_int_equal(store_delete(txn, STORE_DEDUP, &key, NULL), OK);
+	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+	assert_true(state_hashes_match(one, two));
+	for (int i = STORE_META + 1; i < STORE__COUNT; i++) {
+		if (i == STORE_DEDUP)
+			continue;
+		assert_int_equal(store_begin(one, &txn, NULL), OK);
+		put(txn, (enum store_table)i, "key", "other");
+		assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+		assert_false(state_hashes_match(one, two));
+		put_response(one, "old wording", (enum store_table)i);
+		put_response(two, "a new wording", (enum store_table)i);
+		assert_true(state_hashes_match(one, two));
+	}
+	buf_fini(&dump);
+	store_close(one);
+	store_close(two);
+	remove_dir(dirs[0]);
+	remove_dir(dirs[1]);
+}
+
 /* Threads */
 
 enum { READERS = 3 };
@@ -397,6 +477,7 @@ main(void)
 		    killed_restore_is_atomic),
 		cmocka_unit_test(restore_leftovers_are_removed_on_open),
 		cmocka_unit_test(restore_waits_for_open_views),
+		cmocka_unit_test(state_hash_ignores_only_cached_responses),
 		cmocka_unit_test(concurrent_views_are_consistent),
 	};
 
