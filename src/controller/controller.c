@@ -47,8 +47,8 @@ enum {
 };
 
 enum {
-	STOP_MS = 4000
-}; /* from SIGTERM until the process exits at the latest */
+	STOP_MS = 4000, /* from SIGTERM until the process exits at the latest */
+};
 
 /* All components, in dependency order. No other file sees this struct. */
 struct controller {
