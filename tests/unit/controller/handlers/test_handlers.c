@@ -633,7 +633,7 @@ membership_changes_are_audited(void **state)
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.n_log, 2);
 	run_command("cluster recover", " ");
-	expect_outcome(ERR_REFUSED, "was seen");
+	expect_outcome(ERR_REFUSED, "is reachable");
 }
 
 int

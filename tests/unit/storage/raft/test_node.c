@@ -427,7 +427,7 @@ expect_resync(unsigned i, const char *why)
 	assert_int_equal(WEXITSTATUS(status), NODE_LOST_STATUS);
 	assert_true(has_log_line(i + 1, why));
 	start_node(i);
-	WAIT_FOR(has_log_line(i + 1, "has caught up"));
+	WAIT_FOR(has_log_line(i + 1, "votes again"));
 }
 
 static void
