@@ -62,7 +62,7 @@ def table():
     lines = [["scenario", *(f"`{name}`" for name in BUNDLES)], ["---"] * (len(BUNDLES) + 1)]
     for scenario in columns[0]:
         cells = (column[scenario] for column in columns)
-        lines.append([scenario, *(f"{100 * cell['good']:.0f} %, {cell['replica_hours']:.1f}"
+        lines.append([scenario, *(f"{100 * cell['good']:.0f}%, {cell['replica_hours']:.1f}"
                                   for cell in cells)])
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 

@@ -159,7 +159,7 @@ def test_failures_have_an_error_code_and_message(server):
             ("http://127.0.0.1:1/x", "", "network", 'GET "http://127.0.0.1:1/x": '),
             ("http://u:pass@127.0.0.1:1/x", "", "network", "u:***@"),
             ("slow", ', "timeout": "50ms"', "network", "request timed out"),
-            ("large", "", "internal", "longer than 64 MiB"),
+            ("large", "", "internal", "exceeds 64 MiB"),
             ("ftp://127.0.0.1/x", "", "internal", "protocol scheme"),
             ("x", ', "headers": {"a": "b\\nc: d"}', "internal", "one line"),
             ("x", ', "method": "a b"', "internal", "invalid method"),
