@@ -161,7 +161,7 @@ def test_failures_have_an_error_code_and_message(server):
             ("slow", ', "timeout": "50ms"', "network", "request timed out"),
             ("large", "", "internal", "exceeds 64 MiB"),
             ("ftp://127.0.0.1/x", "", "internal", "protocol scheme"),
-            ("x", ', "headers": {"a": "b\\nc: d"}', "internal", "one line"),
+            ("x", ', "headers": {"a": "b\\nc: d"}', "internal", "single-line"),
             ("x", ', "method": "a b"', "internal", "invalid method"),
             ("x", f', "method": "{"m" * 101}"', "internal", "invalid method"),
             ("x", ', "timeout": "soon"', "internal", "duration"),

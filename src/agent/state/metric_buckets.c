@@ -8,8 +8,8 @@
 #include "agent/state/metric_buckets.h"
 
 enum {
-        GENERATIONS_MAX = METRIC_FLOWS_MAX - 1, /* One flow is reserved for all
- * other generations. */
+	/* One flow is reserved for all other generations. */
+	GENERATIONS_MAX = METRIC_FLOWS_MAX - 1,
 };
 
 struct bucket {
