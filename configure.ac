@@ -67,7 +67,9 @@ dnl Libraries. In Debian 12, GMP, MPFR, LMDB, nng and raft have no reliable .pc 
 dnl so they are detected by header and symbol.
 PKG_CHECK_MODULES([CRYPTO], [libcrypto])
 PKG_CHECK_MODULES([TLS], [libssl >= 3.0.0])
-PKG_CHECK_MODULES([MSGPACK], [msgpack])
+dnl Before version 6, msgpack-c was called msgpack.
+PKG_CHECK_EXISTS([msgpack-c], [regent_msgpack=msgpack-c], [regent_msgpack=msgpack])
+PKG_CHECK_MODULES([MSGPACK], [$regent_msgpack])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([ARCHIVE], [libarchive])
 PKG_CHECK_MODULES([EDIT], [libedit])

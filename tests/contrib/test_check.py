@@ -4,6 +4,7 @@ Each test runs the real script over a toy automake project of shell scripts.
 """
 import os
 import pathlib
+import platform
 import shutil
 import signal
 import subprocess
@@ -37,7 +38,8 @@ def write_script(path, body):
 def _toy(tmp_path_factory):
     top = tmp_path_factory.mktemp("check") / "toy"
     shutil.copytree(TOP / "contrib/lib/check", top / "contrib/lib/check")
-    shutil.copy(TOP / "contrib/check", top / "contrib/check")
+    for script in ("contrib/check", "contrib/lib/debian.sh"):
+        shutil.copy(TOP / script, top / script)
     (top / "configure.ac").write_text(CONFIGURE_AC)
     (top / "Makefile.am").write_text(MAKEFILE_AM)
     subprocess.run(["autoreconf", "-fi"], cwd=top, check=True)
@@ -152,3 +154,31 @@ def test_coverage_is_reported_per_subsystem(toy, tmp_path):
     assert ["used", "1", "1", "100.0%"] in rows
     assert ["unused", "0", "1", "0.0%"] in rows
     assert ["total", "1", "2", "50.0%"] in rows
+
+
+def fresh(toy, *arguments):
+    """Runs --fresh up to debootstrap, whose stand-in prints its arguments and fails."""
+    write_script(toy / "bin/id", "echo 0")
+    write_script(toy / "bin/unshare", 'echo "$@"; exit 1')
+    return subprocess.run(
+        [toy / "contrib/check", "--fresh", *arguments], capture_output=True, text=True,
+        env={"PATH": f"{toy}/bin:{os.environ['PATH']}", "MIRROR": "http://mirror"},
+        check=False)
+
+
+@pytest.mark.parametrize("arguments, codename", [
+    (["12"], "bookworm"), (["debian-bookworm"], "bookworm"), (["trixie"], "trixie"),
+    (["debian13", "contrib/deb"], "trixie"),
+    *((command, platform.freedesktop_os_release().get("VERSION_CODENAME"))
+      for command in ([], ["contrib/deb"], ["sh", "-c", "true"]))])
+def test_fresh_bootstraps_one_root_per_release(toy, arguments, codename):
+    if codename not in ("bookworm", "trixie"):
+        pytest.skip("the host is not a supported Debian release")
+    assert f"{codename} {toy}/build/fresh-{codename} http://mirror" in \
+        fresh(toy, *arguments).stderr
+
+
+@pytest.mark.parametrize("release", ["11", "sid", "debian"])
+def test_fresh_rejects_an_unsupported_release(toy, release):
+    done = fresh(toy, release)
+    assert done.returncode == 2 and f"release '{release}'" in done.stderr

@@ -50,7 +50,7 @@ test_lifecycle() {
 	cat "$at/log"
 }
 
-# Executes deploy/Containerfile without a container engine. Only the instructions
+# Executes the Containerfile without a container engine. Only the instructions
 # that the file uses are supported.
 build_image() {
 	local instruction rest
@@ -58,13 +58,13 @@ build_image() {
 	# shellcheck disable=SC2162,SC2086
 	while read instruction rest; do
 		case $instruction in
-		'' | '#'* | FROM | CMD) ;;
+		'' | '#'* | ARG | FROM | CMD) ;;
 		COPY) (cd "$out" && cp ${rest% *} "$out/image${rest##* }") ;;
 		RUN) chroot "$out/image" /bin/sh -c "$rest" </dev/null ;;
 		USER) user=$rest ;;
 		*) echo "unsupported Containerfile instruction: $instruction" && return 1 ;;
 		esac || return 1
-	done <"$top/deploy/Containerfile"
+	done <"$out/Containerfile"
 }
 
 # Starts a controller in the image as its unprivileged user, without capabilities and
@@ -99,8 +99,10 @@ lintian --allow-root --fail-on error,warning --suppress-tags \
 	bogus-mail-host,bogus-mail-host-in-debian-changelog,root-in-contact \
 	"$out"/*.deb && echo "ok: lintian" || status=1
 build_upgrade_packages
-quietly "$out/image.log" mmdebstrap --variant=minbase bookworm "$out/image" \
-	${MIRROR:+"$MIRROR"}
+mirror=$(host_mirror)
+host_apt_settings >"$out/apt.conf"
+quietly "$out/image.log" mmdebstrap --variant=minbase --aptopt="$out/apt.conf" \
+	"$(host_release)" "$out/image" ${mirror:+"$mirror"}
 cp -a "$out/image" "$out/machine"
 test_lifecycle || status=1
 test_image || status=1
