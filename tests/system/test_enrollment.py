@@ -1,6 +1,10 @@
 """Tests agent enrollment with a one-time join token, and automatic certificate renewal."""
 import json
 import os
+import pathlib
+import shutil
+import ssl
+import subprocess
 import time
 
 import pytest
@@ -89,3 +93,91 @@ def test_agent_renews_its_certificate(make_fleet):
     wait_until(lambda: agent.metric("regent_certificate_end_time_seconds") >
                end + 3600, 60, lambda: agent.log_text()[-2000:])
     wait_in_sync(agent)
+
+
+def assert_strictly_valid(authority, *chains):
+    """Verifies a CA and PEM chains against RFC 5280, as Python 3.13 does by default."""
+    for chain in (authority, *chains):
+        result = subprocess.run(
+            ["openssl", "verify", "-x509_strict", "-check_ss_sig", "-CAfile", authority,
+             "-untrusted", chain, chain], capture_output=True, text=True)
+        assert result.returncode == 0, result
+    assert not has_empty_key_identifier(authority)
+
+
+def has_empty_key_identifier(path):
+    """Finds the extension's OID before an empty sequence, which OpenSSL 3.0 tolerates."""
+    return bytes.fromhex("0603551d2304023000") in ssl.PEM_cert_to_DER_cert(path.read_text())
+
+
+def add_empty_key_identifier(authority):
+    """Gives a CA the extension that earlier builds wrote. The openssl command drops an empty
+    one, so this adds it under another OID, corrects that, and signs the result."""
+    def der(tag, body):
+        size = bytes([len(body)]) if len(body) < 128 else b"\x82" + len(body).to_bytes(2, "big")
+        return bytes([tag]) + size + body
+
+    key, ca = authority / "ca-key.pem", authority / "ca.pem"
+    cert = subprocess.check_output(
+        ["openssl", "x509", "-in", ca, "-key", key, "-preserve_dates", "-outform", "DER",
+         "-extfile", "/dev/stdin"], input=b"2.5.29.99=DER:3000\n")
+    end = 8 + int.from_bytes(cert[6:8], "big")
+    signed = cert[4:end].replace(bytes.fromhex("0603551d63"), bytes.fromhex("0603551d23"))
+    algorithm = cert[end:end + 2 + cert[end + 1]]
+    signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", key], input=signed)
+    ca.write_text(ssl.DER_cert_to_PEM_cert(
+        der(0x30, signed + algorithm + der(0x03, b"\0" + signature))))
+
+
+def enroll(fleet, identifier, folder):
+    agent = start(fleet, identifier, "--join-token", token(fleet, f"eu/{identifier}"),
+                  folder=str(folder))
+    wait_in_sync(agent)
+    return agent
+
+
+def test_issued_chains_pass_strict_verification(fleet, tmp_path):
+    home = pathlib.Path(fleet.home)
+    install_issuer(fleet, "1d")
+    enroll(fleet, "strict", tmp_path / "enrolled")
+    names = ["member/9", "agent/eu/n9", "operator/ann"]
+    for name in names:
+        assert run_regent("pki", "issue", str(home / "authority"), name, str(tmp_path / name),
+                          "--host", "regent.example,10.0.0.1").code == OK
+    assert_strictly_valid(home / "authority/ca.pem", home / "authority-member-1/issuer.pem",
+                          *(tmp_path / name / "cert.pem" for name in [*names, "enrolled/pki"]))
+
+
+def test_resigned_ca_keeps_a_running_cluster_valid(make_fleet, tmp_path):
+    fleet = make_fleet(1, validity="1d")
+    controller = fleet.controllers[1]
+    authority = pathlib.Path(fleet.home, "authority")
+    member = pathlib.Path(fleet.home, "authority-member-1")
+    ca = authority / "ca.pem"
+
+    def install_ca():
+        loads = controller.log_text().count("loaded new credentials")
+        os.replace(shutil.copy(ca, member / "ca.new"), member / "ca.pem")
+        wait_until(lambda: controller.log_text().count("loaded new credentials") > loads, 30,
+                   "the controller reloads the CA")
+
+    add_empty_key_identifier(authority)
+    assert has_empty_key_identifier(ca)
+    install_issuer(fleet, "1d")
+    install_ca()
+    old_agent = enroll(fleet, "old", tmp_path / "old")
+    unused = token(fleet, "eu/late")
+
+    assert "re-signed" in run_regent("pki", "resign", str(authority)).out
+    assert_strictly_valid(ca, member / "cert.pem", member / "issuer.pem",
+                          tmp_path / "old/pki/cert.pem")
+    resigned = ca.read_text()
+    assert "nothing changed" in run_regent("pki", "resign", str(authority)).out
+    assert ca.read_text() == resigned
+    assert run_regent("pki", "resign", str(member)).code != OK
+
+    install_ca()
+    old_agent.stop()
+    wait_in_sync(old_agent.start())
+    enroll(fleet, "new", tmp_path / "new")
+    assert_refused(start(fleet, "late", "--join-token", unused), "create a new token")

@@ -206,6 +206,39 @@ const struct command command_pki_issuer = {
 	.run = issuer_run,
 };
 
+/* -- Resign --------------------------------------------------------------- */
+
+static enum exit_code
+resign_run(const struct call *call)
+{
+	struct diag diag = { 0 };
+	struct buf out = { 0 };
+	bool changed;
+
+	if (pki_authority_resign(call->args[0], &changed, &diag) != OK)
+		return print_error(call, &diag);
+	buf_printf(&out, "%s: %s\n", call->args[0], changed ?
+	    "re-signed the CA; copy ca.pem to every PKI directory, and replace "
+	    "unused join tokens" : "the CA is well formed; nothing changed");
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+const struct command command_pki_resign = {
+	.name = "pki resign",
+	.arguments = "CA_DIR",
+	.args_min = 1,
+	.args_max = 1,
+	.summary = "Re-sign a malformed CA certificate with the same key",
+	.about = "Earlier builds wrote an empty authorityKeyIdentifier into the "
+	    "CA certificate, which some TLS libraries refuse. This command "
+	    "rewrites ca.pem in CA_DIR without it. The key, name and expiry "
+	    "stay the same, so all issued certificates remain valid. A "
+	    "well-formed CA is left unchanged.",
+	.run = resign_run,
+};
+
 /* -- Show ----------------------------------------------------------------- */
 
 static enum exit_code

@@ -144,7 +144,11 @@ create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
 		add_extension(cert, issuer, NID_ext_key_usage,
 		    "serverAuth,clientAuth");
 	add_extension(cert, issuer, NID_subject_key_identifier, "hash");
-	add_extension(cert, issuer, NID_authority_key_identifier, "keyid");
+	/* A root needs none (RFC 5280, 4.2.1.1), and OpenSSL 3.0 would write an
+	 * empty one, which other libraries refuse to parse. */
+	if (!self_signed)
+		add_extension(cert, issuer, NID_authority_key_identifier,
+		    "keyid");
 	e = add_names(cert, spec, diag);
 	if (e != OK) {
 		X509_free(cert);
@@ -331,6 +335,34 @@ root_read(const char *folder, struct authority *root, struct diag *diag)
 	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ? e :
 	    err_at(diag, ERR_INVAL, folder, 0, 0, "not a cluster CA: create "
 	    "one with regent pki init");
+}
+
+/* Issued certificates refer to their CA by subject and key identifier, which do
+ * not change. The serial number does, because it must be unique per issuer. */
+enum err
+pki_authority_resign(const char *folder, bool *ret_changed, struct diag *diag)
+{
+	struct authority root = { 0 };
+	enum err e = root_read(folder, &root, diag);
+	X509 *cert = e == OK ? sk_X509_value(root.certs, 0) : NULL;
+	int at = e == OK ?
+	    X509_get_ext_by_NID(cert, NID_authority_key_identifier, -1) : -1;
+	bool malformed = at >= 0 && X509_get0_authority_key_id(cert) == NULL;
+
+	if (malformed && X509_self_signed(cert, 1) != 1) {
+		e = err_at(diag, ERR_UNSUPPORTED, folder, 0, 0, "this CA is not "
+		    "self-signed: ask its issuer for a new certificate");
+	} else if (malformed) {
+		X509_EXTENSION_free(X509_delete_ext(cert, at));
+		set_serial(cert);
+		MUST(X509_sign(cert, root.key, EVP_sha256()) > 0);
+		e = pki_write_certs(folder, CA_CERT, root.certs, diag);
+	}
+	if (e == OK)
+		*ret_changed = malformed;
+	ERR_clear_error();
+	authority_fini(&root);
+	return e;
 }
 
 /* Refuses to overwrite the certificate of a different identity. */

@@ -305,7 +305,8 @@ pki_install_certificate(const char *folder, const char *region, const char *agen
 		pinned = find_pinned(trusted, token->fingerprint);
 		if (pinned == NULL)
 			e = err_set(diag, ERR_DENIED, "the server belongs to a "
-			    "different cluster than the join token");
+			    "different cluster than the join token, or its CA "
+			    "certificate has changed: create a new token");
 		else
 			MUST(sk_X509_push(pinned_only, pinned) > 0);
 	}
