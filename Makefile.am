@@ -1,6 +1,5 @@
 # Regent's non-recursive Makefile. Each subsystem lists its files in a module.mk.
-# The subsystems are included lowest layer first; tests/lint/layers.py enforces the
-# dependencies between them.
+# tests/lint/layers.py enforces the dependencies between the subsystems.
 ACLOCAL_AMFLAGS = -I build-aux/m4
 
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/tests \
@@ -8,7 +7,8 @@ AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/test
 	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(EDIT_CFLAGS) \
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
 	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS) $(CURSES_CFLAGS)
-AM_CFLAGS = -std=c11 -Wall -Wextra -Wshadow -Wstrict-prototypes \
+# Fused multiply-add rounds differently, so decisions would depend on the processor.
+AM_CFLAGS = -std=c11 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
 	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing $(DEV_CFLAGS)
 AM_LDFLAGS = -Wl,--as-needed $(DEV_LDFLAGS)
@@ -68,17 +68,32 @@ include src/opa/module.mk
 include src/metrics/module.mk
 include src/decision/module.mk
 include src/storage/module.mk
-include src/daemon/module.mk
 include src/libregent/module.mk
+include src/cli/module.mk
+
+# configure --disable-daemons omits the daemons and everything that tests them.
+if DAEMONS
+include src/daemon/module.mk
 include src/controller/module.mk
 include src/agent/module.mk
-include src/cli/module.mk
 
 # The system tests start first, because they take the longest and mostly wait.
 include tests/system/module.mk
 include tests/attack/module.mk
 include tests/peers/module.mk
 include tests/chaos/module.mk
+include tests/unit/storage/module.mk
+include tests/unit/daemon/module.mk
+include tests/unit/controller/module.mk
+include tests/unit/agent/module.mk
+include tests/sim/module.mk
+include tests/bench/module.mk
+include deploy/module.mk
+else
+dist-hook:
+	@echo "cannot make a complete tarball: configure without --disable-daemons" >&2; exit 1
+endif
+
 include tests/unit/base/module.mk
 include tests/unit/value/module.mk
 include tests/unit/api/module.mk
@@ -87,23 +102,18 @@ include tests/unit/rego/module.mk
 include tests/unit/opa/module.mk
 include tests/unit/metrics/module.mk
 include tests/unit/decision/module.mk
-include tests/unit/storage/module.mk
-include tests/unit/daemon/module.mk
 include tests/unit/libregent/module.mk
-include tests/unit/controller/module.mk
-include tests/unit/agent/module.mk
 include tests/unit/cli/module.mk
 include tests/cli/module.mk
 include tests/opa/module.mk
 include tests/rego/module.mk
-include tests/sim/module.mk
 include tests/fuzz/module.mk
-include tests/bench/module.mk
 include tests/lint/module.mk
 include tests/contrib/module.mk
 include policies/module.mk
 include contrib/module.mk
-include deploy/module.mk
+
+.PHONY: bench-smoke check-rego
 
 if LIBFUZZER
 FUZZ_MAIN =

@@ -15,6 +15,14 @@ AC_SYS_LARGEFILE
 PKG_PROG_PKG_CONFIG
 PKG_INSTALLDIR
 
+AC_ARG_ENABLE([daemons], [AS_HELP_STRING([--disable-daemons],
+	[build only regent and libregent, without libraft, LMDB and nng])],
+	[], [enable_daemons=yes])
+AM_CONDITIONAL([DAEMONS], [test "x$enable_daemons" != xno])
+
+dnl The programs generate their own manual pages, so a cross build must run them.
+AC_ARG_VAR([EMULATOR], [command that runs cross-compiled programs, such as qemu-aarch64])
+
 dnl Options for developers.
 m4_define([REGENT_SWITCH], [AC_ARG_ENABLE([$1],
 	[AS_HELP_STRING([--enable-$1], [$2])], [], [enable_$1=no])])
@@ -81,7 +89,6 @@ PKG_CHECK_MODULES([NGHTTP2], [libnghttp2 >= 1.50.0])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.87.0])
 PKG_CHECK_MODULES([SNAPPY], [snappy])
 PKG_CHECK_MODULES([ZLIB], [zlib])
-PKG_CHECK_MODULES([ZSTD], [libzstd])
 PKG_CHECK_MODULES([CMARK], [libcmark-gfm])
 PKG_CHECK_MODULES([CMOCKA], [cmocka])
 m4_define([REGENT_LIBRARY], [
@@ -91,9 +98,12 @@ m4_define([REGENT_LIBRARY], [
 	AC_SUBST([$1_LIBS])])
 REGENT_LIBRARY([GMP], [gmp.h], [gmp], [__gmpz_init], [])
 REGENT_LIBRARY([MPFR], [mpfr.h], [mpfr], [mpfr_init2], [-lgmp])
+AM_COND_IF([DAEMONS], [
+PKG_CHECK_MODULES([ZSTD], [libzstd])
 REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
 REGENT_LIBRARY([RAFT], [raft.h], [raft], [raft_init], [-luv])
+])
 
 dnl The public header version.h must match the package version.
 AS_IF([grep -q "REGENT_VERSION \"$PACKAGE_VERSION\"" "$srcdir/include/regent/version.h"],

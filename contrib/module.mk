@@ -5,9 +5,11 @@ EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo
 	contrib/integrations/prometheus contrib/integrations/vim \
 	src/docs/dashboard.png
 
+if DAEMONS
 hooksdir = $(pkgdatadir)/hooks
 dist_hooks_SCRIPTS = contrib/integrations/hooks/compose contrib/integrations/hooks/http \
 	contrib/integrations/hooks/kubectl contrib/integrations/hooks/systemd
+endif
 
 # The tests build and run the examples, which keeps them up to date.
 check_PROGRAMS += contrib/examples/eval_stdin contrib/examples/circuit_exec \

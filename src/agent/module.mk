@@ -87,9 +87,4 @@ regent_agent_LDADD = $(AGENT_LIBS)
 man8_MANS += regent-agent.8
 CLEANFILES += regent-agent.8
 regent-agent.8: regent-agent$(EXEEXT)
-	$(AM_V_GEN)./regent-agent$(EXEEXT) --man > $@
-
-agent_schemadir = $(pkgdatadir)/schema
-dist_agent_schema_DATA = \
-	src/agent/ingest/schema/outcomes.json \
-	src/agent/ingest/schema/signals.json
+	$(AM_V_GEN)$(EMULATOR) ./regent-agent$(EXEEXT) --man > $@

@@ -138,6 +138,12 @@ manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/cli/manual/manual.css src/cli/manual/manual.js
 EXTRA_DIST += $(manual_files)
 
+# The manual shows the agent's schemas even in a build without the agent.
+agent_schemadir = $(pkgdatadir)/schema
+dist_agent_schema_DATA = \
+	src/agent/ingest/schema/outcomes.json \
+	src/agent/ingest/schema/signals.json
+
 # Embeds the manual and the JSON Schemas in the program, as C string literals.
 src/cli/texts.c: $(manual_files) $(dist_pipeline_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/module.mk
@@ -167,19 +173,19 @@ CLEANFILES += regent.1 $(man7_MANS) $(nodist_doc_DATA) \
 	$(nodist_zshcompletion_DATA) $(nodist_fishcompletion_DATA)
 
 regent.1: regent$(EXEEXT)
-	$(AM_V_GEN)./regent$(EXEEXT) help --man > $@
+	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help --man > $@
 regent-%.7: regent$(EXEEXT)
-	$(AM_V_GEN)./regent$(EXEEXT) help $* --man > $@
+	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help $* --man > $@
 manual.html: regent$(EXEEXT)
-	$(AM_V_GEN)./regent$(EXEEXT) help --html > $@
+	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help --html > $@
 target.json circuit.json: regent$(EXEEXT)
-	$(AM_V_GEN)./regent$(EXEEXT) help $(@:.json=) --schema > $@
+	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help $(@:.json=) --schema > $@
 completion/regent: regent$(EXEEXT)
 	$(AM_V_GEN)$(MKDIR_P) completion && \
-	    ./regent$(EXEEXT) completion bash > $@
+	    $(EMULATOR) ./regent$(EXEEXT) completion bash > $@
 completion/_regent: regent$(EXEEXT)
 	$(AM_V_GEN)$(MKDIR_P) completion && \
-	    ./regent$(EXEEXT) completion zsh > $@
+	    $(EMULATOR) ./regent$(EXEEXT) completion zsh > $@
 completion/regent.fish: regent$(EXEEXT)
 	$(AM_V_GEN)$(MKDIR_P) completion && \
-	    ./regent$(EXEEXT) completion fish > $@
+	    $(EMULATOR) ./regent$(EXEEXT) completion fish > $@

@@ -171,4 +171,4 @@ regentd_LDADD = $(CONTROLLER_LIBS)
 man8_MANS = regentd.8
 CLEANFILES += regentd.8
 regentd.8: regentd$(EXEEXT)
-	$(AM_V_GEN)./regentd$(EXEEXT) --man > $@
+	$(AM_V_GEN)$(EMULATOR) ./regentd$(EXEEXT) --man > $@

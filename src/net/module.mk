@@ -53,7 +53,10 @@ src_net_libnet_la_SOURCES = \
 	src/net/pki/pem.c \
 	src/net/pki/pki.h \
 	src/net/pki/tls_session.c \
-	src/net/pki/verify.c \
+	src/net/pki/verify.c
+
+if DAEMONS
+src_net_libnet_la_SOURCES += \
 	src/net/sp/client.c \
 	src/net/sp/client.h \
 	src/net/sp/secure_session.c \
@@ -62,3 +65,4 @@ src_net_libnet_la_SOURCES = \
 	src/net/sp/server.h \
 	src/net/sp/subscriber.c \
 	src/net/sp/subscriber.h
+endif

@@ -1,5 +1,9 @@
 noinst_LTLIBRARIES += src/storage/libstorage.la
-src_storage_libstorage_la_SOURCES = \
+# The CLI uses only this file, which needs neither libraft nor LMDB.
+src_storage_libstorage_la_SOURCES = src/storage/state/spec_validate.c
+
+if DAEMONS
+src_storage_libstorage_la_SOURCES += \
 	src/storage/history/compress.c \
 	src/storage/history/history.c \
 	src/storage/history/history.h \
@@ -94,7 +98,7 @@ src_storage_libstorage_la_SOURCES = \
 	src/storage/state/decision_args.def \
 	src/storage/state/signing_keys.c \
 	src/storage/state/spec.def \
-	src/storage/state/spec_validate.c \
 	src/storage/state/state.c \
 	src/storage/state/state.h \
 	src/storage/state/watch.c
+endif

@@ -30,7 +30,6 @@ tests_bench_instruction_count_LDADD = $(REGO_LIBS)
 bench-smoke: tests/bench/instruction_count
 	builddir=$(builddir) $(srcdir)/tests/py \
 	$(srcdir)/tests/bench/instruction_count.py
-.PHONY: bench-smoke
 
 check_PROGRAMS += tests/bench/bench_value_codecs
 tests_bench_bench_value_codecs_SOURCES = tests/bench/bench_value_codecs.c

@@ -3,23 +3,18 @@
 EXTRA_DIST += tests/fuzz/collector_checks.h tests/fuzz/replay.c tests/fuzz/corpus
 
 fuzzers = \
-	tests/fuzz/fuzz_access_log \
 	tests/fuzz/fuzz_agent_report \
-	tests/fuzz/fuzz_backup \
 	tests/fuzz/fuzz_builtin \
 	tests/fuzz/fuzz_bundle \
 	tests/fuzz/fuzz_compile \
 	tests/fuzz/fuzz_decision_replay \
-	tests/fuzz/fuzz_envoy \
 	tests/fuzz/fuzz_eval \
 	tests/fuzz/fuzz_format \
 	tests/fuzz/fuzz_glob \
 	tests/fuzz/fuzz_graphql \
 	tests/fuzz/fuzz_grpc \
-	tests/fuzz/fuzz_history \
 	tests/fuzz/fuzz_json \
 	tests/fuzz/fuzz_json_schema \
-	tests/fuzz/fuzz_kubernetes_scale \
 	tests/fuzz/fuzz_lsp \
 	tests/fuzz/fuzz_metric_block \
 	tests/fuzz/fuzz_msgpack \
@@ -30,22 +25,30 @@ fuzzers = \
 	tests/fuzz/fuzz_policy_response \
 	tests/fuzz/fuzz_projection \
 	tests/fuzz/fuzz_promql \
-	tests/fuzz/fuzz_push_api \
-	tests/fuzz/fuzz_raft_codec \
 	tests/fuzz/fuzz_regex \
 	tests/fuzz/fuzz_rego_parser \
 	tests/fuzz/fuzz_remote_write \
 	tests/fuzz/fuzz_scenario \
 	tests/fuzz/fuzz_scrape \
-	tests/fuzz/fuzz_secure_session \
 	tests/fuzz/fuzz_shm_ring \
 	tests/fuzz/fuzz_spool \
 	tests/fuzz/fuzz_statsd \
-	tests/fuzz/fuzz_target_selector \
 	tests/fuzz/fuzz_template \
 	tests/fuzz/fuzz_wire \
 	tests/fuzz/fuzz_x509 \
 	tests/fuzz/fuzz_yaml
+if DAEMONS
+fuzzers += \
+	tests/fuzz/fuzz_access_log \
+	tests/fuzz/fuzz_backup \
+	tests/fuzz/fuzz_envoy \
+	tests/fuzz/fuzz_history \
+	tests/fuzz/fuzz_kubernetes_scale \
+	tests/fuzz/fuzz_push_api \
+	tests/fuzz/fuzz_raft_codec \
+	tests/fuzz/fuzz_secure_session \
+	tests/fuzz/fuzz_target_selector
+endif
 check_PROGRAMS += $(fuzzers)
 TESTS += $(fuzzers)
 

@@ -227,6 +227,18 @@ def global_functions_are_defined_once():
             yield f"{name} is defined in {' and '.join(paths)}"
 
 
+def cli_and_libregent_need_no_library_of_the_daemons():
+    """configure --disable-daemons builds them without libraft, LMDB and nng."""
+    build = os.environ.get("builddir", ".")
+    for name in ("regent", ".libs/libregent.so"):
+        path = os.path.join(build, name)
+        if not os.path.exists(path):
+            raise Skip(f"no {name}: run it with make check, or set builddir")
+        dynamic = subprocess.check_output(["readelf", "-d", path], text=True)
+        for library in re.findall(r"\[(lib(?:raft|lmdb|nng)\.so.*)\]", dynamic):
+            yield f"{name} needs {library}, which only the daemons may use"
+
+
 def private_headers_stay_in_their_subsystem():
     for path, number, header in project_includes():
         owner, _ = locate(header)
@@ -282,6 +294,7 @@ RULES = [
     symbols_follow_the_layers_between_subsystems,
     symbols_follow_the_layers_inside_subsystems,
     global_functions_are_defined_once,
+    cli_and_libregent_need_no_library_of_the_daemons,
     private_headers_stay_in_their_subsystem,
     includes_are_not_relative,
     headers_have_no_include_cycle,

@@ -33,7 +33,13 @@ def make_words(*variables):
         cwd=build, env={**os.environ, "MAKEFLAGS": ""}, text=True).split()
 
 
+def require_complete_build():
+    if "regentd" not in make_words("sbin_PROGRAMS"):
+        raise Skip("configured with --disable-daemons")
+
+
 def make_dist_ships_every_committed_file():
+    require_complete_build()
     tracked = tracked_files()
     srcdir, = make_words("srcdir")
     shipped = {os.path.normpath(word.removeprefix(srcdir + "/"))
@@ -50,6 +56,7 @@ def make_dist_ships_every_committed_file():
 
 def scripts_name_existing_paths():
     """Covers scripts that the test suite does not run, such as the benchmarks."""
+    require_complete_build()
     programs = set(make_words("check_PROGRAMS", "noinst_PROGRAMS",
                               "check_LTLIBRARIES"))
     for path in tracked_files():

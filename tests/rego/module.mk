@@ -22,7 +22,6 @@ check-rego: tests/rego/conformance tests/rego/format_conformance
 	test -n "$$compile" || compile=$(CASES)/../compile; \
 	if test -d "$$compile"; then echo tests/rego/conformance "$$compile"; \
 	    tests/rego/conformance "$$compile"; fi
-.PHONY: check-rego
 
 # Regent's own cases, in the same format. The directory selects the Rego version.
 dist_check_SCRIPTS += tests/rego/run_own_cases

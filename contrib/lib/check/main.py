@@ -145,7 +145,7 @@ def main():
     args = parser.parse_args()
     if args.list:
         for stage in stages.STAGES:
-            print(f"{stage.name:16}{stage.function.__doc__}")
+            print(f"{stage.name:18}{stage.function.__doc__}")
         return 0
     for name in set(args.stages) - {stage.name for stage in stages.STAGES}:
         parser.error(f"unknown stage {name}: see contrib/check --list")

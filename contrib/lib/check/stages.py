@@ -314,6 +314,71 @@ def coverage(_options):
     print(gcov.report(folder, TOP))
 
 
+def hide_daemon_libraries(folder):
+    """Returns configure flags under which any use of libraft, LMDB or nng fails."""
+    for name in ("raft.h", "lmdb.h", "nng/nng.h", "libraft.so", "liblmdb.so", "libnng.so"):
+        os.makedirs(os.path.dirname(f"{folder}/{name}"), exist_ok=True)
+        with open(f"{folder}/{name}", "w", encoding="utf-8") as file:
+            file.write(f"#error {name} is hidden\n" if name.endswith(".h")
+                       else f"INPUT({name}-is-hidden)\n")
+    return [f"CPPFLAGS=-I{folder}", f"LDFLAGS=-L{folder} -fuse-ld=mold"]
+
+
+def build_no_daemons(_options):
+    """Build with --disable-daemons, with libraft, LMDB and nng hidden."""
+    folder = f"{BUILD}/no-daemons"
+    shutil.rmtree(f"{folder}/installed", ignore_errors=True)
+    yield from configure_and_make(
+        "no-daemons", ["--disable-daemons", "--enable-werror", "CFLAGS=-O0",
+                       *hide_daemon_libraries(f"{folder}/hidden")],
+        ["all"], ["check", "TESTS="], ["install", f"DESTDIR={folder}/installed"])
+
+
+def no_daemons(_options):
+    """Run the tests of the build without daemons, and check what it installs."""
+    programs = [os.path.basename(path) for path
+                in glob.glob(f"{BUILD}/no-daemons/installed/usr/local/*bin/*")]
+    yield Result("make install", passed=1) if programs == ["regent"] \
+        else failure("make install", f"installed {programs}, not only regent")
+    yield from run_tests("no-daemons")
+
+
+def distcheck(_options):
+    """Build, test, install and uninstall the release tarball."""
+    # The tarball's completeness does not depend on optimization.
+    failures = list(configure_and_make(
+        "distcheck", [], ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=CFLAGS=-O0"]))
+    yield from failures or [Result("make distcheck", passed=1)]
+
+
+def build_arm64(_options):
+    """Cross-compile the programs and the tests for arm64."""
+    log = f"{BUILD}/arm64/sysroot.log"
+    for command in ([f"{TOP}/contrib/setup", "gcc-aarch64-linux-gnu", "qemu-user"],
+                    [f"{HERE}/sysroot", "arm64", f"{BUILD}/arm64/sysroot"]):
+        if status := run(command, log):
+            yield failure("sysroot", f"exit status {status}", log)
+            return
+    root = f"{BUILD}/arm64/sysroot/root"
+    # Without shared libraries, no test is a libtool script, which qemu cannot run.
+    # The cross compiler finds mold only through -B.
+    yield from configure_and_make("arm64", [
+        "--host=aarch64-linux-gnu", "--enable-werror", "--disable-shared",
+        f"CC=aarch64-linux-gnu-gcc --sysroot={root}", "LDFLAGS=-B/usr/libexec/mold",
+        f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
+        f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
+        f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:"
+        f"{root}/usr/share/pkgconfig", f"EMULATOR=qemu-aarch64 -L {root}"])
+
+
+def arm64(_options):
+    """Run the unit tests for arm64 under qemu-user."""
+    programs = make_variable("arm64", "check_PROGRAMS")
+    tests = [name for name in make_variable("arm64", "TESTS")
+             if name.startswith("tests/unit/") and name in programs]
+    yield from run_tests("arm64", tests, CPUS, ["AM_LOG_FLAGS=1800 $(EMULATOR)"])
+
+
 @dataclasses.dataclass
 class Stage:
     name: str
@@ -339,8 +404,13 @@ STAGES = [
     Stage("simulator", simulator, "build", background=True),
     Stage("build-coverage", build_coverage, "autoreconf"),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),
+    Stage("build-no-daemons", build_no_daemons, "autoreconf"),
+    Stage("no-daemons", no_daemons, "build-no-daemons", uses_peers=True),
+    Stage("distcheck", distcheck, "autoreconf"),
+    Stage("build-arm64", build_arm64, "autoreconf"),
+    Stage("arm64", arm64, "build-arm64"),
 ]
 
 DEFAULT_STAGES = ["test", "rego"]
 CI_STAGES = DEFAULT_STAGES + ["asan", "tsan", "fuzz"]
-LONG_STAGES = CI_STAGES + ["simulator", "coverage"]
+LONG_STAGES = CI_STAGES + ["simulator", "coverage", "no-daemons", "distcheck", "arm64"]

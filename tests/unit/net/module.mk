@@ -15,10 +15,13 @@ net_tests = \
 	tests/unit/net/pki/test_enrollment \
 	tests/unit/net/pki/test_front_proxy \
 	tests/unit/net/pki/test_identity \
+	tests/unit/net/pki/test_pki
+if DAEMONS
+net_tests += \
 	tests/unit/net/pki/test_nng_tls \
-	tests/unit/net/pki/test_pki \
 	tests/unit/net/sp/test_client \
 	tests/unit/net/sp/test_secure_session
+endif
 check_PROGRAMS += $(net_tests)
 TESTS += $(net_tests)
 EXTRA_DIST += \
