@@ -336,7 +336,8 @@ void regent_eval_reset(struct regent_eval *eval);
 enum regent_status regent_eval_set_input_json(struct regent_eval *eval,
     const char *text, size_t len);
 
-/* Like regent_eval_set_input_json(), for MessagePack. */
+/* Like regent_eval_set_input_json(), for MessagePack, which is always decoded in
+ * full. */
 enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval,
     const void *bytes, size_t len);
 /* Sets the input to a borrowed value. Undefined means no input. */

@@ -1,5 +1,5 @@
-/* Input projection: decodes only the parts of a JSON or MessagePack input that
- * the query can read.
+/* Input projection: decodes only the parts of a JSON input that the query can
+ * read.
  *
  * An input is set before its query is known, so the previous query is assumed
  * and the bytes are kept. If a different query runs, they are decoded again in
@@ -48,17 +48,6 @@ input_fini(struct input *input)
 	arena_free(input->before);
 }
 
-static MUST_CHECK enum err
-decode(struct input *input, struct str bytes, const struct projection *parts,
-    struct value *ret, struct diag *diag)
-{
-	return input->format == INPUT_JSON ?
-	    projection_from_json(input->arena, bytes, NULL, parts, ret,
-		input->slots, diag) :
-	    projection_from_msgpack(input->arena, bytes, NULL, parts, ret,
-		input->slots, diag);
-}
-
 void
 input_begin(struct input *input)
 {
@@ -81,9 +70,11 @@ input_read(struct input *input, enum input_format format, struct str bytes,
 	enum err e;
 
 	input_begin(input);
+	if (format == INPUT_MSGPACK)
+		return value_from_msgpack(input->arena, bytes, NULL, ret, diag);
 	input->full_decodes_left -= input->full_decodes_left > 0;
-	input->format = format;
-	e = decode(input, bytes, project ? input->reads->parts : NULL, ret, diag);
+	e = projection_from_json(input->arena, bytes, NULL,
+	    project ? input->reads->parts : NULL, ret, input->slots, diag);
 	if (e == OK && project)
 		input->bytes = str_from(arena_memdup(input->arena, bytes.p,
 					    bytes.len),
@@ -102,7 +93,8 @@ change_query(struct input *input, struct input_reads *reads, struct value *v)
 {
 	/* This cannot fail: the bytes were validated, and the arena has no limit. */
 	if (input->bytes.p != NULL)
-		MUST(decode(input, input->bytes, NULL, v, NULL) == OK);
+		MUST(value_from_json(input->arena, input->bytes, NULL, v,
+		    NULL) == OK);
 	input_discard_bytes(input);
 	if (input->reads != NULL)
 		input->full_decodes_left = FULL_DECODE_INPUTS;

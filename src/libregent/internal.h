@@ -98,7 +98,6 @@ struct input {
 	unsigned full_decodes_left; /* Inputs left to decode in full. */
 	/* The encoded input if it was projected; otherwise `bytes.p` is NULL. */
 	struct str bytes;
-	enum input_format format;
 	struct value slots[VALUE_SLOTS]; /* Filled by a projected decode. */
 };
 
@@ -109,7 +108,7 @@ void input_init(struct input *input);
 void input_fini(struct input *input);
 /* Resets `arena` for a new input, preserving memory that results may borrow. */
 void input_begin(struct input *input);
-/* Decodes a new input, projected for the last query if possible. */
+/* Decodes a new input. JSON is projected for the last query if possible. */
 MUST_CHECK enum err input_read(struct input *input, enum input_format format,
     struct str bytes, struct value *ret, struct diag *diag);
 /* Discards the encoded input, because the application supplies a value instead. */

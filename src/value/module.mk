@@ -12,9 +12,7 @@ src_value_libvalue_la_SOURCES = \
 	src/value/json_skip.h \
 	src/value/json_write.c \
 	src/value/msgpack.h \
-	src/value/msgpack_projection.c \
 	src/value/msgpack_read.c \
-	src/value/msgpack_unpack.c \
 	src/value/msgpack_write.c \
 	src/value/number.c \
 	src/value/number.h \

@@ -1,15 +1,21 @@
-/* Bounds-checked MessagePack decoder for untrusted input. It decodes documents
- * that may nest too deeply for msgpack-c's unpacker, and provides the checks,
- * extensions and error messages for that unpacker too.
+/* MessagePack decoding with msgpack-c's unpacker, safe for untrusted input.
  *
- * Every count is checked against the remaining bytes before anything is
- * allocated. Depth and the total number of values are limited, so memory use is
- * proportional to the input. */
+ * The prebuilt unpacker supports only 32 levels, fewer than stored rows may
+ * have. This file therefore instantiates it from the template in msgpack-c's
+ * headers, with a deeper stack and callbacks that build values in the arena.
+ *
+ * The unpacker checks the lengths of strings, but trusts the sizes of arrays and
+ * maps. check_bounds() runs before each of them is allocated, so that memory use
+ * is proportional to the input. */
 #include <assert.h>
 #include <math.h>
 
 #include "value/msgpack.h"
-#include "value/number.h"
+
+/* The extra level lets check_bounds() report the limit before the template does. */
+#define MSGPACK_EMBED_STACK_SIZE (VALUE_DEPTH_MAX + 1)
+#include <msgpack/unpack.h>
+#include <msgpack/unpack_define.h>
 
 const struct msgpack_limits msgpack_limits_default = {
 	.bytes = (size_t)64 << 20,
@@ -17,123 +23,263 @@ const struct msgpack_limits msgpack_limits_default = {
 	.items = (size_t)16 << 20,
 };
 
-static enum err
-fail(struct msgpack_reader *r, enum err e, const char *message)
+struct reader {
+	struct arena *arena;
+	struct str input;
+	size_t items, items_max; /* values that collections have claimed */
+	unsigned depth, depth_max;
+	struct unpacker *unpacker; /* the one that is running */
+	enum err error;
+	const char *error_text, *error_at;
+};
+
+/* Records an error, and returns the result with which a callback aborts. */
+static int
+fail(struct reader *r, enum err e, const char *text)
 {
-	return err_set(r->diag, e, "MessagePack, byte %zu: %s",
-	    (size_t)(r->at - r->begin), message);
+	r->error = e;
+	r->error_text = text;
+	return -1;
 }
 
-static inline size_t
-left(const struct msgpack_reader *r)
+static inline int
+check_room(struct reader *r, size_t bytes)
 {
-	return (size_t)(r->end - r->at);
+	return arena_room(r->arena, bytes) ? 0 :
+	    fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
-/* Reads a big-endian integer of `n` bytes. */
-static MUST_CHECK enum err
-read_uint(struct msgpack_reader *r, unsigned n, uint64_t *ret)
+/* Admits a collection of `n` values. Every value takes at least one byte, so the
+ * length of the input bounds the sum of all counts. */
+static inline int
+check_bounds(struct reader *r, uint64_t n)
 {
-	uint64_t u = 0;
-
-	if (left(r) < n)
-		return fail(r, ERR_SYNTAX, "truncated input");
-	for (unsigned i = 0; i < n; i++)
-		u = u << 8 | *r->at++;
-	*ret = u;
-	return OK;
-}
-
-static MUST_CHECK enum err
-read_bytes(struct msgpack_reader *r, uint64_t len, struct str *ret)
-{
-	if (left(r) < len)
-		return fail(r, ERR_SYNTAX, "truncated input");
-	if (!arena_room(r->arena, (size_t)len))
-		return fail(r, ERR_LIMIT, "the value needs too much memory");
-	*ret = str_from((const char *)r->at, (size_t)len);
-	r->at += len;
-	return OK;
-}
-
-enum err
-msgpack_read_string(struct msgpack_reader *r, uint64_t len, struct value *ret)
-{
-	struct str s;
-	enum err e;
-
-	e = read_bytes(r, len, &s);
-	if (e != OK)
-		return e;
-	if (!utf8_valid(s))
-		return fail(r, ERR_SYNTAX, "a string is not UTF-8");
-	*ret = value_string(str_from(arena_memdup(r->arena, s.p, s.len),
-	    s.len));
-	return OK;
-}
-
-enum err
-msgpack_begin_items(struct msgpack_reader *r, uint64_t n, unsigned width,
-    struct value **ret)
-{
-	if (n > left(r) / width)
-		return fail(r, ERR_SYNTAX, "element count exceeds the "
-		    "remaining input");
-	if (n * width > r->items_left)
+	if (n > r->input.len - r->items)
+		return fail(r, ERR_SYNTAX, "element count exceeds the input");
+	r->items += (size_t)n;
+	if (r->items > r->items_max)
 		return fail(r, ERR_LIMIT, "too many values");
-	if (!arena_room(r->arena, (size_t)n * width * sizeof(**ret)))
-		return fail(r, ERR_LIMIT, "the value needs too much memory");
 	if (r->depth >= r->depth_max)
 		return fail(r, ERR_LIMIT, "nested too deeply");
-	r->items_left -= (size_t)n * width;
-	*ret = arena_array(r->arena, (size_t)n * width, sizeof(**ret));
-	return OK;
+	return check_room(r, (size_t)n * sizeof(struct value));
 }
 
-static MUST_CHECK enum err
-read_items(struct msgpack_reader *r, uint64_t n, unsigned width,
-    struct value **ret)
-{
-	struct value *items = NULL;
-	enum err e;
+/* -- Callbacks for the template -------------------------------------------- */
 
-	e = msgpack_begin_items(r, n, width, &items);
-	if (e != OK)
-		return e;
-	r->depth++;
-	for (size_t i = 0; i < n * width && e == OK; i++)
-		e = msgpack_read_one(r, &items[i]);
-	r->depth--;
-	if (e == OK)
-		*ret = items;
-	return e;
+#define msgpack_unpack_struct(name) struct unpack##name
+#define msgpack_unpack_func(type, name) static inline type unpack##name
+#define msgpack_unpack_callback(name) build##name
+#define msgpack_unpack_object struct value
+#define msgpack_unpack_user struct reader *
+
+#define INTEGERS(X) \
+	X(uint8, uint8_t) X(uint16, uint16_t) X(uint32, uint32_t) \
+	X(int8, int8_t) X(int16, int16_t) X(int32, int32_t) X(int64, int64_t)
+#define X(name, type) \
+static inline int \
+build_##name(struct reader **r, type i, struct value *ret) \
+{ \
+	UNUSED(r); \
+	*ret = value_int(i); \
+	return 0; \
+}
+INTEGERS(X)
+#undef X
+
+#define CONSTANTS(X) \
+	X(build_nil, VALUE_NIL) X(build_true, value_bool(true)) \
+	X(build_false, value_bool(false))
+#define X(name, constant) \
+static inline int \
+name(struct reader **r, struct value *ret) \
+{ \
+	UNUSED(r); \
+	*ret = constant; \
+	return 0; \
+}
+CONSTANTS(X)
+#undef X
+
+static inline struct value
+build_root(struct reader **r)
+{
+	UNUSED(r);
+	return VALUE_UNDEF;
 }
 
-static MUST_CHECK enum err
-read_array(struct msgpack_reader *r, uint64_t n, struct value *ret)
+static inline int
+build_uint64(struct reader **r, uint64_t u, struct value *ret)
 {
-	struct value *items = NULL;
-	enum err e;
-
-	e = read_items(r, n, 1, &items);
-	if (e == OK)
-		*ret = value_array(items, (size_t)n);
-	return e;
+	*ret = value_number_from_u64((*r)->arena, u);
+	return 0;
 }
 
-static MUST_CHECK enum err
-read_map(struct msgpack_reader *r, uint64_t n, struct value *ret)
+static int
+build_double(struct reader **r, double d, struct value *ret)
 {
-	struct value *items = NULL;
-	enum err e;
+	if (!isfinite(d))
+		return fail(*r, ERR_SYNTAX, "a number is not finite");
+	*ret = value_number_from_double((*r)->arena, d);
+	return 0;
+}
 
-	e = read_items(r, n, 2, &items);
-	if (e != OK)
-		return e;
-	*ret = value_object_from((struct value_pair *)(void *)items, (size_t)n);
-	if (ret->len != n)
-		return fail(r, ERR_SYNTAX, "duplicate map key");
-	return OK;
+static int
+build_float(struct reader **r, float f, struct value *ret)
+{
+	return build_double(r, (double)f, ret);
+}
+
+/* For an empty string, `p` is invalid. */
+static inline int
+build_str(struct reader **r, const char *begin, const char *p, unsigned len,
+    struct value *ret)
+{
+	UNUSED(begin);
+	if (len == 0) {
+		*ret = value_string(STR(""));
+		return 0;
+	}
+	if (check_room(*r, len) < 0)
+		return -1;
+	if (!utf8_valid(str_from(p, len)))
+		return fail(*r, ERR_SYNTAX, "a string is not UTF-8");
+	*ret = value_string(str_from(arena_memdup((*r)->arena, p, len), len));
+	return 0;
+}
+
+static inline int
+build_bin(struct reader **r, const char *begin, const char *p, unsigned len,
+    struct value *ret)
+{
+	UNUSED(begin), UNUSED(p), UNUSED(len), UNUSED(ret);
+	return fail(*r, ERR_SYNTAX, "binary data is not supported");
+}
+
+static int read_set(struct reader *r, struct str payload, struct value *ret);
+
+/* `len` includes the type byte, and is 0 after a 32-bit overflow. */
+static int
+build_ext(struct reader **r, const char *begin, const char *p, unsigned len,
+    struct value *ret)
+{
+	struct str payload;
+
+	UNUSED(begin);
+	if (len == 0)
+		return fail(*r, ERR_SYNTAX, "truncated input");
+	payload = str_from(p + 1, len - 1);
+	if (p[0] == MSGPACK_EXT_SET)
+		return read_set(*r, payload, ret);
+	if (p[0] != MSGPACK_EXT_NUMBER)
+		return fail(*r, ERR_SYNTAX, "unknown extension type");
+	if (check_room(*r, payload.len) < 0)
+		return -1;
+	return value_number_parse((*r)->arena, payload, ret, NULL) == OK ? 0 :
+	    fail(*r, ERR_SYNTAX, "invalid number text");
+}
+
+/* Allocates a collection. Its extent is set when its last item arrives. */
+static inline int
+build_items(struct reader *r, size_t n, enum value_tag tag, struct value *ret)
+{
+	uint64_t values = (uint64_t)n * (tag == VALUE_OBJECT ? 2 : 1);
+
+	if (check_bounds(r, values) < 0)
+		return -1;
+	*ret = (struct value){ .tag = (uint8_t)tag, .len = (uint32_t)n,
+		.items = arena_array(r->arena, (size_t)values, sizeof(*ret)) };
+	r->depth += n > 0; /* An empty collection gets no item callback. */
+	return 0;
+}
+
+static inline int
+build_array(struct reader **r, size_t n, struct value *ret)
+{
+	return build_items(*r, n, VALUE_ARRAY, ret);
+}
+
+static inline int
+build_map(struct reader **r, size_t n, struct value *ret)
+{
+	return build_items(*r, n, VALUE_OBJECT, ret);
+}
+
+static int build_array_item(struct reader **r, struct value *array,
+    struct value item);
+static int build_map_item(struct reader **r, struct value *map,
+    struct value key, struct value val);
+
+#include <msgpack/unpack_template.h>
+
+static_assert(offsetof(struct unpack_stack, obj) == 0,
+    "items_left() finds the template's stack frame from its collection");
+
+/* Returns the number of items still to come, including the current one. */
+static inline size_t
+items_left(const struct value *collection)
+{
+	return ((const struct unpack_stack *)(const void *)collection)->count;
+}
+
+static inline int
+build_array_item(struct reader **r, struct value *array, struct value item)
+{
+	struct value *items = (struct value *)(uintptr_t)array->items;
+	size_t left = items_left(array);
+
+	items[array->len - left] = item;
+	if (left == 1) {
+		*array = value_array(items, array->len);
+		(*r)->depth--;
+	}
+	return 0;
+}
+
+static inline int
+build_map_item(struct reader **r, struct value *map, struct value key,
+    struct value val)
+{
+	struct value_pair *pairs = (struct value_pair *)(uintptr_t)map->pairs;
+	size_t left = items_left(map), n = map->len;
+
+	pairs[n - left] = (struct value_pair){ key, val };
+	if (left == 1) {
+		*map = value_object_from(pairs, n);
+		(*r)->depth--;
+	}
+	return map->len == n ? 0 : fail(*r, ERR_SYNTAX, "duplicate map key");
+}
+
+/* -- Unpacking ------------------------------------------------------------- */
+
+/* The payload of a set needs an unpacker of its own. At 48 KiB each, these are
+ * too large for a recursion on the call stack, so they are allocated once per
+ * level of nested sets. */
+struct unpacker {
+	struct unpacker *inner;
+	struct unpack_context context;
+};
+
+/* Decodes one value that spans all of `bytes`. */
+static int
+unpack(struct reader *r, struct str bytes, struct value *ret)
+{
+	struct unpack_context *context = &r->unpacker->context;
+	size_t off = 0;
+	int result;
+
+	context->user = r;
+	unpack_init(context);
+	result = unpack_execute(context, bytes.p, bytes.len, &off);
+	if (result > 0 && off == bytes.len) {
+		*ret = unpack_data(context);
+		return 0;
+	}
+	if (r->error_at == NULL) /* The innermost position is the most exact. */
+		r->error_at = bytes.p + off;
+	return r->error != OK ? -1 : fail(r, ERR_SYNTAX,
+	    result > 0 ? "bytes after the value" :
+	    result == 0 ? "truncated input" : "unsupported type");
 }
 
 static bool
@@ -145,180 +291,35 @@ is_array_head(unsigned char c)
 /* Decodes a set, whose payload is exactly one array. The payload type is
  * checked first because only the array counts as a level; directly nested sets
  * would escape the depth limit. */
-static MUST_CHECK enum err
-read_set(struct msgpack_reader *r, uint64_t len, struct value *ret)
+static int
+read_set(struct reader *r, struct str payload, struct value *ret)
 {
-	const unsigned char *end = r->end;
-	struct value v;
-	size_t n;
-	enum err e;
+	struct unpacker *outer = r->unpacker;
+	struct value array;
 
-	if (len > 0 && !is_array_head(*r->at))
+	if (payload.len == 0 || !is_array_head((unsigned char)payload.p[0]))
 		return fail(r, ERR_SYNTAX, "set payload is not an array");
-	r->end = r->at + len;
-	e = msgpack_read_one(r, &v);
-	if (e == OK && r->at != r->end)
-		e = fail(r, ERR_SYNTAX, "invalid set length");
-	r->end = end;
-	if (e != OK)
-		return e;
-	n = v.len; /* The array is new, so it can be sorted in place. */
-	v = value_set_from((struct value *)(uintptr_t)v.items, n);
-	if (v.len != n)
-		return fail(r, ERR_SYNTAX, "duplicate set element");
-	*ret = v;
-	return OK;
+	if (outer->inner == NULL) {
+		outer->inner = mem_alloc(sizeof(*outer));
+		outer->inner->inner = NULL;
+	}
+	r->unpacker = outer->inner;
+	if (unpack(r, payload, &array) < 0)
+		return -1;
+	r->unpacker = outer;
+	/* The array is new, so it can be sorted in place. */
+	*ret = value_set_from((struct value *)(uintptr_t)array.items, array.len);
+	return ret->len == array.len ? 0 :
+	    fail(r, ERR_SYNTAX, "duplicate set element");
 }
 
 enum err
-msgpack_read_ext(struct msgpack_reader *r, uint64_t len, struct value *ret)
+value_from_msgpack(struct arena *arena, struct str bytes,
+    const struct msgpack_limits *limits, struct value *ret, struct diag *diag)
 {
-	struct str text;
-	uint64_t type = 0;
-	enum err e;
-
-	e = read_uint(r, 1, &type);
-	if (e != OK)
-		return e;
-	if (len > left(r))
-		return fail(r, ERR_SYNTAX, "truncated input");
-	if (type == MSGPACK_EXT_SET)
-		return read_set(r, len, ret);
-	if (type != MSGPACK_EXT_NUMBER)
-		return fail(r, ERR_SYNTAX, "unknown extension type");
-	e = read_bytes(r, len, &text);
-	if (e == OK && value_number_parse(r->arena, text, ret, NULL) != OK)
-		e = fail(r, ERR_SYNTAX, "invalid number text");
-	return e;
-}
-
-static MUST_CHECK enum err
-read_float(struct msgpack_reader *r, unsigned size, struct value *ret)
-{
-	uint64_t bits = 0;
-	uint32_t half;
-	float narrow;
-	double d;
-	enum err e;
-
-	e = read_uint(r, size, &bits);
-	if (e != OK)
-		return e;
-	if (size == 4) {
-		half = (uint32_t)bits;
-		memcpy(&narrow, &half, sizeof(narrow));
-		d = (double)narrow;
-	} else {
-		memcpy(&d, &bits, sizeof(d));
-	}
-	if (!isfinite(d))
-		return fail(r, ERR_SYNTAX, "a number is not finite");
-	*ret = value_number_from_double(r->arena, d);
-	return OK;
-}
-
-static MUST_CHECK enum err
-read_int(struct msgpack_reader *r, unsigned size, bool is_signed,
-    struct value *ret)
-{
-	unsigned unused = 64 - 8 * size;
-	uint64_t u = 0;
-	enum err e;
-
-	e = read_uint(r, size, &u);
-	if (e != OK)
-		return e;
-	if (is_signed) /* sign extension */
-		*ret = value_int((int64_t)(u << unused) >> unused);
-	else
-		*ret = value_number_from_u64(r->arena, u);
-	return OK;
-}
-
-/* Decodes extensions and the types whose length follows the type byte. */
-static MUST_CHECK enum err
-read_sized(struct msgpack_reader *r, unsigned char c, struct value *ret)
-{
-	uint64_t len;
-	enum err e;
-
-	switch (c) {
-	case 0xc7: case 0xc8: case 0xc9:
-		e = read_uint(r, 1u << (c - 0xc7), &len);
-		return e != OK ? e : msgpack_read_ext(r, len, ret);
-	case 0xd4: case 0xd5: case 0xd6: case 0xd7: case 0xd8:
-		return msgpack_read_ext(r, UINT64_C(1) << (c - 0xd4), ret);
-	case 0xd9: case 0xda: case 0xdb:
-		e = read_uint(r, 1u << (c - 0xd9), &len);
-		return e != OK ? e : msgpack_read_string(r, len, ret);
-	case 0xdc: case 0xdd:
-		e = read_uint(r, 2u << (c - 0xdc), &len);
-		return e != OK ? e : read_array(r, len, ret);
-	case 0xde: case 0xdf:
-		e = read_uint(r, 2u << (c - 0xde), &len);
-		return e != OK ? e : read_map(r, len, ret);
-	default: /* 0xc1, and bin: 0xc4 to 0xc6 */
-		r->at--;
-		return fail(r, ERR_SYNTAX, "unsupported type");
-	}
-}
-
-enum err
-msgpack_read_one(struct msgpack_reader *r, struct value *ret)
-{
-	unsigned char c;
-
-	if (r->at == r->end)
-		return fail(r, ERR_SYNTAX, "truncated input");
-	c = *r->at++;
-	if (c <= 0x7f || c >= 0xe0) {
-		*ret = value_int(c <= 0x7f ? c : (int)c - 256);
-		return OK;
-	}
-	if (c <= 0x8f)
-		return read_map(r, c & 0x0f, ret);
-	if (c <= 0x9f)
-		return read_array(r, c & 0x0f, ret);
-	if (c <= 0xbf)
-		return msgpack_read_string(r, c & 0x1f, ret);
-	switch (c) {
-	case 0xc0:
-		*ret = VALUE_NIL;
-		return OK;
-	case 0xc2: case 0xc3:
-		*ret = value_bool(c == 0xc3);
-		return OK;
-	case 0xca: case 0xcb:
-		return read_float(r, 4u << (c - 0xca), ret);
-	case 0xcc: case 0xcd: case 0xce: case 0xcf:
-		return read_int(r, 1u << (c - 0xcc), false, ret);
-	case 0xd0: case 0xd1: case 0xd2: case 0xd3:
-		return read_int(r, 1u << (c - 0xd0), true, ret);
-	default:
-		return read_sized(r, c, ret);
-	}
-}
-
-enum err
-msgpack_read_value(struct msgpack_reader r, struct value *ret)
-{
-	struct value v;
-	enum err e = msgpack_read_one(&r, &v);
-
-	if (e == OK && r.at != r.end)
-		e = fail(&r, ERR_SYNTAX, "bytes after the value");
-	if (e == OK)
-		*ret = v;
-	return e;
-}
-
-enum err
-msgpack_begin(struct msgpack_reader *r, struct arena *arena, struct str bytes,
-    const struct msgpack_limits *limits, struct diag *diag)
-{
-	const unsigned char *begin = (const unsigned char *)(bytes.len == 0 ?
-		"" :
-		bytes.p);
+	struct unpacker first;
+	struct reader r = { .arena = arena, .unpacker = &first,
+		.input = bytes.len == 0 ? STR("") : bytes };
 
 	if (limits == NULL)
 		limits = &msgpack_limits_default;
@@ -326,26 +327,17 @@ msgpack_begin(struct msgpack_reader *r, struct arena *arena, struct str bytes,
 	if (bytes.len > limits->bytes)
 		return err_set(diag, ERR_LIMIT,
 		    "MessagePack of %zu bytes is too long", bytes.len);
-	*r = (struct msgpack_reader){ .arena = arena,
-		.begin = begin,
-		.at = begin,
-		.end = begin + bytes.len,
-		.depth_max = MIN(limits->depth, (unsigned)VALUE_DEPTH_MAX),
-		.items_left = limits->items,
-		.diag = diag };
-	return OK;
-}
+	r.items_max = limits->items;
+	r.depth_max = MIN(limits->depth, (unsigned)VALUE_DEPTH_MAX);
+	first.inner = NULL;
+	if (unpack(&r, r.input, ret) < 0)
+		err_set(diag, r.error, "MessagePack, byte %zu: %s",
+		    (size_t)(r.error_at - r.input.p), r.error_text);
+	while (first.inner != NULL) {
+		struct unpacker *used = first.inner;
 
-enum err
-value_from_msgpack(struct arena *arena, struct str bytes,
-    const struct msgpack_limits *limits, struct value *ret, struct diag *diag)
-{
-	struct msgpack_reader r;
-	enum err e = msgpack_begin(&r, arena, bytes, limits, diag);
-
-	if (e != OK)
-		return e;
-	if (r.depth_max <= MSGPACK_UNPACK_DEPTH && msgpack_unpack_value(r, ret))
-		return OK;
-	return msgpack_read_value(r, ret); /* also produces the error message */
+		first.inner = used->inner;
+		mem_free(used);
+	}
+	return r.error;
 }

@@ -61,12 +61,6 @@ MUST_CHECK enum err projection_from_json(struct arena *arena, struct str text,
     const struct json_limits *limits, const struct projection *parts,
     struct value *ret, struct value *ret_slots, struct diag *diag);
 
-/* Works like projection_from_json() for MessagePack. */
-MUST_CHECK enum err projection_from_msgpack(struct arena *arena,
-    struct str bytes, const struct msgpack_limits *limits,
-    const struct projection *parts, struct value *ret, struct value *ret_slots,
-    struct diag *diag);
-
 /* Fills the slots from `v`, which must contain only projected members. For
  * VALUE_UNDEF, the slots are marked unknown. For use by decoders. */
 void projection_fill_slots(const struct projection *parts, const struct value *v,

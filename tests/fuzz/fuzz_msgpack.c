@@ -1,37 +1,24 @@
-/* Differential fuzzer for MessagePack: Regent's reader and the unpacker based
- * on msgpack-c must accept the same inputs and produce the same values. The
- * canonical encoding must be a fixed point, and the msgpack-c library must
- * repack it unchanged. The library trusts declared sizes, so it gets only
- * canonical bytes. */
+/* Fuzzes the MessagePack decoder. Tight limits must hold, the canonical encoding
+ * must be a fixed point, and the prebuilt msgpack-c library must repack it
+ * unchanged. The library trusts declared sizes, so it gets only canonical bytes. */
 #include <assert.h>
 #include <msgpack.h>
 
-#include "value/msgpack.h"
+#include "value/value.h"
 
 enum { LIBRARY_DEPTH = 32 }; /* msgpack-c's compiled-in limit; empty containers count */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Runs both readers with the same limits and compares their results. */
 static void
-compare_readers(struct arena *arena, struct str bytes)
+check_limits(struct arena *arena, struct str bytes)
 {
-	struct msgpack_limits limits = msgpack_limits_default;
-	struct msgpack_reader r = {
-		.arena = arena,
-		.begin = (const unsigned char *)bytes.p,
-		.at = (const unsigned char *)bytes.p,
-		.end = (const unsigned char *)bytes.p + bytes.len,
-		.depth_max = MSGPACK_UNPACK_DEPTH,
-		.items_left = limits.items,
-	};
-	struct value ours, theirs;
-	bool accepted, unpacked;
+	const struct msgpack_limits tight = { 1 << 20, 3, 20 };
+	struct diag diag = { 0 };
+	struct value v;
+	enum err e = value_from_msgpack(arena, bytes, &tight, &v, &diag);
 
-	accepted = msgpack_read_value(r, &ours) == OK;
-	unpacked = msgpack_unpack_value(r, &theirs);
-	assert(accepted == unpacked);
-	assert(!accepted || value_eq(ours, theirs));
+	assert(e == OK ? value_depth(v) <= tight.depth : diag.code == e);
 }
 
 static int
@@ -71,7 +58,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag;
 	enum err e;
 
-	compare_readers(arena, bytes);
+	check_limits(arena, bytes);
 	if (value_from_msgpack(arena, bytes, NULL, &v, &diag) == OK) {
 		value_to_msgpack(v, &first);
 		e = value_from_msgpack(arena, buf_str(&first), NULL, &w, &diag);

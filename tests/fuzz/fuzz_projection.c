@@ -1,5 +1,5 @@
-/* Fuzzes projected parsing of JSON and MessagePack. The errors and the selected
- * parts must equal those of a full parse. */
+/* Fuzzes projected parsing of JSON. The errors and the selected parts must
+ * equal those of a full parse. */
 #include <assert.h>
 
 #include "unit/value/reference_projection.h"
@@ -29,22 +29,17 @@ build_projections(struct arena *arena, const struct projection *ret[TREES])
 }
 
 static struct value
-read_parts(struct arena *arena, struct str bytes, bool json,
+read_parts(struct arena *arena, struct str bytes,
     const struct projection *parts, struct diag *diag)
 {
 	/* Apply tight limits to some of the inputs. */
 	const struct json_limits shallow = { 1 << 20, 3 };
-	const struct msgpack_limits few = { 1 << 20, 3, 20 };
 	bool limited = bytes.len % 4 == 0;
 	struct value v = VALUE_UNDEF, slots[SLOTS] = { 0 };
 
 	*diag = (struct diag){ 0 };
-	if (json)
-		IGNORE_RESULT(projection_from_json(arena, bytes,
-		    limited ? &shallow : NULL, parts, &v, slots, diag));
-	else
-		IGNORE_RESULT(projection_from_msgpack(arena, bytes,
-		    limited ? &few : NULL, parts, &v, slots, diag));
+	IGNORE_RESULT(projection_from_json(arena, bytes,
+	    limited ? &shallow : NULL, parts, &v, slots, diag));
 	assert(diag->code != OK || slots_match(slots, v, parts, false));
 	return v;
 }
@@ -56,23 +51,20 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct arena *arena = arena_new();
 	const struct projection *trees[TREES];
 	struct diag all, some;
+	struct value whole;
 
 	build_projections(arena, trees);
-	for (int json = 0; json < 2; json++) {
-		struct value whole = read_parts(arena, bytes, json, NULL, &all);
+	whole = read_parts(arena, bytes, NULL, &all);
+	/* Parse twice, so that the second pass uses cached object shapes. */
+	for (int i = 0; i < 2 * TREES; i++) {
+		const struct projection *parts = trees[i % TREES];
+		struct value v = read_parts(arena, bytes, parts, &some);
+		struct value wanted = apply_projection(arena, whole, parts);
 
-		/* Parse JSON twice, so that the second pass uses cached object shapes. */
-		for (int i = 0; i < (json ? 2 : 1) * TREES; i++) {
-			const struct projection *parts = trees[i % TREES];
-			struct value v = read_parts(arena, bytes, json, parts,
-			    &some);
-			struct value wanted = apply_projection(arena, whole, parts);
-
-			assert(all.code == some.code);
-			assert(all.row == some.row && all.col == some.col);
-			assert(strcmp(all.text, some.text) == 0);
-			assert(value_eq(v, wanted) || value_eq(v, whole));
-		}
+		assert(all.code == some.code);
+		assert(all.row == some.row && all.col == some.col);
+		assert(strcmp(all.text, some.text) == 0);
+		assert(value_eq(v, wanted) || value_eq(v, whole));
 	}
 	arena_free(arena);
 	return 0;

@@ -279,24 +279,28 @@ check_repeat(struct case_run *t, const struct rego_query *query,
 	return ok;
 }
 
-/* Projects the input to the parts that the query reads. Uses MessagePack, which
- * can represent every value. */
+/* Projects the input to the parts that the query reads. Leaves it whole if JSON
+ * cannot represent it. */
 static void
 project_input(struct case_run *t, const struct rego_query *query,
     struct rego_eval *eval)
 {
 	struct value *slots = arena_zalloc(t->arena,
 	    rego_query_n_slots(query) * sizeof(*slots));
-	struct buf packed = { 0 };
+	struct buf json = { 0 };
+	struct value whole;
 
 	if (!value_defined(eval->input))
 		return;
-	value_to_msgpack(eval->input, &packed);
-	IGNORE_RESULT(projection_from_msgpack(t->arena, buf_str(&packed), NULL,
-	    rego_query_input_projection(query, t->arena), &eval->input, slots,
-	    NULL));
-	eval->slots = slots;
-	buf_fini(&packed);
+	value_to_json(eval->input, JSON_COMPACT, &json);
+	if (value_from_json(t->arena, buf_str(&json), NULL, &whole, NULL) == OK &&
+	    value_eq(whole, eval->input)) {
+		MUST(projection_from_json(t->arena, buf_str(&json), NULL,
+		    rego_query_input_projection(query, t->arena), &eval->input,
+		    slots, NULL) == OK);
+		eval->slots = slots;
+	}
+	buf_fini(&json);
 }
 
 /* Checks the other evaluation modes, which replay the nondeterministic results

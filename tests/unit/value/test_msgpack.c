@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "value/msgpack.h"
+#include "value/value.h"
 
 static int
 setup(void **state)
@@ -24,24 +24,12 @@ teardown(void **state)
 	return 0;
 }
 
-/* Decodes with both decoders and checks that they agree. */
+/* Decodes with the default limits. */
 static enum err
-read_twice(struct arena *arena, struct str bytes, struct value *ret,
+decode(struct arena *arena, struct str bytes, struct value *ret,
     struct diag *diag)
 {
-	struct msgpack_reader r = {
-		.arena = arena,
-		.depth_max = MSGPACK_UNPACK_DEPTH,
-		.items_left = SIZE_MAX,
-	};
-	enum err e = value_from_msgpack(arena, bytes, NULL, ret, diag);
-	struct value v;
-
-	r.begin = r.at = (const unsigned char *)bytes.p;
-	r.end = r.begin + bytes.len;
-	assert_int_equal(msgpack_unpack_value(r, &v), e == OK);
-	assert_true(e != OK || value_eq(v, *ret));
-	return e;
+	return value_from_msgpack(arena, bytes, NULL, ret, diag);
 }
 
 static struct value random_value(struct arena *arena, struct rng *rng,
@@ -109,7 +97,7 @@ random_values_round_trip(void **state)
 		buf_clear(&first);
 		buf_clear(&second);
 		value_to_msgpack(v, &first);
-		if (read_twice(*state, buf_str(&first), &w, &diag) != OK)
+		if (decode(*state, buf_str(&first), &w, &diag) != OK)
 			fail_msg("%s", diag.text);
 		assert_true(value_eq(v, w));
 		assert_true(value_hash(v) == value_hash(w));
@@ -272,7 +260,7 @@ integers_take_their_shortest_form(void **state)
 
 		value_to_msgpack(value_int(cases[i].i), &out);
 		assert_true(str_eq(buf_str(&out), cases[i].bytes));
-		assert_int_equal(read_twice(*state, cases[i].bytes, &v, NULL),
+		assert_int_equal(decode(*state, cases[i].bytes, &v, NULL),
 		    OK);
 		assert_true(v.i == cases[i].i);
 		buf_fini(&out);
@@ -298,12 +286,12 @@ long_strings_and_arrays_round_trip(void **state)
 			items[k] = value_int((int64_t)k);
 		items[n] = value_string(str_from(text, n));
 		value_to_msgpack(value_array(items, n + 1), &out);
-		assert_int_equal(read_twice(*state, buf_str(&out), &v, NULL),
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
 		    OK);
 		assert_true(value_eq(v, value_array(items, n + 1)));
 		buf_clear(&out);
 		value_to_msgpack(value_set_from(items, n), &out);
-		assert_int_equal(read_twice(*state, buf_str(&out), &v, NULL),
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
 		    OK);
 		assert_true(value_eq(v, value_set_from(items, n)));
 		buf_fini(&out);
@@ -345,7 +333,7 @@ a_fraction_is_written_as_its_text(void **state)
 		}
 		buf_add(&expected, texts[i], len);
 		assert_true(str_eq(buf_str(&out), buf_str(&expected)));
-		assert_int_equal(read_twice(*state, buf_str(&out), &v, NULL),
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
 		    OK);
 		assert_text(v, texts[i]);
 	}
@@ -358,16 +346,16 @@ native_floats_and_uint64_are_decoded(void **state)
 {
 	struct value v;
 
-	assert_int_equal(read_twice(*state,
+	assert_int_equal(decode(*state,
 	    STR("\xcb\x3f\xf8\0\0\0\0\0\0"), &v, NULL), OK);
 	assert_text(v, "1.5");
-	assert_int_equal(read_twice(*state, STR("\xca\x40\0\0\0"), &v, NULL),
+	assert_int_equal(decode(*state, STR("\xca\x40\0\0\0"), &v, NULL),
 	    OK);
 	assert_int_equal(v.i, 2);
-	assert_int_equal(read_twice(*state,
+	assert_int_equal(decode(*state,
 	    STR("\xcf\xff\xff\xff\xff\xff\xff\xff\xff"), &v, NULL), OK);
 	assert_text(v, "18446744073709551615");
-	assert_int_equal(read_twice(*state, STR("\xd1\xff\xfe"), &v, NULL), OK);
+	assert_int_equal(decode(*state, STR("\xd1\xff\xfe"), &v, NULL), OK);
 	assert_int_equal(v.i, -2);
 }
 
@@ -381,6 +369,8 @@ malformed_input_is_rejected(void **state)
 		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 },
 		{ "\xdb\xff\xff\xff\xff", 5 },
 		{ "\xc9\xff\xff\xff\xff\x01", 6 },
+		{ "\xc9\xff\xff\xff\xfe\x01", 6 },
+		{ "\xc7\x00\x01", 3 }, { "\xc7\x00\x02", 3 }, /* empty extensions */
 		{ "\xa2\xff\xfe", 3 }, /* not UTF-8 */
 		{ "\xc1", 1 }, { "\xc4\x00", 2 }, /* reserved byte, bin */
 		{ "\xcb\x7f\xf0\0\0\0\0\0\0", 9 }, /* infinity */
@@ -398,7 +388,7 @@ malformed_input_is_rejected(void **state)
 		struct diag diag = { 0 };
 		struct value v = value_int(42);
 
-		if (read_twice(*state, cases[i], &v, &diag) != ERR_SYNTAX)
+		if (decode(*state, cases[i], &v, &diag) != ERR_SYNTAX)
 			fail_msg("case %zu was accepted", i);
 		assert_int_equal(v.i, 42);
 		assert_true(diag.text[0] != '\0');
@@ -422,7 +412,7 @@ limits_are_enforced(void **state)
 	    &limits, &v, NULL), ERR_LIMIT);
 	for (int i = 0; i < 200000; i++)
 		buf_add_byte(&deep, (char)0x91);
-	assert_int_equal(read_twice(*state, buf_str(&deep), &v, NULL),
+	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL),
 	    ERR_LIMIT);
 	buf_fini(&deep);
 }
@@ -441,29 +431,63 @@ directly_nested_set_payloads_are_rejected(void **state)
 		buf_add_byte(&deep, 1);
 	}
 	buf_add_byte(&deep, (char)0x90);
-	assert_int_equal(read_twice(*state, buf_str(&deep), &v, NULL),
+	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL),
 	    ERR_SYNTAX);
 	buf_fini(&deep);
 }
 
 /* msgpack-c's prebuilt library would support only 32 levels. */
 static void
-rows_nest_as_deep_as_their_limit(void **state)
+values_nest_as_deep_as_the_limit(void **state)
 {
-	struct msgpack_limits limits = msgpack_limits_default;
-	struct buf row = { 0 };
+	static const enum value_tag tags[] = { VALUE_ARRAY, VALUE_SET };
+
+	for (size_t i = 0; i < ARRAY_LEN(tags); i++) {
+		struct value v = VALUE_NIL, w;
+		struct buf out = { 0 };
+
+		for (unsigned depth = 1; depth <= VALUE_DEPTH_MAX + 1; depth++) {
+			struct value *item = arena_memdup(*state, &v, sizeof(v));
+
+			v = tags[i] == VALUE_SET ? value_set_from(item, 1) :
+			    value_array(item, 1);
+			if (depth < VALUE_DEPTH_MAX)
+				continue;
+			buf_clear(&out);
+			value_to_msgpack(v, &out);
+			assert_int_equal(decode(*state, buf_str(&out), &w, NULL),
+			    depth == VALUE_DEPTH_MAX ? OK : ERR_LIMIT);
+			assert_true(depth > VALUE_DEPTH_MAX || value_eq(v, w));
+		}
+		buf_fini(&out);
+	}
+}
+
+/* Each of the nested arrays alone claims fewer elements than there are bytes. */
+static void
+nested_counts_cannot_multiply_memory(void **state)
+{
+	struct buf bytes = { 0 };
 	struct value v;
 
-	limits.depth = 72;
-	for (unsigned i = 1; i < limits.depth; i++)
-		buf_add_byte(&row, (char)0x91);
-	buf_add_byte(&row, (char)0x90);
-	assert_int_equal(value_from_msgpack(*state, buf_str(&row), &limits,
-	    &v, NULL), OK);
-	limits.depth--;
-	assert_int_equal(value_from_msgpack(*state, buf_str(&row), &limits,
-	    &v, NULL), ERR_LIMIT);
-	buf_fini(&row);
+	for (int i = 0; i < 900; i++)
+		buf_add(&bytes, "\xdc\x10\x00", 3);
+	for (int i = 0; i < 0x1000; i++)
+		buf_add_byte(&bytes, 0);
+	assert_int_equal(decode(*state, buf_str(&bytes), &v, NULL), ERR_SYNTAX);
+	assert_true(arena_bytes(*state) < 2 * bytes.len * sizeof(v));
+	buf_fini(&bytes);
+}
+
+static void
+error_inside_a_set_gives_its_offset(void **state)
+{
+	struct diag diag = { 0 };
+	struct value v;
+
+	assert_int_equal(decode(*state, STR("\x91\xd6\x01\x93\x01\xc1\x02"), &v,
+	    &diag), ERR_SYNTAX);
+	assert_non_null(strstr(diag.text, "byte 5:"));
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -483,7 +507,9 @@ main(void)
 		TEST(malformed_input_is_rejected),
 		TEST(limits_are_enforced),
 		TEST(directly_nested_set_payloads_are_rejected),
-		TEST(rows_nest_as_deep_as_their_limit),
+		TEST(values_nest_as_deep_as_the_limit),
+		TEST(nested_counts_cannot_multiply_memory),
+		TEST(error_inside_a_set_gives_its_offset),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

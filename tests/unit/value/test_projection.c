@@ -1,5 +1,4 @@
-/* Differential test of projected JSON and MessagePack decoding against full
- * decoding. */
+/* Differential test of projected JSON decoding against full decoding. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
@@ -97,13 +96,10 @@ static void
 result_contains_exactly_the_projection(void **state)
 {
 	struct fixture *f = *state;
-	struct buf packed = { 0 };
 
 	for (int i = 0; i < TEXTS; i++) {
 		struct value whole = random_text(&f->d), v;
 
-		buf_clear(&packed);
-		value_to_msgpack(whole, &packed);
 		for (int k = 0; k < 4; k++) {
 			const struct projection *parts = k == 3 ?
 			    NULL :
@@ -118,68 +114,47 @@ result_contains_exactly_the_projection(void **state)
 			    OK);
 			expect_same(v, wanted);
 			assert_true(slots_match(f->slots, v, parts, true));
-			assert_int_equal(projection_from_msgpack(f->arena,
-					     buf_str(&packed), NULL, parts, &v,
-					     f->slots, NULL),
-			    OK);
-			expect_same(v, wanted);
-			assert_true(slots_match(f->slots, v, parts, true));
 		}
 	}
-	buf_fini(&packed);
 }
 
 /* Changes one byte or truncates the input. */
 static void
-corrupt(struct rng *rng, struct buf *text, bool json)
+corrupt(struct rng *rng, struct buf *text)
 {
 	static const char marks[] = "\"\\{}[],:0-.eu \n\x01tx";
 	size_t at = rng_below(rng, text->len);
 
 	if (rng_below(rng, 8) == 0)
 		text->len = at;
-	else if (json)
-		text->data[at] = marks[rng_below(rng, sizeof(marks))];
 	else
-		text->data[at] = (char)rng_below(rng, 256);
+		text->data[at] = marks[rng_below(rng, sizeof(marks))];
 }
 
 static void
 errors_match_full_decoder(void **state)
 {
 	struct fixture *f = *state;
-	struct buf packed = { 0 };
 	int rejected = 0;
 
 	for (int i = 0; i < 4 * TEXTS; i++) {
 		const struct projection *parts = f->trees[i % TREES];
 		const struct json_limits json = { 1 << 20, 2 + i % 7 };
-		const struct msgpack_limits pack = { 1 << 20, 2 + i % 7,
-			i % 3 == 0 ? 20 : 1 << 20 };
-		struct diag all[2] = { 0 }, some[2] = { 0 };
-		struct value v[2] = { 0 }, w[2] = { 0 };
+		struct diag all = { 0 }, some = { 0 };
+		struct value v = { 0 }, w = { 0 };
 
-		buf_clear(&packed);
-		value_to_msgpack(random_text(&f->d), &packed);
-		corrupt(&f->d.rng, &f->d.text, true);
-		corrupt(&f->d.rng, &packed, false);
+		random_text(&f->d);
+		corrupt(&f->d.rng, &f->d.text);
 		arena_reset(f->arena);
 		rejected += value_from_json(f->arena, buf_str(&f->d.text), &json,
-			       &v[0], &all[0]) != OK;
+			       &v, &all) != OK;
 		IGNORE_RESULT(projection_from_json(f->arena, buf_str(&f->d.text),
-		    &json, parts, &w[0], NULL, &some[0]));
-		IGNORE_RESULT(value_from_msgpack(f->arena, buf_str(&packed), &pack,
-		    &v[1], &all[1]));
-		IGNORE_RESULT(projection_from_msgpack(f->arena, buf_str(&packed),
-		    &pack, parts, &w[1], NULL, &some[1]));
-		for (int k = 0; k < 2; k++) {
-			expect_same_diag(&all[k], &some[k]);
-			assert_true(value_eq(apply_projection(f->arena, v[k], parts),
-			    apply_projection(f->arena, w[k], parts)));
-		}
+		    &json, parts, &w, NULL, &some));
+		expect_same_diag(&all, &some);
+		assert_true(value_eq(apply_projection(f->arena, v, parts),
+		    apply_projection(f->arena, w, parts)));
 	}
 	assert_in_range(rejected, TEXTS, 4 * TEXTS - TEXTS / 10);
-	buf_fini(&packed);
 }
 
 static void
@@ -202,14 +177,6 @@ unusual_input_falls_back_to_full_decoder(void **state)
 	assert_int_equal(projection_from_json(f->arena, buf_str(&deep), NULL,
 			     none, &v, NULL, NULL),
 	    OK);
-	/* {1: 2}, and {"a": 1, "a": 2} */
-	assert_int_equal(projection_from_msgpack(f->arena, STR("\x81\x01\x02"),
-			     NULL, none, &v, NULL, NULL),
-	    OK);
-	assert_int_equal(projection_from_msgpack(f->arena,
-			     STR("\x82\xa1\x61\x01\xa1\x61\x02"), NULL, none,
-			     &v, NULL, NULL),
-	    ERR_SYNTAX);
 	buf_fini(&deep);
 }
 
