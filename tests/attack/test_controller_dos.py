@@ -7,7 +7,7 @@ import time
 
 import pytest
 import wire
-from fleet import OK, SLOW, cpu_seconds, http_get, wait_until
+from fleet import OK, SLOW, http_get, wait_until
 from sp_client import PUSH, REQ, SUB, SpClient, resident_mib
 
 CIRCUIT = "eu/shop/circuit/payments"
@@ -102,7 +102,7 @@ def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
 
 
 def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
-    process, until_s = dev.any().process, time.monotonic() + 5
+    stopping = threading.Event()
     reports_before = report_count(dev.any())
     now = int(time.time())
     report = wire.message(
@@ -113,19 +113,19 @@ def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
     sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
 
     def flood():
-        while time.monotonic() < until_s and sockets_to_close[0].send_message(report):
+        while not stopping.is_set() and sockets_to_close[0].send_message(report):
             pass
 
     thread = threading.Thread(target=flood)
     thread.start()
-    longest = 0
-    while time.monotonic() < until_s:
-        before = cpu_seconds(process)
-        assert dev.regent("status").code == OK
-        longest = max(longest, cpu_seconds(process) - before)
-    thread.join()
-    assert longest < 0.5 * SLOW
-    assert report_count(dev.any()) >= reports_before + 5
+    try:
+        for count in range(1, 6):  # Commands and reports take turns.
+            wait_until(lambda n=count: report_count(dev.any()) >= reports_before + n, 30,
+                       "another report arrives")
+            assert dev.regent("status").code == OK
+    finally:
+        stopping.set()
+        thread.join()
 
 
 def test_many_agents_and_keys_use_bounded_memory(dev, sockets_to_close):

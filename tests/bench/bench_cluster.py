@@ -8,8 +8,10 @@ The parts are the functions in PARTS. Each starts its own cluster from the progr
 $builddir and prints `NAME VALUE` lines.
 """
 import ctypes
+import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import threading
@@ -19,7 +21,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
                                 "..", "system"))
 
 import wire  # noqa: E402
-from fleet import Fleet, cpu_seconds, free_port, program, wait_until  # noqa: E402
+from fleet import Fleet, free_port, http_get, program, wait_until, write  # noqa: E402
 from tls_flood import HandshakeFlood  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "50"))
@@ -53,6 +55,13 @@ def anonymous_mib(process):
     with open(f"/proc/{process.process.pid}/status",
               encoding="ascii") as file:
         return int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]) / 1024
+
+
+def cpu_seconds(process):
+    """Returns the CPU time that a process has used, in seconds."""
+    with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
+        fields = file.read().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def put_many(controller, count, labels, key="eu/big/deployment/t{}"):
@@ -336,8 +345,46 @@ def handshakes():
         cluster.close()
 
 
+BUSY_POLICY = """package scaling
+
+desired_replicas := floor(time.parse_rfc3339_ns(input.time) / 1000000000) - {}
+"""
+
+
+def viewers():
+    """Measures the fraction of a core that 16 dashboards add. Each tick changes more targets
+    than the event stream lists, and each viewer polls its visible rows.
+    """
+    cluster, pages = Fleet(0, "--scaling-interval", "1000").start(), []
+    c = cluster.any()
+
+    def cost():
+        started, before = time.monotonic(), cpu_seconds(c.process)
+        for _ in range(5):
+            cluster.wait_ticks("scale", 2)
+            for page in pages:
+                assert page.recv(1 << 20)
+                assert http_get(c.http, "/v1/regent/objects?limit=100")[0] == 200
+        return (cpu_seconds(c.process) - before) / (time.monotonic() - started)
+
+    try:
+        path = write(cluster.home, "busy/busy.rego", BUSY_POLICY.format(int(time.time()) - 9))
+        cluster.regent_json("bundle", "push", os.path.dirname(path), "--region", "eu")
+        assert c.regent("apply", "-f", "-", stdin=json.dumps({"targets": {
+            f"eu/shop/deployment/web{i}": {"min": 1, "max": 100000, "replicas": 1,
+                                           "settings": {"up_period_s": 1}}
+            for i in range(150)}})).code == 0
+        unwatched = cost()
+        for _ in range(16):
+            pages.append(socket.create_connection(("127.0.0.1", c.http), TIMEOUT_S))
+            pages[-1].sendall(b"GET /v1/regent/events HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        report("viewers.core", cost() - unwatched)
+    finally:
+        cluster.close()
+
+
 PARTS = {f.__name__: f for f in (failover, enforced, reconnect, join, memory,
-                                  handshakes)}
+                                  handshakes, viewers)}
 
 if __name__ == "__main__":
     if not sys.argv[1:] or not set(sys.argv[1:]) <= set(PARTS):

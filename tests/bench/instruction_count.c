@@ -9,7 +9,7 @@
 
 #include "rego/rego.h"
 
-enum { ROUNDS = 100, RULES = 1000, FILE_MAX = 1 << 20 };
+enum { ROUNDS = 100, RULES = 1000, EXPRS = 2000, FILE_MAX = 1 << 20 };
 
 static const char input[] =
     "{\"service\":\"checkout\",\"cluster\":\"prod-eu1\",\"tier\":\"gold\","
@@ -51,14 +51,24 @@ static const struct test_case cases[] = {
 	    "data.t.p" },
 };
 
-void run_case(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena);
+void run_case(const struct rego_source *source, const struct rego_query *query,
+    const struct rego_eval *eval, struct arena *arena);
 
-/* Callgrind finds this function by name and dumps its counters after each call. */
+/* Compiles `source`, or evaluates `query` if there is none. Callgrind finds this
+ * function by name and dumps its counters after each call. */
 __attribute__((noinline)) void
-run_case(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena)
+run_case(const struct rego_source *source, const struct rego_query *query,
+    const struct rego_eval *eval, struct arena *arena)
 {
+	if (source != NULL) {
+		struct rego_errors errors = { .arena = arena };
+		struct rego_policy *policy;
+
+		if (rego_compile(source, 1, NULL, &policy, &errors) != OK)
+			abort();
+		rego_policy_unref(policy);
+		return;
+	}
 	for (int i = 0; i < ROUNDS; i++) {
 		struct rego_errors errors = { .arena = arena };
 		struct value v = VALUE_UNDEF;
@@ -68,6 +78,23 @@ run_case(const struct rego_query *query, const struct rego_eval *eval,
 		    !value_defined(v))
 			abort();
 	}
+}
+
+/* Each expression needs the next one, so a compiler that rescans the body to
+ * order it takes quadratic time. */
+static void
+compile_reversed_body(struct buf *module, struct arena *arena)
+{
+	struct rego_source source = { "smoke.rego", .version = REGO_V1 };
+
+	buf_clear(module);
+	buf_add_c(module, "package t\np if {\n");
+	for (int i = 1; i < EXPRS; i++)
+		buf_printf(module, "a%d = a%d\n", i, i + 1);
+	buf_printf(module, "a%d = 1\n}\n", EXPRS);
+	source.text = buf_str(module);
+	run_case(&source, NULL, NULL, arena);
+	printf("compile_reversed_body %d\n", EXPRS);
 }
 
 static void
@@ -113,11 +140,12 @@ main(int argc, char **argv)
 		    rego_prepare(policy, str_from_c(cases[i].query), NULL,
 			&query, &errors) != OK)
 			abort();
-		run_case(query, &eval, arena);
+		run_case(NULL, query, &eval, arena);
 		printf("%s %d\n", cases[i].name, ROUNDS);
 		rego_query_free(query);
 		rego_policy_unref(policy);
 	}
+	compile_reversed_body(&module, arena);
 	buf_fini(&module);
 	arena_free(setup_arena);
 	arena_free(arena);

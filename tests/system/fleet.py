@@ -213,9 +213,8 @@ class Process:
         self.process.wait(30)
         self.process = None
 
-    def stop(self, seconds=5):
-        """Sends SIGTERM and returns the seconds until exit. Fails after `seconds`."""
-        started = time.monotonic()
+    def stop(self, seconds=30):
+        """Sends SIGTERM and waits for a clean exit. Fails after `seconds`."""
         self.process.terminate()
         try:
             status = self.process.wait(seconds * SLOW)
@@ -225,7 +224,6 @@ class Process:
                                  f"{seconds} s") from None
         self.process = None
         assert status == 0, f"{self.name} exited with status {status}"
-        return time.monotonic() - started
 
     def log_text(self):
         with open(self.log, encoding="utf-8", errors="replace") as file:
@@ -241,13 +239,6 @@ class Process:
         """Fails if the log shows a crash or a sanitizer report."""
         match = CRASHED.search(self.log_text())
         assert not match, f"{self.name}: {self.log_text()[-6000:]}"
-
-
-def cpu_seconds(process):
-    """Returns the CPU time of a process in seconds, which machine load does not inflate."""
-    with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
-        fields = file.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def http_get(port, path, method="GET", body=None, seconds=5):

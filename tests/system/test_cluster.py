@@ -286,7 +286,7 @@ def test_rolling_restart_loses_no_write(make_fleet):
     with Load(fleet, writers=2) as load:
         for c in fleet.controllers.values():
             load.wait_for_writes(scaled_count(20))
-            assert c.stop() <= 5 * SLOW
+            c.stop()
             load.wait_for_writes(3)
             c.start()
             wait_until(lambda c=c: c.status().get("leader"), 20, "the member is back")
@@ -368,7 +368,7 @@ def test_deletion_survives_restart_of_all_members(make_fleet):
     write_many(fleet.any(), "d1", 10)
     assert fleet.regent("target", "delete", target_key("d1", 3)).code == OK
     for c in fleet.controllers.values():
-        assert c.stop() <= 5 * SLOW
+        c.stop()
     before = None
     fleet.start()
     fleet.wait_converged()

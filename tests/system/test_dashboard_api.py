@@ -10,7 +10,6 @@ import signal
 import struct
 import subprocess
 import termios
-import time
 from xml.etree import ElementTree
 
 import pytest
@@ -159,47 +158,6 @@ def test_event_streams_are_limited(fleet):
         again.close()
         return again.status == 200
     wait_until(has_room, 40, "closed streams free their slots")
-
-
-BUSY = """package scaling
-
-desired_replicas := floor(time.parse_rfc3339_ns(input.time) / 1000000000) - {}
-"""
-
-
-def test_sixteen_viewers_use_little_cpu(make_fleet, tmp_path):
-    """Each tick changes more targets than the event stream lists, and each viewer polls its
-    visible rows as the dashboard does. The viewers may add at most 5% of a core.
-    """
-    busy = make_fleet(0, "--scaling-interval", "1000")
-    c = busy.any()
-    (tmp_path / "busy.rego").write_text(BUSY.format(int(time.time()) - 9))
-    busy.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
-    assert c.regent("apply", "-f", "-", stdin=json.dumps({"targets": {
-        f"eu/shop/deployment/web{i}": {"min": 1, "max": 100000, "replicas": 1,
-                                       "settings": {"up_period_s": 1}}
-        for i in range(150)}})).code == 0
-
-    def cost(watch):
-        """Returns the fraction of a core that the controller uses over ten ticks."""
-        def used():
-            with open(f"/proc/{c.process.pid}/stat", encoding="ascii") as file:
-                fields = file.read().rsplit(")", 1)[1].split()
-            return sum(map(int, fields[11:13])) / os.sysconf("SC_CLK_TCK")
-        started, before = time.monotonic(), used()
-        for _ in range(5):
-            busy.wait_ticks("scale", 2)
-            watch()
-        return (used() - before) / (time.monotonic() - started)
-
-    unwatched = cost(lambda: None)
-    pages = [Events(c) for _ in range(16)]
-    for page in pages:
-        page.next("decision")
-    watched = cost(lambda: [api_get(c, "objects?limit=100") for _ in pages])
-    for page in pages:
-        page.close()
-    assert watched - unwatched < .05 * SLOW, (unwatched, watched)
 
 
 # -- regent top ---------------------------------------------------------------

@@ -9,7 +9,6 @@ import re
 import ssl
 import subprocess
 import threading
-import time
 
 import pytest
 from conftest import running_fleet
@@ -29,7 +28,8 @@ class Collector:
 
     def __init__(self, pki=None):
         self.port, self.events, self.n_rejected = free_port(), [], 0
-        self.status, self.wait_s, self.server = 200, 0, None
+        self.status, self.server = 200, None
+        self.gate = threading.Lock()  # A test holds it to stall the uploads.
         self.pki, self.token, self.metrics = pki, None, 0
 
     def start(self):
@@ -38,7 +38,8 @@ class Collector:
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_POST(self):
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                time.sleep(outer.wait_s)
+                with outer.gate:
+                    pass
                 if self.path == "/v1/metrics":
                     outer.metrics += 1
                     self.send_response(200)
@@ -137,17 +138,15 @@ def test_no_event_is_lost_when_collector_fails(tmp_path):
             ids += [evaluate(controller.http, "al"), evaluate(agent.http, "al")]
             wait_until(lambda: collector.n_rejected >= 2, 30,
                        "the collector rejects two uploads")
-            collector.status, collector.wait_s = 200, 0.5 * SLOW  # The collector is slow.
-            started = time.monotonic()
-            ids += [evaluate(controller.http, "bob") for _ in range(20)]
-            assert time.monotonic() - started < 10 * SLOW
+            with collector.gate:  # The collector hangs, and evaluation does not wait for it.
+                collector.status = 200
+                ids += [evaluate(controller.http, "bob") for _ in range(20)]
             wait_until(lambda: collector.has(ids), 60, "the uploads are retried")
-            collector.wait_s = 0
 
             collector.stop()  # The collector is down while both daemons restart.
             ids += [evaluate(controller.http, "bob"), evaluate(agent.http, "bob")]
             for process in (controller, agent):
-                process.stop(10)
+                process.stop()
                 process.start()
             collector.start()
             wait_until(lambda: collector.has(ids), 60, "the spooled events arrive")

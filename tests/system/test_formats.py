@@ -16,7 +16,7 @@ STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "data", "*.zip")))
 def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
     fleet = make_fleet(1)
     controller = fleet.any()
-    controller.stop(10)
+    controller.stop()
     shutil.rmtree(controller.folder)
     with zipfile.ZipFile(stored) as packed:
         packed.extractall(controller.folder)
@@ -40,7 +40,7 @@ def test_there_is_such_data():
 def test_who_reads_a_newer_format_is_named(make_fleet):
     fleet = make_fleet(1)
     controller = fleet.any()
-    controller.stop(10)
+    controller.stop()
     member = os.path.join(controller.folder, "member")
     with open(member, encoding="utf-8") as file:
         text = file.read()

@@ -13,7 +13,7 @@ import urllib.request
 
 import pytest
 from conftest import running_fleet
-from fleet import SLOW, cpu_seconds, free_port, http_get, make_bundle, program, wait_until, write
+from fleet import SLOW, free_port, http_get, make_bundle, program, wait_until, write
 from tls_flood import HandshakeFlood, client_hello
 
 VIEWER, CALLER = "looks-" + "x" * 20, "calls-" + "y" * 20
@@ -104,25 +104,25 @@ def test_grpc_health_check_reports_serving(fleet, listeners):
         assert b"grpc-status: 0" in completed.stdout
 
 
-def cpu_fraction(process, seconds):
-    """Returns the fraction of a core that the process uses over the next `seconds`."""
-    before, started = cpu_seconds(process.process), time.monotonic()
-    time.sleep(seconds)
-    return (cpu_seconds(process.process) - before) / (time.monotonic() - started)
-
-
 @pytest.mark.parametrize("port", ["port", "grpc_port"])
-def test_handshake_flood_is_throttled(fleet, listeners, port):
+def test_request_is_served_during_handshake_flood(fleet, listeners, port):
+    """`contrib/bench cluster` measures the CPU time that the flood takes."""
     with HandshakeFlood(getattr(listeners[0], port), 100) as flood:
         wait_until(lambda: flood.answered > 100, 20, "the server responds to the flood")
-        assert cpu_fraction(fleet.any(), 1.5) < 0.7  # accept() costs CPU time too.
         assert listeners[0].status("/metrics", VIEWER) == 200
 
 
-def test_stalled_handshake_uses_no_cpu(fleet, listeners):
+def test_stalled_handshake_lets_the_event_loop_sleep(fleet, listeners):
+    def is_sleeping():
+        with open(f"/proc/{fleet.any().process.pid}/stat", encoding="ascii") as file:
+            return file.read().rsplit(")", 1)[1].split()[0] == "S"
+
     with socket.create_connection(("127.0.0.1", listeners[0].port)) as sock:
         sock.sendall(client_hello()[:20])
-        assert cpu_fraction(fleet.any(), 1) < 0.3
+        assert listeners[0].status("/metrics", VIEWER) == 200
+        # A loop that spins is runnable even while it waits for a core.
+        wait_until(lambda: all(is_sleeping() and not time.sleep(0.01) for _ in range(5)), 30,
+                   "the event loop sleeps")
 
 
 def test_half_closed_connection_gets_response(fleet, listeners):

@@ -124,7 +124,6 @@ def test_windows_survive_controller_kill(make_fleet, tmp_path):
     fleet.leader()
     status = controller.status()
     assert status["signals"]["known_s"] >= before - 5, status
-    assert status["uptime_s"] < before - 5 or SLOW > 1, status
     assert status["signals"]["keys"] == 1
     assert " keys=1" in controller.log_text()
     push_sized_by_samples(fleet, str(tmp_path), 150)

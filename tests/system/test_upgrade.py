@@ -22,7 +22,7 @@ def fleet(make_fleet, tmp_path):
 
 def install(fleet, name, *members):
     for c in members:
-        c.stop(10)
+        c.stop()
         c.argv[0] = program(name)
         c.start()
         fleet.leader()
@@ -51,7 +51,7 @@ def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
     lead(fleet, one)
     work(fleet, "led-by-the-next")
     # A member that lost its disk resynchronizes from the next version.
-    two.stop(10)
+    two.stop()
     shutil.rmtree(two.folder)
     two.init()
     two.start()
@@ -67,7 +67,7 @@ def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
 def test_who_was_away_when_something_new_was_asked_for_says_so(fleet):
     one, *others = fleet.controllers.values()
     install(fleet, NEXT, *others)
-    one.stop(10)
+    one.stop()
     assert fleet.any().regent(*PULL).code == OK
     one.start(wait=False)
     wait_until(lambda: not one.is_running(), 20, "the old member exits")

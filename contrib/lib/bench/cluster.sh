@@ -12,7 +12,7 @@ group_cluster() {
 	local part
 	prepare regent regentd regent-agent libregent.la tests/bench/agent_load_generator
 	: >cluster.out
-	for part in failover enforced reconnect join memory handshakes; do
+	for part in failover enforced reconnect join memory handshakes viewers; do
 		log "cluster: $part"
 		builddir=$build python3 "$top/tests/bench/bench_cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
@@ -32,4 +32,5 @@ group_cluster() {
 	cluster_row handshakes.core cores 0.6
 	cluster_row handshakes.p50 ms
 	cluster_row handshakes.p99 ms 50
+	cluster_row viewers.core cores 0.05
 }

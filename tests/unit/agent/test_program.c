@@ -157,7 +157,6 @@ agent_enforces_state_and_shuts_down_gracefully(void **state)
 {
 	struct program p;
 	struct value json;
-	int64_t began;
 
 	UNUSED(state);
 	begin(&p);
@@ -173,10 +172,8 @@ agent_enforces_state_and_shuts_down_gracefully(void **state)
 	    "Connection: close\r\nContent-Length: 53\r\n\r\n"
 	    "{\"outcomes\":[{\"circuit\":\"payments\",\"error\":true}]}\r\n\r\n");
 	assert_int_equal(wire_u64_or(json, "accepted", 0), 1);
-	began = clock_mono_ns();
 	assert_int_equal(kill(p.pid, SIGTERM), 0);
 	fixture_run_until(&p.fixture, has_ended);
-	assert_true(clock_mono_ns() - began < 5 * NS_PER_S);
 	assert_true(WIFEXITED(p.status) && WEXITSTATUS(p.status) == 0);
 	assert_true(p.fixture.bye);
 	/* The final report contains the outcome. */

@@ -114,37 +114,27 @@ bodies_are_reordered_pass_by_pass(void **state)
 	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
 }
 
-/* Each pass places one expression, so rescanning the body would be quadratic. */
+/* Each pass places one expression. tests/bench/instruction_count.c checks that
+ * the cost is not quadratic. */
 static void
-reversed_long_body_is_reordered_quickly(void **state)
+reversed_long_body_is_reordered(void **state)
 {
 	enum { N = 9800 };
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	const struct compiled *compiled;
 	struct buf text = { 0 };
-	clock_t spent[2];
 
 	UNUSED(state);
-	for (int backwards = 0; backwards < 2; backwards++) {
-		buf_clear(&text);
-		buf_add_c(&text, "package t\np if {\n");
-		for (int i = 0; i < N; i++) {
-			int k = backwards ? N - 1 - i : i;
-
-			buf_printf(&text, k == 0 ? "a%d = %d\n" : "a%d = a%d\n",
-			    k, k - 1);
-		}
-		buf_add_c(&text, "}\n");
-		spent[backwards] = clock();
-		compiled = compile_text(arena, buf_cstr(&text), "", &errors);
-		spent[backwards] = clock() - spent[backwards];
-	}
+	buf_add_c(&text, "package t\np if {\n");
+	for (int k = N - 1; k > 0; k--)
+		buf_printf(&text, "a%d = a%d\n", k, k - 1);
+	buf_add_c(&text, "a0 = -1\n}\n");
+	compiled = compile_text(arena, buf_cstr(&text), "", &errors);
 	assert_non_null(compiled);
 	for (unsigned i = 0; i < N; i++)
 		assert_int_equal(compiled->rules[0]->body.exprs[i]->loc->row,
 		    2 + N - i);
-	assert_true(spent[1] < 10 * spent[0] + CLOCKS_PER_SEC / 5);
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -366,7 +356,7 @@ main(void)
 		cmocka_unit_test(modules_are_rewritten_to_normal_form),
 		cmocka_unit_test(compile_errors_match_opa),
 		cmocka_unit_test(bodies_are_reordered_pass_by_pass),
-		cmocka_unit_test(reversed_long_body_is_reordered_quickly),
+		cmocka_unit_test(reversed_long_body_is_reordered),
 		cmocka_unit_test(many_retries_use_little_memory),
 		cmocka_unit_test(errors_stop_at_the_limit),
 		cmocka_unit_test(all_syntax_errors_are_reported),
