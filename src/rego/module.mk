@@ -62,9 +62,9 @@ src_rego_librego_la_SOURCES = \
 	src/rego/builtin/x509.c \
 	src/rego/builtin/x509.h \
 	src/rego/builtin/x509_certificate.c \
+	src/rego/builtin/x509_chain.c \
 	src/rego/builtin/x509_extension.c \
 	src/rego/builtin/x509_private_key.c \
-	src/rego/builtin/x509_verify.c \
 	src/rego/builtin/yaml_marshal.c \
 	src/rego/bytecode/bytecode.h \
 	src/rego/bytecode/codegen.c \

@@ -1,5 +1,5 @@
-/* X.509 certificates (RFC 5280), parsed and verified as in Go's crypto/x509.
- * Internal to this folder. */
+/* X.509 certificates (RFC 5280), parsed as in Go's crypto/x509 and verified
+ * with OpenSSL. Internal to this folder. */
 #pragma once
 
 #include "rego/builtin/der.h"
@@ -12,25 +12,23 @@ enum { X509_CERTIFICATES_MAX = 1000 }; /* per input */
 enum x509_signature {
 	X509_SIGNATURE_UNKNOWN,
 	X509_SHA256_RSA = 4, /* lower values are insecure */
+	X509_SHA512_RSA = 6,
 	X509_ECDSA_SHA1 = 9, /* insecure, like DSA */
 	X509_ED25519 = 16,
 };
 enum x509_key_kind { X509_KEY_UNKNOWN, X509_KEY_RSA, X509_KEY_DSA,
 	X509_KEY_ECDSA, X509_KEY_ED25519 };
-enum { X509_KEY_USAGE_CERT_SIGN = 1 << 5 }; /* keyCertSign */
 
 /* A parsed certificate. It borrows the DER that it was parsed from. */
 struct certificate {
-	struct der raw, key_info, subject, issuer;
-	struct der subject_id, issuer_id; /* key identifiers; may be empty */
-	struct der alt_names; /* subject alternative names; p is NULL if absent */
+	struct der raw;
 	struct record fields; /* the JSON form */
-	int64_t version, key_usage, path_max; /* path_max: -1 = unlimited */
-	int64_t not_before_s, not_after_s;
+	int64_t version, not_before_s, not_after_s;
 	int64_t signature, key_kind;
-	bool has_constraints, is_ca;
+	uint32_t usages; /* bit set of Go's ExtKeyUsage */
+	bool has_usages; /* lists extended key usages, known or not */
+	bool is_ca;
 	bool unhandled; /* has an unknown critical extension */
-	bool has_policy_constraints;
 };
 
 /* Parses one certificate from the start of `in`. */

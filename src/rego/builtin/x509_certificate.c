@@ -113,7 +113,7 @@ static const struct {
 	{ OID("\x2b\x0e\x03\x02\x1d"), 3 },
 	{ OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0b"), X509_SHA256_RSA },
 	{ OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0c"), 5 },
-	{ OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0d"), 6 },
+	{ OID("\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0d"), X509_SHA512_RSA },
 	{ OID("\x2a\x86\x48\xce\x38\x04\x03"), 7 }, /* DSA */
 	{ OID("\x60\x86\x48\x01\x65\x03\x04\x03\x02"), 8 },
 	{ OID("\x2a\x86\x48\xce\x3d\x04\x01"), X509_ECDSA_SHA1 },
@@ -372,17 +372,17 @@ set_defaults(struct record *fields)
 
 static enum builtin_status
 read_name(struct builtin_ctx *ctx, struct der *in, const char *raw,
-    const char *name, struct record *fields, struct der *ret)
+    const char *name, struct record *fields)
 {
 	enum builtin_status status;
-	struct der body;
+	struct der body, whole;
 	struct value v;
 	unsigned tag;
 
-	if (!der_next_is(*in, DER_SEQUENCE) || !der_read_any(in, &tag, &body, ret))
+	if (!der_next_is(*in, DER_SEQUENCE) || !der_read_any(in, &tag, &body, &whole))
 		return builtin_fail(ctx, "x509: malformed issuer");
 	status = distinguished_name(ctx, body, false, &v);
-	record_set(fields, raw, der_base64(ctx, *ret));
+	record_set(fields, raw, der_base64(ctx, whole));
 	record_set(fields, name, v);
 	return status;
 }
@@ -444,13 +444,12 @@ static enum builtin_status
 read_identity(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 {
 	struct record *fields = &cert->fields;
-	struct der validity, body;
+	struct der validity, body, key_info;
 	enum builtin_status status;
 	struct value key;
 	unsigned tag;
 
-	status = read_name(ctx, in, "RawIssuer", "Issuer", fields,
-	    &cert->issuer);
+	status = read_name(ctx, in, "RawIssuer", "Issuer", fields);
 	if (status != BUILTIN_OK)
 		return status;
 	if (!der_read(in, DER_SEQUENCE, &validity))
@@ -461,16 +460,15 @@ read_identity(struct builtin_ctx *ctx, struct der *in, struct certificate *cert)
 		status = read_time(ctx, &validity, "NotAfter", fields,
 		    &cert->not_after_s);
 	if (status == BUILTIN_OK)
-		status = read_name(ctx, in, "RawSubject", "Subject", fields,
-		    &cert->subject);
+		status = read_name(ctx, in, "RawSubject", "Subject", fields);
 	if (status != BUILTIN_OK)
 		return status;
 	if (!der_next_is(*in, DER_SEQUENCE) ||
-	    !der_read_any(in, &tag, &body, &cert->key_info))
+	    !der_read_any(in, &tag, &body, &key_info))
 		return builtin_fail(ctx, "x509: malformed spki");
-	status = public_key(ctx, cert->key_info, &cert->key_kind, &key);
+	status = public_key(ctx, key_info, &cert->key_kind, &key);
 	record_set(fields, "RawSubjectPublicKeyInfo",
-	    der_base64(ctx, cert->key_info));
+	    der_base64(ctx, key_info));
 	record_set(fields, "PublicKeyAlgorithm", value_int(cert->key_kind));
 	record_set(fields, "PublicKey", key);
 	return status;
@@ -504,7 +502,7 @@ certificate_read(struct builtin_ctx *ctx, struct der *in,
 	enum builtin_status status;
 	unsigned tag;
 
-	*cert = (struct certificate){ .path_max = -1 };
+	*cert = (struct certificate){ 0 };
 	if (!builtin_charge_steps(ctx, CERTIFICATE_WORK + in->len) ||
 	    !record_new(ctx, FIELDS, &cert->fields))
 		return BUILTIN_HALT;

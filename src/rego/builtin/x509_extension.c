@@ -63,7 +63,6 @@ key_usage(struct extension *e)
 	for (unsigned i = 0; i < 9 && 1 + i / 8 < bits.len; i++)
 		if ((bits.p[1 + i / 8] & 0x80 >> i % 8) != 0)
 			usage |= 1 << i;
-	e->cert->key_usage = usage;
 	record_set(e->fields, "KeyUsage", value_int(usage));
 	return BUILTIN_OK;
 }
@@ -80,9 +79,7 @@ basic_constraints(struct extension *e)
 	    (der_next_is(body, DER_INTEGER) &&
 	    (!der_int(&body, DER_INTEGER, &path) || path < 0)))
 		return builtin_fail(e->ctx, "x509: invalid basic constraints");
-	e->cert->has_constraints = true;
 	e->cert->is_ca = ca;
-	e->cert->path_max = path;
 	record_set(e->fields, "BasicConstraintsValid", value_bool(true));
 	record_set(e->fields, "IsCA", value_bool(ca));
 	set_number(e, "MaxPathLen", "MaxPathLenZero", path);
@@ -117,10 +114,13 @@ extended_key_usage(struct extension *e)
 		while (i < ARRAY_LEN(usages) &&
 		    !str_eq_c(value_str(text), usages[i]))
 			i++;
-		if (i < ARRAY_LEN(usages))
+		e->cert->has_usages = true;
+		if (i < ARRAY_LEN(usages)) {
+			e->cert->usages |= 1u << i;
 			list_add(e->ctx, &known, value_int((int64_t)i));
-		else
+		} else {
 			list_add(e->ctx, &unknown, arcs);
+		}
 	}
 	record_set(e->fields, "ExtKeyUsage", list_value(&known));
 	record_set(e->fields, "UnknownExtKeyUsage", list_value(&unknown));
@@ -130,14 +130,15 @@ extended_key_usage(struct extension *e)
 static enum builtin_status
 subject_key(struct extension *e)
 {
+	struct der id;
+
 	if (e->critical)
 		return builtin_fail(e->ctx, "x509: subject key identifier "
 		    "incorrectly marked critical");
-	if (!der_read(&e->value, DER_OCTETS, &e->cert->subject_id))
+	if (!der_read(&e->value, DER_OCTETS, &id))
 		return builtin_fail(e->ctx,
 		    "x509: invalid subject key identifier");
-	record_set(e->fields, "SubjectKeyId",
-	    der_base64(e->ctx, e->cert->subject_id));
+	record_set(e->fields, "SubjectKeyId", der_base64(e->ctx, id));
 	return BUILTIN_OK;
 }
 
@@ -145,7 +146,7 @@ static enum builtin_status
 issuer_key(struct extension *e)
 {
 	enum builtin_status status;
-	struct der body;
+	struct der body, id;
 
 	if (e->critical)
 		return builtin_fail(e->ctx, "x509: authority key identifier "
@@ -153,11 +154,10 @@ issuer_key(struct extension *e)
 	status = open_sequence(e, &body, "authority key identifier");
 	if (status != BUILTIN_OK || !der_next_is(body, TAGGED(0)))
 		return status;
-	if (!der_read(&body, TAGGED(0), &e->cert->issuer_id))
+	if (!der_read(&body, TAGGED(0), &id))
 		return builtin_fail(e->ctx,
 		    "x509: invalid authority key identifier");
-	record_set(e->fields, "AuthorityKeyId",
-	    der_base64(e->ctx, e->cert->issuer_id));
+	record_set(e->fields, "AuthorityKeyId", der_base64(e->ctx, id));
 	return BUILTIN_OK;
 }
 
@@ -270,7 +270,6 @@ subject_names(struct extension *e)
 	struct value uris = VALUE_NIL;
 	enum builtin_status status;
 
-	e->cert->alt_names = e->value;
 	status = alternative_names(e->ctx, e->value, e->fields, &uris);
 	record_set(e->fields, "URIStrings", uris);
 	e->unhandled = true;
@@ -448,7 +447,6 @@ policy_mappings(struct extension *e)
 			    "x509: invalid policy mappings extension");
 		list_add(e->ctx, &list, record_value(&mapping));
 	}
-	e->cert->has_policy_constraints = true;
 	record_set(e->fields, "PolicyMappings", list_value(&list));
 	return status;
 }
@@ -474,7 +472,6 @@ policy_constraints(struct extension *e)
 			set_number(e, "InhibitPolicyMapping",
 			    "InhibitPolicyMappingZero", n);
 	}
-	e->cert->has_policy_constraints = true;
 	return status;
 }
 
