@@ -103,7 +103,15 @@ PKG_CHECK_MODULES([ZSTD], [libzstd])
 REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
 REGENT_LIBRARY([RAFT], [raft.h], [raft], [raft_init], [-luv])
+dnl src/storage/raft corrects defects of exactly these two releases of libraft.
+AC_CHECK_MEMBER([struct raft.log.entries], [regent_libraft=0.15], [
+	AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <raft.h>]],
+		[[_Static_assert(RAFT_VERSION_NUMBER == 2201, "");]])], [],
+		[AC_MSG_ERROR([this libraft is not supported: install 0.15.0 or 0.22.1])])
+	REGENT_LIBRARY([LZ4], [lz4frame.h], [lz4], [LZ4F_compressFrame], [])
+	RAFT_LIBS="$RAFT_LIBS $LZ4_LIBS"], [[#include <raft.h>]])
 ])
+AM_CONDITIONAL([LIBRAFT_0_15], [test "$regent_libraft" = 0.15])
 
 dnl The public header version.h must match the package version.
 AS_IF([grep -q "REGENT_VERSION \"$PACKAGE_VERSION\"" "$srcdir/include/regent/version.h"],

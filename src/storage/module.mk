@@ -46,9 +46,11 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/io_shim.c \
 	src/storage/raft/io_shim.h \
 	src/storage/raft/io_shim_heap.c \
+	src/storage/raft/io_shim_internal.h \
 	src/storage/raft/io_shim_log.c \
 	src/storage/raft/io_shim_rules.c \
 	src/storage/raft/io_shim_rules.def \
+	src/storage/raft/libraft.h \
 	src/storage/raft/log_verify.c \
 	src/storage/raft/log_verify.h \
 	src/storage/raft/member_file.c \
@@ -101,4 +103,21 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/state.c \
 	src/storage/state/state.h \
 	src/storage/state/watch.c
+
+if LIBRAFT_0_15
+src_storage_libstorage_la_SOURCES += \
+	src/storage/raft/v0_15/compat.h \
+	src/storage/raft/v0_15/config_rollback.c \
+	src/storage/raft/v0_15/config_rollback.h \
+	src/storage/raft/v0_15/io_shim.c \
+	src/storage/raft/v0_15/libraft.c \
+	src/storage/raft/v0_15/rules.def
+else
+src_storage_libstorage_la_SOURCES += \
+	src/storage/raft/v0_22/compat.h \
+	src/storage/raft/v0_22/disk.c \
+	src/storage/raft/v0_22/io_shim.c \
+	src/storage/raft/v0_22/libraft.c \
+	src/storage/raft/v0_22/rules.def
+endif
 endif

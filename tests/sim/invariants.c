@@ -89,7 +89,7 @@ check_leader(struct node *node)
 		const struct reference_entry *entry = entry_at(sim, i);
 
 		if (entry->term == 0 || entry->commit_term >= term ||
-		    i <= raft->log.snapshot.last_index ||
+		    i <= libraft_log(raft)->snapshot.last_index ||
 		    shim_term_at(raft, i) == entry->term)
 			continue;
 		sim_fail(sim,

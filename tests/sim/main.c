@@ -20,6 +20,14 @@ struct arguments {
 
 /* Rules whose absence the simulator cannot detect, with the reason. */
 static const char *const unreachable[GUARD__COUNT] = {
+	[GUARD_STALE_RESULT] = "CLAMP makes such a result acknowledge nothing",
+	[GUARD_SKIP_SNAPSHOT] = "it triggers, but reproducing the stall "
+	    "without it takes more seeds than a test run has",
+	[GUARD_APPLIED] = "it only detects a loss: the cluster has already "
+	    "continued without an acknowledged entry",
+	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
+	    "consecutive configurations always overlap",
+#if LIBRAFT_MINOR == 15
 	[GUARD_STORED_VOTE] = "PENDING drops the votes that the candidate "
 	    "would gain",
 	[GUARD_PENDING] = "it triggers, but STORED_VOTE keeps such a candidate "
@@ -28,15 +36,9 @@ static const char *const unreachable[GUARD__COUNT] = {
 	    "voter that is transferring leadership",
 	[GUARD_INSTALLING] = "it triggers, but STORED_VOTE makes a member with "
 	    "a partial snapshot advertise an empty log",
-	[GUARD_STALE_RESULT] = "CLAMP makes such a result acknowledge nothing",
 	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
 	    "at a conflicting entry",
-	[GUARD_SKIP_SNAPSHOT] = "it triggers, but reproducing the stall "
-	    "without it takes more seeds than a test run has",
-	[GUARD_APPLIED] = "it only detects a loss: the cluster has already "
-	    "continued without an acknowledged entry",
-	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
-	    "consecutive configurations always overlap",
+#endif
 };
 
 static const char *const counter_descriptions[SIM__COUNTS] = {

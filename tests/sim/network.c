@@ -34,7 +34,7 @@ message_new(struct node *from, const struct raft_message *raft)
 	message->from = from;
 	message->epoch = from->epoch;
 	message->raft = *raft;
-	if (raft->type == RAFT_IO_APPEND_ENTRIES) {
+	if (raft->type == RAFT_APPEND_ENTRIES) {
 		message->n = append->n_entries;
 		message->entries = mem_calloc(message->n,
 		    sizeof(message->entries[0]));
@@ -46,7 +46,7 @@ message_new(struct node *from, const struct raft_message *raft)
 				blob_new(entry->buf.base, entry->buf.len) };
 		}
 		append->entries = NULL;
-	} else if (raft->type == RAFT_IO_INSTALL_SNAPSHOT) {
+	} else if (raft->type == RAFT_INSTALL_SNAPSHOT) {
 		message->data = blob_new(install->data.base, install->data.len);
 		conf_from_raft(&message->conf, &install->conf);
 		install->data.base = NULL;
@@ -107,7 +107,7 @@ trace_message(const struct node *node, const struct message *message)
 	unsigned long long from = message->from->id, to = node->id;
 
 	switch (raft->type) {
-	case RAFT_IO_APPEND_ENTRIES:
+	case RAFT_APPEND_ENTRIES:
 		sim_trace(node->sim,
 		    "%llu -> %llu: AppendEntries term=%llu "
 		    "entries=%u prev_index=%llu prev_term=%llu commit=%llu",
@@ -117,7 +117,7 @@ trace_message(const struct node *node, const struct message *message)
 		    raft->append_entries.prev_log_term,
 		    raft->append_entries.leader_commit);
 		break;
-	case RAFT_IO_APPEND_ENTRIES_RESULT:
+	case RAFT_APPEND_ENTRIES_RESULT:
 		sim_trace(node->sim,
 		    "%llu -> %llu: AppendEntriesResult "
 		    "term=%llu rejected=%llu last_index=%llu",
@@ -125,7 +125,7 @@ trace_message(const struct node *node, const struct message *message)
 		    raft->append_entries_result.rejected,
 		    raft->append_entries_result.last_log_index);
 		break;
-	case RAFT_IO_REQUEST_VOTE:
+	case RAFT_REQUEST_VOTE:
 		sim_trace(node->sim, "%llu -> %llu: RequestVote term=%llu "
 		    "kind=%svote last_index=%llu last_term=%llu", from, to,
 		    raft->request_vote.term,
@@ -133,14 +133,14 @@ trace_message(const struct node *node, const struct message *message)
 		    raft->request_vote.last_log_index,
 		    raft->request_vote.last_log_term);
 		break;
-	case RAFT_IO_REQUEST_VOTE_RESULT:
+	case RAFT_REQUEST_VOTE_RESULT:
 		sim_trace(node->sim, "%llu -> %llu: RequestVoteResult term=%llu "
 		    "vote=%s", from, to,
 		    raft->request_vote_result.term,
 		    raft->request_vote_result.vote_granted ? "granted" :
 							     "refused");
 		break;
-	case RAFT_IO_INSTALL_SNAPSHOT:
+	case RAFT_INSTALL_SNAPSHOT:
 		sim_trace(node->sim,
 		    "%llu -> %llu: InstallSnapshot term=%llu "
 		    "last_index=%llu last_term=%llu",
@@ -174,12 +174,12 @@ net_on_message(struct node *node, void *data)
 	trace_message(node, message);
 	raft.server_id = message->from->id;
 	raft.server_address = message->from->address;
-	if (raft.type == RAFT_IO_APPEND_ENTRIES && message->n != 0) {
+	if (raft.type == RAFT_APPEND_ENTRIES && message->n != 0) {
 		entries_to_raft(message, &raft.append_entries);
-	} else if (raft.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+	} else if (raft.type == RAFT_APPEND_ENTRIES_RESULT) {
 		sim_peers_record_ack(node, message->from, message->epoch,
 		    &raft.append_entries_result);
-	} else if (raft.type == RAFT_IO_INSTALL_SNAPSHOT) {
+	} else if (raft.type == RAFT_INSTALL_SNAPSHOT) {
 		struct raft_install_snapshot *install = &raft.install_snapshot;
 
 		conf_to_raft(&message->conf, &install->conf);
@@ -225,7 +225,7 @@ delay_us(struct node *from, struct node *to, const struct message *message)
 		us += sim_rand_below(sim, conditions->slow_ms * SIM_US_PER_MS + 1);
 		sim_count(sim, SIM_LATE);
 	}
-	if (message->raft.type == RAFT_IO_TIMEOUT_NOW)
+	if (message->raft.type == RAFT_TIMEOUT_NOW)
 		us += sim->net.timeout_now_ms * SIM_US_PER_MS;
 	if (sim->now + us < *last) {
 		if (conditions->reorder)
@@ -258,7 +258,7 @@ peer_has_restarted(struct node *from, const struct node *to,
 	unsigned *epoch = &from->sim->net.peer_epoch[from->i][to->i],
 		 previous = *epoch;
 
-	if (message->type != RAFT_IO_APPEND_ENTRIES || !to->up)
+	if (message->type != RAFT_APPEND_ENTRIES || !to->up)
 		return false;
 	*epoch = to->epoch + 1;
 	return previous != 0 && previous != *epoch;

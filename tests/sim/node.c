@@ -159,7 +159,6 @@ static const struct raft_io io_methods = {
 	.snapshot_get = io_snapshot_get,
 	.time = io_time,
 	.random = io_random,
-	.async_work = io_async_work,
 };
 
 /* Lifecycle */
@@ -195,12 +194,6 @@ on_noop(raft_term term, raft_index index, void *data)
 {
 	UNUSED(index);
 	store_ready(data, term);
-}
-
-static void
-on_transferred(struct raft_transfer *transfer)
-{
-	UNUSED(transfer);
 }
 
 bool
@@ -387,7 +380,8 @@ start(struct node *node, void *data)
 {
 	struct shim_options options = {
 		.die = on_die, .lost = on_lost, .applied = get_applied_index,
-		.on_noop = on_noop, .rejoin = &node->rejoin, .data = node,
+		.on_noop = on_noop, .async_work = io_async_work,
+		.rejoin = &node->rejoin, .data = node,
 	};
 	struct sim *sim = node->sim;
 	struct raft *raft = &node->raft;
@@ -454,18 +448,10 @@ transfer(struct node *node)
 	struct sim *sim = node->sim;
 
 	if (!node_is_leader(node) || node->raft.transfer != NULL ||
-	    raft_transfer(&node->raft, &node->transfer, node->transfer_to,
-		on_transferred) != 0)
+	    raft_transfer(&node->raft, &node->transfer, node->transfer_to, NULL) != 0)
 		return;
 	sim_count(sim, SIM_TRANSFERS);
 	sim_trace(sim, "member %llu transfers leadership", node->id);
-}
-
-static void
-on_changed(struct raft_change *req, int status)
-{
-	UNUSED(req);
-	UNUSED(status);
 }
 
 bool
@@ -510,11 +496,11 @@ membership_change_is_safe(const struct node *node, raft_id except)
 		status.members[i] = (struct cluster_member){ .id = server->id,
 			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER :
 							     CLUSTER_LEARNER,
-			.last_index =
-			    disk_last(&node->sim->nodes[server->id - 1].disk) };
+			.last_index = MIN(shim_acknowledged(node->guard, server->id),
+			    disk_last(&node->sim->nodes[server->id - 1].disk)) };
 	}
 	return membership_config_replicated(&status, except,
-	    node->raft.configuration_index);
+	    libraft_conf_index(&node->raft));
 }
 
 /* Demotes a member to learner, or promotes the learner again. There is at most
@@ -540,7 +526,7 @@ change_membership(struct node *node)
 		sim_schedule(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
 	if (!node_is_leader(node) || !shim_can_propose(node->guard) ||
 	    is_disk_lost(sim) || !membership_change_is_safe(node, id) ||
-	    raft_assign(&node->raft, &node->change, id, role, on_changed) != 0)
+	    raft_assign(&node->raft, &node->change, id, role, NULL) != 0)
 		return;
 	sim_count(sim, SIM_CHANGES);
 	sim_trace(sim, "member %llu becomes a %s, proposed by member %llu", id,

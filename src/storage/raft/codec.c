@@ -7,6 +7,7 @@
 #include <string.h>
 
 enum { ENTRY_HEADER = 8 + 1 + 4 };
+enum { RESULT_OF_PRE_VOTE = 1, RESULT_OF_VOTE = 2 };
 
 static void
 put_u8(struct buf *buf, unsigned value)
@@ -202,15 +203,15 @@ codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 
 	put_u8(buf, message->type);
 	switch (message->type) {
-	case RAFT_IO_APPEND_ENTRIES:
+	case RAFT_APPEND_ENTRIES:
 		put_append_entries(&message->append_entries, max, buf);
 		break;
-	case RAFT_IO_APPEND_ENTRIES_RESULT:
+	case RAFT_APPEND_ENTRIES_RESULT:
 		buf_add_u64(buf, result->term);
 		buf_add_u64(buf, result->rejected);
 		buf_add_u64(buf, result->last_log_index);
 		break;
-	case RAFT_IO_REQUEST_VOTE:
+	case RAFT_REQUEST_VOTE:
 		buf_add_u64(buf, vote->term);
 		buf_add_u64(buf, vote->candidate_id);
 		buf_add_u64(buf, vote->last_log_index);
@@ -218,15 +219,16 @@ codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 		put_u8(buf, vote->disrupt_leader);
 		put_u8(buf, vote->pre_vote);
 		break;
-	case RAFT_IO_REQUEST_VOTE_RESULT:
+	case RAFT_REQUEST_VOTE_RESULT:
 		buf_add_u64(buf, voted->term);
 		put_u8(buf, voted->vote_granted);
-		put_u8(buf, (unsigned)voted->pre_vote);
+		put_u8(buf, libraft_is_pre_vote(voted) ? RESULT_OF_PRE_VOTE :
+		    RESULT_OF_VOTE);
 		break;
-	case RAFT_IO_INSTALL_SNAPSHOT:
+	case RAFT_INSTALL_SNAPSHOT:
 		put_install_snapshot(&message->install_snapshot, buf);
 		break;
-	case RAFT_IO_TIMEOUT_NOW:
+	case RAFT_TIMEOUT_NOW:
 		buf_add_u64(buf, now->term);
 		buf_add_u64(buf, now->last_log_index);
 		buf_add_u64(buf, now->last_log_term);
@@ -248,12 +250,12 @@ get_fixed_length(struct cursor *cursor, struct raft_message *message)
 	unsigned pre_vote;
 
 	switch (message->type) {
-	case RAFT_IO_APPEND_ENTRIES_RESULT:
+	case RAFT_APPEND_ENTRIES_RESULT:
 		result->term = get_u64(cursor);
 		result->rejected = get_u64(cursor);
 		result->last_log_index = get_u64(cursor);
 		break;
-	case RAFT_IO_REQUEST_VOTE:
+	case RAFT_REQUEST_VOTE:
 		vote->term = get_u64(cursor);
 		vote->candidate_id = get_u64(cursor);
 		vote->last_log_index = get_u64(cursor);
@@ -261,15 +263,15 @@ get_fixed_length(struct cursor *cursor, struct raft_message *message)
 		vote->disrupt_leader = get_u8(cursor) != 0;
 		vote->pre_vote = get_u8(cursor) != 0;
 		break;
-	case RAFT_IO_REQUEST_VOTE_RESULT:
+	case RAFT_REQUEST_VOTE_RESULT:
 		voted->term = get_u64(cursor);
 		voted->vote_granted = get_u8(cursor) != 0;
 		pre_vote = get_u8(cursor);
-		voted->pre_vote = (raft_tribool)pre_vote;
-		if (pre_vote > raft_tribool_false)
+		libraft_set_pre_vote(voted, pre_vote == RESULT_OF_PRE_VOTE);
+		if (pre_vote != RESULT_OF_PRE_VOTE && pre_vote != RESULT_OF_VOTE)
 			cursor->bad = true;
 		break;
-	case RAFT_IO_TIMEOUT_NOW:
+	case RAFT_TIMEOUT_NOW:
 		now->term = get_u64(cursor);
 		now->last_log_index = get_u64(cursor);
 		now->last_log_term = get_u64(cursor);
@@ -288,9 +290,9 @@ codec_read(const unsigned char *bytes, size_t len, struct buf *data,
 
 	memset(&message, 0, sizeof(message));
 	message.type = get_u8(&cursor);
-	if (message.type == RAFT_IO_APPEND_ENTRIES)
+	if (message.type == RAFT_APPEND_ENTRIES)
 		get_append_entries(&cursor, &message.append_entries);
-	else if (message.type == RAFT_IO_INSTALL_SNAPSHOT)
+	else if (message.type == RAFT_INSTALL_SNAPSHOT)
 		get_install_snapshot(&cursor, data, &message.install_snapshot);
 	else
 		get_fixed_length(&cursor, &message);
@@ -300,7 +302,7 @@ codec_read(const unsigned char *bytes, size_t len, struct buf *data,
 		    "a raft message of type %u and %zu bytes is malformed",
 		    message.type, len);
 	}
-	if (message.type == RAFT_IO_INSTALL_SNAPSHOT) {
+	if (message.type == RAFT_INSTALL_SNAPSHOT) {
 		/* The buffer can be handed over because libraft uses our allocator
 		 * (shim_heap_install()). */
 		message.install_snapshot.data.base = buf_take(data);
@@ -336,19 +338,19 @@ get_bounds(const struct raft_message *message)
 	const struct raft_timeout_now *now = &message->timeout_now;
 
 	switch (message->type) {
-	case RAFT_IO_APPEND_ENTRIES:
+	case RAFT_APPEND_ENTRIES:
 		return append_entries_bounds(&message->append_entries);
-	case RAFT_IO_APPEND_ENTRIES_RESULT:
+	case RAFT_APPEND_ENTRIES_RESULT:
 		return (struct message_bounds){ result->term, 0,
 			MAX(result->rejected, result->last_log_index) };
-	case RAFT_IO_REQUEST_VOTE:
+	case RAFT_REQUEST_VOTE:
 		return (struct message_bounds){ vote->term, vote->last_log_term,
 			vote->last_log_index };
-	case RAFT_IO_REQUEST_VOTE_RESULT:
+	case RAFT_REQUEST_VOTE_RESULT:
 		return (struct message_bounds){
 			message->request_vote_result.term, 0, 0
 		};
-	case RAFT_IO_INSTALL_SNAPSHOT:
+	case RAFT_INSTALL_SNAPSHOT:
 		return (struct message_bounds){ install->term, install->last_term,
 			MAX(install->last_index, install->conf_index) };
 	default:
@@ -373,11 +375,11 @@ codec_free(struct raft_message *message)
 {
 	struct raft_append_entries *append = &message->append_entries;
 
-	if (message->type == RAFT_IO_APPEND_ENTRIES) {
+	if (message->type == RAFT_APPEND_ENTRIES) {
 		if (append->entries != NULL)
 			raft_free(append->entries[0].batch);
 		raft_free(append->entries);
-	} else if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+	} else if (message->type == RAFT_INSTALL_SNAPSHOT) {
 		raft_configuration_close(&message->install_snapshot.conf);
 		raft_free(message->install_snapshot.data.base);
 	}

@@ -1,9 +1,8 @@
 /* Serialization of Raft RPC messages, with validation of untrusted input. */
 #pragma once
 
-#include <raft.h>
-
 #include "base/base.h"
+#include "storage/raft/libraft.h"
 
 enum {
 	CODEC_ENTRIES_MAX = 65536, /* in one message */

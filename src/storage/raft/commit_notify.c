@@ -29,7 +29,7 @@ commit_notify_on_send(struct commit_notifier *notifier, const struct raft *raft,
 {
 	struct follower_progress *follower;
 
-	if (message->type != RAFT_IO_APPEND_ENTRIES)
+	if (message->type != RAFT_APPEND_ENTRIES)
 		return;
 	follower = get_follower(notifier, raft, message->server_id);
 	if (follower != NULL)
@@ -45,7 +45,7 @@ commit_notify_on_receive(struct commit_notifier *notifier, const struct raft *ra
 	    &message->append_entries_result;
 	struct follower_progress *follower;
 
-	if (message->type != RAFT_IO_APPEND_ENTRIES_RESULT ||
+	if (message->type != RAFT_APPEND_ENTRIES_RESULT ||
 	    result->rejected != 0 || result->term != raft->current_term)
 		return;
 	follower = get_follower(notifier, raft, message->server_id);
@@ -65,7 +65,7 @@ send_commit_index(const struct raft *raft, const struct raft_server *server,
     struct raft_io *io)
 {
 	const struct raft_message message = {
-		.type = RAFT_IO_APPEND_ENTRIES,
+		.type = RAFT_APPEND_ENTRIES,
 		.server_id = server->id,
 		.server_address = server->address,
 		.append_entries = {

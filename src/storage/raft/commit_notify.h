@@ -5,8 +5,7 @@
  * left alone. */
 #pragma once
 
-#include <raft.h>
-
+#include "storage/raft/libraft.h"
 #include "storage/raft/node.h"
 
 /* Per-follower progress. Initialize it with zeros. */

@@ -95,13 +95,12 @@ conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot)
 	raft_free(bytes.base);
 }
 
-/* Returns the index of the latest configuration entry before `end`, or 0. */
-static raft_index
-newest_below(const struct raft *raft, raft_index end)
+raft_index
+conf_newest_below(const struct raft *raft, raft_index end)
 {
 	raft_index i = end;
 
-	while (--i > raft->log.offset) {
+	while (--i > libraft_log(raft)->offset) {
 		const struct raft_entry *entry = shim_entry_at(raft, i);
 
 		if (entry != NULL && entry->type == RAFT_CHANGE)
@@ -110,73 +109,22 @@ newest_below(const struct raft *raft, raft_index end)
 	return 0;
 }
 
-/* Sets libraft's configuration indexes for the configuration at index `at`, or
- * in the snapshot if 0. */
-static void
-set_config_index(const struct conf *conf, struct raft *raft, raft_index at)
-{
-	raft->configuration_uncommitted_index = 0;
-	if (at > raft->last_applied) {
-		raft->configuration_uncommitted_index = at;
-		at = newest_below(raft, raft->last_applied + 1);
-	}
-	raft->configuration_index = at != 0 ? at : conf->index;
-}
-
-void
-conf_start(const struct conf *conf, struct raft *raft)
-{
-	raft_index at = newest_below(raft, raft_last_index(raft) + 1);
-
-	if (at > conf->index)
-		set_config_index(conf, raft, at);
-}
-
 raft_index
-conf_truncation_index(const struct raft *raft,
-    const struct raft_append_entries *append)
-{
-	raft_index newest = raft->configuration_uncommitted_index;
-
-	if (newest == 0 || append->term < raft->current_term ||
-	    shim_is_installing(raft) || (append->prev_log_index != 0 &&
-	    shim_term_at(raft, append->prev_log_index) !=
-	    append->prev_log_term))
-		return 0;
-	for (unsigned i = 0; i < append->n_entries; i++) {
-		raft_index index = append->prev_log_index + 1 + i;
-		raft_term term = shim_term_at(raft, index);
-
-		if (term == 0 || index > newest)
-			return 0;
-		if (term != append->entries[i].term)
-			return index <= raft->commit_index ? 0 : index;
-	}
-	return 0;
-}
-
-void
-conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at)
+conf_load(const struct conf *conf, const struct raft *raft, raft_index end,
+    struct raft_configuration *configuration)
 {
 	struct str bytes = buf_str(&conf->snapshot);
-	raft_index at = newest_below(raft, truncate_at);
-	struct raft_configuration previous;
-	const struct raft_entry *entry;
+	raft_index at = conf_newest_below(raft, end);
+	struct raft_configuration loaded;
 
-	if (at != 0) {
-		entry = shim_entry_at(raft, at);
+	if (at > conf->index) {
+		const struct raft_entry *entry = shim_entry_at(raft, at);
+
 		bytes = str_from(entry->buf.base, entry->buf.len);
 	}
-	if (!conf_decode(bytes.p, bytes.len, &previous))
-		return; /* libraft will abort */
-	raft_configuration_close(&raft->configuration);
-	raft->configuration = previous;
-	set_config_index(conf, raft, at);
-}
-
-bool
-conf_is_stuck(const struct raft *raft)
-{
-	return raft->configuration_uncommitted_index != 0 &&
-	    raft->configuration_uncommitted_index <= raft->last_applied;
+	if (!conf_decode(bytes.p, bytes.len, &loaded))
+		return 0;
+	raft_configuration_close(configuration);
+	*configuration = loaded;
+	return MAX(at, conf->index);
 }

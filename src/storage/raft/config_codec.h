@@ -1,13 +1,5 @@
-/* Decoding of Raft configuration entries, and rollback of the membership when
- * the log is truncated.
- *
- * libraft 0.15.0 treats the last configuration that it loads as committed, so
- * it stays in effect even if it is truncated later. If the previous
- * configuration exists only in a snapshot, libraft fails to find it and aborts.
- * The I/O shim therefore installs the right configuration before a truncation.
- *
- * libraft also leaves a configuration uncommitted when an installed snapshot
- * covers it, and a leader would then wait for it forever. */
+/* Decoding of Raft configuration entries, and lookup of the configuration that
+ * is in effect at a log index. */
 #pragma once
 
 #include <raft.h>
@@ -24,17 +16,12 @@ struct conf {
 void conf_fini(struct conf *conf);
 /* Saves the configuration of a snapshot that is loaded or written. Accepts NULL. */
 void conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot);
-/* Marks an unapplied configuration as uncommitted after libraft has loaded its log. */
-void conf_start(const struct conf *conf, struct raft *raft);
-/* Returns the index at which `append` will truncate the log if that removes an
- * uncommitted configuration, or 0. */
-raft_index conf_truncation_index(const struct raft *raft,
-    const struct raft_append_entries *append);
-/* Reinstates the latest configuration before `truncate_at`. */
-void conf_rollback(const struct conf *conf, struct raft *raft,
-    raft_index truncate_at);
-/* Returns true if libraft considers an already applied configuration uncommitted. */
-bool conf_is_stuck(const struct raft *raft);
+/* Returns the index of the latest configuration entry before `end`, or 0. */
+raft_index conf_newest_below(const struct raft *raft, raft_index end);
+/* Replaces `configuration` with the latest one before `end`, from the log or
+ * the snapshot, and returns its index. Returns 0 if there is none. */
+raft_index conf_load(const struct conf *conf, const struct raft *raft,
+    raft_index end, struct raft_configuration *configuration);
 /* Decodes a configuration entry, which the caller closes. Returns false if it
  * is malformed. */
 bool conf_decode(const void *bytes, size_t len, struct raft_configuration *ret);

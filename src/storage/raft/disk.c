@@ -152,6 +152,46 @@ truncate_log(struct raft_io *io, raft_index index)
 	return status != 0 ? status : disk->truncate(io, index);
 }
 
+/* Jobs in libuv's pool */
+
+struct async_job {
+	uv_work_t work;
+	struct raft_io_async_work *req;
+	raft_io_async_work_cb cb;
+	int status;
+};
+
+static void
+job_run(uv_work_t *work)
+{
+	struct async_job *job = CONTAINER_OF(work, struct async_job, work);
+
+	job->status = job->req->work(job->req);
+}
+
+static void
+job_done(uv_work_t *work, int status)
+{
+	struct async_job *job = CONTAINER_OF(work, struct async_job, work);
+
+	job->cb(job->req, status != 0 ? RAFT_CANCELED : job->status);
+	mem_free(job);
+}
+
+int
+disk_async_work(struct raft_io *io, struct raft_io_async_work *req,
+    raft_io_async_work_cb cb)
+{
+	struct disk *disk = CONTAINER_OF(io, struct disk, io);
+	struct async_job *job = mem_alloc(sizeof(*job));
+
+	*job = (struct async_job){ .req = req, .cb = cb };
+	if (uv_queue_work(disk->loop, &job->work, job_run, job_done) == 0)
+		return 0;
+	mem_free(job);
+	return RAFT_IOERR;
+}
+
 enum err
 disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
     const struct vote *vote, struct diag *diag)
@@ -163,10 +203,11 @@ disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
 	disk->transport.listen = transport_listen;
 	disk->transport.connect = transport_connect;
 	disk->transport.close = transport_close;
-	status = raft_uv_init(&disk->io, loop, dir, &disk->transport);
+	status = disk_version_init(disk, loop, dir);
 	if (status != 0)
 		return err_set(diag, ERR_IO, "%s: %s: %s", dir,
 		    raft_strerror(status), disk->io.errmsg);
+	disk->loop = loop;
 	disk->dir = dir;
 	disk->vote = *vote;
 	disk->set_term = disk->io.set_term;
@@ -177,16 +218,8 @@ disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
 	disk->append = disk->io.append;
 	disk->io.truncate = truncate_log;
 	disk->io.append = append;
-	/* raft_uv reports version 1, but implements async_work, which
-	 * asynchronous snapshots need. */
-	disk->io.version = 2;
 	/* Auto-recovery would discard unreadable entries and then vote without them. */
 	raft_uv_set_auto_recovery(&disk->io, false);
-	status = raft_uv_set_snapshot_compression(&disk->io, true);
-	if (status != 0)
-		return err_set(diag, ERR_UNSUPPORTED,
-		    "libraft lacks snapshot compression, which snapshot "
-		    "checksums require");
 	return OK;
 }
 

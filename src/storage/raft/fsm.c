@@ -42,7 +42,7 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 static unsigned
 trailing_entries(const struct fsm *fsm)
 {
-	const struct raft_log *log = &fsm->raft->log;
+	const struct raft_log *log = libraft_log(fsm->raft);
 	size_t bytes = 0, at = log->back;
 	unsigned n = 0;
 

@@ -1,9 +1,9 @@
 /* I/O shim around libraft's struct raft_io that enforces Raft's safety
  * properties.
  *
- * libraft 0.15.0 is correct as long as it never meets certain situations. Each
- * rule in io_shim_rules.def prevents one by dropping an incoming message,
- * correcting an outgoing one or ending the process. Invariants:
+ * libraft is correct as long as it never meets certain situations. Each rule in
+ * io_shim_rules.def prevents one by dropping an incoming message, correcting an
+ * outgoing one or ending the process. Invariants:
  *
  * 1. The core never sees a storage error. It would continue with a log that
  *    differs from the disk and reuse an index.
@@ -22,30 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "storage/raft/config_codec.h"
-
-struct raft_shim {
-	struct raft_io io; /* given to the core; io.data is the core */
-	struct raft_io *backend; /* backend->data is the shim */
-	struct shim_options options;
-	raft_io_tick_cb tick;
-	raft_io_recv_cb recv;
-	raft_io_close_cb close;
-	raft_term noop_term; /* term of the last no-op appended */
-	raft_index noop_index; /* its index */
-	bool noop_applied; /* the core has applied it */
-	raft_term match_term; /* term and leader that `match` refers to */
-	raft_id match_leader;
-	raft_index match; /* our log matches the leader's up to here */
-	unsigned pending; /* appends that are not yet durable */
-	struct raft_message timeout_now; /* TimeoutNow, deferred until `pending` is 0 */
-	bool timeout_now_deferred; /* a TimeoutNow is deferred */
-	unsigned n_proposals; /* own entries not yet applied */
-	struct conf conf;
-	struct shim_unsent *unsent;
-	bool dead;
-	uint64_t hits[GUARD__COUNT];
-};
+#include "storage/raft/io_shim_internal.h"
 
 /* Wrappers that intercept the completion of the core's requests. They are
  * allocated on libraft's heap. */
@@ -84,16 +61,12 @@ struct shim_request {
 		struct raft_apply apply;
 		struct raft_barrier barrier;
 	};
-	struct raft_shim *shim;
+	struct shim_request *next;
+	raft_term term;
+	raft_index index;
 	shim_proposed_fn *cb;
 	void *data;
 };
-
-static struct raft *
-get_core(const struct raft_shim *shim)
-{
-	return shim->io.data;
-}
 
 static bool
 is_enabled(const struct raft_shim *shim, enum shim_rule rule)
@@ -101,9 +74,8 @@ is_enabled(const struct raft_shim *shim, enum shim_rule rule)
 	return !shim->options.off[rule];
 }
 
-/* Counts an intervention of `rule`. Returns false if the rule is disabled. */
-static bool
-rule_fires(struct raft_shim *shim, enum shim_rule rule)
+bool
+shim_rule_fires(struct raft_shim *shim, enum shim_rule rule)
 {
 	if (!is_enabled(shim, rule))
 		return false;
@@ -118,9 +90,8 @@ die(struct raft_shim *shim, const char *reason)
 	shim->options.die(reason, shim->options.data);
 }
 
-/* Stops because this member's state has diverged. */
-static void
-diverged(struct raft_shim *shim, const char *reason)
+void
+shim_diverged(struct raft_shim *shim, const char *reason)
 {
 	shim->dead = true;
 	(shim->options.lost != NULL ? shim->options.lost :
@@ -134,9 +105,9 @@ was_applied(struct raft_shim *shim, raft_index index)
 {
 	if (shim->options.applied == NULL ||
 	    index > shim->options.applied(shim->options.data) ||
-	    !rule_fires(shim, GUARD_APPLIED))
+	    !shim_rule_fires(shim, GUARD_APPLIED))
 		return false;
-	diverged(shim, "this member applied entries that the others never "
+	shim_diverged(shim, "this member applied entries that the others never "
 		    "committed");
 	return true;
 }
@@ -148,7 +119,7 @@ storage_failed(struct raft_shim *shim, int status, const char *action)
 	char reason[RAFT_ERRMSG_BUF_SIZE + 128];
 
 	if (status == 0 || status == RAFT_CANCELED ||
-	    !rule_fires(shim, GUARD_STORAGE))
+	    !shim_rule_fires(shim, GUARD_STORAGE))
 		return false;
 	snprintf(reason, sizeof(reason), "%s failed: %s%s%s", action,
 	    raft_strerror(status), shim->backend->errmsg[0] == 0 ? "" : ": ",
@@ -167,24 +138,71 @@ forward_status(struct raft_shim *shim, int status)
 	return status;
 }
 
-/* No-op of a new leader */
+/* Requests */
 
-static void
-noop_done(struct raft_barrier *barrier, int status)
+/* Submits an entry, or a barrier if `bytes` is NULL. */
+static enum err
+request_start(struct raft_shim *shim, void *bytes, size_t len,
+    shim_proposed_fn *cb, void *data)
 {
-	struct shim_request *request = CONTAINER_OF(barrier,
-	    struct shim_request, barrier);
-	struct raft_shim *shim = request->shim;
-	struct raft *raft = get_core(shim);
+	struct shim_request *request = raft_calloc(1, sizeof(*request));
+	struct shim_request **last = &shim->requests;
+	struct raft *raft = shim_core(shim);
+	struct raft_buffer buffer = { bytes, len };
+	int status;
 
-	if (status == 0 && raft->state == RAFT_LEADER &&
-	    shim->noop_term == raft->current_term) {
-		shim->noop_applied = true;
-		if (shim->options.on_noop != NULL)
-			shim->options.on_noop(shim->noop_term,
-			    shim->noop_index, shim->options.data);
+	request->term = raft->current_term;
+	request->index = raft_last_index(raft) + 1;
+	request->cb = cb;
+	request->data = data;
+	status = bytes == NULL ? raft_barrier(raft, &request->barrier, NULL) :
+	    raft_apply(raft, &request->apply, &buffer, 1, NULL);
+	if (status == 0) {
+		while (*last != NULL)
+			last = &(*last)->next;
+		*last = request;
+		return OK;
 	}
 	raft_free(request);
+	/* Only a leader that is transferring leadership refuses before taking
+	 * the bytes. Any other failure is a fatal storage error. */
+	if (status == RAFT_NOTLEADER) {
+		raft_free(bytes);
+		return ERR_NOTLEADER;
+	}
+	return ERR_IO;
+}
+
+/* Completes the requests that the core has applied or given up. The shim polls,
+ * because libraft 0.22 runs callbacks only if raft_uv is its direct backend. */
+static void
+end_requests(struct raft_shim *shim)
+{
+	const struct raft *raft = shim_core(shim);
+
+	while (shim->requests != NULL) {
+		struct shim_request *request = shim->requests;
+		bool leads = !shim->dead && raft->state == RAFT_LEADER &&
+		    raft->current_term == request->term;
+
+		if (leads && raft->last_applied < request->index)
+			return;
+		shim->requests = request->next;
+		if (!shim->dead)
+			request->cb(leads ? OK : ERR_TIMEOUT, request->index,
+			    request->data);
+		raft_free(request);
+	}
+}
+
+static void
+noop_done(enum err e, raft_index index, void *data)
+{
+	struct raft_shim *shim = data;
+
+	shim->noop_applied = e == OK;
+	if (e == OK && shim->options.on_noop != NULL)
+		shim->options.on_noop(shim->noop_term, index, shim->options.data);
 }
 
 static void
@@ -200,37 +218,29 @@ end_unsent(struct raft_shim *shim)
 	}
 }
 
-/* Appends the no-op if the core has become leader of a new term. Called
- * whenever the core returns. */
+/* Reports completions, and appends the no-op if the core has become leader of a
+ * new term. Called whenever the core returns. */
 static void
-ensure_noop(struct raft_shim *shim)
+after_core(struct raft_shim *shim)
 {
-	struct raft *raft = get_core(shim);
-	struct shim_request *request;
+	struct raft *raft = shim_core(shim);
 
 	end_unsent(shim);
-	if (shim->dead || raft->state != RAFT_LEADER ||
-	    shim->noop_term == raft->current_term)
+	if (shim->dead)
 		return;
-	if (!rule_fires(shim, GUARD_NOOP)) {
-		shim->noop_term = raft->current_term;
-		shim->noop_index = 0;
-		shim->noop_applied = true;
-		if (shim->options.on_noop != NULL)
-			shim->options.on_noop(shim->noop_term,
-			    raft_last_index(raft), shim->options.data);
+	end_requests(shim);
+	if (raft->state != RAFT_LEADER || shim->noop_term == raft->current_term)
 		return;
-	}
-	request = raft_calloc(1, sizeof(*request));
-	request->shim = shim;
-	/* Set these first, because a single voter may apply the entry synchronously. */
 	shim->noop_term = raft->current_term;
-	shim->noop_index = raft_last_index(raft) + 1;
+	shim->noop_index = 0;
 	shim->noop_applied = false;
-	if (raft_barrier(raft, &request->barrier, noop_done) != 0) {
-		shim->noop_term = 0;
-		raft_free(request);
+	if (!shim_rule_fires(shim, GUARD_NOOP)) {
+		noop_done(OK, raft_last_index(raft), shim);
+		return;
 	}
+	shim->noop_index = raft_last_index(raft) + 1;
+	if (request_start(shim, NULL, 0, noop_done, shim) != OK)
+		shim->noop_term = 0;
 }
 
 /* Incoming messages */
@@ -241,10 +251,10 @@ message_drop(struct raft_message *message)
 	struct raft_append_entries *append = &message->append_entries;
 	void *batch = NULL;
 
-	if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+	if (message->type == RAFT_INSTALL_SNAPSHOT) {
 		raft_configuration_close(&message->install_snapshot.conf);
 		raft_free(message->install_snapshot.data.base);
-	} else if (message->type == RAFT_IO_APPEND_ENTRIES) {
+	} else if (message->type == RAFT_APPEND_ENTRIES) {
 		for (unsigned i = 0; i < append->n_entries; i++) {
 			if (append->entries[i].batch != batch)
 				raft_free(append->entries[i].batch);
@@ -294,17 +304,17 @@ entries_drop(struct raft_append_entries *append, unsigned n)
 static bool
 skip_snapshot(struct raft_shim *shim, struct raft_append_entries *append)
 {
-	const struct raft *raft = get_core(shim);
-	raft_index last = raft->log.snapshot.last_index;
-	raft_term term = raft->log.snapshot.last_term;
+	const struct raft *raft = shim_core(shim);
+	raft_index last = libraft_log(raft)->snapshot.last_index;
+	raft_term term = libraft_log(raft)->snapshot.last_term;
 	raft_index n = last - append->prev_log_index;
 
-	if (append->prev_log_index >= last ||
+	if (append->term < raft->current_term || append->prev_log_index >= last ||
 	    shim_term_at(raft, append->prev_log_index) != 0 ||
-	    shim_is_installing(raft) || !rule_fires(shim, GUARD_SKIP_SNAPSHOT))
+	    libraft_is_installing(raft) || !shim_rule_fires(shim, GUARD_SKIP_SNAPSHOT))
 		return false;
 	if (n <= append->n_entries && append->entries[n - 1].term != term) {
-		diverged(shim, "the leader's log differs from this member's "
+		shim_diverged(shim, "the leader's log differs from this member's "
 			    "snapshot");
 		return true;
 	}
@@ -314,31 +324,25 @@ skip_snapshot(struct raft_shim *shim, struct raft_append_entries *append)
 	return false;
 }
 
-/* Inspects AppendEntries. Returns true if it must be dropped. */
-static bool
-filter_append_entries(struct raft_shim *shim, struct raft_message *message)
+/* Records how far an AppendEntries proves that the logs match. */
+static void
+record_append_entries(struct raft_shim *shim, const struct raft_message *message)
 {
-	struct raft_append_entries *append = &message->append_entries;
-	const struct raft *raft = get_core(shim);
-	raft_index proven = 0, truncate_at;
+	const struct raft_append_entries *append = &message->append_entries;
+	const struct raft *raft = shim_core(shim);
+	raft_index proven = 0;
 
 	if (append->term < raft->current_term)
-		return false;
-	if (skip_snapshot(shim, append))
-		return true;
-	truncate_at = conf_truncation_index(raft, append);
-	if (truncate_at != 0 && rule_fires(shim, GUARD_CUT_CONF))
-		conf_rollback(&shim->conf, get_core(shim), truncate_at);
+		return;
 	if (append->prev_log_index == 0 ||
 	    shim_term_at(raft, append->prev_log_index) ==
 	    append->prev_log_term) {
 		proven = append->prev_log_index;
 		/* The core ignores entries during an install. */
-		if (!shim_is_installing(raft))
+		if (!libraft_is_installing(raft))
 			proven += append->n_entries;
 	}
 	record_match(shim, append->term, message->server_id, proven);
-	return false;
 }
 
 /* Inspects InstallSnapshot. Returns true if it must be dropped. */
@@ -347,23 +351,16 @@ filter_install_snapshot(struct raft_shim *shim, const struct raft_message *messa
 {
 	const struct raft_install_snapshot *install =
 	    &message->install_snapshot;
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 	raft_term local;
 
 	if (install->term < raft->current_term)
 		return false;
-	if ((raft->snapshot.put.data != NULL ||
-		raft->snapshot.pending.term != 0) &&
-	    rule_fires(shim, GUARD_INSTALLING))
+	if (libraft_is_writing_snapshot(raft) &&
+	    shim_rule_fires(shim, GUARD_INSTALLING))
 		return true; /* the leader will send it again */
 	local = shim_term_at(raft, install->last_index);
-	if (local > install->last_term && rule_fires(shim, GUARD_SNAPSHOT_TERM)) {
-		diverged(shim, "the leader's snapshot conflicts with a newer "
-			    "entry of this member's log, which was never "
-			    "committed");
-		return true;
-	}
-	if (install->last_index > raft->log.snapshot.last_index &&
+	if (install->last_index > libraft_log(raft)->snapshot.last_index &&
 	    local != install->last_term &&
 	    was_applied(shim, install->last_index))
 		return true;
@@ -372,27 +369,12 @@ filter_install_snapshot(struct raft_shim *shim, const struct raft_message *messa
 	return false;
 }
 
-static bool
-filter_request_vote(struct raft_shim *shim, const struct raft_message *message)
-{
-	const struct raft_request_vote *vote = &message->request_vote;
-	const struct raft *raft = get_core(shim);
-
-	if (shim_is_installing(raft) && rule_fires(shim, GUARD_INSTALLING))
-		return true;
-	/* The core would vote a second time in one term for the target of a
-	 * leadership transfer. */
-	return !vote->pre_vote && vote->term == raft->current_term &&
-	    raft->voted_for != 0 && raft->voted_for != vote->candidate_id &&
-	    raft->transfer != NULL && rule_fires(shim, GUARD_SECOND_VOTE);
-}
-
 /* Defers TimeoutNow until pending appends are durable. The leader sends it only
  * once, so it cannot be dropped. */
 static bool
 defer_timeout_now(struct raft_shim *shim, const struct raft_message *message)
 {
-	if (shim->pending == 0 || !rule_fires(shim, GUARD_PENDING))
+	if (shim->pending == 0 || !shim_rule_fires(shim, GUARD_PENDING))
 		return false;
 	shim->timeout_now = *message;
 	shim->timeout_now.server_address = "";
@@ -405,33 +387,40 @@ defer_timeout_now(struct raft_shim *shim, const struct raft_message *message)
 static bool
 filter_message(struct raft_shim *shim, struct raft_message *message)
 {
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 
 	if (shim->options.rejoin != NULL &&
 	    rejoin_blocks_message(shim->options.rejoin, message) &&
-	    rule_fires(shim, GUARD_REJOIN))
+	    shim_rule_fires(shim, GUARD_REJOIN))
+		return true;
+	if (message->type == RAFT_APPEND_ENTRIES &&
+	    skip_snapshot(shim, &message->append_entries))
+		return true;
+	if (shim_version_filter(shim, message))
 		return true;
 	switch (message->type) {
-	case RAFT_IO_APPEND_ENTRIES:
-		return filter_append_entries(shim, message);
-	case RAFT_IO_INSTALL_SNAPSHOT:
+	case RAFT_APPEND_ENTRIES:
+		record_append_entries(shim, message);
+		return false;
+	case RAFT_INSTALL_SNAPSHOT:
 		return filter_install_snapshot(shim, message);
-	case RAFT_IO_APPEND_ENTRIES_RESULT:
+	case RAFT_APPEND_ENTRIES_RESULT:
 		return raft->state == RAFT_LEADER &&
 		    message->append_entries_result.rejected == 0 &&
 		    message->append_entries_result.term <= raft->current_term &&
 		    (shim->noop_term != raft->current_term ||
 			raft->last_stored < shim->noop_index) &&
-		    rule_fires(shim, GUARD_NOOP);
-	case RAFT_IO_REQUEST_VOTE:
-		return filter_request_vote(shim, message);
-	case RAFT_IO_REQUEST_VOTE_RESULT:
+		    shim_rule_fires(shim, GUARD_NOOP);
+	case RAFT_REQUEST_VOTE:
+		return libraft_is_installing(raft) &&
+		    shim_rule_fires(shim, GUARD_INSTALLING);
+	case RAFT_REQUEST_VOTE_RESULT:
 		return message->request_vote_result.vote_granted &&
-		    shim->pending != 0 && rule_fires(shim, GUARD_PENDING);
-	case RAFT_IO_TIMEOUT_NOW:
+		    shim->pending != 0 && shim_rule_fires(shim, GUARD_PENDING);
+	case RAFT_TIMEOUT_NOW:
 		return defer_timeout_now(shim, message) ||
-		    (shim_is_installing(raft) &&
-			rule_fires(shim, GUARD_INSTALLING));
+		    (libraft_is_installing(raft) &&
+			shim_rule_fires(shim, GUARD_INSTALLING));
 	default:
 		return true;
 	}
@@ -447,7 +436,8 @@ on_recv(struct raft_io *backend, struct raft_message *message)
 		return;
 	}
 	shim->recv(&shim->io, message);
-	ensure_noop(shim);
+	shim_version_event(shim, SHIM_AFTER_MESSAGE);
+	after_core(shim);
 }
 
 static bool
@@ -462,16 +452,17 @@ static void
 on_tick(struct raft_io *backend)
 {
 	struct raft_shim *shim = backend->data;
-	struct raft *raft = get_core(shim);
+	struct raft *raft = shim_core(shim);
 
 	if (shim->dead)
 		return;
 	/* A member with an incomplete log must not become a candidate. */
-	if ((shim_is_installing(raft) && raft->state != RAFT_LEADER &&
+	if ((libraft_is_installing(raft) && raft->state != RAFT_LEADER &&
 		is_enabled(shim, GUARD_INSTALLING)) || is_rejoining(shim))
 		raft->election_timer_start = shim->io.time(&shim->io);
+	shim_version_event(shim, SHIM_BEFORE_TICK);
 	shim->tick(&shim->io);
-	ensure_noop(shim);
+	after_core(shim);
 }
 
 /* raft_io methods */
@@ -524,7 +515,6 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 
 	shim->tick = tick;
 	shim->recv = recv;
-	conf_start(&shim->conf, get_core(shim));
 	return forward_status(shim,
 	    shim->backend->start(shim->backend, msecs, on_tick, on_recv));
 }
@@ -570,14 +560,14 @@ static bool
 correct_result(struct raft_shim *shim, const struct raft_message *message,
     struct raft_append_entries_result *result)
 {
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 	bool current = shim->match_term == result->term &&
 	    shim->match_leader == message->server_id;
 	raft_index proven = current ? MIN(shim->match, raft->last_stored) : 0;
 
-	if (!current && rule_fires(shim, GUARD_STALE_RESULT))
+	if (!current && shim_rule_fires(shim, GUARD_STALE_RESULT))
 		return false;
-	if (result->last_log_index > proven && rule_fires(shim, GUARD_CLAMP))
+	if (result->last_log_index > proven && shim_rule_fires(shim, GUARD_CLAMP))
 		result->last_log_index = proven;
 	return true;
 }
@@ -606,27 +596,20 @@ io_send(struct raft_io *io, struct raft_io_send *req,
     const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct raft_shim *shim = io->impl;
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 	struct raft_message copy = *message;
-	struct raft_request_vote *vote = &copy.request_vote;
 
-	if (copy.type == RAFT_IO_APPEND_ENTRIES_RESULT)
+	if (copy.type == RAFT_APPEND_ENTRIES_RESULT)
 		return send_result(shim, req, &copy, cb);
 	if (shim->dead)
 		return RAFT_NOCONNECTION;
 	/* Report our own term. Otherwise two survivors, one with the newer log
 	 * and one with the newer term, could never elect a leader. */
-	if (copy.type == RAFT_IO_REQUEST_VOTE_RESULT &&
+	if (copy.type == RAFT_REQUEST_VOTE_RESULT &&
 	    !copy.request_vote_result.vote_granted &&
 	    copy.request_vote_result.term < raft->current_term &&
-	    rule_fires(shim, GUARD_OWN_TERM))
+	    shim_rule_fires(shim, GUARD_OWN_TERM))
 		copy.request_vote_result.term = raft->current_term;
-	if (copy.type == RAFT_IO_REQUEST_VOTE &&
-	    vote->last_log_index != raft->last_stored &&
-	    rule_fires(shim, GUARD_STORED_VOTE)) {
-		vote->last_log_index = raft->last_stored;
-		vote->last_log_term = shim_term_at(raft, raft->last_stored);
-	}
 	return forward_status(shim,
 	    shim->backend->send(shim->backend, req, &copy, cb));
 }
@@ -645,11 +628,12 @@ on_append(struct raft_io_append *req, int status)
 	if (shim->dead || storage_failed(shim, status, "writing the log"))
 		return;
 	cb(core_req, status);
+	shim_version_event(shim, SHIM_AFTER_APPEND);
 	if (shim->timeout_now_deferred && shim->pending == 0 && !shim->dead) {
 		shim->timeout_now_deferred = false;
 		shim->recv(&shim->io, &shim->timeout_now);
 	}
-	ensure_noop(shim);
+	after_core(shim);
 }
 
 static int
@@ -699,9 +683,8 @@ on_put(struct raft_io_snapshot_put *req, int status)
 	if (shim->dead || storage_failed(shim, status, "writing a snapshot"))
 		return;
 	cb(core_req, status);
-	if (conf_is_stuck(get_core(shim)) && rule_fires(shim, GUARD_PASSED_CONF))
-		get_core(shim)->configuration_uncommitted_index = 0;
-	ensure_noop(shim);
+	shim_version_event(shim, SHIM_AFTER_SNAPSHOT);
+	after_core(shim);
 }
 
 static int
@@ -773,16 +756,6 @@ io_random(struct raft_io *io, int min, int max)
 	return shim->backend->random(shim->backend, min, max);
 }
 
-static int
-io_async_work(struct raft_io *io, struct raft_io_async_work *req,
-    raft_io_async_work_cb cb)
-{
-	struct raft_shim *shim = io->impl;
-
-	return forward_status(shim,
-	    shim->backend->async_work(shim->backend, req, cb));
-}
-
 struct raft_shim *
 shim_new(struct raft_io *backend, const struct shim_options *options)
 {
@@ -793,7 +766,7 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 	shim->options = *options;
 	backend->data = shim;
 	shim->io = (struct raft_io){
-		.version = backend->version,
+		.version = 2,
 		.impl = shim,
 		.init = io_init,
 		.close = io_close,
@@ -810,8 +783,9 @@ shim_new(struct raft_io *backend, const struct shim_options *options)
 		.snapshot_get = io_snapshot_get,
 		.time = io_time,
 		.random = io_random,
-		.async_work = io_async_work,
 	};
+	shim->common = shim->io;
+	shim_version_init(shim);
 	return shim;
 }
 
@@ -822,6 +796,8 @@ shim_free(struct raft_shim *shim)
 		return;
 	shim->dead = true;
 	end_unsent(shim);
+	end_requests(shim);
+	shim_version_fini(shim);
 	conf_fini(&shim->conf);
 	mem_free(shim);
 }
@@ -834,43 +810,16 @@ shim_io(struct raft_shim *shim)
 
 /* Proposals */
 
-static void
-request_done(struct shim_request *request, int status, raft_index index)
-{
-	struct raft_shim *shim = request->shim;
-
-	shim->n_proposals--;
-	if (!shim->dead)
-		request->cb(status == 0 ? OK : ERR_TIMEOUT, index,
-		    request->data);
-	raft_free(request);
-}
-
-static void
-apply_done(struct raft_apply *apply, int status, void *result)
-{
-	UNUSED(result);
-	request_done(CONTAINER_OF(apply, struct shim_request, apply), status,
-	    apply->index);
-}
-
-static void
-barrier_done(struct raft_barrier *barrier, int status)
-{
-	request_done(CONTAINER_OF(barrier, struct shim_request, barrier),
-	    status, barrier->index);
-}
-
 static enum err
 check_propose(const struct raft_shim *shim)
 {
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 
 	if (shim->dead || raft->state != RAFT_LEADER)
 		return ERR_NOTLEADER;
 	if (shim->noop_term != raft->current_term || !shim->noop_applied)
 		return ERR_BUSY;
-	if ((shim->n_proposals != 0 ||
+	if ((shim->requests != NULL ||
 		raft->configuration_uncommitted_index != 0) &&
 	    is_enabled(shim, GUARD_ONE_IN_FLIGHT))
 		return ERR_BUSY;
@@ -881,36 +830,6 @@ bool
 shim_can_propose(const struct raft_shim *shim)
 {
 	return check_propose(shim) == OK;
-}
-
-/* Submits an entry, or a barrier if `bytes` is NULL. */
-static enum err
-request_start(struct raft_shim *shim, void *bytes, size_t len,
-    shim_proposed_fn *cb, void *data)
-{
-	struct shim_request *request = raft_calloc(1, sizeof(*request));
-	struct raft *raft = get_core(shim);
-	struct raft_buffer buffer = { bytes, len };
-	int status;
-
-	request->shim = shim;
-	request->cb = cb;
-	request->data = data;
-	shim->n_proposals++;
-	status = bytes == NULL ?
-	    raft_barrier(raft, &request->barrier, barrier_done) :
-	    raft_apply(raft, &request->apply, &buffer, 1, apply_done);
-	if (status == 0)
-		return OK;
-	shim->n_proposals--;
-	raft_free(request);
-	/* Only a leader that is transferring leadership refuses before taking
-	 * the bytes. Any other failure is a fatal storage error. */
-	if (status == RAFT_NOTLEADER) {
-		raft_free(bytes);
-		return ERR_NOTLEADER;
-	}
-	return ERR_IO;
 }
 
 enum err
@@ -938,22 +857,34 @@ shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb, void *data)
 	return e != OK ? e : request_start(shim, NULL, 0, cb, data);
 }
 
+raft_index
+shim_acknowledged(const struct raft_shim *shim, raft_id id)
+{
+	const struct raft *raft = shim_core(shim);
+
+	for (unsigned i = 0; raft->state == RAFT_LEADER && i < raft->configuration.n; i++)
+		if (raft->configuration.servers[i].id == id &&
+		    raft->leader_state.progress[i].match_index >= shim->noop_index)
+			return raft->leader_state.progress[i].match_index;
+	return 0;
+}
+
 bool
 shim_can_snapshot(struct raft_shim *shim)
 {
-	const struct raft *raft = get_core(shim);
+	const struct raft *raft = shim_core(shim);
 
 	return raft->configuration_uncommitted_index == 0 ||
-	    !rule_fires(shim, GUARD_SNAPSHOT_CONF);
+	    !shim_rule_fires(shim, GUARD_SNAPSHOT_CONF);
 }
 
 int
 shim_vote_for_leader(struct raft_shim *shim)
 {
-	struct raft *raft = get_core(shim);
+	struct raft *raft = shim_core(shim);
 
 	raft->voted_for = rejoin_leader(raft);
-	return io_set_vote(&shim->io, raft->voted_for);
+	return shim->io.set_vote(&shim->io, raft->voted_for);
 }
 
 void

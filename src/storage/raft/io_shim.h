@@ -1,5 +1,5 @@
 /* I/O shim between libraft's core and its storage and network, which works
- * around the safety bugs of libraft 0.15.0 without patching it.
+ * around the safety bugs of libraft without patching it.
  *
  *   core  <-- shim_io() --  shim  -- backend's raft_io -->  disk, network
  *
@@ -7,11 +7,11 @@
  * `backend->data`. All functions run on the loop thread. */
 #pragma once
 
-#include <raft.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/base.h"
+#include "storage/raft/libraft.h"
 #include "storage/raft/rejoin.h"
 
 enum shim_rule {
@@ -38,16 +38,16 @@ struct shim_options {
 	void (*lost)(const char *reason, void *data);
 	/* Returns the store's applied index. May be NULL. */
 	raft_index (*applied)(void *data);
+	libraft_async_fn *async_work; /* gets the backend; needed for snapshots */
 	struct rejoin *rejoin; /* borrowed; NULL if not rejoining */
 	/* Called when the core has applied this leader's no-op and all earlier
-	 * entries. It runs inside the core and must not call libraft. May be
-	 * NULL. */
+	 * entries. It must not call libraft. May be NULL. */
 	void (*on_noop)(raft_term term, raft_index index, void *data);
 	void *data;
 };
 
-/* Completes a proposal, inside the core: OK once applied, or ERR_TIMEOUT if
- * leadership was lost and the outcome is unknown. */
+/* Completes a proposal: OK once applied, or ERR_TIMEOUT if leadership was lost
+ * and the outcome is unknown. It must not call libraft. */
 typedef void shim_proposed_fn(enum err e, raft_index index, void *data);
 
 /* Installs a zeroing allocator in libraft. Call it before any other libraft
@@ -75,6 +75,9 @@ MUST_CHECK enum err shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb,
     void *data);
 /* Returns true if shim_propose() would accept an entry now. */
 bool shim_can_propose(const struct raft_shim *shim);
+/* Returns the last index that member `id` has acknowledged to this leader, or 0
+ * if it lacks this term's no-op and may thus still have stale entries. */
+raft_index shim_acknowledged(const struct raft_shim *shim, raft_id id);
 /* Returns false if fsm->snapshot must return RAFT_BUSY. */
 bool shim_can_snapshot(struct raft_shim *shim);
 
@@ -91,9 +94,6 @@ void shim_stop(struct raft_shim *shim);
 bool shim_is_dead(const struct raft_shim *shim);
 /* Returns the number of appends that are not yet durable. */
 unsigned shim_pending_appends(const struct raft_shim *shim);
-/* Returns true while a snapshot from the leader is being installed, during
- * which the core ignores entries. */
-bool shim_is_installing(const struct raft *raft);
 /* Returns the term at `index` in the log or snapshot, or 0 if it is unknown. */
 raft_term shim_term_at(const struct raft *raft, raft_index index);
 /* Returns the log entry at `index`, or NULL. */

@@ -4,7 +4,7 @@
 const struct raft_entry *
 shim_entry_at(const struct raft *raft, raft_index index)
 {
-	const struct raft_log *log = &raft->log;
+	const struct raft_log *log = libraft_log(raft);
 	size_t n;
 
 	if (index <= log->offset || log->size == 0)
@@ -24,16 +24,8 @@ shim_term_at(const struct raft *raft, raft_index index)
 
 	if (index == 0)
 		return 0;
-	if (index == raft->log.snapshot.last_index)
-		return raft->log.snapshot.last_term;
+	if (index == libraft_log(raft)->snapshot.last_index)
+		return libraft_log(raft)->snapshot.last_term;
 	entry = shim_entry_at(raft, index);
 	return entry == NULL ? 0 : entry->term;
-}
-
-bool
-shim_is_installing(const struct raft *raft)
-{
-	/* `pending.term` is set only while the member takes its own snapshot. */
-	return raft->snapshot.put.data != NULL &&
-	    raft->snapshot.pending.term == 0;
 }

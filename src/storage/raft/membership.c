@@ -7,7 +7,7 @@
  * 2. One change runs at a time, and never while a command is in flight, because
  *    libraft tests the quorum only at the newest entry.
  * 3. Completion is detected by polling between calls to libraft, since its
- *    callbacks run in the middle of the core. */
+ *    callbacks run in the middle of the core (0.15) or never (0.22). */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -99,11 +99,11 @@ sync_peers(struct cluster *cluster)
 	bool settled = raft->configuration_uncommitted_index == 0;
 	size_t n = 0;
 
-	if (cluster->membership.commit_notifier == raft->configuration_index &&
+	if (cluster->membership.commit_notifier == libraft_conf_index(raft) &&
 	    cluster->membership.uncommitted ==
 	    raft->configuration_uncommitted_index)
 		return;
-	cluster->membership.commit_notifier = raft->configuration_index;
+	cluster->membership.commit_notifier = libraft_conf_index(raft);
 	cluster->membership.uncommitted = raft->configuration_uncommitted_index;
 	for (unsigned i = 0; i < conf->n && n + 1 < CLUSTER_MEMBERS_MAX; i++) {
 		if (conf->servers[i].id == raft->id)
@@ -115,7 +115,7 @@ sync_peers(struct cluster *cluster)
 	}
 	if (conf->n == 0)
 		return;
-	peers_set(cluster->peers, others, n, raft->configuration_index,
+	peers_set(cluster->peers, others, n, libraft_conf_index(raft),
 	    settled);
 	if (settled && find_server(conf, raft->id) != NULL)
 		persist_members(cluster, others, n);
@@ -137,13 +137,6 @@ membership_on_removed(const char *reason, void *data)
 }
 
 /* Membership changes */
-
-static void
-on_core_done(struct raft_change *req, int status)
-{
-	UNUSED(req); /* see invariant 3 */
-	UNUSED(status);
-}
 
 /* Logs and reports a member's new suffrage. */
 static void
@@ -191,13 +184,13 @@ change_begin(struct cluster *cluster)
 	change->term = raft->current_term;
 	if (change->kind == CHANGE_ADD)
 		status = raft_add(raft, &cluster->change_req, change->peer.id,
-		    change->peer.address, on_core_done);
+		    change->peer.address, NULL);
 	else if (change->kind == CHANGE_REMOVE)
 		status = raft_remove(raft, &cluster->change_req,
-		    change->peer.id, on_core_done);
+		    change->peer.id, NULL);
 	else
 		status = raft_assign(raft, &cluster->change_req,
-		    change->peer.id, change->role, on_core_done);
+		    change->peer.id, change->role, NULL);
 	change->started = status == 0;
 	if (status != 0)
 		change_end(cluster, ERR_NOTLEADER);
@@ -226,8 +219,12 @@ can_begin(const struct cluster *cluster)
 	    !shim_can_propose(cluster->shim))
 		return false;
 	cluster_status(cluster, &status);
+	/* A long log proves nothing: it may end in a stale configuration. */
+	for (size_t i = 0; i < status.n_members; i++)
+		status.members[i].last_index = MIN(status.members[i].last_index,
+		    shim_acknowledged(cluster->shim, status.members[i].id));
 	return membership_config_replicated(&status, change->kind == CHANGE_REMOVE ?
-	    change->peer.id : 0, cluster->raft.configuration_index);
+	    change->peer.id : 0, libraft_conf_index(&cluster->raft));
 }
 
 static void
@@ -366,12 +363,6 @@ cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 /* Leadership transfer */
 
 static void
-on_transferred(struct raft_transfer *req)
-{
-	UNUSED(req); /* transfer_check() polls for the result */
-}
-
-static void
 transfer_check(void *data)
 {
 	struct cluster *cluster = data;
@@ -411,8 +402,7 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 	e = membership_check_leader(&status, id, diag);
 	if (e != OK)
 		return e;
-	if (raft_transfer(&cluster->raft, &transfer->req, id, on_transferred) !=
-	    0)
+	if (raft_transfer(&cluster->raft, &transfer->req, id, NULL) != 0)
 		return err_set(diag, ERR_REFUSED,
 		    "member %" PRIu64 " is unreachable", id);
 	if (transfer->timer == NULL)

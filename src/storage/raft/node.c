@@ -188,7 +188,7 @@ on_barrier_applied(void *data)
 		proposal_end(cluster, OK, NULL);
 }
 
-/* Runs inside libraft, so it only records the result and queues work. */
+/* Runs inside the shim, so it only records the result and queues work. */
 static void
 on_proposed(enum err e, raft_index index, void *data)
 {
@@ -478,7 +478,7 @@ on_message(struct raft_message *message, void *data)
 	const struct raft_append_entries_result *result =
 	    &message->append_entries_result;
 
-	if (message->type == RAFT_IO_APPEND_ENTRIES) {
+	if (message->type == RAFT_APPEND_ENTRIES) {
 		if (append->term >= cluster->raft.current_term)
 			on_leader_contact(cluster, append->leader_commit);
 		/* Apply backpressure, so that a slow store does not exhaust memory. */
@@ -488,7 +488,7 @@ on_message(struct raft_message *message, void *data)
 			return;
 		}
 	}
-	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT &&
+	if (message->type == RAFT_APPEND_ENTRIES_RESULT &&
 	    result->rejected == 0 &&
 	    raft_state(&cluster->raft) == RAFT_LEADER &&
 	    result->term == cluster->raft.current_term)
@@ -634,6 +634,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 		.lost = cluster_require_resync,
 		.applied = applied,
 		.on_noop = on_noop,
+		.async_work = disk_async_work,
 		.rejoin = &cluster->rejoin,
 		.data = cluster,
 	};
@@ -646,6 +647,8 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	if (e != OK)
 		return e;
 	cluster->disk.io.send = on_send;
+	cluster->disk.die = cluster_die;
+	cluster->disk.die_data = cluster;
 	cluster->shim = shim_new(&cluster->disk.io, &shim_options);
 	cluster->fsm.shim = cluster->shim;
 	status = raft_init(raft, shim_io(cluster->shim),

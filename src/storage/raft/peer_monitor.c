@@ -124,7 +124,7 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 		    cluster->hash_check.complete),
 		.digest_index = cluster->hash_check.complete,
 		.last_index = raft_last_index(&cluster->raft),
-		.conf_index = cluster->raft.configuration_index,
+		.conf_index = libraft_conf_index(&cluster->raft),
 		.clock_ns = clock_system_ns(),
 		.rejoining = cluster->member.phase != MEMBER_HEALTHY,
 		.sole_survivor = cluster->member.sole_survivor,

@@ -94,11 +94,11 @@ rejoin_blocks_message(const struct rejoin *rejoin,
 	if (rejoin->phase == REJOIN_AWAIT_TERMS)
 		return true;
 	switch (message->type) {
-	case RAFT_IO_APPEND_ENTRIES:
+	case RAFT_APPEND_ENTRIES:
 		return message->append_entries.term < rejoin->term;
-	case RAFT_IO_INSTALL_SNAPSHOT:
+	case RAFT_INSTALL_SNAPSHOT:
 		return message->install_snapshot.term < rejoin->term;
-	case RAFT_IO_REQUEST_VOTE:
+	case RAFT_REQUEST_VOTE:
 		return message->request_vote.candidate_id != rejoin->vote_for;
 	default:
 		return true;

@@ -17,9 +17,10 @@
  * survivor, because no newer log exists. */
 #pragma once
 
-#include <raft.h>
 #include <stdbool.h>
 #include <stddef.h>
+
+#include "storage/raft/libraft.h"
 
 /* The first status that a peer sent to this process. */
 struct rejoin_peer {

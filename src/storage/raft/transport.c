@@ -129,12 +129,12 @@ peers_send(struct peers *peers, struct raft_io_send *req,
 		return RAFT_NOCONNECTION;
 	/* A reconnected peer may have a different log. Failing one send makes
 	 * libraft probe for the match index again. */
-	if (peer->reconnected && message->type == RAFT_IO_APPEND_ENTRIES) {
+	if (peer->reconnected && message->type == RAFT_APPEND_ENTRIES) {
 		peer->reconnected = false;
 		queue_completion(peers, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
-	if (message->type == RAFT_IO_INSTALL_SNAPSHOT)
+	if (message->type == RAFT_INSTALL_SNAPSHOT)
 		return snapshot_start(conn, req, message, cb);
 	buf_clear(&peers->scratch);
 	codec_write(message, PEER_PAYLOAD_MAX, &peers->scratch);

@@ -9,6 +9,7 @@ storage_tests = \
 	tests/unit/storage/raft/test_connections \
 	tests/unit/storage/raft/test_hash_check \
 	tests/unit/storage/raft/test_io_shim \
+	tests/unit/storage/raft/test_io_shim_version \
 	tests/unit/storage/raft/test_log_verify \
 	tests/unit/storage/raft/test_member_file \
 	tests/unit/storage/raft/test_membership_rules \
@@ -39,6 +40,7 @@ check_PROGRAMS += $(storage_tests)
 TESTS += $(storage_tests)
 EXTRA_DIST += \
 	tests/unit/storage/kv/common.h \
+	tests/unit/storage/raft/fake_log.h \
 	tests/unit/storage/raft/node.h \
 	tests/unit/storage/state/common.h \
 	tests/unit/storage/state/random.h
@@ -52,7 +54,16 @@ tests_unit_storage_raft_test_commit_notify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_config_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_connections_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_hash_check_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+shim_node = tests/unit/storage/raft/shim_node.c tests/unit/storage/raft/shim_node.h
+tests_unit_storage_raft_test_io_shim_SOURCES = tests/unit/storage/raft/test_io_shim.c $(shim_node)
 tests_unit_storage_raft_test_io_shim_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_io_shim_version_SOURCES = $(shim_node)
+if LIBRAFT_0_15
+tests_unit_storage_raft_test_io_shim_version_SOURCES += tests/unit/storage/raft/test_io_shim_0_15.c
+else
+tests_unit_storage_raft_test_io_shim_version_SOURCES += tests/unit/storage/raft/test_io_shim_0_22.c
+endif
+tests_unit_storage_raft_test_io_shim_version_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_log_verify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_member_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_membership_rules_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

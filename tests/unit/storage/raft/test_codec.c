@@ -48,28 +48,32 @@ round_trip(const struct raft_message *message, const char *snapshot)
 static void
 fixed_length_messages_round_trip(void **state)
 {
-	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE };
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 	struct raft_message read;
 
 	UNUSED(state);
-	message.request_vote = (struct raft_request_vote){ 1, 2,
+	message.request_vote = (struct raft_request_vote){ .term = 1, 2,
 		UINT64_C(1) << 60, 4, true, false };
 	read = round_trip(&message, NULL);
 	assert_int_equal(read.request_vote.last_log_index, UINT64_C(1) << 60);
 	assert_true(read.request_vote.disrupt_leader);
 	assert_false(read.request_vote.pre_vote);
-	message.type = RAFT_IO_REQUEST_VOTE_RESULT;
-	message.request_vote_result = (struct raft_request_vote_result){ 7,
-		true, raft_tribool_true };
+	message.type = RAFT_REQUEST_VOTE_RESULT;
+	message.request_vote_result = (struct raft_request_vote_result){ .term = 7,
+		true };
+	libraft_set_pre_vote(&message.request_vote_result, true);
 	read = round_trip(&message, NULL);
-	assert_int_equal(read.request_vote_result.pre_vote, raft_tribool_true);
-	message.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-	message.append_entries_result = (struct raft_append_entries_result){ 1,
+	assert_true(libraft_is_pre_vote(&read.request_vote_result));
+	libraft_set_pre_vote(&message.request_vote_result, false);
+	read = round_trip(&message, NULL);
+	assert_false(libraft_is_pre_vote(&read.request_vote_result));
+	message.type = RAFT_APPEND_ENTRIES_RESULT;
+	message.append_entries_result = (struct raft_append_entries_result){ .term = 1,
 		2, 3 };
 	read = round_trip(&message, NULL);
 	assert_int_equal(read.append_entries_result.last_log_index, 3);
-	message.type = RAFT_IO_TIMEOUT_NOW;
-	message.timeout_now = (struct raft_timeout_now){ 4, 5, 6 };
+	message.type = RAFT_TIMEOUT_NOW;
+	message.timeout_now = (struct raft_timeout_now){ .term = 4, 5, 6 };
 	read = round_trip(&message, NULL);
 	assert_int_equal(read.timeout_now.last_log_term, 6);
 }
@@ -82,11 +86,11 @@ entries_decode_as_one_batch(void **state)
 		{ 3, RAFT_COMMAND, { first, 8 }, NULL },
 		{ 4, RAFT_BARRIER, { second, 16 }, NULL },
 	};
-	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 	struct raft_message read;
 
 	UNUSED(state);
-	message.append_entries = (struct raft_append_entries){ 4, 10, 3, 9,
+	message.append_entries = (struct raft_append_entries){ .term = 4, 10, 3, 9,
 		entries, 2 };
 	read = round_trip(&message, NULL);
 	assert_int_equal(read.append_entries.prev_log_index, 10);
@@ -106,7 +110,7 @@ append_entries_is_truncated_to_fit(void **state)
 {
 	static char bytes[1024];
 	struct raft_entry entries[100];
-	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 	struct raft_message read;
 	struct buf buf = { 0 }, data = { 0 };
 
@@ -114,7 +118,7 @@ append_entries_is_truncated_to_fit(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(entries); i++)
 		entries[i] = (struct raft_entry){ 1, RAFT_COMMAND,
 			{ bytes, sizeof(bytes) }, NULL };
-	message.append_entries = (struct raft_append_entries){ 1, 0, 0, 0,
+	message.append_entries = (struct raft_append_entries){ .term = 1, 0, 0, 0,
 		entries, 100 };
 	codec_write(&message, 10 * 1024, &buf);
 	assert_true(buf.len <= 10 * 1024);
@@ -134,7 +138,7 @@ append_entries_is_truncated_to_fit(void **state)
 static void
 snapshot_round_trips_with_configuration(void **state)
 {
-	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT };
+	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_message read;
 	char bytes[] = "the state";
@@ -176,12 +180,12 @@ unstorable_entries_are_refused(void **state)
 		struct raft_entry entry = { 1, wrong[i].type,
 			{ bytes, wrong[i].len }, NULL };
 		struct raft_message message = {
-			.type = RAFT_IO_APPEND_ENTRIES,
+			.type = RAFT_APPEND_ENTRIES,
 		};
 		struct raft_message read;
 		struct buf buf = { 0 }, data = { 0 };
 
-		message.append_entries = (struct raft_append_entries){ 1, 0, 0,
+		message.append_entries = (struct raft_append_entries){ .term = 1, 0, 0,
 			0, &entry, 1 };
 		codec_write(&message, SIZE_MAX, &buf);
 		assert_int_equal(codec_read((unsigned char *)buf.data,
@@ -219,37 +223,37 @@ huge_term_or_index_is_implausible(void **state)
 {
 	const uint64_t far = CODEC_TERMS_AHEAD_MAX, last = UINT64_MAX;
 	struct raft_entry entry = { .term = 9 };
-	struct raft_message m = { .type = RAFT_IO_REQUEST_VOTE };
+	struct raft_message m = { .type = RAFT_REQUEST_VOTE };
 
 	UNUSED(state);
-	m.request_vote = (struct raft_request_vote){ 8 + far, 2, 5, 8, false,
+	m.request_vote = (struct raft_request_vote){ .term = 8 + far, 2, 5, 8, false,
 		false };
 	assert_true(codec_is_plausible(&m, 8));
 	assert_false(codec_is_plausible(&m, 7));
 	assert_true(codec_is_plausible(&m, last)); /* an old term is plausible */
 	m.request_vote.last_log_index = UINT64_C(1) << 62;
 	assert_false(codec_is_plausible(&m, 8));
-	m.request_vote = (struct raft_request_vote){ 8, 2, 5, 9, false, false };
+	m.request_vote = (struct raft_request_vote){ .term = 8, 2, 5, 9, false, false };
 	assert_false(codec_is_plausible(&m, 8));
 
-	m.type = RAFT_IO_APPEND_ENTRIES;
+	m.type = RAFT_APPEND_ENTRIES;
 	m.append_entries = (struct raft_append_entries){ .term = 9,
 		.prev_log_index = 4, .prev_log_term = 2, .leader_commit = 4,
 		.entries = &entry, .n_entries = 1 };
 	assert_true(codec_is_plausible(&m, 8));
 	entry.term = last;
 	assert_false(codec_is_plausible(&m, 8));
-	m.type = RAFT_IO_APPEND_ENTRIES_RESULT;
-	m.append_entries_result = (struct raft_append_entries_result){ last, 0,
+	m.type = RAFT_APPEND_ENTRIES_RESULT;
+	m.append_entries_result = (struct raft_append_entries_result){ .term = last, 0,
 		1 };
 	assert_false(codec_is_plausible(&m, 8));
-	m.type = RAFT_IO_REQUEST_VOTE_RESULT;
+	m.type = RAFT_REQUEST_VOTE_RESULT;
 	m.request_vote_result.term = last;
 	assert_false(codec_is_plausible(&m, 8));
-	m.type = RAFT_IO_TIMEOUT_NOW;
-	m.timeout_now = (struct raft_timeout_now){ 8, last, 1 };
+	m.type = RAFT_TIMEOUT_NOW;
+	m.timeout_now = (struct raft_timeout_now){ .term = 8, last, 1 };
 	assert_false(codec_is_plausible(&m, 8));
-	m.type = RAFT_IO_INSTALL_SNAPSHOT;
+	m.type = RAFT_INSTALL_SNAPSHOT;
 	m.install_snapshot = (struct raft_install_snapshot){ .term = 8,
 		.last_index = last, .last_term = 8 };
 	assert_false(codec_is_plausible(&m, 8));

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "fake_log.h"
 #include "storage/raft/commit_notify.h"
 
 enum { TERM = 3 };
@@ -36,7 +37,8 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 static void
 commit(raft_index index)
 {
-	w.raft.commit_index = w.raft.log.snapshot.last_index = index;
+	w.raft.commit_index = index;
+	*fake_log(&w.raft) = (struct raft_log){ .snapshot = { index, TERM } };
 }
 
 static int
@@ -47,7 +49,7 @@ setup(void **state)
 	w.io.send = io_send;
 	w.raft.id = 1;
 	w.raft.state = RAFT_LEADER;
-	w.raft.current_term = w.raft.log.snapshot.last_term = TERM;
+	w.raft.current_term = TERM;
 	w.raft.configuration.servers = w.servers;
 	w.raft.configuration.n = ARRAY_LEN(w.servers);
 	for (unsigned i = 0; i < ARRAY_LEN(w.servers); i++)
@@ -59,7 +61,7 @@ setup(void **state)
 static void
 acknowledge(raft_id id, raft_term term, raft_index index)
 {
-	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES_RESULT,
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT,
 		.server_id = id };
 
 	message.append_entries_result.term = term;
@@ -102,7 +104,7 @@ up_to_date_follower_is_notified_once(void **state)
 static void
 append_entries_replaces_notification(void **state)
 {
-	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
 		.server_id = 2 };
 
 	UNUSED(state);

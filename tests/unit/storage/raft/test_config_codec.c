@@ -1,4 +1,4 @@
-/* Tests the rollback of the Raft configuration when the log is truncated. */
+/* Tests the lookup of Raft configurations, and their rollback for libraft 0.15. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,8 +8,12 @@
 
 #include <string.h>
 
+#include "fake_log.h"
 #include "storage/raft/config_codec.h"
 #include "storage/raft/io_shim.h"
+#if LIBRAFT_MINOR == 15
+#include "storage/raft/v0_15/config_rollback.h"
+#endif
 
 enum { ENTRIES = 16 };
 
@@ -52,9 +56,8 @@ setup(void **state)
 	memset(entries, 0, sizeof(entries));
 	conf = (struct conf){ .index = 0 };
 	raft.current_term = 2;
-	raft.log.entries = entries;
-	raft.log.size = ENTRIES;
-	raft.log.back = 10;
+	*fake_log(&raft) = (struct raft_log){ .entries = entries,
+		.size = ENTRIES, .back = 10 };
 	for (unsigned i = 0; i < 10; i++)
 		entries[i] = (struct raft_entry){ .term = 2,
 			.type = RAFT_COMMAND };
@@ -71,21 +74,6 @@ teardown(void **state)
 	raft_configuration_close(&raft.configuration);
 	conf_fini(&conf);
 	return 0;
-}
-
-/* Simulates a leader of term 3 whose log differs from `index` on. */
-static void
-receive_conflict(raft_index index)
-{
-	struct raft_entry entry = { .term = 3, .type = RAFT_COMMAND };
-	struct raft_append_entries append = { .term = 3,
-		.prev_log_index = index - 1, .prev_log_term = 2,
-		.entries = &entry, .n_entries = 1 };
-
-	raft_index cut = conf_truncation_index(&raft, &append);
-
-	if (cut != 0)
-		conf_rollback(&conf, &raft, cut);
 }
 
 static void
@@ -109,6 +97,40 @@ libraft_configuration_is_decoded(void **state)
 		assert_false(conf_decode(bytes.base, len, &after));
 	raft_free(bytes.base);
 	raft_configuration_close(&before);
+}
+
+static void
+latest_configuration_before_an_index_is_loaded(void **state)
+{
+	struct raft_snapshot snapshot = { .configuration_index = 2 };
+
+	UNUSED(state);
+	assert_int_equal(conf_load(&conf, &raft, 11, &raft.configuration), 0);
+	snapshot.configuration = members(2);
+	conf_save_snapshot(&conf, &snapshot);
+	raft_configuration_close(&snapshot.configuration);
+	change_at(1, 4);
+	change_at(7, 3);
+	assert_int_equal(conf_load(&conf, &raft, 8, &raft.configuration), 7);
+	assert_int_equal(raft.configuration.n, 3);
+	assert_int_equal(conf_load(&conf, &raft, 7, &raft.configuration), 2);
+	assert_int_equal(raft.configuration.n, 2);
+}
+
+#if LIBRAFT_MINOR == 15
+/* Simulates a leader of term 3 whose log differs from `index` on. */
+static void
+receive_conflict(raft_index index)
+{
+	struct raft_entry entry = { .term = 3, .type = RAFT_COMMAND };
+	struct raft_append_entries append = { .term = 3,
+		.prev_log_index = index - 1, .prev_log_term = 2,
+		.entries = &entry, .n_entries = 1 };
+
+	raft_index cut = conf_truncation_index(&raft, &append);
+
+	if (cut != 0)
+		conf_rollback(&conf, &raft, cut);
 }
 
 static void
@@ -204,6 +226,7 @@ configuration_covered_by_snapshot_is_stuck(void **state)
 	raft.configuration_uncommitted_index = 0;
 	assert_false(conf_is_stuck(&raft));
 }
+#endif
 
 int
 main(void)
@@ -211,11 +234,14 @@ main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 		TEST(libraft_configuration_is_decoded),
+		TEST(latest_configuration_before_an_index_is_loaded),
+#if LIBRAFT_MINOR == 15
 		TEST(loaded_configuration_may_be_uncommitted),
 		TEST(truncating_two_configurations_restores_previous),
 		TEST(rollback_falls_back_to_snapshot),
 		TEST(rollback_works_during_local_snapshot),
 		TEST(configuration_covered_by_snapshot_is_stuck),
+#endif
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

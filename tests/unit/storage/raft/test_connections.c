@@ -310,7 +310,7 @@ pong_clears_refusal_of_duplicate(void **state)
 static void
 messages_arrive_with_sender_id(void **state)
 {
-	struct raft_message message = { .type = RAFT_IO_REQUEST_VOTE,
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE,
 		.server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
@@ -333,7 +333,7 @@ messages_arrive_with_sender_id(void **state)
 static void
 first_append_after_reconnect_fails(void **state)
 {
-	struct raft_message message = { .type = RAFT_IO_APPEND_ENTRIES,
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
 		.server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
@@ -361,9 +361,9 @@ static void
 messages_overtake_large_snapshot(void **state)
 {
 	static unsigned char bytes[5 << 20];
-	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
+	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
 		.server_id = 2 };
-	struct raft_message vote = { .type = RAFT_IO_REQUEST_VOTE,
+	struct raft_message vote = { .type = RAFT_REQUEST_VOTE,
 		.server_id = 2 };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_io_send req = { .data = &sides[1] };
@@ -388,9 +388,9 @@ messages_overtake_large_snapshot(void **state)
 	assert_int_equal(peers_send(sides[1].peers, &vote_req, &vote, on_sent),
 	    0);
 	RUN_UNTIL(sides[2].n_messages == 1);
-	assert_int_equal(sides[2].message.type, RAFT_IO_REQUEST_VOTE);
+	assert_int_equal(sides[2].message.type, RAFT_REQUEST_VOTE);
 	RUN_UNTIL(sides[2].n_messages == 2);
-	assert_int_equal(sides[2].message.type, RAFT_IO_INSTALL_SNAPSHOT);
+	assert_int_equal(sides[2].message.type, RAFT_INSTALL_SNAPSHOT);
 	assert_int_equal(sides[2].message.install_snapshot.data.len,
 	    sizeof(bytes));
 	assert_memory_equal(sides[2].message.install_snapshot.data.base, bytes,
@@ -404,7 +404,7 @@ static void
 disconnect_ends_snapshot_transfer(void **state)
 {
 	static unsigned char bytes[64 << 20];
-	struct raft_message message = { .type = RAFT_IO_INSTALL_SNAPSHOT,
+	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
 		.server_id = 2 };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_io_send req = { .data = &sides[1] };

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/base.h"
+#include "fake_log.h"
 #include "storage/raft/rejoin.h"
 
 static struct rejoin rejoin;
@@ -26,9 +27,8 @@ setup(void **state)
 	/* Creates a follower in term 7 with 10 entries, the last of term 7. */
 	raft.state = RAFT_FOLLOWER;
 	raft.current_term = 7;
-	raft.log.entries = entries;
-	raft.log.size = ARRAY_LEN(entries);
-	raft.log.back = 10;
+	*fake_log(&raft) = (struct raft_log){ .entries = entries,
+		.size = ARRAY_LEN(entries), .back = 10 };
 	for (int i = 0; i < 10; i++)
 		entries[i].term = i < 8 ? 5 : 7;
 	raft.last_stored = 10;
@@ -52,7 +52,7 @@ is_blocked(unsigned short type, raft_term term, raft_id candidate)
 {
 	struct raft_message message = { .type = type };
 
-	if (type == RAFT_IO_APPEND_ENTRIES) {
+	if (type == RAFT_APPEND_ENTRIES) {
 		message.append_entries.term = term;
 	} else {
 		message.request_vote.term = term;
@@ -66,7 +66,7 @@ messages_are_dropped_until_terms_are_known(void **state)
 {
 	UNUSED(state);
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
-	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 9, 0));
+	assert_true(is_blocked(RAFT_APPEND_ENTRIES, 9, 0));
 	receive_status(0, true, 6, 9);
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_AWAIT_TERMS);
@@ -78,9 +78,9 @@ messages_are_dropped_until_terms_are_known(void **state)
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	/* The leader of term 6 is outdated. */
-	assert_true(is_blocked(RAFT_IO_APPEND_ENTRIES, 6, 0));
-	assert_false(is_blocked(RAFT_IO_APPEND_ENTRIES, 7, 0));
-	assert_true(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_true(is_blocked(RAFT_APPEND_ENTRIES, 6, 0));
+	assert_false(is_blocked(RAFT_APPEND_ENTRIES, 7, 0));
+	assert_true(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
 static void
@@ -99,7 +99,7 @@ votes_after_catching_up(void **state)
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	raft.last_stored = 10;
 	assert_true(rejoin_step(&rejoin, &raft, others, 2));
-	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
 static void
@@ -149,7 +149,7 @@ only_peer_gets_the_vote(void **state)
 	receive_status(0, true, 7, 10);
 	assert_false(rejoin_step(&rejoin, &raft, others, 1));
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
-	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
+	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
 static void
@@ -161,8 +161,8 @@ sole_survivor_gets_the_vote(void **state)
 	others[0].sole_survivor = true;
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
-	assert_false(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 1));
-	assert_true(is_blocked(RAFT_IO_REQUEST_VOTE, 8, 2));
+	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
+	assert_true(is_blocked(RAFT_REQUEST_VOTE, 8, 2));
 }
 
 int

@@ -1,0 +1,65 @@
+/* Repairs the configuration indexes of libraft 0.15. */
+#include "storage/raft/v0_15/config_rollback.h"
+
+#include "storage/raft/io_shim.h"
+
+/* Sets libraft's configuration indexes for the configuration at index `at`, or
+ * in the snapshot if 0. */
+static void
+set_config_index(const struct conf *conf, struct raft *raft, raft_index at)
+{
+	raft->configuration_uncommitted_index = 0;
+	if (at > raft->last_applied) {
+		raft->configuration_uncommitted_index = at;
+		at = conf_newest_below(raft, raft->last_applied + 1);
+	}
+	raft->configuration_index = at != 0 ? at : conf->index;
+}
+
+void
+conf_start(const struct conf *conf, struct raft *raft)
+{
+	raft_index at = conf_newest_below(raft, raft_last_index(raft) + 1);
+
+	if (at > conf->index)
+		set_config_index(conf, raft, at);
+}
+
+raft_index
+conf_truncation_index(const struct raft *raft,
+    const struct raft_append_entries *append)
+{
+	raft_index newest = raft->configuration_uncommitted_index;
+
+	if (newest == 0 || append->term < raft->current_term ||
+	    libraft_is_installing(raft) || (append->prev_log_index != 0 &&
+	    shim_term_at(raft, append->prev_log_index) !=
+	    append->prev_log_term))
+		return 0;
+	for (unsigned i = 0; i < append->n_entries; i++) {
+		raft_index index = append->prev_log_index + 1 + i;
+		raft_term term = shim_term_at(raft, index);
+
+		if (term == 0 || index > newest)
+			return 0;
+		if (term != append->entries[i].term)
+			return index <= raft->commit_index ? 0 : index;
+	}
+	return 0;
+}
+
+void
+conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at)
+{
+	raft_index at = conf_load(conf, raft, truncate_at, &raft->configuration);
+
+	if (at != 0) /* otherwise libraft will abort */
+		set_config_index(conf, raft, at);
+}
+
+bool
+conf_is_stuck(const struct raft *raft)
+{
+	return raft->configuration_uncommitted_index != 0 &&
+	    raft->configuration_uncommitted_index <= raft->last_applied;
+}
