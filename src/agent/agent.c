@@ -131,12 +131,11 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		return e;
 	agent->envoy = envoy_new(runtime, agent->state, agent->breakers,
 	    agent->ingest, agent->api);
-	e = agent_sync_open(runtime, agent->state, agent->breakers,
-	    agent->actuator, on_state_changed, agent, &agent->sync, diag);
-	if (e == OK)
-		e = agent_listeners_open(runtime, agent->state, agent->breakers,
-		    agent->ingest, agent->api, agent->envoy, agent->sync,
-		    &agent->listeners, diag);
+	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers,
+	    agent->actuator, on_state_changed, agent);
+	e = agent_listeners_open(runtime, agent->state, agent->breakers,
+	    agent->ingest, agent->api, agent->envoy, agent->sync,
+	    &agent->listeners, diag);
 	if (e == OK)
 		e = open_otlp_exporter(agent, diag);
 	if (e != OK)
@@ -221,7 +220,7 @@ agent_run(const struct agent_config *config, struct diag *diag)
 	signals = daemon_signals_new(&agent.loop, on_stop_signal, &agent);
 	log_info("started regent-agent: version=%s agent=%s region=%s "
 	    "controllers=%zu address=%s socket=%s", REGENT_VERSION, config->id,
-	    config->region, agent.runtime->n_urls, config->http_address,
+	    config->region, agent.runtime->n_controllers, config->http_address,
 	    config->socket);
 	net_loop_set_low_latency();
 	daemon_notify("READY=1");

@@ -74,8 +74,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/sync/enrollment.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \
-	src/agent/sync/rpc_client.c \
-	src/agent/sync/rpc_client.h \
 	src/agent/sync/subscription.c \
 	src/agent/sync/sync.c \
 	src/agent/sync/sync.h

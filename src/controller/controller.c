@@ -284,10 +284,8 @@ log_startup(const struct controller *c)
 {
 	log_info("regentd started: version=" REGENT_VERSION " member=%llu path=%s",
 	    (unsigned long long)c->rt.config->id, c->rt.config->data_dir);
-	log_info("listening: admin_socket=%s feed_address=%s ask_address=%s "
-	    "report_address=%s http_address=%s",
-	    c->rt.config->admin_socket, c->rt.config->feed_address,
-	    c->rt.config->ask_address, c->rt.config->report_address,
+	log_info("listening: admin_socket=%s agent_address=%s http_address=%s",
+	    c->rt.config->admin_socket, c->rt.config->agent_address,
 	    c->rt.config->http_address);
 	if (c->rt.config->dev)
 		log_info("development mode, connect with regent --socket: path=%s",

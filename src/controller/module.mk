@@ -14,6 +14,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/lessor.h \
 	src/controller/agents/liveness.c \
 	src/controller/agents/local_breakers.c \
+	src/controller/agents/peer.c \
 	src/controller/agents/publisher.c \
 	src/controller/agents/registry.c \
 	src/controller/agents/registry.h \
@@ -21,7 +22,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/server.c \
 	src/controller/agents/server.h \
 	src/controller/agents/server_internal.h \
-	src/controller/agents/session.c \
 	src/controller/bundles/documents.c \
 	src/controller/bundles/dry_run.c \
 	src/controller/bundles/dry_run.h \

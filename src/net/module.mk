@@ -59,10 +59,12 @@ if DAEMONS
 src_net_libnet_la_SOURCES += \
 	src/net/sp/client.c \
 	src/net/sp/client.h \
-	src/net/sp/secure_session.c \
-	src/net/sp/secure_session.h \
+	src/net/sp/endpoint.c \
+	src/net/sp/endpoint.h \
 	src/net/sp/server.c \
 	src/net/sp/server.h \
-	src/net/sp/subscriber.c \
-	src/net/sp/subscriber.h
+	src/net/sp/tls_engine.c \
+	src/net/sp/tls_engine.h \
+	src/net/sp/websocket.c \
+	src/net/sp/websocket.h
 endif

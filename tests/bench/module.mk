@@ -102,8 +102,7 @@ tests_bench_bench_metric_receivers_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 
 check_PROGRAMS += tests/bench/agent_load_generator
 tests_bench_agent_load_generator_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
-tests_bench_agent_load_generator_SOURCES = tests/bench/agent_load_generator.c \
-	tests/bench/agent_load_transport.c
+tests_bench_agent_load_generator_SOURCES = tests/bench/agent_load_generator.c
 tests_bench_agent_load_generator_LDADD = $(AGENT_LIBS)
 
 check_PROGRAMS += tests/bench/bench_rego_compile

@@ -46,7 +46,7 @@ fuzzers += \
 	tests/fuzz/fuzz_kubernetes_scale \
 	tests/fuzz/fuzz_push_api \
 	tests/fuzz/fuzz_raft_codec \
-	tests/fuzz/fuzz_secure_session \
+	tests/fuzz/fuzz_websocket \
 	tests/fuzz/fuzz_target_selector
 endif
 check_PROGRAMS += $(fuzzers)
@@ -154,9 +154,9 @@ tests_fuzz_fuzz_scenario_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_scrape_SOURCES = tests/fuzz/fuzz_scrape.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_scrape_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_scrape_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
-tests_fuzz_fuzz_secure_session_SOURCES = tests/fuzz/fuzz_secure_session.c $(FUZZ_MAIN)
-tests_fuzz_fuzz_secure_session_LDADD = $(NET_LIBS)
-tests_fuzz_fuzz_secure_session_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_websocket_LDADD = $(NET_LIBS)
+tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_shm_ring_SOURCES = tests/fuzz/fuzz_shm_ring.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_shm_ring_LDADD = $(CIRCUIT_LIBS)
 tests_fuzz_fuzz_shm_ring_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

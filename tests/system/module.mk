@@ -46,11 +46,6 @@ EXTRA_DIST += $(system_tests) \
 	tests/system/tcp_proxy.py \
 	tests/system/wire.py
 
-check_PROGRAMS += tests/system/raw_agent_client
-tests_system_raw_agent_client_SOURCES = tests/system/raw_agent_client.c
-tests_system_raw_agent_client_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS)
-tests_system_raw_agent_client_LDADD = $(NET_LIBS)
-
 # pytest's cache of failed tests, which `run` uses for retries.
 clean-local:
 	rm -rf tests/cache

@@ -25,8 +25,9 @@ static const struct config_key agent_keys[] = {
 	    "Cache the last known good state in this directory. Empty disables "
 	    "the cache."),
 	KEY_WITH_EXAMPLE("controllers", TEXTS, controllers, 0, 0,
-	    "'tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412'",
-	    "List the controllers, each as three nng URLs: FEED,ASK,REPORT."),
+	    "ctl1.example, ctl2.example, ctl3.example:7410",
+	    "List the controllers' agent addresses as HOST[:PORT]. The default "
+	    "port is 7410. An entry may be a comma-separated list."),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7420", 0, 0, "",
 	    "Serve the application API on this address. Empty disables it. A "
 	    "non-loopback address uses TLS with pki-dir."),

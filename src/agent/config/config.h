@@ -9,7 +9,7 @@ struct agent_config {
 	const char *id;
 	const char *region;
 	const char *data_dir;
-	struct config_list controllers; /* "FEED,ASK,REPORT": nng URLs */
+	struct config_list controllers; /* "HOST[:PORT]", or lists of those */
 	const char *http_address;
 	const char *grpc_address; /* "" disables it. */
 	struct config_list authz_routes; /* "HOST/PREFIX=CIRCUIT" */

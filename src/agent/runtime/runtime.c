@@ -4,29 +4,28 @@
 
 #include "regent/version.h"
 
-static char *
-next_url(const char **text)
-{
-	size_t len = strcspn(*text, ",");
-	char *url = mem_memdup0(*text, len);
-
-	*text += len;
-	*text += **text == ',';
-	return url;
-}
-
-/* Rejects a malformed URL at start. Later it would look like an unreachable
+/* Rejects a malformed address at start. Later it would look like an unreachable
  * controller. */
 static enum err
-check_urls(const struct controller_urls *urls, struct diag *diag)
+add_controller(struct agent_runtime *runtime, struct str text, struct diag *diag)
 {
-	const char *const all[] = { urls->feed, urls->request, urls->report };
+	char address[SP_ADDRESS_MAX];
+	struct diag cause = { 0 };
+	bool local;
 
-	for (size_t i = 0; i < ARRAY_LEN(all); i++)
-		if (!bus_url_is_good(all[i]))
-			return err_set(diag, ERR_INVAL, "controllers: invalid "
-			    "URL \"%s\": expected tcp://HOST:PORT or "
-			    "ipc://PATH", all[i]);
+	if (sp_address_parse(text, address, &local, &cause) != OK)
+		return err_set(diag, ERR_INVAL, "controllers: %s", cause.text);
+	if (!local && !runtime->config->insecure && runtime->pki == NULL)
+		return err_set(diag, ERR_DENIED, "controllers: %s is remote: set "
+		    "--pki-dir, or --insecure to connect without encryption", address);
+	for (size_t i = 0; i < runtime->n_controllers; i++)
+		if (strcmp(runtime->controllers[i], address) == 0)
+			return OK;
+	if (runtime->n_controllers == AGENT_CONTROLLERS_MAX)
+		return err_set(diag, ERR_INVAL, "controllers: expected at most %d "
+		    "addresses", AGENT_CONTROLLERS_MAX);
+	memcpy(runtime->controllers[runtime->n_controllers++], address,
+	    sizeof(address));
 	return OK;
 }
 
@@ -34,42 +33,23 @@ static enum err
 parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 {
 	const struct config_list *texts = &runtime->config->controllers;
-	enum err e;
-	size_t i;
+	enum err e = OK;
 
-	if (texts->n == 0 || texts->n > AGENT_CONTROLLERS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "controllers: expected 1 to %d entries of the form "
-		    "FEED,ASK,REPORT",
-		    AGENT_CONTROLLERS_MAX);
-	for (i = 0; i < texts->n; i++) {
-		struct controller_urls *urls = &runtime->urls[i];
-		const char *text = texts->items[i];
+	for (size_t i = 0; i < texts->n; i++) {
+		for (const char *at = texts->items[i]; e == OK;) {
+			size_t len;
 
-		urls->feed = next_url(&text);
-		urls->request = next_url(&text);
-		urls->report = next_url(&text);
-		runtime->n_urls++;
-		if (urls->report[0] == '\0' || *text != '\0')
-			return err_set(diag, ERR_INVAL,
-			    "controllers: invalid entry \"%s\": expected "
-			    "FEED,ASK,REPORT, three URLs in one string "
-			    "(quoted in YAML), such as "
-			    "'tcp://HOST:7410,tcp://HOST:7411,tcp://HOST:7412'",
-			    texts->items[i]);
-		e = check_urls(urls, diag);
-		if (e != OK)
-			return e;
-		if (runtime->config->insecure || runtime->pki != NULL)
-			continue;
-		if (!bus_url_is_local(urls->feed) ||
-		    !bus_url_is_local(urls->request) ||
-		    !bus_url_is_local(urls->report))
-			return err_set(diag, ERR_DENIED, "controllers: %s is "
-			    "remote: set --pki-dir, or --insecure to connect "
-			    "without encryption", texts->items[i]);
+			at += strspn(at, ", ");
+			if ((len = strcspn(at, ", ")) == 0)
+				break;
+			e = add_controller(runtime, str_from(at, len), diag);
+			at += len;
+		}
 	}
-	return OK;
+	if (e == OK && runtime->n_controllers == 0)
+		e = err_set(diag, ERR_INVAL, "controllers: expected at least one "
+		    "HOST[:PORT], such as --controllers 127.0.0.1");
+	return e;
 }
 
 static enum err
@@ -128,11 +108,6 @@ agent_runtime_close(struct agent_runtime *runtime)
 {
 	if (runtime == NULL)
 		return;
-	for (size_t i = 0; i < runtime->n_urls; i++) {
-		mem_free(runtime->urls[i].feed);
-		mem_free(runtime->urls[i].request);
-		mem_free(runtime->urls[i].report);
-	}
 	pki_close(runtime->pki);
 	metrics_free(runtime->metrics);
 	mem_free(runtime);

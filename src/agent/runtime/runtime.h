@@ -10,18 +10,13 @@
 
 enum { AGENT_CONTROLLERS_MAX = 9 };
 
-/* The nng URLs of one controller's publish, request and report sockets. */
-struct controller_urls {
-	char *feed, *request, *report;
-};
-
 struct agent_runtime {
 	uv_loop_t *loop;
 	const struct agent_config *config;
 	struct metrics *metrics;
 	struct pki *pki; /* NULL without credentials. */
-	struct controller_urls urls[AGENT_CONTROLLERS_MAX];
-	size_t n_urls;
+	char controllers[AGENT_CONTROLLERS_MAX][SP_ADDRESS_MAX]; /* HOST:PORT */
+	size_t n_controllers;
 	uint64_t epoch; /* Random number that identifies this process start. */
 };
 

@@ -1,22 +1,16 @@
 /* Heartbeat-based failure detection for the controller connection, with
  * diagnosis of outages.
  *
- * nng redials silently and reports no errors. After a few seconds without
- * heartbeats, this file therefore opens a plain connection to each controller
- * in turn, only to learn what is wrong. The results appear in /health and in
- * the log: early, then at long intervals, and once more on recovery. */
-#include <stdio.h>
-
+ * After a few seconds without heartbeats, each controller's latest connection
+ * error appears in /health and in the log: early, then at long intervals, and
+ * once more on recovery. */
 #include "agent/state/connectivity.h"
 #include "api/wire/wire.h"
 
 enum {
-	PROBE_AFTER_S = 4, /* Silence before the first diagnostic connection. */
+	DIAGNOSE_AFTER_S = 4, /* Silence before connection errors are reported. */
 	LOG_AFTER_S = 12, /* Silence before the outage is logged. */
 	LOG_REPEAT_S = 600, /* Interval at which the log message repeats. */
-	PROBE_TIMEOUT_MS = 3000,
-	ERROR_MAX = 96,
-	PROBE_FRAME_MAX = 64, /* A diagnostic connection reads no frames. */
 	DISCONNECT_FACTOR = 2, /* Multiple of controller-timeout that counts as disconnected. */
 };
 
@@ -29,118 +23,23 @@ struct connectivity {
 	int64_t id_lease_until_ns; /* End of the lease on the agent ID (clock_boot_ns). */
 	bool ever_connected; /* A controller has sent a message to this process. */
 	bool id_taken; /* The leader reported that another process holds the ID. */
-	char errors[AGENT_CONTROLLERS_MAX][ERROR_MAX];
-	/* The controller accepted a diagnostic connection. */
-	bool reachable[AGENT_CONTROLLERS_MAX];
-	size_t next; /* Index of the controller to diagnose next. */
-	struct probe *probe;
+	struct sp_client_status controllers[AGENT_CONTROLLERS_MAX];
 };
 
-/* A diagnostic connection, closed as soon as it opens. It may outlive the
- * tracker; `connectivity` is then NULL. */
-struct probe {
-	struct connectivity *connectivity;
-	struct net_stream *stream;
-	size_t controller;
-	bool opened;
-};
-
-static void
-set_error(struct connectivity *connectivity, size_t controller, const char *error)
+static int64_t
+silence_s(const struct connectivity *connectivity)
 {
-	IGNORE_RESULT(snprintf(connectivity->errors[controller], ERROR_MAX,
-	    "%.*s", ERROR_MAX - 1, error));
+	return (clock_mono_ns() - connectivity->heartbeat_ns) / NS_PER_S;
 }
 
-/* Returns the most likely cause for a reachable but silent controller. nng does
- * not report TLS errors. */
 static const char *
-silence_hint(const struct connectivity *connectivity)
+describe_controller(const struct connectivity *connectivity, size_t controller)
 {
-	return connectivity->runtime->pki == NULL ?
-	    "reachable but silent; it may require a certificate (--pki-dir)" :
-	    "reachable but silent; its certificate may be from another CA";
-}
+	const struct sp_client_status *status = &connectivity->controllers[controller];
 
-static void
-probe_opened(struct net_stream *stream, void *data)
-{
-	struct probe *probe = data;
-
-	probe->opened = true;
-	net_stream_close(stream);
-}
-
-static void
-probe_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
-{
-	UNUSED(stream);
-	UNUSED(bytes);
-	UNUSED(len);
-	UNUSED(data);
-}
-
-static void
-probe_closed(struct net_stream *stream, enum err e, const struct diag *diag,
-    void *data)
-{
-	struct probe *probe = data;
-	struct connectivity *connectivity = probe->connectivity;
-
-	UNUSED(stream);
-	if (connectivity != NULL) {
-		connectivity->reachable[probe->controller] = probe->opened;
-		set_error(connectivity, probe->controller, probe->opened ?
-		    silence_hint(connectivity) : e == ERR_TIMEOUT ?
-		    "no response" : diag->text);
-		connectivity->probe = NULL;
-	}
-	mem_free(probe);
-}
-
-/* Strips the scheme from "tcp://HOST:PORT" or "ipc://PATH". */
-static const char *
-plain_address(const char *url)
-{
-	const char *at = strstr(url, "://");
-
-	return at == NULL ? url : at + 3;
-}
-
-static void
-start_probe(struct connectivity *connectivity)
-{
-	static const struct net_stream_ops ops = { .on_open = probe_opened,
-		.on_frame = probe_frame, .on_close = probe_closed };
-	static const struct net_stream_config config = {
-		.frame_max = PROBE_FRAME_MAX, .send_max = PROBE_FRAME_MAX,
-		.connect_timeout_ms = PROBE_TIMEOUT_MS };
-	size_t controller = connectivity->next;
-	struct net_address address;
-	struct diag diag = { 0 };
-
-	if (connectivity->probe != NULL)
-		return;
-	connectivity->next = (controller + 1) % connectivity->runtime->n_urls;
-	/* Host names are not resolved for a diagnostic connection. */
-	if (net_address_parse(plain_address(connectivity->runtime
-						->urls[controller]
-						.feed),
-		&address, &diag) != OK) {
-		set_error(connectivity, controller, "no response");
-		return;
-	}
-	connectivity->probe = mem_zalloc(sizeof(*connectivity->probe));
-	connectivity->probe->connectivity = connectivity;
-	connectivity->probe->controller = controller;
-	if (net_connect(connectivity->runtime->loop, &address, &config, &ops,
-		connectivity->probe, &connectivity->probe->stream,
-		&diag) != OK) {
-		set_error(connectivity, controller, diag.text);
-		mem_free(connectivity->probe);
-		connectivity->probe = NULL;
-	}
+	if (status->connected)
+		return "connected, but no heartbeat has arrived";
+	return status->error[0] != '\0' ? status->error : "no response";
 }
 
 static void
@@ -148,11 +47,10 @@ log_outage(struct connectivity *connectivity, int64_t silent_s)
 {
 	struct buf text = { 0 };
 
-	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
+	for (size_t i = 0; i < connectivity->runtime->n_controllers; i++)
 		buf_printf(&text, "%s%s (%s)", i == 0 ? "" : ", ",
-		    connectivity->runtime->urls[i].feed,
-		    connectivity->errors[i][0] == '\0' ? "not tried yet" :
-						      connectivity->errors[i]);
+		    connectivity->runtime->controllers[i],
+		    describe_controller(connectivity, i));
 	log_error("no controller is responding, so the cached state is aging: "
 	    "silence=%llds controllers=%s", (long long)silent_s, buf_cstr(&text));
 	buf_fini(&text);
@@ -197,7 +95,15 @@ bool
 connectivity_is_reachable(const struct connectivity *connectivity,
     size_t controller)
 {
-	return connectivity->reachable[controller];
+	return silence_s(connectivity) >= DIAGNOSE_AFTER_S &&
+	    connectivity->controllers[controller].reachable;
+}
+
+void
+connectivity_set_status(struct connectivity *connectivity, size_t controller,
+    const struct sp_client_status *status)
+{
+	connectivity->controllers[controller] = *status;
 }
 
 /* -- Lease on the agent ID -------------------------------------------------- */
@@ -256,18 +162,14 @@ connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
 	if (leader_ms >= 0)
 		connectivity->leader_seen_ns = MAX(connectivity->leader_seen_ns,
 		    now_ns - MIN(leader_ms, INT32_MAX) * NS_PER_MS);
-	memset(connectivity->errors, 0, sizeof(connectivity->errors));
-	memset(connectivity->reachable, 0, sizeof(connectivity->reachable));
 }
 
 void
 connectivity_poll(struct connectivity *connectivity)
 {
 	int64_t now_ns = clock_mono_ns();
-	int64_t silent_s = (now_ns - connectivity->heartbeat_ns) / NS_PER_S;
+	int64_t silent_s = silence_s(connectivity);
 
-	if (silent_s >= PROBE_AFTER_S)
-		start_probe(connectivity);
 	if (silent_s < LOG_AFTER_S || (connectivity->logged_ns != 0 &&
 	    now_ns - connectivity->logged_ns < LOG_REPEAT_S * NS_PER_S))
 		return;
@@ -278,23 +180,21 @@ connectivity_poll(struct connectivity *connectivity)
 struct value
 connectivity_status(const struct connectivity *connectivity, struct arena *arena)
 {
-	struct value *rows = arena_array(arena, connectivity->runtime->n_urls,
+	struct value *rows = arena_array(arena, connectivity->runtime->n_controllers,
 	    sizeof(*rows));
 
-	if ((clock_mono_ns() - connectivity->heartbeat_ns) / NS_PER_S <
-	    PROBE_AFTER_S)
+	if (silence_s(connectivity) < DIAGNOSE_AFTER_S)
 		return VALUE_UNDEF;
-	for (size_t i = 0; i < connectivity->runtime->n_urls; i++)
+	for (size_t i = 0; i < connectivity->runtime->n_controllers; i++)
 		rows[i] = wire_object(arena,
 		    (struct wire_field[]){
 			{ "controller",
-			    value_string_c(connectivity->runtime->urls[i]
-					       .feed) },
+			    value_string_c(connectivity->runtime->controllers[i]) },
 			{ "why",
 			    value_string_c(arena_strdup(arena,
-				connectivity->errors[i])) },
+				describe_controller(connectivity, i))) },
 			{ NULL, VALUE_UNDEF } });
-	return value_array(rows, (uint32_t)connectivity->runtime->n_urls);
+	return value_array(rows, (uint32_t)connectivity->runtime->n_controllers);
 }
 
 struct connectivity *
@@ -313,11 +213,5 @@ connectivity_new(const struct agent_runtime *runtime)
 void
 connectivity_free(struct connectivity *connectivity)
 {
-	if (connectivity == NULL)
-		return;
-	if (connectivity->probe != NULL) {
-		connectivity->probe->connectivity = NULL;
-		net_stream_close(connectivity->probe->stream);
-	}
 	mem_free(connectivity);
 }

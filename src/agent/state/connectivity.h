@@ -10,7 +10,7 @@ struct connectivity;
 /* Creates the tracker. Its timeouts start now. Borrows `runtime`. */
 struct connectivity *connectivity_new(const struct agent_runtime *runtime);
 
-/* Frees the tracker and closes its diagnostic connection. Accepts NULL. */
+/* Frees the tracker. Accepts NULL. */
 void connectivity_free(struct connectivity *connectivity);
 
 /* Returns true if the current controller was in contact with the leader within
@@ -36,10 +36,14 @@ bool connectivity_id_is_taken(const struct connectivity *connectivity);
  * as of its last heartbeat, or -1 if that is unknown. */
 int64_t connectivity_leader_ms(const struct connectivity *connectivity);
 
-/* Returns true if the controller with this index accepted a diagnostic connection
- * since the last heartbeat. */
+/* Returns true if heartbeats have stopped, although the controller with this index
+ * accepts connections. */
 bool connectivity_is_reachable(const struct connectivity *connectivity,
     size_t controller);
+
+/* Records the outcome of the latest connection to the controller with this index. */
+void connectivity_set_status(struct connectivity *connectivity, size_t controller,
+    const struct sp_client_status *status);
 
 /* Records that the subscription has dialed a controller. */
 void connectivity_on_dial(struct connectivity *connectivity);
@@ -56,7 +60,7 @@ void connectivity_on_heartbeat(struct connectivity *connectivity,
 void connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
     int64_t requested_ns);
 
-/* Diagnoses and logs an outage. Call once per second. */
+/* Logs an outage. Call once per second. */
 void connectivity_poll(struct connectivity *connectivity);
 
 /* Returns each controller's last connection error for /health, allocated in `arena`,

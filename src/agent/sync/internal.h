@@ -1,7 +1,6 @@
 /* Declarations shared by the files of the sync component. */
 #pragma once
 
-#include "agent/sync/rpc_client.h"
 #include "agent/sync/sync.h"
 
 struct agent_sync {
@@ -32,23 +31,25 @@ void certificate_renewal_finish(struct agent_sync *sync,
 
 /* -- reporter.c ----------------------------------------------------------- */
 
-/* Opens and dials one report socket per controller. The caller must call
- * reporter_close() even after a failure. */
-MUST_CHECK enum err reporter_open(struct agent_sync *sync, struct diag *diag);
+/* Opens and dials one report socket per controller. */
+void reporter_open(struct agent_sync *sync);
 
-/* Closes the report sockets, if they are open. */
+/* Closes the report sockets. */
 void reporter_close(struct agent_sync *sync);
 
 /* Dials all report sockets again. Queued reports are kept. */
 void reporter_dial(struct agent_sync *sync);
 
+/* Returns the status of the report connection to the controller with this index. */
+const struct sp_client_status *reporter_status(const struct agent_sync *sync,
+    size_t controller);
+
 /* -- subscription.c ------------------------------------------------------- */
 
-/* Opens the sockets and dials a random controller. The caller must call
- * subscription_close() even after a failure. */
-MUST_CHECK enum err subscription_open(struct agent_sync *sync, struct diag *diag);
+/* Opens the sockets and dials a random controller. */
+void subscription_open(struct agent_sync *sync);
 
-/* Closes the sockets, if they are open. */
+/* Closes the sockets. */
 void subscription_close(struct agent_sync *sync);
 
 /* Dials the current controller again. */

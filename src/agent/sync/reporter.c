@@ -1,10 +1,7 @@
 /* Sends the metric buckets to every controller once per second, each on its own
  * socket, so that all controllers have the same windows. Undelivered reports
  * wait in a bounded ring buffer per controller, which drops the oldest.
- *
- * Without credentials, reports are pushed without acknowledgment. With
- * credentials, each report is a request in an authenticated session and stays
- * queued until it is acknowledged. */
+ * A report stays queued until the controller acknowledges it. */
 #include "agent/sync/internal.h"
 
 enum {
@@ -17,8 +14,7 @@ struct report_queue { /* The undelivered reports for one controller. */
 	struct buf bytes[QUEUE_MAX];
 	size_t head, n;
 	uint64_t first; /* Sequence number of the oldest report. */
-	struct bus *push;
-	struct rpc_client *client; /* Replaces `push` if there are credentials. */
+	struct sp_client *client;
 	uint64_t in_flight_seq; /* Sequence number of the report in flight. */
 	bool in_flight;
 };
@@ -54,13 +50,12 @@ queue_push(struct reporter *reporter, size_t i, struct str bytes)
 static void queue_flush(struct report_queue *queue);
 
 static void
-on_acknowledged(void *arg, bool received, struct str bytes)
+on_acknowledged(void *arg, struct str bytes)
 {
 	struct report_queue *queue = arg;
 
-	UNUSED(bytes);
 	queue->in_flight = false;
-	if (!received)
+	if (!str_eq_c(bytes, err_name(OK)))
 		return; /* The next flush retries. */
 	if (queue->n > 0 && queue->first == queue->in_flight_seq)
 		queue_pop(queue);
@@ -69,25 +64,13 @@ on_acknowledged(void *arg, bool received, struct str bytes)
 
 /* Sends the oldest report unless one is in flight, which keeps reports in order. */
 static void
-queue_send_next(struct report_queue *queue)
+queue_flush(struct report_queue *queue)
 {
 	if (queue->in_flight || queue->n == 0)
 		return;
 	queue->in_flight_seq = queue->first;
-	queue->in_flight = rpc_client_send(queue->client,
+	queue->in_flight = sp_client_request(queue->client,
 	    buf_str(&queue->bytes[queue->head]), on_acknowledged, queue) == OK;
-}
-
-static void
-queue_flush(struct report_queue *queue)
-{
-	if (queue->client != NULL) {
-		queue_send_next(queue);
-		return;
-	}
-	while (queue->n > 0 && bus_send(queue->push,
-	    buf_str(&queue->bytes[queue->head])) == OK)
-		queue_pop(queue);
 }
 
 /* Encodes one report and queues it for all controllers. */
@@ -120,7 +103,7 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    &diag) != OK)
 		log_error("cannot encode a report: error=%s", diag.text);
 	/* A heartbeat must not displace queued reports. */
-	for (i = 0; bytes.len != 0 && i < sync->runtime->n_urls; i++)
+	for (i = 0; bytes.len != 0 && i < sync->runtime->n_controllers; i++)
 		if (!empty || reporter->queues[i].n == 0)
 			queue_push(reporter, i, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -175,7 +158,7 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	if (clock_mono_ns() - sync->reporter->sent_ns >=
 	    REPORT_IDLE_S * NS_PER_S)
 		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, false);
-	for (i = 0; i < sync->runtime->n_urls; i++)
+	for (i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
 }
@@ -183,37 +166,28 @@ agent_sync_report(struct agent_sync *sync, bool last)
 void
 reporter_dial(struct agent_sync *sync)
 {
-	struct diag diag = { 0 };
-
-	for (size_t i = 0; i < sync->runtime->n_urls; i++) {
-		const struct report_queue *queue = &sync->reporter->queues[i];
-		const char *url = sync->runtime->urls[i].report;
-
-		if ((queue->client != NULL ? rpc_client_dial(queue->client, url,
-		    &diag) : bus_dial(queue->push, url, &diag)) != OK)
-			log_warn("cannot dial a controller: error=%s", diag.text);
-	}
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+		sp_client_dial(sync->reporter->queues[i].client,
+		    sync->runtime->controllers[i]);
 }
 
-enum err
-reporter_open(struct agent_sync *sync, struct diag *diag)
+const struct sp_client_status *
+reporter_status(const struct agent_sync *sync, size_t controller)
 {
-	size_t i;
-	enum err e = OK;
+	return sp_client_status(sync->reporter->queues[controller].client);
+}
+
+void
+reporter_open(struct agent_sync *sync)
+{
+	const struct agent_runtime *runtime = sync->runtime;
 
 	sync->reporter = mem_zalloc(sizeof(*sync->reporter));
 	sync->reporter->sent_ns = clock_mono_ns();
-	for (i = 0; i < sync->runtime->n_urls && e == OK; i++) {
-		struct report_queue *queue = &sync->reporter->queues[i];
-
-		e = sync->runtime->pki != NULL ?
-		    rpc_client_open(sync->runtime, &queue->client, diag) :
-		    bus_open(sync->runtime->loop, BUS_PUSH, NULL, NULL,
-			&queue->push, diag);
-	}
-	if (e == OK)
-		reporter_dial(sync);
-	return e;
+	for (size_t i = 0; i < runtime->n_controllers; i++)
+		sync->reporter->queues[i].client = sp_requester_new(runtime->loop,
+		    runtime->pki, SP_REPORT);
+	reporter_dial(sync);
 }
 
 void
@@ -221,13 +195,10 @@ reporter_close(struct agent_sync *sync)
 {
 	size_t i, k;
 
-	if (sync->reporter == NULL)
-		return;
 	for (i = 0; i < AGENT_CONTROLLERS_MAX; i++) {
 		struct report_queue *queue = &sync->reporter->queues[i];
 
-		bus_close(queue->push);
-		rpc_client_close(queue->client);
+		sp_client_close(queue->client);
 		for (k = 0; k < QUEUE_MAX; k++)
 			buf_fini(&queue->bytes[k]);
 	}

@@ -26,8 +26,6 @@ enum {
 	FAILOVER_JITTER_MS = 500,
 	TIMEOUT_FACTOR_MAX = 4, /* Multiple of controller-timeout. */
 	BACKOFF_ROUNDS_MAX = 3, /* Rounds after which the timeout stops growing. */
-	SINGLE_REDIAL_S = 20, /* Redial interval if there is only one controller. */
-	SINGLE_REDIAL_FACTOR_MAX = 4, /* That interval grows up to this multiple. */
 	DUPLICATE_LOG_INTERVAL_S = 600, /* Interval for logging a duplicate agent ID. */
 };
 
@@ -44,6 +42,8 @@ enum request_kind {
 	REQUEST_CERTIFICATE,
 	REQUEST__COUNT
 };
+_Static_assert((int)REQUEST__COUNT <= (int)SP_REQUESTS_MAX,
+    "every kind of request can be pending at once");
 
 struct request_slot { /* The pending request of one kind. */
 	struct subscription *subscription;
@@ -53,12 +53,11 @@ struct request_slot { /* The pending request of one kind. */
 
 struct subscription {
 	struct agent_sync *sync;
-	struct bus *sub;
-	struct rpc_client *client;
+	struct sp_client *feed, *rpc;
 	enum subscription_state state;
-	size_t controller; /* Index into the runtime's `urls`. */
+	size_t controller; /* Index into the runtime's `controllers`. */
 	int64_t dialed_ns, heartbeat_ns; /* Both are monotonic. */
-	bool has_region_stream; /* The last heartbeat listed a stream for this region. */
+	bool has_region_stream; /* The last heartbeat was for this region's own stream. */
 	struct request_slot requests[REQUEST__COUNT];
 	bool registered, foreign_logged;
 	int64_t registered_ns; /* Time of the last registration request. */
@@ -96,18 +95,13 @@ discard_pages(struct subscription *sub)
 	sub->cursor = VALUE_UNDEF;
 }
 
-/* Dispatches a response. A lost request is sent again by a later poll or heartbeat. */
 static void
-dispatch_response(void *arg, bool received, struct str bytes)
+dispatch_response(void *arg, struct str bytes)
 {
 	struct request_slot *slot = arg;
-	struct subscription *sub = slot->subscription;
 
 	slot->pending = false;
-	if (received)
-		slot->on_response(sub, bytes);
-	else if (slot == &sub->requests[REQUEST_CATCH_UP])
-		discard_pages(sub);
+	slot->on_response(slot->subscription, bytes);
 }
 
 static void
@@ -127,7 +121,7 @@ send_request(struct subscription *sub, enum request_kind kind, enum wire_type ty
 	    OK)
 		log_error("cannot encode a request: error=%s", diag.text);
 	else
-		slot->pending = rpc_client_send(sub->client, buf_str(&bytes),
+		slot->pending = sp_client_request(sub->rpc, buf_str(&bytes),
 		    dispatch_response, slot) == OK;
 	buf_fini(&bytes);
 }
@@ -366,7 +360,6 @@ on_acked(struct subscription *sub, struct str bytes)
 static void
 on_goodbye_response(struct subscription *sub, struct str bytes)
 {
-
 	UNUSED(bytes);
 	sub->on_goodbye(sub->goodbye_arg);
 }
@@ -636,10 +629,8 @@ handle_heartbeat(struct subscription *sub, const struct wire_tick *decoded)
 	connectivity_on_heartbeat(sub->sync->connectivity, decoded->leader_ms);
 	if (connectivity_has_leader(sub->sync->connectivity))
 		sub->failovers = 0;
-	sub->has_region_stream = str_eq_c(decoded->region, region) ||
-	    value_defined(wire_get(decoded->streams, region));
-	handle_revision(sub, decoded->timeline,
-	    wire_u64_or(decoded->streams, region, decoded->revision));
+	sub->has_region_stream = str_eq_c(decoded->region, region);
+	handle_revision(sub, decoded->timeline, decoded->revision);
 }
 
 static void
@@ -661,34 +652,17 @@ handle_message(struct subscription *sub, const struct wire_message *message)
 		handle_revision(sub, decoded.timeline, decoded.revision);
 }
 
-/* Returns true if the peer's certificate is that of a controller. */
-static bool
-is_member(const struct bus *sub)
-{
-	const struct pki_identity *peer = bus_speaker(sub);
-
-	return peer != NULL && peer->kind == PKI_MEMBER;
-}
-
 static void
-on_publication(void *owner, struct str bytes, uint64_t reply)
+on_publication(void *owner, struct str bytes)
 {
-	struct subscription *sub = owner;
 	struct arena *arena = arena_new();
 	struct wire_message message;
-	struct buf plain = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(reply);
-	if (!rpc_client_verify_publication(sub->client, bytes,
-		is_member(sub->sub), &plain))
-		; /* The message is for other agents, or is not authentic. */
-	else if (wire_decode(arena, buf_str(&plain), WIRE_CHANNEL_FEED,
-	    &message, &diag) == OK)
-		handle_message(sub, &message);
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_FEED, &message, &diag) == OK)
+		handle_message(owner, &message);
 	else
 		log_warn("invalid publication: error=%s", diag.text);
-	buf_fini(&plain);
 	arena_free(arena);
 }
 
@@ -698,13 +672,10 @@ void
 subscription_redial(struct agent_sync *sync)
 {
 	struct subscription *sub = sync->subscription;
-	const struct controller_urls *urls = &sync->runtime->urls[sub->controller];
-	struct diag diag = { 0 };
+	const char *address = sync->runtime->controllers[sub->controller];
 
-	if (bus_dial(sub->sub, urls->feed, &diag) != OK)
-		log_warn("cannot dial a controller: error=%s", diag.text);
-	if (rpc_client_dial(sub->client, urls->request, &diag) != OK)
-		log_warn("cannot dial a controller: error=%s", diag.text);
+	sp_client_dial(sub->feed, address);
+	sp_client_dial(sub->rpc, address);
 }
 
 static void
@@ -729,21 +700,18 @@ subscription_timeout_factor(uint64_t rounds, bool reachable)
 }
 
 /* Returns the failover timeout, with jitter so that agents do not all move at
- * once. A single controller is redialed only with credentials, where an
- * impostor could be holding the connection. */
+ * once. */
 static int64_t
 failover_timeout_ns(const struct subscription *sub)
 {
 	const struct agent_sync *sync = sub->sync;
 	uint64_t mixed = rng_mix(sync->runtime->epoch + sub->failovers);
 	uint64_t factor = subscription_timeout_factor(sub->failovers /
-		sync->runtime->n_urls,
+		sync->runtime->n_controllers,
 	    connectivity_is_reachable(sync->connectivity, sub->controller));
 
-	if (sync->runtime->n_urls == 1)
-		return sync->runtime->pki == NULL ? INT64_MAX :
-					    SINGLE_REDIAL_S * NS_PER_S *
-			MIN(1 + (int64_t)sub->failovers, SINGLE_REDIAL_FACTOR_MAX);
+	if (sync->runtime->n_controllers == 1)
+		return INT64_MAX;
 	return (int64_t)(MAX(sync->runtime->config->controller_timeout_ms * factor,
 	    (uint64_t)FAILOVER_MIN_MS) + mixed % FAILOVER_JITTER_MS) * NS_PER_MS;
 }
@@ -753,12 +721,11 @@ fail_over(struct subscription *sub)
 {
 	struct agent_sync *sync = sub->sync;
 
-	sub->controller = (sub->controller + 1) % sync->runtime->n_urls;
+	sub->controller = (sub->controller + 1) % sync->runtime->n_controllers;
 	sub->failovers++;
 	metric_add(sync->runtime->metrics, METRIC_CONTROLLER_CHANGES, NULL, NULL, 1);
-	if (sync->runtime->n_urls > 1)
-		log_info("failing over to the next controller: address=%s",
-		    sync->runtime->urls[sub->controller].feed);
+	log_info("failing over to the next controller: address=%s",
+	    sync->runtime->controllers[sub->controller]);
 	dial_controller(sub);
 }
 
@@ -768,6 +735,10 @@ agent_sync_poll(struct agent_sync *sync)
 	struct subscription *sub = sync->subscription;
 	int64_t now = clock_mono_ns();
 
+	/* The reporter dials every controller, so it knows about the others. */
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+		connectivity_set_status(sync->connectivity, i, i == sub->controller ?
+		    sp_client_status(sub->feed) : reporter_status(sync, i));
 	connectivity_poll(sync->connectivity);
 	check_id_ownership(sub);
 	if (!connectivity_has_leader(sync->connectivity) &&
@@ -804,7 +775,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "controller", value_string_c(
-		sync->runtime->urls[sub->controller].feed) },
+		sync->runtime->controllers[sub->controller]) },
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
 	    { "in_sync", value_bool(sub->state == STATE_READY) },
 	    { "enrolled", value_bool(sub->registered) },
@@ -821,25 +792,19 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	    { NULL, VALUE_UNDEF } });
 }
 
-enum err
-subscription_open(struct agent_sync *sync, struct diag *diag)
+void
+subscription_open(struct agent_sync *sync)
 {
+	const struct agent_runtime *runtime = sync->runtime;
 	struct subscription *sub = mem_zalloc(sizeof(*sub));
-	enum err e;
 
 	sync->subscription = sub;
 	sub->sync = sync;
-	sub->controller = (size_t)(sync->runtime->epoch % sync->runtime->n_urls);
-	e = bus_open(sync->runtime->loop, BUS_SUB, on_publication, sub,
-	    &sub->sub, diag);
-	if (e == OK && sync->runtime->pki != NULL)
-		bus_secure(sub->sub, sync->runtime->pki);
-	if (e == OK)
-		e = rpc_client_open(sync->runtime, &sub->client, diag);
-	if (e != OK)
-		return e;
+	sub->controller = (size_t)(runtime->epoch % runtime->n_controllers);
+	sub->feed = sp_subscriber_new(runtime->loop, runtime->pki,
+	    runtime->config->region, on_publication, sub);
+	sub->rpc = sp_requester_new(runtime->loop, runtime->pki, SP_RPC);
 	dial_controller(sub);
-	return OK;
 }
 
 void
@@ -847,10 +812,8 @@ subscription_close(struct agent_sync *sync)
 {
 	struct subscription *sub = sync->subscription;
 
-	if (sub == NULL)
-		return;
-	bus_close(sub->sub);
-	rpc_client_close(sub->client);
+	sp_client_close(sub->feed);
+	sp_client_close(sub->rpc);
 	discard_pages(sub);
 	mem_free(sub);
 	sync->subscription = NULL;

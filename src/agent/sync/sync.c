@@ -1,14 +1,12 @@
 /* Construction and shutdown of the component that synchronizes with the controllers. */
 #include "agent/sync/internal.h"
 
-enum err
+struct agent_sync *
 agent_sync_open(const struct agent_runtime *runtime,
     const struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, agent_sync_fn *on_change, void *arg,
-    struct agent_sync **ret, struct diag *diag)
+    struct actuator *actuator, agent_sync_fn *on_change, void *arg)
 {
 	struct agent_sync *sync = mem_zalloc(sizeof(*sync));
-	enum err e;
 
 	sync->runtime = runtime;
 	sync->cache = agent_state_cache(state);
@@ -19,16 +17,10 @@ agent_sync_open(const struct agent_runtime *runtime,
 	sync->actuator = actuator;
 	sync->on_change = on_change;
 	sync->on_change_arg = arg;
-	e = subscription_open(sync, diag);
-	if (e == OK)
-		e = reporter_open(sync, diag);
-	if (e != OK) {
-		agent_sync_close(sync);
-		return e;
-	}
+	subscription_open(sync);
+	reporter_open(sync);
 	bundle_cache_set_fetcher(sync->bundles, subscription_fetch_chunk, sync);
-	*ret = sync;
-	return OK;
+	return sync;
 }
 
 void

@@ -14,12 +14,10 @@ struct agent_sync;
 typedef void agent_sync_fn(void *arg);
 
 /* Opens the sockets, starts dialing, and registers as the bundle cache's fetcher.
- * `on_change` runs after each change of the state cache. Borrows its dependencies.
- * Fails only if a socket cannot be created. */
-MUST_CHECK enum err agent_sync_open(const struct agent_runtime *runtime,
+ * `on_change` runs after each change of the state cache. Borrows its dependencies. */
+struct agent_sync *agent_sync_open(const struct agent_runtime *runtime,
     const struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, agent_sync_fn *on_change, void *arg,
-    struct agent_sync **ret, struct diag *diag);
+    struct actuator *actuator, agent_sync_fn *on_change, void *arg);
 
 /* Closes the sockets and discards unsent reports. Accepts NULL. */
 void agent_sync_close(struct agent_sync *sync);

@@ -95,6 +95,13 @@ check_fields(enum wire_type type, struct value fields, struct diag *diag)
 	return wire_check(fields, field_specs, n, context, diag);
 }
 
+/* The feed is bare MessagePack, so that any client can read it. */
+static bool
+has_header(enum wire_channel channel)
+{
+	return channel != WIRE_CHANNEL_FEED;
+}
+
 /* Encoding */
 
 const struct wire_field *
@@ -117,7 +124,7 @@ wire_encode(const struct wire_message *message, struct buf *out,
     struct diag *diag)
 {
 	struct value_pair pairs[WIRE_FIELDS_MAX + 1];
-	size_t begin = out->len, max, map_len;
+	size_t begin = out->len, header, max, map_len;
 	uint32_t n = message->fields.len;
 	enum err e;
 
@@ -128,20 +135,22 @@ wire_encode(const struct wire_message *message, struct buf *out,
 	memcpy(pairs, message->fields.pairs, n * sizeof(pairs[0]));
 	pairs[n].key = value_string(STR("t"));
 	pairs[n].val = value_string_c(messages[message->type].name);
-	buf_add(out, "\1\0\0\0\0", WIRE_HEADER);
+	header = has_header(messages[message->type].channel) ? WIRE_HEADER : 0;
+	assert(header != 0 || message->body.len == 0);
+	buf_add(out, "\1\0\0\0\0", header);
 	value_to_msgpack(value_object_from(pairs, n + 1), out);
-	map_len = out->len - begin - WIRE_HEADER;
+	map_len = out->len - begin - header;
 	max = channel_max[messages[message->type].channel];
 	if (map_len > max || message->body.len > max ||
-	    WIRE_HEADER + map_len + message->body.len > max) {
-		size_t total = WIRE_HEADER + map_len + message->body.len;
+	    header + map_len + message->body.len > max) {
+		size_t total = header + map_len + message->body.len;
 
 		out->len = begin;
 		return err_set(diag, ERR_LIMIT,
 		    "message %s is too large: %zu bytes, limit %zu",
 		    messages[message->type].name, total, max);
 	}
-	for (unsigned i = 0; i < 4; i++)
+	for (unsigned i = 0; header != 0 && i < 4; i++)
 		out->data[begin + 1 + i] = (char)(map_len >> (8 * (3 - i)));
 	buf_add_str(out, message->body);
 	return OK;
@@ -212,6 +221,11 @@ split(struct str bytes, enum wire_channel channel, struct str *ret_map,
 		    channel_max[channel]);
 	if (bytes.len == 0)
 		return err_set(diag, ERR_INVAL, "message is empty");
+	if (!has_header(channel)) {
+		*ret_map = bytes;
+		*ret_body = str_from(bytes.p + bytes.len, 0);
+		return OK;
+	}
 	if (bytes.p[0] != WIRE_FORMAT)
 		return err_set(diag, ERR_VERSION,
 		    "message has format %u, but this version supports %d",

@@ -6,10 +6,10 @@
  *
  *   format (1 byte) | map length (4, big-endian) | map | body
  *
- * The map is canonical MessagePack with the type name under "t". On a stream,
- * each message is one length-prefixed frame. An unknown format, type or field
- * is rejected with an error that names it. The functions keep no state and are
- * thread-safe. */
+ * The map is canonical MessagePack with the type name under "t". A feed message
+ * is only the map. On a stream, each message is one length-prefixed frame. An
+ * unknown format, type or field is rejected with an error that names it. The
+ * functions keep no state and are thread-safe. */
 #pragma once
 
 #include <stdbool.h>

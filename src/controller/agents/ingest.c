@@ -224,29 +224,24 @@ ingest_close(struct agent_server *server)
 	server->backlog_timer = NULL;
 }
 
-/* If the backlog is full, an agent with a session is asked to resend the report. */
+/* If the backlog is full, the agent is asked to resend the report. */
 void
-ingest_handle_report(void *data, struct str bytes, uint64_t reply)
+ingest_handle_report(void *data, struct sp_request *request,
+    const struct pki_identity *identity, struct str bytes)
 {
 	struct agent_server *server = data;
-	struct agent_peer peer;
-	struct str msg;
+	const struct agent_peer peer = agent_peer_from(identity);
+	enum err e = OK;
 
-	if (!agent_session_receive(server, server->pull, bytes, reply, &peer,
-		&msg))
-		return;
 	if (server->backlog == NULL && try_acquire(server)) {
-		ingest_report(server, &peer, msg);
+		ingest_report(server, &peer, bytes);
 		release(server);
-	} else if (!backlog_push(server, &peer, msg)) {
+	} else if (!backlog_push(server, &peer, bytes)) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL,
 		    1);
-		if (reply != 0)
-			agent_session_respond_busy(server->pull, &peer);
-		return;
+		e = ERR_BUSY;
 	}
-	if (reply != 0)
-		agent_session_respond(server, server->pull, &peer, STR(""));
+	sp_respond(request, str_from_c(err_name(e)));
 }
 
 void

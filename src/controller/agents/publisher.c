@@ -1,7 +1,7 @@
 /* Publishes applied changes to agents (publish-subscribe, pub/sub), with
  * batching (write coalescing).
  *
- * Signing a publication costs more than applying its changes. The first change
+ * Sending a publication costs more than applying its changes. The first change
  * therefore goes out at once, and those of the next BATCH_MS go out together,
  * covering the revisions from before the first to after the last. Nothing is
  * encoded while no agent is subscribed. */
@@ -21,23 +21,37 @@ struct publish_batch { /* the pending changes of one region's stream */
 	VEC(struct value) changes;
 };
 
+static void
+publish_bytes(struct agent_server *server, struct str region, struct str bytes)
+{
+	if (sp_publish(server->sockets, region, bytes) != OK)
+		log_warn_ratelimited(&server->dropped_warning,
+		    "dropped a publication because too many are queued, so agents "
+		    "will catch up: region=" STR_FMT, STR_ARG(region));
+}
+
 void
 publisher_send(struct agent_server *server, struct str region,
     enum wire_type type, const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
+	const char *feed;
 
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) ==
+	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
 	    OK) {
-		agent_sessions_publish(server, region, buf_str(&bytes));
-		metric_add(server->rt->metrics, METRIC_PUBLISHED, NULL, NULL,
-		    1);
-	} else {
 		/* The message is too large. Agents detect the gap and fetch the changes
 		 * in pages. */
 		log_info("skipped publication: error=%s", diag.text);
+		buf_fini(&bytes);
+		return;
 	}
+	if (!str_eq_c(region, "*"))
+		publish_bytes(server, region, buf_str(&bytes));
+	else
+		for (size_t i = 0; (feed = sp_server_next_feed(server->sockets, &i));)
+			publish_bytes(server, str_from_c(feed), buf_str(&bytes));
+	metric_add(server->rt->metrics, METRIC_PUBLISHED, NULL, NULL, 1);
 	buf_fini(&bytes);
 }
 
@@ -114,7 +128,8 @@ publisher_on_applied(void *data, const struct state_results *results)
 	bool had_batches;
 
 	/* During shutdown, entries are still applied after the socket has closed. */
-	if ( server->pub == NULL || !bus_is_heard(server->pub) ||
+	if (server->sockets == NULL ||
+	    sp_server_next_feed(server->sockets, &(size_t){ 0 }) == NULL ||
 	    !agent_server_has_cluster_id(server))
 		return;
 	had_batches = server->batches != NULL;

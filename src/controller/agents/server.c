@@ -36,38 +36,22 @@ agent_server_has_cluster_id(struct agent_server *server)
 
 /* Heartbeat */
 
-/* Publishes one heartbeat for all agents. An agent whose region has no stream
- * follows "*". */
+/* Publishes the revision of `stream` to the feed of `region`. */
 static enum err
 publish_heartbeat(struct agent_server *server, struct arena *arena,
-    struct state_view *view, struct diag *diag)
+    struct state_view *view, struct str region, struct str stream,
+    struct value ancestors, struct diag *diag)
 {
-	struct value regions, ancestors;
-	struct value_pair *pairs;
 	uint64_t revision = 0;
-	enum err e = state_regions(view, arena, &regions, diag);
+	enum err e = state_stream_revision(view, stream, &revision, diag);
 
-	if (e == OK)
-		e = state_ancestor_clusters(view, arena, &ancestors, diag);
 	if (e != OK)
 		return e;
-	pairs = arena_array(arena, regions.len, sizeof(*pairs));
-	for (uint32_t i = 0; e == OK && i < regions.len; i++) {
-		e = state_stream_revision(view, value_str(regions.items[i]),
-		    &revision, diag);
-		pairs[i] = (struct value_pair){ regions.items[i],
-			wire_u64(arena, revision) };
-	}
-	if (e == OK)
-		e = state_stream_revision(view, STR("*"), &revision, diag);
-	if (e != OK)
-		return e;
-	publisher_send(server, STR("*"), WIRE_TICK,
+	publisher_send(server, region, WIRE_TICK,
 	    WIRE_FIELDS(tick, .cluster = value_string_c(server->cluster_id),
 		.timeline = wire_u64(arena, replica_timeline(server->replica)),
-		.region = value_string(STR("*")),
+		.region = value_string(stream),
 		.revision = wire_u64(arena, revision),
-		.streams = value_object_from(pairs, regions.len),
 		.member = wire_u64(arena, server->rt->config->id),
 		.leader_ms = value_int(cluster_leader_contact_ms(
 		    replica_cluster(server->replica))),
@@ -76,13 +60,42 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 	return OK;
 }
 
+/* Sends each feed its own heartbeat, which reveals nothing about other regions. A
+ * region that does not exist yet follows the stream "*". */
+static enum err
+publish_heartbeats(struct agent_server *server, struct arena *arena,
+    struct state_view *view, struct diag *diag)
+{
+	struct value regions, ancestors;
+	struct map existing = { 0 };
+	const char *feed;
+	enum err e = state_regions(view, arena, &regions, diag);
+
+	if (e == OK)
+		e = state_ancestor_clusters(view, arena, &ancestors, diag);
+	for (uint32_t i = 0; e == OK && i < regions.len; i++) {
+		struct str region = value_str(regions.items[i]);
+
+		IGNORE_RESULT(map_put(&existing, region, server));
+		if (name_is_valid(NAME_ID, region))
+			e = sp_server_open_feed(server->sockets, region, diag);
+	}
+	for (size_t i = 0; e == OK &&
+	    (feed = sp_server_next_feed(server->sockets, &i)) != NULL;) {
+		struct str region = str_from_c(feed);
+
+		e = publish_heartbeat(server, arena, view, region,
+		    map_has(&existing, region) ? region : STR("*"), ancestors, diag);
+	}
+	map_fini(&existing);
+	return e;
+}
+
 void
 agent_server_reload_credentials(struct agent_server *server)
 {
-	agent_sessions_close(server);
-	bus_renew(server->pub);
-	bus_renew(server->rep);
-	bus_renew(server->pull);
+	if (server->sockets != NULL)
+		sp_server_reload(server->sockets, server->rt->pki);
 }
 
 static void
@@ -94,14 +107,14 @@ on_timer(void *data)
 	struct diag diag = { 0 };
 	int64_t now_ns = clock_mono_ns();
 
-	agent_sessions_expire(server, now_ns);
+	server->fetch_region[0] = '\0';
 	agent_registry_expire(server->registry, now_ns);
 	if (replica_open_view(server->replica, &view, &diag) != OK) {
 		arena_free(arena);
 		return;
 	}
 	if (agent_server_has_cluster_id(server) &&
-	    publish_heartbeat(server, arena, view, &diag) != OK)
+	    publish_heartbeats(server, arena, view, &diag) != OK)
 		log_error("cannot publish heartbeat: error=%s", diag.text);
 	state_view_close(view);
 	arena_free(arena);
@@ -115,15 +128,15 @@ struct agent_request {
 	struct arena *arena;
 	struct wire_message message;
 	struct agent_peer peer;
+	struct sp_request *request;
 };
 
 /* Sends the response and frees the request. */
 static void
 finish_request(struct agent_request *call, struct str bytes)
 {
-	if (call->server->rep != NULL)
-		agent_session_respond(call->server, call->server->rep, &call->peer,
-		    bytes);
+	if (call->server->sockets != NULL)
+		sp_respond(call->request, bytes);
 	arena_free(call->arena);
 }
 
@@ -331,7 +344,7 @@ handle_lease(struct agent_request *call)
 }
 
 /* Authorizes a download: the blob must be a bundle or document of the agent's
- * region or of "*". The session caches the result for later chunks. */
+ * region or of "*". The latest result is cached for the next chunks. */
 static enum err
 authorize_fetch(struct agent_request *call, struct state_view *view,
     struct str sha256, struct diag *diag)
@@ -339,9 +352,11 @@ authorize_fetch(struct agent_request *call, struct state_view *view,
 	static const enum state_table tables[] = { STATE_TABLE_VERSION,
 		STATE_TABLE_DATA };
 	const struct str regions[] = { str_from_c(call->peer.region), STR("*") };
+	struct agent_server *server = call->server;
 
-	if (call->peer.session == 0 ||
-	    agent_session_can_fetch(call->server, &call->peer, sha256))
+	if (!call->peer.authenticated ||
+	    (str_eq_c(regions[0], server->fetch_region) &&
+	    str_eq_c(sha256, server->fetch_sha256)))
 		return OK;
 	for (size_t i = 0; i < 4; i++) {
 		const struct state_list_query query = {
@@ -358,8 +373,10 @@ authorize_fetch(struct agent_request *call, struct state_view *view,
 			row_document_read(rows.items[k], &row);
 			if (!str_eq(row.sha256, sha256))
 				continue;
-			agent_session_allow_fetch(call->server, &call->peer,
-			    sha256);
+			memcpy(server->fetch_region, call->peer.region,
+			    sizeof(server->fetch_region));
+			IGNORE_RESULT(snprintf(server->fetch_sha256,
+			    sizeof(server->fetch_sha256), STR_FMT, STR_ARG(sha256)));
 			return OK;
 		}
 	}
@@ -404,9 +421,9 @@ handle_renew_certificate(struct agent_request *call)
 	enum err e;
 
 	wire_certify_read(call->message.fields, &msg);
-	e = call->peer.session == 0 ?
+	e = !call->peer.authenticated ?
 	    err_set(&diag, ERR_DENIED,
-		"certificate renewal requires an authenticated session") :
+		"certificate renewal requires a client certificate") :
 	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region,
 		call->peer.agent, msg.request, &certificate, &authorities,
 		&diag);
@@ -494,22 +511,18 @@ has_valid_id(const struct agent_request *call, struct diag *diag)
 }
 
 static void
-on_request(void *owner, struct str bytes, uint64_t reply)
+on_request(void *owner, struct sp_request *request,
+    const struct pki_identity *identity, struct str bytes)
 {
 	struct agent_server *server = owner;
 	struct arena *arena = arena_new();
 	struct agent_request *call = arena_zalloc(arena, sizeof(*call));
 	struct diag diag = { 0 };
-	struct str msg;
+	struct str msg = str_from(arena_memdup(arena, bytes.p, bytes.len), bytes.len);
 	size_t i;
 
-	*call = (struct agent_request){ .server = server, .arena = arena };
-	if (!agent_session_receive(server, server->rep, bytes, reply, &call->peer,
-		&msg)) {
-		arena_free(arena);
-		return;
-	}
-	msg = str_from(arena_memdup(arena, msg.p, msg.len), msg.len);
+	*call = (struct agent_request){ .server = server, .arena = arena,
+		.peer = agent_peer_from(identity), .request = request };
 	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message,
 	    &diag) == OK && agent_peer_check(&call->peer, call->message.fields,
 	    &diag) == OK && has_valid_id(call, &diag)) {
@@ -530,18 +543,15 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 
 /* Lifecycle */
 
-static enum err
-open_socket(struct agent_server *server, enum bus_kind kind, bus_message_fn *fn,
-    const char *address, struct bus **ret, struct diag *diag)
+static void
+on_rejected(void *owner, unsigned count, const char *host, const char *error)
 {
-	enum err e = bus_open(server->rt->loop, kind, fn, server, ret, diag);
+	struct agent_server *server = owner;
 
-	if (e == OK && server->rt->pki != NULL)
-		bus_secure(*ret, server->rt->pki);
-	if (e == OK)
-		e = bus_listen(*ret, address, server->rt->config->insecure,
-		    diag);
-	return e;
+	server->n_rejected += count;
+	log_warn_ratelimited(&server->rejected_warning,
+	    "closed a connection on the agent port: total=%u address=%s error=%s",
+	    server->n_rejected, host, error);
 }
 
 enum err
@@ -550,6 +560,7 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
     struct lease_service *leases, struct agent_server **ret, struct diag *diag)
 {
 	struct agent_server *server = mem_zalloc(sizeof(*server));
+	struct diag cause = { 0 };
 	enum err e;
 
 	*server = (struct agent_server){ .rt = rt,
@@ -559,19 +570,17 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 		.registry = registry,
 		.leases = leases };
 	server->rejected_warning.log = daemon_log_warning;
-	agent_sessions_open(server);
+	server->dropped_warning.log = daemon_log_warning;
+	e = sp_server_open(rt->loop, &(struct sp_server_config){
+		.address = rt->config->agent_address, .pki = rt->pki,
+		.insecure = rt->config->insecure, .on_rpc = on_request,
+		.on_report = ingest_handle_report, .on_rejected = on_rejected,
+		.owner = server }, &server->sockets, &cause);
+	if (e != OK) {
+		mem_free(server);
+		return err_set(diag, e, "agent-address: %s", cause.text);
+	}
 	ingest_open(server);
-	e = open_socket(server, BUS_PUB, NULL, rt->config->feed_address,
-	    &server->pub, diag);
-	if (e == OK)
-		e = open_socket(server, BUS_REP, on_request,
-		    rt->config->ask_address, &server->rep, diag);
-	if (e == OK)
-		e = open_socket(server, rt->pki == NULL ? BUS_PULL : BUS_REP,
-		    ingest_handle_report, rt->config->report_address,
-		    &server->pull, diag);
-	if (e != OK)
-		return e;
 	server->flush_timer = net_timer_new(rt->loop, publisher_flush, server);
 	server->timer = net_timer_new(rt->loop, on_timer, server);
 	net_timer_start(server->timer, HEARTBEAT_INTERVAL_MS,
@@ -590,9 +599,6 @@ agent_server_close(struct agent_server *server)
 	server->timer = NULL;
 	publisher_close(server);
 	ingest_close(server);
-	agent_sessions_close(server);
-	bus_close(server->pub);
-	bus_close(server->rep);
-	bus_close(server->pull);
-	server->pub = server->rep = server->pull = NULL;
+	sp_server_close(server->sockets);
+	server->sockets = NULL;
 }

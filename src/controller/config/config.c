@@ -40,12 +40,9 @@ static const struct config_key controller_keys[] = {
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
 	    "Listen on HOST:PORT for remote clients (regent --server). "
 	    "Requires pki-dir. Empty disables it."),
-	KEY("feed-address", TEXT, feed_address, "tcp://127.0.0.1:7410", 0, 0,
-	    "", "Publish decisions to agents on this nng URL."),
-	KEY("ask-address", TEXT, ask_address, "tcp://127.0.0.1:7411", 0, 0, "",
-	    "Serve agents' requests on this nng URL."),
-	KEY("report-address", TEXT, report_address, "tcp://127.0.0.1:7412", 0,
-	    0, "", "Receive agents' metric reports on this nng URL."),
+	KEY("agent-address", TEXT, agent_address, "127.0.0.1:7410", 0, 0, "",
+	    "Listen for agents on this address. A non-loopback address requires "
+	    "pki-dir."),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7413", 0, 0, "",
 	    "Serve the dashboard, /metrics, /health, the REST APIs and agent "
 	    "enrollment on this address. Empty disables it. A non-loopback "

@@ -17,9 +17,7 @@ struct controller_config {
 	const char *peer_address; /* NULL means this member's entry in `peers`. */
 	const char *admin_socket;
 	const char *admin_address;
-	const char *feed_address; /* nng URLs for agents. */
-	const char *ask_address;
-	const char *report_address;
+	const char *agent_address;
 	const char *http_address;
 	const char *grpc_address;
 	const char *http_tokens;

@@ -91,7 +91,7 @@ MUST_CHECK enum err pki_cert_verify(X509_STORE *store, X509 *cert,
     STACK_OF(X509) * others, unsigned long flags, int64_t *ret_from_ns,
     int64_t *ret_until_ns, struct diag *diag);
 /* Returns ERR_DENIED if the identity belongs to another cluster. */
-MUST_CHECK enum err pki_check_cluster(const struct pki *pki,
+MUST_CHECK enum err pki_check_cluster(const struct pki_identity *self,
     const struct pki_identity *identity, struct diag *diag);
 /* Creates a peer from verified certificates, adding references to them. */
 struct pki_peer *pki_peer_from_verified(X509 *cert, STACK_OF(X509) * others,

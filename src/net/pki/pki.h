@@ -11,7 +11,8 @@
  *
  * Other identities and other clusters are rejected. This module only
  * authenticates; the caller authorizes. A `struct pki` and everything created
- * from it belong to one thread. */
+ * from it belong to one thread, except as noted under "Sessions on other
+ * threads". */
 #pragma once
 
 #include <stdbool.h>
@@ -97,15 +98,11 @@ struct pki_pem {
 /* Returns the current texts, valid until the next reload that changes them. */
 struct pki_pem pki_pem(const struct pki *pki);
 
-/* -- Signed messages ------------------------------------------------------- */
+/* -- Peers ----------------------------------------------------------------- */
 
 /* Returns the program's certificate chain as DER, for pki_peer_new(). Valid as
  * long as pki_pem(). */
 struct str pki_chain(const struct pki *pki);
-/* Signs `message` with domain separation by `purpose`, such as "publication".
- * The message must itself identify the recipient and ensure freshness. */
-void pki_sign(const struct pki *pki, const char *purpose, struct str message,
-    unsigned char out[PKI_SIGNATURE_MAX], size_t *ret_len);
 
 /* A peer whose certificate has been verified. */
 struct pki_peer;
@@ -124,10 +121,6 @@ int64_t pki_peer_until_ns(const struct pki_peer *peer);
  * ERR_DENIED. As expensive as pki_peer_new(). */
 MUST_CHECK enum err pki_peer_check(const struct pki *pki,
     const struct pki_peer *peer, struct diag *diag);
-/* Verifies the peer's signature of `message` for `purpose`, or returns ERR_DENIED. */
-MUST_CHECK enum err pki_peer_verify(const struct pki_peer *peer,
-    const char *purpose, struct str message, struct str signature,
-    struct diag *diag);
 
 /* -- Front proxies --------------------------------------------------------- */
 
@@ -154,7 +147,7 @@ struct pki_session;
  * calling pki_session_read() with no bytes. */
 struct pki_session *pki_session_new(struct pki *pki, bool is_client);
 void pki_session_free(struct pki_session *session); /* Accepts NULL. */
-/* Also allows TLS 1.2, which mbed TLS needs. Call this before the handshake. */
+/* Also allows TLS 1.2 with AEAD ciphers. Call this before the handshake. */
 void pki_session_allow_12(struct pki_session *session);
 /* Makes the client certificate optional and sets the ALPN protocol, such as
  * "h2". Call this before the handshake. */
@@ -175,6 +168,28 @@ const struct pki_peer *pki_session_peer(const struct pki_session *session);
 /* Works like pki_peer_check() but is cheap enough for every message: it
  * verifies the chain again only after a reload or expiry. */
 MUST_CHECK enum err pki_session_check(struct pki_session *session,
+    struct diag *diag);
+
+/* -- Sessions on other threads --------------------------------------------- */
+
+struct bio_st;
+struct ssl_ctx_st;
+struct ssl_st;
+
+/* Returns a reference to the current credentials as an immutable OpenSSL context,
+ * which any thread may use. Free it with SSL_CTX_free(). */
+struct ssl_ctx_st *pki_context_ref(const struct pki *pki);
+
+/* Creates a session that owns `bio` and is independent of any `struct pki`. The caller
+ * reads and writes with OpenSSL, and must not call pki_session_check(). */
+struct pki_session *pki_session_on_bio(struct ssl_ctx_st *context,
+    struct bio_st *bio, bool is_client);
+
+/* Returns the session's OpenSSL connection. */
+struct ssl_st *pki_session_ssl(const struct pki_session *session);
+
+/* Describes a result of SSL_get_error(). Returns ERR_CLOSED or ERR_DENIED. */
+enum err pki_session_error(struct pki_session *session, int ssl_error,
     struct diag *diag);
 
 /* -- Certificate authority ------------------------------------------------- */

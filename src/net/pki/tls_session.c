@@ -10,7 +10,7 @@
 #include "net/pki/internal.h"
 
 struct pki_session {
-	struct pki *pki;
+	struct pki *pki; /* NULL after pki_session_on_bio() */
 	SSL *ssl;
 	BIO *in, *out; /* owned by `ssl` */
 	struct pki_peer *peer; /* authenticated once the handshake completes */
@@ -25,7 +25,8 @@ struct pki_session {
 
 enum { RECORD_MAX = 16 << 10 /* plaintext bytes per record */ };
 
-/* Verifies the peer's chain and identity for OpenSSL. */
+/* Verifies the peer's chain and identity for OpenSSL. It uses nothing of `struct pki`,
+ * so it can run on any thread. */
 static int
 verify(X509_STORE_CTX *ctx, void *unused)
 {
@@ -34,14 +35,15 @@ verify(X509_STORE_CTX *ctx, void *unused)
 	struct pki_session *session = SSL_get_app_data(ssl);
 	X509 *cert = X509_STORE_CTX_get0_cert(ctx);
 	struct diag *diag = &session->rejection;
-	struct pki_identity identity;
+	struct pki_identity identity, self;
 	int64_t from, until;
 
 	UNUSED(unused);
 	if (pki_ctx_verify(ctx, &from, &until, diag) != OK)
 		return 0;
 	if (pki_cert_identity(cert, &identity, diag) != OK ||
-	    pki_check_cluster(session->pki, &identity, diag) != OK) {
+	    pki_cert_identity(SSL_get_certificate(ssl), &self, diag) != OK ||
+	    pki_check_cluster(&self, &identity, diag) != OK) {
 		X509_STORE_CTX_set_error(ctx,
 		    X509_V_ERR_APPLICATION_VERIFICATION);
 		return 0;
@@ -92,24 +94,51 @@ pki_tls_new(X509_STORE *store)
 	return tls;
 }
 
-struct pki_session *
-pki_session_new(struct pki *pki, bool is_client)
+struct ssl_ctx_st *
+pki_context_ref(const struct pki *pki)
+{
+	MUST(SSL_CTX_up_ref(pki->current->tls) == 1);
+	return pki->current->tls;
+}
+
+static struct pki_session *
+session_new(SSL_CTX *context, BIO *in, BIO *out, bool is_client)
 {
 	struct pki_session *session = mem_zalloc(sizeof(*session));
 
-	session->pki = pki;
-	session->ssl = SSL_new(pki->current->tls);
-	session->in = BIO_new(BIO_s_mem());
-	session->out = BIO_new(BIO_s_mem());
-	MUST(session->ssl != NULL && session->in != NULL &&
-	    session->out != NULL);
-	SSL_set_bio(session->ssl, session->in, session->out);
+	session->ssl = SSL_new(context);
+	session->in = in;
+	session->out = out;
+	MUST(session->ssl != NULL && in != NULL && out != NULL);
+	SSL_set_bio(session->ssl, in, out);
 	SSL_set_app_data(session->ssl, session);
 	if (is_client)
 		SSL_set_connect_state(session->ssl);
 	else
 		SSL_set_accept_state(session->ssl);
 	return session;
+}
+
+struct pki_session *
+pki_session_new(struct pki *pki, bool is_client)
+{
+	struct pki_session *session = session_new(pki->current->tls,
+	    BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()), is_client);
+
+	session->pki = pki;
+	return session;
+}
+
+struct pki_session *
+pki_session_on_bio(struct ssl_ctx_st *context, struct bio_st *bio, bool is_client)
+{
+	return session_new(context, bio, bio, is_client);
+}
+
+struct ssl_st *
+pki_session_ssl(const struct pki_session *session)
+{
+	return session->ssl;
 }
 
 void
@@ -125,8 +154,9 @@ pki_session_free(struct pki_session *session)
 void
 pki_session_allow_12(struct pki_session *session)
 {
-	MUST(SSL_set_min_proto_version(session->ssl, TLS1_2_VERSION) == 1);
-	SSL_set_options(session->ssl, SSL_OP_NO_RENEGOTIATION);
+	MUST(SSL_set_min_proto_version(session->ssl, TLS1_2_VERSION) == 1 &&
+	    SSL_set_cipher_list(session->ssl, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1);
+	SSL_set_options(session->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
 }
 
 void
@@ -177,9 +207,8 @@ drain_output(struct pki_session *session, struct buf *out)
 	out->len += n;
 }
 
-/* Translates an OpenSSL failure into a diagnostic. */
-static enum err
-session_error(struct pki_session *session, int ssl_error, struct diag *diag)
+enum err
+pki_session_error(struct pki_session *session, int ssl_error, struct diag *diag)
 {
 	int reason = ERR_GET_REASON(ERR_peek_error());
 
@@ -216,7 +245,7 @@ pki_session_read(struct pki_session *session, const void *bytes, size_t len,
 	} while (n > 0);
 	ssl_error = SSL_get_error(session->ssl, n);
 	if (ssl_error != SSL_ERROR_WANT_READ)
-		e = session_error(session, ssl_error, diag);
+		e = pki_session_error(session, ssl_error, diag);
 	ERR_clear_error();
 	drain_output(session, out);
 	return e;

@@ -1,4 +1,4 @@
-/* X.509 chain verification, and signatures made with a certificate's key.
+/* X.509 chain verification and peer identities.
  *
  * Every certificate in ca.pem is a trust anchor, so the file may contain only
  * an intermediate CA.
@@ -228,13 +228,13 @@ pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
 }
 
 enum err
-pki_check_cluster(const struct pki *pki, const struct pki_identity *identity,
-    struct diag *diag)
+pki_check_cluster(const struct pki_identity *self,
+    const struct pki_identity *identity, struct diag *diag)
 {
-	if (strcmp(pki->self.cluster, identity->cluster) == 0)
+	if (strcmp(self->cluster, identity->cluster) == 0)
 		return OK;
 	return err_set(diag, ERR_DENIED, "the certificate is for the cluster "
-	    "%s, not %s", identity->cluster, pki->self.cluster);
+	    "%s, not %s", identity->cluster, self->cluster);
 }
 
 enum err
@@ -257,7 +257,7 @@ pki_peer_new(const struct pki *pki, struct str chain,
 	if (e == OK)
 		e = pki_cert_identity(cert, &identity, diag);
 	if (e == OK)
-		e = pki_check_cluster(pki, &identity, diag);
+		e = pki_check_cluster(&pki->self, &identity, diag);
 	if (e == OK)
 		*ret_peer = pki_peer_from_verified(cert, certs, &identity, until);
 	X509_free(cert);
@@ -273,45 +273,4 @@ pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
 
 	return pki_cert_verify(pki->current->store, peer->cert, peer->others, 0,
 	    &from, &until, diag);
-}
-
-/* -- Signatures ------------------------------------------------------------ */
-
-/* The purpose is signed with its NUL, so that it cannot run into the message. */
-void
-pki_sign(const struct pki *pki, const char *purpose, struct str message,
-    unsigned char out[PKI_SIGNATURE_MAX], size_t *ret_len)
-{
-	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-	size_t len = PKI_SIGNATURE_MAX;
-
-	MUST(ctx != NULL &&
-	    EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, pki->current->pkey) ==
-		1 &&
-	    EVP_DigestSignUpdate(ctx, purpose, strlen(purpose) + 1) == 1 &&
-	    EVP_DigestSignUpdate(ctx, message.p, message.len) == 1 &&
-	    EVP_DigestSignFinal(ctx, out, &len) == 1);
-	EVP_MD_CTX_free(ctx);
-	*ret_len = len;
-}
-
-enum err
-pki_peer_verify(const struct pki_peer *peer, const char *purpose,
-    struct str message, struct str signature, struct diag *diag)
-{
-	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-	EVP_PKEY *key = X509_get0_pubkey(peer->cert);
-	bool ok;
-
-	MUST(ctx != NULL);
-	ok = key != NULL &&
-	    EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL, key) == 1 &&
-	    EVP_DigestVerifyUpdate(ctx, purpose, strlen(purpose) + 1) == 1 &&
-	    EVP_DigestVerifyUpdate(ctx, message.p, message.len) == 1 &&
-	    EVP_DigestVerifyFinal(ctx, (const unsigned char *)signature.p,
-		signature.len) == 1;
-	EVP_MD_CTX_free(ctx);
-	ERR_clear_error();
-	return ok ? OK : err_set(diag, ERR_DENIED, "invalid signature for this "
-	    "%s", purpose);
 }

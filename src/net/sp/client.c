@@ -1,590 +1,481 @@
-/* nng client sockets (REQ and PUSH), integrated with the event loop.
+/* nng SUB and REQ sockets, integrated with the event loop, with their own reconnect
+ * logic.
  *
- * Each request in flight uses a lane: an aio and a context. A lane's
- * callback runs on an nng thread, moves the response into a mutex-protected
- * inbox and wakes the loop. Invariants:
+ * nng's automatic redial reports no errors, stops for good after some of them, and in
+ * 1.5 can deadlock if its dialer is closed just as a connection is established. Each
+ * attempt therefore has its own dialer, started synchronously on a short-lived thread,
+ * and closed when the attempt fails or its pipe ends, before nng can redial.
  *
- * 1. A lane has at most one operation in flight, and the code that started
- *    it owns the lane until its callback has run.
- * 2. After bus_close() returns, no nng thread touches the bus. If nng hangs,
- *    the bus is leaked instead.
- *
- * nng 1.5 can deadlock in nng_close() (nng issue 1543; about one in several
- * hundred closes of a receiving socket). Sockets are therefore closed on a
- * helper thread with a timeout. After one hang, nng's reaper thread is lost
- * for the whole process, so later closes are not awaited. */
+ * No operation has a timeout or is canceled before shutdown: both can crash nng 1.5. */
 #include "net/sp/client.h"
 
+#include <arpa/inet.h>
 #include <assert.h>
 #include <nng/nng.h>
-#include <nng/protocol/pipeline0/push.h>
+#include <nng/protocol/pubsub0/sub.h>
 #include <nng/protocol/reqrep0/req.h>
-#include <nng/supplemental/tls/tls.h>
-#include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
 
-#include "net/io/wakeup.h"
-#include "net/sp/server.h"
-#include "net/sp/subscriber.h"
+#include "net/io/worker_pool.h"
+#include "net/sp/tls_engine.h"
 
 enum {
-	BUS_RECONNECT_MIN_MS = 100,
-	BUS_RECONNECT_MAX_MS = 2000,
-	BUS_RESEND_MS = 5000, /* a request without an answer is sent again */
-	BUS_URL_MAX = 512,
-	BUS_CLOSE_MS = 1000, /* nng_close takes longer: it hangs */
+	BACKOFF_MIN_MS = 100,
+	BACKOFF_MAX_MS = 2000, /* doubled for a reachable, and so perhaps overloaded, host */
+	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
+	DIAL_STACK_BYTES = 256 << 10,
+	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
+	HOST_MAX = 253,
+	PATH_BYTES = NAME_ID_BYTES + 16,
 };
 
-enum lane_state { LANE_IDLE, LANE_RECEIVING, LANE_SENDING, LANE_TAKEN };
+enum operation_state { OPERATION_IDLE, OPERATION_SENDING, OPERATION_RECEIVING };
 
-struct lane {
-	struct bus *bus;
-	enum lane_state state;
+struct operation { /* A pending request, or a subscriber's pending receive. */
+	struct sp_client *client;
+	enum operation_state state;
+	struct sp_event event;
+	nng_ctx context;
 	nng_aio *aio;
-	nng_ctx ctx; /* REQ */
-	bus_answer_fn *on_answer;
-	void *answer_arg;
+	sp_message_fn *on_message;
+	void *arg;
 };
 
-struct letter {
-	nng_msg *msg;
-	struct lane *lane;
-};
-
-struct bus {
-	enum bus_kind kind;
-	struct server *server; /* of who listens, and then all but `kind` */
-	struct subscriber *subscriber; /* of a SUB: the same, and `pki` */
-	nng_socket socket;
+struct dial { /* One connection attempt, and the connection if it succeeds. */
+	struct sp_client *client;
+	LIST_ENTRY(dial) link;
 	nng_dialer dialer;
-	bool dialled, closing, hung;
-	struct pki *pki; /* NULL = in the clear */
-	struct lane lanes[BUS_REQUESTS_MAX];
-	size_t n_lanes;
-	struct wakeup bell;
-	pthread_mutex_t mutex; /* guards all below, and the lanes' states */
-	struct letter inbox[BUS_REQUESTS_MAX]; /* one of each lane */
-	size_t inbox_at, inbox_n;
-	struct bus_stats stats;
+	pthread_t thread;
+	bool joined;
+	int64_t deadline_ns;
+	/* The client's mutex guards the remaining fields, and the list. */
+	uint32_t pipe_id;
+	bool returned; /* nng_dialer_start() has returned `result`. */
+	int result;
+	bool ended; /* It failed, was replaced, or lost its pipe. */
 };
 
-static const struct {
-	int (*open)(nng_socket *socket);
-	size_t n_lanes;
-} bus_kinds[] = {
-	[BUS_REQ] = { nng_req0_open, BUS_REQUESTS_MAX },
-	[BUS_PUSH] = { nng_push0_open, 0 },
-	[BUS_PULL] = { NULL, 0 }, /* as those that are not named */
+struct sp_client {
+	struct sp_endpoint *endpoint;
+	const struct pki *pki;
+	nng_tls_config *tls;
+	nng_socket socket;
+	bool is_subscriber;
+	char address[SP_ADDRESS_MAX], path[PATH_BYTES];
+	struct operation operations[SP_REQUESTS_MAX];
+	size_t n_operations;
+	pthread_mutex_t mutex;
+	LIST_HEAD(, dial) dials;
+	struct dial *current; /* NULL while waiting to redial */
+	struct sp_event dials_changed;
+	struct net_timer *redial_timer;
+	unsigned backoff_ms;
+	struct sp_client_status status;
 };
 
-static enum err
-bus_fail(struct diag *diag, const char *what, int rv)
+/* -- Addresses ------------------------------------------------------------- */
+
+static bool
+is_host_name(const char *host)
 {
-	return err_set(diag, ERR_IO, "%s: %s", what, nng_strerror(rv));
+	return host[0] != '\0' && host[strspn(host, "abcdefghijklmnopqrstuvwxyz"
+	    "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
 }
 
-static enum lane_state
-lane_state(struct lane *lane)
+enum err
+sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
+    struct diag *diag)
 {
-	enum lane_state state;
+	const char *colon = text.len == 0 ? NULL : memrchr(text.p, ':', text.len);
+	struct str host = text;
+	uint64_t port = SP_DEFAULT_PORT;
+	struct net_address numeric;
+	char name[HOST_MAX + 1], address[SP_ADDRESS_MAX];
+	bool valid = true;
 
-	pthread_mutex_lock(&lane->bus->mutex);
-	state = lane->state;
-	pthread_mutex_unlock(&lane->bus->mutex);
-	return state;
+	if (colon != NULL && !str_ends_with(text, STR("]"))) {
+		host.len = (size_t)(colon - text.p);
+		valid = str_to_u64(str_from(colon + 1, text.len - host.len - 1), &port);
+	}
+	valid = valid && port >= 1 && port <= UINT16_MAX && host.len <= HOST_MAX;
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(host)));
+	IGNORE_RESULT(snprintf(address, sizeof(address), "%s:%u", name,
+	    (unsigned)(uint16_t)port));
+	if (!valid || (name[0] != '[' && !is_host_name(name)))
+		goto invalid;
+	if (net_address_parse(address, &numeric, NULL) == OK &&
+	    !net_address_is_unix(&numeric)) {
+		net_address_format((const struct sockaddr *)&numeric.sockaddr, out);
+		*ret_local = net_address_is_local(&numeric);
+		return OK;
+	}
+	if (name[0] == '[')
+		goto invalid;
+	memcpy(out, address, sizeof(address));
+	*ret_local = false;
+	return OK;
+invalid:
+	return err_set(diag, ERR_INVAL, "invalid address \"" STR_FMT "\": expected "
+	    "HOST or HOST:PORT, such as ctl1.example:%d or [::1]:%d", STR_ARG(text),
+	    SP_DEFAULT_PORT, SP_DEFAULT_PORT);
 }
 
+/* -- Connection attempts --------------------------------------------------- */
+
+/* Unlocks the mutex after a change to `dial`. Whichever thread first sees that the
+ * attempt has both returned and ended closes the dialer. */
 static void
-lane_set(struct lane *lane, enum lane_state state)
+unlock_dial(struct dial *dial)
 {
-	pthread_mutex_lock(&lane->bus->mutex);
-	lane->state = state;
-	pthread_mutex_unlock(&lane->bus->mutex);
+	struct sp_client *client = dial->client;
+	bool finished = dial->returned && dial->ended;
+	nng_dialer dialer = dial->dialer;
+
+	pthread_mutex_unlock(&client->mutex);
+	if (finished)
+		IGNORE_RESULT(nng_dialer_close(dialer));
+	sp_endpoint_post(client->endpoint, &client->dials_changed);
 }
 
-/* Under the mutex. */
-static void
-bus_put(struct bus *bus, struct lane *lane, nng_msg *msg)
+static void *
+run_dial(void *data)
 {
-	size_t at = (bus->inbox_at + bus->inbox_n) % ARRAY_LEN(bus->inbox);
+	struct dial *dial = data;
+	int result = nng_dialer_start(dial->dialer, 0);
 
-	assert(bus->inbox_n < ARRAY_LEN(bus->inbox));
-	bus->inbox[at] = (struct letter){ msg, lane };
-	bus->inbox_n++;
+	pthread_mutex_lock(&dial->client->mutex);
+	dial->returned = true;
+	dial->result = result;
+	dial->ended |= result != 0;
+	unlock_dial(dial);
+	return NULL;
 }
 
 /* Runs on an nng thread. */
 static void
-lane_received(struct lane *lane)
+on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 {
-	struct bus *bus = lane->bus;
-	nng_msg *msg = nng_aio_get_msg(lane->aio);
+	struct sp_client *client = data;
+	uint32_t dialer_id = 0;
+	struct dial *dial;
 
-	pthread_mutex_lock(&bus->mutex);
-	lane->state = LANE_TAKEN;
-	if (bus->closing) { /* nobody will look into the inbox */
-		nng_msg_free(msg);
-	} else {
-		bus_put(bus, lane, msg);
-		wakeup_signal(&bus->bell);
+	if (event == NNG_PIPE_EV_ADD_PRE) {
+		tls_engine_attach_pipe(pipe);
+		dialer_id = nng_pipe_dialer(pipe).id;
 	}
-	pthread_mutex_unlock(&bus->mutex);
-}
-
-/* Runs on an nng thread when a lane's operation has ended. */
-static void
-lane_done(void *arg)
-{
-	struct lane *lane = arg;
-	struct bus *bus = lane->bus;
-	enum lane_state state = lane_state(lane);
-	int rv = nng_aio_result(lane->aio);
-	bool closing;
-
-	if (rv == 0 && state == LANE_RECEIVING) {
-		lane_received(lane);
-		return;
-	}
-	if (rv != 0 && state == LANE_SENDING)
-		nng_msg_free(nng_aio_get_msg(lane->aio));
-	pthread_mutex_lock(&bus->mutex);
-	closing = bus->closing;
-	lane->state = LANE_RECEIVING;
-	pthread_mutex_unlock(&bus->mutex);
-	if (rv == NNG_ECLOSED || rv == NNG_ECANCELED || closing)
-		return;
-	nng_ctx_recv(lane->ctx, lane->aio); /* the request is out */
-}
-
-static enum err
-bus_open_lanes(struct bus *bus, struct diag *diag)
-{
-	size_t i;
-	int rv;
-
-	for (i = 0; i < bus_kinds[bus->kind].n_lanes; i++) {
-		struct lane *lane = &bus->lanes[i];
-
-		lane->bus = bus;
-		rv = nng_aio_alloc(&lane->aio, lane_done, lane);
-		if (rv != 0)
-			return bus_fail(diag, "nng aio", rv);
-		nng_aio_set_timeout(lane->aio, NNG_DURATION_INFINITE);
-		bus->n_lanes++;
-		rv = nng_ctx_open(&lane->ctx, bus->socket);
-		if (rv != 0)
-			return bus_fail(diag, "nng context", rv);
-	}
-	return OK;
-}
-
-static enum err
-bus_set_options(struct bus *bus, struct diag *diag)
-{
-	int rv = nng_socket_set_size(bus->socket, NNG_OPT_RECVMAXSZ,
-	    BUS_MESSAGE_MAX);
-
-	if (rv == 0)
-		rv = nng_socket_set_ms(bus->socket, NNG_OPT_RECONNMINT,
-		    BUS_RECONNECT_MIN_MS);
-	if (rv == 0)
-		rv = nng_socket_set_ms(bus->socket, NNG_OPT_RECONNMAXT,
-		    BUS_RECONNECT_MAX_MS);
-	if (rv == 0 && bus->kind == BUS_PUSH)
-		rv = nng_socket_set_int(bus->socket, NNG_OPT_SENDBUF,
-		    BUS_BUFFER);
-	if (rv == 0 && bus->kind == BUS_REQ)
-		rv = nng_socket_set_ms(bus->socket, NNG_OPT_REQ_RESENDTIME,
-		    BUS_RESEND_MS);
-	return rv == 0 ? OK : bus_fail(diag, "nng option", rv);
-}
-
-/* Delivers one letter to its receiver, on the loop's thread. */
-static void
-bus_deliver(struct bus *bus, struct letter letter)
-{
-	struct lane *lane = letter.lane;
-	bus_answer_fn *on_answer = lane->on_answer;
-	void *arg = lane->answer_arg;
-
-	lane_set(lane, LANE_IDLE);
-	bus->stats.in_flight--;
-	on_answer(arg,
-	    str_from(nng_msg_body(letter.msg), nng_msg_len(letter.msg)));
-	nng_msg_free(letter.msg);
-}
-
-static bool
-bus_take(struct bus *bus, struct letter *ret_letter)
-{
-	bool some;
-
-	pthread_mutex_lock(&bus->mutex);
-	some = bus->inbox_n != 0 && !bus->closing;
-	if (some) {
-		*ret_letter = bus->inbox[bus->inbox_at];
-		bus->inbox_at = (bus->inbox_at + 1) % ARRAY_LEN(bus->inbox);
-		bus->inbox_n--;
-		bus->stats.received++;
-	}
-	pthread_mutex_unlock(&bus->mutex);
-	return some;
-}
-
-static void
-bus_woken(struct wakeup *bell)
-{
-	struct bus *bus = bell->data;
-	struct letter letter;
-
-	/* Bounded: who is answered may ask again. */
-	for (int i = 0; i < BUS_REQUESTS_MAX; i++) {
-		if (!bus_take(bus, &letter))
+	pthread_mutex_lock(&client->mutex);
+	LIST_FOREACH(dial, &client->dials, link) {
+		if (dial->dialer.id == dialer_id) {
+			dial->pipe_id = pipe.id;
+		} else if (dial->pipe_id == pipe.id) {
+			dial->ended = true;
+			unlock_dial(dial);
 			return;
-		bus_deliver(bus, letter);
+		}
 	}
-	wakeup_signal(bell);
+	pthread_mutex_unlock(&client->mutex);
 }
 
-enum err
-bus_open(uv_loop_t *loop, enum bus_kind kind, bus_message_fn *on_message,
-    void *owner, struct bus **ret, struct diag *diag)
+/* Records a failure and starts the backoff, with jitter because all agents lose a
+ * controller at the same time. `result` is 0 if an open connection ended. */
+static void
+schedule_redial(struct sp_client *client, int result)
 {
-	struct bus *bus = mem_zalloc(sizeof(*bus));
-	enum err e;
+	struct sp_endpoint_status seen = sp_endpoint_take_status(client->endpoint);
+	struct sp_client_status *status = &client->status;
+	unsigned wait_ms = client->backoff_ms;
+	const char *error = nng_strerror(result);
+
+	if (seen.n_errors != 0)
+		error = seen.error;
+	else if (result == 0)
+		error = "the connection was closed";
+	else if (result == NNG_ETIMEDOUT || (result == NNG_ECLOSED && !seen.tcp_connected))
+		error = "no response";
+	else if (result == NNG_EADDRINVAL)
+		error = "cannot resolve the host name";
+	else if (seen.tcp_connected)
+		error = client->pki != NULL ? "the connection was closed during the "
+		    "handshake" : "the connection was closed; the controller may "
+		    "require a certificate (--pki-dir)";
+	*status = (struct sp_client_status){
+		.reachable = seen.tcp_connected && result != 0 };
+	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
+	net_timer_start(client->redial_timer,
+	    wait_ms / 2 + rng_os_u64() % (wait_ms / 2), 0);
+	client->backoff_ms = MIN(2 * wait_ms,
+	    (status->reachable ? 2u : 1u) * BACKOFF_MAX_MS);
+}
+
+static void
+start_dial(void *data)
+{
+	struct sp_client *client = data;
+	struct dial *dial = mem_zalloc(sizeof(*dial));
+	char url[SP_ADDRESS_MAX + PATH_BYTES + sizeof("wss://")];
+	pthread_attr_t attributes;
 	int rv;
 
-	bus->kind = kind;
-	if (kind == BUS_SUB) {
-		bus->subscriber = subscriber_new(loop, on_message, owner);
-		*ret = bus;
-		return OK;
-	}
-	if (bus_kinds[kind].open == NULL) {
-		bus->server = server_new(loop, kind, on_message, owner);
-		*ret = bus;
-		return OK;
-	}
-	MUST(pthread_mutex_init(&bus->mutex, NULL) == 0);
-	wakeup_init(&bus->bell, loop, bus_woken, bus);
-	rv = bus_kinds[kind].open(&bus->socket);
+	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s%s", client->address,
+	    client->path));
+	dial->client = client;
+	dial->deadline_ns = clock_mono_ns() + DIAL_TIMEOUT_MS * NS_PER_MS;
+	rv = nng_dialer_create(&dial->dialer, client->socket, url);
+	if (rv == 0)
+		rv = nng_dialer_set_ptr(dial->dialer, NNG_OPT_TLS_CONFIG, client->tls);
+	if (rv == 0)
+		rv = nng_dialer_set_bool(dial->dialer, NNG_OPT_TCP_NODELAY, true);
+	MUST(pthread_attr_init(&attributes) == 0);
+	MUST(pthread_attr_setstacksize(&attributes, DIAL_STACK_BYTES) == 0);
+	pthread_mutex_lock(&client->mutex);
+	if (rv == 0 && pthread_create(&dial->thread, &attributes, run_dial, dial) != 0)
+		rv = NNG_ENOMEM;
+	if (rv == 0)
+		LIST_INSERT_HEAD(&client->dials, dial, link);
+	pthread_mutex_unlock(&client->mutex);
+	IGNORE_RESULT(pthread_attr_destroy(&attributes));
+	client->current = rv == 0 ? dial : NULL;
 	if (rv != 0) {
-		e = bus_fail(diag, "nng socket", rv);
-		goto fail;
+		IGNORE_RESULT(nng_dialer_close(dial->dialer));
+		mem_free(dial);
+		schedule_redial(client, rv);
 	}
-	e = bus_set_options(bus, diag);
-	if (e == OK)
-		e = bus_open_lanes(bus, diag);
-	if (e != OK)
-		goto fail;
-	*ret = bus;
-	return OK;
-fail:
-	bus_close(bus);
-	return e;
+}
+
+/* Frees the finished attempts, and updates the status from the current one. Only the
+ * loop changes the list, so it may read the list without the mutex. */
+static void
+on_dials_changed(struct sp_event *event)
+{
+	struct sp_client *client = CONTAINER_OF(event, struct sp_client, dials_changed);
+	struct dial *dial, *next;
+
+	for (dial = LIST_FIRST(&client->dials); dial != NULL; dial = next) {
+		bool returned, finished;
+
+		next = LIST_NEXT(dial, link);
+		pthread_mutex_lock(&client->mutex);
+		returned = dial->returned;
+		finished = returned && dial->ended;
+		if (finished)
+			LIST_REMOVE(dial, link);
+		pthread_mutex_unlock(&client->mutex);
+		if (returned && !dial->joined)
+			MUST(pthread_join(dial->thread, NULL) == 0);
+		dial->joined = returned;
+		if (dial == client->current && finished) {
+			client->current = NULL;
+			schedule_redial(client, dial->result);
+		} else if (dial == client->current && returned) {
+			client->status = (struct sp_client_status){
+				.connected = true, .reachable = true };
+		}
+		if (finished)
+			mem_free(dial);
+	}
+}
+
+/* Aborts attempts whose host does not answer at all. */
+static void
+expire_dials(void *owner)
+{
+	struct sp_client *client = owner;
+	struct dial *dial;
+
+	LIST_FOREACH(dial, &client->dials, link) {
+		bool expired;
+
+		pthread_mutex_lock(&client->mutex);
+		expired = !dial->returned && dial->deadline_ns < clock_mono_ns();
+		pthread_mutex_unlock(&client->mutex);
+		if (expired)
+			IGNORE_RESULT(nng_dialer_close(dial->dialer));
+	}
+}
+
+void
+sp_client_dial(struct sp_client *client, const char *address)
+{
+	if (client->current != NULL) {
+		pthread_mutex_lock(&client->mutex);
+		client->current->ended = true;
+		unlock_dial(client->current);
+	}
+	if (client->pki != NULL)
+		sp_endpoint_set_credentials(client->endpoint, client->pki);
+	sp_endpoint_take_status(client->endpoint); /* Discard it. */
+	IGNORE_RESULT(snprintf(client->address, sizeof(client->address), "%s", address));
+	client->status = (struct sp_client_status){ 0 };
+	client->backoff_ms = BACKOFF_MIN_MS;
+	net_timer_stop(client->redial_timer);
+	start_dial(client);
+}
+
+const struct sp_client_status *
+sp_client_status(const struct sp_client *client)
+{
+	return &client->status;
+}
+
+/* -- Messages -------------------------------------------------------------- */
+
+/* Runs on an nng thread. */
+static void
+on_aio_done(void *data)
+{
+	struct operation *operation = data;
+
+	sp_endpoint_post(operation->client->endpoint, &operation->event);
 }
 
 static void
-bus_freed(uv_handle_t *handle)
+start_receive(struct operation *operation)
 {
-	struct wakeup *bell = handle->data;
-	struct bus *bus = bell->data;
-
-	if (bus->hung)
-		return;
-	wakeup_fini(bell);
-	IGNORE_RESULT(pthread_mutex_destroy(&bus->mutex));
-	mem_free(bus);
+	operation->state = OPERATION_RECEIVING;
+	nng_ctx_recv(operation->context, operation->aio);
 }
 
-static void *
-socket_close(void *arg)
+/* Operations fail only when the socket closes, and no event runs after that. */
+static void
+on_operation_event(struct sp_event *event)
 {
-	nng_socket *socket = arg;
+	struct operation *operation = CONTAINER_OF(event, struct operation, event);
+	nng_msg *msg = nng_aio_get_msg(operation->aio);
 
-	IGNORE_RESULT(nng_close(*socket));
-	return NULL;
-}
-
-/* Closes the bus's socket; false when nng does not come back from that. */
-static bool
-bus_close_socket(struct bus *bus)
-{
-	static atomic_bool stuck;
-	struct timespec until;
-	pthread_t thread;
-
-	if (bus->socket.id == 0)
-		return true;
-	MUST(pthread_create(&thread, NULL, socket_close, &bus->socket) == 0);
-	MUST(clock_gettime(CLOCK_REALTIME, &until) == 0);
-	until.tv_sec += atomic_load(&stuck) ? 0 : BUS_CLOSE_MS / 1000;
-	if (pthread_timedjoin_np(thread, NULL, &until) == 0)
-		return true;
-	atomic_store(&stuck, true);
-	MUST(pthread_detach(thread) == 0);
-	return false;
-}
-
-void
-bus_close(struct bus *bus)
-{
-	size_t i;
-
-	if (bus == NULL)
-		return;
-	if (bus->server != NULL || bus->subscriber != NULL) {
-		if (bus->server != NULL)
-			server_free(bus->server);
-		else
-			subscriber_free(bus->subscriber);
-		mem_free(bus);
+	MUST(nng_aio_result(operation->aio) == 0);
+	if (operation->state == OPERATION_SENDING) {
+		start_receive(operation);
 		return;
 	}
-	pthread_mutex_lock(&bus->mutex);
-	bus->closing = true;
-	pthread_mutex_unlock(&bus->mutex);
-	bus->hung = !bus_close_socket(bus);
-	for (i = 0; i < bus->n_lanes && !bus->hung; i++)
-		nng_aio_stop(bus->lanes[i].aio);
-	for (i = 0; i < bus->n_lanes && !bus->hung; i++)
-		nng_aio_free(bus->lanes[i].aio);
-	pthread_mutex_lock(&bus->mutex);
-	for (; bus->inbox_n > 0; bus->inbox_n--) {
-		nng_msg_free(bus->inbox[bus->inbox_at].msg);
-		bus->inbox_at = (bus->inbox_at + 1) % ARRAY_LEN(bus->inbox);
+	operation->state = OPERATION_IDLE;
+	if (operation->client->is_subscriber)
+		start_receive(operation);
+	operation->client->backoff_ms = BACKOFF_MIN_MS;
+	operation->on_message(operation->arg,
+	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
+	nng_msg_free(msg);
+}
+
+/* Returns an idle operation, or NULL if SP_REQUESTS_MAX are pending. */
+static struct operation *
+get_operation(struct sp_client *client, sp_message_fn *on_message, void *arg)
+{
+	struct operation *operation = client->operations;
+
+	while (operation < client->operations + client->n_operations &&
+	    operation->state != OPERATION_IDLE)
+		operation++;
+	if (operation == client->operations + SP_REQUESTS_MAX)
+		return NULL;
+	if (operation == client->operations + client->n_operations) {
+		client->n_operations++;
+		operation->client = client;
+		operation->event.fn = on_operation_event;
+		MUST(nng_ctx_open(&operation->context, client->socket) == 0);
+		MUST(nng_aio_alloc(&operation->aio, on_aio_done, operation) == 0);
 	}
-	pthread_mutex_unlock(&bus->mutex);
-	uv_close((uv_handle_t *)&bus->bell.poll, bus_freed);
-}
-
-bool
-bus_url_is_local(const char *url)
-{
-	static const char *const local[] = { "inproc://", "ipc://",
-		"abstract://", "tcp://127.", "tcp://localhost:", "tcp://[::1]:",
-		"tls+tcp://127.", "tls+tcp://localhost:", "tls+tcp://[::1]:" };
-	size_t i;
-
-	for (i = 0; i < ARRAY_LEN(local); i++)
-		if (str_starts_with(str_from_c(url), str_from_c(local[i])))
-			return true;
-	return false;
-}
-
-bool
-bus_url_is_good(const char *url)
-{
-	nng_url *parts;
-	bool good = false;
-
-	if (strlen(url) >= BUS_URL_MAX - sizeof("tls+") ||
-	    nng_url_parse(&parts, url) != 0)
-		return false;
-	if (strcmp(parts->u_scheme, "ipc") == 0)
-		good = parts->u_path[0] != '\0';
-	else if (strcmp(parts->u_scheme, "tcp") == 0)
-		good = parts->u_hostname[0] != '\0' && atoi(parts->u_port) > 0;
-	nng_url_free(parts);
-	return good;
-}
-
-void
-bus_secure(struct bus *bus, struct pki *pki)
-{
-	bus->pki = pki;
-}
-
-/* Is it TLS, where there are credentials? "ipc://" never leaves the machine. */
-static bool
-bus_is_tls(const struct bus *bus, const char *url)
-{
-	return bus->pki != NULL && strncmp(url, "tcp://", 6) == 0;
-}
-
-/* Both sides show a certificate: nng refuses whoever has none of our
- * authorities'. */
-static int
-bus_tls(const struct bus *bus, nng_tls_config **ret)
-{
-	struct pki_pem pem = pki_pem(bus->pki);
-	nng_tls_config *config;
-	int rv = nng_tls_config_alloc(&config, NNG_TLS_MODE_CLIENT);
-
-	if (rv != 0)
-		return rv;
-	rv = nng_tls_config_ca_chain(config, pem.ca, NULL);
-	if (rv == 0)
-		rv = nng_tls_config_own_cert(config, pem.cert, pem.key, NULL);
-	if (rv == 0)
-		rv = nng_tls_config_auth_mode(config,
-		    NNG_TLS_AUTH_MODE_REQUIRED);
-	if (rv == 0)
-		*ret = config;
-	else
-		nng_tls_config_free(config);
-	return rv;
+	operation->on_message = on_message;
+	operation->arg = arg;
+	return operation;
 }
 
 enum err
-bus_listen(struct bus *bus, const char *url, bool insecure, struct diag *diag)
+sp_client_request(struct sp_client *client, struct str bytes,
+    sp_message_fn *on_response, void *arg)
 {
-	struct pki *pki = bus_is_tls(bus, url) ? bus->pki : NULL;
+	struct operation *operation = get_operation(client, on_response, arg);
 
-	assert(bus->server != NULL);
-	if (!insecure && pki == NULL && !bus_url_is_local(url))
-		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
-		    "traffic would be in the clear (--pki-dir secures it, "
-		    "--insecure allows it)", url);
-	return server_listen(bus->server, url, pki, insecure, diag);
-}
-
-void
-bus_renew(struct bus *bus)
-{
-	if (bus->pki != NULL)
-		server_renew(bus->server);
-}
-
-unsigned
-bus_port(const struct bus *bus)
-{
-	return server_port(bus->server);
-}
-
-static int
-bus_dial_tls(struct bus *bus, const char *url)
-{
-	nng_tls_config *config = NULL;
-	char tls_url[BUS_URL_MAX];
-	int rv;
-
-	IGNORE_RESULT(snprintf(tls_url, sizeof(tls_url), "tls+%s", url));
-	rv = nng_dialer_create(&bus->dialer, bus->socket, tls_url);
-	if (rv != 0)
-		return rv;
-	rv = bus_tls(bus, &config);
-	if (rv == 0)
-		rv = nng_dialer_set_ptr(bus->dialer, NNG_OPT_TLS_CONFIG,
-		    config);
-	if (rv == 0)
-		rv = nng_dialer_start(bus->dialer, NNG_FLAG_NONBLOCK);
-	if (config != NULL)
-		nng_tls_config_free(config);
-	if (rv != 0)
-		IGNORE_RESULT(nng_dialer_close(bus->dialer));
-	return rv;
-}
-
-enum err
-bus_dial(struct bus *bus, const char *url, struct diag *diag)
-{
-	int rv;
-
-	if (bus->subscriber != NULL)
-		return subscriber_dial(bus->subscriber, url, bus->pki, diag);
-	if (bus->dialled)
-		IGNORE_RESULT(nng_dialer_close(bus->dialer));
-	bus->dialled = false;
-	rv = bus_is_tls(bus, url) ? bus_dial_tls(bus, url) :
-	    nng_dial(bus->socket, url, &bus->dialer, NNG_FLAG_NONBLOCK);
-	if (rv != 0)
-		return bus_fail(diag, url, rv);
-	bus->dialled = true;
-	return OK;
-}
-
-static nng_msg *
-bus_message(struct str bytes)
-{
-	nng_msg *msg;
-
-	assert(bytes.len <= BUS_MESSAGE_MAX);
-	MUST(nng_msg_alloc(&msg, 0) == 0);
-	MUST(nng_msg_append(msg, bytes.p, bytes.len) == 0);
-	return msg;
-}
-
-enum err
-bus_send(struct bus *bus, struct str bytes)
-{
-	nng_msg *msg;
-
-	assert(bytes.len <= BUS_MESSAGE_MAX);
-	assert(bus->kind == BUS_PUSH);
-	msg = bus_message(bytes);
-	if (nng_sendmsg(bus->socket, msg, NNG_FLAG_NONBLOCK) != 0) {
-		nng_msg_free(msg);
-		bus->stats.dropped++;
+	assert(!client->is_subscriber);
+	if (operation == NULL)
 		return ERR_BUSY;
-	}
-	bus->stats.sent++;
+	operation->state = OPERATION_SENDING;
+	nng_aio_set_msg(operation->aio, sp_message_new(bytes));
+	nng_ctx_send(operation->context, operation->aio);
 	return OK;
 }
 
-void
-bus_publish(struct bus *bus, struct str region, struct str bytes)
+/* -- Lifecycle ------------------------------------------------------------- */
+
+static struct sp_client *
+client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route,
+    const char *region)
 {
-	assert(bus->kind == BUS_PUB && bytes.len <= BUS_MESSAGE_MAX);
-	server_publish(bus->server, region, bytes);
+	struct sp_client *client = mem_zalloc(sizeof(*client));
+
+	client->pki = pki;
+	client->is_subscriber = route == SP_FEED;
+	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s",
+	    sp_route_path(route), region));
+	MUST(pthread_mutex_init(&client->mutex, NULL) == 0);
+	client->dials_changed.fn = on_dials_changed;
+	client->redial_timer = net_timer_new(loop, start_dial, client);
+	client->endpoint = sp_endpoint_new(loop, pki, &(struct sp_endpoint_config){
+		.on_tick = expire_dials, .owner = client });
+	client->tls = tls_engine_config_new(client->endpoint);
+	MUST((client->is_subscriber ? nng_sub0_open(&client->socket) :
+	    nng_req0_open(&client->socket)) == 0);
+	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event,
+	    client) == 0);
+	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_REM_POST, on_pipe_event,
+	    client) == 0);
+	return client;
 }
 
-bool
-bus_is_heard(const struct bus *bus)
+struct sp_client *
+sp_subscriber_new(uv_loop_t *loop, const struct pki *pki, const char *region,
+    sp_message_fn *on_publication, void *arg)
 {
-	assert(bus->kind == BUS_PUB);
-	return server_is_heard(bus->server);
+	struct sp_client *client = client_new(loop, pki, SP_FEED, region);
+	struct operation *operation = get_operation(client, on_publication, arg);
+
+	MUST(nng_ctx_set(operation->context, NNG_OPT_SUB_SUBSCRIBE, "", 0) == 0);
+	start_receive(operation);
+	return client;
 }
 
-const struct pki_identity *
-bus_speaker(const struct bus *bus)
+struct sp_client *
+sp_requester_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route)
 {
-	assert(bus->kind == BUS_SUB);
-	return subscriber_speaker(bus->subscriber);
+	struct sp_client *client = client_new(loop, pki, route, "");
+
+	MUST(nng_socket_set_ms(client->socket, NNG_OPT_REQ_RESENDTIME, RESEND_MS) == 0);
+	return client;
 }
 
-/* Sends on a lane whose context will then receive. */
 static void
-lane_send(struct lane *lane, struct str bytes)
+teardown(void *owner)
 {
-	lane_set(lane, LANE_SENDING);
-	nng_aio_set_msg(lane->aio, bus_message(bytes));
-	nng_ctx_send(lane->ctx, lane->aio);
-}
+	struct sp_client *client = owner;
+	struct dial *dial;
 
-enum err
-bus_ask(struct bus *bus, struct str bytes, bus_answer_fn *on_answer, void *arg)
-{
-	size_t i;
+	for (size_t i = 0; i < client->n_operations; i++) {
+		struct operation *operation = &client->operations[i];
+		bool ok;
 
-	assert(bus->kind == BUS_REQ);
-	for (i = 0; i < bus->n_lanes; i++) {
-		struct lane *lane = &bus->lanes[i];
-
-		if (lane_state(lane) != LANE_IDLE)
-			continue;
-		lane->on_answer = on_answer;
-		lane->answer_arg = arg;
-		bus->stats.in_flight++;
-		bus->stats.sent++;
-		lane_send(lane, bytes);
-		return OK;
+		nng_aio_stop(operation->aio);
+		ok = nng_aio_result(operation->aio) == 0;
+		if (operation->state == (ok ? OPERATION_RECEIVING : OPERATION_SENDING))
+			nng_msg_free(nng_aio_get_msg(operation->aio));
+		IGNORE_RESULT(nng_ctx_close(operation->context));
+		nng_aio_free(operation->aio);
 	}
-	return ERR_BUSY;
+	IGNORE_RESULT(nng_close(client->socket));
+	while ((dial = LIST_FIRST(&client->dials)) != NULL) {
+		LIST_REMOVE(dial, link);
+		if (!dial->joined)
+			MUST(pthread_join(dial->thread, NULL) == 0);
+		mem_free(dial);
+	}
+	nng_tls_config_free(client->tls);
+	IGNORE_RESULT(pthread_mutex_destroy(&client->mutex));
+	mem_free(client);
 }
 
 void
-bus_reply(struct bus *bus, uint64_t reply, struct str bytes)
+sp_client_close(struct sp_client *client)
 {
-	assert(bus->kind == BUS_REP && reply != 0);
-	assert(bytes.len <= BUS_MESSAGE_MAX);
-	server_reply(bus->server, reply, bytes);
-}
-
-struct bus_stats
-bus_stats(const struct bus *bus)
-{
-	return bus->server == NULL ? bus->stats : server_stats(bus->server);
+	if (client == NULL)
+		return;
+	net_timer_free(client->redial_timer);
+	sp_endpoint_close(client->endpoint, teardown);
 }

@@ -1,95 +1,60 @@
-/* Messaging over nng's Scalability Protocols (SP): publish/subscribe,
- * request/reply and push/pull.
+/* An agent's side of nng's Scalability Protocols (SP): a SUB or REQ socket that stays
+ * connected to one path of one controller (see server.h).
  *
- * Regent implements the listening sockets (PUB, REP, PULL) and SUB itself,
- * so that its resource limits apply. REQ and PUSH use nng, whose threads
- * hand responses to the loop. Call every function on the loop's thread; all
- * callbacks run there. Messages are opaque and at most BUS_MESSAGE_MAX
- * bytes.
- *
- * To avoid bugs in nng 1.5, sockets are opened once and closed only at
- * shutdown, and requests are never canceled; nng resends them after a
- * reconnect. Every socket has a receive limit. PUB silently drops messages
- * for a slow subscriber, so callers that need every message must number them
- * and request the missing ones. */
+ * With credentials, the peer must have a member's certificate. Requests never fail:
+ * nng resends them, also to the next controller, so they must be idempotent. Call
+ * every function on the loop's thread; all callbacks run there. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <uv.h>
 
 #include "net/pki/pki.h"
-
-enum bus_kind { BUS_PUB, BUS_SUB, BUS_REQ, BUS_REP, BUS_PUSH, BUS_PULL };
+#include "net/sp/websocket.h"
 
 enum {
-	BUS_MESSAGE_MAX = (1 << 20) + 1024, /* bytes of one message, sealed */
-	BUS_BUFFER = 256, /* messages nng keeps per connection */
-	BUS_REQUESTS_MAX = 5, /* a REQ's requests in flight */
+	SP_DEFAULT_PORT = 7410,
+	SP_ADDRESS_MAX = 264, /* buffer size for HOST:PORT */
+	SP_REQUESTS_MAX = 7, /* pending requests per client */
 };
 
-struct bus;
+struct sp_client;
 
-/* A message arrived: SUB, PULL, or a request at a REP (then `reply` is not 0
- * and goes to bus_reply). `bytes` lives until the callback returns. */
-typedef void bus_message_fn(void *owner, struct str bytes, uint64_t reply);
-/* The answer to a request. */
-typedef void bus_answer_fn(void *arg, struct str bytes);
+/* Receives a publication or a response. `bytes` is valid only during the call. */
+typedef void sp_message_fn(void *arg, struct str bytes);
 
-/* Opens a socket of this kind on the loop. `on_message` may be NULL for PUB,
- * REQ and PUSH. */
-MUST_CHECK enum err bus_open(uv_loop_t *loop, enum bus_kind kind,
-    bus_message_fn *on_message, void *owner, struct bus **ret,
-    struct diag *diag);
-/* Closes; `bus` is freed when the loop has run once more. No callback comes
- * after this returns. Should nng hang, which it may (bus.c), that takes a
- * second, once in a process, and the memory is lost. NULL is fine. */
-void bus_close(struct bus *bus);
+/* Normalizes "HOST", "HOST:PORT" or "[IPV6]:PORT" to HOST:PORT, and sets `*ret_local`
+ * for a loopback address. Host names are not resolved. Returns ERR_INVAL. */
+MUST_CHECK enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX],
+    bool *ret_local, struct diag *diag);
 
-/* What listens or dials from now on shows the certificate of these credentials,
- * and demands one of the same authorities (TLS 1.2, which is nng's): on
- * "tcp://..." only. nng does not tell whose it was: seal.h does. `pki` is
- * borrowed. */
-void bus_secure(struct bus *bus, struct pki *pki);
-/* Listens on "tcp://127.0.0.1:0", "ipc:///path" and the like; other than
- * loopback addresses are refused unless `insecure`, or with credentials. */
-MUST_CHECK enum err bus_listen(struct bus *bus, const char *url, bool insecure,
-    struct diag *diag);
-/* The credentials have changed: whoever is connected to this listener is sent
- * away, and comes back by himself. Who dials takes them with bus_dial(). */
-void bus_renew(struct bus *bus);
-/* The port a TCP listener got. */
-unsigned bus_port(const struct bus *bus);
-/* Connects, and goes on trying for ever; the connection dialled before, if
- * any, is given up. nng now and then leaks some 4 KiB when that one was just
- * connecting: move seldom. */
-MUST_CHECK enum err bus_dial(struct bus *bus, const char *url,
-    struct diag *diag);
+/* Creates an unconnected subscriber to the feed of `region`. Borrows `pki`, which is
+ * NULL for plaintext. */
+struct sp_client *sp_subscriber_new(uv_loop_t *loop, const struct pki *pki,
+    const char *region, sp_message_fn *on_publication, void *arg);
 
-/* PUSH: sends or drops, never blocks. ERR_BUSY: there was no room or no
- * connection, the message was not taken. */
-MUST_CHECK enum err bus_send(struct bus *bus, struct str bytes);
-/* PUB: the same, to all whose certificate is of that region, or who need none;
- * "" = to everybody. */
-void bus_publish(struct bus *bus, struct str region, struct str bytes);
-bool bus_is_heard(const struct bus *bus); /* by anybody */
-/* SUB: whose certificate the controller's connection shows; NULL = nobody knows. */
-const struct pki_identity *bus_speaker(const struct bus *bus);
-/* REQ: `on_answer` is called once, when an answer comes, from whichever
- * controller it may be; or never. ERR_BUSY when BUS_REQUESTS_MAX wait. */
-MUST_CHECK enum err bus_ask(struct bus *bus, struct str bytes,
-    bus_answer_fn *on_answer, void *arg);
-/* REP: answers the request; once for each. */
-void bus_reply(struct bus *bus, uint64_t reply, struct str bytes);
+/* Creates an unconnected client of SP_RPC or SP_REPORT. Borrows `pki`, which is NULL
+ * for plaintext. */
+struct sp_client *sp_requester_new(uv_loop_t *loop, const struct pki *pki,
+    enum sp_route route);
 
-struct bus_stats {
-	uint64_t sent, received, dropped; /* dropped: inbox full, or no room */
-	unsigned in_flight; /* REQ */
+/* Closes the client. No callback runs after this. Accepts NULL. */
+void sp_client_close(struct sp_client *client);
+
+/* Drops the current connection, and connects to an address from sp_address_parse()
+ * with the current credentials. Retries forever, with exponential backoff. */
+void sp_client_dial(struct sp_client *client, const char *address);
+
+/* Sends a request of at most SP_MESSAGE_MAX bytes once the client is connected.
+ * Returns ERR_BUSY if SP_REQUESTS_MAX are pending. */
+MUST_CHECK enum err sp_client_request(struct sp_client *client, struct str bytes,
+    sp_message_fn *on_response, void *arg);
+
+/* The outcome of the latest connection attempt. */
+struct sp_client_status {
+	bool connected;
+	bool reachable; /* The host accepted the TCP connection. */
+	char error[DIAG_TEXT_MAX]; /* empty if connected, or before the first outcome */
 };
-struct bus_stats bus_stats(const struct bus *bus);
 
-/* May it be dialled, if there is such a host? "tcp://HOST:PORT", "ipc://PATH". */
-bool bus_url_is_good(const char *url);
-/* Is the host of "scheme://host:port" a loopback address, or the scheme one
- * that never leaves the machine? */
-bool bus_url_is_local(const char *url);
+/* Returns the status, which is valid until the loop runs again. */
+const struct sp_client_status *sp_client_status(const struct sp_client *client);

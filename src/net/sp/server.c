@@ -1,589 +1,469 @@
-/* Server side of nng's SP protocol, implemented on streams with resource
- * limits.
+/* nng PUB and REP sockets behind one listener, integrated with the event loop.
  *
- * nng's own listeners accept unlimited connections, wait forever for an
- * announced message, and stall when some clients do not read their
- * responses. This file therefore implements the wire protocol: the protocol
- * header, length-prefixed messages and the request backtrace.
+ * Each request has an nng context, and its completions are posted to the loop:
  *
- * Clients with a complete message or pending publications wait in one round-
- * robin queue. Each loop iteration serves it for LIMIT_LOOP_SLICE_MS. A
- * waiting connection is not read, which applies backpressure. Invariants:
+ *   IDLE -> RECEIVING -> HANDLING -> SENDING -> IDLE
  *
- * 1. A client is in at most one queue.
- * 2. A client at its request limit is held until one of its responses is
- *    sent. At the server-wide limit, it waits in `crowd`. */
+ * nng encrypts and writes a publication to every subscriber on the sending thread,
+ * so a worker sends them.
+ *
+ * The listener must be wss://. With tls+tcp://, aborted handshakes stop an nng 1.5
+ * listener for good (nng issue 1518). */
 #include "net/sp/server.h"
 
 #include <assert.h>
+#include <nng/nng.h>
+#include <nng/protocol/pubsub0/pub.h>
+#include <nng/protocol/reqrep0/rep.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "base/resource_limits.h"
-#include "net/io/framed_stream.h"
+#include "net/io/worker_pool.h"
+#include "net/sp/tls_engine.h"
 
 enum {
-	ROUTE_MAX = 32, /* bytes that lead an answer back: 8 hops */
-	REST_MIN_MS = 50, /* of a connection that sends too much */
-	PORTS_PERCENT = 20, /* of the process's files, for each port */
+	RECEIVERS = 16, /* contexts per REP socket that wait for a request */
+	URL_MAX = NET_ADDRESS_TEXT_MAX + NAME_ID_BYTES + 32,
 };
 
-struct queue {
-	struct client *first, **end;
+enum request_state { REQUEST_IDLE, REQUEST_RECEIVING, REQUEST_HANDLING, REQUEST_SENDING };
+
+struct sp_request {
+	struct responder *responder;
+	enum request_state state;
+	struct sp_event event;
+	nng_ctx context;
+	nng_aio *aio;
+	uint32_t pipe_id;
 };
 
-struct client {
-	struct server *server;
-	struct net_stream *stream;
-	struct client *next, **link; /* all */
-	struct queue *queue; /* that it stands in, or NULL */
-	struct client *after, **before; /* there */
-	bool turn; /* its next message may be taken */
-	bool held; /* it asks too much */
-	bool spoke; /* a message came: it is no stranger */
-	unsigned n_questions;
-	int64_t free_ns; /* when what it sent so far is paid for */
-	VEC(struct net_packet *) news;
-	size_t news_bytes;
+struct responder { /* A REP socket. */
+	struct sp_server *server;
+	sp_request_fn *on_request;
+	nng_socket socket;
+	VEC(struct sp_request *) all, idle;
+	unsigned n_receiving, n_handling;
 };
 
-/* Its address is what bus_reply() gets. */
-struct question {
-	struct client *client; /* NULL = gone */
-	struct question *next, **link;
-	size_t n_route;
-	char route[ROUTE_MAX];
+struct feed { /* A PUB socket. */
+	nng_socket socket;
+	atomic_uint n_subscribers;
+	char region[NAME_ID_BYTES + 1];
 };
 
-struct server {
-	enum bus_kind kind;
-	bus_message_fn *on_message;
-	void *owner;
-	struct net_listener *listener;
-	const struct net_framing *framing;
-	struct client *clients;
-	struct queue waiting, crowd;
-	struct question *questions;
-	unsigned n_questions;
-	int64_t spent_ns; /* in this turn of the loop */
-	uv_check_t check;
-	uv_idle_t idle; /* started while somebody waits: no turn sleeps */
-	unsigned n_left; /* handles and clients that are not closed */
-	bool closing;
-	struct bus_stats stats;
+struct sp_server {
+	struct sp_server_config config;
+	struct sp_endpoint *endpoint;
+	nng_tls_config *tls;
+	char *trusted_cas; /* PEM text, to detect a change */
+	char host[NET_ADDRESS_TEXT_MAX]; /* as it appears in a URL */
+	int port;
+	bool listening;
+	struct responder rpc, report;
+	struct map feeds; /* by region */
+	struct net_pool *publisher;
 };
 
-/* -- what nng says (its mappings for TCP and IPC) ------------------------------ */
-
-#define GREETING(kind) { "\0SP\0\0" kind "\0\0", 8 }
-
-static bool
-tcp_read(const unsigned char *header, uint64_t *ret_len)
+/* Runs on an nng thread. `data` is the feed, or NULL for a REP socket. */
+static void
+on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 {
-	*ret_len = bytes_get_u64(header);
+	struct feed *feed = data;
+
+	if (event == NNG_PIPE_EV_ADD_PRE)
+		tls_engine_attach_pipe(pipe);
+	if (feed != NULL && event == NNG_PIPE_EV_ADD_PRE)
+		atomic_fetch_add(&feed->n_subscribers, 1);
+	else if (feed != NULL)
+		atomic_fetch_sub(&feed->n_subscribers, 1);
+}
+
+/* Attaches a socket to a path. All listeners of an address share one HTTP server
+ * inside nng, which the first one configures. Returns nng's error. */
+static int
+listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
+    struct feed *feed)
+{
+	nng_listener listener;
+	char url[URL_MAX];
+	int rv;
+
+	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host,
+	    server->port, sp_route_path(route), feed == NULL ? "" : feed->region));
+	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, feed) == 0);
+	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, on_pipe_event, feed) == 0);
+	rv = nng_listener_create(&listener, socket, url);
+	if (rv == 0) /* Subscribers send only control frames. */
+		rv = nng_listener_set_size(listener, NNG_OPT_RECVMAXSZ,
+		    feed != NULL ? WS_CONTROL_PAYLOAD_MAX : WS_MESSAGE_MAX);
+	if (rv == 0)
+		rv = nng_listener_set_size(listener, NNG_OPT_WS_RECVMAXFRAME,
+		    WS_MESSAGE_MAX);
+	if (rv == 0 && !server->listening)
+		rv = nng_listener_set_ptr(listener, NNG_OPT_TLS_CONFIG, server->tls);
+	if (rv == 0 && !server->listening)
+		rv = nng_listener_set_bool(listener, NNG_OPT_TCP_NODELAY, true);
+	if (rv == 0)
+		rv = nng_listener_start(listener, 0);
+	if (rv == 0 && server->port == 0)
+		rv = nng_listener_get_int(listener, NNG_OPT_TCP_BOUND_PORT,
+		    &server->port);
+	server->listening |= rv == 0;
+	return rv;
+}
+
+/* -- Requests -------------------------------------------------------------- */
+
+/* Runs on an nng thread. */
+static void
+on_aio_done(void *data)
+{
+	struct sp_request *request = data;
+
+	sp_endpoint_post(request->responder->server->endpoint, &request->event);
+}
+
+static void on_request_event(struct sp_event *event);
+
+static struct sp_request *
+take_idle_request(struct responder *responder)
+{
+	struct sp_request *request;
+
+	if (responder->idle.n != 0)
+		return responder->idle.items[--responder->idle.n];
+	request = mem_zalloc(sizeof(*request));
+	request->responder = responder;
+	request->event.fn = on_request_event;
+	MUST(nng_ctx_open(&request->context, responder->socket) == 0);
+	MUST(nng_aio_alloc(&request->aio, on_aio_done, request) == 0);
+	vec_push(&responder->all, request);
+	return request;
+}
+
+/* Starts receiving as far as LIMIT_PORT_REQUESTS allows. Responses that are being
+ * sent do not count, so peers that do not read them cannot block others. */
+static void
+start_receiving(struct responder *responder)
+{
+	while (responder->n_receiving < RECEIVERS &&
+	    responder->n_receiving + responder->n_handling < LIMIT_PORT_REQUESTS) {
+		struct sp_request *request = take_idle_request(responder);
+
+		request->state = REQUEST_RECEIVING;
+		responder->n_receiving++;
+		nng_ctx_recv(request->context, request->aio);
+	}
+}
+
+/* Returns the message that the finished operation has left to us, or NULL. */
+static nng_msg *
+take_message(struct sp_request *request)
+{
+	bool ok = nng_aio_result(request->aio) == 0;
+
+	return request->state == (ok ? REQUEST_RECEIVING : REQUEST_SENDING) ?
+	    nng_aio_get_msg(request->aio) : NULL;
+}
+
+/* Passes a message to the owner. Returns false if its connection has closed. */
+static bool
+handle_request(struct sp_request *request, nng_msg *msg)
+{
+	struct responder *responder = request->responder;
+	struct sp_server *server = responder->server;
+	int64_t begin_ns = clock_thread_ns();
+	struct pki_identity peer;
+	bool authenticated;
+
+	request->pipe_id = nng_msg_get_pipe(msg).id;
+	if (!sp_endpoint_get_peer(server->endpoint, request->pipe_id, &peer,
+	    &authenticated))
+		return false;
+	request->state = REQUEST_HANDLING;
+	responder->n_handling++;
+	responder->on_request(server->config.owner, request,
+	    authenticated ? &peer : NULL,
+	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
+	sp_endpoint_charge(server->endpoint, request->pipe_id,
+	    clock_thread_ns() - begin_ns);
 	return true;
 }
 
-static bool
-ipc_read(const unsigned char *header, uint64_t *ret_len)
+static void
+on_request_event(struct sp_event *event)
 {
-	*ret_len = bytes_get_u64(header + 1);
-	return header[0] == 1;
+	struct sp_request *request = CONTAINER_OF(event, struct sp_request, event);
+	struct responder *responder = request->responder;
+	nng_msg *msg = take_message(request);
+	bool handled = false;
+
+	if (request->state == REQUEST_SENDING) {
+		sp_endpoint_release(responder->server->endpoint, request->pipe_id);
+	} else {
+		responder->n_receiving--;
+		handled = msg != NULL && handle_request(request, msg);
+	}
+	if (!handled) {
+		request->state = REQUEST_IDLE;
+		vec_push(&responder->idle, request);
+	}
+	if (msg != NULL)
+		nng_msg_free(msg);
+	start_receiving(responder);
+}
+
+void
+sp_respond(struct sp_request *request, struct str bytes)
+{
+	assert(request->state == REQUEST_HANDLING);
+	request->state = REQUEST_SENDING;
+	request->responder->n_handling--;
+	nng_aio_set_msg(request->aio, sp_message_new(bytes));
+	nng_ctx_send(request->context, request->aio);
+}
+
+static int
+responder_open(struct responder *responder, struct sp_server *server,
+    enum sp_route route, sp_request_fn *on_request)
+{
+	int rv = nng_rep0_open(&responder->socket);
+
+	responder->server = server;
+	responder->on_request = on_request;
+	if (rv == 0)
+		rv = listen_on(server, responder->socket, route, NULL);
+	if (rv == 0)
+		start_receiving(responder);
+	return rv;
 }
 
 static void
-ipc_write(unsigned char *header, uint64_t len)
+responder_close(struct responder *responder)
 {
-	header[0] = 1;
-	bytes_put_u64(header + 1, len);
+	for (size_t i = 0; i < responder->all.n; i++) {
+		struct sp_request *request = responder->all.items[i];
+		nng_msg *msg;
+
+		nng_aio_stop(request->aio);
+		if ((msg = take_message(request)) != NULL)
+			nng_msg_free(msg);
+		IGNORE_RESULT(nng_ctx_close(request->context));
+		nng_aio_free(request->aio);
+		mem_free(request);
+	}
+	IGNORE_RESULT(nng_close(responder->socket));
+	vec_fini(&responder->all);
+	vec_fini(&responder->idle);
 }
 
-#define TCP 8, tcp_read, bytes_put_u64
-#define IPC 9, ipc_read, ipc_write
-static const struct net_framing framings[][2] = {
-	[BUS_PUB] = { { TCP, GREETING("\x20"), GREETING("\x21") },
-	    { IPC, GREETING("\x20"), GREETING("\x21") } },
-	[BUS_SUB] = { { TCP, GREETING("\x21"), GREETING("\x20") },
-	    { IPC, GREETING("\x21"), GREETING("\x20") } },
-	[BUS_REP] = { { TCP, GREETING("\x31"), GREETING("\x30") },
-	    { IPC, GREETING("\x31"), GREETING("\x30") } },
-	[BUS_PULL] = { { TCP, GREETING("\x51"), GREETING("\x50") },
-	    { IPC, GREETING("\x51"), GREETING("\x50") } },
+/* -- Feeds ----------------------------------------------------------------- */
+
+enum err
+sp_server_open_feed(struct sp_server *server, struct str region, struct diag *diag)
+{
+	struct feed *feed;
+	int rv;
+
+	if (map_has(&server->feeds, region))
+		return OK;
+	assert(region.len <= NAME_ID_BYTES);
+	feed = mem_zalloc(sizeof(*feed));
+	memcpy(feed->region, region.p, region.len);
+	/* A feed that fails stays in the map, because closing a socket can deadlock. */
+	IGNORE_RESULT(map_put(&server->feeds, str_from_c(feed->region), feed));
+	rv = nng_pub0_open(&feed->socket);
+	if (rv == 0)
+		rv = nng_socket_set_int(feed->socket, NNG_OPT_SENDBUF,
+		    LIMIT_SUBSCRIBER_QUEUE);
+	if (rv == 0)
+		rv = listen_on(server, feed->socket, SP_FEED, feed);
+	return rv == 0 ? OK : err_set(diag, ERR_IO, "cannot open the feed of region "
+	    "%s: %s", feed->region, nng_strerror(rv));
+}
+
+const char *
+sp_server_next_feed(const struct sp_server *server, size_t *cursor)
+{
+	struct map_entry *entry;
+
+	while ((entry = map_next(&server->feeds, cursor)) != NULL) {
+		struct feed *feed = entry->data;
+
+		if (atomic_load(&feed->n_subscribers) != 0)
+			return feed->region;
+	}
+	return NULL;
+}
+
+struct publication {
+	nng_socket socket;
+	nng_msg *msg;
 };
 
-/* -- whose turn it is ------------------------------------------------------------ */
-
 static void
-queue_add(struct queue *queue, struct client *client)
+send_publication(void *data)
 {
-	if (client->queue != NULL)
-		return;
-	client->queue = queue;
-	client->after = NULL;
-	client->before = queue->end;
-	*queue->end = client;
-	queue->end = &client->after;
-}
+	struct publication *publication = data;
 
-static void
-queue_leave(struct client *client)
-{
-	if (client->queue == NULL)
-		return;
-	*client->before = client->after;
-	if (client->after != NULL)
-		client->after->before = client->before;
-	else
-		client->queue->end = client->before;
-	client->queue = NULL;
-}
-
-static void
-idle(uv_idle_t *handle)
-{
-	UNUSED(handle);
-}
-
-static void
-wait_for_turn(struct client *client)
-{
-	struct server *server = client->server;
-
-	queue_add(&server->waiting, client);
-	IGNORE_RESULT(uv_idle_start(&server->idle, idle));
-}
-
-/* May it ask one more question? */
-static bool
-may_ask(const struct client *client)
-{
-	return client->n_questions < LIMIT_CONNECTION_REQUESTS &&
-	    net_stream_queued(client->stream) < LIMIT_UNREAD_BYTES;
-}
-
-/* Leaves who may not ask now to wait for that, not for a turn. */
-static bool
-hold(struct client *client)
-{
-	struct server *server = client->server;
-
-	if (server->kind != BUS_REP)
-		return false;
-	client->held = !may_ask(client);
-	if (client->held)
-		return true;
-	if (server->n_questions < LIMIT_PORT_REQUESTS)
-		return false;
-	queue_add(&server->crowd, client);
-	return true;
-}
-
-/* An answer is on its way: it may ask again, or another. */
-static void
-go_on(struct server *server, struct client *client)
-{
-	struct client *other = server->crowd.first;
-
-	if (client != NULL && client->held && may_ask(client)) {
-		client->held = false;
-		wait_for_turn(client);
-	}
-	if (other != NULL && server->n_questions < LIMIT_PORT_REQUESTS) {
-		queue_leave(other);
-		wait_for_turn(other);
-	}
-}
-
-static void
-send_news(struct client *client)
-{
-	size_t done = 0;
-
-	while (done < client->news.n) {
-		size_t n = MIN(client->news.n - done, (size_t)NET_PACKETS_MAX);
-
-		if (net_stream_send_packets(client->stream,
-		    client->news.items + done, n) != OK)
-			client->server->stats.dropped += n;
-		for (; n > 0; n--)
-			net_packet_unref(client->news.items[done++]);
-	}
-	client->news.n = client->news_bytes = 0;
-}
-
-static void
-take_turns(struct server *server)
-{
-	int64_t begin_ns = clock_mono_ns(), spent_ns = server->spent_ns;
-
-	while (server->waiting.first != NULL && !server->closing &&
-	    server->spent_ns < LIMIT_LOOP_SLICE_MS * NS_PER_MS) {
-		struct client *client = server->waiting.first;
-
-		queue_leave(client);
-		if (server->kind == BUS_PUB) {
-			send_news(client);
-		} else if (!hold(client)) {
-			client->turn = true;
-			net_stream_resume_now(client->stream);
-		}
-		/* Sending takes time, too. */
-		server->spent_ns = spent_ns + clock_mono_ns() - begin_ns;
-	}
-	if (server->waiting.first == NULL)
-		IGNORE_RESULT(uv_idle_stop(&server->idle));
-}
-
-static void
-next_turn(uv_check_t *check)
-{
-	struct server *server = check->data;
-
-	server->spent_ns = 0;
-	if (server->waiting.first != NULL)
-		take_turns(server);
-}
-
-/* -- clients ---------------------------------------------------------------------- */
-
-static void
-client_open(struct net_stream *stream, void *data)
-{
-	struct server *server = data;
-	struct client *client = mem_zalloc(sizeof(*client));
-
-	client->server = server;
-	client->stream = stream;
-	client->next = server->clients;
-	client->link = &server->clients;
-	if (client->next != NULL)
-		client->next->link = &client->next;
-	server->clients = client;
-	server->n_left++;
-	net_stream_set_data(stream, client);
-}
-
-static void
-client_whole(struct net_stream *stream, void *data)
-{
-	struct client *client = data;
-	struct server *server = client->server;
-
-	if (client->turn) {
-		client->turn = false;
-		return;
-	}
-	if (server->waiting.first == NULL &&
-	    server->spent_ns < LIMIT_LOOP_SLICE_MS * NS_PER_MS && !hold(client))
-		return;
-	net_stream_pause(stream);
-	if (!client->held)
-		wait_for_turn(client);
-}
-
-/* The way back ends with the number whose first bit is set. */
-static bool
-read_route(struct str *rest, struct question *question)
-{
-	while (question->n_route + 4 <= ROUTE_MAX && rest->len >= 4) {
-		bool last = ((unsigned char)rest->p[0] & 0x80) != 0;
-
-		memcpy(question->route + question->n_route, rest->p, 4);
-		question->n_route += 4;
-		*rest = str_from(rest->p + 4, rest->len - 4);
-		if (last)
-			return true;
-	}
-	return false;
-}
-
-static void
-take_question(struct client *client, struct str bytes)
-{
-	struct server *server = client->server;
-	struct question *question = mem_zalloc(sizeof(*question));
-
-	if (!read_route(&bytes, question)) {
-		mem_free(question);
-		net_stream_close(client->stream);
-		return;
-	}
-	question->client = client;
-	question->next = server->questions;
-	question->link = &server->questions;
-	if (question->next != NULL)
-		question->next->link = &question->next;
-	server->questions = question;
-	client->n_questions++;
-	server->n_questions++;
-	server->on_message(server->owner, bytes, (uint64_t)(uintptr_t)question);
-}
-
-/* Who sent more than its share of the loop's time rests until that is paid
- * for. */
-static void
-pay(struct client *client, int64_t begin_ns, int64_t now_ns)
-{
-	client->free_ns = MAX(client->free_ns, begin_ns) +
-	    (now_ns - begin_ns) * 100 / LIMIT_REPORT_SHARE;
-	if (client->free_ns - now_ns > REST_MIN_MS * NS_PER_MS)
-		net_stream_pause_for(client->stream,
-		    (unsigned)((client->free_ns - now_ns) / NS_PER_MS));
-}
-
-static void
-client_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
-{
-	struct client *client = data;
-	struct server *server = client->server;
-	struct str message = str_from((const char *)bytes, len);
-	int64_t begin_ns = clock_mono_ns(), now_ns;
-
-	server->stats.received++;
-	if (!client->spoke)
-		net_stream_mark_authenticated(stream);
-	client->spoke = true;
-	if (server->kind == BUS_PUB)
-		net_stream_close(stream); /* who subscribes says nothing */
-	else if (server->kind == BUS_REP)
-		take_question(client, message);
-	else
-		server->on_message(server->owner, message, 0);
-	now_ns = clock_mono_ns();
-	server->spent_ns += now_ns - begin_ns;
-	if (server->kind == BUS_PULL)
-		pay(client, begin_ns, now_ns);
-}
-
-static void
-client_sent(struct net_stream *stream, void *data)
-{
-	struct client *client = data;
-
-	UNUSED(stream);
-	if (client->held)
-		go_on(client->server, client);
-}
-
-static void
-server_left(struct server *server)
-{
-	if (--server->n_left == 0)
-		mem_free(server);
-}
-
-static void
-client_close(struct net_stream *stream, enum err why, const struct diag *diag,
-    void *data)
-{
-	struct client *client = data;
-	struct server *server = client->server;
-
-	UNUSED(stream);
-	if (why != OK && why != ERR_CLOSED && !server->closing)
-		log_debug("a connection of an agent: %s", diag->text);
-	for (struct question *q = server->questions; q != NULL; q = q->next)
-		if (q->client == client)
-			q->client = NULL;
-	queue_leave(client);
-	*client->link = client->next;
-	if (client->next != NULL)
-		client->next->link = client->link;
-	for (size_t i = 0; i < client->news.n; i++)
-		net_packet_unref(client->news.items[i]);
-	vec_fini(&client->news);
-	mem_free(client);
-	server_left(server);
-}
-
-static const struct net_stream_ops client_ops = {
-	.on_open = client_open,
-	.on_frame_ready = client_whole,
-	.on_frame = client_frame,
-	.on_sent = client_sent,
-	.on_close = client_close,
-};
-
-/* -- the server --------------------------------------------------------------------- */
-
-struct server *
-server_new(uv_loop_t *loop, enum bus_kind kind, bus_message_fn *on_message,
-    void *owner)
-{
-	struct server *server = mem_zalloc(sizeof(*server));
-
-	server->kind = kind;
-	server->on_message = on_message;
-	server->owner = owner;
-	server->waiting.end = &server->waiting.first;
-	server->crowd.end = &server->crowd.first;
-	MUST(uv_check_init(loop, &server->check) == 0);
-	MUST(uv_idle_init(loop, &server->idle) == 0);
-	server->check.data = server->idle.data = server;
-	server->n_left = 2;
-	MUST(uv_check_start(&server->check, next_turn) == 0);
-	return server;
+	if (nng_sendmsg(publication->socket, publication->msg, 0) != 0)
+		nng_msg_free(publication->msg);
 }
 
 enum err
-server_listen(struct server *server, const char *url, struct pki *pki,
-    bool insecure, struct diag *diag)
+sp_publish(struct sp_server *server, struct str region, struct str bytes)
 {
-	/* An agent comes to all ports of this process: together they leave time
-	 * for operators, and for the other members. */
-	static struct handshake_budget greeting;
-	static const char tcp[] = "tcp://", ipc[] = "ipc://";
-	struct str text = str_from_c(url);
-	bool is_ipc = str_starts_with(text, STR("ipc://"));
-	unsigned places = net_connection_limit(LIMIT_AGENT_CONNECTIONS,
-	    PORTS_PERCENT);
-	const struct net_listener_config config = {
-		.stream = {
-			.framing = &framings[server->kind][is_ipc],
-			.pki = pki,
-			.tls_12 = true, /* as nng speaks it */
-			.frame_max = BUS_MESSAGE_MAX + ROUTE_MAX,
-			.send_max = LIMIT_UNREAD_BYTES + 2 * BUS_MESSAGE_MAX,
-			.frame_timeout_ms = LIMIT_MESSAGE_MS,
-			.connect_timeout_ms = LIMIT_FIRST_REQUEST_MS,
-			.write_timeout_ms = LIMIT_WRITE_MS,
-			.peer_is_passive = server->kind == BUS_PUB,
-		},
-		.unauthenticated_max = places,
-		.streams_max = places,
-		.host_max = MAX(places * LIMIT_HOST_SHARE / 100, 1u),
-		.partial_max = LIMIT_PARTIAL_BYTES,
-		.handshake_budget = &greeting,
-		.insecure = insecure,
-	};
-	struct net_address address;
-	enum err e;
+	struct feed *feed = map_get(&server->feeds, region);
+	struct publication *publication;
 
-	if (!is_ipc && !str_starts_with(text, STR("tcp://")))
-		return err_set(diag, ERR_INVAL, "%s: tcp://HOST:PORT or "
-		    "ipc://PATH is due", url);
-	e = net_address_parse(url + (is_ipc ? sizeof(ipc) : sizeof(tcp)) - 1,
-	    &address, diag);
-	if (e != OK)
-		return e;
-	server->framing = config.stream.framing;
-	return net_listen(server->check.loop, &address, &config, &client_ops,
-	    server, &server->listener, diag);
+	if (feed == NULL || atomic_load(&feed->n_subscribers) == 0)
+		return OK;
+	publication = mem_alloc(sizeof(*publication));
+	*publication = (struct publication){ feed->socket, sp_message_new(bytes) };
+	if (net_pool_submit(server->publisher, send_publication, mem_free,
+	    publication) == OK)
+		return OK;
+	nng_msg_free(publication->msg);
+	mem_free(publication);
+	return ERR_BUSY;
 }
 
-void
-server_renew(struct server *server)
+/* -- Lifecycle ------------------------------------------------------------- */
+
+/* Decides who may connect to which path. This is the only such check. */
+static enum err
+authorize(void *owner, const struct pki_identity *peer,
+    const struct ws_upgrade *upgrade, struct diag *diag)
 {
-	for (struct client *c = server->clients; c != NULL; c = c->next)
-		net_stream_close(c->stream);
-}
+	struct sp_server *server = owner;
+	struct str region = str_from_c(upgrade->region);
 
-unsigned
-server_port(const struct server *server)
-{
-	return server->listener == NULL ? 0 :
-	    net_listener_port(server->listener);
-}
-
-/* An agent is of the region in its certificate; without one nobody can tell. */
-static bool
-is_for(const struct client *client, struct str region)
-{
-	const struct pki_identity *who = net_stream_identity(client->stream);
-
-	return who == NULL || region.len == 0 || str_eq_c(region, who->region);
-}
-
-bool
-server_is_heard(const struct server *server)
-{
-	return server->clients != NULL;
-}
-
-/* Who has not read what came before misses this. */
-void
-server_publish(struct server *server, struct str region, struct str bytes)
-{
-	struct net_packet *packet;
-	struct client *client;
-
-	server->stats.sent++;
-	if (server->clients == NULL)
-		return;
-	packet = net_packet_new(server->framing, &bytes, 1);
-	for (client = server->clients; client != NULL; client = client->next) {
-		size_t size = net_packet_size(packet);
-
-		if (!net_stream_is_open(client->stream) ||
-		    !is_for(client, region))
-			continue;
-		if (net_stream_queued(client->stream) + client->news_bytes +
-		    size > LIMIT_UNREAD_BYTES) {
-			server->stats.dropped++;
-			continue;
-		}
-		vec_push(&client->news, net_packet_ref(packet));
-		client->news_bytes += size;
-		wait_for_turn(client);
-	}
-	net_packet_unref(packet);
-	take_turns(server);
-}
-
-void
-server_reply(struct server *server, uint64_t reply, struct str bytes)
-{
-	struct question *question = (struct question *)(uintptr_t)reply;
-	struct client *client = question->client;
-
-	assert(server->n_questions > 0);
-	*question->link = question->next;
-	if (question->next != NULL)
-		question->next->link = question->link;
-	server->n_questions--;
-	if (client != NULL) {
-		const struct str parts[] = {
-			{ question->route, question->n_route }, bytes };
-
-		client->n_questions--;
-		server->stats.sent++;
-		if (net_stream_sendv(client->stream, parts, 2) != OK)
-			net_stream_close(client->stream);
-	}
-	mem_free(question);
-	go_on(server, client);
-}
-
-const struct net_framing *
-server_hears(bool is_ipc)
-{
-	return &framings[BUS_SUB][is_ipc];
-}
-
-struct bus_stats
-server_stats(const struct server *server)
-{
-	return server->stats;
+	/* Any web page can open a WebSocket to a loopback address. */
+	if (peer == NULL && upgrade->cross_origin)
+		return err_set(diag, ERR_DENIED, "web pages may not connect");
+	if (peer != NULL && peer->kind != PKI_AGENT)
+		return err_set(diag, ERR_DENIED, "the certificate is not an agent's");
+	if (upgrade->route != SP_FEED)
+		return OK;
+	if (peer != NULL && !str_eq_c(region, peer->region))
+		return err_set(diag, ERR_DENIED, "agent/%s/%s may not read the feed "
+		    "of region %s", peer->region, peer->name, upgrade->region);
+	if (!map_has(&server->feeds, region) && server->feeds.n >= LIMIT_FEEDS)
+		return err_set(diag, ERR_LIMIT, "%d feeds are open: create region %s "
+		    "before subscribing to it", LIMIT_FEEDS, upgrade->region);
+	return sp_server_open_feed(server, region, diag);
 }
 
 static void
-handle_closed(uv_handle_t *handle)
+report_rejections(void *owner)
 {
-	server_left(handle->data);
+	struct sp_server *server = owner;
+	struct sp_endpoint_status status = sp_endpoint_take_status(server->endpoint);
+
+	if (status.n_errors != 0 && server->config.on_rejected != NULL)
+		server->config.on_rejected(server->config.owner, status.n_errors,
+		    status.host, status.error);
+}
+
+/* Writes the normalized IP:PORT of the configured address to `out`. */
+static enum err
+parse_address(const struct sp_server_config *config, char out[NET_ADDRESS_TEXT_MAX],
+    struct diag *diag)
+{
+	struct net_address address;
+
+	if (net_address_parse(config->address, &address, NULL) != OK ||
+	    net_address_is_unix(&address))
+		return err_set(diag, ERR_INVAL, "invalid address \"%s\": expected "
+		    "IP:PORT, such as 0.0.0.0:7410", config->address);
+	if (!net_address_is_local(&address) && config->pki == NULL && !config->insecure)
+		return err_set(diag, ERR_DENIED, "%s is not a loopback address: set "
+		    "--pki-dir, or --insecure to listen without encryption",
+		    config->address);
+	net_address_format((const struct sockaddr *)&address.sockaddr, out);
+	return OK;
+}
+
+enum err
+sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
+    struct sp_server **ret, struct diag *diag)
+{
+	char address[NET_ADDRESS_TEXT_MAX], *colon;
+	struct sp_server *server;
+	enum err e = parse_address(config, address, diag);
+	int rv;
+
+	if (e != OK)
+		return e;
+	server = mem_zalloc(sizeof(*server));
+	server->config = *config;
+	server->endpoint = sp_endpoint_new(loop, config->pki,
+	    &(struct sp_endpoint_config){ .address = address, .authorize = authorize,
+		.on_tick = report_rejections, .owner = server });
+	server->tls = tls_engine_config_new(server->endpoint);
+	if (config->pki != NULL)
+		server->trusted_cas = mem_strdup(pki_pem(config->pki).ca);
+	server->publisher = net_pool_new(loop, 1, LIMIT_PUBLISH_QUEUE);
+	colon = strrchr(address, ':');
+	memcpy(server->host, address, (size_t)(colon - address));
+	server->port = atoi(colon + 1);
+	rv = responder_open(&server->rpc, server, SP_RPC, config->on_rpc);
+	if (rv == 0)
+		rv = responder_open(&server->report, server, SP_REPORT,
+		    config->on_report);
+	if (rv != 0) {
+		sp_server_close(server);
+		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address,
+		    nng_strerror(rv));
+	}
+	*ret = server;
+	return OK;
 }
 
 void
-server_free(struct server *server)
+sp_server_reload(struct sp_server *server, const struct pki *pki)
 {
-	struct question *question;
+	bool same_cas = strcmp(server->trusted_cas, pki_pem(pki).ca) == 0;
 
-	server->closing = true;
-	net_listener_close(server->listener);
-	for (struct client *c = server->clients; c != NULL; c = c->next)
-		net_stream_close(c->stream);
-	while ((question = server->questions) != NULL) {
-		server->questions = question->next;
-		mem_free(question);
+	mem_free(server->trusted_cas);
+	server->trusted_cas = mem_strdup(pki_pem(pki).ca);
+	sp_endpoint_set_credentials(server->endpoint, pki);
+	sp_endpoint_disconnect(server->endpoint, same_cas);
+}
+
+unsigned
+sp_server_port(const struct sp_server *server)
+{
+	return (unsigned)server->port;
+}
+
+static void
+teardown(void *owner)
+{
+	struct sp_server *server = owner;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&server->feeds, &i)) != NULL;) {
+		struct feed *feed = entry->data;
+
+		IGNORE_RESULT(nng_close(feed->socket));
+		mem_free(feed);
 	}
-	uv_close((uv_handle_t *)&server->check, handle_closed);
-	uv_close((uv_handle_t *)&server->idle, handle_closed);
+	map_fini(&server->feeds);
+	responder_close(&server->report);
+	responder_close(&server->rpc);
+	nng_tls_config_free(server->tls);
+	mem_free(server->trusted_cas);
+	mem_free(server);
+}
+
+void
+sp_server_close(struct sp_server *server)
+{
+	if (server == NULL)
+		return;
+	net_pool_close(server->publisher);
+	sp_endpoint_close(server->endpoint, teardown);
 }

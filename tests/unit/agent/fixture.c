@@ -41,7 +41,9 @@ fake_publish(struct fake_controller *fake, enum wire_type type,
 	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
 	    OK)
 		fail_msg("%s", diag.text);
-	bus_publish(fake->pub, STR(""), buf_str(&bytes));
+	if (fake->server != NULL)
+		IGNORE_RESULT(sp_publish(fake->server,
+		    str_from_c(fake->fixture->config.region), buf_str(&bytes)));
 	buf_fini(&bytes);
 }
 
@@ -49,17 +51,13 @@ static void
 fake_tick(struct fake_controller *fake)
 {
 	struct fixture *fixture = fake->fixture;
-	struct value revision = value_int((int64_t)fixture->revision);
-	struct value_pair stream = { value_string_c(fixture->stream), revision };
-	bool all = strcmp(fixture->stream, "*") == 0;
 
 	fake_publish(fake, WIRE_TICK, (struct wire_field[]){
 	    { "cluster", value_string_c(fixture->cluster) },
 	    { "generation", value_int((int64_t)fixture->timeline) },
-	    { "region", value_string_c("*") },
-	    { "revision", all ? revision : value_int(0) },
-	    { "streams", value_object_from(&stream, all ? 0 : 1) },
-	    { "node", value_int(1 + (fake - fixture->fakes)) },
+	    { "region", value_string_c(fixture->stream) },
+	    { "revision", value_int((int64_t)fixture->revision) },
+	    { "member", value_int(1 + (fake - fixture->fakes)) },
 	    { "leader_ms", value_int(fake->leader_ms) },
 	    { "time", value_int(0) }, { NULL, VALUE_UNDEF } });
 }
@@ -85,7 +83,7 @@ fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
 /* -- Request handlers ------------------------------------------------------- */
 
 static void
-fake_respond(struct fake_controller *fake, uint64_t reply, enum wire_type type,
+fake_respond(struct sp_request *reply, enum wire_type type,
     const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
@@ -94,12 +92,13 @@ fake_respond(struct fake_controller *fake, uint64_t reply, enum wire_type type,
 	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
 	    OK)
 		fail_msg("%s", diag.text);
-	bus_reply(fake->rep, reply, buf_str(&bytes));
+	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-handle_catch_up(struct fake_controller *fake, struct value request, uint64_t reply)
+handle_catch_up(struct fake_controller *fake, struct value request,
+    struct sp_request *reply)
 {
 	struct fixture *fixture = fake->fixture;
 	struct value rows = fixture_json(fixture, fixture->rows);
@@ -111,7 +110,7 @@ handle_catch_up(struct fake_controller *fake, struct value request, uint64_t rep
 
 	if (fixture->paginate)
 		rows = value_array(rows.items + part, 1);
-	fake_respond(fake, reply, WIRE_CAUGHT_UP, (struct wire_field[]){
+	fake_respond(reply, WIRE_CAUGHT_UP, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fixture->cluster) },
 	    { "generation", value_int((int64_t)fixture->timeline) },
@@ -134,7 +133,8 @@ file_by_digest(const struct fixture *fixture, struct str sha256)
 }
 
 static void
-handle_fetch(struct fake_controller *fake, struct value request, uint64_t reply)
+handle_fetch(struct fake_controller *fake, struct value request,
+    struct sp_request *reply)
 {
 	struct str bundle = file_by_digest(fake->fixture,
 		       wire_str_or(request, "sha256", STR(""))),
@@ -153,23 +153,23 @@ handle_fetch(struct fake_controller *fake, struct value request, uint64_t reply)
 	    { "size", value_int((int64_t)bundle.len) },
 	    { NULL, VALUE_UNDEF } }, chunk, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
-	bus_reply(fake->rep, reply, buf_str(&bytes));
+	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-handle_ack(struct fake_controller *fake, uint64_t reply)
+handle_ack(struct fake_controller *fake, struct sp_request *reply)
 {
-	fake_respond(fake, reply, WIRE_ACKED, (struct wire_field[]){
+	fake_respond(reply, WIRE_ACKED, (struct wire_field[]){
 	    { "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") },
 	    { NULL, VALUE_UNDEF } });
 }
 
 static void
-handle_registration(struct fake_controller *fake, uint64_t reply)
+handle_registration(struct fake_controller *fake, struct sp_request *reply)
 {
 	fake->fixture->deleted = false;
-	fake_respond(fake, reply, WIRE_ENROLLED, (struct wire_field[]){
+	fake_respond(reply, WIRE_ENROLLED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fake->fixture->cluster) },
 	    { "node", value_int(1) }, { "generation", value_int(1) },
@@ -178,18 +178,19 @@ handle_registration(struct fake_controller *fake, uint64_t reply)
 
 /* Grants the agent ID unless the test has set `id_taken`. */
 static void
-handle_lease(struct fake_controller *fake, uint64_t reply)
+handle_lease(struct fake_controller *fake, struct sp_request *reply)
 {
 	const struct fixture *fixture = fake->fixture;
 
-	fake_respond(fake, reply, WIRE_LEASED, (struct wire_field[]){
+	fake_respond(reply, WIRE_LEASED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "taken", value_bool(fixture->id_taken) },
 	    { "waits", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
 }
 
 static void
-on_request(void *owner, struct str bytes, uint64_t reply)
+on_request(void *owner, struct sp_request *reply, const struct pki_identity *peer,
+    struct str bytes)
 {
 	struct fake_controller *fake = owner;
 	struct fixture *fixture = fake->fixture;
@@ -198,6 +199,7 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 	struct diag diag = { 0 };
 	struct str rejection;
 
+	UNUSED(peer);
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) !=
 	    OK)
 		fail_msg("%s", diag.text);
@@ -226,7 +228,8 @@ on_request(void *owner, struct str bytes, uint64_t reply)
 }
 
 static void
-on_report(void *owner, struct str bytes, uint64_t reply)
+on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer,
+    struct str bytes)
 {
 	struct fake_controller *fake = owner;
 	struct fixture *fixture = fake->fixture;
@@ -235,7 +238,8 @@ on_report(void *owner, struct str bytes, uint64_t reply)
 	struct wire_message message;
 	struct diag diag = { 0 };
 
-	UNUSED(reply);
+	UNUSED(peer);
+	sp_respond(reply, STR("OK"));
 	/* Every report must pass the controller's parser. */
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
 	    &diag) != OK || metric_report_parse(arena, message.fields,
@@ -338,38 +342,28 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 
 /* -- Setup and teardown ----------------------------------------------------- */
 
-static struct bus *
-fake_open(struct fake_controller *fake, enum bus_kind kind, bus_message_fn *fn,
-    const char *url)
+void
+fake_controller_listen(struct fake_controller *fake, const char *address)
 {
+	const struct sp_server_config config = { .address = address,
+		.on_rpc = on_request, .on_report = on_report, .owner = fake };
 	struct diag diag = { 0 };
-	struct bus *bus;
 
-	if (bus_open(&fake->fixture->loop, kind, fn, fake, &bus,
-	    &diag) != OK || bus_listen(bus, url, false, &diag) != OK)
+	if (sp_server_open(&fake->fixture->loop, &config, &fake->server, &diag) != OK)
 		fail_msg("%s", diag.text);
-	return bus;
 }
 
 void
-fixture_reopen_pull(struct fake_controller *fake, const char *url)
+fake_controller_stop(struct fake_controller *fake)
 {
-	fake->pull = fake_open(fake, BUS_PULL, on_report, url);
-}
-
-static const char *
-fake_urls(struct fake_controller *fake)
-{
-	return arena_printf(fake->fixture->arena, "tcp://127.0.0.1:%u,"
-	    "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u", bus_port(fake->pub),
-	    bus_port(fake->rep), bus_port(fake->pull));
+	sp_server_close(fake->server);
+	fake->server = NULL;
 }
 
 void
 fixture_start(struct fixture *fixture, size_t n_fakes)
 {
-	static const char *const any = "tcp://127.0.0.1:0";
-	const char **urls;
+	const char **addresses;
 	size_t i;
 
 	*fixture = (struct fixture){ .arena = arena_new(), .cluster = "c0ffee",
@@ -384,19 +378,17 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */
 	assert_int_equal(uv_loop_init(&fixture->loop), 0);
-	urls = arena_array(fixture->arena, FIXTURE_FAKES_MAX, sizeof(*urls));
-	urls[0] = "ipc:///tmp/regent-none-a,ipc:///tmp/regent-none-b,"
-	    "ipc:///tmp/regent-none-c";
+	addresses = arena_array(fixture->arena, FIXTURE_FAKES_MAX, sizeof(*addresses));
+	addresses[0] = "127.0.0.1:1";
 	for (i = 0; i < n_fakes; i++) {
 		struct fake_controller *fake = &fixture->fakes[i];
 
 		fake->fixture = fixture;
-		fake->pub = fake_open(fake, BUS_PUB, NULL, any);
-		fake->rep = fake_open(fake, BUS_REP, on_request, any);
-		fake->pull = fake_open(fake, BUS_PULL, on_report, any);
-		urls[i] = fake_urls(fake);
+		fake_controller_listen(fake, "127.0.0.1:0");
+		addresses[i] = arena_printf(fixture->arena, "127.0.0.1:%u",
+		    sp_server_port(fake->server));
 	}
-	fixture->config.controllers = (struct config_list){ urls,
+	fixture->config.controllers = (struct config_list){ addresses,
 		MAX(n_fakes, (size_t)1) };
 	assert_int_equal(uv_timer_init(&fixture->loop, &fixture->step), 0);
 	fixture->step.data = fixture;
@@ -456,12 +448,11 @@ fixture_try_open(struct fixture *fixture, struct diag *diag)
 		return e;
 	fixture->envoy = envoy_new(runtime, fixture->state, fixture->breakers,
 	    fixture->ingest, fixture->api);
-	e = agent_sync_open(runtime, fixture->state, fixture->breakers,
-	    fixture->actuator, on_state_changed, fixture, &fixture->sync, diag);
-	if (e == OK)
-		e = agent_listeners_open(runtime, fixture->state, fixture->breakers,
-		    fixture->ingest, fixture->api, fixture->envoy, fixture->sync,
-		    &fixture->listeners, diag);
+	fixture->sync = agent_sync_open(runtime, fixture->state, fixture->breakers,
+	    fixture->actuator, on_state_changed, fixture);
+	e = agent_listeners_open(runtime, fixture->state, fixture->breakers,
+	    fixture->ingest, fixture->api, fixture->envoy, fixture->sync,
+	    &fixture->listeners, diag);
 	if (e != OK)
 		return e;
 	fixture->cache = agent_state_cache(fixture->state);
@@ -548,11 +539,8 @@ fixture_stop(struct fixture *fixture)
 	size_t i;
 
 	fixture_close(fixture);
-	for (i = 0; i < fixture->n_fakes; i++) {
-		bus_close(fixture->fakes[i].pub);
-		bus_close(fixture->fakes[i].rep);
-		bus_close(fixture->fakes[i].pull);
-	}
+	for (i = 0; i < fixture->n_fakes; i++)
+		fake_controller_stop(&fixture->fakes[i]);
 	uv_close((uv_handle_t *)&fixture->step, NULL);
 	uv_run(&fixture->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture->loop), 0);

@@ -26,7 +26,7 @@ struct fixture;
 
 struct fake_controller { /* A fake controller. */
 	struct fixture *fixture;
-	struct bus *pub, *rep, *pull;
+	struct sp_server *server; /* NULL while it is stopped. */
 	bool silent; /* Send no heartbeats. */
 	int64_t leader_ms;
 	unsigned requests[WIRE__COUNT]; /* Received requests by message type. */
@@ -99,8 +99,10 @@ void fixture_run_for(struct fixture *fixture, unsigned ms);
 /* Makes all controllers publish the JSON `changes` as `revision`. */
 void fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
     const char *changes);
-/* Makes a controller listen for reports at `url` again. */
-void fixture_reopen_pull(struct fake_controller *fake, const char *url);
+/* Makes a controller listen at `address`. */
+void fake_controller_listen(struct fake_controller *fake, const char *address);
+/* Closes a controller's port and connections. */
+void fake_controller_stop(struct fake_controller *fake);
 /* Replaces the state cache with the JSON `changes`, without notifying any component. */
 void fixture_set_state(struct fixture *fixture, uint64_t revision,
     const char *changes);

@@ -204,9 +204,7 @@ killed_agent_restarts_without_controllers(void **state)
 	fixture_run_for(&p.fixture, 1200); /* The state is saved within a second. */
 	assert_int_equal(kill(p.pid, SIGKILL), 0);
 	fixture_run_until(&p.fixture, has_ended);
-	p.fixture.fakes[0].silent = true;
-	bus_close(p.fixture.fakes[0].rep);
-	p.fixture.fakes[0].rep = NULL;
+	fake_controller_stop(&p.fixture.fakes[0]);
 	start(&p);
 	fixture_run_until(&p.fixture, is_responding);
 	json = http_request_json(&p, GET("/v1/circuits"));

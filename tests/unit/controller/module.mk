@@ -5,7 +5,6 @@ controller_tests = \
 	tests/unit/controller/agents/test_lessor \
 	tests/unit/controller/agents/test_registry \
 	tests/unit/controller/agents/test_publisher \
-	tests/unit/controller/agents/test_session \
 	tests/unit/controller/bundles/test_documents \
 	tests/unit/controller/bundles/test_poller \
 	tests/unit/controller/bundles/test_push \
@@ -48,8 +47,7 @@ tests_unit_controller_agents_test_lessor_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_registry_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_publisher_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_publisher_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=clock_mono_ns,--wrap=bus_is_heard,--wrap=agent_sessions_publish
-tests_unit_controller_agents_test_session_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+	-Wl,--wrap=clock_mono_ns,--wrap=sp_server_next_feed,--wrap=sp_publish
 tests_unit_controller_bundles_test_documents_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_poller_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_poller_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns

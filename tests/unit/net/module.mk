@@ -19,8 +19,8 @@ net_tests = \
 if DAEMONS
 net_tests += \
 	tests/unit/net/pki/test_nng_tls \
-	tests/unit/net/sp/test_client \
-	tests/unit/net/sp/test_secure_session
+	tests/unit/net/sp/test_sockets \
+	tests/unit/net/sp/test_websocket
 endif
 check_PROGRAMS += $(net_tests)
 TESTS += $(net_tests)
@@ -48,5 +48,7 @@ tests_unit_net_pki_test_front_proxy_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_identity_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_nng_tls_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_pki_test_pki_LDADD = $(NET_LIBS) $(TEST_LIBS)
-tests_unit_net_sp_test_client_LDADD = $(NET_LIBS) $(TEST_LIBS)
-tests_unit_net_sp_test_secure_session_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_sp_test_sockets_LDADD = $(NET_LIBS) $(TEST_LIBS)
+tests_unit_net_sp_test_sockets_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=clock_mono_ns,--wrap=clock_wall_ns,--wrap=clock_thread_ns
+tests_unit_net_sp_test_websocket_LDADD = $(NET_LIBS) $(TEST_LIBS)

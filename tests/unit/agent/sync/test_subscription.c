@@ -510,19 +510,16 @@ queued_reports_are_delivered_after_outage(void **state)
 {
 	struct fixture fixture;
 	struct outcome outcome = { .duration_ms = 12, .count = 1 };
-	const char *url;
 
 	UNUSED(state);
 	begin(&fixture, 1);
-	url = arena_strdup(fixture.arena, fixture.runtime->urls[0].report);
-	bus_close(fixture.fakes[0].pull);
-	fixture.fakes[0].pull = NULL;
+	fake_controller_stop(&fixture.fakes[0]);
 	fixture_run_for(&fixture, 300);
 	assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS), &outcome,
 	    clock_wall_ns() / NS_PER_S));
 	fixture_run_for(&fixture, 3000);
 	assert_int_equal(fixture.n_reports, 0);
-	fixture_reopen_pull(&fixture.fakes[0], url);
+	fake_controller_listen(&fixture.fakes[0], fixture.runtime->controllers[0]);
 	fixture_run_until(&fixture, all_got_reports);
 	/* Delivery starts with the first queued report. */
 	assert_int_equal(wire_u64_or(fixture.reports[0], "seq", 99), 0);

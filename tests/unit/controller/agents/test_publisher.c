@@ -15,8 +15,9 @@ static struct env {
 } w;
 
 int64_t __wrap_clock_mono_ns(void);
-bool __wrap_bus_is_heard(const struct bus *bus);
-void __wrap_agent_sessions_publish(struct agent_server *server, struct str region,
+const char *__wrap_sp_server_next_feed(const struct sp_server *server,
+    size_t *cursor);
+enum err __wrap_sp_publish(struct sp_server *server, struct str region,
     struct str bytes);
 
 int64_t
@@ -25,16 +26,17 @@ __wrap_clock_mono_ns(void)
 	return w.now_ns;
 }
 
-bool
-__wrap_bus_is_heard(const struct bus *bus)
+const char *
+__wrap_sp_server_next_feed(const struct sp_server *server, size_t *cursor)
 {
-	UNUSED(bus);
-	return w.subscribed;
+	static const char *const feeds[] = { "eu", "us", NULL };
+
+	UNUSED(server);
+	return w.subscribed ? feeds[(*cursor)++] : NULL;
 }
 
-void
-__wrap_agent_sessions_publish(struct agent_server *server, struct str region,
-    struct str bytes)
+enum err
+__wrap_sp_publish(struct sp_server *server, struct str region, struct str bytes)
 {
 	struct wire_message message;
 	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len),
@@ -47,6 +49,7 @@ __wrap_agent_sessions_publish(struct agent_server *server, struct str region,
 	    OK);
 	wire_publish_read(message.fields, &w.last);
 	w.n_published++;
+	return OK;
 }
 
 static int
@@ -59,7 +62,7 @@ begin(void **state)
 	assert_int_equal(uv_loop_init(&w.loop), 0);
 	w.rt.metrics = metrics_new();
 	w.server.rt = &w.rt;
-	w.server.pub = (struct bus *)&w; /* never dereferenced */
+	w.server.sockets = (struct sp_server *)&w; /* never dereferenced */
 	memcpy(w.server.cluster_id, "c0ffee", sizeof("c0ffee"));
 	w.server.flush_timer = net_timer_new(&w.loop, publisher_flush, &w.server);
 	return 0;
@@ -137,6 +140,15 @@ discontinuous_change_starts_a_new_batch(void **state)
 }
 
 static void
+shared_change_goes_to_every_feed(void **state)
+{
+	UNUSED(state);
+	applied("*", 1, 4, 5, 1);
+	assert_int_equal(w.n_published, 2);
+	assert_true(str_eq_c(w.last.region, "*"));
+}
+
+static void
 nothing_is_published_without_subscribers(void **state)
 {
 	UNUSED(state);
@@ -154,6 +166,8 @@ main(void)
 		    first_change_is_immediate_and_later_ones_batch, begin, end),
 		cmocka_unit_test_setup_teardown(
 		    discontinuous_change_starts_a_new_batch, begin, end),
+		cmocka_unit_test_setup_teardown(
+		    shared_change_goes_to_every_feed, begin, end),
 		cmocka_unit_test_setup_teardown(
 		    nothing_is_published_without_subscribers, begin, end),
 	};

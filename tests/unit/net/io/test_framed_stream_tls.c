@@ -4,7 +4,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/sp/client.h"
 #include "net/net.h"
 
 enum { FRAME_MAX = 1 << 20, UNAUTHENTICATED_MAX = 4 };
@@ -420,64 +419,6 @@ closed_throttled_connection_is_released(void **state)
 	w.listener = NULL;
 }
 
-static void
-on_publication(void *owner, struct str bytes, uint64_t reply)
-{
-	unsigned *n = owner;
-
-	UNUSED(reply);
-	assert_true(str_eq_c(bytes, "news"));
-	++*n;
-}
-
-/* Publishes until the subscriber receives a message. */
-static void
-publish_to(struct bus *pub, const unsigned *n)
-{
-	int64_t end_ns = clock_mono_ns() + 20 * NS_PER_S;
-	unsigned before = *n;
-
-	while (*n == before) {
-		assert_true(clock_mono_ns() < end_ns);
-		bus_publish(pub, STR(""), STR("news"));
-		uv_run(&w.loop, UV_RUN_NOWAIT);
-	}
-}
-
-static void
-subscriber_learns_publisher_identity(void **state)
-{
-	struct diag diag = { 0 };
-	struct bus *pub, *sub;
-	char url[64];
-	unsigned n = 0;
-
-	UNUSED(state);
-	assert_int_equal(bus_open(&w.loop, BUS_PUB, NULL, NULL, &pub, &diag),
-	    OK);
-	bus_secure(pub, w.one);
-	assert_int_equal(bus_listen(pub, "tcp://127.0.0.1:0", false, &diag),
-	    OK);
-	assert_int_equal(bus_open(&w.loop, BUS_SUB, on_publication, &n, &sub,
-			     &diag),
-	    OK);
-	assert_null(bus_speaker(sub));
-	bus_secure(sub, w.two);
-	snprintf(url, sizeof(url), "tcp://127.0.0.1:%u", bus_port(pub));
-	assert_int_equal(bus_dial(sub, url, &diag), OK);
-	publish_to(pub, &n);
-	assert_int_equal(bus_speaker(sub)->kind, PKI_MEMBER);
-	assert_int_equal(bus_speaker(sub)->member, 1);
-	/* The subscriber reconnects after being disconnected. */
-	bus_renew(pub);
-	publish_to(pub, &n);
-	/* While it reconnects, the subscriber has no peer. */
-	assert_int_equal(bus_dial(sub, url, &diag), OK);
-	assert_null(bus_speaker(sub));
-	bus_close(sub);
-	bus_close(pub);
-}
-
 int
 main(void)
 {
@@ -491,7 +432,6 @@ main(void)
 		TEST(handshake_budget_resets_each_window),
 		TEST(throttled_handshake_does_not_time_out),
 		TEST(closed_throttled_connection_is_released),
-		TEST(subscriber_learns_publisher_identity),
 		TEST(handshake_flood_does_not_block_loop),
 	};
 

@@ -191,14 +191,11 @@ reload_waits_for_stable_valid_files(void **state)
 /* -- Signatures ------------------------------------------------------------ */
 
 static void
-a_signature_is_for_one_sender_purpose_and_message(void **state)
+chain_yields_identity_and_expiry(void **state)
 {
 	struct pki_fixture *certs = *state;
-	unsigned char signature[PKI_SIGNATURE_MAX];
 	struct pki *one, *two;
 	struct pki_peer *peer, *other;
-	struct str signed_;
-	size_t len;
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
 	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "two");
@@ -209,20 +206,6 @@ a_signature_is_for_one_sender_purpose_and_message(void **state)
 	assert_true(pki_peer_identity(peer)->member == 1);
 	assert_true(pki_peer_until_ns(peer) == pki_until_ns(one));
 	assert_int_equal(pki_peer_check(two, peer, NULL), OK);
-
-	pki_sign(one, "word", STR("open"), signature, &len);
-	signed_ = str_from((char *)signature, len);
-	assert_int_equal(pki_peer_verify(peer, "word", STR("open"), signed_,
-			     NULL), OK);
-	assert_int_equal(pki_peer_verify(peer, "word", STR("shut"), signed_,
-			     NULL), ERR_DENIED);
-	assert_int_equal(pki_peer_verify(peer, "wor", STR("dopen"), signed_,
-			     NULL), ERR_DENIED);
-	assert_int_equal(pki_peer_verify(other, "word", STR("open"), signed_,
-			     NULL), ERR_DENIED);
-	signed_.len--;
-	assert_int_equal(pki_peer_verify(peer, "word", STR("open"), signed_,
-			     NULL), ERR_DENIED);
 	pki_peer_free(peer);
 	pki_peer_free(other);
 	pki_close(one);
@@ -508,7 +491,7 @@ main(void)
 		CASE(cert_manager_file_names_are_supported),
 		CASE(issuing_rejects_conflicts_and_bad_names),
 		CASE(reload_waits_for_stable_valid_files),
-		CASE(a_signature_is_for_one_sender_purpose_and_message),
+		CASE(chain_yields_identity_and_expiry),
 		CASE(foreign_or_malformed_chain_is_denied),
 		CASE(expired_certificate_is_denied),
 		CASE(ca_rotation_keeps_peers_trusted),

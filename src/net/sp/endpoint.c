@@ -1,0 +1,776 @@
+/* Connection table with admission control, backpressure and timeouts for nng.
+ *
+ * nng accepts any number of connections, has no timeouts, and cannot pause a peer.
+ * Here the TLS engine pauses a connection by returning no data, and the loop resumes
+ * it. CPU shares follow the generic cell rate algorithm (GCRA).
+ *
+ * Closing and resuming rely on one undocumented fact: the handle that nng passes to
+ * a TLS engine is an nng_stream. That holds from nng 1.5 to 1.12. */
+#include "net/sp/endpoint.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <openssl/ssl.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "base/resource_limits.h"
+#include "net/io/framed_stream.h"
+#include "net/io/wakeup.h"
+#include "net/io/worker_pool.h"
+
+enum {
+	SWEEP_MS = 1000,
+	RESUME_MS = 10, /* interval of checks while a connection is paused */
+	PROBE_MS = 5000, /* interval of checks for a dead TCP connection */
+	HANDSHAKE_BURST_MS = 400,
+	HANDSHAKE_QUEUE_MS = 1000, /* An nng client gives up after two seconds. */
+	CONNECTION_BURST_MS = 250,
+	SMALL_MESSAGE_BYTES = 64 << 10, /* exempt from LIMIT_PARTIAL_BYTES */
+	DRAIN_SPACING_MS = 10, /* between closures, below the handshake rate */
+	FILES_PERCENT = 60, /* of the open-file limit, for a server's connections */
+	TEARDOWN_S = 2,
+};
+
+TAILQ_HEAD(conn_list, sp_conn);
+
+struct sp_endpoint {
+	struct sp_endpoint_config config;
+	char address[NET_ADDRESS_TEXT_MAX];
+	void (*teardown)(void *owner);
+	atomic_uint n_refs;
+	struct wakeup wakeup;
+	struct net_timer *sweep_timer, *resume_timer;
+	pthread_mutex_t mutex; /* guards the remaining fields */
+	pthread_cond_t unpinned;
+	bool closed;
+	SSL_CTX *tls; /* NULL for plaintext */
+	struct conn_list conns;
+	struct conn_list handshakes, paused; /* FIFO; `paused` has the other reasons */
+	struct map pipes; /* connections by pipe ID */
+	struct conn_limit limit, agent_limit;
+	int64_t handshakes_paid_ns;
+	STAILQ_HEAD(, sp_event) events;
+	struct sp_endpoint_status status;
+};
+
+static bool
+is_server(const struct sp_endpoint *endpoint)
+{
+	return endpoint->config.address != NULL;
+}
+
+static struct str
+pipe_key(const uint32_t *id)
+{
+	return str_from((const char *)id, sizeof(*id));
+}
+
+static int64_t
+after_ms(int64_t ms)
+{
+	return clock_mono_ns() + ms * NS_PER_MS;
+}
+
+/* Adds `cost_ns` to an account that may use `percent` of the time. The account is
+ * in debt while `*paid_ns` is in the future. */
+static void
+charge(int64_t *paid_ns, int64_t cost_ns, int percent, int64_t burst_ms)
+{
+	int64_t floor_ns = after_ms(-burst_ms);
+
+	*paid_ns = MAX(*paid_ns, floor_ns) + cost_ns * 100 / percent;
+}
+
+/* -- Operations on a connection. The caller holds the mutex. ---------------- */
+
+/* Runs `fn` on the connection's stream, and releases the mutex meanwhile. The
+ * connection stays in the table until the caller unlocks again. */
+static void
+with_stream(struct sp_conn *conn, void (*fn)(nng_stream *stream))
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+
+	conn->n_pins++;
+	pthread_mutex_unlock(&endpoint->mutex);
+	fn(conn->stream);
+	pthread_mutex_lock(&endpoint->mutex);
+	if (--conn->n_pins == 0)
+		pthread_cond_broadcast(&endpoint->unpinned);
+}
+
+/* Makes nng retry its pending read, which it does whenever another read is queued. */
+static void
+retry_read(nng_stream *stream)
+{
+	nng_aio *empty_read;
+
+	MUST(nng_aio_alloc(&empty_read, NULL, NULL) == 0);
+	nng_stream_recv(stream, empty_read);
+	nng_aio_stop(empty_read);
+	nng_aio_free(empty_read);
+}
+
+static struct conn_list *
+pause_list(struct sp_conn *conn)
+{
+	return conn->pause == SP_PAUSE_HANDSHAKE ? &conn->endpoint->handshakes :
+	    &conn->endpoint->paused;
+}
+
+static void
+pause_conn(struct sp_conn *conn, enum sp_pause reason)
+{
+	if (conn->pause != SP_RUNNING || conn->closing)
+		return;
+	conn->pause = reason;
+	conn->paused_ns = clock_mono_ns();
+	TAILQ_INSERT_TAIL(pause_list(conn), conn, pause_link);
+	wakeup_signal(&conn->endpoint->wakeup);
+}
+
+static void
+unpause_conn(struct sp_conn *conn)
+{
+	if (conn->pause != SP_RUNNING)
+		TAILQ_REMOVE(pause_list(conn), conn, pause_link);
+	conn->pause = SP_RUNNING;
+}
+
+static void
+record_error(struct sp_conn *conn, const char *error)
+{
+	struct sp_endpoint_status *status = &conn->endpoint->status;
+
+	status->n_errors++;
+	memcpy(status->host, conn->host, sizeof(status->host));
+	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
+}
+
+/* Releases the connection's quotas, and records `error` unless it is NULL. */
+static void
+mark_closing(struct sp_conn *conn, const char *error)
+{
+	if (error != NULL && !conn->closing)
+		record_error(conn, error);
+	conn->closing = true;
+	unpause_conn(conn);
+	conn_limit_remove(&conn->endpoint->limit, &conn->slot);
+	conn_limit_remove(&conn->endpoint->agent_limit, &conn->agent_slot);
+}
+
+static void
+close_conn(struct sp_conn *conn, const char *error)
+{
+	mark_closing(conn, error);
+	with_stream(conn, nng_stream_close);
+}
+
+static bool
+is_within_quota(const struct sp_conn *conn)
+{
+	return conn->n_requests < LIMIT_CONNECTION_REQUESTS &&
+	    conn->paid_ns <= clock_mono_ns();
+}
+
+/* Restarts the idle timeout. A server's subscribers send nothing. */
+static void
+extend_idle_deadline(struct sp_conn *conn)
+{
+	bool silent = is_server(conn->endpoint) && conn->upgrade.route == SP_FEED;
+
+	conn->idle_deadline_ns = silent ? 0 : after_ms(LIMIT_AGENT_IDLE_MS);
+}
+
+/* -- Calls from the TLS engine --------------------------------------------- */
+
+/* Returns false if the TCP connection has ended. */
+static bool
+get_peer_host(nng_stream *stream, char out[INET6_ADDRSTRLEN])
+{
+	nng_sockaddr peer;
+
+	if (nng_stream_get_addr(stream, NNG_OPT_REMADDR, &peer) != 0)
+		return false;
+	if (peer.s_family == NNG_AF_INET6)
+		inet_ntop(AF_INET6, peer.s_in6.sa_addr, out, INET6_ADDRSTRLEN);
+	else
+		inet_ntop(AF_INET, &peer.s_in.sa_addr, out, INET6_ADDRSTRLEN);
+	return true;
+}
+
+struct ssl_ctx_st *
+sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stream)
+{
+	struct conn_slot *victim;
+	SSL_CTX *tls;
+
+	conn->endpoint = endpoint;
+	conn->stream = stream;
+	conn->expires_wall_ns = INT64_MAX;
+	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
+	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
+	IGNORE_RESULT(get_peer_host(stream, conn->host));
+	pthread_mutex_lock(&endpoint->mutex);
+	tls = endpoint->tls;
+	MUST(tls == NULL || SSL_CTX_up_ref(tls) == 1);
+	endpoint->status.tcp_connected = true;
+	TAILQ_INSERT_TAIL(&endpoint->conns, conn, link);
+	conn_limit_add(&endpoint->limit, &conn->slot, str_from_c(conn->host));
+	if (endpoint->closed)
+		mark_closing(conn, NULL);
+	while (!conn->closing &&
+	    (victim = conn_limit_pick_victim(&endpoint->limit, &conn->slot)) != NULL) {
+		/* The new connection has no read to abort yet. Its first one fails. */
+		if (victim == &conn->slot)
+			mark_closing(conn, "too many connections");
+		else
+			close_conn(CONTAINER_OF(victim, struct sp_conn, slot),
+			    "evicted to make room for a new connection");
+	}
+	pthread_mutex_unlock(&endpoint->mutex);
+	return tls;
+}
+
+void
+sp_conn_remove(struct sp_conn *conn)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	mark_closing(conn, NULL);
+	while (conn->n_pins != 0)
+		pthread_cond_wait(&endpoint->unpinned, &endpoint->mutex);
+	TAILQ_REMOVE(&endpoint->conns, conn, link);
+	if (conn->pipe_id != 0)
+		IGNORE_RESULT(map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id)));
+	pthread_mutex_unlock(&endpoint->mutex);
+	mem_free(conn->denial);
+}
+
+void
+sp_conn_fail(struct sp_conn *conn, const char *error)
+{
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	mark_closing(conn, error);
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+}
+
+bool
+sp_conn_is_closing(struct sp_conn *conn)
+{
+	bool closing;
+
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	closing = conn->closing;
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+	return closing;
+}
+
+bool
+sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+	bool granted;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	conn->slot.received = true;
+	granted = !needs_handshake || conn->handshake_granted ||
+	    (TAILQ_EMPTY(&endpoint->handshakes) &&
+	    endpoint->handshakes_paid_ns <= clock_mono_ns());
+	if (!granted)
+		pause_conn(conn, SP_PAUSE_HANDSHAKE);
+	pthread_mutex_unlock(&endpoint->mutex);
+	return granted;
+}
+
+void
+sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
+{
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	charge(&conn->endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
+	    HANDSHAKE_BURST_MS);
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+}
+
+void
+sp_conn_set_peer(struct sp_conn *conn, const struct pki_peer *peer)
+{
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	conn->authenticated = true;
+	conn->identity = *pki_peer_identity(peer);
+	conn->expires_wall_ns = pki_peer_until_ns(peer);
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+}
+
+enum err
+sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade,
+    struct diag *diag)
+{
+	enum err e = OK;
+
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	if (!conn->authorization_done) {
+		conn->upgrade = *upgrade;
+		pause_conn(conn, SP_PAUSE_AUTHORIZATION);
+		e = ERR_BUSY;
+	} else if (conn->denial != NULL) {
+		*diag = *conn->denial;
+		e = diag->code;
+	}
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+	return e;
+}
+
+void
+sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	conn->pipe_id = pipe.id;
+	IGNORE_RESULT(map_put(&endpoint->pipes, pipe_key(&conn->pipe_id), conn));
+	conn_limit_mark_authenticated(&endpoint->limit, &conn->slot);
+	extend_idle_deadline(conn);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+enum err
+sp_conn_admit_message(struct sp_conn *conn)
+{
+	enum err e = OK;
+
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	if (conn->pipe_id == 0 || conn->closing) {
+		e = ERR_CLOSED;
+	} else if (!is_within_quota(conn)) {
+		pause_conn(conn, SP_PAUSE_QUOTA);
+		e = ERR_BUSY;
+	}
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+	return e;
+}
+
+enum err
+sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete,
+    struct diag *diag)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+	enum err e = OK;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	if (!conn->closing)
+		conn_limit_set_partial(&endpoint->limit, &conn->slot, partial);
+	if (partial == 0)
+		conn->message_deadline_ns = 0;
+	else if (conn->message_deadline_ns == 0)
+		conn->message_deadline_ns = after_ms(LIMIT_MESSAGE_MS);
+	if (complete) {
+		conn->n_requests += is_server(endpoint);
+		extend_idle_deadline(conn);
+	}
+	if (partial > SMALL_MESSAGE_BYTES &&
+	    endpoint->limit.partial > LIMIT_PARTIAL_BYTES)
+		e = err_set(diag, ERR_LIMIT, "incomplete messages exceed %d bytes",
+		    LIMIT_PARTIAL_BYTES);
+	pthread_mutex_unlock(&endpoint->mutex);
+	return e;
+}
+
+void
+sp_conn_on_write(struct sp_conn *conn, bool blocked)
+{
+	pthread_mutex_lock(&conn->endpoint->mutex);
+	conn->write_deadline_ns = blocked ? after_ms(LIMIT_WRITE_MS) : 0;
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+}
+
+/* -- Resuming paused connections. The caller holds the mutex. --------------- */
+
+static enum err
+reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
+{
+	struct conn_limit *limit = &conn->endpoint->agent_limit;
+	char key[PKI_URI_MAX];
+
+	IGNORE_RESULT(snprintf(key, sizeof(key), "%d/%s/%s", (int)conn->upgrade.route,
+	    conn->identity.region, conn->identity.name));
+	conn_limit_add(limit, &conn->agent_slot, str_from_c(key));
+	if (conn_limit_pick_victim(limit, &conn->agent_slot) == NULL)
+		return OK;
+	return err_set(diag, ERR_LIMIT, "agent/%s/%s has more than %d connections "
+	    "to %s%s: give each agent its own certificate", conn->identity.region,
+	    conn->identity.name, LIMIT_CONNECTIONS_PER_AGENT,
+	    sp_route_path(conn->upgrade.route), conn->upgrade.region);
+}
+
+static void
+authorize(struct sp_conn *conn)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+	const struct ws_upgrade upgrade = conn->upgrade;
+	struct diag diag = { 0 };
+	enum err e;
+
+	conn->n_pins++; /* The callback may open an nng listener. */
+	pthread_mutex_unlock(&endpoint->mutex);
+	e = endpoint->config.authorize(endpoint->config.owner,
+	    conn->authenticated ? &conn->identity : NULL, &upgrade, &diag);
+	pthread_mutex_lock(&endpoint->mutex);
+	conn->n_pins--; /* The caller's with_stream() wakes any waiting thread. */
+	if (e == OK && conn->authenticated && !conn->closing)
+		e = reserve_agent_slot(conn, &diag);
+	if (e != OK) {
+		conn->denial = mem_alloc(sizeof(diag));
+		*conn->denial = diag;
+	}
+	conn->authorization_done = true;
+}
+
+static void
+resume(struct sp_conn *conn)
+{
+	if (conn->pause == SP_PAUSE_AUTHORIZATION)
+		authorize(conn);
+	conn->handshake_granted = true;
+	unpause_conn(conn);
+	with_stream(conn, retry_read);
+}
+
+/* Resumes or closes one paused connection. Returns false if all must wait. */
+static bool
+resume_next(struct sp_endpoint *endpoint)
+{
+	struct sp_conn *conn;
+
+	TAILQ_FOREACH(conn, &endpoint->paused, pause_link) {
+		if (conn->pause == SP_PAUSE_AUTHORIZATION || is_within_quota(conn)) {
+			resume(conn);
+			return true;
+		}
+	}
+	conn = TAILQ_FIRST(&endpoint->handshakes);
+	if (conn != NULL && conn->paused_ns < after_ms(-HANDSHAKE_QUEUE_MS))
+		close_conn(conn, "too many TLS handshakes at once");
+	else if (conn != NULL && endpoint->handshakes_paid_ns <= clock_mono_ns())
+		resume(conn);
+	else
+		return false;
+	return true;
+}
+
+/* Runs the first queued event. Returns false if there is none. */
+static bool
+dispatch_next(struct sp_endpoint *endpoint)
+{
+	struct sp_event *event = STAILQ_FIRST(&endpoint->events);
+
+	if (event == NULL)
+		return false;
+	STAILQ_REMOVE_HEAD(&endpoint->events, link);
+	event->queued = false;
+	pthread_mutex_unlock(&endpoint->mutex);
+	event->fn(event);
+	pthread_mutex_lock(&endpoint->mutex);
+	return true;
+}
+
+/* -- The loop -------------------------------------------------------------- */
+
+/* Works for at most one time slice, so that the loop can serve others. */
+static void
+run_slice(void *data)
+{
+	struct sp_endpoint *endpoint = data;
+	int64_t until_ns = after_ms(LIMIT_LOOP_SLICE_MS);
+	bool busy = true;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	while (busy && !endpoint->closed) {
+		if (clock_mono_ns() > until_ns) {
+			wakeup_signal(&endpoint->wakeup);
+			break;
+		}
+		busy = resume_next(endpoint);
+		busy |= dispatch_next(endpoint);
+	}
+	if (!TAILQ_EMPTY(&endpoint->paused) || !TAILQ_EMPTY(&endpoint->handshakes))
+		net_timer_start(endpoint->resume_timer, RESUME_MS, 0);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+static void
+on_wakeup(struct wakeup *wakeup)
+{
+	run_slice(wakeup->data);
+}
+
+static bool
+has_passed(int64_t deadline_ns, int64_t now_ns)
+{
+	return deadline_ns != 0 && deadline_ns <= now_ns;
+}
+
+/* Returns the timeout that a connection has exceeded, or NULL. */
+static const char *
+find_timeout(const struct sp_conn *conn, int64_t now_ns, int64_t wall_ns)
+{
+	if (has_passed(conn->idle_deadline_ns, now_ns))
+		return conn->pipe_id == 0 ? "timed out during the handshake" :
+		    "timed out waiting for a message";
+	if (has_passed(conn->message_deadline_ns, now_ns))
+		return "timed out waiting for the rest of a message";
+	if (has_passed(conn->write_deadline_ns, now_ns))
+		return "timed out because the peer does not read";
+	return conn->expires_wall_ns <= wall_ns ?
+	    "the peer's certificate has expired" : NULL;
+}
+
+/* nng overlooks a TCP error, or a closure, that comes between two of its operations,
+ * and would then wait forever. So this checks each socket, and repeats a closure
+ * until nng frees the connection. */
+static void
+sweep(void *data)
+{
+	struct sp_endpoint *endpoint = data;
+	int64_t now_ns = clock_mono_ns(), wall_ns = clock_wall_ns();
+	char host[INET6_ADDRSTRLEN];
+	struct sp_conn *conn;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	TAILQ_FOREACH(conn, &endpoint->conns, link) {
+		const char *timeout = find_timeout(conn, now_ns, wall_ns);
+		bool ended = conn->closing ||
+		    has_passed(conn->drain_deadline_ns, now_ns);
+
+		if (!ended && conn->probe_ns <= now_ns) {
+			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
+			ended = !get_peer_host(conn->stream, host);
+		}
+		if (ended || timeout != NULL)
+			close_conn(conn, ended ? NULL : timeout);
+	}
+	pthread_mutex_unlock(&endpoint->mutex);
+	endpoint->config.on_tick(endpoint->config.owner);
+}
+
+struct sp_endpoint *
+sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
+    const struct sp_endpoint_config *config)
+{
+	struct sp_endpoint *endpoint = mem_zalloc(sizeof(*endpoint));
+	unsigned max = net_connection_limit(LIMIT_AGENT_CONNECTIONS, FILES_PERCENT);
+
+	endpoint->config = *config;
+	atomic_init(&endpoint->n_refs, 1);
+	MUST(pthread_mutex_init(&endpoint->mutex, NULL) == 0);
+	MUST(pthread_cond_init(&endpoint->unpinned, NULL) == 0);
+	TAILQ_INIT(&endpoint->conns);
+	TAILQ_INIT(&endpoint->handshakes);
+	TAILQ_INIT(&endpoint->paused);
+	STAILQ_INIT(&endpoint->events);
+	if (is_server(endpoint)) {
+		IGNORE_RESULT(snprintf(endpoint->address, sizeof(endpoint->address),
+		    "%s", config->address));
+		endpoint->config.address = endpoint->address;
+		endpoint->limit = (struct conn_limit){ .all_max = max,
+			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
+			.host_max = MAX(max * LIMIT_HOST_SHARE / 100, 1u) };
+		endpoint->agent_limit.host_max = LIMIT_CONNECTIONS_PER_AGENT;
+	}
+	if (pki != NULL)
+		sp_endpoint_set_credentials(endpoint, pki);
+	wakeup_init(&endpoint->wakeup, loop, on_wakeup, endpoint);
+	endpoint->resume_timer = net_timer_new(loop, run_slice, endpoint);
+	endpoint->sweep_timer = net_timer_new(loop, sweep, endpoint);
+	net_timer_start(endpoint->sweep_timer, SWEEP_MS, SWEEP_MS);
+	return endpoint;
+}
+
+void
+sp_endpoint_set_credentials(struct sp_endpoint *endpoint, const struct pki *pki)
+{
+	pthread_mutex_lock(&endpoint->mutex);
+	SSL_CTX_free(endpoint->tls);
+	endpoint->tls = pki_context_ref(pki);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
+sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually)
+{
+	int64_t deadline_ns = clock_mono_ns();
+	struct sp_conn *conn;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	TAILQ_FOREACH(conn, &endpoint->conns, link) {
+		if (!gradually)
+			mark_closing(conn, NULL);
+		else if (conn->drain_deadline_ns == 0)
+			conn->drain_deadline_ns = deadline_ns;
+		deadline_ns += DRAIN_SPACING_MS * NS_PER_MS;
+	}
+	/* Closing unlocks the mutex, so new connections can appear in this pass. */
+	TAILQ_FOREACH(conn, &endpoint->conns, link)
+		if (conn->closing)
+			close_conn(conn, NULL);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+struct sp_endpoint_status
+sp_endpoint_take_status(struct sp_endpoint *endpoint)
+{
+	struct sp_endpoint_status status;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	status = endpoint->status;
+	endpoint->status = (struct sp_endpoint_status){ 0 };
+	pthread_mutex_unlock(&endpoint->mutex);
+	return status;
+}
+
+/* Locks the mutex and returns a pipe's connection, or NULL. */
+static struct sp_conn *
+lock_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id)
+{
+	pthread_mutex_lock(&endpoint->mutex);
+	return map_get(&endpoint->pipes, pipe_key(&pipe_id));
+}
+
+bool
+sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
+    struct pki_identity *ret_identity, bool *ret_authenticated)
+{
+	const struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
+	bool open = conn != NULL && !conn->closing;
+
+	if (open) {
+		*ret_identity = conn->identity;
+		*ret_authenticated = conn->authenticated;
+	}
+	pthread_mutex_unlock(&endpoint->mutex);
+	return open;
+}
+
+void
+sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id, int64_t cost_ns)
+{
+	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
+
+	if (conn != NULL)
+		charge(&conn->paid_ns, cost_ns, LIMIT_CONNECTION_SHARE,
+		    CONNECTION_BURST_MS);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
+sp_endpoint_release(struct sp_endpoint *endpoint, uint32_t pipe_id)
+{
+	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
+
+	/* This runs in an event, so run_slice() resumes the connection next. */
+	if (conn != NULL && conn->n_requests != 0)
+		conn->n_requests--;
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+const char *
+sp_endpoint_address(const struct sp_endpoint *endpoint)
+{
+	return endpoint->config.address;
+}
+
+void
+sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event)
+{
+	pthread_mutex_lock(&endpoint->mutex);
+	if (!endpoint->closed && !event->queued) {
+		event->queued = true;
+		STAILQ_INSERT_TAIL(&endpoint->events, event, link);
+		wakeup_signal(&endpoint->wakeup);
+	}
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+nng_msg *
+sp_message_new(struct str bytes)
+{
+	nng_msg *msg;
+
+	assert(bytes.len <= SP_MESSAGE_MAX);
+	MUST(nng_msg_alloc(&msg, bytes.len) == 0);
+	if (bytes.len != 0)
+		memcpy(nng_msg_body(msg), bytes.p, bytes.len);
+	return msg;
+}
+
+/* -- Shutdown -------------------------------------------------------------- */
+
+struct sp_endpoint *
+sp_endpoint_ref(struct sp_endpoint *endpoint)
+{
+	atomic_fetch_add(&endpoint->n_refs, 1);
+	return endpoint;
+}
+
+void
+sp_endpoint_unref(struct sp_endpoint *endpoint)
+{
+	if (atomic_fetch_sub(&endpoint->n_refs, 1) != 1)
+		return;
+	SSL_CTX_free(endpoint->tls);
+	map_fini(&endpoint->pipes);
+	conn_limit_fini(&endpoint->limit);
+	conn_limit_fini(&endpoint->agent_limit);
+	IGNORE_RESULT(pthread_cond_destroy(&endpoint->unpinned));
+	IGNORE_RESULT(pthread_mutex_destroy(&endpoint->mutex));
+	mem_free(endpoint);
+}
+
+static void
+on_wakeup_closed(uv_handle_t *handle)
+{
+	struct wakeup *wakeup = handle->data;
+
+	wakeup_fini(wakeup);
+	sp_endpoint_unref(wakeup->data);
+}
+
+static void *
+run_teardown(void *data)
+{
+	struct sp_endpoint *endpoint = data;
+
+	endpoint->teardown(endpoint->config.owner);
+	sp_endpoint_unref(endpoint);
+	return NULL;
+}
+
+void
+sp_endpoint_close(struct sp_endpoint *endpoint, void (*teardown)(void *owner))
+{
+	/* A deadlock takes nng's only reaper thread, so later closes hang as well. */
+	static atomic_bool deadlocked;
+	struct timespec until;
+	pthread_t thread;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	endpoint->closed = true;
+	STAILQ_INIT(&endpoint->events);
+	pthread_mutex_unlock(&endpoint->mutex);
+	sp_endpoint_disconnect(endpoint, false);
+	net_timer_free(endpoint->sweep_timer);
+	net_timer_free(endpoint->resume_timer);
+	uv_close((uv_handle_t *)&endpoint->wakeup.poll, on_wakeup_closed);
+
+	endpoint->teardown = teardown;
+	MUST(pthread_create(&thread, NULL, run_teardown,
+	    sp_endpoint_ref(endpoint)) == 0);
+	MUST(clock_gettime(CLOCK_REALTIME, &until) == 0);
+	until.tv_sec += atomic_load(&deadlocked) ? 0 : TEARDOWN_S;
+	if (pthread_timedjoin_np(thread, NULL, &until) != 0) {
+		atomic_store(&deadlocked, true);
+		MUST(pthread_detach(thread) == 0);
+	}
+}

@@ -1,0 +1,488 @@
+/* nng TLS engine that authenticates with OpenSSL and filters what nng reads.
+ *
+ *   server: START -> HANDSHAKE -> UPGRADE -> AUTHORIZE -> FORWARD -> FRAMES
+ *   client:          HANDSHAKE -> RESPONSE ------------------------> FRAMES
+ *
+ * nng sees no byte from a client until it is authorized, and then receives a
+ * canonical upgrade request. nng calls every operation except init and fini with the
+ * connection's lock held, on its own threads or on the one that sends. NNG_EAGAIN
+ * makes it call again after the next TCP read or write. */
+#include "net/sp/tls_engine.h"
+
+#include <nng/supplemental/tls/engine.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <pthread.h>
+
+#include "base/resource_limits.h"
+
+enum phase {
+	PHASE_START, /* waiting for the first byte */
+	PHASE_HANDSHAKE,
+	PHASE_UPGRADE, /* reading the client's upgrade request */
+	PHASE_AUTHORIZE,
+	PHASE_FORWARD, /* passing the canonical request to nng */
+	PHASE_RESPONSE, /* reading the server's response to the upgrade request */
+	PHASE_FRAMES,
+	PHASE_FAILED,
+};
+
+struct nng_tls_engine_config {
+	struct sp_endpoint *endpoint; /* NULL in nng's default configurations */
+};
+
+struct nng_tls_engine_conn {
+	struct sp_conn conn;
+	const char *address; /* a server's; NULL for a client */
+	enum phase phase;
+	SSL_CTX *context; /* NULL for plaintext */
+	struct pki_session *session;
+	uint8_t first_byte;
+	bool has_first_byte, write_blocked;
+	struct buf http; /* the upgrade request or response */
+	size_t n_forwarded;
+	struct ws_upgrade upgrade;
+	struct ws_scanner scanner;
+};
+
+/* nng passes no user data to these operations, but runs them on the caller's thread. */
+static _Thread_local struct sp_endpoint *configured_endpoint;
+static _Thread_local nng_tls_engine_conn *verified_conn;
+
+static BIO_METHOD *bio_method;
+
+/* Ends the connection. `error` is NULL for an ordinary disconnect. */
+static int
+fail(nng_tls_engine_conn *c, const char *error)
+{
+	c->phase = PHASE_FAILED;
+	sp_conn_fail(&c->conn, error);
+	return NNG_ECONNSHUT;
+}
+
+/* -- TCP, through nng ------------------------------------------------------ */
+
+static int
+tcp_read(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	if (!c->has_first_byte)
+		return nng_tls_engine_recv(c->conn.stream, bytes, len);
+	c->has_first_byte = false;
+	bytes[0] = c->first_byte;
+	*len = 1;
+	return 0;
+}
+
+static int
+tcp_write(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
+{
+	int rv = nng_tls_engine_send(c->conn.stream, bytes, len);
+
+	if (c->write_blocked != (rv == NNG_EAGAIN)) {
+		c->write_blocked = !c->write_blocked;
+		sp_conn_on_write(&c->conn, c->write_blocked);
+	}
+	return rv;
+}
+
+static int
+bio_read(BIO *bio, char *bytes, size_t len, size_t *ret_len)
+{
+	int rv = tcp_read(BIO_get_data(bio), (uint8_t *)bytes, &len);
+
+	BIO_clear_retry_flags(bio);
+	if (rv == NNG_EAGAIN)
+		BIO_set_retry_read(bio);
+	*ret_len = rv == 0 ? len : 0;
+	return rv == 0;
+}
+
+static int
+bio_write(BIO *bio, const char *bytes, size_t len, size_t *ret_len)
+{
+	int rv = tcp_write(BIO_get_data(bio), (const uint8_t *)bytes, &len);
+
+	BIO_clear_retry_flags(bio);
+	if (rv == NNG_EAGAIN)
+		BIO_set_retry_write(bio);
+	*ret_len = rv == 0 ? len : 0;
+	return rv == 0;
+}
+
+static long
+bio_control(BIO *bio, int command, long number, void *pointer)
+{
+	UNUSED(bio);
+	UNUSED(number);
+	UNUSED(pointer);
+	return command == BIO_CTRL_FLUSH;
+}
+
+/* -- TLS ------------------------------------------------------------------- */
+
+/* Translates the result of an OpenSSL call to nng's. */
+static int
+tls_result(nng_tls_engine_conn *c, int result)
+{
+	int error = SSL_get_error(pki_session_ssl(c->session), result);
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (error == SSL_ERROR_NONE)
+		return 0;
+	if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE)
+		return NNG_EAGAIN;
+	e = pki_session_error(c->session, error, &diag);
+	ERR_clear_error();
+	return fail(c, e == ERR_CLOSED || error == SSL_ERROR_SYSCALL ? NULL :
+	    diag.text);
+}
+
+static int
+plain_read(nng_tls_engine_conn *c, void *bytes, size_t *len)
+{
+	if (c->session == NULL)
+		return tcp_read(c, bytes, len);
+	ERR_clear_error();
+	return tls_result(c, SSL_read_ex(pki_session_ssl(c->session), bytes, *len,
+	    len));
+}
+
+static int
+plain_write(nng_tls_engine_conn *c, const void *bytes, size_t *len)
+{
+	if (c->session == NULL)
+		return tcp_write(c, bytes, len);
+	ERR_clear_error();
+	return tls_result(c, SSL_write_ex(pki_session_ssl(c->session), bytes, *len,
+	    len));
+}
+
+static void
+create_session(nng_tls_engine_conn *c)
+{
+	BIO *bio = BIO_new(bio_method);
+
+	MUST(bio != NULL);
+	BIO_set_data(bio, c);
+	BIO_set_init(bio, 1);
+	c->session = pki_session_on_bio(c->context, bio, c->address == NULL);
+	if (c->address != NULL) /* Stock nng 1.5 clients lack TLS 1.3. */
+		pki_session_allow_12(c->session);
+	SSL_set_mode(pki_session_ssl(c->session), SSL_MODE_ENABLE_PARTIAL_WRITE |
+	    SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
+}
+
+static int
+tls_handshake(nng_tls_engine_conn *c)
+{
+	int64_t begin_ns = clock_thread_ns();
+	const struct pki_peer *peer;
+	int rv;
+
+	if (c->session == NULL)
+		create_session(c);
+	ERR_clear_error();
+	rv = tls_result(c, SSL_do_handshake(pki_session_ssl(c->session)));
+	sp_conn_charge_handshake(&c->conn, clock_thread_ns() - begin_ns);
+	if (rv != 0)
+		return rv;
+	peer = pki_session_peer(c->session);
+	if (c->address == NULL && pki_peer_identity(peer)->kind != PKI_MEMBER)
+		return fail(c, "the peer's certificate is not a controller's");
+	sp_conn_set_peer(&c->conn, peer);
+	return 0;
+}
+
+/* Advances to the end of the handshake, and returns 0 from then on. */
+static int
+conn_handshake(nng_tls_engine_conn *c)
+{
+	size_t len = 1;
+	int rv;
+
+	if (c->phase < PHASE_FRAMES && sp_conn_is_closing(&c->conn))
+		c->phase = PHASE_FAILED;
+	/* A connection that sends nothing costs no TLS state and no place in the queue. */
+	if (c->phase == PHASE_START) {
+		if (!c->has_first_byte && (rv = tcp_read(c, &c->first_byte, &len)) != 0)
+			return rv;
+		c->has_first_byte = true;
+		if (!sp_conn_begin(&c->conn, c->context != NULL))
+			return NNG_EAGAIN;
+		c->phase = PHASE_HANDSHAKE;
+	}
+	if (c->phase == PHASE_HANDSHAKE) {
+		if (c->context != NULL && (rv = tls_handshake(c)) != 0)
+			return rv;
+		c->phase = c->address != NULL ? PHASE_UPGRADE : PHASE_RESPONSE;
+	}
+	return c->phase == PHASE_FAILED ? NNG_ECONNSHUT : 0;
+}
+
+/* -- The upgrade to WebSocket ---------------------------------------------- */
+
+/* Appends at most `max` received bytes to the HTTP buffer. */
+static int
+read_http(nng_tls_engine_conn *c, size_t max)
+{
+	int rv;
+
+	buf_reserve(&c->http, max);
+	rv = plain_read(c, c->http.data + c->http.len, &max);
+	if (rv == 0)
+		c->http.len += max;
+	return rv;
+}
+
+/* Sends an HTTP error and ends the connection. The header repeats the reason,
+ * because an nng client does not read the body. */
+static int
+reject_upgrade(nng_tls_engine_conn *c, const struct diag *diag)
+{
+	const char *status = diag->code == ERR_DENIED ? "403 Forbidden" :
+	    diag->code == ERR_NOTFOUND ? "404 Not Found" :
+	    diag->code == ERR_LIMIT ? "429 Too Many Requests" :
+	    diag->code == ERR_INVAL ? "400 Bad Request" : "503 Service Unavailable";
+	size_t len;
+
+	buf_clear(&c->http);
+	buf_printf(&c->http, "HTTP/1.1 %s\r\nConnection: close\r\n"
+	    "Content-Type: text/plain\r\nContent-Length: %zu\r\n"
+	    "Regent-Error: %s\r\n\r\n%s\n",
+	    status, strlen(diag->text) + 1, diag->text, diag->text);
+	len = c->http.len;
+	IGNORE_RESULT(plain_write(c, c->http.data, &len));
+	return fail(c, diag->text);
+}
+
+/* Reads and authorizes the upgrade request, and returns its canonical form. */
+static int
+recv_upgrade(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	struct diag diag = { 0 };
+	enum err e = OK;
+	int rv;
+
+	while (c->phase == PHASE_UPGRADE && (e == OK || e == ERR_BUSY)) {
+		if ((rv = read_http(c, LIMIT_UPGRADE_BYTES - c->http.len)) != 0)
+			return rv;
+		e = ws_upgrade_parse(buf_str(&c->http), c->address, &c->upgrade, &diag);
+		if (e == OK)
+			c->phase = PHASE_AUTHORIZE;
+	}
+	if (c->phase == PHASE_AUTHORIZE &&
+	    (e = sp_conn_authorize(&c->conn, &c->upgrade, &diag)) == OK) {
+		buf_clear(&c->http);
+		ws_upgrade_write(&c->upgrade, c->address, &c->http);
+		c->phase = PHASE_FORWARD;
+	}
+	if (e != OK)
+		return e == ERR_BUSY ? NNG_EAGAIN : reject_upgrade(c, &diag);
+	*len = MIN(*len, c->http.len - c->n_forwarded);
+	memcpy(bytes, c->http.data + c->n_forwarded, *len);
+	c->n_forwarded += *len;
+	if (c->n_forwarded == c->http.len) {
+		buf_fini(&c->http);
+		c->phase = PHASE_FRAMES;
+	}
+	return 0;
+}
+
+/* Reads the header of the server's response, byte by byte so that the frames behind
+ * it stay unread. Passes it to nng only if it accepts the upgrade. */
+static int
+recv_response(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	static const char error_header[] = "\r\nRegent-Error: ";
+	char *reason;
+	int rv;
+
+	while (!str_ends_with(buf_str(&c->http), STR("\r\n\r\n"))) {
+		if (c->http.len == MIN(*len, (size_t)LIMIT_UPGRADE_BYTES))
+			return fail(c, "the response to the upgrade request is too long");
+		if ((rv = read_http(c, 1)) != 0)
+			return rv;
+	}
+	if (!str_starts_with(buf_str(&c->http), STR("HTTP/1.1 101 "))) {
+		reason = strstr(buf_cstr(&c->http), error_header);
+		if (reason == NULL)
+			return fail(c, "the address is not a controller's agent-address");
+		reason += strlen(error_header);
+		reason[strcspn(reason, "\r")] = '\0';
+		return fail(c, reason);
+	}
+	*len = c->http.len;
+	memcpy(bytes, c->http.data, *len);
+	buf_fini(&c->http);
+	c->phase = PHASE_FRAMES;
+	return 0;
+}
+
+/* -- Operations ------------------------------------------------------------ */
+
+/* Stops at each frame boundary, so that a connection can pause between messages. */
+static int
+recv_frames(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	enum err e = c->scanner.partial == 0 ? sp_conn_admit_message(&c->conn) : OK;
+	struct diag diag = { 0 };
+	bool complete;
+	int rv;
+
+	if (e != OK)
+		return e == ERR_BUSY ? NNG_EAGAIN : fail(c, NULL);
+	*len = MIN(*len, ws_scanner_wanted(&c->scanner));
+	if ((rv = plain_read(c, bytes, len)) != 0)
+		return rv;
+	if (*len == 0)
+		return fail(c, NULL);
+	if (ws_scan(&c->scanner, str_from((const char *)bytes, *len), clock_mono_ns(),
+	    &complete, &diag) != OK ||
+	    sp_conn_on_read(&c->conn, c->scanner.partial, complete, &diag) != OK)
+		return fail(c, diag.text);
+	return 0;
+}
+
+static int
+conn_recv(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	int rv = conn_handshake(c);
+
+	if (rv != 0)
+		return rv;
+	if (c->phase == PHASE_FRAMES)
+		return recv_frames(c, bytes, len);
+	return c->phase == PHASE_RESPONSE ? recv_response(c, bytes, len) :
+	    recv_upgrade(c, bytes, len);
+}
+
+static int
+conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
+{
+	int rv = conn_handshake(c);
+
+	return rv != 0 ? rv : plain_write(c, bytes, len);
+}
+
+static int
+conn_init(nng_tls_engine_conn *c, void *stream, nng_tls_engine_config *config)
+{
+	if (config->endpoint == NULL)
+		return NNG_ENOTSUP;
+	c->address = sp_endpoint_address(config->endpoint);
+	c->phase = c->address != NULL ? PHASE_START : PHASE_HANDSHAKE;
+	c->context = sp_conn_add(&c->conn, config->endpoint, stream);
+	return 0;
+}
+
+static void
+conn_fini(nng_tls_engine_conn *c)
+{
+	if (c->conn.endpoint == NULL) /* nng skips init if the TCP connection fails. */
+		return;
+	sp_conn_remove(&c->conn);
+	pki_session_free(c->session);
+	SSL_CTX_free(c->context);
+	buf_fini(&c->http);
+}
+
+/* Frames carry their length, so a TLS close_notify would add nothing. */
+static void
+conn_close(nng_tls_engine_conn *c)
+{
+	IGNORE_RESULT(fail(c, NULL));
+}
+
+static bool
+conn_verified(nng_tls_engine_conn *c)
+{
+	verified_conn = c;
+	return c->session != NULL;
+}
+
+/* nng 1.5 has no other way from a pipe to its engine's state. */
+void
+tls_engine_attach_pipe(nng_pipe pipe)
+{
+	bool verified;
+
+	verified_conn = NULL;
+	if (nng_pipe_get_bool(pipe, NNG_OPT_TLS_VERIFIED, &verified) == 0 &&
+	    verified_conn != NULL)
+		sp_conn_set_pipe(&verified_conn->conn, pipe);
+}
+
+/* -- Configuration --------------------------------------------------------- */
+
+static int
+config_init(nng_tls_engine_config *config, nng_tls_mode mode)
+{
+	UNUSED(mode);
+	if (configured_endpoint != NULL)
+		config->endpoint = sp_endpoint_ref(configured_endpoint);
+	return 0;
+}
+
+static void
+config_fini(nng_tls_engine_config *config)
+{
+	if (config->endpoint != NULL)
+		sp_endpoint_unref(config->endpoint);
+}
+
+/* A controller is identified by its SPIFFE ID, not by its host name. */
+static int
+config_server_name(nng_tls_engine_config *config, const char *name)
+{
+	UNUSED(config);
+	UNUSED(name);
+	return 0;
+}
+
+/* nng's threads can outlive main(), so OpenSSL must not clean up at exit. Only the
+ * first call into OpenSSL can prevent that. */
+__attribute__((constructor)) static void
+disable_openssl_cleanup(void)
+{
+	MUST(OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1);
+}
+
+static void
+register_engine(void)
+{
+	static nng_tls_engine_config_ops config_ops = {
+		.size = sizeof(nng_tls_engine_config), .init = config_init,
+		.fini = config_fini, .server = config_server_name };
+	static nng_tls_engine_conn_ops conn_ops = {
+		.size = sizeof(nng_tls_engine_conn), .init = conn_init,
+		.fini = conn_fini, .close = conn_close, .handshake = conn_handshake,
+		.recv = conn_recv, .send = conn_send, .verified = conn_verified };
+	static const nng_tls_engine engine = { .version = NNG_TLS_ENGINE_VERSION,
+		.config_ops = &config_ops, .conn_ops = &conn_ops, .name = "openssl",
+		.description = OPENSSL_VERSION_TEXT };
+	nng_tls_config *config;
+
+	bio_method = BIO_meth_new(BIO_TYPE_SOURCE_SINK | BIO_get_new_index(), "nng");
+	MUST(bio_method != NULL && BIO_meth_set_read_ex(bio_method, bio_read) &&
+	    BIO_meth_set_write_ex(bio_method, bio_write) &&
+	    BIO_meth_set_ctrl(bio_method, bio_control));
+	/* Initialize nng first, because that registers its built-in engine. */
+	if (nng_tls_config_alloc(&config, NNG_TLS_MODE_CLIENT) == 0)
+		nng_tls_config_free(config);
+	MUST(nng_tls_engine_register(&engine) == 0);
+}
+
+nng_tls_config *
+tls_engine_config_new(struct sp_endpoint *endpoint)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	nng_tls_config *config;
+
+	MUST(pthread_once(&once, register_engine) == 0);
+	configured_endpoint = endpoint;
+	MUST(nng_tls_config_alloc(&config, sp_endpoint_address(endpoint) != NULL ?
+	    NNG_TLS_MODE_SERVER : NNG_TLS_MODE_CLIENT) == 0);
+	configured_endpoint = NULL;
+	return config;
+}

@@ -1,0 +1,635 @@
+/* Tests the nng server and client against each other and against raw TCP peers. The
+ * clocks can jump, so that timeouts need no waiting. */
+#include "unit/net/pki/fixture.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "base/resource_limits.h"
+#include "net/io/worker_pool.h"
+#include "net/sp/client.h"
+#include "net/sp/server.h"
+
+enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 32 };
+
+static struct env {
+	struct pki_fixture *certs;
+	uv_loop_t loop;
+	struct net_timer *timer; /* keeps RUN_UNTIL() from sleeping */
+	struct pki *member, *agent; /* NULL for plaintext */
+	struct sp_server *server;
+	char address[SP_ADDRESS_MAX];
+	struct sp_client *clients[CLIENTS_MAX];
+	struct pki *credentials[CLIENTS_MAX];
+	size_t n_clients, n_credentials;
+	bool hold; /* Keep requests in `held` instead of answering them. */
+	struct sp_request *held[HELD_MAX];
+	unsigned n_held, n_requests;
+	size_t response_len; /* 0 echoes the request */
+	char peer[NAME_ID_BYTES + 1], rejection[DIAG_TEXT_MAX];
+} w;
+
+struct inbox {
+	unsigned n;
+	size_t len;
+};
+
+static _Atomic int64_t mono_offset_ns, wall_offset_ns;
+static _Atomic int64_t thread_step_ns; /* CPU time that each reading adds */
+
+int64_t __real_clock_mono_ns(void), __wrap_clock_mono_ns(void);
+int64_t __real_clock_wall_ns(void), __wrap_clock_wall_ns(void);
+int64_t __wrap_clock_thread_ns(void);
+
+int64_t
+__wrap_clock_mono_ns(void)
+{
+	return __real_clock_mono_ns() + mono_offset_ns;
+}
+
+int64_t
+__wrap_clock_wall_ns(void)
+{
+	return __real_clock_wall_ns() + wall_offset_ns;
+}
+
+int64_t
+__wrap_clock_thread_ns(void)
+{
+	static _Thread_local int64_t now_ns;
+
+	return now_ns += thread_step_ns;
+}
+
+#define RUN_UNTIL(condition) \
+	for (int64_t end_ns_ = __real_clock_mono_ns() + WAIT_S * NS_PER_S; \
+	    !(condition); uv_run(&w.loop, UV_RUN_ONCE)) \
+		assert_true(__real_clock_mono_ns() < end_ns_)
+
+/* Gives something that must not happen the time to happen. */
+static void
+settle(void)
+{
+	int64_t until_ns = __real_clock_mono_ns() + 200 * NS_PER_MS;
+
+	RUN_UNTIL(__real_clock_mono_ns() > until_ns);
+}
+
+static void
+on_request(void *owner, struct sp_request *request, const struct pki_identity *peer,
+    struct str bytes)
+{
+	static const char large[SP_MESSAGE_MAX];
+
+	UNUSED(owner);
+	w.n_requests++;
+	snprintf(w.peer, sizeof(w.peer), "%s", peer == NULL ? "" : peer->name);
+	if (w.hold && w.n_held < HELD_MAX)
+		w.held[w.n_held++] = request;
+	else
+		sp_respond(request, w.response_len == 0 ? bytes :
+		    str_from(large, w.response_len));
+}
+
+static void
+on_rejected(void *owner, unsigned count, const char *host, const char *error)
+{
+	UNUSED(owner);
+	UNUSED(count);
+	UNUSED(host);
+	snprintf(w.rejection, sizeof(w.rejection), "%s", error);
+}
+
+static void
+on_message(void *arg, struct str bytes)
+{
+	struct inbox *inbox = arg;
+
+	inbox->n++;
+	inbox->len = bytes.len;
+}
+
+static void
+do_nothing(void *data)
+{
+	UNUSED(data);
+}
+
+static struct pki *
+issue(const char *authority, const char *name)
+{
+	const char *folder = arena_printf(w.certs->arena, "c%zu", w.n_credentials);
+
+	certs_issue(w.certs, authority, name, CERT_YEAR_NS / 2, folder);
+	return w.credentials[w.n_credentials++] = certs_open(w.certs, folder);
+}
+
+static enum err
+try_listen(const char *address, const struct pki *pki, struct sp_server **ret)
+{
+	return sp_server_open(&w.loop, &(struct sp_server_config){ .address = address,
+	    .pki = pki, .on_rpc = on_request, .on_report = on_request,
+	    .on_rejected = on_rejected }, ret, NULL);
+}
+
+static void
+restart_server(const struct pki *pki)
+{
+	sp_server_close(w.server);
+	assert_int_equal(try_listen("127.0.0.1:0", pki, &w.server), OK);
+	snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", sp_server_port(w.server));
+}
+
+static struct sp_client *
+dial(struct sp_client *client)
+{
+	sp_client_dial(client, w.address);
+	return w.clients[w.n_clients++] = client;
+}
+
+static struct sp_client *
+dial_rpc(const struct pki *pki)
+{
+	return dial(sp_requester_new(&w.loop, pki, SP_RPC));
+}
+
+static struct sp_client *
+subscribe(const struct pki *pki, const char *region, struct inbox *inbox)
+{
+	return dial(sp_subscriber_new(&w.loop, pki, region, on_message, inbox));
+}
+
+static void
+round_trip(struct sp_client *client)
+{
+	struct inbox inbox = { 0 };
+
+	assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox), OK);
+	RUN_UNTIL(inbox.n == 1);
+}
+
+/* Publishes until the inbox receives a further message. */
+static void
+deliver(const char *region, const struct inbox *inbox)
+{
+	unsigned before = inbox->n;
+
+	RUN_UNTIL(sp_publish(w.server, str_from_c(region), STR("x")) == OK &&
+	    inbox->n > before);
+}
+
+static void
+expect_error(struct sp_client *client, const char *text)
+{
+	RUN_UNTIL(strstr(sp_client_status(client)->error, text) != NULL);
+	assert_false(sp_client_status(client)->connected);
+}
+
+static int
+begin(bool tls)
+{
+	void *certs;
+
+	w = (struct env){ 0 };
+	wall_offset_ns = thread_step_ns = 0;
+	assert_int_equal(certs_setup(&certs), 0);
+	w.certs = certs;
+	assert_int_equal(uv_loop_init(&w.loop), 0);
+	w.timer = net_timer_new(&w.loop, do_nothing, NULL);
+	net_timer_start(w.timer, 5, 5);
+	if (tls) {
+		w.member = issue("ours", "member/1");
+		w.agent = issue("ours", "agent/eu/n1");
+	}
+	restart_server(w.member);
+	return 0;
+}
+
+static int
+setup_tls(void **state)
+{
+	UNUSED(state);
+	return begin(true);
+}
+
+static int
+setup_plain(void **state)
+{
+	UNUSED(state);
+	return begin(false);
+}
+
+static int
+teardown(void **state)
+{
+	void *certs = w.certs;
+
+	UNUSED(state);
+	for (size_t i = 0; i < w.n_clients; i++)
+		sp_client_close(w.clients[i]);
+	sp_server_close(w.server);
+	net_timer_free(w.timer);
+	uv_run(&w.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&w.loop), 0);
+	for (size_t i = 0; i < w.n_credentials; i++)
+		pki_close(w.credentials[i]);
+	return certs_teardown(&certs);
+}
+
+/* -- Well-behaved peers ---------------------------------------------------- */
+
+static void
+largest_request_is_echoed_with_its_sender(void **state)
+{
+	static const char large[SP_MESSAGE_MAX];
+	struct inbox inbox = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(sp_client_request(dial_rpc(w.agent),
+	    str_from(large, sizeof(large)), on_message, &inbox), OK);
+	RUN_UNTIL(inbox.n == 1);
+	assert_int_equal(inbox.len, sizeof(large));
+	assert_string_equal(w.peer, w.agent == NULL ? "" : "n1");
+}
+
+static void
+subscriber_receives_only_its_region(void **state)
+{
+	struct pki *us = issue("ours", "agent/us/n2");
+	struct inbox eu_inbox = { 0 }, us_inbox = { 0 }, spy_inbox = { 0 };
+	struct sp_client *spy = subscribe(us, "eu", &spy_inbox);
+	struct sp_client *other = subscribe(us, "us", &us_inbox);
+
+	UNUSED(state);
+	subscribe(w.agent, "eu", &eu_inbox);
+	RUN_UNTIL(sp_client_status(other)->connected);
+	expect_error(spy, "may not read the feed of region eu");
+	deliver("eu", &eu_inbox);
+	settle();
+	assert_int_equal(us_inbox.n + spy_inbox.n, 0);
+	deliver("us", &us_inbox);
+}
+
+static void
+pending_requests_follow_a_redial(void **state)
+{
+	struct sp_client *client = dial_rpc(w.agent);
+	struct inbox inbox = { 0 };
+
+	UNUSED(state);
+	w.hold = true;
+	for (int i = 0; i < SP_REQUESTS_MAX; i++)
+		assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
+		    OK);
+	assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
+	    ERR_BUSY);
+	RUN_UNTIL(w.n_held >= SP_REQUESTS_MAX);
+	w.hold = false;
+	restart_server(w.member);
+	sp_client_dial(client, w.address);
+	RUN_UNTIL(inbox.n == SP_REQUESTS_MAX);
+}
+
+static void
+subscriber_reconnects_to_restarted_server(void **state)
+{
+	struct inbox inbox = { 0 };
+	struct sp_client *client = subscribe(w.agent, "eu", &inbox);
+
+	UNUSED(state);
+	deliver("eu", &inbox);
+	sp_server_close(w.server);
+	expect_error(client, "refused");
+	assert_false(sp_client_status(client)->reachable);
+	RUN_UNTIL(try_listen(w.address, w.member, &w.server) == OK);
+	deliver("eu", &inbox);
+}
+
+/* nng 1.5 deadlocks if a dialer is closed just as it connects. */
+static void
+rapid_redials_leave_the_client_working(void **state)
+{
+	struct sp_client *client = dial_rpc(w.agent);
+
+	UNUSED(state);
+	for (int i = 0; i < 200; i++) {
+		sp_client_dial(client, w.address);
+		usleep((useconds_t)i * 5);
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	round_trip(client);
+}
+
+/* nng routes a request only if its Host header equals the listener's address. */
+static void
+server_is_reachable_by_another_name(void **state)
+{
+	UNUSED(state);
+	snprintf(w.address, sizeof(w.address), "127.1:%u", sp_server_port(w.server));
+	round_trip(dial_rpc(w.agent));
+}
+
+static void
+addresses_are_validated(void **state)
+{
+	static const char *const valid[][2] = { { "ctl1.example", "ctl1.example:7410" },
+		{ "localhost:1", "127.0.0.1:1" }, { "[::1]", "[::1]:7410" },
+		{ "127.example:65535", "127.example:65535" } };
+	static const char *const invalid[] = { "", ":1", "a:", "a:0", "a:65536", "a b",
+		"tcp://a:1", "a/b", "::1", "[a]:1", "unix:/x" };
+	struct sp_server *other;
+	char out[SP_ADDRESS_MAX];
+	bool local;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(valid); i++) {
+		assert_int_equal(sp_address_parse(str_from_c(valid[i][0]), out, &local,
+		    NULL), OK);
+		assert_string_equal(out, valid[i][1]);
+		assert_int_equal(local, i == 1 || i == 2);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
+		assert_int_equal(sp_address_parse(str_from_c(invalid[i]), out, &local,
+		    NULL), ERR_INVAL);
+	assert_int_equal(try_listen("0.0.0.0:0", NULL, &other), ERR_DENIED);
+	assert_int_equal(try_listen("tcp://127.0.0.1:0", NULL, &other), ERR_INVAL);
+	assert_int_equal(try_listen("/run/x", NULL, &other), ERR_INVAL);
+}
+
+/* -- Certificates ---------------------------------------------------------- */
+
+static void
+only_agents_of_the_cluster_are_admitted(void **state)
+{
+	UNUSED(state);
+	expect_error(dial_rpc(issue("ours", "operator/ann")), "not an agent's");
+	expect_error(dial_rpc(w.member), "not an agent's");
+	expect_error(dial_rpc(issue("theirs", "agent/eu/n1")), "verification failed");
+	expect_error(dial_rpc(NULL), "--pki-dir");
+	assert_int_equal(w.n_requests, 0);
+}
+
+static void
+client_accepts_only_a_member(void **state)
+{
+	UNUSED(state);
+	restart_server(issue("ours", "agent/eu/impostor"));
+	expect_error(dial_rpc(w.agent), "not a controller's");
+	restart_server(NULL);
+	expect_error(dial_rpc(w.agent), "handshake failed");
+}
+
+static void
+connections_per_agent_are_limited(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < LIMIT_CONNECTIONS_PER_AGENT; i++)
+		round_trip(dial_rpc(w.agent));
+	expect_error(dial_rpc(w.agent), "its own certificate");
+	round_trip(dial_rpc(issue("ours", "agent/eu/n2")));
+}
+
+static void
+expired_certificate_ends_the_connection(void **state)
+{
+	struct inbox inbox = { 0 };
+
+	UNUSED(state);
+	certs_issue(w.certs, "ours", "agent/eu/n2", 3600 * NS_PER_S, "short");
+	w.credentials[w.n_credentials++] = certs_open(w.certs, "short");
+	subscribe(w.credentials[w.n_credentials - 1], "eu", &inbox);
+	deliver("eu", &inbox);
+	wall_offset_ns = 7200 * NS_PER_S;
+	RUN_UNTIL(strstr(w.rejection, "expired") != NULL);
+}
+
+static void
+reload_replaces_the_trusted_ca(void **state)
+{
+	struct sp_client *old = dial_rpc(w.agent);
+
+	UNUSED(state);
+	round_trip(old);
+	sp_server_reload(w.server, issue("ours", "member/1"));
+	round_trip(old);
+	sp_server_reload(w.server, issue("theirs", "member/1"));
+	expect_error(old, "verification failed");
+	round_trip(dial_rpc(issue("theirs", "agent/eu/n1")));
+}
+
+static void
+handshakes_wait_for_their_cpu_share(void **state)
+{
+	struct sp_client *client;
+
+	UNUSED(state);
+	thread_step_ns = 100 * NS_PER_S;
+	client = dial_rpc(w.agent);
+	RUN_UNTIL(sp_client_status(client)->connected);
+	thread_step_ns = 0;
+	client = dial_rpc(w.agent);
+	RUN_UNTIL(strstr(w.rejection, "too many TLS handshakes") != NULL);
+	assert_false(sp_client_status(client)->connected);
+	mono_offset_ns += 86400 * NS_PER_S;
+	round_trip(client);
+}
+
+/* -- Raw peers, in plaintext ----------------------------------------------- */
+
+static const struct str request_frame = { "\x82\x85\0\0\0\0\x80\0\0\1x", 11 };
+
+static void
+raw_send(int fd, struct str bytes)
+{
+	assert_int_equal(send(fd, bytes.p, bytes.len, 0), bytes.len);
+}
+
+static int
+raw_connect(void)
+{
+	const struct sockaddr_in address = { .sin_family = AF_INET,
+		.sin_port = htons((uint16_t)sp_server_port(w.server)),
+		.sin_addr = { htonl(INADDR_LOOPBACK) } };
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), size = 4096;
+
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)), 0);
+	assert_int_equal(connect(fd, (const struct sockaddr *)&address,
+	    sizeof(address)), 0);
+	return fd;
+}
+
+/* Requests an upgrade, and returns the socket once the response has `status`. */
+static int
+raw_upgrade(const char *path, const char *status)
+{
+	char response[512] = "";
+	int fd = raw_connect();
+	size_t len = 0;
+
+	raw_send(fd, str_from_c(arena_printf(w.certs->arena, "GET %s HTTP/1.1\r\n"
+	    "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+	    "Sec-WebSocket-Protocol: pub.sp.nanomsg.org, rep.sp.nanomsg.org\r\n\r\n",
+	    path)));
+	while (strstr(response, "\r\n\r\n") == NULL) {
+		RUN_UNTIL(recv(fd, response + len, 1, MSG_DONTWAIT) == 1);
+		len++;
+	}
+	assert_memory_equal(response + strlen("HTTP/1.1 "), status, 3);
+	return fd;
+}
+
+static void
+expect_closed(int fd)
+{
+	char bytes[4096];
+	ssize_t n;
+
+	RUN_UNTIL((n = recv(fd, bytes, sizeof(bytes), MSG_DONTWAIT)) == 0 ||
+	    (n < 0 && errno != EAGAIN));
+	close(fd);
+}
+
+/* Advances the clock until the server closes a connection for this reason. */
+static void
+expect_timeout(int ms, const char *reason)
+{
+	RUN_UNTIL((mono_offset_ns += ms * NS_PER_MS / 100) != 0 &&
+	    strstr(w.rejection, reason) != NULL);
+}
+
+static void
+silent_peers_time_out(void **state)
+{
+	int fd = raw_connect(), feed;
+
+	UNUSED(state);
+	expect_timeout(LIMIT_FIRST_REQUEST_MS, "during the handshake");
+	expect_closed(fd);
+	feed = raw_upgrade("/feed/eu", "101");
+	fd = raw_upgrade("/rpc", "101");
+	settle();
+	expect_timeout(LIMIT_AGENT_IDLE_MS, "waiting for a message");
+	expect_closed(fd);
+	/* A subscriber may stay silent, but may not leave a frame unfinished. */
+	assert_non_null(sp_server_next_feed(w.server, &(size_t){ 0 }));
+	raw_send(feed, STR("\x89"));
+	expect_timeout(LIMIT_MESSAGE_MS, "rest of a message");
+	expect_closed(feed);
+}
+
+static void
+stalled_subscriber_times_out_and_blocks_nobody(void **state)
+{
+	static const char large[SP_MESSAGE_MAX];
+	struct inbox inbox = { 0 };
+	int fd = raw_upgrade("/feed/eu", "101");
+
+	UNUSED(state);
+	subscribe(NULL, "eu", &inbox);
+	deliver("eu", &inbox);
+	for (size_t len = sizeof(large); len > sizeof(large) - 16; len--) {
+		assert_int_equal(sp_publish(w.server, STR("eu"), str_from(large, len)), OK);
+		RUN_UNTIL(inbox.len == len);
+	}
+	expect_timeout(LIMIT_WRITE_MS, "does not read");
+	close(fd);
+}
+
+static void
+requests_above_the_limit_wait(void **state)
+{
+	int fd = raw_upgrade("/rpc", "101");
+
+	UNUSED(state);
+	w.hold = true;
+	for (int i = 0; i < 3 * LIMIT_CONNECTION_REQUESTS; i++)
+		raw_send(fd, request_frame);
+	RUN_UNTIL(w.n_held == LIMIT_CONNECTION_REQUESTS);
+	settle();
+	assert_int_equal(w.n_held, LIMIT_CONNECTION_REQUESTS);
+	w.hold = false;
+	while (w.n_held > 0)
+		sp_respond(w.held[--w.n_held], STR("x"));
+	RUN_UNTIL(w.n_requests == 3 * LIMIT_CONNECTION_REQUESTS);
+	close(fd);
+}
+
+static void
+unread_responses_stop_only_their_connection(void **state)
+{
+	int fd = raw_upgrade("/rpc", "101");
+
+	UNUSED(state);
+	w.response_len = SP_MESSAGE_MAX;
+	for (int i = 0; i < 100; i++)
+		raw_send(fd, request_frame);
+	RUN_UNTIL(w.n_requests >= LIMIT_CONNECTION_REQUESTS);
+	round_trip(dial_rpc(NULL));
+	settle();
+	assert_true(w.n_requests < 50); /* The kernel buffers a few responses. */
+	close(fd);
+}
+
+static void
+costly_connection_is_paused(void **state)
+{
+	int fd = raw_upgrade("/report", "101");
+
+	UNUSED(state);
+	thread_step_ns = 3600 * NS_PER_S;
+	raw_send(fd, request_frame);
+	RUN_UNTIL(w.n_requests == 1);
+	thread_step_ns = 0;
+	raw_send(fd, request_frame);
+	round_trip(dial_rpc(NULL));
+	settle();
+	assert_int_equal(w.n_requests, 2);
+	close(fd);
+}
+
+static void
+feeds_of_unknown_regions_are_limited(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < LIMIT_FEEDS; i++)
+		assert_int_equal(sp_server_open_feed(w.server,
+		    str_from_c(arena_printf(w.certs->arena, "r%d", i)), NULL), OK);
+	close(raw_upgrade("/feed/r7", "101"));
+	expect_closed(raw_upgrade("/feed/new", "429"));
+}
+
+#define PLAIN(test) cmocka_unit_test_setup_teardown(test, setup_plain, teardown)
+#define TLS(test) cmocka_unit_test_setup_teardown(test, setup_tls, teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		PLAIN(largest_request_is_echoed_with_its_sender),
+		TLS(largest_request_is_echoed_with_its_sender),
+		TLS(subscriber_receives_only_its_region),
+		TLS(pending_requests_follow_a_redial),
+		TLS(subscriber_reconnects_to_restarted_server),
+		PLAIN(rapid_redials_leave_the_client_working),
+		PLAIN(server_is_reachable_by_another_name),
+		PLAIN(addresses_are_validated),
+		TLS(only_agents_of_the_cluster_are_admitted),
+		TLS(client_accepts_only_a_member),
+		TLS(connections_per_agent_are_limited),
+		TLS(expired_certificate_ends_the_connection),
+		TLS(reload_replaces_the_trusted_ca),
+		TLS(handshakes_wait_for_their_cpu_share),
+		PLAIN(silent_peers_time_out),
+		PLAIN(stalled_subscriber_times_out_and_blocks_nobody),
+		PLAIN(requests_above_the_limit_wait),
+		PLAIN(unread_responses_stop_only_their_connection),
+		PLAIN(costly_connection_is_paused),
+		PLAIN(feeds_of_unknown_regions_are_limited),
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
