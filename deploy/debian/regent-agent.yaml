@@ -3,5 +3,5 @@
 # `systemctl enable --now regent-agent`.
 #id: node-1
 #region: eu
-#controllers: ['tcp://10.0.0.1:7410,tcp://10.0.0.1:7411,tcp://10.0.0.1:7412']
+#controllers: [10.0.0.1, 10.0.0.2, 10.0.0.3]
 #pki-dir: /etc/regent/pki

@@ -4,6 +4,4 @@
 #id: 1
 #peers: [1=10.0.0.1:7414, 2=10.0.0.2:7414, 3=10.0.0.3:7414]
 #pki-dir: /etc/regent/pki
-#feed-address: tcp://10.0.0.1:7410
-#ask-address: tcp://10.0.0.1:7411
-#report-address: tcp://10.0.0.1:7412
+#agent-address: 10.0.0.1:7410

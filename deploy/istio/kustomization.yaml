@@ -25,4 +25,4 @@ patches:
           # tokens.
           annotations:
             traffic.sidecar.istio.io/includeInboundPorts: "7421"
-            traffic.sidecar.istio.io/excludeOutboundPorts: 7410,7411,7412
+            traffic.sidecar.istio.io/excludeOutboundPorts: "7410"

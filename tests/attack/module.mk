@@ -2,4 +2,4 @@
 attack_tests = tests/attack/test_controller_dos.py tests/attack/test_agent_dos.py \
 	tests/attack/test_client_quotas.py
 TESTS += $(attack_tests)
-EXTRA_DIST += $(attack_tests) tests/attack/conftest.py tests/attack/sp_client.py
+EXTRA_DIST += $(attack_tests) tests/attack/conftest.py

@@ -5,7 +5,6 @@ import threading
 
 import pytest
 from fleet import SLOW, http_get, wait_until
-from sp_client import resident_mib
 
 CIRCUIT = "eu/shop/circuit/payments"
 
@@ -34,7 +33,7 @@ def test_slowloris_does_not_block_other_requests(agent):
 
 
 def test_unfinished_bodies_use_bounded_memory(agent):
-    before, sockets = resident_mib(agent.process), []
+    before, sockets = agent.resident_mib(), []
     head = (b"POST /v1/outcomes HTTP/1.1\r\nHost: localhost\r\n"
             b"Content-Length: 1048000\r\n\r\n")
     try:
@@ -43,7 +42,7 @@ def test_unfinished_bodies_use_bounded_memory(agent):
                                                     5))
             sockets[-1].sendall(head + b"x" * 1047000)
         assert http_get(agent.http, "/v1/circuits")[0] == 200
-        assert resident_mib(agent.process) - before < 60 * SLOW
+        assert agent.resident_mib() - before < 60 * SLOW
     finally:
         for sock in sockets:
             sock.close()

@@ -1,14 +1,13 @@
-"""Denial-of-service tests for a controller's agent ports and admin socket."""
+"""Denial-of-service tests for a controller's agent port and admin socket."""
 import re
 import socket
-import struct
 import threading
 import time
 
 import pytest
 import wire
+from agent_client import Client, frame, upgrade_request
 from fleet import OK, SLOW, http_get, wait_until
-from sp_client import PUSH, REQ, SUB, SpClient, resident_mib
 
 CIRCUIT = "eu/shop/circuit/payments"
 
@@ -45,8 +44,9 @@ def test_connection_flood_leaves_descriptors_for_admins(make_fleet, sockets_to_c
     c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 256; exec "$@"', "sh"]
     c.start()
     for _ in range(120):
-        for port, protocol in ((c.report_port, PUSH), (c.feed_port, SUB), (c.ask_port, REQ)):
-            sockets_to_close.append(SpClient(port, protocol, 2))
+        for source, path in enumerate(("/report", "/feed/eu", "/rpc"), 1):
+            sockets_to_close.append(Client(c.agent_port, source=f"127.0.0.{source}"))
+            sockets_to_close[-1].send_raw(upgrade_request(path))
     wait_until(lambda: c.regent("status", timeout="5s").code == OK and
                http_get(c.http, "/health")[0] == 200, 30, "the daemon responds")
     assert c.is_running()
@@ -81,21 +81,20 @@ def test_following_sessions_are_evicted(dev, sockets_to_close):
 
 
 def test_unfinished_messages_use_bounded_memory(dev, sockets_to_close):
-    before, n_sent = resident_mib(dev.any().process), 0
+    before, n_sent = dev.any().resident_mib(), 0
     for _ in range(100):
-        sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
-        n_sent += sockets_to_close[-1].send_raw(struct.pack(">Q", 1 << 20)
-                                                + b"x" * ((1 << 20) - 100))
+        sockets_to_close.append(Client(dev.any().agent_port, "/report"))
+        n_sent += sockets_to_close[-1].send_raw(frame(b"x" * 1000000, length=1 << 20))
     assert n_sent > 0
-    assert resident_mib(dev.any().process) - before < 60 * SLOW
+    assert dev.any().resident_mib() - before < 60 * SLOW
 
 
 def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
     dev.regent("circuit", "put", CIRCUIT, "-", stdin="service: payments\n")
-    sockets_to_close.append(SpClient(dev.any().ask_port, REQ, receive_buffer=2048))
+    sockets_to_close.append(Client(dev.any().agent_port, "/rpc", receive_buffer=2048))
     for _ in range(1500):
-        sockets_to_close[0].send_request("catch_up", agent="x", region="eu", generation=0,
-                                         revision=0)
+        sockets_to_close[0].send(wire.message("catch_up", agent="x", region="eu", generation=0,
+                                              revision=0))
     agent = dev.agent("n1", "eu")
     wait_until(lambda: agent.peek("payments").get("state"), 20,
                "the agent knows the circuit")
@@ -110,10 +109,10 @@ def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
         time=time.time_ns(), buckets=[{
             "key": f"eu/u/deployment/x{i}", "start": now, "requests": 5,
             "hist": [10, 1, 20, 1, 30, 1]} for i in range(4900)])
-    sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
+    sockets_to_close.append(Client(dev.any().agent_port, "/report"))
 
     def flood():
-        while not stopping.is_set() and sockets_to_close[0].send_message(report):
+        while not stopping.is_set() and sockets_to_close[0].exchange(report):
             pass
 
     thread = threading.Thread(target=flood)
@@ -129,10 +128,10 @@ def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
 
 
 def test_many_agents_and_keys_use_bounded_memory(dev, sockets_to_close):
-    before, reports_before = resident_mib(dev.any().process), report_count(dev.any())
-    sockets_to_close.append(SpClient(dev.any().report_port, PUSH))
+    before, reports_before = dev.any().resident_mib(), report_count(dev.any())
+    sockets_to_close.append(Client(dev.any().agent_port, "/report"))
     for name in range(40):
-        assert sockets_to_close[0].send_message(wire.message(
+        assert sockets_to_close[0].exchange(wire.message(
             "report", agent=f"m{name}", region="eu", epoch=1, seq=1,
             time=time.time_ns(), buckets=[{
                 "key": f"eu/u/circuit/x{i}", "start": int(time.time()) - 1,
@@ -140,7 +139,7 @@ def test_many_agents_and_keys_use_bounded_memory(dev, sockets_to_close):
             } for i in range(500)]))
     wait_until(lambda: report_count(dev.any()) >= reports_before + 40, 20,
                "all reports arrive")
-    assert resident_mib(dev.any().process) - before < 60 * SLOW
+    assert dev.any().resident_mib() - before < 60 * SLOW
 
 
 def test_agent_registration_creates_no_region(dev):

@@ -50,13 +50,6 @@ def fleet(members, *options):
     return Fleet(members, "--db-max-size", "512", *options, validity="1d").start()
 
 
-def anonymous_mib(process):
-    """Returns the anonymous resident memory of a process, in MiB."""
-    with open(f"/proc/{process.process.pid}/status",
-              encoding="ascii") as file:
-        return int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]) / 1024
-
-
 def cpu_seconds(process):
     """Returns the CPU time that a process has used, in seconds."""
     with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
@@ -220,14 +213,13 @@ class AgentLoad:
     def __init__(self, cluster, count):
         for i in range(count):
             folder = cluster.issue(f"agent/eu/n{i}", cluster.validity)
-        addresses = [",".join(c.urls) for c in cluster.controllers.values()]
         self.log = os.path.join(cluster.home, "agents.log")
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
                 [program("tests/bench/agent_load_generator"), str(count), "--id", "n{}",
                  "--region", "eu", "--data-dir", "", "--http-address", "",
                  "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
-                 *[w for address in addresses for w in ("--controllers", address)]],
+                 "--controllers", ",".join(cluster.endpoints())],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
                 text=True)
 
@@ -304,22 +296,22 @@ def memory():
         put_many(cluster.leader(), HEAVY_TARGETS, labels)
         cluster.wait_converged(60)
         time.sleep(10)  # Lets temporary allocations expire.
-        report("memory.targets", max(map(anonymous_mib, cluster.controllers.values())))
+        report("memory.targets", max(c.resident_mib() for c in cluster.controllers.values()))
         leader, paused = cluster.leader(), cluster.followers()[0]
         writer = Writer(cluster, targets=100)  # A fixed key set keeps the state size constant.
         writer.start()
         time.sleep(5)
-        before, peak = anonymous_mib(leader), 0
+        before, peak = leader.resident_mib(), 0
         paused.send(19)
         for _ in range(PAUSE_S):
             time.sleep(1)
-            peak = max(peak, anonymous_mib(leader))
+            peak = max(peak, leader.resident_mib())
         paused.send(18)
         report("memory.paused", peak - before)
         writer.close()
         cluster.wait_converged(60)
         time.sleep(10)
-        report("memory.after", anonymous_mib(leader) - before)
+        report("memory.after", leader.resident_mib() - before)
     finally:
         cluster.close()
 

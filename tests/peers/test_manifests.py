@@ -134,8 +134,7 @@ def test_controller_starts_with_pod_script(credentials, tmp_path):
     assert first[0] == f"Initialized member 2 in {home}/var/lib/regentd/state."
     assert start().splitlines() == first[1:]  # The volume is initialized only once.
     port = free_port()
-    ports = [arg for name in ("feed", "ask", "report") for arg in
-             (f"--{name}-address", f"tcp://127.0.0.1:{free_port()}")]
+    ports = ["--agent-address", f"127.0.0.1:{free_port()}"]
     assert_live_but_not_ready(
         [program("regentd"), *first[1:], *ports, "--http-address",
          f"0.0.0.0:{port}", "--peer-address", f"127.0.0.1:{free_port()}",

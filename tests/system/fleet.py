@@ -235,6 +235,15 @@ class Process:
         match = re.search("^" + re.escape(line) + r" (\S+)$", text, re.M)
         return float(match.group(1)) if match else 0.0
 
+    def resident_mib(self):
+        """Returns the resident memory that no file backs, in MiB."""
+        with open(f"/proc/{self.process.pid}/status", encoding="ascii") as file:
+            return int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]) / 1024
+
+    def descriptors(self):
+        """Returns the number of open file descriptors."""
+        return len(os.listdir(f"/proc/{self.process.pid}/fd"))
+
     def assert_no_crash(self):
         """Fails if the log shows a crash or a sanitizer report."""
         match = CRASHED.search(self.log_text())
@@ -301,10 +310,8 @@ class Controller(Process):
         self.id = identifier
         self.folder = os.path.join(home, f"c{identifier}")
         self.socket = os.path.join(home, f"c{identifier}.sock")
-        self.feed_port, self.ask_port, self.report_port, self.peer_port, self.admin_port = \
-            (free_port() for _ in range(5))
-        self.ports = (self.feed_port, self.ask_port, self.report_port)
-        self.urls = [f"tcp://127.0.0.1:{port}" for port in self.ports]
+        self.agent_port, self.peer_port, self.admin_port = (free_port() for _ in range(3))
+        self.agent_address = f"127.0.0.1:{self.agent_port}"
         self.options, self.proxies = options, {}
         super().__init__(f"controller {identifier}", [],
                          os.path.join(home, f"c{identifier}.log"))
@@ -317,8 +324,7 @@ class Controller(Process):
         remote = ["--admin-address", f"127.0.0.1:{self.admin_port}"]
         return [*(remote if "--pki-dir" in self.options else []),
                 "--admin-socket", self.socket,
-                "--feed-address", self.urls[0], "--ask-address", self.urls[1],
-                "--report-address", self.urls[2],
+                "--agent-address", self.agent_address,
                 "--http-address", f"127.0.0.1:{self.http}",
                 "--db-max-size", "64", *self.options]
 
@@ -396,7 +402,7 @@ class Agent(Process):
         self.argv = [
             program("regent-agent"), "--id", identifier, "--region", region,
             "--data-dir", self.folder, "--shm-dir", self.shm_dir,
-            *[w for urls in endpoints for w in ("--controllers", urls)],
+            "--controllers", ",".join(endpoints),
             "--http-address", f"127.0.0.1:{self.http}",
             *([] if hook == () else self.hook_args(hook)),
             "--observe-interval", "500", *options]
@@ -497,8 +503,8 @@ class Fleet:
                        f"{c.name} knows a leader")
         return self
 
-    def proxy(self, port):
-        self.proxies.append(Proxy(port))
+    def proxy(self, port, only=b""):
+        self.proxies.append(Proxy(port, only))
         return self.proxies[-1]
 
     def add_proxies(self):
@@ -518,18 +524,15 @@ class Fleet:
     def agent(self, identifier, region, *options, proxied=False, hook=None, env=None):
         """Creates and starts an agent.
 
-        With `proxied`, agent.proxies maps each controller ID to three proxies, for the
-        feed, ask and report ports. `hook` is a scale command that replaces the default one;
-        () disables the scale and observe commands.
+        With `proxied`, agent.proxies maps each controller ID to a proxy. If it is a path such
+        as "/rpc", faults affect only the connections to that path. `hook` is a scale command
+        that replaces the default one; () disables the scale and observe commands.
         """
-        ports = {c.id: c.ports for c in self.controllers.values()}
-        proxies = {}
+        endpoints, proxies = self.endpoints(), {}
         if proxied:
-            proxies = {i: [self.proxy(port) for port in ports[i]]
-                       for i in ports}
-            ports = {i: [p.port for p in proxies[i]] for i in ports}
-        endpoints = [",".join(f"tcp://127.0.0.1:{port}" for port in triple)
-                     for triple in ports.values()]
+            only = b"" if proxied is True else f"GET {proxied}".encode()
+            proxies = {i: self.proxy(c.agent_port, only) for i, c in self.controllers.items()}
+            endpoints = [f"127.0.0.1:{proxy.port}" for proxy in proxies.values()]
         if self.validity is not None and "--pki-dir" not in options:
             options = (*options, "--pki-dir",
                        self.issue(f"agent/{region}/{identifier}", self.validity))
@@ -537,6 +540,10 @@ class Fleet:
         agent.proxies, agent.env = proxies, env or {}
         self.agents[identifier] = agent
         return agent.start()
+
+    def endpoints(self):
+        """Returns the address at which each controller serves agents."""
+        return [c.agent_address for c in self.controllers.values()]
 
     def processes(self):
         return [*self.controllers.values(), *self.agents.values()]

@@ -40,6 +40,7 @@ TESTS += $(system_tests)
 dist_check_SCRIPTS += tests/system/run
 EXTRA_DIST += tests/data/make tests/data/0.1.0.zip
 EXTRA_DIST += $(system_tests) \
+	tests/system/agent_client.py \
 	tests/system/conftest.py \
 	tests/system/fleet.py \
 	tests/system/tls_flood.py \

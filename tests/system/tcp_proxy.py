@@ -16,10 +16,12 @@ def close_socket(sock):
 
 
 class Proxy:
-    """Forwards TCP connections to a local port until a fault is injected."""
+    """Forwards TCP connections to a local port until a fault is injected. With `only`, faults
+    spare the connections whose first bytes differ from it.
+    """
 
-    def __init__(self, target):
-        self.target = target
+    def __init__(self, target, only=b""):
+        self.target, self.only = target, only
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         self.open, self.delay_s = True, 0
@@ -34,30 +36,34 @@ class Proxy:
                 client, _ = self.listener.accept()
             except OSError:
                 return
-            try:
-                server = socket.create_connection(
-                    ("127.0.0.1", self.target), 5)
-            except OSError:
-                client.close()
-                continue
-            server.settimeout(None)
-            with self.lock:
-                is_open = self.open
-                if is_open:
-                    self.sockets |= {client, server}
-            if not is_open:
+            threading.Thread(target=self.serve, args=(client,), daemon=True).start()
+
+    def serve(self, client):
+        try:
+            affected = not self.only or self.only == client.recv(
+                len(self.only), socket.MSG_PEEK | socket.MSG_WAITALL)
+            server = socket.create_connection(("127.0.0.1", self.target), 5)
+        except OSError:
+            client.close()
+            return
+        server.settimeout(None)
+        with self.lock:
+            if affected and not self.open:
                 client.close()
                 server.close()
-                continue
-            for direction in ((client, server, UPSTREAM), (server, client, DOWNSTREAM)):
-                threading.Thread(target=self.pump, args=direction,
-                                 daemon=True).start()
+                return
+            if affected:
+                self.sockets |= {client, server}
+        threading.Thread(target=self.pump, args=(server, client, DOWNSTREAM, affected),
+                         daemon=True).start()
+        self.pump(client, server, UPSTREAM, affected)
 
-    def pump(self, source, sink, direction):
+    def pump(self, source, sink, direction, affected):
         try:
             while data := source.recv(1 << 16):
-                time.sleep(self.delay_s)
-                self.forwarding[direction].wait()
+                if affected:
+                    time.sleep(self.delay_s)
+                    self.forwarding[direction].wait()
                 sink.sendall(data)
         except OSError:
             pass

@@ -227,9 +227,9 @@ class CircuitForcer:
 
 def test_revision_gap_triggers_catch_up(fleet):
     forcer = CircuitForcer(fleet, "g1", 10)
-    agent = fleet.agent("g1-1", "g1", "--controller-timeout", "60000", proxied=True)
+    agent = fleet.agent("g1-1", "g1", "--controller-timeout", "60000", proxied="/feed")
     wait_in_sync(agent)
-    feeds = [proxies[0] for proxies in agent.proxies.values()]
+    feeds = agent.proxies.values()
     for _ in range(40):
         for proxy in feeds:
             proxy.cut()
@@ -252,14 +252,12 @@ def test_agent_catches_up_after_blackholed_feed(fleet):
     forcer = CircuitForcer(fleet, "g2", 10)
     agent = fleet.agent("g2-1", "g2", proxied=True)
     wait_in_sync(agent)
-    for proxies in agent.proxies.values():
-        for proxy in proxies:
-            proxy.blackhole()
+    for proxy in agent.proxies.values():
+        proxy.blackhole()
     forcer.change(30)
     wait_until(lambda: not agent.feed().get("fresh"), 30, "the agent reports a stale feed")
-    for proxies in agent.proxies.values():
-        for proxy in proxies:
-            proxy.heal()
+    for proxy in agent.proxies.values():
+        proxy.heal()
     wait_until(lambda: forcer.is_synced_to(agent), 60, "the agent catches up")
 
 
@@ -304,17 +302,16 @@ def test_large_state_is_sent_in_chunks(fleet):
 
 def subscribed_controller(fleet, agent):
     """Returns the controller that the agent reports as its source, or None."""
-    url = agent.feed().get("controller", "")
-    for number, proxies in agent.proxies.items():
-        if url.endswith(f":{proxies[0].port}"):
+    address = agent.feed().get("controller", "")
+    for number, proxy in agent.proxies.items():
+        if address.endswith(f":{proxy.port}"):
             return fleet.controllers[number]
     return None
 
 
 def steer_to(fleet, agent, c):
     """Makes the agent subscribe to `c` by cutting its links to the other controllers."""
-    others = [p for i, proxies in agent.proxies.items() if i != c.id
-              for p in proxies]
+    others = [proxy for i, proxy in agent.proxies.items() if i != c.id]
     for proxy in others:
         proxy.cut()
     wait_until(lambda: subscribed_controller(fleet, agent) is c and
@@ -533,8 +530,7 @@ def test_agent_rejects_state_of_another_cluster(make_fleet):
     agent = fleet.agent("x1-1", "x1", proxied=True)
     wait_allow(agent, False)
     agent.stop()
-    for proxy, port in zip(agent.proxies[1], other.any().ports):
-        proxy.target = port
+    agent.proxies[1].target = other.any().agent_port
     agent.start()
     wait_until(lambda: "from another cluster" in agent.log_text(), 30,
                "the agent logs the cluster mismatch")

@@ -64,9 +64,7 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     for controller in old.controllers.values():
         controller.kill()
     agent.stop()  # A clean stop saves the cached state.
-    endpoints = [",".join(c.urls) for c in old.controllers.values()]
-    agent.argv = [",".join(new.any().urls) if arg in endpoints else arg
-                  for arg in agent.argv]
+    agent.argv[agent.argv.index("--controllers") + 1] = new.any().agent_address
     agent.start()
     wait_until(lambda: is_open(agent), 20, "the agent loads its cached state")
     assert new.regent("restore", file).code == OK

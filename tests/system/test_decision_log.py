@@ -12,7 +12,7 @@ import threading
 
 import pytest
 from conftest import running_fleet
-from fleet import (OK, SLOW, USAGE, free_port, http_get, make_bundle, program,
+from fleet import (OK, USAGE, free_port, http_get, make_bundle, program,
                    run_regent, wait_until, write)
 
 RULES = """package a

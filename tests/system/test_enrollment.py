@@ -36,8 +36,7 @@ def token(fleet, agent, *options):
 
 def start(fleet, identifier, *options, folder=None):
     """Starts an agent that has no certificate."""
-    endpoints = [",".join(c.urls) for c in fleet.controllers.values()]
-    agent = Agent(fleet.home, identifier, "eu", endpoints, options)
+    agent = Agent(fleet.home, identifier, "eu", fleet.endpoints(), options)
     if folder is not None:
         agent.argv[agent.argv.index("--data-dir") + 1] = folder
     fleet.agents[folder or identifier] = agent

@@ -320,8 +320,7 @@ def test_certificate_is_reloaded_without_restart(fleet, listeners):
 def test_public_address_requires_pki(tmp_path):
     completed = subprocess.run(
         [program("regentd"), "--dev", "--http-address", "0.0.0.0:0",
-         "--feed-address", "tcp://127.0.0.1:0", "--ask-address",
-         "tcp://127.0.0.1:0", "--report-address", "tcp://127.0.0.1:0",
+         "--agent-address", "127.0.0.1:0",
          "--admin-socket", str(tmp_path / "sock")],
         capture_output=True, text=True, timeout=60 * SLOW)
     assert completed.returncode == 1 and "--pki-dir" in completed.stderr, completed.stderr

@@ -224,14 +224,14 @@ def test_leader_change_does_not_restart_slow_hook(fleet):
 def test_partitioned_holder_gives_up_lease(fleet):
     agents, log = pool(fleet, "l4", 1)
     agents[0].kill()  # The other agent must get the lease.
-    isolated = scaler(fleet, "l4", "l4-cut", log, proxied=True)
+    isolated = scaler(fleet, "l4", "l4-cut", log, proxied="/rpc")
     put(fleet, "l4", 1)
     wait_until(lambda: holder(fleet, "l4") == isolated.id, 60,
                "the proxied agent holds the lease")
     wait_until(lambda: is_actuated(fleet, "l4", 1), 40, "the size is actuated")
     # The agent still receives decisions, but its lease renewals get no response.
-    for proxies in isolated.proxies.values():
-        proxies[1].blackhole()
+    for proxy in isolated.proxies.values():
+        proxy.blackhole()
     agents[0].start()
     wait_until(lambda: isolated.metric("regent_agent_leases") == 0, 30,
                "the agent drops the lease")
@@ -240,8 +240,8 @@ def test_partitioned_holder_gives_up_lease(fleet):
                "the other agent holds the lease")
     wait_until(lambda: is_actuated(fleet, "l4", 7), 40, "the new holder actuates")
     assert [a for a, _, d in hook_runs(log, "begin") if d == 7] == [agents[0].id]
-    for proxies in isolated.proxies.values():
-        proxies[1].heal()
+    for proxy in isolated.proxies.values():
+        proxy.heal()
     resize(fleet, "l4", 8)
     wait_until(lambda: is_actuated(fleet, "l4", 8), 40, "the new holder actuates")
     assert [a for a, _, d in hook_runs(log, "begin") if d == 8] == [agents[0].id]

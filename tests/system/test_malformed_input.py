@@ -9,6 +9,7 @@ import struct
 
 import pytest
 import wire
+from agent_client import Client
 from fleet import OK, SLOW, free_port, http_get, wait_until
 
 GIB = 1 << 30
@@ -226,35 +227,6 @@ def test_peer_port_survives_random_bytes(dev):
         exchange(dev.any().peer_port, raw, close=True)
 
 
-SP_PUB, SP_SUB, SP_REQ, SP_REP, SP_PUSH, SP_PULL = \
-    0x20, 0x21, 0x30, 0x31, 0x50, 0x51
-
-
-def sp_exchange(port, protocol, *messages, wait=False):
-    """Sends messages over the SP TCP transport (nng): a header, then length-prefixed messages.
-    With `wait`, returns the first reply.
-    """
-    raw = b"\0SP\0" + struct.pack(">HH", protocol, 0) + b"".join(
-        struct.pack(">Q", len(m)) + m for m in messages)
-    with socket.create_connection(("127.0.0.1", port), timeout=20) as sock:
-        sock.settimeout(20 * SLOW)
-        try:
-            sock.sendall(raw)
-            if not wait:
-                sock.shutdown(socket.SHUT_WR)
-            received = sock.recv(8)
-            if wait:
-                size = struct.unpack(">Q", sock.recv(8, socket.MSG_WAITALL))[0]
-                return sock.recv(size, socket.MSG_WAITALL)
-            while received and sock.recv(65536):
-                pass
-        except TimeoutError:
-            raise
-        except OSError:
-            pass
-        return b""
-
-
 def bad_messages():
     report = {"agent": "a", "region": "g", "epoch": 1, "seq": 1, "time": 1}
     return [
@@ -277,31 +249,17 @@ def bad_messages():
     ]
 
 
-def test_report_port_survives_malformed_messages(dev):
-    sp_exchange(dev.any().report_port, SP_PUSH, *bad_messages())
-    sp_exchange(dev.any().report_port, SP_PUSH,
-                *(random.Random(seed).randbytes(100) for seed in range(50)))
+def test_malformed_reports_are_acknowledged(dev):
+    noise = [random.Random(seed).randbytes(100) for seed in range(50)]
+    with Client(dev.any().agent_port, "/report") as client:
+        for message in bad_messages() + noise:
+            assert client.exchange(message) in (b"OK", b"BUSY")
 
 
-def test_ask_port_responds_to_malformed_messages(dev):
-    for message in bad_messages():
-        result = sp_exchange(dev.any().ask_port, SP_REQ,
-                             struct.pack(">I", 0x80000001) + message, wait=True)
-        fields = wire.Reader(result[9:]).value()
-        assert "code" in fields, fields
-
-
-@pytest.mark.parametrize("raw", [
-    b"", b"\0", b"\0SP\0", b"\0SP\0\0\x99\0\0", b"GET / HTTP/1.0\r\n\r\n",
-    b"\0SP\0\0\x30\0\0" + struct.pack(">Q", GIB) + b"x" * 1000,
-    b"\0SP\0\0\x30\0\0" + struct.pack(">Q", (1 << 64) - 1) + b"x" * 1000,
-    b"\0SP\0\0\x50\0\0" + struct.pack(">Q", GIB) + b"x" * 1000,
-    b"\0SP\0\0\x21\0\0" + struct.pack(">Q", 1 << 40) + b"x" * 1000,
-])
-def test_agent_ports_survive_malformed_sp_frames(dev, raw):
-    c = dev.any()
-    for port in (c.feed_port, c.ask_port, c.report_port):
-        exchange(port, raw, close=True)
+def test_malformed_requests_get_a_response(dev):
+    with Client(dev.any().agent_port, "/rpc") as client:
+        for message in bad_messages():
+            assert "code" in wire.decode(client.exchange(message))[0]
 
 
 HTTP_REQUESTS = [
@@ -347,6 +305,12 @@ def test_http_port_survives_malformed_requests(dev, raw):
     if b"application/json" in received:
         assert json.loads(received.split(b"\r\n\r\n", 1)[1].decode())["error"]
     assert http_get(dev.any().http, "/health")[0] == 200
+
+
+@pytest.mark.parametrize("raw", [*HTTP_REQUESTS, b"\0SP\0\0\x30\0\0" + b"\xff" * 1000])
+def test_agent_port_survives_malformed_requests(dev, raw):
+    received = exchange(dev.any().agent_port, raw, close=True)
+    assert not received or received.startswith(b"HTTP/1.1 4"), received[:80]
 
 
 def test_free_port_can_be_bound():

@@ -34,7 +34,7 @@ def new_member(fleet, member_id):
 
 def assert_agent_syncs(fleet, *controllers):
     """Asserts that an agent synchronizes when it knows only these controllers."""
-    endpoints = [",".join(c.urls) for c in controllers]
+    endpoints = [c.agent_address for c in controllers]
     fleet.agents["a"] = agent = Agent(fleet.home, "a", "eu", endpoints, ())
     agent.start()
     wait_until(lambda: agent.feed().get("fresh") and agent.feed().get("in_sync"),

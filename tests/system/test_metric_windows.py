@@ -1,15 +1,15 @@
 """Tests metric windows: persistence, backfill from peers, clock skew and unauthorized
-reporters. The tests build agent reports themselves and push them over the SP protocol.
+reporters. The tests build agent reports themselves and send them to the agent port.
 """
 import json
 import shutil
 import socket
-import struct
 import threading
 import time
 
 import wire
-from fleet import OK, SLOW, run_regent, wait_until, write
+from agent_client import Client
+from fleet import OK, run_regent, wait_until, write
 
 FAST_OPTIONS = ("--scaling-interval", "1000", "--election-timeout", "500")
 KEY = "eu/shop/deployment/web"
@@ -22,9 +22,9 @@ class Reporter:
 
     def __init__(self, controller, name="r1", region="eu", ahead_s=0,
                  requests=10):
-        self.port, self.name, self.region = controller.report_port, name, region
+        self.port, self.name, self.region = controller.agent_port, name, region
         self.ahead_s, self.requests = ahead_s, requests
-        self.socket, self.pending, self.seq = None, [], 0
+        self.client, self.pending, self.seq = None, [], 0
         self.key, self.sent = KEY, 0
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self.run)
@@ -37,29 +37,16 @@ class Reporter:
         self.stopping.set()
         self.thread.join(30)
 
-    def connect(self):
-        self.socket = socket.create_connection(("127.0.0.1", self.port), 2)
-        self.socket.sendall(b"\0SP\0\0\x50\0\0")  # The SP header of a PUSH socket.
-        raw = b""
-        while len(raw) < 8:
-            chunk = self.socket.recv(8 - len(raw))
-            if not chunk:
-                raise ConnectionResetError
-            raw += chunk
-
     def close(self):
-        if self.socket:
-            self.socket.close()
-        self.socket = None
+        if self.client:
+            self.client.close()
+        self.client = None
 
     def send_all(self):
         while self.pending:
             raw, requests = self.pending[0]
-            try:
-                if self.socket is None:
-                    self.connect()
-                self.socket.sendall(struct.pack(">Q", len(raw)) + raw)
-            except OSError:
+            self.client = self.client or Client(self.port, "/report")
+            if self.client.exchange(raw) != b"OK":
                 self.close()
                 return
             self.pending.pop(0)

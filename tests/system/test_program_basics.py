@@ -166,9 +166,7 @@ def addresses(folder, **overrides):
     flags = {
         "admin-socket": os.path.join(folder, "a.sock"),
         "peer-address": f"127.0.0.1:{free_port()}",
-        "feed-address": f"tcp://127.0.0.1:{free_port()}",
-        "ask-address": f"tcp://127.0.0.1:{free_port()}",
-        "report-address": f"tcp://127.0.0.1:{free_port()}",
+        "agent-address": f"127.0.0.1:{free_port()}",
         "http-address": f"127.0.0.1:{free_port()}",
     }
     flags.update({k.replace("_", "-"): v for k, v in overrides.items()})
@@ -176,10 +174,8 @@ def addresses(folder, **overrides):
 
 
 @pytest.mark.parametrize("key, address", [
-    ("feed_address", "tcp://0.0.0.0:{}"), ("ask_address", "tcp://0.0.0.0:{}"),
-    ("report_address", "tcp://0.0.0.0:{}"), ("http_address", "0.0.0.0:{}"),
-    ("peer_address", "0.0.0.0:{}"), ("http_address", "[::]:{}"),
-    ("feed_address", "tcp://[::]:{}"), ("feed_address", "tcp://*:{}"),
+    ("agent_address", "0.0.0.0:{}"), ("http_address", "0.0.0.0:{}"),
+    ("peer_address", "0.0.0.0:{}"), ("http_address", "[::]:{}"), ("agent_address", "[::]:{}"),
 ])
 def test_public_address_without_pki_is_rejected(tmp_path, key, address):
     address = address.format(free_port())

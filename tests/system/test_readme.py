@@ -11,8 +11,7 @@ from fleet import BUILD, SLOW, SOURCE, free_port, run_regent, write
 # The documents use the default ports. These wrappers name them, so that they can be replaced.
 PRELUDE = """\
 regentd() {
-    exec regentd "$@" --feed-address tcp://127.0.0.1:7410 --ask-address tcp://127.0.0.1:7411 \\
-        --report-address tcp://127.0.0.1:7412 --http-address 127.0.0.1:7413
+    exec regentd "$@" --agent-address 127.0.0.1:7410 --http-address 127.0.0.1:7413
 }
 regent-agent() { exec regent-agent --http-address 127.0.0.1:7420 "$@"; }
 trap 'kill %1 %2; wait' EXIT

@@ -196,8 +196,7 @@ def examples():
 START_CONTROLLER = """\
 set -ex
 regentd --dev --admin-socket "$REGENT_SOCKET" --http-address 127.0.0.1:7413 \\
-    --feed-address tcp://127.0.0.1:7410 --ask-address tcp://127.0.0.1:7411 \\
-    --report-address tcp://127.0.0.1:7412 &
+    --agent-address 127.0.0.1:7410 &
 trap 'kill $(jobs -p) || :; wait' EXIT
 until regent status; do sleep 0.1; done
 """

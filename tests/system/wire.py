@@ -124,6 +124,13 @@ def message(kind, body=b"", form=FORMAT, **fields):
     return bytes([form]) + struct.pack(">I", len(head)) + head + body
 
 
+def decode(raw):
+    """Returns the fields and the body of a message."""
+    assert raw[0] == FORMAT
+    end = 5 + struct.unpack(">I", raw[1:5])[0]
+    return Reader(raw[5:end]).value(), raw[end:]
+
+
 def frame(raw):
     return struct.pack(">I", len(raw)) + raw
 
@@ -176,10 +183,7 @@ class Admin:
         head = self.read(4)
         if head is None:
             return None
-        raw = self.read(struct.unpack(">I", head)[0])
-        assert raw[0] == FORMAT
-        length = struct.unpack(">I", raw[1:5])[0]
-        return Reader(raw[5:5 + length]).value()
+        return decode(self.read(struct.unpack(">I", head)[0]))[0]
 
     def request(self, cmd, body=b"", client=None, seq=None, timeout_ms=10000,
                 **args):

@@ -90,8 +90,7 @@ policy_check_rows() {
 	# The agent connects to all members, because reports must reach the leader.
 	flags+=("$data/agent-1.sock")
 	for id in 2 3; do
-		flags+=(--controllers "tcp://127.0.0.1:$((base + 3 + id)),$(
-		)tcp://127.0.0.1:$((base + 6 + id)),tcp://127.0.0.1:$((base + 9 + id))")
+		flags+=(--controllers "127.0.0.1:$((base + 3 + id))")
 	done
 	start_agent 1 "${flags[@]}"
 	until_ok 15 "the agent" agent_has_circuit endless

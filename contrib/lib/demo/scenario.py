@@ -141,17 +141,16 @@ class Demo:
         ids = (1, 2, 3)
         peers = [f"{i}=127.0.0.1:{free_port()}" for i in ids]
         for i in ids:
-            urls = [f"tcp://127.0.0.1:{free_port()}" for _ in range(3)]
+            address = f"127.0.0.1:{free_port()}"
             folder = os.path.join(self.home, f"controller-{i}")
             self.members[i] = {
-                "urls": urls, "socket": os.path.join(folder, "admin.sock"),
+                "address": address, "socket": os.path.join(folder, "admin.sock"),
                 "args": [
                     self.program("regentd"), "--id", str(i),
                     "--data-dir", folder,
                     *[w for peer in peers for w in ("--peers", peer)],
                     "--admin-socket", os.path.join(folder, "admin.sock"),
-                    "--feed-address", urls[0], "--ask-address", urls[1],
-                    "--report-address", urls[2], "--http-address",
+                    "--agent-address", address, "--http-address",
                     f"127.0.0.1:{free_port()}", "--db-max-size", "64",
                     "--scaling-interval", "2000"]}
             args = self.members[i]["args"]
@@ -167,8 +166,7 @@ class Demo:
         self.spawn(name, self.program("regent-agent"), "--id", name,
                  "--region", region,
                  "--data-dir", os.path.join(self.home, name),
-                 *[w for m in self.members.values()
-                   for w in ("--controllers", ",".join(m["urls"]))],
+                 "--controllers", ",".join(m["address"] for m in self.members.values()),
                  "--shm-dir", os.path.join(self.home, name, "circuits"),
                  "--http-address", f"127.0.0.1:{port}",
                  "--scale-command", pool, "set", folder,

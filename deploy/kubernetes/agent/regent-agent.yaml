@@ -1,9 +1,9 @@
 id: scaler
 region: eu
 controllers:
-- tcp://regentd-0.regentd.regent:7410,tcp://regentd-0.regentd.regent:7411,tcp://regentd-0.regentd.regent:7412
-- tcp://regentd-1.regentd.regent:7410,tcp://regentd-1.regentd.regent:7411,tcp://regentd-1.regentd.regent:7412
-- tcp://regentd-2.regentd.regent:7410,tcp://regentd-2.regentd.regent:7411,tcp://regentd-2.regentd.regent:7412
+- regentd-0.regentd.regent
+- regentd-1.regentd.regent
+- regentd-2.regentd.regent
 pki-dir: /pki
 kubernetes: true
 http-address: 0.0.0.0:7420

@@ -4,8 +4,6 @@ data-dir: /var/lib/regentd/state
 admin-socket: /run/regentd/admin.sock
 peer-address: 0.0.0.0:7414
 admin-address: 0.0.0.0:7415
-feed-address: tcp://0.0.0.0:7410
-ask-address: tcp://0.0.0.0:7411
-report-address: tcp://0.0.0.0:7412
+agent-address: 0.0.0.0:7410
 http-address: 0.0.0.0:7413
 log-format: json

@@ -11,9 +11,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: regentd}
   ports:
-  - {name: feed, port: 7410}
-  - {name: ask, port: 7411}
-  - {name: report, port: 7412}
+  - {name: agents, port: 7410}
   - {name: http, port: 7413}
   - {name: operators, port: 7415}
 ---
