@@ -23,3 +23,8 @@ contrib_examples_circuit_exec_LDADD = libregent.la
 contrib_examples_eval_threads_SOURCES = contrib/examples/eval_threads.c
 contrib_examples_eval_threads_LIBTOOLFLAGS =
 contrib_examples_eval_threads_LDADD = libregent.la -lpthread
+if DAEMONS
+check_PROGRAMS += contrib/examples/feed_subscriber
+contrib_examples_feed_subscriber_SOURCES = contrib/examples/feed_subscriber.c
+contrib_examples_feed_subscriber_LDADD = $(NNG_LIBS) $(MSGPACK_LIBS)
+endif

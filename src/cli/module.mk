@@ -128,7 +128,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes logging metric-sources monitoring multi-region \
 	opa operations overrides policies ports rbac retention rollout \
 	sizing tls troubleshooting upgrades
-reference_topics = api circuit commands configuration deprecated errors hook \
+reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \

@@ -11,4 +11,4 @@ _spec = importlib.util.spec_from_file_location(
 _system = importlib.util.module_from_spec(_spec)
 _spec.loader.exec_module(_system)
 pytest_runtest_makereport = _system.pytest_runtest_makereport
-dev, make_fleet = _system.dev, _system.make_fleet
+dev, secure, make_fleet = _system.dev, _system.secure, _system.make_fleet

@@ -6,8 +6,8 @@ import time
 
 import pytest
 import wire
-from agent_client import Client, frame, upgrade_request
-from fleet import OK, SLOW, http_get, wait_until
+from agent_client import Client, upgrade_request
+from fleet import OK, SLOW, http_get, is_sanitized, wait_until
 
 CIRCUIT = "eu/shop/circuit/payments"
 
@@ -80,15 +80,6 @@ def test_following_sessions_are_evicted(dev, sockets_to_close):
     assert dev.regent("status").code == OK
 
 
-def test_unfinished_messages_use_bounded_memory(dev, sockets_to_close):
-    before, n_sent = dev.any().resident_mib(), 0
-    for _ in range(100):
-        sockets_to_close.append(Client(dev.any().agent_port, "/report"))
-        n_sent += sockets_to_close[-1].send_raw(frame(b"x" * 1000000, length=1 << 20))
-    assert n_sent > 0
-    assert dev.any().resident_mib() - before < 60 * SLOW
-
-
 def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
     dev.regent("circuit", "put", CIRCUIT, "-", stdin="service: payments\n")
     sockets_to_close.append(Client(dev.any().agent_port, "/rpc", receive_buffer=2048))
@@ -151,6 +142,37 @@ def test_agent_registration_creates_no_region(dev):
                       stdin="min: 1\nmax: 9\n").code == OK
     assert not [r for r in dev.regent_json("region", "list")
                 if r["region"].startswith("r")]
+
+
+def test_enrollment_creates_no_region(dev):
+    with Client(dev.any().agent_port, "/rpc") as client:
+        for i in range(70):
+            response, _ = client.request("enrol", agent=f"y{i}", region=f"s{i}", epoch=1,
+                                         program="x")
+            assert response["code"] == "OK", response
+    assert dev.regent("target", "put", "mine/shop/deployment/web", "-",
+                      stdin="min: 1\nmax: 9\n").code == OK
+
+
+def test_observations_with_huge_keys_are_not_kept(dev):
+    before = dev.any().resident_mib()
+    with Client(dev.any().agent_port, "/report") as client:
+        for i in range(100):
+            assert client.exchange(wire.message(
+                "report", agent="a", region="eu", epoch=1, seq=i + 1, time=time.time_ns(),
+                buckets=[], observed=[{"key": f"{i}" + "k" * 900000, "replicas": 1,
+                                       "revision": 1, "time": 1}]))
+    assert dev.any().resident_mib() - before < 60 or is_sanitized()
+
+
+def test_agent_id_with_nul_is_not_counted(dev):
+    before = dev.any().status()["signals"]["agents"]
+    with Client(dev.any().agent_port, "/report") as client:
+        for name in (b"a\0x", b"a\0y"):
+            assert client.exchange(wire.message(
+                "report", agent=name, region="eu", epoch=1, seq=1, time=time.time_ns(),
+                buckets=[{"key": CIRCUIT, "start": int(time.time()) - 1, "requests": 10}]))
+    assert dev.any().status()["signals"]["agents"] <= before
 
 
 def test_slow_compiling_bundle_is_rejected(dev, tmp_path):

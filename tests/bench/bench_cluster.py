@@ -11,6 +11,7 @@ import ctypes
 import json
 import os
 import re
+import resource
 import socket
 import subprocess
 import sys
@@ -168,8 +169,9 @@ def open_circuits(library, cluster):
 
 
 def enforced():
-    """Measures the milliseconds from an operator's command until applications at each agent
-    see it.
+    """Measures the milliseconds until applications at each agent see an operator's command.
+    `enforced` counts from sending it. `applied` counts from its commit, whose median delay is
+    measured before the agents start.
     """
     library = ctypes.CDLL(os.path.join(os.environ["builddir"], ".libs",
                                        "libregent.so"))
@@ -178,12 +180,19 @@ def enforced():
     try:
         admin = wire.Admin(cluster.leader().socket)
         admin.write("circuit put", key=key, spec={"service": "pay"})
+        commits = []
+        for i in range(CHANGES):
+            sent = time.monotonic()
+            admin.write("circuit force", key=key, state=("closed", "open")[i % 2])
+            commits.append((time.monotonic() - sent) * 1000)
+        admin.write("circuit force", key=key, state="closed")
         for i in range(AGENTS):
             cluster.agent(f"n{i}", "eu", "--observe-interval", "60000")
         wait_until(lambda: all(a.feed().get("in_sync")
                                for a in cluster.agents.values()),
                    TIMEOUT_S, "the agents are in sync")
         circuits = open_circuits(library, cluster)
+        admin = wire.Admin(cluster.leader().socket)  # Starting the agents takes minutes.
         for i in range(CHANGES):
             expected = 1 + (i + 1) % 2  # closed, open
             left = list(circuits)
@@ -201,8 +210,10 @@ def enforced():
                 left = remaining
                 assert time.monotonic() - sent < TIMEOUT_S
             time.sleep(ROUND_S)
-        report("enforced.p50", percentile(latencies, 50))
-        report("enforced.p99", percentile(latencies, 99))
+        for percent in (50, 99):
+            latency = percentile(latencies, percent)
+            report(f"enforced.p{percent}", latency)
+            report(f"applied.p{percent}", latency - percentile(commits, 50))
     finally:
         cluster.close()
 
@@ -238,7 +249,7 @@ class AgentLoad:
 def write_revision(cluster):
     """Writes a target in the agents' region and returns the revision."""
     with wire.Admin(cluster.leader().socket, seconds=TIMEOUT_S) as admin:
-        return admin.write("target put", key="eu/crowd/deployment/new",
+        return admin.write("target put", key=f"eu/crowd/deployment/n{time.time_ns()}",
                            spec=SPEC)["revision"]
 
 
@@ -258,8 +269,28 @@ def reconnect():
         writer.start()
         agents.wait_for_revision(write_revision(cluster))
         report("reconnect.all", time.monotonic() - started)
-        report("reconnect.command", max(acked - sent
-                                        for _, sent, acked in writer.close()[1:]))
+        wait_until(lambda: len(writer.acknowledged) > 1, TIMEOUT_S, "a write is acknowledged")
+        report("reconnect.command", max(acked - sent for _, sent, acked in writer.close()))
+    finally:
+        if agents:
+            agents.close()
+        cluster.close()
+
+
+def agent_memory():
+    """Measures a controller's memory per agent, in KiB. The cluster has one member, which
+    therefore holds all three connections of every agent.
+    """
+    cluster, agents = fleet(1), None
+    try:
+        revision, before = write_revision(cluster), cluster.any().resident_mib()
+        agents = AgentLoad(cluster, LOAD_AGENTS)
+        agents.wait_for_revision(revision)
+        wait_until(lambda: cluster.any().descriptors() > 3 * LOAD_AGENTS, TIMEOUT_S,
+                   "all connections are open")
+        agents.wait_for_revision(write_revision(cluster))
+        time.sleep(10)  # Every agent reports several times.
+        report("agent.memory", (cluster.any().resident_mib() - before) * 1024 / LOAD_AGENTS)
     finally:
         if agents:
             agents.close()
@@ -375,11 +406,12 @@ def viewers():
         cluster.close()
 
 
-PARTS = {f.__name__: f for f in (failover, enforced, reconnect, join, memory,
-                                  handshakes, viewers)}
+PARTS = {f.__name__: f for f in (failover, enforced, reconnect, agent_memory, join,
+                                  memory, handshakes, viewers)}
 
 if __name__ == "__main__":
     if not sys.argv[1:] or not set(sys.argv[1:]) <= set(PARTS):
         sys.exit(f"usage: bench_cluster.py {'|'.join(PARTS)}...")
+    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
     for part in sys.argv[1:]:
         PARTS[part]()

@@ -60,6 +60,13 @@ def dev():
 
 
 @pytest.fixture(scope="module")
+def secure():
+    """Starts one controller with certificates for the whole module."""
+    with running_fleet(1, *fleet_module.FAST_ELECTION, validity="1d") as fleet:
+        yield fleet
+
+
+@pytest.fixture(scope="module")
 def cluster():
     """Starts three controllers for the whole module. Tests must leave them running."""
     with running_fleet(3) as fleet:

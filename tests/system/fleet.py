@@ -463,7 +463,8 @@ class Fleet:
 
         def member_options(identifier):
             return options if validity is None else \
-                (*options, "--pki-dir", self.issue(f"member/{identifier}", validity))
+                (*options, "--pki-dir",
+                 self.issue(f"member/{identifier}", validity, host="localhost"))
         if controllers == 0:  # --dev
             self.controllers = {1: Controller(self.home, 1, None,
                                               member_options(1))}
@@ -477,7 +478,7 @@ class Fleet:
         if proxied:
             self.add_proxies()
 
-    def issue(self, name, validity="1d", authority="authority"):
+    def issue(self, name, validity="1d", authority="authority", host=None):
         """Issues or renews a certificate for `name` and returns its directory. Another
         `authority` gives a certificate that the fleet does not trust.
         """
@@ -486,7 +487,7 @@ class Fleet:
         if not os.path.exists(issuer):
             assert run_regent("pki", "init", issuer).code == OK
         result = run_regent("pki", "issue", issuer, name, folder, "--valid",
-                            validity)
+                            validity, *(("--host", host) if host else ()))
         assert result.code == OK, result
         return folder
 

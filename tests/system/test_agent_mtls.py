@@ -1,19 +1,11 @@
-"""Tests mutual TLS between agents and controllers. A peer without a certificate, or with
-another identity's, cannot impersonate an agent or a controller.
+"""Tests mutual TLS between agents and controllers. tests/attack/test_impersonation.py tests
+what a wrong certificate cannot do.
 """
-import base64
-import hashlib
 import json
-import re
-import socket
-import ssl
 import subprocess
-import threading
 import time
 
 import pytest
-import wire
-from agent_client import Client, Stream, frame, tls_context
 from conftest import running_fleet
 from fleet import OK, FAST_ELECTION, SLOW, Agent, make_bundle, program, wait_until
 
@@ -44,14 +36,6 @@ def sizes(agent):
 
 def registered_agents(fleet):
     return {row["agent"] for row in fleet.regent_json("agent", "list")}
-
-
-def raw_request(folder, controller, kind, **fields):
-    """Sends one request with the certificate in `folder`. Returns the fields and the body of
-    the response.
-    """
-    with Client(controller.agent_port, "/rpc", folder) as client:
-        return client.request(kind, **fields)
 
 
 # -- Valid certificates -------------------------------------------------------
@@ -152,145 +136,7 @@ def test_unresolvable_controller_does_not_stop_agent(fleet, tmp_path):
     assert completed.returncode == 1 and "tcp://127.0.0.1:2" in completed.stderr, completed
 
 
-def test_agent_cannot_act_for_another_identity(fleet):
-    folder, c = fleet.issue("agent/eu/n2"), fleet.any()
-    enroll_fields = {"epoch": 9, "program": "x"}
-    position = {"generation": 0, "revision": 0}
-    for kind, fields in (
-            ("enrol", {"agent": "n1", "region": "eu", **enroll_fields}),
-            ("enrol", {"agent": "n2", "region": "us", **enroll_fields}),
-            ("catch_up", {"agent": "n2", "region": "us", **position}),
-            ("lease", {"agent": "n1", "generation": 0, "hook_ms": 1,
-                       "leases": []}),
-            ("bye", {"agent": "n1", "epoch": 1})):
-        result, _ = raw_request(folder, c, kind, **fields)
-        assert result["code"] == "DENIED", result
-        assert "agent/eu/n2" in result["text"]
-    assert raw_request(folder, c, "enrol", agent="n2", region="eu",
-                       **enroll_fields)[0]["code"] == "OK"
-    assert {"n2"} <= registered_agents(fleet)
-
-
-def test_report_for_another_identity_is_rejected(fleet):
-    folder, c = fleet.issue("agent/eu/n2"), fleet.any()
-    line = 'regent_reports_total{result="refused"}'
-    before = c.metric(line)
-    for agent, region in (("n1", "eu"), ("n2", "us")):
-        with Client(c.agent_port, "/report", folder) as client:
-            client.exchange(wire.message("report", agent=agent, region=region, epoch=1, seq=1,
-                                         time=time.time_ns(), buckets=[]))
-    wait_until(lambda: c.metric(line) == before + 2, 10, "both reports are rejected")
-
-
-def test_member_and_operator_certificates_are_not_agents(fleet):
-    for name in ("member/2", "operator/ann"):
-        folder = fleet.issue(name)
-        for path in ("/rpc", "/report", "/feed/eu"):
-            with Client(fleet.any().agent_port, path, folder) as client:
-                assert client.status == 403
-
-
-def test_agent_cannot_fetch_document_of_other_region(fleet):
-    fleet.regent_json("data", "put", "pw", "-", "--region", "eu",
-                      stdin='{"password": "hunter2"}')
-    eu, us = (fleet.issue(f"agent/{region}/reader") for region in ("eu", "us"))
-    c = fleet.any()
-
-    def visible_digests():
-        result, _ = raw_request(eu, c, "catch_up", agent="reader", region="eu",
-                                generation=0, revision=0)
-        return [row["value"]["sha256"] for row in result["changes"]
-                if row["kind"] == "data"]
-    digest = wait_until(visible_digests, 10, "the document is listed")[0]
-    fetch_fields = {"agent": "reader", "sha256": digest, "offset": 0}
-    assert b"hunter2" in raw_request(eu, c, "fetch", **fetch_fields)[1]
-    result, body = raw_request(us, c, "fetch", **fetch_fields)
-    assert result["code"] == "NOTFOUND" and b"hunter2" not in body
-
-
-# -- Impersonated controller --------------------------------------------------
-
-
-class FakeController:
-    """Impersonates a controller on its port, with the certificate in `folder`. close()
-    releases the port and ends the feeds.
-    """
-
-    def __init__(self, port, folder, changes, cluster):
-        self.tls = tls_context(folder, ssl.PROTOCOL_TLS_SERVER)
-        self.state = {"cluster": cluster, "generation": 1 << 40,
-                      "region": "eu", "revision": 1 << 40}
-        self.changes, self.n_connections, self.requests = changes, 0, []
-        self.listener = socket.create_server(("127.0.0.1", port))
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while True:
-            try:
-                sock = self.listener.accept()[0]
-            except OSError:
-                return
-            threading.Thread(target=self.serve, args=(sock,), daemon=True).start()
-
-    def serve(self, sock):
-        try:
-            with Stream(self.tls.wrap_socket(sock, server_side=True)) as stream:
-                if head := stream.read_http_head():
-                    self.requests.append(head)
-                    self.upgrade(stream, head)
-                    (self.publish if b"/feed" in head else self.respond)(stream)
-        except OSError:
-            pass
-        self.n_connections += 1
-
-    @staticmethod
-    def upgrade(stream, head):
-        key, protocol = (re.search(name + rb": (\S+)", head)[1] for name in (b"Key", b"Protocol"))
-        digest = hashlib.sha1(key + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest()
-        stream.send_raw(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n"
-                        b"Connection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n"
-                        b"Sec-WebSocket-Protocol: %s\r\n\r\n"
-                        % (base64.b64encode(digest), protocol))
-
-    def publish(self, stream):
-        while self.listener.fileno() >= 0 and stream.send_raw(frame(wire.pack({
-                "t": "tick", "node": 1, "leader_ms": 1, "time": time.time_ns(), **self.state}),
-                masked=False)):
-            time.sleep(0.3)
-
-    def respond(self, stream):
-        while request := stream.receive():
-            stream.send_raw(frame(request[:4] + wire.message(
-                "caught_up", code="OK", whole=True, changes=self.changes, **self.state),
-                masked=False))
-
-    def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
-
-
-def test_agent_ignores_impersonated_controller(make_fleet):
-    fleet = make_fleet(1, *FAST_ELECTION, validity="1d")
-    target(fleet)
-    agent, c = fleet.agent("n1", "eu"), fleet.any()
-    wait_until(lambda: sizes(agent) == [2], 30, "the hook runs")
-    other = fleet.issue("agent/eu/n2")
-    cluster = raw_request(other, c, "enrol", agent="n2", region="eu", epoch=1,
-                          program="x")[0]["cluster"]
-    c.kill()
-    forged_change = {"kind": "target", "key": WEB, "value": {
-        "desired": 9, "revision": 1 << 40, "spec": {
-            "min": 1, "max": 9, "actuator": {"agent": "n1"}}}}
-    fake = FakeController(c.agent_port, other, [forged_change], cluster)
-    try:
-        wait_until(lambda: fake.n_connections >= 4 or fake.requests, 30,
-                   "the agent tries the fake controller")
-        assert not fake.requests and sizes(agent) == [2]
-    finally:
-        fake.close()
-    c.start()
-    assert fleet.regent("target", "set", WEB, "3", "--note", "x").code == OK
-    wait_until(lambda: sizes(agent)[-1] == 3, 60, "the agent follows the real controller")
+# -- Rotation -----------------------------------------------------------------
 
 
 def test_certificates_rotate_without_interruption(make_fleet):

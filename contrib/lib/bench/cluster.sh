@@ -1,7 +1,6 @@
-# Benchmark group `cluster`: how a three-member cluster with TLS handles failover,
-# reconnect storms and load (tests/bench/bench_cluster.py). Each part starts its own
-# cluster. KILLS (default: 50), AGENTS (200), LOAD_AGENTS (1,000) and TARGETS (19,900) set
-# the scale.
+# Benchmark group `cluster`: how a three-member cluster with TLS handles failover
+# and load (tests/bench/bench_cluster.py). Each part starts its own cluster. KILLS
+# (default: 50) and TARGETS (19,900) set the scale.
 
 # cluster_row NAME UNIT [MAXIMUM]
 cluster_row() {
@@ -10,9 +9,9 @@ cluster_row() {
 
 group_cluster() {
 	local part
-	prepare regent regentd regent-agent libregent.la tests/bench/agent_load_generator
+	prepare regent regentd regent-agent
 	: >cluster.out
-	for part in failover enforced reconnect join memory handshakes viewers; do
+	for part in failover join memory handshakes viewers; do
 		log "cluster: $part"
 		builddir=$build python3 "$top/tests/bench/bench_cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
@@ -20,10 +19,6 @@ group_cluster() {
 	cluster_row failover.p50 s
 	cluster_row failover.max s 3
 	cluster_row failover.lost writes 0
-	cluster_row enforced.p50 ms
-	cluster_row enforced.p99 ms 50
-	cluster_row reconnect.all s 120
-	cluster_row reconnect.command s 1
 	cluster_row join.new s 5
 	cluster_row join.command s 1
 	cluster_row memory.targets MiB 250

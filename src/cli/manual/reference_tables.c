@@ -263,6 +263,8 @@ static const struct entry source_signals[] = {
 
 #define TYPE_STR "string"
 #define TYPE_U64 "integer"
+#define TYPE_I64 "integer"
+#define TYPE_NAME "string"
 #define TYPE_BOOL "boolean"
 #define TYPE_LIST "list"
 #define TYPE_MAP "map"
@@ -281,6 +283,15 @@ static const struct entry source_scrape[] = { COLLECTOR_KEYS_SCRAPE(FIELD) };
 static const struct entry source_push[] = { COLLECTOR_KEYS_PUSH(FIELD) };
 static const struct entry source_group[] = { COLLECTOR_KEYS_GROUP(FIELD) };
 static const struct entry source_rule[] = { COLLECTOR_KEYS_RULE(FIELD) };
+
+/* The fields of each message, ended by an entry without a name. */
+static const struct entry messages[WIRE__COUNT][WIRE_FIELDS_MAX + 1] = {
+#define MESSAGE(ident, name, wire_name, channel, description) [WIRE_##ident] = {
+#define END },
+#include "api/wire/message.def"
+#undef MESSAGE
+#undef END
+};
 #undef FIELD
 #undef FIELD_AS
 
@@ -329,6 +340,14 @@ reference_table_add(struct str name, struct buf *out)
 {
 	if (str_eq_c(name, "compared")) {
 		add_compared(out);
+		return true;
+	}
+	if (str_eq_c(name, "feed_publish") || str_eq_c(name, "feed_tick")) {
+		enum wire_type type = str_eq_c(name, "feed_tick") ? WIRE_TICK :
+		    WIRE_PUBLISH;
+
+		for (size_t i = 0; messages[type][i].name != NULL; i++)
+			add_entry(&messages[type][i], out);
 		return true;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {

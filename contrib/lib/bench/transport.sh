@@ -1,0 +1,51 @@
+# Benchmark groups `transport` and `soak`, which exercise the agent port with mutual TLS.
+#
+# `transport` (tests/bench/bench_cluster.py) measures the latency from a commit to AGENTS
+# agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
+# BASELINE names the build directory of another version, which then runs alternately.
+
+# transport_row NAME UNIT [MAXIMUM]
+transport_row() {
+	row transport "$1" "$(median transport.out "$1")" "$2" ${3:+'<=' "$3"}
+	[ -z "${BASELINE:-}" ] || row transport "$1.baseline" "$(median baseline.out "$1")" "$2"
+}
+
+group_transport() {
+	local part script=$top/tests/bench/bench_cluster.py
+	prepare regent regentd regent-agent libregent.la tests/bench/agent_load_generator
+	: >transport.out
+	: >baseline.out
+	for part in $(yes enforced | head -n "$rounds") reconnect agent_memory; do
+		log "transport: $part"
+		builddir=$build python3 "$script" "$part" >>transport.out || fail "$part failed"
+		[ -z "${BASELINE:-}" ] || builddir=$BASELINE python3 "$script" "$part" \
+			>>baseline.out || fail "$part failed in $BASELINE"
+	done
+	transport_row enforced.p50 ms
+	transport_row enforced.p99 ms 50
+	transport_row applied.p50 ms
+	transport_row applied.p99 ms
+	[ -z "${BASELINE:-}" ] || row transport applied.p99.over_baseline "$(ratio \
+		"$(median transport.out applied.p99)" "$(median baseline.out applied.p99)")" x '<=' 3
+	transport_row reconnect.all s 60
+	transport_row reconnect.command s 1
+	transport_row agent.memory KiB 200
+}
+
+# `soak` (tests/bench/soak_transport.py) runs for MINUTES (default: 62). One controller and
+# one agent are built with AddressSanitizer, in BUILD/asan.
+group_soak() {
+	local name
+	prepare regent regentd regent-agent
+	log "building with AddressSanitizer"
+	mkdir -p asan && (cd asan && "$top/configure" -q --enable-asan CFLAGS='-O1 -g' &&
+		make -j"$(nproc)" regentd regent-agent) >asan.log 2>&1 ||
+		fail "the sanitizer build failed; see $build/asan.log"
+	builddir=$build python3 "$top/tests/bench/soak_transport.py" "${MINUTES:-62}" \
+		"$build/asan" >soak.out || fail "the soak test failed"
+	for name in connections failovers rotations; do
+		row soak $name "$(median soak.out $name)" times
+	done
+	row soak descriptors.leaked "$(median soak.out descriptors.leaked)" descriptors '<=' 0
+	row soak memory.growth "$(median soak.out memory.growth)" MiB '<=' 2
+}

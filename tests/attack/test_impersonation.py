@@ -1,0 +1,274 @@
+"""Tests that a peer without a certificate, or with another identity's, cannot impersonate an
+agent or a controller.
+"""
+import base64
+import hashlib
+import json
+import re
+import socket
+import ssl
+import struct
+import threading
+import time
+
+import pytest
+import wire
+from agent_client import REQUEST_ID, Client, Stream, frame, tls_context, upgrade_request
+from fleet import OK, FAST_ELECTION, wait_until
+
+WEB = "eu/shop/deployment/web"
+
+
+def target(fleet, actuator=None):
+    spec = {"min": 1, "max": 9, "replicas": 2, "actuator": actuator or {"agent": "n1"}}
+    fleet.regent_json("target", "put", WEB, "-", stdin=json.dumps(spec))
+
+
+def sizes(agent):
+    return [line["desired"] for line in agent.hook_calls()]
+
+
+def registered_agents(fleet):
+    return {row["agent"] for row in fleet.regent_json("agent", "list")}
+
+
+def report(agent, region="eu", **fields):
+    return wire.message("report", **{"agent": agent, "region": region, "epoch": 1, "seq": 1,
+                                     "time": time.time_ns(), "buckets": [], **fields})
+
+
+def raw_request(folder, controller, kind, **fields):
+    """Sends one request with the certificate in `folder`. Returns the fields and the body of
+    the response.
+    """
+    with Client(controller.agent_port, "/rpc", folder) as client:
+        return client.request(kind, **fields)
+
+
+# -- Without a trusted certificate --------------------------------------------
+
+
+@pytest.mark.parametrize("credentials", ["no TLS", "no certificate", "another CA", "expired"])
+def test_stranger_gets_no_response_and_has_no_effect(secure, credentials):
+    """The stranger sends its messages without waiting for the upgrade."""
+    c, tls = secure.any(), None
+    target(secure, {"labels": {"role": "scaler"}})
+    if credentials == "no certificate":
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    elif credentials == "another CA":
+        tls = secure.issue("agent/eu/evil", authority="theirs")
+    elif credentials == "expired":
+        tls = secure.issue("agent/eu/evil", "1s")
+        time.sleep(2)
+    requests = [
+        wire.message("enrol", agent="evil", region="eu", epoch=1, program="x",
+                     labels={"role": "scaler"}, actuates=["*"]),
+        wire.message("lease", agent="evil", generation=1, hook_ms=3600000, leases=[]),
+        wire.message("catch_up", agent="evil", region="eu", generation=0, revision=0)]
+    before = c.metric('regent_reports_total{result="accepted"}')
+    for path, messages in (("/rpc", requests), ("/report", [report("evil")]), ("/feed/eu", [])):
+        with Client(c.agent_port, tls=tls) as client:
+            client.send_raw(upgrade_request(path) +
+                            b"".join(frame(REQUEST_ID + message) for message in messages))
+            assert b"HTTP" not in client.read(1000)
+    assert "evil" not in registered_agents(secure)
+    assert not secure.regent_json("target", "show", WEB).get("lease")
+    assert c.metric('regent_reports_total{result="accepted"}') == before
+
+
+def test_cluster_id_from_the_feed_does_not_admit_to_the_peer_port(secure):
+    c, folder = secure.any(), secure.issue("agent/eu/n2")
+    with Client(c.agent_port, "/feed/eu", folder) as feed:
+        cluster = bytes.fromhex(feed.publication()["cluster"])
+    hello = cluster + struct.pack(">QQ", 3, 1) + b"E" * 32 + struct.pack(">QQ", 1, 0)
+    vote = b"\3" + struct.pack(">QQQQ", 2**64 - 1, 3, 2**62, 2**62) + b"\1\0"
+    frames = [wire.peer_frame(1, hello), wire.peer_frame(6, vote)] + [
+        wire.peer_frame(8, bytes(8) + wire.message("forward", cmd=cmd, args=args,
+                                                   principal="0@1", role="admin"))
+        for cmd, args in (("decisions", {"follow": True}),
+                          ("target put", {"key": WEB + "-evil", "spec": {"min": 1, "max": 2}}))]
+    term = c.status()["term"]
+    for tls in (None, folder):
+        with Client(c.peer_port, tls=tls) as client:
+            client.send_raw(b"".join(frames))
+            client.wait_closed()
+    assert c.status()["term"] == term and "evil" not in secure.regent("target", "list").out
+
+
+# -- With another agent's certificate -----------------------------------------
+
+
+def test_agent_cannot_act_for_another_identity(secure):
+    folder, c = secure.issue("agent/eu/n2"), secure.any()
+    enroll_fields = {"epoch": 9, "program": "x"}
+    position = {"generation": 0, "revision": 0}
+    for kind, fields in (
+            ("enrol", {"agent": "n1", "region": "eu", **enroll_fields}),
+            ("enrol", {"agent": "n2", "region": "us", **enroll_fields}),
+            ("catch_up", {"agent": "n2", "region": "us", **position}),
+            ("lease", {"agent": "n1", "generation": 0, "hook_ms": 1,
+                       "leases": []}),
+            ("bye", {"agent": "n1", "epoch": 1})):
+        result, _ = raw_request(folder, c, kind, **fields)
+        assert result["code"] == "DENIED", result
+        assert "agent/eu/n2" in result["text"]
+    assert raw_request(folder, c, "enrol", agent="n2", region="eu",
+                       **enroll_fields)[0]["code"] == "OK"
+    assert {"n2"} <= registered_agents(secure)
+
+
+def test_report_for_another_identity_is_rejected(secure):
+    folder, c = secure.issue("agent/eu/n2"), secure.any()
+    line = 'regent_reports_total{result="refused"}'
+    before = c.metric(line)
+    for agent, region in (("n1", "eu"), ("n2", "us")):
+        with Client(c.agent_port, "/report", folder) as client:
+            client.exchange(report(agent, region))
+    wait_until(lambda: c.metric(line) == before + 2, 10, "both reports are rejected")
+
+
+def test_member_and_operator_certificates_are_not_agents(secure):
+    for name in ("member/2", "operator/ann"):
+        folder = secure.issue(name)
+        for path in ("/rpc", "/report", "/feed/eu"):
+            with Client(secure.any().agent_port, path, folder) as client:
+                assert client.status == 403
+
+
+def test_agent_cannot_fetch_document_of_other_region(secure):
+    secure.regent_json("data", "put", "pw", "-", "--region", "eu",
+                      stdin='{"password": "hunter2"}')
+    eu, us = (secure.issue(f"agent/{region}/reader") for region in ("eu", "us"))
+    c = secure.any()
+
+    def visible_digests():
+        result, _ = raw_request(eu, c, "catch_up", agent="reader", region="eu",
+                                generation=0, revision=0)
+        return [row["value"]["sha256"] for row in result["changes"]
+                if row["kind"] == "data"]
+    digest = wait_until(visible_digests, 10, "the document is listed")[0]
+    fetch_fields = {"agent": "reader", "sha256": digest, "offset": 0}
+    assert b"hunter2" in raw_request(eu, c, "fetch", **fetch_fields)[1]
+    result, body = raw_request(us, c, "fetch", **fetch_fields)
+    assert result["code"] == "NOTFOUND" and b"hunter2" not in body
+
+
+def test_only_the_actuator_reports_observed_replicas(secure):
+    c, line = secure.any(), f'regent_target_observed_replicas{{target="{WEB}"}}'
+    target(secure)
+    with Client(c.agent_port, "/report", secure.issue("agent/eu/n2")) as client:
+        assert client.exchange(report("n2", observed=[{
+            "key": WEB, "replicas": 9, "revision": 1, "time": 1, "token": 2**62}])) == b"OK"
+    agent = secure.agent("n1", "eu")
+    wait_until(lambda: c.metric(line) == 2, 30, "the actuator's count is observed")
+    agent.stop()
+
+
+# -- Impersonated controller --------------------------------------------------
+
+
+class FakeController:
+    """Impersonates a controller on its port, with the certificate in `folder`, if any.
+    close() releases the port and ends the feeds.
+    """
+
+    def __init__(self, port, folder, changes, cluster):
+        self.tls = folder and tls_context(folder, ssl.PROTOCOL_TLS_SERVER)
+        self.state = {"cluster": cluster, "generation": 1 << 40,
+                      "region": "eu", "revision": 1 << 40}
+        self.changes, self.n_connections, self.requests = changes, 0, []
+        self.listener = socket.create_server(("127.0.0.1", port))
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            try:
+                sock = self.listener.accept()[0]
+            except OSError:
+                return
+            threading.Thread(target=self.serve, args=(sock,), daemon=True).start()
+
+    def serve(self, sock):
+        try:
+            with Stream(self.tls.wrap_socket(sock, server_side=True) if self.tls else sock) \
+                    as stream:
+                if head := stream.read_http_head():
+                    self.requests.append(head)
+                    self.upgrade(stream, head)
+                    (self.publish if b"/feed" in head else self.respond)(stream)
+        except OSError:
+            pass
+        self.n_connections += 1
+
+    @staticmethod
+    def upgrade(stream, head):
+        key, protocol = (re.search(name + rb": (\S+)", head)[1] for name in (b"Key", b"Protocol"))
+        digest = hashlib.sha1(key + b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11").digest()
+        stream.send_raw(b"HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n"
+                        b"Connection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n"
+                        b"Sec-WebSocket-Protocol: %s\r\n\r\n"
+                        % (base64.b64encode(digest), protocol))
+
+    def publish(self, stream):
+        while self.listener.fileno() >= 0 and stream.send_raw(frame(wire.pack({
+                "t": "tick", "node": 1, "leader_ms": 1, "time": time.time_ns(), **self.state}),
+                masked=False)):
+            time.sleep(0.3)
+
+    def respond(self, stream):
+        while request := stream.receive():
+            kind = wire.decode(request[4:])[0]["t"]
+            self.requests.append(kind)
+            response = {
+                "enrol": wire.message("enrolled", code="OK", node=1, cluster=self.state["cluster"],
+                                      generation=self.state["generation"]),
+                "catch_up": wire.message("caught_up", code="OK", whole=True, changes=self.changes,
+                                         **self.state),
+                "lease": wire.message("leased", code="OK"), "report": b"OK",
+            }.get(kind, wire.message("acked", code="OK"))
+            stream.send_raw(frame(request[:4] + response, masked=False))
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+
+def forged_target(**fields):
+    return {"kind": "target", "key": WEB, "value": {
+        "desired": 9, "revision": 1 << 40,
+        "spec": {"min": 1, "max": 9, "actuator": {"agent": "n1"}}, **fields}}
+
+
+def test_agent_ignores_impersonated_controller(make_fleet):
+    fleet = make_fleet(1, *FAST_ELECTION, validity="1d")
+    target(fleet)
+    agent, c = fleet.agent("n1", "eu"), fleet.any()
+    wait_until(lambda: sizes(agent) == [2], 30, "the hook runs")
+    other = fleet.issue("agent/eu/n2")
+    cluster = raw_request(other, c, "enrol", agent="n2", region="eu", epoch=1,
+                          program="x")[0]["cluster"]
+    c.kill()
+    fake = FakeController(c.agent_port, other, [forged_target()], cluster)
+    try:
+        wait_until(lambda: fake.n_connections >= 4 or fake.requests, 30,
+                   "the agent tries the fake controller")
+        assert not fake.requests and sizes(agent) == [2]
+    finally:
+        fake.close()
+    c.start()
+    assert fleet.regent("target", "set", WEB, "3", "--note", "x").code == OK
+    wait_until(lambda: sizes(agent)[-1] == 3, 60, "the agent follows the real controller")
+
+
+def test_agent_survives_huge_reason_from_controller(make_fleet):
+    fleet = make_fleet(0)
+    fleet.any().kill()
+    fake = FakeController(fleet.any().agent_port, None, [forged_target(reason="\1" * 300000)],
+                          "f" * 32)
+    try:
+        agent = fleet.agent("n1", "eu")
+        wait_until(lambda: "ack" in fake.requests, 30, "the agent processes the state")
+        assert "circuits" in agent.get("/v1/circuits")
+    finally:
+        fake.close()
