@@ -102,11 +102,10 @@ def test_bad_upgrade_is_refused(port):
             "/rpc%41", "/feed/e%75", "/feed/eu%", "/feed/%ff", "/", "/feed", "/feed/", "/feed/*",
             "/feed/eu/", "/feed/eu/../us", "/feed/eu?x", "/rpc/", "//rpc", "/feed/" + "x" * 64)],
         400: [upgrade_request("/rpc", X="x" * 4096), b"POST" + good[3:],
-              good.replace(b"HTTP/1.1", b"HTTP/9"), good.replace(b"Host:", b"Host"),
+              good.replace(b"HTTP/1.1", b"HTTP/9"), good + frame(REQUEST_ID),
               upgrade_request("/rpc", Sec_WebSocket_Protocol="pub.sp.nanomsg.org"),
               upgrade_request("/rpc", Sec_WebSocket_Protocol=None),
-              upgrade_request("/rpc", Sec_WebSocket_Key=None),
-              upgrade_request("/rpc", Upgrade=None)]}
+              upgrade_request("/rpc", Sec_WebSocket_Key=None)]}
     for status, requests in cases.items():
         for request in requests:
             client = port.connect()

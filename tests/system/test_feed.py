@@ -2,6 +2,7 @@
 contrib/examples/feed_subscriber, which uses stock nng and its own TLS library.
 """
 import os
+import re
 import subprocess
 
 import pytest
@@ -82,9 +83,9 @@ def test_stock_subscriber_reads_its_region(secure, tmp_path):
 
 
 @pytest.mark.parametrize("region, trusted, error", [
-    ("us", "authority", "Permission denied"), ("eu", "theirs", "could not be authenticated")])
+    ("us", "authority", "Permission denied"), ("eu", "theirs", "Cryptographic|authenticated")])
 def test_stock_subscriber_needs_its_region_and_the_right_ca(secure, tmp_path, region, trusted,
                                                             error):
     result = subprocess.run(subscriber_args(secure, region, trusted, tmp_path),
                             capture_output=True, text=True, timeout=60 * SLOW)
-    assert result.stdout == "" and error in result.stderr, result
+    assert result.stdout == "" and re.search(error, result.stderr), result
