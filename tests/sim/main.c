@@ -38,6 +38,21 @@ static const char *const unreachable[GUARD__COUNT] = {
 	    "a partial snapshot advertise an empty log",
 	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
 	    "at a conflicting entry",
+#else
+	[GUARD_NOOP] = "this core commits safely; the no-op only tells the "
+	    "owner that the leader is ready",
+	[GUARD_CLAMP] = "this core tracks the match itself, except in its "
+	    "answer to an old term",
+	[GUARD_ONE_IN_FLIGHT] = "this core tests the quorum at every entry",
+	[GUARD_PENDING] = "this core does not campaign during a write, but "
+	    "would drop a leadership transfer",
+	[GUARD_OWN_TERM] = "few seeds leave just two such survivors",
+	[GUARD_KEPT_VOTE] = "no seed fails the write of a repeated vote and "
+	    "then has a second candidate in that term",
+	[GUARD_LATE_VOTE] = "it only prevents needless elections",
+	[GUARD_CONFLICT_WAIT] = "no seed has two leader changes during one write",
+	[GUARD_CONTACT] = "it only prevents delays",
+	[GUARD_ONE_TRANSFER] = "it only saves memory and disk reads",
 #endif
 };
 

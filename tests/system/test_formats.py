@@ -1,5 +1,6 @@
 """Tests on-disk compatibility: the current version starts from the data directory of each
-release. tests/data/make creates the archives in tests/data.
+release, whichever version of libraft wrote it. tests/data/make creates the archives in
+tests/data.
 """
 import glob
 import os
@@ -12,15 +13,21 @@ from fleet import OK, SOURCE, wait_until, write
 STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "data", "*.zip")))
 
 
-@pytest.mark.parametrize("stored", STORED, ids=os.path.basename)
-def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
-    fleet = make_fleet(1)
+def start_from(fleet, stored, skipped=()):
+    """Restarts the only controller on an archive's files, except those under `skipped`."""
     controller = fleet.any()
     controller.stop()
     shutil.rmtree(controller.folder)
     with zipfile.ZipFile(stored) as packed:
-        packed.extractall(controller.folder)
+        packed.extractall(controller.folder,
+                          [name for name in packed.namelist() if not name.startswith(skipped)])
     fleet.start()
+
+
+@pytest.mark.parametrize("stored", STORED, ids=os.path.basename)
+def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
+    fleet = make_fleet(1)
+    start_from(fleet, stored)
     target = fleet.regent_json("target", "show", "eu/shop/deployment/web")
     assert target["spec"]["max"] == 5 and target["desired"] == 2
     circuit = fleet.regent_json("circuit", "show", "eu/shop/circuit/pay")
@@ -31,6 +38,17 @@ def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
     # The restored state accepts writes.
     assert fleet.regent("target", "set", "eu/shop/deployment/web",
                         "4").code == OK
+
+
+@pytest.mark.parametrize("libraft", ["0.15", "0.22"])
+def test_state_is_rebuilt_from_the_snapshot_and_log_of_either_libraft(make_fleet, libraft):
+    fleet = make_fleet(1)
+    start_from(fleet, os.path.join(SOURCE, "tests", "data", f"0.1.0-libraft-{libraft}.zip"),
+               skipped="state/")
+    assert "installed snapshot" in fleet.any().log_text()
+    # The documents are in the snapshot, a closed segment and an open segment.
+    for name, document in ("calendar", [1, 2]), ("closed", 1), ("open", 2):
+        assert fleet.regent_json("data", "show", name)["document"] == document
 
 
 def test_there_is_such_data():

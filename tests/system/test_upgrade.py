@@ -1,13 +1,19 @@
 """Tests a rolling upgrade and downgrade. Until all members are upgraded, this version must be
 able to read what the next one writes. regentd-next simulates the next version.
+
+If OTHER_REGENTD names a regentd that was built with the other libraft, a mixed cluster is
+tested too.
 """
+import glob
 import os
 import shutil
 
 import pytest
-from fleet import OK, FAST_ELECTION, REFUSED, make_bundle, program, wait_until
+import wire
+from fleet import OK, FAST_ELECTION, REFUSED, SLOW, make_bundle, program, wait_until
 
 NEXT = os.path.join("tests", "system", "regentd-next")
+OTHER = os.environ.get("OTHER_REGENTD")
 SPEC = "min: 1\nmax: 9\n"
 PULL = ("bundle", "source", "set", "http://127.0.0.1:9/eu.tar.gz", "--region", "eu")
 
@@ -75,3 +81,37 @@ def test_who_was_away_when_something_new_was_asked_for_says_so(fleet):
     one.argv[0] = program(NEXT)
     one.start()
     fleet.wait_converged()
+
+
+def send_snapshot(fleet, leader, follower):
+    """Makes the follower miss so many entries that it installs the leader's snapshot."""
+    def snapshots():
+        return set(glob.glob(leader.folder + "/raft/snapshot-*.meta"))
+    lead(fleet, leader)
+    installed, before = follower.log_text().count("installed snapshot"), snapshots()
+    follower.stop(10)
+    with wire.Admin(leader.socket, seconds=30 * SLOW) as session:
+        for number in range(400):
+            session.write("target put", key="eu/shop/deployment/filler",
+                          spec={"min": 1, "max": 1 + number})
+    wait_until(lambda: snapshots() - before, 20, "the leader takes a snapshot")
+    follower.start()
+    fleet.wait_converged()
+    assert follower.log_text().count("installed snapshot") > installed
+
+
+def test_members_change_libraft_one_after_the_other(make_fleet):
+    fleet = make_fleet(3, "--snapshot-entries", "128")
+    one, two, three = fleet.controllers.values()
+    install(fleet, OTHER, one)
+    send_snapshot(fleet, two, one)
+    send_snapshot(fleet, one, two)
+    for step, (name, c) in enumerate([(OTHER, two), (OTHER, three), ("regentd", one),
+                                      ("regentd", two), ("regentd", three)]):
+        install(fleet, name, c)
+        lead(fleet, c)
+        fleet.regent_json("data", "put", "step", "-", stdin=str(step))
+        fleet.wait_converged()
+
+
+test_members_change_libraft_one_after_the_other.__test__ = bool(OTHER)

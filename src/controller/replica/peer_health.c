@@ -18,6 +18,7 @@ struct peer_health {
 	struct net_timer *timer;
 	int64_t leader_seen_ns; /* when a leader was last known; monotonic */
 	int64_t warned_ns; /* of the last no-leader warning, or 0 */
+	bool warned_stuck; /* that warning advised a recovery */
 	bool state_warned, disk_warned; /* a low-space warning has been logged */
 	uint64_t ids[CLUSTER_MEMBERS_MAX]; /* members that have metric series */
 	size_t n_ids;
@@ -146,6 +147,7 @@ check_leader(struct peer_health *health, const struct cluster_status *status,
     size_t n_voters, size_t n_reachable)
 {
 	int64_t now = clock_mono_ns();
+	bool stuck = is_stuck(status, n_voters);
 
 	if (status->leader_id != 0) {
 		if (health->warned_ns != 0)
@@ -159,15 +161,16 @@ check_leader(struct peer_health *health, const struct cluster_status *status,
 	}
 	if (now - health->leader_seen_ns < NO_LEADER_MS * NS_PER_MS +
 	    (int64_t)health->rt->config->election_ms * NS_PER_MS ||
-	    (health->warned_ns != 0 &&
+	    (health->warned_ns != 0 && (!stuck || health->warned_stuck) &&
 	    now - health->warned_ns < NO_LEADER_REPEAT_S * NS_PER_S))
 		return;
 	health->warned_ns = now;
+	health->warned_stuck = stuck;
 	log_warn("no leader, writes and decisions are suspended: outage_s=%lld "
 		 "reachable=%zu voters=%zu quorum=%zu",
 	    (long long)((now - health->leader_seen_ns) / NS_PER_S), n_reachable,
 	    n_voters, n_voters / 2 + 1);
-	if (is_stuck(status, n_voters))
+	if (stuck)
 		log_warn("too many members are resynchronizing to elect a "
 		    "leader; run `regent cluster recover` on a member that "
 		    "has its data");

@@ -7,6 +7,7 @@ storage_tests = \
 	tests/unit/storage/raft/test_commit_notify \
 	tests/unit/storage/raft/test_config_codec \
 	tests/unit/storage/raft/test_connections \
+	tests/unit/storage/raft/test_disk \
 	tests/unit/storage/raft/test_hash_check \
 	tests/unit/storage/raft/test_io_shim \
 	tests/unit/storage/raft/test_io_shim_version \
@@ -53,6 +54,7 @@ tests_unit_storage_raft_test_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_commit_notify_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_config_codec_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_connections_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_raft_test_disk_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_hash_check_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 shim_node = tests/unit/storage/raft/shim_node.c tests/unit/storage/raft/shim_node.h
 tests_unit_storage_raft_test_io_shim_SOURCES = tests/unit/storage/raft/test_io_shim.c $(shim_node)

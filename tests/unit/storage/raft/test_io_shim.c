@@ -285,6 +285,21 @@ no_snapshot_during_config_change(void **state)
 }
 
 static void
+rejected_pre_vote_carries_own_term(void **state)
+{
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
+
+	UNUSED(state);
+	node.disk_term = 5;
+	start(GUARD__COUNT);
+	message.request_vote = (struct raft_request_vote){ .term = 3,
+		.candidate_id = 2, .pre_vote = true };
+	receive(&message, 2);
+	assert_int_equal(last_sent(RAFT_REQUEST_VOTE_RESULT)
+	    ->request_vote_result.term, 5);
+}
+
+static void
 rule_names_round_trip(void **state)
 {
 	enum shim_rule rule;
@@ -318,6 +333,7 @@ main(void)
 		TEST(entries_covered_by_snapshot_are_skipped),
 		TEST(leader_conflicting_with_snapshot_stops_node),
 		TEST(no_snapshot_during_config_change),
+		TEST(rejected_pre_vote_carries_own_term),
 		TEST(rule_names_round_trip),
 	};
 
