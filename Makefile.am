@@ -139,3 +139,7 @@ TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = timeout
 AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/py
 EXTRA_DIST += tests/bin/python3 tests/py tests/lsan.supp tests/tsan.supp
+
+# pytest's cache of failed tests, which tests/system/run uses for retries.
+clean-local:
+	rm -rf tests/cache

@@ -49,10 +49,6 @@ EXTRA_DIST += $(system_tests) \
 	tests/system/tcp_proxy.py \
 	tests/system/wire.py
 
-# pytest's cache of failed tests, which `run` uses for retries.
-clean-local:
-	rm -rf tests/cache
-
 # regentd of a simulated next version, for the upgrade test. The recompiled objects
 # override those in the libraries.
 check_PROGRAMS += tests/system/regentd-next

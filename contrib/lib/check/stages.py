@@ -347,7 +347,8 @@ def distcheck(_options):
     """Build, test, install and uninstall the release tarball."""
     # The tarball's completeness does not depend on optimization.
     failures = list(configure_and_make(
-        "distcheck", [], ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=CFLAGS=-O0"]))
+        "distcheck", [],
+        ["distcheck", "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CFLAGS=-O0"]))
     yield from failures or [Result("make distcheck", passed=1)]
 
 
@@ -368,7 +369,8 @@ def build_arm64(_options):
         f"CFLAGS={os.environ.get('CFLAGS', '-O2')}",
         f"PKG_CONFIG=env PKG_CONFIG_SYSROOT_DIR={root} pkg-config",
         f"PKG_CONFIG_LIBDIR={root}/usr/lib/aarch64-linux-gnu/pkgconfig:"
-        f"{root}/usr/share/pkgconfig", f"EMULATOR=qemu-aarch64 -L {root}"])
+        f"{root}/usr/share/pkgconfig", f"EMULATOR=qemu-aarch64 -L {root}"],
+        ["all"], ["check", "TESTS=", "check_LTLIBRARIES="])
 
 
 def arm64(_options):
@@ -376,7 +378,8 @@ def arm64(_options):
     programs = make_variable("arm64", "check_PROGRAMS")
     tests = [name for name in make_variable("arm64", "TESTS")
              if name.startswith("tests/unit/") and name in programs]
-    yield from run_tests("arm64", tests, CPUS, ["AM_LOG_FLAGS=1800 $(EMULATOR)"])
+    yield from run_tests("arm64", tests, CPUS,
+                         ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="])
 
 
 @dataclasses.dataclass

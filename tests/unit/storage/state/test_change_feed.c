@@ -185,6 +185,9 @@ writes_between_pages_arrive_last(void **state)
 				write_one(f, &rng);
 			assert_true(parts < 1000);
 		} while (value_defined(place));
+		/* A region without changes always gets another snapshot. */
+		if (follower->revision == 0)
+			follower->wholes = 0;
 		if (parts < WRITES) /* a write followed the last page */
 			catch_up(f, follower);
 		assert_up_to_date(f, follower);
