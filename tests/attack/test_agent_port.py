@@ -218,8 +218,8 @@ def test_one_certificate_gets_16_connections_per_path(tls_port):
 def test_feeds_of_nonexistent_regions_are_limited(make_fleet):
     fleet = make_fleet(0)
     with Port(fleet) as port:
-        statuses = [port.connect(f"/feed/r{i}").status for i in range(1025)]
-        assert statuses == [101] * 1024 + [429]
+        statuses = [port.connect(f"/feed/r{i}").status for i in range(257)]
+        assert statuses == [101] * 256 + [429]
         fleet.regent_json("circuit", "put", "real/shop/circuit/pay", "-", stdin="service: pay\n")
         wait_until(lambda: port.connect("/feed/real").status == 101, 30, "a real region is served")
 

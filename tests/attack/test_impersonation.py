@@ -263,9 +263,9 @@ def test_agent_ignores_impersonated_controller(make_fleet):
 
 def test_agent_survives_huge_reason_from_controller(make_fleet):
     fleet = make_fleet(0)
-    fleet.any().kill()
-    fake = FakeController(fleet.any().agent_port, None, [forged_target(reason="\1" * 300000)],
-                          "f" * 32)
+    c = fleet.any()
+    c.kill()
+    fake = FakeController(c.agent_port, None, [forged_target(reason="\1" * 300000)], "f" * 32)
     try:
         agent = fleet.agent("n1", "eu")
         wait_until(lambda: "ack" in fake.requests, 30, "the agent processes the state")
