@@ -40,7 +40,7 @@ run(const struct agent_config *config)
 
 	if (agent_run(config, &diag) != OK)
 		return print_error(&diag, STATUS_FAILED);
-	/* A thread that nng leaked (see net/sp/client.c) must not block exit(). */
+	/* A thread that nng leaked (see net/sp/endpoint.h) must not block exit(). */
 	IGNORE_RESULT(signal(SIGALRM, exit_on_alarm));
 	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
 	return STATUS_OK;

@@ -33,8 +33,6 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/address.h \
 	src/net/io/conn_limit.c \
 	src/net/io/conn_limit.h \
-	src/net/io/frame.c \
-	src/net/io/frame.h \
 	src/net/io/internal.h \
 	src/net/io/listener.c \
 	src/net/io/framed_stream.c \
@@ -61,6 +59,8 @@ src_net_libnet_la_SOURCES += \
 	src/net/sp/client.h \
 	src/net/sp/endpoint.c \
 	src/net/sp/endpoint.h \
+	src/net/sp/message.c \
+	src/net/sp/message.h \
 	src/net/sp/server.c \
 	src/net/sp/server.h \
 	src/net/sp/tls_engine.c \

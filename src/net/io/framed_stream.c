@@ -24,7 +24,6 @@
 
 #include "base/resource_limits.h"
 #include "net/io/internal.h"
-#include "net/io/frame.h"
 
 enum {
 	TICK_MIN_MS = 5,
@@ -37,10 +36,7 @@ enum {
 struct write_request {
 	uv_write_t write;
 	struct net_stream *stream;
-	size_t size;
 	struct buf bytes;
-	size_t n; /* number of packets, used instead of `bytes` */
-	struct net_packet *packets[];
 };
 
 static void
@@ -141,9 +137,6 @@ on_poll(uv_timer_t *timer)
 	flush(stream);
 	if (stream->throttled_at != 0)
 		step_handshake(stream);
-	if (stream->paused_until != 0 &&
-	    uv_now(timer->loop) >= stream->paused_until)
-		net_stream_resume(stream);
 	if (stream->state == OPENED && !stream->paused && stream->in.len != 0)
 		parse(stream); /* frames buffered while paused */
 	if (stream->state == CLOSING)
@@ -172,9 +165,6 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++)
 		if (limits[i] != 0 && (shortest == 0 || limits[i] < shortest))
 			shortest = limits[i];
-	if (stream->paused_until != 0)
-		first_ms = stream->paused_until -
-		    MIN(stream->paused_until, uv_now(stream->timer.loop));
 	if (shortest != 0)
 		first_ms = MIN(first_ms,
 		    MIN(MAX(shortest / 4, TICK_MIN_MS), TICK_MAX_MS));
@@ -189,8 +179,6 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 static void
 out_free(struct write_request *out)
 {
-	for (size_t i = 0; i < out->n; i++)
-		net_packet_unref(out->packets[i]);
 	buf_fini(&out->bytes);
 	mem_free(out);
 }
@@ -202,7 +190,7 @@ on_written(uv_write_t *write, int status)
 	    write);
 	struct net_stream *stream = out->stream;
 
-	stream->queued -= out->size;
+	stream->queued -= out->bytes.len;
 	out_free(out);
 	if (status != 0)
 		net_stream_shut(stream, ERR_IO, uv_strerror(status));
@@ -212,37 +200,26 @@ on_written(uv_write_t *write, int status)
 		stream->ops->on_sent(stream, stream->data);
 }
 
-/* Starts a write and takes ownership of `out`. */
-static enum err
-start_write(struct net_stream *stream, struct write_request *out,
-    const uv_buf_t bufs[], size_t n)
-{
-	int status;
-
-	out->stream = stream;
-	if (stream->queued == 0)
-		stream->write_at = uv_now(stream->timer.loop);
-	stream->queued += out->size;
-	status = uv_write(&out->write, &stream->h.stream, bufs, (unsigned)n,
-	    on_written);
-	if (status == 0)
-		return OK;
-	stream->queued -= out->size;
-	out_free(out);
-	net_stream_shut(stream, ERR_IO, uv_strerror(status));
-	return ERR_CLOSED;
-}
-
 /* Writes `bytes`, which must not be empty, and takes its memory. */
 static enum err
 write_raw(struct net_stream *stream, struct buf *bytes)
 {
 	struct write_request *out = mem_alloc(sizeof(*out));
 	uv_buf_t buf = uv_buf_init(bytes->data, (unsigned)bytes->len);
+	int status;
 
-	*out = (struct write_request){ .size = bytes->len, .bytes = *bytes };
+	*out = (struct write_request){ .stream = stream, .bytes = *bytes };
 	*bytes = (struct buf){ 0 };
-	return start_write(stream, out, &buf, 1);
+	if (stream->queued == 0)
+		stream->write_at = uv_now(stream->timer.loop);
+	status = uv_write(&out->write, &stream->h.stream, &buf, 1, on_written);
+	if (status == 0) {
+		stream->queued += buf.len;
+		return OK;
+	}
+	out_free(out);
+	net_stream_shut(stream, ERR_IO, uv_strerror(status));
+	return ERR_CLOSED;
 }
 
 /* Writes `bytes`, encrypting them if the stream uses TLS. */
@@ -271,85 +248,26 @@ flush(struct net_stream *stream)
 	buf_fini(&bytes);
 }
 
-/* Adds packets to the batch. A zero timer flushes it after the current loop
- * iteration. */
-static void
-add_to_batch(struct net_stream *stream, struct net_packet *const packets[],
-    size_t n, size_t size)
-{
-	bool first = stream->batch.len == 0;
-
-	for (size_t i = 0; i < n; i++)
-		buf_add(&stream->batch, packets[i]->bytes, packets[i]->size);
-	stream->queued += size;
-	if (stream->batch.len >= BATCH_BYTES)
-		flush(stream);
-	else if (first)
-		timer_start(stream, 0);
-}
-
-static enum err
-write_packets(struct net_stream *stream, struct net_packet *const packets[],
-    size_t n, size_t size)
-{
-	struct write_request *out = mem_alloc(sizeof(*out) +
-	    n * sizeof(packets[0]));
-	uv_buf_t bufs[NET_PACKETS_MAX];
-
-	*out = (struct write_request){ .size = size, .n = n };
-	for (size_t i = 0; i < n; i++) {
-		out->packets[i] = net_packet_ref(packets[i]);
-		bufs[i] = uv_buf_init(packets[i]->bytes,
-		    (unsigned)packets[i]->size);
-	}
-	return start_write(stream, out, bufs, n);
-}
-
 /* -- Input ----------------------------------------------------------------- */
-
-/* Consumes the peer's protocol header, if the framing has one. Returns false
- * until it is complete and valid. */
-static bool
-read_protocol_header(struct net_stream *stream, size_t *at)
-{
-	struct str expected = stream->config.framing->expected;
-
-	if (stream->header_received || expected.len == 0)
-		return true;
-	if (stream->in.len < expected.len)
-		return false;
-	if (memcmp(stream->in.data, expected.p, expected.len) != 0) {
-		net_stream_shut(stream, ERR_INVAL, "protocol mismatch");
-		return false;
-	}
-	stream->header_received = true;
-	if (stream->config.peer_is_passive)
-		net_stream_mark_authenticated(stream);
-	*at = expected.len;
-	return true;
-}
 
 /* Returns true and the payload if a complete frame starts at offset `at`. */
 static bool
 find_frame(struct net_stream *stream, size_t at, struct str *ret)
 {
-	const struct net_framing *framing = stream->config.framing;
 	const char *p = stream->in.data + at;
-	uint64_t len;
+	uint32_t len;
 
-	if (stream->in.len - at < framing->header)
+	if (stream->in.len - at < NET_FRAME_HEADER)
 		return false;
-	if (!framing->read((const unsigned char *)p, &len)) {
-		net_stream_shut(stream, ERR_INVAL, "protocol mismatch");
-		return false;
-	}
+	memcpy(&len, p, sizeof(len));
+	len = ntohl(len);
 	if (len > stream->config.frame_max) {
 		net_stream_shut(stream, ERR_LIMIT,
 		    "received a frame that is too long");
 		return false;
 	}
-	*ret = str_from(p + framing->header, (size_t)len);
-	return stream->in.len - at - framing->header >= len;
+	*ret = str_from(p + NET_FRAME_HEADER, len);
+	return stream->in.len - at - NET_FRAME_HEADER >= len;
 }
 
 /* Delivers complete frames until the stream is paused or closed. */
@@ -363,11 +281,7 @@ parse(struct net_stream *stream)
 		return;
 	stream->parsing = true;
 	while (stream->state == OPENED && !stream->paused &&
-	    read_protocol_header(stream, &at) && find_frame(stream, at, &frame)) {
-		if (stream->ops->on_frame_ready != NULL)
-			stream->ops->on_frame_ready(stream, stream->data);
-		if (stream->state != OPENED || stream->paused)
-			break;
+	    find_frame(stream, at, &frame)) {
 		stream->idle_at = uv_now(stream->timer.loop);
 		stream->frame_at = stream->idle_at;
 		stream->ops->on_frame(stream, (const unsigned char *)frame.p,
@@ -380,9 +294,6 @@ parse(struct net_stream *stream)
 		    stream->in.len - at);
 		stream->in.len -= at;
 	}
-	if (stream->slot.host != NULL)
-		conn_limit_set_partial(&stream->listener->limit, &stream->slot,
-		    stream->in.len);
 	/* Release the memory that a large frame needed. */
 	if (stream->in.len == 0 && stream->in.cap > 4 * NET_READ_SIZE)
 		buf_fini(&stream->in);
@@ -405,16 +316,12 @@ on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 static void
 mark_open(struct net_stream *stream)
 {
-	struct buf greeting = { 0 };
 	uint64_t now = uv_now(stream->timer.loop);
 
 	stream->state = OPENED;
 	stream->quiet = false;
 	stream->frame_at = stream->idle_at = stream->write_at = now;
 	timer_start(stream, UINT64_MAX);
-	buf_add_str(&greeting, stream->config.framing->greeting);
-	IGNORE_RESULT(greeting.len != 0 &&
-	    write_plaintext(stream, &greeting) != OK);
 	if (stream->ops->on_open != NULL)
 		stream->ops->on_open(stream, stream->data);
 }
@@ -427,12 +334,9 @@ process_tls(struct net_stream *stream)
 	struct buf out = { 0 };
 	enum err e;
 
-	if (stream->session == NULL) {
+	if (stream->session == NULL)
 		stream->session = pki_session_new(stream->config.pki,
 		    stream->listener == NULL);
-		if (stream->config.tls_12)
-			pki_session_allow_12(stream->session);
-	}
 	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len,
 	    &stream->in, &out, &diag);
 	buf_clear(&stream->raw);
@@ -538,12 +442,6 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 			process_tls(stream);
 	}
 	parse(stream);
-	if (stream->slot.host != NULL && stream->in.len > NET_READ_SIZE &&
-	    stream->listener->config.partial_max != 0 &&
-	    stream->listener->limit.partial >
-	    stream->listener->config.partial_max)
-		net_stream_shut(stream, ERR_LIMIT,
-		    "too much memory in incomplete frames across all connections");
 }
 
 void
@@ -616,8 +514,6 @@ net_stream_new(uv_loop_t *loop, bool is_unix,
 	stream->connect.data = stream;
 	stream->n_open = 2;
 	stream->config = *config;
-	if (config->framing == NULL)
-		stream->config.framing = &net_frames;
 	stream->ops = ops;
 	stream->data = data;
 	return stream;
@@ -656,42 +552,12 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 /* -- Public interface ------------------------------------------------------ */
 
 enum err
-net_stream_send_packets(struct net_stream *stream,
-    struct net_packet *const packets[], size_t n)
-{
-	struct buf bytes = { 0 };
-	size_t size = 0;
-
-	assert(n > 0 && n <= NET_PACKETS_MAX);
-	if (stream->state != OPENED)
-		return ERR_CLOSED;
-	for (size_t i = 0; i < n; i++) {
-		if (packets[i]->size >
-		    stream->config.frame_max + stream->config.framing->header)
-			return ERR_LIMIT;
-		size += packets[i]->size;
-	}
-	if (stream->queued + size > stream->config.send_max)
-		return ERR_BUSY;
-	if (stream->config.batch_writes) {
-		add_to_batch(stream, packets, n, size);
-		return OK;
-	}
-	if (stream->session == NULL)
-		return write_packets(stream, packets, n, size);
-	buf_reserve(&bytes, size);
-	for (size_t i = 0; i < n; i++)
-		buf_add(&bytes, packets[i]->bytes, packets[i]->size);
-	return write_plaintext(stream, &bytes);
-}
-
-enum err
 net_stream_sendv(struct net_stream *stream, const struct str parts[],
     size_t n_parts)
 {
-	struct net_packet *packet;
+	bool starts_batch = stream->batch.len == 0;
 	size_t len = 0;
-	enum err e;
+	uint32_t header;
 
 	for (size_t i = 0; i < n_parts; i++)
 		len += parts[i].len;
@@ -699,10 +565,19 @@ net_stream_sendv(struct net_stream *stream, const struct str parts[],
 		return ERR_CLOSED;
 	if (len > stream->config.frame_max)
 		return ERR_LIMIT;
-	packet = net_packet_new(stream->config.framing, parts, n_parts);
-	e = net_stream_send_packets(stream, &packet, 1);
-	net_packet_unref(packet);
-	return e;
+	if (stream->queued + NET_FRAME_HEADER + len > stream->config.send_max)
+		return ERR_BUSY;
+	header = htonl((uint32_t)len);
+	buf_reserve(&stream->batch, NET_FRAME_HEADER + len);
+	buf_add(&stream->batch, &header, NET_FRAME_HEADER);
+	for (size_t i = 0; i < n_parts; i++)
+		buf_add_str(&stream->batch, parts[i]);
+	stream->queued += NET_FRAME_HEADER + len;
+	if (!stream->config.batch_writes || stream->batch.len >= BATCH_BYTES)
+		flush(stream);
+	else if (starts_batch)
+		timer_start(stream, 0); /* Flush after this loop iteration. */
+	return stream->state == CLOSING ? ERR_CLOSED : OK;
 }
 
 enum err
@@ -758,27 +633,9 @@ net_stream_resume(struct net_stream *stream)
 	if (stream->state != OPENED || !stream->paused)
 		return;
 	stream->paused = false;
-	stream->paused_until = 0;
 	stream->frame_at = stream->idle_at = uv_now(stream->timer.loop);
 	IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
 	timer_start(stream, 0); /* deliver buffered frames */
-}
-
-void
-net_stream_resume_now(struct net_stream *stream)
-{
-	net_stream_resume(stream);
-	parse(stream);
-}
-
-void
-net_stream_pause_for(struct net_stream *stream, unsigned ms)
-{
-	if (stream->state != OPENED || ms == 0)
-		return;
-	net_stream_pause(stream);
-	stream->paused_until = uv_now(stream->timer.loop) + ms;
-	timer_start(stream, UINT64_MAX);
 }
 
 void

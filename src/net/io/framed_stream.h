@@ -29,8 +29,6 @@
 enum {
 	NET_READ_SIZE = 64 << 10, /* bytes per read */
 	NET_FRAME_HEADER = 4,
-	NET_HEADER_MAX = 16, /* longest header of a custom framing */
-	NET_PACKETS_MAX = 64, /* packets per send */
 	NET_FRAME_LIMIT = 16 << 20, /* upper bound for `frame_max` */
 	NET_BACKLOG = 128,
 };
@@ -38,23 +36,10 @@ enum {
 struct net_stream;
 struct net_listener;
 
-/* A custom frame format. */
-struct net_framing {
-	size_t header; /* header size, at most NET_HEADER_MAX */
-	/* Decodes the payload length. Returns false for an invalid header. */
-	bool (*read)(const unsigned char *header, uint64_t *ret_len);
-	void (*write)(unsigned char *header, uint64_t len);
-	/* Protocol headers that are sent and expected before the first frame.
-	 * Both have equal length. */
-	struct str greeting, expected;
-};
-
 struct net_stream_config {
-	const struct net_framing *framing; /* borrowed; NULL for the default */
 	size_t frame_max; /* largest payload in either direction */
 	size_t send_max; /* limit of the send queue in bytes */
 	struct pki *pki; /* credentials, or NULL for plaintext */
-	bool tls_12; /* also allow TLS 1.2 */
 	/* Time until on_open or, if the listener limits unauthenticated
 	 * streams, until net_stream_mark_authenticated(). For all timeouts, 0
 	 * disables. */
@@ -64,16 +49,10 @@ struct net_stream_config {
 	unsigned write_timeout_ms; /* without write progress */
 	/* Batches the frames of one loop iteration into a single write. */
 	bool batch_writes;
-	/* The peer sends nothing but its protocol header, and then counts as
-	 * authenticated. */
-	bool peer_is_passive;
 };
 
 struct net_stream_ops {
 	void (*on_open)(struct net_stream *stream, void *data); /* may be NULL */
-	/* Called before on_frame. Pausing the stream here postpones the frame.
-	 * May be NULL. */
-	void (*on_frame_ready)(struct net_stream *stream, void *data);
 	/* Delivers a frame. `bytes` is valid only during the call. */
 	void (*on_frame)(struct net_stream *stream, const unsigned char *bytes,
 	    size_t len, void *data);
@@ -104,22 +83,6 @@ MUST_CHECK enum err net_stream_send(struct net_stream *stream,
 MUST_CHECK enum err net_stream_sendv(struct net_stream *stream,
     const struct str parts[], size_t n_parts);
 
-/* A reference-counted encoded frame, for sending to many streams without copies. */
-struct net_packet;
-
-/* Encodes the concatenation of `parts`. `framing` may be NULL for the default. */
-struct net_packet *net_packet_new(const struct net_framing *framing,
-    const struct str parts[], size_t n_parts);
-
-/* Adds a reference and returns `packet`. */
-struct net_packet *net_packet_ref(struct net_packet *packet);
-void net_packet_unref(struct net_packet *packet); /* Accepts NULL. */
-/* Returns the size in bytes, including the header. */
-size_t net_packet_size(const struct net_packet *packet);
-/* Queues 1 to NET_PACKETS_MAX packets, all or none. The caller keeps its
- * references. Fails like net_stream_send(). */
-MUST_CHECK enum err net_stream_send_packets(struct net_stream *stream,
-    struct net_packet *const packets[], size_t n);
 /* Returns the bytes in the send queue, including headers. */
 size_t net_stream_queued(const struct net_stream *stream);
 
@@ -135,11 +98,6 @@ void net_stream_pause(struct net_stream *stream);
 
 /* Resumes reading. Buffered frames are delivered in the next loop iteration. */
 void net_stream_resume(struct net_stream *stream);
-/* Resumes and delivers buffered frames immediately. Do not call this from the
- * stream's callbacks. */
-void net_stream_resume_now(struct net_stream *stream);
-/* Pauses the stream for about `ms` milliseconds. */
-void net_stream_pause_for(struct net_stream *stream, unsigned ms);
 
 /* Replaces the `data` that callbacks receive. */
 void net_stream_set_data(struct net_stream *stream, void *data);
@@ -181,10 +139,9 @@ struct net_listener_config {
 	 * authenticated. */
 	unsigned unauthenticated_max;
 	/* Limit on all streams. Above it, an unauthenticated stream is evicted
-	 * or the new one is closed. 0 disables this and the next two limits. */
+	 * or the new one is closed. 0 disables this and the next limit. */
 	unsigned streams_max;
 	unsigned host_max; /* like `streams_max`, per source host */
-	size_t partial_max; /* total bytes in incomplete frames */
 	struct handshake_budget *handshake_budget; /* borrowed; NULL for a private budget */
 	bool insecure; /* allow remote plaintext connections */
 	mode_t unix_mode; /* mode of the Unix socket; 0 means 0600 */

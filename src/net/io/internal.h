@@ -28,8 +28,6 @@ struct net_stream {
 	/* Loop time in ms since which the handshake in `raw` has been
 	 * throttled, or 0. */
 	uint64_t throttled_at;
-	bool header_received; /* the framing's protocol header has arrived */
-	uint64_t paused_until; /* end of a timed pause; 0 pauses until resumed */
 	struct pki_session *session; /* NULL for plaintext or before the first byte */
 	unsigned n_open; /* open libuv handles */
 	enum err close_reason;

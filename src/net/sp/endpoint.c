@@ -9,7 +9,6 @@
 #include "net/sp/endpoint.h"
 
 #include <arpa/inet.h>
-#include <assert.h>
 #include <openssl/ssl.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -85,19 +84,21 @@ charge(int64_t *paid_ns, int64_t cost_ns, int percent, int64_t burst_ms)
 
 /* -- Operations on a connection. The caller holds the mutex. ---------------- */
 
-/* Runs `fn` on the connection's stream, and releases the mutex meanwhile. The
- * connection stays in the table until the caller unlocks again. */
+/* Releases the mutex, and keeps the connection alive until lock_and_unpin(). */
 static void
-with_stream(struct sp_conn *conn, void (*fn)(nng_stream *stream))
+pin_and_unlock(struct sp_conn *conn)
 {
-	struct sp_endpoint *endpoint = conn->endpoint;
-
 	conn->n_pins++;
-	pthread_mutex_unlock(&endpoint->mutex);
-	fn(conn->stream);
-	pthread_mutex_lock(&endpoint->mutex);
+	pthread_mutex_unlock(&conn->endpoint->mutex);
+}
+
+/* The connection stays in the table until the caller unlocks again. */
+static void
+lock_and_unpin(struct sp_conn *conn)
+{
+	pthread_mutex_lock(&conn->endpoint->mutex);
 	if (--conn->n_pins == 0)
-		pthread_cond_broadcast(&endpoint->unpinned);
+		pthread_cond_broadcast(&conn->endpoint->unpinned);
 }
 
 /* Makes nng retry its pending read, which it does whenever another read is queued. */
@@ -164,7 +165,9 @@ static void
 close_conn(struct sp_conn *conn, const char *error)
 {
 	mark_closing(conn, error);
-	with_stream(conn, nng_stream_close);
+	pin_and_unlock(conn);
+	nng_stream_close(conn->stream);
+	lock_and_unpin(conn);
 }
 
 static bool
@@ -246,6 +249,7 @@ sp_conn_remove(struct sp_conn *conn)
 	if (conn->pipe_id != 0)
 		IGNORE_RESULT(map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id)));
 	pthread_mutex_unlock(&endpoint->mutex);
+	sent_messages_fini(&conn->responses);
 	mem_free(conn->denial);
 }
 
@@ -413,12 +417,10 @@ authorize(struct sp_conn *conn)
 	struct diag diag = { 0 };
 	enum err e;
 
-	conn->n_pins++; /* The callback may open an nng listener. */
-	pthread_mutex_unlock(&endpoint->mutex);
+	pin_and_unlock(conn); /* The callback may open an nng listener. */
 	e = endpoint->config.authorize(endpoint->config.owner,
 	    conn->authenticated ? &conn->identity : NULL, &upgrade, &diag);
-	pthread_mutex_lock(&endpoint->mutex);
-	conn->n_pins--; /* The caller's with_stream() wakes any waiting thread. */
+	lock_and_unpin(conn);
 	if (e == OK && conn->authenticated && !conn->closing)
 		e = reserve_agent_slot(conn, &diag);
 	if (e != OK) {
@@ -435,7 +437,9 @@ resume(struct sp_conn *conn)
 		authorize(conn);
 	conn->handshake_granted = true;
 	unpause_conn(conn);
-	with_stream(conn, retry_read);
+	pin_and_unlock(conn);
+	retry_read(conn->stream);
+	lock_and_unpin(conn);
 }
 
 /* Resumes or closes one paused connection. Returns false if all must wait. */
@@ -544,6 +548,7 @@ sweep(void *data)
 		bool ended = conn->closing ||
 		    has_passed(conn->drain_deadline_ns, now_ns);
 
+		sent_messages_prune(&conn->responses);
 		if (!ended && conn->probe_ns <= now_ns) {
 			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
 			ended = !get_peer_host(conn->stream, host);
@@ -665,6 +670,25 @@ sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id, int64_t cost_
 }
 
 void
+sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id, nng_ctx context,
+    nng_aio *aio, nng_msg *msg)
+{
+	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
+
+	nng_aio_set_msg(aio, msg);
+	if (conn == NULL) {
+		pthread_mutex_unlock(&endpoint->mutex);
+		nng_ctx_send(context, aio); /* This frees the message. */
+		return;
+	}
+	sent_messages_add(&conn->responses, msg);
+	pin_and_unlock(conn);
+	nng_ctx_send(context, aio);
+	lock_and_unpin(conn);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
 sp_endpoint_release(struct sp_endpoint *endpoint, uint32_t pipe_id)
 {
 	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
@@ -691,18 +715,6 @@ sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event)
 		wakeup_signal(&endpoint->wakeup);
 	}
 	pthread_mutex_unlock(&endpoint->mutex);
-}
-
-nng_msg *
-sp_message_new(struct str bytes)
-{
-	nng_msg *msg;
-
-	assert(bytes.len <= SP_MESSAGE_MAX);
-	MUST(nng_msg_alloc(&msg, bytes.len) == 0);
-	if (bytes.len != 0)
-		memcpy(nng_msg_body(msg), bytes.p, bytes.len);
-	return msg;
 }
 
 /* -- Shutdown -------------------------------------------------------------- */

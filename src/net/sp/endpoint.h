@@ -15,6 +15,7 @@
 #include "net/io/address.h"
 #include "net/io/conn_limit.h"
 #include "net/pki/pki.h"
+#include "net/sp/message.h"
 #include "net/sp/websocket.h"
 
 struct sp_endpoint;
@@ -45,6 +46,7 @@ struct sp_conn {
 	struct pki_identity identity;
 	uint32_t pipe_id; /* 0 until nng has made it a pipe */
 	unsigned n_requests; /* messages read and not yet released */
+	struct sent_messages responses;
 	int64_t expires_wall_ns; /* end of the peer's certificate */
 	/* Monotonic times; 0 if they do not apply. */
 	int64_t paused_ns, paid_ns, probe_ns;
@@ -109,6 +111,11 @@ bool sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
 void sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id,
     int64_t cost_ns);
 
+/* Sends a response to a pipe's request through its REP context, and takes `msg` even
+ * if the operation fails. */
+void sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id,
+    nng_ctx context, nng_aio *aio, nng_msg *msg);
+
 /* Records that one request of a pipe is finished, so that another may be read. */
 void sp_endpoint_release(struct sp_endpoint *endpoint, uint32_t pipe_id);
 
@@ -125,9 +132,6 @@ const char *sp_endpoint_address(const struct sp_endpoint *endpoint);
 
 /* Schedules `event` on the loop, unless it is queued or the endpoint is closed. */
 void sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event);
-
-/* Returns a new message with a copy of `bytes`, at most SP_MESSAGE_MAX of them. */
-nng_msg *sp_message_new(struct str bytes);
 
 /* -- For the TLS engine ---------------------------------------------------- */
 

@@ -158,13 +158,11 @@ start_receiving(struct responder *responder)
 	}
 }
 
-/* Returns the message that the finished operation has left to us, or NULL. */
+/* Returns the message that a finished operation has received, or NULL. */
 static nng_msg *
 take_message(struct sp_request *request)
 {
-	bool ok = nng_aio_result(request->aio) == 0;
-
-	return request->state == (ok ? REQUEST_RECEIVING : REQUEST_SENDING) ?
+	return request->state == REQUEST_RECEIVING && nng_aio_result(request->aio) == 0 ?
 	    nng_aio_get_msg(request->aio) : NULL;
 }
 
@@ -221,8 +219,8 @@ sp_respond(struct sp_request *request, struct str bytes)
 	assert(request->state == REQUEST_HANDLING);
 	request->state = REQUEST_SENDING;
 	request->responder->n_handling--;
-	nng_aio_set_msg(request->aio, sp_message_new(bytes));
-	nng_ctx_send(request->context, request->aio);
+	sp_endpoint_respond(request->responder->server->endpoint, request->pipe_id,
+	    request->context, request->aio, sp_message_new(bytes));
 }
 
 static int
@@ -243,6 +241,7 @@ responder_open(struct responder *responder, struct sp_server *server,
 static void
 responder_close(struct responder *responder)
 {
+	IGNORE_RESULT(nng_close(responder->socket)); /* and its contexts */
 	for (size_t i = 0; i < responder->all.n; i++) {
 		struct sp_request *request = responder->all.items[i];
 		nng_msg *msg;
@@ -250,11 +249,9 @@ responder_close(struct responder *responder)
 		nng_aio_stop(request->aio);
 		if ((msg = take_message(request)) != NULL)
 			nng_msg_free(msg);
-		IGNORE_RESULT(nng_ctx_close(request->context));
 		nng_aio_free(request->aio);
 		mem_free(request);
 	}
-	IGNORE_RESULT(nng_close(responder->socket));
 	vec_fini(&responder->all);
 	vec_fini(&responder->idle);
 }

@@ -42,6 +42,7 @@ EXTRA_DIST += \
 
 tests_unit_controller_agents_test_gc_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_ingest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_agents_test_ingest_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=sp_respond
 tests_unit_controller_agents_test_lease_simulation_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_lessor_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_agents_test_registry_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -236,7 +236,7 @@ current_controller(struct fixture *fixture)
 	size_t i;
 
 	for (i = 0; i < fixture->n_fakes; i++)
-		if (str_eq_c(url, fixture->runtime->urls[i].feed))
+		if (str_eq_c(url, fixture->runtime->controllers[i]))
 			break;
 	arena_free(arena);
 	return i;

@@ -17,12 +17,24 @@ struct env {
 	uint64_t seq;
 };
 
+static unsigned n_busy; /* responses that ask the agent to send again */
+
+void __wrap_sp_respond(struct sp_request *request, struct str bytes);
+
+void
+__wrap_sp_respond(struct sp_request *request, struct str bytes)
+{
+	UNUSED(request);
+	n_busy += str_eq_c(bytes, "BUSY");
+}
+
 static int
 open_env(void **state)
 {
 	static const struct controller_config config = { .id = 1 };
 	struct env *w = mem_zalloc(sizeof(*w));
 
+	n_busy = 0;
 	w->f = fixture_new();
 	w->arena = w->f->arena;
 	w->replica.state = w->f->state;
@@ -73,7 +85,7 @@ send_report(struct env *w, const char *reason)
 
 	if (wire_encode(&message, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
-	ingest_handle_report(&w->server, buf_str(&bytes), 0);
+	ingest_handle_report(&w->server, NULL, NULL, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
@@ -179,6 +191,7 @@ reports_beyond_the_backlog_limit_are_dropped(void **state)
 	send_report(w, "late");
 	windows_unlock(w->server.windows);
 	assert_int_equal(reports(w, "dropped"), 2);
+	assert_int_equal(n_busy, 2);
 	assert_true(n > 20000); /* more than 3,000 agents send in 5 s */
 	drain(w);
 	assert_int_equal(reports(w, "accepted"), n - 1);
@@ -191,9 +204,9 @@ malformed_report_does_not_affect_others(void **state)
 	struct env *w = *state;
 
 	windows_lock(w->server.windows);
-	ingest_handle_report(&w->server, STR("nonsense"), 0);
+	ingest_handle_report(&w->server, NULL, NULL, STR("nonsense"));
 	send_report(w, "one");
-	ingest_handle_report(&w->server, STR(""), 0);
+	ingest_handle_report(&w->server, NULL, NULL, STR(""));
 	windows_unlock(w->server.windows);
 	send_report(w, "two");
 	drain(w);

@@ -532,27 +532,6 @@ stale_unix_socket_is_replaced(void **state)
 }
 
 static void
-shared_packet_can_be_sent_twice(void **state)
-{
-	const struct str parts[] = { STR("ab"), STR("c") };
-	struct net_packet *packet = net_packet_new(NULL, parts, 2);
-	struct net_packet *twice[] = { packet, packet };
-	struct end server = { 0 }, client = { 0 };
-	struct net_address address;
-
-	UNUSED(state);
-	listen_any(&server, &limits, &address);
-	dial(&address, &limits, &client);
-	run_until(&client.n_opened, 1);
-	assert_int_equal(net_stream_send_packets(client.stream, twice, 2), OK);
-	net_packet_unref(packet);
-	run_until(&server.n_frames, 2);
-	assert_string_equal(server.last, "abc");
-	net_stream_close(client.stream);
-	run_until(&server.n_closed, 1);
-}
-
-static void
 remote_plaintext_listener_is_denied(void **state)
 {
 	struct net_listener_config config = {
@@ -591,7 +570,6 @@ main(void)
 		TEST(more_connections_than_allowed_are_closed),
 		TEST(unix_socket_reports_peer_credentials),
 		TEST(stale_unix_socket_is_replaced),
-		TEST(shared_packet_can_be_sent_twice),
 		TEST(remote_plaintext_listener_is_denied),
 	};
 

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -573,6 +574,34 @@ unread_responses_stop_only_their_connection(void **state)
 	close(fd);
 }
 
+static size_t
+heap_bytes(void)
+{
+	struct mallinfo2 heap = mallinfo2();
+
+	return heap.uordblks + heap.hblkhd;
+}
+
+/* nng leaks a message whose write fails. */
+static void
+aborted_responses_are_freed(void **state)
+{
+	size_t before = heap_bytes();
+
+	UNUSED(state);
+	w.response_len = SP_MESSAGE_MAX;
+	for (unsigned i = 1; i <= 20; i++) {
+		int fd = raw_upgrade("/rpc", "101");
+
+		w.n_requests = 0;
+		for (int k = 0; k < LIMIT_CONNECTION_REQUESTS; k++)
+			raw_send(fd, request_frame);
+		RUN_UNTIL(w.n_requests == LIMIT_CONNECTION_REQUESTS);
+		close(fd);
+	}
+	RUN_UNTIL(heap_bytes() < before + 4 * SP_MESSAGE_MAX);
+}
+
 static void
 costly_connection_is_paused(void **state)
 {
@@ -626,6 +655,7 @@ main(void)
 		PLAIN(stalled_subscriber_times_out_and_blocks_nobody),
 		PLAIN(requests_above_the_limit_wait),
 		PLAIN(unread_responses_stop_only_their_connection),
+		PLAIN(aborted_responses_are_freed),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
 	};

@@ -1,0 +1,29 @@
+/* nng messages, and a workaround for their leak. Private to net/sp.
+ *
+ * nng's WebSocket transport never frees a message whose write fails. A peer could
+ * therefore leak a large response with each connection that it aborts. To tell such a
+ * message from one that nng has freed, we keep a reference of our own. */
+#pragma once
+
+#include <nng/nng.h>
+
+#include "base/base.h"
+
+/* Returns a new message with a copy of `bytes`, at most SP_MESSAGE_MAX of them. */
+nng_msg *sp_message_new(struct str bytes);
+
+/* The messages that were sent to one connection, and that nng may still hold.
+ * Zero-initialize it. Not thread-safe. */
+struct sent_messages {
+	VEC(nng_msg *) held;
+};
+
+/* Tracks a message that is about to be sent. Does nothing with a version of nng
+ * whose messages have an unknown layout. */
+void sent_messages_add(struct sent_messages *sent, nng_msg *msg);
+
+/* Frees the messages that nng has released. */
+void sent_messages_prune(struct sent_messages *sent);
+
+/* Frees all messages, including leaked ones. The connection's pipe must be gone. */
+void sent_messages_fini(struct sent_messages *sent);
