@@ -102,6 +102,10 @@ AM_COND_IF([DAEMONS], [
 PKG_CHECK_MODULES([ZSTD], [libzstd])
 REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
+dnl src/net/sp registers a TLS engine, an interface that nng 2 no longer has.
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#include <nng/nng.h>]],
+	[[_Static_assert(NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION >= 5, "");]])], [],
+	[AC_MSG_ERROR([this nng is not supported: install a 1.x release, 1.5 or newer])])
 REGENT_LIBRARY([RAFT], [raft.h], [raft], [raft_init], [-luv])
 dnl src/storage/raft corrects defects of exactly these two releases of libraft.
 AC_CHECK_MEMBER([struct raft.log.entries], [regent_libraft=0.15], [

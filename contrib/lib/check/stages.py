@@ -33,6 +33,10 @@ CRASH = re.compile(r"Sanitizer:|runtime error:|Assertion .* failed"
 THREAD_SYMBOLS = re.compile(
     r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open")
 
+# The unit tests in which libraft opens its log, and so calls io_setup().
+KERNEL_AIO_TESTS = [f"tests/unit/storage/raft/test_{name}"
+                    for name in ("bootstrap", "node", "truncate")]
+
 # Set when the run is interrupted. No command starts after that.
 interrupted = threading.Event()
 
@@ -378,6 +382,9 @@ def arm64(_options):
     programs = make_variable("arm64", "check_PROGRAMS")
     tests = [name for name in make_variable("arm64", "TESTS")
              if name.startswith("tests/unit/") and name in programs]
+    for name in KERNEL_AIO_TESTS:
+        tests.remove(name)
+        yield Result(name, skips=["qemu-user does not emulate kernel AIO"])
     yield from run_tests("arm64", tests, CPUS,
                          ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="])
 
