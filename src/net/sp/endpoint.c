@@ -25,6 +25,7 @@ enum {
 	PROBE_MS = 5000, /* interval of checks for a dead TCP connection */
 	HANDSHAKE_BURST_MS = 400,
 	HANDSHAKE_QUEUE_MS = 1000, /* An nng client gives up after two seconds. */
+	HOST_BUCKETS = 1024, /* of the handshake queue's hash table */
 	CONNECTION_BURST_MS = 250,
 	SMALL_MESSAGE_BYTES = 64 << 10, /* exempt from LIMIT_PARTIAL_BYTES */
 	DRAIN_SPACING_MS = 10, /* between closures, below the handshake rate */
@@ -50,6 +51,7 @@ struct sp_endpoint {
 	struct map pipes; /* connections by pipe ID */
 	struct conn_limit limit, agent_limit;
 	int64_t handshakes_paid_ns;
+	uint64_t n_handshake_steps, *last_step; /* the latter by host bucket; servers only */
 	STAILQ_HEAD(, sp_event) events;
 	struct sp_endpoint_status status;
 };
@@ -215,6 +217,8 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
 	IGNORE_RESULT(get_peer_host(stream, conn->host));
+	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) %
+	    HOST_BUCKETS);
 	pthread_mutex_lock(&endpoint->mutex);
 	tls = endpoint->tls;
 	MUST(tls == NULL || SSL_CTX_up_ref(tls) == 1);
@@ -292,10 +296,13 @@ sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
 void
 sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 {
-	pthread_mutex_lock(&conn->endpoint->mutex);
-	charge(&conn->endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
+	struct sp_endpoint *endpoint = conn->endpoint;
+
+	pthread_mutex_lock(&endpoint->mutex);
+	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
 	    HANDSHAKE_BURST_MS);
-	pthread_mutex_unlock(&conn->endpoint->mutex);
+	endpoint->last_step[conn->host_bucket] = ++endpoint->n_handshake_steps;
+	pthread_mutex_unlock(&endpoint->mutex);
 }
 
 void
@@ -442,6 +449,20 @@ resume(struct sp_conn *conn)
 	lock_and_unpin(conn);
 }
 
+/* Returns the oldest queued handshake of the address that has waited longest for its
+ * turn, so that one address cannot starve the others (stochastic fair queuing). */
+static struct sp_conn *
+pick_handshake(struct sp_endpoint *endpoint)
+{
+	struct sp_conn *conn, *best = TAILQ_FIRST(&endpoint->handshakes);
+
+	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link)
+		if (endpoint->last_step[conn->host_bucket] <
+		    endpoint->last_step[best->host_bucket])
+			best = conn;
+	return best;
+}
+
 /* Resumes or closes one paused connection. Returns false if all must wait. */
 static bool
 resume_next(struct sp_endpoint *endpoint)
@@ -458,7 +479,7 @@ resume_next(struct sp_endpoint *endpoint)
 	if (conn != NULL && conn->paused_ns < after_ms(-HANDSHAKE_QUEUE_MS))
 		close_conn(conn, "too many TLS handshakes at once");
 	else if (conn != NULL && endpoint->handshakes_paid_ns <= clock_mono_ns())
-		resume(conn);
+		resume(pick_handshake(endpoint));
 	else
 		return false;
 	return true;
@@ -582,6 +603,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
 			.host_max = MAX(max * LIMIT_HOST_SHARE / 100, 1u) };
+		endpoint->last_step = mem_calloc(HOST_BUCKETS, sizeof(uint64_t));
 		endpoint->agent_limit.host_max = LIMIT_CONNECTIONS_PER_AGENT;
 	}
 	if (pki != NULL)
@@ -732,6 +754,7 @@ sp_endpoint_unref(struct sp_endpoint *endpoint)
 	if (atomic_fetch_sub(&endpoint->n_refs, 1) != 1)
 		return;
 	SSL_CTX_free(endpoint->tls);
+	mem_free(endpoint->last_step);
 	map_fini(&endpoint->pipes);
 	conn_limit_fini(&endpoint->limit);
 	conn_limit_fini(&endpoint->agent_limit);

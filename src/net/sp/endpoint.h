@@ -33,6 +33,7 @@ struct sp_conn {
 	struct sp_endpoint *endpoint;
 	nng_stream *stream;
 	char host[INET6_ADDRSTRLEN]; /* the peer's IP address */
+	unsigned host_bucket; /* its hash, for the handshake queue */
 	/* The endpoint's mutex guards the remaining fields. */
 	TAILQ_ENTRY(sp_conn) link, pause_link;
 	struct conn_slot slot, agent_slot; /* quotas per address and per agent */

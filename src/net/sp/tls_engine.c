@@ -184,7 +184,8 @@ tls_handshake(nng_tls_engine_conn *c)
 		create_session(c);
 	ERR_clear_error();
 	rv = tls_result(c, SSL_do_handshake(pki_session_ssl(c->session)));
-	sp_conn_charge_handshake(&c->conn, clock_thread_ns() - begin_ns);
+	if (c->address != NULL)
+		sp_conn_charge_handshake(&c->conn, clock_thread_ns() - begin_ns);
 	if (rv != 0)
 		return rv;
 	peer = pki_session_peer(c->session);

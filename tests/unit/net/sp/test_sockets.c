@@ -12,6 +12,7 @@
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
 #include "net/sp/client.h"
+#include "net/sp/endpoint.h"
 #include "net/sp/server.h"
 
 enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 32 };
@@ -40,15 +41,29 @@ struct inbox {
 
 static _Atomic int64_t mono_offset_ns, wall_offset_ns;
 static _Atomic int64_t thread_step_ns; /* CPU time that each reading adds */
+static _Atomic int64_t frozen_ns; /* if not 0, the monotonic clock stands at this time */
+static atomic_uint n_queued; /* handshakes that had to wait */
 
 int64_t __real_clock_mono_ns(void), __wrap_clock_mono_ns(void);
 int64_t __real_clock_wall_ns(void), __wrap_clock_wall_ns(void);
 int64_t __wrap_clock_thread_ns(void);
+bool __real_sp_conn_begin(struct sp_conn *conn, bool needs_handshake);
+bool __wrap_sp_conn_begin(struct sp_conn *conn, bool needs_handshake);
+
+bool
+__wrap_sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
+{
+	bool was_running = conn->paused_ns == 0;
+	bool granted = __real_sp_conn_begin(conn, needs_handshake);
+
+	n_queued += was_running && !granted;
+	return granted;
+}
 
 int64_t
 __wrap_clock_mono_ns(void)
 {
-	return __real_clock_mono_ns() + mono_offset_ns;
+	return (frozen_ns != 0 ? frozen_ns : __real_clock_mono_ns()) + mono_offset_ns;
 }
 
 int64_t
@@ -195,7 +210,7 @@ begin(bool tls)
 	void *certs;
 
 	w = (struct env){ 0 };
-	wall_offset_ns = thread_step_ns = 0;
+	wall_offset_ns = thread_step_ns = frozen_ns = n_queued = 0;
 	assert_int_equal(certs_setup(&certs), 0);
 	w.certs = certs;
 	assert_int_equal(uv_loop_init(&w.loop), 0);
@@ -438,7 +453,7 @@ handshakes_wait_for_their_cpu_share(void **state)
 	round_trip(client);
 }
 
-/* -- Raw peers, in plaintext ----------------------------------------------- */
+/* -- Raw peers ------------------------------------------------------------- */
 
 static const struct str request_frame = { "\x82\x85\0\0\0\0\x80\0\0\1x", 11 };
 
@@ -449,14 +464,17 @@ raw_send(int fd, struct str bytes)
 }
 
 static int
-raw_connect(void)
+raw_connect(in_addr_t source)
 {
+	const struct sockaddr_in from = { .sin_family = AF_INET,
+		.sin_addr = { htonl(source) } };
 	const struct sockaddr_in address = { .sin_family = AF_INET,
 		.sin_port = htons((uint16_t)sp_server_port(w.server)),
 		.sin_addr = { htonl(INADDR_LOOPBACK) } };
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), size = 4096;
 
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)), 0);
+	assert_int_equal(bind(fd, (const struct sockaddr *)&from, sizeof(from)), 0);
 	assert_int_equal(connect(fd, (const struct sockaddr *)&address,
 	    sizeof(address)), 0);
 	return fd;
@@ -467,7 +485,7 @@ static int
 raw_upgrade(const char *path, const char *status)
 {
 	char response[512] = "";
-	int fd = raw_connect();
+	int fd = raw_connect(INADDR_LOOPBACK);
 	size_t len = 0;
 
 	raw_send(fd, str_from_c(arena_printf(w.certs->arena, "GET %s HTTP/1.1\r\n"
@@ -501,10 +519,45 @@ expect_timeout(int ms, const char *reason)
 	    strstr(w.rejection, reason) != NULL);
 }
 
+/* Starts a handshake that fails as soon as it gets its turn. */
+static int
+raw_handshake(in_addr_t source)
+{
+	int fd = raw_connect(source);
+
+	raw_send(fd, STR("not a TLS record"));
+	return fd;
+}
+
+static void
+addresses_take_turns_in_the_handshake_queue(void **state)
+{
+	in_addr_t flood_source = INADDR_LOOPBACK + 1;
+	char host[] = "127.0.0.2";
+	int flooder, other;
+	char byte;
+
+	UNUSED(state);
+	/* The hash is seeded, so find an address in another bucket. */
+	for (; (uint8_t)hash_bytes(host, 9) == (uint8_t)hash_bytes("127.0.0.1", 9); host[8]++)
+		flood_source++;
+	frozen_ns = __real_clock_mono_ns();
+	thread_step_ns = 200 * NS_PER_MS; /* Each handshake exhausts the share. */
+	expect_closed(raw_handshake(flood_source));
+	flooder = raw_handshake(flood_source);
+	RUN_UNTIL(n_queued == 1);
+	other = raw_handshake(INADDR_LOOPBACK);
+	RUN_UNTIL(n_queued == 2);
+	mono_offset_ns += 500 * NS_PER_MS;
+	expect_closed(other);
+	assert_true(recv(flooder, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN);
+	close(flooder);
+}
+
 static void
 silent_peers_time_out(void **state)
 {
-	int fd = raw_connect(), feed;
+	int fd = raw_connect(INADDR_LOOPBACK), feed;
 
 	UNUSED(state);
 	expect_timeout(LIMIT_FIRST_REQUEST_MS, "during the handshake");
@@ -651,6 +704,7 @@ main(void)
 		TLS(expired_certificate_ends_the_connection),
 		TLS(reload_replaces_the_trusted_ca),
 		TLS(handshakes_wait_for_their_cpu_share),
+		TLS(addresses_take_turns_in_the_handshake_queue),
 		PLAIN(silent_peers_time_out),
 		PLAIN(stalled_subscriber_times_out_and_blocks_nobody),
 		PLAIN(requests_above_the_limit_wait),
