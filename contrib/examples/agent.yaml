@@ -11,8 +11,8 @@
 # Cache the last known good state in this directory. Empty disables the cache.
 #data-dir: /var/lib/regent-agent
 
-# List the controllers, each as three nng URLs: FEED,ASK,REPORT.
-#controllers: ['tcp://127.0.0.1:7410,tcp://127.0.0.1:7411,tcp://127.0.0.1:7412']
+# List the controllers' agent addresses as HOST[:PORT]. The default port is 7410. An entry may be a comma-separated list.
+#controllers: [ctl1.example, ctl2.example, ctl3.example:7410]
 
 # Serve the application API on this address. Empty disables it. A non-loopback address uses TLS with pki-dir.
 #http-address: 127.0.0.1:7420
