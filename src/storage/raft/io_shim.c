@@ -493,6 +493,22 @@ io_close(struct raft_io *io, raft_io_close_cb cb)
 	shim->backend->close(shim->backend, cb == NULL ? NULL : on_close);
 }
 
+/* Copies the entries out of their batches. Compaction frees a batch once the
+ * log has none of its entries, even if a pending send still has one. */
+static void
+entries_unbatch(struct raft_entry entries[], size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		struct raft_entry *entry = &entries[i];
+
+		entry->buf.base = memcpy(raft_malloc(entry->buf.len),
+		    entry->buf.base, entry->buf.len);
+		if (i + 1 == n || entries[i + 1].batch != entry->batch)
+			raft_free(entry->batch);
+		entry->batch = NULL;
+	}
+}
+
 static int
 io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     struct raft_snapshot **snapshot, raft_index *start_index,
@@ -502,9 +518,12 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 	int status = shim->backend->load(shim->backend, term, voted_for,
 	    snapshot, start_index, entries, n_entries);
 
-	if (status == 0)
-		conf_save_snapshot(&shim->conf, *snapshot);
-	return forward_status(shim, status);
+	if (status != 0)
+		return forward_status(shim, status);
+	conf_save_snapshot(&shim->conf, *snapshot);
+	if (shim_rule_fires(shim, GUARD_OWN_BUFFER))
+		entries_unbatch(*entries, *n_entries);
+	return 0;
 }
 
 static int

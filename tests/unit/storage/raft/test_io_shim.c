@@ -300,6 +300,14 @@ rejected_pre_vote_carries_own_term(void **state)
 }
 
 static void
+loaded_entries_have_no_batch(void **state)
+{
+	UNUSED(state);
+	start(GUARD__COUNT);
+	assert_null(shim_entry_at(&node.raft, 1)->batch);
+}
+
+static void
 rule_names_round_trip(void **state)
 {
 	enum shim_rule rule;
@@ -334,6 +342,7 @@ main(void)
 		TEST(leader_conflicting_with_snapshot_stops_node),
 		TEST(no_snapshot_during_config_change),
 		TEST(rejected_pre_vote_carries_own_term),
+		TEST(loaded_entries_have_no_batch),
 		TEST(rule_names_round_trip),
 	};
 
