@@ -35,7 +35,7 @@ THREAD_SYMBOLS = re.compile(
 
 # The unit tests in which libraft opens its log, and so calls io_setup().
 KERNEL_AIO_TESTS = [f"tests/unit/storage/raft/test_{name}"
-                    for name in ("bootstrap", "node", "truncate")]
+                    for name in ("bootstrap", "disk", "node", "truncate")]
 
 # Set when the run is interrupted. No command starts after that.
 interrupted = threading.Event()
