@@ -33,9 +33,12 @@ CRASH = re.compile(r"Sanitizer:|runtime error:|Assertion .* failed"
 THREAD_SYMBOLS = re.compile(
     r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open")
 
-# The unit tests in which libraft opens its log, and so calls io_setup().
-KERNEL_AIO_TESTS = [f"tests/unit/storage/raft/test_{name}"
-                    for name in ("bootstrap", "disk", "node", "truncate")]
+# The unit tests that cannot run under qemu-user, with the reason.
+QEMU_SKIPS = {
+    **{f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
+       for name in ("bootstrap", "disk", "node", "truncate")},
+    "tests/unit/agent/test_program": "qemu-user cannot start another arm64 program",
+}
 
 # Set when the run is interrupted. No command starts after that.
 interrupted = threading.Event()
@@ -382,9 +385,9 @@ def arm64(_options):
     programs = make_variable("arm64", "check_PROGRAMS")
     tests = [name for name in make_variable("arm64", "TESTS")
              if name.startswith("tests/unit/") and name in programs]
-    for name in KERNEL_AIO_TESTS:
+    for name, reason in QEMU_SKIPS.items():
         tests.remove(name)
-        yield Result(name, skips=["qemu-user does not emulate kernel AIO"])
+        yield Result(name, skips=[reason])
     yield from run_tests("arm64", tests, CPUS,
                          ["AM_LOG_FLAGS=1800 $(EMULATOR)", "check_LTLIBRARIES="])
 

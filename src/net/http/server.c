@@ -117,20 +117,29 @@ get_header(struct MHD_Connection *connection, const char *name)
 	return value == NULL ? str_from(NULL, 0) : str_from_c(value);
 }
 
+/* Returns the GnuTLS session, or NULL without TLS. The value is copied at once,
+ * because each MHD_get_connection_info() may overwrite the previous result. */
+static void *
+get_tls_session(struct MHD_Connection *connection)
+{
+	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
+	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+
+	return info == NULL ? NULL : info->tls_session;
+}
+
 static enum http_role
 get_certificate_role(const struct http_server *server,
     struct MHD_Connection *connection, struct diag *diag)
 {
-	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
-	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+	void *session = get_tls_session(connection);
 	const struct http_listener_config *config = &server->listener.config;
 	struct pki_identity identity;
 
-	if (info != NULL && tls_is_proxy(info->tls_session,
-	    server->config.proxy))
+	if (session != NULL && tls_is_proxy(session, server->config.proxy))
 		return HTTP_VIEWER;
-	if (info == NULL || config->role == NULL ||
-	    tls_peer(info->tls_session, config->pki, &identity, diag) != OK)
+	if (session == NULL || config->role == NULL ||
+	    tls_peer(session, config->pki, &identity, diag) != OK)
 		return HTTP_ANONYMOUS;
 	return config->role(config->owner, &identity);
 }
@@ -140,14 +149,13 @@ http_get_principal(const struct http_request *request, struct http_principal *re
 {
 	const struct request_state *pending = request->state;
 	const struct http_server *server = pending->server;
-	const union MHD_ConnectionInfo *tls = MHD_get_connection_info(
-	    pending->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+	void *session = get_tls_session(pending->connection);
 
 	http_listener_get_principal(&server->listener, MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
 	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
-	ret->certified = server->tls != NULL && tls != NULL &&
-	    tls_peer(tls->tls_session, server->listener.config.pki, &ret->identity,
+	ret->certified = server->tls != NULL && session != NULL &&
+	    tls_peer(session, server->listener.config.pki, &ret->identity,
 	    NULL) == OK;
 }
 
