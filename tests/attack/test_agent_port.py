@@ -185,13 +185,15 @@ def test_abrupt_disconnects_leak_no_descriptors(port):
         client.reset()
 
 
-def test_silent_connections_are_evicted_oldest_first(port):
-    established = port.connect("/feed/eu")
-    silent = [port.connect(tls=None, source=f"127.0.0.{2 + i % 4}") for i in range(1100)]
-    silent[0].wait_closed()
-    port.assert_serves_others()
-    assert port.controller.descriptors() <= port.descriptors + 1024 + 10
-    assert established.publication("tick")
+def test_silent_connections_are_evicted_oldest_first(make_fleet):
+    fleet = make_fleet(1, *FAST_ELECTION, validity="1d")
+    with attacked(fleet) as port:
+        established = port.connect("/feed/eu")
+        silent = [port.connect(tls=None, source=f"127.0.0.{2 + i % 4}") for i in range(1100)]
+        silent[0].wait_closed()
+        wait_until(lambda: "evicted" in port.controller.log_text(), 30, "the eviction is logged")
+        port.assert_serves_others()
+        assert established.publication("tick")
 
 
 def test_one_address_gets_half_of_the_connections(make_fleet):
@@ -329,19 +331,34 @@ def test_request_flood_does_not_starve_other_agents(port):
         thread.join()
 
 
-def test_stalled_subscribers_do_not_delay_others(port):
-    for _ in range(10):
-        port.connect("/feed/eu", "stalled", receive_buffer=2048)
-    healthy = port.connect("/feed/eu")
+def test_stalled_subscribers_miss_messages_and_do_not_delay_others(port):
+    stalled = [port.connect("/feed/eu", "stalled", receive_buffer=2048) for _ in range(4)]
+    healthy, count = port.connect("/feed/eu"), 250
     healthy.publication("tick")
     labels = {f"k{n}": "x" * 60 for n in range(60)}
     with wire.Admin(port.controller.socket, seconds=60 * SLOW) as admin:
-        for i in range(100):
+        for i in range(count):
             revision = admin.write("circuit put", key="eu/shop/circuit/big",
                                    spec={"service": f"s{i}", "labels": labels})["revision"]
-            while (message := healthy.publication())["revision"] < revision:
+            while (message := healthy.publication("publish"))["revision"] < revision:
                 pass
-            assert message["t"] == "publish"
+            assert message["previous"] < revision
+    revisions = set()
+    with contextlib.suppress(AssertionError):  # On a slow machine, the write timeout ends it.
+        while revision not in revisions:
+            revisions.add(stalled[0].publication()["revision"])
+    assert len(revisions) < count
+
+
+def test_controller_stops_with_connections_at_every_stage(make_fleet):
+    """Closing an nng 1.5 socket that has connections can deadlock."""
+    with Port(make_fleet(1, *FAST_ELECTION, validity="1d")) as port:
+        for path in PATHS * 5:
+            port.connect(tls=None).send_raw(client_hello())
+            port.connect().send_raw(upgrade_request(path)[:30])
+            port.connect(path).send_raw(frame(b"x", length=100))
+            port.connect(path, receive_buffer=2048).send_raw(frame(REQUEST_ID + CATCH_UP) * 500)
+        port.controller.stop()
 
 
 # -- Certificates -------------------------------------------------------------

@@ -212,7 +212,7 @@ class FakeController:
 
     def publish(self, stream):
         while self.listener.fileno() >= 0 and stream.send_raw(frame(wire.pack({
-                "t": "tick", "node": 1, "leader_ms": 1, "time": time.time_ns(), **self.state}),
+                "t": "tick", "member": 1, "leader_ms": 1, "time": time.time_ns(), **self.state}),
                 masked=False)):
             time.sleep(0.3)
 

@@ -277,24 +277,31 @@ def reconnect():
         cluster.close()
 
 
-def agent_memory():
-    """Measures a controller's memory per agent, in KiB. The cluster has one member, which
-    therefore holds all three connections of every agent.
-    """
-    cluster, agents = fleet(1), None
+def memory_per_agent(members):
+    """Returns the largest growth of a controller's memory per agent, in KiB."""
+    cluster, agents = fleet(members), None
     try:
-        revision, before = write_revision(cluster), cluster.any().resident_mib()
+        revision = write_revision(cluster)
+        before = {c: c.resident_mib() for c in cluster.controllers.values()}
         agents = AgentLoad(cluster, LOAD_AGENTS)
         agents.wait_for_revision(revision)
-        wait_until(lambda: cluster.any().descriptors() > 3 * LOAD_AGENTS, TIMEOUT_S,
-                   "all connections are open")
+        wait_until(lambda: sum(c.descriptors() for c in before) > (members + 2) * LOAD_AGENTS,
+                   TIMEOUT_S, "all connections are open")
         agents.wait_for_revision(write_revision(cluster))
         time.sleep(10)  # Every agent reports several times.
-        report("agent.memory", (cluster.any().resident_mib() - before) * 1024 / LOAD_AGENTS)
+        return max(c.resident_mib() - mib for c, mib in before.items()) * 1024 / LOAD_AGENTS
     finally:
         if agents:
             agents.close()
         cluster.close()
+
+
+def agent_memory():
+    """An agent reports to every controller, and has two more connections to one of them. A
+    single controller is therefore the worst case.
+    """
+    report("agent.memory", memory_per_agent(3))
+    report("agent.memory.single", memory_per_agent(1))
 
 
 def join():

@@ -131,6 +131,8 @@ class Client(Stream):
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if receive_buffer:
             self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+            # Small segments keep the controller's send buffer small, so that it fills soon.
+            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 536)
         if source:
             self.sock.bind((source, 0))
         try:

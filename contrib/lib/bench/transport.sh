@@ -30,6 +30,7 @@ group_transport() {
 	transport_row reconnect.all s 60
 	transport_row reconnect.command s 1
 	transport_row agent.memory KiB 200
+	transport_row agent.memory.single KiB 200
 }
 
 # `soak` (tests/bench/soak_transport.py) runs for MINUTES (default: 62). One controller and
