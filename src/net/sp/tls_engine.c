@@ -341,7 +341,7 @@ recv_frames(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 	if (ws_scan(&c->scanner, str_from((const char *)bytes, *len), clock_mono_ns(),
 	    &complete, &diag) != OK ||
 	    sp_conn_on_read(&c->conn, c->scanner.partial, complete, &diag) != OK)
-		return fail(c, diag.text);
+		return fail(c, diag.code == ERR_CLOSED ? NULL : diag.text);
 	return 0;
 }
 

@@ -160,7 +160,9 @@ ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
 
 enum {
 	FRAME_FINAL = 0x80, /* in the first byte */
+	FRAME_OPCODE = 0x0f,
 	FRAME_CONTROL = 0x08,
+	OPCODE_CLOSE = 0x08,
 	FRAME_MASKED = 0x80, /* in the second byte */
 	FRAME_LENGTH = 0x7f,
 	FRAME_LENGTH_16 = 126,
@@ -226,6 +228,10 @@ begin_payload(struct ws_scanner *scanner, int64_t now_ns, struct diag *diag)
 
 	for (unsigned i = 0; i < n; i++)
 		len = len << 8 | scanner->header[2 + i];
+	/* nng 1.10 aborts if a close frame arrives after it has stopped waiting
+	 * for one, so it must see only the end of the connection. */
+	if ((scanner->header[0] & FRAME_OPCODE) == OPCODE_CLOSE)
+		return err_set(diag, ERR_CLOSED, "the peer closed the connection");
 	scanner->payload_left = len;
 	return scanner->header[0] & FRAME_CONTROL ?
 	    count_control_frame(scanner, len, now_ns, diag) :

@@ -63,6 +63,6 @@ size_t ws_scanner_wanted(const struct ws_scanner *scanner);
 
 /* Scans 1 to ws_scanner_wanted() bytes, and sets `*ret_complete` if they end a
  * message. `now_ns` is monotonic. Returns ERR_LIMIT or ERR_INVAL if the
- * connection must be closed. */
+ * connection must be closed, and ERR_CLOSED at the header of a close frame. */
 MUST_CHECK enum err ws_scan(struct ws_scanner *scanner, struct str bytes,
     int64_t now_ns, bool *ret_complete, struct diag *diag);

@@ -162,6 +162,17 @@ pings_are_limited_per_second(void **state)
 	assert_int_equal(scan(&scanner, STR("\x89\x00"), NS_PER_S, &n), ERR_LIMIT);
 }
 
+static void
+close_frame_never_reaches_nng(void **state)
+{
+	struct ws_scanner server = { 0 }, client = { 0 };
+	unsigned n = 0;
+
+	UNUSED(state);
+	assert_int_equal(scan(&server, STR("\x88\x82mask"), 0, &n), ERR_CLOSED);
+	assert_int_equal(scan(&client, STR("\x88\x00"), 0, &n), ERR_CLOSED);
+}
+
 int
 main(void)
 {
@@ -173,6 +184,7 @@ main(void)
 		cmocka_unit_test(oversized_frames_are_rejected_at_their_header),
 		cmocka_unit_test(empty_fragments_are_limited),
 		cmocka_unit_test(pings_are_limited_per_second),
+		cmocka_unit_test(close_frame_never_reaches_nng),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
