@@ -317,11 +317,12 @@ handshake_flood_does_not_block_loop(void **state)
 	listen_to(2 * ARRAY_LEN(fds), 20000);
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
 		fds[i] = dial_raw();
+		/* Since 1.45, libuv accepts one connection per iteration. */
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
 		assert_int_equal(write(fds[i], hello.data, hello.len),
 		    (ssize_t)hello.len);
-		if (i % 50 == 0) /* Accept before the backlog overflows. */
-			uv_run(&w.loop, UV_RUN_NOWAIT);
-	}
 	uv_run(&w.loop, UV_RUN_NOWAIT);
 	uv_run(&w.loop, UV_RUN_NOWAIT);
 	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,

@@ -7,6 +7,8 @@
 #include <nng/protocol/pipeline0/push.h>
 #include <nng/supplemental/tls/tls.h>
 
+static const char *const hosts[] = { "localhost" };
+
 static nng_tls_config *
 make_tls_config(struct pki *pki, nng_tls_mode mode)
 {
@@ -35,6 +37,8 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 	size_t len = sizeof(message);
 	int port, status;
 
+	/* Current mbed TLS refuses to verify a server without a name. */
+	assert_int_equal(nng_tls_config_server_name(client, hosts[0]), 0);
 	assert_int_equal(nng_pull0_open(&pull), 0);
 	assert_int_equal(nng_push0_open(&push), 0);
 	assert_int_equal(nng_listener_create(&at, pull,
@@ -60,18 +64,23 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 	return status == 0 && str_eq(str_from(message, len), STR("hello"));
 }
 
+static struct pki *
+issue_for_host(struct pki_fixture *certs, const char *authority, const char *name,
+    const char *folder)
+{
+	assert_int_equal(pki_issue(certs_path(certs, authority), name, hosts,
+	    ARRAY_LEN(hosts), CERT_YEAR_NS / 2, certs_path(certs, folder), NULL), OK);
+	return certs_open(certs, folder);
+}
+
 static void
 nng_accepts_own_ca_and_rejects_others(void **state)
 {
 	struct pki_fixture *certs = *state;
-	struct pki *member, *agent, *untrusted;
+	struct pki *member = issue_for_host(certs, "ours", "member/1", "one");
+	struct pki *agent = issue_for_host(certs, "ours", "agent/eu/n1", "n1");
+	struct pki *untrusted = issue_for_host(certs, "theirs", "member/1", "stranger");
 
-	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
-	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
-	certs_issue(certs, "theirs", "agent/eu/n1", CERT_YEAR_NS / 2, "stranger");
-	member = certs_open(certs, "one");
-	agent = certs_open(certs, "n1");
-	untrusted = certs_open(certs, "stranger");
 	assert_true(arrives(member, agent, 30000));
 	assert_false(arrives(member, untrusted, 1000));
 	assert_false(arrives(untrusted, agent, 1000));
