@@ -175,9 +175,10 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 		return e;
 	for (int i = 0; i < sk_X509_num(certs); i++)
 		add_der(&c->chain, sk_X509_value(certs, i));
-	cert = sk_X509_value(certs, 0);
+	/* OpenSSL would send the leaf twice if it stayed in the chain. */
+	cert = sk_X509_shift(certs);
 	if (c->chain.len > PKI_CHAIN_MAX ||
-	    sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
+	    sk_X509_num(certs) >= PKI_CHAIN_CERTS_MAX)
 		e = err_set(&cause, ERR_LIMIT, "too many certificates");
 	else if (X509_check_private_key(cert, c->pkey) != 1)
 		e = err_set(&cause, ERR_INVAL, "the certificate does not match "
@@ -192,6 +193,7 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 		MUST(SSL_CTX_use_cert_and_key(c->tls, cert, c->pkey, certs,
 			 1) == 1);
 	ERR_clear_error();
+	X509_free(cert);
 	sk_X509_pop_free(certs, X509_free);
 	return e == OK ? OK : err_at(diag, e, path, 0, 0, "%s", cause.text);
 }
