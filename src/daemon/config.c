@@ -45,12 +45,18 @@ resolve_key(struct loader *loader, struct str name)
 }
 
 static enum err
-unknown_key(const struct config_key *keys, struct str name, const char *file,
-    struct diag *diag)
+unknown_key(const struct config_program *program, struct str name,
+    const char *file, struct diag *diag)
 {
-	const struct config_key *nearest = keys, *key;
+	const struct config_key *nearest = program->keys, *key;
 
-	for (key = keys; key->name != NULL; key++)
+	for (const struct config_removed_key *old = program->removed_keys;
+	    old != NULL && old->name != NULL; old++)
+		if (str_eq_c(name, old->name))
+			return err_at(diag, ERR_INVAL, file, 0, 0, "the key %s was "
+			    "removed: set %s instead; see `regent help upgrades`",
+			    old->name, old->replacement);
+	for (key = program->keys; key->name != NULL; key++)
 		if (str_distance(name, str_from_c(key->name)) <
 		    str_distance(name, str_from_c(nearest->name)))
 			nearest = key;
@@ -241,8 +247,7 @@ load_file(struct loader *loader, const char *file,
 		const struct config_key *key = resolve_key(loader, name);
 
 		if (key == NULL)
-			return unknown_key(loader->program->keys, name, file,
-			    diag);
+			return unknown_key(loader->program, name, file, diag);
 		if (!str_eq_c(name, key->name) &&
 		    value_object_find(root, key->name) != NULL)
 			return err_at(diag, ERR_INVAL, file, 0, 0, STR_FMT
@@ -312,7 +317,7 @@ set_flag(struct loader *loader, struct flags *flags,
 	enum err e;
 
 	if (key == NULL)
-		return unknown_key(program->keys, name, NULL, diag);
+		return unknown_key(program, name, NULL, diag);
 	/* The first flag for a list replaces the list from the file. */
 	if (!seen[key - program->keys])
 		list_clear(config, key);

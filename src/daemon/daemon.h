@@ -65,6 +65,11 @@ struct config_section { /* A section of the man page. */
 	const char *example; /* Sample configuration, or NULL. */
 };
 
+/* A key that cannot be an alias, because its replacement takes other values. */
+struct config_removed_key {
+	const char *name, *replacement;
+};
+
 struct config_program {
 	const char *name; /* "regentd" */
 	const char *summary; /* One line, for --help. */
@@ -74,6 +79,7 @@ struct config_program {
 	const struct config_section *sections; /* May be NULL. */
 	bool limits; /* List base/resource_limits.def in the man page. */
 	enum deprecated_kind aliases; /* The old names of its keys. */
+	const struct config_removed_key *removed_keys; /* NULL, or ends with { NULL }. */
 };
 
 /* Fills the zeroed `config` from the defaults, the --config file and the flags,

@@ -547,7 +547,12 @@ static void
 on_rejected(void *owner, unsigned count, const char *host, const char *error)
 {
 	struct agent_server *server = owner;
+	uint64_t cause = hash_bytes(error, strlen(error));
 
+	/* A new cause is logged at once. This runs at most once per second. */
+	if (cause != server->rejected_cause)
+		server->rejected_warning.last_logged_ns = 0;
+	server->rejected_cause = cause;
 	server->n_rejected += count;
 	log_warn_ratelimited(&server->rejected_warning,
 	    "closed a connection on the agent port: total=%u address=%s error=%s",

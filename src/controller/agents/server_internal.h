@@ -30,6 +30,7 @@ struct agent_server {
 	struct sp_server *sockets; /* NULL after agent_server_close() */
 	struct ratelimited_warning rejected_warning;
 	unsigned n_rejected; /* connections since the start */
+	uint64_t rejected_cause; /* hash of the latest error */
 	/* The download that was last authorized, until the next second. */
 	char fetch_region[NAME_ID_BYTES + 1], fetch_sha256[SHA256_HEX_SIZE];
 	struct net_timer *timer;

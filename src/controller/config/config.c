@@ -174,6 +174,9 @@ const struct config_program controller_program = {
 	.subcommands = controller_subcommands,
 	.keys = controller_keys,
 	.aliases = DEPRECATED_CONTROLLER_KEY,
+	.removed_keys = (const struct config_removed_key[]){
+	    { "feed-address", "agent-address" }, { "ask-address", "agent-address" },
+	    { "report-address", "agent-address" }, { NULL, NULL } },
 	.sections = controller_sections,
 	.limits = true,
 };
