@@ -36,6 +36,7 @@ struct agent {
 	struct daemon_credentials *cert_watcher; /* NULL without credentials. */
 	struct otlp_exporter *otlp_exporter; /* NULL if no collector is configured. */
 	struct net_timer *poll_timer, *stop_timer;
+	int64_t stop_deadline_ns; /* Until then, the last reports may be delivered. */
 	agent_progress_fn *on_progress;
 	void *progress_arg;
 };
@@ -168,7 +169,11 @@ on_stop_timer(void *data)
 {
 	struct agent *agent = data;
 
-	uv_stop(&agent->loop);
+	if (agent_sync_is_reporting(agent->sync) &&
+	    clock_mono_ns() < agent->stop_deadline_ns)
+		net_timer_start(agent->stop_timer, LINGER_MS, 0);
+	else
+		uv_stop(&agent->loop);
 }
 
 static void
@@ -199,6 +204,7 @@ on_stop_signal(void *data)
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, true);
 	agent_state_save(agent->state);
+	agent->stop_deadline_ns = clock_mono_ns() + STOP_TIMEOUT_MS * NS_PER_MS;
 	agent->stop_timer = net_timer_new(&agent->loop, on_stop_timer, agent);
 	net_timer_start(agent->stop_timer,
 	    connected ? STOP_TIMEOUT_MS : LINGER_MS, 0);

@@ -6,7 +6,9 @@ import os
 import random
 import resource
 import shutil
+import socket
 import ssl
+import struct
 import threading
 
 import pytest
@@ -183,6 +185,17 @@ def test_abrupt_disconnects_leak_no_descriptors(port):
             data = frame(REQUEST_ID + CATCH_UP) * 3
             client.send_raw(data[:noise.randrange(len(data))])
         client.reset()
+
+
+def test_flood_of_reset_connections_holds_few_descriptors(plain_port):
+    """nng frees descriptors on one thread, which can fall behind the accepts."""
+    most = 0
+    for i in range(scaled_count(6000)):
+        with socket.create_connection(("127.0.0.1", plain_port.controller.agent_port)) as sock:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        if i % 200 == 0:
+            most = max(most, plain_port.controller.descriptors())
+    assert most < 2000  # At most 1,024 are pending, and 256 are closing.
 
 
 def test_silent_connections_are_evicted_oldest_first(make_fleet):

@@ -163,6 +163,15 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	arena_free(arena);
 }
 
+bool
+agent_sync_is_reporting(const struct agent_sync *sync)
+{
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+		if (sync->reporter->queues[i].in_flight && reporter_status(sync, i)->connected)
+			return true;
+	return false;
+}
+
 void
 reporter_dial(struct agent_sync *sync)
 {

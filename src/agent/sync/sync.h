@@ -33,6 +33,9 @@ void agent_sync_poll(struct agent_sync *sync);
  * `last`, also flushes the current second and marks the report as the final one. */
 void agent_sync_report(struct agent_sync *sync, bool last);
 
+/* Returns true while a connected controller has yet to acknowledge a report. */
+bool agent_sync_is_reporting(const struct agent_sync *sync);
+
 /* Announces the shutdown to the controller. `on_ack` runs if it responds. */
 void agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg);
 

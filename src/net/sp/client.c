@@ -23,6 +23,7 @@ enum {
 	BACKOFF_MIN_MS = 100,
 	BACKOFF_MAX_MS = 2000, /* doubled for a reachable, and so perhaps overloaded, host */
 	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
+	STALE_HANDSHAKE_MS = 1500, /* nng gives up on a handshake after two seconds. */
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
 	HOST_MAX = 253,
@@ -263,6 +264,9 @@ on_dials_changed(struct sp_event *event)
 		if (returned && !dial->joined)
 			MUST(pthread_join(dial->thread, NULL) == 0);
 		dial->joined = returned;
+		/* nng cannot cancel a stalled handshake, which blocks its reaper. */
+		if (finished && dial->result != 0)
+			sp_endpoint_abort_handshakes(client->endpoint, STALE_HANDSHAKE_MS);
 		if (dial == client->current && finished) {
 			client->current = NULL;
 			schedule_redial(client, dial->result);

@@ -27,9 +27,11 @@ enum {
 	HANDSHAKE_QUEUE_MS = 1000, /* An nng client gives up after two seconds. */
 	HOST_BUCKETS = 1024, /* of the handshake queue's hash table */
 	CONNECTION_BURST_MS = 250,
-	SMALL_MESSAGE_BYTES = 64 << 10, /* exempt from LIMIT_PARTIAL_BYTES */
 	DRAIN_SPACING_MS = 10, /* between closures, below the handshake rate */
 	FILES_PERCENT = 60, /* of the open-file limit, for a server's connections */
+	CLOSING_MAX = 256, /* closed connections whose descriptors nng still holds */
+	CLOSING_FILES_PERCENT = 10,
+	CLOSING_WAIT_MS = 20, /* delay of each accept above CLOSING_MAX */
 	TEARDOWN_S = 2,
 };
 
@@ -43,8 +45,10 @@ struct sp_endpoint {
 	struct wakeup wakeup;
 	struct net_timer *sweep_timer, *resume_timer;
 	pthread_mutex_t mutex; /* guards the remaining fields */
-	pthread_cond_t unpinned;
+	pthread_cond_t unpinned, removed;
 	bool closed;
+	bool has_evictions; /* The loop must close connections that are marked. */
+	unsigned n_closing, closing_max;
 	SSL_CTX *tls; /* NULL for plaintext */
 	struct conn_list conns;
 	struct conn_list handshakes, paused; /* FIFO; `paused` has the other reasons */
@@ -157,6 +161,7 @@ mark_closing(struct sp_conn *conn, const char *error)
 {
 	if (error != NULL && !conn->closing)
 		record_error(conn, error);
+	conn->endpoint->n_closing += !conn->closing;
 	conn->closing = true;
 	unpause_conn(conn);
 	conn_limit_remove(&conn->endpoint->limit, &conn->slot);
@@ -170,6 +175,17 @@ close_conn(struct sp_conn *conn, const char *error)
 	pin_and_unlock(conn);
 	nng_stream_close(conn->stream);
 	lock_and_unpin(conn);
+}
+
+static void
+close_marked(struct sp_endpoint *endpoint)
+{
+	struct sp_conn *conn;
+
+	endpoint->has_evictions = false;
+	TAILQ_FOREACH(conn, &endpoint->conns, link)
+		if (conn->closing)
+			close_conn(conn, NULL);
 }
 
 static bool
@@ -205,6 +221,19 @@ get_peer_host(nng_stream *stream, char out[INET6_ADDRSTRLEN])
 	return true;
 }
 
+/* nng frees descriptors on one thread, which a flood of short connections can outrun.
+ * It accepts connections one at a time, so waiting here slows the flood. */
+static void
+wait_for_descriptors(struct sp_endpoint *endpoint)
+{
+	int64_t until_ns = clock_system_ns() + CLOSING_WAIT_MS * NS_PER_MS;
+	const struct timespec until = { until_ns / NS_PER_S, until_ns % NS_PER_S };
+
+	while (is_server(endpoint) && endpoint->n_closing >= endpoint->closing_max &&
+	    pthread_cond_timedwait(&endpoint->removed, &endpoint->mutex, &until) == 0)
+		;
+}
+
 struct ssl_ctx_st *
 sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stream)
 {
@@ -214,12 +243,14 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->endpoint = endpoint;
 	conn->stream = stream;
 	conn->expires_wall_ns = INT64_MAX;
+	conn->created_ns = clock_mono_ns();
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
 	IGNORE_RESULT(get_peer_host(stream, conn->host));
 	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) %
 	    HOST_BUCKETS);
 	pthread_mutex_lock(&endpoint->mutex);
+	wait_for_descriptors(endpoint);
 	tls = endpoint->tls;
 	MUST(tls == NULL || SSL_CTX_up_ref(tls) == 1);
 	endpoint->status.tcp_connected = true;
@@ -250,6 +281,8 @@ sp_conn_remove(struct sp_conn *conn)
 	while (conn->n_pins != 0)
 		pthread_cond_wait(&endpoint->unpinned, &endpoint->mutex);
 	TAILQ_REMOVE(&endpoint->conns, conn, link);
+	endpoint->n_closing--;
+	pthread_cond_signal(&endpoint->removed);
 	if (conn->pipe_id != 0)
 		IGNORE_RESULT(map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id)));
 	pthread_mutex_unlock(&endpoint->mutex);
@@ -277,7 +310,7 @@ sp_conn_is_closing(struct sp_conn *conn)
 }
 
 bool
-sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
+sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 {
 	struct sp_endpoint *endpoint = conn->endpoint;
 	bool granted;
@@ -287,6 +320,8 @@ sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
 	granted = !needs_handshake || conn->handshake_granted ||
 	    (TAILQ_EMPTY(&endpoint->handshakes) &&
 	    endpoint->handshakes_paid_ns <= clock_mono_ns());
+	conn->handshake_granted = false;
+	conn->handshake_started |= granted;
 	if (!granted)
 		pause_conn(conn, SP_PAUSE_HANDSHAKE);
 	pthread_mutex_unlock(&endpoint->mutex);
@@ -363,12 +398,25 @@ sp_conn_admit_message(struct sp_conn *conn)
 	return e;
 }
 
-enum err
-sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete,
-    struct diag *diag)
+/* Frees memory by closing the connection with the largest incomplete message. */
+static void
+evict_largest_partial(struct sp_endpoint *endpoint, struct sp_conn *largest)
+{
+	struct sp_conn *conn;
+
+	TAILQ_FOREACH(conn, &endpoint->conns, link)
+		if (conn->slot.partial > largest->slot.partial)
+			largest = conn;
+	mark_closing(largest, "incomplete messages use too much memory");
+	endpoint->has_evictions = true;
+	wakeup_signal(&endpoint->wakeup);
+}
+
+bool
+sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete)
 {
 	struct sp_endpoint *endpoint = conn->endpoint;
-	enum err e = OK;
+	bool open;
 
 	pthread_mutex_lock(&endpoint->mutex);
 	if (!conn->closing)
@@ -381,12 +429,11 @@ sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete,
 		conn->n_requests += is_server(endpoint);
 		extend_idle_deadline(conn);
 	}
-	if (partial > SMALL_MESSAGE_BYTES &&
-	    endpoint->limit.partial > LIMIT_PARTIAL_BYTES)
-		e = err_set(diag, ERR_LIMIT, "incomplete messages exceed %d bytes",
-		    LIMIT_PARTIAL_BYTES);
+	while (!conn->closing && endpoint->limit.partial > LIMIT_PARTIAL_BYTES)
+		evict_largest_partial(endpoint, conn);
+	open = !conn->closing;
 	pthread_mutex_unlock(&endpoint->mutex);
-	return e;
+	return open;
 }
 
 void
@@ -449,17 +496,22 @@ resume(struct sp_conn *conn)
 	lock_and_unpin(conn);
 }
 
-/* Returns the oldest queued handshake of the address that has waited longest for its
- * turn, so that one address cannot starve the others (stochastic fair queuing). */
+/* Returns a queued handshake of the address that has waited longest for its turn, so
+ * that one address cannot starve the others (stochastic fair queuing). Within an
+ * address, started handshakes go first, and then the oldest. */
 static struct sp_conn *
 pick_handshake(struct sp_endpoint *endpoint)
 {
 	struct sp_conn *conn, *best = TAILQ_FIRST(&endpoint->handshakes);
 
-	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link)
-		if (endpoint->last_step[conn->host_bucket] <
-		    endpoint->last_step[best->host_bucket])
+	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link) {
+		uint64_t step = endpoint->last_step[conn->host_bucket];
+		uint64_t best_step = endpoint->last_step[best->host_bucket];
+
+		if (step < best_step || (step == best_step &&
+		    conn->handshake_started && !best->handshake_started))
 			best = conn;
+	}
 	return best;
 }
 
@@ -512,6 +564,8 @@ run_slice(void *data)
 	bool busy = true;
 
 	pthread_mutex_lock(&endpoint->mutex);
+	if (endpoint->has_evictions)
+		close_marked(endpoint);
 	while (busy && !endpoint->closed) {
 		if (clock_mono_ns() > until_ns) {
 			wakeup_signal(&endpoint->wakeup);
@@ -592,6 +646,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 	atomic_init(&endpoint->n_refs, 1);
 	MUST(pthread_mutex_init(&endpoint->mutex, NULL) == 0);
 	MUST(pthread_cond_init(&endpoint->unpinned, NULL) == 0);
+	MUST(pthread_cond_init(&endpoint->removed, NULL) == 0);
 	TAILQ_INIT(&endpoint->conns);
 	TAILQ_INIT(&endpoint->handshakes);
 	TAILQ_INIT(&endpoint->paused);
@@ -603,6 +658,8 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
 			.host_max = MAX(max * LIMIT_HOST_SHARE / 100, 1u) };
+		endpoint->closing_max = net_connection_limit(CLOSING_MAX,
+		    CLOSING_FILES_PERCENT);
 		endpoint->last_step = mem_calloc(HOST_BUCKETS, sizeof(uint64_t));
 		endpoint->agent_limit.host_max = LIMIT_CONNECTIONS_PER_AGENT;
 	}
@@ -638,9 +695,18 @@ sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually)
 			conn->drain_deadline_ns = deadline_ns;
 		deadline_ns += DRAIN_SPACING_MS * NS_PER_MS;
 	}
-	/* Closing unlocks the mutex, so new connections can appear in this pass. */
+	close_marked(endpoint);
+	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
+sp_endpoint_abort_handshakes(struct sp_endpoint *endpoint, unsigned age_ms)
+{
+	struct sp_conn *conn;
+
+	pthread_mutex_lock(&endpoint->mutex);
 	TAILQ_FOREACH(conn, &endpoint->conns, link)
-		if (conn->closing)
+		if (conn->pipe_id == 0 && conn->created_ns <= after_ms(-(int64_t)age_ms))
 			close_conn(conn, NULL);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
@@ -678,6 +744,17 @@ sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
 	}
 	pthread_mutex_unlock(&endpoint->mutex);
 	return open;
+}
+
+void
+sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id,
+    const char *error)
+{
+	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
+
+	if (conn != NULL)
+		close_conn(conn, error);
+	pthread_mutex_unlock(&endpoint->mutex);
 }
 
 void
@@ -759,6 +836,7 @@ sp_endpoint_unref(struct sp_endpoint *endpoint)
 	conn_limit_fini(&endpoint->limit);
 	conn_limit_fini(&endpoint->agent_limit);
 	IGNORE_RESULT(pthread_cond_destroy(&endpoint->unpinned));
+	IGNORE_RESULT(pthread_cond_destroy(&endpoint->removed));
 	IGNORE_RESULT(pthread_mutex_destroy(&endpoint->mutex));
 	mem_free(endpoint);
 }

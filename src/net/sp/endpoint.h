@@ -40,7 +40,7 @@ struct sp_conn {
 	unsigned n_pins; /* threads that are using `stream` */
 	bool closing;
 	enum sp_pause pause;
-	bool handshake_granted, authorization_done;
+	bool handshake_started, handshake_granted, authorization_done;
 	struct diag *denial; /* NULL if the upgrade request is authorized */
 	struct ws_upgrade upgrade;
 	bool authenticated; /* `identity` is valid */
@@ -50,7 +50,7 @@ struct sp_conn {
 	struct sent_messages responses;
 	int64_t expires_wall_ns; /* end of the peer's certificate */
 	/* Monotonic times; 0 if they do not apply. */
-	int64_t paused_ns, paid_ns, probe_ns;
+	int64_t created_ns, paused_ns, paid_ns, probe_ns;
 	int64_t idle_deadline_ns, message_deadline_ns, write_deadline_ns,
 	    drain_deadline_ns;
 };
@@ -99,6 +99,9 @@ void sp_endpoint_set_credentials(struct sp_endpoint *endpoint,
  * returning peers. */
 void sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually);
 
+/* Closes the connections that have not become pipes within `age_ms`. */
+void sp_endpoint_abort_handshakes(struct sp_endpoint *endpoint, unsigned age_ms);
+
 /* Returns the status and resets it. */
 struct sp_endpoint_status sp_endpoint_take_status(struct sp_endpoint *endpoint);
 
@@ -106,6 +109,10 @@ struct sp_endpoint_status sp_endpoint_take_status(struct sp_endpoint *endpoint);
  * Returns false if the connection is closed. */
 bool sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
     struct pki_identity *ret_identity, bool *ret_authenticated);
+
+/* Closes a pipe's connection, and records `error`. */
+void sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id,
+    const char *error);
 
 /* Charges `cost_ns` of loop time to a pipe, whose reading pauses while it is above
  * LIMIT_CONNECTION_SHARE. */
@@ -150,9 +157,9 @@ void sp_conn_fail(struct sp_conn *conn, const char *error);
 /* Returns true if the connection is being closed. */
 bool sp_conn_is_closing(struct sp_conn *conn);
 
-/* Records the first byte from a server's peer. Returns false if the connection has
- * been paused because its TLS handshake must wait. */
-bool sp_conn_begin(struct sp_conn *conn, bool needs_handshake);
+/* Records that a server has input for the next step of a handshake. Returns false if
+ * the connection has been paused because TLS handshakes must wait. */
+bool sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
 
 /* Charges `cpu_ns` to the share of a server's handshakes. */
 void sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns);
@@ -173,9 +180,8 @@ void sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe);
 MUST_CHECK enum err sp_conn_admit_message(struct sp_conn *conn);
 
 /* Records that `partial` bytes of a message are buffered, or that one is `complete`.
- * Returns ERR_LIMIT if the connection must be closed to free memory. */
-MUST_CHECK enum err sp_conn_on_read(struct sp_conn *conn, size_t partial,
-    bool complete, struct diag *diag);
+ * Returns false if the connection is being closed, for example to free memory. */
+bool sp_conn_on_read(struct sp_conn *conn, size_t partial, bool complete);
 
 /* Records that writing has become blocked, or has made progress. */
 void sp_conn_on_write(struct sp_conn *conn, bool blocked);

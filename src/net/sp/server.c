@@ -37,6 +37,7 @@ struct sp_request {
 	nng_ctx context;
 	nng_aio *aio;
 	uint32_t pipe_id;
+	struct conn_slot agent_slot; /* while HANDLING */
 };
 
 struct responder { /* A REP socket. */
@@ -45,6 +46,7 @@ struct responder { /* A REP socket. */
 	nng_socket socket;
 	VEC(struct sp_request *) all, idle;
 	unsigned n_receiving, n_handling;
+	struct conn_limit agent_limit; /* requests being handled, by agent */
 };
 
 struct feed { /* A PUB socket. */
@@ -166,7 +168,23 @@ take_message(struct sp_request *request)
 	    nng_aio_get_msg(request->aio) : NULL;
 }
 
-/* Passes a message to the owner. Returns false if its connection has closed. */
+/* Requests outlive their connection, so the limit per connection alone would let an
+ * agent that reconnects occupy the whole socket. */
+static bool
+reserve_agent_slot(struct sp_request *request, const struct pki_identity *peer)
+{
+	struct conn_limit *limit = &request->responder->agent_limit;
+	char uri[PKI_URI_MAX];
+
+	pki_identity_write(peer, uri);
+	conn_limit_add(limit, &request->agent_slot, str_from_c(uri));
+	if (conn_limit_pick_victim(limit, &request->agent_slot) == NULL)
+		return true;
+	conn_limit_remove(limit, &request->agent_slot);
+	return false;
+}
+
+/* Passes a message to the owner. Returns false if its connection is closed instead. */
 static bool
 handle_request(struct sp_request *request, nng_msg *msg)
 {
@@ -180,6 +198,11 @@ handle_request(struct sp_request *request, nng_msg *msg)
 	if (!sp_endpoint_get_peer(server->endpoint, request->pipe_id, &peer,
 	    &authenticated))
 		return false;
+	if (authenticated && !reserve_agent_slot(request, &peer)) {
+		sp_endpoint_close_pipe(server->endpoint, request->pipe_id,
+		    "the agent has too many requests in progress");
+		return false;
+	}
 	request->state = REQUEST_HANDLING;
 	responder->n_handling++;
 	responder->on_request(server->config.owner, request,
@@ -219,6 +242,7 @@ sp_respond(struct sp_request *request, struct str bytes)
 	assert(request->state == REQUEST_HANDLING);
 	request->state = REQUEST_SENDING;
 	request->responder->n_handling--;
+	conn_limit_remove(&request->responder->agent_limit, &request->agent_slot);
 	sp_endpoint_respond(request->responder->server->endpoint, request->pipe_id,
 	    request->context, request->aio, sp_message_new(bytes));
 }
@@ -231,6 +255,7 @@ responder_open(struct responder *responder, struct sp_server *server,
 
 	responder->server = server;
 	responder->on_request = on_request;
+	responder->agent_limit.host_max = LIMIT_AGENT_REQUESTS;
 	if (rv == 0)
 		rv = listen_on(server, responder->socket, route, NULL);
 	if (rv == 0)
@@ -250,8 +275,10 @@ responder_close(struct responder *responder)
 		if ((msg = take_message(request)) != NULL)
 			nng_msg_free(msg);
 		nng_aio_free(request->aio);
+		conn_limit_remove(&responder->agent_limit, &request->agent_slot);
 		mem_free(request);
 	}
+	conn_limit_fini(&responder->agent_limit);
 	vec_fini(&responder->all);
 	vec_fini(&responder->idle);
 }

@@ -1,7 +1,7 @@
 /* nng TLS engine that authenticates with OpenSSL and filters what nng reads.
  *
- *   server: START -> HANDSHAKE -> UPGRADE -> AUTHORIZE -> FORWARD -> FRAMES
- *   client:          HANDSHAKE -> RESPONSE ------------------------> FRAMES
+ *   server: HANDSHAKE -> UPGRADE -> AUTHORIZE -> FORWARD -> FRAMES
+ *   client: HANDSHAKE -> RESPONSE ------------------------> FRAMES
  *
  * nng sees no byte from a client until it is authorized, and then receives a
  * canonical upgrade request. nng calls every operation except init and fini with the
@@ -16,8 +16,9 @@
 
 #include "base/resource_limits.h"
 
+enum { HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX };
+
 enum phase {
-	PHASE_START, /* waiting for the first byte */
 	PHASE_HANDSHAKE,
 	PHASE_UPGRADE, /* reading the client's upgrade request */
 	PHASE_AUTHORIZE,
@@ -37,8 +38,8 @@ struct nng_tls_engine_conn {
 	enum phase phase;
 	SSL_CTX *context; /* NULL for plaintext */
 	struct pki_session *session;
-	uint8_t first_byte;
-	bool has_first_byte, write_blocked;
+	uint8_t peeked;
+	bool has_peeked, write_blocked;
 	struct buf http; /* the upgrade request or response */
 	size_t n_forwarded;
 	struct ws_upgrade upgrade;
@@ -65,10 +66,10 @@ fail(nng_tls_engine_conn *c, const char *error)
 static int
 tcp_read(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 {
-	if (!c->has_first_byte)
+	if (!c->has_peeked)
 		return nng_tls_engine_recv(c->conn.stream, bytes, len);
-	c->has_first_byte = false;
-	bytes[0] = c->first_byte;
+	c->has_peeked = false;
+	bytes[0] = c->peeked;
 	*len = 1;
 	return 0;
 }
@@ -186,6 +187,9 @@ tls_handshake(nng_tls_engine_conn *c)
 	rv = tls_result(c, SSL_do_handshake(pki_session_ssl(c->session)));
 	if (c->address != NULL)
 		sp_conn_charge_handshake(&c->conn, clock_thread_ns() - begin_ns);
+	if (rv == NNG_EAGAIN && BIO_number_read(SSL_get_rbio(pki_session_ssl(c->session))) >
+	    HANDSHAKE_BYTES_MAX)
+		return fail(c, "the TLS handshake is too long");
 	if (rv != 0)
 		return rv;
 	peer = pki_session_peer(c->session);
@@ -195,25 +199,33 @@ tls_handshake(nng_tls_engine_conn *c)
 	return 0;
 }
 
-/* Advances to the end of the handshake, and returns 0 from then on. */
+/* Returns 0 if a server may run the next step of its handshake. A connection that
+ * sends nothing costs no TLS state and no place in the queue. */
 static int
-conn_handshake(nng_tls_engine_conn *c)
+await_handshake_turn(nng_tls_engine_conn *c)
 {
 	size_t len = 1;
 	int rv;
 
+	if (!c->has_peeked && !c->write_blocked) {
+		if ((rv = tcp_read(c, &c->peeked, &len)) != 0)
+			return rv;
+		c->has_peeked = true;
+	}
+	return sp_conn_take_turn(&c->conn, c->context != NULL) ? 0 : NNG_EAGAIN;
+}
+
+/* Advances to the end of the handshake, and returns 0 from then on. */
+static int
+conn_handshake(nng_tls_engine_conn *c)
+{
+	int rv;
+
 	if (c->phase < PHASE_FRAMES && sp_conn_is_closing(&c->conn))
 		c->phase = PHASE_FAILED;
-	/* A connection that sends nothing costs no TLS state and no place in the queue. */
-	if (c->phase == PHASE_START) {
-		if (!c->has_first_byte && (rv = tcp_read(c, &c->first_byte, &len)) != 0)
-			return rv;
-		c->has_first_byte = true;
-		if (!sp_conn_begin(&c->conn, c->context != NULL))
-			return NNG_EAGAIN;
-		c->phase = PHASE_HANDSHAKE;
-	}
 	if (c->phase == PHASE_HANDSHAKE) {
+		if (c->address != NULL && (rv = await_handshake_turn(c)) != 0)
+			return rv;
 		if (c->context != NULL && (rv = tls_handshake(c)) != 0)
 			return rv;
 		c->phase = c->address != NULL ? PHASE_UPGRADE : PHASE_RESPONSE;
@@ -304,6 +316,10 @@ recv_response(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 			return fail(c, "the response to the upgrade request is too long");
 		if ((rv = read_http(c, 1)) != 0)
 			return rv;
+		/* nng would end the header early, and see other frames than the scanner. */
+		if (str_ends_with(buf_str(&c->http), STR("\n")) &&
+		    !str_ends_with(buf_str(&c->http), STR("\r\n")))
+			return fail(c, "the response to the upgrade request is malformed");
 	}
 	if (!str_starts_with(buf_str(&c->http), STR("HTTP/1.1 101 "))) {
 		reason = strstr(buf_cstr(&c->http), error_header);
@@ -333,16 +349,18 @@ recv_frames(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 
 	if (e != OK)
 		return e == ERR_BUSY ? NNG_EAGAIN : fail(c, NULL);
+	/* nng would queue a pong for each ping. It calls again when a write ends. */
+	if (c->write_blocked && c->address != NULL && c->scanner.partial == 0)
+		return NNG_EAGAIN;
 	*len = MIN(*len, ws_scanner_wanted(&c->scanner));
 	if ((rv = plain_read(c, bytes, len)) != 0)
 		return rv;
 	if (*len == 0)
 		return fail(c, NULL);
 	if (ws_scan(&c->scanner, str_from((const char *)bytes, *len), clock_mono_ns(),
-	    &complete, &diag) != OK ||
-	    sp_conn_on_read(&c->conn, c->scanner.partial, complete, &diag) != OK)
+	    &complete, &diag) != OK)
 		return fail(c, diag.code == ERR_CLOSED ? NULL : diag.text);
-	return 0;
+	return sp_conn_on_read(&c->conn, c->scanner.partial, complete) ? 0 : fail(c, NULL);
 }
 
 static int
@@ -372,7 +390,6 @@ conn_init(nng_tls_engine_conn *c, void *stream, nng_tls_engine_config *config)
 	if (config->endpoint == NULL)
 		return NNG_ENOTSUP;
 	c->address = sp_endpoint_address(config->endpoint);
-	c->phase = c->address != NULL ? PHASE_START : PHASE_HANDSHAKE;
 	c->context = sp_conn_add(&c->conn, config->endpoint, stream);
 	return 0;
 }

@@ -15,7 +15,7 @@
 #include "net/sp/endpoint.h"
 #include "net/sp/server.h"
 
-enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 32 };
+enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 64 };
 
 static struct env {
 	struct pki_fixture *certs;
@@ -47,14 +47,14 @@ static atomic_uint n_queued; /* handshakes that had to wait */
 int64_t __real_clock_mono_ns(void), __wrap_clock_mono_ns(void);
 int64_t __real_clock_wall_ns(void), __wrap_clock_wall_ns(void);
 int64_t __wrap_clock_thread_ns(void);
-bool __real_sp_conn_begin(struct sp_conn *conn, bool needs_handshake);
-bool __wrap_sp_conn_begin(struct sp_conn *conn, bool needs_handshake);
+bool __real_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
+bool __wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
 
 bool
-__wrap_sp_conn_begin(struct sp_conn *conn, bool needs_handshake)
+__wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 {
 	bool was_running = conn->paused_ns == 0;
-	bool granted = __real_sp_conn_begin(conn, needs_handshake);
+	bool granted = __real_sp_conn_take_turn(conn, needs_handshake);
 
 	n_queued += was_running && !granted;
 	return granted;
@@ -437,20 +437,23 @@ reload_replaces_the_trusted_ca(void **state)
 }
 
 static void
-handshakes_wait_for_their_cpu_share(void **state)
+requests_per_agent_are_limited_across_connections(void **state)
 {
-	struct sp_client *client;
+	struct inbox inbox = { 0 };
 
 	UNUSED(state);
-	thread_step_ns = 100 * NS_PER_S;
-	client = dial_rpc(w.agent);
-	RUN_UNTIL(sp_client_status(client)->connected);
-	thread_step_ns = 0;
-	client = dial_rpc(w.agent);
-	RUN_UNTIL(strstr(w.rejection, "too many TLS handshakes") != NULL);
-	assert_false(sp_client_status(client)->connected);
-	mono_offset_ns += 86400 * NS_PER_S;
-	round_trip(client);
+	w.hold = true;
+	for (int i = 0; i <= LIMIT_AGENT_REQUESTS / SP_REQUESTS_MAX; i++) {
+		struct sp_client *client = dial_rpc(w.agent);
+
+		for (int k = 0; k < SP_REQUESTS_MAX; k++)
+			assert_int_equal(sp_client_request(client, STR("x"), on_message,
+			    &inbox), OK);
+	}
+	RUN_UNTIL(strstr(w.rejection, "too many requests") != NULL);
+	assert_int_equal(w.n_requests, LIMIT_AGENT_REQUESTS);
+	w.hold = false;
+	round_trip(dial_rpc(issue("ours", "agent/eu/n2")));
 }
 
 /* -- Raw peers ------------------------------------------------------------- */
@@ -527,6 +530,25 @@ raw_handshake(in_addr_t source)
 
 	raw_send(fd, STR("not a TLS record"));
 	return fd;
+}
+
+/* A peer must not save up its turn, and spend it when the share is used up. */
+static void
+handshakes_wait_for_their_cpu_share(void **state)
+{
+	int started = raw_connect(INADDR_LOOPBACK);
+
+	UNUSED(state);
+	raw_send(started, STR("\x16"));
+	round_trip(dial_rpc(w.agent));
+	thread_step_ns = 100 * NS_PER_S;
+	expect_closed(raw_handshake(INADDR_LOOPBACK));
+	thread_step_ns = 0;
+	raw_send(started, STR("not a TLS record"));
+	RUN_UNTIL(strstr(w.rejection, "too many TLS handshakes") != NULL);
+	expect_closed(started);
+	mono_offset_ns += 86400 * NS_PER_S;
+	round_trip(dial_rpc(w.agent));
 }
 
 static void
@@ -627,6 +649,78 @@ unread_responses_stop_only_their_connection(void **state)
 	close(fd);
 }
 
+static void
+memory_limit_closes_the_largest_incomplete_message(void **state)
+{
+	static const char payload[SP_MESSAGE_MAX - 100];
+	int fds[LIMIT_PARTIAL_BYTES / SP_MESSAGE_MAX];
+	struct sp_client *client = dial_rpc(NULL);
+	struct inbox inbox = { 0 };
+
+	UNUSED(state);
+	frozen_ns = __real_clock_mono_ns();
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
+		fds[i] = raw_upgrade("/report", "101");
+		raw_send(fds[i], STR("\x82\xff\0\0\0\0\0\x10\0\0mask"));
+		raw_send(fds[i], str_from(payload, sizeof(payload)));
+	}
+	for (unsigned n = 1; w.rejection[0] == '\0'; n++) {
+		assert_int_equal(sp_client_request(client, str_from(payload, 100000),
+		    on_message, &inbox), OK);
+		RUN_UNTIL(inbox.n == n);
+	}
+	assert_non_null(strstr(w.rejection, "too much memory"));
+	assert_int_equal(w.n_requests, inbox.n);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+		close(fds[i]);
+}
+
+/* Makes `w.address` a TCP listener that only the test serves. */
+static int
+raw_listen(void)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET,
+		.sin_addr = { htonl(INADDR_LOOPBACK) } };
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+
+	assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
+	assert_int_equal(listen(fd, 8), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&address,
+	    &(socklen_t){ sizeof(address) }), 0);
+	snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", ntohs(address.sin_port));
+	return fd;
+}
+
+/* With the clock stopped, the handshake's own deadline cannot close it. */
+static void
+failed_dial_closes_its_connection(void **state)
+{
+	int listener = raw_listen(), fd;
+
+	UNUSED(state);
+	frozen_ns = __real_clock_mono_ns();
+	dial_rpc(w.agent);
+	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
+	RUN_UNTIL(recv(fd, &(char){ 0 }, 1, MSG_DONTWAIT) == 1);
+	mono_offset_ns += 2 * NS_PER_S;
+	expect_closed(fd);
+	close(listener);
+}
+
+static void
+response_with_a_bare_line_feed_is_rejected(void **state)
+{
+	int listener = raw_listen(), fd;
+	struct sp_client *client = dial_rpc(NULL);
+
+	UNUSED(state);
+	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
+	raw_send(fd, STR("HTTP/1.1 101 OK\n\n\x82\x7e\r\n\r\n"));
+	expect_error(client, "malformed");
+	close(fd);
+	close(listener);
+}
+
 static size_t
 heap_bytes(void)
 {
@@ -703,12 +797,16 @@ main(void)
 		TLS(connections_per_agent_are_limited),
 		TLS(expired_certificate_ends_the_connection),
 		TLS(reload_replaces_the_trusted_ca),
+		TLS(requests_per_agent_are_limited_across_connections),
 		TLS(handshakes_wait_for_their_cpu_share),
 		TLS(addresses_take_turns_in_the_handshake_queue),
 		PLAIN(silent_peers_time_out),
 		PLAIN(stalled_subscriber_times_out_and_blocks_nobody),
 		PLAIN(requests_above_the_limit_wait),
 		PLAIN(unread_responses_stop_only_their_connection),
+		PLAIN(memory_limit_closes_the_largest_incomplete_message),
+		TLS(failed_dial_closes_its_connection),
+		PLAIN(response_with_a_bare_line_feed_is_rejected),
 		PLAIN(aborted_responses_are_freed),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
