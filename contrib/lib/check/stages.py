@@ -38,6 +38,7 @@ QEMU_SKIPS = {
     **{f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
        for name in ("bootstrap", "disk", "node", "truncate")},
     "tests/unit/agent/test_program": "qemu-user cannot start another arm64 program",
+    "tests/unit/metrics/collect/test_resource_usage": "qemu-user fakes /proc/self/stat",
 }
 
 # Set when the run is interrupted. No command starts after that.
