@@ -12,6 +12,7 @@ import json
 import os
 import re
 import resource
+import select
 import socket
 import subprocess
 import sys
@@ -28,6 +29,8 @@ from tls_flood import HandshakeFlood  # noqa: E402
 KILLS = int(os.environ.get("KILLS", "50"))
 AGENTS = int(os.environ.get("AGENTS", "200"))
 LOAD_AGENTS = int(os.environ.get("LOAD_AGENTS", "1000"))  # agents in the load generator
+# The agents of one process share nng's threads, which real agents do not.
+AGENTS_PER_PROCESS = int(os.environ.get("AGENTS_PER_PROCESS", "50"))
 CHANGES = 50  # circuit state changes
 ROUND_S = 0.3  # pause between changes
 TARGETS = int(os.environ.get("TARGETS", "19900"))  # the limit is 20,000
@@ -219,31 +222,37 @@ def enforced():
 
 
 class AgentLoad:
-    """Many agents in one process (agent_load_generator.c)."""
+    """Many agents in a few processes (agent_load_generator.c)."""
 
     def __init__(self, cluster, count):
-        for i in range(count):
-            folder = cluster.issue(f"agent/eu/n{i}", cluster.validity)
-        self.log = os.path.join(cluster.home, "agents.log")
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(
-                [program("tests/bench/agent_load_generator"), str(count), "--id", "n{}",
+        self.log, commands = os.path.join(cluster.home, "agents.log"), []
+        for first in range(0, count, AGENTS_PER_PROCESS):
+            n = min(AGENTS_PER_PROCESS, count - first)
+            for i in range(n):
+                folder = cluster.issue(f"agent/eu/n{first}-{i}", cluster.validity)
+            commands.append(
+                [program("tests/bench/agent_load_generator"), str(n), "--id", f"n{first}-{{}}",
                  "--region", "eu", "--data-dir", "", "--http-address", "",
                  "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
-                 "--controllers", ",".join(cluster.endpoints())],
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
-                text=True)
+                 "--controllers", ",".join(cluster.endpoints())])
+        with open(self.log, "ab") as log:
+            self.processes = [
+                subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                 stderr=log, text=True) for command in commands]
 
     def wait_for_revision(self, revision):
         """Waits until all agents have reached `revision`."""
-        print(revision, file=self.process.stdin, flush=True)
-        output = self.process.stdout.readline()
-        with open(self.log, encoding="utf-8") as log:
-            assert output == "in sync\n", log.read()[-2000:]
+        for process in self.processes:
+            print(revision, file=process.stdin, flush=True)
+        for process in self.processes:
+            ready = select.select([process.stdout], [], [], TIMEOUT_S)[0]
+            with open(self.log, encoding="utf-8") as log:
+                assert ready and process.stdout.readline() == "in sync\n", log.read()[-2000:]
 
     def close(self):
-        self.process.kill()
-        self.process.wait()
+        for process in self.processes:
+            process.kill()
+            process.wait()
 
 
 def write_revision(cluster):

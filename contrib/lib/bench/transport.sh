@@ -2,7 +2,7 @@
 #
 # `transport` (tests/bench/bench_cluster.py) measures the latency from a commit to AGENTS
 # agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
-# BASELINE names the build directory of another version, which then runs alternately.
+# BASELINE is the absolute path of another build, which then runs alternately.
 
 # transport_row NAME UNIT [MAXIMUM]
 transport_row() {
