@@ -4,7 +4,7 @@ baseline in instruction_count.txt.
 
 `instruction_count.py --write` updates the baseline. The counts do not depend on machine
 load, but vary by 20 to 40% between compilers and flags, so only large regressions are
-detected. The test needs valgrind and a build without sanitizers.
+detected. The test needs valgrind and an optimized build without sanitizers.
 """
 import os
 import re
@@ -15,7 +15,8 @@ import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BASELINE = os.path.join(HERE, "instruction_count.txt")
-PROGRAM = os.path.join(os.environ.get("builddir", "."), "tests/bench/instruction_count")
+BUILD = os.environ.get("builddir", ".")
+PROGRAM = os.path.join(BUILD, "tests/bench/instruction_count")
 MAX_RATIO = 1.5  # allowed multiple of the baseline
 TIME_MAX_S = 300
 
@@ -45,6 +46,10 @@ def main():
     with open(PROGRAM, "rb") as file:
         if re.search(rb"__(asan|tsan|ubsan)_", file.read()):
             print("skipped: built with sanitizers")
+            return 77
+    with open(os.path.join(BUILD, "Makefile"), encoding="utf-8") as file:
+        if not re.search(r"^CFLAGS =.*-O[1-3]", file.read(), re.M):
+            print("skipped: built without optimization")
             return 77
     counts = count()
     if sys.argv[1:] == ["--write"]:

@@ -22,10 +22,18 @@ FOCUSED_TEXT = "document.activeElement.innerText"
 
 
 @pytest.fixture(scope="module")
-def chromium():
+def shared_chromium():
     instance = browser.Browser()
     yield instance
     instance.close()
+
+
+@pytest.fixture
+def chromium(shared_chromium):
+    """Discards the previous test's page, which reports errors once its server has stopped."""
+    shared_chromium.open("about:blank")
+    shared_chromium.errors()
+    return shared_chromium
 
 
 def get(dev, path, **headers):
