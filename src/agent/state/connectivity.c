@@ -39,7 +39,9 @@ describe_controller(const struct connectivity *connectivity, size_t controller)
 
 	if (status->connected)
 		return "connected, but no heartbeat has arrived";
-	return status->error[0] != '\0' ? status->error : "no response";
+	if (status->error[0] != '\0')
+		return status->error;
+	return status->reachable ? "reachable, but silent" : "no response";
 }
 
 static void

@@ -23,7 +23,6 @@ enum {
 	BACKOFF_MIN_MS = 100,
 	BACKOFF_MAX_MS = 2000, /* doubled for a reachable, and so perhaps overloaded, host */
 	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
-	STALE_HANDSHAKE_MS = 1500, /* nng gives up on a handshake after two seconds. */
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
 	HOST_MAX = 253,
@@ -131,10 +130,14 @@ unlock_dial(struct dial *dial)
 	struct sp_client *client = dial->client;
 	bool finished = dial->returned && dial->ended;
 	nng_dialer dialer = dial->dialer;
+	uint32_t pipe_id = dial->pipe_id;
 
 	pthread_mutex_unlock(&client->mutex);
-	if (finished)
+	if (finished) {
+		/* Otherwise nng's reaper would wait for a close frame to be sent. */
+		sp_endpoint_close_pipe(client->endpoint, pipe_id, NULL);
 		IGNORE_RESULT(nng_dialer_close(dialer));
+	}
 	sp_endpoint_post(client->endpoint, &client->dials_changed);
 }
 
@@ -178,7 +181,7 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 }
 
 /* Records a failure and starts the backoff, with jitter because all agents lose a
- * controller at the same time. `result` is 0 if an open connection ended. */
+ * controller at the same time. `result` is 0 if the TCP connection succeeded. */
 static void
 schedule_redial(struct sp_client *client, int result)
 {
@@ -189,18 +192,18 @@ schedule_redial(struct sp_client *client, int result)
 
 	if (seen.n_errors != 0)
 		error = seen.error;
-	else if (result == 0)
+	else if (status->connected)
 		error = "the connection was closed";
-	else if (result == NNG_ETIMEDOUT || (result == NNG_ECLOSED && !seen.tcp_connected))
-		error = "no response";
-	else if (result == NNG_EADDRINVAL)
-		error = "cannot resolve the host name";
-	else if (seen.tcp_connected)
+	else if (result == 0)
 		error = client->pki != NULL ? "the connection was closed during the "
 		    "handshake" : "the connection was closed; the controller may "
 		    "require a certificate (--pki-dir)";
+	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED)
+		error = "no response";
+	else if (result == NNG_EADDRINVAL)
+		error = "cannot resolve the host name";
 	*status = (struct sp_client_status){
-		.reachable = seen.tcp_connected && result != 0 };
+		.reachable = result == 0 && !status->connected };
 	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
 	net_timer_start(client->redial_timer,
 	    wait_ms / 2 + rng_os_u64() % (wait_ms / 2), 0);
@@ -264,15 +267,11 @@ on_dials_changed(struct sp_event *event)
 		if (returned && !dial->joined)
 			MUST(pthread_join(dial->thread, NULL) == 0);
 		dial->joined = returned;
-		/* nng cannot cancel a stalled handshake, which blocks its reaper. */
-		if (finished && dial->result != 0)
-			sp_endpoint_abort_handshakes(client->endpoint, STALE_HANDSHAKE_MS);
 		if (dial == client->current && finished) {
 			client->current = NULL;
 			schedule_redial(client, dial->result);
 		} else if (dial == client->current && returned) {
-			client->status = (struct sp_client_status){
-				.connected = true, .reachable = true };
+			client->status.reachable = true;
 		}
 		if (finished)
 			mem_free(dial);
@@ -339,6 +338,23 @@ start_receive(struct operation *operation)
 	nng_ctx_recv(operation->context, operation->aio);
 }
 
+/* Only a message proves that the controller has admitted the connection. */
+static void
+mark_connected(struct sp_client *client, nng_pipe pipe)
+{
+	bool is_current;
+
+	if (client->status.connected || client->current == NULL)
+		return;
+	pthread_mutex_lock(&client->mutex);
+	is_current = client->current->pipe_id == pipe.id;
+	pthread_mutex_unlock(&client->mutex);
+	if (!is_current)
+		return;
+	client->status = (struct sp_client_status){ .connected = true, .reachable = true };
+	client->backoff_ms = BACKOFF_MIN_MS;
+}
+
 /* Operations fail only when the socket closes, and no event runs after that. */
 static void
 on_operation_event(struct sp_event *event)
@@ -354,7 +370,7 @@ on_operation_event(struct sp_event *event)
 	operation->state = OPERATION_IDLE;
 	if (operation->client->is_subscriber)
 		start_receive(operation);
-	operation->client->backoff_ms = BACKOFF_MIN_MS;
+	mark_connected(operation->client, nng_msg_get_pipe(msg));
 	operation->on_message(operation->arg,
 	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
 	nng_msg_free(msg);

@@ -51,7 +51,7 @@ MUST_CHECK enum err sp_client_request(struct sp_client *client, struct str bytes
 
 /* The outcome of the latest connection attempt. */
 struct sp_client_status {
-	bool connected;
+	bool connected; /* A message has arrived on the current connection. */
 	bool reachable; /* The host accepted the TCP connection. */
 	char error[DIAG_TEXT_MAX]; /* empty if connected, or before the first outcome */
 };

@@ -24,7 +24,7 @@ enum {
 	RESUME_MS = 10, /* interval of checks while a connection is paused */
 	PROBE_MS = 5000, /* interval of checks for a dead TCP connection */
 	HANDSHAKE_BURST_MS = 400,
-	HANDSHAKE_QUEUE_MS = 1000, /* An nng client gives up after two seconds. */
+	HANDSHAKE_QUEUE_MS = 5000, /* longest wait for one step of a handshake */
 	HOST_BUCKETS = 1024, /* of the handshake queue's hash table */
 	CONNECTION_BURST_MS = 250,
 	DRAIN_SPACING_MS = 10, /* between closures, below the handshake rate */
@@ -243,7 +243,6 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->endpoint = endpoint;
 	conn->stream = stream;
 	conn->expires_wall_ns = INT64_MAX;
-	conn->created_ns = clock_mono_ns();
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
 	IGNORE_RESULT(get_peer_host(stream, conn->host));
@@ -253,7 +252,6 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	wait_for_descriptors(endpoint);
 	tls = endpoint->tls;
 	MUST(tls == NULL || SSL_CTX_up_ref(tls) == 1);
-	endpoint->status.tcp_connected = true;
 	TAILQ_INSERT_TAIL(&endpoint->conns, conn, link);
 	conn_limit_add(&endpoint->limit, &conn->slot, str_from_c(conn->host));
 	if (endpoint->closed)
@@ -696,18 +694,6 @@ sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually)
 		deadline_ns += DRAIN_SPACING_MS * NS_PER_MS;
 	}
 	close_marked(endpoint);
-	pthread_mutex_unlock(&endpoint->mutex);
-}
-
-void
-sp_endpoint_abort_handshakes(struct sp_endpoint *endpoint, unsigned age_ms)
-{
-	struct sp_conn *conn;
-
-	pthread_mutex_lock(&endpoint->mutex);
-	TAILQ_FOREACH(conn, &endpoint->conns, link)
-		if (conn->pipe_id == 0 && conn->created_ns <= after_ms(-(int64_t)age_ms))
-			close_conn(conn, NULL);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
 

@@ -50,7 +50,7 @@ struct sp_conn {
 	struct sent_messages responses;
 	int64_t expires_wall_ns; /* end of the peer's certificate */
 	/* Monotonic times; 0 if they do not apply. */
-	int64_t created_ns, paused_ns, paid_ns, probe_ns;
+	int64_t paused_ns, paid_ns, probe_ns;
 	int64_t idle_deadline_ns, message_deadline_ns, write_deadline_ns,
 	    drain_deadline_ns;
 };
@@ -74,7 +74,6 @@ struct sp_endpoint_config {
 
 /* What has happened since the last sp_endpoint_take_status(). */
 struct sp_endpoint_status {
-	bool tcp_connected;
 	unsigned n_errors; /* connections that were rejected or broke a limit */
 	char host[INET6_ADDRSTRLEN]; /* the peer of the latest error */
 	char error[DIAG_TEXT_MAX];
@@ -99,9 +98,6 @@ void sp_endpoint_set_credentials(struct sp_endpoint *endpoint,
  * returning peers. */
 void sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually);
 
-/* Closes the connections that have not become pipes within `age_ms`. */
-void sp_endpoint_abort_handshakes(struct sp_endpoint *endpoint, unsigned age_ms);
-
 /* Returns the status and resets it. */
 struct sp_endpoint_status sp_endpoint_take_status(struct sp_endpoint *endpoint);
 
@@ -110,7 +106,7 @@ struct sp_endpoint_status sp_endpoint_take_status(struct sp_endpoint *endpoint);
 bool sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
     struct pki_identity *ret_identity, bool *ret_authenticated);
 
-/* Closes a pipe's connection, and records `error`. */
+/* Closes a pipe's connection, and records `error` unless it is NULL. */
 void sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id,
     const char *error);
 

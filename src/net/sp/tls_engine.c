@@ -1,12 +1,16 @@
 /* nng TLS engine that authenticates with OpenSSL and filters what nng reads.
  *
  *   server: HANDSHAKE -> UPGRADE -> AUTHORIZE -> FORWARD -> FRAMES
- *   client: HANDSHAKE -> RESPONSE ------------------------> FRAMES
+ *   client: COLLECT -> ACCEPT -> HANDSHAKE -> REQUEST -> RESPONSE -> FRAMES
  *
- * nng sees no byte from a client until it is authorized, and then receives a
- * canonical upgrade request. nng calls every operation except init and fini with the
- * connection's lock held, on its own threads or on the one that sends. NNG_EAGAIN
- * makes it call again after the next TCP read or write. */
+ * nng's HTTP parser never reads from the network. A server's nng receives a canonical
+ * upgrade request once the peer is authorized. A client's nng has its request accepted
+ * at once, and the engine then does the real exchange. nng would give up after two
+ * seconds, and the retries of a large fleet would keep a busy controller overloaded.
+ *
+ * nng calls every operation except init and fini with the connection's lock held, on
+ * its own threads or on the one that sends. NNG_EAGAIN makes it call again after the
+ * next TCP read or write. */
 #include "net/sp/tls_engine.h"
 
 #include <nng/supplemental/tls/engine.h>
@@ -19,11 +23,14 @@
 enum { HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX };
 
 enum phase {
+	PHASE_COLLECT, /* taking the upgrade request from nng */
+	PHASE_ACCEPT, /* passing a local response to nng */
 	PHASE_HANDSHAKE,
+	PHASE_REQUEST, /* sending the upgrade request */
+	PHASE_RESPONSE, /* reading the server's response */
 	PHASE_UPGRADE, /* reading the client's upgrade request */
 	PHASE_AUTHORIZE,
 	PHASE_FORWARD, /* passing the canonical request to nng */
-	PHASE_RESPONSE, /* reading the server's response to the upgrade request */
 	PHASE_FRAMES,
 	PHASE_FAILED,
 };
@@ -41,7 +48,7 @@ struct nng_tls_engine_conn {
 	uint8_t peeked;
 	bool has_peeked, write_blocked;
 	struct buf http; /* the upgrade request or response */
-	size_t n_forwarded;
+	size_t http_done; /* bytes of `http` that have been passed on */
 	struct ws_upgrade upgrade;
 	struct ws_scanner scanner;
 };
@@ -215,24 +222,6 @@ await_handshake_turn(nng_tls_engine_conn *c)
 	return sp_conn_take_turn(&c->conn, c->context != NULL) ? 0 : NNG_EAGAIN;
 }
 
-/* Advances to the end of the handshake, and returns 0 from then on. */
-static int
-conn_handshake(nng_tls_engine_conn *c)
-{
-	int rv;
-
-	if (c->phase < PHASE_FRAMES && sp_conn_is_closing(&c->conn))
-		c->phase = PHASE_FAILED;
-	if (c->phase == PHASE_HANDSHAKE) {
-		if (c->address != NULL && (rv = await_handshake_turn(c)) != 0)
-			return rv;
-		if (c->context != NULL && (rv = tls_handshake(c)) != 0)
-			return rv;
-		c->phase = c->address != NULL ? PHASE_UPGRADE : PHASE_RESPONSE;
-	}
-	return c->phase == PHASE_FAILED ? NNG_ECONNSHUT : 0;
-}
-
 /* -- The upgrade to WebSocket ---------------------------------------------- */
 
 /* Appends at most `max` received bytes to the HTTP buffer. */
@@ -292,51 +281,99 @@ recv_upgrade(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 	}
 	if (e != OK)
 		return e == ERR_BUSY ? NNG_EAGAIN : reject_upgrade(c, &diag);
-	*len = MIN(*len, c->http.len - c->n_forwarded);
-	memcpy(bytes, c->http.data + c->n_forwarded, *len);
-	c->n_forwarded += *len;
-	if (c->n_forwarded == c->http.len) {
+	*len = MIN(*len, c->http.len - c->http_done);
+	memcpy(bytes, c->http.data + c->http_done, *len);
+	c->http_done += *len;
+	if (c->http_done == c->http.len) {
 		buf_fini(&c->http);
 		c->phase = PHASE_FRAMES;
 	}
 	return 0;
 }
 
-/* Reads the header of the server's response, byte by byte so that the frames behind
- * it stay unread. Passes it to nng only if it accepts the upgrade. */
+/* Gives nng the local response to its upgrade request. */
 static int
-recv_response(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+recv_acceptance(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
+{
+	struct buf response = { 0 };
+
+	ws_upgrade_accept(buf_str(&c->http), &response);
+	MUST(response.len <= *len); /* nng reads HTTP into a buffer of 8 KiB. */
+	*len = response.len;
+	memcpy(bytes, response.data, *len);
+	buf_fini(&response);
+	c->phase = PHASE_HANDSHAKE;
+	return 0;
+}
+
+static int
+send_request(nng_tls_engine_conn *c)
+{
+	while (c->http_done < c->http.len) {
+		size_t len = c->http.len - c->http_done;
+		int rv = plain_write(c, c->http.data + c->http_done, &len);
+
+		if (rv != 0)
+			return rv;
+		c->http_done += len;
+	}
+	buf_clear(&c->http);
+	c->phase = PHASE_RESPONSE;
+	return 0;
+}
+
+/* Reads the header of the server's response, byte by byte so that the frames behind
+ * it stay unread. */
+static int
+read_response(nng_tls_engine_conn *c)
 {
 	static const char error_header[] = "\r\nRegent-Error: ";
 	char *reason;
 	int rv;
 
 	while (!str_ends_with(buf_str(&c->http), STR("\r\n\r\n"))) {
-		if (c->http.len == MIN(*len, (size_t)LIMIT_UPGRADE_BYTES))
+		if (c->http.len == LIMIT_UPGRADE_BYTES)
 			return fail(c, "the response to the upgrade request is too long");
 		if ((rv = read_http(c, 1)) != 0)
 			return rv;
-		/* nng would end the header early, and see other frames than the scanner. */
-		if (str_ends_with(buf_str(&c->http), STR("\n")) &&
-		    !str_ends_with(buf_str(&c->http), STR("\r\n")))
-			return fail(c, "the response to the upgrade request is malformed");
 	}
-	if (!str_starts_with(buf_str(&c->http), STR("HTTP/1.1 101 "))) {
-		reason = strstr(buf_cstr(&c->http), error_header);
-		if (reason == NULL)
-			return fail(c, "the address is not a controller's agent-address");
-		reason += strlen(error_header);
-		reason[strcspn(reason, "\r")] = '\0';
-		return fail(c, reason);
+	if (str_starts_with(buf_str(&c->http), STR("HTTP/1.1 101 "))) {
+		buf_fini(&c->http);
+		c->phase = PHASE_FRAMES;
+		return 0;
 	}
-	*len = c->http.len;
-	memcpy(bytes, c->http.data, *len);
-	buf_fini(&c->http);
-	c->phase = PHASE_FRAMES;
-	return 0;
+	reason = strstr(buf_cstr(&c->http), error_header);
+	if (reason == NULL)
+		return fail(c, "the address is not a controller's agent-address");
+	reason += strlen(error_header);
+	reason[strcspn(reason, "\r")] = '\0';
+	return fail(c, reason);
 }
 
 /* -- Operations ------------------------------------------------------------ */
+
+/* Advances through the phases that need no buffer from nng. Returns 0 once they are
+ * complete. */
+static int
+conn_handshake(nng_tls_engine_conn *c)
+{
+	int rv;
+
+	if (c->phase < PHASE_FRAMES && sp_conn_is_closing(&c->conn))
+		c->phase = PHASE_FAILED;
+	if (c->phase == PHASE_HANDSHAKE) {
+		if (c->address != NULL && (rv = await_handshake_turn(c)) != 0)
+			return rv;
+		if (c->context != NULL && (rv = tls_handshake(c)) != 0)
+			return rv;
+		c->phase = c->address != NULL ? PHASE_UPGRADE : PHASE_REQUEST;
+	}
+	if (c->phase == PHASE_REQUEST && (rv = send_request(c)) != 0)
+		return rv;
+	if (c->phase == PHASE_RESPONSE && (rv = read_response(c)) != 0)
+		return rv;
+	return c->phase == PHASE_FAILED ? NNG_ECONNSHUT : 0;
+}
 
 /* Stops at each frame boundary, so that a connection can pause between messages. */
 static int
@@ -372,7 +409,7 @@ conn_recv(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 		return rv;
 	if (c->phase == PHASE_FRAMES)
 		return recv_frames(c, bytes, len);
-	return c->phase == PHASE_RESPONSE ? recv_response(c, bytes, len) :
+	return c->phase == PHASE_ACCEPT ? recv_acceptance(c, bytes, len) :
 	    recv_upgrade(c, bytes, len);
 }
 
@@ -381,7 +418,12 @@ conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 {
 	int rv = conn_handshake(c);
 
-	return rv != 0 ? rv : plain_write(c, bytes, len);
+	if (rv != 0 || c->phase != PHASE_COLLECT)
+		return rv != 0 ? rv : plain_write(c, bytes, len);
+	buf_add(&c->http, bytes, *len);
+	if (str_ends_with(buf_str(&c->http), STR("\r\n\r\n")))
+		c->phase = PHASE_ACCEPT;
+	return 0;
 }
 
 static int
@@ -390,6 +432,7 @@ conn_init(nng_tls_engine_conn *c, void *stream, nng_tls_engine_config *config)
 	if (config->endpoint == NULL)
 		return NNG_ENOTSUP;
 	c->address = sp_endpoint_address(config->endpoint);
+	c->phase = c->address != NULL ? PHASE_HANDSHAKE : PHASE_COLLECT;
 	c->context = sp_conn_add(&c->conn, config->endpoint, stream);
 	return 0;
 }

@@ -2,10 +2,14 @@
 #include "net/sp/websocket.h"
 
 #include <assert.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
 #include <stdio.h>
 #include <strings.h>
 
 #include "base/resource_limits.h"
+
+#define ACCEPT_GUID "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" /* RFC 6455, section 1.3 */
 
 static const struct {
 	const char *path, *subprotocol;
@@ -154,6 +158,25 @@ ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
 	    "Sec-WebSocket-Protocol: %s\r\n\r\n",
 	    routes[upgrade->route].path, upgrade->region, address, upgrade->key,
 	    routes[upgrade->route].subprotocol);
+}
+
+void
+ws_upgrade_accept(struct str request, struct buf *out)
+{
+	struct str key = find_header(request, "Sec-WebSocket-Key");
+	struct str subprotocol = find_header(request, "Sec-WebSocket-Protocol");
+	unsigned char digest[SHA_DIGEST_LENGTH], accept[2 * SHA_DIGEST_LENGTH];
+	char text[WS_KEY_BYTES + sizeof(ACCEPT_GUID)];
+
+	IGNORE_RESULT(snprintf(text, sizeof(text), STR_FMT ACCEPT_GUID, STR_ARG(key)));
+	SHA1((const unsigned char *)text, strlen(text), digest);
+	EVP_EncodeBlock(accept, digest, sizeof(digest));
+	buf_printf(out, "HTTP/1.1 101 Switching Protocols\r\n"
+	    "Connection: Upgrade\r\n"
+	    "Upgrade: websocket\r\n"
+	    "Sec-WebSocket-Accept: %s\r\n"
+	    "Sec-WebSocket-Protocol: " STR_FMT "\r\n\r\n",
+	    (const char *)accept, STR_ARG(subprotocol));
 }
 
 /* -- Frames (RFC 6455, section 5.2) ---------------------------------------- */

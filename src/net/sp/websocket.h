@@ -44,6 +44,9 @@ MUST_CHECK enum err ws_upgrade_parse(struct str request, const char *address,
 void ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
     struct buf *out);
 
+/* Appends the response that accepts `request`, a complete upgrade request of nng. */
+void ws_upgrade_accept(struct str request, struct buf *out);
+
 /* Follows the frame boundaries in one direction of a connection, to enforce the
  * limits that nng lacks. Zero-initialize it. */
 struct ws_scanner {

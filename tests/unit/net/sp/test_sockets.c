@@ -271,17 +271,27 @@ largest_request_is_echoed_with_its_sender(void **state)
 	assert_string_equal(w.peer, w.agent == NULL ? "" : "n1");
 }
 
+static unsigned
+n_feeds(void)
+{
+	unsigned n = 0;
+
+	for (size_t i = 0; sp_server_next_feed(w.server, &i) != NULL;)
+		n++;
+	return n;
+}
+
 static void
 subscriber_receives_only_its_region(void **state)
 {
 	struct pki *us = issue("ours", "agent/us/n2");
 	struct inbox eu_inbox = { 0 }, us_inbox = { 0 }, spy_inbox = { 0 };
 	struct sp_client *spy = subscribe(us, "eu", &spy_inbox);
-	struct sp_client *other = subscribe(us, "us", &us_inbox);
 
 	UNUSED(state);
 	subscribe(w.agent, "eu", &eu_inbox);
-	RUN_UNTIL(sp_client_status(other)->connected);
+	subscribe(us, "us", &us_inbox);
+	RUN_UNTIL(n_feeds() == 2);
 	expect_error(spy, "may not read the feed of region eu");
 	deliver("eu", &eu_inbox);
 	settle();
@@ -543,9 +553,10 @@ handshakes_wait_for_their_cpu_share(void **state)
 	round_trip(dial_rpc(w.agent));
 	thread_step_ns = 100 * NS_PER_S;
 	expect_closed(raw_handshake(INADDR_LOOPBACK));
-	thread_step_ns = 0;
+	thread_step_ns = n_queued = 0;
 	raw_send(started, STR("not a TLS record"));
-	RUN_UNTIL(strstr(w.rejection, "too many TLS handshakes") != NULL);
+	RUN_UNTIL(n_queued != 0);
+	mono_offset_ns += 5 * NS_PER_S;
 	expect_closed(started);
 	mono_offset_ns += 86400 * NS_PER_S;
 	round_trip(dial_rpc(w.agent));
@@ -691,32 +702,24 @@ raw_listen(void)
 	return fd;
 }
 
-/* With the clock stopped, the handshake's own deadline cannot close it. */
+/* nng itself would give up after two seconds. */
 static void
-failed_dial_closes_its_connection(void **state)
+client_waits_for_a_slow_server(void **state)
 {
+	int64_t until_ns = __real_clock_mono_ns() + 2500 * NS_PER_MS;
 	int listener = raw_listen(), fd;
-
-	UNUSED(state);
-	frozen_ns = __real_clock_mono_ns();
-	dial_rpc(w.agent);
-	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
-	RUN_UNTIL(recv(fd, &(char){ 0 }, 1, MSG_DONTWAIT) == 1);
-	mono_offset_ns += 2 * NS_PER_S;
-	expect_closed(fd);
-	close(listener);
-}
-
-static void
-response_with_a_bare_line_feed_is_rejected(void **state)
-{
-	int listener = raw_listen(), fd;
-	struct sp_client *client = dial_rpc(NULL);
+	struct inbox inbox = { 0 };
+	struct sp_client *client = subscribe(NULL, "eu", &inbox);
 
 	UNUSED(state);
 	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
-	raw_send(fd, STR("HTTP/1.1 101 OK\n\n\x82\x7e\r\n\r\n"));
-	expect_error(client, "malformed");
+	RUN_UNTIL(__real_clock_mono_ns() > until_ns && sp_client_status(client)->reachable);
+	assert_false(sp_client_status(client)->connected);
+	raw_send(fd, STR("HTTP/1.1 101 OK\r\n\r\n\x82\x01x"));
+	RUN_UNTIL(inbox.n == 1);
+	assert_true(sp_client_status(client)->connected);
+	raw_send(fd, STR("\x82\x7f\0\0\0\0\1\0\0\0"));
+	expect_error(client, "exceeds");
 	close(fd);
 	close(listener);
 }
@@ -805,8 +808,7 @@ main(void)
 		PLAIN(requests_above_the_limit_wait),
 		PLAIN(unread_responses_stop_only_their_connection),
 		PLAIN(memory_limit_closes_the_largest_incomplete_message),
-		TLS(failed_dial_closes_its_connection),
-		PLAIN(response_with_a_bare_line_feed_is_rejected),
+		PLAIN(client_waits_for_a_slow_server),
 		PLAIN(aborted_responses_are_freed),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
