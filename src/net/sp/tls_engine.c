@@ -20,7 +20,10 @@
 
 #include "base/resource_limits.h"
 
-enum { HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX };
+enum {
+	HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX,
+	FIRST_WRITE_BYTES = 4096, /* of a frame, including its header */
+};
 
 enum phase {
 	PHASE_COLLECT, /* taking the upgrade request from nng */
@@ -50,7 +53,11 @@ struct nng_tls_engine_conn {
 	struct buf http; /* the upgrade request or response */
 	size_t http_done; /* bytes of `http` that have been passed on */
 	struct ws_upgrade upgrade;
-	struct ws_scanner scanner;
+	struct ws_scanner scanner; /* of the incoming frames */
+	bool is_pipe; /* Everything that nng sends is now a frame. */
+	uint8_t header[WS_FRAME_HEADER_MAX]; /* the unsent part of an outgoing header */
+	size_t header_len;
+	uint64_t frame_left; /* bytes of the outgoing frame that nng has yet to send */
 };
 
 /* nng passes no user data to these operations, but runs them on the caller's thread. */
@@ -413,13 +420,51 @@ conn_recv(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 	    recv_upgrade(c, bytes, len);
 }
 
+/* nng sends a frame's header and payload separately. Joining them halves the TLS
+ * records, the packets and the receiver's wakeups. */
+static int
+send_frames(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
+{
+	uint8_t joined[FIRST_WRITE_BYTES];
+
+	if (c->frame_left == 0) {
+		MUST(*len >= 2 && *len <= sizeof(c->header));
+		if ((c->frame_left = ws_payload_length(bytes)) != 0) {
+			memcpy(c->header, bytes, c->header_len = *len);
+			return 0;
+		}
+		c->frame_left = *len;
+	}
+	for (;;) {
+		size_t held = c->header_len, n = *len;
+		int rv;
+
+		if (held != 0) {
+			n = MIN(held + *len, sizeof(joined));
+			memcpy(joined, c->header, held);
+			memcpy(joined + held, bytes, n - held);
+		}
+		if ((rv = plain_write(c, held != 0 ? joined : bytes, &n)) != 0)
+			return rv;
+		c->header_len -= MIN(n, held);
+		memmove(c->header, c->header + MIN(n, held), c->header_len);
+		if (n > held) {
+			*len = n - held;
+			c->frame_left -= *len;
+			return 0;
+		}
+	}
+}
+
 static int
 conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 {
 	int rv = conn_handshake(c);
 
-	if (rv != 0 || c->phase != PHASE_COLLECT)
-		return rv != 0 ? rv : plain_write(c, bytes, len);
+	if (rv != 0)
+		return rv;
+	if (c->phase != PHASE_COLLECT)
+		return c->is_pipe ? send_frames(c, bytes, len) : plain_write(c, bytes, len);
 	buf_add(&c->http, bytes, *len);
 	if (str_ends_with(buf_str(&c->http), STR("\r\n\r\n")))
 		c->phase = PHASE_ACCEPT;
@@ -459,6 +504,7 @@ static bool
 conn_verified(nng_tls_engine_conn *c)
 {
 	verified_conn = c;
+	c->is_pipe = true;
 	return c->session != NULL;
 }
 

@@ -194,11 +194,22 @@ enum {
 
 /* Returns the size of the extended length field. */
 static unsigned
-length_bytes(const struct ws_scanner *scanner)
+length_bytes(const unsigned char *header)
 {
-	unsigned code = scanner->header[1] & FRAME_LENGTH;
+	unsigned code = header[1] & FRAME_LENGTH;
 
 	return code == FRAME_LENGTH_64 ? 8 : code == FRAME_LENGTH_16 ? 2 : 0;
+}
+
+uint64_t
+ws_payload_length(const unsigned char *header)
+{
+	unsigned n = length_bytes(header);
+	uint64_t len = n == 0 ? header[1] & FRAME_LENGTH : 0;
+
+	for (unsigned i = 0; i < n; i++)
+		len = len << 8 | header[2 + i];
+	return len;
 }
 
 size_t
@@ -208,7 +219,7 @@ ws_scanner_wanted(const struct ws_scanner *scanner)
 		return (size_t)scanner->payload_left;
 	if (scanner->n_header < 2)
 		return 2 - scanner->n_header;
-	return 2 + length_bytes(scanner) +
+	return 2 + length_bytes(scanner->header) +
 	    (scanner->header[1] & FRAME_MASKED ? 4 : 0) - scanner->n_header;
 }
 
@@ -246,11 +257,8 @@ count_data_frame(struct ws_scanner *scanner, uint64_t len, struct diag *diag)
 static enum err
 begin_payload(struct ws_scanner *scanner, int64_t now_ns, struct diag *diag)
 {
-	unsigned n = length_bytes(scanner);
-	uint64_t len = n == 0 ? scanner->header[1] & FRAME_LENGTH : 0;
+	uint64_t len = ws_payload_length(scanner->header);
 
-	for (unsigned i = 0; i < n; i++)
-		len = len << 8 | scanner->header[2 + i];
 	/* nng 1.10 aborts if a close frame arrives after it has stopped waiting
 	 * for one, so it must see only the end of the connection. */
 	if ((scanner->header[0] & FRAME_OPCODE) == OPCODE_CLOSE)

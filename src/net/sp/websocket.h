@@ -47,6 +47,9 @@ void ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
 /* Appends the response that accepts `request`, a complete upgrade request of nng. */
 void ws_upgrade_accept(struct str request, struct buf *out);
 
+/* Returns the payload length that a complete frame header declares. */
+uint64_t ws_payload_length(const unsigned char *header);
+
 /* Follows the frame boundaries in one direction of a connection, to enforce the
  * limits that nng lacks. Zero-initialize it. */
 struct ws_scanner {
