@@ -6,6 +6,7 @@ import os
 import random
 import resource
 import shutil
+import signal
 import socket
 import ssl
 import struct
@@ -196,6 +197,16 @@ def test_flood_of_reset_connections_holds_few_descriptors(plain_port):
         if i % 200 == 0:
             most = max(most, plain_port.controller.descriptors())
     assert most < 2000  # At most 1,024 are pending, and 256 are closing.
+
+
+def test_busy_controller_queues_a_fleet_of_connections(plain_port):
+    """With nng's backlog of 128, the kernel would drop the rest, and they would time out."""
+    plain_port.controller.process.send_signal(signal.SIGSTOP)
+    try:
+        for _ in range(300):
+            plain_port.connect()
+    finally:
+        plain_port.controller.process.send_signal(signal.SIGCONT)
 
 
 def test_silent_connections_are_evicted_oldest_first(make_fleet):

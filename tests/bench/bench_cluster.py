@@ -222,7 +222,9 @@ def enforced():
 
 
 class AgentLoad:
-    """Many agents in a few processes (agent_load_generator.c)."""
+    """Many agents in a few processes (agent_load_generator.c). They run at a lower priority,
+    because real agents do not take the controllers' cores.
+    """
 
     def __init__(self, cluster, count):
         self.log, commands = os.path.join(cluster.home, "agents.log"), []
@@ -231,7 +233,8 @@ class AgentLoad:
             for i in range(n):
                 folder = cluster.issue(f"agent/eu/n{first}-{i}", cluster.validity)
             commands.append(
-                [program("tests/bench/agent_load_generator"), str(n), "--id", f"n{first}-{{}}",
+                ["nice", "-n", "10", program("tests/bench/agent_load_generator"), str(n),
+                 "--id", f"n{first}-{{}}",
                  "--region", "eu", "--data-dir", "", "--http-address", "",
                  "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
                  "--controllers", ",".join(cluster.endpoints())])

@@ -212,6 +212,30 @@ adapt(const struct renderer *r, cmark_node *node)
 		table_to_list(r, node);
 }
 
+/* Appends cmark's roff with two corrections: groff 1.23 has no font "C", and cmark does
+ * not protect a line of code that starts like a request. */
+static void
+add_roff(struct buf *out, const char *text)
+{
+	bool in_code = false;
+
+	for (const char *at = text; *at != '\0'; at++) {
+		bool line_start = at == text || at[-1] == '\n';
+
+		if (line_start && (strncmp(at, ".nf\n", 4) == 0 ||
+		    strncmp(at, ".fi\n", 4) == 0))
+			in_code = at[1] == 'n';
+		else if (line_start && in_code && (*at == '.' || *at == '\''))
+			buf_add_c(out, "\\&");
+		if (strncmp(at, "\\f[C]", 5) == 0) {
+			buf_add_c(out, "\\f[CR]");
+			at += 4;
+		} else {
+			buf_add_byte(out, *at);
+		}
+	}
+}
+
 void
 markdown_render(const struct manual *manual, const struct topic *topic,
     struct str markdown, enum markup_form form, struct buf *out)
@@ -234,7 +258,10 @@ markdown_render(const struct manual *manual, const struct topic *topic,
 	else
 		text = cmark_render_plaintext(document, CMARK_OPT_DEFAULT,
 		    MARKUP_COLUMNS);
-	buf_add_c(out, text);
+	if (form == MARKUP_MAN)
+		add_roff(out, text);
+	else
+		buf_add_c(out, text);
 	cmark_get_default_mem_allocator()->free(text);
 	cmark_node_free(document);
 	cmark_parser_free(parser);

@@ -21,7 +21,8 @@
 
 enum {
 	BACKOFF_MIN_MS = 100,
-	BACKOFF_MAX_MS = 2000, /* doubled for a reachable, and so perhaps overloaded, host */
+	BACKOFF_FACTOR = 3,
+	BACKOFF_MAX_MS = 4000,
 	DIAL_TIMEOUT_MS = 10000, /* between the kernel's SYN retries at 7 and 15 s */
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
@@ -198,7 +199,8 @@ schedule_redial(struct sp_client *client, int result)
 		error = client->pki != NULL ? "the connection was closed during the "
 		    "handshake" : "the connection was closed; the controller may "
 		    "require a certificate (--pki-dir)";
-	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED)
+	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED ||
+	    result == NNG_ECANCELED)
 		error = "no response";
 	else if (result == NNG_EADDRINVAL)
 		error = "cannot resolve the host name";
@@ -207,8 +209,7 @@ schedule_redial(struct sp_client *client, int result)
 	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
 	net_timer_start(client->redial_timer,
 	    wait_ms / 2 + rng_os_u64() % (wait_ms / 2), 0);
-	client->backoff_ms = MIN(2 * wait_ms,
-	    (status->reachable ? 2u : 1u) * BACKOFF_MAX_MS);
+	client->backoff_ms = MIN(BACKOFF_FACTOR * wait_ms, (unsigned)BACKOFF_MAX_MS);
 }
 
 static void

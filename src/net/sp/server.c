@@ -25,6 +25,8 @@
 
 enum {
 	RECEIVERS = 16, /* contexts per REP socket that wait for a request */
+	BACKLOG = 4096, /* connections that wait in the kernel; nng sets 128 */
+	DESCRIPTOR_SEARCH_MAX = 1024, /* The port opens early, so its descriptor is low. */
 	URL_MAX = NET_ADDRESS_TEXT_MAX + NAME_ID_BYTES + 32,
 };
 
@@ -114,6 +116,28 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
 		    &server->port);
 	server->listening |= rv == 0;
 	return rv;
+}
+
+/* nng accepts one connection at a time. When a fleet reconnects, a short backlog makes
+ * the kernel drop connections, whose retries then take minutes. nng has no option for
+ * the backlog and hides its descriptor, so this searches for it. */
+static void
+raise_backlog(const char *address)
+{
+	for (int fd = 0; fd < DESCRIPTOR_SEARCH_MAX; fd++) {
+		struct sockaddr_storage bound = { 0 };
+		char text[NET_ADDRESS_TEXT_MAX];
+		int listening = 0;
+
+		if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening,
+		    &(socklen_t){ sizeof(listening) }) != 0 || !listening ||
+		    getsockname(fd, (struct sockaddr *)&bound,
+		    &(socklen_t){ sizeof(bound) }) != 0)
+			continue;
+		net_address_format((struct sockaddr *)&bound, text);
+		if (strcmp(text, address) == 0)
+			IGNORE_RESULT(listen(fd, BACKLOG));
+	}
 }
 
 /* -- Requests -------------------------------------------------------------- */
@@ -442,6 +466,7 @@ sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
 		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address,
 		    nng_strerror(rv));
 	}
+	raise_backlog(address);
 	*ret = server;
 	return OK;
 }

@@ -19,6 +19,7 @@
 #include <pthread.h>
 
 #include "base/resource_limits.h"
+#include "net/io/worker_pool.h"
 
 enum {
 	HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX,
@@ -474,9 +475,16 @@ conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 static int
 conn_init(nng_tls_engine_conn *c, void *stream, nng_tls_engine_config *config)
 {
+	static _Thread_local bool low_latency;
+
 	if (config->endpoint == NULL)
 		return NNG_ENOTSUP;
 	c->address = sp_endpoint_address(config->endpoint);
+	/* Each accept takes several wakeups of nng's threads, one after another. */
+	if (c->address != NULL && !low_latency) {
+		net_loop_set_low_latency();
+		low_latency = true;
+	}
 	c->phase = c->address != NULL ? PHASE_HANDSHAKE : PHASE_COLLECT;
 	c->context = sp_conn_add(&c->conn, config->endpoint, stream);
 	return 0;
