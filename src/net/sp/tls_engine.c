@@ -429,7 +429,8 @@ send_frames(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 	uint8_t joined[FIRST_WRITE_BYTES];
 
 	if (c->frame_left == 0) {
-		MUST(*len >= 2 && *len <= sizeof(c->header));
+		if (*len < 2 || *len > sizeof(c->header))
+			return fail(c, "nng sent no frame header where one was expected");
 		if ((c->frame_left = ws_payload_length(bytes)) != 0) {
 			memcpy(c->header, bytes, c->header_len = *len);
 			return 0;

@@ -43,6 +43,7 @@ EXTRA_DIST += \
 	tests/unit/storage/kv/common.h \
 	tests/unit/storage/raft/fake_log.h \
 	tests/unit/storage/raft/node.h \
+	tests/unit/storage/raft/reserved_port.h \
 	tests/unit/storage/state/common.h \
 	tests/unit/storage/state/random.h
 

@@ -15,6 +15,7 @@
 #include "storage/raft/conn.h"
 #include "storage/raft/io_shim.h"
 #include "storage/raft/connections.h"
+#include "unit/storage/raft/reserved_port.h"
 
 static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
 static uv_loop_t loop;
@@ -138,20 +139,6 @@ static const struct peers_events events = {
 	.on_removed = on_removed,
 };
 
-static unsigned
-free_port(void)
-{
-	struct sockaddr_in in = { .sin_family = AF_INET };
-	socklen_t len = sizeof(in);
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
-
-	in.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	assert_int_equal(bind(fd, (struct sockaddr *)&in, sizeof(in)), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&in, &len), 0);
-	close(fd);
-	return ntohs(in.sin_port);
-}
-
 /* Starts an endpoint, which knows its peer if `n` is 1. */
 static void
 start_with(struct side *side, size_t n)
@@ -207,7 +194,7 @@ setup(void **state)
 		snprintf(side->dir, sizeof(side->dir), "%s/%" PRIu64, base, id);
 		assert_int_equal(file_make_dirs(side->dir, NULL), OK);
 		snprintf(side->address.address, sizeof(side->address.address),
-		    "127.0.0.1:%u", free_port());
+		    "127.0.0.1:%u", reserve_port());
 		member_create(&side->member, side->dir, cluster_id, id);
 		side->last_index = 10;
 	}
@@ -546,7 +533,7 @@ old_disk_cannot_order_resync(void **state)
 	/* Only member 2 dials, so member 1 validates first. */
 	strcpy(right, other->address.address);
 	snprintf(other->address.address, sizeof(right), "127.0.0.1:%u",
-	    free_port());
+	    reserve_port());
 	start(old);
 	strcpy(other->address.address, right);
 	start(other);
@@ -587,7 +574,7 @@ moved_peer_is_found(void **state)
 	stop(&sides[2]);
 	RUN_UNTIL(!get_peer_status(1).connected);
 	snprintf(sides[2].address.address, sizeof(before), "127.0.0.1:%u",
-	    free_port());
+	    reserve_port());
 	start(&sides[2]);
 	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 	assert_string_equal(get_peer_status(1).address, sides[2].address.address);
@@ -610,7 +597,7 @@ new_configured_address_is_dialed(void **state)
 
 	UNUSED(state);
 	snprintf(sides[2].address.address, sizeof(is.address), "127.0.0.1:%u",
-	    free_port());
+	    reserve_port());
 	start(&sides[1]);
 	sides[2].address = is;
 	start_with(&sides[2], 0);

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "node.h"
+#include "unit/storage/raft/reserved_port.h"
 
 enum {
 	N = NODES_MAX,
@@ -30,20 +31,6 @@ enum {
 static pid_t pids[N];
 
 /* Test driver */
-
-static unsigned
-free_port(void)
-{
-	struct sockaddr_in in = { .sin_family = AF_INET };
-	socklen_t len = sizeof(in);
-	int fd = socket(AF_INET, SOCK_STREAM, 0);
-
-	in.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-	assert_int_equal(bind(fd, (struct sockaddr *)&in, sizeof(in)), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&in, &len), 0);
-	close(fd);
-	return ntohs(in.sin_port);
-}
 
 static void
 init_node(uint64_t id)
@@ -250,7 +237,7 @@ setup_n(unsigned n)
 	for (unsigned i = 0; i < node_count; i++) {
 		node_peers[i].id = i + 1;
 		snprintf(node_peers[i].address, sizeof(node_peers[i].address),
-		    "127.0.0.1:%u", free_port());
+		    "127.0.0.1:%u", reserve_port());
 	}
 	for (unsigned i = 0; i < node_count; i++)
 		init_node(i + 1);
