@@ -210,7 +210,10 @@ begin(bool tls)
 	void *certs;
 
 	w = (struct env){ 0 };
-	wall_offset_ns = thread_step_ns = frozen_ns = n_queued = 0;
+	wall_offset_ns = 0;
+	thread_step_ns = 0;
+	frozen_ns = 0;
+	n_queued = 0;
 	assert_int_equal(certs_setup(&certs), 0);
 	w.certs = certs;
 	assert_int_equal(uv_loop_init(&w.loop), 0);
@@ -528,7 +531,7 @@ expect_closed(int fd)
 static void
 expect_timeout(int ms, const char *reason)
 {
-	RUN_UNTIL((mono_offset_ns += ms * NS_PER_MS / 100) != 0 &&
+	RUN_UNTIL(atomic_fetch_add(&mono_offset_ns, ms * NS_PER_MS / 100) >= 0 &&
 	    strstr(w.rejection, reason) != NULL);
 }
 
@@ -553,7 +556,8 @@ handshakes_wait_for_their_cpu_share(void **state)
 	round_trip(dial_rpc(w.agent));
 	thread_step_ns = 100 * NS_PER_S;
 	expect_closed(raw_handshake(INADDR_LOOPBACK));
-	thread_step_ns = n_queued = 0;
+	thread_step_ns = 0;
+	n_queued = 0;
 	raw_send(started, STR("not a TLS record"));
 	RUN_UNTIL(n_queued != 0);
 	mono_offset_ns += 5 * NS_PER_S;
