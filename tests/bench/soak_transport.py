@@ -31,6 +31,7 @@ VALIDITY = "10m"  # A process that misses a few rotations is cut off.
 KEY = "eu/shop/circuit/pay"
 VISITORS = ("eu/v1", "eu/v2", "eu/v3", "empty/v4")  # The region "empty" has no objects.
 HELLO = client_hello()
+LSAN_SUPPRESSIONS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lsan.supp")
 
 
 def log(text):
@@ -94,6 +95,8 @@ class Soak:
         if self.sanitized:
             process.argv[0] = os.path.join(self.sanitized, os.path.basename(process.argv[0]))
             process.env["ASAN_OPTIONS"] = "detect_leaks=1:quarantine_size_mb=32"
+            # Leaks inside nng are known (tests/lsan.supp), and show as memory growth.
+            process.env["LSAN_OPTIONS"] = "suppressions=" + LSAN_SUPPRESSIONS
 
     def is_sanitized(self, process):
         return "ASAN_OPTIONS" in process.env
