@@ -476,9 +476,11 @@ def test_status_shows_killed_member_as_degraded(make_fleet):
 def test_unique_key_suffix_is_accepted(dev):
     key = "b16/shop/circuit/alone"
     dev.regent_json("circuit", "put", key, "-", stdin="service: alone\n")
-    assert dev.regent_json("circuit", "force", "alone", "open", "--until", "18:00")["key"] == key
+    hour = (time.gmtime().tm_hour + 6) % 24
+    assert dev.regent_json("circuit", "force", "alone", "open", "--until",
+                           f"{hour:02}:00")["key"] == key
     override = dev.regent_json("circuit", "show", "circuit/alone")["forced"]
-    assert abs(override["until"] // 10 ** 9 % 86400 - 18 * 3600) < 60 * SLOW
+    assert abs(override["until"] // 10 ** 9 % 86400 - hour * 3600) < 60 * SLOW
     for args in ("plot", "circuit"), ("decisions", "--target"):
         wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
     result = dev.regent("circuit", "force", "alone", "ajar")

@@ -255,6 +255,7 @@ reject_upgrade(nng_tls_engine_conn *c, const struct diag *diag)
 	    diag->code == ERR_LIMIT ? "429 Too Many Requests" :
 	    diag->code == ERR_INVAL ? "400 Bad Request" : "503 Service Unavailable";
 	size_t len;
+	int rv;
 
 	buf_clear(&c->http);
 	buf_printf(&c->http, "HTTP/1.1 %s\r\nConnection: close\r\n"
@@ -262,8 +263,10 @@ reject_upgrade(nng_tls_engine_conn *c, const struct diag *diag)
 	    "Regent-Error: %s\r\n\r\n%s\n",
 	    status, strlen(diag->text) + 1, diag->text, diag->text);
 	len = c->http.len;
-	IGNORE_RESULT(plain_write(c, c->http.data, &len));
-	return fail(c, diag->text);
+	rv = plain_write(c, c->http.data, &len);
+	IGNORE_RESULT(fail(c, diag->text));
+	/* nng may not have started the write yet, and calls again when it ends. */
+	return rv == 0 ? NNG_EAGAIN : NNG_ECONNSHUT;
 }
 
 /* Reads and authorizes the upgrade request, and returns its canonical form. */

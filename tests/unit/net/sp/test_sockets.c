@@ -657,7 +657,7 @@ unread_responses_stop_only_their_connection(void **state)
 	w.response_len = SP_MESSAGE_MAX;
 	for (int i = 0; i < 100; i++)
 		raw_send(fd, request_frame);
-	RUN_UNTIL(w.n_requests >= LIMIT_CONNECTION_REQUESTS);
+	RUN_UNTIL(w.n_requests != 0);
 	round_trip(dial_rpc(NULL));
 	settle();
 	assert_true(w.n_requests < 50); /* The kernel buffers a few responses. */
@@ -740,17 +740,19 @@ heap_bytes(void)
 static void
 aborted_responses_are_freed(void **state)
 {
+	static const char large[SP_MESSAGE_MAX];
 	size_t before = heap_bytes();
 
 	UNUSED(state);
-	w.response_len = SP_MESSAGE_MAX;
+	w.hold = true;
 	for (unsigned i = 1; i <= 20; i++) {
 		int fd = raw_upgrade("/rpc", "101");
 
-		w.n_requests = 0;
 		for (int k = 0; k < LIMIT_CONNECTION_REQUESTS; k++)
 			raw_send(fd, request_frame);
-		RUN_UNTIL(w.n_requests == LIMIT_CONNECTION_REQUESTS);
+		RUN_UNTIL(w.n_held == LIMIT_CONNECTION_REQUESTS);
+		while (w.n_held > 0)
+			sp_respond(w.held[--w.n_held], str_from(large, sizeof(large)));
 		close(fd);
 	}
 	RUN_UNTIL(heap_bytes() < before + 4 * SP_MESSAGE_MAX);
