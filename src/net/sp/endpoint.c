@@ -604,6 +604,18 @@ find_timeout(const struct sp_conn *conn, int64_t now_ns, int64_t wall_ns)
 	    "the peer's certificate has expired" : NULL;
 }
 
+/* nng's WebSocket layer reads ahead. If that read fails while the protocol has no
+ * receive pending, the next receive never ends, and the pipe would stay open. */
+static void
+close_pipe(struct sp_conn *conn)
+{
+	nng_pipe pipe = { conn->pipe_id };
+
+	pin_and_unlock(conn);
+	IGNORE_RESULT(nng_pipe_close(pipe));
+	lock_and_unpin(conn);
+}
+
 /* nng overlooks a TCP error, or a closure, that comes between two of its operations,
  * and would then wait forever. So this checks each socket, and repeats a closure
  * until nng frees the connection. */
@@ -621,6 +633,8 @@ sweep(void *data)
 		bool ended = conn->closing ||
 		    has_passed(conn->drain_deadline_ns, now_ns);
 
+		if (conn->closing && conn->pipe_id != 0)
+			close_pipe(conn);
 		sent_messages_prune(&conn->responses);
 		if (!ended && conn->probe_ns <= now_ns) {
 			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
