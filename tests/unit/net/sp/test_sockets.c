@@ -728,6 +728,24 @@ client_waits_for_a_slow_server(void **state)
 	close(listener);
 }
 
+/* nng overlooks a failure that comes while it reads ahead of the protocol. */
+static void
+client_redials_after_a_failure_behind_messages(void **state)
+{
+	int listener = raw_listen(), fd;
+	struct inbox inbox = { 0 };
+
+	UNUSED(state);
+	subscribe(NULL, "eu", &inbox);
+	for (int i = 0; i < 12; i++) {
+		RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
+		raw_send(fd, STR("HTTP/1.1 101 OK\r\n\r\n\x82\x01x\x82\x01x\x88\x00"));
+		close(fd);
+	}
+	close(listener);
+	sp_client_close(w.clients[--w.n_clients]);
+}
+
 static size_t
 heap_bytes(void)
 {
@@ -815,6 +833,7 @@ main(void)
 		PLAIN(unread_responses_stop_only_their_connection),
 		PLAIN(memory_limit_closes_the_largest_incomplete_message),
 		PLAIN(client_waits_for_a_slow_server),
+		PLAIN(client_redials_after_a_failure_behind_messages),
 		PLAIN(aborted_responses_are_freed),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
