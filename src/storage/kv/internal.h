@@ -37,7 +37,7 @@ struct store_pages {
 
 struct store {
 	struct store_env env;
-	struct store_options options;
+	struct store_options options; /* constant after store_open() */
 	char *dir, *db, *next; /* dir, dir/db, dir/db.new */
 	int lock_fd;
 	struct store_pages pages; /* writer thread only */

@@ -213,6 +213,7 @@ store_open(const char *dir, const struct store_options *options,
     struct store **ret_store, struct diag *diag)
 {
 	struct store *store = mem_zalloc(sizeof(*store));
+	MDB_envinfo info;
 	enum err e;
 
 	store->options = options == NULL ? (struct store_options){ 0 } :
@@ -244,6 +245,9 @@ store_open(const char *dir, const struct store_options *options,
 		store_close(store);
 		return e;
 	}
+	/* LMDB enlarges the map if the existing data does not fit. */
+	mdb_env_info(store->env.env, &info);
+	store->options.map_bytes = info.me_mapsize;
 	*ret_store = store;
 	return OK;
 }
@@ -476,6 +480,12 @@ const struct store_stamp *
 store_stamp(const struct store_txn *txn)
 {
 	return &txn->stamp;
+}
+
+uint64_t
+store_map_bytes(const struct store *store)
+{
+	return store->options.map_bytes;
 }
 
 void

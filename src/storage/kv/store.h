@@ -106,12 +106,17 @@ struct store_stamp {
 	unsigned char hash[SHA256_SIZE];
 };
 
+/* Returns the size of the map in bytes. Any thread may call it, also during a
+ * restore. */
+uint64_t store_map_bytes(const struct store *store);
+
 /* Gets the map's high-water mark, including free pages, and its total size, in
- * bytes. */
+ * bytes. Only the writer may call it, because a restore closes the map. */
 void store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map);
 
 /* Returns true if the high-water mark exceeds half of the map. Transactions
- * should then be short, because they hold both old and new pages. */
+ * should then be short, because they hold both old and new pages. Only the
+ * writer may call it. */
 bool store_is_low_on_space(struct store *store);
 
 /* Returns the estimated bytes that a row occupies in the map. */

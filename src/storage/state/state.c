@@ -35,9 +35,8 @@ state_close(struct state *state)
 uint64_t
 state_quota(struct state *state)
 {
-	uint64_t used, map;
+	uint64_t map = store_map_bytes(state->store);
 
-	store_usage(state->store, &used, &map);
 	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE),
 	    (uint64_t)STATE_QUOTA_MAX);
 }

@@ -239,7 +239,8 @@ MUST_CHECK enum err state_open(const char *dir,
 
 /* Closes the state and discards uncommitted entries. Accepts NULL. */
 void state_close(struct state *state);
-/* Returns the quota in bytes that fits this member's LMDB map. */
+/* Returns the quota in bytes that fits this member's LMDB map. Any thread may
+ * call it. */
 uint64_t state_quota(struct state *state);
 
 struct state_result { /* result of one command */

@@ -310,6 +310,46 @@ restore_waits_for_open_views(void **state)
 	remove_dir(dir);
 }
 
+struct size_reader {
+	struct store *store;
+	atomic_bool stop;
+	uint64_t expected, n_wrong;
+};
+
+static void *
+read_map_size(void *data)
+{
+	struct size_reader *reader = data;
+
+	while (!atomic_load(&reader->stop))
+		reader->n_wrong += store_map_bytes(reader->store) != reader->expected;
+	return NULL;
+}
+
+/* The event loop reads the quota while the applier installs a snapshot. */
+static void
+map_size_is_readable_during_a_restore(void **state)
+{
+	char *dir = temporary_dir();
+	struct size_reader reader = { .store = open_store(dir) };
+	struct buf dump = { 0 };
+	pthread_t thread;
+	uint64_t used;
+
+	UNUSED(state);
+	store_usage(reader.store, &used, &reader.expected);
+	dump_of(reader.store, &dump);
+	assert_int_equal(pthread_create(&thread, NULL, read_map_size, &reader), 0);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(store_restore(reader.store, buf_str(&dump), NULL), OK);
+	atomic_store(&reader.stop, true);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_int_equal(reader.n_wrong, 0);
+	buf_fini(&dump);
+	store_close(reader.store);
+	remove_dir(dir);
+}
+
 /* Commits a cached response and one row of `table`. */
 static void
 put_response(struct store *store, const char *text, enum store_table table)
@@ -477,6 +517,7 @@ main(void)
 		    killed_restore_is_atomic),
 		cmocka_unit_test(restore_leftovers_are_removed_on_open),
 		cmocka_unit_test(restore_waits_for_open_views),
+		cmocka_unit_test(map_size_is_readable_during_a_restore),
 		cmocka_unit_test(state_hash_ignores_only_cached_responses),
 		cmocka_unit_test(concurrent_views_are_consistent),
 	};
