@@ -15,6 +15,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/checkpoint.def \
 	src/api/row/circuit.def \
 	src/api/row/circuit_spec.def \
+	src/api/row/builtin_metrics.def \
 	src/api/row/bundle_data.def \
 	src/api/row/decision.def \
 	src/api/row/decide_result.def \
@@ -60,6 +61,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/bundle_version.def \
 	src/api/row/window.def \
 	src/api/row/encode.c \
+	src/api/row/scaling_spec.c \
+	src/api/row/scaling_spec.h \
 	src/api/shm/internal.h \
 	src/api/shm/layout.c \
 	src/api/shm/layout.h \

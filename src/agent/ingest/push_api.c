@@ -6,6 +6,7 @@
  * an item for an unknown circuit or target is dropped. */
 #include "agent/ingest/internal.h"
 
+#include "api/row/scaling_spec.h"
 #include "base/name_validation.h"
 
 #define OUTCOME_FIELDS(FIELD) \
@@ -447,10 +448,11 @@ unknown_names(struct arena *arena, const struct row_target *row,
 {
 	struct value *names = arena_array(arena, gauges->n_named,
 	    sizeof(*names));
+	struct value declared = scaling_spec_gauges(arena, &row->spec);
 	size_t n = 0;
 
 	for (size_t i = 0; i < gauges->n_named; i++)
-		if (value_object_get(row->spec.gauges,
+		if (value_object_get(declared,
 		    value_string(gauges->named[i].name)) == NULL)
 			names[n++] = value_string(gauges->named[i].name);
 	return n == 0 || row->spec.service.len != 0 ?

@@ -10,7 +10,17 @@
 #define NAME_PATTERN "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
 #define MAP_OF "\"type\": \"object\", \"additionalProperties\": "
 
-enum type { INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, MAP };
+#define QUERY "{\"type\": \"string\", \"minLength\": 1, \"maxLength\": 1024}"
+#define NAMED_METRIC(target) \
+	"{" MAP_OF "false, \"required\": [\"name\", \"" target "\"], " \
+	"\"properties\": {\"name\": {\"type\": \"string\", " NAME_PATTERN "}, " \
+	"\"query\": " QUERY ", \"" target "\": {\"type\": \"number\", " \
+	"\"exclusiveMinimum\": 0}}}"
+
+enum type {
+	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, MAP,
+	METRICS, SLO, PARAMETERS
+};
 
 /* Schema text for each field type: the part before the upper limit, the keyword of
  * that limit, and the closing text. */
@@ -26,13 +36,12 @@ static const struct {
 	[TEXTS] = { "\"type\": \"array\", \"items\": {\"type\": \"string\"}",
 	    "maxItems", "" },
 	[LABELS] = { MAP_OF "{\"type\": \"string\"}", "maxProperties", "" },
-	[QUERIES] = { MAP_OF "{\"type\": \"string\", \"minLength\": 1, "
-	    "\"maxLength\": 1024}, \"propertyNames\": {" NAME_PATTERN "}",
+	[QUERIES] = { MAP_OF QUERY ", \"propertyNames\": {" NAME_PATTERN "}",
 	    "maxProperties", "" },
 	[GAUGES] = { MAP_OF "{\"enum\": [\"sum\", \"max\", \"last\"]}, "
 	    "\"propertyNames\": {" NAME_PATTERN ", \"not\": {\"enum\": ["
 #define METRIC(name) "\"" name "\", "
-#include "storage/state/spec.def"
+#include "api/row/builtin_metrics.def"
 	    "\"\"]}}", "maxProperties", "" },
 	[ACTUATOR] = { MAP_OF "false, \"minProperties\": 1, "
 	    "\"maxProperties\": 1, \"properties\": {\"agent\": {\"type\": "
@@ -40,6 +49,18 @@ static const struct {
 	    "\"string\"}, \"minProperties\": 1", "maxProperties", "}}" },
 	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
 	    NULL, "" },
+	[METRICS] = { "\"type\": \"array\", \"items\": {\"oneOf\": [{" MAP_OF
+	    "false, \"required\": [\"resource\", \"utilization\"], "
+	    "\"properties\": {\"resource\": {\"enum\": [\"cpu\", \"memory\"]}, "
+	    "\"utilization\": {\"type\": \"number\", \"minimum\": 1, "
+	    "\"maximum\": 1000}}}, " NAMED_METRIC("per_replica") ", "
+	    NAMED_METRIC("value") "]}", "maxItems", "" },
+	[SLO] = { MAP_OF "false, \"required\": [\"p99_latency\"], "
+	    "\"properties\": {\"p99_latency\": {\"type\": \"string\", "
+	    "\"pattern\": \"^([0-9.]+(ns|us|ms|s|m|h))+$\"}, \"budget\": "
+	    "{\"type\": [\"string\", \"number\"], \"pattern\": \"^[0-9.]+%$\", "
+	    "\"minimum\": 0.0001, \"maximum\": 0.5}}", NULL, "" },
+	[PARAMETERS] = { "\"type\": \"object\"", NULL, "" },
 };
 
 static const struct field {

@@ -1,5 +1,6 @@
 /* Assigns input JSON Schemas to policy packages, and extends them with the
  * custom metrics of a region's targets. */
+#include "api/row/scaling_spec.h"
 #include "cli/rego/input_schemas.h"
 
 #include <unistd.h>
@@ -62,8 +63,8 @@ with_metrics(struct arena *arena, struct value schema, struct value rows)
 		struct row_target target;
 
 		row_target_read(rows.items[i], &target);
-		add_names(arena, target.spec.gauges, &names);
-		add_names(arena, target.spec.queries, &names);
+		add_names(arena, scaling_spec_gauges(arena, &target.spec), &names);
+		add_names(arena, scaling_spec_queries(arena, &target.spec), &names);
 	}
 	known = put_at(arena, known, inner, names);
 	for (size_t i = 0; i < ARRAY_LEN(metric_paths); i++)

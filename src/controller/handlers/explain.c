@@ -579,7 +579,7 @@ run_explain(struct request *request)
 	explain->has_queried =
 	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
 		&explain->queried) ||
-	    !value_defined(target.spec.queries);
+	    !value_defined(scaling_spec_queries(request->arena, &target.spec));
 	if (net_pool_submit(get_handlers(request)->rt->pool, explain_run,
 		explain_done, explain) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));

@@ -122,12 +122,12 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 	struct value all;
 	struct str key;
 
-	UNUSED(arena);
 	row_target_read(row, &target);
-	if (target.spec.queries.tag != VALUE_OBJECT)
+	all = scaling_spec_queries(arena, &target.spec);
+	if (!value_defined(all))
 		return;
 	key = value_str(value_copy(round->arena, value_string(target.key)));
-	all = value_copy(round->arena, target.spec.queries);
+	all = value_copy(round->arena, all);
 	for (uint32_t i = 0; i < all.len; i++)
 		binding_add(round, key, all.pairs[i].key,
 		    value_str(all.pairs[i].val));

@@ -128,6 +128,20 @@ circuits_value(const struct object *object)
 }
 
 struct value
+spec_value(struct arena *arena, const struct row_target_spec *spec)
+{
+	struct pipeline_slo slo;
+
+	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
+	    { "metrics", spec->metrics },
+	    { "min", value_int(clamp_replicas(spec->min)) },
+	    { "parameters", spec->parameters },
+	    { "slo", !pipeline_spec_slo(spec, &slo) ? VALUE_UNDEF : OBJECT(arena,
+	    { "budget", metric_round(arena, slo.budget) },
+	    { "p99_latency_ms", metric_round(arena, slo.latency_ms) }) });
+}
+
+struct value
 history_value(struct arena *arena, const struct scale_memory *memory)
 {
 	struct value *items = arena_array(arena, memory->n_history,
@@ -190,6 +204,7 @@ input_target(struct object *object, const struct target_windows *windows,
 	    VALUE_UNDEF },
 	    { "region", value_string(object->region) },
 	    { "service", row_text(object->service) },
+	    { "spec", spec_value(arena, &object->target->spec) },
 	    { "time", time_value(arena, object->tick->tick_ns) },
 	    { "window", window_value(arena, &windows->long_window, short_window) });
 }

@@ -288,6 +288,8 @@ uint64_t circuit_agent_streak(struct circuit_ctx *d, struct str agent);
 /* Builds `input.history` from the past decisions. */
 struct value history_value(struct arena *arena,
     const struct scale_memory *memory);
+/* Returns input.spec, which borrows from `spec`. */
+struct value spec_value(struct arena *arena, const struct row_target_spec *spec);
 /* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
 /* Returns the state that agents enforce; for a per-zone circuit, the worst one. */

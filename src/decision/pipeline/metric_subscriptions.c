@@ -73,7 +73,7 @@ watch_target(const struct pipeline_tick *tick, struct value value,
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
 	watch->windows_s[watch->n_windows++] =
 	    (unsigned)settings.short_window_s;
-	watch_gauges(row.spec.gauges, watch);
+	watch_gauges(scaling_spec_gauges(arena, &row.spec), watch);
 	watch_agents(arena, row.spec.agents, watch);
 	return true;
 }

@@ -417,12 +417,20 @@ pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 		    value_type_name(spec));
 	row_circuit_spec_read(spec, &parsed_spec);
 	e = kind == ROW_CIRCUIT ? OK : check_bounds(spec, diag);
+	if (e == OK && kind == ROW_TARGET)
+		e = scaling_spec_check(spec, diag);
 	if (e == OK)
 		e = setting_layer_from_spec(kind, spec, parsed_spec.settings,
 		    &layer, diag);
 	if (e == OK)
 		setting_layer_free(layer);
 	return e;
+}
+
+bool
+pipeline_spec_slo(const struct row_target_spec *spec, struct pipeline_slo *ret)
+{
+	return scaling_spec_slo(spec, &ret->latency_ms, &ret->budget);
 }
 
 /* An object's settings */

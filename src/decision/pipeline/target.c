@@ -13,7 +13,8 @@ enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size
 static struct value
 get_query_results(const struct object *object)
 {
-	struct value queries = object->target->spec.queries;
+	struct value queries = scaling_spec_queries(object->arena,
+	    &object->target->spec);
 	struct value all = value_get(object->tick->queried,
 	    value_string(object->key));
 	struct value_pair *pairs;
@@ -201,7 +202,8 @@ without_utilization(struct arena *arena, struct value metrics)
 static struct value
 without_queries(const struct object *object, struct value metrics)
 {
-	struct value queries = object->target->spec.queries;
+	struct value queries = scaling_spec_queries(object->arena,
+	    &object->target->spec);
 	struct value_pair *pairs = arena_array(object->arena, queries.len,
 	    sizeof(*pairs));
 

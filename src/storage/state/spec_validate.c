@@ -2,6 +2,7 @@
  * (spec.def). */
 #include <stdio.h>
 
+#include "api/row/scaling_spec.h"
 #include "storage/state/internal.h"
 
 /* Names */
@@ -129,6 +130,9 @@ enum spec_type {
 	SPEC_GAUGES,
 	SPEC_ACTUATOR,
 	SPEC_MAP,
+	SPEC_METRICS,
+	SPEC_SLO,
+	SPEC_PARAMETERS,
 };
 
 static const struct spec_row {
@@ -146,7 +150,6 @@ static const struct spec_row {
 };
 
 enum {
-	QUERY_MAX = 1024, /* bytes */
 	/* must equal METRIC_GAUGE_NAME_MAX, which this layer cannot include */
 	GAUGE_NAME_MAX = 64,
 };
@@ -235,10 +238,10 @@ check_queries(const struct spec_row *row, struct value v, struct diag *diag)
 
 		e = state_name_check(value_str(v.pairs[i].key),
 		    "name of a query", false, diag);
-		if (e == OK && (query.len == 0 || query.len > QUERY_MAX))
+		if (e == OK && (query.len == 0 || query.len > SPEC_QUERY_MAX))
 			e = err_set(diag, ERR_INVAL,
 			    "%s: a query has 1 to %d bytes", row->name,
-			    QUERY_MAX);
+			    SPEC_QUERY_MAX);
 	}
 	return e;
 }
@@ -248,7 +251,7 @@ check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 {
 	static const char *const reserved[] = {
 #define METRIC(name) name,
-#include "storage/state/spec.def"
+#include "api/row/builtin_metrics.def"
 	};
 	enum err e = check_labels(row, v, diag);
 
@@ -367,6 +370,11 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 	case SPEC_MAP:
 		return v.tag == VALUE_OBJECT ? OK : err_set(diag, ERR_INVAL,
 		    "%s: expected a map, got %s", row->name, value_type_name(v));
+	case SPEC_METRICS:
+	case SPEC_SLO:
+	case SPEC_PARAMETERS: /* scaling_spec_check() validates the contents. */
+		return v.tag != VALUE_NULL ? OK : err_set(diag, ERR_INVAL,
+		    "%s: expected a value, got null", row->name);
 	}
 	return OK;
 }
@@ -437,6 +445,8 @@ state_check_target(struct value spec, struct diag *diag)
 	if (e == OK)
 		e = wire_check_types(spec, fields, ARRAY_LEN(fields), NULL,
 		    diag);
+	if (e == OK)
+		e = scaling_spec_check(spec, diag);
 	target_fields_read(spec, &parsed);
 	if (e != OK)
 		return e;

@@ -1,4 +1,5 @@
 /* Tests the validation of object keys and specs. */
+#include "api/row/scaling_spec.h"
 #include "common.h"
 
 static void
@@ -117,6 +118,92 @@ invalid_circuit_error_names_field(void **state)
 	assert_string_equal(f->diag.text, "max_open_ms is below open_ms");
 }
 
+#define SPEC(fields) "{\"min\":2,\"max\":40," fields "}"
+#define METRICS(entries) SPEC("\"metrics\":[" entries "]")
+#define CPU "{\"resource\":\"cpu\",\"utilization\":70}"
+#define DEPTH "{\"name\":\"depth\",\"query\":\"sum(x)\",\"per_replica\":100}"
+
+static void
+invalid_metrics_or_slo_error_names_field(void **state)
+{
+	static const char *const cases[][2] = {
+		{ METRICS(CPU "," DEPTH ",{\"name\":\"lag\",\"value\":0.5}"), NULL },
+		{ METRICS(CPU "," CPU), "metrics[1]: metrics[0] has the same metric" },
+		{ METRICS("{}"), "metrics[0]: specify either resource or name" },
+		{ METRICS("{\"resource\":\"gpu\",\"utilization\":70}"),
+		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
+		{ METRICS("{\"resource\":\"cpu\",\"utilization\":0.7}"),
+		    "metrics[0]: utilization: expected a percentage from 1 to "
+		    "1000, such as 70" },
+		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":1}"),
+		    "metrics[0]: a named metric takes either per_replica or value" },
+		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":null}"),
+		    "metrics[0]: per_replica has no value" },
+		{ METRICS("{\"name\":\"a\",\"per_replica\":0}"),
+		    "metrics[0]: per_replica: expected a number above 0" },
+		{ METRICS("{\"name\":\"a\",\"target\":1}"),
+		    "metrics[0]: unknown field \"target\"" },
+		{ SPEC("\"queries\":{\"depth\":\"y\"},\"metrics\":[" DEPTH "]"),
+		    "metrics[0]: depth already has a query under \"queries\"" },
+		{ SPEC("\"queries\":{\"a\":\"y\",\"b\":\"y\",\"c\":\"y\",\"d\":\"y\","
+		    "\"e\":\"y\",\"f\":\"y\",\"g\":\"y\",\"h\":\"y\"},"
+		    "\"metrics\":[" DEPTH "]"), "metrics: a target has at most 8 "
+		    "queries and 8 gauges in total" },
+		{ SPEC("\"slo\":{\"p99_latency\":500}"), "slo: p99_latency: "
+		    "expected a duration of up to 1h with a unit, such as 500ms" },
+		{ SPEC("\"slo\":{\"p99_latency\":\"1s\",\"budget\":\"99%\"}"),
+		    "slo: budget: expected a percentage from 0.01% to 50%, such "
+		    "as 1%" },
+		{ SPEC("\"parameters\":3"), "parameters: expected a map, got number" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		expect_target_error(*state, cases[i][0], cases[i][1]);
+}
+
+static void
+slo_is_parsed_into_milliseconds_and_a_fraction(void **state)
+{
+	static const struct {
+		const char *slo;
+		double latency_ms, budget;
+	} cases[] = {
+		{ "\"500ms\"", 500, 0.01 },
+		{ "\"1.5s\",\"budget\":\"0.1%\"", 1500, 0.001 },
+		{ "\"250us\",\"budget\":0.05", 0.25, 0.05 },
+	};
+	struct row_target_spec spec;
+	double latency_ms, budget;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		row_target_spec_read(json(*state, "{\"slo\":{\"p99_latency\":%s}}",
+		    cases[i].slo), &spec);
+		assert_true(scaling_spec_slo(&spec, &latency_ms, &budget));
+		assert_true(latency_ms == cases[i].latency_ms);
+		assert_true(budget == cases[i].budget);
+	}
+	row_target_spec_read(json(*state, "{}"), &spec);
+	assert_false(scaling_spec_slo(&spec, &latency_ms, &budget));
+}
+
+static void
+named_metric_without_another_source_is_a_gauge(void **state)
+{
+	struct fixture *f = *state;
+	struct row_target_spec spec;
+
+	row_target_spec_read(json(f, SPEC("\"queries\":{\"q\":\"y\"},"
+	    "\"gauges\":{\"g\":\"last\"},\"metrics\":[" CPU "," DEPTH ","
+	    "{\"name\":\"q\",\"value\":1},{\"name\":\"g\",\"value\":1},"
+	    "{\"name\":\"request_rate\",\"per_replica\":1},"
+	    "{\"name\":\"jobs\",\"per_replica\":1},"
+	    "{\"name\":\"lag\",\"value\":1}]")), &spec);
+	assert_true(value_eq(scaling_spec_queries(f->arena, &spec),
+	    json(f, "{\"q\":\"y\",\"depth\":\"sum(x)\"}")));
+	assert_true(value_eq(scaling_spec_gauges(f->arena, &spec),
+	    json(f, "{\"g\":\"last\",\"jobs\":\"sum\",\"lag\":\"max\"}")));
+}
+
 int
 main(void)
 {
@@ -127,6 +214,12 @@ main(void)
 		    invalid_target_error_names_field, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    invalid_circuit_error_names_field, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+		    invalid_metrics_or_slo_error_names_field, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+		    slo_is_parsed_into_milliseconds_and_a_fraction, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+		    named_metric_without_another_source_is_a_gauge, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

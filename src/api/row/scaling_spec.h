@@ -1,0 +1,32 @@
+/* The fields of a target spec that state how it should scale: `metrics`, `slo`
+ * and `parameters`. All functions are thread-safe. */
+#pragma once
+
+#include "api/row/row.h"
+
+enum {
+	SPEC_METRICS_MAX = 8, /* Entries of `metrics`. */
+	SPEC_SOURCES_MAX = 8, /* Queries of one target, and also its gauges. */
+	SPEC_QUERY_MAX = 1024, /* Bytes of a PromQL query. */
+	SPEC_PARAMETERS_MAX = 2048, /* Bytes of `parameters` as JSON. */
+};
+
+/* Validates `metrics`, `slo` and `parameters` of a target spec. Returns
+ * ERR_INVAL with the offending field. */
+MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
+
+/* Parses the spec's `slo` into a latency in milliseconds and a budget as a
+ * fraction. Returns false if it is absent or invalid. */
+bool scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms,
+    double *ret_budget);
+
+/* Returns {name: PromQL} from `queries` and `metrics`, or undefined without
+ * queries. The result is allocated in `arena` and borrows from the spec. */
+struct value scaling_spec_queries(struct arena *arena,
+    const struct row_target_spec *spec);
+
+/* Returns {name: aggregation} for the gauges that agents report, like
+ * scaling_spec_queries(). Besides `gauges`, it has the `metrics` entries without
+ * another source: their sum with `per_replica`, and otherwise their maximum. */
+struct value scaling_spec_gauges(struct arena *arena,
+    const struct row_target_spec *spec);
