@@ -73,7 +73,7 @@ test_idle_target_scales_in_with_a_long_window if {
 # After a sudden drop, the traffic may return at once, so scale-in waits seven minutes.
 test_traffic_drop_delays_scale_in if {
 	calling := {"metrics": {"p99_latency_ms": 600, "error_rate": 0, "request_rate": 200}}
-	settings := {"settings": {"scale_down_stabilization_s": 60}}
+	settings := {"settings": {"scale_down_stabilization_s": 60, "drop_s": 420}}
 	results := run(object.union(checkout, settings), array.concat(repeat(7, calling), repeat(90, idle)))
 	every i in numbers.range(0, 48) {
 		results[i].desired == 4
@@ -125,7 +125,7 @@ test_no_second_step_is_made_for_replicas_that_start if {
 }
 
 test_one_calm_tick_changes_nothing if {
-	results := run(checkout, [busy, low_load, busy])
+	results := run(object.union(checkout, {"settings": {"down_votes": 3, "down_ticks": 5}}), [busy, low_load, busy])
 	[5, 5, 6] == desired(results)
 	some line in results[1].trace
 	contains(line, "consecutive_ticks")
@@ -153,8 +153,7 @@ test_the_operators_bounds_hold if {
 test_a_target_does_not_flap if {
 	no_delays := {"entry": "scaling", "min": 1, "max": 20, "desired": 4, "settings": {
 		"scale_down_stabilization_s": 0,
-		"cooldown_s": 0,
-		"down_votes": 1,
+		"flap_period_s": 600,
 	}}
 	inputs := [[busy, low_load][i % 2] | some i in numbers.range(0, 59)]
 	results := desired(run(no_delays, inputs))

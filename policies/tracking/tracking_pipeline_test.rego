@@ -49,7 +49,7 @@ test_startup_cpu_does_not_scale_out if {
 # it.
 test_missing_agents_do_not_cause_scale_in if {
 	tick(5) == [4, 4, 4, 4]
-	tick(3) == [4, 4, 3, 3]
+	tick(3) == [3, 3, 3, 3]
 }
 
 tick(rate) := desired(results) if {
@@ -61,9 +61,9 @@ tick(rate) := desired(results) if {
 			"window": {"known": 10, "filled": rate * 8, "coverage": 0.5},
 		}
 	]
-	no_delays := object.union(shop, {"settings": {"scale_down_stabilization_s": 0, "cooldown_s": 0, "flap_period_s": 0, "drop_s": 0}})
+	no_delays := object.union(shop, {"settings": {"scale_down_stabilization_s": 0}})
 	results := regent.pipeline(no_delays, series) with data.tracked as targets with data.regent as {}
-	some line in results[3].trace
+	some line in results[0].trace
 	contains(line, sprintf("10 calls/s reported, %d including missing agents", [rate * 8]))
 }
 

@@ -23,9 +23,9 @@
  *    never exceed the step's share of the traffic before the circuit opened.
  * 6. Apart from bounds, floors and overrides, the guards return a count between
  *    the current desired count and the most distant proposal of any window.
- *    They exceed the desired count only if the proposal exceeds the observed
- *    count. Draining or surge instances therefore never turn "one fewer than
- *    observed" into a scale-out. */
+ *    They exceed the desired count only if the proposal is absolute or exceeds
+ *    the observed count. Draining or surge instances therefore never turn "one
+ *    fewer than observed" into a scale-out. */
 #pragma once
 
 #include "api/row/row.h"
@@ -181,6 +181,7 @@ struct scale_proposal {
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
 struct scale_variant {
 	uint32_t observed; /* Replica count in the input. */
+	uint32_t fewer_ready; /* Subtracted from the ready replicas. */
 	double load; /* Factor for metrics that are inverse to the size. */
 	bool short_window; /* Use the short window's metrics. */
 	/* Count this many of the worst calls as successful. */
@@ -264,6 +265,10 @@ struct scale_memory {
 	int64_t start_ns; /* Last increase of ready replicas; 0 = none is starting. */
 	uint32_t ready; /* Highest ready count since then. */
 	uint32_t n_abandoned; /* Unready replicas that no longer count as starting. */
+	/* The previous tick's ready replicas, and their recent increases. */
+	uint32_t last_ready;
+	struct scale_event readied[SCALE_SLOTS_MAX];
+	unsigned n_readied;
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */

@@ -10,7 +10,7 @@
 /* Collects the pairs of an object. */
 struct builder {
 	struct arena *arena;
-	struct value_pair pairs[24];
+	struct value_pair pairs[32];
 	size_t n;
 };
 
@@ -233,8 +233,10 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_history(&builder, m);
 	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
+	add_u64(&builder, "last_ready", m->last_ready);
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
+	add_events(&builder, "readied", m->readied, m->n_readied);
 	add_u64(&builder, "ready", m->ready);
 	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
 	add_slots(&builder, m);
@@ -302,6 +304,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->progress = (uint32_t)get_int(map, "progress", UINT32_MAX);
 	ret->start_ns = get_int(map, "start", INT64_MAX);
 	ret->ready = (uint32_t)get_int(map, "ready", UINT32_MAX);
+	ret->last_ready = (uint32_t)get_int(map, "last_ready", SCALE_REPLICAS_MAX);
+	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
 	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
 	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);

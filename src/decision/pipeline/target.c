@@ -288,6 +288,10 @@ propose(void *ctx, const struct scale_variant *variant)
 		input = value_object_with(arena, input,
 		    value_string_c("current_replicas"),
 		    value_int(variant->observed));
+	if (variant->fewer_ready != 0)
+		input = value_object_with(arena, input,
+		    value_string_c("ready_replicas"),
+		    value_int(d->in.ready - variant->fewer_ready));
 	if (variant->ignored_bad_calls != 0)
 		metrics = with_load(d,
 		    without_bad_calls(d, metrics, variant->ignored_bad_calls));

@@ -115,10 +115,9 @@ guard_significance(struct guard_ctx *g)
 
 /* Scaling in progress */
 
-/* Returns true if the proposal is relative to the current size rather than
- * absolute. It evaluates the policy with a different size and checks whether
- * the result changes. */
-static bool
+/* Evaluates the policy with a different size and checks whether the result
+ * changes. */
+bool
 is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed)
 {
 	struct scale_variant variant = { .observed = in->desired, .load = 1,
@@ -177,8 +176,7 @@ guard_in_progress(struct guard_ctx *g)
 	}
 	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired)
 		return;
-	if (!is_already_running(in, g->n) &&
-	    !is_relative_step(in, false, in->proposal.replicas))
+	if (!is_relative_step(in, false, in->proposal.replicas))
 		return;
 	if (!is_stuck(g) || g->n == in->observed ||
 	    is_already_running(in, g->n))
@@ -251,6 +249,7 @@ is_growing(const struct guard_ctx *g)
 	    S_TO_NS(g->input->settings->window_s);
 }
 
+/* The short window can enlarge an absolute scale-out, but never reduces it. */
 void
 guard_windows(struct guard_ctx *g)
 {
@@ -275,6 +274,9 @@ guard_windows(struct guard_ctx *g)
 		g->n = MIN(MAX(g->n, short_window), in->desired);
 	else
 		g->n = in->desired;
+	if (g->n < before && before > in->desired &&
+	    !is_relative_step(in, false, in->proposal.replicas))
+		g->n = before;
 	if (g->n != before)
 		g->reason = arena_printf(g->arena, "the short window proposes %u",
 		    short_window);
@@ -507,6 +509,7 @@ would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 	const struct scale_input *in = g->input;
 	struct scale_proposal retry = in->propose(in->ctx,
 	    &(struct scale_variant){ .observed = n,
+	    .fewer_ready = in->ready - MIN(in->ready, n),
 	    .load = (double)current_replicas(in) / n });
 
 	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;

@@ -142,7 +142,8 @@ limit_up(struct guard_ctx *g)
 	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
 
 	limit = MAX(limit, desired);
-	if (g->n <= limit)
+	if (g->n <= limit || (s->up_select != SCALE_SELECT_DISABLED &&
+	    s->up_replicas == 0 && s->up_percent == 0))
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = s->up_select == SCALE_SELECT_DISABLED ?

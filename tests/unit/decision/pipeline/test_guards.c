@@ -113,8 +113,8 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, "
-	    "\"down_votes\": 1}}}}", ROW("4", ""));
+	    "{\"*\": {\"scale_down_stabilization_s\": 0, "
+	    "\"drop_s\": 420}}}}", ROW("4", ""));
 	for (int s = 60; s > 0; s--)
 		fixture_report(&w, "a", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
@@ -167,7 +167,7 @@ restarted_controller_detects_a_drop(void **state)
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"window_s\": 10, \"scale_down_stabilization_s\": 0, "
-	    "\"cooldown_s\": 0, \"down_votes\": 1}}}}", ROW("4", ""));
+	    "\"drop_s\": 420}}}}", ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
 		window_store_tick(w.fleet, fixture_now(&w) - s);
 		fixture_report(&w, "a", &(struct metric_bucket){
@@ -198,7 +198,7 @@ drop_is_detected_in_queried_rate(void **state)
 			fixture_init(&w, SCALING "desired_replicas := 2 if "
 			    "input.metrics.request_rate == 100",
 			    "{\"regent\": {\"targets\": {\"*\": "
-			    "{\"scale_down_stabilization_s\": 0, \"down_votes\": 1}}}}",
+			    "{\"scale_down_stabilization_s\": 0, \"drop_s\": 420}}}}",
 			    ROW("6", ", \"queries\": {\"request_rate\": "
 			    "\"r\"}"));
 			w.tick.queried = fixture_json(&w, arena_printf(w.arena,

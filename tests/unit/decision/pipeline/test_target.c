@@ -692,7 +692,7 @@ override_keeps_size_until_it_expires(void **state)
 	busy(&w);
 	row = fixture_target(&w);
 	assert_int_equal(fixture_get(row, "ended").tag, VALUE_TRUE);
-	assert_int_equal(fixture_int(row, "desired"), 8);
+	assert_int_equal(fixture_int(row, "desired"), 9);
 	assert_non_null(strstr(fixture_text(&w, row, "reason"),
 	    "override expired: paused by 0@1: incident"));
 	fixture_fini(&w);

@@ -82,14 +82,9 @@ bench_init(struct bench *b, uint32_t desired)
 	*b = (struct bench){ .arena = arena_new() };
 	scale_settings_init(&b->settings);
 	b->settings.scale_down_stabilization_s = 0;
-	b->settings.cooldown_s = 0;
-	b->settings.flap_period_s = 0;
 	b->settings.windows = SCALE_WINDOWS_OFF;
 	b->settings.scale_in_check = 0;
-	b->settings.down_votes = b->settings.down_ticks = 1;
 	b->settings.zero = SCALE_ZERO_ALLOWED;
-	b->settings.up_percent = 10000;
-	b->settings.up_replicas = 100000;
 	b->input = (struct scale_input){ .settings = &b->settings,
 		.tick_ns = S(START_S), .period_ns = S(PERIOD_S),
 		.desired = desired, .min = 0, .max = 100000,

@@ -38,6 +38,8 @@ scale_in_is_limited_by_both_windows(void **state)
 		bench_init(&b, 10);
 		b.settings.windows = cases[i].mode;
 		b.narrow = cases[i].narrow;
+		b.relative = true;
+		b.step = cases[i].long_window - 10;
 		got = propose_count(&b, (uint32_t)cases[i].long_window);
 		if (got != (uint32_t)cases[i].want)
 			fail_msg("case %zu: %u", i, got);
@@ -69,6 +71,7 @@ short_window_decides_during_scale_out(void **state)
 	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.windows = SCALE_WINDOWS_BOTH;
+	b.relative = true;
 	b.narrow = 14;
 	assert_int_equal(propose_count(&b, 11), 14);
 	assert_int_equal(propose_count(&b, 20), 14);
@@ -79,6 +82,29 @@ short_window_decides_during_scale_out(void **state)
 	b.narrow = 30;
 	assert_int_equal(propose_count(&b, 18), 18);
 	bench_fini(&b);
+}
+
+/* The short window proposes less or nothing, and replicas are still missing or
+ * starting. */
+static void
+absolute_scale_out_is_never_delayed(void **state)
+{
+	struct bench b;
+
+	UNUSED(state);
+	for (int narrow = -1; narrow < 20; narrow += 5) {
+		bench_init(&b, 4);
+		scale_settings_init(&b.settings);
+		b.narrow = narrow;
+		b.input.observed_known = b.input.ready_known = true;
+		b.input.observed = b.input.ready = 4;
+		assert_int_equal(propose_count(&b, 20), 20);
+		assert_int_equal(propose_count(&b, 21), 21);
+		b.input.observed = 21;
+		b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S);
+		assert_int_equal(propose_count(&b, 22), 22);
+		bench_fini(&b);
+	}
 }
 
 /* Thresholds */
@@ -407,6 +433,7 @@ main(void)
 		cmocka_unit_test(
 		    short_window_is_skipped_if_irrelevant),
 		cmocka_unit_test(short_window_decides_during_scale_out),
+		cmocka_unit_test(absolute_scale_out_is_never_delayed),
 		cmocka_unit_test(each_direction_has_its_tolerance),
 		cmocka_unit_test(between_two_thresholds_nothing_moves),
 		cmocka_unit_test(a_missing_metric_stops_scale_in_only),

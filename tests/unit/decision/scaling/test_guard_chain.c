@@ -289,7 +289,7 @@ percentage_limit_allows_one_from_zero(void **state)
 	assert_int_equal(propose_count(&b, 8), 1);
 	b.settings.up_percent = 0;
 	b.input.desired = 0;
-	assert_int_equal(propose_count(&b, 8), 0);
+	assert_int_equal(propose_count(&b, 8), 8); /* No limit is left. */
 	bench_fini(&b);
 }
 

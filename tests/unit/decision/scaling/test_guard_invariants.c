@@ -1,5 +1,5 @@
 /* Property test: the guards return a count between the proposal and the current
- * count, and scale out only if the proposal exceeds the observed count. */
+ * count, and take a relative step up only if it exceeds the observed count. */
 #include "fixture.h"
 
 enum { ROUNDS = 2000, TICKS = 60 };
@@ -222,6 +222,14 @@ tick_any(struct fixture *f, struct rng *rng)
 	    NULL;
 }
 
+/* A load near zero gives the same result for similar sizes. */
+static bool
+is_relative(const struct fixture *f, uint32_t was)
+{
+	return answer(f->kind, &f->wide, was, 1).replicas !=
+	    answer(f->kind, &f->wide, f->b.input.observed, 1).replicas;
+}
+
 static void
 check(const struct fixture *f, uint32_t was, unsigned round)
 {
@@ -239,7 +247,8 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 	if (is < MIN(low, was) || is > MAX(high, was))
 		fail_msg("round %u: proposed %u to %u, previous %u, decided %u",
 		    round, low, high, was, is);
-	if (is > was && in->observed_known && high <= in->observed)
+	if (is > was && in->observed_known && high <= in->observed &&
+	    is_relative(f, was))
 		fail_msg("round %u: proposed %u, observed %u, previous %u, "
 		    "decided %u",
 		    round, high, in->observed, was, is);
@@ -315,9 +324,10 @@ result_is_between_proposal_and_current_count(void **state)
 
 /* Surge and draining replicas */
 
-/* 20 are desired, 23 are observed, and 22 are proposed. */
+/* 20 are desired, 23 are observed, and 22 are proposed: as "one fewer", or as
+ * the absolute count that the load needs. */
 static void
-proposal_below_observed_does_not_scale_out(void **state)
+step_below_observed_does_not_scale_out(void **state)
 {
 	UNUSED(state);
 	for (int kind = 0; kind < 2; kind++) {
@@ -329,8 +339,9 @@ proposal_below_observed_does_not_scale_out(void **state)
 		f.b.input.observed_known = true;
 		f.b.input.observed = 23;
 		for (int i = 0; i < 100; i++)
-			assert_int_equal(tick(&f), 20);
-		assert_string_equal(f.b.decision.cause, "in_progress");
+			assert_int_equal(tick(&f), kind == 0 ? 22 : 20);
+		assert_string_equal(f.b.decision.cause,
+		    kind == 0 ? "" : "in_progress");
 		bench_fini(&f.b);
 	}
 }
@@ -372,7 +383,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(result_is_between_proposal_and_current_count),
-		cmocka_unit_test(proposal_below_observed_does_not_scale_out),
+		cmocka_unit_test(step_below_observed_does_not_scale_out),
 		cmocka_unit_test(a_rolling_update_changes_nothing),
 	};
 

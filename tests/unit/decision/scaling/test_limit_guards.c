@@ -19,8 +19,8 @@ select_chooses_between_rate_limits(void **state)
 		/* A limit of 0 is unused; it does not block scaling. */
 		{ SCALE_SELECT_MIN, 0, 50, 30, 10 },
 		{ SCALE_SELECT_MIN, 3, 0, 23, 17 },
-		{ SCALE_SELECT_MAX, 0, 0, 20, 20 },
-		{ SCALE_SELECT_MIN, 0, 0, 20, 20 },
+		{ SCALE_SELECT_MAX, 0, 0, 1000, 20 },
+		{ SCALE_SELECT_MIN, 0, 0, 1000, 20 },
 		{ SCALE_SELECT_DISABLED, 4, 100, 20, 20 },
 	};
 
@@ -277,6 +277,7 @@ agreement_is_a_share_of_the_time(void **state)
 static void
 rates(struct bench *b, double before, double now)
 {
+	b->settings.drop_s = 420;
 	b->input.evidence.rate_before = before;
 	b->input.evidence.rate = now;
 }
@@ -330,8 +331,8 @@ small_absolute_decrease_is_not_a_drop(void **state)
 	rates(&b, 0.9, 0);
 	assert_int_equal(propose_count(&b, 2), 2);
 	b.input.desired = 9;
-	b.settings.drop_s = 0;
 	rates(&b, 100, 0);
+	b.settings.drop_s = 0;
 	assert_int_equal(propose_count(&b, 2), 2);
 	bench_fini(&b);
 }

@@ -52,13 +52,13 @@ unset_settings_keep_their_values(void **state)
 	UNUSED(state);
 	scale_settings_init(&s);
 	assert_int_equal(s.scale_down_stabilization_s, 300);
-	assert_int_equal(s.up_replicas, 4);
+	assert_int_equal(s.window_s, 60);
 	scale_settings_apply(&s, one);
 	scale_settings_apply(&s, none);
 	scale_settings_apply(&s, NULL);
 	assert_int_equal(s.scale_down_stabilization_s, 60);
 	assert_int_equal(s.up_tolerance, 0);
-	assert_int_equal(s.up_replicas, 4);
+	assert_int_equal(s.window_s, 60);
 	setting_layer_free(one);
 	setting_layer_free(none);
 	setting_layer_free(NULL);
