@@ -32,6 +32,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/local_breaker.c \
 	src/agent/breaker/local_policy.c \
 	src/agent/breaker/mode.c \
+	src/agent/breaker/rejected_demand.c \
 	src/agent/breaker/shm_publisher.c \
 	src/agent/config/config.c \
 	src/agent/config/config.h \

@@ -662,8 +662,8 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 	return true;
 }
 
-/* Tracks an admitted call as in flight. Counts a denied call as demand, unless
- * the circuit's clients only poll. */
+/* Tracks an admitted call as in flight. Counts a denied call as demand on the
+ * service's targets, and on the circuit unless no outcomes are reported for it. */
 static void
 count_call(struct breakers *breakers, const struct admission_result *result)
 {
@@ -674,6 +674,8 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 		return;
 	if (result->limited && result->share == 0)
 		inflight_mark_probing(breakers, result->key, result->generation);
+	if (!result->allow)
+		rejected_demand_add(breakers, result->key, 1);
 	if (result->allow)
 		inflight_begin(breakers, result->key, INFLIGHT_API,
 		    result->generation, circuit_tick(clock_mono_ns()), 1);

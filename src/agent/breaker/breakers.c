@@ -31,6 +31,7 @@ breakers_close(struct breakers *breakers)
 	shm_publisher_close(breakers);
 	admission_fini(breakers);
 	inflight_fini(breakers);
+	rejected_demand_clear(breakers);
 	local_breaker_fini(breakers);
 	mem_free(breakers);
 }
@@ -52,4 +53,5 @@ breakers_flush(struct breakers *breakers)
 	last_s = clock_wall_ns() / NS_PER_S - 1;
 	admission_report_probes(breakers, last_s);
 	inflight_poll(breakers, clock_mono_ns(), last_s);
+	rejected_demand_flush(breakers, last_s);
 }

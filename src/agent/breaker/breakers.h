@@ -30,8 +30,8 @@ void breakers_close(struct breakers *breakers);
 /* Drops unused permit pools and refreshes shared memory. Call once per second. */
 void breakers_poll(struct breakers *breakers);
 
-/* Adds shared-memory outcomes, probe results and hung calls to the metric buckets.
- * Call before each report. */
+/* Adds shared-memory outcomes, probe results, hung calls and rejected demand to the
+ * metric buckets. Call before each report. */
 void breakers_flush(struct breakers *breakers);
 
 /* -- Admission control ---------------------------------------------------- */
@@ -96,6 +96,10 @@ uint32_t admission_permits(const struct breakers *breakers, struct str key,
 /* Marks the state as synced. The first call also voids the permits of circuits that
  * are already half-open, because an earlier process may have used them. */
 void admission_on_synced(struct breakers *breakers);
+
+/* Counts `n` calls that the circuit rejected as demand on the targets of its service.
+ * The caller counts them for the circuit itself. */
+void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
 
 /* -- In-flight calls ------------------------------------------------------ */
 

@@ -21,6 +21,7 @@ struct breakers {
 	struct map permit_pools; /* Circuit key to struct permit_pool. */
 	/* Circuit key to struct call_tracker. */
 	struct map trackers[INFLIGHT_SOURCE__COUNT];
+	struct map rejected_calls; /* Service key to struct rejected_calls. */
 
 	struct map local_breakers; /* Circuit key to struct local_breaker. */
 	struct window_store *local_windows; /* Metric windows of this agent's own calls. */
@@ -150,6 +151,14 @@ void admission_poll(struct breakers *breakers);
 
 /* Frees all permit pools. */
 void admission_fini(struct breakers *breakers);
+
+/* -- rejected_demand.c ---------------------------------------------------- */
+
+/* Moves the rejected calls to the metric buckets of their services' targets. */
+void rejected_demand_flush(struct breakers *breakers, int64_t now_s);
+
+/* Discards the rejected calls that have not been flushed. */
+void rejected_demand_clear(struct breakers *breakers);
 
 /* -- shm_publisher.c ------------------------------------------------------ */
 

@@ -352,6 +352,8 @@ on_record(void *owner, const struct circuit_record *record)
 		    location.generation, record->count, ring->now_ns / NS_PER_S);
 		return;
 	}
+	if (outcome.rejected && !outcome.neutral && !outcome.health)
+		rejected_demand_add(breakers, location.name, record->count);
 	if (!record->denied)
 		on_end(ring, record, &location, &outcome);
 	else if (!outcome.stale)

@@ -48,6 +48,8 @@ on_sample(void *arg, const struct metric_update *sample)
 		IGNORE_RESULT(admission_release(ingest->breakers, key,
 		    circuit->generation,
 		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns));
+	if (sample->object == ROW_CIRCUIT)
+		rejected_demand_add(ingest->breakers, key, sums.rejected);
 	accepted &= buckets_add_sums(ingest->buckets, key, &sums,
 	    sample->latency, sample->n_latency, now_ns / NS_PER_S);
 	if (generation != 0)

@@ -261,8 +261,12 @@ settle(struct agent_ingest *ingest, struct str key,
 		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key,
 		    outcome->count, outcome->error, now_ns - MAX(duration_ns, 0),
 		    now_ns, &outcome->generation));
-	if (outcome->rejected && !outcome->neutral)
-		return; /* The caller rejected the call without a check. */
+	if (outcome->rejected && !outcome->neutral) {
+		/* The caller rejected the call without a check. */
+		if (!outcome->health)
+			rejected_demand_add(ingest->breakers, key, outcome->count);
+		return;
+	}
 	outcome->hung = inflight_end_by_duration(ingest->breakers, key,
 	    &outcome->generation, outcome->count, has_result && !outcome->error,
 	    duration_ns, clock_mono_ns());

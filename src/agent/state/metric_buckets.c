@@ -37,6 +37,7 @@ struct series {
 	int64_t closed_s; /* Buckets before this second have been flushed. */
 	/* Excess over the requests, carried to the next second. */
 	uint64_t carried_errors, carried_slow;
+	bool is_reporter; /* It has had data other than rejected demand. */
 	struct bucket slots[2];
 };
 
@@ -71,12 +72,11 @@ buckets_free(struct buckets *set)
 	mem_free(set);
 }
 
-/* Returns the key's bucket for `now_s`, or NULL if there are too many keys. */
-static struct bucket *
-get_bucket(struct buckets *set, struct str key, int64_t now_s)
+/* Finds or creates the key's series. Returns NULL if there are too many keys. */
+static struct series *
+get_series(struct buckets *set, struct str key, int64_t now_s)
 {
 	struct series *series = map_get(&set->series, key);
-	struct bucket *slot;
 
 	if (series == NULL) {
 		if (set->series.n >= BUCKETS_KEYS_MAX)
@@ -88,12 +88,32 @@ get_bucket(struct buckets *set, struct str key, int64_t now_s)
 		    str_from(series->key, key.len), series));
 	}
 	series->used_s = now_s;
+	return series;
+}
+
+static struct bucket *
+series_bucket(struct series *series, int64_t now_s)
+{
+	struct bucket *slot;
+
 	/* After a small backward clock jump, use the oldest open second. */
 	now_s = MAX(now_s, series->closed_s);
 	slot = &series->slots[now_s % 2];
 	if (!slot->used)
 		*slot = (struct bucket){ .used = true, .start_s = now_s };
 	return slot;
+}
+
+/* Returns the key's bucket for `now_s`, or NULL if there are too many keys. */
+static struct bucket *
+get_bucket(struct buckets *set, struct str key, int64_t now_s)
+{
+	struct series *series = get_series(set, key, now_s);
+
+	if (series == NULL)
+		return NULL;
+	series->is_reporter = true;
+	return series_bucket(series, now_s);
 }
 
 /* -- Call flows by generation ---------------------------------------------- */
@@ -274,6 +294,16 @@ buckets_add_outcome(struct buckets *set, struct str key,
 		hist_add(&slot->latency,
 		    hist_index(outcome->duration_ms * 1000), outcome->count);
 	return true;
+}
+
+void
+buckets_add_rejected(struct buckets *set, struct str key, uint64_t n, int64_t now_s)
+{
+	struct series *series = get_series(set, key, now_s);
+	struct bucket *slot = series == NULL ? NULL : series_bucket(series, now_s);
+
+	if (slot != NULL && has_room(&slot->sums, n))
+		slot->sums.rejected += n;
 }
 
 bool
@@ -473,6 +503,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	struct metric_bucket bucket = {
 		.key = key, .instance = instance, .endpoint = endpoint,
 		.start_s = slot->start_s, .sums = slot->sums,
+		.is_passive = !series->is_reporter,
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };
@@ -515,7 +546,7 @@ static int64_t
 idle_timeout_s(const struct buckets *set, const struct series *series)
 {
 	return str_find(str_from_c(series->key), STR("/circuit/"), 0) >= 0 ||
-	    set->series.n > BUCKETS_MANY_KEYS ?
+	    !series->is_reporter || set->series.n > BUCKETS_MANY_KEYS ?
 	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
 }
 
@@ -546,7 +577,8 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			buckets[n++] = encode_bucket(arena, series, slot);
 			slot->used = false;
 		}
-		if (n == before && series->closed_s < now_s) {
+		if (n == before && series->closed_s < now_s &&
+		    series->is_reporter) {
 			struct bucket empty = { .start_s = now_s - 1 };
 
 			buckets[n++] = encode_bucket(arena, series, &empty);

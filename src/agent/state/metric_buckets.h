@@ -57,6 +57,10 @@ void buckets_free(struct buckets *set);
  * rejected earlier, to keep room for single calls from other applications. */
 bool buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s);
+/* Counts `n` calls to a target that the circuit of its service rejected. This alone
+ * does not make the agent a reporter of the target. */
+void buckets_add_rejected(struct buckets *set, struct str key, uint64_t n,
+    int64_t now_s);
 /* Counts `n` calls that a circuit admitted. */
 void buckets_add_admitted(struct buckets *set, struct str key,
     uint64_t generation, uint32_t n, int64_t now_s);

@@ -257,6 +257,8 @@ void part_free(struct part *part);
 /* Adds a bucket from the agent of `part` at the second `at_s`. */
 void series_add(struct series *series, struct part *part,
     const struct metric_bucket *bucket, int64_t at_s);
+/* Adds rejected calls at the second `at_s`, without attributing them to an agent. */
+void series_add_rejected(struct series *series, uint64_t n, int64_t at_s);
 /* Removes a partition and all references to it as the dominant agent. */
 void series_drop_part(struct series *series, struct part *part);
 /* Replaces an interval's data. Takes ownership of `cells`. */

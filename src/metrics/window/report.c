@@ -245,6 +245,8 @@ parse_bucket(struct arena *arena, struct value map,
 	if (start == NULL || !value_is_number(*start) ||
 	    !value_to_int64(*start, &bucket->start_s) || bucket->start_s < 0)
 		return bad_field(diag, "start", "expected Unix time in seconds");
+	bucket->is_passive = value_get(map, value_string_c("passive")).tag ==
+	    VALUE_TRUE;
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
 	if (e == OK && value_object_get_c(map, "instance") != NULL)
 		e = parse_name(map, "instance", NAME_INSTANCE,
@@ -383,7 +385,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
-	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 11,
+	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 12,
 	    sizeof(*pairs));
 	size_t i, n = 0;
 
@@ -405,6 +407,9 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 				value_string_c(counters[i].name),
 				value_int((int64_t)count) };
 	}
+	if (bucket->is_passive)
+		pairs[n++] = (struct value_pair){ value_string_c("passive"),
+			value_bool(true) };
 	if (bucket->n_latency != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("hist"),
 			latency_value(arena, bucket) };

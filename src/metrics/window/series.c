@@ -400,6 +400,18 @@ series_add(struct series *series, struct part *part,
 	}
 }
 
+void
+series_add_rejected(struct series *series, uint64_t n, int64_t at)
+{
+	const struct sums sums = { .v[SUM_REJECTED] = n };
+	int64_t step = at / WINDOW_INTERVAL_S;
+
+	series_advance(series, step);
+	ring_add(&series->seconds, at, &sums);
+	ring_add(&series->intervals, step, &sums);
+	series->dirty |= UINT64_C(1) << (step % 64);
+}
+
 /* -- Retention -- */
 
 unsigned

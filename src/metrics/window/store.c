@@ -255,6 +255,12 @@ add_bucket(struct window_store *store, struct agent *agent,
 		store->counts.ahead++;
 		at = now_s;
 	}
+	if (bucket->is_passive) {
+		if (series != NULL && !series->is_circuit)
+			series_add_rejected(series, bucket->sums.rejected, at);
+		store->counts.accepted++;
+		return WINDOW_ACCEPTED;
+	}
 	if (series == NULL)
 		series = window_store_get_series(store, bucket->key, agent);
 	part = series == NULL ? NULL : window_store_get_part(store, series, agent);

@@ -121,6 +121,9 @@ struct metric_bucket {
 	/* At most METRIC_FLOWS_MAX. Empty if only completed calls are known. */
 	const struct generation_flow *flows;
 	size_t n_flows;
+	/* The agent only calls the target, and does not measure it. Only
+	 * `sums.rejected` counts, and the agent is not expected to report again. */
+	bool is_passive;
 };
 
 struct metric_report {
@@ -138,7 +141,7 @@ struct metric_report {
  *
  *   {agent, region, zone, epoch, seq, time, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
- *      rejected, health, hist: [index, count, ...], cpu, memory,
+ *      passive, rejected, health, hist: [index, count, ...], cpu, memory,
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
  *      flows: [[generation, admitted, rejected, good, failed, late,
  *        succeeded, ended], ...]}]}
