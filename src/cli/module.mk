@@ -40,6 +40,8 @@ regent_SOURCES = \
 	src/cli/backtest/replay.h \
 	src/cli/backtest/report.c \
 	src/cli/backtest/simulate.c \
+	src/cli/backtest/simulate.h \
+	src/cli/backtest/simulate_trace.c \
 	src/cli/client/client.c \
 	src/cli/client/client.h \
 	src/cli/client/connection.c \

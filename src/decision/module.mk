@@ -47,6 +47,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/settings/settings.def \
 	src/decision/sim/baseline_breakers.c \
 	src/decision/sim/breaker.c \
+	src/decision/sim/fluid_model.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \
 	src/decision/sim/object_state.c \
@@ -58,7 +59,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/scenario.def \
 	src/decision/sim/service_model.c \
 	src/decision/sim/sim.h \
-	src/decision/sim/simulate_builtin.c
+	src/decision/sim/simulate_builtin.c \
+	src/decision/sim/trace.c \
+	src/decision/sim/trace_agent.c \
+	src/decision/sim/trace_run.c
 
 pipeline_schemadir = $(pkgdatadir)/schema
 dist_pipeline_schema_DATA = \

@@ -8,7 +8,7 @@
 #include "cli/core/markup.h"
 #include "cli/rego/loader.h"
 #include "cli/backtest/replay.h"
-#include "decision/sim/sim.h"
+#include "cli/backtest/simulate.h"
 #include "storage/state/state.h"
 
 enum {
@@ -17,14 +17,6 @@ enum {
 	LISTED_MAX = 20, /* decisions listed in text output */
 };
 
-struct simulate_options {
-	const char *with, *target, *fail_if;
-	struct option_list only, ignore;
-	uint64_t seed;
-	unsigned output;
-};
-
-enum { OUTPUT_TEXT, OUTPUT_JSON, OUTPUT_HTML };
 static const char *const outputs[] = { "text", "json", "html", NULL };
 
 #define AT(field) offsetof(struct simulate_options, field)
@@ -45,13 +37,38 @@ static const struct option simulate_table[] = {
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
+	{ "json", 0, OPTION_FLAG, AT(json), NULL, "Print JSON, like -o json",
+	    NULL },
 	{ "ignore", 0, OPTION_COMMA_LIST, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
+	{ "trace", 0, OPTION_TEXT, AT(trace.file), "FILE.csv",
+	    "Run the recorded load in this file instead of scenarios", NULL },
+	{ "compare", 0, OPTION_COMMA_LIST, AT(trace.compare), "NAME,...",
+	    "Also run the trace under these autoscalers: hpa, optimal", NULL },
+	{ "startup", 0, OPTION_DURATION, AT(trace.startup_ns), "DURATION",
+	    "Set the startup time of a replica for --trace (default 120s)", NULL },
+	{ "slo-budget", 0, OPTION_TEXT, AT(trace.budget), "PERCENT",
+	    "Set the share of minutes that may violate the SLO for --trace "
+	    "(default 1%)",
+	    NULL },
+	{ "slo-latency", 0, OPTION_DURATION, AT(trace.latency_ns), "DURATION",
+	    "Set the SLO's p99 latency for --trace (default 500ms)", NULL },
+	{ "mean-replicas", 0, OPTION_NUMBER, AT(trace.mean_replicas), "N",
+	    "Scale the trace so that its mean load keeps N replicas busy "
+	    "(default 20)",
+	    NULL },
+	{ "warm-up", 0, OPTION_DURATION, AT(trace.warm_up_ns), "DURATION",
+	    "Do not score this initial period of the trace (default 2d)", NULL },
 	{ 0 },
 };
 #undef AT
 
-static const struct simulate_options defaults = { .seed = 1 };
+static const struct simulate_options defaults = { .seed = 1,
+	.trace = { .budget = "1%",
+	    .startup_ns = 120 * NS_PER_S,
+	    .latency_ns = 500 * NS_PER_MS,
+	    .warm_up_ns = 2 * 86400 * NS_PER_S,
+	    .mean_replicas = 20 } };
 
 enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, STATE, LINES };
 
@@ -363,9 +380,9 @@ simulate(const struct call *call, const struct sim_scenario *scenario,
 		code = run_scenario(call, scenario, policies[k], &runs[k]);
 	if (code != EXIT_OK)
 		return code;
-	if (options->output == OUTPUT_JSON)
+	if (simulate_output(options) == SIMULATE_JSON)
 		write_json(call, scenario, runs, n, out);
-	else if (options->output == OUTPUT_HTML)
+	else if (simulate_output(options) == SIMULATE_HTML)
 		write_html(scenario, runs, n, out);
 	else
 		write_text(scenario, runs, n, out);
@@ -416,10 +433,8 @@ simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
 	enum exit_code code = EXIT_OK, worst = EXIT_OK;
 	struct buf out = { 0 };
 
-	if (options->output == OUTPUT_HTML)
-		buf_add_c(&out,
-		    "<!DOCTYPE html>\n<meta charset=\"utf-8\">\n"
-		    "<title>regent simulate</title>\n");
+	if (simulate_output(options) == SIMULATE_HTML)
+		buf_add_c(&out, SIMULATE_HTML_HEAD);
 	for (size_t i = 0;
 	     i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
 		if (!is_selected(&options->only, scenarios->items[i].name))
@@ -457,7 +472,7 @@ check_options(const struct call *call)
 }
 
 static enum exit_code
-run_simulate(const struct call *call)
+run_scenarios(const struct call *call)
 {
 	const struct simulate_options *options = call->options;
 	struct pipeline_policy *policies[POLICIES_MAX] = { NULL };
@@ -465,11 +480,9 @@ run_simulate(const struct call *call)
 	struct sim_scenarios scenarios;
 	struct diag diag = { 0 };
 	struct str text;
-	enum exit_code code = check_options(call);
+	enum exit_code code = client_read_file(call->arena, call->args[0],
+	    SIM_FILE_MAX, &text);
 
-	if (code == EXIT_OK)
-		code = client_read_file(call->arena, call->args[0], SIM_FILE_MAX,
-		    &text);
 	if (code != EXIT_OK)
 		return code;
 	if (sim_scenarios_read(call->arena, text, call->args[0], &scenarios,
@@ -487,12 +500,63 @@ run_simulate(const struct call *call)
 	return code;
 }
 
+static enum exit_code
+run_trace(const struct call *call)
+{
+	struct pipeline_policy *policy = NULL;
+	enum exit_code code = read_policy(call, call->args[0], &policy);
+
+	if (code == EXIT_OK)
+		code = simulate_trace(call, policy);
+	pipeline_policy_free(policy);
+	return code;
+}
+
+/* Rejects the arguments and options that belong to the other mode. */
+static enum exit_code
+check_mode(const struct call *call)
+{
+	const struct simulate_options *options = call->options;
+	const struct simulate_trace_options *trace = &options->trace;
+
+	if (trace->file != NULL && (options->with != NULL ||
+	    options->only.given || options->fail_if != NULL))
+		return command_usage(call->command, "--with, --only and "
+		    "--fail-if cannot be used with --trace");
+	if (trace->file != NULL)
+		return call->n_args == 1 ? EXIT_OK :
+		    command_usage(call->command, "expected only DIR with --trace");
+	if (trace->compare.given || trace->budget != defaults.trace.budget ||
+	    trace->startup_ns != defaults.trace.startup_ns ||
+	    trace->latency_ns != defaults.trace.latency_ns ||
+	    trace->warm_up_ns != defaults.trace.warm_up_ns ||
+	    trace->mean_replicas != defaults.trace.mean_replicas)
+		return command_usage(call->command, "--compare, --startup, "
+		    "--slo-budget, --slo-latency, --mean-replicas and --warm-up "
+		    "require --trace");
+	return call->n_args == 2 ? EXIT_OK :
+	    command_usage(call->command, "expected SCENARIOS.yaml or --trace");
+}
+
+static enum exit_code
+run_simulate(const struct call *call)
+{
+	const struct simulate_options *options = call->options;
+	enum exit_code code = check_mode(call);
+
+	if (code == EXIT_OK)
+		code = check_options(call);
+	if (code != EXIT_OK)
+		return code;
+	return options->trace.file != NULL ? run_trace(call) : run_scenarios(call);
+}
+
 const struct command command_simulate = {
 	.name = "simulate",
-	.arguments = "SCENARIOS.yaml DIR",
-	.args_min = 2,
+	.arguments = "[SCENARIOS.yaml] [DIR]",
+	.args_min = 0,
 	.args_max = 2,
-	.summary = "Simulate a policy against load and failure scenarios",
+	.summary = "Simulate a policy against scenarios or recorded load",
 	.about =
 	    "Simulates clients, a service that can be overloaded, its circuit "
 	    "breaker and its replicas locally, without a controller. "
@@ -500,7 +564,9 @@ const struct command command_simulate = {
 	    "a cluster. The output shows the call outcomes and each change "
 	    "with its reason. A given seed produces the same result on every "
 	    "machine. Ten scenarios ship with Regent's policies; see regent "
-	    "help scenarios for the file format.",
+	    "help scenarios for the file format. With --trace, the load comes "
+	    "from a CSV file, and the output compares the cost and the SLO "
+	    "violations with those of other autoscalers.",
 	.options = simulate_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct simulate_options),

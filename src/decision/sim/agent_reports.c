@@ -5,13 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LATENCIES_MAX = 256 }; /* Distinct latency buckets per second. */
-
 struct accumulator { /* One agent's calls to one instance in the current second. */
 	bool used;
 	uint64_t carried_errors; /* Errors carried over from calls counted earlier. */
 	struct metric_sums sums;
-	struct hist_pair latency[LATENCIES_MAX];
+	struct hist_pair latency[SIM_LATENCIES_MAX];
 	size_t n_latency;
 	uint64_t probe_generation, probes_ok, probes_failed;
 	struct generation_flow generations[METRIC_FLOWS_MAX];
@@ -150,7 +148,7 @@ reporter_ended(struct reporter *r, const struct call *call, bool ok,
 	acc->sums.errors += !ok;
 	while (i < acc->n_latency && acc->latency[i].index != index)
 		i++;
-	if (i == LATENCIES_MAX)
+	if (i == SIM_LATENCIES_MAX)
 		return;
 	acc->n_latency = MAX(acc->n_latency, i + 1);
 	acc->latency[i].index = index;
@@ -158,7 +156,19 @@ reporter_ended(struct reporter *r, const struct call *call, bool ok,
 }
 
 void
-reporter_load(struct reporter *r, unsigned busy, unsigned ready)
+reporter_collected(struct reporter *r, const struct metric_sums *sums,
+    const struct hist_pair *latency, size_t n_latency)
+{
+	struct accumulator *acc = &r->accumulators[r->n_instances];
+
+	acc->used = true;
+	acc->sums = *sums;
+	acc->n_latency = n_latency;
+	memcpy(acc->latency, latency, n_latency * sizeof(*latency));
+}
+
+void
+reporter_load(struct reporter *r, double cpu)
 {
 	/* Every agent reports the value, because a single one would be capped
 	 * as an outlier. */
@@ -167,7 +177,7 @@ reporter_load(struct reporter *r, unsigned busy, unsigned ready)
 		    &r->accumulators[a * (r->n_instances + 1) + r->n_instances];
 
 		acc->used = true;
-		acc->sums.cpu_sum += (double)busy / MAX(ready, 1);
+		acc->sums.cpu_sum += cpu;
 		acc->sums.cpu_n++;
 	}
 }

@@ -252,7 +252,8 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 	enum err e = OK;
 
 	service_advance(r->service, r->loop.now_ms);
-	r->loop.busy = service_busy(r->service);
+	r->loop.cpu = (double)service_busy(r->service) /
+	    MAX(service_ready(r->service), 1);
 	if (o->breaker != NULL && o->breaker->second != NULL)
 		e = o->breaker->second(r->rule, at_s, &r->notes[at_s], diag);
 	if (e == OK && o->scaler != NULL)

@@ -58,8 +58,9 @@ apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
 	for (i = hpa->n_recommendations; i-- > oldest(hpa->n_recommendations);) {
 		const struct sample *sample = &hpa->recommendations[i % SLOTS];
 
-		if (sample->at_s > now_s - hpa->scale_down_stabilization_s)
-			highest = MAX(highest, (unsigned)sample->n);
+		if (sample->at_s <= now_s - hpa->scale_down_stabilization_s)
+			break;
+		highest = MAX(highest, (unsigned)sample->n);
 	}
 	if (wanted < recommended)
 		wanted = recommended;
@@ -68,8 +69,9 @@ apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
 	for (i = hpa->n_changes; i-- > oldest(hpa->n_changes);) {
 		const struct sample *change = &hpa->changes[i % SLOTS];
 
-		if (change->at_s > now_s - SIM_HPA_S && change->n > 0)
-			added += change->n;
+		if (change->at_s <= now_s - SIM_HPA_S)
+			break;
+		added += MAX(change->n, 0);
 	}
 	start = replicas - (unsigned)added;
 	max = MAX(replicas, MAX(start + 4, 2 * start));

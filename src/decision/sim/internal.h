@@ -6,6 +6,7 @@
 enum {
 	SIM_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
 	SIM_SLOT_MS = 10, /* Time resolution of events. */
+	SIM_LATENCIES_MAX = 256, /* Distinct latency buckets per second. */
 };
 
 struct call {
@@ -28,7 +29,7 @@ struct sim_ctx {
 	struct arena *arena; /* Lives as long as the run. */
 	int64_t now_ms;
 	struct rng rng; /* Randomness for the breaker. */
-	unsigned busy; /* Busy instances at the start of the second. */
+	double cpu; /* Utilization of the ready instances in the last second. */
 	struct value circuit; /* The circuit's latest row, or undefined. */
 };
 
@@ -63,6 +64,64 @@ unsigned service_busy(const struct service *service);
 
 /* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
+
+/* The fluid model of a trace run (fluid_model.c) */
+
+struct trace_load { /* Generates the offered load, step by step. */
+	const struct sim_trace *trace;
+	double scale; /* Requests per second for one unit of the trace. */
+	uint64_t random;
+	int64_t step;
+	size_t row;
+	double wander; /* Autocorrelated noise with variance 1. */
+	/* The values of the latest step. */
+	double offered; /* Requests per second. */
+	double cpu_error; /* Factor by which the CPU measurement is off. */
+};
+
+/* Returns a generator that borrows `trace` and has generated the first step. */
+struct trace_load trace_load_init(const struct sim_trace *trace,
+    const struct sim_trace_options *options);
+/* Generates the next step. The last step of the trace repeats. */
+void trace_load_next(struct trace_load *load);
+
+struct fluid_service {
+	const struct sim_trace_options *options;
+	int64_t now_s;
+	unsigned replicas, ready;
+	double backlog; /* Queued requests. */
+	int64_t ready_s[SIM_TRACE_REPLICAS_MAX]; /* Oldest replica first. */
+};
+
+/* Initializes a service that can carry the first step of `load`. */
+void fluid_service_init(struct fluid_service *service,
+    const struct sim_trace_options *options, const struct trace_load *load);
+/* Serves the current step of `load` and advances the time. */
+struct sim_trace_step fluid_service_step(struct fluid_service *service,
+    const struct trace_load *load);
+/* Starts replicas, or stops the newest ones at once. */
+void fluid_service_resize(struct fluid_service *service, unsigned replicas);
+
+/* An autoscaler in a trace run. */
+struct trace_scaler {
+	/* Sets *ret_desired at the end of `step`. */
+	enum err (*decide)(void *state, const struct sim_trace_step *step,
+	    unsigned *ret_desired, struct diag *diag);
+	void *state;
+};
+
+/* Regent in a trace run (trace_agent.c) */
+
+struct trace_agent;
+
+/* Creates an agent and a target with `replicas`. It borrows `options`. */
+struct trace_agent *trace_agent_new(const struct sim_trace_options *options,
+    unsigned replicas);
+/* Frees an agent. */
+void trace_agent_free(struct trace_agent *agent);
+/* Reports a step and runs the ticks in it. It implements trace_scaler.decide. */
+MUST_CHECK enum err trace_agent_decide(void *agent,
+    const struct sim_trace_step *step, unsigned *ret_desired, struct diag *diag);
 
 /* Breakers and autoscalers */
 
@@ -100,6 +159,9 @@ struct sim_scaler {
 };
 
 extern const struct sim_scaler scaler_hpa, scaler_regent;
+
+/* Returns the reporter of the state that scaler_regent.begin() created. */
+struct reporter *scaler_regent_reporter(void *scaler);
 
 /* A simulated target or circuit (object_state.c) */
 
@@ -165,8 +227,13 @@ void reporter_ended(struct reporter *reporter, const struct call *call,
 /* Records a probe outcome for the call's generation. */
 void reporter_probe(struct reporter *reporter, const struct call *call,
     bool ok);
-/* Records a CPU utilization of busy / ready. */
-void reporter_load(struct reporter *reporter, unsigned busy, unsigned ready);
+/* Records the CPU utilization of the ready instances. */
+void reporter_load(struct reporter *reporter, double cpu);
+/* Records the counts and latencies that the first agent collected in this
+ * second. `latency` is sorted, and has at most SIM_LATENCIES_MAX pairs. */
+void reporter_collected(struct reporter *reporter,
+    const struct metric_sums *sums, const struct hist_pair *latency,
+    size_t n_latency);
 /* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
 enum { SIM_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */

@@ -140,7 +140,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		t->since_s = at_s;
 	t->observed = replicas;
 	observed.since_ns = (SIM_BEGIN_S + t->since_s) * NS_PER_S;
-	reporter_load(t->object.reporter, t->loop->busy, ready);
+	reporter_load(t->object.reporter, t->loop->cpu);
 	if (at_s > 0)
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S ||
@@ -160,6 +160,12 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	sim_object_notify(&t->object, at_s, "target", value_int(previous),
 	    value_int(t->decided));
 	return OK;
+}
+
+struct reporter *
+scaler_regent_reporter(void *scaler)
+{
+	return ((struct target *)scaler)->object.reporter;
 }
 
 const struct sim_scaler scaler_regent = { "regent", target_begin, target_end,

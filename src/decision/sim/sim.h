@@ -198,6 +198,88 @@ MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret,
     struct diag *diag);
 
+/* Running a load trace
+ *
+ * Weeks of load are too many calls to simulate one by one, so a trace runs
+ * through a fluid model of the service (fluid_model.c). Regent's side is the
+ * same as in a scenario. */
+
+enum {
+	SIM_TRACE_FILE_MAX = 32 << 20, /* Bytes of a trace file. */
+	SIM_TRACE_ROWS_MAX = 1000000,
+	SIM_DAYS_MAX = 366, /* Duration of a trace. */
+	SIM_TRACE_STEP_S = 5, /* Time resolution of the model. */
+	SIM_TRACE_CAPACITY = 50, /* Requests per second of one replica. */
+	SIM_TRACE_REPLICAS_MAX = 2000,
+	SIM_TRACE_STARTUP_MAX_S = 3600,
+};
+
+struct sim_trace_row {
+	double minute; /* Since the first row; strictly increasing. */
+	double load; /* In any unit. */
+};
+
+struct sim_trace {
+	const struct sim_trace_row *rows; /* At least two. */
+	size_t n;
+	double mean; /* Mean load of the rows; positive. */
+	int64_t length_s; /* A whole number of minutes. */
+};
+
+/* Parses CSV with a header and rows "minute,load" into `arena`. Returns
+ * ERR_INVAL or ERR_LIMIT with the offending line. */
+MUST_CHECK enum err sim_trace_read(struct arena *arena, struct str text,
+    const char *file, struct sim_trace *ret, struct diag *diag);
+
+enum sim_trace_scaler {
+	SIM_TRACE_REGENT,
+	SIM_TRACE_HPA, /* Its utilization target is tuned in hindsight. */
+	SIM_TRACE_OPTIMAL, /* It knows the future load. */
+	SIM_TRACE_SCALERS,
+};
+
+struct sim_trace_step { /* The service during one step. */
+	int64_t at_s; /* Start of the step. */
+	double offered, served, dropped; /* Requests per second. */
+	double slow; /* Share of the requests that miss the SLO or are dropped. */
+	double cpu; /* Measured utilization of the ready replicas. */
+	/* A request waits for the backlog, and then for an exponentially
+	 * distributed time with mean `response_s`. */
+	double backlog_s, response_s;
+	unsigned replicas, ready;
+};
+
+struct sim_trace_options {
+	int64_t startup_s; /* Time until a new replica serves. */
+	int64_t warm_up_s; /* Initial period that is not scored. */
+	/* A minute violates the SLO if more than 1% of its requests take longer
+	 * than `latency_ms` or are dropped. `budget` is the share of minutes
+	 * that may. */
+	int64_t latency_ms;
+	double budget;
+	uint64_t mean_replicas; /* Replicas that the mean load keeps fully busy. */
+	uint64_t seed;
+	const struct pipeline_policy *policy; /* As in struct sim_run_options. */
+	const char *key;
+	/* Optional. Called for each step, in order. */
+	void (*step)(void *ctx, const struct sim_trace_step *step);
+	void *ctx;
+};
+
+struct sim_trace_result { /* Statistics of the scored period. */
+	double replica_hours, reversals; /* Per day. */
+	double violating; /* Share of the minutes. */
+	double dropped; /* Share of the requests. */
+	double p50_latency_ms, p99_latency_ms; /* Of the served requests. */
+	double utilization; /* The HPA's tuned target; otherwise 0. */
+};
+
+/* Runs the trace under one autoscaler. Returns ERR_INVAL for an option that is
+ * out of range, and ERR_EVAL if the policy fails. */
+MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace,
+    enum sim_trace_scaler scaler, const struct sim_trace_options *options,
+    struct sim_trace_result *ret, struct diag *diag);
+
 /* Reporting a run */
 
 /* X(name, label, decimals, unit, scale, value): the statistics of the result

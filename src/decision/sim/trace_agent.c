@@ -1,0 +1,136 @@
+/* Connects the fluid model to Regent's autoscaler. It converts each step into
+ * the measurements of an agent: completed and failed requests, a latency
+ * histogram and CPU utilization. The offered load itself is not reported. */
+#include "decision/sim/internal.h"
+
+#include <inttypes.h>
+#include <math.h>
+
+/* The model resizes the service only between steps. They are shifted to end
+ * when a decision takes effect: one second after its tick is evaluated. */
+enum { OFFSET_S = PIPELINE_LATE_S + 1 };
+/* Responses faster than this share of the mean go to one histogram bucket. */
+#define FASTEST 0.25
+
+struct trace_agent {
+	struct sim_scenario scenario;
+	struct sim_run_options options;
+	struct sim_ctx sim;
+	void *scaler;
+	double served, dropped; /* Fractions of a request that are not yet counted. */
+	uint64_t unmeasured; /* Served requests whose latency is not yet reported. */
+	double bounds_s[HIST_BUCKETS]; /* Upper bounds of the histogram buckets. */
+};
+
+static struct value
+target_spec(struct arena *arena, const struct sim_trace_options *options)
+{
+	const char *text = arena_printf(arena, "{\"min\": 1, \"max\": %d, \"slo\": "
+	    "{\"p99_latency\": \"%" PRId64 "ms\", \"budget\": \"%.10g%%\"}}",
+	    SIM_TRACE_REPLICAS_MAX, options->latency_ms, options->budget * 100);
+	struct diag diag = { 0 };
+	struct value spec = VALUE_UNDEF;
+
+	IGNORE_RESULT(value_from_json(arena, str_from_c(text),
+	    &json_limits_default, &spec, &diag));
+	return spec;
+}
+
+struct trace_agent *
+trace_agent_new(const struct sim_trace_options *options, unsigned replicas)
+{
+	struct trace_agent *a = mem_zalloc(sizeof(*a));
+
+	a->sim = (struct sim_ctx){ .scenario = &a->scenario,
+		.options = &a->options,
+		.arena = arena_new(),
+		.circuit = VALUE_UNDEF };
+	a->scenario = (struct sim_scenario){ .name = STR("trace"),
+		.agents = 1,
+		.instances = replicas,
+		.circuit = VALUE_UNDEF,
+		.target = target_spec(a->sim.arena, options) };
+	a->options = (struct sim_run_options){ .policy = options->policy,
+		.key = options->key,
+		.circuit = VALUE_UNDEF,
+		.target = VALUE_UNDEF };
+	rng_seed(&a->sim.rng, options->seed);
+	for (unsigned i = 0; i < HIST_BUCKETS; i++)
+		a->bounds_s[i] = exp2((double)(i + 1) / (1 << HIST_SCALE)) / 1e6;
+	a->scaler = scaler_regent.begin(&a->sim);
+	return a;
+}
+
+void
+trace_agent_free(struct trace_agent *a)
+{
+	scaler_regent.end(a->scaler);
+	arena_free(a->sim.arena);
+	mem_free(a);
+}
+
+/* Distributes the unmeasured requests over the step's latency distribution, and
+ * returns the number of pairs. Randomized rounding keeps the tail unbiased. */
+static size_t
+measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
+    struct hist_pair pairs[SIM_LATENCIES_MAX])
+{
+	double all = (double)a->unmeasured, dither = rng_double(&a->sim.rng);
+	double rate = 1 / step->response_s;
+	unsigned i = hist_index((step->backlog_s + FASTEST * step->response_s) * 1e6);
+	size_t n = 0;
+
+	for (; a->unmeasured != 0; i++) {
+		uint64_t slower = 0;
+
+		if (i + 1 < HIST_BUCKETS && n + 1 < SIM_LATENCIES_MAX)
+			slower = (uint64_t)(all * exp((step->backlog_s -
+			    a->bounds_s[i]) * rate) + dither);
+		if (slower >= a->unmeasured)
+			continue;
+		pairs[n++] = (struct hist_pair){ (uint16_t)i,
+			(uint32_t)(a->unmeasured - slower) };
+		a->unmeasured = slower;
+	}
+	return n;
+}
+
+/* Adds one second at `rate` to `*fraction`, and takes the whole requests. */
+static uint64_t
+count_requests(double *fraction, double rate)
+{
+	double sum = *fraction + MIN(MAX(rate, 0), (double)METRIC_COUNT_MAX / 4);
+
+	*fraction = sum - floor(sum);
+	return (uint64_t)sum;
+}
+
+enum err
+trace_agent_decide(void *agent, const struct sim_trace_step *step,
+    unsigned *ret_desired, struct diag *diag)
+{
+	struct trace_agent *a = agent;
+	int64_t start_s = step->at_s + OFFSET_S, end_s = start_s + SIM_TRACE_STEP_S;
+	struct hist_pair latency[SIM_LATENCIES_MAX];
+	enum err e = OK;
+
+	a->sim.cpu = step->cpu;
+	for (int64_t at_s = start_s + 1; e == OK && at_s <= end_s; at_s++) {
+		uint64_t served = count_requests(&a->served, step->served);
+		uint64_t dropped = count_requests(&a->dropped, step->dropped);
+		size_t n = 0;
+
+		/* The store keeps one histogram per interval, so the latencies
+		 * of several seconds can be reported together. */
+		a->unmeasured += served;
+		if (at_s == end_s || at_s % WINDOW_INTERVAL_S == 0)
+			n = measure_latency(a, step, latency);
+		reporter_collected(scaler_regent_reporter(a->scaler),
+		    &(struct metric_sums){ .requests = served + dropped,
+			.errors = dropped },
+		    latency, n);
+		e = scaler_regent.second(a->scaler, at_s, step->replicas,
+		    step->ready, ret_desired, diag);
+	}
+	return e;
+}
