@@ -9,8 +9,6 @@
 #include "base/name_validation.h"
 
 #define BUDGET_DEFAULT 0.01
-#define BUDGET_MIN 0.0001
-#define BUDGET_MAX 0.5
 enum {
 	UTILIZATION_MAX = 1000, /* Percent; usage may exceed a resource request. */
 	LATENCY_MAX_S = 3600,
@@ -270,10 +268,10 @@ slo_parse(struct value v, double *ret_latency_ms, double *ret_budget,
 		    "duration of up to 1h with a unit, such as 500ms");
 	budget = value_defined(slo.budget) ? budget_parse(slo.budget) :
 	    BUDGET_DEFAULT;
-	if (!(budget >= BUDGET_MIN && budget <= BUDGET_MAX))
+	if (!(budget >= SPEC_BUDGET_MIN && budget <= SPEC_BUDGET_MAX))
 		return err_set(diag, ERR_INVAL, "slo: budget: expected a "
 		    "percentage from %g%% to %g%%, such as 1%%",
-		    BUDGET_MIN * 100, BUDGET_MAX * 100);
+		    SPEC_BUDGET_MIN * 100, SPEC_BUDGET_MAX * 100);
 	*ret_latency_ms = (double)us / 1000;
 	*ret_budget = budget;
 	return OK;

@@ -10,6 +10,9 @@ enum {
 	SPEC_QUERY_MAX = 1024, /* Bytes of a PromQL query. */
 	SPEC_PARAMETERS_MAX = 2048, /* Bytes of `parameters` as JSON. */
 };
+/* The range of `slo.budget`. */
+#define SPEC_BUDGET_MIN 0.0001
+#define SPEC_BUDGET_MAX 0.5
 
 /* Validates `metrics`, `slo` and `parameters` of a target spec. Returns
  * ERR_INVAL with the offending field. */

@@ -232,8 +232,8 @@ interpolate_cost(const struct sim_trace_result *over,
 	if (over->violating <= budget ||
 	    over->replica_hours >= within->replica_hours)
 		return within->replica_hours;
-	share = log(over->violating / budget) / log(over->violating /
-	    MAX(within->violating, MIN(VIOLATING_MIN, budget)));
+	share = log(over->violating / budget) /
+	    log(over->violating / MAX(within->violating, VIOLATING_MIN));
 	return over->replica_hours +
 	    (within->replica_hours - over->replica_hours) * share;
 }
@@ -282,9 +282,10 @@ check_options(const struct sim_trace *trace, const struct sim_trace_options *o,
 		return err_set(diag, ERR_INVAL,
 		    "the SLO latency must be from %d to %d ms", LATENCY_MIN_MS,
 		    LATENCY_MAX_MS);
-	if (!(o->budget > 0 && o->budget < 1))
+	if (!(o->budget >= SPEC_BUDGET_MIN && o->budget <= SPEC_BUDGET_MAX))
 		return err_set(diag, ERR_INVAL,
-		    "the SLO budget must be above 0%% and below 100%%");
+		    "the SLO budget must be from %g%% to %g%%",
+		    SPEC_BUDGET_MIN * 100, SPEC_BUDGET_MAX * 100);
 	if (o->mean_replicas < 1 || o->mean_replicas > MEAN_REPLICAS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "the mean replicas must be from 1 to %d", MEAN_REPLICAS_MAX);
