@@ -24,10 +24,12 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/document.def \
 	src/api/row/dropped_decision.def \
 	src/api/row/all_kinds.def \
+	src/api/row/allowance.def \
 	src/api/row/failure.def \
 	src/api/row/change_feed_entry.def \
 	src/api/row/field_index.h \
 	src/api/row/role_binding.def \
+	src/api/row/group.def \
 	src/api/row/history_entry.def \
 	src/api/row/input.def \
 	src/api/row/signing_key.def \

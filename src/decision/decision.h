@@ -21,7 +21,7 @@
  *    failures, also with the worst agent excluded.
  * 5. The permits of one generation never exceed the setting. During a ramp they
  *    never exceed the step's share of the traffic before the circuit opened.
- * 6. Apart from bounds, floors and overrides, the guards return a count between
+ * 6. Apart from bounds, groups, floors and overrides, the guards return a count between
  *    the current desired count and the most distant proposal of any window.
  *    They exceed the desired count only if the proposal is absolute or exceeds
  *    the observed count. Draining or surge instances therefore never turn "one
@@ -221,6 +221,9 @@ struct scale_input {
 	/* Describes an operator's override for the trace (user and reason), or NULL. */
 	const char *override;
 	uint32_t override_replicas;
+	/* Describes the group that limits the count to `allowance`, or NULL. */
+	const char *group;
+	uint32_t allowance;
 	struct decision_evidence evidence;
 	struct scale_proposal proposal;
 	/* Reasons that block scale-in and scale-out, or NULL: an open circuit

@@ -21,6 +21,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
 	src/decision/pipeline/circuit_window.c \
+	src/decision/pipeline/group_budget.c \
+	src/decision/pipeline/group_budget.h \
 	src/decision/pipeline/input.c \
 	src/decision/pipeline/internal.h \
 	src/decision/pipeline/local_breaker.c \

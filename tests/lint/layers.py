@@ -74,7 +74,7 @@ PUBLIC_HEADERS = {
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def",
-                 "decision/scaling/guard.def"],
+                 "decision/scaling/guard.def", "decision/pipeline/group_budget.h"],
     "storage": ["storage/raft/node.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",
                 "storage/history/history.h"],

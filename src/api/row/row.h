@@ -91,6 +91,8 @@ row_text(struct str text)
 /* Parses the stored name of an enum value. Returns false if the name is unknown. */
 bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 
+enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
+
 /* Row kinds */
 
 /* Calls K(kind, description) for every row kind, nested kinds first. */
@@ -99,6 +101,8 @@ bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 	K(last_decision, "latest decision about an object") \
 	K(override, "operator override") \
 	K(actuator, "selector of the agent that scales a target") \
+	K(group, "membership of a target in a group") \
+	K(allowance, "limit that a group puts on a target") \
 	K(lease, "actuation lease of a target") \
 	K(last_actuation, "latest scaling action") \
 	K(permits, "probe permits of a half-open circuit") \

@@ -18,7 +18,7 @@
 	"\"exclusiveMinimum\": 0}}}"
 
 enum type {
-	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, MAP,
+	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, GROUP, MAP,
 	METRICS, SLO, PARAMETERS
 };
 
@@ -47,6 +47,11 @@ static const struct {
 	    "\"maxProperties\": 1, \"properties\": {\"agent\": {\"type\": "
 	    "\"string\", " NAME_PATTERN "}, \"labels\": {" MAP_OF "{\"type\": "
 	    "\"string\"}, \"minProperties\": 1", "maxProperties", "}}" },
+	[GROUP] = { MAP_OF "false, \"required\": [\"name\", \"max\"], "
+	    "\"properties\": {\"name\": {\"type\": \"string\", " NAME_PATTERN "}, "
+	    "\"max\": {\"type\": \"integer\", \"minimum\": 1, \"maximum\": "
+	    "2147483647}, \"weight\": {\"type\": \"integer\", \"minimum\": 1, "
+	    "\"maximum\": 1000000}, \"priority\": {\"type\": \"integer\"}}", NULL, "" },
 	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
 	    NULL, "" },
 	[METRICS] = { "\"type\": \"array\", \"items\": {\"oneOf\": [{" MAP_OF

@@ -9,6 +9,7 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/analysis.h"
+#include "decision/pipeline/group_budget.h"
 
 /* The cached policy of a region. Only the tick's worker uses it. */
 struct region {
@@ -147,6 +148,7 @@ struct walk {
 	struct state_view *view;
 	enum row_object kind;
 	struct pipeline_tick tick;
+	struct group_budgets groups;
 };
 
 /* Returns the policy's package as a slash-separated path for the decision log,
@@ -168,8 +170,9 @@ package_path(const struct tick_job *job, const struct pipeline_policy *policy)
 	return str_from_c(path);
 }
 
-/* Evaluates one object and copies the outcome to the job's arena. */
-static void
+/* Evaluates one object and returns the outcome, in the job's arena. `rollout`
+ * is NULL if the tick has already compared the object with the candidate. */
+static struct tick_outcome
 decide_one(struct walk *walk, struct rollout *rollout, struct value row,
     struct str key, struct arena *arena)
 {
@@ -179,7 +182,9 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 							    ROW_TARGET;
 	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
 
-	rollout_begin(rollout, kind, row, key, tick);
+	if (rollout != NULL)
+		rollout_begin(rollout, kind, row, key, tick);
+	outcome.active = tick->active;
 	outcome.package = package_path(job, tick->active.policy);
 	/* The mutex is held for one object at a time, so that reports are
 	 * ingested in between. */
@@ -195,7 +200,8 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
-	rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
+	if (rollout != NULL)
+		rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
 	if (job->records_inputs && value_defined(outcome.result.row) &&
 	    !outcome.result.memory_only)
 		outcome.recorded_inputs = pipeline_record(tick,
@@ -205,36 +211,39 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	outcome.recorded_inputs = value_copy(job->arena, outcome.recorded_inputs);
 	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome),
 	    job->arena);
-	avec_push(job->arena, &job->outcomes, outcome);
+	return outcome;
 }
 
-/* Evaluates the object if its region has CPU budget left. A single region is
- * never throttled. */
-static void
+/* Evaluates the object if its region has CPU budget left, and returns true if
+ * so. A single region is never throttled. */
+static bool
 decide_within_budget(struct walk *walk, struct region *region, struct value row,
     struct str key, struct arena *arena)
 {
 	struct tick_job *job = walk->job;
 	struct cpu_budget *budget = &region->budgets[job->kind];
 	bool single = job->evaluator->regions.n == 1;
+	struct tick_outcome outcome;
 	int64_t begin_ns, spent_ns;
 
 	if (!single &&
 	    !cpu_budget_allows(budget, job->number, key, clock_mono_ns())) {
 		avec_push(job->arena, &job->skipped, key);
-		return;
+		return false;
 	}
 	begin_ns = clock_thread_ns(); /* CPU time, so that a busy host does not count */
-	decide_one(walk, &region->rollout, row, key, arena);
+	outcome = decide_one(walk, &region->rollout, row, key, arena);
+	avec_push(job->arena, &job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns += spent_ns;
 	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
 	if (single || !cpu_budget_charge(budget, key, spent_ns, clock_mono_ns()) ||
 	    region->slow_logged)
-		return;
+		return true;
 	region->slow_logged = true;
 	log_warn("policy exceeds its CPU budget, evaluating its objects in "
 	    "turns: region=%s budget_ms=%d", region->name, LIMIT_REGION_CPU_MS);
+	return true;
 }
 
 static void
@@ -303,6 +312,7 @@ decide_row(void *data, struct value row, struct arena *arena)
 	struct row_object_ref ref;
 	struct state_key parts;
 	struct str key;
+	bool evaluated;
 
 	row_object_ref_read(row, &ref);
 	job->newest_ns = MAX(job->newest_ns, ref.tick);
@@ -312,7 +322,47 @@ decide_row(void *data, struct value row, struct arena *arena)
 	walk->tick.active = region->active;
 	key = str_from(arena_strndup(job->arena, ref.key.p, ref.key.len),
 	    ref.key.len);
-	decide_within_budget(walk, region, row, key, arena);
+	evaluated = decide_within_budget(walk, region, row, key, arena);
+	if (job->kind == TICK_TARGETS)
+		group_budgets_add(&walk->groups, job->arena, row,
+		    evaluated ? &vec_last(&job->outcomes).result : NULL,
+		    job->outcomes.n - 1);
+}
+
+/* Evaluates again each target that its group limits, and replaces its outcome. */
+static enum err
+limit_groups(struct walk *walk, struct diag *diag)
+{
+	struct tick_job *job = walk->job;
+	struct arena *arena = arena_new();
+	enum err e = OK;
+
+	group_budgets_divide(&walk->groups);
+	for (size_t i = 0; i < walk->groups.members.n; i++) {
+		const struct group_member *member = &walk->groups.members.items[i];
+		struct tick_outcome *outcome;
+		struct state_key parts;
+		struct value row;
+
+		if (!member->allowance.known)
+			continue;
+		arena_reset(arena);
+		e = state_key_parse(member->key, &parts, diag);
+		if (e == OK)
+			e = state_get(walk->view, STATE_TABLE_TARGET, member->key,
+			    arena, &row, diag);
+		if (e != OK)
+			break;
+		outcome = &job->outcomes.items[member->index];
+		walk->tick.active = outcome->active;
+		walk->tick.allowance = member->allowance;
+		*outcome = decide_one(walk, NULL, row, outcome->key, arena);
+		get_region(job, walk->view, parts.region)->recorded |=
+		    value_defined(outcome->recorded_inputs);
+	}
+	walk->tick.allowance.known = false;
+	arena_free(arena);
+	return e;
 }
 
 static enum err
@@ -342,6 +392,8 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	windows_unlock(job->evaluator->windows);
 	e = table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 	    decide_row, &walk, diag);
+	if (e == OK)
+		e = limit_groups(&walk, diag);
 	if (e == OK && job->tick_ns != 0) {
 		collect_cpu_usage(job);
 		store_documents(job);

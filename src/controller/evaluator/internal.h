@@ -14,6 +14,7 @@ struct tick_outcome {
 	bool summed;
 	struct pipeline_observed observed; /* only for targets */
 	struct pipeline_result result;
+	struct pipeline_active active; /* the deciding version; only for the worker */
 	struct value recorded_inputs; /* the recorded inputs, or undefined */
 };
 

@@ -234,6 +234,18 @@ out:
 
 /* The current moment, on a worker */
 
+/* Returns the limit that the target's group put on it at the last tick. */
+static struct row_allowance
+last_allowance(struct value row)
+{
+	struct row_object_common object;
+	struct row_status status;
+
+	row_object_common_read(row, &object);
+	row_status_read(object.status, &status);
+	return status.allowance;
+}
+
 /* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
  * stays NULL if no bundle is active. */
 static enum err
@@ -255,6 +267,7 @@ now_tick(struct explain *explain, struct state_view *view,
 		NS_PER_MS,
 	    NULL);
 	tick->queried = explain->queried;
+	tick->allowance = last_allowance(explain->object);
 	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
 	    diag);
 	if (e != OK)

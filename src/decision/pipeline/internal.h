@@ -212,6 +212,17 @@ void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
 /* Returns `n`, capped at SCALE_REPLICAS_MAX. */
 uint32_t clamp_replicas(uint64_t n);
 
+/* Groups (group_budget.c) */
+
+/* Returns the claim of a target whose guards arrived at `wanted` replicas. */
+struct group_claim target_group_claim(const struct target_ctx *target,
+    uint32_t wanted);
+/* Passes the tick's allowance, if there is one, to the guards. */
+void target_apply_allowance(struct target_ctx *target);
+/* Encodes `allowance`. Returns undefined if it is not known. */
+struct value allowance_value(struct arena *arena,
+    const struct row_allowance *allowance);
+
 /* Circuits (circuit.c) */
 
 /* The context of one breaker at one tick. */

@@ -159,6 +159,7 @@ struct pipeline_tick {
 	uint64_t fuel; /* Limit per evaluation; 0 = PIPELINE_FUEL. */
 	bool explain; /* Compute a circuit's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
+	struct row_allowance allowance; /* Known if the target's group limits it. */
 	/* Store anomaly baselines. It requires that all members support them. */
 	bool store_baselines;
 };
@@ -218,6 +219,14 @@ struct pipeline_shadow {
 	struct pipeline_version_result active_result, candidate_result;
 };
 
+/* A target's claim on the budget of its group (group_budget.h), in replicas. */
+struct group_claim {
+	bool known;
+	uint32_t floor; /* The group cannot reduce the target below this. */
+	uint32_t wanted; /* The count that the other guards allow. */
+	uint32_t held; /* Requested or existing before the tick. */
+};
+
 struct pipeline_result {
 	/* One row of a decide command (storage/state/decision_args.def), or undefined if
 	 * nothing changed. A quiet row updates only guard state, status and
@@ -233,6 +242,8 @@ struct pipeline_result {
 	bool stuck;
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard that limited the count, or "". */
+	bool grouped; /* The target belongs to a group. */
+	struct group_claim claim;
 	bool frozen; /* An open circuit blocks scale-in. */
 	/* Descriptions of an anomaly and of a divergent candidate version, or NULL. */
 	const char *anomaly, *candidate_divergence;

@@ -44,6 +44,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 	    .queried = target ?
 		value_get(tick->queried, value_string(object->key)) :
 		VALUE_UNDEF,
+	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
 	    .signals = signals);
 }
@@ -296,6 +297,7 @@ restore_tick(const struct pipeline_policy *policy,
 		recording->queried };
 	if (value_defined(recording->queried))
 		tick.queried = value_object_from(queried, 1);
+	tick.allowance = recording->allowance;
 	pipeline_tick_circuits(&tick, arena,
 	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits :
 						value_array(NULL, 0));

@@ -442,6 +442,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 		in->override_replicas = clamp_replicas(object->override->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
+	target_apply_allowance(d);
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */
 	d->input = input_target(object, d->windows, get_query_results(object),
@@ -476,6 +477,8 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .observed = d->in.observed_known ? value_int(d->in.observed) :
 					       VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
+	    .allowance = allowance_value(d->object.arena,
+		&d->object.tick->allowance),
 	    .anomaly = optional_text(d->anomaly),
 	    .candidate_divergence = optional_text(d->candidate_divergence),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
@@ -634,6 +637,8 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->before = clamp_replicas(target.desired);
 	ret->stuck = decision.stuck;
 	ret->guard = decision.cause;
+	ret->grouped = target.spec.group.known;
+	ret->claim = target_group_claim(&d, decision.desired);
 	ret->frozen = d.in.freeze_in != NULL;
 	ret->anomaly = d.anomaly;
 	ret->candidate_divergence = d.candidate_divergence;

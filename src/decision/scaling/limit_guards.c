@@ -396,6 +396,19 @@ guard_freeze(struct guard_ctx *g)
 	}
 }
 
+/* The group's maximum takes precedence over everything that delays a scale-in,
+ * because a target of higher priority may be waiting for the capacity. */
+void
+guard_group(struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (in->group == NULL || g->n <= in->allowance)
+		return;
+	g->n = MAX(in->allowance, in->min);
+	g->reason = in->group;
+}
+
 /* An override takes precedence over the policy and the settings, but not over
  * the spec's bounds. It is traced even if it changes nothing. */
 void

@@ -129,6 +129,7 @@ enum spec_type {
 	SPEC_QUERIES,
 	SPEC_GAUGES,
 	SPEC_ACTUATOR,
+	SPEC_GROUP,
 	SPEC_MAP,
 	SPEC_METRICS,
 	SPEC_SLO,
@@ -308,6 +309,31 @@ check_actuator(const struct spec_row *row, struct value v, struct diag *diag)
 	    diag);
 }
 
+#define GROUP(FIELD) \
+	FIELD(name, STR, REQUIRED, "name of the group") \
+	FIELD(max, U64, REQUIRED, "maximum of the group") \
+	FIELD(weight, U64, OPTIONAL, "units per replica") \
+	FIELD(priority, I64, OPTIONAL, "priority within the group")
+
+static enum err
+check_group(const struct spec_row *row, struct value v, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { GROUP(WIRE_SPEC) };
+	enum err e = wire_check(v, fields, ARRAY_LEN(fields), row->name, diag);
+	struct row_group group;
+
+	if (e != OK)
+		return e;
+	row_group_read(v, &group);
+	if (group.max < 1 || group.max > INT32_MAX)
+		return err_set(diag, ERR_INVAL, "%s: max is not between 1 and %d",
+		    row->name, INT32_MAX);
+	if (group.weight < 1 || group.weight > ROW_GROUP_WEIGHT_MAX)
+		return err_set(diag, ERR_INVAL, "%s: weight is not between 1 and %d",
+		    row->name, ROW_GROUP_WEIGHT_MAX);
+	return state_name_check(group.name, "name of the group", false, diag);
+}
+
 static enum err
 check_choice(const struct spec_row *row, struct value v, struct diag *diag)
 {
@@ -365,6 +391,8 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 		return check_queries(row, v, diag);
 	case SPEC_GAUGES:
 		return check_gauges(row, v, diag);
+	case SPEC_GROUP:
+		return check_group(row, v, diag);
 	case SPEC_ACTUATOR:
 		return check_actuator(row, v, diag);
 	case SPEC_MAP:
@@ -434,6 +462,21 @@ check_depends(struct value keys, struct diag *diag)
 	return OK;
 }
 
+/* A group never reduces a target below its minimum, so that must fit. */
+static enum err
+check_min_fits_group(struct value raw, struct diag *diag)
+{
+	struct row_target_spec spec;
+
+	row_target_spec_read(raw, &spec);
+	if (!spec.group.known || spec.min * spec.group.weight <= spec.group.max)
+		return OK;
+	return err_set(diag, ERR_INVAL,
+	    "group: min (%llu) times weight (%llu) is above the group's max (%llu)",
+	    (unsigned long long)spec.min, (unsigned long long)spec.group.weight,
+	    (unsigned long long)spec.group.max);
+}
+
 enum err
 state_check_target(struct value spec, struct diag *diag)
 {
@@ -447,6 +490,8 @@ state_check_target(struct value spec, struct diag *diag)
 		    diag);
 	if (e == OK)
 		e = scaling_spec_check(spec, diag);
+	if (e == OK)
+		e = check_min_fits_group(spec, diag);
 	target_fields_read(spec, &parsed);
 	if (e != OK)
 		return e;

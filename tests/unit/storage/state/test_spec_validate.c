@@ -85,6 +85,9 @@ invalid_target_error_names_field(void **state)
 	    "actuator: at least one label is required");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
 	    "{\"a\":1}}}", "actuator: names and values must be text");
+	expect_target_error(f, "{\"min\":2,\"max\":3,\"group\":{\"name\":\"db\","
+	    "\"max\":9,\"weight\":5}}",
+	    "group: min (2) times weight (5) is above the group's max (9)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on: item 1 is number, expected a string");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
