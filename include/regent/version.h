@@ -10,11 +10,12 @@
 #define REGENT_PROTOCOL_AGENT 7 /* Between controllers and agents. */
 
 #define REGENT_FORMAT_MESSAGE 1 /* Message encoding. */
-#define REGENT_FORMAT_ENTRY 19 /* Raft log entry. */
+#define REGENT_FORMAT_ENTRY 20 /* Raft log entry. */
 #define REGENT_FORMAT_ROW 1 /* Table row. */
 #define REGENT_FORMAT_SNAPSHOT 2 /* Logical dump of all tables. */
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */
 #define REGENT_FORMAT_AGENT_STATE 2 /* Agent state file. */
 #define REGENT_FORMAT_MEMORY 3 /* Scaling guard state of a target. */
+#define REGENT_FORMAT_FORECAST 1 /* Checkpoint of a forecaster. */
 #define REGENT_FORMAT_INPUT 1 /* Policy input document. */
 #define REGENT_FORMAT_CIRCUIT 1 /* Shared-memory table and ring. */

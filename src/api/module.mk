@@ -26,6 +26,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/all_kinds.def \
 	src/api/row/allowance.def \
 	src/api/row/failure.def \
+	src/api/row/forecast_checkpoint.def \
 	src/api/row/change_feed_entry.def \
 	src/api/row/field_index.h \
 	src/api/row/role_binding.def \

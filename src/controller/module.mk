@@ -133,6 +133,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/server/server.c \
 	src/controller/server/server.h \
 	src/controller/windows/backfill.c \
+	src/controller/windows/forecasters.c \
+	src/controller/windows/forecasters.h \
 	src/controller/windows/observed_replicas.c \
 	src/controller/windows/observed_replicas.h \
 	src/controller/windows/block_store.c \

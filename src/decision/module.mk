@@ -15,12 +15,19 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/state_machine.c \
 	src/decision/breaker/load_shedding.c \
 	src/decision/decision.h \
+	src/decision/forecast/capacity.c \
+	src/decision/forecast/checkpoint.c \
+	src/decision/forecast/forecast.h \
+	src/decision/forecast/forecaster.c \
+	src/decision/forecast/internal.h \
+	src/decision/forecast/load_model.c \
 	src/decision/internal.h \
 	src/decision/memory/state_codec.c \
 	src/decision/pipeline/anomaly.c \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
 	src/decision/pipeline/circuit_window.c \
+	src/decision/pipeline/forecast_input.c \
 	src/decision/pipeline/group_budget.c \
 	src/decision/pipeline/group_budget.h \
 	src/decision/pipeline/input.c \

@@ -45,7 +45,7 @@ FOLDER_ORDER = {
             "plan bytecode vm explain partial . host tool lsp ir_export",
     "opa": "bundle decision_log server",
     "metrics": "window collect promql",
-    "decision": "settings scaling breaker memory pipeline backtest sim",
+    "decision": "settings scaling breaker memory forecast pipeline backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "

@@ -145,6 +145,7 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 	K(recorded_inputs, "recorded inputs of a decision") \
 	K(history_entry, "decision history entry") \
 	K(checkpoint, "per-minute checkpoint of a region") \
+	K(forecast_checkpoint, "checkpoint of a forecaster") \
 	K(result, "result of a command") \
 	K(dedup_result, "cached result for deduplication") \
 	K(object_ref, "subject of a row") \

@@ -170,6 +170,33 @@ package_path(const struct tick_job *job, const struct pipeline_policy *policy)
 	return str_from_c(path);
 }
 
+/* Prepares the target's forecaster, and collects its checkpoint if one is due. */
+static void
+prepare_forecaster(struct walk *walk, struct str key, struct arena *arena)
+{
+	struct tick_job *job = walk->job;
+	struct forecasters *set = windows_forecasters(job->evaluator->windows);
+	struct value checkpoint = VALUE_UNDEF;
+
+	windows_lock(job->evaluator->windows);
+	forecasters_acquire(set, walk->view, key, job->number, arena);
+	if (job->stores_forecasts)
+		checkpoint = forecasters_checkpoint(set, key,
+		    job->tick_ns / NS_PER_S, job->arena);
+	windows_unlock(job->evaluator->windows);
+	if (value_defined(checkpoint))
+		avec_push(job->arena, &job->forecasts, checkpoint);
+}
+
+/* Frees the forecasters that job number `keep` did not use. */
+static void
+sweep_forecasters(struct evaluator *evaluator, uint64_t keep)
+{
+	windows_lock(evaluator->windows);
+	forecasters_sweep(windows_forecasters(evaluator->windows), keep);
+	windows_unlock(evaluator->windows);
+}
+
 /* Evaluates one object and returns the outcome, in the job's arena. `rollout`
  * is NULL if the tick has already compared the object with the candidate. */
 static struct tick_outcome
@@ -322,6 +349,8 @@ decide_row(void *data, struct value row, struct arena *arena)
 	walk->tick.active = region->active;
 	key = str_from(arena_strndup(job->arena, ref.key.p, ref.key.len),
 	    ref.key.len);
+	if (job->kind == TICK_TARGETS)
+		prepare_forecaster(walk, key, arena);
 	evaluated = decide_within_budget(walk, region, row, key, arena);
 	if (job->kind == TICK_TARGETS)
 		group_budgets_add(&walk->groups, job->arena, row,
@@ -378,6 +407,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	    job->tick_ns, job->evaluator->scheduler.period_ns[job->kind], NULL);
 	tick->queried = job->queried;
 	tick->store_baselines = job->baselines;
+	tick->learn = true;
 	if (targets && job->tick_ns != 0) {
 		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""),
 		    job->arena, &circuits, diag);
@@ -397,8 +427,10 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	if (e == OK && job->tick_ns != 0) {
 		collect_cpu_usage(job);
 		store_documents(job);
-		if (targets)
+		if (targets) {
 			evaluate_rollouts(job, view, tick);
+			sweep_forecasters(job->evaluator, job->number);
+		}
 	}
 	arena_free(tick->scratch);
 	return e;
@@ -500,6 +532,10 @@ tick_job_run(void *data)
 	struct state_view *view;
 	enum err e;
 
+	/* Another leader may have stored newer checkpoints. */
+	if (job->term != job->evaluator->forecast_term)
+		sweep_forecasters(job->evaluator, 0);
+	job->evaluator->forecast_term = job->term;
 	e = replica_open_view(job->evaluator->replica, &view, &job->diag);
 	if (e == OK) {
 		e = job->watch ? subscribe_all(job, view, &job->diag) :

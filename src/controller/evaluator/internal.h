@@ -37,6 +37,9 @@ struct tick_job {
 	VEC(struct str) skipped; /* keys skipped by the CPU budget */
 	VEC(struct region_usage) usage;
 	VEC(struct state_command) rollouts; /* commands that advance rollouts */
+	VEC(struct value) forecasts; /* checkpoints of forecasters */
+	uint64_t term; /* 0 unless this member leads */
+	bool stores_forecasts; /* all members support their checkpoints */
 	bool watch; /* updates the window subscriptions; not a tick */
 	bool records_inputs, baselines; /* all members support recordings, and baselines */
 	struct diag diag; /* set if `failed` */
@@ -59,6 +62,7 @@ struct evaluator {
 	struct checkpointer checkpointer;
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */
+	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 };
 
 /* Runs the job in `data`, on a worker. */

@@ -312,6 +312,42 @@ propose_checkpoint(struct tick_job *job)
 	}
 }
 
+static void
+on_forecasts_done(enum err e, const struct state_result *result, void *data)
+{
+	struct row_decisions decoded;
+	struct row_dropped_decision first;
+
+	if (e != OK || result->code != OK) {
+		on_checkpoint_done(e, result, data);
+		return;
+	}
+	row_decisions_read(result->value, &decoded);
+	row_dropped_decision_read(value_get(decoded.dropped, value_int(0)), &first);
+	if (first.known)
+		log_warn("cannot store forecaster checkpoints: count=%u key=" STR_FMT
+		    " reason=\"" STR_FMT "\"", decoded.dropped.len,
+		    STR_ARG(first.key), STR_ARG(first.reason));
+}
+
+static void
+propose_forecasts(struct tick_job *job)
+{
+	enum { PER_COMMAND = TICK_ROWS_BYTES / STATE_FORECAST_MAX };
+	struct state_command command = { .kind = STATE_DECIDE };
+	struct diag diag = { 0 };
+
+	for (size_t i = 0; i < job->forecasts.n; i += PER_COMMAND) {
+		command.args = wire_object(job->arena,
+		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
+			.forecasts = value_array(job->forecasts.items + i,
+			    MIN(job->forecasts.n - i, (size_t)PER_COMMAND))));
+		if (replica_submit(job->evaluator->replica, &command,
+			on_forecasts_done, NULL, &diag) != OK)
+			log_debug("cannot store checkpoint: error=%s", diag.text);
+	}
+}
+
 void
 tick_job_propose(struct tick_job *job)
 {
@@ -323,6 +359,8 @@ tick_job_propose(struct tick_job *job)
 		propose_all(job);
 	if (job->committed)
 		propose_rollouts(job);
+	if (job->committed)
+		propose_forecasts(job);
 	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS)
 		propose_checkpoint(job);
 	job->proposing--;

@@ -16,6 +16,7 @@ struct windows {
 	pthread_mutex_t mutex; /* protects the fields below */
 	struct window_store *store;
 	struct map observed; /* target key -> struct observed_replicas */
+	struct forecasters forecasters;
 };
 
 struct windows *
@@ -36,6 +37,7 @@ windows_free(struct windows *windows)
 {
 	observed_replicas_expire(&windows->observed, INT64_MAX);
 	map_fini(&windows->observed);
+	forecasters_sweep(&windows->forecasters, 0);
 	mem_free(windows->blocks);
 	window_store_free(windows->store);
 	MUST(pthread_mutex_destroy(&windows->mutex) == 0);
@@ -84,7 +86,17 @@ windows_update_observed(struct windows *windows, struct str agent,
 struct pipeline_observed
 windows_get_observed(const struct windows *windows, struct str key)
 {
-	return observed_replicas_get(&windows->observed, key);
+	struct pipeline_observed observed =
+	    observed_replicas_get(&windows->observed, key);
+
+	observed.forecaster = forecasters_get(&windows->forecasters, key);
+	return observed;
+}
+
+struct forecasters *
+windows_forecasters(struct windows *windows)
+{
+	return &windows->forecasters;
 }
 
 const struct block_store *

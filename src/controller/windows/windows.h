@@ -8,6 +8,7 @@
 #pragma once
 
 #include "controller/replica/replica.h"
+#include "controller/windows/forecasters.h"
 #include "controller/windows/observed_replicas.h"
 #include "metrics/window/window.h"
 
@@ -45,8 +46,12 @@ void windows_update_observed(struct windows *windows, struct str agent,
     struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
     void *arg);
 
-/* Returns the replica count that the target's actuator last reported. Needs the
- * mutex. */
+/* Returns the forecasters, which may be accessed only with the mutex held. */
+struct forecasters *windows_forecasters(struct windows *windows);
+
+/* Returns the replica count that the target's actuator last reported, and the
+ * target's forecaster, which is valid only until the mutex is released. Needs
+ * the mutex. */
 struct pipeline_observed windows_get_observed(const struct windows *windows,
     struct str key);
 

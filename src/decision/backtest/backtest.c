@@ -316,6 +316,10 @@ decide(struct backtest *c, struct backtest_target *target)
 		target->shadow.active = c->shadow;
 		target->shadow.evaluated = false;
 	}
+	if (target->forecaster == NULL)
+		target->forecaster = forecaster_new();
+	observed.forecaster = target->forecaster;
+	c->tick.learn = true;
 	arena_reset(c->tick_arena);
 	pipeline_target(&c->tick, target->state, &observed, c->tick_arena,
 	    &result);
@@ -666,6 +670,7 @@ backtest_free(struct backtest *c)
 		for (size_t k = 0; k < ARRAY_LEN(c->targets[i].arenas); k++)
 			arena_free(c->targets[i].arenas[k]);
 		arena_free(c->targets[i].query_arena);
+		mem_free(c->targets[i].forecaster);
 	}
 	map_fini(&c->targets_by_key);
 	change_log_fini(&c->changes);

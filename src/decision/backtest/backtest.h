@@ -70,6 +70,7 @@ struct backtest_target {
 	struct value queried, state;
 	struct arena *query_arena; /* Owns `queried`; NULL until first use. */
 	struct pipeline_shadow shadow;
+	struct forecaster *forecaster; /* NULL until first use. */
 	/* Proposals of the two policies, summed over all ticks. */
 	uint64_t active_sum, shadow_sum;
 	struct arena *arenas[2]; /* Own `state` alternately. */

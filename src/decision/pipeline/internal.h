@@ -182,6 +182,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_memory *memory;
 	struct target_windows *windows;
 	struct value input; /* The policy's input. */
+	struct value forecast; /* input.forecast, or undefined. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct scale_input in; /* The guards' input. */
 	bool size_unset; /* Neither a spec nor a decision set a size yet. */
@@ -195,6 +196,8 @@ struct target_ctx { /* The context of one target at one tick. */
 };
 /* Fills the guards' input from the spec, the settings and the tick. */
 void target_begin(struct target_ctx *target, uint32_t desired);
+/* Adds input.forecast to `input`. `forecaster` may be NULL. */
+void target_add_forecast(struct target_ctx *target, struct forecaster *forecaster);
 /* Evaluates the policy on `input` and runs the guards. */
 void target_decide(struct target_ctx *target, struct scale_decision *ret);
 /* Returns the parsed input. It is parsed on first use, since few ticks need it. */

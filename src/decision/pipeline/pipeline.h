@@ -49,6 +49,7 @@
 #include "api/row/scaling_spec.h"
 #include "opa/bundle/bundle.h"
 #include "decision/decision.h"
+#include "decision/forecast/forecast.h"
 
 enum {
 	PIPELINE_LATE_S = 2, /* A tick is evaluated this long after its time. */
@@ -162,6 +163,8 @@ struct pipeline_tick {
 	struct row_allowance allowance; /* Known if the target's group limits it. */
 	/* Store anomaly baselines. It requires that all members support them. */
 	bool store_baselines;
+	bool learn; /* Forecasters learn from this tick, rather than only predict. */
+	struct value recorded_forecast; /* input.forecast in a replay, or undefined. */
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
@@ -182,6 +185,8 @@ struct pipeline_observed { /* The actuator's latest report. */
 	 * otherwise 0. Metrics that are inverse to the size are rescaled to
 	 * `replicas`. */
 	uint32_t measured;
+	/* The target's forecaster, or NULL to omit input.forecast. */
+	struct forecaster *forecaster;
 };
 
 /* The outcome of an evaluation. The names are also values of a metric label. */

@@ -32,7 +32,8 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 
 static struct value
 encode_recording(const struct pipeline_tick *tick, const struct object *object,
-    const struct pipeline_observed *observed, struct value signals)
+    const struct pipeline_observed *observed, struct value signals,
+    struct value input)
 {
 	bool target = object->target != NULL;
 
@@ -46,6 +47,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 		VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
+	    .forecast = value_get(input, value_string_c("forecast")),
 	    .signals = signals);
 }
 
@@ -90,7 +92,8 @@ pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
 	    object_init_circuit(&object, tick, &circuit, arena);
 	if (!valid)
 		return VALUE_UNDEF;
-	recording = encode_recording(tick, &object, observed, recording);
+	recording = encode_recording(tick, &object, observed, recording,
+	    result.input);
 	object_fini(&object);
 	return fits_limit(recording) ? recording : VALUE_UNDEF;
 }
@@ -298,6 +301,7 @@ restore_tick(const struct pipeline_policy *policy,
 	if (value_defined(recording->queried))
 		tick.queried = value_object_from(queried, 1);
 	tick.allowance = recording->allowance;
+	tick.recorded_forecast = recording->forecast;
 	pipeline_tick_circuits(&tick, arena,
 	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits :
 						value_array(NULL, 0));

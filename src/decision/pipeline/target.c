@@ -448,6 +448,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	d->input = input_target(object, d->windows, get_query_results(object),
 	    d->memory, in);
 	rescale_input(d, observed->measured);
+	target_add_forecast(d, observed->forecaster);
 	if (has_imputed(&d->windows->long_window))
 		target_note_missing_agents(d);
 }

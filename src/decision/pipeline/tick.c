@@ -50,7 +50,8 @@ pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
 {
 	struct pipeline_tick tick = { .windows = windows, .tick_ns = tick_ns,
 		.period_ns = period_ns, .circuits = VALUE_UNDEF,
-		.by_service = VALUE_UNDEF, .queried = VALUE_UNDEF };
+		.by_service = VALUE_UNDEF, .queried = VALUE_UNDEF,
+		.recorded_forecast = VALUE_UNDEF };
 
 	if (active != NULL)
 		tick.active = *active;

@@ -79,6 +79,7 @@ const struct sim_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
 struct target {
 	struct sim_ctx *loop;
 	struct sim_object object;
+	struct forecaster *forecaster;
 	unsigned decided; /* The actuator applies it a second later. */
 	unsigned observed; /* Observed replicas since `since_s`. */
 	int64_t since_s;
@@ -93,6 +94,8 @@ target_begin(struct sim_ctx *loop)
 	t->decided = (unsigned)loop->scenario->instances;
 	sim_object_init(&t->object, loop, ROW_TARGET,
 	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
+	t->forecaster = forecaster_new();
+	t->object.tick.learn = true;
 	return t;
 }
 
@@ -102,6 +105,7 @@ target_end(void *scaler)
 	struct target *t = scaler;
 
 	sim_object_fini(&t->object);
+	mem_free(t->forecaster);
 	mem_free(t);
 }
 
@@ -131,6 +135,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	struct target *t = scaler;
 	struct pipeline_observed observed = { .known = true,
 		.replicas = replicas, .ready_known = true, .ready = ready,
+		.forecaster = t->forecaster,
 		.at_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
 	struct pipeline_result result;
 	unsigned previous = t->decided;

@@ -84,6 +84,36 @@ hist_quantile(const struct hist *hist, double q)
 	return hist_middle((unsigned)i);
 }
 
+double
+hist_mean(const struct hist *hist)
+{
+	const double ratio = 1.0218971486541166; /* 2^(1/32), between buckets */
+	uint64_t left = hist->total;
+	double sum = 0, value;
+
+	if (left == 0)
+		return 0;
+	value = hist_middle(hist->from);
+	for (unsigned i = hist->from; i < HIST_BUCKETS && left != 0; i++) {
+		sum += value * (double)hist->counts[i];
+		left -= MIN(left, hist->counts[i]);
+		value *= ratio;
+	}
+	return sum / (double)hist->total;
+}
+
+double
+hist_share_above(const struct hist *hist, double us)
+{
+	uint64_t left = hist->total;
+
+	if (left == 0)
+		return 0;
+	for (unsigned i = hist->from, last = hist_index(us); i <= last; i++)
+		left -= MIN(left, hist->counts[i]);
+	return (double)left / (double)hist->total;
+}
+
 /* Removes `n_remove` samples proportionally from the buckets of folded bucket `i`. */
 static void
 remove_from_folded(struct hist *hist, unsigned i, uint64_t n_remove)

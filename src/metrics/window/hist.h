@@ -47,6 +47,10 @@ double hist_middle(unsigned index);
 void hist_add(struct hist *hist, unsigned index, uint64_t count);
 /* Returns the `q` quantile in microseconds, or 0 if the histogram is empty. */
 double hist_quantile(const struct hist *hist, double q);
+/* Returns the mean in microseconds, or 0 if the histogram is empty. */
+double hist_mean(const struct hist *hist);
+/* Returns the share of samples in the buckets above that of `us`. */
+double hist_share_above(const struct hist *hist, double us);
 
 /* Downsamples `own`, a folded subset of `hist`, to `keep` samples by removing
  * the rest from `hist` proportionally. Within a folded bucket the samples are

@@ -111,6 +111,8 @@ command_format(const struct state_command *c)
 
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
+		if (value_defined(decide.forecasts))
+			return STATE_ENTRY_FORECAST;
 		if (has_baseline(&decide))
 			return STATE_ENTRY_BASELINE;
 		if (value_defined(decide.recorded_inputs) ||

@@ -368,16 +368,51 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 	return e;
 }
 
+/* Stores a forecaster's checkpoint, or sets `ret_reason`. Checkpoints can be
+ * learned again, so new ones must leave half of the quota to other rows. */
+static enum err
+forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
+    const char **ret_reason)
+{
+	struct state_key parts;
+	struct store_key key;
+	struct str bytes;
+	enum err e;
+
+	if (row->state.len > STATE_FORECAST_MAX ||
+	    state_object_key(row->key, ROW_TARGET, &parts, NULL) != OK) {
+		*ret_reason = "the checkpoint is invalid";
+		return OK;
+	}
+	key = key_from_object(&parts);
+	e = store_get(a->txn, STORE_TARGET, &key, &bytes, a->diag);
+	if (e != OK)
+		return e == ERR_NOTFOUND ? OK : e;
+	e = store_get(a->txn, STORE_FORECAST, &key, &bytes, a->diag);
+	if (e == ERR_NOTFOUND && store_stamp(a->txn)->bytes > a->quota / 2) {
+		*ret_reason = "the database is more than half full";
+		return OK;
+	}
+	if (e != OK && e != ERR_NOTFOUND)
+		return e;
+	return row_put(a->txn, STORE_FORECAST, &key, ROW_WRITE(a->arena,
+	    forecast_checkpoint, .key = value_string(row->key),
+	    .state = value_string(row->state)), a->diag);
+}
+
 enum err
 apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_decide args;
 	struct value *stale;
-	size_t n = 0;
+	size_t n = 0, n_applied;
+	uint32_t n_forecasts;
 	enum err e = OK;
 
 	args_decide_read(c->args, &args);
-	stale = arena_array(a->arena, args.rows.len, sizeof(*stale));
+	n_forecasts = value_defined(args.forecasts) ? args.forecasts.len : 0;
+	stale = arena_array(a->arena, (size_t)args.rows.len + n_forecasts,
+	    sizeof(*stale));
 	for (uint32_t i = 0;
 	     value_defined(args.checkpoints) && i < args.checkpoints.len; i++)
 		avec_push(a->arena, &a->checkpoints, args.checkpoints.items[i]);
@@ -397,10 +432,22 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 			    .key = value_string(d.row.key),
 			    .reason = value_string_c(reason));
 	}
+	n_applied = args.rows.len - n;
+	for (uint32_t i = 0; e == OK && i < n_forecasts; i++) {
+		struct row_forecast_checkpoint row;
+		const char *reason = NULL;
+
+		row_forecast_checkpoint_read(args.forecasts.items[i], &row);
+		e = forecast_put(a, &row, &reason);
+		if (reason != NULL)
+			stale[n++] = ROW_WRITE(a->arena, dropped_decision,
+			    .key = wire_text(row.key),
+			    .reason = value_string_c(reason));
+	}
 	if (e == OK)
 		e = trim_decisions(a);
 	*ret = ROW_WRITE(a->arena, decisions,
-	    .applied = value_int((int64_t)(args.rows.len - n)),
+	    .applied = value_int((int64_t)n_applied),
 	    .dropped = value_array(stale, n));
 	return e;
 }

@@ -124,7 +124,9 @@ object_delete(struct apply *a, struct str key, enum row_object kind,
 	e = store_delete(a->txn, object_table(kind), &o.key, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o.key, false);
-	if (e != OK)
+	if (e == OK)
+		e = store_delete(a->txn, STORE_FORECAST, &o.key, a->diag);
+	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	feed_record_change(a, o.parts.region, row_enum_name(ROW_ENUM_object, kind),
 	    o.text);

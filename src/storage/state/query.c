@@ -19,6 +19,7 @@ static const struct {
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
 	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
 	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
+	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
 };
 
 /* Parses the text form of a row's key. */
@@ -34,6 +35,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	switch (table) {
 	case STATE_TABLE_TARGET:
 	case STATE_TABLE_CIRCUIT:
+	case STATE_TABLE_FORECAST:
 		e = state_object_key(text, table == STATE_TABLE_CIRCUIT, &parts,
 		    diag);
 		if (e == OK)

@@ -299,6 +299,7 @@ replace(struct restore *r)
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL }, { STORE_KEY, NULL },
 		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },
+		{ STORE_FORECAST, NULL },
 	};
 	struct apply *a = r->a;
 	size_t n;

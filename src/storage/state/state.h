@@ -46,10 +46,12 @@ enum {
 	STATE_ENTRY_ROLLOUT = 17, /* rollouts */
 	STATE_ENTRY_BASELINE = 18, /* hourly baselines */
 	STATE_ENTRY_STATE_HASH = 19, /* hash without `dedup`; no entry uses it */
+	STATE_ENTRY_FORECAST = 20, /* checkpoints of forecasters */
 	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */
 	STATE_ENTRY_HEADER = 25,
+	STATE_FORECAST_MAX = 8 << 10, /* bytes of a forecaster's checkpoint */
 	STATE_COMMAND_MAX = STATE_ENTRY_MAX - 64,
 	STATE_ENTRY_COMMANDS_MAX = 4096,
 	STATE_CHUNK_SIZE = 64 << 10,
@@ -343,6 +345,7 @@ enum state_table {
 	STATE_TABLE_KEY, /* by "region/name" */
 	STATE_TABLE_TOKEN, /* by agent id */
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
+	STATE_TABLE_FORECAST, /* by target key */
 };
 
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */

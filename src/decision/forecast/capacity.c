@@ -1,0 +1,225 @@
+/* Learns the load that one replica can serve.
+ *
+ * With CPU, that is the calls per unit of CPU times the knee: the highest
+ * utilization that meets the SLO. Without CPU, or if the service congests at
+ * low CPU, it is the throughput that a replica has served well. As in TCP
+ * congestion control, that estimate is probed upward while latency is flat,
+ * and cut on congestion.
+ *
+ * A slow dependency looks like congestion. The estimates are therefore rolled
+ * back if congestion persists although each replica has much less load. */
+#include <math.h>
+
+#include "decision/forecast/internal.h"
+
+enum {
+	EPISODE_END_STEPS = STEPS_PER_MINUTE, /* Healthy steps that end congestion. */
+	SETTLE_STEPS = 2 * STEPS_PER_MINUTE,
+	BAD_CALLS_MIN = 3, /* Fewer in one step can be chance. */
+};
+#define KNEE_MIN 0.3
+#define KNEE_MAX 0.95
+#define KNEE_WITHOUT_SLO 0.75
+#define RELIEF 1.4 /* Load per replica falls by this before a verdict. */
+#define PROBE 1.26 /* A probe allows five replicas to become four. */
+#define BACKOFF 0.8
+
+void
+capacity_init(struct capacity *c)
+{
+	*c = (struct capacity){ .now = { .knee = 0.7, .price = 0.02 },
+		.healthy_steps = EPISODE_END_STEPS };
+}
+
+bool
+capacity_is_not_the_cause(const struct capacity *c)
+{
+	return c->unrelieved_steps >= SETTLE_STEPS;
+}
+
+static bool
+is_cpu_bound(const struct forecast_sample *s)
+{
+	return s->cpu >= KNEE_MIN;
+}
+
+static bool
+is_significant(const struct forecast_sample *s, double share)
+{
+	return share > 0.01 && share * s->completed * FORECAST_STEP_S >= BAD_CALLS_MIN;
+}
+
+/* Tracks the latency without queueing: a minimum that drifts up over a day, or
+ * within minutes if load does not explain the latency. */
+static void
+learn_latency(struct capacity *c, const struct forecast_sample *s)
+{
+	double calls = s->completed * FORECAST_STEP_S;
+
+	if (s->latency_s <= 0 || calls < 1)
+		return;
+	if (c->base_latency_s == 0)
+		c->base_latency_s = c->latency_s = s->latency_s;
+	blend(&c->latency_s, s->latency_s, MAX(1, 50 / calls));
+	blend(&c->base_latency_s, c->latency_s,
+	    c->latency_s < c->base_latency_s ? SETTLE_STEPS :
+	    capacity_is_not_the_cause(c) ? 60 : STEPS_PER_DAY);
+}
+
+/* Busy replicas show their load through CPU, so only the SLO matters for them.
+ * For others, queueing delay, rejections and errors are the only evidence. */
+static bool
+is_congested(const struct capacity *c, const struct forecast_sample *s)
+{
+	bool queueing = s->latency_s > 0 &&
+	    c->latency_s > MAX(2 * c->base_latency_s + 0.01, s->slo_s / 5);
+
+	if (is_significant(s, s->slow_share))
+		return true;
+	return !is_cpu_bound(s) && (queueing || is_significant(s, s->error_share) ||
+	    (s->completed > 0 && is_significant(s, s->rejected / s->completed)));
+}
+
+/* Follows an episode of congestion. Returns false while the estimates must not
+ * change, because the replicas added for it have not been shown to help. */
+static bool
+track_episode(struct capacity *c, bool congested, double rate)
+{
+	c->healthy_steps = congested ? 0 : c->healthy_steps + 1;
+	if (c->healthy_steps >= EPISODE_END_STEPS)
+		c->episode_rate = c->unrelieved_steps = 0;
+	if (!congested)
+		return !capacity_is_not_the_cause(c);
+	if (c->episode_rate == 0)
+		c->saved = c->now;
+	if (c->episode_rate == 0 || c->unrelieved_steps == 0)
+		c->episode_rate = MAX(c->episode_rate, MAX(rate, 1e-9));
+	if (rate * RELIEF > c->episode_rate)
+		return !capacity_is_not_the_cause(c);
+	if (++c->unrelieved_steps == SETTLE_STEPS)
+		c->now = c->saved;
+	return false;
+}
+
+/* Near idle, CPU is mostly overhead and the ratio is too low. It is then used
+ * only if it raises the estimate; otherwise more replicas would add more idle
+ * CPU and call for still more. */
+static void
+learn_cpu_cost(struct capacity *c, const struct forecast_sample *s)
+{
+	double busy = s->cpu * s->ready;
+	bool better = s->completed * c->busy > 1.25 * c->served * busy;
+
+	if (s->cpu <= 0 || s->completed == 0)
+		return;
+	if (c->busy == 0 || s->completed * c->busy > 2 * c->served * busy) {
+		c->served = s->completed;
+		c->busy = busy;
+	} else if (s->cpu > c->now.knee / 2 || better) {
+		blend(&c->served, s->completed, SETTLE_STEPS);
+		blend(&c->busy, busy, SETTLE_STEPS);
+	}
+}
+
+/* A backlog that builds or drains says nothing about the knee. */
+static void
+learn_knee(struct capacity *c, const struct forecast_sample *s, bool congested)
+{
+	double *knee = &c->now.knee;
+
+	if (s->slo_s == 0 || s->slow_share < 0) {
+		*knee = KNEE_WITHOUT_SLO;
+		return;
+	}
+	if (fabs(s->cpu - c->last_cpu) >= 0.1 || s->slow_share >= 0.2)
+		return;
+	if (s->cpu > *knee && s->slow_share <= 0.01 && s->error_share <= 0.01 &&
+	    s->rejected == 0)
+		blend(knee, s->cpu, 4);
+	else if (s->cpu < *knee && congested)
+		blend(knee, s->cpu, 16);
+	*knee = bounded(*knee, KNEE_MIN, KNEE_MAX);
+}
+
+static void
+learn_throughput(struct capacity *c, const struct forecast_sample *s,
+    bool congested, double rate)
+{
+	struct tuning *t = &c->now;
+
+	if (t->safe_rate == 0)
+		c->rate_2m = c->saved.safe_rate = t->safe_rate = rate;
+	blend(&c->rate_2m, rate, SETTLE_STEPS);
+	t->limit_steps = MAX(t->limit_steps - 1, 0);
+	if (congested && !is_cpu_bound(s)) {
+		/* Errors can have any cause, so they reduce it by half at most. */
+		double goodput = rate * (1 - bounded(s->error_share, 0, 0.5));
+
+		t->safe_rate = MIN(t->safe_rate, BACKOFF * goodput);
+		c->rate_2m = MIN(c->rate_2m, t->safe_rate);
+		t->limit_steps = STEPS_PER_DAY;
+	} else if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0) {
+		t->safe_rate = MAX(t->safe_rate, c->rate_2m);
+		/* By Little's law, this rate keeps even a single worker idle
+		 * for 40% of the time. */
+		if (t->limit_steps == 0 && c->latency_s > 0)
+			t->safe_rate = MAX(t->safe_rate, 0.6 / c->latency_s);
+	}
+}
+
+void
+capacity_learn(struct capacity *c, const struct forecast_sample *s)
+{
+	double rate;
+	bool congested;
+
+	if (s->ready == 0)
+		return;
+	rate = s->completed / s->ready;
+	learn_cpu_cost(c, s);
+	learn_latency(c, s);
+	congested = is_congested(c, s);
+	if (rate > 0 && track_episode(c, congested, rate)) {
+		if (is_cpu_bound(s))
+			learn_knee(c, s, congested);
+		learn_throughput(c, s, congested, rate);
+	}
+	c->last_cpu = s->cpu;
+}
+
+/* A probe needs evidence that latency is flat, and a load that is not rising. */
+static bool
+may_probe(const struct capacity *c, const struct forecast_sample *s)
+{
+	return c->now.limit_steps == 0 && s->latency_s > 0 && s->ready > 0 &&
+	    c->healthy_steps >= EPISODE_END_STEPS + SETTLE_STEPS &&
+	    c->latency_s <= MAX(1.3 * c->base_latency_s + 0.005, s->slo_s / 10) &&
+	    s->completed / s->ready <= 1.15 * c->rate_2m;
+}
+
+void
+capacity_estimate(const struct capacity *c, const struct forecast_sample *s,
+    struct forecast *ret)
+{
+	double by_throughput = COLD_HEADROOM * c->now.safe_rate *
+	    (may_probe(c, s) ? PROBE : 1);
+
+	if (ret->signal == FORECAST_CPU) {
+		ret->basis = FORECAST_BY_CPU;
+		ret->per_replica = KNEE_WITHOUT_SLO;
+		return;
+	}
+	if (c->busy > 0 && s->cpu >= 0) {
+		ret->basis = FORECAST_BY_CPU;
+		ret->per_replica = c->now.knee * c->served / c->busy;
+		if (c->now.limit_steps == 0 || ret->per_replica <= by_throughput)
+			return;
+	}
+	if (by_throughput > 0) {
+		/* The safe rate is known only for the mean load. With this
+		 * margin, the mean load per replica does not exceed it. */
+		ret->basis = FORECAST_BY_THROUGHPUT;
+		ret->per_replica = by_throughput;
+		ret->provide = MAX(ret->provide, COLD_HEADROOM * ret->load);
+	}
+}

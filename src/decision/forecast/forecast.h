@@ -1,0 +1,79 @@
+/* Predictive, self-tuning autoscaling for one target.
+ *
+ * Every ten seconds the forecaster predicts the peak of the offered load until
+ * a new replica could be ready (load_model.c), and learns the load that one
+ * replica can serve (capacity.c). It provisions for the load at which the cost
+ * of replicas plus the price of SLO violations is lowest, and adjusts that
+ * price until the violations fit the budget (forecaster.c).
+ *
+ * The arithmetic uses only + - * / and sqrt, so the same samples give the same
+ * results on every processor. Nothing does I/O or reads a clock. No function is
+ * thread-safe. */
+#pragma once
+
+#include "base/base.h"
+
+enum {
+	FORECAST_STEP_S = 10,
+	FORECAST_STATE_MAX = 8 << 10, /* Bytes, in memory and as a checkpoint. */
+	FORECAST_STABILIZATION_S = 120, /* The scale-in window that it is tuned for. */
+};
+
+/* The measurements of the last step. A negative number means unknown. */
+struct forecast_sample {
+	int64_t time_s; /* Unix time at the end of the step. */
+	double completed; /* Calls per second, failed ones included. */
+	double rejected; /* Calls per second that a circuit rejected; never unknown. */
+	double error_share; /* Of the completed calls. */
+	double slow_share; /* Completed calls that were slower than the SLO. */
+	double latency_s; /* Mean latency. */
+	double cpu; /* Mean utilization of the ready replicas, 0 to 1. */
+	uint32_t ready; /* Replicas that serve. */
+	uint32_t desired; /* The current decision. */
+	double slo_s, budget; /* Both are 0 without an SLO. */
+	/* The size is not the forecaster's choice, or a dependency is down.
+	 * Violations then say nothing about the headroom. */
+	bool constrained;
+};
+
+enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU };
+/* The evidence for a replica's capacity. */
+enum forecast_basis { FORECAST_NO_BASIS, FORECAST_BY_CPU, FORECAST_BY_THROUGHPUT };
+
+/* Loads are offered calls per second, or CPU utilization summed over replicas. */
+struct forecast {
+	enum forecast_signal signal;
+	double load;
+	double expected; /* The expected peak within the horizon. */
+	double seasonal; /* The part of `expected` that the profiles predict. */
+	double provide; /* The load to provision for; at least `load`. */
+	double risk; /* Probability that the peak exceeds it; negative if unknown. */
+	unsigned horizon_s;
+	enum forecast_basis basis; /* Without one, the next two fields are 0. */
+	double per_replica;
+	uint32_t replicas;
+	bool budget_unmet; /* More headroom does not bring the SLO within budget. */
+};
+
+struct forecaster;
+
+/* Creates a forecaster without history. Free it with mem_free(). */
+struct forecaster *forecaster_new(void);
+
+/* Learns from `sample` if it begins a new step. A sample without the load is a
+ * gap, from which nothing is learned. */
+void forecaster_observe(struct forecaster *forecaster,
+    const struct forecast_sample *sample);
+
+/* Computes the recommendation for `sample` from the last step's prediction.
+ * Returns false if the load is unknown or that prediction is out of date. */
+bool forecaster_recommend(const struct forecaster *forecaster,
+    const struct forecast_sample *sample, struct forecast *ret);
+
+/* Appends a checkpoint of the learned state, as text. Appends nothing if the
+ * forecaster has had no sample. */
+void forecaster_encode(const struct forecaster *forecaster, struct buf *out);
+
+/* Restores a checkpoint into a new forecaster. Returns ERR_CORRUPT, and changes
+ * nothing, if it is damaged or has an unknown format. */
+MUST_CHECK enum err forecaster_decode(struct forecaster *forecaster, struct str text);

@@ -1,0 +1,161 @@
+/* Feeds a target's short window to its forecaster, and builds input.forecast. */
+#include "decision/pipeline/internal.h"
+
+/* Sampling */
+
+/* Returns a metric, or -1 if it is unknown or implausible. */
+static double
+get_metric(struct value metrics, const char *name)
+{
+	struct value v = value_get(metrics, value_string_c(name));
+	double number = value_is_number(v) ? value_to_double(v) : -1;
+
+	return number >= 0 && number <= METRIC_NUMBER_MAX ? number : -1;
+}
+
+/* Without a histogram, such as for a PromQL query, the p99 is the only latency.
+ * An exponential distribution relates it to the mean and to the slow share. */
+static void
+sample_latency(const struct hist *hist, double p99_ms, struct forecast_sample *s)
+{
+	s->latency_s = s->slow_share = -1;
+	if (hist->total != 0) {
+		s->latency_s = hist_mean(hist) / 1e6;
+		if (s->slo_s > 0)
+			s->slow_share = hist_share_above(hist, s->slo_s * 1e6);
+	} else if (p99_ms >= 0) {
+		double ratio = s->slo_s > 0 ? p99_ms / 1000 / s->slo_s : -1;
+
+		s->latency_s = p99_ms / 1000 / 4.6;
+		if (ratio >= 0)
+			s->slow_share = MIN(0.01 * ratio * ratio * ratio, 1);
+	}
+}
+
+/* The metrics come from the input rather than from the windows, so that they
+ * include query results and a backtest's rescaling. */
+static struct forecast_sample
+read_sample(struct target_ctx *d)
+{
+	const struct window_stats *window = &d->windows->short_window;
+	const struct scale_input *in = &d->in;
+	struct value metrics = value_get(value_get(value_get(d->input,
+	    value_string_c("window")), value_string_c("short")),
+	    value_string_c("metrics"));
+	double rejected_share = get_metric(metrics, "rejected_rate");
+	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
+		.completed = get_metric(metrics, PIPELINE_RATE),
+		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
+		.cpu = get_metric(metrics, "cpu_avg"),
+		.ready = in->ready_known ? in->ready : in->observed,
+		.desired = in->desired,
+		.constrained = in->override != NULL || in->observe ||
+		    in->desired >= in->max || in->freeze_out != NULL };
+	struct pipeline_slo slo;
+
+	if (pipeline_spec_slo(&d->object.target->spec, &slo)) {
+		s.slo_s = slo.latency_ms / 1000;
+		s.budget = slo.budget;
+	}
+	sample_latency(&window->latency, get_metric(metrics, "p99_latency_ms"), &s);
+	if (rejected_share >= 1)
+		s.rejected = (double)window->sums.rejected / window->window_s;
+	else if (rejected_share > 0 && s.completed > 0)
+		s.rejected = s.completed * rejected_share / (1 - rejected_share);
+	/* A partial window would teach a load that is too low. */
+	if (window->known && (!window_is_complete(window) ||
+	    window->coverage * 100 < (double)d->settings.min_coverage))
+		s.completed = s.cpu = -1;
+	return s;
+}
+
+/* The input's value */
+
+/* Appends a load with about three significant digits. It avoids floating-point
+ * formatting, because every tick of every target builds a summary. */
+static void
+add_load(struct buf *text, const char *label, double load, enum forecast_signal signal)
+{
+	bool cpu = signal == FORECAST_CPU;
+	uint64_t tenths = (uint64_t)(MIN(cpu ? load * 100 : load, 1e15) * 10 + 0.5);
+	char digits[24], *p = digits + sizeof(digits);
+
+	if (tenths < 1000 && tenths % 10 != 0 && !cpu) {
+		*--p = (char)('0' + tenths % 10);
+		*--p = '.';
+	} else {
+		tenths += 5;
+	}
+	do
+		*--p = (char)('0' + (tenths /= 10) % 10);
+	while (tenths >= 10);
+	buf_add_c(text, label);
+	buf_add(text, p, (size_t)(digits + sizeof(digits) - p));
+	buf_add_c(text, cpu ? "% CPU" : "/s");
+}
+
+static const char *
+summarize(struct arena *arena, const struct forecast *f)
+{
+	struct buf text = { 0 };
+	const char *summary;
+
+	add_load(&text, "load ", f->load, f->signal);
+	add_load(&text, ", expected peak ", f->expected, f->signal);
+	buf_printf(&text, " within %u s", f->horizon_s);
+	if (f->seasonal > 0.05 * f->expected) {
+		add_load(&text, " (", f->seasonal, f->signal);
+		buf_add_c(&text, " of it is the usual rise at this time)");
+	}
+	add_load(&text, ", provisioning for ", f->provide, f->signal);
+	if (f->risk < 0)
+		buf_add_c(&text, " while learning");
+	if (f->basis != FORECAST_NO_BASIS) {
+		add_load(&text, " at ", f->per_replica, f->signal);
+		buf_add_c(&text, f->basis == FORECAST_BY_CPU ?
+		    " per replica (estimated from CPU)" :
+		    " per replica (estimated from throughput and latency)");
+	}
+	if (f->budget_unmet)
+		buf_add_c(&text, ", but the SLO budget cannot be met");
+	summary = arena_strndup(arena, text.data, text.len);
+	buf_fini(&text);
+	return summary;
+}
+
+static struct value
+forecast_value(struct arena *arena, const struct forecast *f)
+{
+	bool sized = f->basis != FORECAST_NO_BASIS;
+
+	return OBJECT(arena,
+	    { "budget_unmet", f->budget_unmet ? value_bool(true) : VALUE_UNDEF },
+	    { "expected", metric_round(arena, f->expected) },
+	    { "horizon_s", value_int(f->horizon_s) },
+	    { "load", metric_round(arena, f->load) },
+	    { "per_replica", sized ? metric_round(arena, f->per_replica) : VALUE_UNDEF },
+	    { "provide", metric_round(arena, f->provide) },
+	    { "replicas", sized ? value_int(f->replicas) : VALUE_UNDEF },
+	    { "signal", value_string_c(f->signal == FORECAST_CPU ? "cpu" : PIPELINE_RATE) },
+	    { "summary", value_string_c(summarize(arena, f)) });
+}
+
+void
+target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
+{
+	struct arena *arena = d->object.arena;
+
+	d->forecast = d->object.tick->recorded_forecast;
+	if (forecaster != NULL) {
+		struct forecast_sample sample = read_sample(d);
+		struct forecast forecast;
+
+		if (d->object.tick->learn)
+			forecaster_observe(forecaster, &sample);
+		if (forecaster_recommend(forecaster, &sample, &forecast))
+			d->forecast = forecast_value(arena, &forecast);
+	}
+	if (d->forecast.tag == VALUE_OBJECT)
+		d->input = value_object_with(arena, d->input,
+		    value_string_c("forecast"), d->forecast);
+}
