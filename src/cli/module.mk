@@ -126,7 +126,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
 guide_topics = agents autoscaling circuit-breaking client-library \
-	disaster-recovery editors envoy failure-modes high-availability \
+	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes logging metric-sources monitoring multi-region \
 	opa operations overrides policies ports rbac retention rollout \
 	sizing tls troubleshooting upgrades

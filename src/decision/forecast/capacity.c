@@ -31,8 +31,9 @@ capacity_init(struct capacity *c)
 		.healthy_steps = EPISODE_END_STEPS };
 }
 
-bool
-capacity_is_not_the_cause(const struct capacity *c)
+/* Returns true while congestion persists that more replicas did not relieve. */
+static bool
+is_unrelieved(const struct capacity *c)
 {
 	return c->unrelieved_steps >= SETTLE_STEPS;
 }
@@ -41,6 +42,12 @@ static bool
 is_cpu_bound(const struct forecast_sample *s)
 {
 	return s->cpu >= KNEE_MIN;
+}
+
+bool
+capacity_may_be_short(const struct capacity *c, const struct forecast_sample *s)
+{
+	return !is_unrelieved(c) && (!is_cpu_bound(s) || s->cpu >= 0.9 * c->now.knee);
 }
 
 static bool
@@ -63,7 +70,7 @@ learn_latency(struct capacity *c, const struct forecast_sample *s)
 	blend(&c->latency_s, s->latency_s, MAX(1, 50 / calls));
 	blend(&c->base_latency_s, c->latency_s,
 	    c->latency_s < c->base_latency_s ? SETTLE_STEPS :
-	    capacity_is_not_the_cause(c) ? 60 : STEPS_PER_DAY);
+	    is_unrelieved(c) ? 60 : STEPS_PER_DAY);
 }
 
 /* Busy replicas show their load through CPU, so only the SLO matters for them.
@@ -89,13 +96,13 @@ track_episode(struct capacity *c, bool congested, double rate)
 	if (c->healthy_steps >= EPISODE_END_STEPS)
 		c->episode_rate = c->unrelieved_steps = 0;
 	if (!congested)
-		return !capacity_is_not_the_cause(c);
+		return !is_unrelieved(c);
 	if (c->episode_rate == 0)
 		c->saved = c->now;
 	if (c->episode_rate == 0 || c->unrelieved_steps == 0)
 		c->episode_rate = MAX(c->episode_rate, MAX(rate, 1e-9));
 	if (rate * RELIEF > c->episode_rate)
-		return !capacity_is_not_the_cause(c);
+		return !is_unrelieved(c);
 	if (++c->unrelieved_steps == SETTLE_STEPS)
 		c->now = c->saved;
 	return false;
@@ -131,7 +138,7 @@ learn_knee(struct capacity *c, const struct forecast_sample *s, bool congested)
 		*knee = KNEE_WITHOUT_SLO;
 		return;
 	}
-	if (fabs(s->cpu - c->last_cpu) >= 0.1 || s->slow_share >= 0.2)
+	if (fabs(s->cpu - c->last_cpu) >= 0.05 || s->slow_share >= 0.2)
 		return;
 	if (s->cpu > *knee && s->slow_share <= 0.01 && s->error_share <= 0.01 &&
 	    s->rejected == 0)

@@ -99,23 +99,29 @@ measure_startup(struct forecaster *f, const struct forecast_sample *s, int64_t s
 }
 
 /* Raises the price after a violating minute and lowers it slightly after any
- * other, which balances at 80% of the budget. */
+ * other, which balances at 70% of the budget. Violations that headroom cannot
+ * prevent are counted, but do not change the price. */
 static void
 adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
 	double *price = &f->capacity.now.price;
-	bool violated;
+	double bad = s->completed * MAX(s->slow_share, 0) + s->rejected;
+	bool violated, preventable;
 
 	f->calls += s->completed + s->rejected;
-	f->bad_calls += s->completed * MAX(s->slow_share, 0) + s->rejected;
+	f->bad_calls += bad;
+	if (!s->constrained && capacity_may_be_short(&f->capacity, s))
+		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;
 	violated = f->bad_calls > 0.01 * f->calls;
-	f->calls = f->bad_calls = 0;
+	preventable = f->preventable_calls > f->bad_calls / 2;
+	f->calls = f->bad_calls = f->preventable_calls = 0;
 	blend(&f->control.violating, violated, MINUTES_PER_DAY);
-	if (s->constrained || capacity_is_not_the_cause(&f->capacity))
+	blend(&f->control.unpreventable, violated && !preventable, 30);
+	if (s->constrained || (violated && !preventable))
 		return;
-	*price *= 1 + MIN(0.0003 / s->budget, 0.1) * (violated - 0.8 * s->budget);
+	*price *= 1 + MIN(0.0003 / s->budget, 0.1) * (violated - 0.7 * s->budget);
 	*price = bounded(*price, PRICE_MIN, PRICE_MAX);
 }
 
@@ -184,8 +190,7 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 	    horizon_steps(f), &out);
 	capacity_estimate(capacity, s, &out);
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
-	    (capacity->now.price > 0.9 * PRICE_MAX || s->constrained ||
-		capacity_is_not_the_cause(capacity));
+	    (capacity->now.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
 	if (out.basis != FORECAST_NO_BASIS) {
 		/* CPU also covers work that no call causes. */
 		needed_now = MAX(load / out.per_replica, s->cpu * s->ready / 0.95);

@@ -95,8 +95,9 @@ struct capacity {
 void capacity_init(struct capacity *capacity);
 /* Learns from a sample whose call rate is known. */
 void capacity_learn(struct capacity *capacity, const struct forecast_sample *sample);
-/* Returns true while congestion persists that more replicas did not relieve. */
-bool capacity_is_not_the_cause(const struct capacity *capacity);
+/* Returns false if the replicas are not busy, or if more of them did not help. */
+bool capacity_may_be_short(const struct capacity *capacity,
+    const struct forecast_sample *sample);
 /* Sets the basis and the capacity per replica in `ret`, whose loads are set.
  * Raises `provide` if the basis needs a margin. */
 void capacity_estimate(const struct capacity *capacity,
@@ -107,6 +108,7 @@ struct control {
 	double signal; /* An enum forecast_signal. */
 	double startup_s; /* Time until new replicas are ready; negative = unknown. */
 	double violating; /* Share of violating minutes over about a day. */
+	double unpreventable; /* Share, over half an hour, that headroom could not prevent. */
 };
 struct forecaster {
 	struct load_model model;
@@ -114,7 +116,7 @@ struct forecaster {
 	struct control control;
 	/* The rest is not checkpointed. */
 	bool running; /* The model's short-term state is valid. */
-	double calls, bad_calls; /* Of the current minute. */
+	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */
 	int64_t ordered_step;
 };

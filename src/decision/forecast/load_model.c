@@ -315,7 +315,7 @@ ramp_peak(const struct load_model *m, unsigned horizon)
 {
 	double slope = MIN(m->recent[0] - m->recent[1], m->recent[1] - m->recent[2]);
 
-	if (slope < 2 * m->stats.error_1d)
+	if (slope < 3 * m->stats.error_1d)
 		return 0;
 	return MIN(squared(m->recent[0] + slope * horizon), 1.75 * squared(m->recent[0]));
 }

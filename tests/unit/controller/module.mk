@@ -29,6 +29,7 @@ controller_tests = \
 	tests/unit/controller/server/test_opa_api \
 	tests/unit/controller/runtime/test_credentials \
 	tests/unit/controller/windows/test_observed_replicas \
+	tests/unit/controller/windows/test_forecasters \
 	tests/unit/controller/windows/test_block_store \
 	tests/unit/controller/windows/test_promql_queries
 check_PROGRAMS += $(controller_tests)
@@ -83,6 +84,7 @@ tests_unit_controller_server_test_opa_api_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=pthread_mutex_lock,--wrap=pthread_mutex_unlock
 tests_unit_controller_runtime_test_credentials_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_observed_replicas_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_windows_test_forecasters_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_block_store_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_windows_test_block_store_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns
 tests_unit_controller_windows_test_promql_queries_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -1,0 +1,117 @@
+/* Tests that forecasters pass from one leader to the next through checkpoints
+ * in the replicated state. */
+#include "unit/storage/state/common.h"
+#include "controller/windows/forecasters.h"
+
+enum { BEGIN_S = 1700000400 };
+
+static struct forecaster *
+acquire(struct fixture *f, struct forecasters *set, uint64_t job)
+{
+	struct state_view *view = view_of(f);
+
+	forecasters_acquire(set, view, STR(CHECKOUT), job, f->arena);
+	state_view_close(view);
+	return forecasters_get(set, STR(CHECKOUT));
+}
+
+static void
+commit(struct fixture *f, struct value checkpoint)
+{
+	does(f, STATE_DECIDE, value_object_with(f->arena, json(f, "{\"rows\":[]}"),
+	    value_string_c("forecasts"), value_array(&checkpoint, 1)));
+}
+
+/* Runs a leader for one checkpoint interval, and returns its checkpoint. */
+static struct value
+lead(struct fixture *f)
+{
+	struct forecast_sample sample = { .completed = 100, .cpu = 0.5, .ready = 4,
+		.desired = 4, .latency_s = -1, .slow_share = -1 };
+	struct value checkpoint = VALUE_UNDEF, row;
+	struct forecasters set = { 0 };
+
+	for (int s = 0; s <= FORECAST_CHECKPOINT_S; s += FORECAST_STEP_S) {
+		sample.time_s = BEGIN_S + s;
+		forecaster_observe(acquire(f, &set, 1), &sample);
+		row = forecasters_checkpoint(&set, STR(CHECKOUT), sample.time_s, f->arena);
+		if (!value_defined(row))
+			continue;
+		assert_false(value_defined(checkpoint));
+		checkpoint = row;
+	}
+	forecasters_sweep(&set, 2);
+	assert_null(forecasters_get(&set, STR(CHECKOUT)));
+	assert_true(value_defined(checkpoint));
+	return checkpoint;
+}
+
+/* Returns the state with which a new leader starts. */
+static struct value
+restored_state(struct fixture *f)
+{
+	struct forecasters set = { 0 };
+	struct buf text = { 0 };
+	const char *copy;
+
+	forecaster_encode(acquire(f, &set, 1), &text);
+	copy = arena_strdup(f->arena, buf_cstr(&text));
+	buf_fini(&text);
+	forecasters_sweep(&set, 0);
+	return value_string_c(copy);
+}
+
+static void
+new_leader_continues_from_the_checkpoint(void **state)
+{
+	struct fixture *f = *state;
+	struct value checkpoint;
+
+	put_target(f, CHECKOUT, 1, 10);
+	checkpoint = lead(f);
+	assert_int_equal(restored_state(f).len, 0);
+	commit(f, checkpoint);
+	assert_true(value_eq(restored_state(f), wire_get(checkpoint, "state")));
+}
+
+static void
+deleted_target_keeps_no_checkpoint(void **state)
+{
+	struct fixture *f = *state;
+	struct value checkpoint;
+
+	put_target(f, CHECKOUT, 1, 10);
+	checkpoint = lead(f);
+	commit(f, checkpoint);
+	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
+	commit(f, checkpoint); /* It was in flight. */
+	put_target(f, CHECKOUT, 1, 10);
+	assert_int_equal(restored_state(f).len, 0);
+}
+
+static void
+invalid_checkpoints_are_ignored(void **state)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 1, 10);
+	commit(f, json(f, "7"));
+	commit(f, json(f, "{\"key\":\"eu\",\"state\":\"AA\"}"));
+	commit(f, json(f, "{\"key\":\"" CHECKOUT "\"}"));
+	commit(f, json(f, "{\"key\":\"" CHECKOUT "\",\"state\":\"AA\"}"));
+	assert_int_equal(restored_state(f).len, 0);
+}
+
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		T(new_leader_continues_from_the_checkpoint),
+		T(deleted_target_keeps_no_checkpoint),
+		T(invalid_checkpoints_are_ignored),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

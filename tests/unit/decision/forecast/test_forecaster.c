@@ -1,0 +1,304 @@
+/* Tests the forecaster in a closed loop with a service of M/M/1 replicas. */
+#include <math.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "decision/forecast/forecast.h"
+
+enum {
+	BEGIN_S = 20000 * 86400,
+	CAPACITY = 50, /* Calls per second of a replica. */
+	MINUTE = 60 / FORECAST_STEP_S,
+	HOUR = 60 * MINUTE,
+	STARTUP_STEPS = 2 * MINUTE,
+	WINDOW_STEPS = FORECAST_STABILIZATION_S / FORECAST_STEP_S,
+};
+
+struct service {
+	struct forecaster *forecaster;
+	struct rng rng;
+	int64_t step;
+	uint32_t desired, ready, peak;
+	uint32_t past[STARTUP_STEPS + 1]; /* Desired counts, newest first. */
+	uint32_t advice[WINDOW_STEPS];
+	double cpu_factor; /* CPU at saturation; negative if it is not reported. */
+	double dependency_s, error_share; /* Faults that load does not cause. */
+	bool has_slo, has_calls, constrained;
+	double offered, dropped; /* Totals. */
+	struct forecast forecast;
+	struct forecast_sample sample;
+};
+
+static struct service
+service_new(uint32_t replicas)
+{
+	struct service s = { .forecaster = forecaster_new(), .desired = replicas,
+		.cpu_factor = 1, .has_slo = true, .has_calls = true };
+
+	rng_seed(&s.rng, 1);
+	for (size_t i = 0; i < ARRAY_LEN(s.past); i++)
+		s.past[i] = replicas;
+	for (size_t i = 0; i < ARRAY_LEN(s.advice); i++)
+		s.advice[i] = replicas;
+	return s;
+}
+
+static void
+serve(struct service *s, double rate)
+{
+	double served, busy, spare;
+
+	memmove(s->past + 1, s->past, STARTUP_STEPS * sizeof(*s->past));
+	s->ready = s->past[0] = s->desired;
+	for (size_t i = 0; i < ARRAY_LEN(s->past); i++)
+		s->ready = MIN(s->ready, s->past[i]);
+	served = MIN(rate, (double)s->ready * CAPACITY);
+	busy = served / s->ready / CAPACITY;
+	spare = CAPACITY * MAX(1 - busy, 0.01);
+	s->offered += rate;
+	s->dropped += rate - served;
+	s->sample = (struct forecast_sample){
+		.time_s = BEGIN_S + ++s->step * FORECAST_STEP_S,
+		.completed = s->has_calls ? served : -1,
+		.rejected = s->has_calls ? rate - served : 0,
+		.error_share = s->error_share,
+		.slow_share = s->has_slo ?
+		    exp(-MAX(0.5 - s->dependency_s, 0) * spare) : -1,
+		.latency_s = s->dependency_s + 1 / spare,
+		.cpu = s->cpu_factor * (0.02 + 0.98 * busy),
+		.ready = s->ready, .desired = s->desired,
+		.slo_s = s->has_slo ? 0.5 : 0, .budget = s->has_slo ? 0.01 : 0,
+		.constrained = s->constrained };
+}
+
+/* Runs the loop at `rate` with 2% noise, behind a scale-in window. */
+static void
+run(struct service *s, double rate, int steps)
+{
+	while (steps-- > 0) {
+		uint32_t highest = 1;
+
+		serve(s, rate * (0.98 + 0.04 * rng_double(&s->rng)));
+		forecaster_observe(s->forecaster, &s->sample);
+		assert_true(forecaster_recommend(s->forecaster, &s->sample, &s->forecast));
+		assert_true(s->forecast.provide >= s->forecast.load);
+		if (s->forecast.basis == FORECAST_NO_BASIS || s->constrained)
+			continue;
+		assert_true(s->forecast.replicas * s->forecast.per_replica >=
+		    0.999 * s->forecast.load);
+		s->advice[s->step % WINDOW_STEPS] = s->forecast.replicas;
+		for (size_t i = 0; i < WINDOW_STEPS; i++)
+			highest = MAX(highest, s->advice[i]);
+		s->desired = MAX(s->forecast.replicas, MIN(highest, s->desired));
+		s->peak = MAX(s->peak, s->desired);
+	}
+}
+
+static void
+run_hourly_bursts(struct service *s, int hours)
+{
+	while (hours-- > 0) {
+		run(s, 200, 30 * MINUTE);
+		run(s, 800, 5 * MINUTE);
+		run(s, 200, 25 * MINUTE);
+	}
+}
+
+static void
+hourly_burst_is_anticipated(void **state)
+{
+	struct service s = service_new(6);
+
+	UNUSED(state);
+	run_hourly_bursts(&s, 1);
+	assert_true(s.dropped > 0.05 * s.offered);
+	run_hourly_bursts(&s, 7);
+	s.offered = s.dropped = 0;
+	run_hourly_bursts(&s, 4);
+	assert_true(s.dropped < 0.005 * s.offered);
+	run(&s, 200, 15 * MINUTE);
+	assert_in_range(s.desired, 5, 8);
+	assert_in_range(s.forecast.horizon_s, 140, 160); /* The start-up is measured. */
+	mem_free(s.forecaster);
+}
+
+static void
+checkpoint_keeps_the_profiles(void **state)
+{
+	struct service s = service_new(6);
+	struct buf text = { 0 }, again = { 0 };
+
+	UNUSED(state);
+	run_hourly_bursts(&s, 10);
+	forecaster_encode(s.forecaster, &text);
+	assert_in_range(text.len, 1, FORECAST_STATE_MAX);
+	mem_free(s.forecaster);
+	s.forecaster = forecaster_new();
+	assert_int_equal(forecaster_decode(s.forecaster, buf_str(&text)), OK);
+	forecaster_encode(s.forecaster, &again);
+	assert_true(str_eq(buf_str(&text), buf_str(&again)));
+	s.step += HOUR; /* The checkpoint is old. */
+	s.offered = s.dropped = 0;
+	run_hourly_bursts(&s, 1);
+	assert_true(s.dropped < 0.005 * s.offered);
+	buf_fini(&text);
+	buf_fini(&again);
+	mem_free(s.forecaster);
+}
+
+static void
+damaged_checkpoint_is_rejected_or_harmless(void **state)
+{
+	struct service s = service_new(6);
+	struct buf text = { 0 };
+
+	UNUSED(state);
+	run(&s, 200, HOUR);
+	forecaster_encode(s.forecaster, &text);
+	for (size_t len = 0; len < text.len; len += 97)
+		assert_int_equal(forecaster_decode(s.forecaster,
+		    str_from(text.data, len)), ERR_CORRUPT);
+	for (size_t i = 0; i < 2000; i++) {
+		char original = text.data[i];
+
+		text.data[i] = "A_f-"[i % 4];
+		if (forecaster_decode(s.forecaster, buf_str(&text)) == OK) {
+			forecaster_observe(s.forecaster, &s.sample);
+			IGNORE_RESULT(forecaster_recommend(s.forecaster, &s.sample,
+			    &s.forecast));
+			assert_in_range(s.forecast.replicas, 0, 100000);
+			assert_true(isfinite(s.forecast.provide));
+		}
+		text.data[i] = original;
+	}
+	buf_fini(&text);
+	mem_free(s.forecaster);
+}
+
+static void
+missing_load_is_a_gap_and_not_zero(void **state)
+{
+	struct service s = service_new(10);
+	uint32_t before;
+
+	UNUSED(state);
+	run(&s, 400, HOUR);
+	before = s.desired;
+	s.has_calls = false;
+	for (int i = 0; i < 10 * MINUTE; i++) {
+		serve(&s, 400);
+		forecaster_observe(s.forecaster, &s.sample);
+		assert_false(forecaster_recommend(s.forecaster, &s.sample, &s.forecast));
+	}
+	s.has_calls = true;
+	run(&s, 400, 5 * MINUTE);
+	assert_in_range(s.desired, before - 1, before + 1);
+	mem_free(s.forecaster);
+}
+
+/* Each case starts oversized, and must then follow a fivefold step. */
+static void
+any_reported_signal_sizes_the_target(void **state)
+{
+	static const struct {
+		double cpu_factor;
+		bool has_calls, has_slo;
+		enum forecast_basis basis;
+	} cases[] = {
+		{ 1, true, true, FORECAST_BY_CPU },
+		{ 1, true, false, FORECAST_BY_CPU },
+		{ 1, false, false, FORECAST_BY_CPU },
+		{ -1, true, true, FORECAST_BY_THROUGHPUT },
+		{ -1, true, false, FORECAST_BY_THROUGHPUT },
+		{ 0.1, true, false, FORECAST_BY_THROUGHPUT }, /* Limited by workers. */
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct service s = service_new(40);
+
+		s.cpu_factor = cases[i].cpu_factor;
+		s.has_calls = cases[i].has_calls;
+		s.has_slo = cases[i].has_slo;
+		run(&s, 300, 2 * HOUR);
+		assert_in_range(s.desired, 7, 15);
+		assert_int_equal(s.forecast.basis, cases[i].basis);
+		run(&s, 1500, 15 * MINUTE);
+		s.dropped = 0;
+		run(&s, 1500, HOUR);
+		assert_true(s.dropped == 0);
+		assert_in_range(s.desired, 32, 75);
+		mem_free(s.forecaster);
+	}
+}
+
+static void
+faults_unrelated_to_load_buy_only_a_trial(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 4; i++) {
+		struct service s = service_new(12);
+		uint32_t before;
+
+		s.cpu_factor = i % 2 == 0 ? 1 : -1;
+		run(&s, 400, HOUR);
+		before = s.peak = s.desired;
+		s.dependency_s = i < 2 ? 2 : 0;
+		s.error_share = i < 2 ? 0 : 0.08;
+		run(&s, 400, HOUR);
+		assert_in_range(s.peak, before, 2 * before);
+		assert_in_range(s.desired, 9, before * 6 / 5);
+		assert_int_equal(s.forecast.budget_unmet, i < 2);
+		mem_free(s.forecaster);
+	}
+}
+
+static void
+idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
+{
+	struct service s = service_new(4);
+
+	UNUSED(state);
+	run(&s, 0.1, 10 * MINUTE);
+	s.peak = 0;
+	run(&s, 30, 10 * MINUTE);
+	assert_in_range(s.peak, 1, 3);
+	mem_free(s.forecaster);
+}
+
+static void
+violations_at_the_maximum_are_reported_and_not_chased(void **state)
+{
+	struct service s = service_new(10);
+
+	UNUSED(state);
+	run(&s, 400, HOUR);
+	s.constrained = true;
+	run(&s, 900, 2 * HOUR);
+	assert_true(s.forecast.budget_unmet);
+	s.constrained = false;
+	run(&s, 900, HOUR);
+	assert_in_range(s.desired, 20, 28);
+	mem_free(s.forecaster);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(hourly_burst_is_anticipated),
+		cmocka_unit_test(checkpoint_keeps_the_profiles),
+		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
+		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
+		cmocka_unit_test(any_reported_signal_sizes_the_target),
+		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
+		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
+		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
