@@ -188,6 +188,7 @@ struct scale_variant {
 	uint64_t ignored_bad_calls;
 	bool omit_utilization; /* Omit cpu_avg and memory_avg. */
 	bool impute; /* Impute the calls and gauges of missing agents. */
+	size_t n_zeroed; /* Set this many signals to zero, in both windows. */
 	bool omit_queries; /* Omit the results of Prometheus queries. */
 };
 
@@ -233,6 +234,9 @@ struct scale_input {
 	    const struct scale_variant *variant);
 	/* Reads a metric of the policy's input. Returns false if it is absent. */
 	bool (*metric)(void *ctx, struct str name, double *ret);
+	/* Names the i-th signal: a metric other than CPU and the request rate.
+	 * Returns false after the last one. */
+	bool (*signal)(void *ctx, size_t i, struct str *ret_name);
 	void *ctx;
 };
 
@@ -247,6 +251,16 @@ struct scale_event { /* Replicas added or removed until `end_ns`. */
 struct scale_history_entry { /* A past decision. */
 	int64_t tick_ns;
 	uint32_t desired, proposed;
+};
+/* A scale-out whose effect the no_help guard checks. The values of metrics are
+ * in thousandths. */
+struct scale_trial {
+	uint32_t replicas; /* The size at the start; 0 = no trial. */
+	char signal[SETTING_NAME_MAX + 4]; /* The metric that asked for it. */
+	uint64_t worst; /* The signal's highest value. */
+	uint64_t offered, goodput; /* Calls per second at the start. */
+	int64_t content_ns; /* Since when the policy asks for no more, or 0. */
+	int64_t stopped_ns; /* Since when the guard blocks it, or 0. */
 };
 
 /* State of the guards between ticks. All zeros is a target without decisions. */
@@ -272,6 +286,7 @@ struct scale_memory {
 	uint32_t last_ready;
 	struct scale_event readied[SCALE_SLOTS_MAX];
 	unsigned n_readied;
+	struct scale_trial trial;
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */

@@ -41,6 +41,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/rollout_rules.c \
 	src/decision/pipeline/scale_in_freeze.c \
 	src/decision/pipeline/shadow.c \
+	src/decision/pipeline/signals.c \
 	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/target.c \
 	src/decision/pipeline/tick.c \
@@ -48,6 +49,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/evidence_guards.c \
 	src/decision/scaling/guard.def \
 	src/decision/scaling/limit_guards.c \
+	src/decision/scaling/no_help_guard.c \
 	src/decision/scaling/readiness_guards.c \
 	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \

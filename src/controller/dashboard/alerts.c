@@ -106,6 +106,12 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 		alert->text = object->detail[0] == '\0' ?
 		    "One of its queries returned no result." :
 		    arena_strdup(arena, object->detail);
+	} else if (object->alert == STATUS_NO_HELP) {
+		alert->title = arena_printf(arena, "Scaling out does not help "
+		    "%s", name);
+		alert->text = arena_printf(arena, "Stopped at %u replicas: %s. "
+		    "Check its dependencies and its last release.",
+		    step->desired, object->detail);
 	} else if (object->alert == STATUS_ANOMALY) {
 		alert->title = arena_printf(arena,
 		    "%s has an unusual desired count of %u replicas",

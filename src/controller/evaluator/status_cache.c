@@ -27,6 +27,7 @@ static const struct {
 	[STATUS_HEALTHY] = { 2, "" },
 	[STATUS_OVERRIDDEN] = { 2, "override" },
 	[STATUS_ANOMALY] = { 1, "anomaly" },
+	[STATUS_NO_HELP] = { 1, "no help" },
 	[STATUS_NO_RESULT] = { 1, "no result" },
 	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
 	[STATUS_STUCK] = { 0, "stuck" },
@@ -336,6 +337,8 @@ target_alert(const struct pipeline_result *result)
 		return STATUS_NO_RESULT;
 	if (result->guard != NULL && has_low_coverage(result))
 		return STATUS_LOW_COVERAGE;
+	if (result->guard != NULL && strcmp(result->guard, "no_help") == 0)
+		return STATUS_NO_HELP;
 	return result->anomaly != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
 }
 
@@ -369,6 +372,8 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 
 	set_alert(cache, object, target_alert(result), tick_s);
 	if (object->alert == STATUS_LOW_COVERAGE)
+		detail = guard_reason(result);
+	else if (object->alert == STATUS_NO_HELP)
 		detail = guard_reason(result);
 	else if (object->alert == STATUS_ANOMALY)
 		detail = str_from_c(result->anomaly);

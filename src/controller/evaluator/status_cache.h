@@ -24,6 +24,7 @@ enum status_alert {
 	STATUS_HEALTHY,
 	STATUS_OVERRIDDEN, /* by an operator */
 	STATUS_ANOMALY, /* far from the baseline of the last days */
+	STATUS_NO_HELP, /* scale-out stopped, because it did not help */
 	STATUS_NO_RESULT, /* the policy or a query has no result */
 	STATUS_LOW_COVERAGE, /* too few agents report */
 	STATUS_STUCK, /* the desired replica count is not reached */

@@ -211,6 +211,39 @@ compared_read(struct value list, struct scale_memory *m)
 	m->differed_ns = number(&list.items[3], INT64_MAX);
 }
 
+/* Encodes [signal, replicas, worst, offered, goodput, content, stopped]. */
+static void
+add_trial(struct builder *builder, const struct scale_trial *t)
+{
+	struct value items[] = { VALUE_NIL, value_int(t->replicas),
+		value_int((int64_t)t->worst), value_int((int64_t)t->offered),
+		value_int((int64_t)t->goodput), value_int(t->content_ns),
+		value_int(t->stopped_ns) };
+
+	if (t->replicas == 0)
+		return;
+	items[0] = value_string_c(arena_strdup(builder->arena, t->signal));
+	add(builder, "trial", value_array(arena_memdup(builder->arena, items,
+	    sizeof(items)), ARRAY_LEN(items)));
+}
+
+static void
+trial_read(struct value list, struct scale_trial *t)
+{
+	if (list.tag != VALUE_ARRAY || list.len != 7 ||
+	    list.items[0].tag != VALUE_STRING ||
+	    list.items[0].len >= sizeof(t->signal) ||
+	    number(&list.items[1], SCALE_REPLICAS_MAX) == 0)
+		return;
+	memcpy(t->signal, list.items[0].text, list.items[0].len);
+	t->replicas = (uint32_t)number(&list.items[1], SCALE_REPLICAS_MAX);
+	t->worst = (uint64_t)number(&list.items[2], INT64_MAX);
+	t->offered = (uint64_t)number(&list.items[3], INT64_MAX);
+	t->goodput = (uint64_t)number(&list.items[4], INT64_MAX);
+	t->content_ns = number(&list.items[5], INT64_MAX);
+	t->stopped_ns = number(&list.items[6], INT64_MAX);
+}
+
 /* Scaling state */
 
 struct value
@@ -241,6 +274,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
 	add_slots(&builder, m);
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
+	add_trial(&builder, &m->trial);
 	add_reversals(&builder, m);
 	add_u64(&builder, "up_bits", m->up_bits);
 	add_events(&builder, "ups", m->ups, m->n_ups);
@@ -306,6 +340,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->ready = (uint32_t)get_int(map, "ready", UINT32_MAX);
 	ret->last_ready = (uint32_t)get_int(map, "last_ready", SCALE_REPLICAS_MAX);
 	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
+	trial_read(get_list(map, "trial"), &ret->trial);
 	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
 	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);

@@ -212,6 +212,11 @@ void target_evaluate_shadow(const struct target_ctx *target,
 /* Compares `desired` with the baseline and the shadow version, and updates the
  * baseline. */
 void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
+/* Implements scale_input.signal; `ctx` is a struct target_ctx. */
+bool target_signal(void *ctx, size_t i, struct str *ret_name);
+/* Returns `input` with the target's first `n` signals at zero in both windows. */
+struct value target_zero_signals(struct target_ctx *target, struct value input,
+    size_t n);
 /* Returns `n`, capped at SCALE_REPLICAS_MAX. */
 uint32_t clamp_replicas(uint64_t n);
 

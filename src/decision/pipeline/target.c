@@ -306,6 +306,8 @@ propose(void *ctx, const struct scale_variant *variant)
 	if (value_defined(metrics))
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), metrics);
+	if (variant->n_zeroed != 0)
+		input = target_zero_signals(d, input, variant->n_zeroed);
 	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
 }
 
@@ -348,6 +350,7 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->observe = spec->mode == ROW_OBSERVE;
 	in->propose = propose;
 	in->metric = metric;
+	in->signal = target_signal;
 	in->ctx = d;
 }
 

@@ -16,8 +16,7 @@ guard_keep(struct guard_ctx *g, const char *reason)
 	g->reason = reason;
 }
 
-/* Returns the replica count that the policy sees. */
-static uint32_t
+uint32_t
 current_replicas(const struct scale_input *in)
 {
 	return in->observed_known ? in->observed : in->desired;

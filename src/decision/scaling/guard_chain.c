@@ -24,6 +24,7 @@ memory_begin(struct scale_memory *m, const struct scale_input *in)
 		m->n_slots = 0;
 		m->has_last = true;
 		m->last = in->desired;
+		memset(&m->trial, 0, sizeof(m->trial));
 	}
 	m->used = true;
 	m->activation = in->activation;

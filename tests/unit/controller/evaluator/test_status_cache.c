@@ -229,6 +229,22 @@ idle_target_has_no_coverage_alert(void **state)
 }
 
 static void
+stopped_scale_out_is_an_alert(void **state)
+{
+	static const char *const line = "no_help 8 (CPU is at 20%)";
+	const struct pipeline_result result = { .guard = "no_help",
+		.trace = &line, .n_trace = 1, .input = VALUE_UNDEF };
+	const struct status_object *object;
+	struct env *w = *state;
+
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result,
+	    &(struct pipeline_observed){ .known = false });
+	object = status_cache_find(w->cache, STR(WEB));
+	assert_string_equal(status_alert_name(object->alert), "no help");
+	assert_string_equal(object->detail, "CPU is at 20%");
+}
+
+static void
 invisible_regions_are_filtered(void **state)
 {
 	struct env *w = *state;
@@ -294,6 +310,7 @@ main(void)
 		TEST(only_changes_add_steps),
 		TEST(override_between_ticks_adds_a_step),
 		TEST(steps_are_bounded),
+		TEST(stopped_scale_out_is_an_alert),
 		TEST(missing_points_are_null),
 		TEST(alerts_are_ordered_and_cleared),
 		TEST(idle_target_has_no_coverage_alert),

@@ -35,6 +35,11 @@ random_memory(struct rng *rng)
 	m.start_ns = (int64_t)rng_below(rng, 3);
 	m.ready = (uint32_t)rng_below(rng, 3);
 	m.n_abandoned = (uint32_t)rng_below(rng, 3);
+	m.last_ready = (uint32_t)rng_below(rng, 3);
+	m.n_readied = 1;
+	m.readied[0] = (struct scale_event){ 5, 2 };
+	if (rng_below(rng, 2) == 0)
+		m.trial = (struct scale_trial){ 6, "error_rate", 1, 2, 3, 4, 5 };
 	m.up_bits = (uint32_t)rng_u64(rng);
 	m.down_bits = (uint32_t)rng_below(rng, 2);
 	m.direction = (int)rng_below(rng, 3) - 1;
@@ -71,6 +76,9 @@ state_round_trips(void **state)
 		    NULL, &v, NULL), OK);
 		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
 		assert_int_equal(back.up_bits, m.up_bits);
+		assert_int_equal(back.last_ready, m.last_ready);
+		assert_int_equal(back.readied[0].n, 2);
+		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));
 		assert_int_equal(back.direction, m.direction);
 		assert_memory_equal(back.reversals, m.reversals,
 		    sizeof(m.reversals));

@@ -143,7 +143,8 @@ stale_query_result_does_not_scale_out(void **state)
 		struct fixture w;
 
 		fixture_init(&w, policies[i],
-		    NOW(""), ROW("4", ", \"queries\": {\"p99_latency_ms\": "
+		    NOW(", \"no_help\": \"off\""),
+		    ROW("4", ", \"queries\": {\"p99_latency_ms\": "
 		    "\"q\"}"));
 		w.tick.queried = fixture_json(&w, "{\"" KEY "\": "
 		    "{\"p99_latency_ms\": 1500}}");
@@ -440,6 +441,135 @@ limiting_reason_is_recorded_once_per_change(void **state)
 	fixture_fini(&w);
 }
 
+/* Scale-out that does not help */
+
+#define ON_ERRORS "input.current_replicas + 1 if input.metrics.error_rate > 0.05"
+#define HOLD " else := input.current_replicas"
+
+struct traffic { /* Per second. A negative CPU utilization is not reported. */
+	uint64_t requests, errors;
+	double cpu;
+};
+
+static uint32_t
+trial_run(struct fixture *w, int ticks, struct traffic t)
+{
+	for (int i = 0; i < ticks; i++) {
+		for (int64_t s = fixture_now(w) - 10; s < fixture_now(w); s++)
+			fixture_report(w, "a", &(struct metric_bucket){
+			    .key = STR(KEY), .start_s = s, .sums = {
+			    .requests = t.requests, .errors = t.errors,
+			    .cpu_sum = MAX(t.cpu, 0), .cpu_n = t.cpu >= 0 } });
+		decide(w, w->result.desired);
+	}
+	return w->result.desired;
+}
+
+/* Starts with four healthy replicas. They follow each decision at once. */
+static void
+trial_init(struct fixture *w, const char *policy, const char *data)
+{
+	fixture_init(w, policy, data, ROW("4", ""));
+	w->result.desired = 4;
+	assert_int_equal(trial_run(w, 7, (struct traffic){ 100, 0, -1 }), 4);
+}
+
+static const struct traffic failing = { 100, 40, 0.2 };
+
+static void
+scale_out_that_does_not_help_stops(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
+	assert_int_equal(trial_run(&w, 5, failing), 8);
+	assert_string_equal(line_of(&w, "no_help"), "no_help 8 (growing from 4 "
+	    "to 8 replicas did not improve error_rate, and CPU is at 20%)");
+	assert_int_equal(trial_run(&w, 70, failing), 8);
+	assert_string_equal(w.result.guard, "no_help");
+	fixture_fini(&w);
+
+	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
+	    NOW(", \"no_help\": \"off\""));
+	assert_int_equal(trial_run(&w, 10, failing), 14);
+	fixture_fini(&w);
+}
+
+static void
+stopped_scale_out_resumes_when_the_situation_changes(void **state)
+{
+	static const struct traffic changes[] = {
+		{ 100, 40, 0.9 }, /* The replicas are busy. */
+		{ 200, 80, 0.2 }, /* The load has doubled. */
+		{ 100, 24, 0.2 }, /* The signal improves late. */
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
+		struct fixture w;
+
+		trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
+		    "{}");
+		assert_int_equal(trial_run(&w, 6, failing), 8);
+		assert_in_range(trial_run(&w, 7, changes[i]), 9, 15);
+		fixture_fini(&w);
+	}
+}
+
+static void
+next_incident_gets_a_new_trial(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
+	assert_int_equal(trial_run(&w, 8, failing), 8);
+	assert_int_equal(trial_run(&w, 30, (struct traffic){ 100, 0, 0.2 }), 8);
+	assert_string_equal(w.result.guard, "");
+	assert_int_equal(trial_run(&w, 20, failing), 16);
+	fixture_fini(&w);
+}
+
+/* The other part of each policy asks for 12 once CPU rises to 40%. */
+static void
+growth_for_load_is_not_stopped(void **state)
+{
+	static const char *const policies[] = {
+		SCALING "proposals.errors := " ON_ERRORS "\n"
+		"proposals.plan := 12 if input.metrics.cpu_avg > 0.35",
+		SCALING "proposals.errors := input.current_replicas * 2\n"
+		"  if input.metrics.error_rate > 0.05\n"
+		"proposals.cpu := input.current_replicas + 2 if {\n"
+		"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
+		struct fixture w;
+
+		trial_init(&w, policies[i], "{}");
+		assert_int_equal(trial_run(&w, 8, failing), 8);
+		for (int k = 0; k < 8 && w.result.desired < 12; k++)
+			trial_run(&w, 1, (struct traffic){ 100, 40, 0.4 });
+		assert_int_equal(w.result.desired, 12);
+		fixture_fini(&w);
+	}
+}
+
+static void
+without_cpu_a_stopped_scale_out_is_retried(void **state)
+{
+	const struct traffic unknown = { 100, 40, -1 };
+	struct fixture w;
+
+	UNUSED(state);
+	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
+	assert_int_equal(trial_run(&w, 60, unknown), 8);
+	assert_int_equal(trial_run(&w, 30, unknown), 9);
+	fixture_fini(&w);
+}
+
 int
 main(void)
 {
@@ -462,6 +592,12 @@ main(void)
 		    scale_out_behind_a_circuit_is_vetoed_on_request),
 		cmocka_unit_test(
 		    an_observed_scaler_is_compared_and_written_once),
+		cmocka_unit_test(scale_out_that_does_not_help_stops),
+		cmocka_unit_test(
+		    stopped_scale_out_resumes_when_the_situation_changes),
+		cmocka_unit_test(next_incident_gets_a_new_trial),
+		cmocka_unit_test(growth_for_load_is_not_stopped),
+		cmocka_unit_test(without_cpu_a_stopped_scale_out_is_retried),
 		cmocka_unit_test(unknown_state_format_is_not_overwritten),
 		cmocka_unit_test(
 		    limiting_reason_is_recorded_once_per_change),
