@@ -5,6 +5,10 @@
 # that. A burn counts if a long window shows that it is significant and a short window
 # shows that it continues.
 #
+# Latency stays flat until just before saturation, so it cannot show that a replica is
+# spare. The size that the load needs comes from CPU utilization, or else from the
+# forecast, and a burn adds replicas on top of it.
+#
 # data.slo holds the objectives, for all targets ("*") and by deployment name:
 #
 #   {"*": {"objective": 0.99}, "web": {"objective": 0.999}}
@@ -20,8 +24,10 @@ defaults := {
 	# every `slow_every_s`.
 	"slow": 6,
 	"slow_every_s": 1800,
-	# Below this burn rate, one replica is removed.
+	# Below this burn rate, the replicas that the load does not need are removed.
 	"low": 0.5,
+	# The CPU utilization for which the target is sized.
+	"cpu": 0.7,
 }
 
 objectives := data.slo if {
@@ -74,6 +80,8 @@ burning if burns(long.slow_rate, config.low)
 
 burning if burns(long.error_rate, config.low)
 
+burning if burns(recent.rejected_rate, config.low)
+
 burning if burns(short.slow_rate, config.low)
 
 burning if burns(short.error_rate, config.low)
@@ -93,19 +101,46 @@ grew_within(seconds) if time.parse_rfc3339_ns(input.time) - grown_ns < seconds *
 
 grew_in_short if grew_within(input.window.short.seconds)
 
-# Undefined without call metrics or observed replicas.
-desired_replicas := now + max([1, ceil(now * config.fast_step)]) if {
+# An average over an hour says little about the present load.
+recent := short if {
+	input.window.short.seconds >= 30
+} else := long
+
+ready := object.get(input, "ready_replicas", now)
+
+# CPU shows only the admitted calls. The correction is at most tenfold, and does not
+# apply to lightly loaded replicas, where it would multiply their idle CPU use.
+admitted := max([0.1, 1 - recent.rejected_rate]) if {
+	recent.cpu_avg >= config.cpu / 2
+} else := 1
+
+# The replicas that the load needs. Undefined if nothing shows the spare capacity.
+needed := ((ready * recent.cpu_avg) / admitted) / config.cpu if {
+	ready > 0
+} else := input.forecast.replicas if {
+	is_number(input.forecast.replicas)
+} else := 0 if {
+	long.request_rate == 0
+}
+
+# Scale-in leaves a margin. It removes at most half of the replicas, because CPU may not
+# be what limits them.
+for_load := ceil(needed) if {
+	needed > now * 1.1
+} else := min([now, max([ceil(needed / 0.9), floor(now / 2)])]) if {
+	low_load
+} else := now
+
+for_burn := now + max([1, ceil(now * config.fast_step)]) if {
 	fast_burn
 	not grew_in_short
 } else := now + 1 if {
 	slow_burn
 	not grew_within(config.slow_every_s)
-} else := max([0, now - 1]) if {
-	has_metrics
-	low_load
-} else := now if {
-	has_metrics
-}
+} else := 0
+
+# Undefined without call metrics or observed replicas.
+desired_replicas := max([for_load, for_burn]) if has_metrics
 
 has_metrics if is_number(long.slow_rate)
 
@@ -113,6 +148,8 @@ has_metrics if is_number(long.slow_rate)
 has_metrics if long.request_rate == 0
 
 reasons contains sprintf("the error budget burns %v times too fast", [round(long.slow_rate / budget)]) if fast_burn
+
+reasons contains sprintf("the load needs %v replicas", [ceil(needed)])
 
 reasons contains "the error budget burns too fast over 6 hours" if slow_burn
 

@@ -59,18 +59,37 @@ test_a_slow_burn_adds_one_in_half_an_hour if {
 	later(hours, both(0), [["13:30", 4]]) == 5
 }
 
-test_low_burn_removes_one if desired(both(0.001), both(0.001)) == 3
+at_cpu(cpu) := object.union(both(0), {"cpu_avg": cpu})
 
-test_moderate_burn_changes_nothing if desired(both(0.01), both(0.001)) == 4
+test_low_burn_alone_removes_nothing if desired(both(0.001), both(0.001)) == 4
+
+test_only_spare_replicas_are_removed if {
+	desired(at_cpu(0.55), both(0)) == 4
+	desired(at_cpu(0.4), both(0)) == 3
+	desired(at_cpu(0.01), both(0)) == 2
+}
+
+test_load_scales_out_before_the_budget_burns if {
+	desired(at_cpu(0.9), both(0)) == 6
+	desired(object.union(at_cpu(0.7), {"rejected_rate": 0.5}), both(0)) == 8
+}
+
+test_without_cpu_the_forecast_gives_the_size if {
+	n := latency_slo.desired_replicas with data.slo as objectives
+		with input as object.union(request(both(0), both(0)), {"forecast": {"replicas": 2}})
+	n == 3
+}
+
+test_moderate_burn_changes_nothing if desired(object.union(at_cpu(0.4), both(0.01)), both(0.001)) == 4
 
 test_fast_failures_block_scale_in if {
-	desired({"slow_rate": 0, "error_rate": 0.2}, both(0)) == 4
-	desired(both(0), {"slow_rate": 0, "error_rate": 0.2}) == 4
+	desired({"slow_rate": 0, "error_rate": 0.2, "cpu_avg": 0.4}, both(0)) == 4
+	desired(at_cpu(0.4), {"slow_rate": 0, "error_rate": 0.2}) == 4
 }
 
 test_spent_budget_blocks_scale_in if {
-	desired(object.union(both(0), {"slow_rate_30d": 0.011}), both(0)) == 4
-	desired(object.union(both(0), {"slow_rate_30d": 0.002}), both(0)) == 3
+	desired(object.union(at_cpu(0.4), {"slow_rate_30d": 0.011}), both(0)) == 4
+	desired(object.union(at_cpu(0.4), {"slow_rate_30d": 0.002}), both(0)) == 3
 }
 
 test_without_objectives_the_default_counts if {
@@ -80,7 +99,7 @@ test_without_objectives_the_default_counts if {
 
 test_invalid_objective_changes_nothing if {
 	every objective in ["0.99", 1, 99, null] {
-		n := latency_slo.desired_replicas with input as request(both(0.001), both(0.001))
+		n := latency_slo.desired_replicas with input as request(at_cpu(0.4), both(0))
 			with data.slo as {"*": {"objective": objective}}
 		n == 4
 	}
@@ -97,7 +116,7 @@ test_undefined_without_call_metrics if {
 	not latency_slo.desired_replicas with input as {"deployment": "web", "metrics": both(0)} with data.slo as objectives
 }
 
-test_idle_target_removes_one if desired({"request_rate": 0}, {"request_rate": 0}) == 3
+test_idle_target_scales_in if desired({"request_rate": 0}, {"request_rate": 0}) == 2
 
 test_reason_gives_the_burn_rate if {
 	reasons := latency_slo.reasons with input as request(both(0.2), both(0.2)) with data.slo as objectives

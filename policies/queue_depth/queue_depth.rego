@@ -28,6 +28,9 @@ config := object.union(all, object.get(queues, input.deployment, {}))
 
 now := input.current_replicas
 
+# CPU utilization is an average over the workers that are ready.
+ready := object.get(input, "ready_replicas", now)
+
 # Negative values are dropped, because many exporters use -1 for "unknown".
 metrics := {name: value | some name, value in input.metrics; is_number(value); value >= 0}
 
@@ -54,8 +57,8 @@ busy := now if {
 	# CPU use exceeds what the message rate explains. Messages are long-running, and
 	# any worker may be processing one.
 	metrics.cpu_avg > config.idle_cpu
-	now * metrics.cpu_avg > 2 * (arrivals / config.rate)
-} else := ceil(now * metrics.cpu_avg) if {
+	ready * metrics.cpu_avg > 2 * (arrivals / config.rate)
+} else := ceil(ready * metrics.cpu_avg) if {
 	metrics.cpu_avg > config.idle_cpu
 } else := 0
 

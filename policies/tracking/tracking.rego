@@ -35,7 +35,16 @@ demand := metrics.request_rate / (1 - object.get(metrics, "rejected_rate", 0))
 
 proposals["request_rate"] := steady(demand / config.request_rate)
 
-proposals["cpu"] := steady((now * metrics.cpu_avg) / config.cpu)
+# CPU utilization is an average over the replicas that serve calls.
+ready := object.get(input, "ready_replicas", now)
+
+# CPU shows only the admitted calls. The correction is at most tenfold, and does not
+# apply to lightly loaded replicas, where it would multiply their idle CPU use.
+admitted := max([0.1, 1 - metrics.rejected_rate]) if {
+	metrics.cpu_avg >= config.cpu / 2
+} else := 1
+
+proposals["cpu"] := steady(((ready * metrics.cpu_avg) / admitted) / config.cpu) if ready > 0
 
 # Clients that wait for slow responses send fewer calls, so the rate falls under
 # overload. A slow target therefore keeps its replicas.

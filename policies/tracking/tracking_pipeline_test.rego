@@ -29,20 +29,31 @@ test_scales_in_after_the_stabilization_window if {
 	results[60].desired < 8
 }
 
-# Starting replicas inflate CPU utilization, so only the request rate scales out
-# meanwhile.
-test_startup_cpu_does_not_scale_out if {
-	series := [{"time": start + (i * 10000000000), "input": starting} |
-		some i, load in [[2, 40, 0.5], [2, 40, 1], [2, 60, 1], [6, 60, 1]]
-		starting := {
+# Runs one tick per [ready replicas, long window's CPU, short window's CPU].
+on_cpu(loads) := desired(results) if {
+	series := [{"time": start + (i * 10000000000), "input": sample} |
+		some i, load in loads
+		sample := {
 			"deployment": "shop",
 			"ready_replicas": load[0],
-			"metrics": {"request_rate": load[1], "p99_latency_ms": 100, "cpu_avg": load[2]},
+			"metrics": {"cpu_avg": load[1]},
+			"window": {"short": {"metrics": {"cpu_avg": load[2]}}},
 		}
 	]
-	both := {"*": {"request_rate": 10, "latency_ms": 1000, "cpu": 0.5}}
-	results := regent.pipeline(object.union(shop, {"desired": 2}), series) with data.tracked as both with data.regent as {}
-	[4, 4, 6, 12] == desired(results)
+	results := regent.pipeline(shop, series) with data.tracked as {"*": {"cpu": 0.5}} with data.regent as {}
+}
+
+test_more_load_scales_out_while_replicas_start if {
+	on_cpu([[4, 0.7, 0.7], [4, 0.7, 0.7], [4, 1, 1]]) == [6, 6, 8]
+}
+
+# The windows still show the utilization of four replicas when eight become ready.
+test_new_replicas_do_not_multiply_old_utilization if {
+	on_cpu([[4, 1, 1], [4, 1, 1], [8, 1, 0.9], [8, 0.9, 0.5], [8, 0.8, 0.5]]) == [8, 8, 8, 8, 8]
+}
+
+test_new_replicas_that_are_saturated_scale_out if {
+	on_cpu([[4, 1, 1], [4, 1, 1], [8, 1, 1], [8, 1, 1]]) == [8, 8, 8, 16]
 }
 
 # Two of four agents are missing. The target scales in only if the imputed load allows

@@ -26,6 +26,25 @@ test_calls_that_were_denied_count if {
 	proposals(4, {"request_rate": 20, "rejected_rate": 0.75}) == {"request_rate": 8}
 }
 
+test_cpu_is_corrected_for_rejected_calls if {
+	proposals(4, {"cpu_avg": 0.5, "rejected_rate": 0.75}) == {"cpu": 16}
+	proposals(4, {"cpu_avg": 0.5, "rejected_rate": 1}) == {"cpu": 40}
+}
+
+test_idle_cpu_behind_an_open_circuit_adds_nothing if {
+	proposals(4, {"cpu_avg": 0.2, "rejected_rate": 1}).cpu <= 4
+}
+
+with_ready(n) := p if {
+	p := tracking.proposals with input as object.union(request(8, {"cpu_avg": 1}), {"ready_replicas": n})
+		with data.tracked as targets
+}
+
+test_cpu_is_multiplied_by_the_ready_replicas if {
+	with_ready(4) == {"cpu": 8}
+	with_ready(0) == {}
+}
+
 test_no_proposal_if_all_calls_are_rejected if proposals(4, {"request_rate": 0, "rejected_rate": 1}) == {}
 
 test_near_the_target_nothing_changes if {
