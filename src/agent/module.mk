@@ -77,7 +77,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/sync/reporter.c \
 	src/agent/sync/subscription.c \
 	src/agent/sync/sync.c \
-	src/agent/sync/sync.h
+	src/agent/sync/sync.h \
+	src/agent/sync/waker.c
 
 sbin_PROGRAMS += regent-agent
 regent_agent_SOURCES = src/agent/main.c

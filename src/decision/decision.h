@@ -213,7 +213,11 @@ struct scale_input {
 	uint64_t activation; /* Recommendations belong to one policy activation. */
 	uint32_t desired; /* The current decision. */
 	bool observed_known;
-	uint32_t observed;
+	uint32_t observed; /* Existing replicas, less unready surge replicas. */
+	bool requested_known;
+	uint32_t requested, existing; /* As the actuator reported them. */
+	bool woken; /* A request has arrived that the metrics do not show yet. */
+	bool has_metric_source; /* The spec names a source of metrics. */
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
 	uint32_t ready; /* Ready replicas; the other observed ones are starting. */
@@ -287,6 +291,9 @@ struct scale_memory {
 	struct scale_event readied[SCALE_SLOTS_MAX];
 	unsigned n_readied;
 	struct scale_trial trial;
+	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
+	bool measured; /* The target has had metrics at some time. */
+	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */

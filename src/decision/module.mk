@@ -44,6 +44,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/signals.c \
 	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/target.c \
+	src/decision/pipeline/target_size.c \
 	src/decision/pipeline/tick.c \
 	src/decision/scaling/hourly_baseline.c \
 	src/decision/scaling/evidence_guards.c \

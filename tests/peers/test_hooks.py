@@ -67,8 +67,9 @@ def assert_scales(hook, *args, **kwargs):
     """Asserts that the hook scales out, in, to the same size, to zero and back."""
     for size in (3, 12, 2, 2, 0, 1):
         run(hook, "scale", *args, desired=size, **kwargs)
-        assert json.loads(run(hook, "observe", *args, **kwargs)) == \
-            {"replicas": size, "ready": size}
+        counts = json.loads(run(hook, "observe", *args, **kwargs))
+        assert counts.pop("requested", size) == size
+        assert counts == {"replicas": size, "ready": size}
 
 
 def assert_observe_fails(hook, **kwargs):

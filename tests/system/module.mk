@@ -2,6 +2,7 @@
 # files are listed first.
 system_tests = \
 	tests/system/test_decisions.py \
+	tests/system/test_target_size.py \
 	tests/system/test_lease.py \
 	tests/system/test_agents.py \
 	tests/system/test_cluster.py \

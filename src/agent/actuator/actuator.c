@@ -68,9 +68,22 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 
 	if (target == NULL || !target->assigned)
 		return false;
-	observer_record(target, replicas, ready, false);
+	observer_record(target, &(struct wire_counted){ .replicas = replicas,
+	    .requested = ACTUATOR_READY_UNKNOWN, .ready = ready }, false);
 	reconciler_run(target);
 	return true;
+}
+
+/* Returns the requested count, or undefined. If the observer does not report it,
+ * it is known while the replicas of this agent's own scale-out are starting. */
+static struct value
+requested_value(const struct managed_target *target, struct arena *arena)
+{
+	if (target->requested != ACTUATOR_READY_UNKNOWN)
+		return wire_u64(arena, target->requested);
+	return target->last_run.result != NULL && target->running.desired >
+	    target->observed && !target->dirty && !target->drift.converged ?
+	    wire_u64(arena, target->running.desired) : VALUE_UNDEF;
 }
 
 struct value
@@ -89,6 +102,7 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		list[n++] = wire_object(arena, WIRE_FIELDS(observed,
 		    .key = value_string_c(target->key),
 		    .replicas = wire_u64(arena, target->observed),
+		    .requested = requested_value(target, arena),
 		    .ready = target_ready_value(target, arena),
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),
@@ -239,12 +253,12 @@ override_revision(const struct row_target *row)
 	return row->override.kind == ROW_OVERRIDE_SET ? row->changed.revision : 0;
 }
 
-static bool
-is_size_unset(const struct row_target *row)
+/* Returns the basis of the row's count. Older controllers do not send it. */
+static enum row_size
+size_basis(const struct row_target *row)
 {
-	/* An explicit size may be 0, so unset is UINT64_MAX. */
-	return !row->decided.known && !row->override.known &&
-	    row->spec.replicas == UINT64_MAX;
+	return row->size == ROW_SIZE_CONFIRMED && !row->decided.known &&
+	    !row->override.known ? row_target_size(row) : row->size;
 }
 
 void
@@ -265,14 +279,14 @@ actuator_refresh(struct actuator *actuator)
 			continue;
 		target->assigned = true;
 		target->enforce = row->spec.mode != ROW_OBSERVE;
-		target->size_unset = is_size_unset(row);
+		target->size = size_basis(row);
 		target->override_revision = override_revision(row);
 		if (actuator->kube != NULL && target->enforce &&
 		    !target->access_checked) {
 			target->access_checked = true;
 			kube_client_check_access(actuator->kube, target->key);
 		}
-		if (target->size_unset && !target->observer_ran)
+		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
 			net_timer_start(actuator->observe_timer, 0,
 			    actuator->runtime->config->observe_ms);
 		target->latest = (struct replica_decision){

@@ -22,8 +22,8 @@
  *     ID protects targets that name the agent in the same way.
  *  6. A desired count is never reported as observed, and an old observation is never
  *     reported as new.
- *  7. A new target without an explicit size is not scaled in. The first decision
- *     adopts the replicas that are running.
+ *  7. A count that is unknown or outdated (enum row_size) never runs. A provisional
+ *     one runs only if there is nothing to observe, or the observation agrees.
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
  *     again under the same token. Another lease holder first requests a new revision. */
 #pragma once
@@ -32,7 +32,7 @@
 
 enum { ACTUATOR_REPLICAS_MAX = 100000 }; /* Largest plausible observed count. */
 
-/* The number of ready replicas was not reported. */
+/* The number of ready or requested replicas was not reported. */
 #define ACTUATOR_READY_UNKNOWN UINT64_MAX
 
 struct actuator;

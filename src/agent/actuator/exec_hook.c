@@ -285,7 +285,9 @@ hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *r
 		return e;
 	wire_counted_read(v, &counts);
 	if (counts.replicas > ACTUATOR_REPLICAS_MAX || (counts.ready !=
-	    ACTUATOR_READY_UNKNOWN && counts.ready > ACTUATOR_REPLICAS_MAX))
+	    ACTUATOR_READY_UNKNOWN && counts.ready > ACTUATOR_REPLICAS_MAX) ||
+	    (counts.requested != ACTUATOR_READY_UNKNOWN &&
+	    counts.requested > ACTUATOR_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "a replica count exceeds %d",
 		    ACTUATOR_REPLICAS_MAX);
 	*ret = counts;

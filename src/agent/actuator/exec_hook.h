@@ -35,8 +35,9 @@ enum { HOOK_TEXT_MAX = 128 };
 /* Describes how a run ended, such as "exit status 7", and returns `text`. */
 const char *hook_result_text(const struct hook_result *result,
     char text[HOOK_TEXT_MAX]);
-/* Parses an observer's output, {"replicas": N} with an optional "ready". Fails
- * for invalid JSON, wrong types, or a count above ACTUATOR_REPLICAS_MAX. */
+/* Parses an observer's output, {"replicas": N} with optional "requested" and
+ * "ready". Fails for invalid JSON, wrong types, or a count above
+ * ACTUATOR_REPLICAS_MAX. */
 MUST_CHECK enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
 

@@ -21,7 +21,7 @@ struct managed_target {
 	/* Copied from the target's row. */
 	bool assigned; /* The row names this agent. */
 	bool enforce; /* The target is not in observe mode. */
-	bool size_unset; /* No spec, override or decision has set its size. */
+	enum row_size size; /* The basis of `latest`. */
 	uint64_t override_revision; /* Revision of the last `target set`, or 0. */
 	struct replica_decision latest; /* The decision to apply. */
 	struct replica_decision applied_by_any; /* Last applied by any lease holder. */
@@ -62,7 +62,8 @@ struct managed_target {
 	bool observer_ran; /* An observation has ended, with any result. */
 	int64_t failure_logged_ns; /* Monotonic; 0 while observations succeed. */
 	bool has_observed;
-	uint64_t observed, ready; /* `ready` may be ACTUATOR_READY_UNKNOWN. */
+	uint64_t observed; /* The existing replicas. */
+	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
 	int64_t observed_ns, observed_mono_ns;
 };
 
@@ -126,8 +127,12 @@ void observer_handle_result(struct managed_target *target,
 
 /* Records a replica count. Drift detection ignores a count that `overlapped` a scale
  * run, because it does not show the effect of that run. */
-void observer_record(struct managed_target *target, uint64_t replicas,
-    uint64_t ready, bool overlapped);
+void observer_record(struct managed_target *target,
+    const struct wire_counted *counts, bool overlapped);
+
+/* Returns the observed size to compare with a decision: the requested count, or
+ * else the existing one. */
+uint64_t observer_size(const struct managed_target *target);
 
 /* Returns true if the last observation is at most about two intervals old. */
 bool observer_is_fresh(const struct managed_target *target);

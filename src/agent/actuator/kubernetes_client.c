@@ -49,7 +49,8 @@ operation_finish(struct operation *op, enum err e, const char *error)
 		op->kube->operations = op->next;
 	if (e == OK && op->run.job == WORKLOAD_OBSERVE)
 		buf_printf(&output, "{\"replicas\":%" PRIu64 ",\"ready\":%"
-		    PRIu64 "}", op->workload.replicas, op->workload.ready);
+		    PRIu64 ",\"requested\":%" PRIu64 "}", op->workload.replicas,
+		    op->workload.ready, op->workload.requested);
 	result.output = buf_str(&output);
 	op->run.fn(op->run.owner, &result);
 	buf_fini(&output);

@@ -160,6 +160,7 @@ read_replicas(struct workload *workload, struct value v, struct diag *diag)
 	status_read(object.status, &status);
 	workload->replicas = workload->job == WORKLOAD_OBSERVE ?
 	    status.replicas : spec.replicas;
+	workload->requested = spec.replicas;
 	workload->ready = status.ready;
 	return OK;
 }

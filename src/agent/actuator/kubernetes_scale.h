@@ -29,7 +29,7 @@ struct workload { /* State of one job. */
 	const char *resource; /* For example "deployments". */
 	bool patching; /* The size has been read, and the patch is next. */
 	bool retried; /* The sequence has been restarted. */
-	uint64_t replicas, ready; /* From the last read. */
+	uint64_t replicas, requested, ready; /* From the last read. */
 };
 
 /* Initializes a job for the key REGION/NAMESPACE/KIND/NAME, which must outlive

@@ -34,21 +34,29 @@ target_progress_s(const struct managed_target *target)
 	return settings.progress_s;
 }
 
+uint64_t
+observer_size(const struct managed_target *target)
+{
+	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested :
+	    target->observed;
+}
+
 void
-observer_record(struct managed_target *target, uint64_t replicas,
-    uint64_t ready, bool overlapped)
+observer_record(struct managed_target *target, const struct wire_counted *counts,
+    bool overlapped)
 {
 	if (target->failure_logged_ns != 0)
 		log_info("observation succeeds again: target=%s", target->key);
 	target->failure_logged_ns = 0;
 	target->has_observed = true;
-	target->observed = replicas;
-	target->ready = ready == ACTUATOR_READY_UNKNOWN ? ready :
-							  MIN(ready, replicas);
+	target->observed = counts->replicas;
+	target->requested = counts->requested;
+	target->ready = counts->ready == ACTUATOR_READY_UNKNOWN ? counts->ready :
+	    MIN(counts->ready, counts->replicas);
 	target->observed_ns = clock_wall_ns();
 	target->observed_mono_ns = clock_mono_ns();
 	if (!overlapped && !target->scaling && target->applied.revision != 0 &&
-	    drift_observe(&target->drift, replicas, target->applied.desired,
+	    drift_observe(&target->drift, observer_size(target), target->applied.desired,
 	    target_progress_s(target), target->observed_mono_ns))
 		journal_save(target);
 }
@@ -90,8 +98,7 @@ observer_handle_result(struct managed_target *target,
 		    "{\"replicas\":N,\"ready\":M}: target=%s error=%s",
 		    target->key, diag.text);
 	else
-		observer_record(target, counts.replicas, counts.ready,
-		    target->overlapped);
+		observer_record(target, &counts, target->overlapped);
 	arena_free(arena);
 }
 

@@ -163,16 +163,19 @@ record_start_failure(struct managed_target *target, const struct diag *diag)
 	schedule_retry(target);
 }
 
-/* Returns true if a target without an explicit size may have more replicas than
- * desired (invariant 7). */
+/* Returns true while the count must give way to an observation (invariant 7). */
 static bool
 awaits_adoption(const struct managed_target *target)
 {
-	return target->size_unset && target->applied.revision == 0 &&
-	    backend_has_observer(target->actuator->runtime->config) &&
-	    (!target->observer_ran ||
-		(target->has_observed &&
-		    target->observed > target->latest.desired));
+	if (target->size != ROW_SIZE_PROVISIONAL)
+		return !row_size_is_usable(target->size);
+	/* Waking a target that this agent took to zero overrules nothing. */
+	if (observer_is_fresh(target))
+		return observer_size(target) != target->latest.desired &&
+		    (observer_size(target) != 0 || target->applied.revision == 0 ||
+			target->applied.desired != 0);
+	return !target->observer_ran &&
+	    backend_has_observer(target->actuator->runtime->config);
 }
 
 /* Returns true if a run may start now. */
@@ -230,7 +233,7 @@ needs_run(struct managed_target *target)
 		return false;
 	log_info("correcting drift: target=%s observed=%" PRIu64
 		 " desired=%" PRIu64,
-	    target->key, target->observed, target->latest.desired);
+	    target->key, observer_size(target), target->latest.desired);
 	target->drift.corrections++;
 	return true;
 }

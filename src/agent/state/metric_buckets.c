@@ -43,6 +43,8 @@ struct series {
 
 struct buckets {
 	struct map series;
+	buckets_request_fn *on_request; /* May be NULL. */
+	void *on_request_arg;
 };
 
 struct buckets *
@@ -248,6 +250,25 @@ buckets_set_collector_generation(struct buckets *set, struct str key,
 
 /* -- Counting --------------------------------------------------------------- */
 
+void
+buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg)
+{
+	set->on_request = fn;
+	set->on_request_arg = arg;
+}
+
+static void
+notify_request(const struct buckets *set, struct str key)
+{
+	ptrdiff_t end;
+
+	if (set->on_request == NULL)
+		return;
+	end = str_find(key, STR("\n"), 0);
+	set->on_request(set->on_request_arg,
+	    end < 0 ? key : str_from(key.p, (size_t)end));
+}
+
 /* Returns true if `n` more calls fit. A count above METRIC_COUNT_MAX would
  * invalidate the whole report. Once a bucket is half full, one addition may use
  * only a small part of the rest, so that a single process cannot fill it. */
@@ -281,6 +302,8 @@ buckets_add_outcome(struct buckets *set, struct str key,
 		sums->health += outcome->count;
 		return true;
 	}
+	if (outcome->count != 0)
+		notify_request(set, key);
 	if (outcome->rejected) {
 		sums->rejected += outcome->count;
 		return true;
@@ -304,6 +327,7 @@ buckets_add_rejected(struct buckets *set, struct str key, uint64_t n, int64_t no
 
 	if (slot != NULL && has_room(&slot->sums, n))
 		slot->sums.rejected += n;
+	notify_request(set, key);
 }
 
 bool
@@ -392,6 +416,8 @@ buckets_add_sums(struct buckets *set, struct str key,
 	    to->errors + sums->errors > METRIC_COUNT_MAX ||
 	    to->slow + sums->slow > METRIC_COUNT_MAX)
 		return false;
+	if (sums->requests + sums->rejected != 0)
+		notify_request(set, key);
 	sums_add(to, sums);
 	sums_add(&slot->collected, sums);
 	gauge_mean(sums->cpu_sum, sums->cpu_n, &to->cpu_sum, &to->cpu_n);

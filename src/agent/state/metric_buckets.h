@@ -52,6 +52,12 @@ struct buckets *buckets_new(void);
 /* Frees all buckets. Accepts NULL. */
 void buckets_free(struct buckets *set);
 
+/* Receives a key, without its endpoint, for which requests were just counted. */
+typedef void buckets_request_fn(void *arg, struct str key);
+
+/* Registers the one callback for counted requests; NULL removes it. */
+void buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg);
+
 /* Counts an outcome. Returns false if there are BUCKETS_KEYS_MAX keys, or if
  * the key has reached METRIC_COUNT_MAX calls in this second. Large counts are
  * rejected earlier, to keep room for single calls from other applications. */

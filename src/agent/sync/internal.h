@@ -16,6 +16,7 @@ struct agent_sync {
 
 	struct subscription *subscription;
 	struct reporter *reporter;
+	struct waker *waker;
 	int64_t next_renewal_check_ns; /* Monotonic. */
 };
 
@@ -43,6 +44,20 @@ void reporter_dial(struct agent_sync *sync);
 /* Returns the status of the report connection to the controller with this index. */
 const struct sp_client_status *reporter_status(const struct agent_sync *sync,
     size_t controller);
+
+/* Sends a report that asks the leader to wake the targets in `keys`. */
+void reporter_send_wake(struct agent_sync *sync, struct value keys);
+
+/* -- waker.c -------------------------------------------------------------- */
+
+/* Starts watching for requests to targets at zero replicas. */
+void waker_open(struct agent_sync *sync);
+
+/* Finds the targets at zero again. Call after each change of the state cache. */
+void waker_refresh(struct agent_sync *sync);
+
+/* Stops watching, and discards an unsent report. */
+void waker_close(struct agent_sync *sync);
 
 /* -- subscription.c ------------------------------------------------------- */
 

@@ -73,6 +73,42 @@ queue_flush(struct report_queue *queue)
 	    buf_str(&queue->bytes[queue->head]), on_acknowledged, queue) == OK;
 }
 
+/* Queues a report for all controllers. A heartbeat must not displace queued
+ * reports, so an `optional` one is skipped where reports are waiting. */
+static void
+enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
+    bool optional)
+{
+	struct reporter *reporter = sync->reporter;
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+
+	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes,
+	    &diag) != OK)
+		log_error("cannot encode a report: error=%s", diag.text);
+	for (size_t i = 0; bytes.len != 0 && i < sync->runtime->n_controllers; i++)
+		if (!optional || reporter->queues[i].n == 0)
+			queue_push(reporter, i, buf_str(&bytes));
+	buf_fini(&bytes);
+}
+
+void
+reporter_send_wake(struct agent_sync *sync, struct value keys)
+{
+	struct arena *arena = arena_new();
+
+	enqueue_fields(sync, WIRE_FIELDS(report,
+	    .agent = value_string_c(sync->runtime->config->id),
+	    .region = value_string_c(sync->runtime->config->region),
+	    .epoch = wire_u64(arena, sync->runtime->epoch),
+	    .seq = wire_u64(arena, sync->reporter->seq++),
+	    .time = value_int(clock_wall_ns()),
+	    .buckets = value_array(NULL, 0), .wake = keys), false);
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+		queue_flush(&sync->reporter->queues[i]);
+	arena_free(arena);
+}
+
 /* Encodes one report and queues it for all controllers. */
 static void
 enqueue_report(struct agent_sync *sync, struct arena *arena,
@@ -94,19 +130,9 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;
-	struct buf bytes = { 0 };
-	struct diag diag = { 0 };
-	size_t i;
 
 	reporter->sent_ns = clock_mono_ns();
-	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes,
-	    &diag) != OK)
-		log_error("cannot encode a report: error=%s", diag.text);
-	/* A heartbeat must not displace queued reports. */
-	for (i = 0; bytes.len != 0 && i < sync->runtime->n_controllers; i++)
-		if (!empty || reporter->queues[i].n == 0)
-			queue_push(reporter, i, buf_str(&bytes));
-	buf_fini(&bytes);
+	enqueue_fields(sync, fields, empty);
 }
 
 /* Returns how many leading buckets fit one report. The first one always does. */

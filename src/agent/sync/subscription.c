@@ -163,6 +163,7 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
 		mark_ready(sub);
+		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
 		break;
 	case STATE_CACHE_STALE: /* A publication arrived first. */
@@ -574,6 +575,7 @@ handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 		sub->rejected_revision = 0;
 		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 		    (double)decoded->revision);
+		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
 		break;
 	case STATE_CACHE_STALE:

@@ -19,6 +19,7 @@ agent_sync_open(const struct agent_runtime *runtime,
 	sync->on_change_arg = arg;
 	subscription_open(sync);
 	reporter_open(sync);
+	waker_open(sync);
 	bundle_cache_set_fetcher(sync->bundles, subscription_fetch_chunk, sync);
 	return sync;
 }
@@ -30,6 +31,7 @@ agent_sync_close(struct agent_sync *sync)
 		return;
 	bundle_cache_set_fetcher(sync->bundles, NULL, NULL);
 	subscription_close(sync);
+	waker_close(sync);
 	reporter_close(sync);
 	mem_free(sync);
 }

@@ -46,6 +46,11 @@
 	X(ENFORCE, "enforce") X(OBSERVE, "observe") X(SHADOW, "shadow")
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
+#define ROW_SIZES(X) /* what a target's desired count is based on */ \
+	X(SIZE_CONFIRMED, "confirmed") /* an observation, or `target set` */ \
+	X(SIZE_PROVISIONAL, "provisional") /* applies while nothing is observed */ \
+	X(SIZE_OUTDATED, "outdated") /* a backup, or an override that has ended */ \
+	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */
 #define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
 	X(ADMIN, "admin")
@@ -59,7 +64,7 @@
 #define ROW_ENUMS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
-	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES)
+	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES)
 
 #define ROW_IDENT(ident, text) ROW_##ident,
 #define ROW_DEFINE_ENUM(list, LIST) enum row_##list{ LIST(ROW_IDENT) };
@@ -221,6 +226,25 @@ void row_read(const struct row_table *table, struct value row, void *ret);
 	}
 ROW_KINDS(K)
 #undef K
+
+/* Returns the basis of a stored target's desired count. Agents do not receive
+ * all fields that this needs, and read the row's `size` instead. */
+enum row_size row_target_size(const struct row_target *target);
+
+/* Returns true if a count with this basis may be applied or published. */
+static inline bool
+row_size_is_usable(enum row_size size)
+{
+	return size == ROW_SIZE_CONFIRMED || size == ROW_SIZE_PROVISIONAL;
+}
+
+/* Returns `size` as a row's value, which is undefined for the default. */
+static inline struct value
+row_size_value(enum row_size size)
+{
+	return size == ROW_SIZE_CONFIRMED ? VALUE_UNDEF :
+	    row_enum_value(ROW_ENUM_size, (int)size);
+}
 
 /* Encoding */
 

@@ -263,6 +263,8 @@ wire_text_c(const char *text)
 #define WIRE_READ_MAP(from, name, need) wire_get(from, name)
 #define WIRE_READ_ANY(from, name, need) wire_get(from, name)
 
+enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
+
 /* Agent hooks */
 
 /* Input of the --scale-command program (nested_map.def). */
@@ -285,7 +287,9 @@ wire_text_c(const char *text)
 
 /* Output of the --observe-command program. Other fields are ignored. */
 #define WIRE_COUNTED(FIELD) \
-	FIELD(replicas, U64, REQUIRED, "current replica count") \
+	FIELD(replicas, U64, REQUIRED, "number of existing replicas") \
+	FIELD(requested, U64, NO_DEFAULT, "number of replicas that the " \
+	    "platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas")
 WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 

@@ -1,7 +1,7 @@
 /* Formats `regent explain` output: overrides, the current evaluation, the last
  * decision with its rule results and guard trace, and the actuator status. */
 #include "cli/admin/explain.h"
-#include "api/row/row.h"
+#include "decision/pipeline/pipeline.h"
 
 /* Fields that are only printed are read as ANY; absent ones are VALUE_UNDEF. */
 #define OBJECT_STATE(FIELD) \
@@ -376,7 +376,9 @@ explain_lease(const struct row_target *target, struct buf *out)
 
 #define EVALUATION(FIELD) \
 	FIELD(desired, ANY, OPTIONAL, "targets only") \
-	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
+	FIELD(size, STR, OPTIONAL, "basis of the desired count") \
+	FIELD(requested, ANY, OPTIONAL, "replicas that the platform was asked for") \
+	FIELD(observed, ANY, OPTIONAL, "existing replicas") \
 	FIELD(ready, ANY, OPTIONAL, "ready replicas") \
 	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
 	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
@@ -411,6 +413,7 @@ explain_target_now(const struct evaluation *now, struct value error,
     struct buf *out)
 {
 	struct row_input input;
+	int size;
 
 	if (value_defined(error)) {
 		buf_add_c(out, "now: unavailable: ");
@@ -423,6 +426,10 @@ explain_target_now(const struct evaluation *now, struct value error,
 	buf_add_c(out, "now: ");
 	show_text(now->desired, out);
 	buf_add_c(out, " desired, ");
+	if (value_defined(now->requested)) {
+		show_text(now->requested, out);
+		buf_add_c(out, " requested, ");
+	}
 	if (value_defined(now->observed))
 		show_text(now->observed, out);
 	else
@@ -433,6 +440,9 @@ explain_target_now(const struct evaluation *now, struct value error,
 		show_text(now->ready, out);
 		buf_add_c(out, " ready");
 	}
+	if (row_enum_parse(ROW_ENUM_size, now->size, &size) &&
+	    !row_size_is_usable((enum row_size)size))
+		buf_printf(out, "; %s", pipeline_size_text((enum row_size)size));
 	buf_add_byte(out, '\n');
 	trace_lines(now->trace, out);
 	buf_add_c(out, "  metrics: ");

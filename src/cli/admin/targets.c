@@ -17,6 +17,7 @@ run_target_list(const struct call *call)
 		{ "TARGET", "key", false },
 		{ "DESIRED", "desired", false },
 		{ "OBSERVED", "status.observed", false },
+		{ "READY", "status.ready", false },
 		{ "MIN", "spec.min", false },
 		{ "MAX", "spec.max", false },
 		{ "OVERRIDE", "pin.kind", false },

@@ -83,6 +83,46 @@ is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
 	return matches;
 }
 
+/* Returns true if the spec lets the agent report the target's metrics. */
+static bool
+may_report(const struct row_target *target, struct str agent)
+{
+	struct value agents = target->spec.agents;
+
+	for (uint32_t i = 0; agents.tag == VALUE_ARRAY && i < agents.len; i++)
+		if (value_eq(agents.items[i], value_string(agent)))
+			return true;
+	return agents.len == 0;
+}
+
+/* Passes on the keys of a report's `wake` list that the agent may report. */
+static void
+wake_targets(struct agent_server *server, const struct agent_peer *peer,
+    const struct metric_report *report, struct value keys)
+{
+	struct str region = peer->authenticated ? str_from_c(peer->region) :
+	    report->region;
+
+	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len &&
+	    i < WIRE_WAKE_MAX; i++) {
+		struct str key = value_str(keys.items[i]);
+		struct value row = VALUE_UNDEF;
+		struct row_target target;
+		struct arena *arena;
+
+		if (keys.items[i].tag != VALUE_STRING || !str_is_below(key, region))
+			continue;
+		arena = arena_new();
+		if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
+			NULL) != OK)
+			row = VALUE_UNDEF;
+		row_target_read(row, &target);
+		if (pipeline_can_wake(&target) && may_report(&target, report->agent))
+			windows_wake(server->windows, key);
+		arena_free(arena);
+	}
+}
+
 static void
 ingest_report(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
@@ -122,6 +162,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 		arena_free(arena);
 		return;
 	}
+	wake_targets(server, peer, &report, msg.wake);
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye &&
 	    !value_defined(msg.observed) && !value_defined(msg.hooks) &&

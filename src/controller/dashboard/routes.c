@@ -145,6 +145,7 @@ redact_policies(struct arena *arena, struct value result)
 	static const char *const parts[] = { "object", "hook", "own", "missing",
 		"now_why_not", "newest", "decision" };
 	static const char *const now_parts[] = { "time", "observed", "ready",
+		"requested", "size",
 		"proposed", "desired", "failure", "text", "trace", "state",
 		"why" };
 	struct value ret = wire_select_fields(arena, result, parts,

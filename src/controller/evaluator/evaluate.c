@@ -224,10 +224,11 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	} else {
 		outcome.observed = windows_get_observed(job->evaluator->windows,
 		    key);
+		outcome.observed.woken = job->woken.n != 0;
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
-	if (rollout != NULL)
+	if (rollout != NULL && job->woken.n == 0)
 		rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
 	if (job->records_inputs && value_defined(outcome.result.row) &&
 	    !outcome.result.memory_only)
@@ -253,6 +254,9 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	struct tick_outcome outcome;
 	int64_t begin_ns, spent_ns;
 
+	/* Waking must not move the budget's place in the rotation. */
+	if (job->woken.n != 0 && clock_mono_ns() >= budget->suspended_until_ns)
+		single = true;
 	if (!single &&
 	    !cpu_budget_allows(budget, job->number, key, clock_mono_ns())) {
 		avec_push(job->arena, &job->skipped, key);
@@ -394,6 +398,43 @@ limit_groups(struct walk *walk, struct diag *diag)
 	return e;
 }
 
+/* Counts the replicas of a target that is not at zero against its group. */
+static void
+claim_row(void *data, struct value row, struct arena *arena)
+{
+	struct walk *walk = data;
+	struct row_target target;
+
+	UNUSED(arena);
+	row_target_read(row, &target);
+	if (!pipeline_can_wake(&target))
+		group_budgets_add(&walk->groups, walk->job->arena, row, NULL, 0);
+}
+
+/* Evaluates the job's woken targets that are still at zero. */
+static enum err
+decide_woken(struct walk *walk, struct diag *diag)
+{
+	const struct tick_job *job = walk->job;
+	struct arena *arena = arena_new();
+
+	for (size_t i = 0; i < job->woken.n; i++) {
+		struct row_target target;
+		struct value row;
+
+		arena_reset(arena);
+		if (state_get(walk->view, STATE_TABLE_TARGET, job->woken.items[i],
+			arena, &row, NULL) != OK)
+			continue;
+		row_target_read(row, &target);
+		if (pipeline_can_wake(&target))
+			decide_row(walk, row, arena);
+	}
+	arena_free(arena);
+	return walk->groups.members.n == 0 ? OK :
+	    table_scan(walk->view, STATE_TABLE_TARGET, claim_row, walk, diag);
+}
+
 static enum err
 decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 {
@@ -407,7 +448,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	    job->tick_ns, job->evaluator->scheduler.period_ns[job->kind], NULL);
 	tick->queried = job->queried;
 	tick->store_baselines = job->baselines;
-	tick->learn = true;
+	tick->learn = job->woken.n == 0;
 	if (targets && job->tick_ns != 0) {
 		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""),
 		    job->arena, &circuits, diag);
@@ -420,14 +461,15 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	window_store_tick(windows_store(job->evaluator->windows),
 	    clock_wall_ns() / NS_PER_S);
 	windows_unlock(job->evaluator->windows);
-	e = table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-	    decide_row, &walk, diag);
+	e = job->woken.n != 0 ? decide_woken(&walk, diag) :
+	    table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
+		decide_row, &walk, diag);
 	if (e == OK)
 		e = limit_groups(&walk, diag);
 	if (e == OK && job->tick_ns != 0) {
 		collect_cpu_usage(job);
 		store_documents(job);
-		if (targets) {
+		if (targets && job->woken.n == 0) {
 			evaluate_rollouts(job, view, tick);
 			sweep_forecasters(job->evaluator, job->number);
 		}

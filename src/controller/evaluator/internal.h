@@ -40,6 +40,8 @@ struct tick_job {
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
 	uint64_t term; /* 0 unless this member leads */
 	bool stores_forecasts; /* all members support their checkpoints */
+	/* If not empty, only these targets are evaluated, between two ticks. */
+	VEC(struct str) woken;
 	bool watch; /* updates the window subscriptions; not a tick */
 	bool records_inputs, baselines; /* all members support recordings, and baselines */
 	struct diag diag; /* set if `failed` */
@@ -60,11 +62,14 @@ struct evaluator {
 	struct scheduler scheduler;
 	struct tick_metrics *gauges;
 	struct checkpointer checkpointer;
+	struct map woken; /* owned keys of the targets that wait to be woken */
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 };
 
+/* Looks for the next step at once if targets wait to be woken. */
+void evaluator_hurry(struct evaluator *evaluator);
 /* Runs the job in `data`, on a worker. */
 void tick_job_run(void *data);
 /* Returns true if the outcome belongs in the decision log: a change does, and

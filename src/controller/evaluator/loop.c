@@ -53,6 +53,8 @@ job_done(void *data)
 		log_error("tick failed: error=%s", job->diag.text);
 	} else if (job->watch) {
 		log_debug("updated window subscriptions");
+	} else if (job->woken.n != 0) {
+		tick_job_propose(job);
 	} else if (job->tick_ns == 0) {
 		scheduler_advance(&evaluator->scheduler, job->kind,
 		    job->newest_ns, true);
@@ -85,6 +87,55 @@ job_done(void *data)
 	tick_job_finish(job);
 }
 
+/* Waking targets from zero replicas */
+
+static void
+woken_clear(struct evaluator *evaluator)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&evaluator->woken, &i)) != NULL;)
+		mem_free(entry->data);
+	map_fini(&evaluator->woken);
+	evaluator->woken = (struct map){ 0 };
+}
+
+void
+evaluator_hurry(struct evaluator *evaluator)
+{
+	if (evaluator->woken.n != 0 && evaluator->timer != NULL)
+		net_timer_start(evaluator->timer, 0, TICK_POLL_MS);
+}
+
+/* The set is bounded, because each key names a stored target. */
+static void
+on_wake(void *data, struct str key)
+{
+	struct evaluator *evaluator = data;
+	char *copy;
+
+	if (evaluator->scheduler.term == 0 || map_has(&evaluator->woken, key))
+		return;
+	copy = mem_memdup0(key.p, key.len);
+	IGNORE_RESULT(map_put(&evaluator->woken, str_from(copy, key.len), copy));
+	evaluator_hurry(evaluator);
+}
+
+/* Moves the waiting targets to the job, which uses the last tick's queries. */
+static void
+job_take_woken(struct tick_job *job)
+{
+	struct evaluator *evaluator = job->evaluator;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&evaluator->woken, &i)) != NULL;)
+		avec_push(job->arena, &job->woken,
+		    str_from_c(arena_strdup(job->arena, entry->data)));
+	woken_clear(evaluator);
+	job->queried = prometheus_results(evaluator->prometheus,
+	    evaluator->scheduler.last_ns[TICK_TARGETS], job->arena);
+}
+
 /* Scheduling */
 
 static bool
@@ -111,6 +162,8 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	    prometheus_results(evaluator->prometheus, job->tick_ns,
 		job->arena) :
 	    VALUE_UNDEF;
+	if (step->action == SCHEDULER_WAKE)
+		job_take_woken(job);
 	if (net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
 		return true;
 	arena_free(job->arena); /* the pool is full; the next poll retries */
@@ -166,6 +219,7 @@ step_start(struct evaluator *evaluator, const struct scheduler_step *step,
 		break;
 	case SCHEDULER_SUBSCRIBE:
 	case SCHEDULER_FIND:
+	case SCHEDULER_WAKE:
 		break;
 	}
 	return job_start(evaluator, step);
@@ -178,7 +232,8 @@ on_timer(void *data)
 	struct scheduler_now now = { .wall_ns = clock_wall_ns(),
 		.mono_ns = clock_mono_ns(),
 		.revision = replica_revision(evaluator->replica),
-		.timeline = replica_timeline(evaluator->replica) };
+		.timeline = replica_timeline(evaluator->replica),
+		.woken = evaluator->woken.n != 0 };
 	struct scheduler_step step;
 
 	if (scheduler_set_term(&evaluator->scheduler,
@@ -188,6 +243,7 @@ on_timer(void *data)
 		tick_metrics_clear(evaluator->gauges);
 		checkpointer_reset(&evaluator->checkpointer);
 		status_cache_clear(evaluator->status_cache);
+		woken_clear(evaluator);
 	}
 	if (evaluator->rt->stopping)
 		return;
@@ -220,6 +276,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 	evaluator->status_cache = status_cache_new();
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
 	net_timer_start(evaluator->timer, TICK_POLL_MS, TICK_POLL_MS);
+	windows_on_wake(windows, on_wake, evaluator);
 	return evaluator;
 }
 
@@ -228,6 +285,8 @@ evaluator_stop(struct evaluator *evaluator)
 {
 	net_timer_free(evaluator->timer);
 	evaluator->timer = NULL;
+	windows_on_wake(evaluator->windows, NULL, NULL);
+	woken_clear(evaluator);
 }
 
 struct status_cache *

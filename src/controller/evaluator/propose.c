@@ -144,6 +144,7 @@ tick_job_finish(struct tick_job *job)
 		    !map_has(&job->stale, job->outcomes.items[i].key))
 			audit_ineffective_shedding(job, &job->outcomes.items[i]);
 	scheduler_end(&job->evaluator->scheduler);
+	evaluator_hurry(job->evaluator);
 	job_log(job);
 }
 
@@ -361,7 +362,8 @@ tick_job_propose(struct tick_job *job)
 		propose_rollouts(job);
 	if (job->committed)
 		propose_forecasts(job);
-	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS)
+	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS &&
+	    job->woken.n == 0)
 		propose_checkpoint(job);
 	job->proposing--;
 }

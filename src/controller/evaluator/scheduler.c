@@ -71,8 +71,13 @@ scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 		    scheduler->last_ns[step.kind], now->wall_ns, &step.tick_ns))
 			step.action = SCHEDULER_TICK;
 		if (step.action != SCHEDULER_IDLE)
-			break;
+			return step;
 	}
+	/* No tick is due, so this time lies before the next one. */
+	if (now->woken)
+		step = (struct scheduler_step){ .action = SCHEDULER_WAKE,
+			.kind = TICK_TARGETS,
+			.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S };
 	return step;
 }
 

@@ -34,6 +34,7 @@ struct scheduler { /* zero-initialize, then set period_ns */
 struct scheduler_now {
 	int64_t wall_ns, mono_ns;
 	uint64_t revision, timeline; /* of the state */
+	bool woken; /* targets at zero have had a request */
 };
 
 enum scheduler_action {
@@ -41,13 +42,14 @@ enum scheduler_action {
 	SCHEDULER_SUBSCRIBE, /* update the window subscriptions; on every member */
 	SCHEDULER_FIND, /* find the latest evaluated tick */
 	SCHEDULER_TICK, /* evaluate a tick */
+	SCHEDULER_WAKE, /* evaluate the targets at zero that have had a request */
 	SCHEDULER_REWIND, /* move future tick times back */
 };
 
 struct scheduler_step {
 	enum scheduler_action action;
 	enum tick_kind kind; /* for FIND and TICK */
-	int64_t tick_ns; /* for TICK */
+	int64_t tick_ns; /* for TICK and WAKE */
 	int64_t by_ns; /* how far the latest tick is in the future */
 	bool noticed; /* a future tick was just noticed; log it */
 };

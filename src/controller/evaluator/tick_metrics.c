@@ -142,7 +142,9 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct pipeline_observed *observed)
 {
 	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
-	const double now[GAUGES_MAX] = { result->proposed, result->desired,
+	bool usable = row_size_is_usable(result->size);
+	const double now[GAUGES_MAX] = { usable ? result->proposed : NAN,
+		usable ? result->desired : NAN,
 		observed->known ? observed->replicas : NAN, result->stuck,
 		result->frozen, result->evidence.coverage,
 		result->compared ? result->agreement : NAN,

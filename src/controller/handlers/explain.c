@@ -319,7 +319,10 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	}
 	return wire_object(arena, (struct wire_field[]){
 	    { "time", value_int(tick->tick_ns) },
-	    { "observed", input.current_replicas },
+	    { "size", row_size_value(result->size) },
+	    { "requested", input.requested_replicas },
+	    { "observed", value_defined(input.existing_replicas) ?
+		input.existing_replicas : input.current_replicas },
 	    { "ready", input.ready_replicas },
 	    { "proposed", ok ? value_int(result->proposed) : VALUE_UNDEF },
 	    { "desired", value_int(result->desired) },

@@ -123,6 +123,10 @@ desired_read(struct value row, uint64_t *ret, struct diag *diag)
 		    STR_FMT ": run `regent explain target " STR_FMT "` for the "
 		    "reason",
 		    STR_ARG(target.key), STR_ARG(target.key));
+	if (!row_size_is_usable(row_target_size(&target)))
+		return err_set(diag, ERR_NOLEADER, "no policy decision for "
+		    STR_FMT ": %s", STR_ARG(target.key),
+		    pipeline_size_text(row_target_size(&target)));
 	*ret = target.desired;
 	return OK;
 }

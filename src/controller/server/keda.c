@@ -16,7 +16,7 @@
 
 #define METRIC "desired"
 
-enum { STREAM_MS = 1000 }; /* polling interval of a stream */
+enum { STREAM_MS = 250 }; /* polling interval of a stream */
 
 struct keda_call { /* a unary call or a stream */
 	struct api_server *server;

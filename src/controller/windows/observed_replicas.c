@@ -62,6 +62,7 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 			observed->since_ns = wall_ns;
 		observed->token = report.token;
 		observed->replicas = report.replicas;
+		observed->requested = report.requested;
 		observed->ready = report.ready;
 		observed->revision = report.revision;
 		observed->at_ns = wall_ns;
@@ -96,6 +97,8 @@ observed_replicas_get(const struct map *map, struct str key)
 	replicas = (uint32_t)MIN(observed->replicas, UINT32_MAX);
 	return (struct pipeline_observed){ .known = true,
 		.replicas = replicas,
+		.requested_known = observed->requested != UINT64_MAX,
+		.requested = (uint32_t)MIN(observed->requested, UINT32_MAX),
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
 		.at_ns = observed->at_ns, .since_ns = observed->since_ns };

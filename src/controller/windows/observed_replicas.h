@@ -16,7 +16,7 @@ struct observed_replicas {
 	int64_t
 	    verified_ns; /* when the reporter was last verified as the actuator */
 	uint64_t replicas, revision;
-	uint64_t ready; /* UINT64_MAX if not reported */
+	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t token; /* lease token; 0 if the target names its agent */
 	int64_t at_ns; /* time of the last report */
 	int64_t since_ns; /* time of the last change; 0 if there was none */

@@ -12,6 +12,8 @@ struct windows {
 	const struct runtime *rt;
 	struct block_store *blocks; /* NULL if persistence is disabled */
 	struct window_counters counts; /* as of the last poll */
+	windows_wake_fn *on_wake; /* may be NULL */
+	void *on_wake_arg;
 
 	pthread_mutex_t mutex; /* protects the fields below */
 	struct window_store *store;
@@ -97,6 +99,20 @@ struct forecasters *
 windows_forecasters(struct windows *windows)
 {
 	return &windows->forecasters;
+}
+
+void
+windows_on_wake(struct windows *windows, windows_wake_fn *fn, void *arg)
+{
+	windows->on_wake = fn;
+	windows->on_wake_arg = arg;
+}
+
+void
+windows_wake(const struct windows *windows, struct str key)
+{
+	if (windows->on_wake != NULL)
+		windows->on_wake(windows->on_wake_arg, key);
 }
 
 const struct block_store *

@@ -55,6 +55,15 @@ struct forecasters *windows_forecasters(struct windows *windows);
 struct pipeline_observed windows_get_observed(const struct windows *windows,
     struct str key);
 
+/* Receives the key of a target at zero replicas that has just had a request. */
+typedef void windows_wake_fn(void *arg, struct str key);
+
+/* Registers the one callback for windows_wake(); NULL removes it. */
+void windows_on_wake(struct windows *windows, windows_wake_fn *fn, void *arg);
+
+/* Passes the key to that callback. Call on the event loop thread. */
+void windows_wake(const struct windows *windows, struct str key);
+
 /* Returns the persisted blocks, or NULL if persistence is disabled.
  * Thread-safe. */
 const struct block_store *windows_blocks(const struct windows *windows);

@@ -10,7 +10,7 @@
 /* Collects the pairs of an object. */
 struct builder {
 	struct arena *arena;
-	struct value_pair pairs[32];
+	struct value_pair pairs[40];
 	size_t n;
 };
 
@@ -261,12 +261,14 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "down_bits", m->down_bits);
 	add_events(&builder, "downs", m->downs, m->n_downs);
 	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
+	add_u64(&builder, "floor", m->floor);
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
 	add_u64(&builder, "given_up", m->n_abandoned);
 	add_history(&builder, m);
 	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
 	add_u64(&builder, "last_ready", m->last_ready);
+	add_u64(&builder, "measured", m->measured);
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
 	add_events(&builder, "readied", m->readied, m->n_readied);
@@ -278,6 +280,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_reversals(&builder, m);
 	add_u64(&builder, "up_bits", m->up_bits);
 	add_events(&builder, "ups", m->ups, m->n_ups);
+	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
 	return builder_finish(&builder);
 }
 
@@ -342,6 +345,9 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
 	trial_read(get_list(map, "trial"), &ret->trial);
 	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
+	ret->woken_ns = get_int(map, "woken", INT64_MAX);
+	ret->measured = get_int(map, "measured", 1) != 0;
+	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
 	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);
 	ret->up_bits = (uint32_t)get_int(map, "up_bits", UINT32_MAX);

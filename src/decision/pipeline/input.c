@@ -194,6 +194,8 @@ input_target(struct object *object, const struct target_windows *windows,
 	    { "current_replicas", in->observed_known ?
 	    value_int(in->observed) : VALUE_UNDEF },
 	    { "deployment", value_string(object->name) },
+	    { "existing_replicas", in->requested_known ?
+	    value_int(in->existing) : VALUE_UNDEF },
 	    { "history", history_value(arena, memory) },
 	    { "kind", value_string(object->kind) },
 	    { "labels", get_labels(object) },
@@ -203,6 +205,8 @@ input_target(struct object *object, const struct target_windows *windows,
 	    { "ready_replicas", in->ready_known ? value_int(in->ready) :
 	    VALUE_UNDEF },
 	    { "region", value_string(object->region) },
+	    { "requested_replicas", in->requested_known ?
+	    value_int(in->requested) : VALUE_UNDEF },
 	    { "service", row_text(object->service) },
 	    { "spec", spec_value(arena, &object->target->spec) },
 	    { "time", time_value(arena, object->tick->tick_ns) },

@@ -185,8 +185,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value forecast; /* input.forecast, or undefined. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct scale_input in; /* The guards' input. */
-	bool size_unset; /* Neither a spec nor a decision set a size yet. */
-	bool adopted; /* The observed size became the initial size. */
+	enum row_size size; /* The basis of the desired count. */
+	bool adopted; /* The observed size replaced the stored count. */
 	struct row_status before; /* Status at the previous tick. */
 	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
 	 * a divergent candidate, or NULL; and the baseline if it changed. */
@@ -230,6 +230,20 @@ void target_apply_allowance(struct target_ctx *target);
 /* Encodes `allowance`. Returns undefined if it is not known. */
 struct value allowance_value(struct arena *arena,
     const struct row_allowance *allowance);
+
+/* Establishing a target's size (target_size.c) */
+
+/* Fills the guards' replica counts from the report, if it is fresh. */
+void target_read_observation(struct target_ctx *target,
+    const struct pipeline_observed *observed);
+/* Determines the basis of the stored count, and replaces an unconfirmed count
+ * with the observed one. */
+void target_size_begin(struct target_ctx *target);
+/* Starts the guards from the proposal if the target has no usable count. */
+void target_size_propose(struct target_ctx *target);
+/* Makes the count usable if the decision gave it a basis. */
+void target_size_end(struct target_ctx *target,
+    const struct scale_decision *decision);
 
 /* Circuits (circuit.c) */
 

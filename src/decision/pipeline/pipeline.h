@@ -13,7 +13,7 @@
  *   E.proposals         {name: number}: the highest, or the lowest with
  *                       `prefer: cost`; while one is invalid or missing,
  *                       the others can only scale out
- *   E.ratio             multiplies the observed replicas; ignored near 1
+ *   E.ratio             multiplies the ready replicas; ignored near 1
  *
  * E.reasons is a set of strings. For a circuit:
  *
@@ -176,7 +176,7 @@ void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
 
 struct pipeline_observed { /* The actuator's latest report. */
 	bool known;
-	uint32_t replicas;
+	uint32_t replicas; /* Those that exist, ready or not. */
 	int64_t at_ns; /* By the reporting agent's clock. */
 	int64_t since_ns; /* When the count last changed; 0 = unknown. */
 	bool ready_known;
@@ -187,6 +187,11 @@ struct pipeline_observed { /* The actuator's latest report. */
 	uint32_t measured;
 	/* The target's forecaster, or NULL to omit input.forecast. */
 	struct forecaster *forecaster;
+	bool requested_known;
+	uint32_t requested; /* What the platform was asked for. */
+	/* An agent has reported a request that the windows do not show yet. The
+	 * evaluation only takes the target from zero replicas. */
+	bool woken;
 };
 
 /* The outcome of an evaluation. The names are also values of a metric label. */
@@ -244,6 +249,7 @@ struct pipeline_result {
 	struct decision_evidence evidence;
 	uint32_t proposed, desired; /* For targets. */
 	uint32_t before; /* The desired count before the tick. */
+	enum row_size size; /* The basis of `desired`. */
 	bool stuck;
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard that limited the count, or "". */
@@ -277,6 +283,14 @@ struct pipeline_result {
 void pipeline_target(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_observed *observed, struct arena *arena,
     struct pipeline_result *ret);
+
+/* Returns true if a request should start a replica of the target: it is at zero,
+ * and no operator holds it there. */
+bool pipeline_can_wake(const struct row_target *target);
+
+/* Returns a static text that says why a count with this basis is not applied,
+ * or NULL if it is. */
+const char *pipeline_size_text(enum row_size size);
 
 /* Decides one circuit, like pipeline_target(). */
 void pipeline_circuit(const struct pipeline_tick *tick, struct value row,

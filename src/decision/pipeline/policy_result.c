@@ -201,6 +201,17 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
 			.reason = object->text };
 	}
+	/* Only ready replicas carry the load that the ratio describes. */
+	if (value_is_number(parsed.ready_replicas) && current != 0) {
+		current = (uint32_t)MIN(MAX(value_to_double(parsed.ready_replicas), 0),
+		    (double)current);
+		if (current == 0) {
+			object_fail(object, PIPELINE_UNDEFINED,
+			    "a ratio needs ready replicas, and none is ready");
+			return (struct scale_proposal){
+				.outcome = POLICY_UNDEFINED, .reason = object->text };
+		}
+	}
 	proposal.ratio = value_to_double(v);
 	if (!to_replicas(object, "ratio times replicas",
 	    proposal.ratio * MAX(current, 1), &proposal.replicas))

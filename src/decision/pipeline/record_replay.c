@@ -11,7 +11,14 @@
 
 /* Recording */
 
-enum { OBSERVED, OBSERVED_AT, OBSERVED_SINCE, OBSERVED_READY, OBSERVED_PARTS };
+enum {
+	OBSERVED,
+	OBSERVED_AT,
+	OBSERVED_SINCE,
+	OBSERVED_READY,
+	OBSERVED_REQUESTED,
+	OBSERVED_PARTS,
+};
 
 static struct value
 observed_value(struct arena *arena, const struct pipeline_observed *observed)
@@ -26,6 +33,9 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	parts[OBSERVED_SINCE] = value_int(observed->since_ns);
 	parts[OBSERVED_READY] = observed->ready_known ?
 	    value_int(observed->ready) :
+	    VALUE_NIL;
+	parts[OBSERVED_REQUESTED] = observed->requested_known ?
+	    value_int(observed->requested) :
 	    VALUE_NIL;
 	return value_array(parts, OBSERVED_PARTS);
 }
@@ -42,6 +52,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 	    .period = value_int(tick->period_ns),
 	    .observed = target ? observed_value(object->arena, observed) :
 				 VALUE_UNDEF,
+	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
 	    .queried = target ?
 		value_get(tick->queried, value_string(object->key)) :
 		VALUE_UNDEF,
@@ -175,8 +186,8 @@ count_value(struct arena *arena, uint64_t n)
 	return n == UINT64_MAX ? VALUE_UNDEF : value_number_from_u64(arena, n);
 }
 
-/* Removes the shadow version's flag, whose inputs are not recorded, and the
- * text of the anomaly. */
+/* Removes the shadow version's flag, whose inputs are not recorded, the text of
+ * the anomaly, and the basis of the count, which older versions do not store. */
 static struct value
 comparable_status(struct arena *arena, struct value status)
 {
@@ -186,6 +197,7 @@ comparable_status(struct arena *arena, struct value status)
 		return status;
 	row_status_read(status, &row);
 	return ROW_REWRITE(arena, status, status, .candidate_divergence = VALUE_NIL,
+	    .size = VALUE_NIL, .override_time = VALUE_NIL,
 	    .anomaly = row.anomaly.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 
@@ -279,7 +291,11 @@ decode_observed(struct value parts)
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
 		.ready_known = value_is_number(value_get(parts,
 		    value_int(OBSERVED_READY))),
-		.ready = (uint32_t)get_element(parts, OBSERVED_READY, UINT32_MAX) };
+		.ready = (uint32_t)get_element(parts, OBSERVED_READY, UINT32_MAX),
+		.requested_known = value_is_number(value_get(parts,
+		    value_int(OBSERVED_REQUESTED))),
+		.requested = (uint32_t)get_element(parts, OBSERVED_REQUESTED,
+		    UINT32_MAX) };
 }
 
 static struct pipeline_tick
@@ -332,6 +348,7 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	windows = window_store_from_recording(arena, recording.signals);
 	tick = restore_tick(policy, &decision, &recording, windows, arena);
 	observed = decode_observed(recording.observed);
+	observed.woken = recording.woken;
 	if (str_eq_c(decision.kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
 		pipeline_circuit(&tick, entry.object_before, arena, &result);
 	else

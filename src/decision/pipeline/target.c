@@ -348,6 +348,8 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->max = MAX(clamp_replicas(spec->max), in->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
+	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
+	    spec->metrics.len != 0 || spec->service.len != 0;
 	in->propose = propose;
 	in->metric = metric;
 	in->signal = target_signal;
@@ -365,31 +367,12 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	    .reason = object->text } :
 	    evaluate_scaling(object, d->input, &d->settings, in->observed_known ?
 	    in->observed : in->desired);
+	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
+	target_size_end(d, ret);
 }
 
 /* Building the input */
-
-/* Returns true if neither the spec, an override nor a decision has set a size. */
-static bool
-is_size_unset(const struct object *object)
-{
-	return !object->decided->known &&
-	    object->target->spec.replicas == UINT64_MAX && object->override == NULL;
-}
-
-/* Adopts the observed size as the initial size of such a target, once. */
-static void
-adopt_observed_size(struct target_ctx *d)
-{
-	struct scale_input *in = &d->in;
-
-	d->size_unset = !d->memory->used && is_size_unset(&d->object);
-	if (!d->size_unset || !in->observed_known || in->observed <= in->desired)
-		return;
-	in->desired = MIN(in->observed, in->max);
-	d->adopted = true;
-}
 
 /* Rescales both windows in a backtest, whose replica count differs from the
  * recorded one. */
@@ -432,14 +415,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	struct scale_input *in = &d->in;
 
 	target_begin(d, clamp_replicas(object->target->desired));
-	in->observed_known = observed->known &&
-	    observed->replicas <= SCALE_REPLICAS_MAX &&
-	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
-	in->observed = in->observed_known ? observed->replicas : 0;
-	in->observed_since_ns = observed->since_ns;
-	in->ready_known = in->observed_known && observed->ready_known;
-	in->ready = in->ready_known ? observed->ready : 0;
-	adopt_observed_size(d);
+	target_read_observation(d, observed);
+	target_size_begin(d);
 	if (object->override != NULL) {
 		in->override = object_override_text(object);
 		in->override_replicas = clamp_replicas(object->override->replicas);
@@ -478,7 +455,12 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .agrees = decision->compared ? value_bool(decision->agrees) :
 					   VALUE_UNDEF,
 	    .failure = failure_value(&d->object),
-	    .observed = d->in.observed_known ? value_int(d->in.observed) :
+	    .size = row_size_value(d->size),
+	    .override_time = d->object.override != NULL ?
+		value_int(d->object.override->time) : VALUE_UNDEF,
+	    .requested = d->in.requested_known ? value_int(d->in.requested) :
+						 VALUE_UNDEF,
+	    .observed = d->in.observed_known ? value_int(d->in.existing) :
 					       VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
 	    .allowance = allowance_value(d->object.arena,
@@ -510,7 +492,7 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 
 	if (d->adopted)
 		buf_printf(&text, "found %u running, starting from %u; ",
-		    d->in.observed, d->in.desired);
+		    d->in.existing, d->in.desired);
 	if (d->in.proposal.outcome != POLICY_DEFINED) {
 		buf_add_c(&text, object->text);
 	} else {
@@ -525,6 +507,8 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 		buf_printf(&text, "; %s", line);
 	if (object->override_ended != NULL)
 		buf_printf(&text, "; %s", object->override_ended);
+	if (!row_size_is_usable(d->size))
+		buf_printf(&text, "; %s", pipeline_size_text(d->size));
 	if (decision->stuck)
 		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
 		    d->in.desired);
@@ -536,15 +520,27 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 }
 
 /* Returns true while a new target without a size waits for its actuator's first
- * report. No decision is recorded until then, because it would fix an arbitrary
- * size. */
+ * report. That usually comes soon, and keeps the placeholder out of the history. */
 static bool
-awaits_first_report(const struct target_ctx *d,
-    const struct scale_decision *decision)
+awaits_first_report(const struct target_ctx *d)
 {
-	return d->size_unset && !d->in.observed_known &&
-	    decision->desired == d->in.desired &&
+	return d->size == ROW_SIZE_UNKNOWN && !d->object.decided->known &&
+	    !d->object.target->override.known &&
 	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
+}
+
+/* Returns true if agents must learn of a new count, or of a new basis for it. */
+static bool
+size_changed(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	const struct object *object = &d->object;
+
+	return decision->desired != clamp_replicas(object->target->desired) ||
+	    d->adopted || d->size != row_target_size(object->target) ||
+	    (object->decided->known && d->size != d->before.size) ||
+	    object->decided->revision < object->target->fence ||
+	    d->before.override_time !=
+		(object->override != NULL ? object->override->time : 0);
 }
 
 /* Builds the row. A decision is recorded if the count, the limiting guard, the
@@ -559,10 +555,11 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	bool same = value_eq(status, d->object.status) &&
 	    !value_defined(d->baseline);
 
-	*ret_memory_only = awaits_first_report(d, decision);
+	*ret_memory_only = awaits_first_report(d) ||
+	    (d->in.woken && decision->desired == 0);
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
-	*ret_memory_only = decision->desired == d->in.desired && !d->adopted &&
+	*ret_memory_only = !size_changed(d, decision) &&
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    strcmp(previous->cause, decision->cause) == 0 &&
 	    decision->stuck == d->before.stuck &&
@@ -589,7 +586,8 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		.reason = value_string_c(build_reason(d, decision)),
 		.trace = texts_value(object->arena, decision->trace,
 		    decision->n_trace),
-		.input = decision->desired != d->in.desired ?
+		.input = decision->desired != (d->adopted ? d->in.desired :
+		    clamp_replicas(object->target->desired)) ?
 		    recordable_input(d->input) :
 		    VALUE_UNDEF,
 		.status = status,
@@ -639,6 +637,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;
 	ret->before = clamp_replicas(target.desired);
+	ret->size = d.size;
 	ret->stuck = decision.stuck;
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;

@@ -22,6 +22,13 @@ current_replicas(const struct scale_input *in)
 	return in->observed_known ? in->observed : in->desired;
 }
 
+/* Returns the number of replicas that carry the load. */
+static uint32_t
+serving_replicas(const struct scale_input *in)
+{
+	return in->ready_known ? in->ready : current_replicas(in);
+}
+
 /* Returns true if `n` exceeds the desired count but not the observed one. Such
  * a proposal does not ask for more capacity. */
 static bool
@@ -205,7 +212,7 @@ static int64_t
 proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
 {
 	if (p->outcome != POLICY_DEFINED || !p->has_ratio || p->replicas !=
-	    (uint32_t)ceil(MAX(current_replicas(in), 1) * p->ratio - 1e-9))
+	    (uint32_t)ceil(MAX(serving_replicas(in), 1) * p->ratio - 1e-9))
 		return -1;
 	return ratio_tolerance(in->settings, p->ratio);
 }
@@ -353,7 +360,7 @@ is_close_to_one(struct guard_ctx *g)
 
 	if (percent < 0 && g->n == p.replicas && p.has_ratio &&
 	    in->observed_known && !in->observe && in->desired != 0) {
-		p.ratio *= (double)MAX(in->observed, 1) / in->desired;
+		p.ratio *= (double)MAX(serving_replicas(in), 1) / in->desired;
 		percent = ratio_tolerance(in->settings, p.ratio);
 		reference = "1 for the desired count";
 	}
@@ -426,7 +433,11 @@ guard_thresholds(struct guard_ctx *g)
 	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired ||
 	    is_close_to_one(g) || in->metric == NULL)
 		return;
-	if (g->n < in->desired)
+	/* An overload can make replicas unready, and must not remove them. */
+	if (g->n < in->desired && in->proposal.has_ratio &&
+	    in->proposal.ratio > 1 && serving_replicas(in) < current_replicas(in))
+		guard_keep(g, "the ready replicas are overloaded");
+	else if (g->n < in->desired)
 		check_scale_in(g);
 	else
 		check_scale_out(g);
@@ -509,7 +520,7 @@ would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 	struct scale_proposal retry = in->propose(in->ctx,
 	    &(struct scale_variant){ .observed = n,
 	    .fewer_ready = in->ready - MIN(in->ready, n),
-	    .load = (double)current_replicas(in) / n });
+	    .load = MAX((double)serving_replicas(in) / n, 1) });
 
 	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;
 	if (retry.outcome == POLICY_UNDEFINED)

@@ -288,18 +288,45 @@ guard_traffic_drop(struct guard_ctx *g)
 
 /* Scale to zero */
 
+static bool
+is_positive(const struct scale_input *in, const char *metric)
+{
+	double value;
+
+	return in->metric != NULL &&
+	    in->metric(in->ctx, str_from_c(metric), &value) && value > 0;
+}
+
+/* Returns why the target needs a replica, or NULL. A request that woke it
+ * counts for one window, because it reaches the metrics a few seconds late. */
+static const char *
+why_not_zero(const struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+	int64_t woken_ns = g->memory->woken_ns;
+
+	if (in->settings->zero != SCALE_ZERO_ALLOWED)
+		return "scale to zero is not allowed";
+	if (woken_ns != 0 &&
+	    in->tick_ns - woken_ns < S_TO_NS(in->settings->window_s))
+		return "a request arrived at zero replicas";
+	if (is_positive(in, "request_rate") || is_positive(in, "rejected_rate"))
+		return "the target receives requests";
+	return NULL;
+}
+
 /* The floors run later and take precedence. */
 void
 guard_zero(struct guard_ctx *g)
 {
-	const struct scale_input *in = g->input;
+	const char *reason;
 
-	if (in->settings->zero == SCALE_ZERO_ALLOWED ||
-	    (g->n == 0) == (in->desired == 0))
+	if (g->input->woken)
+		g->memory->woken_ns = g->input->tick_ns;
+	if (g->n != 0 || (reason = why_not_zero(g)) == NULL)
 		return;
-	g->n = g->n == 0 ? 1 : 0;
-	g->reason = g->n == 1 ? "scale to zero is not allowed" :
-	    "scale from zero is not allowed";
+	g->n = 1;
+	g->reason = reason;
 }
 
 /* Floors */
@@ -338,25 +365,64 @@ floor_applies(const struct scale_floor *floor, int64_t at_s)
 	    (started && minute < floor->to_min);
 }
 
-void
-guard_schedule(struct guard_ctx *g)
+/* Returns the highest floor that applies now, or NULL. */
+static const struct scale_floor *
+current_floor(const struct scale_input *in)
 {
-	const struct setting_schedule *schedule = &g->input->settings->schedule;
+	const struct setting_schedule *schedule = &in->settings->schedule;
+	const struct scale_floor *highest = NULL;
 
 	for (size_t i = 0; i < schedule->n; i++) {
 		const struct scale_floor *floor = &schedule->rows[i];
 
-		if (g->n >= floor->replicas ||
-		    !floor_applies(floor, g->input->tick_ns / NS_PER_S))
-			continue;
-		g->n = floor->replicas;
-		g->reason = arena_printf(g->arena,
-		    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s",
-		    floor->replicas, floor->from_min / 60, floor->from_min % 60,
-		    floor->to_min / 60, floor->to_min % 60,
-		    STR_ARG(floor->zone), floor->version == NULL ? "" : ", tz ",
-		    floor->version == NULL ? "" : floor->version);
+		if ((highest == NULL || floor->replicas > highest->replicas) &&
+		    floor_applies(floor, in->tick_ns / NS_PER_S))
+			highest = floor;
 	}
+	return highest;
+}
+
+/* Gives back the replicas of a period that has ended, if no metric ever could.
+ * A target whose metrics are merely missing keeps them. */
+static void
+end_period(struct guard_ctx *g, uint32_t floor)
+{
+	const struct scale_input *in = g->input;
+	struct scale_memory *m = g->memory;
+	uint32_t n = MAX(MAX(floor, in->min), (uint32_t)in->settings->min);
+
+	m->measured |= in->evidence.samples != 0;
+	if (m->measured || in->has_metric_source) {
+		m->floor = 0;
+		return;
+	}
+	if (in->proposal.outcome == POLICY_DEFINED)
+		n = MAX(n, in->proposal.replicas);
+	if (n == 0 && why_not_zero(g) != NULL)
+		n = 1;
+	if (floor >= m->floor || in->desired <= n) {
+		m->floor = floor;
+	} else if (g->n > n) {
+		g->n = n;
+		g->reason = "the scheduled period has ended";
+	}
+}
+
+void
+guard_schedule(struct guard_ctx *g)
+{
+	const struct scale_floor *floor = current_floor(g->input);
+
+	end_period(g, floor == NULL ? 0 : floor->replicas);
+	if (floor == NULL || g->n >= floor->replicas)
+		return;
+	g->n = floor->replicas;
+	g->reason = arena_printf(g->arena,
+	    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s",
+	    floor->replicas, floor->from_min / 60, floor->from_min % 60,
+	    floor->to_min / 60, floor->to_min % 60, STR_ARG(floor->zone),
+	    floor->version == NULL ? "" : ", tz ",
+	    floor->version == NULL ? "" : floor->version);
 }
 
 /* Bounds, freeze and override */

@@ -168,9 +168,12 @@ stream_delete(struct apply *a, struct str region)
 static struct value
 public_value(struct arena *arena, struct value row)
 {
-	struct row_object_ref object;
+	struct row_target object; /* also reads a circuit's common fields */
 
-	row_object_ref_read(row, &object);
+	row_target_read(row, &object);
+	if (value_defined(value_get(row, value_string_c("desired"))))
+		row = ROW_REWRITE(arena, row, target,
+		    .size = row_size_value(row_target_size(&object)));
 	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
 	    .status = VALUE_NIL, .baseline = VALUE_NIL, .tick = VALUE_NIL,
 	    .proposed = VALUE_NIL,

@@ -17,6 +17,7 @@ decision_tests = \
 	tests/unit/decision/pipeline/test_schema \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
 	tests/unit/decision/pipeline/test_target \
+	tests/unit/decision/pipeline/test_target_size \
 	tests/unit/decision/pipeline/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
 	tests/unit/decision/scaling/test_hourly_baseline \
@@ -60,6 +61,7 @@ tests_unit_decision_pipeline_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_
 tests_unit_decision_pipeline_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_pipeline_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -136,7 +136,7 @@ a_workload_is_set_and_observed(void **state)
 	assert_int_equal(fixture.patched, 1);
 	run(&fixture, WORKLOAD_OBSERVE, 0);
 	assert_int_equal(fixture.e, OK);
-	assert_string_equal(fixture.output, "{\"replicas\":7,\"ready\":6}");
+	assert_string_equal(fixture.output, "{\"replicas\":7,\"ready\":6,\"requested\":8}");
 	end(&fixture);
 }
 

@@ -430,6 +430,53 @@ observation_is_reported_instead_of_desired(void **state)
 	fixture_stop(&fixture);
 }
 
+/* Publishes a count of 2 with the given basis. */
+static void
+publish_size(struct fixture *fixture, int revision, const char *size)
+{
+	fixture_set_state(fixture, (uint64_t)revision, arena_printf(fixture->arena,
+	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
+	    "\"desired\":2,\"revision\":%d,\"size\":\"%s\","
+	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]", revision, size));
+	actuator_refresh(fixture->actuator);
+}
+
+static void
+placeholder_count_never_runs(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	publish_size(&fixture, 4, "unknown");
+	publish_size(&fixture, 5, "outdated");
+	publish_size(&fixture, 6, "provisional");
+	wait_runs(&fixture, 1, items);
+	assert_int_equal(wire_u64_or(items[0], "revision", 0), 6);
+	fixture_stop(&fixture);
+}
+
+static void
+provisional_count_gives_way_to_an_observation(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	fixture.config.observe_command = shell(&fixture, observe_argv,
+	    "echo '{\"replicas\":2,\"requested\":9}'");
+	publish_size(&fixture, 4, "provisional");
+	fixture_run_until(&fixture, was_observed);
+	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator,
+	    fixture.arena).items[0], "requested", 0), 9);
+	publish_size(&fixture, 5, "confirmed");
+	wait_runs(&fixture, 1, items);
+	assert_int_equal(wire_u64_or(items[0], "revision", 0), 5);
+	fixture_stop(&fixture);
+}
+
 /* The first two observations are out of range. */
 static void
 out_of_range_observation_is_ignored(void **state)
@@ -752,6 +799,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_hook_gets_the_decision),
+		cmocka_unit_test(placeholder_count_never_runs),
+		cmocka_unit_test(provisional_count_gives_way_to_an_observation),
 		cmocka_unit_test(
 		    decisions_run_one_at_a_time_and_the_newest_wins),
 		cmocka_unit_test(

@@ -197,13 +197,13 @@ scale_to_zero_must_be_allowed(void **state)
 	b.settings.zero = SCALE_ZERO_NEVER;
 	assert_int_equal(propose_count(&b, 0), 1);
 	assert_string_equal(b.decision.cause, "zero");
-	/* A target that was set to 0 stays there. */
+	/* A target that an override left at 0 comes back. */
 	b.input.desired = 0;
-	assert_int_equal(propose_count(&b, 5), 0);
+	assert_int_equal(propose_count(&b, 0), 1);
 	assert_string_equal(b.decision.cause, "zero");
 	/* A minimum takes precedence. */
 	b.input.min = 3;
-	assert_int_equal(propose_count(&b, 5), 3);
+	assert_int_equal(propose_count(&b, 0), 3);
 	b.input.min = 0;
 	b.settings.zero = SCALE_ZERO_ALLOWED;
 	assert_int_equal(propose_count(&b, 0), 0);

@@ -1,0 +1,44 @@
+/* Determines what a target's desired count is based on. The state machine
+ * always stores a count, so this tells a decision from a placeholder. */
+#include "api/row/row.h"
+
+/* Returns true if a restore wrote the row after its last decision. */
+static bool
+is_restored(const struct row_target *target, const struct row_status *status)
+{
+	uint64_t decided = target->decided.revision;
+
+	/* A recreated target is fenced without a change by a user. */
+	if (decided < target->fence && target->changed.revision != target->fence)
+		return !target->override.known ||
+		    target->changed.revision < target->fence;
+	/* An existing one takes the backup's count with the backup's override. */
+	return target->override.known &&
+	    target->override.time != status->override_time &&
+	    target->changed.revision < decided && decided < target->revision;
+}
+
+enum row_size
+row_target_size(const struct row_target *target)
+{
+	const struct row_override *override = &target->override;
+	struct row_status status;
+	bool restored;
+
+	row_status_read(target->status, &status);
+	restored = is_restored(target, &status);
+	if (override->kind == ROW_OVERRIDE_SET)
+		return restored ? ROW_SIZE_OUTDATED : ROW_SIZE_CONFIRMED;
+	/* A simulated target has no author, and starts at its real size. */
+	if (!target->decided.known && target->changed.known)
+		return target->spec.replicas != UINT64_MAX ?
+		    ROW_SIZE_PROVISIONAL : ROW_SIZE_UNKNOWN;
+	if (status.size == ROW_SIZE_UNKNOWN)
+		return ROW_SIZE_UNKNOWN;
+	/* A pause must not revive the count of a recreated target. */
+	if (restored || (status.override_time != 0 && !override->known) ||
+	    (target->decided.revision < target->fence &&
+		target->changed.revision != target->fence))
+		return ROW_SIZE_OUTDATED;
+	return status.size;
+}

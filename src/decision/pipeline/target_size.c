@@ -1,0 +1,130 @@
+/* Establishes a target's size before the guards rely on it.
+ *
+ * The stored count of a new or restored target, or of one whose override has
+ * ended, says nothing about the workload. The first observation replaces it.
+ * Until then it is published only if an operator or the policy asks for it. */
+#include "decision/pipeline/internal.h"
+
+static uint32_t
+within_bounds(const struct scale_input *in, uint64_t n)
+{
+	return MIN(MAX(clamp_replicas(n), in->min), in->max);
+}
+
+/* Makes `n` the count from which the guards start. */
+static void
+start_from(struct target_ctx *d, uint64_t n)
+{
+	uint32_t desired = within_bounds(&d->in, n);
+
+	/* Earlier recommendations were relative to the wrong count. */
+	if (desired != d->in.desired)
+		d->memory->used = false;
+	d->in.desired = desired;
+}
+
+void
+target_read_observation(struct target_ctx *d,
+    const struct pipeline_observed *observed)
+{
+	struct scale_input *in = &d->in;
+
+	in->woken = observed->woken;
+	in->observed_since_ns = observed->since_ns;
+	in->observed_known = observed->known &&
+	    observed->replicas <= SCALE_REPLICAS_MAX &&
+	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
+	if (!in->observed_known)
+		return;
+	in->ready_known = observed->ready_known;
+	in->ready = in->ready_known ? observed->ready : 0;
+	in->observed = observed->replicas;
+	in->requested_known = observed->requested_known;
+	in->requested = clamp_replicas(observed->requested);
+	in->existing = observed->replicas;
+	/* Surge replicas of a rolling update are capacity only once they are ready. */
+	if (in->requested_known)
+		in->observed = MAX(MIN(in->observed, in->requested), in->ready);
+}
+
+void
+target_size_begin(struct target_ctx *d)
+{
+	const struct object *object = &d->object;
+	const struct scale_input *in = &d->in;
+	uint32_t stored = in->desired;
+
+	d->size = row_target_size(object->target);
+	if (object->override != NULL) {
+		if (object->override->kind == ROW_OVERRIDE_SET)
+			d->size = ROW_SIZE_CONFIRMED;
+		return;
+	}
+	if (object->override_ended != NULL && d->size != ROW_SIZE_UNKNOWN)
+		d->size = ROW_SIZE_OUTDATED;
+	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known) {
+		start_from(d, in->requested_known ? in->requested : in->observed);
+		d->adopted = in->desired != stored;
+		d->size = ROW_SIZE_CONFIRMED;
+	} else if (d->size == ROW_SIZE_UNKNOWN &&
+	    object->target->spec.replicas != UINT64_MAX) {
+		start_from(d, object->target->spec.replicas);
+		d->size = ROW_SIZE_PROVISIONAL;
+	}
+}
+
+static bool
+lacks_size(const struct target_ctx *d)
+{
+	return !row_size_is_usable(d->size) && d->object.override == NULL;
+}
+
+void
+target_size_propose(struct target_ctx *d)
+{
+	const struct scale_input *in = &d->in;
+
+	/* A rate-limited step up from a placeholder could be a scale-in. */
+	if (lacks_size(d) && in->proposal.outcome == POLICY_DEFINED)
+		start_from(d, MAX(in->desired, in->proposal.replicas));
+}
+
+void
+target_size_end(struct target_ctx *d, const struct scale_decision *decision)
+{
+	const struct scale_input *in = &d->in;
+	int64_t bounded = MIN(MAX((int64_t)in->desired, d->settings.min),
+	    d->settings.max);
+	/* A count above the proposal is only the old one, kept by a guard. It
+	 * is safe if the metrics suffice to show that fewer would do. */
+	bool proposed = in->proposal.outcome == POLICY_DEFINED &&
+	    (decision->raw >= decision->desired || d->memory->no_evidence_ns == 0);
+	bool instructed = decision->desired != in->desired &&
+	    decision->desired != bounded; /* By a schedule, for example. */
+
+	if (lacks_size(d) && (proposed || instructed))
+		d->size = ROW_SIZE_PROVISIONAL;
+}
+
+bool
+pipeline_can_wake(const struct row_target *target)
+{
+	return target->known && target->desired == 0 && target->spec.max != 0 &&
+	    !target->override.known;
+}
+
+const char *
+pipeline_size_text(enum row_size size)
+{
+	switch (size) {
+	case ROW_SIZE_UNKNOWN:
+		return "no size has been observed, so none is applied";
+	case ROW_SIZE_OUTDATED:
+		return "no size has been observed since a restore or an "
+		    "override, so none is applied";
+	case ROW_SIZE_CONFIRMED:
+	case ROW_SIZE_PROVISIONAL:
+		break;
+	}
+	return NULL;
+}

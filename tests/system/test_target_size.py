@@ -1,0 +1,59 @@
+"""Tests that only observed or instructed sizes reach a workload, and that a request wakes a
+target at zero replicas.
+"""
+import json
+
+from fleet import OK, http_get, wait_until
+
+KEY = "eu/shop/deployment/web"
+
+
+def put(fleet, **spec):
+    fleet.regent_json("target", "put", KEY, "-",
+                      stdin=json.dumps({"actuator": {"agent": "n1"}, **spec}))
+
+
+def show(fleet):
+    return fleet.regent_json("target", "show", KEY)
+
+
+def wait_confirmed(fleet, count):
+    def is_confirmed():
+        row = show(fleet)
+        return "size" not in row.get("status", {"size": ""}) and row["desired"] == count
+    wait_until(is_confirmed, 30, lambda: f"{count} replicas are adopted: {show(fleet)}")
+
+
+def told(agent):
+    return [call["desired"] for call in agent.hook_calls()]
+
+
+def test_unobserved_size_is_not_applied_or_published(make_fleet, tmp_path):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    controller, backup = fleet.any(), str(tmp_path / "backup")
+    agent = fleet.agent("n1", "eu")
+    put(fleet, min=2, max=30)
+    fleet.wait_ticks("scale", 2)
+    assert http_get(controller.http, "/v1/keda/" + KEY)[0] == 503
+    assert "regent_target_desired_replicas{" not in http_get(controller.http, "/metrics")[1]
+    assert told(agent) == []
+    agent.observe(3)
+    wait_confirmed(fleet, 3)
+    wait_until(lambda: told(agent) == [3], 30, "the adopted size is applied")
+
+    # The workload grows after the backup.
+    assert fleet.regent("backup", backup).code == OK
+    assert fleet.regent("target", "delete", KEY).code == OK
+    agent.observe(12)
+    assert fleet.regent("restore", backup, "--yes").code == OK
+    wait_confirmed(fleet, 12)
+    wait_until(lambda: told(agent) == [3, 12], 30, lambda: f"only 12 follows: {told(agent)}")
+
+
+def test_request_wakes_target_between_ticks(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "600000")
+    agent = fleet.agent("n1", "eu")
+    put(fleet, min=0, max=5, replicas=0, service="shop", settings={"zero": "allowed"})
+    wait_until(lambda: told(agent) == [0], 30, "the target is at zero")
+    assert agent.outcomes({"target": "web", "ok": True, "duration_ms": 5})
+    wait_until(lambda: told(agent) == [0, 1], 30, lambda: f"it wakes: {show(fleet)}")
