@@ -10,6 +10,9 @@ EXTRA_DIST += \
 	policies/dependencies/dependencies.rego \
 	policies/dependencies/dependencies_pipeline_test.rego \
 	policies/dependencies/dependencies_test.rego \
+	policies/examples/step_scaling/step_scaling.rego \
+	policies/examples/step_scaling/step_scaling_pipeline_test.rego \
+	policies/examples/step_scaling/step_scaling_test.rego \
 	policies/latency_slo/latency_slo.rego \
 	policies/latency_slo/latency_slo_pipeline_test.rego \
 	policies/latency_slo/latency_slo_test.rego \

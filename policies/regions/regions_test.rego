@@ -3,7 +3,7 @@
 package regions_test
 
 import data.circuit_breaker
-import data.scaling
+import data.step_scaling
 
 names := {"eu", "us"}
 
@@ -20,8 +20,8 @@ test_every_region_has_thresholds if {
 }
 
 test_eu_adds_replicas_earlier_than_us if {
-	4 == scaling.desired_replicas with input as slow with data.thresholds as data.regions.eu.thresholds
-	3 == scaling.desired_replicas with input as slow with data.thresholds as data.regions.us.thresholds
+	4 == step_scaling.desired_replicas with input as slow with data.thresholds as data.regions.eu.thresholds
+	3 == step_scaling.desired_replicas with input as slow with data.thresholds as data.regions.us.thresholds
 }
 
 test_eu_opens_its_circuits_earlier_than_us if {

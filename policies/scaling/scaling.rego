@@ -1,81 +1,214 @@
-# Step scaling on latency and errors: one more replica if the target is slow or failing,
-# and one fewer if it is lightly loaded or idle, within the region's limits. Without
-# metrics the result is undefined, and the size does not change.
+# The default scaling policy. It is built into Regent, and scales the targets of every
+# region whose bundle has no scaling policy. The target's spec selects the method:
+#
+#   metrics   the formula of the Kubernetes HPA, for each entry
+#   slo       the forecaster's recommendation, which tunes itself to the SLO
+#   neither   the forecaster's recommendation, from whatever the target reports
+#
+# The highest proposal wins. Without any evidence the result is undefined, and the size
+# does not change. The guards apply the spec's min and max afterwards.
+#
+# Other policies can import these rules as data.regent.scaling.
 package scaling
 
-import data.lib.thresholds
+# A deviation from a target value within this fraction changes nothing.
+tolerance := 0.1
+
+# These two apply until the forecaster has learned the capacity of a replica.
+fallback_cpu := 0.7
+
+latency_limit_ms := input.spec.slo.p99_latency_ms if input.spec.slo
+
+else := 1000
+
+# Regent rejects a proposal above 100000 replicas as a mistake.
+desired_replicas := min([max([replicas | some replicas in proposals]), 100000])
+
+proposals := object.union(recommendations, holds) if count(recommendations) > 0
+
+recommendations[concat("/", ["metrics", name])] := replicas if some name, replicas in tracked
+
+recommendations["forecast"] := input.forecast.replicas if self_tuning
+
+recommendations["offered_work"] := offered_work if uses_fallback
+
+recommendations["latency"] := by_latency if uses_latency
+
+# A hold blocks scale-in, but not scale-out.
+holds["missing_metrics"] := current if count(missing) > 0
+
+holds["symptoms"] := current if {
+	uses_fallback
+	count(symptoms) > 0
+}
+
+# Sizes and metrics
+
+current := input.current_replicas if input.current_replicas >= 0
+
+else := input.history[count(input.history) - 1].desired_replicas
+
+# An average describes the ready replicas. It is undefined if replicas exist and none is
+# ready. A target at zero counts as one replica, so that a metric can wake it.
+ready := 1 if input.current_replicas == 0
+
+else := input.ready_replicas if input.ready_replicas > 0
+
+else := input.current_replicas if not input.ready_replicas
 
 # Negative values are dropped, because many exporters use -1 for "unknown".
-metrics := {name: value | some name, value in input.metrics; is_number(value); value >= 0}
-
-limits := thresholds.settings
-
-high_latency if metrics.p99_latency_ms > limits.latency_ms
-
-high_errors if metrics.error_rate > limits.error_rate
-
-overloaded if high_latency
-
-overloaded if high_errors
-
-# Every metric must be low. CPU utilization is optional.
-low_load if {
-	metrics.p99_latency_ms < limits.low_latency_ms
-	metrics.error_rate < limits.low_error_rate
-	not busy
+metric(name) := value if {
+	value := input.metrics[name]
+	is_number(value)
+	value >= 0
 }
 
-# An idle target has no latency, but its agents report a request rate of 0.
-low_load if {
-	metrics.request_rate == 0
-	not metrics.p99_latency_ms
-	not metrics.error_rate
-	not denied
-	not has_backlog
-	not busy
+rejected := rate if rate := metric("rejected_rate")
+
+else := 0
+
+# Returns a metric as if no circuit had rejected calls. CPU includes idle work, so it is
+# extrapolated at most tenfold. The request rate is unknown if all calls were rejected.
+offered(name) := metric(name) / max([0.1, 1 - rejected]) if name == "cpu_avg"
+
+else := metric(name) if name != "request_rate"
+
+else := metric(name) / (1 - rejected) if rejected < 1
+
+# Rounds up, ignoring the excess of binary fractions.
+round_up(x) := ceil(x - 0.000001)
+
+within_tolerance(ratio) if abs(ratio - 1) <= tolerance + 0.000001
+
+# The formula of the HPA
+
+entries[name] := entry if {
+	some entry in input.spec.metrics
+	name := entry_metric(entry)
 }
 
-# A queue worker receives no calls, so a backlog means that it is not idle.
-# policies/queue_depth handles queues properly.
-has_backlog if metrics.queue_depth > 0
+entry_metric(entry) := concat("", [entry.resource, "_avg"]) if entry.resource
 
-denied if metrics.rejected_rate > 0
+else := entry.name
 
-busy if metrics.cpu_avg >= limits.low_cpu
+tracked[name] := track(entry, offered(name)) if some name, entry in entries
 
-# Scale-in is blocked during business hours.
-may_scale_in if not thresholds.business_hours(input.time)
+track(entry, value) := for_total(value / entry.per_replica) if entry.per_replica
 
-proposed := input.current_replicas + 1 if {
-	overloaded
-} else := input.current_replicas - 1 if {
-	low_load
-	may_scale_in
-} else := input.current_replicas if {
-	metrics.p99_latency_ms
-	metrics.error_rate
-} else := input.current_replicas if {
-	metrics.request_rate == 0
+else := for_ratio(value / entry.value) if entry.value
+
+else := for_ratio((value * 100) / entry.utilization)
+
+for_total(needed) := input.current_replicas if {
+	input.current_replicas > 0
+	within_tolerance(needed / input.current_replicas)
+} else := round_up(needed)
+
+# Scales the ready replicas by `ratio`. Replicas that are not ready yet count as idle,
+# so they are not requested twice.
+for_ratio(ratio) := round_up(ratio) if {
+	input.current_replicas == 0
+} else := round_up(ratio * ready) if {
+	ratio < 1
+	not within_tolerance(ratio)
+} else := round_up(ratio * ready) if {
+	share := (ratio * ready) / input.current_replicas
+	share > 1
+	not within_tolerance(share)
+} else := input.current_replicas if ready
+
+missing contains name if {
+	some name, _ in entries
+	not tracked[name]
 }
 
-desired_replicas := max([limits.min_replicas, min([limits.max_replicas, proposed])])
+missing contains "the load for the SLO" if {
+	input.spec.slo
+	uses_fallback
+	not offered_work
+	not by_latency
+}
 
-reasons contains sprintf("p99 latency %v ms is above %v ms", [ceil(metrics.p99_latency_ms), limits.latency_ms]) if high_latency
+# Self-tuning
 
-reasons contains sprintf("error rate %v%% is above %v%%", [percent(metrics.error_rate), percent(limits.error_rate)]) if high_errors
+self_tuning if input.spec.slo
+
+self_tuning if not input.spec.metrics[0]
+
+uses_fallback if {
+	not input.forecast.replicas
+	self_tuning
+}
+
+offered_work := for_ratio(offered("cpu_avg") / fallback_cpu)
+
+uses_latency if {
+	uses_fallback
+	not metric("cpu_avg")
+}
+
+# Latency says little about how many replicas are needed, so each step is limited, but
+# large enough to exceed the tolerance. Rejected calls are demand if the admitted ones
+# succeed. Errors are not.
+by_latency := for_ratio(min([metric("p99_latency_ms") / latency_limit_ms, 1.5]) / (1 - tolerance)) if {
+	"high latency" in symptoms
+} else := for_ratio(min([1 / (1 - rejected), 2]) / (1 - tolerance)) if {
+	symptoms == {"rejected calls"}
+	rejected < 0.9
+} else := max([input.current_replicas - 1, 1]) if {
+	metric("p99_latency_ms") < latency_limit_ms * 0.4
+	input.current_replicas > 0
+} else := max([input.current_replicas - 1, 0]) if {
+	idle
+} else := input.current_replicas if metric("p99_latency_ms")
+
+# A queue worker receives no calls either, so every gauge must be zero as well.
+idle if {
+	metric("request_rate") == 0
+	every name, value in object.remove(input.metrics, {"memory_avg"}) {
+		value == 0
+		name != "p99_latency_ms"
+	}
+}
+
+symptoms contains "errors" if metric("error_rate") > 0.01
+
+symptoms contains "rejected calls" if rejected > 0.01
+
+symptoms contains "high latency" if metric("p99_latency_ms") > latency_limit_ms
+
+# Reasons
+
+rounded(x) := round(x) if x >= 100
+
+else := round(x * 1000) / 1000
 
 percent(ratio) := round(ratio * 1000) / 10
 
-reasons contains "latency, errors and load are low" if {
-	low_load
-	metrics.p99_latency_ms
-	may_scale_in
-	proposed < input.current_replicas
-}
+describe(name, entry) := sprintf("%s is %v%% with a target of %v%%", [entry.resource, percent(metric(name)), rounded(entry.utilization)]) if entry.resource
+
+else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metric(name)), entry.per_replica]) if entry.per_replica
+
+else := sprintf("%s is %v with a target of %v", [name, rounded(metric(name)), entry.value])
+
+reasons contains describe(name, entries[name]) if some name, _ in tracked
+
+reasons contains input.forecast.summary if recommendations.forecast
+
+reasons contains sprintf("sized by CPU: %v%% with a target of %v%%", [percent(metric("cpu_avg")), percent(fallback_cpu)]) if recommendations.offered_work
+
+reasons contains sprintf("sized by latency alone: p99 is %v ms with a limit of %v ms", [ceil(metric("p99_latency_ms")), latency_limit_ms]) if recommendations.latency
 
 reasons contains "the target receives no calls" if {
-	low_load
-	not metrics.p99_latency_ms
+	recommendations.latency
+	idle
 }
 
-reasons contains sprintf("limited to %v replicas", [limits.max_replicas]) if proposed > limits.max_replicas
+reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
+
+reasons contains sprintf("no scale-in without %s", [concat(", ", missing)]) if holds.missing_metrics
+
+reasons contains sprintf("no scale-in during %s", [concat(", ", symptoms)]) if {
+	holds.symptoms
+	desired_replicas == current
+}

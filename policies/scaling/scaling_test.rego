@@ -2,113 +2,154 @@ package scaling_test
 
 import data.scaling
 
-# Returns the input of a target with moderate load, overridden by `metrics`.
-request(replicas, metrics) := {
-	"region": "eu",
-	"namespace": "production",
-	"deployment": "checkout",
-	"current_replicas": replicas,
-	"metrics": object.union({"p99_latency_ms": 600, "error_rate": 0.02, "cpu_avg": 0.5}, metrics),
-	"time": "2025-03-15T14:30:00Z",
-}
+cpu := {"resource": "cpu", "utilization": 70}
 
-desired(replicas, metrics) := n if {
-	n := scaling.desired_replicas with input as request(replicas, metrics) with data.thresholds as {}
-}
+queue := {"name": "queue_depth", "per_replica": 100}
 
-low_load := {"p99_latency_ms": 100, "error_rate": 0, "cpu_avg": 0.1}
+slo := {"p99_latency_ms": 500, "budget": 0.01}
 
-test_a_quiet_target_keeps_its_replicas if desired(3, {}) == 3
+forecast := {"forecast": {"replicas": 7, "summary": "load 410/s needs 7 replicas"}}
 
-test_high_latency_adds_one if desired(3, {"p99_latency_ms": 1200}) == 4
+# Returns the input of a target with ten replicas, overridden by `more`.
+target(spec, metrics, more) := object.union({"current_replicas": 10, "spec": spec, "metrics": metrics}, more)
 
-test_high_errors_add_one if desired(3, {"error_rate": 0.06}) == 4
+desired(spec, metrics, more) := n if n := scaling.desired_replicas with input as target(spec, metrics, more)
 
-test_both_add_one_only if desired(3, {"p99_latency_ms": 1200, "error_rate": 0.06}) == 4
+reasons(spec, metrics, more) := r if r := scaling.reasons with input as target(spec, metrics, more)
 
-test_the_threshold_itself_is_not_high if desired(3, {"p99_latency_ms": 1000, "error_rate": 0.05}) == 3
-
-test_does_not_exceed_max_replicas if desired(10, {"p99_latency_ms": 1200}) == 10
-
-test_more_than_ten_come_down_to_ten if desired(14, {}) == 10
-
-test_low_load_removes_one if desired(3, low_load) == 2
-
-test_does_not_go_below_min_replicas if desired(1, low_load) == 1
-
-test_one_signal_that_is_not_low_keeps_the_replicas if {
-	desired(3, object.union(low_load, {"p99_latency_ms": 500})) == 3
-	desired(3, object.union(low_load, {"error_rate": 0.02})) == 3
-	desired(3, object.union(low_load, {"cpu_avg": 0.3})) == 3
-}
-
-test_a_target_without_cpu_load_can_be_calm if {
-	2 == scaling.desired_replicas with input as {
-		"current_replicas": 3,
-		"metrics": {"p99_latency_ms": 100, "error_rate": 0},
-		"time": "2025-03-15T14:30:00Z",
+test_utilization_follows_the_hpa_formula if {
+	every usage, replicas in {0.35: 5, 0.62: 9, 0.63: 10, 0.77: 10, 0.78: 12, 1.4: 20} {
+		desired({"metrics": [cpu]}, {"cpu_avg": usage}, {}) == replicas
 	}
-		with data.thresholds as {}
+	desired({"metrics": [{"resource": "memory", "utilization": 50}]}, {"memory_avg": 0.75, "cpu_avg": 1}, {}) == 15
 }
 
-test_undefined_without_metrics if {
-	not scaling.desired_replicas with input as {"current_replicas": 3} with data.thresholds as {}
-	not scaling.desired_replicas with input as {"current_replicas": 3, "metrics": {"error_rate": 0}}
-		with data.thresholds as {}
-}
-
-# Agents must report a rate of 0; an absent metric is not evidence.
-test_idle_target_removes_one if {
-	2 == scaling.desired_replicas with input as {
-		"current_replicas": 3,
-		"metrics": {"request_rate": 0, "cpu_avg": 0.1},
-		"time": "2025-03-15T14:30:00Z",
+test_per_replica_divides_the_total if {
+	every depth, replicas in {0: 0, 250: 3, 900: 10, 1100: 10, 1101: 12, 1e12: 100000} {
+		desired({"metrics": [queue]}, {"queue_depth": depth}, {"ready_replicas": 2}) == replicas
 	}
-		with data.thresholds as {}
-	3 == scaling.desired_replicas with input as {
-		"current_replicas": 3,
-		"metrics": {"request_rate": 0, "cpu_avg": 0.9},
-		"time": "2025-03-15T14:30:00Z",
+}
+
+test_value_scales_the_ready_replicas if {
+	lag := {"metrics": [{"name": "lag", "value": 30}]}
+	desired(lag, {"lag": 60}, {}) == 20
+	desired(lag, {"lag": 60}, {"ready_replicas": 8}) == 16
+	desired(lag, {"lag": 32}, {}) == 10
+}
+
+test_starting_replicas_are_not_requested_twice if {
+	desired({"metrics": [cpu]}, {"cpu_avg": 1}, {"ready_replicas": 5}) == 10
+	desired({"metrics": [cpu]}, {"cpu_avg": 1}, {"ready_replicas": 9}) == 13
+	desired({"metrics": [cpu]}, {"cpu_avg": 0.7}, {"ready_replicas": 5}) == 10
+}
+
+test_average_without_ready_replicas_is_no_evidence if {
+	not desired({"metrics": [cpu]}, {"cpu_avg": 0.01}, {"ready_replicas": 0})
+	not scaling.desired_replicas with input as {"spec": {"metrics": [cpu]}, "metrics": {"cpu_avg": 0.01}}
+}
+
+test_metric_wakes_a_target_at_zero if {
+	asleep := {"current_replicas": 0, "ready_replicas": 0}
+	desired({"metrics": [queue]}, {"queue_depth": 1}, asleep) == 1
+	desired({"metrics": [queue]}, {"queue_depth": 0}, asleep) == 0
+	desired({"metrics": [{"name": "lag", "value": 30}]}, {"lag": 31}, asleep) == 2
+}
+
+test_rejected_calls_are_demand if {
+	desired({"metrics": [cpu]}, {"cpu_avg": 0.7, "rejected_rate": 0.5}, {}) == 20
+	desired({"metrics": [{"name": "request_rate", "per_replica": 10}]}, {"request_rate": 100, "rejected_rate": 0.75}, {}) == 40
+	desired({"metrics": [queue]}, {"queue_depth": 1000, "rejected_rate": 0.5}, {}) == 10
+	desired({}, {"cpu_avg": 0.7, "rejected_rate": 0.5}, {}) == 20
+	desired({}, {"p99_latency_ms": 50, "rejected_rate": 0.25}, {}) == 15
+}
+
+test_open_circuit_neither_adds_nor_removes if {
+	open := {"request_rate": 0, "rejected_rate": 1}
+	not desired({"metrics": [{"name": "request_rate", "per_replica": 10}]}, open, {})
+	not desired({}, open, {})
+	desired({}, object.union(open, {"cpu_avg": 0.02}), {}) == 10
+}
+
+test_largest_recommendation_wins if {
+	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.35, "queue_depth": 300}, {}) == 5
+	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.35, "queue_depth": 3000}, {}) == 30
+}
+
+test_missing_metric_blocks_only_scale_in if {
+	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.1}, {}) == 10
+	desired({"metrics": [cpu, queue]}, {"cpu_avg": 0.1, "queue_depth": -1}, {}) == 10
+	desired({"metrics": [cpu, queue]}, {"cpu_avg": 1.4}, {}) == 20
+	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 0}, {}) == 10
+}
+
+test_missing_metric_keeps_the_last_decision_of_an_unobserved_target if {
+	8 == scaling.desired_replicas with input as {
+		"spec": {"metrics": [cpu, queue]},
+		"metrics": {"queue_depth": 100},
+		"history": [{"desired_replicas": 3}, {"desired_replicas": 8}],
 	}
-		with data.thresholds as {}
 }
 
-test_errors_alone_are_enough_to_add if {
-	4 == scaling.desired_replicas with input as {"current_replicas": 3, "metrics": {"error_rate": 0.5}}
-		with data.thresholds as {}
+test_undefined_without_evidence if {
+	every spec in [{}, {"metrics": [cpu]}, {"slo": slo}] {
+		not desired(spec, {}, {})
+		not desired(spec, {"error_rate": 1, "request_rate": 50}, {})
+	}
 }
 
-test_business_hours_block_scale_in if {
-	office := {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18}}
-	friday := object.union(request(3, low_load), {"time": "2025-03-14T12:00:00Z"})
-	3 == scaling.desired_replicas with input as friday with data.thresholds as office
-	2 == scaling.desired_replicas with input as request(3, low_load) with data.thresholds as office
+test_forecast_is_used_unchanged if {
+	troubled := {"cpu_avg": 0.9, "error_rate": 0.5, "p99_latency_ms": 9000}
+	every spec in [{}, {"metrics": []}, {"slo": slo}] {
+		desired(spec, troubled, forecast) == 7
+		reasons(spec, troubled, forecast) == {forecast.forecast.summary}
+	}
 }
 
-test_reasons_name_signal_and_threshold if {
-	{"p99 latency 1200 ms is above 1000 ms"} == scaling.reasons with input as request(3, {"p99_latency_ms": 1200})
-		with data.thresholds as {}
-	{"error rate 6% is above 5%"} == scaling.reasons with input as request(3, {"error_rate": 0.06})
-		with data.thresholds as {}
-	{"latency, errors and load are low"} == scaling.reasons with input as request(3, low_load)
-		with data.thresholds as {}
-	set() == scaling.reasons with input as request(3, {}) with data.thresholds as {}
+test_metrics_alone_ignore_the_forecast if desired({"metrics": [queue]}, {"queue_depth": 200}, forecast) == 2
+
+test_metrics_and_slo_take_the_larger if {
+	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 200}, forecast) == 7
+	desired({"metrics": [queue], "slo": slo}, {"queue_depth": 2000}, forecast) == 20
 }
 
-test_reasons_round_their_numbers if {
-	metrics := {"p99_latency_ms": 1234.56789012345, "error_rate": 1 / 3}
-	reasons := scaling.reasons with input as request(3, metrics) with data.thresholds as {}
-	reasons == {"p99 latency 1235 ms is above 1000 ms", "error rate 33.3% is above 5%"}
+test_metric_may_have_the_name_of_a_recommendation if {
+	desired({"metrics": [{"name": "forecast", "per_replica": 1}], "slo": slo}, {"forecast": 2}, forecast) == 7
 }
 
-test_reasons_name_the_limit if {
-	reasons := scaling.reasons with input as request(10, {"error_rate": 0.06}) with data.thresholds as {}
-	"limited to 10 replicas" in reasons
+test_cpu_is_used_until_capacity_is_known if {
+	learning := {"forecast": {"load": 100, "summary": "capacity is unknown"}}
+	desired({}, {"cpu_avg": 0.35, "p99_latency_ms": 50}, learning) == 5
+	reasons({}, {"cpu_avg": 1 / 3}, learning) == {"sized by CPU: 33.3% with a target of 70%"}
 }
 
-test_backlog_blocks_scale_in if {
-	every depth, replicas in {0: 2, 9: 3} {
-		worker := {"current_replicas": 3, "metrics": {"request_rate": 0, "queue_depth": depth}, "time": "2025-03-15T14:30:00Z"}
-		replicas == scaling.desired_replicas with input as worker with data.thresholds as {}
+test_errors_block_scale_in_and_add_nothing if {
+	desired({}, {"cpu_avg": 0.2, "error_rate": 0.5}, {}) == 10
+	desired({}, {"p99_latency_ms": 50, "error_rate": 0.5}, {}) == 10
+	desired({}, {"p99_latency_ms": 50, "error_rate": 0.5, "rejected_rate": 0.5}, {}) == 10
+	"no scale-in during errors" in reasons({}, {"cpu_avg": 0.2, "error_rate": 0.5}, {})
+}
+
+test_latency_alone_takes_limited_steps if {
+	every latency, replicas in {100: 9, 200: 10, 500: 10, 501: 12, 60000: 17} {
+		desired({"slo": slo}, {"p99_latency_ms": latency}, {}) == replicas
+	}
+	desired({}, {"p99_latency_ms": 900}, {}) == 10
+	desired({}, {"p99_latency_ms": 10}, {"current_replicas": 1}) == 1
+	reasons({}, {"p99_latency_ms": 2484.5973}, {}) == {"sized by latency alone: p99 is 2485 ms with a limit of 1000 ms"}
+}
+
+test_idle_target_shrinks_unless_a_gauge_shows_work if {
+	desired({}, {"request_rate": 0, "memory_avg": 0.3, "jobs": 0}, {}) == 9
+	not desired({}, {"request_rate": 0, "jobs": 4}, {})
+}
+
+test_reasons_name_each_metric if {
+	spec := {"metrics": [cpu, queue, {"name": "lag", "value": 0.5}, {"name": "age", "value": 1}]}
+	reasons(spec, {"cpu_avg": 0.84321, "queue_depth": 1234.5678, "lag": 1 / 3, "rejected_rate": 0.2}, {}) == {
+		"cpu is 84.3% with a target of 70%",
+		"queue_depth is 1235 with a target of 100 per replica",
+		"lag is 0.333 with a target of 0.5",
+		"20% of the calls are rejected",
+		"no scale-in without age",
 	}
 }

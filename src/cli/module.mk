@@ -23,6 +23,7 @@ regent_SOURCES = \
 	src/cli/admin/manifests.h \
 	src/cli/admin/multi_cluster.c \
 	src/cli/admin/multi_cluster.h \
+	src/cli/admin/default_policy.c \
 	src/cli/admin/pki.c \
 	src/cli/admin/regions.c \
 	src/cli/admin/resource.c \

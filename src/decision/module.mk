@@ -27,6 +27,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
 	src/decision/pipeline/circuit_window.c \
+	src/decision/pipeline/default_policy.c \
 	src/decision/pipeline/forecast_input.c \
 	src/decision/pipeline/group_budget.c \
 	src/decision/pipeline/group_budget.h \

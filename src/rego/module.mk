@@ -160,6 +160,8 @@ src_rego_librego_la_SOURCES = \
 	src/rego/graphql/validate_schema.c \
 	src/rego/graphql/normalize_ast.c \
 	src/rego/graphql/validate_values.c \
+	src/rego/default_policy.c \
+	src/rego/default_policy.h \
 	src/rego/error_hints.c \
 	src/rego/error_hints.def \
 	src/rego/error_hints.h \
@@ -358,3 +360,11 @@ src_rego_librego_la_SOURCES = \
 	src/rego/vm/with_scope.c
 
 dist_check_SCRIPTS += src/rego/regex/unicode.py
+
+# Embeds the default scaling policy as a C string literal, under its reserved package.
+CLEANFILES += src/rego/default_policy.inc
+$(src_rego_librego_la_OBJECTS): | src/rego/default_policy.inc
+src/rego/default_policy.inc: policies/scaling/scaling.rego
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && sed -e 's/^package scaling$$/package regent.scaling/' \
+		-e 's/[\\"?]/\\&/g; s/.*/"&\\n"/' $(srcdir)/policies/scaling/scaling.rego \
+		>$@.new && mv $@.new $@

@@ -8,6 +8,7 @@
 #include "rego/bytecode/bytecode.h"
 #include "rego/compile/capabilities.h"
 #include "rego/compile/compile.h"
+#include "rego/default_policy.h"
 #include "rego/error_hints.h"
 #include "rego/plan/plan.h"
 #include "rego/plan/input_projection.h"
@@ -203,7 +204,7 @@ rego_compile(const struct rego_source *sources, size_t n,
 	static const struct rego_options defaults;
 	struct arena *arena = new_policy_arena(sources, n);
 	struct rego_policy *policy = arena_zalloc(arena, sizeof(*policy));
-	struct ast_module **modules = arena_array(arena, n, sizeof(*modules));
+	struct ast_module **modules = arena_array(arena, n + 1, sizeof(*modules));
 	size_t from = errors->list.n;
 	bool parsed;
 	enum err e;
@@ -214,6 +215,9 @@ rego_compile(const struct rego_source *sources, size_t n,
 		sources = copy_sources(arena, sources, n);
 	e = parse_sources(arena, sources, n, options->capabilities, modules,
 	    errors);
+	if (e == OK && default_policy_is_needed(sources, n))
+		e = parse_sources(arena, &rego_default_policy, 1,
+		    options->capabilities, &modules[n++], errors);
 	parsed = e == OK;
 	phase_done(options, REGO_MODULE_PARSE);
 	if (e == OK && options->tests)

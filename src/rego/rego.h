@@ -36,6 +36,12 @@ struct rego_source {
 	bool also_v1; /* A v0 module must also be valid v1. */
 };
 
+/* The built-in scaling policy. rego_compile() adds it to sources that refer to
+ * its package. */
+extern const struct rego_source rego_default_policy;
+#define REGO_DEFAULT_POLICY_PACKAGE "regent.scaling"
+#define REGO_DEFAULT_POLICY_FILE "<built-in>/scaling.rego"
+
 /* Returns true if a custom builtin can be registered: its name consists of
  * dot-separated identifiers and is not reserved, its arity is at most
  * BUILTIN_ARGS_MAX, and its type declares that many operands. */

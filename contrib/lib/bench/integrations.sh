@@ -77,7 +77,7 @@ integrations_authz() {
 	start_regent
 	first_port=$(free_ports) || exit 2
 	push_policy "$top/tests/bench/envoy_authz.rego" \
-		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
+		"$top"/policies/scaling/scaling.rego
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
 		fail "cannot create the circuit"
@@ -141,7 +141,7 @@ integrations_data() {
 	start_regent
 	first_port=$(free_ports) || exit 2
 	push_policy "$top/tests/bench/envoy_authz.rego" \
-		"$top"/policies/{scaling/scaling,lib/thresholds}.rego
+		"$top"/policies/scaling/scaling.rego
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
 	start "$data/opa.log" "$peers"/opa-* run -s --disable-telemetry \

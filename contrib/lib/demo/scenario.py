@@ -324,9 +324,9 @@ class Demo:
         folder = os.path.join(self.home, name or "bundle-" + region)
         shutil.rmtree(folder, ignore_errors=True)
         policies = os.path.join(self.source, "policies")
-        for part in ("lib", "scaling", "circuit_breaker"):
+        for part in ("lib", "examples/step_scaling", "circuit_breaker"):
             shutil.copytree(os.path.join(policies, part),
-                            os.path.join(folder, part))
+                            os.path.join(folder, os.path.basename(part)))
         with open(os.path.join(policies, "regions", region, "data.json"),
                   encoding="utf-8") as file:
             data = json.load(file)
@@ -335,8 +335,13 @@ class Demo:
         with open(os.path.join(folder, "data.json"), "w",
                   encoding="utf-8") as file:
             json.dump(data, file)
-        shutil.copy(os.path.join(policies, "regions", region, ".manifest"),
-                    folder)
+        with open(os.path.join(policies, "regions", region, ".manifest"),
+                  encoding="utf-8") as file:
+            manifest = json.load(file)
+        manifest["metadata"]["regent"]["scaling"] = "step_scaling"
+        with open(os.path.join(folder, ".manifest"), "w",
+                  encoding="utf-8") as file:
+            json.dump(manifest, file)
         return folder
 
     # Steps of the scenario
@@ -473,9 +478,9 @@ class Demo:
 
     def step_invalid_bundle(self):
         folder = self.bundle("eu", "bundle-broken")
-        path = os.path.join(folder, "scaling", "broken.rego")
+        path = os.path.join(folder, "step_scaling", "broken.rego")
         with open(path, "w", encoding="utf-8") as file:
-            file.write("package scaling\n\nbroken := input.x +\n")
+            file.write("package step_scaling\n\nbroken := input.x +\n")
         active = self.regent("bundle", "show", "--region", "eu")
         status, text = self.regent("bundle", "push", folder, "--region", "eu",
                                    text=True)

@@ -151,6 +151,14 @@ check_named(const struct metric *metric, const char *at, struct diag *diag)
 	return OK;
 }
 
+/* Returns the name of a valid entry's metric in input.metrics. */
+static struct str
+input_name(const struct metric *metric)
+{
+	return metric->name.p != NULL ? metric->name :
+	    str_eq_c(metric->resource, "cpu") ? STR("cpu_avg") : STR("memory_avg");
+}
+
 /* Validates entry `i` of `metrics`, whose earlier entries are valid. */
 static enum err
 check_metric(const struct row_target_spec *spec, uint32_t i, struct diag *diag)
@@ -177,8 +185,7 @@ check_metric(const struct row_target_spec *spec, uint32_t i, struct diag *diag)
 	    check_resource(&metric, at, diag);
 	for (uint32_t k = 0; e == OK && k < i; k++) {
 		metric_read(spec->metrics.items[k], &earlier);
-		if (str_eq(metric.name, earlier.name) &&
-		    str_eq(metric.resource, earlier.resource))
+		if (str_eq(input_name(&metric), input_name(&earlier)))
 			e = err_set(diag, ERR_INVAL, "%s: metrics[%u] has the "
 			    "same metric", at, (unsigned)k);
 	}

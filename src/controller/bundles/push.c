@@ -146,12 +146,12 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	const struct {
 		bool decided;
 		enum state_table table;
-		const char *name, *package;
+		const char *name, *package, *effect;
 	} kinds[] = {
 		{ push->validation.scales, STATE_TABLE_TARGET, "targets",
-		    bundle->scaling },
+		    bundle->scaling, ": the built-in policy scales them" },
 		{ push->validation.breaks, STATE_TABLE_CIRCUIT, "circuits",
-		    bundle->circuit },
+		    bundle->circuit, " to decide them" },
 	};
 	struct state_view *view;
 
@@ -167,9 +167,9 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 		if (!kinds[i].decided && region_has_row(view, arena,
 		    kinds[i].table, region))
 			request_add_note(request, "region "
-			    STR_FMT " has %s, but the bundle has no %s to "
-			    "decide them", STR_ARG(region), kinds[i].name,
-			    kinds[i].package);
+			    STR_FMT " has %s, but the bundle has no %s%s",
+			    STR_ARG(region), kinds[i].name, kinds[i].package,
+			    kinds[i].effect);
 	state_view_close(view);
 }
 

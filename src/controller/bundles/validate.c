@@ -147,7 +147,10 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 	}
 	validation->scales = rego_policy_has_path(policy, bundle->scaling);
 	validation->breaks = rego_policy_has_path(policy, bundle->circuit);
-	if (!validation->scales && !validation->breaks) {
+	/* A bundle of settings alone configures the built-in policy's guards. */
+	if (!validation->scales && !validation->breaks &&
+	    (bundle->n_policies != 0 ||
+	    value_object_get_c(bundle->data, "regent") == NULL)) {
 		validation_fail(validation, ERR_REFUSED,
 		    "the bundle has no entry point: "
 		    "neither %s nor %s exists (set metadata.regent in "

@@ -155,8 +155,10 @@ struct walk {
  * or "" if logging is off. It is copied to the job's arena, because the policy
  * can be replaced. */
 static struct str
-package_path(const struct tick_job *job, const struct pipeline_policy *policy)
+package_path(const struct tick_job *job, const struct pipeline_active *active)
 {
+	const struct pipeline_policy *policy = job->kind == TICK_CIRCUITS ?
+	    active->policy : pipeline_scaling_policy(active);
 	const char *name = policy == NULL ? "" : job->kind == TICK_CIRCUITS ?
 	    pipeline_policy_circuit(policy) : pipeline_policy_scaling(policy);
 	char *path;
@@ -212,7 +214,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	if (rollout != NULL)
 		rollout_begin(rollout, kind, row, key, tick);
 	outcome.active = tick->active;
-	outcome.package = package_path(job, tick->active.policy);
+	outcome.package = package_path(job, &tick->active);
 	/* The mutex is held for one object at a time, so that reports are
 	 * ingested in between. */
 	windows_lock(job->evaluator->windows);

@@ -189,45 +189,55 @@ tick_eval(struct str key, int64_t tick_ns, struct value input)
 	};
 }
 
-/* Evaluates the rules again for the stored input. */
+/* Evaluates the rules of `policy` again for the stored input. */
+static enum err
+explain_stored_with(struct explain *explain, const struct pipeline_policy *policy,
+    struct rego_errors *errors)
+{
+	const struct rego_options options = { 0 };
+	struct rego_eval eval = tick_eval(explain->decision.key,
+	    explain->decision.tick, explain->decision.input);
+	struct rego_policy *rego = pipeline_policy_rego(policy);
+	const char *package = explain->kind == ROW_CIRCUIT ?
+	    pipeline_policy_circuit(policy) : pipeline_policy_scaling(policy);
+	struct rego_query *query = NULL;
+	enum err e = rego_prepare(rego, str_from_c(package), &options, &query,
+	    errors);
+
+	eval.data = pipeline_policy_data(policy);
+	if (e == OK)
+		e = evaluate(explain, errors->arena, &eval, query, errors);
+	if (e == OK)
+		explain->reasons = explain_rules(explain, &eval, rego, package);
+	rego_query_free(query);
+	return e;
+}
+
+/* Compiles the policy that made the stored decision, and explains its rules. */
 static void
 explain_stored(struct explain *explain)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	struct rego_options options = { 0 };
-	struct rego_eval eval = tick_eval(explain->decision.key,
-	    explain->decision.tick, explain->decision.input);
-	struct rego_policy *policy = NULL;
-	const char *package;
-	struct rego_query *query = NULL;
+	struct pipeline_policy *policy = NULL;
 	struct buf text = { 0 };
 	struct bundle bundle;
 	struct diag diag = { 0 };
-	enum err e;
+	enum err e = OK;
 
-	if (!read_bundle(explain, arena, &bundle, &diag)) {
-		explain_fail(explain, diag.text);
-		goto out;
-	}
-	eval.data = bundle.data;
-	package = explain->kind == ROW_CIRCUIT ? bundle.circuit : bundle.scaling;
-	e = rego_compile(bundle.sources, bundle.n_policies, &options, &policy,
-	    &errors);
+	if (explain->kind == ROW_CIRCUIT || explain->decision.version != 0)
+		e = read_bundle(explain, arena, &bundle, &diag) ?
+		    pipeline_policy_new(&bundle, &policy, &errors, &diag) :
+		    ERR_NOTFOUND;
 	if (e == OK)
-		e = rego_prepare(policy, str_from_c(package), &options, &query,
-		    &errors);
-	if (e == OK)
-		e = evaluate(explain, arena, &eval, query, &errors);
-	if (e == OK)
-		explain->reasons = explain_rules(explain, &eval, policy, package);
+		e = explain_stored_with(explain, explain->kind == ROW_CIRCUIT ?
+		    policy : pipeline_scaling_policy(
+		    &(struct pipeline_active){ .policy = policy }), &errors);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
-		explain_fail(explain, buf_cstr(&text));
+		explain_fail(explain, text.len != 0 ? buf_cstr(&text) : diag.text);
 	}
-out:
-	rego_query_free(query);
-	rego_policy_unref(policy);
+	pipeline_policy_free(policy);
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -303,7 +313,8 @@ static struct value
 now_value(struct explain *explain, const struct pipeline_tick *tick,
     const struct pipeline_result *result, struct arena *arena)
 {
-	const struct pipeline_policy *policy = tick->active.policy;
+	const struct pipeline_policy *policy =
+	    pipeline_scaling_policy(&tick->active);
 	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns,
 	    result->input);
 	struct row_input input;

@@ -133,6 +133,15 @@ struct pipeline_active {
 	const char *external; /* Digest of data.external; NULL or "" = none. */
 };
 
+/* Returns the built-in policy (policies/scaling), which is never freed. */
+const struct pipeline_policy *pipeline_default_policy(void);
+
+/* Returns the policy that scales a region's targets: the active one, or the
+ * built-in one if there is no bundle or it has no scaling policy. Returns NULL
+ * if a version is active but did not compile. */
+const struct pipeline_policy *
+pipeline_scaling_policy(const struct pipeline_active *active);
+
 /* The name of the metric, or query, that gives calls per second. */
 #define PIPELINE_RATE "request_rate"
 #define PIPELINE_RATE_BEFORE PIPELINE_RATE " a minute before"

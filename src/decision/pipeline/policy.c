@@ -154,6 +154,7 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 		    &policy->queries[i], errors);
 		buf_fini(&text);
 	}
+	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
 	policy->has_open_rule = has_rule(policy, circuit, "decision") ||
 	    has_rule(policy, circuit, "open");
 	policy->has_settings = has_rule(policy, circuit, "settings");

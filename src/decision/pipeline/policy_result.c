@@ -50,19 +50,22 @@ run_query(struct object *object, enum query query, struct value input,
 		    PIPELINE_FUEL,
 		    .memory = PIPELINE_MEMORY_MAX },
 		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+	const struct pipeline_policy *policy = object->target != NULL ?
+	    pipeline_scaling_policy(&tick->active) : tick->active.policy;
 	struct rego_errors errors = { .arena = object->scratch };
 	enum err e;
 
-	if (tick->active.policy == NULL) {
-		object_fail(object, PIPELINE_NO_POLICY,
+	if (policy == NULL) {
+		object_fail(object, PIPELINE_NO_POLICY, tick->active.version != 0 ?
+		    "the active bundle does not compile" :
 		    "no bundle is active in the region");
 		return false;
 	}
-	eval.data = tick->active.policy->data;
-	eval.precomputed = tick->active.policy->precomputed;
+	eval.data = policy->data;
+	eval.precomputed = policy->precomputed;
 	arena_reset(object->scratch);
-	e = rego_eval_value(tick->active.policy->queries[query], &eval,
-	    object->scratch, ret, &errors);
+	e = rego_eval_value(policy->queries[query], &eval, object->scratch,
+	    ret, &errors);
 	if (e == OK)
 		return true;
 	record_failure(object, e, &errors);
@@ -253,8 +256,7 @@ evaluate_reasons(struct object *object, struct value input)
 	struct value v;
 	uint32_t i, n = 0;
 
-	if (object->tick->active.policy == NULL ||
-	    !run_query(object, QUERY_REASONS, input, &v))
+	if (!run_query(object, QUERY_REASONS, input, &v))
 		return "";
 	if (v.tag == VALUE_STRING)
 		return one_line(object->arena, value_str(v));

@@ -96,7 +96,9 @@ bundle_find_unowned_rule(const struct bundle *bundle,
 	for (size_t i = 0; i < n; i++) {
 		struct rego_rule_info rule = rego_policy_rule(policy, i);
 
-		if (bundle_covers_package(bundle, rule.package))
+		if (bundle_covers_package(bundle, rule.package) ||
+		    (strcmp(rule.file, REGO_DEFAULT_POLICY_FILE) == 0 &&
+		    strcmp(rule.package, "data." REGO_DEFAULT_POLICY_PACKAGE) == 0))
 			continue;
 		*ret = rule;
 		return true;

@@ -200,6 +200,7 @@ the_policies_of_the_project_decide(void **state)
 	assert_int_equal(bundle_read_with(w.arena, arena_printf(w.arena,
 	    "%s/policies", srcdir == NULL ? "." : srcdir), &pack_options, &bundle,
 	    &diag), OK);
+	bundle.scaling = "data.step_scaling";
 	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors,
 	    &diag), OK);
 	w.tick.active.policy = w.policy;
@@ -284,6 +285,45 @@ ticks_are_aligned_and_caught_up(void **state)
 	assert_false(pipeline_next_tick(period, t + 100 * s, t, &tick));
 }
 
+/* The target serves 10 calls/s, and its spec asks for a replica per 2 calls/s. */
+static void
+built_in_policy_is_the_default_and_can_be_imported(void **state)
+{
+#define IMPORT "package scaling\nimport data.regent.scaling as base\n"
+	static const struct {
+		const char *source;
+		uint32_t proposed;
+	} cases[] = {
+		{ NULL, 5 },
+		{ "package circuit_breaker\nopen := false", 5 },
+		{ "package scaling\ndesired_replicas := 9", 9 },
+		{ IMPORT "desired_replicas := base.desired_replicas + "
+		    "input.spec.parameters.spare", 7 },
+		{ IMPORT "desired_replicas := n if n := base.desired_replicas "
+		    "with base.tolerance as 1", 3 },
+		{ IMPORT "desired_replicas := base.for_ratio(2)", 6 },
+		{ "package scaling\ndesired_replicas := "
+		    "input.spec.slo.p99_latency_ms * input.spec.slo.budget", 4 },
+	};
+	struct fixture w;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		fixture_init(&w, cases[i].source, "{}", "{\"key\": "
+		    "\"eu/shop/deployment/web\", \"desired\": 3, \"spec\": "
+		    "{\"min\": 1, \"max\": 20, \"parameters\": {\"spare\": 2}, "
+		    "\"slo\": {\"p99_latency\": \"0.2s\", \"budget\": \"2%\"}, "
+		    "\"metrics\": [{\"name\": \"request_rate\", "
+		    "\"per_replica\": 2}]}}");
+		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
+		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
+		fixture_target(&w);
+		assert_int_equal(w.result.failure, PIPELINE_OK);
+		assert_int_equal(w.result.proposed, cases[i].proposed);
+		fixture_fini(&w);
+	}
+}
+
 int
 main(void)
 {
@@ -296,6 +336,8 @@ main(void)
 		    a_circuits_settings_can_be_read_without_a_tick),
 		cmocka_unit_test(an_operators_spec_is_checked),
 		cmocka_unit_test(the_policies_of_the_project_decide),
+		cmocka_unit_test(
+		    built_in_policy_is_the_default_and_can_be_imported),
 		cmocka_unit_test(service_selects_the_metric_key),
 		cmocka_unit_test(invalid_keys_are_not_decided),
 		cmocka_unit_test(ticks_are_aligned_and_caught_up),

@@ -336,12 +336,13 @@ cost_takes_the_lowest_proposal(void **state)
 }
 
 static void
-a_region_without_a_policy_keeps_its_numbers(void **state)
+bundle_that_did_not_compile_keeps_the_size(void **state)
 {
 	struct fixture w;
 
 	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("5"));
+	w.tick.active.version = 3;
 	busy(&w);
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_NO_POLICY);
@@ -715,7 +716,7 @@ main(void)
 		cmocka_unit_test(steps_wait_for_the_first_observation),
 		cmocka_unit_test(unusable_results_keep_the_count),
 		cmocka_unit_test(cost_takes_the_lowest_proposal),
-		cmocka_unit_test(a_region_without_a_policy_keeps_its_numbers),
+		cmocka_unit_test(bundle_that_did_not_compile_keeps_the_size),
 		cmocka_unit_test(the_operators_bounds_hold),
 		cmocka_unit_test(a_step_is_not_taken_twice_while_it_is_made),
 		cmocka_unit_test(a_step_is_taken_again_when_it_was_made),

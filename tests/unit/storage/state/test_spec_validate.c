@@ -131,7 +131,8 @@ invalid_metrics_or_slo_error_names_field(void **state)
 {
 	static const char *const cases[][2] = {
 		{ METRICS(CPU "," DEPTH ",{\"name\":\"lag\",\"value\":0.5}"), NULL },
-		{ METRICS(CPU "," CPU), "metrics[1]: metrics[0] has the same metric" },
+		{ METRICS(CPU ",{\"name\":\"cpu_avg\",\"value\":1}"),
+		    "metrics[1]: metrics[0] has the same metric" },
 		{ METRICS("{}"), "metrics[0]: specify either resource or name" },
 		{ METRICS("{\"resource\":\"gpu\",\"utilization\":70}"),
 		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
