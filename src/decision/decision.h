@@ -181,6 +181,7 @@ struct scale_proposal {
 /* Describes a hypothetical input with which a guard evaluates the policy again. */
 struct scale_variant {
 	uint32_t observed; /* Replica count in the input. */
+	bool all_ready; /* All `observed` replicas are ready. */
 	uint32_t fewer_ready; /* Subtracted from the ready replicas. */
 	double load; /* Factor for metrics that are inverse to the size. */
 	bool short_window; /* Use the short window's metrics. */
@@ -198,6 +199,10 @@ struct decision_evidence {
 	double coverage;
 	unsigned agents_now;
 	unsigned failed_queries; /* Prometheus queries without a result. */
+	/* Describes the expected metrics that are stale or missing, or NULL. */
+	const char *missing_metrics;
+	unsigned n_missing_metrics;
+	bool cpu_corrected; /* cpu_avg was converted to the current size. */
 	bool queried; /* Some query has a result, which both windows share. */
 	/* Compares reported and imputed metrics if agents are missing;
 	 * otherwise NULL. */
@@ -267,6 +272,27 @@ struct scale_trial {
 	int64_t stopped_ns; /* Since when the guard blocks it, or 0. */
 };
 
+/* The sizes that late metrics may describe. It is kept only for targets whose
+ * metrics can be late. */
+struct scale_delay {
+	uint32_t size; /* Current ready replicas; 0 = not tracked. */
+	struct scale_event past[SCALE_SLOTS_MAX]; /* Earlier sizes, oldest first. */
+	unsigned n_past;
+	int64_t load; /* At the last change, in thousandths of a replica's CPU. */
+	int64_t measured_s; /* The delay of the response; 0 = none was seen. */
+};
+/* A metric that moves by this much has responded to a change of size. */
+enum { SCALE_RESPONSE_PERCENT = 20 };
+struct size_range {
+	uint32_t low, high;
+};
+/* Returns the range of the current and the earlier sizes. */
+struct size_range scale_delay_sizes(const struct scale_delay *delay);
+/* Records that the metrics have responded to the oldest change, at this tick. */
+void scale_delay_measure(struct scale_delay *delay, const struct scale_input *in);
+
+enum { SCALE_REPORTED_NOW = 1 }; /* See scale_memory.reported_s. */
+
 /* State of the guards between ticks. All zeros is a target without decisions. */
 struct scale_memory {
 	bool used;
@@ -295,6 +321,10 @@ struct scale_memory {
 	bool measured; /* The target has had metrics at some time. */
 	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
+	/* Per built-in measure: 0 if it is not expected, SCALE_REPORTED_NOW while
+	 * it is present, and otherwise the time of its last sample. */
+	int64_t reported_s[MEASURE_GAUGE];
+	struct scale_delay delay;
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */
 	uint32_t up_bits, down_bits;

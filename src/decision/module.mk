@@ -43,11 +43,14 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/scale_in_freeze.c \
 	src/decision/pipeline/shadow.c \
 	src/decision/pipeline/signals.c \
+	src/decision/pipeline/metric_delay.c \
+	src/decision/pipeline/metric_status.c \
 	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/target.c \
 	src/decision/pipeline/target_size.c \
 	src/decision/pipeline/tick.c \
 	src/decision/scaling/hourly_baseline.c \
+	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \
 	src/decision/scaling/guard.def \
 	src/decision/scaling/limit_guards.c \

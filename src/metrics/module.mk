@@ -35,6 +35,7 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/dominant_agent.c \
 	src/metrics/window/block.c \
 	src/metrics/window/call_outcomes.c \
+	src/metrics/window/freshness.c \
 	src/metrics/window/gauge.c \
 	src/metrics/window/hist.c \
 	src/metrics/window/hist.h \

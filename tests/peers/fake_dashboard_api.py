@@ -71,6 +71,16 @@ def target_steps(key):
             [3060 + size * 400, size + 1, size + 1, size + 1, ""]]
 
 
+def forecast(points):
+    """Returns a load curve with one gap, and a band that leads it."""
+    def curve(lead, factor):
+        return [None if points // 4 <= i < points // 3 else
+                round(factor * (300 + 150 * math.sin((i + lead) / 20)))
+                for i in range(points)]
+    return {"signal": "request_rate", "load": curve(0, 1),
+            "expected": curve(2, 1.05), "provide": curve(2, 1.3)}
+
+
 def history(key, points=POINTS):
     incident_start = 8760 / 10800 * points
     if "/circuit/" in key:
@@ -88,6 +98,7 @@ def history(key, points=POINTS):
             "signals": {"p99_latency_ms": slow,
                         "error_rate": [wave(key, .001, .02, i)
                                        for i in range(points)]},
+            "forecast": forecast(points),
             "limits": {"min": 1, "max": 10}}
 
 

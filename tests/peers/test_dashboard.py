@@ -160,6 +160,15 @@ def test_missing_metrics_are_drawn_as_gap(backend, chromium):
                         ".match(/M/g).length") == 2
 
 
+def test_forecast_band_is_drawn_above_the_load(backend, chromium):
+    chromium.navigate("/" + CHECKOUT)
+    chromium.wait_for_text("expected peak")
+    band, load = (f"document.querySelector('.timeline .{name}')"
+                  for name in ("forecast-band", "load"))
+    assert chromium.run(f"{band}.getAttribute('d').match(/z/g).length") == 2
+    assert chromium.run(f"{band}.getBBox().y < {load}.getBBox().y")
+
+
 def test_live_update_keeps_scroll_position_and_focus(backend, chromium):
     chromium.emulate(height=500)
     chromium.run("document.querySelector('.alerts-title').scrollIntoView()")

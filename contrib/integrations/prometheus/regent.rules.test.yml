@@ -61,6 +61,8 @@ tests:
     input_series:
       - {series: 'regent_target_stuck{target="a"}', values: "1x10"}
       - {series: 'regent_target_stuck{target="b"}', values: "0x10"}
+      - {series: 'regent_target_missing_metrics{target="a"}', values: "2x10"}
+      - {series: 'regent_target_missing_metrics{target="b"}', values: "_x3 1 stale"}
       - {series: 'regent_target_lease_missing{target="a"}', values: "1x10"}
       - {series: 'regent_target_lease_missing{target="b"}', values: "0x10"}
       - {series: 'regent_agent_duplicate_id{agent="n1",instance="c1"}', values: "1x10"}
@@ -95,6 +97,13 @@ tests:
             exp_annotations:
               summary: "Target a is not converging on its desired replicas."
               action: "Check the hook and the log of the actuator's agent."
+      - eval_time: 5m
+        alertname: RegentTargetMetricsMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, target: a}
+            exp_annotations:
+              summary: "Metrics of a are missing or stale, so it cannot scale in."
+              action: "Run regent explain target a, and check the source that it names."
       - eval_time: 5m
         alertname: RegentTargetLeaseMissing
         exp_alerts:

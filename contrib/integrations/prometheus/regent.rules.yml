@@ -130,6 +130,13 @@ groups:
         annotations:
           summary: "Target {{ $labels.target }} is not converging on its desired replicas."
           action: "Check the hook and the log of the actuator's agent."
+      - alert: RegentTargetMetricsMissing
+        expr: regent_target_missing_metrics > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Metrics of {{ $labels.target }} are missing or stale, so it cannot scale in."
+          action: "Run regent explain target {{ $labels.target }}, and check the source that it names."
       - alert: RegentTargetLeaseMissing
         expr: regent_target_lease_missing == 1
         for: 2m

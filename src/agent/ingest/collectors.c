@@ -8,6 +8,25 @@
 #include "agent/ingest/internal.h"
 #include "metrics/collect/collect.h"
 
+/* Records the source of each measure that a target's sample has. */
+static void
+record_sources(struct buckets *buckets, struct str key,
+    const struct metric_update *sample)
+{
+	const struct metric_sums *sums = &sample->sums;
+	const bool has[MEASURE__COUNT] = {
+		[MEASURE_CALLS] = sums->requests + sums->rejected + sums->health != 0,
+		[MEASURE_LATENCY] = sample->n_latency != 0,
+		[MEASURE_CPU] = sums->cpu_n != 0,
+		[MEASURE_MEMORY] = sums->memory_n != 0,
+		[MEASURE_GAUGE] = sample->n_gauges != 0,
+	};
+
+	for (unsigned i = 0; i < MEASURE__COUNT; i++)
+		if (has[i])
+			buckets_set_source(buckets, key, i, sample->source);
+}
+
 static bool
 on_sample(void *arg, const struct metric_update *sample)
 {
@@ -58,6 +77,8 @@ on_sample(void *arg, const struct metric_update *sample)
 	if (sample->n_gauges != 0)
 		accepted &= buckets_set_gauges(ingest->buckets, key, sample->gauges,
 		    sample->n_gauges, now_ns / NS_PER_S);
+	if (sample->object == ROW_TARGET)
+		record_sources(ingest->buckets, key, sample);
 	arena_free(arena);
 	return accepted;
 }

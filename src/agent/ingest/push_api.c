@@ -304,6 +304,12 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		key = push_api_target_key(arena, key, target);
 	counted = buckets_add_outcome(ingest->buckets, key, &outcome,
 	    now_ns / NS_PER_S);
+	if (target != NULL)
+		buckets_set_source(ingest->buckets, key, MEASURE_CALLS,
+		    METRIC_SOURCE_PUSH);
+	if (target != NULL && outcome.duration_ms >= 0)
+		buckets_set_source(ingest->buckets, key, MEASURE_LATENCY,
+		    METRIC_SOURCE_PUSH);
 	counts->accepted += counted && !outcome.stale;
 	counts->stale += counted && outcome.stale;
 	counts->dropped += !counted;
@@ -500,6 +506,10 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	if (counted && has_utilization)
 		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu,
 		    gauges->memory, now_ns / NS_PER_S);
+	for (unsigned i = MEASURE_CPU; i <= MEASURE_GAUGE; i++)
+		if (i == MEASURE_GAUGE ? gauges->n_named != 0 :
+		    (i == MEASURE_CPU ? gauges->cpu : gauges->memory) >= 0)
+			buckets_set_source(ingest->buckets, key, i, METRIC_SOURCE_PUSH);
 	if (!counted)
 		ret->reason = limit_reason;
 	return counted;

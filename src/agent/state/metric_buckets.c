@@ -38,6 +38,7 @@ struct series {
 	/* Excess over the requests, carried to the next second. */
 	uint64_t carried_errors, carried_slow;
 	bool is_reporter; /* It has had data other than rejected demand. */
+	enum metric_source sources[MEASURE__COUNT]; /* The latest of each. */
 	struct bucket slots[2];
 };
 
@@ -548,6 +549,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 				    slot->latency.counts[i],
 				    METRIC_COUNT_MAX) };
 	bucket.latency = pairs;
+	memcpy(bucket.sources, series->sources, sizeof(bucket.sources));
 	encode_gauges(arena, slot, &bucket);
 	encode_flows(arena, slot, &bucket);
 	return metric_bucket_to_value(arena, &bucket);
@@ -574,6 +576,16 @@ idle_timeout_s(const struct buckets *set, const struct series *series)
 	return str_find(str_from_c(series->key), STR("/circuit/"), 0) >= 0 ||
 	    !series->is_reporter || set->series.n > BUCKETS_MANY_KEYS ?
 	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
+}
+
+void
+buckets_set_source(struct buckets *set, struct str key,
+    enum metric_measure measure, enum metric_source source)
+{
+	struct series *series = map_get(&set->series, key);
+
+	if (series != NULL)
+		series->sources[measure] = source;
 }
 
 bool

@@ -98,6 +98,9 @@ bool buckets_set_utilization(struct buckets *set, struct str key, double cpu,
  * are too many keys, or more than METRIC_GAUGES_MAX gauges for this key. */
 bool buckets_set_gauges(struct buckets *set, struct str key,
     const struct metric_gauge *gauges, size_t n, int64_t now_s);
+/* Records the source of a measure for the following buckets of a key that is in use. */
+void buckets_set_source(struct buckets *set, struct str key,
+    enum metric_measure measure, enum metric_source source);
 /* Returns true if the key has been used and not evicted yet. */
 bool buckets_has_key(const struct buckets *set, struct str key);
 /* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly

@@ -407,6 +407,45 @@ explain_circuit_now(const struct evaluation *now, struct buf *out)
 	}
 }
 
+#define METRIC_STATUS(FIELD) \
+	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
+	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
+	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \
+	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
+WIRE_STRUCT(metric_status, METRIC_STATUS)
+
+/* Appends one line per metric with its state, source and age. */
+static void
+explain_metric_status(struct value input, struct buf *out)
+{
+	struct value all = value_get(input, value_string_c("metric_status"));
+
+	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
+		struct metric_status status;
+
+		metric_status_read(all.pairs[i].val, &status);
+		buf_add_c(out, "    ");
+		show_text(all.pairs[i].key, out);
+		buf_add_c(out, ": ");
+		show_text(value_string(status.state), out);
+		if (value_defined(status.source)) {
+			buf_add_c(out, ", from ");
+			show_text(status.source, out);
+		}
+		if (value_defined(status.age_s)) {
+			buf_add_c(out, ", last sample ");
+			show_text(status.age_s, out);
+			buf_add_c(out, " s ago");
+		}
+		if (value_defined(status.measured)) {
+			buf_add_c(out, ", measured as ");
+			show_text(status.measured, out);
+			buf_add_c(out, " at an earlier size");
+		}
+		buf_add_byte(out, '\n');
+	}
+}
+
 /* Appends the result of evaluating a target now, since its last decision may be old. */
 static void
 explain_target_now(const struct evaluation *now, struct value error,
@@ -450,7 +489,9 @@ explain_target_now(const struct evaluation *now, struct value error,
 		value_to_json(input.metrics, JSON_COMPACT, out);
 	else
 		buf_add_c(out, "none");
-	buf_add_c(out, "\n\n");
+	buf_add_byte(out, '\n');
+	explain_metric_status(now->input, out);
+	buf_add_byte(out, '\n');
 }
 
 /* Appends the input of the last change, or the current input if there is none.

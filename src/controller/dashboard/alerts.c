@@ -99,6 +99,11 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 		alert->title = arena_printf(arena, "Too few metrics for %s to "
 		    "scale in", name);
 		alert->text = arena_strdup(arena, object->detail);
+	} else if (object->alert == STATUS_MISSING_METRICS) {
+		alert->title = arena_printf(arena, "Metrics of %s are missing or "
+		    "stale", name);
+		alert->text = arena_printf(arena, "Scale-in is blocked: %s.",
+		    object->detail);
 	} else if (object->alert == STATUS_NO_RESULT) {
 		alert->title = arena_printf(arena, "%s has no result for %s",
 		    object->detail[0] == '\0' ? "Monitoring" : "The policy",

@@ -351,6 +351,7 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    { "known", value_int(object->steps.items[0].tick_s) },
 	    { "steps", status_object_steps(&all, &span, arena) },
 	    { "signals", status_object_series(object, &span, NULL, arena) },
+	    { "forecast", status_object_forecast(object, &span, arena) },
 	    { "limits", !target.known ? VALUE_UNDEF : wire_object(arena,
 		(struct wire_field[]){
 		{ "min", wire_u64(arena, target.spec.min) },

@@ -29,6 +29,7 @@ static const struct {
 	[STATUS_ANOMALY] = { 1, "anomaly" },
 	[STATUS_NO_HELP] = { 1, "no help" },
 	[STATUS_NO_RESULT] = { 1, "no result" },
+	[STATUS_MISSING_METRICS] = { 1, "no metrics" },
 	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
 	[STATUS_STUCK] = { 0, "stuck" },
 	[STATUS_OPEN] = { 0, "open" },
@@ -132,7 +133,7 @@ object_drop(struct status_cache *cache, struct status_object *object)
 		mem_free(group);
 	}
 	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
-	for (size_t i = 0; i < STATUS_SERIES_MAX; i++)
+	for (size_t i = 0; i < ARRAY_LEN(object->series); i++)
 		mem_free(object->series[i].points);
 	vec_fini(&object->steps);
 	mem_free(object->key);
@@ -237,15 +238,9 @@ get_series(struct status_cache *cache, struct status_object *object,
 		line++;
 	if (line == end)
 		return NULL;
-	if (line->name == NULL) {
+	if (line->name == NULL)
 		line->name = intern_name(cache, name);
-		if (line->name == NULL)
-			return NULL;
-		line->points = mem_alloc(STATUS_POINTS * sizeof(*line->points));
-		for (size_t i = 0; i < STATUS_POINTS; i++)
-			line->points[i] = NO_POINT;
-	}
-	return line;
+	return line->name == NULL ? NULL : line;
 }
 
 /* Clears the points for the minutes since the last tick. */
@@ -256,10 +251,25 @@ advance_series(struct status_object *object, int64_t tick_s)
 	int64_t last = MAX(object->tick_s / STATUS_POINT_S, now - STATUS_POINTS);
 
 	for (; last < now; last++)
-		for (size_t i = 0; i < STATUS_SERIES_MAX; i++)
+		for (size_t i = 0; i < ARRAY_LEN(object->series); i++)
 			if (object->series[i].points != NULL)
 				object->series[i].points[(last + 1) %
 				    STATUS_POINTS] = NO_POINT;
+}
+
+static void
+point_add(struct status_series *line, int64_t tick_s, double number)
+{
+	uint16_t *point;
+
+	if (line->points == NULL) {
+		line->points = mem_alloc(STATUS_POINTS * sizeof(*line->points));
+		for (size_t i = 0; i < STATUS_POINTS; i++)
+			line->points[i] = NO_POINT;
+	}
+	point = &line->points[tick_s / STATUS_POINT_S % STATUS_POINTS];
+	if (*point == NO_POINT || point_read(*point) < number)
+		*point = point_write(number);
 }
 
 static void
@@ -267,13 +277,36 @@ series_add(struct status_cache *cache, struct status_object *object,
     struct str name, int64_t tick_s, double number)
 {
 	struct status_series *line = get_series(cache, object, name);
-	uint16_t *point;
 
-	if (line == NULL)
+	if (line != NULL)
+		point_add(line, tick_s, number);
+}
+
+/* Adds the terms of input.forecast. A change of the signal changes their unit, so
+ * it discards the earlier points. */
+static void
+forecast_add(struct status_object *object, int64_t tick_s, struct value forecast)
+{
+	static const char *const names[STATUS_FORECAST_SERIES] = { "load",
+		"expected", "provide" };
+	bool cpu = value_eq(value_get(forecast, value_string_c("signal")),
+	    value_string_c("cpu"));
+
+	if (forecast.tag != VALUE_OBJECT)
 		return;
-	point = &line->points[tick_s / STATUS_POINT_S % STATUS_POINTS];
-	if (*point == NO_POINT || point_read(*point) < number)
-		*point = point_write(number);
+	for (size_t i = 0; i < STATUS_FORECAST_SERIES; i++) {
+		struct status_series *line = &object->series[STATUS_SERIES_MAX + i];
+		struct value term = value_get(forecast, value_string_c(names[i]));
+
+		if (cpu != object->forecasts_cpu) {
+			mem_free(line->points);
+			line->points = NULL;
+		}
+		line->name = names[i];
+		if (value_is_number(term))
+			point_add(line, tick_s, value_to_double(term));
+	}
+	object->forecasts_cpu = cpu;
 }
 
 /* Updates from ticks */
@@ -332,6 +365,10 @@ target_alert(const struct pipeline_result *result)
 {
 	if (result->stuck)
 		return STATUS_STUCK;
+	/* A missing metric is the likely cause of an undefined result. */
+	if (result->evidence.warm && result->evidence.missing_metrics != NULL &&
+	    (result->failure == PIPELINE_OK || result->failure == PIPELINE_UNDEFINED))
+		return STATUS_MISSING_METRICS;
 	if (result->failure != PIPELINE_OK ||
 	    result->evidence.failed_queries != 0)
 		return STATUS_NO_RESULT;
@@ -375,6 +412,8 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 		detail = guard_reason(result);
 	else if (object->alert == STATUS_NO_HELP)
 		detail = guard_reason(result);
+	else if (object->alert == STATUS_MISSING_METRICS)
+		detail = str_from_c(result->evidence.missing_metrics);
 	else if (object->alert == STATUS_ANOMALY)
 		detail = str_from_c(result->anomaly);
 	else
@@ -397,6 +436,8 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 			series_add(cache, object,
 			    value_str(input.metrics.pairs[i].key), tick_s,
 			    value_to_double(input.metrics.pairs[i].val));
+	forecast_add(object, tick_s,
+	    value_get(result->input, value_string_c("forecast")));
 	object->tick_s = tick_s;
 }
 
@@ -777,4 +818,22 @@ status_object_series(const struct status_object *object,
 			};
 	}
 	return value_object_from(pairs, n);
+}
+
+struct value
+status_object_forecast(const struct status_object *object,
+    const struct status_span *span, struct arena *arena)
+{
+	struct wire_field fields[STATUS_FORECAST_SERIES + 2] = { { "signal",
+	    value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE) } };
+
+	for (size_t i = 0; i < STATUS_FORECAST_SERIES; i++) {
+		const struct status_series *line = &object->series[STATUS_SERIES_MAX + i];
+
+		if (line->points == NULL)
+			return VALUE_UNDEF;
+		fields[i + 1] = (struct wire_field){ line->name,
+			series_value(object, line, span, arena) };
+	}
+	return wire_object(arena, fields);
 }

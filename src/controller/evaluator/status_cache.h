@@ -13,7 +13,8 @@ enum {
 	STATUS_POINTS = 180, /* points per series */
 	STATUS_SPAN_S = STATUS_POINT_S * STATUS_POINTS,
 	STATUS_STEPS_MAX = 100, /* per object */
-	STATUS_SERIES_MAX = 8, /* series per object */
+	STATUS_SERIES_MAX = 8, /* metric series per object */
+	STATUS_FORECAST_SERIES = 3, /* load, expected and provide */
 	STATUS_NAMES_MAX = 256, /* distinct metric names */
 	STATUS_TERMS_MAX = 8, /* search terms in a filter */
 	STATUS_FILTER_MAX = 200, /* bytes of a filter */
@@ -26,6 +27,7 @@ enum status_alert {
 	STATUS_ANOMALY, /* far from the baseline of the last days */
 	STATUS_NO_HELP, /* scale-out stopped, because it did not help */
 	STATUS_NO_RESULT, /* the policy or a query has no result */
+	STATUS_MISSING_METRICS, /* an expected metric is missing or stale */
 	STATUS_LOW_COVERAGE, /* too few agents report */
 	STATUS_STUCK, /* the desired replica count is not reached */
 	STATUS_OPEN, /* calls are denied */
@@ -67,7 +69,9 @@ struct status_object {
 	char detail[160]; /* details of the alert */
 	bool overridden;
 	VEC(struct status_step) steps; /* oldest first */
-	struct status_series series[STATUS_SERIES_MAX];
+	/* the metrics, followed by the forecast */
+	struct status_series series[STATUS_SERIES_MAX + STATUS_FORECAST_SERIES];
+	bool forecasts_cpu; /* the forecast is in replicas of CPU, not requests/s */
 };
 
 /* Returns the object's alert, or STATUS_OVERRIDDEN if it is healthy and overridden. */
@@ -150,3 +154,7 @@ struct value status_object_steps(const struct status_object *object,
  * if it is not NULL. */
 struct value status_object_series(const struct status_object *object,
     const struct status_span *span, const char *only, struct arena *arena);
+/* Returns {signal, load, expected, provide}, the last three with the maximum per
+ * point or null. Returns undefined if the object had no forecast. */
+struct value status_object_forecast(const struct status_object *object,
+    const struct status_span *span, struct arena *arena);

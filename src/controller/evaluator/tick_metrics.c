@@ -9,7 +9,7 @@
 #include <math.h>
 #include <stdio.h>
 
-enum { GAUGES_MAX = 11 };
+enum { GAUGES_MAX = 12 };
 
 struct gauge_object {
 	char *key;
@@ -33,11 +33,12 @@ struct tick_metrics {
 static const enum metric_id ids[2][GAUGES_MAX] = {
 	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK,
 	    METRIC_FROZEN, METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED,
-	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT },
+	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT,
+	    METRIC_MISSING_METRICS },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
 	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE },
 };
-static const size_t n_ids[2] = { 11, 5 };
+static const size_t n_ids[2] = { 12, 5 };
 
 static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 	[ROW_CIRCUIT] = "circuit" };
@@ -152,7 +153,9 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		observed->known && observed->ready_known ? observed->ready :
 							   NAN,
 		result->anomaly != NULL ? 1 : NAN,
-		result->candidate_divergence != NULL ? 1 : NAN };
+		result->candidate_divergence != NULL ? 1 : NAN,
+		result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
+		    (double)result->evidence.n_missing_metrics : NAN };
 
 	export_values(gauges, ROW_TARGET, object, now);
 	export_guard(gauges, object, result->guard == NULL ? "" : result->guard);
@@ -203,7 +206,7 @@ object_drop(struct tick_metrics *gauges, enum row_object kind,
     struct gauge_object *object)
 {
 	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN,
-		NAN, NAN, NAN, NAN, NAN, NAN };
+		NAN, NAN, NAN, NAN, NAN, NAN, NAN };
 
 	export_values(gauges, kind, object, nothing);
 	export_guard(gauges, object, "");

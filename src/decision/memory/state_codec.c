@@ -244,6 +244,50 @@ trial_read(struct value list, struct scale_trial *t)
 	t->stopped_ns = number(&list.items[6], INT64_MAX);
 }
 
+/* Encodes one number per built-in measure, unless all are 0. */
+static void
+add_reported(struct builder *builder, const struct scale_memory *m)
+{
+	struct value *items = arena_array(builder->arena, MEASURE_GAUGE,
+	    sizeof(*items));
+	bool any = false;
+
+	for (size_t i = 0; i < MEASURE_GAUGE; i++) {
+		items[i] = value_int(m->reported_s[i]);
+		any |= m->reported_s[i] != 0;
+	}
+	if (any)
+		add(builder, "reported", value_array(items, MEASURE_GAUGE));
+}
+
+static void
+add_delay(struct builder *builder, const struct scale_delay *delay)
+{
+	add_u64(builder, "delay", (uint64_t)delay->measured_s);
+	add_u64(builder, "delay_load", (uint64_t)delay->load);
+	add_events(builder, "delay_past", delay->past, delay->n_past);
+	add_u64(builder, "delay_size", delay->size);
+}
+
+static void
+metric_state_read(struct value map, struct scale_memory *m)
+{
+	struct value list = get_list(map, "reported");
+
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY &&
+	    i < MIN(list.len, (uint32_t)MEASURE_GAUGE); i++)
+		m->reported_s[i] = number(&list.items[i], INT64_MAX);
+	m->delay.size = (uint32_t)get_int(map, "delay_size", SCALE_REPLICAS_MAX);
+	if (m->delay.size == 0)
+		return;
+	m->delay.measured_s = get_int(map, "delay", UINT32_MAX);
+	m->delay.load = get_int(map, "delay_load", INT64_MAX);
+	m->delay.n_past = events_read(get_list(map, "delay_past"), m->delay.past);
+	for (unsigned i = 0; i < m->delay.n_past; i++)
+		m->delay.past[i].n = MIN(m->delay.past[i].n,
+		    (uint32_t)SCALE_REPLICAS_MAX);
+}
+
 /* Scaling state */
 
 struct value
@@ -258,6 +302,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 		add(&builder, "cause",
 		    value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
+	add_delay(&builder, &m->delay);
 	add_u64(&builder, "down_bits", m->down_bits);
 	add_events(&builder, "downs", m->downs, m->n_downs);
 	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
@@ -273,6 +318,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
 	add_events(&builder, "readied", m->readied, m->n_readied);
 	add_u64(&builder, "ready", m->ready);
+	add_reported(&builder, m);
 	add_u64(&builder, "scaled", (uint64_t)m->scaled_ns);
 	add_slots(&builder, m);
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
@@ -361,6 +407,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 			memcpy(ret->cause, guard.p, guard.len);
 	}
 	lists_read(map, ret);
+	metric_state_read(map, ret);
 	reversals_read(get_list(map, "turns"), ret);
 	compared_read(get_list(map, "compared"), ret);
 	return OK;

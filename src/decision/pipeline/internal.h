@@ -193,6 +193,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	 * a divergent candidate, or NULL; and the baseline if it changed. */
 	const char *anomaly, *candidate_divergence;
 	struct value baseline;
+	struct value queried; /* Query results by name, or undefined. */
+	struct value measured_cpu; /* cpu_avg before its correction, if any. */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
 /* Fills the guards' input from the spec, the settings and the tick. */
@@ -245,6 +247,24 @@ void target_size_propose(struct target_ctx *target);
 /* Makes the count usable if the decision gave it a basis. */
 void target_size_end(struct target_ctx *target,
     const struct scale_decision *decision);
+
+/* Missing and late metrics (metric_status.c, metric_delay.c) */
+
+/* Adds `metric_status` to the input, and describes the expected metrics that are
+ * stale or missing in the guards' evidence. */
+void target_add_metric_status(struct target_ctx *target);
+/* Records the target's size, and converts late CPU utilization to that size: in
+ * the windows, or in the returned copy of the query results `queried`. Call it
+ * before the input is built. */
+struct value target_compensate_delay(struct target_ctx *target,
+    struct value queried);
+
+struct query_timing {
+	int64_t offset_s; /* The query looks back by this time. */
+	int64_t delay_s; /* A change shows fully in its result within this time. */
+};
+/* Estimates the timing of a PromQL query from its text. */
+struct query_timing query_timing(struct value query);
 
 /* Circuits (circuit.c) */
 

@@ -306,7 +306,7 @@ void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
     struct arena *arena, struct pipeline_result *ret);
 
 /* Copies a result into `arena`, so that the original arena can be reused.
- * Without `whole_input`, only the input's metrics are kept. */
+ * Without `whole_input`, only the input's metrics and forecast are kept. */
 void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
     struct arena *arena);
 

@@ -175,7 +175,7 @@ without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
 
 		window_discount_worst(stats, calls);
 		return metrics_with(arena, window_stats_to_value(arena, stats),
-		    get_query_results(&d->object));
+		    d->queried);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
 		struct value name = value_string_c(shares[i]);
@@ -237,7 +237,7 @@ with_imputed(struct target_ctx *d, struct value metrics)
 		    OBJECT(arena, { "request_rate", window->imputed }));
 	metrics = metrics_with(arena, metrics, window->gauges);
 	return d->windows == NULL ? metrics :
-	    metrics_with(arena, metrics, get_query_results(&d->object));
+	    metrics_with(arena, metrics, d->queried);
 }
 
 void
@@ -288,10 +288,11 @@ propose(void *ctx, const struct scale_variant *variant)
 		input = value_object_with(arena, input,
 		    value_string_c("current_replicas"),
 		    value_int(variant->observed));
-	if (variant->fewer_ready != 0)
+	if (variant->fewer_ready != 0 || variant->all_ready)
 		input = value_object_with(arena, input,
 		    value_string_c("ready_replicas"),
-		    value_int(d->in.ready - variant->fewer_ready));
+		    value_int(variant->all_ready ? variant->observed :
+			d->in.ready - variant->fewer_ready));
 	if (variant->ignored_bad_calls != 0)
 		metrics = with_load(d,
 		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
@@ -425,8 +426,9 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_apply_allowance(d);
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */
-	d->input = input_target(object, d->windows, get_query_results(object),
-	    d->memory, in);
+	d->queried = target_compensate_delay(d, get_query_results(object));
+	d->input = input_target(object, d->windows, d->queried, d->memory, in);
+	target_add_metric_status(d);
 	rescale_input(d, observed->measured);
 	target_add_forecast(d, observed->forecaster);
 	if (has_imputed(&d->windows->long_window))

@@ -79,17 +79,19 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	result->text = copy_text(result->text, arena);
 	result->shedding_ineffective = copy_text(result->shedding_ineffective,
 	    arena);
+	result->evidence.missing_metrics = copy_text(
+	    result->evidence.missing_metrics, arena);
 	result->anomaly = copy_text(result->anomaly, arena);
 	result->candidate_divergence = copy_text(result->candidate_divergence,
 	    arena);
 	result->row = value_copy(arena, result->row);
 	result->explanation = value_copy(arena, result->explanation);
 	row_input_read(result->input, &input);
-	if (whole_input || !input.known)
-		result->input = value_copy(arena, result->input);
-	else
-		result->input = ROW_WRITE(arena, input,
-		    .metrics = value_copy(arena, input.metrics));
+	if (!whole_input && input.known)
+		result->input = OBJECT(arena, { "forecast",
+		    value_get(result->input, value_string_c("forecast")) },
+		    { "metrics", input.metrics });
+	result->input = value_copy(arena, result->input);
 }
 
 struct str

@@ -51,6 +51,8 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	*ret_no_data = true;
 	if (!e->warm)
 		return "the metric windows are not full yet";
+	if (e->failed_queries != 0 && e->missing_metrics != NULL)
+		return e->missing_metrics;
 	if (e->failed_queries != 0)
 		return arena_printf(g->arena, "%u Prometheus queries returned "
 		    "no result", e->failed_queries);
@@ -61,6 +63,8 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 		    "%.0f%% of the agents report, %lld%% required",
 		    e->coverage * 100, (long long)s->min_coverage);
 	*ret_no_data = false;
+	if (e->missing_metrics != NULL)
+		return e->missing_metrics;
 	if (e->samples < (uint64_t)s->min_samples)
 		return arena_printf(g->arena, "%llu samples, %lld required",
 		    (unsigned long long)e->samples, (long long)s->min_samples);

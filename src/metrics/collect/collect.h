@@ -39,6 +39,7 @@ struct metric_update {
 	uint64_t replicas, ready; /* Ready is a subset of replicas. */
 	const struct metric_gauge *gauges; /* Custom gauges. */
 	size_t n_gauges;
+	enum metric_source source;
 	struct str endpoint; /* The scraped endpoint (see window.h), or "". */
 };
 
@@ -63,6 +64,7 @@ struct collector_sink {
 	void (*set_metric)(void *arg, const char *source, const char *name,
 	    double value);
 	void *arg;
+	enum metric_source source; /* Set in each collector's copy of the sink. */
 };
 
 struct push_body { /* The body of a push request. */

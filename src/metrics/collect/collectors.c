@@ -79,8 +79,12 @@ void
 collector_emit(const struct collector_sink *owner, const char *source,
     const struct metric_update *update)
 {
+	struct metric_update copy = *update;
+
+	if (copy.source == METRIC_SOURCE_UNKNOWN)
+		copy.source = owner->source;
 	collector_count(owner, source,
-	    owner->update(owner->arg, update) ? SAMPLE_USED : SAMPLE_UNKNOWN);
+	    owner->update(owner->arg, &copy) ? SAMPLE_USED : SAMPLE_UNKNOWN);
 }
 
 enum err
@@ -114,6 +118,17 @@ source_get_interval(struct value value, uint64_t fallback, uint64_t max,
 	    max, ret_s, diag);
 }
 
+/* Returns a copy of the sink for the collectors of one source. */
+static const struct collector_sink *
+sink_for(struct collector_set *sources, enum metric_source source)
+{
+	struct collector_sink *sink = arena_memdup(sources->arena, &sources->owner,
+	    sizeof(*sink));
+
+	sink->source = source;
+	return sink;
+}
+
 static void
 on_packet(void *owner, struct str packet)
 {
@@ -144,7 +159,8 @@ open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
 		    &sources->rules, diag);
 	if (e != OK)
 		return e;
-	sources->statsd = statsd_new(&sources->rules, &sources->owner);
+	sources->statsd = statsd_new(&sources->rules,
+	    sink_for(sources, METRIC_SOURCE_STATSD));
 	if (address.len != 0)
 		e = listener_open(loop,
 		    arena_strndup(sources->arena, address.p, address.len),
@@ -186,13 +202,14 @@ open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
 		e = open_statsd(sources, loop, parsed.statsd, insecure, diag);
 	if (e == OK && parsed.scrape.tag == VALUE_ARRAY)
 		e = scrapes_open(loop, sources->arena, parsed.scrape, insecure,
-		    &sources->owner, &sources->scrapes, diag);
+		    sink_for(sources, METRIC_SOURCE_SCRAPE), &sources->scrapes, diag);
 	if (e == OK && parsed.remote_write.tag == VALUE_OBJECT)
 		e = remote_write_open(sources->arena, parsed.remote_write,
-		    &sources->owner, &sources->remote, diag);
+		    sink_for(sources, METRIC_SOURCE_REMOTE_WRITE),
+		    &sources->remote, diag);
 	if (e == OK && parsed.otlp.tag == VALUE_OBJECT)
-		e = otlp_open(sources->arena, parsed.otlp, &sources->owner,
-		    &sources->otlp, diag);
+		e = otlp_open(sources->arena, parsed.otlp,
+		    sink_for(sources, METRIC_SOURCE_OTLP), &sources->otlp, diag);
 	if (e == OK)
 		e = groups_open(sources->arena, config, &sources->owner,
 		    &sources->groups, diag);

@@ -145,6 +145,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update,
 		now.sums = (struct metric_sums){ 0 };
 		now.has_replicas = now.has_ready = false;
 		now.n_gauges = 0;
+		now.source = smoother->owner->source;
 		now.endpoint = stream_endpoint(smoother, stream);
 		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &now));
 	}
@@ -213,6 +214,7 @@ smoother_poll(struct smoother *smoother)
 			.object = stream_object(stream),
 			.name = str_from(stream->id + 2, stream->id_len - 2),
 			.endpoint = stream_endpoint(smoother, stream),
+			.source = smoother->owner->source,
 		};
 
 		if (stream->left != 0) {

@@ -130,7 +130,9 @@ static void
 group_emit(const struct groups *groups, struct group *group,
     const struct resource_usage *usage)
 {
-	struct metric_update update = { .name = group->target };
+	struct metric_update update = { .name = group->target,
+		.source = group->kind == GROUP_CGROUP ? METRIC_SOURCE_CGROUP :
+		    METRIC_SOURCE_PROCFS };
 	double seconds = (double)(clock_mono_ns() - group->last_ns) /
 	    (double)NS_PER_S;
 	double cpu = cpu_share(group, usage, seconds);

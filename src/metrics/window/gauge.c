@@ -57,6 +57,7 @@ gauges_commit(struct series *series)
 		mem_free(part->gauges);
 		part->gauges = NULL;
 	}
+	freshness_clear_gauges(series);
 	memcpy(series->gauges, series->requested_gauges, sizeof(series->gauges));
 	series->n_gauges = series->n_requested_gauges;
 }
@@ -78,6 +79,7 @@ gauges_put(struct series *series, struct part *part,
 				break;
 		if (k == series->n_gauges)
 			continue;
+		freshness_put_gauge(series, k, bucket->sources[MEASURE_GAUGE], at);
 		if (part->gauges == NULL)
 			part->gauges = mem_calloc(series->n_gauges *
 			    RING_SECONDS, sizeof(*slot));

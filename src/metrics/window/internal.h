@@ -166,6 +166,14 @@ struct gauge_slot {
 	double value;
 };
 
+/* The seconds in which any agent sampled one metric. */
+struct sample_log {
+	int64_t last_s; /* 0 means never. */
+	uint64_t bits; /* Bit i is set if last_s - i has a sample. */
+	int64_t older_s; /* The newest sample before those in `bits`, or 0. */
+	int64_t source_s[METRIC_SOURCE__COUNT]; /* The newest sample per source. */
+};
+
 struct watched_gauge { /* A watched custom gauge. */
 	char name[METRIC_GAUGE_NAME_MAX + 1];
 	enum metric_merge merge;
@@ -216,6 +224,7 @@ struct series {
 	struct prefix seconds, intervals; /* Of struct sums. */
 	struct interval_latency *latency; /* One entry per interval. */
 	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
+	struct sample_log *samples; /* Indexed like window_freshness, or NULL. */
 	uint64_t dirty; /* Bit step % 64: changed since last written. */
 	struct rolling rolling[WINDOW_PER_KEY_MAX];
 	size_t n_rolling;
@@ -356,6 +365,19 @@ void gauges_put(struct series *series, struct part *part,
 void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
     struct window_stats *ret);
 
+/* -- Age and source (freshness.c) -- */
+
+/* Logs the built-in metrics that a target's bucket has at the second `at`. */
+void freshness_put(struct series *series, const struct metric_bucket *bucket,
+    int64_t at);
+
+/* Logs a sample of the series' gauge with the index `gauge`. */
+void freshness_put_gauge(struct series *series, size_t gauge,
+    enum metric_source source, int64_t at);
+
+/* Discards the logs of all custom gauges. */
+void freshness_clear_gauges(struct series *series);
+
 /* -- Scrape deduplication (scrape_dedup.c) -- */
 
 /* Returns false if the bucket duplicates another agent's scrape. */
@@ -420,6 +442,10 @@ size_t window_flow(const struct window_store *store, struct str key,
 /* Computes the result of window_store_zones(). */
 size_t window_zones(const struct window_store *store, struct str key,
     struct str zones[METRIC_ZONES_MAX]);
+
+/* Computes the result of window_store_freshness(). */
+void window_freshness(const struct window_store *store, struct str key,
+    int64_t at_s, struct window_freshness *ret);
 
 /* Computes the result of window_store_rates(). */
 bool window_rates(const struct window_store *store, struct str key, int64_t at_s,

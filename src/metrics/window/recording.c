@@ -23,6 +23,7 @@ enum query_type {
 	QUERY_PROBES,
 	QUERY_FLOW,
 	QUERY_ZONES,
+	QUERY_FRESHNESS,
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
@@ -356,6 +357,33 @@ window_store_rates(const struct window_store *store, struct str key, int64_t at_
 	}
 	entry_end(&t);
 	return known;
+}
+
+void
+window_store_freshness(const struct window_store *store, struct str key,
+    int64_t at_s, struct window_freshness *ret)
+{
+	struct codec t;
+
+	if (is_replaying(store))
+		*ret = (struct window_freshness){ .n_gauges = 0 };
+	else
+		window_freshness(store, key, at_s, ret);
+	if (store->recording == NULL)
+		return;
+	t = entry_begin(store, QUERY_FRESHNESS, key, 0, at_s);
+	ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
+	for (size_t i = 0; i < ret->n_gauges; i++)
+		codec_name(&t, &ret->gauge_names[i]);
+	for (size_t i = 0; i < MEASURE_GAUGE + ret->n_gauges; i++) {
+		struct metric_freshness *sample = &ret->measures[i];
+
+		codec_int(&t, &sample->sample_s);
+		sample->sample_s = MIN(MAX(sample->sample_s, (int64_t)0), at_s - 1);
+		codec_bounded(&t, &sample->interval_s, WINDOW_EXACT_S);
+		codec_bounded(&t, &sample->sources, (1u << METRIC_SOURCE__COUNT) - 1);
+	}
+	entry_end(&t);
 }
 
 /* -- Per-agent queries -- */

@@ -231,6 +231,21 @@ parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
 	return OK;
 }
 
+/* Sources are informational, so those of a later version read as unknown. */
+static void
+parse_sources(struct value map, struct metric_bucket *bucket)
+{
+	const struct value *v = value_object_get_c(map, "sources");
+	uint64_t source;
+
+	if (v == NULL || v->tag != VALUE_ARRAY)
+		return;
+	for (uint32_t i = 0; i < v->len && i < MEASURE__COUNT; i++)
+		if (value_to_u64(v->items[i], &source) &&
+		    source < METRIC_SOURCE__COUNT)
+			bucket->sources[i] = (enum metric_source)source;
+}
+
 static enum err
 parse_bucket(struct arena *arena, struct value map,
     struct metric_bucket *bucket, struct diag *diag)
@@ -247,6 +262,7 @@ parse_bucket(struct arena *arena, struct value map,
 		return bad_field(diag, "start", "expected Unix time in seconds");
 	bucket->is_passive = value_get(map, value_string_c("passive")).tag ==
 	    VALUE_TRUE;
+	parse_sources(map, bucket);
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
 	if (e == OK && value_object_get_c(map, "instance") != NULL)
 		e = parse_name(map, "instance", NAME_INSTANCE,
@@ -380,12 +396,32 @@ flows_value(struct arena *arena, const struct metric_bucket *bucket)
 	return value_array(rows, bucket->n_flows);
 }
 
+/* Writes the field "sources" and returns 1, or 0 if all sources are unknown. */
+static size_t
+put_sources(struct arena *arena, const struct metric_bucket *bucket,
+    struct value_pair *ret)
+{
+	size_t n = MEASURE__COUNT;
+	struct value *items;
+
+	while (n > 0 && bucket->sources[n - 1] == METRIC_SOURCE_UNKNOWN)
+		n--;
+	if (n == 0)
+		return 0;
+	items = arena_array(arena, n, sizeof(*items));
+	for (size_t i = 0; i < n; i++)
+		items[i] = value_int(bucket->sources[i]);
+	*ret = (struct value_pair){ value_string_c("sources"),
+		value_array(items, n) };
+	return 1;
+}
+
 struct value
 metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
-	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 12,
+	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 14,
 	    sizeof(*pairs));
 	size_t i, n = 0;
 
@@ -435,6 +471,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 			value_string_c("probes_failed"),
 			value_int((int64_t)bucket->probes_failed) };
 	}
+	n += put_sources(arena, bucket, &pairs[n]);
 	if (bucket->n_flows != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("flows"),
 			flows_value(arena, bucket) };

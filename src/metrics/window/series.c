@@ -253,6 +253,8 @@ series_clear_data(struct series *series)
 	prefix_init(&series->intervals, cap, sizeof(struct sums));
 	mem_free(series->flows);
 	series->flows = NULL;
+	mem_free(series->samples);
+	series->samples = NULL;
 	series->last_s = series->duplicate_s = 0;
 	series->dirty = 0;
 	dedup_expire(series, INT64_MAX);
@@ -276,6 +278,7 @@ series_free(struct series *series)
 	latency_free(series);
 	mem_free(series->latency);
 	mem_free(series->flows);
+	mem_free(series->samples);
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);
 	mem_free(series->key);
@@ -378,6 +381,7 @@ add_counts(struct series *series, struct part *part,
 			hist_cells_add(&series->rolling[i].cells,
 			    bucket->latency, bucket->n_latency);
 	gauges_put(series, part, bucket, at);
+	freshness_put(series, bucket, at);
 }
 
 void

@@ -78,6 +78,33 @@ struct metric_gauge {
 /* The function that combines the gauge values of several agents. */
 enum metric_merge { METRIC_MERGE_SUM, METRIC_MERGE_MAX, METRIC_MERGE_LAST };
 
+/* The interface through which a metric arrived. Reports carry these numbers. */
+enum metric_source {
+	METRIC_SOURCE_UNKNOWN,
+	METRIC_SOURCE_PUSH, /* The agent's HTTP API, or Envoy's access log. */
+	METRIC_SOURCE_SCRAPE,
+	METRIC_SOURCE_REMOTE_WRITE,
+	METRIC_SOURCE_OTLP,
+	METRIC_SOURCE_STATSD,
+	METRIC_SOURCE_CGROUP,
+	METRIC_SOURCE_PROCFS,
+	METRIC_SOURCE_PROMQL,
+	METRIC_SOURCE__COUNT,
+};
+/* Returns the source's name in policy input, a static string. */
+const char *metric_source_name(enum metric_source source);
+
+/* The kinds of measurement that can arrive, and stop, independently. Reports
+ * list their sources in this order. */
+enum metric_measure {
+	MEASURE_CALLS, /* The request, error, slow and rejected counts. */
+	MEASURE_LATENCY,
+	MEASURE_CPU,
+	MEASURE_MEMORY,
+	MEASURE_GAUGE, /* Custom gauges. */
+	MEASURE__COUNT,
+};
+
 /* Outcomes of a circuit's calls in one second. A call counts as admitted or
  * rejected when it starts, once as good, failed or late as soon as that is
  * known, and as ended when it ends. A call can end without an outcome: the
@@ -124,6 +151,7 @@ struct metric_bucket {
 	/* The agent only calls the target, and does not measure it. Only
 	 * `sums.rejected` counts, and the agent is not expected to report again. */
 	bool is_passive;
+	enum metric_source sources[MEASURE__COUNT];
 };
 
 struct metric_report {
@@ -142,6 +170,7 @@ struct metric_report {
  *   {agent, region, zone, epoch, seq, time, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
  *      passive, rejected, health, hist: [index, count, ...], cpu, memory,
+ *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
  *      flows: [[generation, admitted, rejected, good, failed, late,
  *        succeeded, ended], ...]}]}
@@ -301,6 +330,26 @@ void window_store_read(const struct window_store *store, struct str key,
  * if the key is unknown or too few seconds are covered. */
 bool window_store_sums(const struct window_store *store, struct str key,
     unsigned window_s, int64_t at_s, struct metric_sums *ret);
+
+/* The newest sample of one metric. */
+struct metric_freshness {
+	int64_t sample_s; /* The second that it describes; 0 if there is none. */
+	/* The longest gap between the samples of the minute before it, or
+	 * WINDOW_EXACT_S if that is unknown. */
+	unsigned interval_s;
+	unsigned sources; /* Bit mask of the metric_source values of that minute. */
+};
+struct window_freshness {
+	/* Indexed by metric_measure. Custom gauge i is at MEASURE_GAUGE + i. */
+	struct metric_freshness measures[MEASURE_GAUGE + METRIC_GAUGES_MAX];
+	struct str gauge_names[METRIC_GAUGES_MAX]; /* Borrowed from the store. */
+	size_t n_gauges;
+};
+/* Reads the newest sample before `at_s` of each metric of a target, however old
+ * it is. Restored blocks do not count, because they lack times and sources. */
+void window_store_freshness(const struct window_store *store, struct str key,
+    int64_t at_s, struct window_freshness *ret);
+
 /* Request rates, per second. */
 struct window_rates {
 	double now; /* In the last 10 seconds. */

@@ -15,6 +15,7 @@ decision_tests = \
 	tests/unit/decision/pipeline/test_policy \
 	tests/unit/decision/pipeline/test_rollout_rules \
 	tests/unit/decision/pipeline/test_schema \
+	tests/unit/decision/pipeline/test_metric_status \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
 	tests/unit/decision/pipeline/test_target \
 	tests/unit/decision/pipeline/test_target_size \
@@ -52,6 +53,7 @@ tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS
 tests_unit_decision_pipeline_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_pipeline_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -60,6 +60,15 @@ function curveSegments(values, x, y) {
 const linePath = segments => segments.map(p => p.d).join('');
 const areaPath = (segments, base) => segments.map(p => `${p.d}V${px(base)}H${p.left}z`).join('');
 
+/* Returns the area between two series of evenly spaced samples, as an SVG path. A single sample becomes a narrow bar. */
+function bandPath(low, high, x, y) {
+	const points = low.map((v, i) => [i, v != null && high[i] != null]);
+	return findRuns(points, p => p[1], points.length).map(([a, b]) => {
+		const edge = values => values.slice(a, b).map((v, k) => `${px(x(a + k))} ${px(y(v))}`);
+		return b - a > 1 ? `M${[...edge(high), ...edge(low).reverse()].join('L')}z` : `M${edge(high)}h-3V${px(y(low[a]))}h3z`;
+	}).join('');
+}
+
 /* Draws a circuit's states: a thin line when closed, a band when open, and a tick above it when half-open. */
 const stateBand = (rows, x, y, end, height) => [
 	{ state: 'closed', gap: 0, cls: 'fill-closed', top: y + height - 2, h: 2 },

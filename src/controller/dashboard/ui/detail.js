@@ -44,6 +44,14 @@ class Lanes {
 <line class="limit" x1="${this.left}" x2="${this.left + this.plot}" y1="${px(at(limit))}" y2="${px(at(limit))}"/>`}`;
 		});
 	}
+	forecast(signal, [load, expected, provide], value) {
+		const top = Math.max(...load, ...provide) * 1.05 || 1, x = i => this.left + i / (load.length - 1) * this.plot;
+		this.add('forecast', 110, signal === 'cpu' ? 'replicas of CPU' : 'requests/s', value, (y, h) => {
+			const at = v => y + h - v / top * h;
+			return html`<path class="forecast-band" d="${bandPath(expected, provide, x, at)}"/>
+<path class="load" d="${linePath(curveSegments(load, x, at))}"/>`;
+		});
+	}
 	replicas(rows, row, bounds) {
 		this.add('replicas', 150, bounds && `${bounds.min ?? 0} to ${bounds.max ?? 'any'}`, formatReplicas(row), (y, h) => {
 			const top = Math.max(3, ...rows.flatMap(r => r.slice(1, 4))) + .6;
@@ -69,9 +77,12 @@ function viewObject(data) {
 	const row = rows.findLast(r => r[0] <= t) ?? [], last = rows.at(-1) ?? [0, explanation.object?.state, explanation.object?.desired];
 	const alert = overview.alerts.find(n => n.key === key), lanes = new Lanes(main.clientWidth, from, to);
 	if (id.circuit) lanes.add('state', 40, '', humanize(row[1] ?? '–'), (y, h) => stateBand(rows, lanes.x, y + 10, to, h - 12));
+	const visible = all => all.slice(-1 - Math.ceil(span / data.range * all.length));
+	const selected = all => all.at(-1 - Math.round((to - t) / data.range * all.length)), { forecast } = series;
 	for (const { name, all, limit } of plottedMetrics(data, id.circuit))
-		lanes.signal(name, all.slice(-1 - Math.ceil(span / data.range * all.length)), limit,
-			formatMetric(name, all.at(-1 - Math.round((to - t) / data.range * all.length))));
+		lanes.signal(name, visible(all), limit, formatMetric(name, selected(all)));
+	if (forecast) lanes.forecast(forecast.signal, [forecast.load, forecast.expected, forecast.provide].map(visible),
+		formatMetric('load', selected(forecast.load)));
 	if (!id.circuit) lanes.replicas(rows, row, series.limits);
 	const title = id.circuit ? `${id.name} is ${humanize(last[1] ?? 'closed')} in ${id.region}` :
 		`${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
@@ -80,7 +91,9 @@ function viewObject(data) {
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${renderActions(id, key, last[2] ?? 1, alert?.status === 'override')}</div></section>
 <div class="toolbar">${Object.keys(DETAIL_RANGES).map(s => html`<button data-span="${s}" aria-pressed="${+s === span}">${formatRange(s)}</button>`)}
 <button data-go="-1">← previous decision</button><button data-go="1">next →</button>
-${!id.circuit && legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard</span>`)}</div>
+${!id.circuit && legend(html`<span><svg><path class="fill-override" d="M1 2H21V10H1z"/></svg>limited by a guard</span>${forecast && html`
+<span><svg><path class="load" d="M0 6H22"/></svg>load</span>
+<span><svg><path class="forecast-band" d="M1 2H21V10H1z"/></svg>forecast: expected peak to provisioned</span>`}`)}</div>
 ${renderTimeline(lanes, key, id, t)}${renderExplanation(id, t, row, data)}`;
 }
 
@@ -143,9 +156,11 @@ function renderInput(id, { input, explanation: rules }, explanation, limits) {
 	const conditions = Object.values((Array.isArray(rules) ? null : rules) ?? explanation.reason ?? {}).join('\n');
 	const more = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;
 	const limit = name => { const l = findLimit(limits, name, id.circuit); return l != null && `limit ${formatMetric(name, l)}`; };
-	const metrics = Object.entries(input?.metrics ?? {});
+	const status = input?.metric_status ?? {}, metrics = Object.keys({ ...input?.metrics, ...status }).map(name => [name, input.metrics?.[name]]);
+	const origin = ({ state, source, age_s: age } = {}) => html`<td class="${state && state !== 'fresh' ? SEVERITY_TEXT[1] : 'dim'}">${
+		[state !== 'fresh' && state, source, age != null && `${age} s old`].filter(Boolean).join(', ')}`;
 	return html`${metrics.length ? html`<table class="table">${metrics.map(([name, v]) =>
-		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}`)}</table>` : input ? html`<p class="dim">No agent is reporting calls.</p>` :
+		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` : input ? html`<p class="dim">No agent is reporting calls.</p>` :
 		html`<p class="dim">${explanation.rules_error ?? 'Input not stored: it is kept only for decisions that changed something'}.</p>`}
 ${conditions && html`<pre>${conditions}</pre>`}${more('Rule values', explanation.rules)}${more('Full input', input)}`;
 }

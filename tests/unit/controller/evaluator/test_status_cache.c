@@ -103,6 +103,52 @@ only_changes_add_steps(void **state)
 	    "[[0,7,4,3,\"rates\"],[10,7,5,3,\"rates\"]]");
 }
 
+static void
+missing_metric_raises_an_alert_once_the_windows_are_full(void **state)
+{
+	struct env *w = *state;
+	struct pipeline_result result = { .failure = PIPELINE_UNDEFINED, .guard = "",
+		.evidence.missing_metrics = "cpu_avg is missing" };
+	const struct pipeline_observed observed = { .known = false };
+
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result, &observed);
+	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert, STATUS_NO_RESULT);
+	result.evidence.warm = true;
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result, &observed);
+	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
+	    STATUS_MISSING_METRICS);
+	assert_string_equal(status_cache_find(w->cache, STR(WEB))->detail,
+	    "cpu_avg is missing");
+}
+
+static struct value
+forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
+{
+	struct pipeline_result result = { .guard = "", .input = json(w->arena,
+	    "{\"metrics\": {}, \"forecast\": {\"signal\": \"%s\", \"load\": %d, "
+	    "\"expected\": %d, \"provide\": %d}}", signal, load, load + 1, load + 2) };
+
+	pipeline_result_copy(&result, false, w->arena);
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
+	    &(struct pipeline_observed){ .known = false });
+	return status_object_forecast(status_cache_find(w->cache, STR(WEB)),
+	    &(struct status_span){ BEGIN_S, BEGIN_S + 180, 3 }, w->arena);
+}
+
+static void
+forecast_is_kept_until_its_signal_changes(void **state)
+{
+	struct env *w = *state;
+
+	forecast_after(w, 0, "request_rate", 10);
+	expect_json(w, forecast_after(w, 120, "request_rate", 20),
+	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
+	    "\"provide\":[12,null,22],\"signal\":\"request_rate\"}");
+	expect_json(w, forecast_after(w, 130, "cpu", 2),
+	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
+	    "\"provide\":[null,null,4],\"signal\":\"cpu\"}");
+}
+
 /* An override to 6 begins and ends between two ticks, so no guard caused the change. */
 static void
 override_between_ticks_adds_a_step(void **state)
@@ -309,6 +355,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(only_changes_add_steps),
 		TEST(override_between_ticks_adds_a_step),
+		TEST(missing_metric_raises_an_alert_once_the_windows_are_full),
+		TEST(forecast_is_kept_until_its_signal_changes),
 		TEST(steps_are_bounded),
 		TEST(stopped_scale_out_is_an_alert),
 		TEST(missing_points_are_null),

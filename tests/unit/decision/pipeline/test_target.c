@@ -656,7 +656,7 @@ missing_query_result_is_absent_not_zero(void **state)
 	assert_int_equal(w.result.evidence.failed_queries, 2);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "1 Prometheus queries returned no result"));
+	    "queue from promql is missing"));
 	fixture_fini(&w);
 }
 

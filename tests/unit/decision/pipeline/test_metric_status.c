@@ -1,0 +1,408 @@
+/* Tests the age and source of metrics, and decisions on missing, stale and late
+ * metrics. The fixture replays every recorded decision. */
+#include "fixture.h"
+
+#define KEY "eu/shop/deployment/web"
+#define ROW(desired, spec) \
+	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired \
+	", \"spec\": {\"min\": 1, \"max\": 100" spec "}}"
+#define SCALING "package scaling\n"
+#define SHRINK SCALING "desired_replicas := input.current_replicas - 1"
+/* Settings without delays; `more` adds further settings. */
+#define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
+	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"drop_s\": 0, " \
+	"\"flap_period_s\": 0, \"down_votes\": 1" more "}}}}"
+
+enum { CALLS = 1, LATENCY = 2, CPU = 4, GAUGE = 8, ALL = 15 };
+
+static void
+watch(struct fixture *w)
+{
+	struct window_watch watch;
+
+	assert_true(pipeline_subscription(w->policy, ROW_TARGET, w->row, w->arena,
+	    &watch));
+	window_store_watch_begin(w->fleet);
+	window_store_watch(w->fleet, &watch);
+	window_store_watch_end(w->fleet);
+}
+
+/* Reports the measures in `what` for the second that began `ago_s` before the tick. */
+static void
+report(struct fixture *w, int64_t ago_s, unsigned what)
+{
+	static const struct hist_pair latency = { 100, 10 };
+	const struct metric_gauge gauge = { STR("depth"), 5 };
+
+	fixture_report(w, "a", &(struct metric_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(w) - ago_s,
+	    .sums = { .requests = what & CALLS ? 10 : 0,
+		.cpu_sum = what & CPU ? 0.25 : 0, .cpu_n = (what & CPU) != 0 },
+	    .latency = &latency, .n_latency = (what & LATENCY) != 0,
+	    .gauges = &gauge, .n_gauges = (what & GAUGE) != 0,
+	    .sources = { METRIC_SOURCE_SCRAPE, METRIC_SOURCE_OTLP,
+		METRIC_SOURCE_CGROUP, METRIC_SOURCE_UNKNOWN, METRIC_SOURCE_STATSD } });
+}
+
+static uint32_t
+decide(struct fixture *w, uint32_t observed)
+{
+	w->observed = (struct pipeline_observed){ .known = true,
+		.replicas = observed, .at_ns = w->tick.tick_ns };
+	fixture_target(w);
+	return w->result.desired;
+}
+
+/* Runs ticks with the same reports in each second, and returns the final size. */
+static uint32_t
+run(struct fixture *w, uint32_t size, int ticks, unsigned what)
+{
+	for (int t = 0; t < ticks; t++) {
+		for (int s = 10; s > 0; s--)
+			report(w, s, what);
+		size = decide(w, size);
+	}
+	return size;
+}
+
+static void
+assert_status(struct fixture *w, const char *name, const char *expected)
+{
+	struct value status = fixture_get(fixture_get(w->result.input,
+	    "metric_status"), name);
+	struct buf text = { 0 };
+
+	if (value_defined(status))
+		value_to_json(status, JSON_COMPACT, &text);
+	for (size_t i = 0; i < text.len; i++)
+		if (text.data[i] == '"')
+			text.data[i] = '\'';
+	assert_string_equal(buf_cstr(&text), expected);
+	buf_fini(&text);
+}
+
+/* Age and source */
+
+static void
+input_has_age_and_source(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SHRINK, NOW(""), ROW("6", ", \"gauges\": {\"depth\": "
+	    "\"sum\"}, \"queries\": {\"lag\": \"sum(lag offset 2m)\"}"));
+	watch(&w);
+	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"lag\": 1}}");
+	for (int s = 20; s > 0; s--)
+		report(&w, s, CALLS | LATENCY | (s % 5 == 0 ? CPU : 0) |
+		    (s == 8 ? GAUGE : 0));
+	report(&w, -1, ALL); /* It is later than the tick. */
+	assert_int_equal(decide(&w, 6), 5);
+	assert_status(&w, "request_rate", "{'age_s':0,'source':'scrape','state':'fresh'}");
+	assert_status(&w, "p99_latency_ms", "{'age_s':0,'source':'otlp','state':'fresh'}");
+	assert_status(&w, "cpu_avg", "{'age_s':4,'source':'cgroup','state':'fresh'}");
+	assert_status(&w, "depth", "{'age_s':7,'source':'statsd','state':'fresh'}");
+	assert_status(&w, "lag", "{'age_s':120,'source':'promql','state':'fresh'}");
+	assert_status(&w, "memory_avg", "");
+	fixture_fini(&w);
+}
+
+static void
+steady_state_writes_no_rows(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 6", NOW(""), ROW("6", ""));
+	for (int outage = 0; outage < 2; outage++) {
+		unsigned what = outage ? CALLS | LATENCY : ALL;
+
+		run(&w, 6, 10, what);
+		for (int t = 0; t < 20; t++) {
+			run(&w, 6, 1, what);
+			assert_false(value_defined(w.result.row));
+		}
+		assert_int_equal(w.result.evidence.n_missing_metrics, outage);
+	}
+	fixture_fini(&w);
+}
+
+/* Missing and stale metrics */
+
+static void
+metric_that_stops_blocks_scale_in_until_it_returns(void **state)
+{
+	static const struct {
+		unsigned lost;
+		int ticks;
+		const char *text;
+	} cases[] = {
+		{ CPU, 2, "cpu_avg from cgroup is stale" },
+		{ CPU, 8, "cpu_avg from cgroup is missing" },
+		{ GAUGE, 2, "depth from statsd is stale" },
+		{ GAUGE, 8, "depth from statsd is missing" },
+		{ LATENCY, 8, "p99_latency_ms from otlp is missing" },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+		uint32_t n;
+
+		fixture_init(&w, SHRINK, NOW(""),
+		    ROW("50", ", \"gauges\": {\"depth\": \"sum\"}"));
+		watch(&w);
+		n = run(&w, run(&w, 50, 3, ALL), cases[i].ticks - 1, ALL - cases[i].lost);
+		assert_int_equal(run(&w, n, 1, ALL - cases[i].lost), n);
+		assert_string_equal(w.result.guard, "freshness");
+		assert_string_equal(w.result.evidence.missing_metrics, cases[i].text);
+		assert_int_equal(run(&w, n, 1, ALL), n - 1);
+		fixture_fini(&w);
+	}
+}
+
+static void
+missing_metric_does_not_block_scale_out(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 8", NOW(""),
+	    ROW("6", ", \"gauges\": {\"depth\": \"sum\"}"));
+	assert_int_equal(run(&w, 6, 1, CALLS), 8);
+	assert_status(&w, "depth", "{'state':'missing'}");
+	fixture_fini(&w);
+}
+
+static void
+slow_sampling_is_not_stale(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SHRINK, NOW(""), ROW("50", ""));
+	for (uint32_t t = 0; t < 20; t++) {
+		for (int s = 10; s > 0; s--)
+			report(&w, s, CALLS | (t % 5 == 0 && s == 1 ? CPU : 0));
+		assert_int_equal(decide(&w, 50 - t), 49 - t);
+	}
+	fixture_fini(&w);
+}
+
+/* Each unreported second lowers the rate, long before the agent counts as missing. */
+static void
+counts_that_stop_are_stale_within_seconds(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SHRINK, NOW(""), ROW("6", ""));
+	for (int s = 50; s > 4; s--)
+		report(&w, s, CALLS);
+	assert_int_equal(decide(&w, 6), 6);
+	assert_status(&w, "request_rate", "{'age_s':4,'source':'scrape','state':'stale'}");
+	fixture_fini(&w);
+}
+
+static void
+idle_target_needs_no_latency(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SHRINK, NOW(""), ROW("50", ", \"metrics\": "
+	    "[{\"name\": \"p99_latency_ms\", \"value\": 100}]"));
+	assert_int_equal(run(&w, run(&w, 50, 3, ALL), 10, CPU), 37);
+	assert_status(&w, "p99_latency_ms", "");
+	fixture_fini(&w);
+	/* histogram_quantile() has no result without calls. */
+	for (int rate = 0; rate < 2; rate++) {
+		fixture_init(&w, SHRINK, NOW(""), ROW("6", ", \"queries\": "
+		    "{\"request_rate\": \"r\", \"p99_latency_ms\": \"p\"}"));
+		w.tick.queried = fixture_json(&w, arena_printf(w.arena, "{\"" KEY
+		    "\": {\"request_rate\": %d, \"" PIPELINE_RATE_BEFORE "\": 0}}", rate));
+		assert_int_equal(decide(&w, 6), rate == 0 ? 5 : 6);
+		fixture_fini(&w);
+	}
+}
+
+static void
+removed_metric_expires_unless_the_spec_names_it(void **state)
+{
+	static const char *const rows[] = { ROW("50", ""), ROW("50",
+	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]") };
+
+	UNUSED(state);
+	for (size_t named = 0; named < 2; named++) {
+		struct fixture w;
+		uint32_t n;
+
+		fixture_init(&w, SHRINK, NOW(", \"missing_metric_s\": 200"), rows[named]);
+		n = run(&w, run(&w, 50, 3, ALL), 8, CALLS | LATENCY);
+		/* A restarted controller has no samples of the metric. */
+		window_store_free(w.fleet);
+		w.tick.windows = w.fleet = window_store_new();
+		assert_int_equal(run(&w, n, 11, CALLS | LATENCY), n);
+		assert_status(&w, "cpu_avg", "{'age_s':190,'state':'missing'}");
+		assert_int_equal(run(&w, n, 1, CALLS | LATENCY), named ? n : n - 1);
+		fixture_fini(&w);
+	}
+}
+
+static void
+target_at_zero_expects_no_utilization(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 0", NOW(""), ROW("0",
+	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]"));
+	decide(&w, 0);
+	assert_null(w.result.evidence.missing_metrics);
+	decide(&w, 1);
+	assert_string_equal(w.result.evidence.missing_metrics, "cpu_avg is missing");
+	fixture_fini(&w);
+}
+
+/* Late metrics */
+
+enum { TICKS = 180, STEP_TICK = 10 };
+
+struct loop { /* A closed loop in which the load changes once. */
+	const char *name, *query; /* Without a query, an agent reports cpu_avg. */
+	const char *settings;
+	int delay_s;
+	uint32_t from, to; /* The right sizes, at a utilization of 50%. */
+	double ceiling; /* The utilization saturates here. */
+	/* Results. */
+	uint32_t low, high, last;
+	int reached_s;
+};
+
+static void
+loop_run(struct loop *l)
+{
+	struct arena *arena = arena_new();
+	double utilization[TICKS];
+	struct fixture w;
+
+	fixture_init(&w, arena_printf(arena, SCALING "desired_replicas := "
+	    "round(input.current_replicas * input.metrics.%s / 0.5)", l->name),
+	    l->settings, arena_printf(arena, ROW("%u", "%s"), l->from, l->query == NULL ?
+	    "" : arena_printf(arena, ", \"queries\": {\"%s\": \"%s\"}", l->name, l->query)));
+	l->low = l->high = l->last = l->from;
+	l->reached_s = -1;
+	for (int t = 0; t < TICKS; t++) {
+		double mean = 0;
+
+		utilization[t] = MIN(0.5 * (t < STEP_TICK ? l->from : l->to) / l->last,
+		    l->ceiling);
+		for (int k = 0; k < 6; k++)
+			mean += utilization[MAX(t - l->delay_s / 10 - k, 0)] / 6;
+		if (l->query != NULL)
+			w.tick.queried = fixture_json(&w, arena_printf(arena,
+			    "{\"" KEY "\": {\"%s\": %f}}", l->name, mean));
+		for (int s = 10; l->query == NULL && s > 0; s--)
+			fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
+			    .start_s = fixture_now(&w) - s, .sums = { .cpu_n = 1,
+			    .cpu_sum = utilization[MAX(t - l->delay_s / 10, 0)] } });
+		l->last = decide(&w, l->last);
+		l->low = MIN(l->low, l->last);
+		l->high = MAX(l->high, l->last);
+		if (l->reached_s < 0 && l->last == l->to)
+			l->reached_s = 10 * (t - STEP_TICK);
+	}
+	fixture_fini(&w);
+	arena_free(arena);
+}
+
+static void
+assert_no_overshoot(struct loop l)
+{
+	loop_run(&l);
+	assert_in_range(l.high, l.to, MAX(l.from, l.to + 1));
+	assert_in_range(l.low, MIN(l.from, l.to - 1), l.to);
+	assert_int_equal(l.last, l.to);
+}
+
+static void
+late_query_result_causes_no_overshoot(void **state)
+{
+	static const char *const names[] = { "cpu_avg", "busy" };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		for (int delay_s = 0; delay_s <= 300; delay_s += 150) {
+			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
+			    NOW(""), delay_s, 2, 6, 9 });
+			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
+			    NOW(""), delay_s, 2, 6, 1 });
+			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
+			    NOW(""), delay_s, 20, 10, 1 });
+		}
+}
+
+static void
+delay_is_taken_from_offset_or_setting(void **state)
+{
+	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay_s\": 0"),
+		180, 2, 6, 9 };
+
+	UNUSED(state);
+	assert_no_overshoot((struct loop){ "cpu_avg", "avg(rate(x[1m] offset 8m))",
+	    NOW(""), 480, 2, 6, 9 });
+	assert_no_overshoot((struct loop){ "cpu_avg", NULL,
+	    NOW(", \"metric_delay_s\": 180"), 180, 2, 6, 9 });
+	loop_run(&undeclared);
+	assert_true(undeclared.high >= 24);
+}
+
+/* A saturated metric looks like a late one, but a rate cannot be late. */
+static void
+rate_query_is_not_delayed(void **state)
+{
+	struct loop l = { "cpu_avg", "avg(rate(x[1m]))", NOW(""), 0, 2, 16, 1 };
+	struct loop prompt = l;
+
+	UNUSED(state);
+	prompt.settings = NOW(", \"metric_delay_s\": 0");
+	loop_run(&l);
+	loop_run(&prompt);
+	assert_in_range(l.reached_s, 0, prompt.reached_s + 60);
+}
+
+static void
+unrelated_query_does_not_delay_agent_metrics(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := input.current_replicas * "
+	    "input.metrics.cpu_avg * 8", NOW(""),
+	    ROW("2", ", \"queries\": {\"jobs\": \"sum(jobs)\"}"));
+	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
+	assert_int_equal(run(&w, 2, 4, CPU), 32);
+	fixture_fini(&w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(input_has_age_and_source),
+		cmocka_unit_test(steady_state_writes_no_rows),
+		cmocka_unit_test(metric_that_stops_blocks_scale_in_until_it_returns),
+		cmocka_unit_test(missing_metric_does_not_block_scale_out),
+		cmocka_unit_test(slow_sampling_is_not_stale),
+		cmocka_unit_test(counts_that_stop_are_stale_within_seconds),
+		cmocka_unit_test(idle_target_needs_no_latency),
+		cmocka_unit_test(removed_metric_expires_unless_the_spec_names_it),
+		cmocka_unit_test(target_at_zero_expects_no_utilization),
+		cmocka_unit_test(late_query_result_causes_no_overshoot),
+		cmocka_unit_test(delay_is_taken_from_offset_or_setting),
+		cmocka_unit_test(rate_query_is_not_delayed),
+		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
