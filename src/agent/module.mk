@@ -62,8 +62,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/server/listeners.h \
 	src/agent/state/agent_state.c \
 	src/agent/state/agent_state.h \
-	src/agent/state/metric_buckets.c \
-	src/agent/state/metric_buckets.h \
 	src/agent/state/bundle_cache.c \
 	src/agent/state/bundle_cache.h \
 	src/agent/state/connectivity.c \

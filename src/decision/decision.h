@@ -499,6 +499,17 @@ struct breaker_permit { /* The probes that one agent may admit. */
 	uint32_t n;
 };
 
+struct probe_tally { /* One agent's calls in one generation of a circuit. */
+	int64_t ended, failed; /* A collector may count an error before its call. */
+	uint64_t reported_ok, reported_failed;
+};
+
+/* Takes the probe results that have not been reported yet, and returns false if
+ * there are none. If more than `max` calls ended, `max` probes get the failure
+ * ratio of all calls, rounded up. */
+bool probe_tally_take(struct probe_tally *tally, uint64_t max, uint64_t *ret_ok,
+    uint64_t *ret_failed);
+
 /* Per-second call counts for the last minute, oldest first: all calls, and the
  * calls admitted under the newest generation. */
 struct breaker_flows {

@@ -39,6 +39,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/gauge.c \
 	src/metrics/window/hist.c \
 	src/metrics/window/hist.h \
+	src/metrics/window/metric_buckets.c \
+	src/metrics/window/metric_buckets.h \
 	src/metrics/window/impute.c \
 	src/metrics/window/internal.h \
 	src/metrics/window/prefix_sum.c \

@@ -53,10 +53,7 @@ struct permit_pool {
 	uint32_t settled; /* Permits that are consumed. */
 	int64_t since_ns; /* When the agent first saw this generation. */
 	uint64_t sequence; /* Sampling sequence for anonymous callers. */
-	/* Calls that have ended in this generation, and the probe results
-	 * reported for them. A collector may count an error before its call. */
-	int64_t ended, failed;
-	uint64_t reported_ok, reported_failed;
+	struct probe_tally tally;
 	int64_t deadlines[PERMITS_MAX]; /* Of outstanding permits; 0 marks a free slot. */
 };
 
@@ -342,31 +339,17 @@ admission_start_reserved(struct breakers *breakers, struct str key,
 
 /* -- Probe results ---------------------------------------------------------- */
 
-/* Reports new probe results. If more calls ended than there are probes, the
- * probes get the failure ratio of all calls, rounded up. */
+/* Reports new probe results. */
 static void
 report_probes(struct breakers *breakers, struct str key, struct permit_pool *pool,
     const struct allotment *allotment, int64_t now_s)
 {
-	uint64_t ended = (uint64_t)MAX(pool->ended, 0);
-	uint64_t failed = MIN((uint64_t)MAX(pool->failed, 0), ended);
 	uint64_t max = allotment->share == 0 ? pool->settled :
-	    allotment->permits != 0 ? allotment->permits : ended;
-	uint64_t all = MIN(ended, max), reported = pool->reported_ok +
-	    pool->reported_failed, ok, bad;
+	    allotment->permits != 0 ? allotment->permits : UINT64_MAX;
+	uint64_t ok, bad;
 
-	if (all == 0)
+	if (!probe_tally_take(&pool->tally, max, &ok, &bad))
 		return;
-	bad = (failed * all + ended - 1) / ended;
-	ok = all - bad;
-	/* Results that were already reported cannot be retracted. */
-	bad -= MIN(bad, pool->reported_failed);
-	ok -= MIN(ok, pool->reported_ok);
-	ok = MIN(ok, all - MIN(all, reported + bad));
-	if (ok + bad == 0)
-		return;
-	pool->reported_ok += ok;
-	pool->reported_failed += bad;
 	if (allotment->local)
 		local_breaker_add_probes(breakers, key, pool->generation, ok, bad);
 	else
@@ -380,8 +363,8 @@ pool_settle(struct permit_pool *pool, uint32_t count, bool failed, int64_t now_n
 {
 	uint32_t settled = 0;
 
-	pool->ended += count;
-	pool->failed += failed ? count : 0;
+	pool->tally.ended += count;
+	pool->tally.failed += failed ? count : 0;
 	for (size_t i = 0; i < PERMITS_MAX && settled < count; i++) {
 		if (pool->deadlines[i] <= now_ns)
 			continue; /* The slot is free or has expired. */
@@ -482,8 +465,8 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 	    started_ns, now_ns, &generation));
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
-	    (generation != 0 || pool->ended != 0))
-		pool->failed += (int64_t)MIN(failed, METRIC_COUNT_MAX);
+	    (generation != 0 || pool->tally.ended != 0))
+		pool->tally.failed += (int64_t)MIN(failed, METRIC_COUNT_MAX);
 	return generation;
 }
 

@@ -10,7 +10,7 @@
  * known good version in place. Call all functions on the event loop thread. */
 #pragma once
 
-#include "agent/state/metric_buckets.h"
+#include "metrics/window/metric_buckets.h"
 #include "agent/state/bundle_cache.h"
 #include "agent/state/connectivity.h"
 #include "agent/state/state_cache.h"

@@ -70,7 +70,7 @@ static const struct simulate_options defaults = { .seed = 1,
 	    .warm_up_ns = 2 * 86400 * NS_PER_S,
 	    .mean_replicas = 20 } };
 
-enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, STATE, LINES };
+enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, LATENCY, STATE, LINES };
 
 /* One run of a scenario with one policy. */
 struct sim_run {
@@ -133,8 +133,8 @@ follow_circuit(struct sim_run *f, int64_t at_s)
 	}
 }
 
-/* Records one simulated second. Each point holds the last replica counts and
- * the mean call rates of its interval. */
+/* Records one simulated second. Each point holds the last replica counts, the
+ * mean call rates and the highest latency of its interval. */
 static void
 on_second(void *ctx, int64_t at_s, const struct sim_second *s,
     const char *summary)
@@ -153,6 +153,7 @@ on_second(void *ctx, int64_t at_s, const struct sim_second *s,
 	f->points[CALLS][i] += s->calls * share;
 	f->points[GOOD][i] += s->good * share;
 	f->points[DENIED][i] += s->denied * share;
+	f->points[LATENCY][i] = MAX(f->points[LATENCY][i], s->slowest_ms);
 	f->points[STATE][i] = f->state;
 }
 
@@ -292,6 +293,7 @@ write_charts(const struct sim_run *f, struct buf *out)
 		      { "successful", f->points[GOOD] },
 		      { "denied", f->points[DENIED] } },
 		    3, f->n, NULL },
+		{ { { "highest latency in ms", f->points[LATENCY] } }, 1, f->n, NULL },
 		{ { { "circuit", f->points[STATE] } }, 1, f->n, chart_states },
 	};
 	struct buf end = { 0 };

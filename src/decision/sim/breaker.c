@@ -3,7 +3,8 @@
  *
  * Agents report each second after it ends. A tick is evaluated PIPELINE_LATE_S
  * after its time, and its decision reaches the agents one by one, starting
- * DELIVERY_MS later. They enforce it like src/agent/breaker/admission.c. */
+ * DELIVERY_MS later. They enforce it like src/agent/breaker/admission.c, and
+ * count calls as they do for the shared-memory client. */
 #include "decision/sim/internal.h"
 
 #include "api/shm/shm.h"
@@ -13,6 +14,7 @@ enum {
 	DELIVERY_MS = 500, /* Delay to the first agent. */
 	DELIVERY_SPREAD_MS = 1000, /* Additional delay to the last agent. */
 	PROBES_MAX = 64, /* Per agent. */
+	SERIES_MAX = 10000, /* Agents times instances, which bounds the memory. */
 };
 
 struct verdict {
@@ -23,6 +25,7 @@ struct verdict {
 };
 
 struct update { /* One published decision. */
+	struct arena *arena; /* Owns the permits and `each`. */
 	int64_t at_ms;
 	struct verdict all;
 	const struct verdict *each; /* Per instance, while `all` is closed. */
@@ -30,9 +33,10 @@ struct update { /* One published decision. */
 
 struct agent_breaker { /* One agent's state for an instance or the service. */
 	uint64_t calls; /* Calls without a caller identity so far. */
-	/* Probes, outcomes and reported outcomes of the current generation. */
 	uint64_t generation;
-	uint32_t probes, ended, failed, reported_ok, reported_failed;
+	uint32_t probes; /* Admitted in this generation. */
+	uint64_t results_max; /* Probe results that this generation may report. */
+	struct probe_tally tally;
 };
 
 struct regent {
@@ -40,6 +44,7 @@ struct regent {
 	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
 	uint64_t seed; /* For sampling callers. */
+	bool is_shadow; /* Decisions are not enforced. */
 	unsigned opened;
 	size_t n_instances; /* Instances with their own breaker. */
 	struct agent_breaker agents[]; /* Per agent: each instance, then the service. */
@@ -48,7 +53,7 @@ struct regent {
 /* Published decisions */
 
 static struct verdict
-verdict_read(const struct regent *r, struct value row)
+verdict_read(const struct regent *r, struct arena *arena, struct value row)
 {
 	size_t n = (size_t)r->loop->scenario->agents;
 	struct row_breaker_state state;
@@ -66,7 +71,7 @@ verdict_read(const struct regent *r, struct value row)
 	agents = state.permits.agents;
 	if (agents.tag != VALUE_OBJECT || agents.len == 0)
 		return ret;
-	ret.permits = each = arena_zalloc(r->loop->arena, n * sizeof(*each));
+	ret.permits = each = arena_zalloc(arena, n * sizeof(*each));
 	for (size_t i = 0; i < n; i++) {
 		struct value v = value_get(agents,
 		    value_string_c(agent_name(name, i)));
@@ -80,20 +85,21 @@ static void
 push_update(struct regent *r, int64_t at_ms)
 {
 	struct update *update = &r->updates[0];
+	struct arena *arena = r->updates[UPDATES_MAX - 1].arena;
 	struct row_circuit row;
 	struct verdict *each;
 	char name[SIM_NAME_SIZE];
 
 	row_circuit_read(r->object.row, &row);
 	memmove(update + 1, update, (UPDATES_MAX - 1) * sizeof(*update));
-	*update = (struct update){ .at_ms = at_ms,
-		.all = verdict_read(r, row.raw) };
+	arena_reset(arena);
+	*update = (struct update){ .arena = arena, .at_ms = at_ms,
+		.all = verdict_read(r, arena, row.raw) };
 	if (r->n_instances == 0 || update->all.state != ROW_CLOSED)
 		return;
-	update->each = each = arena_array(r->loop->arena, r->n_instances,
-	    sizeof(*each));
+	update->each = each = arena_array(arena, r->n_instances, sizeof(*each));
 	for (size_t i = 0; i < r->n_instances; i++) {
-		each[i] = verdict_read(r, value_get(row.instances,
+		each[i] = verdict_read(r, arena, value_get(row.instances,
 		    value_string_c(instance_name(name, i))));
 		each[i].generation += METRIC_INSTANCE_GEN_MIN;
 	}
@@ -112,6 +118,20 @@ count_instances(const struct sim_ctx *loop)
 	    METRIC_ZONES_MAX) : 0;
 }
 
+static void
+apply_settings(struct regent *r)
+{
+	struct breaker_settings settings;
+	struct row_circuit row;
+
+	row_circuit_read(r->object.row, &row);
+	r->is_shadow = row.spec.mode == ROW_SHADOW;
+	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
+	    &settings);
+	if (settings.slow_ms != 0)
+		r->loop->slow_ms = settings.slow_ms;
+}
+
 static void *
 regent_begin(struct sim_ctx *loop)
 {
@@ -125,6 +145,9 @@ regent_begin(struct sim_ctx *loop)
 	sim_object_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"version\": 0}", n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
+	apply_settings(r);
+	for (size_t i = 0; i < UPDATES_MAX; i++)
+		r->updates[i].arena = arena_new();
 	for (size_t i = 0; i < UPDATES_MAX; i++)
 		push_update(r, -DELIVERY_MS - DELIVERY_SPREAD_MS);
 	return r;
@@ -135,6 +158,8 @@ regent_end(void *rule)
 {
 	struct regent *r = rule;
 
+	for (size_t i = 0; i < UPDATES_MAX; i++)
+		arena_free(r->updates[i].arena);
 	sim_object_fini(&r->object);
 	mem_free(r);
 }
@@ -186,7 +211,7 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	struct str caller = { (const char *)&call->session,
 		sizeof(call->session) };
 
-	if (verdict->state == ROW_CLOSED)
+	if (verdict->state == ROW_CLOSED || r->is_shadow)
 		return true;
 	if (verdict->share != 0)
 		return (r->loop->scenario->nameless != 0 ?
@@ -199,48 +224,38 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	return true;
 }
 
+static struct report_series
+get_series(const struct regent *r, const struct call *call)
+{
+	return reporter_series(r->object.reporter, call->agent, call->instance);
+}
+
 static bool
 regent_admits(void *rule, struct call *call)
 {
 	struct regent *r = rule;
 	const struct verdict *verdict = get_verdict(r, call);
+	const struct outcome rejection = { .rejected = true, .count = 1,
+		.duration_ms = -1, .generation = verdict->generation };
+	struct report_series to = get_series(r, call);
 	bool admitted = passes(r, verdict, call);
 
 	call->generation = verdict->generation;
 	call->instance_only = verdict->generation >= METRIC_INSTANCE_GEN_MIN;
-	reporter_admission(r->object.reporter, call, admitted);
+	if (admitted)
+		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);
+	else
+		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection,
+		    to.now_s));
 	return admitted;
 }
 
 static void
 regent_late(void *rule, const struct call *call)
 {
-	reporter_late(((struct regent *)rule)->object.reporter, call);
-}
+	struct report_series to = get_series(rule, call);
 
-/* Reports probe outcomes. If more calls ended than there are permits, the
- * probes get the same failure ratio, rounded up. */
-static void
-report_probes(struct regent *r, const struct verdict *verdict,
-    const struct call *call, bool ok)
-{
-	struct agent_breaker *agent = get_agent_breaker(r, verdict, call);
-	uint32_t all, failed,
-	    reported = agent->reported_ok + agent->reported_failed;
-
-	agent->ended++;
-	agent->failed += !ok;
-	all = verdict->permits == NULL ? agent->ended :
-	    MIN(agent->ended, verdict->permits[call->agent]);
-	failed = (uint32_t)(((uint64_t)agent->failed * all + agent->ended - 1) /
-	    agent->ended);
-	if (all == reported)
-		return;
-	reporter_probe(r->object.reporter, call, failed <= agent->reported_failed);
-	if (failed > agent->reported_failed)
-		agent->reported_failed++;
-	else
-		agent->reported_ok++;
+	buckets_add_hung(to.buckets, to.key, call->generation, 1, true, to.now_s);
 }
 
 static void
@@ -248,11 +263,43 @@ regent_ended(void *rule, const struct call *call, bool ok)
 {
 	struct regent *r = rule;
 	const struct verdict *verdict = get_verdict(r, call);
+	const struct outcome outcome = { .error = !ok, .slow = call->late, .count = 1,
+		.duration_ms = (double)(r->loop->now_ms - call->admitted_ms),
+		.generation = call->generation,
+		.stale = call->generation != verdict->generation,
+		.admission_counted = true,
+		.hung = call->late };
+	struct report_series to = get_series(r, call);
+	uint32_t permits = verdict->permits == NULL ? 0 : verdict->permits[call->agent];
+	struct agent_breaker *agent;
 
-	reporter_ended(r->object.reporter, call, ok,
-	    r->loop->now_ms - call->admitted_ms);
-	if (verdict->state != ROW_CLOSED && call->generation == verdict->generation)
-		report_probes(r, verdict, call, ok && !call->late);
+	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
+	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_shadow)
+		return;
+	/* A slow probe that succeeds counts as a success. */
+	agent = get_agent_breaker(r, verdict, call);
+	agent->tally.ended++;
+	agent->tally.failed += !ok;
+	agent->results_max = permits != 0 ? permits : UINT64_MAX;
+}
+
+/* Sends the reports of the second that began at `start_s`. */
+static void
+send_reports(struct regent *r, int64_t start_s)
+{
+	size_t each = r->n_instances + 1;
+
+	for (size_t i = 0; i < (size_t)r->loop->scenario->agents * each; i++) {
+		struct agent_breaker *agent = &r->agents[i];
+		struct report_series to = reporter_series(r->object.reporter,
+		    i / each, i % each);
+		uint64_t ok, failed;
+
+		if (probe_tally_take(&agent->tally, agent->results_max, &ok, &failed))
+			buckets_add_probes(to.buckets, to.key, agent->generation, ok,
+			    failed, start_s);
+	}
+	reporter_send(r->object.reporter, start_s);
 }
 
 /* The controller */
@@ -261,7 +308,7 @@ static const char *
 describe_state(const struct regent *r)
 {
 	const struct verdict *all = &r->updates[0].all;
-	struct arena *arena = r->loop->arena;
+	struct arena *arena = r->object.tick_arena;
 	struct row_circuit row;
 	const char *detail = "";
 
@@ -297,7 +344,7 @@ report_transitions(const struct regent *r, int64_t at_s)
 	    state_value(&current->all));
 	for (size_t i = 0; current->each != NULL && i < r->n_instances; i++)
 		sim_object_notify(&r->object, at_s,
-		    arena_printf(r->loop->arena, "circuit of %s",
+		    arena_printf(r->object.tick_arena, "circuit of %s",
 			instance_name(name, i)),
 		    previous->each == NULL ? value_string_c("closed") :
 					state_value(&previous->each[i]),
@@ -311,8 +358,11 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 	struct regent *r = rule;
 	struct pipeline_result result;
 
+	if ((size_t)r->loop->scenario->agents * r->n_instances > SERIES_MAX)
+		return err_set(diag, ERR_LIMIT, "with `each: instance`, agents times "
+		    "instances must be at most %d", SERIES_MAX);
 	if (at_s > 0)
-		reporter_send(r->object.reporter, SIM_BEGIN_S + at_s - 1);
+		send_reports(r, SIM_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S)
 		return OK;
 	if (!sim_object_begin_tick(&r->object, at_s))

@@ -1,10 +1,14 @@
 /* The discrete-event simulation loop: Poisson arrivals, timeouts, retries and
  * the run's statistics. Pending events wait in a timing wheel with slots of
- * SIM_SLOT_MS. */
+ * SIM_SLOT_MS. Only the last SECONDS seconds are kept, so the memory does not
+ * grow with the length of the run. */
 #include "decision/sim/internal.h"
+
+#include <math.h>
 
 enum {
 	SLOTS = 8192, /* Covers the longest call or retry delay. */
+	SECONDS = 1024, /* Covers all attempts of a call, and RECOVERED_S. */
 	SECOND_MS = 1000,
 	RETRY_DELAY_MS = 50, /* Minimum delay before a retry. */
 	RETRY_JITTER_MS = 100, /* Maximum jitter added to it. */
@@ -26,19 +30,39 @@ struct slot {
 	size_t n, cap;
 };
 
+struct totals { /* Sums over the measured period. */
+	double good, attempted, sent, settled, attempted_settled;
+	struct hist latency; /* Of the attempts that reached the service. */
+};
+
 struct run {
 	struct sim_ctx loop;
 	struct service *service;
 	void *rule, *scaler;
 	struct rng arrival_rng, service_rng, retry_rng;
 	struct slot wheel[SLOTS];
-	struct sim_second *seconds;
-	const char **notes;
+	struct sim_second seconds[SECONDS]; /* Ring buffer. */
+	struct buf notes[SECONDS];
+	struct totals totals;
+	struct sim_run_result result;
+	int64_t recovering_s; /* End of the last event; 0 after the recovery. */
 	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
 	unsigned desired, changes, reversals;
 	bool increased; /* Direction of the last change. */
 };
+
+static struct sim_second *
+second_at(struct run *r, int64_t at_s)
+{
+	return &r->seconds[at_s % SECONDS];
+}
+
+static bool
+is_measured(const struct sim_scenario *s, int64_t at_s)
+{
+	return at_s >= (int64_t)s->from_s && at_s < (int64_t)s->to_s;
+}
 
 /* The timing wheel */
 
@@ -99,13 +123,13 @@ attempt(struct run *r, struct call *call)
 {
 	const struct sim_scenario *scenario = r->loop.scenario;
 	const struct sim_scaler *scaler = r->loop.options->scaler;
-	struct sim_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
+	struct sim_second *now = second_at(r, r->loop.now_ms / SECOND_MS);
 	int64_t timeout_ms = (int64_t)(scenario->timeout_s * 1000), duration_ms;
-	int64_t slow_ms = (int64_t)(scenario->slow_s * 1000);
+	int64_t slow_ms = r->loop.slow_ms;
 	bool ok;
 
 	call->id = ++r->calls;
-	call->admitted_ms = (uint32_t)r->loop.now_ms;
+	call->admitted_ms = r->loop.now_ms;
 	now->retries += call->tries != 0;
 	if (!admitted(r, call)) {
 		report_step(r, call, SIM_REJECTED);
@@ -130,6 +154,17 @@ attempt(struct run *r, struct call *call)
 }
 
 static void
+record_latency(struct run *r, const struct call *call)
+{
+	struct sim_second *first = second_at(r, call->first_s);
+	int64_t duration_ms = r->loop.now_ms - call->admitted_ms;
+
+	first->slowest_ms = MAX(first->slowest_ms, (unsigned)duration_ms);
+	if (is_measured(r->loop.scenario, call->first_s))
+		hist_add(&r->totals.latency, hist_index((double)duration_ms * 1000), 1);
+}
+
+static void
 handle_event(struct run *r, struct event *e)
 {
 	const struct sim_run_options *o = r->loop.options;
@@ -147,15 +182,16 @@ handle_event(struct run *r, struct event *e)
 	case FAILED:
 		break;
 	}
+	record_latency(r, &e->call);
 	report_step(r, &e->call, ok ? SIM_SUCCEEDED : SIM_FAILED);
 	if (o->breaker != NULL && o->breaker->ended != NULL)
 		o->breaker->ended(r->rule, &e->call, ok);
 	if (o->scaler != NULL && o->scaler->ended != NULL)
 		o->scaler->ended(r->scaler, &e->call, ok);
 	if (ok) {
-		r->seconds[e->call.first_s].good++;
+		second_at(r, e->call.first_s)->good++;
 	} else {
-		r->seconds[r->loop.now_ms / SECOND_MS].failed++;
+		second_at(r, r->loop.now_ms / SECOND_MS)->failed++;
 		schedule_retry(r, &e->call);
 	}
 }
@@ -207,7 +243,7 @@ call_once(struct run *r)
 		place *= rng_double(&r->arrival_rng);
 	call.agent = (uint16_t)(place * s->agents);
 	call.session = (uint32_t)rng_below(&r->arrival_rng, SESSIONS);
-	r->seconds[call.first_s].calls++;
+	second_at(r, call.first_s)->calls++;
 	attempt(r, &call);
 }
 
@@ -217,7 +253,7 @@ static void
 run_slot(struct run *r)
 {
 	struct slot *slot = &r->wheel[r->loop.now_ms / SIM_SLOT_MS % SLOTS];
-	struct sim_second *now = &r->seconds[r->loop.now_ms / SECOND_MS];
+	struct sim_second *now = second_at(r, r->loop.now_ms / SECOND_MS);
 
 	service_advance(r->service, r->loop.now_ms);
 	/* Handlers never add events to the current slot. */
@@ -248,14 +284,17 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 {
 	const struct sim_run_options *o = r->loop.options;
 	unsigned previous = r->desired;
-	struct sim_second *now = &r->seconds[at_s];
+	struct sim_second *now = second_at(r, at_s);
+	const char *note = "";
 	enum err e = OK;
 
 	service_advance(r->service, r->loop.now_ms);
-	r->loop.cpu = (double)service_busy(r->service) /
-	    MAX(service_ready(r->service), 1);
+	r->loop.cpu = service_take_utilization(r->service);
+	*now = (struct sim_second){ 0 };
 	if (o->breaker != NULL && o->breaker->second != NULL)
-		e = o->breaker->second(r->rule, at_s, &r->notes[at_s], diag);
+		e = o->breaker->second(r->rule, at_s, &note, diag);
+	buf_clear(&r->notes[at_s % SECONDS]);
+	buf_add_c(&r->notes[at_s % SECONDS], note);
 	if (e == OK && o->scaler != NULL)
 		e = o->scaler->second(r->scaler, at_s,
 		    service_replicas(r->service), service_ready(r->service),
@@ -271,69 +310,86 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 
 /* Statistics */
 
-/* Returns the seconds from the end of the last event until recovery. */
-static double
-recovery_time_s(const struct run *r, int64_t length_s)
+/* Returns the end of the last event that ends during the run, or 0. */
+static int64_t
+last_event_end_s(const struct sim_scenario *s)
 {
-	const struct sim_scenario *s = r->loop.scenario;
-	int64_t end_s = 0, at_s;
+	int64_t end_s = 0;
 
 	for (size_t i = 0; i < s->n_events; i++)
-		if (s->events[i].to_s < (double)length_s)
+		if (s->events[i].to_s < s->length_s)
 			end_s = MAX(end_s, (int64_t)s->events[i].to_s);
-	for (at_s = end_s; end_s != 0 && at_s + RECOVERED_S < length_s; at_s++) {
-		unsigned good = 0, attempted = 0;
-
-		for (int64_t i = at_s; i < at_s + RECOVERED_S; i++) {
-			good += r->seconds[i].good;
-			attempted += r->seconds[i].calls;
-		}
-		if (good >= RECOVERED_RATIO * attempted)
-			break;
-	}
-	return (double)(at_s - end_s);
+	return end_s;
 }
 
 static void
-compute_result(const struct run *r, int64_t length_s, struct sim_run_result *ret)
+count_recovery(struct run *r, int64_t at_s)
+{
+	unsigned good = 0, attempted = 0;
+
+	if (r->recovering_s == 0 || at_s < r->recovering_s ||
+	    at_s + RECOVERED_S >= (int64_t)r->loop.scenario->length_s)
+		return;
+	for (int64_t i = at_s; i < at_s + RECOVERED_S; i++) {
+		good += second_at(r, i)->good;
+		attempted += second_at(r, i)->calls;
+	}
+	if (good >= RECOVERED_RATIO * attempted)
+		r->recovering_s = 0;
+	else
+		r->result.recovery_s++;
+}
+
+/* Adds a second whose calls have all ended to the statistics. */
+static void
+second_end(struct run *r, int64_t at_s)
+{
+	const struct sim_scenario *s = r->loop.scenario;
+	const struct sim_run_options *o = r->loop.options;
+	const struct sim_second *at = second_at(r, at_s);
+
+	if (o->second != NULL)
+		o->second(o->ctx, at_s, at, buf_cstr(&r->notes[at_s % SECONDS]));
+	count_recovery(r, at_s);
+	r->result.overloaded_s += at->load > at->capacity * (1 + 1e-9);
+	r->result.replica_hours += at->replicas / 3600.0;
+	r->result.attempted += at->calls;
+	r->result.denied += at->denied;
+	if (!is_measured(s, at_s))
+		return;
+	r->totals.good += at->good;
+	r->totals.attempted += at->calls;
+	r->totals.sent += at->sent;
+	if (at_s < (int64_t)(s->from_s + s->settle_s))
+		return;
+	r->totals.settled += at->sent;
+	r->totals.attempted_settled += at->calls;
+}
+
+static void
+compute_result(const struct run *r, struct sim_run_result *ret)
 {
 	const struct sim_scenario *s = r->loop.scenario;
 	const struct sim_breaker *rule = r->loop.options->breaker;
-	double good = 0, attempted = 0, sent = 0, settled = 0, attempted_settled = 0;
+	const struct totals *t = &r->totals;
 
-	*ret = (struct sim_run_result){ .changes = r->changes,
-		.reversals = r->reversals,
-		.recovery_s = recovery_time_s(r, length_s),
-		.opened = rule != NULL && rule->opened != NULL ?
-		    rule->opened(r->rule) :
-		    0 };
-	for (int64_t i = 0; i < length_s; i++) {
-		const struct sim_second *at = &r->seconds[i];
-
-		ret->overloaded_s += at->load > at->capacity * (1 + 1e-9);
-		ret->replica_hours += at->replicas / 3600.0;
-		ret->attempted += at->calls;
-		ret->denied += at->denied;
-		if (i < (int64_t)s->from_s || i >= (int64_t)s->to_s)
-			continue;
-		good += at->good;
-		attempted += at->calls;
-		sent += at->sent;
-		if (i < (int64_t)(s->from_s + s->settle_s))
-			continue;
-		settled += at->sent;
-		attempted_settled += at->calls;
-	}
-	ret->good = good / MAX(s->possible > 0 ? s->possible *
-	    (s->to_s - s->from_s) : attempted, 1);
-	ret->sent = sent / MAX(attempted, 1);
-	ret->settled = settled / MAX(attempted_settled, 1);
+	*ret = r->result;
+	ret->changes = r->changes;
+	ret->reversals = r->reversals;
+	if (rule != NULL && rule->opened != NULL)
+		ret->opened = rule->opened(r->rule);
+	ret->good = t->good / MAX(s->possible > 0 ? s->possible *
+	    (s->to_s - s->from_s) : t->attempted, 1);
+	ret->sent = t->sent / MAX(t->attempted, 1);
+	ret->settled = t->settled / MAX(t->attempted_settled, 1);
+	ret->p50_latency_ms = round(hist_quantile(&t->latency, 0.5) / 1000);
+	ret->p99_latency_ms = round(hist_quantile(&t->latency, 0.99) / 1000);
 }
 
 /* Running a scenario */
 
 static void
-run_begin(struct run *r, int64_t length_s)
+run_begin(struct run *r)
 {
 	const struct sim_run_options *o = r->loop.options;
 
@@ -341,10 +397,7 @@ run_begin(struct run *r, int64_t length_s)
 	rng_seed(&r->service_rng, rng_mix(o->seed));
 	rng_seed(&r->retry_rng, rng_mix(o->seed + 1));
 	rng_seed(&r->loop.rng, rng_mix(o->seed + 2));
-	r->seconds = arena_zalloc(r->loop.arena,
-	    (size_t)length_s * sizeof(*r->seconds));
-	r->notes = arena_zalloc(r->loop.arena,
-	    (size_t)length_s * sizeof(*r->notes));
+	r->recovering_s = last_event_end_s(r->loop.scenario);
 	r->service = service_new(r->loop.scenario);
 	r->desired = service_replicas(r->service);
 	r->next = draw_exponential(&r->arrival_rng);
@@ -366,6 +419,8 @@ run_end(struct run *r)
 	service_free(r->service);
 	for (size_t i = 0; i < SLOTS; i++)
 		vec_fini(&r->wheel[i]);
+	for (size_t i = 0; i < SECONDS; i++)
+		buf_fini(&r->notes[i]);
 	arena_free(r->loop.arena);
 	mem_free(r);
 }
@@ -382,24 +437,25 @@ sim_run_scenario(const struct sim_scenario *scenario,
 	r->loop = (struct sim_ctx){ .scenario = scenario,
 		.options = options,
 		.arena = arena_new(),
+		.slow_ms = (int64_t)(scenario->slow_s * 1000),
 		.circuit = VALUE_UNDEF };
-	run_begin(r, length_s);
+	run_begin(r);
 	for (at_s = 0; e == OK && at_s < length_s; at_s++) {
+		if (at_s >= SECONDS)
+			second_end(r, at_s - SECONDS);
 		r->loop.now_ms = at_s * SECOND_MS;
 		e = second_begin(r, at_s, diag);
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
 		    r->loop.now_ms += SIM_SLOT_MS)
 			run_slot(r);
 		if (e == OK && options->check_limits != NULL)
-			e = options->check_limits(options->ctx, &r->seconds[at_s],
+			e = options->check_limits(options->ctx, second_at(r, at_s),
 			    diag);
 	}
-	for (at_s = 0; e == OK && options->second != NULL && at_s < length_s;
-	    at_s++)
-		options->second(options->ctx, at_s, &r->seconds[at_s],
-		    r->notes[at_s] == NULL ? "" : r->notes[at_s]);
+	for (at_s = MAX(length_s - SECONDS, 0); e == OK && at_s < length_s; at_s++)
+		second_end(r, at_s);
 	if (e == OK)
-		compute_result(r, length_s, ret);
+		compute_result(r, ret);
 	run_end(r);
 	return e;
 }

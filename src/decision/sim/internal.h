@@ -2,25 +2,25 @@
 #pragma once
 
 #include "decision/sim/sim.h"
+#include "metrics/window/metric_buckets.h"
 
 enum {
 	SIM_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
 	SIM_SLOT_MS = 10, /* Time resolution of events. */
-	SIM_LATENCIES_MAX = 256, /* Distinct latency buckets per second. */
 };
 
 struct call {
 	uint32_t id;
 	uint32_t session; /* Identifies the caller. */
 	uint32_t first_s; /* Time of the first attempt. */
-	uint32_t admitted_ms; /* When this attempt was admitted. */
+	int64_t admitted_ms; /* When this attempt was admitted. */
 	/* Set by the breaker: the generation and the second of admission. */
 	uint64_t generation;
 	uint32_t age;
 	uint16_t agent, instance;
 	uint8_t tries;
 	bool instance_only; /* Rejected for this instance only. */
-	bool late; /* The call has lasted longer than slow_s. */
+	bool late; /* The call has lasted longer than sim_ctx.slow_ms. */
 };
 
 struct sim_ctx {
@@ -28,6 +28,7 @@ struct sim_ctx {
 	const struct sim_run_options *options;
 	struct arena *arena; /* Lives as long as the run. */
 	int64_t now_ms;
+	int64_t slow_ms; /* The circuit's slow_ms, or else the scenario's slow_s. */
 	struct rng rng; /* Randomness for the breaker. */
 	double cpu; /* Utilization of the ready instances in the last second. */
 	struct value circuit; /* The circuit's latest row, or undefined. */
@@ -59,8 +60,9 @@ unsigned service_replicas(const struct service *service);
 
 /* Returns the number of instances that serve calls. */
 unsigned service_ready(const struct service *service);
-/* Returns the number of ready instances that have work. */
-unsigned service_busy(const struct service *service);
+/* Returns the share of the time since the previous call in which the ready
+ * instances were working. */
+double service_take_utilization(struct service *service);
 
 /* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
@@ -136,7 +138,7 @@ struct sim_breaker {
 	void (*late)(void *rule, const struct call *call);
 	void (*ended)(void *rule, const struct call *call, bool ok);
 	/* Called at the start of second `at_s`. It may set *ret_note to a
-	 * description of its state. */
+	 * description of its state, which is valid until the next call. */
 	enum err (*second)(void *rule, int64_t at_s, const char **ret_note,
 	    struct diag *diag);
 	unsigned (*opened)(void *rule);
@@ -182,6 +184,8 @@ void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim,
 
 /* Frees the object's reporter and arenas. */
 void sim_object_fini(struct sim_object *sim_object);
+/* Returns true if the target and the circuit belong to the same service. */
+bool sim_same_service(const struct sim_ctx *sim);
 /* Starts the tick of second `at_s` and frees the previous tick's data. Returns
  * false while the controllers have no leader. */
 bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
@@ -200,40 +204,29 @@ void sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
 
 struct reporter;
 
-/* Creates a reporter that borrows `key`. Calls are reported separately for
- * `n_instances` instances, which may be 0. */
-struct reporter *reporter_new(struct str key, size_t n_agents,
-    size_t n_instances);
-/* Subscribes to the metrics that the row's object needs, as controllers do. */
-void reporter_watch(struct reporter *reporter,
-    const struct pipeline_policy *policy, enum row_object kind,
-    struct value row);
+/* Creates the scenario's agents, and a window store that subscribes to the
+ * metrics of the object `row`. Calls are reported separately for `n_instances`
+ * instances, which may be 0. The reporter borrows `sim`. */
+struct reporter *reporter_new(struct sim_ctx *sim, enum row_object kind,
+    struct value row, size_t n_instances);
 
 /* Frees a reporter and its window store. */
 void reporter_free(struct reporter *reporter);
 
 /* Returns the window store, which the reporter owns. */
 const struct window_store *reporter_windows(const struct reporter *reporter);
-/* Records that a call was admitted or rejected. */
-void reporter_admission(struct reporter *reporter, const struct call *call,
-    bool admitted);
 
-/* Records that a call exceeded slow_s. From then on it counts as a request. */
-void reporter_late(struct reporter *reporter, const struct call *call);
-
-/* Records a call's outcome and latency. */
-void reporter_ended(struct reporter *reporter, const struct call *call,
-    bool ok, int64_t lasted_ms);
-/* Records a probe outcome for the call's generation. */
-void reporter_probe(struct reporter *reporter, const struct call *call,
-    bool ok);
-/* Records the CPU utilization of the ready instances. */
-void reporter_load(struct reporter *reporter, double cpu);
-/* Records the counts and latencies that the first agent collected in this
- * second. `latency` is sorted, and has at most SIM_LATENCIES_MAX pairs. */
-void reporter_collected(struct reporter *reporter,
-    const struct metric_sums *sums, const struct hist_pair *latency,
-    size_t n_latency);
+struct report_series { /* The arguments of the buckets_add functions. */
+	struct buckets *buckets;
+	struct str key;
+	int64_t now_s;
+};
+/* Returns the series in which `agent` now counts its calls to `instance`. Any
+ * instance that is not reported separately selects the object's own series. */
+struct report_series reporter_series(const struct reporter *reporter,
+    size_t agent, size_t instance);
+/* Records the CPU utilization of the second that began at `start_s`. */
+void reporter_load(struct reporter *reporter, double cpu, int64_t start_s);
 /* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
 enum { SIM_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */

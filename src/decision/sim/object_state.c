@@ -10,13 +10,22 @@ object_or_empty(struct value v)
 	return v.tag == VALUE_OBJECT ? v : value_object_from(NULL, 0);
 }
 
-/* Builds the initial row. The scenario's spec takes precedence over the spec in
- * the options. */
+/* The scenario's spec takes precedence over the spec in the options. */
+static struct value
+build_spec(const struct sim_ctx *loop, enum row_object kind)
+{
+	bool circuit = kind == ROW_CIRCUIT;
+
+	return value_merge(loop->arena,
+	    object_or_empty(circuit ? loop->options->circuit : loop->options->target),
+	    object_or_empty(circuit ? loop->scenario->circuit : loop->scenario->target));
+}
+
+/* Builds the initial row. */
 static struct value
 row_begin(const struct sim_object *sim_object, const struct sim_ctx *loop,
     const char *members)
 {
-	bool circuit = sim_object->kind == ROW_CIRCUIT;
 	struct value_pair *pairs = arena_array(sim_object->now, 2, sizeof(*pairs));
 	struct diag diag = { 0 };
 	struct value row;
@@ -28,10 +37,7 @@ row_begin(const struct sim_object *sim_object, const struct sim_ctx *loop,
 	pairs[0] = (struct value_pair){ value_string_c("key"),
 		value_string_c(sim_object->key) };
 	pairs[1] = (struct value_pair){ value_string_c("spec"),
-		value_merge(sim_object->now, object_or_empty(circuit ?
-		loop->options->circuit : loop->options->target),
-		object_or_empty(circuit ? loop->scenario->circuit :
-		loop->scenario->target)) };
+		build_spec(loop, sim_object->kind) };
 	return value_copy(sim_object->now, value_merge(sim_object->now,
 	    value_object_from(pairs, 2), row));
 }
@@ -51,11 +57,23 @@ build_key(const struct sim_ctx *loop, enum row_object kind)
 	    strrchr(key, '/'));
 }
 
+bool
+sim_same_service(const struct sim_ctx *loop)
+{
+	struct str name = str_from_c(strrchr(build_key(loop, ROW_TARGET), '/') + 1);
+	struct row_target_spec target;
+	struct row_circuit_spec circuit;
+
+	row_target_spec_read(build_spec(loop, ROW_TARGET), &target);
+	row_circuit_spec_read(build_spec(loop, ROW_CIRCUIT), &circuit);
+	return str_eq(target.service.len != 0 ? target.service : name,
+	    circuit.service.len != 0 ? circuit.service : name);
+}
+
 void
 sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop,
     enum row_object kind, const char *members, size_t n_instances)
 {
-	const struct sim_scenario *s = loop->scenario;
 	const struct pipeline_active active = {
 		.policy = loop->options->policy,
 		.version = kind == ROW_TARGET, .activation = kind == ROW_TARGET };
@@ -67,9 +85,7 @@ sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop,
 		.tick_arena = arena_new() };
 	sim_object->key = build_key(loop, kind);
 	sim_object->row = row_begin(sim_object, loop, members);
-	sim_object->reporter = reporter_new(str_from_c(sim_object->key),
-	    (size_t)s->agents, n_instances);
-	reporter_watch(sim_object->reporter, active.policy, kind, sim_object->row);
+	sim_object->reporter = reporter_new(loop, kind, sim_object->row, n_instances);
 	sim_object->tick =
 	    pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
 		(kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *

@@ -83,6 +83,7 @@ struct target {
 	unsigned decided; /* The actuator applies it a second later. */
 	unsigned observed; /* Observed replicas since `since_s`. */
 	int64_t since_s;
+	bool is_protected; /* The circuit belongs to the target's service. */
 };
 
 static void *
@@ -91,6 +92,7 @@ target_begin(struct sim_ctx *loop)
 	struct target *t = mem_zalloc(sizeof(*t));
 
 	t->loop = loop;
+	t->is_protected = sim_same_service(loop);
 	t->decided = (unsigned)loop->scenario->instances;
 	sim_object_init(&t->object, loop, ROW_TARGET,
 	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
@@ -109,23 +111,27 @@ target_end(void *scaler)
 	mem_free(t);
 }
 
-/* The target shares the circuit's service, whose agents count rejected calls. */
+/* Counts a rejection as demand, as agent/breaker/rejected_demand.c does. */
 static void
 target_denied(void *scaler, const struct call *call)
 {
-	reporter_admission(((struct target *)scaler)->object.reporter, call, false);
+	struct target *t = scaler;
+	struct report_series to = reporter_series(t->object.reporter, call->agent, 0);
+
+	if (t->is_protected && !call->instance_only)
+		buckets_add_rejected(to.buckets, to.key, 1, to.now_s);
 }
 
+/* Counts the outcome that an application posts for the target. */
 static void
 target_ended(void *scaler, const struct call *call, bool ok)
 {
 	struct target *t = scaler;
+	struct report_series to = reporter_series(t->object.reporter, call->agent, 0);
+	const struct outcome outcome = { .error = !ok, .slow = call->late, .count = 1,
+		.duration_ms = (double)(t->loop->now_ms - call->admitted_ms) };
 
-	/* For a target, every call counts when it ends. */
-	if (call->late)
-		reporter_late(t->object.reporter, call);
-	reporter_ended(t->object.reporter, call, ok,
-	    t->loop->now_ms - call->admitted_ms);
+	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
 }
 
 static enum err
@@ -145,9 +151,10 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		t->since_s = at_s;
 	t->observed = replicas;
 	observed.since_ns = (SIM_BEGIN_S + t->since_s) * NS_PER_S;
-	reporter_load(t->object.reporter, t->loop->cpu);
-	if (at_s > 0)
+	if (at_s > 0) {
+		reporter_load(t->object.reporter, t->loop->cpu, SIM_BEGIN_S + at_s - 1);
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
+	}
 	if (at_s <= PIPELINE_LATE_S ||
 	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
 		return OK;

@@ -109,7 +109,7 @@ number_read(const struct reader *r, const char *at, const struct key *key,
 	if (!(number >= key->min && number <= key->max) ||
 	    (key->integer && number != (double)(int64_t)number))
 		return invalid(r, child_path(r, at, str_from_c(key->name)),
-		    arena_printf(r->arena, "must be %sfrom %.7g to %.7g",
+		    arena_printf(r->arena, "must be %sfrom %.10g to %.10g",
 		    key->integer ? "an integer " : "", key->min,
 		    key->max));
 	memcpy((char *)into + key->offset, &number, sizeof(number));
@@ -222,7 +222,7 @@ check_time_range(const struct reader *r, const char *at,
 {
 	if (s->to_s > s->length_s || s->from_s >= s->to_s)
 		return invalid(r, at, arena_printf(r->arena, "expected from_s < "
-		    "to_s <= length_s, got %.7g, %.7g and %.7g",
+		    "to_s <= length_s, got %.10g, %.10g and %.10g",
 		    s->from_s, s->to_s, s->length_s));
 	return OK;
 }

@@ -15,12 +15,13 @@ enum {
 
 struct instance {
 	double free_ms; /* When its queue is drained. */
+	double work_ms; /* Work accepted, and not yet counted as utilization. */
 	int64_t ready_ms;
 };
 
 struct service {
 	const struct sim_scenario *scenario;
-	int64_t now_ms;
+	int64_t now_ms, measured_ms;
 	struct instance items[SIM_INSTANCES_MAX]; /* Oldest first. */
 	unsigned n, ready, turn;
 	unsigned desired; /* A rolling update adds surge instances. */
@@ -147,16 +148,19 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 	wait = MAX(at->free_ms - now, 0);
 	*ret_ms = s->hangs ? NEVER_MS : (int64_t)latency;
 	if (s->hangs || s->refuses) {
+		at->work_ms -= wait;
 		at->free_ms = now;
 		return false;
 	}
 	if (wait > s->scenario->queue_s * 1000) {
 		at->free_ms += s->scenario->refusal * work;
+		at->work_ms += s->scenario->refusal * work;
 		return false;
 	}
 	if (fails(s, call, rng))
 		return false;
 	at->free_ms = now + wait + size * work;
+	at->work_ms += size * work;
 	*ret_ms = (int64_t)(latency + wait + work + s->slower_ms);
 	return true;
 }
@@ -173,14 +177,20 @@ service_ready(const struct service *service)
 	return service->ready;
 }
 
-unsigned
-service_busy(const struct service *service)
+double
+service_take_utilization(struct service *s)
 {
-	unsigned busy = 0;
+	double busy_ms = 0, all_ms = (double)(s->now_ms - s->measured_ms) * s->ready;
 
-	for (unsigned i = 0; i < service->ready; i++)
-		busy += service->items[i].free_ms > (double)service->now_ms;
-	return busy;
+	for (unsigned i = 0; i < s->ready; i++) {
+		struct instance *at = &s->items[i];
+		double queued_ms = MAX(at->free_ms - (double)s->now_ms, 0);
+
+		busy_ms += at->work_ms - queued_ms;
+		at->work_ms = queued_ms;
+	}
+	s->measured_ms = s->now_ms;
+	return all_ms == 0 ? 0 : MIN(MAX(busy_ms / all_ms, 0), 1);
 }
 
 double

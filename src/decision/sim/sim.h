@@ -5,9 +5,9 @@
  * passes a breaker. Admitted calls load the service, which responds, rejects
  * them, or wastes work on calls that have timed out. An autoscaler sets the
  * instance count from the reported metrics, and new instances serve after their
- * startup time. Regent's side is production code: the window store, the
- * pipeline and real policies. Models of other breakers and of the HPA serve as
- * baselines.
+ * startup time. Regent's side is production code: the agent's metric buckets,
+ * the report parser, the window store, the pipeline and real policies. Models of
+ * other breakers and of the HPA serve as baselines.
  *
  * A run is deterministic: it reads only the scenario, and uses only basic
  * arithmetic and comparisons, so a seed gives the same calls on every host.
@@ -121,6 +121,7 @@ struct sim_second { /* Counters of one second. */
 	unsigned denied, sent; /* Attempts. */
 	unsigned good; /* Calls from this second that eventually succeeded. */
 	unsigned failed; /* Attempts that failed in this second. */
+	unsigned slowest_ms; /* The longest attempt of the calls from this second. */
 	unsigned ready, replicas, desired; /* Instances. */
 	double load, capacity; /* Calls per second; capacity of the ready instances. */
 };
@@ -157,8 +158,8 @@ struct sim_run_options {
 	const struct pipeline_policy *policy;
 	const char *key;
 	struct value circuit, target;
-	/* Optional. Called after the run for each second, with the breaker's
-	 * note or "". */
+	/* Optional. Called for each second, in order, after its calls have ended
+	 * and its decisions were passed on. `note` is the breaker's, or "". */
 	void (*second)(void *ctx, int64_t at_s,
 	    const struct sim_second *second, const char *note);
 	/* Optional. Called for each step, in order. */
@@ -180,6 +181,7 @@ struct sim_run_result {
 	double good; /* Successful calls per achievable call. */
 	double sent; /* Attempts that reached the service, per call. */
 	double settled; /* `sent`, excluding the first settle_s. */
+	double p50_latency_ms, p99_latency_ms; /* Of those attempts. */
 	/* Seconds from the end of the last event until 90% of calls succeed for
 	 * three seconds, or until the end of the run. */
 	double recovery_s;
@@ -207,7 +209,7 @@ MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
 enum {
 	SIM_TRACE_FILE_MAX = 32 << 20, /* Bytes of a trace file. */
 	SIM_TRACE_ROWS_MAX = 1000000,
-	SIM_DAYS_MAX = 366, /* Duration of a trace. */
+	SIM_DAYS_MAX = 366, /* Duration of a trace. A scenario has the same limit. */
 	SIM_TRACE_STEP_S = 5, /* Time resolution of the model. */
 	SIM_TRACE_CAPACITY = 50, /* Requests per second of one replica. */
 	SIM_TRACE_REPLICAS_MAX = 2000,
@@ -288,6 +290,8 @@ MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace,
 	X("calls", "calls made", 0, "", 1, r->attempted) \
 	X("good", "succeeded", 1, "%", 100, r->good) \
 	X("denied", "rejected", 1, "%", 100, r->denied / MAX(r->attempted, 1)) \
+	X("p50_latency_ms", "median latency", 0, " ms", 1, r->p50_latency_ms) \
+	X("p99_latency_ms", "p99 latency", 0, " ms", 1, r->p99_latency_ms) \
 	X("opened", "circuits opened", 0, "", 1, r->opened) \
 	X("short_minutes", "minutes under capacity", 1, "", 1, \
 	    r->overloaded_s / 60) \

@@ -73,7 +73,7 @@ trace_agent_free(struct trace_agent *a)
  * returns the number of pairs. Randomized rounding keeps the tail unbiased. */
 static size_t
 measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
-    struct hist_pair pairs[SIM_LATENCIES_MAX])
+    struct hist_pair pairs[HIST_BUCKETS])
 {
 	double all = (double)a->unmeasured, dither = rng_double(&a->sim.rng);
 	double rate = 1 / step->response_s;
@@ -83,7 +83,7 @@ measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
 	for (; a->unmeasured != 0; i++) {
 		uint64_t slower = 0;
 
-		if (i + 1 < HIST_BUCKETS && n + 1 < SIM_LATENCIES_MAX)
+		if (i + 1 < HIST_BUCKETS)
 			slower = (uint64_t)(all * exp((step->backlog_s -
 			    a->bounds_s[i]) * rate) + dither);
 		if (slower >= a->unmeasured)
@@ -111,13 +111,14 @@ trace_agent_decide(void *agent, const struct sim_trace_step *step,
 {
 	struct trace_agent *a = agent;
 	int64_t start_s = step->at_s + OFFSET_S, end_s = start_s + SIM_TRACE_STEP_S;
-	struct hist_pair latency[SIM_LATENCIES_MAX];
+	struct hist_pair latency[HIST_BUCKETS];
 	enum err e = OK;
 
 	a->sim.cpu = step->cpu;
 	for (int64_t at_s = start_s + 1; e == OK && at_s <= end_s; at_s++) {
 		uint64_t served = count_requests(&a->served, step->served);
 		uint64_t dropped = count_requests(&a->dropped, step->dropped);
+		struct report_series to;
 		size_t n = 0;
 
 		/* The store keeps one histogram per interval, so the latencies
@@ -125,10 +126,12 @@ trace_agent_decide(void *agent, const struct sim_trace_step *step,
 		a->unmeasured += served;
 		if (at_s == end_s || at_s % WINDOW_INTERVAL_S == 0)
 			n = measure_latency(a, step, latency);
-		reporter_collected(scaler_regent_reporter(a->scaler),
+		a->sim.now_ms = (at_s - 1) * 1000;
+		to = reporter_series(scaler_regent_reporter(a->scaler), 0, 0);
+		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = served + dropped,
 			.errors = dropped },
-		    latency, n);
+		    latency, n, to.now_s));
 		e = scaler_regent.second(a->scaler, at_s, step->replicas,
 		    step->ready, ret_desired, diag);
 	}

@@ -16,7 +16,6 @@ agent_tests = \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_push_api \
-	tests/unit/agent/state/test_metric_buckets \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_program
@@ -84,8 +83,6 @@ tests_unit_agent_ingest_test_collectors_LDADD = src/libregent/libcircuit.la $(AG
 tests_unit_agent_ingest_test_push_api_SOURCES = tests/unit/agent/ingest/test_push_api.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_ingest_test_push_api_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
-	$(TEST_LIBS)
-tests_unit_agent_state_test_metric_buckets_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_state_cache.c \
 	tests/unit/agent/fixture.c

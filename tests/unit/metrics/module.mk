@@ -13,6 +13,7 @@ metrics_tests = \
 	tests/unit/metrics/window/test_gauge \
 	tests/unit/metrics/window/test_hist \
 	tests/unit/metrics/window/test_impute \
+	tests/unit/metrics/window/test_metric_buckets \
 	tests/unit/metrics/window/test_prefix_sum \
 	tests/unit/metrics/window/test_query \
 	tests/unit/metrics/window/test_recording \
@@ -60,6 +61,8 @@ tests_unit_metrics_window_test_call_outcomes_LDADD = $(METRICS_LIBS) $(REGO_LIBS
 tests_unit_metrics_window_test_gauge_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_hist_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_impute_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
+tests_unit_metrics_window_test_metric_buckets_LDADD = $(METRICS_LIBS) $(REGO_LIBS) \
+	$(TEST_LIBS)
 tests_unit_metrics_window_test_prefix_sum_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_query_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_metrics_window_test_recording_LDADD = $(METRICS_LIBS) $(REGO_LIBS) $(TEST_LIBS)

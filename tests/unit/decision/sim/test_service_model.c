@@ -45,10 +45,12 @@ load_below_capacity_is_served_immediately(void **state)
 	UNUSED(state);
 	assert_int_equal(served.succeeded, 6000);
 	assert_true(served.longest_ms < 500);
-	/* Utilization is 70%, and no work remains a second later. */
-	assert_true(service_busy(service) >= 1);
+	assert_float_equal(service_take_utilization(service), 100.0 / 140, 0.02);
+	/* No work remains a second later. */
 	service_advance(service, 61000);
-	assert_int_equal(service_busy(service), 0);
+	assert_true(service_take_utilization(service) < 0.1);
+	service_advance(service, 62000);
+	assert_true(service_take_utilization(service) == 0);
 	assert_true(service_capacity(service) > 139.9 &&
 	    service_capacity(service) < 140.1);
 	service_free(service);

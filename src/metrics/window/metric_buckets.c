@@ -5,7 +5,7 @@
  * what they receive. Late data is counted in the oldest open second. A recently
  * used key yields a bucket every second, even an empty one, because the
  * controllers must distinguish no traffic from no data. */
-#include "agent/state/metric_buckets.h"
+#include "metrics/window/metric_buckets.h"
 
 enum {
 	/* One flow is reserved for all other generations. */

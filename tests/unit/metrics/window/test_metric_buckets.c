@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "agent/state/metric_buckets.h"
+#include "metrics/window/metric_buckets.h"
 
 #define KEY STR("eu/shop/circuit/payments")
 
