@@ -117,6 +117,11 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 		alert->text = arena_printf(arena, "Stopped at %u replicas: %s. "
 		    "Check its dependencies and its last release.",
 		    step->desired, object->detail);
+	} else if (object->alert == STATUS_BUDGET_UNMET) {
+		alert->title = arena_printf(arena, "%s cannot meet its SLO budget",
+		    name);
+		alert->text = "More headroom does not help. Raise max, fix the cause "
+		    "of the latency, or relax the SLO.";
 	} else if (object->alert == STATUS_ANOMALY) {
 		alert->title = arena_printf(arena,
 		    "%s has an unusual desired count of %u replicas",

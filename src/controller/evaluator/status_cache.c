@@ -28,6 +28,7 @@ static const struct {
 	[STATUS_OVERRIDDEN] = { 2, "override" },
 	[STATUS_ANOMALY] = { 1, "anomaly" },
 	[STATUS_NO_HELP] = { 1, "no help" },
+	[STATUS_BUDGET_UNMET] = { 1, "over budget" },
 	[STATUS_NO_RESULT] = { 1, "no result" },
 	[STATUS_MISSING_METRICS] = { 1, "no metrics" },
 	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
@@ -376,6 +377,8 @@ target_alert(const struct pipeline_result *result)
 		return STATUS_LOW_COVERAGE;
 	if (result->guard != NULL && strcmp(result->guard, "no_help") == 0)
 		return STATUS_NO_HELP;
+	if (result->budget_unmet)
+		return STATUS_BUDGET_UNMET;
 	return result->anomaly != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
 }
 

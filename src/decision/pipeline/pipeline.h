@@ -260,6 +260,7 @@ struct pipeline_result {
 	uint32_t before; /* The desired count before the tick. */
 	enum row_size size; /* The basis of `desired`. */
 	bool stuck;
+	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
 	bool capped; /* One agent's report outweighed all others and was capped. */
 	const char *guard; /* The guard that limited the count, or "". */
 	bool grouped; /* The target belongs to a group. */

@@ -465,6 +465,18 @@ read_spec_layer(struct object *object, enum row_object kind)
 	return object->spec_layer;
 }
 
+/* Returns true if the spec leaves the size to the forecaster. */
+static bool
+is_self_tuning(const struct object *object)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	struct value metrics = value_get(object->spec, value_string_c("metrics"));
+
+	return (metrics.tag != VALUE_ARRAY || metrics.len == 0) &&
+	    (value_defined(value_get(object->spec, value_string_c("slo"))) ||
+		policy == NULL || !policy->has_scaling);
+}
+
 void
 object_scale_settings(struct object *object, struct scale_settings *ret)
 {
@@ -472,6 +484,9 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 	size_t i;
 
 	scale_settings_init(ret);
+	/* The forecaster has its own hysteresis and headroom. */
+	if (is_self_tuning(object))
+		ret->scale_down_stabilization_s = FORECAST_STABILIZATION_S;
 	layers_get(object, ROW_TARGET, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		scale_settings_apply(ret, layers[i]);

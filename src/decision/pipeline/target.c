@@ -641,6 +641,8 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->before = clamp_replicas(target.desired);
 	ret->size = d.size;
 	ret->stuck = decision.stuck;
+	ret->budget_unmet = value_defined(value_get(d.forecast,
+	    value_string_c("budget_unmet")));
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);
