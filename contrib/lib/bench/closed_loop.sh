@@ -90,20 +90,22 @@ loop_circuits() {
 }
 
 loop_scaling() {
-	local scaler
+	local rise scaler
 	tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
 		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/closed_loop_data.json" \
 		--scaling data.tracking --scaler regent --scaler hpa >loop.out ||
 		fail "the closed loop failed"
-	row decisions loop.flash-crowd.short \
-		"$(loop_result flash-crowd none regent overloaded_s)" s '<=' \
-		"$(loop_result flash-crowd none hpa overloaded_s)"
-	row decisions loop.flash-crowd.cost \
-		"$(loop_result flash-crowd none regent replica_hours)" replica-h '<=' \
-		"$(multiply "$(loop_result flash-crowd none hpa replica_hours)" 1.1)"
-	for scaler in regent hpa; do
-		row decisions "loop.flash-crowd.good.$scaler" \
-			"$(loop_result flash-crowd none $scaler good)" 'of calls'
+	for rise in flash-crowd load-step; do
+		row decisions "loop.$rise.short" \
+			"$(loop_result $rise none regent overloaded_s)" s '<=' \
+			"$(loop_result $rise none hpa overloaded_s)"
+		row decisions "loop.$rise.cost" \
+			"$(loop_result $rise none regent replica_hours)" replica-h '<=' \
+			"$(multiply "$(loop_result $rise none hpa replica_hours)" 1.1)"
+		for scaler in regent hpa; do
+			row decisions "loop.$rise.good.$scaler" \
+				"$(loop_result $rise none $scaler good)" 'of calls'
+		done
 	done
 	row decisions loop.rolling-update.changes \
 		"$(loop_result rolling-update none regent changes.worst)" changes '<=' 0

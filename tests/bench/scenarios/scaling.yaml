@@ -14,6 +14,9 @@ scenarios:
   flash-crowd:
     about: the load grows tenfold within 30 s and stays for 15 minutes
     events: [{from_s: 300, to_s: 1200, load: 10, over_s: 30}]
+  load-step:
+    about: the load grows fivefold at once and stays for 15 minutes
+    events: [{from_s: 300, to_s: 1200, load: 5}]
   rolling-update:
     about: three rolling updates, each with a surge of 25%
     instances: 8
