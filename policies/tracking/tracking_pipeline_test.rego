@@ -106,3 +106,29 @@ test_flash_crowd_is_served if {
 		minute.ready >= 8
 	}
 }
+
+# Runs the request rates, ten seconds apart, through a long window of a minute.
+follow(rates) := desired(results) if {
+	series := [{"time": start + (i * 10000000000), "input": sample} |
+		some i, rate in rates
+		minute := array.slice(rates, i - 5, i + 1)
+		sample := {
+			"deployment": "shop",
+			"metrics": {"request_rate": sum(minute) / count(minute)},
+			"window": {"short": {"metrics": {"request_rate": rate}}},
+		}
+	]
+	results := regent.pipeline(shop, series) with data.tracked as targets with data.regent as {}
+}
+
+repeat(n, value) := [value | some _ in numbers.range(1, n)]
+
+test_fivefold_step_is_met_at_the_next_tick if {
+	follow(array.concat(repeat(6, 40), repeat(2, 200))) == [4, 4, 4, 4, 4, 4, 20, 20]
+}
+
+test_small_size_returns_within_seven_minutes if {
+	sizes := follow(array.concat(repeat(6, 50), repeat(42, 8)))
+	sizes[34] == 5
+	sizes[47] == 1
+}
