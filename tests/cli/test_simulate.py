@@ -40,6 +40,7 @@ def simulate(folder, *words):
 @pytest.fixture(name="folder")
 def make_folder(tmp_path):
     (tmp_path / "s.yaml").write_text(SCENARIOS)
+    (tmp_path / "t.csv").write_text("minute,load\n0,10\n20,10\n30,20\n45,10\n60,10\n")
     for name in ("grows", "stays"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "circuit.rego").write_text(CIRCUIT)
@@ -113,17 +114,94 @@ def test_text_and_html_output_are_well_formed(folder):
     assert "src=" not in page and "href=" not in page
 
 
+def test_trace_is_scored_for_each_scaler(folder):
+    words = ("--trace", "t.csv", "--startup", "60s", "--slo-budget", "5%", "--warm-up", "10m",
+             "--compare", "hpa,optimal")
+    scalers = json.loads(simulate(folder, *words, "--json").stdout)["scalers"]
+    assert sorted(scalers) == ["hpa", "optimal", "regent"]
+    for figures in scalers.values():
+        assert {"replica_hours", "violating_percent", "reversals_per_day"} <= set(figures)
+        assert figures["reversals_per_day"] > 0
+    assert scalers["hpa"]["violating_percent"] <= 5
+    assert 1 < scalers["regent"]["replica_hours"] / scalers["optimal"]["replica_hours"] < 2
+    page = simulate(folder, *words, "-o", "html").stdout
+    assert page.count("<svg ") == 3 and "src=" not in page and "href=" not in page
+    assert f"{scalers['hpa']['replica_hours']:.1f}" in page
+
+
+def test_trace_policy_sees_the_slo_and_agent_metrics(folder):
+    """40 replicas at 1,000 requests/s are half busy, for an M/M/1 p99 of 184 ms."""
+    (folder / "flat.csv").write_text("minute,load\n0,1\n20,1\n")
+    (folder / "grows" / "scaling.rego").write_text("""\
+package scaling
+default desired_replicas := 60
+desired_replicas := 40 if {
+    input.spec.slo == {"p99_latency_ms": 400, "budget": 0.02}
+    abs(input.metrics.request_rate - 1000) < 100
+    idle := 1 - input.metrics.request_rate / 50 / input.ready_replicas
+    abs(input.metrics.cpu_avg - (1 - 0.95 * idle)) < 0.03
+    abs(input.metrics.p99_latency_ms * idle / 92 - 1) < 0.1
+}
+""")
+    done = simulate(folder, "--trace", "flat.csv", "grows", "--warm-up", "15m", "--startup", "10s",
+                    "--slo-latency", "400ms", "--slo-budget", "2%", "--json")
+    assert json.loads(done.stdout)["scalers"]["regent"]["replica_hours"] == 40 * 24, done
+
+
+def one_scenario(folder, policy="grows", **keys):
+    scenario = {"load": 60, "capacity": 20, "instances": 6, "agents": 3, "start_s": 10,
+                "length_s": 240, "to_s": 240, "target": {"min": 6, "max": 6}, **keys}
+    (folder / "one.json").write_text(json.dumps({"scenarios": {"one": scenario}}))
+    done = simulate(folder, "one.json", *([policy] if policy else []), "--json")
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)["policies"][0]
+
+
+def test_scenario_without_a_bundle_uses_the_built_in_policy(folder):
+    run = one_scenario(folder, None, instances=3, target={"max": 20})
+    assert run["decisions"][0]["is"] > 3
+
+
+def test_slow_probes_close_the_circuit(folder):
+    run = one_scenario(folder, events=[{"from_s": 30, "to_s": 60, "refuses": True},
+                                       {"from_s": 30, "slower_s": 0.7}])
+    assert run["opened"] >= 1 and run["decisions"][-1]["is"] == "closed"
+    assert 700 < run["p50_latency_ms"] <= run["p99_latency_ms"] < 1020
+
+
+def test_shadow_circuit_denies_nothing(folder):
+    run = one_scenario(folder, circuit={"mode": "shadow"}, events=[{"from_s": 30, "fails": 1}])
+    assert run["opened"] >= 1 and run["denied"] == 0
+
+
+@pytest.mark.parametrize("service,grows", [("shop", True), ("other", False)])
+def test_rejections_count_only_for_the_same_service(folder, service, grows):
+    (folder / "grows" / "scaling.rego").write_text(
+        "package scaling\ndesired_replicas := 9 if input.metrics.rejected_rate > 0\n")
+    run = one_scenario(folder, target={"max": 20, "service": "shop"}, circuit={"service": service},
+                       events=[{"from_s": 30, "fails": 1}])
+    assert run["denied"] > 0 and (run["changes"] > 0) == grows
+
+
 @pytest.mark.parametrize("words,code,expected", [
     (["bad.yaml", "grows"], 65, "bad.yaml:4: scenarios.crowd.lod: unknown key"),
     (["none.yaml", "grows"], 65, "none.yaml"),
     (["s.yaml", "grows", "--only", "crowd,flood"], 66, "s.yaml: scenario flood not found"),
     (["s.yaml", "grows", "--target", "checkout"], 64, "--target: "),
     (["s.yaml", "grows", "--fail-if", "good < now"], 64, "now requires --with"),
+    ([], 64, "expected SCENARIOS.yaml or --trace"),
+    (["s.yaml", "--compare", "hpa"], 64, "require --trace"),
+    (["--trace", "bad.csv"], 65, "bad.csv:3: "),
+    (["--trace", "t.csv"], 64, "use a shorter warm-up"),
+    (["--trace", "t.csv", "--compare", "kpa"], 64, "--compare: "),
+    (["--trace", "t.csv", "--slo-budget", "1"], 64, "--slo-budget: "),
+    (["--trace", "t.csv", "--with", "stays"], 64, "cannot be used with --trace"),
     (["s.yaml", "broken"], 1, "a.rego:3: rego_parse_error"),
     (["s.yaml", "grows", "--with", "none"], 1, "none"),
 ])
 def test_errors_name_their_location(folder, words, code, expected):
     (folder / "bad.yaml").write_text("scenarios:\n  crowd:\n    load: 3\n    lod: 4\n")
+    (folder / "bad.csv").write_text("minute,load\n0,1\n5,many\n")
     (folder / "broken").mkdir()
     (folder / "broken" / "a.rego").write_text("package a\nb := \n")
     done = simulate(folder, *words)

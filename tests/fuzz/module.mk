@@ -15,6 +15,7 @@ fuzzers = \
 	tests/fuzz/fuzz_grpc \
 	tests/fuzz/fuzz_json \
 	tests/fuzz/fuzz_json_schema \
+	tests/fuzz/fuzz_load_trace \
 	tests/fuzz/fuzz_lsp \
 	tests/fuzz/fuzz_metric_block \
 	tests/fuzz/fuzz_msgpack \
@@ -148,6 +149,9 @@ tests_fuzz_fuzz_rego_parser_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_remote_write_SOURCES = tests/fuzz/fuzz_remote_write.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_remote_write_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_remote_write_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_load_trace_SOURCES = tests/fuzz/fuzz_load_trace.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_load_trace_LDADD = $(DECISION_LIBS)
+tests_fuzz_fuzz_load_trace_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_scenario_SOURCES = tests/fuzz/fuzz_scenario.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_scenario_LDADD = $(DECISION_LIBS)
 tests_fuzz_fuzz_scenario_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

@@ -165,7 +165,7 @@ run_scenario(const struct call *call, const struct sim_scenario *scenario,
 	const struct sim_run_options opts = { .breaker = sim_breaker_find("regent"),
 		.scaler = sim_scaler_find("regent"),
 		.seed = options->seed,
-		.policy = policy,
+		.policy = policy != NULL ? policy : pipeline_default_policy(),
 		.key = options->target,
 		.circuit = VALUE_UNDEF,
 		.target = VALUE_UNDEF,
@@ -354,6 +354,13 @@ read_policy(const struct call *call, const char *path,
 	return EXIT_FAILED;
 }
 
+/* Returns the name of the policy that scenarios run under. */
+static const char *
+policy_name(const struct call *call)
+{
+	return call->n_args > 1 ? call->args[1] : "built-in policy";
+}
+
 /* Evaluates --fail-if, with the second run as the baseline. */
 static enum err
 evaluate_fail_if(const struct simulate_options *options, const struct sim_run *runs,
@@ -372,7 +379,7 @@ simulate(const struct call *call, const struct sim_scenario *scenario,
     struct pipeline_policy *const policies[], size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
-	struct sim_run runs[POLICIES_MAX] = { { .policy = call->args[1] },
+	struct sim_run runs[POLICIES_MAX] = { { .policy = policy_name(call) },
 		{ .policy = options->with } };
 	struct diag diag = { 0 };
 	enum exit_code code = EXIT_OK;
@@ -491,7 +498,7 @@ run_scenarios(const struct call *call)
 		&diag) != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
 	code = check_names(call, &scenarios);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK && call->n_args > 1)
 		code = read_policy(call, call->args[1], &policies[0]);
 	if (code == EXIT_OK && options->with != NULL)
 		code = read_policy(call, options->with, &policies[1]);
@@ -506,10 +513,12 @@ static enum exit_code
 run_trace(const struct call *call)
 {
 	struct pipeline_policy *policy = NULL;
-	enum exit_code code = read_policy(call, call->args[0], &policy);
+	enum exit_code code = call->n_args == 0 ? EXIT_OK :
+	    read_policy(call, call->args[0], &policy);
 
 	if (code == EXIT_OK)
-		code = simulate_trace(call, policy);
+		code = simulate_trace(call,
+		    policy != NULL ? policy : pipeline_default_policy());
 	pipeline_policy_free(policy);
 	return code;
 }
@@ -526,7 +535,7 @@ check_mode(const struct call *call)
 		return command_usage(call->command, "--with, --only and "
 		    "--fail-if cannot be used with --trace");
 	if (trace->file != NULL)
-		return call->n_args == 1 ? EXIT_OK :
+		return call->n_args <= 1 ? EXIT_OK :
 		    command_usage(call->command, "expected only DIR with --trace");
 	if (trace->compare.given || trace->budget != defaults.trace.budget ||
 	    trace->startup_ns != defaults.trace.startup_ns ||
@@ -536,7 +545,7 @@ check_mode(const struct call *call)
 		return command_usage(call->command, "--compare, --startup, "
 		    "--slo-budget, --slo-latency, --mean-replicas and --warm-up "
 		    "require --trace");
-	return call->n_args == 2 ? EXIT_OK :
+	return call->n_args != 0 ? EXIT_OK :
 	    command_usage(call->command, "expected SCENARIOS.yaml or --trace");
 }
 
@@ -562,8 +571,9 @@ const struct command command_simulate = {
 	.about =
 	    "Simulates clients, a service that can be overloaded, its circuit "
 	    "breaker and its replicas locally, without a controller. "
-	    "Decisions come from the bundle in DIR and the same guards as in "
-	    "a cluster. The output shows the call outcomes and each change "
+	    "Decisions come from the bundle in DIR, or else the built-in "
+	    "policy, and the same guards as in a cluster. The output shows the "
+	    "call outcomes, the latency and each change "
 	    "with its reason. A given seed produces the same result on every "
 	    "machine. Ten scenarios ship with Regent's policies; see regent "
 	    "help scenarios for the file format. With --trace, the load comes "

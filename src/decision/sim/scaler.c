@@ -141,6 +141,7 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	struct target *t = scaler;
 	struct pipeline_observed observed = { .known = true,
 		.replicas = replicas, .ready_known = true, .ready = ready,
+		.requested_known = true, .requested = t->decided,
 		.forecaster = t->forecaster,
 		.at_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
 	struct pipeline_result result;

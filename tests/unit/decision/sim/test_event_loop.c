@@ -171,10 +171,29 @@ circuit_protects_a_failed_service_and_recovers(void **state)
 	arena_free(arena);
 }
 
+static void
+run_longer_than_a_day_counts_every_second(void **state)
+{
+	struct arena *arena = arena_new();
+	struct sim_scenario s = scenario_of(arena, "length_s: 90000, from_s: 87000, "
+	    "to_s: 90000, load: 0.2, instances: 2, "
+	    "events: [{from_s: 86000, slower_s: 0.3}]");
+	struct sim_run_result result = run_of(&s, (struct sim_run_options){ 0 });
+
+	UNUSED(state);
+	assert_float_equal(result.replica_hours, 50, 1e-3);
+	assert_float_equal(result.attempted, 18000, 500);
+	assert_true(result.good > 0.99);
+	/* The event has no end, so it lasts beyond the first day. */
+	assert_float_equal(result.p50_latency_ms, 350, 20);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(run_longer_than_a_day_counts_every_second),
 		cmocka_unit_test(a_seed_gives_the_same_calls_everywhere),
 		cmocka_unit_test(all_breakers_see_the_same_calls),
 		cmocka_unit_test(clients_retry_rejected_calls),
