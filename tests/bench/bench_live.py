@@ -216,7 +216,9 @@ def watch_policy(fleet, stopping):
     while not stopping.wait(LINE_S):
         result = fleet.controllers[1].regent("explain", "target", KEY, "--json")
         now = (result.json().get("now") if result.code == OK else None) or {}
-        metrics = now.get("input", {}).get("metrics") or {}
+        given = now.get("input", {})
+        metrics = (given.get("metrics") or {}) | {
+            name: given.get("forecast", {}).get(name) for name in ("provide", "per_replica")}
         seen.append((time.time(), " ".join(f"{name}={value:.4g}" for name, value in metrics.items()
                                            if isinstance(value, (int, float))) +
                      " | " + " > ".join(now.get("trace", []))))
