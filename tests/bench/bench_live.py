@@ -30,7 +30,7 @@ from fleet import OK, Fleet, free_port, wait_until, write  # noqa: E402
 
 KEY = "eu/shop/deployment/web"
 LOW, HIGH = 8, 45  # requests/s
-WARM_S, RAMP_S, HOLD_S = 90, 60, 120
+LEAD_S, WARM_S, RAMP_S, HOLD_S = 30, 90, 60, 120
 STEP_S = 2  # The ramp consists of steps of this length.
 MIN, MAX = 1, 20
 SMALL = 2  # The replicas that serve LOW at a utilization of at most 70%.
@@ -258,13 +258,17 @@ def print_results(ramp, fall, service, requests):
 
 def run(fleet, service, options):
     service.start()
-    start_regent(fleet, service, options)
     load = Load(service, options.vegeta)
+    # Regent finds a running service. While rate() still rises from zero it would look like a
+    # ramp, and the replicas added for that would hide the real one.
+    load.start(LOW, LEAD_S + WARM_S)
+    ramp = time.time() + LEAD_S + WARM_S
+    time.sleep(LEAD_S)
+    start_regent(fleet, service, options)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         policy = pool.submit(watch_policy, fleet, service.stopping)
         try:
-            load.play([(LOW, WARM_S)])
-            ramp = time.time()
+            time.sleep(ramp - time.time())
             load.play([(LOW + (HIGH - LOW) * (s + STEP_S / 2) / RAMP_S, STEP_S)
                        for s in range(0, RAMP_S, STEP_S)] + [(HIGH, HOLD_S)])
             fall = time.time()
