@@ -400,17 +400,15 @@ limit_groups(struct walk *walk, struct diag *diag)
 	return e;
 }
 
-/* Counts the replicas of a target that is not at zero against its group. */
+/* Counts a target's stored size against its group. That includes targets at
+ * zero, which may still be draining or state the group's lowest maximum. */
 static void
 claim_row(void *data, struct value row, struct arena *arena)
 {
 	struct walk *walk = data;
-	struct row_target target;
 
 	UNUSED(arena);
-	row_target_read(row, &target);
-	if (!pipeline_can_wake(&target))
-		group_budgets_add(&walk->groups, walk->job->arena, row, NULL, 0);
+	group_budgets_add(&walk->groups, walk->job->arena, row, NULL, 0);
 }
 
 /* Evaluates the job's woken targets that are still at zero. */

@@ -12,13 +12,17 @@ struct group_claim
 target_group_claim(const struct target_ctx *d, uint32_t wanted)
 {
 	const struct scale_input *in = &d->in;
-	uint32_t observed = in->observed_known ? in->observed : 0;
+	uint32_t observed = !in->observed_known ? 0 :
+	    MAX(in->existing, in->requested_known ? in->requested : 0);
 	uint32_t floor = MIN(in->desired, (uint32_t)MAX(d->settings.min, 1));
 
 	/* Regent does not scale this target, so only its real size counts. */
 	if (in->observe)
 		return (struct group_claim){ true, observed, observed, observed };
-	floor = in->override != NULL ? wanted : MIN(MAX(floor, in->min), wanted);
+	floor = MIN(MAX(floor, in->min), wanted);
+	/* A reduction would publish a size that no observation supports. */
+	if (in->override != NULL || !row_size_is_usable(d->size))
+		floor = wanted;
 	return (struct group_claim){ true, floor, wanted,
 		MAX(in->desired, observed) };
 }

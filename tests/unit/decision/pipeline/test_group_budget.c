@@ -229,6 +229,20 @@ claim_protects_what_a_group_may_not_take(void **state)
 }
 
 static void
+surge_replicas_count_against_the_group(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	begin(&w, "\"min\": 2", "");
+	w.observed.requested_known = true;
+	w.observed.requested = 6;
+	fixture_target(&w);
+	assert_int_equal(w.result.claim.held, 7);
+	fixture_fini(&w);
+}
+
+static void
 skipped_target_keeps_its_capacity(void **state)
 {
 	struct group_budgets budgets = { 0 };
@@ -255,6 +269,7 @@ main(void)
 		cmocka_unit_test(random_groups_keep_the_invariants_and_settle),
 		cmocka_unit_test(allowance_limits_the_target_and_is_replayed),
 		cmocka_unit_test(claim_protects_what_a_group_may_not_take),
+		cmocka_unit_test(surge_replicas_count_against_the_group),
 		cmocka_unit_test(skipped_target_keeps_its_capacity),
 	};
 
