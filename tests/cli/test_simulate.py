@@ -45,6 +45,7 @@ def make_folder(tmp_path):
         (tmp_path / name).mkdir()
         (tmp_path / name / "circuit.rego").write_text(CIRCUIT)
     (tmp_path / "grows" / "scaling.rego").write_text(SCALING)
+    (tmp_path / "stays" / "scaling.rego").write_text("package scaling\ndesired_replicas := 4\n")
     return tmp_path
 
 
@@ -135,6 +136,8 @@ def test_trace_policy_sees_the_slo_and_agent_metrics(folder):
     (folder / "grows" / "scaling.rego").write_text("""\
 package scaling
 default desired_replicas := 60
+# The run starts at this time, and has five minutes to settle.
+desired_replicas := 40 if time.now_ns() < (1700000040 + 300) * 1e9
 desired_replicas := 40 if {
     input.spec.slo == {"p99_latency_ms": 400, "budget": 0.02}
     abs(input.metrics.request_rate - 1000) < 100

@@ -14,6 +14,7 @@ enum {
 	HPA_STABILIZATION_S = 300,
 	HPA_TARGETS = 27, /* Utilization targets that the tuning tries. */
 	HPA_STEPS = SIM_HPA_RATE_S / SIM_TRACE_STEP_S,
+	LATENCY_SAMPLES_MIN = 20000, /* Per run. */
 	LEAD_MAX = SIM_TRACE_STARTUP_MAX_S / SIM_TRACE_STEP_S + 1,
 };
 #define SLOW_MAX 0.01 /* Share of a minute's requests that may miss the SLO. */
@@ -33,20 +34,32 @@ struct score {
 	double minute_requests, minute_slow;
 	double steps, replicas, violations, reversals, offered, dropped;
 	int direction; /* Of the last change. */
+	int64_t samples; /* Latency samples per step. */
 	struct rng rng;
 	struct hist latency;
 };
+
+/* Estimates the latency distribution by stratified sampling. Each sample is
+ * weighted by the requests of its step. */
+static void
+score_latency(struct score *s, const struct sim_trace_step *step)
+{
+	for (int64_t i = 0; i < s->samples; i++) {
+		double slower = ((double)i + (1 - rng_double(&s->rng))) /
+		    (double)s->samples;
+		double latency_s = step->backlog_s - step->response_s * log(slower);
+
+		hist_add(&s->latency, hist_index(latency_s * 1e6),
+		    (uint64_t)(MAX(step->served, 0) * SIM_TRACE_STEP_S));
+	}
+}
 
 static void
 score_step(struct score *s, const struct sim_trace_step *step, unsigned desired)
 {
 	int direction = (desired > step->replicas) - (desired < step->replicas);
-	/* One weighted sample per step estimates the latency distribution. */
-	double latency_s = step->backlog_s -
-	    step->response_s * log(1 - rng_double(&s->rng));
 
-	hist_add(&s->latency, hist_index(latency_s * 1e6),
-	    (uint64_t)(MAX(step->served, 0) * SIM_TRACE_STEP_S));
+	score_latency(s, step);
 	s->steps++;
 	s->replicas += step->replicas;
 	s->offered += step->offered;
@@ -100,7 +113,9 @@ run_to_end(struct run *r, struct trace_scaler scaler,
     struct sim_trace_result *ret, struct diag *diag)
 {
 	const struct sim_trace_options *o = r->options;
-	struct score score = { 0 };
+	int64_t scored_s = r->load.trace->length_s - o->warm_up_s;
+	struct score score = {
+		.samples = 1 + LATENCY_SAMPLES_MIN * SIM_TRACE_STEP_S / MAX(scored_s, 60) };
 
 	rng_seed(&score.rng, o->seed);
 	while (r->service.now_s < r->load.trace->length_s) {
