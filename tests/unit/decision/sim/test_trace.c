@@ -37,19 +37,19 @@ invalid_trace_is_rejected_with_its_line(void **state)
 	static const struct {
 		const char *text;
 		enum err e;
-		const char *place;
+		unsigned line;
 	} cases[] = {
-		{ "", ERR_INVAL, "t.csv" },
-		{ "minute,load\n0,1\n", ERR_INVAL, "t.csv:2:" },
-		{ "minute,load\n0,0\n9,0\n", ERR_INVAL, "t.csv:3:" },
-		{ "minute,load\n0,1\nx,1\n9,1\n", ERR_INVAL, "t.csv:3:" },
-		{ "minute,load\n0,1\n\n5\n9,1\n", ERR_INVAL, "t.csv:4:" },
-		{ "minute,load\n0,1,2\n9,1\n", ERR_INVAL, "t.csv:2:" },
-		{ "minute,load\n0,-1\n9,1\n", ERR_INVAL, "t.csv:2:" },
-		{ "minute,load\n0,nan\n9,1\n", ERR_INVAL, "t.csv:2:" },
-		{ "minute,load\n0,1\ninf,1\n9,1\n", ERR_INVAL, "t.csv:3:" },
-		{ "minute,load\n5,1\n5,1\n9,1\n", ERR_INVAL, "t.csv:3:" },
-		{ "minute,load\n0,1\n1e6,1\n", ERR_LIMIT, "t.csv:3:" },
+		{ "", ERR_INVAL, 0 },
+		{ "minute,load\n0,1\n", ERR_INVAL, 2 },
+		{ "minute,load\n0,0\n9,0\n", ERR_INVAL, 3 },
+		{ "minute,load\n0,1\nx,1\n9,1\n", ERR_INVAL, 3 },
+		{ "minute,load\n0,1\n\n5\n9,1\n", ERR_INVAL, 4 },
+		{ "minute,load\n0,1,2\n9,1\n", ERR_INVAL, 2 },
+		{ "minute,load\n0,-1\n9,1\n", ERR_INVAL, 2 },
+		{ "minute,load\n0,nan\n9,1\n", ERR_INVAL, 2 },
+		{ "minute,load\n0,1\ninf,1\n9,1\n", ERR_INVAL, 3 },
+		{ "minute,load\n5,1\n5,1\n9,1\n", ERR_INVAL, 3 },
+		{ "minute,load\n0,1\n1e6,1\n", ERR_LIMIT, 3 },
 	};
 	struct arena *arena = arena_new();
 
@@ -60,7 +60,7 @@ invalid_trace_is_rejected_with_its_line(void **state)
 
 		assert_int_equal(sim_trace_read(arena, str_from_c(cases[i].text),
 		    "t.csv", &trace, &diag), cases[i].e);
-		assert_non_null(strstr(diag.text, cases[i].place));
+		assert_int_equal(diag.row, cases[i].line);
 	}
 	arena_free(arena);
 }
