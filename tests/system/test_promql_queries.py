@@ -122,8 +122,10 @@ def test_target_scales_on_query_result(fleet, prometheus, exporter):
 
 def test_empty_result_is_not_treated_as_zero(fleet, exporter):
     exporter.body = b"queue_depth 62\n"
-    key = put_target(fleet, "q2/shop/deployment/worker",
-                     queue_depth="sum(queue_depth)")
+    key = "q2/shop/deployment/worker"  # The query of a `metrics` entry works like any other.
+    fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
+        "min": 1, "max": 20, "replicas": 2,
+        "metrics": [{"name": "queue_depth", "query": "sum(queue_depth)", "per_replica": 10}]}))
     wait_until(lambda: show(fleet, key)["desired"] == 7, 40, "62 / 10")
     exporter.body = b"other 1\n"
     wait_until(lambda: fleet.leader().metric(

@@ -19,10 +19,11 @@ trap 'exit 1' TERM
 set -ex
 """
 
-# One burst of slow calls must cause exactly one step.
-CHECK_SINGLE_STEP = """\
-sleep 25
-[ "$(regent decisions | grep -cE ' 3 -> [^3]')" = 0 ]
+# The quick start must work without a bundle, and its decisions must be reproducible.
+CHECK_DEFAULT_POLICY = """\
+regent status | grep 'No bundle is active'
+until grep '"desired":5' /tmp/checkout.json; do sleep 0.2; done
+regent replay --exact --region eu
 """
 
 
@@ -46,9 +47,11 @@ def run_script(script, folder):
     return result.stdout
 
 
-def test_quick_start_adds_exactly_one_replica(tmp_path):
+def test_quick_start_scales_without_a_bundle(tmp_path):
     script = "".join(code_blocks("README.md", "sh", "## Quick start"))
-    assert "p99 latency" in run_script(script + CHECK_SINGLE_STEP, tmp_path)
+    output = run_script(script + CHECK_DEFAULT_POLICY, tmp_path)
+    assert "queue_depth is 450 with a target of 100 per replica" in output
+    assert "data.regent.scaling.desired_replicas" in output
 
 
 def test_every_command_of_the_tutorial_succeeds(tmp_path):
@@ -63,9 +66,39 @@ def test_example_policy_decides_as_described(tmp_path):
     result = run_regent(
         "eval", "-d", str(tmp_path), "-I", "-f", "raw",
         "[data.scaling.desired_replicas, data.circuit_breaker.open, data.circuit_breaker.allow]",
-        stdin=json.dumps({"current_replicas": 3, "metrics": {"error_rate": 0.2},
+        stdin=json.dumps({"current_replicas": 3, "metrics": {"error_rate": 0.2, "cpu_avg": 0.9},
+                          "labels": {"tier": "critical"},
                           "request": {"metadata": {"role": "admin"}}}))
-    assert json.loads(result.out) == [4, True, True]
+    assert json.loads(result.out) == [6, True, True]
+
+
+def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
+    """The manifest's roots do not include the imported package."""
+    folder = str(tmp_path)
+    write(folder, "scaling.rego", code_blocks("src/docs/guides/autoscaling.md", "rego")[0])
+    write(folder, ".manifest", json.dumps({"roots": ["scaling"]}))
+    write(folder, "scaling_test.rego", """\
+package scaling
+test_tolerance_and_spare if {
+    desired_replicas == 14 with input as {"current_replicas": 10, "metrics": {"cpu_avg": 0.76},
+                                          "spec": {"parameters": {"spare": 9}}}
+}
+""")
+    assert "PASS: 1/1" in run_regent("test", folder).out
+    result = dev.regent("bundle", "push", folder, "--region", "eu")
+    assert result.code == 0, result
+
+
+def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
+    write(str(tmp_path), "data.json",
+          json.dumps({"regent": {"targets": {"*": {"cooldown_s": 30}}}}))
+    result = dev.regent("bundle", "push", str(tmp_path), "--region", "us")
+    assert result.code == 0, result
+
+
+def test_printed_default_policy_is_the_librarys():
+    with open(os.path.join(SOURCE, "policies/scaling/scaling.rego"), encoding="utf-8") as file:
+        assert run_regent("default-policy").out == file.read()
 
 
 def test_input_schema_accepts_custom_gauges(tmp_path):
@@ -100,7 +133,7 @@ UNUSUAL_DATA = {
 
 
 @pytest.mark.parametrize("modules", [
-    "scaling circuit_breaker", "tracking", "latency_slo", "queue_depth",
+    "scaling circuit_breaker", "examples/step_scaling", "tracking", "latency_slo", "queue_depth",
     "business_hours tracking", "dependencies", "zones tracking",
     "recovery circuit_breaker",
 ])
