@@ -196,6 +196,7 @@ struct scale_variant {
 struct decision_evidence {
 	bool warm; /* The windows cover their full length. */
 	uint64_t samples; /* Calls, or gauge samples if no calls are counted. */
+	bool p99_overflows; /* The p99 latency is only a lower bound. */
 	double coverage;
 	unsigned agents_now;
 	unsigned failed_queries; /* Prometheus queries without a result. */

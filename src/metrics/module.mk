@@ -2,6 +2,7 @@ noinst_LTLIBRARIES += src/metrics/libmetrics.la
 src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/resource_usage.c \
 	src/metrics/collect/collect.h \
+	src/metrics/collect/counter_reset.h \
 	src/metrics/collect/datagram.c \
 	src/metrics/collect/decompress.c \
 	src/metrics/collect/decompress.h \
@@ -34,6 +35,7 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/promql/promql.h \
 	src/metrics/window/dominant_agent.c \
 	src/metrics/window/block.c \
+	src/metrics/window/call_gaps.c \
 	src/metrics/window/call_outcomes.c \
 	src/metrics/window/freshness.c \
 	src/metrics/window/gauge.c \

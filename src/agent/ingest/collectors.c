@@ -15,7 +15,7 @@ record_sources(struct buckets *buckets, struct str key,
 {
 	const struct metric_sums *sums = &sample->sums;
 	const bool has[MEASURE__COUNT] = {
-		[MEASURE_CALLS] = sums->requests + sums->rejected + sums->health != 0,
+		[MEASURE_CALLS] = sample->counts_calls,
 		[MEASURE_LATENCY] = sample->n_latency != 0,
 		[MEASURE_CPU] = sums->cpu_n != 0,
 		[MEASURE_MEMORY] = sums->memory_n != 0,
@@ -25,6 +25,19 @@ record_sources(struct buckets *buckets, struct str key,
 	for (unsigned i = 0; i < MEASURE__COUNT; i++)
 		if (has[i])
 			buckets_set_source(buckets, key, i, sample->source);
+}
+
+/* Records how complete and exact a target's measurements are. */
+static void
+record_quality(struct buckets *buckets, struct str key,
+    const struct metric_update *sample, int64_t now_s)
+{
+	if (sample->counts_calls)
+		buckets_mark_counted(buckets, key, sample->is_sampled, now_s);
+	if (sample->lost_s != 0)
+		buckets_mark_lost(buckets, key, sample->lost_s, now_s);
+	if (sample->overflow_index != 0)
+		buckets_mark_overflow(buckets, key, sample->overflow_index, now_s);
 }
 
 static bool
@@ -69,6 +82,8 @@ on_sample(void *arg, const struct metric_update *sample)
 		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns));
 	if (sample->object == ROW_CIRCUIT)
 		rejected_demand_add(ingest->breakers, key, sums.rejected);
+	else
+		record_quality(ingest->buckets, key, sample, now_ns / NS_PER_S);
 	accepted &= buckets_add_sums(ingest->buckets, key, &sums,
 	    sample->latency, sample->n_latency, now_ns / NS_PER_S);
 	if (generation != 0)

@@ -178,6 +178,23 @@ metrics_with(struct arena *arena, struct value metrics, struct value queried)
 	return value_object_from(pairs, n);
 }
 
+/* Returns a target's metrics. Rejected calls are known only to agents, so their share
+ * is computed from the queried request rate if there is one. */
+static struct value
+target_metrics(struct arena *arena, const struct window_stats *stats,
+    struct value queried)
+{
+	struct value metrics = window_stats_to_value(arena, stats);
+	struct value rate = value_get(queried, value_string_c(PIPELINE_RATE));
+	double rejected = (double)stats->sums.rejected / window_rate_seconds(stats);
+
+	if (rejected > 0 && value_is_number(rate))
+		metrics = value_object_with(arena, metrics,
+		    value_string_c("rejected_rate"), metric_round(arena,
+			rejected / (rejected + MAX(value_to_double(rate), 0.0))));
+	return metrics_with(arena, metrics, queried);
+}
+
 struct value
 input_target(struct object *object, const struct target_windows *windows,
     struct value queried, const struct scale_memory *memory,
@@ -185,8 +202,7 @@ input_target(struct object *object, const struct target_windows *windows,
 {
 	struct arena *arena = object->arena;
 	struct value short_window = OBJECT(arena,
-	    { "metrics", metrics_with(arena, window_stats_to_value(arena,
-	    &windows->short_window), queried) },
+	    { "metrics", target_metrics(arena, &windows->short_window, queried) },
 	    { "seconds", value_int(windows->short_window.window_s) });
 
 	return OBJECT(arena,
@@ -199,8 +215,7 @@ input_target(struct object *object, const struct target_windows *windows,
 	    { "history", history_value(arena, memory) },
 	    { "kind", value_string(object->kind) },
 	    { "labels", get_labels(object) },
-	    { "metrics", metrics_with(arena, window_stats_to_value(arena,
-	    &windows->long_window), queried) },
+	    { "metrics", target_metrics(arena, &windows->long_window, queried) },
 	    { "namespace", value_string(object->namespace) },
 	    { "ready_replicas", in->ready_known ? value_int(in->ready) :
 	    VALUE_UNDEF },

@@ -122,6 +122,7 @@ windows_read(struct target_ctx *d)
 	evidence->coverage = long_window->coverage;
 	evidence->agents_now = long_window->agents_active;
 	add_query_evidence(d);
+	evidence->p99_overflows = long_window->p99_overflows;
 	rates_read(d, key);
 }
 

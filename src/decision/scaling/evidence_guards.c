@@ -68,6 +68,9 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->samples < (uint64_t)s->min_samples)
 		return arena_printf(g->arena, "%llu samples, %lld required",
 		    (unsigned long long)e->samples, (long long)s->min_samples);
+	if (e->p99_overflows)
+		return "the p99 latency is above the highest bucket of its histogram; "
+		    "add a higher bucket";
 	return NULL;
 }
 

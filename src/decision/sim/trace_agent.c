@@ -128,6 +128,7 @@ trace_agent_decide(void *agent, const struct sim_trace_step *step,
 			n = measure_latency(a, step, latency);
 		a->sim.now_ms = (at_s - 1) * 1000;
 		to = reporter_series(scaler_regent_reporter(a->scaler), 0, 0);
+		buckets_mark_counted(to.buckets, to.key, false, to.now_s);
 		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
 		    &(struct metric_sums){ .requests = served + dropped,
 			.errors = dropped },

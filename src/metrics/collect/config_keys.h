@@ -85,7 +85,7 @@
 	    "metrics") \
 	FIELD(unit, STR, OPTIONAL, \
 	    "unit of durations: s, ms, us or ns; default ms for statsd, " \
-	    "otherwise s") \
+	    "otherwise the declared unit or s") \
 	FIELD(slow_ms, ANY, OPTIONAL, "latency in milliseconds above which a " \
 	    "call counts as slow") \
 	FIELD(scale, ANY, OPTIONAL, \

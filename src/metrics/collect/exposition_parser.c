@@ -11,6 +11,7 @@ struct exposition_parser {
 	struct str rest;
 	struct str family; /* From the last TYPE line. */
 	enum exposition_type type;
+	struct str unit_family, unit; /* From the last UNIT line. */
 	struct sample_label labels[EXPOSE_LABELS_MAX];
 	struct buf values; /* Unescaped label values. */
 };
@@ -67,7 +68,7 @@ scan_byte(struct scan *scan, char c)
 	return true;
 }
 
-/* -- TYPE comments -- */
+/* -- TYPE and UNIT comments -- */
 
 static enum exposition_type
 parse_type(struct str token)
@@ -88,6 +89,10 @@ parse_comment(struct exposition_parser *parser, struct scan scan)
 {
 	struct str token = scan_token(&scan);
 
+	if (str_eq_c(token, "UNIT")) {
+		parser->unit_family = scan_token(&scan);
+		parser->unit = scan_token(&scan);
+	}
 	if (!str_eq_c(token, "TYPE"))
 		return;
 	parser->family = scan_token(&scan);
@@ -186,6 +191,18 @@ is_of_family(struct str name, struct str family)
 	return false;
 }
 
+/* Returns a timestamp in milliseconds, or 0 if the token is none. OpenMetrics has
+ * seconds and Prometheus milliseconds, whose ranges do not overlap after 1973. */
+static int64_t
+parse_timestamp(struct str token)
+{
+	double time;
+
+	if (!exposition_parse_number(token, &time) || !(time > 0 && time < 1e18))
+		return 0;
+	return llround(time < 1e11 ? time * 1000 : time);
+}
+
 static bool
 parse_sample(struct exposition_parser *parser, struct scan scan,
     struct exposition_sample *ret)
@@ -198,10 +215,12 @@ parse_sample(struct exposition_parser *parser, struct scan scan,
 	    (scan_byte(&scan, '{') && !scan_labels(parser, &scan, &n_labels)))
 		return false;
 	ret->series = str_from(from, (size_t)(scan.p - from));
-	/* A timestamp and an exemplar may follow; both are ignored. */
 	if (!exposition_parse_number(scan_token(&scan), &ret->value))
 		return false;
-	ret->sample = (struct metric_sample){ name, parser->labels, n_labels };
+	/* An exemplar may follow, and is ignored. */
+	ret->time_ms = parse_timestamp(scan_token(&scan));
+	ret->sample = (struct metric_sample){ name, parser->labels, n_labels,
+		is_of_family(name, parser->unit_family) ? parser->unit : STR("") };
 	ret->family = name;
 	ret->type = EXPOSE_UNTYPED;
 	if (is_of_family(name, parser->family)) {

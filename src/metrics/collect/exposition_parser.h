@@ -24,6 +24,7 @@ struct exposition_sample {
 	struct str family; /* The name without its suffix. */
 	struct str series; /* Series identity: name and labels as written. */
 	double value; /* May be NaN or infinite. */
+	int64_t time_ms; /* The timestamp in the text; 0 if there is none. */
 };
 
 struct exposition_parser;

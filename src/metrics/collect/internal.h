@@ -53,6 +53,8 @@ void smoother_add(struct smoother *smoother, const struct metric_update *update,
  * too many targets and circuits. */
 bool smoother_put(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds);
+/* Multiplies the update's counts by `factor`, which is from 0 to 1. */
+void update_scale_counts(struct metric_update *update, double factor);
 /* Emits this second's share of the queued updates. Call it every second. */
 void smoother_poll(struct smoother *smoother);
 struct scrape_endpoint {

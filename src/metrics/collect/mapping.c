@@ -31,6 +31,17 @@ static const struct {
 	{ "s", 1e6 }, { "ms", 1e3 }, { "us", 1 }, { "ns", 1e-3 },
 };
 
+/* Units that sources declare, as UCUM codes and as Prometheus name suffixes. */
+static const struct {
+	const char *code, *word;
+	double factor;
+} declared_units[] = {
+	{ "s", "seconds", 1 }, { "ms", "milliseconds", 1e-3 }, { "ms", "millis", 1e-3 },
+	{ "us", "microseconds", 1e-6 }, { "usec", "micros", 1e-6 },
+	{ "ns", "nanoseconds", 1e-9 }, { "ns", "nanos", 1e-9 },
+	{ "min", "minutes", 60 }, { "h", "hours", 3600 }, { "%", "percent", 0.01 },
+};
+
 /* -- Patterns -- */
 
 struct captures {
@@ -164,12 +175,54 @@ mapping_rule_matches(const struct mapping_rule *rule,
 
 /* -- Value conversion -- */
 
+bool
+mapping_rule_counts_calls(const struct mapping_rule *rule)
+{
+	return rule->signal == MAPPING_SIGNAL_REQUESTS ||
+	    rule->signal == MAPPING_SIGNAL_FAILURES ||
+	    rule->signal == MAPPING_SIGNAL_CALLS;
+}
+
+/* Returns the last word of a metric name, ignoring "_total". */
+static struct str
+name_suffix(struct str name)
+{
+	size_t at;
+
+	if (str_ends_with(name, STR("_total")))
+		name.len -= strlen("_total");
+	for (at = name.len; at > 0 && name.p[at - 1] != '_' &&
+	    name.p[at - 1] != '.'; at--)
+		;
+	return at == 0 ? STR("") : str_from(name.p + at, name.len - at);
+}
+
+double
+mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample *sample)
+{
+	struct str unit = sample->unit;
+
+	if (rule->has_scale || (rule->kind != METRIC_KIND_TIME &&
+	    rule->signal != MAPPING_SIGNAL_CPU && rule->signal != MAPPING_SIGNAL_MEMORY))
+		return 1;
+	if (unit.len == 0)
+		unit = name_suffix(sample->name);
+	for (size_t i = 0; i < ARRAY_LEN(declared_units); i++)
+		/* As suffixes, "min" and "h" rarely mean a unit. */
+		if (str_eq_c(unit, declared_units[i].word) ||
+		    (str_eq_c(unit, declared_units[i].code) &&
+			(sample->unit.len != 0 || declared_units[i].factor < 1)))
+			return declared_units[i].factor;
+	return 1;
+}
+
 static void
 builder_start(const struct mapping_rule *rule, struct str to,
     struct update_builder *builder)
 {
 	builder->update = (struct metric_update){ .object = rule->object,
-		.name = to, .latency = builder->pairs };
+		.name = to, .latency = builder->pairs,
+		.counts_calls = mapping_rule_counts_calls(rule) };
 }
 
 bool
@@ -390,6 +443,7 @@ parse_unit(const struct rule_config *parsed, double unit_us,
 	if (e != OK)
 		return e;
 	rule->slow_us = slow_ms * 1e3;
+	rule->has_scale = unit.len != 0 || value_defined(parsed->scale);
 	if (rule->kind == METRIC_KIND_TIME)
 		rule->scale *= unit_us;
 	if (unit.len == 0)

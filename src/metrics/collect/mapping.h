@@ -26,6 +26,7 @@ struct metric_sample {
 	struct str name;
 	const struct sample_label *labels;
 	size_t n_labels;
+	struct str unit; /* The declared unit, or "". */
 };
 
 struct mapping_rule {
@@ -38,6 +39,7 @@ struct mapping_rule {
 	enum metric_kind kind;
 	struct str name; /* Name of a custom gauge. */
 	double scale; /* Factor; converts durations to microseconds. */
+	bool has_scale; /* `unit` or `scale` is set, and overrides declared units. */
 	double slow_us; /* Slow-call threshold; 0 if none. */
 	bool counter; /* The gauge is a counter's rate. */
 	double remainder; /* Fractional count carried over. */
@@ -57,6 +59,15 @@ MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list,
  * or circuit name to `to`. */
 bool mapping_rule_matches(const struct mapping_rule *rule,
     const struct metric_sample *sample, struct buf *to);
+
+/* Returns true if the rule's samples show that the source counts completed calls. */
+bool mapping_rule_counts_calls(const struct mapping_rule *rule);
+
+/* Returns the factor that converts the sample's durations to seconds, or its
+ * percentages to fractions. The unit is the declared one, or else the suffix of the
+ * name. Returns 1 for other units, and if the rule has `unit` or `scale`. */
+double mapping_unit_factor(const struct mapping_rule *rule,
+    const struct metric_sample *sample);
 
 enum { MAPPING_PAIRS_MAX = HIST_BUCKETS };
 

@@ -16,7 +16,8 @@ rule_matches_find(const struct mapping_rules *rules,
 		if (rule_accepts_type(rule, s) && mapping_rule_matches(rule,
 		    &s->sample, to))
 			ret[n++] = (struct rule_match){ rule, str_from(
-			    mem_memdup0(to->data, to->len), to->len), NAN };
+			    mem_memdup0(to->data, to->len), to->len), NAN,
+			    mapping_unit_factor(rule, &s->sample) };
 	}
 	return n;
 }
@@ -30,28 +31,73 @@ rule_matches_fini(struct rule_match *matches, size_t n)
 		mem_free((void *)(uintptr_t)matches[i].to.p);
 }
 
+static bool
+buckets_were_reset(const struct bucket *buckets, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (buckets[i].now < buckets[i].last)
+			return true;
+	return false;
+}
+
 bool
-buckets_to_update(const struct bucket *buckets, size_t n,
+buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
+    struct counter_trend *trend)
+{
+	bool reset = buckets_were_reset(buckets, n);
+
+	return n == 0 || counter_trend_accept(trend, buckets[n - 1].now -
+	    (reset ? 0 : buckets[n - 1].last), elapsed_s, reset);
+}
+
+double
+buckets_sum_increase(const struct bucket *buckets, size_t n, double last, double now)
+{
+	return buckets_were_reset(buckets, n) ? now : now - last;
+}
+
+/* Adds `n` calls that took longer than `bound`, with a total duration of at least
+ * `sum`. They count at their mean duration, and at least two histogram buckets above
+ * the bound, which distinguishes them from the calls below it. */
+static bool
+add_overflow(const struct mapping_rule *rule, double bound, uint64_t n, double sum,
+    struct update_builder *builder)
+{
+	double duration = MAX(bound, 0.0) * exp2(2.0 / (1 << HIST_SCALE));
+
+	if (n == 0)
+		return true;
+	if (sum / (double)n > duration)
+		duration = sum / (double)n;
+	builder->update.overflow_index = MAX(hist_index(bound * rule->scale), 1u);
+	return update_add_range(rule, duration, duration, n, builder);
+}
+
+bool
+buckets_to_update(const struct bucket *buckets, size_t n, double sum,
     const struct rule_match *match, struct update_builder *builder)
 {
+	bool reset = buckets_were_reset(buckets, n);
 	double below = 0, low = 0;
-	bool reset = false;
-	size_t i;
 
-	for (i = 0; i < n; i++)
-		reset |= buckets[i].now < buckets[i].last;
+	sum *= match->unit_factor;
 	update_begin_histogram(match->rule, match->to, builder);
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];
 		double upto = reset ? b->now : b->now - b->last;
-		/* The +Inf bucket is treated as lying at the last finite bound. */
-		double high = isinf(b->le) ? low : b->le;
+		double high = b->le * match->unit_factor;
+		uint64_t count;
 
 		if (upto < below || upto - below > (double)METRIC_COUNT_MAX ||
-		    (i != 0 && b->le <= buckets[i - 1].le) ||
-		    !update_add_range(match->rule, low, high,
-		    (uint64_t)(upto - below), builder))
+		    (i != 0 && !(b->le > buckets[i - 1].le)))
 			return false;
+		count = (uint64_t)(upto - below);
+		if (b->le == INFINITY)
+			return i + 1 == n &&
+			    add_overflow(match->rule, low, count, sum, builder);
+		if (!update_add_range(match->rule, low, high, count, builder))
+			return false;
+		sum -= (double)count * high;
 		below = upto;
 		low = high;
 	}

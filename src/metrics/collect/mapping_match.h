@@ -2,6 +2,7 @@
  * histogram buckets to latency updates. */
 #pragma once
 
+#include "metrics/collect/counter_reset.h"
 #include "metrics/collect/exposition_parser.h"
 
 enum { RULE_MATCHES_MAX = 8 }; /* Matching rules per series. */
@@ -10,6 +11,7 @@ struct rule_match {
 	struct mapping_rule *rule;
 	struct str to; /* The expanded target or circuit name. */
 	double gauge; /* The last gauge value, or NAN. */
+	double unit_factor; /* The result of mapping_unit_factor(). */
 };
 
 /* Finds the rules that match a sample and returns their number. `to` is scratch
@@ -29,8 +31,17 @@ struct bucket {
 
 /* Builds a latency update from the buckets' increase since `last`. If any
  * bucket decreased, the histogram was reset and all of `now` counts. Returns
- * false if the buckets are inconsistent. */
-bool buckets_to_update(const struct bucket *buckets, size_t n,
+ * false if the buckets are inconsistent.
+ *
+ * `sum` is the total duration of the new calls, or NAN if it is unknown. It gives
+ * the duration of those above the highest finite bound. */
+bool buckets_to_update(const struct bucket *buckets, size_t n, double sum,
     const struct rule_match *match, struct update_builder *builder);
+/* Applies counter_trend_accept() to the histogram's total count. */
+bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
+    struct counter_trend *trend);
+/* Returns the increase of a histogram's sum, or NAN if either value is NAN. */
+double buckets_sum_increase(const struct bucket *buckets, size_t n, double last,
+    double now);
 /* Makes the current counts the baseline for the next update. */
 void buckets_set_baseline(struct bucket *buckets, size_t n);

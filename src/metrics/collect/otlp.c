@@ -3,7 +3,7 @@
  *   request        1 resource metrics: 1 resource (1 attributes),
  *                  2 scope metrics
  *   scope metrics  1 scope, 2 metrics
- *   metric         1 name; 5 gauge, 7 sum, 9 histogram or 10 exponential
+ *   metric         1 name, 3 unit; 5 gauge, 7 sum, 9 histogram or 10 exponential
  *   gauge, ...     1 points, 2 temporality, 3 is monotonic
  *
  * Resource and point attributes become labels. A cumulative metric with a new
@@ -37,7 +37,7 @@ static const struct {
 };
 
 struct metric {
-	struct str name;
+	struct str name, unit;
 	enum points points;
 	bool is_gauge, is_delta;
 	bool is_unsupported; /* A non-monotonic delta, which has no baseline. */
@@ -47,6 +47,7 @@ struct point {
 	struct push_time at;
 	bool has_no_value;
 	double value; /* For a histogram, the count. */
+	double sum; /* Histograms only; NAN if absent. */
 	struct str counts, bounds; /* Explicit histograms only. */
 	struct str positive, negative; /* Exponential histograms only. */
 	int64_t scale;
@@ -228,6 +229,9 @@ read_value(enum points points, const struct proto_field *f, struct point *point)
 		point->value = points == NUMBERS ? proto_double(f) :
 		    (double)f->n;
 		break;
+	case PROTO_DOUBLE(5):
+		point->sum = proto_double(f);
+		break;
 	case PROTO_FIXED64(6):
 		point->value = (double)(int64_t)f->n;
 		break;
@@ -262,7 +266,7 @@ read_point(struct otlp *otlp, const struct metric *metric, struct str message,
 	struct proto in = proto_from(message);
 	struct proto_field f;
 
-	*point = (struct point){ .at.is_delta = metric->is_delta };
+	*point = (struct point){ .at.is_delta = metric->is_delta, .sum = NAN };
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_FIXED64(2))
 			point->at.since_ms = (int64_t)(f.n / NS_PER_MS);
@@ -291,12 +295,15 @@ ingest_histogram(struct otlp *otlp, const struct metric *metric,
 	is_good = metric->points == HISTOGRAMS ? read_explicit(otlp, point) :
 	    read_exponential(otlp, point);
 	push_charge_buckets(otlp->push, otlp->n_buckets);
+	s->value = point->sum;
 	if (is_good)
 		push_histogram(otlp->push, s, otlp->buckets, otlp->n_buckets,
 		    point->at);
 	else
 		push_reject_sample(otlp->push);
 	s->type = EXPOSE_HISTOGRAM;
+	s->value = point->value;
+	s->sample.unit = STR("");
 	s->sample.name = str_from_c(arena_printf(otlp->arena, STR_FMT "_count",
 	    STR_ARG(metric->name)));
 	buf_add_c(&otlp->key, "_count");
@@ -321,7 +328,7 @@ ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
 		return OK;
 	}
 	s.sample = (struct metric_sample){ metric->name, otlp->labels,
-		otlp->n_labels };
+		otlp->n_labels, metric->unit };
 	s.series = buf_str(&otlp->key);
 	s.value = point.value;
 	s.type = metric->points != NUMBERS ? EXPOSE_FULL_HISTOGRAM :
@@ -384,6 +391,9 @@ ingest_metric(struct otlp *otlp, struct str message, struct diag *diag)
 		switch (f.tag) {
 		case PROTO_BYTES(1):
 			metric.name = f.bytes;
+			break;
+		case PROTO_BYTES(3):
+			metric.unit = f.bytes;
 			break;
 		case PROTO_BYTES(5):
 		case PROTO_BYTES(7):

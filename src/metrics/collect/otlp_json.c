@@ -36,7 +36,8 @@ static const struct field number_point[] = {
 };
 static const struct field histogram_point[] = {
 	{ "startTimeUnixNano", 2, FIXED }, { "timeUnixNano", 3, FIXED },
-	{ "count", 4, FIXED }, { "bucketCounts", 6, FIXED, .is_packed = true },
+	{ "count", 4, FIXED }, { "sum", 5, DOUBLE },
+	{ "bucketCounts", 6, FIXED, .is_packed = true },
 	{ "explicitBounds", 7, DOUBLE, .is_packed = true },
 	{ "attributes", 9, MESSAGE, attribute }, { "flags", 10, NUMBER }, { 0 },
 };
@@ -49,6 +50,7 @@ static const struct field exponential_point[] = {
 	{ "startTimeUnixNano", 2, FIXED },
 	{ "timeUnixNano", 3, FIXED },
 	{ "count", 4, FIXED },
+	{ "sum", 5, DOUBLE },
 	{ "scale", 6, SIGNED },
 	{ "zeroCount", 7, FIXED },
 	{ "positive", 8, MESSAGE, exponential_buckets },
@@ -67,7 +69,7 @@ POINTS(number);
 POINTS(histogram);
 POINTS(exponential);
 static const struct field metric[] = {
-	{ "name", 1, TEXT }, { "gauge", 5, MESSAGE, number },
+	{ "name", 1, TEXT }, { "unit", 3, TEXT }, { "gauge", 5, MESSAGE, number },
 	{ "sum", 7, MESSAGE, number }, { "histogram", 9, MESSAGE, histogram },
 	{ "exponentialHistogram", 10, MESSAGE, exponential }, { 0 },
 };

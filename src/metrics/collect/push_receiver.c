@@ -16,6 +16,9 @@ struct series {
 	int64_t deltas_ms[DELTAS_KEPT]; /* Newest delta timestamps, unsorted. */
 	int64_t until_ms; /* Gauges are repeated until then. */
 	double last; /* The baseline; NAN if unusable. */
+	struct counter_trend trend;
+	/* When its counts were used up, unless another sample has arrived. */
+	int64_t counted_until_ms;
 	/* Histogram buckets, sorted by bound. `n_now` of them have the newest
 	 * timestamp, `time_ms`. */
 	VEC(struct bucket) buckets;
@@ -143,6 +146,24 @@ is_late(struct push *push, int64_t time_ms)
 	return true;
 }
 
+/* Rejects a sample from the future, after which all others would be duplicates. */
+static bool
+is_ahead(struct push *push, int64_t time_ms)
+{
+	if (time_ms <= push->now_ms + PUSH_AHEAD_MS)
+		return false;
+	push_reject_sample(push);
+	return true;
+}
+
+/* Queues the built update, and records until when its calls are counted. */
+static void
+emit(struct push *push, struct series *series, unsigned seconds)
+{
+	series->counted_until_ms = push->now_ms + (int64_t)seconds * 1000;
+	smoother_add(push->smoother, &push->builder.update, seconds);
+}
+
 /* -- Counters and gauges -- */
 
 static bool
@@ -153,7 +174,7 @@ is_valid_count(double value)
 
 /* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
-apply_match(struct push *push, const struct series *series,
+apply_match(struct push *push, struct series *series,
     struct rule_match *match, const struct exposition_sample *s,
     int64_t elapsed_ms, unsigned seconds)
 {
@@ -166,13 +187,14 @@ apply_match(struct push *push, const struct series *series,
 		push_reject_sample(push);
 	} else if (match->rule->kind == METRIC_KIND_GAUGE) {
 		if (!counts)
-			match->gauge = s->value;
+			match->gauge = s->value * match->unit_factor;
 		else if (elapsed_ms != 0)
-			match->gauge = increase * 1000 / (double)elapsed_ms;
+			match->gauge = increase * match->unit_factor * 1000 /
+			    (double)elapsed_ms;
 		collector_count(push->owner, push->source, SAMPLE_USED);
 	} else if (elapsed_ms != 0 &&
 	    update_from_count(match->rule, increase, match->to, &push->builder)) {
-		smoother_add(push->smoother, &push->builder.update, seconds);
+		emit(push, series, seconds);
 	}
 }
 
@@ -215,6 +237,24 @@ record_timestamp(struct series *series, struct push_time at)
 		*oldest = MAX(*oldest, at.ms);
 }
 
+/* Returns false if a rule would use the increase of an implausible counter reset. */
+static bool
+is_plausible(struct push *push, struct series *series,
+    const struct exposition_sample *s, int64_t elapsed_ms)
+{
+	bool reset = s->value < series->last, counts = false;
+	double increase = reset ? s->value : s->value - series->last;
+
+	for (size_t i = 0; i < series->n_matches; i++)
+		counts |= rule_uses_increase(series->matches[i].rule, s);
+	if (!counts || elapsed_ms == 0 || !is_valid_count(increase) ||
+	    counter_trend_accept(&series->trend, increase, (double)elapsed_ms / 1000,
+		reset))
+		return true;
+	collector_count(push->owner, push->source, SAMPLE_RESET);
+	return false;
+}
+
 void
 push_number(struct push *push, const struct exposition_sample *s,
     struct push_time at)
@@ -224,14 +264,14 @@ push_number(struct push *push, const struct exposition_sample *s,
 	unsigned seconds;
 	size_t i;
 
-	if (series == NULL || is_duplicate(series, at))
+	if (series == NULL || is_ahead(push, at.ms) || is_duplicate(series, at))
 		return;
 	since_ms = known_since(push, series->time_ms, at);
 	elapsed_ms = since_ms == 0 ? 0 : at.ms - since_ms;
 	seconds = spread_s(push, series, since_ms, at.ms);
 	if (at.is_delta)
 		series->last = 0;
-	if (!is_late(push, at.ms)) {
+	if (!is_late(push, at.ms) && is_plausible(push, series, s, elapsed_ms)) {
 		for (i = 0; i < series->n_matches; i++)
 			apply_match(push, series, &series->matches[i], s,
 			    elapsed_ms, seconds);
@@ -288,9 +328,10 @@ get_bucket(struct push *push, struct series *series, double le)
 	return &series->buckets.items[i];
 }
 
-/* Emits the increase since `complete_ms`, once all buckets have the same timestamp. */
+/* Emits the increase since `complete_ms`, once all buckets have the same timestamp.
+ * `sum` is the total duration of the new calls, or NAN. */
 static void
-histogram_end(struct push *push, struct series *series)
+histogram_end(struct push *push, struct series *series, double sum)
 {
 	bool known = series->complete_ms != 0 &&
 	    series->time_ms - series->complete_ms <= PUSH_GAP_MS;
@@ -299,12 +340,16 @@ histogram_end(struct push *push, struct series *series)
 	size_t i;
 
 	known = known && !is_late(push, series->time_ms);
+	if (known && !buckets_accept(series->buckets.items, series->buckets.n,
+	    (double)(series->time_ms - series->complete_ms) / 1000, &series->trend)) {
+		collector_count(push->owner, push->source, SAMPLE_RESET);
+		known = false;
+	}
 	for (i = 0; known && i < series->n_matches; i++) {
 		push_charge_buckets(push, series->buckets.n);
 		if (buckets_to_update(series->buckets.items, series->buckets.n,
-		    &series->matches[i], &push->builder))
-			smoother_add(push->smoother, &push->builder.update,
-			    seconds);
+		    sum, &series->matches[i], &push->builder))
+			emit(push, series, seconds);
 		else
 			push_reject_sample(push);
 	}
@@ -329,7 +374,8 @@ push_histogram(struct push *push, const struct exposition_sample *s,
 	struct series *series = get_series(push, s), old;
 	size_t i, k = 0;
 
-	if (series == NULL || is_duplicate(series, at) || !buckets_fit(push, n))
+	if (series == NULL || is_ahead(push, at.ms) || is_duplicate(series, at) ||
+	    !buckets_fit(push, n))
 		return;
 	push->n_buckets += n - series->buckets.n;
 	old = *series;
@@ -344,7 +390,9 @@ push_histogram(struct push *push, const struct exposition_sample *s,
 	vec_fini(&old.buckets);
 	series->complete_ms = known_since(push, series->time_ms, at);
 	record_timestamp(series, at);
-	histogram_end(push, series);
+	histogram_end(push, series, buckets_sum_increase(series->buckets.items, n,
+	    at.is_delta ? 0 : series->last, s->value));
+	series->last = s->value;
 }
 
 void
@@ -354,7 +402,7 @@ push_bucket(struct push *push, const struct exposition_sample *s, double le,
 	struct series *series = get_series(push, s);
 	struct bucket *bucket;
 
-	if (series == NULL)
+	if (series == NULL || is_ahead(push, time_ms))
 		return;
 	bucket = get_bucket(push, series, le);
 	if (bucket == NULL || !is_valid_count(s->value)) {
@@ -370,7 +418,7 @@ push_bucket(struct push *push, const struct exposition_sample *s, double le,
 		series->n_now = 0;
 	}
 	if (time_ms == series->time_ms && ++series->n_now == series->buckets.n)
-		histogram_end(push, series);
+		histogram_end(push, series, NAN);
 }
 
 /* -- Polling -- */
@@ -391,6 +439,29 @@ gauges_repeat(struct push *push, const struct series *series)
 	}
 }
 
+/* Reports the series as lost to the targets whose calls it counted. Returns false if
+ * it is not overdue, or was idle and so cannot hide any traffic. */
+static bool
+report_if_lost(struct push *push, const struct series *series, int64_t now_ms)
+{
+	int64_t lost_ms = now_ms - series->counted_until_ms;
+	bool reported = false;
+
+	if (series->counted_until_ms == 0 || series->trend.rate == 0 ||
+	    lost_ms <= PUSH_JITTER_MS || lost_ms > WINDOW_EXPECTED_S * 1000)
+		return false;
+	for (size_t i = 0; i < series->n_matches; i++) {
+		const struct rule_match *match = &series->matches[i];
+		const struct metric_update update = { .object = ROW_TARGET,
+			.name = match->to, .lost_s = (unsigned)(lost_ms / 1000) };
+
+		if (match->rule->object == ROW_TARGET &&
+		    mapping_rule_counts_calls(match->rule))
+			reported |= smoother_put(push->smoother, &update, 1);
+	}
+	return reported;
+}
+
 void
 push_poll(struct push *push, int64_t now_ms)
 {
@@ -404,7 +475,10 @@ push_poll(struct push *push, int64_t now_ms)
 
 		if (now_ms < series->until_ms)
 			gauges_repeat(push, series);
-		if (now_ms - series->received_ms <= PUSH_GAP_MS)
+		/* Lost series may stay as long as they leave room for new ones. */
+		if ((report_if_lost(push, series, now_ms) &&
+			push->series.n < PUSH_SERIES_MAX / 2) ||
+		    now_ms - series->received_ms <= PUSH_GAP_MS)
 			continue;
 		IGNORE_RESULT(map_delete(&push->series, e->key));
 		series_free(push, series);

@@ -4,7 +4,8 @@
  * A counter's increase is spread over the time that it took. A gauge is
  * repeated until its next sample is long overdue. Duplicate samples count once.
  * Old samples are dropped, because a sender that reconnects after an hour
- * replays that hour at once. */
+ * replays that hour at once. A series that counted calls and is overdue is
+ * reported as lost, even if other series of its target continue. */
 #pragma once
 
 #include "metrics/collect/mapping_match.h"
@@ -14,6 +15,8 @@ enum {
 	PUSH_BUCKETS_MAX = 512, /* Per histogram. */
 	PUSH_BUCKETS_ALL = 1 << 20, /* Per collector. */
 	PUSH_LATE_MS = 60000, /* Older samples only set the baseline. */
+	PUSH_AHEAD_MS = 600000, /* Samples further in the future are rejected. */
+	PUSH_JITTER_MS = 5000, /* A sample that is later than this is overdue. */
 	PUSH_GAP_MS = 150000, /* A series expires after this idle time. */
 	PUSH_INTERVAL_MS = 60000, /* Assumed sample interval until it is known. */
 	PUSH_INTERVAL_MIN_MS = 10000,
@@ -61,7 +64,8 @@ struct push_time {
 void push_number(struct push *push, const struct exposition_sample *s,
     struct push_time at);
 /* Ingests a complete histogram, with `le` and `now` set and bounds ascending.
- * The bounds may differ from the previous sample's. */
+ * The bounds may differ from the previous sample's. `s->value` is the sum of the
+ * durations, or NAN. */
 void push_histogram(struct push *push, const struct exposition_sample *s,
     const struct bucket *buckets, size_t n, struct push_time at);
 /* Ingests one cumulative bucket of a histogram. The sample has the histogram's

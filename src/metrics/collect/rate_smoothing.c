@@ -18,6 +18,8 @@ struct stream { /* Pending data for one target or circuit. */
 	struct buf endpoint; /* Endpoint ID, cached for `generation`. */
 	unsigned generation;
 	unsigned left; /* Remaining seconds. */
+	unsigned calls_left; /* Those of them for which calls were counted. */
+	unsigned lost_s; /* For the next second; the most recent loss. */
 	struct metric_sums sums; /* Counts and gauges not yet emitted. */
 	bool has_replicas, has_ready;
 	uint64_t replicas, ready;
@@ -128,6 +130,11 @@ smoother_put(struct smoother *smoother, const struct metric_update *update,
 	if (stream == NULL)
 		return false;
 	stream->left = MAX(stream->left, seconds);
+	if (update->counts_calls)
+		stream->calls_left = stream->left;
+	if (update->lost_s != 0 &&
+	    (stream->lost_s == 0 || update->lost_s < stream->lost_s))
+		stream->lost_s = update->lost_s;
 	for (i = 0; i < ARRAY_LEN(counters); i++)
 		*counter_at(&stream->sums, i) += *counter_at(&sums, i);
 	stream->sums.cpu_sum += sums.cpu_sum;
@@ -146,6 +153,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update,
 		now.has_replicas = now.has_ready = false;
 		now.n_gauges = 0;
 		now.source = smoother->owner->source;
+		now.counts_calls = false;
 		now.endpoint = stream_endpoint(smoother, stream);
 		IGNORE_RESULT(!smoother->owner->update(smoother->owner->arg, &now));
 	}
@@ -158,6 +166,16 @@ smoother_add(struct smoother *smoother, const struct metric_update *update,
 {
 	collector_count(smoother->owner, smoother->source,
 	    smoother_put(smoother, update, seconds) ? SAMPLE_USED : SAMPLE_LIMIT);
+}
+
+void
+update_scale_counts(struct metric_update *update, double factor)
+{
+	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {
+		uint64_t *count = counter_at(&update->sums, i);
+
+		*count = (uint64_t)((double)*count * factor + 0.5);
+	}
 }
 
 /* Takes this second's share. All counters get the same fraction, so errors
@@ -179,6 +197,10 @@ stream_share(struct stream *stream, struct metric_update *update)
 	update->ready = stream->ready;
 	update->gauges = stream->gauges;
 	update->n_gauges = stream->n_gauges;
+	update->counts_calls = update->is_sampled = stream->calls_left != 0;
+	update->lost_s = stream->lost_s;
+	stream->calls_left -= update->counts_calls;
+	stream->lost_s = 0;
 	stream->emitted = true;
 	for (i = 0; i < ARRAY_LEN(counters); i++) {
 		uint64_t *rest = counter_at(&stream->sums, i);

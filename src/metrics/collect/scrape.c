@@ -2,7 +2,11 @@
  *
  * A counter's first value is only a baseline. A decrease means a counter reset,
  * and the whole new value counts. A histogram was reset if any bucket
- * decreased. A series that was absent for a while starts with a new baseline. */
+ * decreased. A series that was absent for a while starts with a new baseline.
+ *
+ * A sample may have its own timestamp, if the exporter caches or relays it. It is
+ * then dropped when it is old, and a counter's increase covers the time between
+ * two timestamps. */
 #include <assert.h>
 #include <math.h>
 #include <stdlib.h>
@@ -24,11 +28,21 @@ enum {
 	SCRAPE_BUCKETS_MAX = 256, /* Per histogram. */
 	SCRAPE_EXPIRE_ROUNDS = 10, /* Scrapes after which an absent series expires. */
 	SCRAPE_STALE_S = 60, /* A longer outage resets all baselines. */
+	SCRAPE_LATE_S = 60, /* Maximum age of a sample, besides the interval. */
+	SCRAPE_JITTER_S = 3, /* A scrape that is later than this follows an outage. */
+};
+
+struct period { /* The time that an increase covers. */
+	double elapsed_s;
+	unsigned spread_s; /* Seconds over which counts are spread. */
+	bool is_outage; /* Scrapes failed during it. */
 };
 
 struct counter {
 	char *key;
 	double last;
+	int64_t time_ms; /* The timestamp of `last`, or 0. */
+	struct counter_trend trend;
 	uint64_t round; /* The last scrape that contained it. */
 };
 
@@ -37,6 +51,10 @@ struct histogram {
 	uint64_t round;
 	struct bucket *buckets; /* SCRAPE_BUCKETS_MAX entries. */
 	size_t n, n_last; /* n_last is 0 without a baseline. */
+	double sum, sum_last; /* NAN if unknown. */
+	uint64_t sum_round; /* The scrape that contained `sum`. */
+	int64_t time_ms, time_last_ms; /* Timestamps of the buckets, or 0. */
+	struct counter_trend trend;
 	struct rule_match matches[RULE_MATCHES_MAX];
 	size_t n_matches;
 };
@@ -52,8 +70,8 @@ struct scrape {
 	struct map counters, histograms;
 	uint64_t round;
 	int64_t last_success_ns; /* The last successful scrape. */
-	double elapsed_s; /* Between the last two successful scrapes. */
-	unsigned spread_s; /* Seconds over which counts are spread. */
+	int64_t now_ms; /* Its wall-clock time. */
+	struct period period; /* Between the last two successful scrapes. */
 	int up; /* 1, 0, or -1 before the first scrape. */
 	struct buf key, to;
 	struct update_builder builder;
@@ -124,13 +142,45 @@ scrape_count(struct scrape *scrape, enum sample_outcome outcome)
 	collector_count(scrape->scrapes->owner, scrape->endpoint.url, outcome);
 }
 
-/* Computes a counter's increase. Returns false if there is no baseline. */
+/* Finds the period between two samples of a series. Returns false if their
+ * timestamps show that the second one is not newer. */
+static bool
+get_period(const struct scrape *scrape, int64_t last_ms, int64_t time_ms,
+    struct period *ret)
+{
+	*ret = scrape->period;
+	if (last_ms == 0 || time_ms == 0)
+		return true;
+	ret->elapsed_s = (double)(time_ms - last_ms) / 1000;
+	if (ret->elapsed_s > ret->spread_s)
+		ret->spread_s = (unsigned)MIN(ret->elapsed_s + 0.5,
+		    (double)SCRAPE_STALE_S + SCRAPE_LATE_S);
+	return time_ms > last_ms;
+}
+
+/* Queues the built update. The controllers have filled a target's outage already, so
+ * only the share of the last interval counts. The rest would look like a burst. */
+static void
+scrape_emit(struct scrape *scrape, struct period period)
+{
+	struct metric_update *update = &scrape->builder.update;
+
+	if (period.is_outage && update->object == ROW_TARGET) {
+		update_scale_counts(update,
+		    MIN(scrape->interval_s / period.elapsed_s, 1.0));
+		period.spread_s = scrape->interval_s;
+	}
+	smoother_add(scrape->smoother, update, period.spread_s);
+}
+
+/* Computes a counter's increase and its period. Returns false if there is no baseline,
+ * no newer sample, or an implausible reset. */
 static bool
 counter_increase(struct scrape *scrape, const struct exposition_sample *s,
-    double *ret)
+    double *ret, struct period *ret_period)
 {
 	struct counter *counter = map_get(&scrape->counters, s->series);
-	bool known = counter != NULL;
+	bool known = counter != NULL, reset;
 
 	if (!(s->value >= 0) || !isfinite(s->value)) {
 		scrape_count(scrape, SAMPLE_BAD);
@@ -144,8 +194,16 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
 		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key,
 		    s->series.len), counter));
 	}
-	*ret = s->value < counter->last ? s->value : s->value - counter->last;
+	reset = s->value < counter->last;
+	*ret = reset ? s->value : s->value - counter->last;
+	known &= get_period(scrape, counter->time_ms, s->time_ms, ret_period);
+	if (known && !counter_trend_accept(&counter->trend, *ret,
+	    ret_period->elapsed_s, reset)) {
+		scrape_count(scrape, SAMPLE_RESET);
+		known = false;
+	}
 	counter->last = s->value;
+	counter->time_ms = s->time_ms;
 	counter->round = scrape->round;
 	return known;
 }
@@ -172,13 +230,10 @@ without_le(const struct exposition_sample *s, struct sample_label labels[],
 	return found;
 }
 
-/* Finds or creates a bucket's histogram. Returns NULL if no rule matches or at
- * the limit. */
-static struct histogram *
-get_histogram(struct scrape *scrape, const struct metric_sample *sample)
+/* Builds the key of a histogram. It is valid until the next call. */
+static struct str
+histogram_key(struct scrape *scrape, const struct metric_sample *sample)
 {
-	struct histogram *h;
-	struct str key;
 	size_t i;
 
 	buf_clear(&scrape->key);
@@ -189,8 +244,17 @@ get_histogram(struct scrape *scrape, const struct metric_sample *sample)
 		buf_add_byte(&scrape->key, '\0');
 		buf_add_str(&scrape->key, sample->labels[i].value);
 	}
-	key = buf_str(&scrape->key);
-	h = map_get(&scrape->histograms, key);
+	return buf_str(&scrape->key);
+}
+
+/* Finds or creates a bucket's histogram. Returns NULL if no rule matches or at
+ * the limit. */
+static struct histogram *
+get_histogram(struct scrape *scrape, const struct metric_sample *sample)
+{
+	struct str key = histogram_key(scrape, sample);
+	struct histogram *h = map_get(&scrape->histograms, key);
+
 	if (h != NULL)
 		return h;
 	h = mem_zalloc(sizeof(*h));
@@ -214,7 +278,7 @@ static bool
 histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 {
 	struct sample_label labels[EXPOSE_LABELS_MAX];
-	struct metric_sample sample = { s->sample.name, labels, 0 };
+	struct metric_sample sample = { s->sample.name, labels, 0, s->sample.unit };
 	struct histogram *h;
 	double le = 0;
 
@@ -228,6 +292,7 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 	if (h->round != scrape->round) {
 		h->round = scrape->round;
 		h->n = 0;
+		h->time_ms = s->time_ms;
 	}
 	if (h->n == SCRAPE_BUCKETS_MAX || !(s->value >= 0) ||
 	    !isfinite(s->value)) {
@@ -241,39 +306,68 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 	return true;
 }
 
+/* Stores the sample if it is the sum of a known histogram. */
+static void
+histogram_add_sum(struct scrape *scrape, const struct exposition_sample *s)
+{
+	struct metric_sample sample = s->sample;
+	struct histogram *h;
+
+	if (!str_ends_with(sample.name, STR("_sum")))
+		return;
+	sample.name.len -= strlen("_sum");
+	h = map_get(&scrape->histograms, histogram_key(scrape, &sample));
+	if (h == NULL)
+		return;
+	h->sum = s->value;
+	h->sum_round = scrape->round;
+}
+
 static void
 histogram_end(struct scrape *scrape, struct histogram *h)
 {
-	bool known = h->n_last == h->n;
+	double sum = h->sum_round == scrape->round ? h->sum : NAN;
+	double increase = buckets_sum_increase(h->buckets, h->n, h->sum_last, sum);
+	struct period period;
+	bool known = get_period(scrape, h->time_last_ms, h->time_ms, &period) &&
+	    h->n_last == h->n;
 	size_t i;
 
+	if (known && !buckets_accept(h->buckets, h->n, period.elapsed_s, &h->trend)) {
+		scrape_count(scrape, SAMPLE_RESET);
+		known = false;
+	}
 	for (i = 0; known && i < h->n_matches; i++) {
-		if (buckets_to_update(h->buckets, h->n, &h->matches[i],
+		if (buckets_to_update(h->buckets, h->n, increase, &h->matches[i],
 		    &scrape->builder))
-			smoother_add(scrape->smoother, &scrape->builder.update,
-			    scrape->spread_s);
+			scrape_emit(scrape, period);
 		else
 			scrape_count(scrape, SAMPLE_BAD);
 	}
 	buckets_set_baseline(h->buckets, h->n);
 	h->n_last = h->n;
+	h->sum_last = sum;
+	h->time_last_ms = h->time_ms;
 }
 
 /* -- Responses -- */
 
 static bool
 build_update(struct scrape *scrape, struct mapping_rule *rule,
-    const struct exposition_sample *s, bool has_increase, double increase)
+    const struct exposition_sample *s, bool has_increase, double increase,
+    double elapsed_s)
 {
 	struct str to = buf_str(&scrape->to);
+	double factor = mapping_unit_factor(rule, &s->sample);
 
 	if (rule->kind == METRIC_KIND_COUNT)
 		return has_increase &&
 		    update_from_count(rule, increase, to, &scrape->builder);
 	if (!rule_uses_increase(rule, s))
-		return update_from_gauge(rule, s->value, to, &scrape->builder);
+		return update_from_gauge(rule, s->value * factor, to,
+		    &scrape->builder);
 	return has_increase && update_from_gauge(rule,
-	    increase / scrape->elapsed_s, to, &scrape->builder);
+	    increase * factor / elapsed_s, to, &scrape->builder);
 }
 
 static void
@@ -282,8 +376,10 @@ ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 	bool matched = histogram_add(scrape, s);
 	bool computed = false, known = false;
 	double increase = 0;
+	struct period period = scrape->period;
 	size_t i;
 
+	histogram_add_sum(scrape, s);
 	if (str_eq_c(s->sample.name, "process_start_time_seconds") &&
 	    s->sample.n_labels == 0 && isfinite(s->value))
 		scrape->endpoint.started = s->value;
@@ -295,12 +391,11 @@ ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 			continue;
 		matched = true;
 		if (!computed && rule_uses_increase(rule, s)) {
-			known = counter_increase(scrape, s, &increase);
+			known = counter_increase(scrape, s, &increase, &period);
 			computed = true;
 		}
-		if (build_update(scrape, rule, s, known, increase))
-			smoother_add(scrape->smoother, &scrape->builder.update,
-			    scrape->spread_s);
+		if (build_update(scrape, rule, s, known, increase, period.elapsed_s))
+			scrape_emit(scrape, period);
 	}
 	if (!matched)
 		scrape_count(scrape, SAMPLE_UNUSED);
@@ -327,10 +422,13 @@ ingest_text(struct scrape *scrape, struct str text)
 			scrape_count(scrape, SAMPLE_LIMIT);
 			break;
 		}
-		if (step == EXPOSE_SAMPLE)
-			ingest_sample(scrape, &sample);
-		else
+		if (step != EXPOSE_SAMPLE)
 			scrape_count(scrape, SAMPLE_BAD);
+		else if (sample.time_ms != 0 && sample.time_ms < scrape->now_ms -
+		    (int64_t)(SCRAPE_LATE_S + scrape->interval_s) * 1000)
+			scrape_count(scrape, SAMPLE_LATE);
+		else
+			ingest_sample(scrape, &sample);
 	}
 	exposition_free(parser);
 	if (scrape->endpoint.started != scrape->id_started)
@@ -365,13 +463,16 @@ static void
 scrape_time(struct scrape *scrape)
 {
 	int64_t now = clock_mono_ns();
+	struct period *period = &scrape->period;
 
-	scrape->elapsed_s = (double)MAX(now - scrape->last_success_ns, NS_PER_MS) /
+	period->elapsed_s = (double)MAX(now - scrape->last_success_ns, NS_PER_MS) /
 	    (double)NS_PER_S;
-	if (scrape->elapsed_s > SCRAPE_STALE_S)
+	if (period->elapsed_s > SCRAPE_STALE_S + scrape->interval_s)
 		scrape_expire(scrape, UINT64_MAX);
-	scrape->spread_s = MAX(scrape->interval_s,
-	    (unsigned)MIN(scrape->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
+	period->spread_s = MAX(scrape->interval_s,
+	    (unsigned)MIN(period->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
+	period->is_outage = period->elapsed_s > scrape->interval_s + SCRAPE_JITTER_S;
+	scrape->now_ms = clock_wall_ns() / NS_PER_MS;
 	scrape->last_success_ns = now;
 	scrape->round++;
 }

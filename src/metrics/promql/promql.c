@@ -121,6 +121,21 @@ read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 	return PROMQL_MANY;
 }
 
+/* Returns true if some of the server's stores did not answer, so that a sum is too
+ * low. Thanos, Mimir and remote read report that in a warning, and VictoriaMetrics in
+ * isPartial. Warnings about the query itself start with "PromQL". */
+static bool
+is_partial(struct value response)
+{
+	struct value warnings = get_field(response, "warnings");
+
+	for (uint32_t i = 0; warnings.tag == VALUE_ARRAY && i < warnings.len; i++)
+		if (warnings.items[i].tag == VALUE_STRING &&
+		    !str_starts_with(value_str(warnings.items[i]), STR("PromQL ")))
+			return true;
+	return get_field(response, "isPartial").tag == VALUE_TRUE;
+}
+
 enum promql_result
 promql_read(unsigned status, struct str body, double *ret,
     char reason[PROMQL_REASON_MAX])
@@ -135,7 +150,10 @@ promql_read(unsigned status, struct str body, double *ret,
 	if (value_from_json(arena, body, &limits, &response, NULL) != OK)
 		response = VALUE_UNDEF;
 	error = get_field(response, "error");
-	if (is_text(get_field(response, "status"), "success"))
+	if (is_partial(response))
+		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
+		    "the response is partial: see the server's warnings"));
+	else if (is_text(get_field(response, "status"), "success"))
 		outcome = read_data(get_field(response, "data"), ret, reason);
 	else if (error.tag == VALUE_STRING)
 		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,

@@ -72,7 +72,8 @@ get_log(struct series *series, size_t measure)
 void
 freshness_put(struct series *series, const struct metric_bucket *bucket, int64_t at)
 {
-	const bool has[MEASURE_GAUGE] = { [MEASURE_CALLS] = true,
+	const bool has[MEASURE_GAUGE] = {
+		[MEASURE_CALLS] = bucket->calls != METRIC_CALLS_UNKNOWN,
 		[MEASURE_LATENCY] = bucket->n_latency != 0,
 		[MEASURE_CPU] = bucket->sums.cpu_n != 0,
 		[MEASURE_MEMORY] = bucket->sums.memory_n != 0 };

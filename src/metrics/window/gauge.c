@@ -159,19 +159,21 @@ is_later(const struct gauge_reading *reading, const struct part *part,
 	    other_part->agent->name) < 0);
 }
 
-/* Imputes a missing agent's value from its last reported minute. Returns false
- * if the agent is not missing or had no value. */
+/* Imputes the value of an agent, or of its source, that has stopped reporting, from
+ * its last reported minute. Returns false if it had no value in WINDOW_EXPECTED_S. */
 static bool
 impute_gauge(const struct part *part, size_t gauge, int64_t at_s, double *ret)
 {
-	struct gauge_reading reading;
+	const struct gauge_slot *ring = gauge_ring(part, gauge);
+	int64_t last_s = 0;
 
-	if (!part_is_missing(part, at_s))
+	for (size_t i = 0; i < RING_SECONDS; i++)
+		if (ring[i].at < at_s)
+			last_s = MAX(last_s, ring[i].at);
+	if (last_s == 0 || last_s < at_s - WINDOW_EXPECTED_S)
 		return false;
-	reading = read_agent(part, gauge, WINDOW_EXACT_S,
-	    part->presence.last_s + 1);
-	*ret = reading.mean;
-	return reading.last_s != 0;
+	*ret = read_agent(part, gauge, WINDOW_EXACT_S, last_s + 1).mean;
+	return true;
 }
 
 /* `means` is scratch space for two values per partition: reported means in the

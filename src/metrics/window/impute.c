@@ -96,14 +96,6 @@ covered_before(const struct window_store *store, int64_t at_s)
 	return bits;
 }
 
-bool
-part_is_missing(const struct part *part, int64_t at_s)
-{
-	return presence_is_expected(&part->presence, at_s) &&
-	    !presence_is_active(&part->presence, at_s) &&
-	    !reporter_has_left(part->agent, at_s);
-}
-
 /* Returns true if one of the agents that scrape a shared endpoint is still
  * active. Its data then stands in for the others'. */
 static bool

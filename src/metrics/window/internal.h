@@ -104,6 +104,7 @@ struct epoch {
  * previous half minute. A report can be delayed but never arrives early. */
 struct skew {
 	int64_t since_s; /* 0 before the first report. */
+	int64_t last_s; /* Arrival of the latest report. */
 	int64_t half; /* Half minutes since the Unix epoch. */
 	int64_t best[2]; /* Seconds ahead of our clock; [1] is older. */
 	bool has[2];
@@ -216,7 +217,18 @@ struct rolling {
 	uint64_t shares;
 };
 
+/* The times at which a target's calls were measured. Each is 0 for never. */
+struct call_coverage {
+	int64_t measured_s, unmeasured_s; /* The newest bucket with and without counts. */
+	int64_t latency_s; /* The newest bucket with latencies. */
+	int64_t sampled_from_s; /* The first counts, if they were sampled. */
+	struct call_gap *gaps; /* NULL until a source is lost. */
+};
+
 struct series {
+	struct call_coverage calls;
+	int64_t overflow_s; /* The newest bucket with an overflow_index; 0 if none. */
+	unsigned overflow_index;
 	char *key;
 	bool is_circuit;
 	int64_t last_s;
@@ -378,6 +390,17 @@ void freshness_put_gauge(struct series *series, size_t gauge,
 /* Discards the logs of all custom gauges. */
 void freshness_clear_gauges(struct series *series);
 
+/* -- Gaps in call counts (call_gaps.c) -- */
+
+/* Records whether a target's bucket counts calls. Call it before adding the counts. */
+void call_gaps_put(struct series *series, const struct metric_bucket *bucket,
+    int64_t at);
+/* Sets `calls` and `gap_calls`. The sums and agent counts of `stats` must be set. */
+void call_gaps_read(const struct series *series, int64_t at_s,
+    struct window_stats *stats);
+/* Forgets all measurements and gaps. */
+void call_gaps_clear(struct series *series);
+
 /* -- Scrape deduplication (scrape_dedup.c) -- */
 
 /* Returns false if the bucket duplicates another agent's scrape. */
@@ -388,8 +411,6 @@ void dedup_expire(struct series *series, int64_t before);
 
 /* -- Imputation (impute.c) -- */
 
-/* Returns true if the agent is expected but not currently reporting this key. */
-bool part_is_missing(const struct part *part, int64_t at_s);
 /* Computes `imputed_calls`. The sums and agent counts of `stats` must be set. */
 double impute_calls(const struct window_store *store, const struct series *series,
     const struct window_stats *stats, int64_t at_s);

@@ -10,6 +10,10 @@
 enum {
 	/* One flow is reserved for all other generations. */
 	GENERATIONS_MAX = METRIC_FLOWS_MAX - 1,
+	/* A collector's counts are overdue after this many of its usual pauses. */
+	OVERDUE_PAUSES = 3,
+	PAUSE_INITIAL_S = 5,
+	PAUSE_MAX_S = 40,
 };
 
 struct bucket {
@@ -29,14 +33,20 @@ struct bucket {
 		double value;
 	} gauges[METRIC_GAUGES_MAX];
 	size_t n_gauges;
+	unsigned lost_s, overflow_index; /* As in struct metric_bucket. */
 };
 
 struct series {
 	char *key;
+	bool is_circuit;
 	int64_t used_s; /* Time of the last outcome or gauge. */
 	int64_t closed_s; /* Buckets before this second have been flushed. */
 	/* Excess over the requests, carried to the next second. */
 	uint64_t carried_errors, carried_slow;
+	bool has_outcomes; /* Calls are reported one by one, so silence means idle. */
+	int64_t counted_s; /* When a collector last counted calls; 0 if never. */
+	double pause_s; /* Decaying maximum of the time between its counts. */
+	bool is_sampled; /* That collector samples counters. */
 	bool is_reporter; /* It has had data other than rejected demand. */
 	enum metric_source sources[MEASURE__COUNT]; /* The latest of each. */
 	struct bucket slots[2];
@@ -87,6 +97,7 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 		series = mem_zalloc(sizeof(*series));
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
+		series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
 		IGNORE_RESULT(map_put(&set->series,
 		    str_from(series->key, key.len), series));
 	}
@@ -297,6 +308,7 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	if (!has_room(sums, outcome->count))
 		return false;
 	add_outcome(slot, outcome);
+	get_series(set, key, now_s)->has_outcomes = true;
 	if (outcome->neutral || outcome->stale)
 		return true;
 	if (outcome->health) {
@@ -429,6 +441,75 @@ buckets_add_sums(struct buckets *set, struct str key,
 	return true;
 }
 
+/* -- Quality of the counts -------------------------------------------------- */
+
+void
+buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled,
+    int64_t now_s)
+{
+	struct series *series = get_series(set, key, now_s);
+
+	if (series == NULL || series->counted_s == now_s)
+		return;
+	if (is_sampled)
+		series->pause_s = 1;
+	else if (series->counted_s == 0)
+		series->pause_s = PAUSE_INITIAL_S;
+	else
+		series->pause_s = MAX(MAX(series->pause_s * 0.95, 1.0),
+		    (double)MIN(now_s - series->counted_s, (int64_t)PAUSE_MAX_S));
+	series->counted_s = now_s;
+	series->is_sampled = is_sampled;
+}
+
+/* Returns the lower of two numbers, of which 0 means unset. */
+static unsigned
+lowest_set(unsigned a, unsigned b)
+{
+	return a == 0 || b == 0 ? a + b : MIN(a, b);
+}
+
+void
+buckets_mark_lost(struct buckets *set, struct str key, unsigned lost_s, int64_t now_s)
+{
+	struct bucket *slot = get_bucket(set, key, now_s);
+
+	if (slot != NULL)
+		slot->lost_s = lowest_set(slot->lost_s, lost_s);
+}
+
+void
+buckets_mark_overflow(struct buckets *set, struct str key, unsigned index,
+    int64_t now_s)
+{
+	struct bucket *slot = get_bucket(set, key, now_s);
+
+	if (slot != NULL)
+		slot->overflow_index = lowest_set(slot->overflow_index, index);
+}
+
+static void
+encode_quality(const struct series *series, const struct bucket *slot,
+    struct metric_bucket *bucket)
+{
+	int64_t silent_s = slot->start_s - series->counted_s;
+	bool is_counted = series->counted_s != 0 &&
+	    (double)silent_s <= OVERDUE_PAUSES * series->pause_s;
+
+	bucket->is_passive = !series->is_reporter;
+	if (series->is_circuit || bucket->is_passive)
+		return;
+	bucket->overflow_index = slot->overflow_index;
+	bucket->lost_s = slot->lost_s;
+	if (series->counted_s != 0 && !is_counted)
+		bucket->lost_s = lowest_set(slot->lost_s, (unsigned)silent_s);
+	if (!series->has_outcomes && (!is_counted || series->is_sampled))
+		bucket->calls = is_counted ? METRIC_CALLS_SAMPLED :
+		    METRIC_CALLS_UNKNOWN;
+}
+
+/* -- Encoding --------------------------------------------------------------- */
+
 /* Limits `*count` to `requests` and carries the excess into the next second,
  * once. A collector may deliver errors shortly before their requests. */
 static void
@@ -530,7 +611,6 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	struct metric_bucket bucket = {
 		.key = key, .instance = instance, .endpoint = endpoint,
 		.start_s = slot->start_s, .sums = slot->sums,
-		.is_passive = !series->is_reporter,
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };
@@ -552,6 +632,7 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	memcpy(bucket.sources, series->sources, sizeof(bucket.sources));
 	encode_gauges(arena, slot, &bucket);
 	encode_flows(arena, slot, &bucket);
+	encode_quality(series, slot, &bucket);
 	return metric_bucket_to_value(arena, &bucket);
 }
 
@@ -573,8 +654,8 @@ series_rewind(struct series *series, int64_t now_s)
 static int64_t
 idle_timeout_s(const struct buckets *set, const struct series *series)
 {
-	return str_find(str_from_c(series->key), STR("/circuit/"), 0) >= 0 ||
-	    !series->is_reporter || set->series.n > BUCKETS_MANY_KEYS ?
+	return series->is_circuit || !series->is_reporter ||
+	    set->series.n > BUCKETS_MANY_KEYS ?
 	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
 }
 

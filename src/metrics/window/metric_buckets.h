@@ -4,7 +4,7 @@
  * An outcome is counted in the second in which it arrives. Once per second the
  * finished buckets are flushed into a report for the controllers. A recently
  * used key also yields empty buckets, so that an idle agent is not mistaken for
- * a lost one.
+ * a lost one. A target's buckets state whether any source counts its calls.
  *
  * A key has the form KEY[@INSTANCE][\nENDPOINT]: an instance of a service and a
  * scraped endpoint each have their own series. Keys are copied. `now_s` is Unix
@@ -90,6 +90,18 @@ void buckets_set_collector_generation(struct buckets *set, struct str key,
 bool buckets_add_sums(struct buckets *set, struct str key,
     const struct metric_sums *sums, const struct hist_pair *latency,
     size_t n_latency, int64_t now_s);
+/* Records that a collector counted a target's calls in this second, even if there
+ * were none. A sampling collector does so every second; for others, the usual pause
+ * is learned. Once the counts are overdue, the buckets report a lost source. */
+void buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled,
+    int64_t now_s);
+/* Records that one of the series behind a collector's counts has been missing for
+ * `lost_s` seconds. Repeat the call every second while that lasts. */
+void buckets_mark_lost(struct buckets *set, struct str key, unsigned lost_s,
+    int64_t now_s);
+/* Records that latencies above the histogram bucket `index` are only estimates. */
+void buckets_mark_overflow(struct buckets *set, struct str key, unsigned index,
+    int64_t now_s);
 /* Sets CPU and memory utilization; a negative value is ignored. The last value
  * in a second wins. Returns false if there are too many keys. */
 bool buckets_set_utilization(struct buckets *set, struct str key, double cpu,

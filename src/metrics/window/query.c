@@ -443,8 +443,15 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	ret->coverage = 1;
 	ret->window_s = window_s;
 	ret->known_s = window_store_covered_s(store, window_s, at_s);
-	if (series == NULL || series->last_s == 0)
+	if (series == NULL)
 		return;
+	if (series->last_s == 0) {
+		/* Callers report rejections even if no agent measures the target. */
+		if (series->seconds.head != 0)
+			ret->sums.rejected =
+			    read_sums(series, window_s, at_s).v[SUM_REJECTED];
+		return;
+	}
 	ret->known = true;
 	ret->latency = (struct hist){ 0 };
 	read_latency(series, window_s, at_s, &ret->latency);
@@ -455,6 +462,11 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	ret->sums = sums_public(&sums);
 	ret->imputed_calls = impute_calls(store, series, ret, at_s);
 	gauges_read(series, window_s, at_s, ret);
+	if (!series->is_circuit)
+		call_gaps_read(series, at_s, ret);
+	ret->p99_overflows = series->overflow_s != 0 && ret->latency.total != 0 &&
+	    series->overflow_s >= at_s - (int64_t)window_s - WINDOW_INTERVAL_S &&
+	    hist_index(hist_quantile(&ret->latency, 0.99)) > series->overflow_index;
 }
 
 static bool

@@ -237,6 +237,18 @@ codec_sums(struct codec *t, struct metric_sums *sums)
 	codec_count(t, &sums->memory_n);
 }
 
+static void
+codec_call_state(struct codec *t, struct window_stats *stats)
+{
+	unsigned calls = stats->calls, overflows = stats->p99_overflows;
+
+	codec_bounded(t, &calls, WINDOW_CALLS_STOPPED);
+	codec_bounded(t, &overflows, 1);
+	codec_double(t, &stats->gap_calls);
+	stats->calls = (enum window_calls)calls;
+	stats->p99_overflows = overflows != 0;
+}
+
 /* Callers need only p99, possibly after discounting the worst calls. All faster
  * calls are therefore merged into one bucket below the recorded ones. */
 static void
@@ -318,6 +330,9 @@ window_store_read(const struct window_store *store, struct str key,
 		codec_sums(&t, &ret->sums);
 		codec_gauges(&t, ret);
 		codec_latency(&t, &ret->latency);
+		codec_call_state(&t, ret);
+	} else {
+		codec_count(&t, &ret->sums.rejected);
 	}
 	entry_end(&t);
 }

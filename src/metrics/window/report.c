@@ -162,6 +162,25 @@ parse_probes(struct value map, struct metric_bucket *bucket, struct diag *diag)
 	return e;
 }
 
+/* Parses the fields that qualify the measurements. Absent ones are 0. */
+static enum err
+parse_quality(struct value map, struct metric_bucket *bucket, struct diag *diag)
+{
+	static const char *const names[] = { "calls", "lost_s", "overflow" };
+	uint64_t n[ARRAY_LEN(names)] = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
+		if (value_object_get_c(map, names[i]) != NULL)
+			e = parse_u64(map, names[i], &n[i], diag);
+	bucket->calls = (enum metric_calls)MIN(n[0], (uint64_t)METRIC_CALLS_UNKNOWN);
+	bucket->lost_s = (unsigned)MIN(n[1], METRIC_COUNT_MAX);
+	bucket->overflow_index = (unsigned)MIN(n[2], (uint64_t)HIST_BUCKETS);
+	bucket->is_passive = value_get(map, value_string_c("passive")).tag ==
+	    VALUE_TRUE;
+	return e;
+}
+
 static enum err
 parse_gauges(struct arena *arena, struct value map,
     struct metric_bucket *bucket, struct diag *diag)
@@ -260,8 +279,6 @@ parse_bucket(struct arena *arena, struct value map,
 	if (start == NULL || !value_is_number(*start) ||
 	    !value_to_int64(*start, &bucket->start_s) || bucket->start_s < 0)
 		return bad_field(diag, "start", "expected Unix time in seconds");
-	bucket->is_passive = value_get(map, value_string_c("passive")).tag ==
-	    VALUE_TRUE;
 	parse_sources(map, bucket);
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
 	if (e == OK && value_object_get_c(map, "instance") != NULL)
@@ -283,6 +300,8 @@ parse_bucket(struct arena *arena, struct value map,
 		e = parse_gauges(arena, map, bucket, diag);
 	if (e == OK)
 		e = parse_probes(map, bucket, diag);
+	if (e == OK)
+		e = parse_quality(map, bucket, diag);
 	if (e == OK)
 		e = parse_flows(arena, map, bucket, diag);
 	return e;
@@ -416,12 +435,33 @@ put_sources(struct arena *arena, const struct metric_bucket *bucket,
 	return 1;
 }
 
+/* Writes the fields of parse_quality() that are not 0, and returns their number. */
+static size_t
+put_quality(const struct metric_bucket *bucket, struct value_pair pairs[4])
+{
+	size_t n = 0;
+
+	if (bucket->is_passive)
+		pairs[n++] = (struct value_pair){ value_string_c("passive"),
+			value_bool(true) };
+	if (bucket->calls != METRIC_CALLS_EVENTS)
+		pairs[n++] = (struct value_pair){ value_string_c("calls"),
+			value_int(bucket->calls) };
+	if (bucket->lost_s != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("lost_s"),
+			value_int(bucket->lost_s) };
+	if (bucket->overflow_index != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("overflow"),
+			value_int(bucket->overflow_index) };
+	return n;
+}
+
 struct value
 metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
-	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 14,
+	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 17,
 	    sizeof(*pairs));
 	size_t i, n = 0;
 
@@ -443,9 +483,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 				value_string_c(counters[i].name),
 				value_int((int64_t)count) };
 	}
-	if (bucket->is_passive)
-		pairs[n++] = (struct value_pair){ value_string_c("passive"),
-			value_bool(true) };
+	n += put_quality(bucket, &pairs[n]);
 	if (bucket->n_latency != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("hist"),
 			latency_value(arena, bucket) };
@@ -526,8 +564,8 @@ window_discount_worst(struct window_stats *stats, uint64_t calls)
 
 /* Returns the divisor for rates: the covered seconds, but at least half the
  * window, so that a few seconds are not extrapolated to all of it. */
-static double
-rate_seconds(const struct window_stats *stats)
+double
+window_rate_seconds(const struct window_stats *stats)
 {
 	return MAX(stats->known_s, (stats->window_s + 1) / 2);
 }
@@ -536,12 +574,12 @@ rate_seconds(const struct window_stats *stats)
 double
 window_request_rate(const struct window_stats *stats, bool imputed)
 {
-	if (!stats->known ||
+	if (!stats->known || stats->calls != WINDOW_CALLS_KNOWN ||
 	    (stats->sums.requests == 0 && stats->agents_active == 0))
 		return -1;
-	return ((double)stats->sums.requests +
+	return ((double)stats->sums.requests + stats->gap_calls +
 		   (imputed ? stats->imputed_calls : 0)) /
-	    rate_seconds(stats);
+	    window_rate_seconds(stats);
 }
 
 struct value
@@ -552,6 +590,7 @@ window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 	    METRICS + METRIC_GAUGES_MAX, sizeof(*pairs));
 	const struct metric_sums *sums = &stats->sums;
 	double requests = (double)sums->requests;
+	bool stopped = stats->calls == WINDOW_CALLS_STOPPED;
 	size_t n = 0;
 
 #define METRIC(name, number) \
@@ -560,19 +599,20 @@ window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 	/* Add the built-in metrics in key order, which makes sorting cheap. */
 	if (sums->cpu_n != 0)
 		METRIC("cpu_avg", sums->cpu_sum / (double)sums->cpu_n);
-	if (sums->requests != 0)
+	if (sums->requests != 0 && !stopped)
 		METRIC("error_rate", (double)sums->errors / requests);
 	if (sums->memory_n != 0)
 		METRIC("memory_avg", sums->memory_sum / (double)sums->memory_n);
-	if (stats->latency.total != 0)
+	if (stats->latency.total != 0 && !stopped)
 		METRIC("p99_latency_ms",
 		    hist_quantile(&stats->latency, 0.99) / 1000);
-	if (sums->requests + sums->rejected != 0)
+	if (sums->requests + sums->rejected != 0 && stats->known &&
+	    stats->calls == WINDOW_CALLS_KNOWN)
 		METRIC("rejected_rate", (double)sums->rejected /
-		    (requests + (double)sums->rejected));
+		    (requests + stats->gap_calls + (double)sums->rejected));
 	if (window_request_rate(stats, false) >= 0)
 		METRIC("request_rate", window_request_rate(stats, false));
-	if (sums->requests != 0)
+	if (sums->requests != 0 && !stopped)
 		METRIC("slow_rate", (double)sums->slow / requests);
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		METRIC(stats->gauges[i].name, stats->gauges[i].value);

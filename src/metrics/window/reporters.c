@@ -196,6 +196,7 @@ reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
 	}
 	skew->best[0] = skew->has[0] ? MAX(skew->best[0], ahead) : ahead;
 	skew->has[0] = true;
+	skew->last_s = now_s;
 	if (skew->has[1])
 		ahead = MAX(skew->best[0], skew->best[1]);
 	else

@@ -255,7 +255,8 @@ series_clear_data(struct series *series)
 	series->flows = NULL;
 	mem_free(series->samples);
 	series->samples = NULL;
-	series->last_s = series->duplicate_s = 0;
+	series->last_s = series->duplicate_s = series->overflow_s = 0;
+	call_gaps_clear(series);
 	series->dirty = 0;
 	dedup_expire(series, INT64_MAX);
 }
@@ -274,6 +275,7 @@ series_free(struct series *series)
 		mem_free(series->allowlist);
 	}
 	zones_free(series);
+	call_gaps_clear(series);
 	dedup_expire(series, INT64_MAX);
 	latency_free(series);
 	mem_free(series->latency);
@@ -392,6 +394,14 @@ series_add(struct series *series, struct part *part,
 	int64_t step = at / WINDOW_INTERVAL_S;
 
 	series_advance(series, step);
+	if (!series->is_circuit)
+		call_gaps_put(series, bucket, at);
+	if (bucket->overflow_index != 0 && at >= series->overflow_s) {
+		series->overflow_index = at > series->overflow_s + WINDOW_EXACT_S ?
+		    bucket->overflow_index :
+		    MIN(series->overflow_index, bucket->overflow_index);
+		series->overflow_s = at;
+	}
 	if (dedup_accepts(series, part, bucket, at))
 		add_counts(series, part, bucket, at);
 	series->last_s = MAX(series->last_s, at);

@@ -635,7 +635,10 @@ window_store_expire(struct window_store *store, int64_t now_s)
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;
 
-		if (agent->presence.last_s >= before || agent->n_unknown != 0)
+		/* All buckets of an agent with a slow clock are late until its skew
+		 * estimate has settled, so the estimate alone keeps the agent. */
+		if (agent->presence.last_s >= before || agent->n_unknown != 0 ||
+		    agent->skew.last_s >= before)
 			continue;
 		IGNORE_RESULT(map_delete(&store->agents, e->key));
 		agent_free(agent);

@@ -129,6 +129,13 @@ struct generation_flow {
  * be exact in any JSON parser. */
 #define METRIC_INSTANCE_GEN_MIN (UINT64_C(1) << 48)
 
+/* The origin of the call counts in a target's bucket. Reports carry these numbers. */
+enum metric_calls {
+	METRIC_CALLS_EVENTS, /* Calls are reported as they end, so none means idle. */
+	METRIC_CALLS_SAMPLED, /* The counts are increases of sampled counters. */
+	METRIC_CALLS_UNKNOWN, /* No source counts calls, so zero means nothing. */
+};
+
 /* One agent's measurements of one key in one second. */
 struct metric_bucket {
 	struct str key;
@@ -152,6 +159,13 @@ struct metric_bucket {
 	 * `sums.rejected` counts, and the agent is not expected to report again. */
 	bool is_passive;
 	enum metric_source sources[MEASURE__COUNT];
+	enum metric_calls calls;
+	/* Seconds, including this one, for which a source has delivered no call
+	 * counts. If there are several such sources, the shortest time; 0 if none. */
+	unsigned lost_s;
+	/* The index of a histogram's highest finite bound, if calls exceeded it and
+	 * their latencies are only estimates; otherwise 0. */
+	unsigned overflow_index;
 };
 
 struct metric_report {
@@ -169,7 +183,8 @@ struct metric_report {
  *
  *   {agent, region, zone, epoch, seq, time, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
- *      passive, rejected, health, hist: [index, count, ...], cpu, memory,
+ *      passive, calls, lost_s, overflow,
+ *      rejected, health, hist: [index, count, ...], cpu, memory,
  *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
  *      flows: [[generation, admitted, rejected, good, failed, late,
@@ -292,6 +307,13 @@ size_t window_store_zones(const struct window_store *store, struct str key,
 
 /* -- Queries -- */
 
+/* The state of a target's call counts at the end of a window. */
+enum window_calls {
+	WINDOW_CALLS_KNOWN,
+	WINDOW_CALLS_INCOMPLETE, /* Calls go uncounted, so their rate is unknown. */
+	WINDOW_CALLS_STOPPED, /* Nothing about calls is reported anymore. */
+};
+
 struct window_stats {
 	struct metric_sums sums;
 	double coverage; /* 0 to 1; 1 if no agent is expected. */
@@ -306,6 +328,12 @@ struct window_stats {
 	 * agent's mean rate in its last reported minute. No agent's imputed
 	 * calls exceed the calls of all others. */
 	double imputed_calls;
+	enum window_calls calls;
+	/* Estimated calls of the seconds in which a source delivered no counts. They
+	 * are part of the request rate, but not of `sums`. */
+	double gap_calls;
+	/* The p99 latency lies above the highest bound of a source's histogram. */
+	bool p99_overflows;
 	/* Custom gauges that have a value. Each agent contributes its mean over
 	 * the window (at most WINDOW_EXACT_S), or else its last value in that
 	 * time. These are combined by sum, maximum or most recent. In a sum,
@@ -420,8 +448,10 @@ size_t window_store_flow(const struct window_store *store, struct str key,
  * Values are rounded so that all members produce identical text. */
 struct value window_stats_to_value(struct arena *arena,
     const struct window_stats *stats);
-/* Returns the calls per second, including imputed calls if `imputed` is set, or
- * a negative number if the rate is unknown. */
+/* Returns the seconds by which a window's counts are divided to give rates. */
+double window_rate_seconds(const struct window_stats *stats);
+/* Returns the completed calls per second, including imputed calls if `imputed` is
+ * set, or a negative number if the rate is unknown. Rejected calls do not count. */
 double window_request_rate(const struct window_stats *stats, bool imputed);
 /* Discounts the `calls` worst calls from the errors, the slow calls and the
  * latency histogram. */

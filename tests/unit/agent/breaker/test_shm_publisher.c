@@ -515,6 +515,32 @@ saved_state_is_published_at_start(void **state)
 	end(&app);
 }
 
+static void
+denials_count_as_demand_on_the_target(void **state)
+{
+	struct application app;
+	struct value buckets;
+	uint64_t rejected = 0;
+
+	UNUSED(state);
+	begin(&app);
+	fixture_set_state(&app.fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
+	    "\"value\":{\"mode\":\"auto\",\"state\":\"open\",\"generation\":3,"
+	    "\"open_until\":9000000000000000000}},{\"kind\":\"target\",\"key\":"
+	    "\"eu/shop/deployment/payments\",\"value\":{\"desired\":1,"
+	    "\"revision\":3}}]");
+	shm_publisher_refresh(app.fixture.breakers);
+	for (int i = 0; i < 7; i++)
+		assert_false(check(&app).allow);
+	breakers_flush(app.fixture.breakers);
+	buckets = close_buckets(&app);
+	for (uint32_t i = 0; i < buckets.len; i++)
+		if (!str_eq_c(wire_str_or(buckets.items[i], "key", STR("")), KEY))
+			rejected += wire_u64_or(buckets.items[i], "rejected", 0);
+	assert_int_equal(rejected, 7);
+	end(&app);
+}
+
 int
 main(void)
 {
@@ -539,6 +565,7 @@ main(void)
 		cmocka_unit_test(unreported_probe_permit_expires),
 		cmocka_unit_test(users_get_a_ring_of_their_own),
 		cmocka_unit_test(unknown_user_is_named_in_error),
+		cmocka_unit_test(denials_count_as_demand_on_the_target),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

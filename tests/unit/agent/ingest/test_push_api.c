@@ -388,6 +388,54 @@ schemas_match_field_tables(void **state)
 	fixture_stop(&fixture);
 }
 
+#define OPEN_CIRCUIT(key, spec) "{\"kind\":\"circuit\",\"key\":\"" key "\"," \
+	"\"value\":{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3," \
+	"\"open_until\":9000000000000000000,\"spec\":{" spec "}}}"
+#define TARGET_ROW(key, spec) "{\"kind\":\"target\",\"key\":\"" key "\"," \
+	"\"value\":{\"desired\":3,\"revision\":2,\"spec\":{" spec "}}}"
+#define SHOP "\"service\":\"shop\""
+
+static void
+rejections_count_once_for_the_targets_of_the_service(void **state)
+{
+	struct admission_result result;
+	struct fixture fixture;
+	struct value buckets;
+	size_t n_targets = 0;
+
+	UNUSED(state);
+	begin(&fixture);
+	fixture_set_state(&fixture, 3, "[" OPEN_CIRCUIT(KEY, SHOP) ","
+	    TARGET_ROW(TARGET, SHOP) "," TARGET_ROW(MAILER, SHOP) ","
+	    TARGET_ROW("eu/shop/deployment/shop", "") ","
+	    TARGET_ROW("eu/shop/deployment/other", "") ","
+	    TARGET_ROW("eu/other/deployment/shop", "") "]");
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""),
+	    100 * NS_PER_S, &result));
+	assert_false(result.allow);
+	admission_record(fixture.breakers, fixture.arena, &result);
+	/* The first outcome repeats the denial, and the second is the caller's own. */
+	post(&fixture, "{\"outcomes\":["
+	    "{\"circuit\":\"payments\",\"rejected\":true,\"generation\":3},"
+	    "{\"circuit\":\"payments\",\"rejected\":true,\"count\":4}]}");
+	rejected_demand_flush(fixture.breakers, 100);
+	rejected_demand_flush(fixture.breakers, 100);
+	buckets = flush(&fixture);
+	for (uint32_t i = 0; i < buckets.len; i++) {
+		struct str key = wire_str_or(buckets.items[i], "key", STR(""));
+
+		if (str_eq_c(key, KEY))
+			continue;
+		assert_true(str_eq_c(key, "eu/shop/service/shop") ||
+		    str_eq_c(key, "eu/shop/deployment/shop"));
+		assert_int_equal(wire_u64_or(buckets.items[i], "rejected", 0), 5);
+		assert_int_equal(wire_get(buckets.items[i], "passive").tag, VALUE_TRUE);
+		n_targets++;
+	}
+	assert_int_equal(n_targets, 2);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -403,6 +451,7 @@ main(void)
 		cmocka_unit_test(undeclared_gauges_are_listed),
 		cmocka_unit_test(rate_limit_rejects_excess),
 		cmocka_unit_test(schemas_match_field_tables),
+		cmocka_unit_test(rejections_count_once_for_the_targets_of_the_service),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

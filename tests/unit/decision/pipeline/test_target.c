@@ -699,6 +699,26 @@ override_keeps_size_until_it_expires(void **state)
 	fixture_fini(&w);
 }
 
+static void
+rejected_rate_uses_the_queried_request_rate(void **state)
+{
+	struct fixture w;
+	struct value metrics;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 7", AT_ONCE,
+	    "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 6, \"spec\": {"
+	    "\"min\": 1, \"max\": 20, \"queries\": {\"request_rate\": \"q\"}}}");
+	busy(&w);
+	for (int64_t s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
+		fixture_report(&w, "caller", &(struct metric_bucket){ .key = STR(KEY),
+		    .start_s = s, .sums.rejected = 30, .is_passive = true });
+	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"request_rate\": 30}}");
+	metrics = fixture_get(fixture_get(fixture_target(&w), "input"), "metrics");
+	assert_true(value_to_double(fixture_get(metrics, "rejected_rate")) == 0.5);
+	fixture_fini(&w);
+}
+
 int
 main(void)
 {
@@ -734,6 +754,7 @@ main(void)
 		    query_results_are_metrics_and_evidence),
 		cmocka_unit_test(
 		    missing_query_result_is_absent_not_zero),
+		cmocka_unit_test(rejected_rate_uses_the_queried_request_rate),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

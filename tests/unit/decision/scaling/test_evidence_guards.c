@@ -425,6 +425,22 @@ less_evidence_never_removes_more_replicas(void **state)
 	}
 }
 
+static void
+p99_in_the_overflow_bucket_blocks_only_scale_in(void **state)
+{
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 10);
+	b.input.evidence.p99_overflows = true;
+	assert_int_equal(propose_count(&b, 4), 10);
+	b.input.evidence.p99_overflows = false;
+	assert_int_equal(propose_count(&b, 4), 4);
+	b.input.evidence.p99_overflows = true;
+	assert_int_equal(propose_count(&b, 12), 12);
+	bench_fini(&b);
+}
+
 int
 main(void)
 {
@@ -449,6 +465,7 @@ main(void)
 		cmocka_unit_test(idle_target_does_not_use_fallback),
 		cmocka_unit_test(a_policy_that_fails_for_long_is_no_evidence),
 		cmocka_unit_test(less_evidence_never_removes_more_replicas),
+		cmocka_unit_test(p99_in_the_overflow_bucket_blocks_only_scale_in),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -45,6 +45,9 @@ on_update(void *arg, const struct metric_update *update)
 	n = get_totals(recorder, update->name);
 	n->circuit = update->object == ROW_CIRCUIT;
 	n->n_updates++;
+	n->n_counted += update->counts_calls;
+	n->lost_s = update->lost_s;
+	n->overflow_index = MAX(n->overflow_index, update->overflow_index);
 	add_sums(&n->sums, &update->sums);
 	for (i = 0; i < update->n_latency; i++) {
 		assert_true(i == 0 ||

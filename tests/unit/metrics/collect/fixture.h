@@ -22,6 +22,8 @@ struct recorded_totals {
 	double gauge; /* The last custom gauge value. */
 	size_t n_gauges;
 	size_t n_updates;
+	size_t n_counted; /* Updates that count calls. */
+	unsigned lost_s, overflow_index; /* Of the last update, and the highest. */
 };
 
 struct recorder {

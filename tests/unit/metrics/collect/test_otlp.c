@@ -435,6 +435,28 @@ gzip_is_accepted_and_truncation_rejected(void **state)
 	fixture_free(f);
 }
 
+static void
+histogram_uses_its_unit_and_sum(void **state)
+{
+	struct fixture *f = fixture_new("- {match: d, target: web, signal: calls}\n");
+	const struct recorded_totals *web;
+
+	UNUSED(state);
+	for (int i = 1; i <= 2; i++) {
+		advance(f, 10);
+		send_metric(f, 0, arena_printf(f->arena, "{'name':'d','unit':'ms',"
+		    "'histogram':{'aggregationTemporality':2,'dataPoints':[{START,NOW,"
+		    "'count':%d,'sum':%d,'explicitBounds':[39,40],"
+		    "'bucketCounts':[0,%d,%d]}]}}", 100 * i, (90 * 40 + 10 * 700) * i,
+		    90 * i, 10 * i));
+	}
+	web = recorder_get(&f->recorder, "web");
+	assert_in_range((int)hist_quantile(&web->latency, 0.5), 38000, 41000);
+	assert_in_range((int)hist_quantile(&web->latency, 0.99), 690000, 710000);
+	assert_int_equal(web->overflow_index, hist_index(40000));
+	fixture_free(f);
+}
+
 int
 main(void)
 {
@@ -451,6 +473,7 @@ main(void)
 		cmocka_unit_test(attribute_may_exceed_the_key_limit),
 		cmocka_unit_test(buckets_of_one_request_have_a_limit),
 		cmocka_unit_test(gzip_is_accepted_and_truncation_rejected),
+		cmocka_unit_test(histogram_uses_its_unit_and_sum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

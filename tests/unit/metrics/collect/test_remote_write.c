@@ -348,6 +348,44 @@ invalid_requests_are_rejected(void **state)
 	fixture_free(f);
 }
 
+static void
+overdue_series_is_lost_until_it_returns(void **state)
+{
+	struct fixture *f = fixture_new(counting);
+	const struct recorded_totals *a;
+
+	UNUSED(state);
+	for (int i = 0; i < 30; i++) {
+		send_sample(f, "__name__=r_total,job=a,pod=1", 100 * i);
+		if (i < 4 || i >= 28)
+			send_sample(f, "__name__=r_total,job=a,pod=2", 100 * i);
+		if (i < 2)
+			send_sample(f, "__name__=r_total,job=a,pod=idle", 0);
+		advance(f, 10);
+		a = recorder_get(&f->recorder, "a");
+		assert_int_equal(a->lost_s, i < 4 || i == 29 ? 0 : 10 * (i - 3));
+	}
+	fixture_free(f);
+}
+
+static void
+misleading_samples_are_not_counted(void **state)
+{
+	static const double values[] = { 900000, 900010, 800000, 800010 };
+	struct fixture *f = fixture_new(counting);
+
+	UNUSED(state);
+	add(f, "__name__=r_total,job=a", 1, T0 + 3600000);
+	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
+		send_sample(f, "__name__=r_total,job=a", values[i]);
+		advance(f, 15);
+	}
+	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 20);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 1);
+	fixture_free(f);
+}
+
 int
 main(void)
 {
@@ -364,6 +402,8 @@ main(void)
 		cmocka_unit_test(names_and_labels_have_a_limit),
 		cmocka_unit_test(long_keys_exhaust_the_request_budget),
 		cmocka_unit_test(invalid_requests_are_rejected),
+		cmocka_unit_test(overdue_series_is_lost_until_it_returns),
+		cmocka_unit_test(misleading_samples_are_not_counted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -298,8 +298,8 @@ classic_histogram_is_converted(void **state)
 	 * 10 above 1 s. */
 	assert_int_equal(x->sums.slow, 40 - 18 + 10);
 	assert_true(hist_quantile(&x->latency, 0.25) < 60e3);
-	/* Samples above the last finite bound count at that bound. */
-	assert_true(fabs(hist_quantile(&x->latency, 0.999) / 1e6 - 1) < 0.02);
+	/* Samples above the last finite bound count at least just above it. */
+	assert_true(fabs(hist_quantile(&x->latency, 0.999) / 1e6 - 1.05) < 0.02);
 	assert_int_equal(sums(f, "n")->requests, 100);
 	fixture_free(f);
 }
@@ -310,10 +310,11 @@ a_histogram_that_was_reset_counts_from_zero(void **state)
 	struct fixture *f = fixture_new(timing);
 
 	UNUSED(state);
+	scrape(f, HISTOGRAM(0, 0, 0));
 	scrape(f, HISTOGRAM(100, 100, 100));
 	scrape(f, HISTOGRAM(3, 200, 210)); /* One decrease resets all buckets. */
 	scrape(f, HISTOGRAM(3, 200, 210));
-	assert_int_equal(sums(f, "x")->requests, 210);
+	assert_int_equal(sums(f, "x")->requests, 100 + 210);
 	fixture_free(f);
 }
 
@@ -452,6 +453,106 @@ endpoint_id_is_stable_across_agents(void **state)
 	arena_free(arena);
 }
 
+/* Ingests a response without I/O, and emits all of its counts. */
+static void
+feed(struct fixture *f, const char *text)
+{
+	scrapes_feed(f->scrapes, str_from_c(text));
+	f->text = "";
+	for (int i = 0; i < 2; i++)
+		scrapes_poll(f->scrapes);
+}
+
+static void
+only_answers_with_counters_count_calls(void **state)
+{
+	struct fixture *f = fixture_new(counting);
+
+	UNUSED(state);
+	feed(f, "r_total 5\n");
+	feed(f, "r_total 5\n");
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_counted, 2);
+	feed(f, "other 1\n");
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_counted, 2);
+	fixture_free(f);
+}
+
+static void
+implausible_reset_is_only_a_baseline(void **state)
+{
+	static const int values[] = { 900000, 900010, 0, 900030, 900040, 800000,
+		800010, 7, 17 };
+	struct fixture *f = fixture_new(counting);
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(values); i++)
+		feed(f, arena_printf(f->arena, "r_total %d\n", values[i]));
+	assert_int_equal(sums(f, "a")->requests, 47);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 2);
+	fixture_free(f);
+}
+
+static void
+old_and_repeated_timestamps_are_no_samples(void **state)
+{
+	struct fixture *f = fixture_new("  - {match: r, target: a, signal: requests}\n"
+	    "  - {match: g, target: b, signal: gauge, name: depth}\n");
+	long long now_s = clock_wall_ns() / NS_PER_S;
+
+	UNUSED(state);
+	feed(f, arena_printf(f->arena, "g 1 %lld000\ng 2 %lld.5\nr 5 %lld000\n",
+	    now_s - 3600, now_s - 3600, now_s));
+	assert_int_equal(f->recorder.outcomes[SAMPLE_LATE], 2);
+	assert_int_equal(recorder_get(&f->recorder, "b")->n_gauges, 0);
+	feed(f, arena_printf(f->arena, "g 3 %lld.5\nr 5 %lld000\n", now_s, now_s));
+	assert_true(recorder_get(&f->recorder, "b")->gauge == 3);
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_counted, 0);
+	fixture_free(f);
+}
+
+/* Returns the p99 in milliseconds after a histogram grew by 100 calls. */
+static int
+p99_of(const char *rule, const char *head, const char *name, int below, int sum)
+{
+	struct arena *arena = arena_new();
+	struct fixture *f = fixture_new(arena_printf(arena,
+	    "  - {match: %s, target: a, signal: calls%s}\n", name, rule));
+	const struct recorded_totals *a;
+	int ms;
+
+	for (int i = 1; i <= 2; i++)
+		feed(f, arena_printf(arena, "%s%s_bucket{le=\"50\"} %d\n"
+		    "%s_bucket{le=\"+Inf\"} %d\n%s_sum %d\n", head, name, i * below,
+		    name, i * 100, name, i * sum));
+	a = recorder_get(&f->recorder, "a");
+	assert_int_equal(a->overflow_index != 0, below != 100);
+	ms = (int)(hist_quantile(&a->latency, 0.99) / 1000);
+	fixture_free(f);
+	arena_free(arena);
+	return ms;
+}
+
+static void
+declared_unit_applies_unless_the_rule_has_one(void **state)
+{
+	UNUSED(state);
+	assert_in_range(p99_of("", "", "d", 100, 0), 48000, 51000);
+	assert_in_range(p99_of("", "", "d_milliseconds", 100, 0), 48, 51);
+	assert_in_range(p99_of("", "# UNIT d milliseconds\n", "d", 100, 0), 48, 51);
+	assert_in_range(p99_of("", "# UNIT e milliseconds\n", "d", 100, 0), 48000, 51000);
+	assert_in_range(p99_of(", unit: ms", "", "d_ms", 100, 0), 48, 51);
+	assert_in_range(p99_of(", scale: 0.001", "", "d_ms", 100, 0), 48, 51);
+}
+
+static void
+calls_above_the_last_bucket_take_their_mean(void **state)
+{
+	UNUSED(state);
+	assert_in_range(p99_of("", "", "d_ms", 0, 900000), 8900, 9100);
+	assert_in_range(p99_of("", "", "d_ms", 90, 90 * 50 + 10 * 2000), 1970, 2030);
+	assert_in_range(p99_of("", "", "d_ms", 0, 0), 51, 53);
+}
+
 int
 main(void)
 {
@@ -472,6 +573,11 @@ main(void)
 		cmocka_unit_test(failing_endpoint_is_down_and_emits_nothing),
 		cmocka_unit_test(invalid_config_error_names_the_field),
 		cmocka_unit_test(endpoint_id_is_stable_across_agents),
+		cmocka_unit_test(only_answers_with_counters_count_calls),
+		cmocka_unit_test(implausible_reset_is_only_a_baseline),
+		cmocka_unit_test(old_and_repeated_timestamps_are_no_samples),
+		cmocka_unit_test(declared_unit_applies_unless_the_rule_has_one),
+		cmocka_unit_test(calls_above_the_last_bucket_take_their_mean),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

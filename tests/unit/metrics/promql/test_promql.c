@@ -26,6 +26,9 @@ a_query_is_encoded_with_the_time_of_the_tick(void **state)
 #define VECTOR(result) \
 	"{\"status\":\"success\",\"data\":{\"resultType\":\"vector\"," \
 	"\"result\":[" result "]}}"
+#define PARTIAL "the response is partial: see the server's warnings"
+#define WITH(field) "{\"status\":\"success\"," field ",\"data\":{" \
+	"\"resultType\":\"scalar\",\"result\":[1,\"3\"]}}"
 #define SERIES(value) "{\"metric\":{},\"value\":[1700000010,\"" value "\"]}"
 
 static void
@@ -44,7 +47,11 @@ response_yields_a_number_or_a_reason(void **state)
 		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
 		    "\"scalar\",\"result\":[1,\"3\"]}}", PROMQL_NUMBER, 3,
 		    "" },
+		{ 200, WITH("\"warnings\":[\"PromQL info: not a counter\"]"),
+		    PROMQL_NUMBER, 3, "" },
 		/* Missing data is never 0. */
+		{ 200, WITH("\"warnings\":[\"store unreachable\"]"), PROMQL_FAILED, 0, PARTIAL },
+		{ 200, WITH("\"isPartial\":true"), PROMQL_FAILED, 0, PARTIAL },
 		{ 200, VECTOR(""), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("NaN")), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("+Inf")), PROMQL_NOTHING, 0, "" },

@@ -191,11 +191,28 @@ gauge_sum_imputes_the_last_values(void **state)
 	stats = read_window(store, TARGET, 60, OUTAGE + 200);
 	assert_true(stats->gauges[0].value == 30);
 	assert_true(stats->gauges[0].filled == 37);
-	/* An active agent that omits the gauge is not imputed. */
-	calls(store, "b", OUTAGE + 200, OUTAGE + 220, 1);
-	send_gauge(store, "a", OUTAGE + 200, OUTAGE + 220, 30);
-	stats = read_window(store, TARGET, 60, OUTAGE + 220);
-	assert_true(stats->gauges[0].filled == 30);
+	window_store_free(store);
+}
+
+static void
+gauge_of_a_failed_source_is_imputed(void **state)
+{
+	const struct metric_gauge depth = { STR("depth"), 40 };
+	struct window_store *store = watched();
+
+	UNUSED(state);
+	for (int64_t s = BEGIN; s < OUTAGE + WINDOW_EXPECTED_S + 5; s++) {
+		struct report_spec spec = { .agent = "a", .epoch = 1, .seq = (uint64_t)s,
+			.bucket = { .key = TARGET, .start_s = s, .gauges = &depth,
+			    .n_gauges = 1 } };
+
+		assert_int_equal(send_report(store, &spec, s + 1), WINDOW_ACCEPTED);
+		spec.agent = "b";
+		spec.bucket.n_gauges = s < OUTAGE;
+		assert_int_equal(send_report(store, &spec, s + 1), WINDOW_ACCEPTED);
+		assert_true(read_window(store, TARGET, 60, s + 1)->gauges[0].filled ==
+		    (s < OUTAGE + WINDOW_EXPECTED_S - 1 ? 80 : 40));
+	}
 	window_store_free(store);
 }
 
@@ -211,6 +228,7 @@ main(void)
 		cmocka_unit_test(imputed_calls_are_capped),
 		cmocka_unit_test(imputation_survives_a_restart),
 		cmocka_unit_test(gauge_sum_imputes_the_last_values),
+		cmocka_unit_test(gauge_of_a_failed_source_is_imputed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

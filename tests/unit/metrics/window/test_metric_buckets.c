@@ -316,6 +316,247 @@ every_outcome_is_flushed_once(void **state)
 	}
 }
 
+/* -- From collectors to policy input ---------------------------------------- */
+
+#define TARGET "eu/shop/deployment/web"
+
+/* An agent's buckets and a controller's windows, on a fake clock. */
+struct path {
+	struct buckets *set;
+	struct window_store *store;
+	struct arena *arena;
+	int64_t now_s;
+};
+
+enum { DOWN = -1 };
+
+static struct path
+path_begin(void)
+{
+	return (struct path){ buckets_new(), window_store_new(), arena_new(), 1000000 };
+}
+
+static void
+path_end(struct path *p)
+{
+	buckets_free(p->set);
+	window_store_free(p->store);
+	arena_free(p->arena);
+}
+
+/* Ends the current second and delivers its buckets. */
+static void
+path_step(struct path *p)
+{
+	struct value buckets = buckets_flush(p->set, p->arena, ++p->now_s);
+	struct value_pair fields[] = {
+		{ value_string_c("agent"), value_string_c("a") },
+		{ value_string_c("epoch"), value_int(1) },
+		{ value_string_c("seq"), value_int(p->now_s) },
+		{ value_string_c("buckets"), buckets } };
+	struct metric_report report;
+
+	assert_int_equal(metric_report_parse(p->arena,
+	    value_object_from(fields, ARRAY_LEN(fields)), &report, NULL), OK);
+	assert_int_equal(window_store_add(p->store, &report, p->now_s),
+	    WINDOW_ACCEPTED);
+}
+
+static void
+path_count(struct path *p, struct str key, int n, bool is_sampled)
+{
+	const struct metric_sums sums = { .requests = (uint64_t)n };
+	const struct hist_pair latency = { 400, (uint32_t)n };
+
+	if (n == DOWN)
+		return;
+	buckets_mark_counted(p->set, key, is_sampled, p->now_s);
+	assert_true(buckets_add_sums(p->set, key, &sums, &latency, n != 0, p->now_s));
+}
+
+/* Runs two scraped endpoints at these rates, and a collector of CPU usage. */
+static void
+path_run(struct path *p, int seconds, int first, int second)
+{
+	while (seconds-- > 0) {
+		path_count(p, STR(TARGET "\none"), first, true);
+		path_count(p, STR(TARGET "\ntwo"), second, true);
+		assert_true(buckets_set_utilization(p->set, STR(TARGET), 0.5, -1,
+		    p->now_s));
+		path_step(p);
+	}
+}
+
+/* Returns a metric of the policy's input times `scale`, rounded, or DOWN. */
+static int
+path_metric(struct path *p, unsigned window_s, const char *name, double scale)
+{
+	static struct window_stats stats;
+	const struct value *v;
+
+	window_store_read(p->store, STR(TARGET), window_s, p->now_s, &stats);
+	v = value_object_get_c(window_stats_to_value(p->arena, &stats), name);
+	return v == NULL ? DOWN : (int)(value_to_double(*v) * scale + 0.5);
+}
+
+static int
+path_rate(struct path *p, unsigned window_s)
+{
+	return path_metric(p, window_s, "request_rate", 1);
+}
+
+static void
+failed_source_never_lowers_the_rate(void **state)
+{
+	UNUSED(state);
+	for (int survivor = DOWN; survivor <= 50; survivor += 51) {
+		struct path p = path_begin();
+
+		path_run(&p, 300, 50, 50);
+		path_run(&p, 3, DOWN, survivor);
+		for (int s = 4; s < 200; s++) {
+			path_run(&p, 1, DOWN, survivor);
+			if (s > 15 || path_rate(&p, 60) != DOWN)
+				assert_int_equal(path_rate(&p, 60), s > 15 ? DOWN : 100);
+		}
+		assert_int_equal(path_metric(&p, 300, "cpu_avg", 100), 50);
+		assert_int_equal(path_metric(&p, 300, "p99_latency_ms", 1) == DOWN,
+		    survivor == DOWN);
+		/* Most of the long window is missing when the source returns. */
+		path_run(&p, 3, 50, 50);
+		for (int s = 0; s < 300; s++) {
+			path_run(&p, 1, 50, 50);
+			assert_in_range(path_rate(&p, 10), 99, 101);
+			assert_in_range(path_rate(&p, 300), 95, 105);
+		}
+		path_end(&p);
+	}
+}
+
+static void
+source_with_constant_counters_is_idle(void **state)
+{
+	struct path p = path_begin();
+
+	UNUSED(state);
+	path_run(&p, 60, 50, 50);
+	path_run(&p, 30, DOWN, 50);
+	path_run(&p, 60, 0, 0);
+	assert_int_equal(path_rate(&p, 60), 0);
+	path_end(&p);
+}
+
+static void
+removed_replica_leaves_no_gap(void **state)
+{
+	struct path p = path_begin();
+
+	UNUSED(state);
+	path_run(&p, 60, 50, 50);
+	for (int s = 0; s < 30; s++) {
+		path_run(&p, 1, DOWN, 100);
+		assert_int_equal(path_rate(&p, 10), 100);
+	}
+	path_run(&p, 30, DOWN, 20);
+	assert_int_equal(path_rate(&p, 10), 20);
+	/* A later failure is still noticed. */
+	path_run(&p, 20, DOWN, DOWN);
+	assert_int_equal(path_rate(&p, 60), DOWN);
+	path_end(&p);
+}
+
+static void
+partial_loss_expires_and_total_loss_does_not(void **state)
+{
+	struct path p = path_begin();
+
+	UNUSED(state);
+	path_run(&p, 60, 50, 50);
+	path_run(&p, WINDOW_EXPECTED_S - 10, DOWN, 50);
+	assert_int_equal(path_rate(&p, 60), DOWN);
+	path_run(&p, 80, DOWN, 50);
+	assert_int_equal(path_rate(&p, 60), 50);
+	path_run(&p, 2 * WINDOW_EXPECTED_S, DOWN, DOWN);
+	assert_int_equal(path_rate(&p, 60), DOWN);
+	path_end(&p);
+}
+
+static void
+rate_starts_with_the_first_counts(void **state)
+{
+	struct path p = path_begin();
+
+	UNUSED(state);
+	path_run(&p, 30, DOWN, DOWN);
+	assert_int_equal(path_rate(&p, 300), DOWN);
+	path_run(&p, 10, 50, 50);
+	assert_int_equal(path_rate(&p, 300), 100);
+	path_end(&p);
+}
+
+static void
+statsd_is_lost_after_three_of_its_pauses(void **state)
+{
+	struct path p = path_begin();
+
+	UNUSED(state);
+	for (int s = 0; s < 180; s++) {
+		path_count(&p, STR(TARGET), s < 120 && s % 10 == 0 ? 100 : DOWN, false);
+		path_step(&p);
+		if (s >= 60 && s < 120)
+			assert_int_equal(path_rate(&p, 60), 10);
+	}
+	assert_int_equal(path_rate(&p, 300), DOWN);
+	for (int s = 0; s < 60; s++) {
+		path_count(&p, STR(TARGET), 0, false);
+		path_step(&p);
+	}
+	assert_int_equal(path_rate(&p, 60), 0);
+	path_end(&p);
+}
+
+static void
+rejections_alone_do_not_measure_a_target(void **state)
+{
+	static struct window_stats stats;
+	struct path p = path_begin();
+
+	UNUSED(state);
+	for (int s = 0; s < 60; s++) {
+		buckets_add_rejected(p.set, STR(TARGET), 300, p.now_s);
+		if (s >= 20)
+			path_count(&p, STR(TARGET "\none"), 100, true);
+		path_step(&p);
+		if (s < 20)
+			assert_int_equal(path_rate(&p, 10), DOWN);
+	}
+	assert_int_equal(path_rate(&p, 10), 100);
+	assert_int_equal(path_metric(&p, 10, "rejected_rate", 100), 75);
+	window_store_read(p.store, STR(TARGET), 10, p.now_s, &stats);
+	assert_int_equal(stats.sums.rejected, 3000);
+	path_end(&p);
+}
+
+static void
+p99_above_the_highest_bound_is_flagged(void **state)
+{
+	static struct window_stats stats;
+
+	UNUSED(state);
+	for (uint32_t slow = 1; slow <= 50; slow += 49) {
+		const struct hist_pair latency[] = { { 400, 1000 }, { 402, slow } };
+		struct path p = path_begin();
+
+		assert_true(buckets_add_sums(p.set, STR(TARGET),
+		    &(struct metric_sums){ 0 }, latency, 2, p.now_s));
+		buckets_mark_overflow(p.set, STR(TARGET), 400, p.now_s);
+		path_step(&p);
+		window_store_read(p.store, STR(TARGET), 60, p.now_s, &stats);
+		assert_int_equal(stats.p99_overflows, slow == 50);
+		path_end(&p);
+	}
+}
+
 int
 main(void)
 {
@@ -331,6 +572,14 @@ main(void)
 		cmocka_unit_test(number_of_keys_is_limited),
 		cmocka_unit_test(large_counts_cannot_starve_single_calls),
 		cmocka_unit_test(every_outcome_is_flushed_once),
+		cmocka_unit_test(failed_source_never_lowers_the_rate),
+		cmocka_unit_test(source_with_constant_counters_is_idle),
+		cmocka_unit_test(removed_replica_leaves_no_gap),
+		cmocka_unit_test(partial_loss_expires_and_total_loss_does_not),
+		cmocka_unit_test(rate_starts_with_the_first_counts),
+		cmocka_unit_test(statsd_is_lost_after_three_of_its_pauses),
+		cmocka_unit_test(rejections_alone_do_not_measure_a_target),
+		cmocka_unit_test(p99_above_the_highest_bound_is_flagged),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -383,6 +383,25 @@ unwatched_keys_cannot_displace_watched_ones(void **state)
 	window_store_free(store);
 }
 
+static void
+clock_that_is_slow_from_the_start_survives_expiry(void **state)
+{
+	struct window_store *store = window_store_new();
+
+	UNUSED(state);
+	for (int64_t s = NOW - 40; s <= NOW; s++) {
+		const struct report_spec spec = { .agent = "a", .epoch = 1,
+			.seq = (uint64_t)s, .sent_s = s - 90, .bucket = { .key = TARGET,
+			.start_s = s - 91, .sums.requests = 7 } };
+
+		send_report(store, &spec, s);
+		window_store_expire(store, s);
+	}
+	assert_int_equal(window_store_skew(store, STR("a")), -90);
+	assert_int_equal(read_window(store, TARGET, 10, NOW)->sums.requests, 70);
+	window_store_free(store);
+}
+
 int
 main(void)
 {
@@ -399,6 +418,7 @@ main(void)
 		cmocka_unit_test(zone_key_cannot_be_reported_directly),
 		cmocka_unit_test(allowlist_and_region_are_enforced),
 		cmocka_unit_test(unwatched_keys_cannot_displace_watched_ones),
+		cmocka_unit_test(clock_that_is_slow_from_the_start_survives_expiry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
