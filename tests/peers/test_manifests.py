@@ -174,7 +174,7 @@ def test_role_grants_exactly_what_agent_uses(dev, tmp_path):
         for kind in kinds:
             dev.regent_json("target", "put", f"m1/shop/{kind}/web", "-",
                             stdin=json.dumps({
-                                "min": 0, "max": 9, "replicas": 3,
+                                "min": 3, "max": 9,
                                 "actuator": {"agent": "m1"}}))
         wait_until(lambda: set(server.sizes.values()) == {3}, 30,
                    "all workloads are scaled")

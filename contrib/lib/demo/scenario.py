@@ -30,9 +30,8 @@ window 10 s, scaling tick 2 s, circuit tick 1 s, scale-down stabilization 6 s,
 cooldown 4 s, scale-in freeze 4 s after a traffic drop or a circuit change;
 circuit: minimum volume 20 calls, open for 4 s, 5 half-open probes"""
 TARGET = """\
-min: 1
+min: 2
 max: 6
-replicas: 2
 service: shop
 actuator: {{agent: {agent}}}
 depends_on: [{region}/shop/circuit/payments]
