@@ -104,10 +104,10 @@ def test_override_affects_only_its_region(fleet):
 
 def test_hook_runs_once_per_size_across_restarts(fleet):
     key = "a4/shop/deployment/web"
-    put_target(fleet, key, min=2, max=9, actuator={"agent": "a4-1"})
+    put_target(fleet, key, min=2, max=9, replicas=2, actuator={"agent": "a4-1"})
     agent = fleet.agent("a4-1", "a4")
     wait_until(lambda: hook_sizes(agent) == [2], 30, "the hook sets the first size")
-    put_target(fleet, key, min=4, max=9, actuator={"agent": "a4-1"})
+    put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "a4-1"})
     wait_until(lambda: hook_sizes(agent) == [2, 4], 30, "the hook sets the second size")
     assert [line["target"] for line in agent.hook_calls()] == [key, key]
     first, second = agent.hook_calls()
@@ -120,7 +120,7 @@ def test_hook_runs_once_per_size_across_restarts(fleet):
     agent.kill()
     agent.start()
     wait_in_sync(agent)
-    put_target(fleet, key, min=5, max=9, actuator={"agent": "a4-1"})
+    put_target(fleet, key, min=5, max=9, replicas=5, actuator={"agent": "a4-1"})
     wait_until(lambda: len(hook_sizes(agent)) > 2, 30, "the hook sets the third size")
     assert hook_sizes(agent) == [2, 4, 5]
     assert "another agent has the same ID" not in agent.log_text()
@@ -139,7 +139,7 @@ def test_replicas_are_observed_right_after_hook(fleet):
 
 def test_duplicate_agent_id_runs_hook_only_once(fleet):
     key = "a41/shop/deployment/web"
-    put_target(fleet, key, min=2, max=9, actuator={"agent": "a41-1"})
+    put_target(fleet, key, min=2, max=9, replicas=2, actuator={"agent": "a41-1"})
     first = fleet.agent("a41-1", "a41")
     wait_until(lambda: hook_sizes(first) == [2], 30, "the hook sets the first size")
     # Simulate a cloned machine: another directory with the same ID.
@@ -152,7 +152,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
         for row in fleet.leader().regent_json("agent", "list")), 30,
                "agent list shows the duplicate ID")
     assert fleet.leader().metric('regent_agent_duplicate_id{agent="a41-1"}') == 1
-    put_target(fleet, key, min=4, max=9, actuator={"agent": "a41-1"})
+    put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "a41-1"})
     wait_until(lambda: 4 in hook_sizes(first) + hook_sizes(duplicate), 30,
                "the hook sets the next size")
     fleet.wait_ticks("scale", 3)
@@ -161,7 +161,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
     assert hook_sizes(first) == [2, 4] and (hook_sizes(duplicate) == [] or SLOW > 1)
     # After the first agent dies, the duplicate takes over the ID.
     first.kill()
-    put_target(fleet, key, min=5, max=9, actuator={"agent": "a41-1"})
+    put_target(fleet, key, min=5, max=9, replicas=5, actuator={"agent": "a41-1"})
     wait_until(lambda: hook_sizes(duplicate)[-1:] == [5], 30, "the duplicate runs the hook")
 
 
@@ -367,7 +367,7 @@ def test_agent_starts_from_cache_without_controllers(make_fleet):
     key = "o1/shop/deployment/web"
     for name in ("shut", "good"):
         put_circuit(fleet, "o1", name)
-    put_target(fleet, key, min=3, max=9, actuator={"agent": "o1-1"})
+    put_target(fleet, key, min=3, max=9, replicas=3, actuator={"agent": "o1-1"})
     agents = [fleet.agent(f"o1-{n}", "o1") for n in (1, 2)]
     force(fleet, "o1", "open", "shut")
     for agent in agents:
@@ -391,7 +391,7 @@ def test_agent_starts_from_cache_without_controllers(make_fleet):
     assert hook_sizes(agents[0]) == [3], "the actuation was repeated"
     fleet.start()
     force(fleet, "o1", "closed", "good")
-    put_target(fleet, key, min=4, max=9, actuator={"agent": "o1-1"})
+    put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "o1-1"})
     for agent in agents:
         wait_allow(agent, True, "good")
         wait_allow(agent, False, "shut")

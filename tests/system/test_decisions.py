@@ -112,7 +112,7 @@ def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
 
 
 def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
-    low, high = "g1/shop/deployment/batch", "g1/shop/deployment/web"
+    low, high = "gr1/shop/deployment/batch", "gr1/shop/deployment/web"
 
     def put_member(key, want, **group):
         put(fleet, "target", key, min=2, max=20, replicas=2, labels={"want": str(want)},
@@ -125,7 +125,7 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
     put_member(high, 2, weight=2, priority=1)
     push(fleet, make_bundle(str(tmp_path), files={
         "want.rego": "package want\n\ndesired_replicas := to_number(input.labels.want)\n"},
-        manifest={"metadata": {"regent": {"scaling": "want"}}}), "g1")
+        manifest={"metadata": {"regent": {"scaling": "want"}}}), "gr1")
     wait_until(lambda: sizes() == [8, 2], 30, "the group is full")
     put_member(high, 20, weight=2, priority=1)
     wait_until(lambda: sizes() == [2, 5], 30, "the higher priority has the capacity")
@@ -133,10 +133,10 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
     assert explained["now"]["desired"] == 2 and "group db" in " ".join(explained["now"]["trace"])
     assert "group db" in fleet.leader().regent("explain", "target", high).out
     size = {low: 2, high: 2}
-    for row in decisions(fleet, "g1"):
+    for row in decisions(fleet, "gr1"):
         size[row["key"]] = row["desired"]
         assert size[low] + 2 * size[high] <= 12, row
-    replayed = fleet.leader().regent_json("replay", "--exact", "--region", "g1")
+    replayed = fleet.leader().regent_json("replay", "--exact", "--region", "gr1")
     assert replayed["decisions"] >= 3 and replayed["differ"] == 0, replayed
 
 

@@ -286,15 +286,14 @@ actuator_refresh(struct actuator *actuator)
 			target->access_checked = true;
 			kube_client_check_access(actuator->kube, target->key);
 		}
-		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
-			net_timer_start(actuator->observe_timer, 0,
-			    actuator->runtime->config->observe_ms);
 		target->latest = (struct replica_decision){
 			.timeline = state_cache_timeline(actuator->cache),
 			.revision = row->revision,
 			.desired = row->desired,
 		};
 		update_lease(target, row);
+		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
+			reconciler_observe(target);
 		reconciler_run(target);
 	}
 	drop_unassigned(actuator);
