@@ -193,7 +193,8 @@ class SoakTest:
         self.capacity(50)
         self.push("scale by request rate", {})
         self.run_command("apply", "-f", "-", stdin=json.dumps({
-            "targets": {target(name): {"min": 2, "max": 40, "actuator": {"agent": AGENTS[0]}}
+            "targets": {target(name): {"min": 2, "max": 40, "replicas": 2,
+                                       "actuator": {"agent": AGENTS[0]}}
                         for name in TARGETS},
             "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
         for name in AGENTS:
