@@ -615,19 +615,22 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };
 	struct hist_pair *pairs = slot->latency.total == 0 ? NULL :
-	    arena_array(arena, HIST_BUCKETS, sizeof(*pairs));
-	unsigned i;
+	    arena_array(arena, MIN(slot->latency.total, (uint64_t)HIST_BUCKETS),
+		sizeof(*pairs));
+	uint64_t left = slot->latency.total;
 
 	carry_excess(bucket.sums.requests, &bucket.sums.errors,
 	    &series->carried_errors);
 	carry_excess(bucket.sums.requests, &bucket.sums.slow,
 	    &series->carried_slow);
-	for (i = 0; slot->latency.total != 0 && i < HIST_BUCKETS; i++)
-		if (slot->latency.counts[i] != 0)
+	for (unsigned i = slot->latency.from; left != 0; i++) {
+		uint64_t count = slot->latency.counts[i];
+
+		if (count != 0)
 			pairs[bucket.n_latency++] = (struct hist_pair){
-				(uint16_t)i, (uint32_t)MIN(
-				    slot->latency.counts[i],
-				    METRIC_COUNT_MAX) };
+				(uint16_t)i, (uint32_t)MIN(count, METRIC_COUNT_MAX) };
+		left -= count;
+	}
 	bucket.latency = pairs;
 	memcpy(bucket.sources, series->sources, sizeof(bucket.sources));
 	encode_gauges(arena, slot, &bucket);
