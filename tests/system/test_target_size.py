@@ -45,6 +45,7 @@ def test_unobserved_size_is_not_applied_or_published(make_fleet, tmp_path):
     assert fleet.regent("backup", backup).code == OK
     assert fleet.regent("target", "delete", KEY).code == OK
     agent.observe(12)
+    fleet.wait_ticks("scale", 4)
     assert fleet.regent("restore", backup, "--yes").code == OK
     wait_confirmed(fleet, 12)
     wait_until(lambda: told(agent) == [3, 12], 30, lambda: f"only 12 follows: {told(agent)}")

@@ -240,8 +240,8 @@ struct value allowance_value(struct arena *arena,
 void target_read_observation(struct target_ctx *target,
     const struct pipeline_observed *observed);
 /* Determines the basis of the stored count, and replaces an unconfirmed count
- * with the observed one. */
-void target_size_begin(struct target_ctx *target);
+ * with the observed one, which was reported at `reported_ns`. */
+void target_size_begin(struct target_ctx *target, int64_t reported_ns);
 /* Starts the guards from the proposal if the target has no usable count. */
 void target_size_propose(struct target_ctx *target);
 /* Makes the count usable if the decision gave it a basis. */

@@ -418,7 +418,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 
 	target_begin(d, clamp_replicas(object->target->desired));
 	target_read_observation(d, observed);
-	target_size_begin(d);
+	target_size_begin(d, observed->at_ns);
 	if (object->override != NULL) {
 		in->override = object_override_text(object);
 		in->override_replicas = clamp_replicas(object->override->replicas);

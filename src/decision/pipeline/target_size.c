@@ -48,7 +48,7 @@ target_read_observation(struct target_ctx *d,
 }
 
 void
-target_size_begin(struct target_ctx *d)
+target_size_begin(struct target_ctx *d, int64_t reported_ns)
 {
 	const struct object *object = &d->object;
 	const struct scale_input *in = &d->in;
@@ -62,7 +62,10 @@ target_size_begin(struct target_ctx *d)
 	}
 	if (object->override_ended != NULL && d->size != ROW_SIZE_UNKNOWN)
 		d->size = ROW_SIZE_OUTDATED;
-	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known) {
+	/* Actuators report every second. An older report may be from before the
+	 * target was deleted, or its agent stopped. */
+	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
+	    reported_ns >= in->tick_ns - NS_PER_S) {
 		start_from(d, in->requested_known ? in->requested : in->observed);
 		d->adopted = in->desired != stored;
 		d->size = ROW_SIZE_CONFIRMED;

@@ -67,6 +67,11 @@ late_observation_is_adopted(void **state)
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2", ""));
 	run(&w, 10, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
+	/* A report that is no longer repeated is not adopted. */
+	observe(&w, 5, 5, 5);
+	w.observed.at_ns -= 10 * NS_PER_S;
+	fixture_target(&w);
+	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
 	observe(&w, 9, 3, 1);
 	assert_int_equal(run(&w, 1, -1), 9);
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);

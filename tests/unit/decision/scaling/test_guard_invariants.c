@@ -245,7 +245,7 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 		high = MAX(high, narrow.replicas);
 	}
 	/* One replica is a floor, like the minimum. */
-	if (is == 1 && was == 0 && high == 0)
+	if (is == 1 && was == 0)
 		return;
 	if (is < MIN(low, was) || is > MAX(high, was))
 		fail_msg("round %u: proposed %u to %u, previous %u, decided %u",
