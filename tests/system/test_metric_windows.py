@@ -1,6 +1,7 @@
 """Tests metric windows: persistence, backfill from peers, clock skew and unauthorized
 reporters. The tests build agent reports themselves and send them to the agent port.
 """
+import contextlib
 import json
 import shutil
 import socket
@@ -9,7 +10,7 @@ import time
 
 import wire
 from agent_client import Client
-from fleet import OK, run_regent, wait_until, write
+from fleet import OK, HttpServer, run_regent, wait_until, write
 
 FAST_OPTIONS = ("--scaling-interval", "1000", "--election-timeout", "500")
 KEY = "eu/shop/deployment/web"
@@ -215,3 +216,50 @@ def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
     for agent in fleet.agents.values():
         assert agent.metric('regent_agent_source_samples_total{'
                             'source="statsd",result="used"}') > 0
+
+
+def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
+    """The scrape of the calls fails, while statsd still delivers the CPU utilization."""
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    write(str(tmp_path), "scaling.rego", "package scaling\n\n"
+          "desired_replicas := ceil(input.metrics.cpu_avg * 10)\n")
+    assert fleet.regent("bundle", "push", str(tmp_path), "--region", "eu").code == OK
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
+        "min": 1, "max": 20, "replicas": 1, "settings": {
+            "window_s": 10, "scale_down_stabilization_s": 0, "cooldown_s": 0,
+            "drop_s": 0, "scale_in_check": "off"}}))
+    exporter, socket_path = HttpServer("text/plain"), str(tmp_path / "statsd")
+    exporter.body = b"# TYPE calls counter\ncalls 0\n"
+    fleet.agent("a1", "eu", "--config", write(str(tmp_path), "agent.yaml", json.dumps({
+        "sources": {
+            "scrape": [{"url": exporter.url, "interval_s": 1, "rules": [
+                {"match": "calls", "target": "web", "signal": "requests"}]}],
+            "statsd": {"socket": socket_path, "rules": [
+                {"match": "cpu", "target": "web", "signal": "cpu"}]}}})))
+
+    def wait_for(cpu, *texts):
+        def is_explained():
+            exporter.body = b"# TYPE calls counter\ncalls %d\n" % (10 * exporter.n_requests)
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as app, \
+                    contextlib.suppress(OSError):
+                app.sendto(b"cpu:%.2f|g" % cpu, socket_path)
+            out = fleet.regent("explain", "target", KEY).out
+            return all(text in out for text in texts)
+        wait_until(is_explained, 90, f"explain shows {texts}")
+
+    gauge = f'regent_target_missing_metrics{{target="{KEY}"}}'
+    try:
+        wait_for(0.55, "1 -> 6", "request_rate: fresh, from scrape, last sample",
+                 "cpu_avg: fresh, from statsd")
+        exporter.status = 500
+        wait_for(0.55, "request_rate: missing, from scrape")
+        wait_for(0.15, "raw 2", "freshness 6 (request_rate from scrape is missing)")
+        status = fleet.regent("status").out
+        assert status.startswith("Degraded") and "request_rate from scrape" in status
+        assert fleet.leader().metric(gauge) >= 1
+        exporter.status = 200
+        wait_for(0.15, "6 -> 2")
+    finally:
+        exporter.close()
+    replayed = fleet.leader().regent_json("replay", "--exact")
+    assert replayed["decisions"] > 0 and replayed["differ"] == 0, replayed

@@ -48,7 +48,8 @@ static uint32_t
 decide(struct fixture *w, uint32_t observed)
 {
 	w->observed = (struct pipeline_observed){ .known = true,
-		.replicas = observed, .at_ns = w->tick.tick_ns };
+		.replicas = observed, .at_ns = w->tick.tick_ns,
+		.forecaster = w->observed.forecaster };
 	fixture_target(w);
 	return w->result.desired;
 }
@@ -274,6 +275,7 @@ struct loop { /* A closed loop in which the load changes once. */
 	int delay_s;
 	uint32_t from, to; /* The right sizes, at a utilization of 50%. */
 	double ceiling; /* The utilization saturates here. */
+	const char *spec; /* More of the spec, for the default policy; or NULL. */
 	/* Results. */
 	uint32_t low, high, last;
 	int reached_s;
@@ -288,8 +290,14 @@ loop_run(struct loop *l)
 
 	fixture_init(&w, arena_printf(arena, SCALING "desired_replicas := "
 	    "round(input.current_replicas * input.metrics.%s / 0.5)", l->name),
-	    l->settings, arena_printf(arena, ROW("%u", "%s"), l->from, l->query == NULL ?
+	    l->settings, arena_printf(arena, ROW("%u", "%s%s"), l->from,
+	    l->spec == NULL ? "" : l->spec, l->query == NULL ?
 	    "" : arena_printf(arena, ", \"queries\": {\"%s\": \"%s\"}", l->name, l->query)));
+	if (l->spec != NULL) {
+		w.tick.active.policy = pipeline_default_policy();
+		w.tick.learn = true;
+		w.observed.forecaster = forecaster_new();
+	}
 	l->low = l->high = l->last = l->from;
 	l->reached_s = -1;
 	for (int t = 0; t < TICKS; t++) {
@@ -312,6 +320,7 @@ loop_run(struct loop *l)
 		if (l->reached_s < 0 && l->last == l->to)
 			l->reached_s = 10 * (t - STEP_TICK);
 	}
+	mem_free(w.observed.forecaster);
 	fixture_fini(&w);
 	arena_free(arena);
 }
@@ -357,6 +366,23 @@ delay_is_taken_from_offset_or_setting(void **state)
 	assert_true(undeclared.high >= 24);
 }
 
+/* Without `metrics`, the forecaster multiplies the utilization by the size. */
+static void
+default_policy_does_not_overshoot_on_late_cpu(void **state)
+{
+	static const char *const specs[] = { "",
+		", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 50}]" };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct loop l = { .name = "cpu_avg", "avg(x)", "{}", 180, 2, 6, 9, specs[i] };
+
+		loop_run(&l);
+		assert_in_range(l.high, 5, 8);
+		assert_in_range(l.last, 4, 7);
+	}
+}
+
 /* A saturated metric looks like a late one, but a rate cannot be late. */
 static void
 rate_query_is_not_delayed(void **state)
@@ -400,6 +426,7 @@ main(void)
 		cmocka_unit_test(target_at_zero_expects_no_utilization),
 		cmocka_unit_test(late_query_result_causes_no_overshoot),
 		cmocka_unit_test(delay_is_taken_from_offset_or_setting),
+		cmocka_unit_test(default_policy_does_not_overshoot_on_late_cpu),
 		cmocka_unit_test(rate_query_is_not_delayed),
 		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),
 	};

@@ -196,6 +196,31 @@ order_does_not_matter(void **state)
 	}
 }
 
+/* A member may evaluate a tick after later reports have arrived. */
+static void
+age_ignores_order_and_later_samples(void **state)
+{
+	static const int64_t orders[][4] = { { -200, -90, -70, 1 },
+		{ 1, -70, -200, -90 }, { -90, 1, -200, -70 } };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
+		struct window_store *store = window_store_new();
+		struct window_freshness freshness;
+
+		watch_gauge(store, METRIC_MERGE_SUM);
+		for (size_t k = 0; k < ARRAY_LEN(orders[i]); k++) {
+			const char name[] = { (char)('a' + k), '\0' };
+
+			send_gauge(store, name, DEPTH, NOW + orders[i][k], 1);
+		}
+		window_store_freshness(store, TARGET, NOW, &freshness);
+		assert_int_equal(freshness.measures[MEASURE_GAUGE].sample_s, NOW - 70);
+		assert_int_equal(freshness.measures[MEASURE_CPU].sample_s, 0);
+		window_store_free(store);
+	}
+}
+
 int
 main(void)
 {
@@ -208,6 +233,7 @@ main(void)
 		cmocka_unit_test(
 		    outlier_agent_is_capped),
 		cmocka_unit_test(order_does_not_matter),
+		cmocka_unit_test(age_ignores_order_and_later_samples),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
