@@ -52,9 +52,8 @@ def start_agent(fleet, folder, sources):
 
 
 def metrics(fleet, key=KEY):
-    """Returns the metrics in the input of the last decision."""
-    return fleet.regent_json("explain", "target", key)["decision"]["input"][
-        "metrics"]
+    """Returns the metrics in the current input."""
+    return fleet.regent_json("explain", "target", key)["now"]["input"]["metrics"]
 
 
 def samples(port, outcome):

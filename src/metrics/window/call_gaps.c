@@ -15,7 +15,8 @@ enum {
 	BASELINE_S = 30, /* The period that gives the rate before a loss. */
 	RESOLVED_PERCENT = 90, /* Of that rate. */
 	SLACK_S = 2, /* Report delay, and jitter in the time of a loss. */
-	SAMPLED_MIN_S = 5, /* Shorter periods are not extrapolated further. */
+	RAMP_S = 3, /* Smoothed counts take this long to reach their rate. */
+	SAMPLED_MIN_S = 5, /* The first counts give no rate before this time. */
 };
 
 struct call_gap {
@@ -104,7 +105,7 @@ call_gaps_put(struct series *series, const struct metric_bucket *bucket, int64_t
 	}
 	if (is_sampled && calls->measured_s == 0 && series_sums(&series->intervals,
 	    1, series->intervals.head + 1).v[SUM_REQUESTS] == 0)
-		calls->sampled_from_s = at;
+		calls->sampled_from_s = at + RAMP_S;
 	/* An agent that was down could not report the loss. */
 	if (is_sampled && calls->measured_s != 0 &&
 	    at > calls->measured_s + 1 + SLACK_S)
@@ -157,6 +158,8 @@ calls_state(const struct series *series, int64_t at_s, unsigned agents_active)
 	if (calls->measured_s < active_s && calls->unmeasured_s >= active_s)
 		return calls->measured_s == 0 || calls->latency_s >= active_s ?
 		    WINDOW_CALLS_INCOMPLETE : WINDOW_CALLS_STOPPED;
+	if (at_s < calls->sampled_from_s + SAMPLED_MIN_S)
+		return WINDOW_CALLS_INCOMPLETE;
 	if (gap != NULL && !gap->is_resolved && gap->from_s <= active_s &&
 	    gap->to_s >= at_s - SLACK_S && !has_recovered(series, gap, at_s))
 		return WINDOW_CALLS_INCOMPLETE;
@@ -175,7 +178,13 @@ call_gaps_read(const struct series *series, int64_t at_s, struct window_stats *s
 	for (size_t i = 0; calls->gaps != NULL && i < GAPS_MAX; i++)
 		stats->gap_calls += gap_calls(series, &calls->gaps[i], from_s, at_s);
 	/* The time before the first sample is unknown, not idle. */
-	if (sampled_s < window_rate_seconds(stats))
-		stats->gap_calls += ((double)stats->sums.requests + stats->gap_calls) *
-		    (window_rate_seconds(stats) / sampled_s - 1);
+	if (sampled_s < window_rate_seconds(stats)) {
+		int64_t ramp_s = MAX(calls->sampled_from_s - RAMP_S, from_s);
+		double all = (double)stats->sums.requests + stats->gap_calls;
+		double early = mean_rate(series, ramp_s, calls->sampled_from_s) *
+		    (double)MAX(calls->sampled_from_s - ramp_s, (int64_t)0);
+
+		stats->gap_calls += MAX((all - early) / sampled_s *
+		    window_rate_seconds(stats) - all, 0.0);
+	}
 }

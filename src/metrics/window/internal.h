@@ -221,7 +221,7 @@ struct rolling {
 struct call_coverage {
 	int64_t measured_s, unmeasured_s; /* The newest bucket with and without counts. */
 	int64_t latency_s; /* The newest bucket with latencies. */
-	int64_t sampled_from_s; /* The first counts, if they were sampled. */
+	int64_t sampled_from_s; /* When the first sampled counts became steady. */
 	struct call_gap *gaps; /* NULL until a source is lost. */
 };
 

@@ -489,8 +489,10 @@ rate_starts_with_the_first_counts(void **state)
 	UNUSED(state);
 	path_run(&p, 30, DOWN, DOWN);
 	assert_int_equal(path_rate(&p, 300), DOWN);
-	path_run(&p, 10, 50, 50);
-	assert_int_equal(path_rate(&p, 300), 100);
+	for (int s = 1; s < 20; s++) {
+		path_run(&p, 1, s < 3 ? 0 : 50, 50);
+		assert_int_equal(path_rate(&p, 300), s < 8 ? DOWN : 100);
+	}
 	path_end(&p);
 }
 
