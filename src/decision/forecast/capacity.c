@@ -15,12 +15,14 @@
 enum {
 	EPISODE_END_STEPS = STEPS_PER_MINUTE, /* Healthy steps that end congestion. */
 	SETTLE_STEPS = 2 * STEPS_PER_MINUTE,
+	PROBE_DELAY_STEPS = 10 * STEPS_PER_MINUTE, /* After the first congestion. */
 	BAD_CALLS_MIN = 3, /* Fewer in one step can be chance. */
 };
 #define KNEE_MIN 0.3
 #define KNEE_MAX 0.95
-#define KNEE_WITHOUT_SLO 0.75
+#define KNEE_WITHOUT_SLO 0.8
 #define RELIEF 1.4 /* Load per replica falls by this before a verdict. */
+#define TRIAL 1.5
 #define PROBE 1.26 /* A probe allows five replicas to become four. */
 #define BACKOFF 0.8
 
@@ -48,6 +50,12 @@ bool
 capacity_may_be_short(const struct capacity *c, const struct forecast_sample *s)
 {
 	return !is_unrelieved(c) && (!is_cpu_bound(s) || s->cpu >= 0.9 * c->now.knee);
+}
+
+static double
+goodput(const struct forecast_sample *s)
+{
+	return s->completed * (1 - MAX(s->error_share, 0));
 }
 
 static bool
@@ -84,27 +92,38 @@ is_congested(const struct capacity *c, const struct forecast_sample *s)
 	if (is_significant(s, s->slow_share))
 		return true;
 	return !is_cpu_bound(s) && (queueing || is_significant(s, s->error_share) ||
-	    (s->completed > 0 && is_significant(s, s->rejected / s->completed)));
+	    s->rejected >= MAX((double)BAD_CALLS_MIN / FORECAST_STEP_S, 0.01 * s->completed));
 }
 
 /* Follows an episode of congestion. Returns false while the estimates must not
  * change, because the replicas added for it have not been shown to help. */
 static bool
-track_episode(struct capacity *c, bool congested, double rate)
+track_episode(struct capacity *c, const struct forecast_sample *s, bool congested)
 {
+	double offered = s->completed + s->rejected;
+	struct congestion now = { offered / s->ready, goodput(s) / offered, c->latency_s };
+	struct congestion *worst = &c->worst;
+
 	c->healthy_steps = congested ? 0 : c->healthy_steps + 1;
+	c->low_cpu_steps = congested && !is_cpu_bound(s) ? c->low_cpu_steps + 1 : 0;
 	if (c->healthy_steps >= EPISODE_END_STEPS)
-		c->episode_rate = c->unrelieved_steps = 0;
-	if (!congested)
+		worst->rate = c->unrelieved_steps = 0;
+	if (!congested || is_unrelieved(c))
 		return !is_unrelieved(c);
-	if (c->episode_rate == 0)
+	if (worst->rate == 0)
 		c->saved = c->now;
-	if (c->episode_rate == 0 || c->unrelieved_steps == 0)
-		c->episode_rate = MAX(c->episode_rate, MAX(rate, 1e-9));
-	if (rate * RELIEF > c->episode_rate)
-		return !is_unrelieved(c);
-	if (++c->unrelieved_steps == SETTLE_STEPS)
+	if (now.rate > worst->rate)
+		*worst = now;
+	if (now.rate * RELIEF > worst->rate)
+		return true;
+	/* A partial improvement justifies another step. */
+	if (now.good_share > worst->good_share + 0.1 ||
+	    now.latency_s < 0.75 * worst->latency_s) {
+		*worst = now;
+		c->unrelieved_steps = 0;
+	} else if (++c->unrelieved_steps == SETTLE_STEPS) {
 		c->now = c->saved;
+	}
 	return false;
 }
 
@@ -148,28 +167,38 @@ learn_knee(struct capacity *c, const struct forecast_sample *s, bool congested)
 	*knee = bounded(*knee, KNEE_MIN, KNEE_MAX);
 }
 
+/* Lowers the safe rate, and postpones the next probe with exponential backoff.
+ * An open circuit or an outage makes the goodput meaningless, so one step asks
+ * for at most TRIAL times the replicas. */
 static void
-learn_throughput(struct capacity *c, const struct forecast_sample *s,
-    bool congested, double rate)
+back_off(struct capacity *c, const struct forecast_sample *s)
 {
+	struct tuning *t = &c->now;
+	double limit = MAX(BACKOFF * goodput(s) / s->ready, c->worst.rate / TRIAL);
+
+	t->safe_rate = t->safe_rate > 0 ? MIN(t->safe_rate, limit) : limit;
+	c->rate_2m = MIN(c->rate_2m, t->safe_rate);
+	t->probe_delay = bounded(4 * c->saved.probe_delay, PROBE_DELAY_STEPS,
+	    STEPS_PER_DAY);
+}
+
+static void
+learn_throughput(struct capacity *c, const struct forecast_sample *s)
+{
+	double rate = s->completed / s->ready;
 	struct tuning *t = &c->now;
 
 	if (t->safe_rate == 0)
 		c->rate_2m = c->saved.safe_rate = t->safe_rate = rate;
 	blend(&c->rate_2m, rate, SETTLE_STEPS);
-	t->limit_steps = MAX(t->limit_steps - 1, 0);
-	if (congested && !is_cpu_bound(s)) {
-		/* Errors can have any cause, so they reduce it by half at most. */
-		double goodput = rate * (1 - bounded(s->error_share, 0, 0.5));
-
-		t->safe_rate = MIN(t->safe_rate, BACKOFF * goodput);
-		c->rate_2m = MIN(c->rate_2m, t->safe_rate);
-		t->limit_steps = STEPS_PER_DAY;
+	/* CPU is also low while a circuit recovers, so that evidence must last. */
+	if (c->low_cpu_steps > (s->cpu < 0 ? 0 : STEPS_PER_MINUTE)) {
+		back_off(c, s);
 	} else if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0) {
 		t->safe_rate = MAX(t->safe_rate, c->rate_2m);
 		/* By Little's law, this rate keeps even a single worker idle
 		 * for 40% of the time. */
-		if (t->limit_steps == 0 && c->latency_s > 0)
+		if (t->probe_delay == 0 && c->latency_s > 0)
 			t->safe_rate = MAX(t->safe_rate, 0.6 / c->latency_s);
 	}
 }
@@ -177,19 +206,18 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s,
 void
 capacity_learn(struct capacity *c, const struct forecast_sample *s)
 {
-	double rate;
 	bool congested;
 
 	if (s->ready == 0)
 		return;
-	rate = s->completed / s->ready;
 	learn_cpu_cost(c, s);
 	learn_latency(c, s);
 	congested = is_congested(c, s);
-	if (rate > 0 && track_episode(c, congested, rate)) {
+	if (s->completed + s->rejected > 0 && track_episode(c, s, congested)) {
 		if (is_cpu_bound(s))
 			learn_knee(c, s, congested);
-		learn_throughput(c, s, congested, rate);
+		if (s->completed > 0)
+			learn_throughput(c, s);
 	}
 	c->last_cpu = s->cpu;
 }
@@ -198,8 +226,8 @@ capacity_learn(struct capacity *c, const struct forecast_sample *s)
 static bool
 may_probe(const struct capacity *c, const struct forecast_sample *s)
 {
-	return c->now.limit_steps == 0 && s->latency_s > 0 && s->ready > 0 &&
-	    c->healthy_steps >= EPISODE_END_STEPS + SETTLE_STEPS &&
+	return s->latency_s > 0 && s->ready > 0 &&
+	    c->healthy_steps >= EPISODE_END_STEPS + SETTLE_STEPS + c->now.probe_delay &&
 	    c->latency_s <= MAX(1.3 * c->base_latency_s + 0.005, s->slo_s / 10) &&
 	    s->completed / s->ready <= 1.15 * c->rate_2m;
 }
@@ -219,7 +247,7 @@ capacity_estimate(const struct capacity *c, const struct forecast_sample *s,
 	if (c->busy > 0 && s->cpu >= 0) {
 		ret->basis = FORECAST_BY_CPU;
 		ret->per_replica = c->now.knee * c->served / c->busy;
-		if (c->now.limit_steps == 0 || ret->per_replica <= by_throughput)
+		if (c->now.probe_delay == 0 || ret->per_replica <= by_throughput)
 			return;
 	}
 	if (by_throughput > 0) {

@@ -77,8 +77,12 @@ void load_model_provision(const struct load_model *model, double load, double pr
 struct tuning { /* The values that congestion changes. */
 	double knee; /* The highest CPU utilization that meets the SLO. */
 	double safe_rate; /* Calls per second that one replica has served well. */
-	double limit_steps; /* Counts down after congestion at low CPU. */
+	double probe_delay; /* In steps; 0 until congestion occurs at low CPU. */
 	double price; /* Of a violation, times the budget. */
+};
+struct congestion {
+	double rate; /* Offered calls per second and replica; 0 = no congestion. */
+	double good_share, latency_s;
 };
 struct capacity {
 	struct tuning now, saved; /* `saved` is from before the congestion. */
@@ -87,7 +91,8 @@ struct capacity {
 	double rate_2m; /* Calls per second and replica. */
 	double latency_s, base_latency_s; /* Recent and uncongested means. */
 	double healthy_steps; /* Since the last congested step. */
-	double episode_rate; /* Per replica when the congestion began; 0 = none. */
+	double low_cpu_steps; /* Consecutive steps of congestion at low or unknown CPU. */
+	struct congestion worst; /* At the highest rate since the last improvement. */
 	double unrelieved_steps; /* Congested steps despite much more capacity. */
 };
 

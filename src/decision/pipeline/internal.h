@@ -37,6 +37,7 @@ struct pipeline_policy {
 	 * data.regent.circuits. */
 	struct map targets, circuits;
 	bool has_scaling; /* The entry point for targets exists. */
+	bool has_self_tuning; /* It has a rule `self_tuning`, like the default policy. */
 	bool has_open_rule; /* A rule `decision` or `open` exists. */
 	bool has_circuits; /* Any rule that can decide a circuit exists. */
 	bool has_admit_rule; /* A rule `admit` exists. */

@@ -155,6 +155,7 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 		buf_fini(&text);
 	}
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
+	policy->has_self_tuning = has_rule(policy, scaling, "self_tuning");
 	policy->has_open_rule = has_rule(policy, circuit, "decision") ||
 	    has_rule(policy, circuit, "open");
 	policy->has_settings = has_rule(policy, circuit, "settings");
@@ -474,7 +475,7 @@ is_self_tuning(const struct object *object)
 
 	return (metrics.tag != VALUE_ARRAY || metrics.len == 0) &&
 	    (value_defined(value_get(object->spec, value_string_c("slo"))) ||
-		policy == NULL || !policy->has_scaling);
+		policy == NULL || !policy->has_scaling || policy->has_self_tuning);
 }
 
 void
