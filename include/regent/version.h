@@ -7,7 +7,6 @@
 
 #define REGENT_PROTOCOL_ADMIN 1 /* Admin protocol. */
 #define REGENT_PROTOCOL_PEER 3 /* Between controllers. */
-#define REGENT_PROTOCOL_AGENT 7 /* Between controllers and agents. */
 
 #define REGENT_FORMAT_MESSAGE 1 /* Message encoding. */
 #define REGENT_FORMAT_ENTRY 20 /* Raft log entry. */

@@ -158,14 +158,16 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 }
 
 /* Adds hysteresis, which trades about 3% more replicas for a quarter of the
- * reversals. */
+ * reversals. An estimate from throughput already has a margin for noise. */
 static uint32_t
-choose_replicas(double needed, double needed_now, uint32_t desired)
+choose_replicas(enum forecast_basis basis, double needed, double needed_now,
+    uint32_t desired)
 {
+	double threshold = basis == FORECAST_BY_THROUGHPUT ? 1.1 : SCALE_OUT_ABOVE;
 	/* The epsilon keeps rounding errors from adding a replica. */
 	double replicas = ceil(needed - 1e-6);
 
-	if (needed >= SCALE_OUT_ABOVE * desired || needed_now > desired + 1e-6)
+	if (needed >= threshold * desired || needed_now > desired + 1e-6)
 		replicas = ceil(SCALE_OUT_ABOVE * needed);
 	else if (replicas > SCALE_IN_BELOW * desired)
 		replicas = desired;
@@ -194,8 +196,8 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 	if (out.basis != FORECAST_NO_BASIS) {
 		/* CPU also covers work that no call causes. */
 		needed_now = MAX(load / out.per_replica, s->cpu * s->ready / 0.95);
-		out.replicas = choose_replicas(MAX(out.provide / out.per_replica,
-		    needed_now), needed_now, s->desired);
+		out.replicas = choose_replicas(out.basis,
+		    MAX(out.provide / out.per_replica, needed_now), needed_now, s->desired);
 	}
 	*ret = out;
 	return true;
