@@ -192,15 +192,14 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s)
 		c->rate_2m = c->saved.safe_rate = t->safe_rate = rate;
 	blend(&c->rate_2m, rate, SETTLE_STEPS);
 	/* CPU is also low while a circuit recovers, so that evidence must last. */
-	if (c->low_cpu_steps > (s->cpu < 0 ? 0 : STEPS_PER_MINUTE)) {
+	if (c->low_cpu_steps > (s->cpu < 0 ? 0 : STEPS_PER_MINUTE))
 		back_off(c, s);
-	} else if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0) {
+	if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0)
 		t->safe_rate = MAX(t->safe_rate, c->rate_2m);
-		/* By Little's law, this rate keeps even a single worker idle
-		 * for 40% of the time. */
-		if (t->probe_delay == 0 && c->latency_s > 0)
-			t->safe_rate = MAX(t->safe_rate, 0.6 / c->latency_s);
-	}
+	/* By Little's law, this rate keeps even a single worker idle for 40% of
+	 * the time. */
+	if (c->healthy_steps > 0 && t->probe_delay == 0 && c->latency_s > 0)
+		t->safe_rate = MAX(t->safe_rate, 0.6 / c->latency_s);
 }
 
 void
