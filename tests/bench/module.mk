@@ -45,6 +45,9 @@ tests_bench_bench_decision_tick_SOURCES = tests/bench/bench_decision_tick.c \
 	$(bench_calibration)
 tests_bench_bench_decision_tick_LDADD = $(DECISION_LIBS)
 
+check_PROGRAMS += tests/bench/bench_forecast
+tests_bench_bench_forecast_LDADD = $(DECISION_LIBS)
+
 check_PROGRAMS += tests/bench/bench_publish_latency
 tests_bench_bench_publish_latency_SOURCES = \
 	tests/bench/bench_publish_latency.c $(bench_admin_client)
