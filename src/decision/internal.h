@@ -27,6 +27,8 @@ typedef void guard_function(struct guard_ctx *g);
 void guard_keep(struct guard_ctx *g, const char *reason);
 /* Returns the replica count that the policy sees. */
 uint32_t current_replicas(const struct scale_input *in);
+/* Returns the number of replicas that carry the load. */
+uint32_t serving_replicas(const struct scale_input *in);
 /* Returns true if the policy's result `proposed` for the given window depends
  * on `current_replicas`. Such a step compounds if it is repeated before the
  * previous one has had its effect; an absolute proposal does not. */

@@ -171,6 +171,7 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known = {name.removesuffix("_bucket").rpartition(".")[2] for name in generated}
     known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
+    known |= set(re.findall(r'"(\w+)"', read("src/cli/backtest/simulate_trace.c")))
     for topic, path in PAGES.items():
         named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))
         assert set(named) <= known, topic

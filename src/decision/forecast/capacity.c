@@ -25,6 +25,7 @@ enum {
 #define TRIAL 1.5
 #define PROBE 1.26 /* A probe allows five replicas to become four. */
 #define BACKOFF 0.8
+#define BUSY_WORKER 0.6 /* Concurrent calls that even one worker serves well. */
 
 void
 capacity_init(struct capacity *c)
@@ -196,10 +197,9 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s)
 		back_off(c, s);
 	if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0)
 		t->safe_rate = MAX(t->safe_rate, c->rate_2m);
-	/* By Little's law, this rate keeps even a single worker idle for 40% of
-	 * the time. */
+	/* By Little's law, the concurrent calls are the rate times the latency. */
 	if (c->healthy_steps > 0 && t->probe_delay == 0 && c->latency_s > 0)
-		t->safe_rate = MAX(t->safe_rate, 0.6 / c->latency_s);
+		t->safe_rate = MAX(t->safe_rate, BUSY_WORKER / c->latency_s);
 }
 
 void
@@ -211,6 +211,7 @@ capacity_learn(struct capacity *c, const struct forecast_sample *s)
 		return;
 	learn_cpu_cost(c, s);
 	learn_latency(c, s);
+	blend(&c->calls_2m, s->completed, c->calls_2m == 0 ? 1 : SETTLE_STEPS);
 	congested = is_congested(c, s);
 	if (s->completed + s->rejected > 0 && track_episode(c, s, congested)) {
 		if (is_cpu_bound(s))
@@ -225,10 +226,10 @@ capacity_learn(struct capacity *c, const struct forecast_sample *s)
 static bool
 may_probe(const struct capacity *c, const struct forecast_sample *s)
 {
-	return s->latency_s > 0 && s->ready > 0 &&
+	return s->latency_s > 0 &&
 	    c->healthy_steps >= EPISODE_END_STEPS + SETTLE_STEPS + c->now.probe_delay &&
 	    c->latency_s <= MAX(1.3 * c->base_latency_s + 0.005, s->slo_s / 10) &&
-	    s->completed / s->ready <= 1.15 * c->rate_2m;
+	    s->completed <= 1.15 * c->calls_2m;
 }
 
 void
@@ -255,5 +256,10 @@ capacity_estimate(const struct capacity *c, const struct forecast_sample *s,
 		ret->basis = FORECAST_BY_THROUGHPUT;
 		ret->per_replica = by_throughput;
 		ret->provide = MAX(ret->provide, COLD_HEADROOM * ret->load);
+		/* A busy replica whose limit is unknown may be close to it, so
+		 * it does not serve alone. */
+		if (c->now.probe_delay == 0 && ret->load * c->latency_s > BUSY_WORKER)
+			ret->provide = MAX(ret->provide, MIN(1.15 * by_throughput,
+			    COLD_HEADROOM * COLD_HEADROOM * ret->load));
 	}
 }

@@ -88,7 +88,7 @@ struct capacity {
 	struct tuning now, saved; /* `saved` is from before the congestion. */
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
 	double last_cpu;
-	double rate_2m; /* Calls per second and replica. */
+	double calls_2m, rate_2m; /* Calls per second, in total and per replica. */
 	double latency_s, base_latency_s; /* Recent and uncongested means. */
 	double healthy_steps; /* Since the last congested step. */
 	double low_cpu_steps; /* Consecutive steps of congestion at low or unknown CPU. */

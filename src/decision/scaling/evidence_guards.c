@@ -22,8 +22,7 @@ current_replicas(const struct scale_input *in)
 	return in->observed_known ? in->observed : in->desired;
 }
 
-/* Returns the number of replicas that carry the load. */
-static uint32_t
+uint32_t
 serving_replicas(const struct scale_input *in)
 {
 	return in->ready_known ? in->ready : current_replicas(in);

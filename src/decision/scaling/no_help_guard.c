@@ -46,12 +46,6 @@ goodput(const struct scale_input *in)
 	    MAX(1 - metric_or(in, STR("error_rate"), 0), 0);
 }
 
-static uint32_t
-serving_replicas(const struct scale_input *in)
-{
-	return in->ready_known ? in->ready : current_replicas(in);
-}
-
 /* The state holds thousandths, so that it survives encoding unchanged. */
 static uint64_t
 to_milli(double value)

@@ -236,6 +236,29 @@ any_reported_signal_sizes_the_target(void **state)
 	}
 }
 
+/* The constant latency hides the workers from Little's law. */
+static void
+concurrent_service_without_cpu_is_probed(void **state)
+{
+	static const struct {
+		uint32_t replicas, min, max;
+		double rate;
+	} cases[] = { { 40, 7, 12, 300 }, { 1, 2, 2, 35 }, { 1, 1, 1, 1 } };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct service s = service_new(cases[i].replicas);
+
+		s.cpu_factor = -1;
+		s.has_slo = false;
+		s.dependency_s = 0.2;
+		run(&s, cases[i].rate, 2 * HOUR);
+		assert_in_range(s.desired, cases[i].min, cases[i].max);
+		assert_true(s.dropped < 0.002 * s.offered);
+		mem_free(s.forecaster);
+	}
+}
+
 static void
 faults_unrelated_to_load_buy_only_a_trial(void **state)
 {
@@ -295,6 +318,7 @@ main(void)
 		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
 		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
 		cmocka_unit_test(any_reported_signal_sizes_the_target),
+		cmocka_unit_test(concurrent_service_without_cpu_is_probed),
 		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
 		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
 		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
