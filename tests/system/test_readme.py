@@ -79,9 +79,10 @@ def test_policy_that_extends_the_default_is_tested_and_accepted(dev, tmp_path):
     write(folder, ".manifest", json.dumps({"roots": ["scaling"]}))
     write(folder, "scaling_test.rego", """\
 package scaling
-test_tolerance_and_spare if {
-    desired_replicas == 14 with input as {"current_replicas": 10, "metrics": {"cpu_avg": 0.76},
-                                          "spec": {"parameters": {"spare": 9}}}
+test_tolerance_and_reservation if {
+    busy := {"current_replicas": 10, "metrics": {"cpu_avg": 0.76}, "spec": {}}
+    desired_replicas == 11 with input as busy
+    desired_replicas == 20 with input as busy with input.spec.parameters as {"reserved": 99}
 }
 """)
     assert "PASS: 1/1" in run_regent("test", folder).out

@@ -139,7 +139,7 @@ learn_cpu_cost(struct capacity *c, const struct forecast_sample *s)
 
 	if (s->cpu <= 0 || s->completed == 0)
 		return;
-	if (c->busy == 0 || s->completed * c->busy > 2 * c->served * busy) {
+	if (c->busy == 0 || s->completed * c->busy > 1.5 * c->served * busy) {
 		c->served = s->completed;
 		c->busy = busy;
 	} else if (s->cpu > c->now.knee / 2 || better) {
@@ -205,9 +205,11 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s)
 void
 capacity_learn(struct capacity *c, const struct forecast_sample *s)
 {
-	bool congested;
+	/* The calls may have begun, or become visible, late in the step. */
+	bool is_partial = c->last_completed == 0 && s->completed > 0, congested;
 
-	if (s->ready == 0)
+	c->last_completed = s->completed;
+	if (s->ready == 0 || is_partial)
 		return;
 	learn_cpu_cost(c, s);
 	learn_latency(c, s);

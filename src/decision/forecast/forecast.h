@@ -52,6 +52,7 @@ struct forecast {
 	enum forecast_basis basis; /* Without one, the next two fields are 0. */
 	double per_replica;
 	uint32_t replicas;
+	bool cpu_decides; /* The current CPU needs more replicas than `provide`. */
 	bool budget_unmet; /* More headroom does not bring the SLO within budget. */
 };
 

@@ -178,7 +178,7 @@ bool
 forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s,
     struct forecast *ret)
 {
-	double load = get_load(f, s), needed_now;
+	double load = get_load(f, s);
 	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step;
 	double budget = s->budget > 0 ? s->budget : DEFAULT_BUDGET;
 	const struct capacity *capacity = &f->capacity;
@@ -195,7 +195,10 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 	    (capacity->now.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
 	if (out.basis != FORECAST_NO_BASIS) {
 		/* CPU also covers work that no call causes. */
-		needed_now = MAX(load / out.per_replica, s->cpu * s->ready / 0.95);
+		double by_cpu = s->cpu * s->ready / 0.95;
+		double needed_now = MAX(load / out.per_replica, by_cpu);
+
+		out.cpu_decides = by_cpu > out.provide / out.per_replica;
 		out.replicas = choose_replicas(out.basis,
 		    MAX(out.provide / out.per_replica, needed_now), needed_now, s->desired);
 	}

@@ -87,7 +87,7 @@ struct congestion {
 struct capacity {
 	struct tuning now, saved; /* `saved` is from before the congestion. */
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
-	double last_cpu;
+	double last_cpu, last_completed;
 	double calls_2m, rate_2m; /* Calls per second, in total and per replica. */
 	double latency_s, base_latency_s; /* Recent and uncongested means. */
 	double healthy_steps; /* Since the last congested step. */

@@ -116,6 +116,8 @@ summarize(struct arena *arena, const struct forecast *f)
 		    " per replica (estimated from CPU)" :
 		    " per replica (estimated from throughput and latency)");
 	}
+	if (f->cpu_decides)
+		buf_add_c(&text, ", but the current CPU usage needs more");
 	if (f->budget_unmet)
 		buf_add_c(&text, ", but the SLO budget cannot be met");
 	summary = arena_strndup(arena, text.data, text.len);

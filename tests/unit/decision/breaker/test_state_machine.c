@@ -29,7 +29,8 @@ policy_is_not_evaluated_without_evidence(void **state)
 		    poor[i].samples == 0 ? "" : "evidence");
 	}
 	assert_int_equal(b->n_evaluations, 0);
-	b->input.evidence = (struct decision_evidence){ true, 100, 0.5, 1 };
+	b->input.evidence = (struct decision_evidence){ .warm = true,
+		.samples = 100, .coverage = 0.5, .agents_now = 1 };
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
 }

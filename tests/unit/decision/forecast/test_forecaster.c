@@ -294,6 +294,22 @@ idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
 }
 
 static void
+partial_first_window_teaches_no_capacity(void **state)
+{
+	struct service s = service_new(8);
+
+	UNUSED(state);
+	serve(&s, 200);
+	s.sample.completed *= 0.3;
+	forecaster_observe(s.forecaster, &s.sample);
+	assert_true(forecaster_recommend(s.forecaster, &s.sample, &s.forecast));
+	assert_int_equal(s.forecast.basis, FORECAST_NO_BASIS);
+	run(&s, 200, 5 * MINUTE);
+	assert_in_range(s.peak, 6, 8);
+	mem_free(s.forecaster);
+}
+
+static void
 violations_at_the_maximum_are_reported_and_not_chased(void **state)
 {
 	struct service s = service_new(10);
@@ -321,6 +337,7 @@ main(void)
 		cmocka_unit_test(concurrent_service_without_cpu_is_probed),
 		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
 		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
+		cmocka_unit_test(partial_first_window_teaches_no_capacity),
 		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
 	};
 

@@ -51,7 +51,8 @@ missing_evidence_blocks_scale_in(void **state)
 		assert_int_equal(propose_count(&b, 4), 5);
 		assert_string_equal(b.decision.cause, "freshness");
 		assert_int_equal(propose_count(&b, 6), 6);
-		b.input.evidence = (struct decision_evidence){ true, 9, 0.5, 1 };
+		b.input.evidence = (struct decision_evidence){ .warm = true,
+			.samples = 9, .coverage = 0.5, .agents_now = 1 };
 		assert_int_equal(propose_count(&b, 4), 4);
 		bench_fini(&b);
 	}
