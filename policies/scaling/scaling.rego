@@ -42,6 +42,20 @@ holds["symptoms"] := current if {
 	count(symptoms) > 0
 }
 
+# A forecast of no load does not show that the replicas are unneeded.
+holds["not_ready"] := current if {
+	recommendations.forecast < current
+	input.ready_replicas == 0
+}
+
+holds["backlog"] := current if {
+	recommendations.forecast < current
+	input.forecast.load == 0
+	some name, value in input.metrics
+	not name in {"cpu_avg", "memory_avg", "request_rate", "error_rate", "slow_rate", "rejected_rate", "p99_latency_ms"}
+	value > 0
+}
+
 # Sizes and metrics
 
 current := input.current_replicas if input.current_replicas >= 0
@@ -207,6 +221,10 @@ reasons contains "the target receives no calls" if {
 reasons contains sprintf("%v%% of the calls are rejected", [percent(rejected)]) if rejected > 0.01
 
 reasons contains sprintf("no scale-in without %s", [concat(", ", missing)]) if holds.missing_metrics
+
+reasons contains "no scale-in while no replica is ready" if holds.not_ready
+
+reasons contains "no scale-in while a gauge shows waiting work" if holds.backlog
 
 reasons contains sprintf("no scale-in during %s", [concat(", ", symptoms)]) if {
 	holds.symptoms

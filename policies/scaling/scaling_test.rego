@@ -105,6 +105,13 @@ test_forecast_is_used_unchanged if {
 	}
 }
 
+test_no_load_is_no_evidence_while_replicas_are_unready_or_work_waits if {
+	none := {"forecast": {"replicas": 0, "load": 0, "summary": "no load"}}
+	desired({}, {"request_rate": 0, "queue_depth": 0}, none) == 0
+	desired({}, {"request_rate": 0, "queue_depth": 5000}, none) == 10
+	desired({}, {"request_rate": 0}, object.union(none, {"ready_replicas": 0})) == 10
+}
+
 test_metrics_alone_ignore_the_forecast if desired({"metrics": [queue]}, {"queue_depth": 200}, forecast) == 2
 
 test_metrics_and_slo_take_the_larger if {

@@ -21,8 +21,7 @@ enum {
 #define KNEE_MIN 0.3
 #define KNEE_MAX 0.95
 #define KNEE_WITHOUT_SLO 0.8
-#define RELIEF 1.4 /* Load per replica falls by this before a verdict. */
-#define TRIAL 1.5
+#define TRIAL_DONE 0.93 /* The share of a trial's relief that allows a verdict. */
 #define PROBE 1.26 /* A probe allows five replicas to become four. */
 #define BACKOFF 0.8
 #define BUSY_WORKER 0.6 /* Concurrent calls that even one worker serves well. */
@@ -41,16 +40,24 @@ is_unrelieved(const struct capacity *c)
 	return c->unrelieved_steps >= SETTLE_STEPS;
 }
 
+/* Returns true if CPU explains any congestion. Otherwise workers, connections or
+ * a dependency may be the limit. */
 static bool
-is_cpu_bound(const struct forecast_sample *s)
+is_cpu_bound(const struct capacity *c, const struct forecast_sample *s)
 {
-	return s->cpu >= KNEE_MIN;
+	return s->cpu >= 0.9 * c->now.knee;
+}
+
+bool
+capacity_is_in_doubt(const struct capacity *c)
+{
+	return c->healthy_steps == 0 && !is_unrelieved(c);
 }
 
 bool
 capacity_may_be_short(const struct capacity *c, const struct forecast_sample *s)
 {
-	return !is_unrelieved(c) && (!is_cpu_bound(s) || s->cpu >= 0.9 * c->now.knee);
+	return !is_unrelieved(c) && (s->cpu < KNEE_MIN || is_cpu_bound(c, s));
 }
 
 static double
@@ -74,12 +81,25 @@ learn_latency(struct capacity *c, const struct forecast_sample *s)
 
 	if (s->latency_s <= 0 || calls < 1)
 		return;
-	if (c->base_latency_s == 0)
-		c->base_latency_s = c->latency_s = s->latency_s;
+	/* A high first latency may already be congestion, which a trial reveals. */
+	if (c->base_latency_s == 0) {
+		c->latency_s = s->latency_s;
+		c->base_latency_s = MIN(s->latency_s, 0.5);
+	}
 	blend(&c->latency_s, s->latency_s, MAX(1, 50 / calls));
 	blend(&c->base_latency_s, c->latency_s,
 	    c->latency_s < c->base_latency_s ? SETTLE_STEPS :
 	    is_unrelieved(c) ? 60 : STEPS_PER_DAY);
+}
+
+/* Some queueing is normal for replicas that use their CPU. */
+static bool
+is_slow(const struct capacity *c, const struct forecast_sample *s)
+{
+	double normal_s = (s->cpu < KNEE_MIN ? 2 : 4) * c->base_latency_s + 0.01;
+
+	return is_significant(s, s->slow_share) || (!is_cpu_bound(c, s) &&
+	    s->latency_s > 0 && c->latency_s > MAX(normal_s, s->slo_s / 5));
 }
 
 /* Busy replicas show their load through CPU, so only the SLO matters for them.
@@ -87,13 +107,17 @@ learn_latency(struct capacity *c, const struct forecast_sample *s)
 static bool
 is_congested(const struct capacity *c, const struct forecast_sample *s)
 {
-	bool queueing = s->latency_s > 0 &&
-	    c->latency_s > MAX(2 * c->base_latency_s + 0.01, s->slo_s / 5);
+	return is_slow(c, s) || (!is_cpu_bound(c, s) &&
+	    (is_significant(s, s->error_share) || s->rejected >=
+		MAX((double)BAD_CALLS_MIN / FORECAST_STEP_S, 0.01 * s->completed)));
+}
 
-	if (is_significant(s, s->slow_share))
-		return true;
-	return !is_cpu_bound(s) && (queueing || is_significant(s, s->error_share) ||
-	    s->rejected >= MAX((double)BAD_CALLS_MIN / FORECAST_STEP_S, 0.01 * s->completed));
+/* Returns the factor by which one trial adds replicas. Errors alone rarely mean
+ * overload, so they get a small one. */
+static double
+trial_factor(const struct capacity *c, const struct forecast_sample *s)
+{
+	return is_slow(c, s) ? 1.5 : 1.2;
 }
 
 /* Follows an episode of congestion. Returns false while the estimates must not
@@ -106,7 +130,7 @@ track_episode(struct capacity *c, const struct forecast_sample *s, bool congeste
 	struct congestion *worst = &c->worst;
 
 	c->healthy_steps = congested ? 0 : c->healthy_steps + 1;
-	c->low_cpu_steps = congested && !is_cpu_bound(s) ? c->low_cpu_steps + 1 : 0;
+	c->low_cpu_steps = congested && !is_cpu_bound(c, s) ? c->low_cpu_steps + 1 : 0;
 	if (c->healthy_steps >= EPISODE_END_STEPS)
 		worst->rate = c->unrelieved_steps = 0;
 	if (!congested || is_unrelieved(c))
@@ -115,10 +139,10 @@ track_episode(struct capacity *c, const struct forecast_sample *s, bool congeste
 		c->saved = c->now;
 	if (now.rate > worst->rate)
 		*worst = now;
-	if (now.rate * RELIEF > worst->rate)
+	if (now.rate * TRIAL_DONE * trial_factor(c, s) > worst->rate)
 		return true;
 	/* A partial improvement justifies another step. */
-	if (now.good_share > worst->good_share + 0.1 ||
+	if (now.good_share > 1.1 * worst->good_share + 0.03 ||
 	    now.latency_s < 0.75 * worst->latency_s) {
 		*worst = now;
 		c->unrelieved_steps = 0;
@@ -130,27 +154,30 @@ track_episode(struct capacity *c, const struct forecast_sample *s, bool congeste
 
 /* Near idle, CPU is mostly overhead and the ratio is too low. It is then used
  * only if it raises the estimate; otherwise more replicas would add more idle
- * CPU and call for still more. */
+ * CPU and call for still more. Calls that are dropped at saturation, or that fail
+ * or hang in an outage, use no CPU and must not raise it. */
 static void
-learn_cpu_cost(struct capacity *c, const struct forecast_sample *s)
+learn_cpu_cost(struct capacity *c, const struct forecast_sample *s, bool congested)
 {
+	double served = s->cpu < KNEE_MAX ? s->completed :
+	    MAX(goodput(s), 0.2 * s->completed);
 	double busy = s->cpu * s->ready;
-	bool better = s->completed * c->busy > 1.25 * c->served * busy;
 
-	if (s->cpu <= 0 || s->completed == 0)
+	if (s->cpu <= 0 || served == 0 ||
+	    (congested && !is_cpu_bound(c, s) && served * c->busy > c->served * busy))
 		return;
-	if (c->busy == 0 || s->completed * c->busy > 1.5 * c->served * busy) {
-		c->served = s->completed;
+	if (c->busy == 0 || served * c->busy > 1.5 * c->served * busy) {
+		c->served = served;
 		c->busy = busy;
-	} else if (s->cpu > c->now.knee / 2 || better) {
-		blend(&c->served, s->completed, SETTLE_STEPS);
+	} else if (s->cpu > c->now.knee / 2 || served * c->busy > 1.25 * c->served * busy) {
+		blend(&c->served, served, SETTLE_STEPS);
 		blend(&c->busy, busy, SETTLE_STEPS);
 	}
 }
 
 /* A backlog that builds or drains says nothing about the knee. */
 static void
-learn_knee(struct capacity *c, const struct forecast_sample *s, bool congested)
+learn_knee(struct capacity *c, const struct forecast_sample *s)
 {
 	double *knee = &c->now.knee;
 
@@ -163,21 +190,25 @@ learn_knee(struct capacity *c, const struct forecast_sample *s, bool congested)
 	if (s->cpu > *knee && s->slow_share <= 0.01 && s->error_share <= 0.01 &&
 	    s->rejected == 0)
 		blend(knee, s->cpu, 4);
-	else if (s->cpu < *knee && congested)
+	else if (s->cpu < *knee && is_significant(s, s->slow_share))
 		blend(knee, s->cpu, 16);
 	*knee = bounded(*knee, KNEE_MIN, KNEE_MAX);
 }
 
 /* Lowers the safe rate, and postpones the next probe with exponential backoff.
  * An open circuit or an outage makes the goodput meaningless, so one step asks
- * for at most TRIAL times the replicas. */
+ * for only one trial. Faults that come and go look as if each trial had helped,
+ * so only lasting congestion takes the rate below half of the proven one. */
 static void
 back_off(struct capacity *c, const struct forecast_sample *s)
 {
 	struct tuning *t = &c->now;
-	double limit = MAX(BACKOFF * goodput(s) / s->ready, c->worst.rate / TRIAL);
+	double limit = MAX(BACKOFF * goodput(s) / s->ready,
+	    c->worst.rate / trial_factor(c, s));
 
-	t->safe_rate = t->safe_rate > 0 ? MIN(t->safe_rate, limit) : limit;
+	if (c->low_cpu_steps > 2 * SETTLE_STEPS)
+		t->proven_rate = MIN(t->proven_rate, 2 * limit);
+	t->safe_rate = MIN(t->safe_rate, MAX(limit, t->proven_rate / 2));
 	c->rate_2m = MIN(c->rate_2m, t->safe_rate);
 	t->probe_delay = bounded(4 * c->saved.probe_delay, PROBE_DELAY_STEPS,
 	    STEPS_PER_DAY);
@@ -189,14 +220,21 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s)
 	double rate = s->completed / s->ready;
 	struct tuning *t = &c->now;
 
-	if (t->safe_rate == 0)
-		c->rate_2m = c->saved.safe_rate = t->safe_rate = rate;
+	/* Without latency, an almost idle replica shows nothing of its capacity. */
+	if (t->safe_rate == 0 && s->latency_s <= 0 && rate < 1)
+		return;
+	if (t->safe_rate == 0) {
+		c->rate_2m = t->safe_rate = t->proven_rate = rate;
+		c->saved = *t;
+	}
 	blend(&c->rate_2m, rate, SETTLE_STEPS);
 	/* CPU is also low while a circuit recovers, so that evidence must last. */
-	if (c->low_cpu_steps > (s->cpu < 0 ? 0 : STEPS_PER_MINUTE))
+	if (c->low_cpu_steps > (s->cpu >= 0 ? STEPS_PER_MINUTE : is_slow(c, s) ? 0 : 2))
 		back_off(c, s);
 	if (c->healthy_steps >= SETTLE_STEPS && s->latency_s > 0)
 		t->safe_rate = MAX(t->safe_rate, c->rate_2m);
+	if (c->healthy_steps > 0)
+		t->proven_rate = MAX(t->proven_rate, MIN(c->rate_2m, t->safe_rate));
 	/* By Little's law, the concurrent calls are the rate times the latency. */
 	if (c->healthy_steps > 0 && t->probe_delay == 0 && c->latency_s > 0)
 		t->safe_rate = MAX(t->safe_rate, BUSY_WORKER / c->latency_s);
@@ -211,13 +249,13 @@ capacity_learn(struct capacity *c, const struct forecast_sample *s)
 	c->last_completed = s->completed;
 	if (s->ready == 0 || is_partial)
 		return;
-	learn_cpu_cost(c, s);
 	learn_latency(c, s);
 	blend(&c->calls_2m, s->completed, c->calls_2m == 0 ? 1 : SETTLE_STEPS);
 	congested = is_congested(c, s);
+	learn_cpu_cost(c, s, congested);
 	if (s->completed + s->rejected > 0 && track_episode(c, s, congested)) {
-		if (is_cpu_bound(s))
-			learn_knee(c, s, congested);
+		if (s->cpu >= KNEE_MIN)
+			learn_knee(c, s);
 		if (s->completed > 0)
 			learn_throughput(c, s);
 	}

@@ -46,17 +46,18 @@ get_load(const struct forecaster *f, const struct forecast_sample *s)
 }
 
 /* Prefers calls, because CPU stops rising at saturation. Changing the signal
- * discards the history, so a call rate must be missing for an hour first. */
+ * discards the history, so a call rate must be missing for an hour first. A few
+ * calls, such as a worker's health checks, do not explain the CPU usage. */
 static void
 choose_signal(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
 	enum forecast_signal signal = FORECAST_REQUEST_RATE;
 
-	if (s->completed <= 0 && s->rejected == 0) {
+	if (s->completed + s->rejected <= (s->cpu < 0 ? 0 : 2)) {
 		bool lost = s->completed < 0 &&
 		    (double)step - f->control.step > 60 * STEPS_PER_MINUTE;
 
-		if (s->cpu < 0 || (f->model.stats.typical > 0 && !lost))
+		if (s->cpu < 0 || (f->model.stats.typical > 0.5 && !lost))
 			return;
 		signal = FORECAST_CPU;
 	}
@@ -201,6 +202,8 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 		out.cpu_decides = by_cpu > out.provide / out.per_replica;
 		out.replicas = choose_replicas(out.basis,
 		    MAX(out.provide / out.per_replica, needed_now), needed_now, s->desired);
+		if (load > 0 && capacity_is_in_doubt(capacity))
+			out.replicas = MAX(out.replicas, s->desired);
 	}
 	*ret = out;
 	return true;

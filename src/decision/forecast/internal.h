@@ -76,7 +76,8 @@ void load_model_provision(const struct load_model *model, double load, double pr
 
 struct tuning { /* The values that congestion changes. */
 	double knee; /* The highest CPU utilization that meets the SLO. */
-	double safe_rate; /* Calls per second that one replica has served well. */
+	double safe_rate; /* Calls per second that one replica is trusted with. */
+	double proven_rate; /* The highest that it has served well. */
 	double probe_delay; /* In steps; 0 until congestion occurs at low CPU. */
 	double price; /* Of a violation, times the budget. */
 };
@@ -100,6 +101,8 @@ struct capacity {
 void capacity_init(struct capacity *capacity);
 /* Learns from a sample whose call rate is known. */
 void capacity_learn(struct capacity *capacity, const struct forecast_sample *sample);
+/* Returns true during congestion that more replicas might relieve. */
+bool capacity_is_in_doubt(const struct capacity *capacity);
 /* Returns false if the replicas are not busy, or if more of them did not help. */
 bool capacity_may_be_short(const struct capacity *capacity,
     const struct forecast_sample *sample);

@@ -215,6 +215,7 @@ any_reported_signal_sizes_the_target(void **state)
 		{ -1, true, true, FORECAST_BY_THROUGHPUT },
 		{ -1, true, false, FORECAST_BY_THROUGHPUT },
 		{ 0.1, true, false, FORECAST_BY_THROUGHPUT }, /* Limited by workers. */
+		{ 0.5, true, false, FORECAST_BY_THROUGHPUT },
 	};
 
 	UNUSED(state);
@@ -281,6 +282,63 @@ faults_unrelated_to_load_buy_only_a_trial(void **state)
 }
 
 static void
+recurring_faults_do_not_compound(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 4; i++) {
+		struct service s = service_new(12);
+		uint32_t before;
+
+		s.cpu_factor = i % 2 == 0 ? 0.4 : -1;
+		run(&s, 400, HOUR);
+		before = s.peak = s.desired;
+		for (int k = 0; k < 20; k++) {
+			s.dependency_s = i < 2 ? 2 : 0;
+			s.error_share = i < 2 ? 0 : 0.3;
+			run(&s, 400, 3 * MINUTE);
+			s.dependency_s = s.error_share = 0;
+			run(&s, 400, 5 * MINUTE);
+		}
+		assert_in_range(s.peak, before, 5 * before / 2);
+		mem_free(s.forecaster);
+	}
+}
+
+static void
+outage_removes_no_replicas(void **state)
+{
+	struct service s = service_new(12);
+	uint32_t before;
+
+	UNUSED(state);
+	run(&s, 400, HOUR);
+	before = s.desired;
+	s.cpu_factor = 0.01;
+	s.error_share = 1;
+	for (int i = 0; i < 20 * MINUTE; i++) {
+		run(&s, 400, 1);
+		assert_true(s.desired + 1 >= before);
+	}
+	mem_free(s.forecaster);
+}
+
+static void
+few_calls_leave_a_worker_on_cpu(void **state)
+{
+	struct service s = service_new(12);
+
+	UNUSED(state);
+	for (int i = 0; i < MINUTE; i++) {
+		serve(&s, 400);
+		s.sample.completed = i == 2 ? 0.1 : 0;
+		forecaster_observe(s.forecaster, &s.sample);
+		assert_true(forecaster_recommend(s.forecaster, &s.sample, &s.forecast));
+		assert_int_equal(s.forecast.signal, FORECAST_CPU);
+	}
+	mem_free(s.forecaster);
+}
+
+static void
 idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
 {
 	struct service s = service_new(4);
@@ -336,6 +394,9 @@ main(void)
 		cmocka_unit_test(any_reported_signal_sizes_the_target),
 		cmocka_unit_test(concurrent_service_without_cpu_is_probed),
 		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
+		cmocka_unit_test(recurring_faults_do_not_compound),
+		cmocka_unit_test(outage_removes_no_replicas),
+		cmocka_unit_test(few_calls_leave_a_worker_on_cpu),
 		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
 		cmocka_unit_test(partial_first_window_teaches_no_capacity),
 		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
