@@ -538,7 +538,7 @@ def test_regent_socket_variable_selects_controller(dev):
 def test_new_target_starts_at_zero_only_if_requested(dev):
     key = "b12/shop/deployment/"
     for name, spec, size in (("a", "min: 0\nmax: 5\n", 1),
-                             ("b", "min: 0\nmax: 5\nreplicas: 0\n", 0),
+                             ("b", "min: 0\nmax: 5\nreplicas: 0\nsettings: {zero: allowed}\n", 0),
                              ("c", "min: 2\nmax: 5\n", 2)):
         result = dev.regent_json("target", "put", key + name, "-", stdin=spec)
         assert result["desired"] == size, result
