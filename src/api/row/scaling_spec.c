@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/name_validation.h"
 
-#define BUDGET_DEFAULT 0.01
 enum {
 	UTILIZATION_MAX = 1000, /* Percent; usage may exceed a resource request. */
 	LATENCY_MAX_S = 3600,
@@ -36,8 +35,8 @@ metric_count(const struct row_target_spec *spec)
 	return spec->metrics.tag == VALUE_ARRAY ? spec->metrics.len : 0;
 }
 
-static bool
-is_builtin_metric(struct str name)
+bool
+metric_name_is_builtin(struct str name)
 {
 	static const char *const names[] = {
 #define METRIC(name) name,
@@ -91,7 +90,7 @@ scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec)
 		struct metric metric;
 
 		metric_read(spec->metrics.items[i], &metric);
-		if (metric.name.len != 0 && !is_builtin_metric(metric.name) &&
+		if (metric.name.len != 0 && !metric_name_is_builtin(metric.name) &&
 		    !has_name(queries, metric.name) &&
 		    !has_name(gauges, metric.name))
 			gauges = with_name(arena, gauges, metric.name,
@@ -274,7 +273,7 @@ slo_parse(struct value v, double *ret_latency_ms, double *ret_budget,
 		return err_set(diag, ERR_INVAL, "slo: p99_latency: expected a "
 		    "duration of up to 1h with a unit, such as 500ms");
 	budget = value_defined(slo.budget) ? budget_parse(slo.budget) :
-	    BUDGET_DEFAULT;
+	    SPEC_BUDGET_DEFAULT;
 	if (!(budget >= SPEC_BUDGET_MIN && budget <= SPEC_BUDGET_MAX))
 		return err_set(diag, ERR_INVAL, "slo: budget: expected a "
 		    "percentage from %g%% to %g%%, such as 1%%",

@@ -10,7 +10,8 @@ enum {
 	SPEC_QUERY_MAX = 1024, /* Bytes of a PromQL query. */
 	SPEC_PARAMETERS_MAX = 2048, /* Bytes of `parameters` as JSON. */
 };
-/* The range of `slo.budget`. */
+/* The default and the range of `slo.budget`. */
+#define SPEC_BUDGET_DEFAULT 0.01
 #define SPEC_BUDGET_MIN 0.0001
 #define SPEC_BUDGET_MAX 0.5
 
@@ -22,6 +23,9 @@ MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
  * fraction. Returns false if it is absent or invalid. */
 bool scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms,
     double *ret_budget);
+
+/* Returns true if Regent computes the metric `name` itself. */
+bool metric_name_is_builtin(struct str name);
 
 /* Returns {name: PromQL} from `queries` and `metrics`, or undefined without
  * queries. The result is allocated in `arena` and borrows from the spec. */

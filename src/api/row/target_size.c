@@ -2,14 +2,22 @@
  * always stores a count, so this tells a decision from a placeholder. */
 #include "api/row/row.h"
 
+/* Returns true if a restore recreated the target after its last decision. That
+ * fences it without a change by a user. */
+static bool
+is_recreated(const struct row_target *target)
+{
+	return target->decided.revision < target->fence &&
+	    target->changed.revision != target->fence;
+}
+
 /* Returns true if a restore wrote the row after its last decision. */
 static bool
 is_restored(const struct row_target *target, const struct row_status *status)
 {
 	uint64_t decided = target->decided.revision;
 
-	/* A recreated target is fenced without a change by a user. */
-	if (decided < target->fence && target->changed.revision != target->fence)
+	if (is_recreated(target))
 		return !target->override.known ||
 		    target->changed.revision < target->fence;
 	/* An existing one takes the backup's count with the backup's override. */
@@ -37,8 +45,7 @@ row_target_size(const struct row_target *target)
 		return ROW_SIZE_UNKNOWN;
 	/* A pause must not revive the count of a recreated target. */
 	if (restored || (status.override_time != 0 && !override->known) ||
-	    (target->decided.revision < target->fence &&
-		target->changed.revision != target->fence))
+	    is_recreated(target))
 		return ROW_SIZE_OUTDATED;
 	return status.size;
 }

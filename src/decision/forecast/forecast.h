@@ -47,7 +47,7 @@ struct forecast {
 	double expected; /* The expected peak within the horizon. */
 	double seasonal; /* The part of `expected` that the profiles predict. */
 	double provide; /* The load to provision for; at least `load`. */
-	double risk; /* Probability that the peak exceeds it; negative if unknown. */
+	bool cold_start; /* The headroom is fixed, because errors are not known yet. */
 	unsigned horizon_s;
 	enum forecast_basis basis; /* Without one, the next two fields are 0. */
 	double per_replica;

@@ -3,16 +3,16 @@
  * integral control. */
 #include <math.h>
 
+#include "api/row/scaling_spec.h"
+#include "decision/decision.h"
 #include "decision/forecast/internal.h"
 
 enum {
 	GAP_STEPS_MAX = STEPS_PER_MINUTE, /* A shorter gap repeats the next sample. */
 	STARTUP_DEFAULT_S = 60,
 	REACTION_STEPS = 3, /* Added to the start-up time for the horizon. */
-	REPLICAS_MAX = 100000,
 };
 #define LOAD_MAX 1e9
-#define DEFAULT_BUDGET 0.01
 /* The bounds of the price times the budget limit the spending. */
 #define PRICE_MIN 0.001
 #define PRICE_MAX 0.4
@@ -172,7 +172,7 @@ choose_replicas(enum forecast_basis basis, double needed, double needed_now,
 		replicas = ceil(SCALE_OUT_ABOVE * needed);
 	else if (replicas > SCALE_IN_BELOW * desired)
 		replicas = desired;
-	return (uint32_t)bounded(replicas, 0, REPLICAS_MAX);
+	return (uint32_t)bounded(replicas, 0, SCALE_REPLICAS_MAX);
 }
 
 bool
@@ -181,7 +181,7 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 {
 	double load = get_load(f, s);
 	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step;
-	double budget = s->budget > 0 ? s->budget : DEFAULT_BUDGET;
+	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT;
 	const struct capacity *capacity = &f->capacity;
 	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S,
 		.signal = f->control.signal == FORECAST_CPU ? FORECAST_CPU :

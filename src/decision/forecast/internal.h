@@ -69,7 +69,7 @@ void load_model_resume(struct load_model *model, double load, int64_t gap_steps)
  * the next `horizon` steps. */
 void load_model_step(struct load_model *model, int64_t step, double load,
     unsigned horizon);
-/* Sets the loads and the risk in `ret`. At a `price` of 10, a violation costs
+/* Sets the loads and `cold_start` in `ret`. At a `price` of 10, a violation costs
  * as much as serving ten times the typical load for the same time. */
 void load_model_provision(const struct load_model *model, double load, double price,
     unsigned horizon, struct forecast *ret);

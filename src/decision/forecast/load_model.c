@@ -329,8 +329,8 @@ load_model_provision(const struct load_model *m, double load, double price,
 	ret->load = load;
 	ret->expected = MAX(squared(m->expected), ramp);
 	ret->seasonal = squared(m->expected) - squared(m->expected - m->seasonal);
-	ret->risk = -1;
-	if (m->stats.steps < COLD_START_STEPS) {
+	ret->cold_start = m->stats.steps < COLD_START_STEPS;
+	if (ret->cold_start) {
 		ret->expected = MAX(load, ramp);
 		ret->provide = MAX(COLD_HEADROOM * load, ramp);
 		return;
@@ -345,7 +345,6 @@ load_model_provision(const struct load_model *m, double load, double price,
 		if (cost < lowest_cost) {
 			lowest_cost = cost;
 			ret->provide = provide;
-			ret->risk = m->above[b];
 		}
 	}
 	ret->provide = MAX(ret->provide, MAX(load, ret->expected));

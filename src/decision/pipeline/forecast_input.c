@@ -51,12 +51,10 @@ read_sample(struct target_ctx *d)
 		.desired = in->desired,
 		.constrained = in->override != NULL || in->observe ||
 		    in->desired >= in->max || in->freeze_out != NULL };
-	struct pipeline_slo slo;
+	double slo_ms;
 
-	if (pipeline_spec_slo(&d->object.target->spec, &slo)) {
-		s.slo_s = slo.latency_ms / 1000;
-		s.budget = slo.budget;
-	}
+	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s.budget))
+		s.slo_s = slo_ms / 1000;
 	sample_latency(&window->latency, get_metric(metrics, "p99_latency_ms"), &s);
 	if (rejected_share >= 1)
 		s.rejected = (double)window->sums.rejected / window->window_s;
@@ -108,7 +106,7 @@ summarize(struct arena *arena, const struct forecast *f)
 		buf_add_c(&text, " of it is the usual rise at this time)");
 	}
 	add_load(&text, ", provisioning for ", f->provide, f->signal);
-	if (f->risk < 0)
+	if (f->cold_start)
 		buf_add_c(&text, " while learning");
 	if (f->basis != FORECAST_NO_BASIS) {
 		add_load(&text, " at ", f->per_replica, f->signal);
@@ -146,8 +144,8 @@ void
 target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 {
 	struct arena *arena = d->object.arena;
+	struct value value = d->object.tick->recorded_forecast;
 
-	d->forecast = d->object.tick->recorded_forecast;
 	if (forecaster != NULL) {
 		struct forecast_sample sample = read_sample(d);
 		struct forecast forecast;
@@ -155,9 +153,9 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 		if (d->object.tick->learn)
 			forecaster_observe(forecaster, &sample);
 		if (forecaster_recommend(forecaster, &sample, &forecast))
-			d->forecast = forecast_value(arena, &forecast);
+			value = forecast_value(arena, &forecast);
 	}
-	if (d->forecast.tag == VALUE_OBJECT)
+	if (value.tag == VALUE_OBJECT)
 		d->input = value_object_with(arena, d->input,
-		    value_string_c("forecast"), d->forecast);
+		    value_string_c("forecast"), value);
 }

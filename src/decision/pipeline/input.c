@@ -130,15 +130,15 @@ circuits_value(const struct object *object)
 struct value
 spec_value(struct arena *arena, const struct row_target_spec *spec)
 {
-	struct pipeline_slo slo;
+	double latency_ms, budget;
 
 	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
 	    { "metrics", spec->metrics },
 	    { "min", value_int(clamp_replicas(spec->min)) },
 	    { "parameters", spec->parameters },
-	    { "slo", !pipeline_spec_slo(spec, &slo) ? VALUE_UNDEF : OBJECT(arena,
-	    { "budget", metric_round(arena, slo.budget) },
-	    { "p99_latency_ms", metric_round(arena, slo.latency_ms) }) });
+	    { "slo", !scaling_spec_slo(spec, &latency_ms, &budget) ? VALUE_UNDEF :
+	    OBJECT(arena, { "budget", metric_round(arena, budget) },
+	    { "p99_latency_ms", metric_round(arena, latency_ms) }) });
 }
 
 struct value

@@ -82,6 +82,7 @@ struct object {
 	/* Fields that both kinds of row have. */
 	struct str key, region, namespace, kind, name;
 	struct value spec, settings, labels, status;
+	struct value queries; /* A target's PromQL queries by name, or undefined. */
 	struct str service;
 	uint64_t revision, version;
 	const struct row_change *changed;
@@ -184,7 +185,6 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_memory *memory;
 	struct target_windows *windows;
 	struct value input; /* The policy's input. */
-	struct value forecast; /* input.forecast, or undefined. */
 	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */

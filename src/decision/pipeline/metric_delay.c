@@ -192,8 +192,7 @@ target_compensate_delay(struct target_ctx *d, struct value queried)
 	const struct scale_input *in = &d->in;
 	struct scale_delay *delay = &d->memory->delay;
 	uint32_t size = in->ready_known ? in->ready : in->observed;
-	int64_t bound_s = delay_bound_s(d,
-	    scaling_spec_queries(d->object.arena, &d->object.target->spec));
+	int64_t bound_s = delay_bound_s(d, d->object.queries);
 	double cpu = late_cpu(d, queried);
 
 	if (bound_s == 0 || (in->observed_known && in->observed == 0)) {

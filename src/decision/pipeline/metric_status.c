@@ -270,7 +270,7 @@ target_add_metric_status(struct target_ctx *d)
 	struct arena *arena = object->arena;
 	struct survey s = { .d = d,
 		.metrics = value_get(d->input, value_string_c("metrics")),
-		.queries = scaling_spec_queries(arena, &object->target->spec),
+		.queries = object->queries,
 		.at_zero = d->in.observed_known && d->in.observed == 0,
 		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
 

@@ -103,15 +103,6 @@ const char *pipeline_policy_circuit(const struct pipeline_policy *policy);
 MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec,
     struct diag *diag);
 
-struct pipeline_slo {
-	double latency_ms; /* The objective for the 99th percentile. */
-	double budget; /* The fraction of the minutes that may violate it. */
-};
-
-/* Parses the spec's `slo`. Returns false if it has none. */
-bool pipeline_spec_slo(const struct row_target_spec *spec,
-    struct pipeline_slo *ret);
-
 /* Returns the random seed for evaluating an object at a tick. */
 uint64_t pipeline_seed(struct str key, int64_t tick_ns);
 

@@ -429,12 +429,6 @@ pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 	return e;
 }
 
-bool
-pipeline_spec_slo(const struct row_target_spec *spec, struct pipeline_slo *ret)
-{
-	return scaling_spec_slo(spec, &ret->latency_ms, &ret->budget);
-}
-
 /* An object's settings */
 
 /* Looks up the bundle's layers for an object; missing ones are NULL. */

@@ -13,8 +13,7 @@ enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size
 static struct value
 get_query_results(const struct object *object)
 {
-	struct value queries = scaling_spec_queries(object->arena,
-	    &object->target->spec);
+	struct value queries = object->queries;
 	struct value all = value_get(object->tick->queried,
 	    value_string(object->key));
 	struct value_pair *pairs;
@@ -38,7 +37,7 @@ get_query_results(const struct object *object)
 static void
 add_query_evidence(struct target_ctx *d)
 {
-	struct value queried = get_query_results(&d->object);
+	struct value queried = d->queried;
 	struct decision_evidence *evidence = &d->in.evidence;
 	uint32_t n = 0;
 
@@ -121,6 +120,7 @@ windows_read(struct target_ctx *d)
 		long_window->gauge_samples;
 	evidence->coverage = long_window->coverage;
 	evidence->agents_now = long_window->agents_active;
+	d->queried = get_query_results(object);
 	add_query_evidence(d);
 	evidence->p99_overflows = long_window->p99_overflows;
 	rates_read(d, key);
@@ -203,8 +203,7 @@ without_utilization(struct arena *arena, struct value metrics)
 static struct value
 without_queries(const struct object *object, struct value metrics)
 {
-	struct value queries = scaling_spec_queries(object->arena,
-	    &object->target->spec);
+	struct value queries = object->queries;
 	struct value_pair *pairs = arena_array(object->arena, queries.len,
 	    sizeof(*pairs));
 
@@ -427,7 +426,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_apply_allowance(d);
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */
-	d->queried = target_compensate_delay(d, get_query_results(object));
+	d->queried = target_compensate_delay(d, d->queried);
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
 	target_add_metric_status(d);
 	rescale_input(d, observed->measured);
@@ -642,8 +641,8 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->before = clamp_replicas(target.desired);
 	ret->size = d.size;
 	ret->stuck = decision.stuck;
-	ret->budget_unmet = value_defined(value_get(d.forecast,
-	    value_string_c("budget_unmet")));
+	ret->budget_unmet = value_defined(value_get(value_get(d.input,
+	    value_string_c("forecast")), value_string_c("budget_unmet")));
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);

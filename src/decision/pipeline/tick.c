@@ -275,7 +275,8 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena)
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
-		.target = row, .override = &row->override, COMMON_FIELDS(row) };
+		.target = row, .override = &row->override, COMMON_FIELDS(row),
+		.queries = scaling_spec_queries(arena, &row->spec) };
 	return object_begin(object, row->tick);
 }
 

@@ -25,17 +25,6 @@ metric_source_name(enum metric_source source)
 
 /* -- Ingestion -- */
 
-/* Returns the position of the lowest set bit. `bits` is not 0. */
-static int64_t
-lowest_bit(uint64_t bits)
-{
-	int64_t n = 0;
-
-	for (; (bits & 1) == 0; bits >>= 1)
-		n++;
-	return n;
-}
-
 static void
 log_add(struct sample_log *log, enum metric_source source, int64_t at_s)
 {
@@ -54,7 +43,7 @@ log_add(struct sample_log *log, enum metric_source source, int64_t at_s)
 		uint64_t dropped = log->bits >> (BITS - shift);
 
 		if (dropped != 0)
-			log->older_s = at_s - BITS - lowest_bit(dropped);
+			log->older_s = at_s - BITS - __builtin_ctzll(dropped);
 		log->last_s = at_s;
 		log->bits = log->bits << shift | 1;
 	}
@@ -110,7 +99,7 @@ longest_gap(uint64_t bits)
 	if ((bits & (bits + 1)) == 0)
 		return bits != 1; /* Every second has a sample. */
 	for (bits >>= 1; bits != 0;) {
-		unsigned gap = (unsigned)lowest_bit(bits) + 1;
+		unsigned gap = (unsigned)__builtin_ctzll(bits) + 1;
 
 		longest = MAX(longest, gap);
 		bits >>= gap;
@@ -126,8 +115,8 @@ log_read(const struct sample_log *log, int64_t at_s)
 	struct metric_freshness ret = { .sample_s = log->older_s };
 
 	if (bits != 0) {
-		ret.sample_s = log->last_s - later - lowest_bit(bits);
-		ret.interval_s = longest_gap(bits >> lowest_bit(bits));
+		ret.sample_s = log->last_s - later - __builtin_ctzll(bits);
+		ret.interval_s = longest_gap(bits >> __builtin_ctzll(bits));
 	}
 	if (ret.sample_s == 0 || ret.sample_s >= at_s)
 		return (struct metric_freshness){ .sample_s = 0 };

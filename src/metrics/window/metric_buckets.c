@@ -118,16 +118,22 @@ series_bucket(struct series *series, int64_t now_s)
 	return slot;
 }
 
-/* Returns the key's bucket for `now_s`, or NULL if there are too many keys. */
+/* Marks the series as measured by this agent, and returns its bucket for `now_s`.
+ * Returns NULL if `series` is NULL. */
 static struct bucket *
-get_bucket(struct buckets *set, struct str key, int64_t now_s)
+measured_bucket(struct series *series, int64_t now_s)
 {
-	struct series *series = get_series(set, key, now_s);
-
 	if (series == NULL)
 		return NULL;
 	series->is_reporter = true;
 	return series_bucket(series, now_s);
+}
+
+/* Returns the key's bucket for `now_s`, or NULL if there are too many keys. */
+static struct bucket *
+get_bucket(struct buckets *set, struct str key, int64_t now_s)
+{
+	return measured_bucket(get_series(set, key, now_s), now_s);
 }
 
 /* -- Call flows by generation ---------------------------------------------- */
@@ -298,7 +304,8 @@ bool
 buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s)
 {
-	struct bucket *slot = get_bucket(set, key, now_s);
+	struct series *series = get_series(set, key, now_s);
+	struct bucket *slot = measured_bucket(series, now_s);
 	uint32_t uncounted = outcome->count - MIN(outcome->count, outcome->hung);
 	struct metric_sums *sums;
 
@@ -308,7 +315,7 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	if (!has_room(sums, outcome->count))
 		return false;
 	add_outcome(slot, outcome);
-	get_series(set, key, now_s)->has_outcomes = true;
+	series->has_outcomes = true;
 	if (outcome->neutral || outcome->stale)
 		return true;
 	if (outcome->health) {

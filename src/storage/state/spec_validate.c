@@ -250,10 +250,6 @@ check_queries(const struct spec_row *row, struct value v, struct diag *diag)
 static enum err
 check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 {
-	static const char *const reserved[] = {
-#define METRIC(name) name,
-#include "api/row/builtin_metrics.def"
-	};
 	enum err e = check_labels(row, v, diag);
 
 	for (uint32_t i = 0; e == OK && i < v.len; i++) {
@@ -265,11 +261,9 @@ check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 			e = err_set(diag, ERR_INVAL,
 			    "%s: a name has at most %d bytes", row->name,
 			    GAUGE_NAME_MAX);
-		for (size_t k = 0; e == OK && k < ARRAY_LEN(reserved); k++)
-			if (str_eq_c(name, reserved[k]))
-				e = err_set(diag, ERR_INVAL, "%s: %s is a "
-				    "built-in metric", row->name,
-				    reserved[k]);
+		if (e == OK && metric_name_is_builtin(name))
+			e = err_set(diag, ERR_INVAL, "%s: " STR_FMT " is a "
+			    "built-in metric", row->name, STR_ARG(name));
 		if (e == OK && !str_eq_c(merge, "sum") &&
 		    !str_eq_c(merge, "max") && !str_eq_c(merge, "last"))
 			e = err_set(diag, ERR_INVAL, "%s: " STR_FMT ": "
