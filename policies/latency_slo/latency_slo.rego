@@ -101,7 +101,7 @@ grew_within(seconds) if time.parse_rfc3339_ns(input.time) - grown_ns < seconds *
 
 grew_in_short if grew_within(input.window.short.seconds)
 
-# An average over an hour says little about the present load.
+# An average over an hour lags far behind the present load.
 recent := short if {
 	input.window.short.seconds >= 30
 } else := long

@@ -161,7 +161,7 @@ uses_latency if {
 	not metric("cpu_avg")
 }
 
-# Latency says little about how many replicas are needed, so each step is limited, but
+# Latency is a poor measure of the replicas needed, so each step is limited, but
 # large enough to exceed the tolerance. Rejected calls are demand if the admitted ones
 # succeed. Errors are not.
 by_latency := for_ratio(min([metric("p99_latency_ms") / latency_limit_ms, 1.5]) / (1 - tolerance)) if {

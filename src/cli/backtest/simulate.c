@@ -574,7 +574,7 @@ const struct command command_simulate = {
 	    "Decisions come from the bundle in DIR, or else the built-in "
 	    "policy, and the same guards as in a cluster. The output shows the "
 	    "call outcomes, the latency and each change "
-	    "with its reason. A given seed produces the same result on every "
+	    "with its reason. A scenario gives the same result for a seed on every "
 	    "machine. Ten scenarios ship with Regent's policies; see regent "
 	    "help scenarios for the file format. With --trace, the load comes "
 	    "from a CSV file, and the output compares the cost and the SLO "

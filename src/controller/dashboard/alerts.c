@@ -91,7 +91,7 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 	const char *name = short_name(str_from_c(object->key));
 	struct arena *arena = ctx->arena;
 
-	/* Later decisions say nothing about when a metric went missing. */
+	/* The latest decision may be much newer than the loss of a metric. */
 	if (object->since_s == 0 && object->alert != STATUS_MISSING_METRICS)
 		alert->since_s = row->decided.time / NS_PER_S;
 	alert->command = arena_printf(arena, "regent explain target %s",

@@ -175,7 +175,7 @@ learn_cpu_cost(struct capacity *c, const struct forecast_sample *s, bool congest
 	}
 }
 
-/* A backlog that builds or drains says nothing about the knee. */
+/* Learns only in a steady state, because a backlog distorts CPU and latency. */
 static void
 learn_knee(struct capacity *c, const struct forecast_sample *s)
 {

@@ -32,7 +32,7 @@ struct forecast_sample {
 	uint32_t desired; /* The current decision. */
 	double slo_s, budget; /* Both are 0 without an SLO. */
 	/* The size is not the forecaster's choice, or a dependency is down.
-	 * Violations then say nothing about the headroom. */
+	 * Violations are then no evidence of too little headroom. */
 	bool constrained;
 };
 

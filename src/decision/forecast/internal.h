@@ -103,7 +103,8 @@ void capacity_init(struct capacity *capacity);
 void capacity_learn(struct capacity *capacity, const struct forecast_sample *sample);
 /* Returns true during congestion that more replicas might relieve. */
 bool capacity_is_in_doubt(const struct capacity *capacity);
-/* Returns false if the replicas are not busy, or if more of them did not help. */
+/* Returns false if more replicas did not help, or if CPU is high enough to be
+ * evidence and clearly below the knee. */
 bool capacity_may_be_short(const struct capacity *capacity,
     const struct forecast_sample *sample);
 /* Sets the basis and the capacity per replica in `ret`, whose loads are set.

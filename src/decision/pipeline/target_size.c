@@ -1,7 +1,7 @@
 /* Establishes a target's size before the guards rely on it.
  *
  * The stored count of a new or restored target, or of one whose override has
- * ended, says nothing about the workload. The first observation replaces it.
+ * ended, may not match the workload. The first observation replaces it.
  * Until then it is published only if an operator or the policy asks for it. */
 #include "decision/pipeline/internal.h"
 
