@@ -59,8 +59,9 @@ def test_stranger_gets_no_response_and_has_no_effect(secure, credentials):
     elif credentials == "another CA":
         tls = secure.issue("agent/eu/evil", authority="theirs")
     elif credentials == "expired":
-        tls = secure.issue("agent/eu/evil", "1s")
-        time.sleep(2)
+        # Validity is in whole seconds, and `pki issue` fails if it has already ended.
+        tls = secure.issue("agent/eu/evil", "4s")
+        time.sleep(5)
     requests = [
         wire.message("enrol", agent="evil", region="eu", epoch=1, program="x",
                      labels={"role": "scaler"}, actuates=["*"]),
