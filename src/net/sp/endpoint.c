@@ -375,7 +375,6 @@ sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe)
 	pthread_mutex_lock(&endpoint->mutex);
 	conn->pipe_id = pipe.id;
 	IGNORE_RESULT(map_put(&endpoint->pipes, pipe_key(&conn->pipe_id), conn));
-	conn_limit_mark_authenticated(&endpoint->limit, &conn->slot);
 	extend_idle_deadline(conn);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
@@ -475,7 +474,11 @@ authorize(struct sp_conn *conn)
 	lock_and_unpin(conn);
 	if (e == OK && conn->authenticated && !conn->closing)
 		e = reserve_agent_slot(conn, &diag);
-	if (e != OK) {
+	if (e == OK) {
+		/* nng accepts the upgrade before it creates the pipe, and a connection
+		 * that the peer sees as established must not be evicted. */
+		conn_limit_mark_authenticated(&endpoint->limit, &conn->slot);
+	} else {
 		conn->denial = mem_alloc(sizeof(diag));
 		*conn->denial = diag;
 	}
