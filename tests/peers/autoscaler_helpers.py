@@ -31,12 +31,14 @@ def send(port, text, tls=None):
 
 def activate_policy(fleet, folder, replicas, query):
     """Creates the target and activates a policy for it. query() returns (status, body); the
-    status must be 503 before the first decision and 200 after it.
+    status must be 503 while the target's size is unknown, and 200 after the first decision.
     """
-    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(
-        {"min": 0, "max": 100, "replicas": replicas}))
+    spec = {"min": 0, "max": 100}
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec))
     assert query()[0] == 503
+    fleet.regent_json("target", "delete", KEY)
     write(folder, "p.rego", "package scaling\n\n"
           f"desired_replicas := {replicas}\n")
     fleet.regent_json("bundle", "push", folder, "--region", "eu")
+    fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(spec | {"replicas": replicas}))
     wait_until(lambda: query()[0] == 200, 30, "the first decision")
