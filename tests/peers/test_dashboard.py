@@ -201,8 +201,8 @@ def test_hidden_tab_closes_event_stream(backend, chromium):
     set_hidden = """(Object.defineProperty(document, 'hidden', {value: a[0], configurable: true}),
         document.dispatchEvent(new Event('visibilitychange')))"""
     chromium.wait("!streamAbort.signal.aborted")
-    chromium.run(set_hidden, True)
-    assert chromium.run("streamAbort.signal.aborted")
+    # One evaluation, because the retry loop replaces streamAbort soon afterwards.
+    assert chromium.run(f"({set_hidden}, streamAbort.signal.aborted)", True)
     backend.alerts = []
     chromium.run(set_hidden, False)
     chromium.wait_for_text("All systems healthy", "h1")

@@ -95,7 +95,7 @@ def test_agent_without_trusted_certificate_is_rejected(fleet):
             intruder.start()
         for intruder in intruders:
             wait_until(lambda a=intruder: any(row.get("why") for row in a.feed().get("tried", [])),
-                       30, f"{intruder.name} reports why it cannot connect")
+                       30, lambda a=intruder: f"{a.name} reports an error: {a.log_text()}")
             feed = intruder.feed()
             assert not feed["enrolled"] and not feed["in_sync"], feed
             assert intruder.id not in registered_agents(fleet)

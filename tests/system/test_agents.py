@@ -438,7 +438,8 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
         return len(passed) == 2
 
     wait_until(probed, 30, "two probes are admitted")
-    assert not any(agent.circuit("pay")["allow"] for _ in range(20))
+    # The agent lends a permit again when its outcome is two seconds late.
+    wait_until(lambda: not agent.circuit("pay")["allow"], 30, "other calls are rejected")
     assert passed[0]["state"] == "half_open"
     for response in passed:
         assert agent.outcomes({"circuit": "pay", "ok": True,

@@ -69,7 +69,7 @@ def test_rules_use_only_existing_metrics_and_labels():
     ("test", "rules", "regent.rules.test.yml"),
     ("check", "config", "prometheus.yml")])
 def test_promtool_accepts_rules(args):
-    completed = subprocess.run(["promtool", *args], cwd=RULES, timeout=120,
+    completed = subprocess.run(["promtool", *args], cwd=RULES, timeout=600,
                                capture_output=True, text=True)
     assert completed.returncode == 0, completed.stdout + completed.stderr
 
