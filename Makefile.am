@@ -10,8 +10,9 @@ AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/test
 # Fused multiply-add rounds differently, so decisions would depend on the processor.
 AM_CFLAGS = -std=c11 -ffp-contract=off -Wall -Wextra -Wshadow -Wstrict-prototypes \
 	-Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wundef \
-	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing $(DEV_CFLAGS)
-AM_LDFLAGS = -Wl,--as-needed $(DEV_LDFLAGS)
+	-Wformat=2 -Wvla -Wno-missing-field-initializers -fno-strict-aliasing \
+	$(HARDENING_CFLAGS) $(DEV_CFLAGS)
+AM_LDFLAGS = -Wl,--as-needed $(HARDENING_LDFLAGS) $(DEV_LDFLAGS)
 # Flags for libregent and for the subsystems that are linked into it.
 SHARED_CFLAGS = -fPIC -fvisibility=hidden
 # Libraries are static unless they override these flags, as src/libregent does.

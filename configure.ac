@@ -23,6 +23,14 @@ AM_CONDITIONAL([DAEMONS], [test "x$enable_daemons" != xno])
 dnl The programs generate their own manual pages, so a cross build must run them.
 AC_ARG_VAR([EMULATOR], [command that runs cross-compiled programs, such as qemu-aarch64])
 
+dnl REGENT_IF_FLAG(FLAGS, ACTION[, PROLOGUE]) runs ACTION if a program links with FLAGS.
+m4_define([REGENT_IF_FLAG], [
+	AC_MSG_CHECKING([whether $CC accepts $1])
+	regent_saved_CFLAGS=$CFLAGS
+	CFLAGS="$CFLAGS -Werror $1"
+	AC_LINK_IFELSE([AC_LANG_PROGRAM([$3], [])], [AC_MSG_RESULT([yes]); $2], [AC_MSG_RESULT([no])])
+	CFLAGS=$regent_saved_CFLAGS])
+
 dnl Options for developers.
 m4_define([REGENT_SWITCH], [AC_ARG_ENABLE([$1],
 	[AS_HELP_STRING([--enable-$1], [$2])], [], [enable_$1=no])])
@@ -60,16 +68,23 @@ AS_IF([test "x$enable_werror" = xyes], [DEV_CFLAGS="$DEV_CFLAGS -Werror"])
 dnl Output parameters are written only on success. At -O2, gcc reports that as a
 dnl possibly uninitialized use wherever an error is propagated. clang does not have
 dnl this warning.
-AC_MSG_CHECKING([for -Wmaybe-uninitialized])
-regent_saved_CFLAGS=$CFLAGS
-CFLAGS="$CFLAGS -Werror -Wmaybe-uninitialized"
-AC_COMPILE_IFELSE([AC_LANG_PROGRAM([], [])],
-	[AC_MSG_RESULT([yes])
-	 DEV_CFLAGS="$DEV_CFLAGS -Wno-maybe-uninitialized"],
-	[AC_MSG_RESULT([no])])
-CFLAGS=$regent_saved_CFLAGS
+REGENT_IF_FLAG([-Wmaybe-uninitialized], [DEV_CFLAGS="$DEV_CFLAGS -Wno-maybe-uninitialized"])
 AC_SUBST([DEV_CFLAGS])
 AC_SUBST([DEV_LDFLAGS])
+
+dnl Exploit mitigations. The programs parse untrusted input, so these must not depend on a
+dnl distribution's build flags. CFLAGS and LDFLAGS come later and can override them.
+m4_foreach_w([regent_flag], [-fstack-protector-strong -fstack-clash-protection],
+	[REGENT_IF_FLAG(regent_flag, [HARDENING_CFLAGS="$HARDENING_CFLAGS regent_flag"])])
+REGENT_IF_FLAG([-Wl,-z,relro,-z,now], [HARDENING_LDFLAGS=-Wl,-z,relro,-z,now])
+dnl FORTIFY needs optimization, and hides calls from the sanitizers. The check fails if the
+dnl compiler or the user already chose another level.
+AS_IF([test "$enable_asan$enable_tsan" = nono],
+	[REGENT_IF_FLAG([-D_FORTIFY_SOURCE=2],
+		[HARDENING_CFLAGS="$HARDENING_CFLAGS -D_FORTIFY_SOURCE=2"],
+		[[_Static_assert(__OPTIMIZE__, "");]])])
+AC_SUBST([HARDENING_CFLAGS])
+AC_SUBST([HARDENING_LDFLAGS])
 
 dnl Libraries. In Debian 12, GMP, MPFR, LMDB, nng and raft have no reliable .pc file,
 dnl so they are detected by header and symbol.
