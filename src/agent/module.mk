@@ -43,7 +43,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/envoy/ext_authz.c \
 	src/agent/envoy/ext_authz.h \
 	src/agent/envoy/ext_authz_policy.c \
-	src/agent/envoy/ext_authz_proto.c \
 	src/agent/envoy/internal.h \
 	src/agent/envoy/rtds.c \
 	src/agent/envoy/rtds.h \

@@ -28,10 +28,12 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/decision_log/logger.h \
 	src/opa/decision_log/spool.c \
 	src/opa/decision_log/spool.h \
+	src/opa/envoy/check_request.c \
+	src/opa/envoy/envoy.h \
+	src/opa/envoy/request.c \
 	src/opa/server/authz.c \
 	src/opa/server/compile.c \
 	src/opa/server/data_read.c \
-	src/opa/server/envoy.c \
 	src/opa/server/eval.c \
 	src/opa/server/data_filter.c \
 	src/opa/server/health.c \

@@ -19,7 +19,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct str message = str_from((const char *)data, size);
 	struct arena *arena = arena_new();
 	struct opa_authz_result decision;
-	struct authz_request request;
+	struct opa_envoy_route request;
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 	struct str name, error;
@@ -27,10 +27,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (rtds_decode_request(message, &name, &error))
 		must(name.len <= size && error.len <= MAX(size, 32));
-	if (ext_authz_decode_request(message, &request, &diag) != OK)
+	if (opa_envoy_decode_route(message, &request, &diag) != OK)
 		must(diag.text[0] != '\0');
 	diag = (struct diag){ 0 };
-	if (opa_envoy_input(arena, ext_authz_decode_attributes(arena, message),
+	if (opa_envoy_input(arena, opa_envoy_decode_attributes(arena, message),
 		&input, &diag) != OK) {
 		must(diag.text[0] != '\0');
 	} else {
@@ -41,7 +41,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	/* Also use the input as a policy result and encode a response from it. */
 	if (value_from_json(arena, message, NULL, &input, NULL) == OK &&
 	    opa_envoy_parse_result(arena, input, &decision, &diag) == OK) {
-		ext_authz_encode_response(&decision, &out);
+		opa_envoy_encode_response(&decision, &out);
 		must(out.len != 0);
 	}
 	buf_fini(&out);

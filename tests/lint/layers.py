@@ -43,7 +43,7 @@ FOLDER_ORDER = {
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
             "plan bytecode vm explain partial . host tool lsp ir_export",
-    "opa": "bundle decision_log server",
+    "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "decision": "settings scaling breaker memory forecast pipeline backtest sim",
     "storage": "kv raft state history",
@@ -68,7 +68,7 @@ PUBLIC_HEADERS = {
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
-            "opa/decision_log/config_keys.def", "opa/server/opa.h"],
+            "opa/decision_log/config_keys.def", "opa/server/opa.h", "opa/envoy/envoy.h"],
     "metrics": ["metrics/window/window.h", "metrics/window/metric_buckets.h",
                 "metrics/collect/collect.h",
                 "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",

@@ -17,7 +17,6 @@
 enum {
 	AUTHZ_UNKNOWN_MAX = 64, /* Unknown circuit names that are logged. */
 	CIRCUIT_DENIED_STATUS = 503, /* Status for the client when a circuit denies. */
-	RESPONSE_BYTES_HINT = 256, /* Initial size of the response buffer. */
 };
 
 /* -- Route matching --------------------------------------------------------- */
@@ -161,7 +160,7 @@ deny(struct arena *arena, const struct admission_result *admission,
 
 void
 ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
-    const struct authz_request *request, struct opa_authz_result *ruling)
+    const struct opa_envoy_route *request, struct opa_authz_result *ruling)
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
 	    ext_authz_match_route(envoy, request->host, request->path);
@@ -197,17 +196,6 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 
 /* -- gRPC ------------------------------------------------------------------- */
 
-static void
-send_check_response(struct grpc_call *call, const struct opa_authz_result *ruling)
-{
-	struct buf out = { 0 };
-
-	buf_reserve(&out, RESPONSE_BYTES_HINT);
-	ext_authz_encode_response(ruling, &out);
-	grpc_respond(call, buf_str(&out));
-	buf_fini(&out);
-}
-
 /* Completes a Check call. If the policy failed, the call fails and the proxy's
  * failure mode decides, as if the agent were down. */
 static void
@@ -221,7 +209,7 @@ finish_grpc(struct authz_eval *eval)
 	}
 	ext_authz_check_circuit(eval->envoy, eval->arena, &eval->request,
 	    &eval->ruling);
-	send_check_response(call, &eval->ruling);
+	opa_envoy_respond(call, &eval->ruling);
 }
 
 void
@@ -236,7 +224,7 @@ ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
 	    message.len);
 	eval->done = finish_grpc;
 	eval->data = call;
-	e = ext_authz_decode_request(eval->message, &eval->request, &diag);
+	e = opa_envoy_decode_route(eval->message, &eval->request, &diag);
 	if (e == OK && authz_eval_is_enabled(envoy) &&
 	    !authz_eval_try_inline(eval)) {
 		e = authz_eval_submit(eval, &diag);
@@ -252,13 +240,6 @@ ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
 		    GRPC_UNAVAILABLE, "%s", diag.text);
 	}
 	authz_eval_free(eval);
-}
-
-void
-ext_authz_handle_oversized(struct grpc_call *call)
-{
-	send_check_response(call,
-	    &(struct opa_authz_result){ .denied = true, .status = 413 });
 }
 
 void

@@ -67,7 +67,7 @@ eval_run(void *data)
 	bool malformed;
 
 	if (eval->message.len != 0)
-		eval->attributes = ext_authz_decode_attributes(eval->arena,
+		eval->attributes = opa_envoy_decode_attributes(eval->arena,
 		    eval->message);
 	eval->e = opa_envoy_input(eval->arena, eval->attributes, &input,
 	    &eval->diag);

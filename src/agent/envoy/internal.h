@@ -26,7 +26,7 @@ struct envoy {
 struct authz_eval {
 	struct envoy *envoy;
 	struct arena *arena; /* Backs all fields; NULL once the response owns it. */
-	struct authz_request request;
+	struct opa_envoy_route request;
 	struct str message; /* The CheckRequest; empty if `attributes` is set. */
 	struct value attributes;
 	/* Runs once on the event loop when a worker has finished. */

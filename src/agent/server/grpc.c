@@ -72,7 +72,7 @@ static const struct grpc_method methods[] = {
 	GRPC_HEALTH(handle_health),
 	{ "/envoy.service.auth.v3.Authorization/Check", HTTP_CALLER, false,
 	    handle_check, NULL, ext_authz_handle_cancel,
-	    "Authorize a request for a proxy.", ext_authz_handle_oversized },
+	    "Authorize a request for a proxy.", opa_envoy_deny_oversized },
 	{ "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
 	    HTTP_CALLER, true, handle_access_log, NULL, NULL,
 	    "Report the outcomes of proxied requests." },

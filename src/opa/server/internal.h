@@ -114,13 +114,6 @@ struct exchange {
 	bool deferred; /* Deferred to a worker, without a response. */
 };
 
-/* Decodes percent escapes, and '+' if `plus` is set. Returns false, with the
- * text undecoded, for an invalid escape. */
-bool opa_url_decode(struct arena *arena, struct str text, bool plus,
-    struct str *ret);
-/* Removes the text up to and including `at` from `*rest`, and returns the part
- * before it. */
-struct str opa_cut(struct str *rest, char at);
 
 /* Parses a query string into x->params, skipping malformed parameters. */
 void exchange_parse_params(struct exchange *x, struct str query);

@@ -215,42 +215,10 @@ void opa_serve_health(const struct http_request *request, bool has_bundle,
 void opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
     const struct http_request *request, struct http_response *response);
 
-/* -- Envoy external authorization -- */
-
-/* Builds Envoy's AttributeContext in `arena` from an ext_authz HTTP request.
- * `path` is the original client's path. */
-struct value opa_envoy_attributes(struct arena *arena,
-    const struct http_request *request, struct str path);
-/* Builds the OPA-Envoy plugin's input document, borrowing from `attributes`,
- * Envoy's AttributeContext. Returns ERR_SYNTAX or ERR_LIMIT for an invalid path
- * or body. */
-MUST_CHECK enum err opa_envoy_input(struct arena *arena,
-    struct value attributes, struct value *ret, struct diag *diag);
-
-enum opa_list {
-	OPA_HEADERS, /* Sent upstream, or to the client if denied. */
-	OPA_CLIENT_HEADERS, /* Added to the upstream response. */
-	OPA_REMOVED_HEADERS, /* Request header names. */
-	OPA_PARAMETERS, /* Query parameters to set. */
-	OPA_REMOVED_PARAMETERS,
-	OPA_LIST__COUNT
-};
-
-struct opa_fields { /* Allocated in an arena. */
-	struct http_field *items;
-	size_t n, cap;
-};
-
-/* An authorization result. When zeroed, it allows the request unchanged. */
-struct opa_authz_result {
-	bool denied;
-	unsigned status; /* HTTP status of a denial. */
-	struct str body; /* Body of a denial. */
-	struct opa_fields lists[OPA_LIST__COUNT];
-	struct value metadata; /* Envoy dynamic metadata: an object. */
-};
-
-/* Parses a policy's result for the plugin: a boolean, or an object with
- * `allowed`. Returns ERR_INVAL, naming the invalid field. */
-MUST_CHECK enum err opa_envoy_parse_result(struct arena *arena,
-    struct value decision, struct opa_authz_result *ret, struct diag *diag);
+/* Decodes percent escapes, and '+' if `plus` is set. Returns false, with the
+ * text undecoded, for an invalid escape. */
+bool opa_url_decode(struct arena *arena, struct str text, bool plus,
+    struct str *ret);
+/* Removes the text up to and including `at` from `*rest`, and returns the part
+ * before it. */
+struct str opa_cut(struct str *rest, char at);

@@ -28,7 +28,7 @@ static struct opa_authz_result
 check(struct fixture *fixture, const char *circuit, const char *host,
     const char *path)
 {
-	const struct authz_request request = { .circuit = str_from_c(circuit),
+	const struct opa_envoy_route request = { .circuit = str_from_c(circuit),
 		.host = str_from_c(host), .path = str_from_c(path) };
 	struct opa_authz_result ruling = { 0 };
 
@@ -180,7 +180,7 @@ codec_matches_recorded_envoy_messages(void **state)
 		.body = STR("no") };
 	struct buf path = { 0 }, message = { 0 }, out = { 0 };
 	struct arena *arena = arena_new();
-	struct authz_request request;
+	struct opa_envoy_route request;
 	struct value attributes;
 
 	UNUSED(state);
@@ -188,13 +188,13 @@ codec_matches_recorded_envoy_messages(void **state)
 	    top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message, NULL),
 	    OK);
-	assert_int_equal(ext_authz_decode_request(buf_str(&message), &request,
+	assert_int_equal(opa_envoy_decode_route(buf_str(&message), &request,
 			     NULL),
 	    OK);
 	assert_true(str_eq_c(request.circuit, "payments"));
 	assert_true(str_eq_c(request.path, "/a/x?q=1"));
 	assert_true(str_eq_c(request.host, "127.0.0.1:25001"));
-	attributes = ext_authz_decode_attributes(arena, buf_str(&message));
+	attributes = opa_envoy_decode_attributes(arena, buf_str(&message));
 	value_to_json(attributes, JSON_COMPACT, &out);
 	assert_non_null(strstr(buf_cstr(&out), "\"contextExtensions\":{"
 	    "\"circuit\":\"payments\"},\"destination\":{\"address\":{"
@@ -203,17 +203,17 @@ codec_matches_recorded_envoy_messages(void **state)
 	    "\"http\":{\"headers\":{\":authority\":"));
 	buf_clear(&out);
 	message.len--;
-	assert_int_equal(ext_authz_decode_request(buf_str(&message), &request,
+	assert_int_equal(opa_envoy_decode_route(buf_str(&message), &request,
 			     NULL),
 	    ERR_SYNTAX);
 	avec_push(arena, &ruling.lists[OPA_HEADERS], retry);
-	ext_authz_encode_response(&ruling, &out);
+	opa_envoy_encode_response(&ruling, &out);
 	assert_true(str_eq(buf_str(&out), STR("\x0a\x02\x08\x07\x12\x1d"
 	    "\x0a\x03\x08\xf7\x03\x12\x12\x0a\x10\x0a\x0bretry-after\x12\x01"
 	    "7\x1a\x02no")));
 	buf_clear(&out);
 	ruling = (struct opa_authz_result){ 0 };
-	ext_authz_encode_response(&ruling, &out);
+	opa_envoy_encode_response(&ruling, &out);
 	assert_true(str_eq(buf_str(&out), STR("\x0a\0\x1a\0")));
 	buf_fini(&path);
 	buf_fini(&message);
@@ -225,7 +225,7 @@ codec_matches_recorded_envoy_messages(void **state)
 static void
 policy_denial_consumes_no_permit(void **state)
 {
-	const struct authz_request request = { .circuit = STR("payments") };
+	const struct opa_envoy_route request = { .circuit = STR("payments") };
 	struct opa_authz_result ruling = { .denied = true, .status = 401 };
 	struct fixture fixture;
 

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "opa/envoy/envoy.h"
 #include "opa/server/opa.h"
 
 static struct value

@@ -16,18 +16,19 @@
  * response states its result explicitly. */
 #include <math.h>
 
-#include "agent/envoy/ext_authz.h"
 #include "base/protobuf.h"
+#include "opa/envoy/envoy.h"
 
 enum {
 	CODE_PERMISSION_DENIED = 7, /* From google.rpc.Code. */
+	RESPONSE_BYTES_HINT = 256, /* Initial size of the response buffer. */
 	METADATA_DEPTH_MAX = 16,
 };
 
 /* -- Routing fields --------------------------------------------------------- */
 
 static bool
-read_http(struct str message, struct authz_request *ret)
+read_http(struct str message, struct opa_envoy_route *ret)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -42,7 +43,7 @@ read_http(struct str message, struct authz_request *ret)
 
 /* Decodes one entry of the route's context_extensions. */
 static bool
-read_extension(struct str message, struct authz_request *ret)
+read_extension(struct str message, struct opa_envoy_route *ret)
 {
 	struct str name, value;
 	bool valid = proto_pair(message, &name, &value);
@@ -53,7 +54,7 @@ read_extension(struct str message, struct authz_request *ret)
 }
 
 static bool
-read_attributes(struct str message, struct authz_request *ret)
+read_attributes(struct str message, struct opa_envoy_route *ret)
 {
 	struct proto in = proto_from(message), request;
 	struct proto_field f, http;
@@ -74,10 +75,10 @@ read_attributes(struct str message, struct authz_request *ret)
 }
 
 enum err
-ext_authz_decode_request(struct str message, struct authz_request *ret,
+opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
     struct diag *diag)
 {
-	struct authz_request request = { { 0 } };
+	struct opa_envoy_route request = { { 0 } };
 	struct proto in = proto_from(message);
 	struct proto_field f;
 	bool valid = true;
@@ -260,7 +261,7 @@ read_message(const struct field *fields, struct str message,
 }
 
 struct value
-ext_authz_decode_attributes(struct arena *arena, struct str message)
+opa_envoy_decode_attributes(struct arena *arena, struct str message)
 {
 	static const struct field check[] = {
 		{ 1, "attributes", MESSAGE, attributes }, { 0 },
@@ -361,7 +362,7 @@ write_struct(struct value object, unsigned depth, struct buf *out)
 }
 
 void
-ext_authz_encode_response(const struct opa_authz_result *ruling, struct buf *out)
+opa_envoy_encode_response(const struct opa_authz_result *ruling, struct buf *out)
 {
 	size_t status = proto_begin(out, 1), response;
 
@@ -386,4 +387,23 @@ ext_authz_encode_response(const struct opa_authz_result *ruling, struct buf *out
 		write_struct(ruling->metadata, 0, out);
 		proto_end(out, metadata_mark);
 	}
+}
+
+void
+opa_envoy_respond(struct grpc_call *call, const struct opa_authz_result *ruling)
+{
+	struct buf out = { 0 };
+
+	buf_reserve(&out, RESPONSE_BYTES_HINT);
+	opa_envoy_encode_response(ruling, &out);
+	grpc_respond(call, buf_str(&out));
+	buf_fini(&out);
+}
+
+void
+opa_envoy_deny_oversized(struct grpc_call *call)
+{
+	const struct opa_authz_result denial = opa_envoy_denial(ERR_LIMIT);
+
+	opa_envoy_respond(call, &denial);
 }

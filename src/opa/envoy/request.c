@@ -2,7 +2,8 @@
  * written for it run unchanged. */
 #include <strings.h>
 
-#include "opa/server/internal.h"
+#include "opa/envoy/envoy.h"
+#include "opa/server/opa.h"
 #include "api/wire/wire.h"
 
 enum {
@@ -330,4 +331,18 @@ opa_envoy_parse_result(struct arena *arena, struct value decision,
 	}
 	*ret = result;
 	return OK;
+}
+
+enum err
+opa_envoy_parse_request(struct arena *arena, struct str message, struct value *ret,
+    struct diag *diag)
+{
+	return opa_envoy_input(arena, opa_envoy_decode_attributes(arena, message), ret, diag);
+}
+
+struct opa_authz_result
+opa_envoy_denial(enum err e)
+{
+	return (struct opa_authz_result){ .denied = true,
+		.status = e == ERR_SYNTAX ? 400 : e == ERR_LIMIT ? 413 : e == ERR_BUSY ? 429 : 403 };
 }

@@ -1,0 +1,90 @@
+/* Envoy's external authorization protocol (envoy.service.auth.v3), with the input and
+ * result formats of the OPA-Envoy plugin. A server handles a Check call like this:
+ *
+ *   e = opa_envoy_parse_request(arena, message, &input, diag);
+ *   if (e == OK)
+ *       e = ... evaluate the policy ...;
+ *   if (e == OK)
+ *       e = opa_envoy_parse_result(arena, decision, &result, diag);
+ *   if (e != OK)
+ *       result = opa_envoy_denial(e);
+ *   opa_envoy_respond(call, &result);
+ *
+ * Functions that take no call are thread-safe. */
+#pragma once
+
+#include "net/grpc/grpc.h"
+#include "value/value.h"
+
+struct opa_envoy_route {
+	struct str circuit; /* Named by the proxy; "" selects authz-routes. */
+	struct str key; /* Identifies the caller for sticky sampling; may be "". */
+	struct str host, path; /* As the client sent them, with port and query. */
+};
+
+/* Builds Envoy's AttributeContext in `arena` from an ext_authz HTTP request.
+ * `path` is the original client's path. */
+struct value opa_envoy_attributes(struct arena *arena,
+    const struct http_request *request, struct str path);
+/* Builds the OPA-Envoy plugin's input document, borrowing from `attributes`,
+ * Envoy's AttributeContext. Returns ERR_SYNTAX or ERR_LIMIT for an invalid path
+ * or body. */
+MUST_CHECK enum err opa_envoy_input(struct arena *arena,
+    struct value attributes, struct value *ret, struct diag *diag);
+
+enum opa_list {
+	OPA_HEADERS, /* Sent upstream, or to the client if denied. */
+	OPA_CLIENT_HEADERS, /* Added to the upstream response. */
+	OPA_REMOVED_HEADERS, /* Request header names. */
+	OPA_PARAMETERS, /* Query parameters to set. */
+	OPA_REMOVED_PARAMETERS,
+	OPA_LIST__COUNT
+};
+
+struct opa_fields { /* Allocated in an arena. */
+	struct http_field *items;
+	size_t n, cap;
+};
+
+/* An authorization result. When zeroed, it allows the request unchanged. */
+struct opa_authz_result {
+	bool denied;
+	unsigned status; /* HTTP status of a denial. */
+	struct str body; /* Body of a denial. */
+	struct opa_fields lists[OPA_LIST__COUNT];
+	struct value metadata; /* Envoy dynamic metadata: an object. */
+};
+
+/* Parses a policy's result for the plugin: a boolean, or an object with
+ * `allowed`. Returns ERR_INVAL, naming the invalid field. */
+MUST_CHECK enum err opa_envoy_parse_result(struct arena *arena,
+    struct value decision, struct opa_authz_result *ret, struct diag *diag);
+
+/* Builds a policy's input from a CheckRequest. The result borrows from `arena` and
+ * `message`. Returns ERR_SYNTAX for a malformed or ambiguous request, and ERR_LIMIT for
+ * one that is too large. */
+MUST_CHECK enum err opa_envoy_parse_request(struct arena *arena, struct str message,
+    struct value *ret, struct diag *diag);
+
+/* Returns the denial for a request whose parsing or evaluation failed with `e`. Never
+ * fail the call instead: a client can provoke these errors, and a proxy may fail open. */
+struct opa_authz_result opa_envoy_denial(enum err e);
+
+/* Responds to a Check call whose message is too large, as a method's `on_oversized`. */
+void opa_envoy_deny_oversized(struct grpc_call *call);
+
+/* Ends a Check call with `result`. Call it on the event loop thread. */
+void opa_envoy_respond(struct grpc_call *call, const struct opa_authz_result *result);
+
+/* Decodes the routing fields of a CheckRequest. `*ret` borrows from `message`. Returns
+ * ERR_SYNTAX for malformed protobuf. */
+MUST_CHECK enum err opa_envoy_decode_route(struct str message,
+    struct opa_envoy_route *ret, struct diag *diag);
+
+/* Converts a CheckRequest's attributes to the JSON form that policies see. Skips
+ * malformed fields. The result borrows from `arena` and `message`. */
+struct value opa_envoy_decode_attributes(struct arena *arena, struct str message);
+
+/* Appends the CheckResponse for `ruling` to `out`. */
+void opa_envoy_encode_response(const struct opa_authz_result *ruling,
+    struct buf *out);
