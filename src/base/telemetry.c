@@ -390,6 +390,14 @@ render_histogram(const char *name, const struct series *series, struct buf *out)
 void
 metrics_render(const struct metrics *metrics, struct buf *out)
 {
+	metrics_render_filtered(metrics, NULL, NULL, out);
+}
+
+void
+metrics_render_filtered(const struct metrics *metrics,
+    bool (*keep)(const void *ctx, struct str labels), const void *ctx,
+    struct buf *out)
+{
 	struct map_entry *e;
 	size_t id, i;
 
@@ -404,6 +412,8 @@ metrics_render(const struct metrics *metrics, struct buf *out)
 		for (i = 0; (e = map_next(&metrics->series[id], &i)) != NULL;) {
 			const struct series *series = e->data;
 
+			if (keep != NULL && !keep(ctx, e->key))
+				continue;
 			if (type == METRIC_HISTOGRAM)
 				render_histogram(name, series, out);
 			else

@@ -84,5 +84,11 @@ bool metric_next(const struct metrics *metrics, struct metric_iter *at,
 
 /* Appends all series in the OpenMetrics text format, including "# EOF". */
 void metrics_render(const struct metrics *metrics, struct buf *out);
+
+/* Renders like metrics_render(), but only the series that `keep` accepts. It gets
+ * the rendered labels, such as a="1",b="2", and may be NULL. */
+void metrics_render_filtered(const struct metrics *metrics,
+    bool (*keep)(const void *ctx, struct str labels), const void *ctx,
+    struct buf *out);
 #define METRICS_CONTENT_TYPE \
 	"application/openmetrics-text; version=1.0.0; charset=utf-8"

@@ -276,7 +276,7 @@ def test_role_applies_only_in_its_region(fleet, tmp_path):
     for args, expected in (
             (("target", "pause", other_key), "operator in region us"),
             (("target", "delete", key), "author in region eu"),
-            (("target", "list"), "viewer in all regions"),
+            (("target", "list", "--region", "us"), "viewer in region us"),
             (("role", "grant", "olaf", "admin"), "admin in all regions")):
         result = remote(fleet, "olaf", *args)
         assert result.code == REFUSED and expected in result.err, result

@@ -58,6 +58,9 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	};
 	size_t n = 4;
 
+	if (options->space != NULL)
+		fields[n++] = (struct wire_field){ "namespace",
+			value_string_c(options->space) };
 	if (options->new_region)
 		fields[n++] = (struct wire_field){ "new_region",
 			value_bool(true) };

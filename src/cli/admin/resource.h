@@ -14,7 +14,7 @@
 /* Flags of all resource commands. Each command's option table uses a subset. */
 struct resource_options {
 	struct client_options client;
-	const char *region, *note;
+	const char *region, *space, *note;
 	uint64_t version, limit;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */

@@ -1,9 +1,19 @@
 /* regent role: grant, revoke and list RBAC role bindings. */
 #include "cli/admin/resource.h"
 
+#define OPTION_NAMESPACE \
+	{ "namespace", 0, OPTION_TEXT, AT(space), "NAMESPACE", \
+	    "Limit to this namespace (default: all namespaces)", NULL }
+
 static const struct option grant_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
-	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)),
-	OPTION_NOTE, { 0 } };
+	OPTION_NAMESPACE, OPTION_NEW_REGION(AT(new_region)),
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+static const struct option revoke_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	OPTION_NAMESPACE, OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	OPTION_NAMESPACE, OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
 
 static enum exit_code
 run_role_grant(const struct call *call)
@@ -27,6 +37,7 @@ run_role_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "USER", "who", false },
 		{ "REGION", "region", false },
+		{ "NAMESPACE", "namespace", false },
 		{ "ROLE", "role", false },
 		{ "REVISION", "revision", false },
 		{ "GRANTED_BY", "by", false },
@@ -39,16 +50,17 @@ run_role_list(const struct call *call)
 }
 
 RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
-    "Grant an RBAC role in one region or in all regions", grant_table,
+    "Grant an RBAC role in a namespace, a region or all regions", grant_table,
     "USER is the name in a client certificate (ann for operator/ann), or "
     "NAME@MEMBER for a local user on a controller's host (bob@1). ROLE is "
     "viewer, operator, author or admin. A viewer has read access. An "
     "operator can also override targets and circuits and roll back bundles. "
     "An author can also change bundles, data documents, targets and "
     "circuits. An admin can also grant roles. Root and the controller's own "
-    "user always have full access through the admin socket. In each region, "
-    "the higher of the regional and the global role applies.");
+    "user always have full access through the admin socket. With "
+    "--namespace, the role covers only the targets, circuits and roles of that "
+    "namespace. The highest role that covers an object applies.");
 RESOURCE_COMMAND(role_revoke, "role revoke", "USER", 1,
-    "Revoke an RBAC role in one region or in all regions", resource_scoped_change_table);
+    "Revoke an RBAC role in a namespace, a region or all regions", revoke_table);
 RESOURCE_COMMAND(role_list, "role list", "", 0, "List RBAC role bindings",
-    resource_scoped_list_table);
+    list_table);

@@ -13,8 +13,6 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "controller/rpc/rbac.h"
-
 enum {
 	PULL_POLL_MS = 1000,
 	PULL_TIMEOUT_MS = 10000, /* of one document download */
@@ -385,7 +383,8 @@ build_headers(const struct source *source, const char *url, struct arena *arena,
 	const char *token = NULL;
 	size_t n = 0;
 	enum err e = controller_config_find_token(source->poller->rt->config,
-	    url, arena, &token, diag);
+	    url, state_path_scope(str_from_c(source->key)).region, source->row.regional,
+	    arena, &token, diag);
 
 	if (token != NULL)
 		ret[n++] = arena_printf(arena, "Authorization: Bearer %s",
@@ -598,7 +597,6 @@ source_list_failures(struct request *request, struct state_view *view,
 
 	if (e != OK)
 		return e;
-	rows = rbac_filter_rows(request, rows);
 	items = arena_array(arena, rows.len, sizeof(*items));
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document row;

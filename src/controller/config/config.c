@@ -85,8 +85,10 @@ static const struct config_key controller_keys[] = {
 	    "and cloud metadata services."),
 	KEY_WITH_EXAMPLE("pull-tokens", TEXTS, pull_tokens, 0, 0,
 	    "https://bundles.example/ /etc/regent/bundles.token",
-	    "Send bearer tokens to bundle and data sources. Each entry is URL "
-	    "FILE, where URL is a prefix that ends with a slash."),
+	    "Send bearer tokens to bundle and data sources. Each entry is "
+	    "[REGION] URL FILE, where URL is a prefix that ends with a slash. "
+	    "Without REGION, the token is only for sources that an author in all "
+	    "regions has set."),
 	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent "
 	    "pki issue). Without one, all members must run on this host, and "
@@ -181,11 +183,24 @@ const struct config_program controller_program = {
 	.limits = true,
 };
 
+/* Splits the optional region from a pull-tokens entry, and returns the rest. */
+static const char *
+split_token_region(const char *entry, struct str *ret_region)
+{
+	struct str word = str_from(entry, strcspn(entry, " :"));
+	bool present = entry[word.len] == ' ' && name_is_valid(NAME_ID, word);
+
+	*ret_region = present ? word : STR("");
+	return present ? entry + word.len + 1 : entry;
+}
+
 /* Requires a slash after the host. Otherwise the prefix https://bundles.example
  * would also send the token to https://bundles.example.net. */
 static enum err
-check_pull_token(const char *text, struct diag *diag)
+check_pull_token(const char *entry, struct diag *diag)
 {
+	struct str region;
+	const char *text = split_token_region(entry, &region);
 	const char *space = strchr(text, ' ');
 	const char *host = strstr(text, "://");
 
@@ -193,8 +208,8 @@ check_pull_token(const char *text, struct diag *diag)
 	    memchr(host + 3, '/', (size_t)(space - host) - 3) != NULL &&
 	    space[1] == '/')
 		return OK;
-	return err_set(diag, ERR_INVAL, "pull-tokens: %s is not URL FILE, such "
-	    "as https://bundles.example/ /etc/regent/bundles.token", text);
+	return err_set(diag, ERR_INVAL, "pull-tokens: %s is not [REGION] URL FILE, such "
+	    "as https://bundles.example/ /etc/regent/bundles.token", entry);
 }
 
 /* Returns true if the URL could escape its prefix by path traversal. */
@@ -207,17 +222,20 @@ may_traverse(const char *url)
 
 enum err
 controller_config_find_token(const struct controller_config *config,
-    const char *url, struct arena *arena, const char **ret, struct diag *diag)
+    const char *url, struct str region, bool regional, struct arena *arena,
+    const char **ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	const char *file = NULL;
 	enum err e;
 
 	for (size_t i = 0; file == NULL && i < config->pull_tokens.n; i++) {
-		const char *row = config->pull_tokens.items[i];
+		struct str owner;
+		const char *row = split_token_region(config->pull_tokens.items[i], &owner);
 		size_t len = strcspn(row, " ");
 
-		if (strncmp(row, url, len) == 0)
+		if ((owner.len == 0 ? !regional : str_eq(owner, region)) &&
+		    strncmp(row, url, len) == 0)
 			file = row + len + 1;
 	}
 	*ret = NULL;

@@ -28,7 +28,7 @@ struct controller_config {
 	bool anonymous_data_api;
 	const char *prometheus_url;
 	struct config_list pull_allowlist;
-	struct config_list pull_tokens; /* "URL FILE" */
+	struct config_list pull_tokens; /* "[REGION] URL FILE" */
 	struct decision_log_config log;
 	struct otlp_exporter_config otlp;
 	bool log_ticks;
@@ -58,12 +58,15 @@ extern const struct config_program controller_program;
 MUST_CHECK enum err controller_config_check(struct controller_config *config,
     struct diag *diag);
 /* Finds the bearer token for `url` in the first pull-tokens entry that is a
- * prefix of it. Stores the token, allocated in `arena`, or NULL. Reads the file
+ * prefix of it and belongs to `region`. An entry without a region matches
+ * unless the source is `regional` (api/row/polled_source.def).
+ * Stores the token, allocated in `arena`, or NULL. Reads the file
  * on every call, so that tokens can be rotated. Returns ERR_INVAL for a
  * malformed token or a URL with "..", or the error from reading the file. */
 MUST_CHECK enum err
 controller_config_find_token(const struct controller_config *config,
-    const char *url, struct arena *arena, const char **ret, struct diag *diag);
+    const char *url, struct str region, bool regional, struct arena *arena,
+    const char **ret, struct diag *diag);
 /* Applies --dev: a single member with a temporary data directory and a free
  * peer port. Fails if the directory cannot be created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,

@@ -249,8 +249,7 @@ add_override_notice(struct alert_list *alerts, struct value row)
 	row_circuit_read(row, &circuit);
 	row_target_read(row, &target);
 	alert.key = target.key;
-	if (!region_filter_allows(&alerts->ctx->filter,
-		region_from_key(alert.key)))
+	if (!region_filter_allows(&alerts->ctx->filter, alert.key))
 		return;
 	name = arena_strndup(arena, alert.key.p, alert.key.len);
 	name = short_name(str_from_c(name));

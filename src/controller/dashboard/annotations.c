@@ -52,16 +52,22 @@ short_text(struct arena *arena, struct str key, const char *label,
 	    audit_args.state.len != 0 ? " " : "", STR_ARG(audit_args.state));
 }
 
+static bool
+is_about_object(size_t i)
+{
+	return strcmp(annotations[i].kind, "operator") == 0;
+}
+
 static struct value
 annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 {
-	bool object = strcmp(annotations[i].kind, "operator") == 0;
+	bool object = is_about_object(i);
 
 	return wire_object(arena,
 	    (struct wire_field[]){ { "t", value_int(row->time / NS_PER_S) },
 		{ "kind", value_string_c(annotations[i].kind) },
 		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
-		{ "region", value_string(region_from_key(row->key)) },
+		{ "region", value_string(state_path_scope(row->key).region) },
 		{ "by", row_text(row->user) }, { "text", row_text(row->note) },
 		{ "short",
 		    value_string_c(short_text(arena, row->key,
@@ -96,7 +102,8 @@ timeline_annotations_read(struct region_filter *filter, struct arena *arena,
 		    state_command_name(annotations[k].command)))
 			k++;
 		if (k < ARRAY_LEN(annotations) &&
-		    region_filter_allows(filter, region_from_key(row.key)))
+		    region_filter_allows(filter, is_about_object(k) ? row.key :
+		    state_path_scope(row.key).region))
 			list[n++] = annotation_value(arena, &row, k);
 	}
 	*ret = value_array(list, n);

@@ -35,17 +35,16 @@ get_dashboard(const struct request *request)
 	return request->service;
 }
 
-/* Decides which regions a principal may see. */
+/* A complete view and the roles of the caller. The view is not restricted,
+ * because some of what is read from it is cached for all callers. */
 struct region_filter {
 	struct state_view *view;
-	struct str principal; /* the principal; empty allows all regions */
+	const struct state_access *access;
 };
 
-/* Returns true if the region is visible. `filter` is a struct region_filter. */
-bool region_filter_allows(void *filter, struct str region);
-
-/* Returns the first segment of an object key or audit key. */
-struct str region_from_key(struct str key);
+/* Returns true if all of `path` is visible, which is REGION, REGION/NAMESPACE or
+ * an object key. `filter` is a struct region_filter. */
+bool region_filter_allows(void *filter, struct str path);
 
 /* The context in which one response is built. */
 struct response_ctx {

@@ -1,6 +1,5 @@
 /* The dashboard's inventory views: bundle versions, bundle source files and agents. */
 #include "controller/dashboard/internal.h"
-#include "controller/rpc/rbac.h"
 #include "opa/bundle/bundle.h"
 
 enum {
@@ -68,8 +67,7 @@ bundles_value(struct request *request, struct value active,
 		struct row_version version;
 
 		row_version_read(versions.items[i], &version);
-		if (str_eq(version.region, last) ||
-		    !rbac_row_is_visible(request, versions.items[i]))
+		if (str_eq(version.region, last))
 			continue;
 		last = version.region;
 		for (uint32_t k = 0; k < active.len; k++) {
@@ -232,6 +230,7 @@ agents_read(void *data)
 	    &agents->diag);
 	if (agents->e != OK)
 		return;
+	state_view_restrict(view, agents->request->access);
 	agents->e = state_list(view, STATE_TABLE_AGENT, &query,
 	    agents->request->arena, &agents->rows, &agents->diag);
 	state_view_close(view);

@@ -1,7 +1,7 @@
 /* Short-lived cache for dashboard responses.
  *
  * Many browsers poll for the same data. A response is built once and reused for
- * CACHE_TTL_MS by all callers who may see the same regions. Nothing is computed
+ * CACHE_TTL_MS by all callers who may see the same objects. Nothing is computed
  * while no client asks. */
 #include "controller/dashboard/internal.h"
 
@@ -25,24 +25,12 @@ struct response_cache {
 	struct value overrides;
 };
 
-struct str
-region_from_key(struct str key)
-{
-	ptrdiff_t slash = str_find(key, STR("/"), 0);
-
-	return slash < 0 ? key : str_from(key.p, (size_t)slash);
-}
-
 bool
-region_filter_allows(void *data, struct str region)
+region_filter_allows(void *data, struct str path)
 {
-	struct region_filter *filter = data;
-	int role = STATE_NO_ROLE;
+	const struct region_filter *filter = data;
 
-	return filter->principal.len == 0 ||
-	    (state_get_role(filter->view, filter->principal, region, &role, NULL) ==
-		    OK &&
-		role != STATE_NO_ROLE);
+	return state_access_can_read(filter->access, path);
 }
 
 /* Returns the entry for the key, evicting the oldest one on a miss. */
@@ -134,27 +122,21 @@ rebuild(struct cache_entry *entry, struct response_ctx *ctx,
 	return e;
 }
 
-/* Builds the cache key. Callers with roles in the same regions share an entry. */
-static enum err
-build_key(struct response_ctx *ctx, struct buf *ret, struct diag *diag)
+/* Builds the cache key. Callers with roles in the same scopes share an entry. */
+static void
+build_key(const struct request *request, struct buf *ret)
 {
-	struct request *request = ctx->request;
-	struct value names = value_array(NULL, 0);
-	enum err e = OK;
+	const struct state_access *access = request->access;
 
 	buf_printf(ret, "%s ", request->command->name);
 	value_to_json(request->args, JSON_COMPACT, ret);
-	if (ctx->filter.principal.len == 0)
-		return OK;
-	e = state_regions(ctx->filter.view, request->arena, &names, diag);
-	buf_add_c(ret,
-	    region_filter_allows(&ctx->filter, STR("*")) ? " of *" : " of");
-	for (uint32_t i = 0; e == OK && i < names.len; i++)
-		if (region_filter_allows(&ctx->filter,
-			value_str(names.items[i])))
-			buf_printf(ret, " " STR_FMT,
-			    STR_ARG(value_str(names.items[i])));
-	return e;
+	if (state_access_can_read(access, STR("*")))
+		return;
+	buf_add_c(ret, " of");
+	for (size_t i = 0; i < access->grants.n; i++) {
+		buf_printf(ret, " " STR_FMT "/", STR_ARG(access->grants.items[i].region));
+		buf_add_str(ret, access->grants.items[i].space);
+	}
 }
 
 void
@@ -164,24 +146,22 @@ response_cache_serve(struct request *request, response_build_fn *build,
 	struct response_ctx ctx = { .request = request,
 		.dashboard = get_dashboard(request),
 		.older = older,
-		.filter = { request_view(request),
-		    request->rbac_enforced ? request->principal : STR("") },
+		.filter = { request_view(request), request->access },
 		.now_s = clock_wall_ns() / NS_PER_S };
 	struct buf key = { 0 };
 	struct diag diag = { 0 };
-	struct cache_entry *entry = NULL;
-	enum err e;
+	struct cache_entry *entry;
+	enum err e = OK;
 
 	if (ctx.filter.view == NULL)
 		return;
 	if (get_dashboard(request)->cache == NULL)
 		get_dashboard(request)->cache =
 		    mem_zalloc(sizeof(*get_dashboard(request)->cache));
-	e = build_key(&ctx, &key, &diag);
-	if (e == OK)
-		entry = get_entry(get_dashboard(request)->cache,
-		    buf_str(&key));
-	if (e == OK && !is_fresh(entry->built_ns))
+	state_view_restrict(ctx.filter.view, NULL);
+	build_key(request, &key);
+	entry = get_entry(get_dashboard(request)->cache, buf_str(&key));
+	if (!is_fresh(entry->built_ns))
 		e = rebuild(entry, &ctx, build, &diag);
 	buf_fini(&key);
 	state_view_close(ctx.filter.view);

@@ -37,8 +37,15 @@ viewer_from_http(const struct dashboard *dashboard,
 	ret->can_read_policies = ret->authenticated ||
 	    client.token >= HTTP_VIEWER ||
 	    (client.same_host && dashboard->rt->config->anonymous_data_api);
-	memcpy(ret->name, ret->authenticated ? principal.name : "viewer",
-	    ret->authenticated ? sizeof(ret->name) : sizeof("viewer"));
+	ret->principal = principal;
+}
+
+const struct state_access *
+viewer_access(const struct dashboard *dashboard, const struct viewer *viewer,
+    struct arena *arena)
+{
+	return rbac_load(dashboard->replica,
+	    viewer->authenticated ? &viewer->principal : NULL, arena);
 }
 
 struct request *
@@ -49,9 +56,7 @@ viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer,
 
 	request->respond = fn;
 	request->owner = owner;
-	request->rbac_enforced = viewer->rbac_enforced;
-	request->principal = str_from_c(arena_strdup(request->arena,
-	    viewer->name));
+	request_set_principal(request, viewer->authenticated ? &viewer->principal : NULL);
 	return request;
 }
 
@@ -347,30 +352,23 @@ static struct value
 roles_value(struct dashboard *dashboard, struct arena *arena,
     const struct viewer *viewer)
 {
-	struct value roles = value_object_from(NULL, 0), names = VALUE_UNDEF;
-	struct state_view *view;
-	int role, least = STATE_NO_ROLE;
+	const struct state_access *access = viewer_access(dashboard, viewer, arena);
+	struct value roles = value_object_from(NULL, 0);
 
-	if (!viewer->rbac_enforced)
+	if (access == NULL)
 		return value_object_with(arena, roles, value_string_c("*"),
 		    row_enum_value(ROW_ENUM_role,
 		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
-	if (replica_open_view(dashboard->replica, &view, NULL) != OK)
-		return roles;
-	if (state_get_role(view, str_from_c(viewer->name), STR("*"), &least,
-		NULL) == OK &&
-	    least != STATE_NO_ROLE)
-		roles = value_object_with(arena, roles, value_string_c("*"),
-		    row_enum_value(ROW_ENUM_role, least));
-	if (state_regions(view, arena, &names, NULL) != OK)
-		names = value_array(NULL, 0);
-	for (uint32_t i = 0; i < names.len; i++)
-		if (state_get_role(view, str_from_c(viewer->name),
-		    value_str(names.items[i]), &role, NULL) == OK &&
-		    role > least)
-			roles = value_object_with(arena, roles, names.items[i],
-			    row_enum_value(ROW_ENUM_role, role));
-	state_view_close(view);
+	for (size_t i = 0; i < access->grants.n; i++) {
+		const struct row_grant *grant = &access->grants.items[i];
+		struct str scope = grant->space.len == 0 ? grant->region :
+		    str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT,
+		    STR_ARG(grant->region), STR_ARG(grant->space)));
+
+		roles = value_object_with(arena, roles, value_string(scope),
+		    row_enum_value(ROW_ENUM_role,
+		    state_access_role(access, grant->region, grant->space)));
+	}
 	return roles;
 }
 
@@ -381,7 +379,7 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 	struct arena *arena = arena_new();
 
 	output_to_json("", wire_object(arena, (struct wire_field[]){
-	    { "name", viewer->authenticated ? value_string_c(viewer->name) :
+	    { "name", viewer->authenticated ? value_string_c(viewer->principal.name) :
 		VALUE_UNDEF },
 	    { "acts", value_bool(viewer->authenticated) },
 	    { "roles", roles_value(dashboard, arena, viewer) },

@@ -34,7 +34,7 @@
  *     The output of `regent cluster status --json`, and in `agents` their number,
  *     their groups by version and region, and the unhealthy ones.
  *   GET whoami
- *     {name, can_write, roles: {REGION: role}}
+ *     {name, can_write, roles: {REGION or REGION/NAMESPACE: role}}
  *   GET events
  *     Server-sent events: `now` (the overview, first and whenever it changes),
  *     `decision` {key, t, before, after, reason} and `audit` (an annotation).
@@ -47,7 +47,7 @@
  *   POST actions/rollback  {region, version, note}
  *     Actions require a note and the header "Regent-Act: 1".
  *
- * An operator sees the regions in which it has a role, and has the same
+ * An operator sees the objects for which it has a role, and has the same
  * permissions as in the CLI. A client with a bearer token, and an anonymous
  * local client, can read all regions and change nothing. The anonymous client
  * sees policies and documents only with anonymous-data-api. */
@@ -57,7 +57,7 @@
 #include "controller/rpc/rbac.h"
 
 struct viewer {
-	char name[PRINCIPAL_NAME_MAX]; /* name for the audit log */
+	struct rpc_principal principal; /* valid if `authenticated` */
 	bool authenticated; /* authenticated as an operator or a local user */
 	bool rbac_enforced; /* otherwise all regions are visible */
 	bool can_read_policies; /* may read policy source and documents */
@@ -66,6 +66,11 @@ struct viewer {
 /* Identifies the client of an HTTP request and its permissions. */
 void viewer_from_http(const struct dashboard *dashboard,
     const struct http_request *request, struct viewer *ret);
+
+/* Loads the viewer's roles into `arena`, as rbac_load() does. */
+const struct state_access *viewer_access(const struct dashboard *dashboard,
+    const struct viewer *viewer, struct arena *arena);
+
 /* Creates a request on behalf of the viewer. `fn` receives the response and
  * finds `owner` in the request. */
 struct request *viewer_new_request(struct dashboard *dashboard,

@@ -146,7 +146,7 @@ send_changes(struct audience *audience, struct region_filter *filter,
 		struct row_decision row;
 
 		row_decision_read(rows.items[i], &row);
-		if (region_filter_allows(filter, region_from_key(row.key)))
+		if (region_filter_allows(filter, row.key))
 			send_event(audience, "decision", row.revision,
 			    decision_value(arena, &row));
 	}
@@ -160,12 +160,10 @@ send_changes(struct audience *audience, struct region_filter *filter,
 static void
 changes_poll(struct audience *audience)
 {
-	struct region_filter filter = {
-		.principal = audience->viewer.rbac_enforced ?
-		    str_from_c(audience->viewer.name) :
-		    STR("")
-	};
 	struct arena *arena = arena_new();
+	struct region_filter filter = {
+		.access = viewer_access(audience->dashboard, &audience->viewer, arena)
+	};
 
 	if (replica_open_view(audience->dashboard->replica, &filter.view,
 		NULL) == OK) {
@@ -330,7 +328,7 @@ static struct audience *
 get_audience(struct dashboard *dashboard, const struct viewer *viewer)
 {
 	struct audience *audience = dashboard->sse->audiences;
-	struct region_filter filter = { .principal = STR("") };
+	struct region_filter filter = { .access = NULL };
 	struct state_status status = { 0 };
 	struct arena *arena;
 	struct value annotations;
@@ -338,7 +336,8 @@ get_audience(struct dashboard *dashboard, const struct viewer *viewer)
 	while (audience != NULL &&
 	    (audience->viewer.rbac_enforced != viewer->rbac_enforced ||
 		(viewer->rbac_enforced &&
-		    strcmp(audience->viewer.name, viewer->name) != 0)))
+		    memcmp(&audience->viewer.principal, &viewer->principal,
+			sizeof(viewer->principal)) != 0)))
 		audience = audience->next;
 	if (audience != NULL)
 		return audience;

@@ -498,14 +498,14 @@ status_cache_set_overrides(struct status_cache *cache, struct value rows)
 
 void
 status_cache_set_visibility(struct status_cache *cache,
-    bool (*is_visible)(void *ctx, struct str region), void *ctx)
+    bool (*is_visible)(void *ctx, struct str group), void *ctx)
 {
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
 		struct status_group *group = entry->data;
 
-		group->visible = is_visible(ctx, group->region);
+		group->visible = is_visible(ctx, str_from_c(group->name));
 	}
 }
 

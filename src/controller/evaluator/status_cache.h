@@ -109,9 +109,9 @@ void status_cache_clear(struct status_cache *cache);
 
 /* Marks the objects in the array `rows` as overridden, and all others as not. */
 void status_cache_set_overrides(struct status_cache *cache, struct value rows);
-/* Sets the regions that the following queries may return. */
+/* Sets the groups (REGION/NAMESPACE) that the following queries may return. */
 void status_cache_set_visibility(struct status_cache *cache,
-    bool (*is_visible)(void *ctx, struct str region), void *ctx);
+    bool (*is_visible)(void *ctx, struct str group), void *ctx);
 
 /* Returns the Unix time since which no visible object has been open or stuck,
  * or 0 if one is. */

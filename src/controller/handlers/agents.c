@@ -66,7 +66,7 @@ run_agent_token(struct request *request)
 }
 
 const struct rpc_command agent_commands[] = {
-	{ "agent list", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
+	{ "agent list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_agent_list, list_args_specs },
 	{ "agent token", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
 	    run_agent_token, NULL },

@@ -104,9 +104,7 @@ propose_source(struct request *request)
 static void
 run_source_set(struct request *request)
 {
-	if (check_source(request))
-		require_member_support(request, STATE_PULL_BUNDLE,
-		    propose_source);
+	check_source(request, STATE_PULL_BUNDLE, propose_source);
 }
 
 static void

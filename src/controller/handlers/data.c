@@ -15,10 +15,15 @@ run_data_delete(struct request *request)
 }
 
 static void
+propose_source(struct request *request)
+{
+	propose_with_default_region(request, STATE_PULL_DATA);
+}
+
+static void
 run_data_pull(struct request *request)
 {
-	if (check_source(request))
-		propose_with_default_region(request, STATE_PULL_DATA);
+	check_source(request, STATE_PULL_DATA, propose_source);
 }
 
 const struct rpc_command data_commands[] = {

@@ -50,6 +50,14 @@ explain_fail(struct explain *explain, const char *error)
 	    sizeof(explain->rules_error), "%s", error));
 }
 
+/* Rules can quote the bundle and documents, which belong to the whole region. */
+static bool
+can_read_rules(const struct explain *explain)
+{
+	return state_access_can_read(explain->request->access,
+	    state_path_scope(explain->ref.key).region);
+}
+
 /* The stored decision, on a worker */
 
 /* Reads a blob from this member's history. Returns false if it is not there. */
@@ -322,7 +330,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	struct value explanation = VALUE_UNDEF;
 
 	row_input_read(result->input, &input);
-	if (policy != NULL) {
+	if (policy != NULL && can_read_rules(explain)) {
 		eval.data = pipeline_policy_data(policy);
 		explanation = explain_rules(explain, &eval,
 		    pipeline_policy_rego(policy),
@@ -467,7 +475,9 @@ explain_run(void *data)
 
 	if (get_explain_args(explain->request).at != 0)
 		explain->e = find_at_time(explain, &explain->diag);
-	if (value_defined(explain->decision.input))
+	if (!can_read_rules(explain))
+		explain_fail(explain, "viewing rules requires a role in the whole region");
+	else if (value_defined(explain->decision.input))
 		explain_stored(explain);
 	if (get_explain_args(explain->request).at != 0)
 		return; /* only the past was requested */

@@ -1,6 +1,7 @@
 /* Helpers that the command handlers share: paginated lists, row lookups and
  * proposals. */
 #include "controller/handlers/internal.h"
+#include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
 
 void
@@ -19,6 +20,7 @@ read_page(struct request *request, enum state_table table,
 {
 	struct state_list_query query = {
 		.region = request->routing.region,
+		.space = request->routing.space,
 		.after = get_list_args(request).after,
 		.cursor = request->routing.cursor,
 		.limit = request_limit(request,
@@ -112,6 +114,8 @@ put_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag))
 {
 	struct value spec = get_create_args(request).spec;
+	enum state_table table = kind == STATE_PUT_CIRCUIT ? STATE_TABLE_CIRCUIT :
+	    STATE_TABLE_TARGET;
 	struct state_key key;
 	struct diag diag = { 0 };
 
@@ -121,11 +125,11 @@ put_object(struct request *request, enum state_command_kind kind,
 	    kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||
+	    rbac_authorize_spec(request, table, spec, &diag) != OK ||
 	    typo_check_region(request, key.region, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else {
-		typo_check_object(request, kind == STATE_PUT_CIRCUIT ?
-		    STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, spec);
+		typo_check_object(request, table, spec);
 		propose_args(request, kind);
 	}
 }
@@ -153,16 +157,24 @@ propose_in_known_region(struct request *request, enum state_command_kind kind)
 		propose_with_default_region(request, kind);
 }
 
-bool
-check_source(struct request *request)
+void
+check_source(struct request *request, enum state_command_kind kind,
+    void (*then)(struct request *request))
 {
 	struct str url = get_create_args(request).url;
 	struct diag diag = { 0 };
 
-	if (typo_check_region(request, request->routing.region, &diag) == OK &&
+	if (typo_check_region(request, request->routing.region, &diag) != OK ||
 	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
-	    &get_handlers(request)->rt->config->egress_allowlist, &diag) == OK)
-		return true;
-	request_fail_diag(request, &diag);
-	return false;
+	    &get_handlers(request)->rt->config->egress_allowlist, &diag) != OK) {
+		request_fail_diag(request, &diag);
+	} else if (state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR) {
+		request->args = value_object_with(request->arena, request->args,
+		    value_string_c("regional"), value_bool(true));
+		require_member_format(request, STATE_ENTRY_SECURITY, then);
+	} else if (kind == STATE_PULL_BUNDLE) {
+		require_member_support(request, kind, then);
+	} else {
+		then(request);
+	}
 }

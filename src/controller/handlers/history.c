@@ -133,6 +133,10 @@ record_value(struct history_job *job, const struct history_record *record)
 	struct value body = VALUE_UNDEF;
 	struct row_history_entry entry;
 
+	/* A checkpoint describes all namespaces of its region. */
+	if (!state_access_can_read(job->request->access, record->kind == HISTORY_DECISION ?
+	    record->key : state_path_scope(record->key).region))
+		return VALUE_UNDEF;
 	if (record->kind != HISTORY_DECISION &&
 	    (record->kind != HISTORY_MINUTE || !job->args.checkpoints))
 		return VALUE_UNDEF;
@@ -437,7 +441,7 @@ run_history_blocks(struct request *request)
 }
 
 const struct rpc_command history_commands[] = {
-	{ "history", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ_OR_PEER,
+	{ "history", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
 	    run_history, history_args_specs },
 	{ "history named", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
 	    run_history_blob, history_args_specs },

@@ -94,15 +94,21 @@ void propose_in_known_region(struct request *request,
 void put_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag));
 
-/* Checks the region and the `url` argument of a source. On error, fails the
- * request and returns false. */
-bool check_source(struct request *request);
+/* Checks the region and URL of a polled source, records which pull tokens it may
+ * use, and calls `then` to propose the command `kind`. Otherwise fails the
+ * request. */
+void check_source(struct request *request, enum state_command_kind kind,
+    void (*then)(struct request *request));
 
 /* Calls `then` if every reachable member supports commands of `kind`, and fails
  * the request otherwise. An older member would exit when it reaches such an
  * entry. */
 void require_member_support(struct request *request,
     enum state_command_kind kind, void (*then)(struct request *request));
+
+/* Works like require_member_support(), for an argument that needs entry `format`. */
+void require_member_format(struct request *request, unsigned format,
+    void (*then)(struct request *request));
 
 /* Writes a member's promotion or demotion to the audit log. `data` is the
  * struct handlers. */

@@ -2,15 +2,37 @@
 #include "controller/handlers/internal.h"
 
 static void
-run_role_grant(struct request *request)
+propose_grant(struct request *request)
 {
 	propose_in_known_region(request, STATE_GRANT);
 }
 
 static void
-run_role_revoke(struct request *request)
+propose_revoke(struct request *request)
 {
 	propose_args(request, STATE_REVOKE);
+}
+
+/* Older members cannot apply a binding that has a namespace. */
+static void
+change_role(struct request *request, void (*propose)(struct request *request))
+{
+	if (request->routing.space.p != NULL)
+		require_member_format(request, STATE_ENTRY_SECURITY, propose);
+	else
+		propose(request);
+}
+
+static void
+run_role_grant(struct request *request)
+{
+	change_role(request, propose_grant);
+}
+
+static void
+run_role_revoke(struct request *request)
+{
+	change_role(request, propose_revoke);
 }
 
 static void
@@ -26,11 +48,11 @@ run_audit_list(struct request *request)
 }
 
 const struct rpc_command role_commands[] = {
-	{ "role grant", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	{ "role grant", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER,
 	    run_role_grant, create_args_specs },
-	{ "role revoke", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	{ "role revoke", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER,
 	    run_role_revoke, NULL },
-	{ "role list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "role list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_role_list, list_args_specs },
 	{ "audit list", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_READ,
 	    run_audit_list, list_args_specs },

@@ -1,6 +1,5 @@
 /* Admin commands that start, list, pause, resume and abort rollouts. */
 #include "controller/handlers/internal.h"
-#include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
 
 #define ROLLOUT_ARGS(FIELD) \
@@ -70,8 +69,7 @@ run_rollout_list(struct request *request)
 					wire_u64(arena, active.version) },
 				    { NULL, VALUE_UNDEF } }));
 	}
-	request_done(request, rbac_filter_rows(request, value_array(rows, n)),
-	    0);
+	request_done(request, value_array(rows, n), 0);
 }
 
 static void

@@ -90,8 +90,6 @@ overrides_value(struct request *request, struct value rows)
 		struct row_object_ref ref;
 
 		row_object_ref_read(rows.items[i], &ref);
-		if (!rbac_row_is_visible(request, ref.raw))
-			continue;
 		items[n++] = wire_select_fields(arena, ref.mode.len == 0 ? ref.raw :
 		    pipeline_circuit_for_display(arena, ref.raw), fields,
 		    ARRAY_LEN(fields));
@@ -99,10 +97,39 @@ overrides_value(struct request *request, struct value rows)
 	return value_array(items, n);
 }
 
+/* Lists the active bundles. A user with a role in only a namespace gets the
+ * version, because notes and rollout findings can name other namespaces. */
+static enum err
+list_active(struct request *request, struct state_view *view, struct value *ret,
+    struct diag *diag)
+{
+	static const char *const fields[] = { "region", "version", "time" };
+	VEC(struct value) visible = { 0 };
+	struct value rows;
+	enum err e;
+
+	state_view_restrict(view, NULL);
+	e = state_list(view, STATE_TABLE_ACTIVE, NULL, request->arena, &rows, diag);
+	state_view_restrict(view, request->access);
+	if (e != OK)
+		return e;
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_object_ref ref;
+
+		row_object_ref_read(rows.items[i], &ref);
+		if (state_access_can_read(request->access, ref.region))
+			avec_push(request->arena, &visible, ref.raw);
+		else if (state_access_any_role(request->access, ref.region) != STATE_NO_ROLE)
+			avec_push(request->arena, &visible, wire_select_fields(request->arena,
+			    ref.raw, fields, ARRAY_LEN(fields)));
+	}
+	*ret = value_array(visible.items, visible.n);
+	return OK;
+}
+
 static void
 run_status(struct request *request)
 {
-	struct state_list_query query = { .limit = 0 };
 	struct state_list_query some = { .limit = OVERRIDES_LISTED_MAX };
 	struct value active = VALUE_UNDEF, status, failed;
 	struct state_page overrides;
@@ -114,8 +141,7 @@ run_status(struct request *request)
 	view = request_view(request);
 	if (view == NULL)
 		return;
-	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena,
-	    &active, &diag);
+	e = list_active(request, view, &active, &diag);
 	if (e == OK)
 		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some,
 		    request->arena, &overrides, &diag);
@@ -125,7 +151,7 @@ run_status(struct request *request)
 	if (e == OK) {
 		status = value_object_with(request->arena, status,
 		    value_string_c("active"),
-		    rbac_filter_rows(request, active));
+		    active);
 		if (failed.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("pulls_failed"), failed);
@@ -158,7 +184,7 @@ struct survey {
 	size_t waiting;
 	void (*end)(struct survey *survey);
 	/* Used by require_member_support(). */
-	enum state_command_kind kind;
+	unsigned format;
 	void (*then)(struct request *request);
 };
 
@@ -304,7 +330,7 @@ check_member_formats(struct survey *survey)
 
 		member_report_read(survey->reports[i], &report);
 		if (!value_defined(survey->reports[i]) ||
-		    report.format >= state_command_min_format(survey->kind))
+		    report.format >= survey->format)
 			continue;
 		request_fail(survey->request, ERR_REFUSED, "member %llu runs "
 		    "an older version that does not support this command: "
@@ -319,8 +345,15 @@ void
 require_member_support(struct request *request, enum state_command_kind kind,
     void (*then)(struct request *request))
 {
+	require_member_format(request, state_command_min_format(kind), then);
+}
+
+void
+require_member_format(struct request *request, unsigned format,
+    void (*then)(struct request *request))
+{
 	survey_members(request, &(struct survey){ .end = check_member_formats,
-	    .kind = kind, .then = then });
+	    .format = format, .then = then });
 }
 
 const struct rpc_command status_commands[] = {

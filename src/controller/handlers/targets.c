@@ -67,7 +67,7 @@ run_target_resume(struct request *request)
 const struct rpc_command target_commands[] = {
 	{ "target put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_target_put, create_args_specs },
-	{ "target list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "target list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_target_list, list_args_specs },
 	{ "target show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
 	    run_target_show, NULL },

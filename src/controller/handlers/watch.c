@@ -181,9 +181,9 @@ run_watch(struct request *request)
 }
 
 const struct rpc_command watch_commands[] = {
-	{ "decisions", ROW_VIEWER, SCOPE_REGION_OR_TARGET, ROUTE_READ,
+	{ "decisions", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_decisions, watch_args_specs },
-	{ "watch", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "watch", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_watch, watch_args_specs },
 	{ NULL },
 };

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "base/resource_limits.h"
-#include "controller/rpc/rbac.h"
+#include "controller/rpc/http_bridge.h"
 #include "regent/version.h"
 
 enum {
@@ -20,6 +20,7 @@ enum {
 	ADMIN_IDLE_MS = 3600000,
 	ADMIN_UNAUTHENTICATED_MAX = 256, /* connections before the hello */
 	ADMIN_HANDSHAKE_TIMEOUT_MS = 10000,
+	ADMIN_RECHECK_MS = 2000, /* interval at which sessions are authorized again */
 };
 
 struct session {
@@ -50,6 +51,7 @@ struct admin_server {
 	struct net_listener *listener;
 	struct net_listener *remote; /* NULL without an admin address */
 	struct session *sessions;
+	struct net_timer *recheck;
 	struct ratelimited_warning limit_warning, rejected_warning;
 	unsigned n_rejected;
 };
@@ -261,9 +263,7 @@ session_request(struct session *session, struct request *request,
 	pending->id = msg.id;
 	request->owner = pending;
 	request->respond = respond_to_session;
-	request->rbac_enforced = !session->principal.owner;
-	request->principal = str_from_c(arena_strdup(request->arena,
-	    session->principal.name));
+	request_set_principal(request, &session->principal);
 	vec_push(&session->pending, pending);
 	if (session->pending.n > ADMIN_REQUESTS_MAX)
 		request_fail(request, ERR_BUSY, "more than %d requests are "
@@ -493,6 +493,7 @@ send_watch_update(struct pending_request *pending)
 		request_fail_diag(request, &diag);
 		return;
 	}
+	state_view_restrict(view, request->access);
 	e = state_status(view, &status, &diag);
 	if (e == OK && status.revision > pending->followed)
 		e = pending->follow(request, view, pending->followed, &diag);
@@ -521,6 +522,37 @@ on_applied(void *data, const struct state_results *results)
 		for (i = session->pending.n; i-- > 0;)
 			if (session->pending.items[i]->follow != NULL)
 				send_watch_update(session->pending.items[i]);
+	}
+}
+
+/* Ends the watches that the user may no longer run, and the session if the user
+ * has no role left. Other pending requests still get their responses. */
+static void
+recheck_roles(struct session *session)
+{
+	struct diag diag = { 0 };
+
+	for (size_t i = session->pending.n; i-- > 0;) {
+		struct pending_request *pending = session->pending.items[i];
+
+		if (pending->follow != NULL && rbac_authorize(pending->request, &diag) != OK)
+			request_fail_diag(pending->request, &diag);
+	}
+	if (session->pending.n == 0 && net_stream_is_open(session->stream) &&
+	    rbac_highest_role(session->admin->replica, &session->principal) == NULL)
+		session_reject(session, "the user's roles have been revoked");
+}
+
+/* Covers quiet sessions, which no request or update would check. */
+static void
+on_recheck(void *data)
+{
+	struct admin_server *admin = data;
+
+	for (struct session *s = admin->sessions, *next; s != NULL; s = next) {
+		next = s->next;
+		if (s->admitted && net_stream_is_open(s->stream) && recheck_certificate(s))
+			recheck_roles(s);
 	}
 }
 
@@ -556,14 +588,19 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 	    &admin->listener, diag);
 	if (e == OK)
 		e = remote_open(admin, diag);
-	if (e == OK)
-		*ret = admin;
-	return e;
+	if (e != OK)
+		return e;
+	admin->recheck = net_timer_new(rt->loop, on_recheck, admin);
+	net_timer_start(admin->recheck, ADMIN_RECHECK_MS, ADMIN_RECHECK_MS);
+	*ret = admin;
+	return OK;
 }
 
 void
 admin_server_close(struct admin_server *admin)
 {
+	net_timer_free(admin->recheck);
+	admin->recheck = NULL;
 	net_listener_close(admin->listener);
 	net_listener_close(admin->remote);
 }

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "controller/rpc/http_bridge.h"
 #include "controller/rpc/internal.h"
 #include "controller/rpc/rbac.h"
 
@@ -31,6 +32,7 @@ request_free(struct request *request)
 	net_timer_free(request->retry);
 	if (request->data_free != NULL)
 		request->data_free(request->data);
+	arena_free(request->access_arena);
 	arena_free(request->arena);
 }
 
@@ -47,10 +49,13 @@ request_view(struct request *request)
 	struct state_view *view;
 	struct diag diag = { 0 };
 
-	if (replica_open_view(request->replica, &view, &diag) == OK)
-		return view;
-	request_fail_diag(request, &diag);
-	return NULL;
+	if (replica_open_view(request->replica, &view, &diag) != OK) {
+		request_fail_diag(request, &diag);
+		return NULL;
+	}
+	if (request->access != NULL && request->command->role == ROW_VIEWER)
+		state_view_restrict(view, request->access);
+	return view;
 }
 
 void
@@ -465,6 +470,22 @@ check_arg_types(const struct request *request, struct diag *diag)
 	    diag);
 }
 
+/* Binds a client ID to the user. Otherwise a user who guessed another's ID could
+ * read cached results, or have that client's next command skipped. */
+static struct str
+scoped_client_id(struct request *request, struct str client)
+{
+	char digest[SHA256_HEX_SIZE];
+	const char *text;
+
+	if (client.len == 0 || !request->rbac_enforced || request->forwarding.forwarded)
+		return client;
+	text = arena_printf(request->arena, STR_FMT "\n" STR_FMT,
+	    STR_ARG(request->principal), STR_ARG(client));
+	sha256_hex(text, strlen(text), digest);
+	return str_from_c(arena_strndup(request->arena, digest, SHA256_SIZE));
+}
+
 void
 request_start(struct request *request, const struct wire_message *message)
 {
@@ -475,7 +496,7 @@ request_start(struct request *request, const struct wire_message *message)
 	request->args = value_defined(msg.args) ? msg.args :
 	    value_object_from(NULL, 0);
 	request->body = message->body;
-	request->client = msg.client;
+	request->client = scoped_client_id(request, msg.client);
 	request->seq = msg.seq;
 	request->forwarding.idempotent = request->client.len != 0;
 	request->forwarding.deadline_ns = clock_mono_ns() +
@@ -557,6 +578,7 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 {
 	struct rpc *rpc = data;
 	struct request *request = request_new(rpc);
+	struct rpc_principal caller = { .owner = false };
 	struct wire_forward msg;
 	struct wire_message message;
 	struct diag diag = { 0 };
@@ -581,8 +603,11 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 		return;
 	}
 	wire_forward_read(message.fields, &msg);
-	request->principal = msg.principal;
-	request->rbac_enforced = !str_eq_c(msg.role, "admin");
+	IGNORE_RESULT(snprintf(caller.name, sizeof(caller.name), STR_FMT,
+	    STR_ARG(msg.principal)));
+	caller.owner = str_eq_c(msg.role, "admin");
+	request_set_principal(request, &caller);
+	request->principal = msg.principal; /* an agent's name can be longer */
 	request_start(request, &message);
 }
 

@@ -45,6 +45,8 @@ request_set_principal(struct request *request,
     const struct rpc_principal *principal)
 {
 	request->rbac_enforced = principal != NULL && !principal->owner;
+	request->caller = !request->rbac_enforced ? NULL :
+	    arena_memdup(request->arena, principal, sizeof(*principal));
 	request->principal = str_from_c(principal == NULL ? "" :
 	    arena_strdup(request->arena, principal->name));
 }

@@ -1,4 +1,4 @@
-/* Authentication and role-based access control (RBAC), with roles per region.
+/* Authentication and role-based access control (RBAC), by region and namespace.
  *
  * On the Unix socket, peer credentials identify a local user, named with the
  * member ID as in "root@1". Over TLS, the certificate gives the name, as in
@@ -80,127 +80,202 @@ principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
 
 /* Roles */
 
-static struct str
-region_from_object_key(struct str key)
+const struct state_access *
+rbac_load(const struct replica *replica, const struct rpc_principal *principal,
+    struct arena *arena)
 {
-	const char *slash = key.len == 0 ? NULL : memchr(key.p, '/', key.len);
-
-	return slash == NULL ? STR("") : str_from(key.p,
-	    (size_t)(slash - key.p));
-}
-
-/* Returns the region in which the role is required: "*" for all, "" for any. */
-static struct str
-required_region(const struct request *request)
-{
-	struct str region = STR("");
-
-	switch (request->command->scope) {
-	case SCOPE_ANY_REGION:
-		return region;
-	case SCOPE_ALL_REGIONS:
-		break;
-	case SCOPE_KEY:
-		region = region_from_object_key(request->routing.key);
-		break;
-	case SCOPE_REGION:
-		region = request->routing.region;
-		break;
-	/* `region` takes precedence; the handler filters by both */
-	case SCOPE_REGION_OR_TARGET:
-		region = request->routing.region;
-		if (region.len == 0)
-			region = region_from_object_key(request->routing.target);
-		break;
-	}
-	return region.len == 0 ? STR("*") : region;
-}
-
-static enum err
-lookup_role(const struct replica *replica, struct str name, struct str region,
-    int *ret, struct diag *diag)
-{
-	struct state_view *view;
-	enum err e = replica_open_view(replica, &view, diag);
-
-	if (e != OK)
-		return e;
-	e = state_get_role(view, name, region, ret, diag);
-	state_view_close(view);
-	return e;
-}
-
-static const char *
-describe_region(struct arena *arena, struct str region)
-{
-	return region.len == 0 ? "any region" : str_eq_c(region, "*") ?
-	    "all regions" : arena_printf(arena, "region " STR_FMT,
-	    STR_ARG(region));
-}
-
-enum err
-rbac_authorize(struct request *request, struct diag *diag)
-{
-	const struct rpc_command *command = request->command;
-	struct str region = required_region(request);
-	int role = STATE_NO_ROLE;
+	struct state_access *access;
+	struct state_view *view = NULL;
+	struct diag diag = { 0 };
 	enum err e;
 
-	if (!request->rbac_enforced)
-		return OK;
-	e = lookup_role(request->replica, request->principal, region, &role, diag);
-	if (e != OK || role >= (int)command->role)
-		return e;
-	return err_set(diag, ERR_DENIED,
-	    "%s requires the role %s in %s; " STR_FMT " %s%s there", command->name,
-	    row_enum_name(ROW_ENUM_role, (int)command->role),
-	    describe_region(request->arena, region), STR_ARG(request->principal),
-	    role == STATE_NO_ROLE ? "has no role" : "is ",
-	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_ENUM_role, role));
-}
-
-bool
-rbac_row_is_visible(const struct request *request, struct value row)
-{
-	int role = STATE_NO_ROLE;
-	struct row_object_ref ref;
-	struct str region;
-
-	if (!request->rbac_enforced)
-		return true;
-	row_object_ref_read(row, &ref);
-	region = ref.key.len != 0 ? region_from_object_key(ref.key) : ref.region;
-	return lookup_role(request->replica, request->principal, region.len == 0 ?
-	    STR("*") : region, &role, NULL) == OK && role != STATE_NO_ROLE;
-}
-
-struct value
-rbac_filter_rows(struct request *request, struct value rows)
-{
-	struct value *visible;
-	size_t n = 0;
-
-	if (!request->rbac_enforced)
-		return rows;
-	visible = arena_array(request->arena, rows.len, sizeof(*visible));
-	for (uint32_t i = 0; i < rows.len; i++)
-		if (rbac_row_is_visible(request, rows.items[i]))
-			visible[n++] = rows.items[i];
-	return value_array(visible, n);
+	if (principal == NULL || principal->owner)
+		return NULL;
+	access = arena_zalloc(arena, sizeof(*access));
+	e = replica_open_view(replica, &view, &diag);
+	if (e == OK)
+		e = state_access_add(view, str_from_c(principal->name), arena, access,
+		    &diag);
+	state_view_close(view);
+	if (e != OK) {
+		log_error("cannot read roles: user=%s error=%s", principal->name,
+		    diag.text);
+		access->grants.n = 0;
+	}
+	return access;
 }
 
 const char *
 rbac_highest_role(const struct replica *replica,
     const struct rpc_principal *principal)
 {
-	int role = STATE_NO_ROLE;
-	struct diag diag = { 0 };
+	struct arena *arena = arena_new();
+	int role = state_access_any_role(rbac_load(replica, principal, arena), STR(""));
 
-	if (principal->owner)
-		return row_enum_name(ROW_ENUM_role, ROW_ADMIN);
-	if (lookup_role(replica, str_from_c(principal->name), STR(""), &role,
-		&diag) != OK)
-		log_error("cannot read roles: user=%s error=%s",
-		    principal->name, diag.text);
+	arena_free(arena);
 	return role == STATE_NO_ROLE ? NULL : row_enum_name(ROW_ENUM_role, role);
+}
+
+/* Authorization */
+
+static const char *
+describe_scope(struct arena *arena, struct str region, struct str space)
+{
+	const char *text = region.len == 0 ? "any region" : str_eq_c(region, "*") ?
+	    "all regions" : arena_printf(arena, "region " STR_FMT, STR_ARG(region));
+
+	return space.len == 0 || str_eq_c(space, "*") ? text :
+	    arena_printf(arena, "%s, namespace " STR_FMT, text, STR_ARG(space));
+}
+
+/* Compares the caller's `role` in a scope with the one that the command needs. */
+static enum err
+check_role(struct request *request, int role, struct str region, struct str space,
+    struct diag *diag)
+{
+	const struct rpc_command *command = request->command;
+
+	if (role >= (int)command->role)
+		return OK;
+	return err_set(diag, ERR_DENIED,
+	    "%s requires the role %s in %s; " STR_FMT " %s%s %s", command->name,
+	    row_enum_name(ROW_ENUM_role, (int)command->role),
+	    describe_scope(request->arena, region, space), STR_ARG(request->principal),
+	    role == STATE_NO_ROLE ? "has no role" : "is ",
+	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_ENUM_role, role),
+	    space.len == 0 && state_access_any_role(request->access, region) > role ?
+	    "there, except in single namespaces" : "there");
+}
+
+static enum err
+require_all_of(struct request *request, struct str region, struct str space,
+    struct diag *diag)
+{
+	if (region.len == 0)
+		region = STR("*");
+	return check_role(request, state_access_role(request->access, region, space),
+	    region, space, diag);
+}
+
+static enum err
+require_part_of(struct request *request, struct str region, struct diag *diag)
+{
+	return check_role(request, state_access_any_role(request->access, region),
+	    region, STR(""), diag);
+}
+
+static enum err
+require_object(struct request *request, struct str key, struct diag *diag)
+{
+	const struct state_key scope = state_path_scope(key);
+
+	return require_all_of(request, scope.space.len == 0 ? STR("*") : scope.region,
+	    scope.space, diag);
+}
+
+enum err
+rbac_authorize(struct request *request, struct diag *diag)
+{
+	const struct request_routing *args = &request->routing;
+
+	if (!request->rbac_enforced)
+		return OK;
+	MUST(request->caller != NULL);
+	arena_free(request->access_arena);
+	request->access_arena = arena_new();
+	request->access = rbac_load(request->replica, request->caller,
+	    request->access_arena);
+	switch (request->command->scope) {
+	case SCOPE_ALL_REGIONS:
+		break;
+	case SCOPE_REGION:
+		return require_all_of(request, args->region, STR(""), diag);
+	case SCOPE_NAMESPACE:
+		return require_all_of(request, args->region, args->space, diag);
+	case SCOPE_KEY:
+		return require_object(request, args->key, diag);
+	case SCOPE_LIST:
+		if (args->target.len != 0 && require_object(request, args->target, diag) != OK)
+			return ERR_DENIED;
+		return require_part_of(request, args->region, diag);
+	case SCOPE_ANY_REGION:
+		return require_part_of(request, STR(""), diag);
+	}
+	return require_all_of(request, STR("*"), STR(""), diag);
+}
+
+/* References in a spec */
+
+static bool
+contains(struct value list, struct value item)
+{
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
+		if (value_eq(list.items[i], item))
+			return true;
+	return false;
+}
+
+/* A dependency's state appears in the target's decisions, so adding one is a
+ * read. One that the stored target has was added by a user who could read it. */
+static enum err
+check_dependencies(const struct request *request, struct value raw_spec,
+    struct value stored_row, struct diag *diag)
+{
+	struct row_target_spec spec;
+	struct row_target stored;
+
+	row_target_spec_read(raw_spec, &spec);
+	row_target_read(stored_row, &stored);
+	for (uint32_t i = 0; spec.depends_on.tag == VALUE_ARRAY &&
+	    i < spec.depends_on.len; i++) {
+		struct value key = spec.depends_on.items[i];
+
+		if (!state_access_can_read(request->access, value_str(key)) &&
+		    !contains(stored.spec.depends_on, key))
+			return err_set(diag, ERR_DENIED, "depends_on: adding " STR_FMT
+			    " requires the role viewer in its namespace; " STR_FMT
+			    " has no role there", STR_ARG(value_str(key)),
+			    STR_ARG(request->principal));
+	}
+	return OK;
+}
+
+/* Applications may use a bare name while it is unique in the region. A second
+ * object with that name would cut off the first one's metrics and checks. */
+static enum err
+check_new_name(const struct request *request, struct state_view *view,
+    enum state_table table, struct diag *diag)
+{
+	struct state_key key;
+	enum err e = state_key_parse(request->routing.key, &key, diag);
+
+	if (e != OK ||
+	    state_access_role(request->access, key.region, STR("")) >= (int)ROW_AUTHOR)
+		return e;
+	e = state_check_name_owner(view, table, &key, request->access, diag);
+	return e != ERR_EXISTS ? e : err_set(diag, ERR_DENIED, "cannot create " STR_FMT
+	    ": another namespace uses the name, which would become ambiguous for its "
+	    "applications; choose another name, or have an author of the whole region "
+	    "create it", STR_ARG(request->routing.key));
+}
+
+enum err
+rbac_authorize_spec(struct request *request, enum state_table table,
+    struct value spec, struct diag *diag)
+{
+	struct value stored = VALUE_UNDEF;
+	struct state_view *view;
+	enum err e;
+
+	if (request->access == NULL)
+		return OK;
+	e = replica_open_view(request->replica, &view, diag);
+	if (e != OK)
+		return e;
+	e = state_get(view, table, request->routing.key, request->arena, &stored, diag);
+	if (e == ERR_NOTFOUND)
+		e = check_new_name(request, view, table, diag);
+	state_view_close(view);
+	return e == OK && table == STATE_TABLE_TARGET ?
+	    check_dependencies(request, spec, stored, diag) : e;
 }

@@ -6,6 +6,7 @@
 
 enum { PRINCIPAL_NAME_MAX = 80 };
 
+/* An authenticated caller. It has no pointers, so it can be copied as bytes. */
 struct rpc_principal {
 	char name[PRINCIPAL_NAME_MAX]; /* "ann" or "root@1" */
 	bool owner; /* root or regentd's user on a Unix socket; bypasses RBAC */
@@ -28,12 +29,18 @@ bool principal_from_http(const struct runtime *rt,
 const char *rbac_highest_role(const struct replica *replica,
     const struct rpc_principal *principal);
 
-/* Checks that the caller may run the request's command. Returns ERR_DENIED,
- * naming the required role, if not. */
+/* Loads the principal's role bindings into `arena`. Returns NULL, which allows
+ * everything, for the socket's owner and for a NULL principal. Logs a storage
+ * error, and then allows nothing. Thread-safe. */
+const struct state_access *rbac_load(const struct replica *replica,
+    const struct rpc_principal *principal, struct arena *arena);
+
+/* Loads request->access, and checks that the caller may run the command with
+ * these arguments. Returns ERR_DENIED, naming the required role, if not. Streams
+ * call it again to notice revoked roles. */
 MUST_CHECK enum err rbac_authorize(struct request *request, struct diag *diag);
 
-/* Returns true if the caller has a role in the region of `row`. */
-bool rbac_row_is_visible(const struct request *request, struct value row);
-
-/* Returns the visible elements of the array `rows`, in the request's arena. */
-struct value rbac_filter_rows(struct request *request, struct value rows);
+/* Checks that putting `spec` at the request's key neither reads nor disturbs an
+ * object that is outside the caller's roles. Returns ERR_DENIED if it does. */
+MUST_CHECK enum err rbac_authorize_spec(struct request *request,
+    enum state_table table, struct value spec, struct diag *diag);

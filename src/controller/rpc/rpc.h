@@ -20,6 +20,7 @@
 
 struct request;
 struct rpc;
+struct rpc_principal;
 
 enum {
 	RPC_TIMEOUT_DEFAULT_MS = 10000,
@@ -34,13 +35,15 @@ enum {
 	PAGE_ROWS_RECENT = 100, /* default for lists that are newest first */
 };
 
-/* The region in which the caller needs the command's role. */
+/* The objects for which the caller needs the command's role. */
 enum rpc_scope {
-	SCOPE_ANY_REGION,
 	SCOPE_ALL_REGIONS,
-	SCOPE_REGION, /* the `region` argument; all regions if it is absent */
-	SCOPE_KEY, /* the region of the `key` argument */
-	SCOPE_REGION_OR_TARGET, /* `region`, or else the region of `target` */
+	SCOPE_REGION, /* all of `region`; all regions if it is absent */
+	SCOPE_NAMESPACE, /* like SCOPE_REGION, narrowed by `namespace` */
+	SCOPE_KEY, /* the namespace of `key` */
+	/* The remaining scopes are for reads whose results are filtered. */
+	SCOPE_LIST, /* `target` and any part of `region`, each if present */
+	SCOPE_ANY_REGION,
 };
 
 /* The member that runs a command, and the consistency that it provides. */
@@ -82,6 +85,7 @@ struct rpc_command {
 	FIELD(key, STR, OPTIONAL, "key of the object") \
 	FIELD(target, STR, OPTIONAL, "key of the object whose decisions are read") \
 	FIELD(region, STR, OPTIONAL, "region name, or *") \
+	FIELD##_AS(space, "namespace", STR, OPTIONAL, "namespace of a role") \
 	FIELD(stale, BOOL, OPTIONAL, "allow a stale local read") \
 	FIELD(cursor, STR, OPTIONAL, "`next` of the previous page") \
 	FIELD(limit, U64, NO_DEFAULT, "maximum number of rows")
@@ -103,8 +107,11 @@ struct request {
 	struct str principal; /* "ann" or "root@1" */
 	bool
 	    rbac_enforced; /* false for internal callers and the socket's owner */
+	const struct rpc_principal *caller; /* NULL unless `rbac_enforced` */
 
 	/* Set by the dispatcher. */
+	const struct state_access *access; /* the caller's roles; NULL allows all */
+	struct arena *access_arena; /* replaced at each authorization */
 	const struct rpc_command *command;
 	void *service; /* the component that registered the command */
 	struct value args; /* an object */
@@ -189,7 +196,9 @@ MUST_CHECK enum err request_require(struct str value, const char *name,
     struct diag *diag);
 
 /* Opens a snapshot of the local state. On failure, fails the request and
- * returns NULL. */
+ * returns NULL. For a read command, the view lists only what the caller may see.
+ * Writes get a complete view, because their checks need rows such as the global
+ * signing keys. */
 struct state_view *request_view(struct request *request);
 
 /* Returns the page size: the `limit` argument, at most PAGE_ROWS, or `fallback`

@@ -92,6 +92,7 @@ typo_check_region(struct request *request, struct str region,
 	if (e == OK && !is_known(region, all) &&
 	    !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR(""))) {
+		state_view_restrict(view, request->access);
 		nearest = nearest_region(view, arena, region, all);
 		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " has no "
 		    "target, circuit or agent%s" STR_FMT "%s "
@@ -216,6 +217,7 @@ typo_check_object(struct request *request, enum state_table table,
 	if (state_key_parse(request->routing.key, &key, NULL) != OK ||
 	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
+	state_view_restrict(view, request->access);
 	check_ambiguous_name(request, view, table);
 	row_target_spec_read(table == STATE_TABLE_TARGET ?
 	    raw_spec : VALUE_UNDEF, &spec);

@@ -3,8 +3,8 @@
  * /health checks for a leader, and for bundles only on request. Otherwise a
  * supervisor would restart members because of a bad policy and take down a
  * working cluster. It needs no authentication, because probes have no
- * certificate. /metrics names targets and circuits, so it requires the viewer
- * role. */
+ * certificate. /metrics names targets and circuits, so it is filtered by the
+ * roles of the client. */
 #include <stdio.h>
 
 #include "controller/dashboard/routes.h"
@@ -12,15 +12,49 @@
 #include "controller/server/internal.h"
 #include "controller/server/opa_api.h"
 
+/* The labels that name the owner of a series, if they come first. */
+static const struct {
+	const char *prefix;
+	bool is_object;
+} owner_labels[] = {
+	{ "target=\"", true }, { "circuit=\"", true }, { "object=\"", true },
+	{ "region=\"", false }, { "document=\"", false },
+};
+
+/* A series without an owner describes all regions, so it needs a global role. */
+static bool
+series_is_visible(const void *access, struct str labels)
+{
+	for (size_t i = 0; i < ARRAY_LEN(owner_labels); i++) {
+		struct str prefix = str_from_c(owner_labels[i].prefix), owner;
+
+		if (!str_starts_with(labels, prefix))
+			continue;
+		owner = str_from(labels.p + prefix.len,
+		    (size_t)str_find(labels, STR("\""), prefix.len) - prefix.len);
+		return state_access_can_read(access, owner_labels[i].is_object ? owner :
+		    state_path_scope(owner).region);
+	}
+	return state_access_can_read(access, STR("*"));
+}
+
 static void
 serve_metrics(void *owner, const struct http_request *request,
     struct http_response *response)
 {
 	struct api_server *server = owner;
+	struct arena *arena = arena_new();
+	const struct state_access *access;
+	struct rpc_principal principal;
+	struct http_principal client;
 
-	UNUSED(request);
+	http_get_principal(request, &client);
+	access = rbac_load(server->replica,
+	    desired_principal(server->rt, &client, &principal), arena);
 	response->content_type = METRICS_CONTENT_TYPE;
-	metrics_render(server->rt->metrics, &response->body);
+	metrics_render_filtered(server->rt->metrics,
+	    access == NULL ? NULL : series_is_visible, access, &response->body);
+	arena_free(arena);
 }
 
 /* With ?live the status is always 200, because a restart does not bring back a

@@ -197,9 +197,8 @@ stream_poll(void *data)
 		e = state_get(view, STATE_TABLE_TARGET,
 		    str_from_c(keda->key), arena, &row, &diag);
 	state_view_close(view);
-	if (e == OK && !rbac_row_is_visible(keda->request, row))
-		e = err_set(&diag, ERR_DENIED, STR_FMT " no longer has a role "
-		    "in the target's region", STR_ARG(keda->request->principal));
+	if (e == OK)
+		e = rbac_authorize(keda->request, &diag);
 	status = desired_http_status(e, diag.text, row, &desired, &error);
 	arena_free(arena);
 	if (status == 200)

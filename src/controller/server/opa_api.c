@@ -154,24 +154,15 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name,
 
 /* Selecting the region */
 
-/* Returns true if the principal has a role in the region. An empty name may see
- * all regions. */
-static bool
-is_visible(struct state_view *view, struct str user_name, struct str region)
-{
-	int role = STATE_NO_ROLE;
-
-	return user_name.len == 0 || (state_get_role(view, user_name, region, &role, NULL) ==
-	    OK && role != STATE_NO_ROLE);
-}
-
 struct region_list {
+	const char *user;
+	const struct state_access *access;
 	size_t n; /* regions with an active bundle */
 	VEC(struct str) names; /* those of them that the caller may see */
 };
 
 static enum err
-list_regions(struct state_view *view, struct str user_name, struct arena *arena,
+list_regions(struct state_view *view, struct arena *arena,
     struct region_list *ret, struct diag *diag)
 {
 	struct value regions = value_array(NULL, 0), row;
@@ -183,7 +174,7 @@ list_regions(struct state_view *view, struct str user_name, struct arena *arena,
 		if (state_active(view, name, arena, &row, NULL) != OK)
 			continue;
 		ret->n++;
-		if (is_visible(view, user_name, name))
+		if (state_access_can_read(ret->access, name))
 			avec_push(arena, &ret->names, name);
 	}
 	return e;
@@ -199,7 +190,7 @@ opa_api_has_bundle(struct opa_api *api)
 	if (replica_open_view(api->replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	IGNORE_RESULT(list_regions(view, STR(""), arena, &active_regions, NULL));
+	IGNORE_RESULT(list_regions(view, arena, &active_regions, NULL));
 	arena_free(arena);
 	state_view_close(view);
 	return active_regions.n > 0;
@@ -222,7 +213,7 @@ requested_region(const struct region_list *active_regions, struct arena *arena,
 
 /* Selects the region. Returns false after it has written an error response. */
 static bool
-select_region(struct state_view *view, const struct region_list *active_regions,
+select_region(const struct region_list *active_regions,
     struct arena *arena, const struct opa_request *request, struct str *ret,
     struct opa_response *response)
 {
@@ -238,11 +229,10 @@ select_region(struct state_view *view, const struct region_list *active_regions,
 		buf_printf(&names, "%s" STR_FMT, i == 0 ? "" : ", ",
 		    STR_ARG(active_regions->names.items[i]));
 	}
-	if (name.len != 0 && !is_visible(view, request->principal, name))
+	if (name.len != 0 && !state_access_can_read(active_regions->access, name))
 		opa_error_response(response, 401, "unauthorized",
-		    STR_FMT " has no role "
-			    "in region " STR_FMT,
-		    STR_ARG(request->principal), STR_ARG(name));
+		    "%s has no role in region " STR_FMT,
+		    active_regions->user, STR_ARG(name));
 	else if (active_regions->names.n == 0)
 		opa_error_response(response, 400, "invalid_parameter",
 		    "no region has an active bundle");
@@ -264,19 +254,22 @@ pick(void *owner, const struct opa_request *request, struct opa_response *respon
 	struct region_list active_regions = { 0 };
 	struct opa *opa = NULL;
 	struct diag diag = { 0 };
+	struct rpc_principal principal;
 	struct str name;
 	enum err e;
 
+	MUST(request->principal.len == sizeof(principal));
+	memcpy(&principal, request->principal.p, sizeof(principal));
+	active_regions.user = principal.name;
+	active_regions.access = rbac_load(api->replica, &principal, arena);
 	/* Lock before opening the view, or an older view could restore an
 	 * outdated policy. */
 	MUST(pthread_mutex_lock(&api->lock) == 0);
 	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK)
-		e = list_regions(view, request->principal, arena,
-		    &active_regions, &diag);
+		e = list_regions(view, arena, &active_regions, &diag);
 	if (e == OK &&
-	    select_region(view, &active_regions, arena, request, &name,
-		response))
+	    select_region(&active_regions, arena, request, &name, response))
 		e = region_refresh(api, view, name, &opa, &diag);
 	MUST(pthread_mutex_unlock(&api->lock) == 0);
 	if (e != OK) {
@@ -342,8 +335,8 @@ opa_api_log_decision(void *data, struct str region,
 
 /* Requests */
 
-/* Authorizes a read. Sets `*ret` to the principal whose roles apply, with an
- * empty name for full access. Returns false after it has written an error
+/* Authorizes a read. Sets `*ret` to the principal whose roles apply, with
+ * `owner` set for full access. Returns false after it has written an error
  * response. */
 static bool
 authorize_read(struct opa_api *api, const struct http_request *request,
@@ -356,7 +349,7 @@ authorize_read(struct opa_api *api, const struct http_request *request,
 	known = principal_from_http(api->rt, &client, ret);
 	if (ret->owner || client.token >= HTTP_VIEWER ||
 	    (client.same_host && api->rt->config->anonymous_data_api)) {
-		ret->name[0] = '\0';
+		ret->owner = true;
 		return true;
 	}
 	if (known && rbac_highest_role(api->replica, ret) != NULL)
@@ -382,14 +375,14 @@ opa_api_serve(struct opa_api *api, const struct http_request *request,
 
 	if (!opa_api_handle_write(api->rt, api->rpc, request, response) &&
 	    authorize_read(api, request, &principal, response))
-		opa_serve(api->server, NULL, str_from_c(principal.name),
-		    request, response);
+		opa_serve(api->server, NULL,
+		    str_from((const char *)&principal, sizeof(principal)), request, response);
 }
 
 /* Finds the active bundle for a file name of the form REGION.tar.gz. */
 static enum err
-bundle_find(struct state_view *view, struct str user_name, struct str file,
-    struct arena *arena, struct row_active *ret, struct diag *diag)
+bundle_find(struct state_view *view, const struct state_access *access,
+    struct str file, struct arena *arena, struct row_active *ret, struct diag *diag)
 {
 	const struct str end = STR(".tar.gz");
 	struct str region = str_from(file.p, file.len - MIN(file.len, end.len));
@@ -400,9 +393,9 @@ bundle_find(struct state_view *view, struct str user_name, struct str file,
 	    state_name_check(region, "region", false, NULL) != OK)
 		return err_set(diag, ERR_NOTFOUND, "the path must be "
 		    "/bundles/REGION.tar.gz");
-	if (!is_visible(view, user_name, region))
-		return err_set(diag, ERR_DENIED, STR_FMT " has no role in "
-		    "region " STR_FMT, STR_ARG(user_name), STR_ARG(region));
+	if (!state_access_can_read(access, region))
+		return err_set(diag, ERR_DENIED, "the user has no role in region " STR_FMT,
+		    STR_ARG(region));
 	e = state_active(view, region, arena, &row, diag);
 	row_active_read(row, ret);
 	return e;
@@ -410,7 +403,7 @@ bundle_find(struct state_view *view, struct str user_name, struct str file,
 
 /* Serves the archive unchanged, so that its signature stays valid. */
 static enum err
-respond_bundle(struct state_view *view, struct str user_name,
+respond_bundle(struct state_view *view, const struct state_access *access,
     const struct http_request *request, struct http_response *response,
     struct diag *diag)
 {
@@ -418,7 +411,7 @@ respond_bundle(struct state_view *view, struct str user_name,
 	    sizeof(*fields));
 	struct row_active active;
 	uint64_t size;
-	enum err e = bundle_find(view, user_name, str_from_c(request->rest),
+	enum err e = bundle_find(view, access, str_from_c(request->rest),
 	    response->arena, &active, diag);
 
 	if (e != OK)
@@ -451,8 +444,8 @@ opa_api_serve_bundle(struct opa_api *api, const struct http_request *request,
 	response->arena = arena_new();
 	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK) {
-		e = respond_bundle(view, str_from_c(principal.name), request,
-		    response, &diag);
+		e = respond_bundle(view, rbac_load(api->replica, &principal, response->arena),
+		    request, response, &diag);
 		state_view_close(view);
 	}
 	if (e == OK)

@@ -109,7 +109,8 @@ job_copy_request(struct job *job, const struct http_request *request)
 	own->method = job_copy(job, own->method);
 	own->target = job_copy(job, own->target);
 	own->body = job_copy(job, own->body);
-	own->principal = job_copy(job, own->principal);
+	own->principal = str_from(arena_memdup(job->arena, own->principal.p,
+	    own->principal.len), own->principal.len);
 	for (size_t i = 0; i < job->headers.n; i++) {
 		struct opa_header *header = &job->headers.items[i];
 

@@ -190,7 +190,7 @@ verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_grant row;
 
 	row_grant_read(value, &row);
-	*ret = key_from_pair(row.principal, row.region);
+	*ret = key_from_grant(row.principal, row.region, row.space);
 	return state_principal_check(row.principal, v->diag);
 }
 

@@ -89,6 +89,7 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 		return e;
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
+	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision),
 	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = wire_text(args.note));

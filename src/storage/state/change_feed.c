@@ -455,7 +455,8 @@ state_regions(struct state_view *view, struct arena *arena, struct value *ret,
 		return e;
 	items = arena_array(arena, names.v.n, sizeof(*items));
 	for (size_t i = 0; i < names.v.n; i++)
-		if (!str_eq_c(names.v.items[i], "*"))
+		if (!str_eq_c(names.v.items[i], "*") &&
+		    state_access_any_role(view->access, names.v.items[i]) != STATE_NO_ROLE)
 			items[n++] = value_string(names.v.items[i]);
 	*ret = value_array(items, n);
 	return OK;

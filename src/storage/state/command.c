@@ -108,7 +108,11 @@ command_format(const struct state_command *c)
 	struct args_put_chunk chunk;
 	struct args_put_bundle bundle;
 	struct args_decide decide;
+	struct args_common common;
 
+	args_common_read(c->args, &common);
+	if (common.space.p != NULL || common.regional)
+		return STATE_ENTRY_SECURITY;
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
 		if (value_defined(decide.forecasts))
@@ -439,6 +443,8 @@ check_grant(const struct state_command *c, const struct args_common *common,
 	args_grant_read(c->args, &args);
 	if (e == OK && common->region.p != NULL)
 		e = state_name_check(common->region, "region", true, diag);
+	if (e == OK && common->space.p != NULL)
+		e = state_name_check(common->space, "namespace", false, diag);
 	if (e != OK || c->kind == STATE_REVOKE ||
 	    row_enum_parse(ROW_ENUM_role, args.role, &known))
 		return e;

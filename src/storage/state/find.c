@@ -10,6 +10,7 @@ enum {
 };
 
 struct find {
+	const struct state_access *access;
 	struct store_cursor *cursor;
 	struct state_key at; /* valid until the next find_next() */
 };
@@ -22,6 +23,7 @@ find_open(struct find *find, struct state_view *view, enum state_table table,
 	struct store_key prefix = { 0 };
 	bool all = str_eq_c(region, "*");
 
+	find->access = view->access;
 	if (!all)
 		store_key_add_str(&prefix, region);
 	if (!all && !str_eq_c(space, "*"))
@@ -32,7 +34,7 @@ find_open(struct find *find, struct state_view *view, enum state_table table,
 }
 
 static enum err
-find_next(struct find *find, struct diag *diag)
+find_step(struct find *find, struct diag *diag)
 {
 	struct state_key *at = &find->at;
 	struct str key, row;
@@ -43,6 +45,19 @@ find_next(struct find *find, struct diag *diag)
 	    !store_key_read_str(&key, &at->kind) ||
 	    !store_key_read_str(&key, &at->name)))
 		return err_set(diag, ERR_CORRUPT, "corrupt object key");
+	return e;
+}
+
+/* Advances to the next key that the view may see. */
+static enum err
+find_next(struct find *find, struct diag *diag)
+{
+	enum err e;
+
+	do
+		e = find_step(find, diag);
+	while (e == OK && state_access_role(find->access, find->at.region,
+	    find->at.space) == STATE_NO_ROLE);
 	return e;
 }
 
@@ -82,6 +97,24 @@ state_find_same_name(struct state_view *view, enum state_table table,
 	}
 	store_cursor_close(find.cursor);
 	return e;
+}
+
+enum err
+state_check_name_owner(struct state_view *view, enum state_table table,
+    const struct state_key *key, const struct state_access *access,
+    struct diag *diag)
+{
+	struct find find;
+	enum err e = find_open(&find, view, table, key->region, STR("*"), diag);
+
+	if (e != OK)
+		return e;
+	while (e == OK && (e = find_step(&find, diag)) == OK)
+		if (str_eq(find.at.name, key->name) && state_access_role(access,
+		    key->region, find.at.space) < (int)ROW_AUTHOR)
+			e = ERR_EXISTS;
+	store_cursor_close(find.cursor);
+	return e == ERR_NOTFOUND ? OK : e;
 }
 
 /* Pattern search */

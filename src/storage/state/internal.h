@@ -82,6 +82,9 @@ struct store_key key_from_version(struct str region, uint64_t version);
 
 /* Builds a store key that has two text parts. */
 struct store_key key_from_pair(struct str region, struct str path);
+
+/* Returns the key of a role binding. `space` is empty for a whole region. */
+struct store_key key_from_grant(struct str user, struct str region, struct str space);
 /* Builds a chunk's key. `sha256` must be valid hexadecimal. */
 struct store_key key_from_chunk(struct str sha256, uint32_t chunk);
 
@@ -324,6 +327,7 @@ struct state {
 };
 /* A view is a read transaction and the counters read in it. */
 struct state_view {
+	const struct state_access *access; /* NULL if the view is not restricted */
 	struct store_txn *txn;
 	struct counters counters;
 };

@@ -23,6 +23,16 @@ pair_subject(struct apply *a, enum store_table table, struct str first,
 }
 
 static struct subject
+grant_subject(struct apply *a, const struct args_common *common)
+{
+	struct str region = common->region.p == NULL ? STR("*") : common->region;
+	struct subject subject = pair_subject(a, STORE_GRANT, common->user, region);
+
+	subject.key = key_from_grant(common->user, region, common->space);
+	return subject;
+}
+
+static struct subject
 object_subject(struct apply *a, enum row_object kind, struct str text)
 {
 	struct subject subject = { .table = object_table(kind) };
@@ -57,8 +67,7 @@ command_subject(struct apply *a, const struct state_command *c,
 		    common->path);
 	case STATE_GRANT:
 	case STATE_REVOKE:
-		return pair_subject(a, STORE_GRANT, common->user,
-		    common->region.p == NULL ? STR("*") : common->region);
+		return grant_subject(a, common);
 	case STATE_PUT_KEY:
 	case STATE_DELETE_KEY:
 		return pair_subject(a, STORE_KEY, common->region, common->name);

@@ -123,6 +123,25 @@ list_row(struct state_view *view, enum state_table table, struct str key,
 	    "the override index names a missing object") : e;
 }
 
+/* Returns true if the view may list the row. A row without a region needs a
+ * global role. */
+static bool
+is_visible(const struct state_view *view, enum state_table table,
+    const struct state_list_query *q, const struct row_object_ref *ref)
+{
+	struct row_grant grant = { .space = STR("") };
+
+	if (table == STATE_TABLE_TARGET || table == STATE_TABLE_CIRCUIT ||
+	    table == STATE_TABLE_OVERRIDE)
+		return state_access_can_read(view->access, ref->key);
+	if (table == STATE_TABLE_GRANT) {
+		row_grant_read(ref->raw, &grant);
+		if (q->space.len != 0 && !str_eq(q->space, grant.space))
+			return false;
+	}
+	return state_access_role(view->access, ref->region, grant.space) != STATE_NO_ROLE;
+}
+
 /* A page under construction. */
 struct page_builder {
 	VEC(struct value) v;
@@ -222,7 +241,8 @@ state_list_page(struct state_view *view, enum state_table table,
 		if (q->region.len > 0 && ref.region.len > 0 &&
 		    !str_eq(q->region, ref.region))
 			continue;
-		if (!page_add(&rows, key, row, bytes.len, arena, &page))
+		if (is_visible(view, table, q, &ref) &&
+		    !page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
 	}
 	store_cursor_close(cursor);
@@ -251,12 +271,13 @@ state_list(struct state_view *view, enum state_table table,
 /* Decisions */
 
 static bool
-in_region(struct value row, struct str region)
+decision_matches(const struct state_view *view, struct value row, struct str region)
 {
 	struct row_object_ref ref;
 
 	row_object_ref_read(row, &ref);
-	return region.len == 0 || str_is_below(ref.key, region);
+	return (region.len == 0 || str_is_below(ref.key, region)) &&
+	    state_access_can_read(view->access, ref.key);
 }
 
 /* Reads a decision by its primary key, which is also the suffix of its index key. */
@@ -328,7 +349,7 @@ state_decisions_page(struct state_view *view,
 		e = decision_read(view, primary_key, arena, &row, &bytes, diag);
 		if (e != OK)
 			break;
-		if (in_region(row, q->region) &&
+		if (decision_matches(view, row, q->region) &&
 		    !page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
 	}

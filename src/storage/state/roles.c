@@ -1,7 +1,7 @@
-/* RBAC role bindings: one role per user and region.
+/* RBAC role bindings: one role per user, region and optional namespace.
  *
- * Roles are hierarchical. A user's effective role in a region is the higher of
- * the bindings for that region and for "*". Members authorize a request before
+ * Roles are hierarchical. A user's effective role for an object is the highest
+ * of the bindings that cover it. Members authorize a request before
  * proposing it; applying an entry performs no authorization. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
@@ -25,6 +25,16 @@ state_principal_check(struct str principal, struct diag *diag)
 	    "certificate name (ann) or USER@MEMBER (root@1)");
 }
 
+struct store_key
+key_from_grant(struct str user, struct str region, struct str space)
+{
+	struct store_key key = key_from_pair(user, region);
+
+	if (space.len != 0)
+		store_key_add_str(&key, space);
+	return key;
+}
+
 /* Commands */
 
 enum err
@@ -36,7 +46,7 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_grant_read(c->args, &args);
-	key = key_from_pair(args.user, args.region);
+	key = key_from_grant(args.user, args.region, args.space);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX,
@@ -44,7 +54,7 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, grant, .principal = value_string(args.user),
-	    .region = value_string(args.region),
+	    .region = value_string(args.region), .space = row_text(args.space),
 	    .role = value_string(args.role), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
@@ -56,7 +66,20 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	return e;
 }
 
-/* Revokes the user's role in one region, or in all if none is given. */
+static enum err
+is_in_namespace(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	const struct str *wanted = data;
+	struct str user, region, space;
+
+	UNUSED(bytes);
+	*ret_delete = wanted->len == 0 || (store_key_read_str(&key, &user) &&
+	    store_key_read_str(&key, &region) &&
+	    store_key_read_str(&key, &space) && str_eq(space, *wanted));
+	return OK;
+}
+
+/* Revokes the user's roles. An absent region or namespace matches all. */
 enum err
 apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -69,13 +92,13 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 	store_key_add_str(&prefix, args.user);
 	if (args.region.p != NULL)
 		store_key_add_str(&prefix, args.region);
-	e = rows_delete(a, STORE_GRANT, &prefix, NULL, NULL, &n);
+	e = rows_delete(a, STORE_GRANT, &prefix, is_in_namespace, &args.space, &n);
 	if (e != OK)
 		return e;
 	if (n == 0)
 		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
-		    STR_ARG(args.user), args.region.p == NULL ? "" : " in that "
-		    "region");
+		    STR_ARG(args.user), args.space.p != NULL ? " in that namespace" :
+		    args.region.p != NULL ? " in that region" : "");
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .user = value_string(args.user),
 	    .revoked = wire_u64(a->arena, n));
@@ -85,21 +108,19 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 /* Queries */
 
 enum err
-state_get_role(struct state_view *view, struct str principal, struct str region,
-    int *ret_role, struct diag *diag)
+state_access_add(struct state_view *view, struct str name, struct arena *arena,
+    struct state_access *access, struct diag *diag)
 {
-	struct arena *arena = arena_new();
 	struct store_key prefix = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
-	int highest = STATE_NO_ROLE;
 	enum err e;
 
-	store_key_add_str(&prefix, principal);
+	store_key_add_str(&prefix, name);
 	e = store_cursor_open(view->txn, STORE_GRANT, &prefix, NULL, false,
 	    &cursor, diag);
 	if (e != OK)
-		goto out;
+		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
 		struct row_grant grant;
 		struct value row;
@@ -108,16 +129,76 @@ state_get_role(struct state_view *view, struct str principal, struct str region,
 		if (e != OK)
 			break;
 		row_grant_read(row, &grant);
-		if (region.len == 0 || str_eq_c(grant.region, "*") ||
-		    str_eq(grant.region, region))
-			highest = MAX(highest, (int)grant.role);
+		avec_push(arena, &access->grants, grant);
 	}
 	store_cursor_close(cursor);
-	if (e == ERR_NOTFOUND)
-		e = OK;
-	if (e == OK)
-		*ret_role = highest;
-out:
-	arena_free(arena);
-	return e;
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* Returns the highest role of the matching bindings. NULL matches any. */
+static int
+highest_role(const struct state_access *access, const struct str *region,
+    const struct str *space)
+{
+	int highest = STATE_NO_ROLE;
+
+	if (access == NULL)
+		return ROW_ADMIN;
+	for (size_t i = 0; i < access->grants.n; i++) {
+		const struct row_grant *grant = &access->grants.items[i];
+
+		if ((region == NULL || str_eq_c(grant->region, "*") ||
+		    str_eq(grant->region, *region)) &&
+		    (space == NULL || grant->space.len == 0 ||
+		    str_eq(grant->space, *space)))
+			highest = MAX(highest, (int)grant->role);
+	}
+	return highest;
+}
+
+int
+state_access_role(const struct state_access *access, struct str region,
+    struct str space)
+{
+	return highest_role(access, &region, &space);
+}
+
+int
+state_access_any_role(const struct state_access *access, struct str region)
+{
+	return highest_role(access, region.len == 0 ? NULL : &region, NULL);
+}
+
+static struct str
+take_segment(struct str *path)
+{
+	struct str all = *path;
+	const char *slash = all.len == 0 ? NULL : memchr(all.p, '/', all.len);
+	size_t len = slash == NULL ? all.len : (size_t)(slash - all.p);
+
+	*path = slash == NULL ? STR("") : str_from(slash + 1, all.len - len - 1);
+	return len == 0 ? STR("") : str_from(all.p, len);
+}
+
+struct state_key
+state_path_scope(struct str path)
+{
+	struct state_key scope = { .region = take_segment(&path) };
+
+	scope.space = take_segment(&path);
+	return scope;
+}
+
+bool
+state_access_can_read(const struct state_access *access, struct str path)
+{
+	const struct state_key scope = state_path_scope(path);
+
+	return state_access_role(access, scope.region, scope.space) != STATE_NO_ROLE;
+}
+
+void
+state_view_restrict(struct state_view *view, const struct state_access *access)
+{
+	view->access = access;
 }

@@ -309,6 +309,7 @@ MUST_CHECK enum err state_sync(struct state *state, struct diag *diag);
 /* A view is a consistent snapshot (an LMDB read transaction). Queries copy
  * their results into the caller's arena. Close views promptly. */
 struct state_view;
+struct state_access;
 
 /* Opens a view of the last committed state. */
 MUST_CHECK enum err state_view_open(struct state *state,
@@ -359,6 +360,12 @@ MUST_CHECK enum err state_find_same_name(struct state_view *view,
     enum state_table table, struct str key, struct arena *arena,
     struct str *ret_key, struct diag *diag);
 
+/* Returns ERR_EXISTS if an object in the region of `key` has the same name and
+ * `access` does not allow changing it. */
+MUST_CHECK enum err state_check_name_owner(struct state_view *view,
+    enum state_table table, const struct state_key *key,
+    const struct state_access *access, struct diag *diag);
+
 /* Finds the one target or circuit that matches `pattern`, in which region,
  * namespace and kind may be "*". Returns ERR_NOTFOUND with a suggestion, or
  * ERR_CONFLICT if several match. */
@@ -374,6 +381,7 @@ struct state_page {
 
 struct state_list_query {
 	struct str region; /* empty = all; ignored for the audit log */
+	struct str space; /* empty = all; only for role bindings */
 	struct str after; /* start after this key; empty = from the start */
 	struct str cursor; /* `next` of the previous page; overrides `after` */
 	size_t limit; /* 0 = STATE_LIST_MAX */
@@ -432,10 +440,40 @@ MUST_CHECK enum err state_external(struct state_view *view, struct str region,
 MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag);
 
-/* Gets a user's highest enum row_role in `region`, or STATE_NO_ROLE. An empty
- * region means any region; "*" counts only global bindings. */
-MUST_CHECK enum err state_get_role(struct state_view *view, struct str principal,
-    struct str region, int *ret_role, struct diag *diag);
+/* Access control */
+
+/* The role bindings of one caller. A zeroed struct allows nothing. The functions
+ * that read one accept NULL, which allows everything, and are thread-safe. */
+struct state_access {
+	VEC(struct row_grant) grants;
+};
+
+/* Adds the bindings of the user or group `name`, allocated in `arena`. */
+MUST_CHECK enum err state_access_add(struct state_view *view, struct str name,
+    struct arena *arena, struct state_access *access, struct diag *diag);
+
+/* Returns the highest enum row_role that covers a namespace, or STATE_NO_ROLE.
+ * An empty `space` stands for the whole region. Only global bindings cover the
+ * regions "*" and "". */
+int state_access_role(const struct state_access *access, struct str region,
+    struct str space);
+
+/* Returns the highest role in any part of `region`, or STATE_NO_ROLE. An empty
+ * region means any region. */
+int state_access_any_role(const struct state_access *access, struct str region);
+
+/* Returns true if a role covers `path`, which is REGION, REGION/NAMESPACE or an
+ * object key. */
+bool state_access_can_read(const struct state_access *access, struct str path);
+
+/* Returns the region and namespace of such a path, without validating them. */
+struct state_key state_path_scope(struct str path);
+
+/* Hides what `access` cannot read from the view's lists, searches, decisions,
+ * changes and regions (row-level security). Rows are dropped before paging, so
+ * cursors never name a hidden one. Lookups by key are not affected. Borrows
+ * `access`. */
+void state_view_restrict(struct state_view *view, const struct state_access *access);
 
 /* Change feed */
 

@@ -162,6 +162,9 @@ changes_add(struct state_view *view, const struct feed_row *feed_row,
 		enum err e;
 
 		row_change_event_read(list.items[i], &event);
+		if (!state_access_can_read(view->access, str_eq_c(event.kind, "target") ||
+		    str_eq_c(event.kind, "circuit") ? event.key : feed_row->region))
+			continue;
 		e = current_value(view, feed_row, &event, arena, &current, diag);
 		if (e != OK)
 			return e;

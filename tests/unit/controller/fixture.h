@@ -12,6 +12,7 @@
 
 #include "controller/dashboard/dashboard.h"
 #include "controller/handlers/handlers.h"
+#include "controller/rpc/http_bridge.h"
 #include "controller/rpc/admin_server.h"
 
 enum { WAITING_MAX = 64 };
@@ -426,8 +427,8 @@ send_command(const char *fields, struct str body)
 
 	m.response = (struct response){ 0 };
 	request->respond = record_response;
-	request->principal = STR("1000@1");
-	request->rbac_enforced = m.rbac_enforced;
+	request_set_principal(request,
+	    &(struct rpc_principal){ .name = "1000@1", .owner = !m.rbac_enforced });
 	request_start(request, &message);
 	return request;
 }

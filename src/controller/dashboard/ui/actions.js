@@ -1,6 +1,7 @@
 /* Operator actions (overrides and rollback), and their confirmation dialog. */
 
-const canOperate = region => user.can_write && ['operator', 'author', 'admin'].includes(user.roles[region] ?? user.roles['*']);
+const canOperate = (region, namespace = '') => user.can_write && [region, '*', `${region}/${namespace}`, `*/${namespace}`]
+	.some(scope => ['operator', 'author', 'admin'].includes(user.roles[scope]));
 
 /* The form fields of each action, in addition to the note. */
 const actions = {
@@ -19,7 +20,7 @@ function renderActions({ circuit, region }, key, size, overridden) {
 	const [names, command] = circuit && overridden ? [['release'], `circuit release ${key}`] :
 		circuit ? [['force'], `circuit force ${key} open --for 1h`] :
 		overridden ? [['resume'], `target resume ${key}`] : [['hold', 'pause'], `target set ${key} ${size + 1} --for 1h`];
-	return html`${commandButton('regent ' + command)}${canOperate(region) && names.map(n => actionButton(n, key, size))}`;
+	return html`${commandButton('regent ' + command)}${canOperate(region, key.split('/')[1]) && names.map(n => actionButton(n, key, size))}`;
 }
 
 const DURATIONS = { 900: '15 min', 3600: '1 h', 7200: '2 h', 28800: '8 h', 86400: '24 h' };

@@ -472,7 +472,8 @@ token_is_sent_only_to_its_url_prefix(void **state)
 	respond_to("shop", 503, "");
 	for (size_t i = 0; i < ARRAY_LEN(traversals); i++)
 		assert_int_equal(controller_config_find_token(&config,
-				     traversals[i], m.f->arena, &token, &diag),
+				     traversals[i], STR("eu"), false, m.f->arena,
+				     &token, &diag),
 		    ERR_INVAL);
 	add_bundle_source("shop.example");
 	advance(1);

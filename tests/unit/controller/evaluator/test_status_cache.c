@@ -68,9 +68,9 @@ circuit(struct env *w, int64_t after_s, enum row_state state)
 }
 
 static bool
-is_visible(void *ctx, struct str region)
+is_visible(void *ctx, struct str group)
 {
-	return ctx == NULL || str_eq_c(region, ctx);
+	return ctx == NULL || str_is_below(group, str_from_c(ctx));
 }
 
 static void

@@ -47,12 +47,17 @@ authorize(struct fixture *f, const struct rpc_command *command, const char *who,
     const char *args)
 {
 	struct request request = { .replica = &m.replica, .arena = f->arena,
-		.command = command, .principal = str_from_c(who),
-		.rbac_enforced = true };
+		.command = command };
+	struct rpc_principal principal = { .owner = false };
+	enum err e;
 
+	snprintf(principal.name, sizeof(principal.name), "%s", who);
+	request_set_principal(&request, &principal);
 	request_routing_read(json(f, "%s", args), &request.routing);
 	f->diag = (struct diag){ 0 };
-	return rbac_authorize(&request, &f->diag);
+	e = rbac_authorize(&request, &f->diag);
+	arena_free(request.access_arena);
+	return e;
 }
 
 static const struct rpc_command *
@@ -109,7 +114,7 @@ each_command_needs_its_role(void **state)
 			check(f, c, all, "{}", enough);
 			check(f, c, here, IN_EU,
 			    enough && c->scope != SCOPE_ALL_REGIONS);
-			check(f, c, here, "{}", enough && any);
+			check(f, c, here, "{}", enough && (any || c->scope == SCOPE_LIST));
 			check(f, c, away, IN_EU, enough && any);
 		}
 	}
@@ -165,42 +170,32 @@ revoke_removes_all_roles_of_a_principal(void **state)
 	    json(f, "{\"who\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
 
-/* Cluster-wide lists are filtered by region. */
 static void
-rows_are_filtered_by_region(void **state)
+namespace_role_covers_only_its_objects(void **state)
 {
 	static const struct {
-		const char *row;
+		const char *path;
 		bool visible;
-	} rows[] = {
-		{ "{\"key\":\"eu/a/b/c\"}", true },
-		{ "{\"key\":\"us/a/b/c\"}", false },
-		{ "{\"region\":\"eu\",\"agent\":\"n1\"}", true },
-		{ "{\"region\":\"us\",\"agent\":\"n1\"}", false },
-		{ "{\"region\":\"*\"}", false },
-		{ "{\"agent\":\"n1\"}", false },
-	};
+	} cases[] = { { "eu/shop/a/b", true }, { "eu/shop", true },
+		{ "us/web/a/b", true }, { "eu/shops/a/b", false },
+		{ "us/shop/a/b", false }, { "eu/*/a/b", false }, { "eu//shop", false },
+		{ "*/shop", false }, { "eu", false }, { "*", false }, { "", false } };
+	const struct rpc_principal ann = { .name = "ann" };
 	struct fixture *f = *state;
-	struct request request = { .replica = &m.replica, .arena = f->arena,
-		.principal = STR("ann"), .rbac_enforced = true };
-	struct value all[ARRAY_LEN(rows)], visible;
+	const struct state_access *access;
 
-	grant(f, "ann", "eu", ROW_VIEWER);
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		all[i] = json(f, "%s", rows[i].row);
-		if (rbac_row_is_visible(&request, all[i]) != rows[i].visible)
-			fail_msg("%s", rows[i].row);
-	}
-	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(visible.len, 2);
-	assert_true(value_eq(visible.items[1], all[2]));
-	request.rbac_enforced = false;
-	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(visible.len, ARRAY_LEN(all));
-	request.rbac_enforced = true;
-	grant(f, "ann", "*", ROW_VIEWER);
-	visible = rbac_filter_rows(&request, value_array(all, ARRAY_LEN(all)));
-	assert_int_equal(visible.len, ARRAY_LEN(all));
+	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"eu\","
+	    "\"namespace\":\"shop\",\"role\":\"admin\"}"));
+	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"*\","
+	    "\"namespace\":\"web\",\"role\":\"viewer\"}"));
+	access = rbac_load(&m.replica, &ann, f->arena);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		if (state_access_can_read(access, str_from_c(cases[i].path)) != cases[i].visible)
+			fail_msg("%s", cases[i].path);
+	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\",\"namespace\":\"web\"}"));
+	assert_int_equal(rbac_load(&m.replica, &ann, f->arena)->grants.n, 1);
+	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\",\"region\":\"eu\"}"));
+	assert_null(rbac_highest_role(&m.replica, &ann));
 }
 
 static void
@@ -262,7 +257,7 @@ main(void)
 		WITH_COMMANDS(only_the_scope_argument_selects_the_region),
 		WITH_COMMANDS(the_error_names_the_role),
 		WITH_COMMANDS(revoke_removes_all_roles_of_a_principal),
-		WITH_COMMANDS(rows_are_filtered_by_region),
+		WITH_COMMANDS(namespace_role_covers_only_its_objects),
 		WITH_COMMANDS(
 		    socket_owner_is_always_admin),
 		WITH_COMMANDS(the_last_grant_in_a_region_counts),
