@@ -9,7 +9,7 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regent-agent.postrm deploy/debian/regent-agent.yaml \
 	deploy/debian/regent.install deploy/debian/regentd.examples \
 	deploy/debian/regentd.install deploy/debian/regentd.postrm \
-	deploy/debian/regentd.yaml deploy/debian/rules
+	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom
 EXTRA_DIST += deploy/istio deploy/kubernetes deploy/kubernetes-hpa # tested by tests/peers
 dist_check_SCRIPTS += deploy/check-units
 TESTS += deploy/check-units
