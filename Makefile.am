@@ -5,6 +5,7 @@ ACLOCAL_AMFLAGS = -I build-aux/m4
 AM_CPPFLAGS = -D_GNU_SOURCE -I$(srcdir)/src -I$(srcdir)/include -I$(srcdir)/tests \
 	-I$(builddir) -I$(builddir)/src \
 	$(ARCHIVE_CFLAGS) $(CMOCKA_CFLAGS) $(CRYPTO_CFLAGS) $(CURL_CFLAGS) $(EDIT_CFLAGS) \
+	$(SECCOMP_CFLAGS) \
 	$(MICROHTTPD_CFLAGS) $(MSGPACK_CFLAGS) $(NGHTTP2_CFLAGS) $(SNAPPY_CFLAGS) $(TLS_CFLAGS) \
 	$(UV_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS) $(ZSTD_CFLAGS) $(CMARK_CFLAGS) $(CURSES_CFLAGS)
 # Fused multiply-add rounds differently, so decisions would depend on the processor.
@@ -48,7 +49,7 @@ OPA_LIBS = src/opa/libopa.la $(BUNDLE_LIBS) $(NET_LIBS)
 METRICS_LIBS = src/metrics/libmetrics.la $(SNAPPY_LIBS) $(NET_LIBS)
 DECISION_LIBS = src/decision/libdecision.la $(BUNDLE_LIBS) $(METRICS_LIBS)
 STORAGE_LIBS = src/storage/libstorage.la $(RAFT_LIBS) $(LMDB_LIBS) $(ZSTD_LIBS) $(NET_LIBS)
-DAEMON_LIBS = src/daemon/libdaemon.la $(NET_LIBS)
+DAEMON_LIBS = src/daemon/libdaemon.la $(SECCOMP_LIBS) $(NET_LIBS)
 CIRCUIT_LIBS = src/libregent/libcircuit.la $(API_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS) \
 	$(DECISION_LIBS) $(OPA_LIBS)

@@ -115,6 +115,7 @@ REGENT_LIBRARY([GMP], [gmp.h], [gmp], [__gmpz_init], [])
 REGENT_LIBRARY([MPFR], [mpfr.h], [mpfr], [mpfr_init2], [-lgmp])
 AM_COND_IF([DAEMONS], [
 PKG_CHECK_MODULES([ZSTD], [libzstd])
+PKG_CHECK_MODULES([SECCOMP], [libseccomp])
 REGENT_LIBRARY([LMDB], [lmdb.h], [lmdb], [mdb_env_create], [-lpthread])
 REGENT_LIBRARY([NNG], [nng/nng.h], [nng], [nng_close], [-lpthread])
 dnl src/net/sp registers a TLS engine, an interface that nng 2 no longer has.

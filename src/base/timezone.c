@@ -437,8 +437,8 @@ name_is_safe(struct str name)
 	return true;
 }
 
-static const char *
-database_dir(void)
+const char *
+tz_database_dir(void)
 {
 	const char *dir = getenv("TZDIR");
 
@@ -453,7 +453,7 @@ tz_version(char out[TZ_VERSION_MAX])
 	struct buf path = { 0 }, bytes = { 0 };
 	size_t n = 0;
 
-	buf_printf(&path, "%s/tzdata.zi", database_dir());
+	buf_printf(&path, "%s/tzdata.zi", tz_database_dir());
 	if (file_read(buf_cstr(&path), TZ_DATABASE_MAX, &bytes, NULL) == OK &&
 	    str_starts_with(buf_str(&bytes), begin))
 		for (; n + 1 < TZ_VERSION_MAX && begin.len + n < bytes.len &&
@@ -476,7 +476,7 @@ tz_load(struct str name, struct tz **ret, struct diag *diag)
 	}
 	if (!name_is_safe(name))
 		return err_set(diag, ERR_INVAL, "time: invalid location name");
-	buf_printf(&path, "%s/" STR_FMT, database_dir(), STR_ARG(name));
+	buf_printf(&path, "%s/" STR_FMT, tz_database_dir(), STR_ARG(name));
 	e = file_read(buf_cstr(&path), TZ_FILE_MAX, &bytes, NULL);
 	if (e != OK)
 		e = err_set(diag, ERR_NOTFOUND, "unknown time zone " STR_FMT,

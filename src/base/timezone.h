@@ -42,6 +42,9 @@ enum { TZ_CACHE_MAX = 64 };
  * restart. Returns NULL if loading fails or the cache is full. */
 const struct tz *tz_get_cached(struct str name);
 
+/* Returns the directory from which zones are loaded. */
+const char *tz_database_dir(void);
+
 enum { TZ_VERSION_MAX = 16 };
 /* Stores the version of the installed database, such as "2025b", or "" if unknown. */
 void tz_version(char out[TZ_VERSION_MAX]);

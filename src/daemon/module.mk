@@ -5,6 +5,8 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/daemon.h \
 	src/daemon/config_help.c \
 	src/daemon/config_help.h \
+	src/daemon/confinement.c \
+	src/daemon/confinement.h \
 	src/daemon/otlp_config_keys.def \
 	src/daemon/otlp_exporter.c \
 	src/daemon/otlp_exporter.h \

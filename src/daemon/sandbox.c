@@ -11,6 +11,8 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/time.h>
@@ -19,10 +21,13 @@
 #include <unistd.h>
 
 #include "base/resource_limits.h"
+#include "base/timezone.h"
+#include "daemon/confinement.h"
 
 enum {
 	IDLE_MS = 1500, /* Time between two checks of the child's CPU time. */
 	IDLE_MAX = 3, /* Checks without progress that mean a deadlock. */
+	STATUS_EXEC_FAILED = 127, /* As in the shell and the dynamic linker. */
 };
 
 /* Sanitizers reserve too much address space for RLIMIT_AS to work. */
@@ -74,50 +79,126 @@ limit_memory(void)
 	fclose(file);
 }
 
+/* Sets the limits that also hold across exec. */
 static void
-run_child(sandbox_fn *fn, void *data, unsigned ms, unsigned cpu_s, int fd)
+limit_child(const struct sandbox_limits *limits)
 {
 	const struct rlimit none = { 0 };
-	struct buf out = { 0 };
 
-	/* Close inherited descriptors, so that connections and other sandboxes'
-	 * pipes close when the parent closes them. */
-	file_close_others(fd);
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
 	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers. */
 	signal(SIGINT, SIG_DFL);
 	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
-	limit_wall_time(ms);
+	IGNORE_RESULT(nice(limits->nice));
+	limit_wall_time(limits->wall_ms);
+	sandbox_limit_cpu(limits->cpu_s);
+}
+
+static _Noreturn void
+run_confined(sandbox_fn *fn, void *data, const char *readable_dir)
+{
+	struct buf out = { 0 };
+
 	limit_memory();
-	sandbox_limit_cpu(cpu_s);
+	confine_process(readable_dir);
 	fn(data, &out);
-	_exit(file_write_all(fd, out.data, out.len, NULL) != OK);
+	_exit(file_write_all(STDOUT_FILENO, out.data, out.len, NULL) != OK);
+}
+
+/* Executes this program again as `name`. The environment may hold secrets, so
+ * only the variables that the program needs to run are passed on. */
+static _Noreturn void
+exec_self(const char *name)
+{
+	static const char *const kept[] = { "LD_LIBRARY_PATH=", "TZDIR=",
+		"ASAN_OPTIONS=", "TSAN_OPTIONS=", "UBSAN_OPTIONS=" };
+	char *env[ARRAY_LEN(kept) + 1] = { NULL };
+	size_t n = 0;
+
+	for (char **entry = environ; *entry != NULL; entry++)
+		for (size_t i = 0; i < ARRAY_LEN(kept) && n < ARRAY_LEN(kept); i++)
+			if (strncmp(*entry, kept[i], strlen(kept[i])) == 0)
+				env[n++] = *entry;
+	execle("/proc/self/exe", name, (char *)NULL, env);
+	_exit(STATUS_EXEC_FAILED);
+}
+
+void
+sandbox_serve(const char *name, sandbox_fn *fn)
+{
+	struct str input;
+
+	if (strcmp(program_invocation_name, name) != 0)
+		return;
+	IGNORE_RESULT(prctl(PR_SET_NAME, name));
+	input.len = (size_t)lseek(STDIN_FILENO, 0, SEEK_END);
+	input.p = mmap(NULL, input.len, PROT_READ, MAP_PRIVATE, STDIN_FILENO, 0);
+	if (input.p == MAP_FAILED)
+		_exit(STATUS_EXEC_FAILED);
+	mem_tune_for_daemon();
+	run_confined(fn, &input, tz_database_dir());
 }
 
 /* Parent */
 
-enum err
-sandbox_start(struct sandbox *sandbox, sandbox_fn *fn, void *data, unsigned ms,
-    unsigned cpu_s, struct diag *diag)
+/* Forks a child with `input_fd` as its standard input and a pipe to the parent
+ * as its standard output. Like fork(), it returns in both processes. */
+static enum err
+fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits,
+    int input_fd, struct diag *diag)
 {
 	int fds[2];
 
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO,
 		    "cannot create the sandbox pipe: %s", strerror(errno));
-	sandbox->checked_ns = clock_mono_ns();
-	sandbox->cpu_ns = -1;
-	sandbox->n_idle_checks = 0;
+	*sandbox = (struct sandbox){ .fd = fds[0], .checked_ns = clock_mono_ns(),
+		.cpu_ns = -1 };
 	sandbox->pid = fork();
-	if (sandbox->pid == 0)
-		run_child(fn, data, ms, cpu_s, fds[1]);
+	if (sandbox->pid == 0) {
+		IGNORE_RESULT(dup2(input_fd, STDIN_FILENO));
+		MUST(dup2(fds[1], STDOUT_FILENO) >= 0);
+		/* Connections and other sandboxes' pipes must close when the
+		 * parent closes them. */
+		file_close_others(STDERR_FILENO);
+		limit_child(limits);
+		return OK;
+	}
 	close(fds[1]);
-	sandbox->fd = fds[0];
 	if (sandbox->pid > 0)
 		return OK;
 	close(fds[0]);
 	return err_set(diag, ERR_IO, "cannot fork the sandbox: %s",
 	    strerror(errno));
+}
+
+enum err
+sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn, void *data,
+    const struct sandbox_limits *limits, struct diag *diag)
+{
+	enum err e = fork_child(sandbox, limits, STDIN_FILENO, diag);
+
+	if (e == OK && sandbox->pid == 0)
+		run_confined(fn, data, "/");
+	return e;
+}
+
+enum err
+sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
+    const struct sandbox_limits *limits, struct diag *diag)
+{
+	int fd = memfd_create(name, MFD_CLOEXEC);
+	enum err e;
+
+	if (fd < 0)
+		return err_errno(diag, "cannot create the sandbox's input");
+	e = file_write_all(fd, input.p, input.len, diag);
+	if (e == OK)
+		e = fork_child(sandbox, limits, fd, diag);
+	if (e == OK && sandbox->pid == 0)
+		exec_self(name);
+	close(fd);
+	return e;
 }
 
 static int64_t
@@ -180,5 +261,7 @@ sandbox_wait(struct sandbox *sandbox, struct buf *output)
 		return SANDBOX_CPU_EXCEEDED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
 		return SANDBOX_TIMED_OUT;
+	if (WIFEXITED(status) && WEXITSTATUS(status) == STATUS_EXEC_FAILED)
+		return SANDBOX_EXEC_FAILED;
 	return status == 0 ? SANDBOX_DONE : SANDBOX_CRASHED;
 }

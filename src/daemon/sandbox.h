@@ -1,10 +1,9 @@
-/* Sandbox: runs untrusted work, such as a bundle's tests, in a forked child
- * process with CPU, memory and wall-clock limits (setrlimit).
+/* Sandbox: runs untrusted work, such as a bundle's tests, in a child process with
+ * CPU, memory and wall-clock limits, and without network or write access.
  *
  * The kernel enforces the limits, so the engine does not have to poll them, and
- * a crash affects only the child. The child sees a copy-on-write snapshot of
- * the parent's memory, so no input has to be serialized. Use each sandbox from
- * one thread; the waiting functions block. */
+ * a crash affects only the child. Use each sandbox from one thread; the waiting
+ * functions block. */
 #pragma once
 
 #include <sys/types.h>
@@ -15,6 +14,11 @@
  * open a view of the state, because the parent's other threads do not exist
  * there. */
 typedef void sandbox_fn(void *data, struct buf *out);
+
+struct sandbox_limits {
+	unsigned wall_ms, cpu_s;
+	int nice; /* Added to the scheduling niceness. */
+};
 
 struct sandbox {
 	pid_t pid;
@@ -32,14 +36,24 @@ enum sandbox_result {
 	SANDBOX_DEADLOCKED, /* The child blocked on a lock held at fork time; retry. */
 	SANDBOX_CPU_EXCEEDED, /* The CPU limit was exceeded. */
 	SANDBOX_TIMED_OUT, /* The wall-clock limit was exceeded. */
+	SANDBOX_EXEC_FAILED, /* /proc/self/exe could not be started. */
 	SANDBOX_CRASHED, /* The child failed, most likely for lack of memory. */
 };
 
-/* Forks a child that calls `fn`, limited to `ms` of wall-clock time and `cpu_s`
- * of CPU time. Returns ERR_IO on failure. After success the caller must call
- * sandbox_wait(). */
-MUST_CHECK enum err sandbox_start(struct sandbox *sandbox, sandbox_fn *fn,
-    void *data, unsigned ms, unsigned cpu_s, struct diag *diag);
+/* Starts a new instance of this program that shares no memory, environment or
+ * descriptors with the caller, and can read no files but time zones. It passes
+ * the non-empty `input` to the function that sandbox_serve() has for `name`.
+ * Returns ERR_IO on failure. After success, call sandbox_wait(). */
+MUST_CHECK enum err sandbox_exec(struct sandbox *sandbox, const char *name,
+    struct str input, const struct sandbox_limits *limits, struct diag *diag);
+/* If sandbox_exec() started this process as `name`, calls `fn` with a pointer to
+ * the input's `struct str`, and exits. Call it before anything else runs. */
+void sandbox_serve(const char *name, sandbox_fn *fn);
+/* Works like sandbox_exec(), but calls `fn` on a copy-on-write snapshot of the
+ * caller's memory, keys included, and lets it read files. Use it only for
+ * policies that have passed validation. */
+MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn,
+    void *data, const struct sandbox_limits *limits, struct diag *diag);
 /* Waits up to `ms` for output or exit. Returns true if the child is still
  * working, and false if it has output, has exited or is deadlocked. */
 bool sandbox_is_running(struct sandbox *sandbox, unsigned ms);

@@ -95,6 +95,7 @@ LIBRARY_OWNERS = {
     "nng/nng.h": ["net/sp"],
     "raft": ["storage/raft"],
     "raft.h": ["storage/raft"],
+    "seccomp.h": ["daemon"],
     "snappy-c.h": ["metrics/collect"],
     "yaml.h": ["value/yaml"],
     "zlib.h": ["net/http"],

@@ -37,7 +37,10 @@ THREAD_SYMBOLS = re.compile(
 QEMU_SKIPS = {
     **{f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
        for name in ("bootstrap", "disk", "node", "truncate")},
-    "tests/unit/agent/test_program": "qemu-user cannot start another arm64 program",
+    **{f"tests/unit/{name}": "qemu-user cannot start another arm64 program"
+       for name in ("agent/test_program", "daemon/test_sandbox",
+                    *(f"controller/bundles/test_{part}"
+                      for part in ("documents", "poller", "push", "validate")))},
     "tests/unit/metrics/collect/test_resource_usage": "qemu-user fakes /proc/self/stat",
 }
 

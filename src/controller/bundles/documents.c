@@ -164,7 +164,6 @@ validate_for_region(struct region_check *check, struct str region,
 	struct value row, external;
 	struct row_active active;
 	struct buf archive = { 0 };
-	struct bundle bundle;
 	uint64_t size;
 	enum err e;
 
@@ -181,14 +180,12 @@ validate_for_region(struct region_check *check, struct str region,
 	e = state_bundle_read(check->view, active.sha256, 0, STATE_BUNDLE_MAX,
 	    &archive, &size, diag);
 	if (e == OK)
-		e = bundle_read_archive(check->arena, buf_str(&archive), &bundle,
-		    diag);
+		validate_bundle(&submission->validation, buf_str(&archive),
+		    set_at_path(check->arena, external, submission->document.path,
+		    check->value));
 	buf_fini(&archive);
 	if (e != OK)
 		return e;
-	external = set_at_path(check->arena, external, submission->document.path,
-	    check->value);
-	validate_bundle(&submission->validation, check->arena, &bundle, external);
 	if (submission->validation.code != OK)
 		buf_printf(&submission->validation.error,
 		    "\n(bundle version %llu, active in "

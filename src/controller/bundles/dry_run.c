@@ -9,7 +9,6 @@
 #include "controller/bundles/dry_run.h"
 
 #include <math.h>
-#include <unistd.h>
 
 #include "base/resource_limits.h"
 #include "controller/replica/eval_inputs.h"
@@ -239,7 +238,6 @@ compare_all(void *data, struct buf *out)
 		latest_tick_ns(0),
 		(int64_t)ctx->options->rt->config->scale_ms * NS_PER_MS, NULL);
 
-	IGNORE_RESULT(nice(DRY_RUN_NICE));
 	tick.queried = ctx->options->queried;
 	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
 	tick.scratch = arena_new();
@@ -357,12 +355,13 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 static enum sandbox_result
 run_sandbox(struct dry_run_ctx *ctx, struct buf *output, struct diag *diag)
 {
+	const struct sandbox_limits limits = { .wall_ms = ctx->options->ms,
+		.cpu_s = DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, .nice = DRY_RUN_NICE };
 	struct sandbox sandbox;
 	enum err e;
 
 	windows_lock(ctx->options->windows);
-	e = sandbox_start(&sandbox, compare_all, ctx, ctx->options->ms,
-	    DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, diag);
+	e = sandbox_fork(&sandbox, compare_all, ctx, &limits, diag);
 	windows_unlock(ctx->options->windows);
 	return e == OK ? sandbox_wait(&sandbox, output) : SANDBOX_CRASHED;
 }

@@ -281,7 +281,7 @@ validate_job(void *data)
 		validation_fail_diag(&push->validation, &diag);
 	} else {
 		push_list_files(push, &bundle);
-		validate_bundle(&push->validation, arena, &bundle, external);
+		validate_bundle(&push->validation, push->bytes, external);
 		if (push->validation.code == OK)
 			add_notes(push, arena, &bundle);
 		if (push->validation.code == OK &&

@@ -5,7 +5,8 @@
  * are run. Tests are untrusted code: each has a fuel and memory limit, and all
  * together have TESTS_CPU_S.
  *
- * Everything runs in a sandbox process with CPU and wall-clock limits.
+ * Everything runs in a sandbox process that has CPU and wall-clock limits, and no
+ * access to the controller's keys or to the data of other regions.
  * Compiling has the tighter limit, because every controller compiles an
  * accepted bundle again between two ticks. */
 #include "controller/bundles/validate.h"
@@ -294,23 +295,53 @@ run_checks(struct validation *validation, struct arena *arena,
 /* The sandbox writes these bytes, followed by the error message. */
 enum { RESULT_CODE, RESULT_SCALES, RESULT_BREAKS, RESULT_SIZE };
 
-struct sandbox_input {
-	struct validation *validation;
-	struct arena *arena;
-	const struct bundle *bundle, *with_data;
+#define SANDBOX_NAME "regentd-validate"
+
+/* The sandbox reads this header, the archive, and data.external as MessagePack
+ * if it is defined. */
+struct input_header {
+	int64_t now_ns;
+	uint64_t tests_ms, archive_len;
 };
 
 static void
 sandbox_main(void *data, struct buf *out)
 {
-	const struct sandbox_input *v = data;
-	struct validation *validation = v->validation;
+	static const struct msgpack_limits unlimited = { UINT32_MAX, VALUE_DEPTH_MAX,
+		UINT32_MAX };
+	const struct str *input = data;
+	const struct input_header *header = (const void *)input->p;
+	struct str archive = str_from(input->p + sizeof(*header), header->archive_len);
+	struct str packed = str_from(archive.p + archive.len,
+	    input->len - sizeof(*header) - archive.len);
+	struct validation validation = { .now_ns = header->now_ns,
+		.tests_ms = (unsigned)header->tests_ms };
+	struct arena *arena = arena_new();
+	struct value external = VALUE_UNDEF;
+	struct bundle bundle, with_data;
+	struct diag diag = { 0 };
 
-	run_checks(validation, v->arena, v->bundle, v->with_data);
-	buf_add_byte(out, (char)validation->code);
-	buf_add_byte(out, validation->scales);
-	buf_add_byte(out, validation->breaks);
-	buf_add_str(out, buf_str(&validation->error));
+	if (bundle_read_archive(arena, archive, &bundle, &diag) != OK ||
+	    (packed.len != 0 &&
+	    value_from_msgpack(arena, packed, &unlimited, &external, &diag) != OK)) {
+		validation_fail_diag(&validation, &diag);
+	} else {
+		with_data = bundle_with_external(arena, &bundle, external);
+		sandbox_limit_cpu(LIMIT_COMPILE_CPU_S);
+		run_checks(&validation, arena, &bundle, &with_data);
+	}
+	buf_add_byte(out, (char)validation.code);
+	buf_add_byte(out, validation.scales);
+	buf_add_byte(out, validation.breaks);
+	buf_add_str(out, buf_str(&validation.error));
+}
+
+/* As a constructor, this runs in every program that can validate a bundle, and
+ * before main() has loaded any key. */
+__attribute__((constructor)) static void
+serve_if_sandbox(void)
+{
+	sandbox_serve(SANDBOX_NAME, sandbox_main);
 }
 
 static void
@@ -331,16 +362,16 @@ parse_result(struct validation *validation, struct str output)
 
 /* Runs one sandbox. Returns false if it hung. */
 static bool
-run_sandbox(struct sandbox_input *v)
+run_sandbox(struct validation *validation, struct str input)
 {
-	struct validation *validation = v->validation;
+	const struct sandbox_limits limits = { .wall_ms = validation->all_ms,
+		.cpu_s = TESTS_CPU_S };
 	struct buf output = { 0 };
 	struct sandbox sandbox;
 	struct diag diag = { 0 };
 	enum sandbox_result end;
 
-	if (sandbox_start(&sandbox, sandbox_main, v, validation->all_ms,
-		LIMIT_COMPILE_CPU_S, &diag) != OK) {
+	if (sandbox_exec(&sandbox, SANDBOX_NAME, input, &limits, &diag) != OK) {
 		validation_fail(validation, diag.code, "%s", diag.text);
 		return true;
 	}
@@ -356,6 +387,9 @@ run_sandbox(struct sandbox_input *v)
 		    "s, because this controller is overloaded: push the "
 		    "bundle again",
 		    WALL_TIME_S);
+	else if (end == SANDBOX_EXEC_FAILED)
+		validation_fail(validation, ERR_IO, "cannot start the validation "
+		    "process: the controller must be able to execute /proc/self/exe");
 	else if (end == SANDBOX_CRASHED)
 		validation_fail(validation, ERR_LIMIT,
 		    "the bundle needs more than %d MiB "
@@ -368,16 +402,22 @@ run_sandbox(struct sandbox_input *v)
 }
 
 void
-validate_bundle(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct value external)
+validate_bundle(struct validation *validation, struct str archive,
+    struct value external)
 {
-	struct bundle with_data = bundle_with_external(arena, bundle, external);
-	struct sandbox_input input = { validation, arena, bundle, &with_data };
+	const struct input_header header = { validation->now_ns,
+		validation->tests_ms, archive.len };
+	struct buf input = { 0 };
+	bool finished = false;
 
-	for (int i = 0; i < SANDBOX_ATTEMPTS; i++)
-		if (run_sandbox(&input))
-			return;
-	validation_fail(validation, ERR_BUSY,
-	    "the validation process hung: push the "
-	    "bundle again");
+	buf_add(&input, &header, sizeof(header));
+	buf_add_str(&input, archive);
+	if (value_defined(external))
+		value_to_msgpack(external, &input);
+	for (int i = 0; i < SANDBOX_ATTEMPTS && !finished; i++)
+		finished = run_sandbox(validation, buf_str(&input));
+	if (!finished)
+		validation_fail(validation, ERR_BUSY,
+		    "the validation process hung: push the bundle again");
+	buf_fini(&input);
 }

@@ -33,5 +33,5 @@ void validation_fail_diag(struct validation *validation, const struct diag *diag
  * and passes its tests with `external` (which may be undefined) as
  * data.external. Sets validation->code: ERR_REFUSED for a bad bundle, ERR_LIMIT
  * for an exceeded limit, ERR_BUSY if the sandbox hangs. */
-void validate_bundle(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct value external);
+void validate_bundle(struct validation *validation, struct str archive,
+    struct value external);

@@ -10,7 +10,6 @@
 #include "controller/rollout/backtest.h"
 
 #include <sys/time.h>
-#include <unistd.h>
 
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
@@ -165,7 +164,6 @@ sandbox_main(void *data, struct buf *out)
 	struct backtest *candidate;
 	const char *reason;
 
-	IGNORE_RESULT(nice(REPLAY_NICE));
 	if (backtest_new(&job->options, job->targets, &candidate,
 		NULL) != OK ||
 	    backtest_add_circuits(candidate, job->circuits, NULL) != OK)
@@ -326,6 +324,8 @@ find_rollout(struct backtester *backtester)
 static void
 start_sandbox(void *data)
 {
+	static const struct sandbox_limits limits = { .wall_ms = REPLAY_MS,
+		.cpu_s = REPLAY_CPU_S + REPLAY_HISTORY_S, .nice = REPLAY_NICE };
 	struct backtester *backtester = data;
 	const struct backtest_job *job;
 	struct diag diag = { 0 };
@@ -344,9 +344,8 @@ start_sandbox(void *data)
 	    STR_ARG(job->region),
 	    (unsigned long long)job->rollout.version,
 	    (unsigned long long)job->rollout.rules.replay_s);
-	backtester->runs = sandbox_start(&backtester->sandbox, sandbox_main,
-			    backtester->job, REPLAY_MS,
-			    REPLAY_CPU_S + REPLAY_HISTORY_S, &diag) == OK;
+	backtester->runs = sandbox_fork(&backtester->sandbox, sandbox_main,
+			    backtester->job, &limits, &diag) == OK;
 	if (!backtester->runs)
 		log_warn("cannot start backtest, will retry: error=%s",
 		    diag.text);

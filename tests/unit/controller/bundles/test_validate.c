@@ -49,7 +49,7 @@ file_put(struct env *w, const char *file, const char *text)
 		.text = str_from_c(text) };
 }
 
-/* Packs the sources into an archive, reads it back and validates it. */
+/* Packs the sources into an archive and validates it. */
 static enum err
 validate(struct env *w)
 {
@@ -57,16 +57,13 @@ validate(struct env *w)
 		.n_sources = w->n_sources, .data = json(w->arena, "%s",
 		w->data), .manifest = json(w->arena, "%s", w->manifest) };
 	struct buf archive = { 0 };
-	struct bundle bundle;
 	struct diag diag = { 0 };
 
-	if (bundle_write(&parts, &archive, &diag) != OK ||
-	    bundle_read_archive(w->arena, buf_str(&archive), &bundle,
-	    &diag) != OK)
+	if (bundle_write(&parts, &archive, &diag) != OK)
 		fail_msg("cannot build the bundle: %s", diag.text);
-	buf_fini(&archive);
-	validate_bundle(&w->validation, w->arena, &bundle,
+	validate_bundle(&w->validation, buf_str(&archive),
 	    json(w->arena, "%s", w->external));
+	buf_fini(&archive);
 	return w->validation.code;
 }
 
@@ -346,6 +343,18 @@ tests_have_a_time_limit(void **state)
 	expect_error(w, "longer than 20 s");
 }
 
+static void
+builtins_that_need_the_system_work_in_the_sandbox(void **state)
+{
+	struct env *w = *state;
+
+	file_put(w, "scaling.rego", SCALING);
+	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
+	    "test_zone if time.clock([0, \"Europe/Berlin\"]) == [1, 0, 0]\n"
+	    "test_openssl if count(crypto.hmac.sha256(\"a\", \"b\")) == 64\n");
+	assert_int_equal(validate(w), OK);
+}
+
 #define LONG_TEST \
 	"package scaling_test\n\n" \
 	"test_long if count([1 | all := numbers.range(1, 10000); " \
@@ -490,6 +499,7 @@ main(void)
 		WITH_ENV(policy_cannot_depend_on_test_files),
 		WITH_ENV(test_compile_error_is_reported_separately),
 		WITH_ENV(tests_have_a_time_limit),
+		WITH_ENV(builtins_that_need_the_system_work_in_the_sandbox),
 		WITH_ENV(test_has_a_fuel_limit),
 		WITH_ENV(validation_has_a_wall_clock_limit),
 		WITH_ENV(hung_sandbox_is_retried),

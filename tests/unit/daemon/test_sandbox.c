@@ -1,0 +1,89 @@
+/* Tests what code that has taken over a sandbox process can reach. */
+#include <fcntl.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "daemon/confinement.h"
+#include "daemon/sandbox.h"
+
+#define NAME "test-sandbox"
+
+static const struct sandbox_limits limits = { .wall_ms = 120000, .cpu_s = 60 };
+static char key; /* Set in the parent. */
+
+/* Tries to escape, and lists the attempts that succeed. The input is the
+ * parent's process ID, with a NUL. */
+static void
+attack(void *data, struct buf *out)
+{
+	pid_t parent = atoi(((const struct str *)data)->p);
+	struct iovec byte = { &key, 1 };
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%d/mem", parent);
+	buf_add_c(out, key != 0 ? "memory " : "");
+	buf_add_c(out, getenv("TEST_SECRET") != NULL ? "environment " : "");
+	buf_add_c(out, open("/dev/null", O_WRONLY) >= 0 ? "write " : "");
+	buf_add_c(out, socket(AF_UNIX, SOCK_STREAM, 0) >= 0 ? "socket " : "");
+	buf_add_c(out, kill(parent, 0) == 0 ? "signal " : "");
+	buf_add_c(out, process_vm_readv(parent, &byte, 1, &byte, 1, 0) > 0 ||
+	    open(path, O_RDONLY) >= 0 ? "trace " : "");
+	buf_add_c(out, open("/etc/passwd", O_RDONLY) >= 0 ? "read " : "");
+	execl("/bin/false", "false", (char *)NULL);
+}
+
+static void
+expect_reachable(bool exec, const char *expected)
+{
+	char pid[16] = "";
+	struct str input = str_from(pid, sizeof(pid));
+	struct buf output = { 0 };
+	struct sandbox sandbox;
+
+	if (confinement_find_missing() != NULL) {
+		print_message("skipped: the kernel lacks Landlock or seccomp\n");
+		skip();
+	}
+	snprintf(pid, sizeof(pid), "%d", getpid());
+	assert_int_equal(exec ? sandbox_exec(&sandbox, NAME, input, &limits, NULL) :
+	    sandbox_fork(&sandbox, attack, &input, &limits, NULL), OK);
+	assert_int_equal(sandbox_wait(&sandbox, &output), SANDBOX_DONE);
+	assert_string_equal(buf_cstr(&output), expected);
+	buf_fini(&output);
+}
+
+static void
+executed_child_reaches_nothing(void **state)
+{
+	UNUSED(state);
+	expect_reachable(true, "");
+}
+
+static void
+forked_child_can_only_read(void **state)
+{
+	UNUSED(state);
+	expect_reachable(false, "memory environment read ");
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(executed_child_reaches_nothing),
+		cmocka_unit_test(forked_child_can_only_read),
+	};
+
+	sandbox_serve(NAME, attack);
+	key = 1;
+	setenv("TEST_SECRET", "1", 1);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
