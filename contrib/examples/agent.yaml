@@ -171,6 +171,9 @@
 # Enroll with this token from regent agent token at the first start. The certificate is stored in pki-dir, or in the subdirectory pki of data-dir.
 #join-token:
 
+# Read join-token from this file, which keeps it out of the command line.
+#join-token-file:
+
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false
 

@@ -11,6 +11,7 @@
 
 #include "agent/agent.h"
 #include "agent/sync/sync.h"
+#include "base/redact.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
 enum { EXIT_TIMEOUT_S = 1 };
@@ -28,6 +29,7 @@ print_error(const struct diag *diag, int status)
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
 	diag_format(diag, text, sizeof(text));
+	redact_urls(text);
 	fprintf(stderr, "regent-agent: %s\n%s", text,
 	    status == STATUS_USAGE ? "Try: regent-agent --help\n" : "");
 	return status;
@@ -57,6 +59,7 @@ main(int argc, char **argv)
 	int status;
 
 	file_open_standard();
+	argv = redact_arguments(arena, argc, argv);
 	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand,
 	    &diag)) {
 	case CONFIG_SHOWN:

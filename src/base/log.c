@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/control_chars.h"
+#include "base/redact.h"
 #include "base/utf8.h"
 
 enum {
@@ -72,25 +74,24 @@ append(struct writer *out, struct str text, size_t reserve)
 	return true;
 }
 
-/* Returns the length of the control character (C0, DEL or C1) that starts at
- * text.p[i], or 0 if there is none. */
+/* Returns the length of the control character that starts at text.p[i], or 0 if
+ * there is none. */
 static size_t
-control_len(struct str text, size_t i)
+control_len(struct str text, size_t i, uint32_t *ret_rune)
 {
-	unsigned char c = (unsigned char)text.p[i];
+	unsigned len = utf8_decode(text.p + i, text.len - i, ret_rune);
 
-	if (c == 0xc2 && i + 1 < text.len &&
-	    ((unsigned char)text.p[i + 1] & 0xe0) == 0x80)
-		return 2;
-	return c < 0x20 || c == 0x7f;
+	return rune_is_control(*ret_rune) ? len : 0;
 }
 
 /* Returns true if `text` can be written without quotes. */
 static bool
 is_bare(struct str text, bool allow_spaces)
 {
+	uint32_t rune;
+
 	for (size_t i = 0; i < text.len; i++)
-		if (control_len(text, i) != 0 ||
+		if (control_len(text, i, &rune) != 0 ||
 		    strchr("\"\\=", text.p[i]) != NULL ||
 		    (text.p[i] == ' ' && !allow_spaces))
 			return false;
@@ -106,7 +107,8 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 		return;
 	out->data[out->len++] = '"';
 	for (size_t i = 0; i < text.len; i++) {
-		size_t n_control = control_len(text, i);
+		uint32_t rune;
+		size_t n_control = control_len(text, i, &rune);
 		char escape[8] = { text.p[i] };
 
 		if (text.p[i] == '"' || text.p[i] == '\\' || text.p[i] == '\n') {
@@ -115,7 +117,7 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 		} else if (n_control != 0) {
 			i += n_control - 1;
 			IGNORE_RESULT(snprintf(escape, sizeof(escape),
-			    "\\u%04x", (unsigned char)text.p[i]));
+			    "\\u%04x", (uint16_t)rune));
 		}
 		if (!append(out, str_from_c(escape), 2))
 			break;
@@ -180,6 +182,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 	va_copy(copy, ap);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, copy));
 	va_end(copy);
+	redact_urls(text);
 	len = strlen(text);
 	append_token(&out, str_from(text, formatted_offset(fmt, next, len, ap)),
 	    true);
@@ -206,6 +209,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 static size_t
 scan_token(const char *text, bool is_message)
 {
+	struct str all = str_from(text, strlen(text) + 1); /* NUL is a control. */
 	size_t i = 1;
 
 	if (text[0] != '"') {
@@ -214,7 +218,9 @@ scan_token(const char *text, bool is_message)
 		return is_bare(str_from(text, i), is_message) ? i : 0;
 	}
 	for (; text[i] != '"'; i++) {
-		if ((unsigned char)text[i] < 0x20)
+		uint32_t rune;
+
+		if (control_len(all, i, &rune) != 0)
 			return 0;
 		if (text[i] != '\\')
 			continue;

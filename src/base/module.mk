@@ -8,6 +8,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/big_endian.h \
 	src/base/clock.c \
 	src/base/clock.h \
+	src/base/control_chars.c \
+	src/base/control_chars.h \
 	src/base/deprecated.c \
 	src/base/deprecated.def \
 	src/base/deprecated.h \
@@ -36,6 +38,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/name_validation.h \
 	src/base/protobuf.c \
 	src/base/protobuf.h \
+	src/base/redact.c \
+	src/base/redact.h \
 	src/base/rng.c \
 	src/base/rng.h \
 	src/base/str.c \

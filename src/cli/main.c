@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/deprecated.h"
+#include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/core/command.h"
 #include "cli/admin/multi_cluster.h"
@@ -196,7 +197,7 @@ main(int argc, char **argv)
 	size_t n = argc > 0 ? (size_t)argc - 1 : 0, used = 0;
 	struct arena *arena = arena_new();
 	const char *const *words = move_command_first(arena,
-	    (const char *const *)argv + 1, n);
+	    (const char *const *)redact_arguments(arena, argc, argv) + 1, n);
 	const struct command *command = command_find(words, n, &used);
 	const struct deprecated_name *alias = find_alias(words, n);
 	enum exit_code code;

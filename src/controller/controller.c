@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/redact.h"
 #include "controller/agents/enrollment.h"
 #include "controller/agents/gc.h"
 #include "controller/agents/lease_service.h"
@@ -36,6 +37,7 @@
 #include "controller/server/server.h"
 #include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
+#include "daemon/confinement.h"
 #include "opa/bundle/bundle.h"
 #include "regent/version.h"
 
@@ -85,6 +87,7 @@ print_error(const struct diag *diag, int status)
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
 	diag_format(diag, text, sizeof(text));
+	redact_urls(text);
 	fprintf(stderr, "regentd: %s\n%s", text,
 	    status == STATUS_USAGE ? "Try: regentd --help\n" : "");
 	return status;
@@ -287,6 +290,9 @@ log_startup(const struct controller *c)
 	log_info("listening: admin_socket=%s agent_address=%s http_address=%s",
 	    c->rt.config->admin_socket, c->rt.config->agent_address,
 	    c->rt.config->http_address);
+	if (confinement_find_missing() != NULL)
+		log_warn("the bundle sandbox is incomplete on this kernel: missing=%s",
+		    confinement_find_missing());
 	if (c->rt.config->dev)
 		log_info("development mode, connect with regent --socket: path=%s",
 		    c->rt.config->admin_socket);
@@ -461,6 +467,7 @@ controller_main(int argc, char **argv)
 	int status = STATUS_OK;
 
 	file_open_standard();
+	argv = redact_arguments(arena, argc, argv);
 	switch (config_load(&controller_program, argc, argv, arena, &config,
 	    &subcommand, &diag)) {
 	case CONFIG_SHOWN:

@@ -219,11 +219,12 @@ def test_unauthenticated_user_is_prompted_for_token(backend, chromium):
 
 
 def test_html_in_api_text_is_escaped(backend, chromium):
-    bad = "<img src=x onerror=alert(1)>\"'><script>document.title='no'</script>"
+    bad = "<img src=x onerror=alert(1)>\"'><script>document.title='no'</script>\u202e"
     backend.alerts[0].update(title=bad, text=bad, cmd=bad)
     backend.annotations[0].update(short=bad, text=bad, user=bad)
     backend.publish("now", backend.overview())
     chromium.wait_for_text("<img src=x onerror=alert(1)>", "h1")
+    chromium.wait_for_text("u202e", "h1")
     assert chromium.run("document.querySelectorAll('img, main script').length") == 0
     assert chromium.run("document.title").endswith("Regent")
 

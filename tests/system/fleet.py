@@ -240,6 +240,11 @@ class Process:
         with open(f"/proc/{self.process.pid}/status", encoding="ascii") as file:
             return int(re.search(r"RssAnon:\s+(\d+)", file.read())[1]) / 1024
 
+    def command_line(self):
+        """Returns the arguments as other users see them."""
+        with open(f"/proc/{self.process.pid}/cmdline", encoding="utf-8") as file:
+            return file.read()
+
     def descriptors(self):
         """Returns the number of open file descriptors."""
         return len(os.listdir(f"/proc/{self.process.pid}/fd"))

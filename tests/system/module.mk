@@ -30,6 +30,7 @@ system_tests = \
 	tests/system/test_promql_queries.py \
 	tests/system/test_libregent_circuits.py \
 	tests/system/test_program_basics.py \
+	tests/system/test_hardening.py \
 	tests/system/test_deprecated.py \
 	tests/system/test_bundle_validation.py \
 	tests/system/test_malformed_input.py \

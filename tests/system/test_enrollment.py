@@ -59,7 +59,8 @@ def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     install_issuer(fleet, "1d")
     secret = token(fleet, "eu/n1", "--for", "10m", "--note", "new node")
     assert secret.startswith("http://127.0.0.1:")
-    agent = start(fleet, "n1", "--join-token", secret)
+    (tmp_path / "token").write_text(secret + "\n")
+    agent = start(fleet, "n1", "--join-token-file", str(tmp_path / "token"))
     wait_in_sync(agent)
     # An enrolled agent restarts without the token.
     agent.stop()
@@ -86,6 +87,7 @@ def test_agent_renews_its_certificate(make_fleet):
     assert secret.startswith("https://127.0.0.1:")
     agent = start(fleet, "n1", "--join-token", secret)
     wait_in_sync(agent)
+    assert secret.split("#")[1][:32] not in agent.command_line()
     end = agent.metric("regent_certificate_end_time_seconds")
     assert end < time.time() + 61 * SLOW
     install_issuer(fleet, "1d")

@@ -133,6 +133,8 @@ static const struct config_key agent_keys[] = {
 	    "Enroll with this token from regent agent token at the first "
 	    "start. The certificate is stored in pki-dir, or in the "
 	    "subdirectory pki of data-dir."),
+	KEY("join-token-file", TEXT, join_token_file, "", 0, 0, "",
+	    "Read join-token from this file, which keeps it out of the command line."),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",

@@ -30,6 +30,7 @@ struct agent_config {
 	const char *log_format;
 	const char *pki_dir; /* "" or NULL if there is no certificate. */
 	const char *join_token; /* "" if there is no token. */
+	const char *join_token_file;
 	struct value sources; /* Parsed by metrics/collect/collect.h. */
 	struct decision_log_config log;
 	struct otlp_exporter_config otlp;

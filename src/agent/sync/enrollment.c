@@ -137,21 +137,41 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	return e;
 }
 
+static enum err
+read_token_file(struct arena *arena, struct agent_config *config, struct diag *diag)
+{
+	struct buf text = { 0 };
+	enum err e;
+
+	if (config->join_token[0] != '\0')
+		return err_set(diag, ERR_INVAL,
+		    "set only one of join-token and join-token-file");
+	e = file_read(config->join_token_file, CONFIG_FILE_MAX, &text, diag);
+	if (e == OK) {
+		const char *line = buf_cstr(&text);
+
+		config->join_token = arena_strndup(arena, line, strcspn(line, " \r\n"));
+	}
+	buf_fini(&text);
+	return e;
+}
+
 enum err
 agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag)
 {
-	const char *secret = strchr(config->join_token, '#');
+	bool from_file = config->join_token_file[0] != '\0';
+	bool has_token = from_file || config->join_token[0] != '\0';
 	const char *default_dir = config->data_dir[0] == '\0' ? "" :
 	    arena_printf(arena, "%s/pki", config->data_dir);
 	struct pki_token token;
 	struct diag error = { 0 };
-	const char *url;
+	const char *url, *secret;
 
 	if (config->pki_dir[0] == '\0' &&
-	    (config->join_token[0] != '\0' ||
+	    (has_token ||
 		(default_dir[0] != '\0' && pki_has_certificate(default_dir))))
 		config->pki_dir = default_dir;
-	if (config->join_token[0] == '\0')
+	if (!has_token)
 		return OK;
 	if (config->pki_dir[0] != '\0' && pki_has_certificate(config->pki_dir)) {
 		log_info(
@@ -163,6 +183,9 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "join-token: no directory for "
 		    "the certificate: set --pki-dir or --data-dir");
+	if (from_file && read_token_file(arena, config, diag) != OK)
+		return ERR_INVAL;
+	secret = strchr(config->join_token, '#');
 	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &token,
 	    &error) != OK)
 		return err_set(diag, ERR_INVAL, "join-token: invalid token: "

@@ -88,7 +88,7 @@ const struct command command_agent_token = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create a single-use join token for agent enrollment",
-	.about = "Prints a token for regent-agent --join-token. The agent "
+	.about = "Prints a token for regent-agent --join-token-file. The agent "
 	    "generates a private key, exchanges the token for a certificate, "
 	    "and renews the certificate automatically. The token starts with "
 	    "the URL of the controller that created it; you can substitute "

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <math.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "cli/backtest/replay.h"
@@ -56,7 +57,7 @@ print_progress(struct replay_job *job, bool last)
 	    (!last && now_ns - job->progress_ns < PROGRESS_S * NS_PER_S))
 		return;
 	job->progress_ns = now_ns;
-	buf_printf(&line, "\r\x1b[K");
+	fputs("\r\x1b[K", stderr);
 	if (!last) {
 		int64_t until_s =
 		    backtest_get_coverage(job->shards[0].candidate).to_s;

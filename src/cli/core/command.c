@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/control_chars.h"
+
 const char *
 exit_text(enum exit_code code)
 {
@@ -38,8 +40,34 @@ command_usage(const struct command *command, const char *fmt, ...)
 	return EXIT_USAGE;
 }
 
+static void
+escape_in_place(struct buf *text)
+{
+	struct buf escaped = { 0 };
+
+	control_chars_escape(buf_str(text), &escaped);
+	buf_clear(text);
+	buf_add_str(text, buf_str(&escaped));
+	buf_fini(&escaped);
+}
+
 void
 command_print(struct buf *text)
+{
+	escape_in_place(text);
+	command_print_raw(text);
+}
+
+void
+command_print_data(struct buf *text)
+{
+	if (isatty(STDOUT_FILENO) == 1)
+		escape_in_place(text);
+	command_print_raw(text);
+}
+
+void
+command_print_raw(struct buf *text)
 {
 	struct diag diag = { 0 };
 
@@ -56,6 +84,7 @@ command_print_error(struct buf *text)
 {
 	struct diag diag = { 0 };
 
+	escape_in_place(text);
 	IGNORE_RESULT(file_write_all(STDERR_FILENO, text->data, text->len, &diag));
 	buf_clear(text);
 }

@@ -71,10 +71,16 @@ enum exit_code command_usage(const struct command *command, const char *fmt,
 /* Prints a usage error for an unknown command and suggests a similar name.
  * Returns EXIT_USAGE. */
 enum exit_code command_unknown(const struct command *parent, const char *word);
-/* Writes the buffer to standard output and clears it. Exits with EXIT_FAILED if
- * the write fails, for example on a closed pipe while SIGPIPE is ignored. */
+/* Writes the buffer to standard output, with control characters escaped, and
+ * clears it. Exits with EXIT_FAILED if the write fails, for example on a closed
+ * pipe while SIGPIPE is ignored. */
 void command_print(struct buf *text);
-/* Writes the buffer to standard error and clears it. Ignores write errors. */
+/* Works like command_print() on a terminal. A file or pipe gets the exact bytes,
+ * as source code and query results require. */
+void command_print_data(struct buf *text);
+/* Works like command_print() without escaping, for text with its own colors. */
+void command_print_raw(struct buf *text);
+/* Works like command_print() on standard error, and ignores write errors. */
 void command_print_error(struct buf *text);
 /* Returns true if standard output is a terminal that supports color and
  * NO_COLOR is not set. */

@@ -470,7 +470,7 @@ write_bundle(struct builder *b)
 	if (e == OK)
 		e = bundle_write(&parts, &out, &b->diag);
 	if (e == OK && to_stdout)
-		command_print(&out);
+		command_print_data(&out);
 	else if (e == OK)
 		e = file_write(file, out.data, out.len, &b->diag);
 	buf_fini(&out);

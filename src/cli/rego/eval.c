@@ -572,7 +572,7 @@ print_result(struct evaluation *ev, bool failed)
 	if (!failed && !defined && options->format == REPORT_PRETTY &&
 	    !options->partial)
 		add_hint(ev, &errors);
-	command_print(&out);
+	command_print_data(&out);
 	command_print_error(&errors);
 	buf_fini(&out);
 	buf_fini(&errors);
@@ -598,7 +598,7 @@ print_analysis(struct evaluation *ev)
 		rego_explain(ev->query, &ev->eval, &out);
 		IGNORE_RESULT(policy_deadline(0));
 	}
-	command_print(&out);
+	command_print_data(&out);
 	buf_fini(&out);
 	return EXIT_OK;
 }

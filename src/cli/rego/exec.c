@@ -479,7 +479,7 @@ print_results(struct executor *x)
 		buf_clear(&x->out);
 		buf_add_str(&x->out, buf_str(&text));
 	}
-	command_print(&x->out);
+	command_print_data(&x->out);
 	buf_fini(&text);
 }
 

@@ -294,7 +294,7 @@ format_file(struct fmt *fmt, const char *path)
 	buf_fini(&text);
 	buf_fini(&formatted);
 	arena_free(arena);
-	command_print(&fmt->out);
+	command_print_data(&fmt->out);
 	return code;
 }
 
@@ -352,7 +352,7 @@ format_stdin(struct fmt *fmt, struct arena *arena)
 		return EXIT_FAILED;
 	}
 	if (format(fmt, arena, "stdin", text, &fmt->out)) {
-		command_print(&fmt->out);
+		command_print_data(&fmt->out);
 		return EXIT_OK;
 	}
 	buf_printf(&fmt->errors, STR_FMT "\n", STR_ARG(buf_str(&fmt->out)));

@@ -54,7 +54,7 @@ lsp_run(const struct call *call)
 		running = lsp_handle_input(lsp, str_from(block, (size_t)got), &out);
 		if (running && !has_more())
 			lsp_check(lsp, &out);
-		command_print(&out);
+		command_print_data(&out);
 	}
 	code = lsp_exited_cleanly(lsp) ? EXIT_OK : EXIT_FAILED;
 	lsp_free(lsp);

@@ -93,7 +93,7 @@ print_definition(const struct symbol_index *names,
 	}
 	report_indent(buf_str(&text), &out);
 	buf_add_byte(&out, '\n');
-	command_print(&out);
+	command_print_data(&out);
 	buf_fini(&text);
 	buf_fini(&out);
 }

@@ -84,7 +84,7 @@ parse_run(const struct call *call)
 	if (e == OK)
 		e = tool_dump_ast(&source, &show, &out, &errors);
 	if (e == OK) {
-		command_print(&out);
+		command_print_data(&out);
 	} else {
 		report_errors_json(&errors, &out);
 		command_print_error(&out);

@@ -74,7 +74,7 @@ emit_sources(const struct rego_source *sources, const struct str *texts, size_t 
 			    policy_overwrite_file(fd, texts[i], &diag);
 		} else {
 			buf_add_str(&out, texts[i]);
-			command_print(&out);
+			command_print_data(&out);
 			buf_fini(&out);
 		}
 		if (e != OK)

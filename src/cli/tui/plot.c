@@ -268,7 +268,7 @@ plot_key(const struct call *call, const char *key)
 		    &out);
 	else
 		write_text(&plot, key, &out);
-	command_print(&out);
+	command_print_raw(&out);
 	buf_fini(&out);
 	return EXIT_OK;
 }

@@ -1,5 +1,6 @@
 /* Helpers that the command handlers share: paginated lists, row lookups and
  * proposals. */
+#include "base/redact.h"
 #include "controller/handlers/internal.h"
 #include "controller/rpc/rbac.h"
 #include "controller/rpc/typo_check.h"
@@ -164,7 +165,12 @@ check_source(struct request *request, enum state_command_kind kind,
 	struct str url = get_create_args(request).url;
 	struct diag diag = { 0 };
 
-	if (typo_check_region(request, request->routing.region, &diag) != OK ||
+	/* The URL appears in listings, the audit log, backups and agents' caches. */
+	if (redact_urls(arena_strndup(request->arena, url.p, url.len))) {
+		request_fail(request, ERR_INVAL, "the URL contains credentials or a "
+		    "fragment, and every viewer can read it: remove them, and put a "
+		    "token into the controllers' pull-tokens");
+	} else if (typo_check_region(request, request->routing.region, &diag) != OK ||
 	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
 	    &get_handlers(request)->rt->config->egress_allowlist, &diag) != OK) {
 		request_fail_diag(request, &diag);

@@ -11,6 +11,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/redact.h"
 #include "net/http/http.h"
 #include "net/net.h"
 #include "metrics/collect/internal.h"
@@ -62,6 +63,7 @@ struct histogram {
 struct scrape {
 	struct scrapes *scrapes;
 	struct scrape_endpoint endpoint;
+	char *name; /* The URL without credentials, for labels and messages. */
 	unsigned interval_s, timeout_ms, wait_s; /* wait_s counts down to the next scrape. */
 	size_t bytes_max;
 	double id_started; /* The start time in the current endpoint ID. */
@@ -132,14 +134,14 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
-	collector_count(scrape->scrapes->owner, scrape->endpoint.url, SAMPLE_LIMIT);
+	collector_count(scrape->scrapes->owner, scrape->name, SAMPLE_LIMIT);
 	return true;
 }
 
 static void
 scrape_count(struct scrape *scrape, enum sample_outcome outcome)
 {
-	collector_count(scrape->scrapes->owner, scrape->endpoint.url, outcome);
+	collector_count(scrape->scrapes->owner, scrape->name, outcome);
 }
 
 /* Finds the period between two samples of a series. Returns false if their
@@ -450,11 +452,11 @@ scrape_up(struct scrape *scrape, bool up, const char *error)
 
 	if (scrape->up != up && !up)
 		log_warn("scrape failed: address=%s error=%s",
-		    scrape->endpoint.url, error);
+		    scrape->name, error);
 	else if (scrape->up != up && scrape->up != -1)
-		log_info("scrape recovered: address=%s", scrape->endpoint.url);
+		log_info("scrape recovered: address=%s", scrape->name);
 	scrape->up = up;
-	owner->set_metric(owner->arg, scrape->endpoint.url, "up", up);
+	owner->set_metric(owner->arg, scrape->name, "up", up);
 }
 
 /* Updates the timing after a successful scrape. Counts that accumulated during
@@ -581,6 +583,8 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 		return e;
 	scrape->endpoint.list = parsed.rules;
 	scrape->endpoint.url = arena_strndup(arena, parsed.url.p, parsed.url.len);
+	scrape->name = arena_strdup(arena, scrape->endpoint.url);
+	redact_urls(scrape->name);
 	scrape->interval_s = (unsigned)interval;
 	scrape->timeout_ms = (unsigned)timeout;
 	scrape->bytes_max = (size_t)bytes;
@@ -615,7 +619,7 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 		e = scrape_parse(arena, list.items[i], insecure, scrape,
 		    &inner);
 		scrape->scrapes = scrapes;
-		scrape->smoother = smoother_new(owner, scrape->endpoint.url);
+		scrape->smoother = smoother_new(owner, scrape->name);
 		if (e == OK)
 			scrape_update_id(scrape);
 		scrapes->n++;

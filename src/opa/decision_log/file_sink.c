@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/control_chars.h"
 #include "opa/decision_log/internal.h"
 
 enum {
@@ -60,7 +61,11 @@ file_sink_write(struct file_sink *sink, struct str events,
 	if (e == OK && sink->torn)
 		e = write_all(sink, fd, STR("\n"), &diag);
 	if (e == OK) {
-		e = write_all(sink, fd, events, &diag);
+		struct buf escaped = { 0 };
+
+		control_chars_escape(events, &escaped);
+		e = write_all(sink, fd, buf_str(&escaped), &diag);
+		buf_fini(&escaped);
 		sink->torn = e != OK;
 	}
 	if (sink->path != NULL && fd >= 0)

@@ -9,6 +9,7 @@
 
 #include "base/base.h"
 #include "base/log.h"
+#include "base/redact.h"
 
 static int saved_stderr, pipe_fds[2];
 
@@ -72,17 +73,45 @@ fields_are_split_in_both_formats(void **state)
 static void
 value_cannot_forge_a_field_or_line(void **state)
 {
-	static const char evil[] = "x: a=\"b\"\n\x1b\xc2\x9b\xff";
+	static const char evil[] = "x: a=\"b\"\n\x1b\xc2\x9b\xe2\x80\xae\xff";
 
 	UNUSED(state);
 	capture(LOG_TEXT);
 	log_warn("denied: agent=%s", evil);
 	assert_string_equal(captured(), "level=warn msg=denied "
-	    "agent=\"x: a=\\\"b\\\"\\n\\u001b\\u009b?\"\n");
+	    "agent=\"x: a=\\\"b\\\"\\n\\u001b\\u009b\\u202e?\"\n");
 	capture(LOG_TEXT);
 	log_through_record(100, "%s", "denied: user=root");
 	assert_string_equal(captured(),
 	    "level=warn msg=\"denied: user=root\"\n");
+}
+
+static void
+credentials_in_urls_are_redacted(void **state)
+{
+	UNUSED(state);
+	capture(LOG_TEXT);
+	log_warn("failed: url=%s user=%s", "http://a:p@w@h/a@b?x=1&X-Sig=ab#cd", "root@1");
+	assert_string_equal(captured(), "level=warn msg=failed "
+	    "url=\"http://*****@h/a@b?x=1&X-Sig=**#**\" user=root@1\n");
+}
+
+static void
+secret_arguments_are_redacted_but_copied(void **state)
+{
+	char words[][32] = { "regent", "--signing-key", "ab", "--set=a.token=c=d",
+		"--token-file", "path" };
+	char *argv[] = { words[0], words[1], words[2], words[3], words[4], words[5] };
+	struct arena *arena = arena_new();
+	char **copy = redact_arguments(arena, ARRAY_LEN(argv), argv);
+
+	UNUSED(state);
+	assert_string_equal(argv[2], "**");
+	assert_string_equal(argv[3], "--set=a.token=***");
+	assert_string_equal(argv[5], "path");
+	assert_string_equal(copy[2], "ab");
+	assert_null(copy[ARRAY_LEN(argv)]);
+	arena_free(arena);
 }
 
 static void
@@ -119,6 +148,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(fields_are_split_in_both_formats),
 		cmocka_unit_test(value_cannot_forge_a_field_or_line),
+		cmocka_unit_test(credentials_in_urls_are_redacted),
+		cmocka_unit_test(secret_arguments_are_redacted_but_copied),
 		cmocka_unit_test(malformed_record_is_logged_as_a_message),
 		cmocka_unit_test(truncated_record_stays_well_formed),
 	};

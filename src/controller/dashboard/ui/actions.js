@@ -54,7 +54,7 @@ async function submitAction(box, action, subject) {
 		toast('Done');
 		route();
 	} catch (e) {
-		$('[role=alert]', box).textContent = e.message;
+		$('[role=alert]', box).textContent = escapeControls(e.message);
 		go.disabled = false;
 	}
 }

@@ -106,7 +106,7 @@ function updateHeader() {
 
 function toast(text) {
 	const { classList } = $('#toast');
-	$('#toast').textContent = text;
+	$('#toast').textContent = escapeControls(text);
 	classList.add('visible');
 	setTimeout(() => classList.remove('visible'), 1200);
 }

@@ -6,9 +6,13 @@
 'use strict';
 const $ = (selector, root = document) => root.querySelector(selector), main = $('#main');
 
+/* Makes control characters visible, because bidirectional ones would reorder the surrounding text. */
+const escapeControls = v => String(v).replace(/(?![\t\n\r])[\p{Cc}\p{Bidi_Control}]/gu,
+	c => '\\u' + c.charCodeAt().toString(16).padStart(4, '0'));
+
 class Html { constructor(s) { this.s = s; } }
 const escapeHtml = v => v instanceof Html ? v.s : v == null || v === false ? '' :
-	String(v).replace(/[&<>"']/g, c => `&#${c.charCodeAt()};`);
+	escapeControls(v).replace(/[&<>"']/g, c => `&#${c.charCodeAt()};`);
 const html = (parts, ...values) => new Html(parts.reduce((all, part, i) =>
 	all + [values[i - 1]].flat(9).map(escapeHtml).join('') + part));
 
