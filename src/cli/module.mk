@@ -52,6 +52,8 @@ regent_SOURCES = \
 	src/cli/client/key_match.c \
 	src/cli/client/key_match.h \
 	src/cli/client/output.c \
+	src/cli/client/token.c \
+	src/cli/client/token.h \
 	src/cli/command.def \
 	src/cli/completion.c \
 	src/cli/core/chart.c \
@@ -129,7 +131,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes logging metric-sources monitoring multi-region \
-	opa operations overrides policies ports rbac retention rollout \
+	oidc opa operations overrides policies ports rbac retention rollout \
 	sizing tls troubleshooting upgrades
 reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target

@@ -32,6 +32,7 @@
 #include "controller/rpc/admin_server.h"
 #include "controller/rpc/rpc.h"
 #include "controller/runtime/credentials.h"
+#include "controller/runtime/oidc.h"
 #include "controller/runtime/runtime.h"
 #include "controller/server/opa_api.h"
 #include "controller/server/server.h"
@@ -379,6 +380,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	const struct runtime *rt = &c->rt;
 	enum err e;
 
+	c->rt.oidc = oidc_start(rt);
 	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
 	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles);
 	c->dashboard = dashboard_new(rt, c->replica, c->rpc,

@@ -117,6 +117,10 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/rpc/typo_check.h \
 	src/controller/runtime/credentials.c \
 	src/controller/runtime/credentials.h \
+	src/controller/runtime/oidc.c \
+	src/controller/runtime/oidc.h \
+	src/controller/runtime/oidc_token.c \
+	src/controller/runtime/oidc_token.h \
 	src/controller/runtime/runtime.c \
 	src/controller/runtime/runtime.h \
 	src/controller/server/external_metrics.c \
@@ -157,6 +161,7 @@ dashboard_ui_files = \
 	src/controller/dashboard/ui/overview.js \
 	src/controller/dashboard/ui/policies.js \
 	src/controller/dashboard/ui/rollout.js \
+	src/controller/dashboard/ui/sign_in.js \
 	src/controller/dashboard/ui/style.css \
 	src/controller/dashboard/ui/templates.js
 EXTRA_DIST += $(dashboard_ui_files)

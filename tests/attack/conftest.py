@@ -12,3 +12,4 @@ _system = importlib.util.module_from_spec(_spec)
 _spec.loader.exec_module(_system)
 pytest_runtest_makereport = _system.pytest_runtest_makereport
 dev, secure, make_fleet = _system.dev, _system.secure, _system.make_fleet
+running_fleet = _system.running_fleet

@@ -45,6 +45,7 @@ fuzzers += \
 	tests/fuzz/fuzz_envoy \
 	tests/fuzz/fuzz_history \
 	tests/fuzz/fuzz_kubernetes_scale \
+	tests/fuzz/fuzz_oidc \
 	tests/fuzz/fuzz_push_api \
 	tests/fuzz/fuzz_raft_codec \
 	tests/fuzz/fuzz_websocket \
@@ -113,6 +114,9 @@ tests_fuzz_fuzz_metric_block_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_msgpack_SOURCES = tests/fuzz/fuzz_msgpack.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_msgpack_LDADD = $(VALUE_LIBS)
 tests_fuzz_fuzz_msgpack_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_oidc_SOURCES = tests/fuzz/fuzz_oidc.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_oidc_LDADD = $(CONTROLLER_LIBS)
+tests_fuzz_fuzz_oidc_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_opa_api_SOURCES = tests/fuzz/fuzz_opa_api.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_opa_api_LDADD = $(OPA_LIBS)
 tests_fuzz_fuzz_opa_api_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

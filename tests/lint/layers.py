@@ -65,7 +65,7 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h", "daemon/otlp_config_keys.def"],
-    "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h"],
+    "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
             "opa/decision_log/config_keys.def", "opa/server/opa.h", "opa/envoy/envoy.h"],

@@ -14,6 +14,7 @@ peers_tests = \
 	tests/peers/test_keda.py \
 	tests/peers/test_manifests.py \
 	tests/peers/test_kubernetes_actuator.py \
+	tests/peers/test_oidc.py \
 	tests/peers/test_opa_bundle_download.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_dashboard.py \
@@ -25,6 +26,7 @@ EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/browser.py \
 	tests/peers/Client.java \
 	tests/peers/client.js \
+	tests/peers/oidc_provider.mjs \
 	tests/peers/opa_servers.py \
 	tests/peers/fake_dashboard_api.py \
 	tests/peers/fake_hpa_apiserver.py \

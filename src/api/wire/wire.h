@@ -23,6 +23,7 @@ enum {
 	WIRE_PROTOCOL = REGENT_PROTOCOL_ADMIN, /* incremented when semantics change */
 	WIRE_HEADER = 5, /* bytes before the map */
 	WIRE_ADMIN_MAX = 8 << 20, /* bytes of an admin message */
+	WIRE_TOKEN_MAX = 16 << 10, /* bytes of an OIDC token */
 	WIRE_PEER_MAX = 8 << 20, /* bytes of a request between controllers */
 	WIRE_AGENT_MAX = 1 << 20, /* bytes of a message to or from an agent */
 	WIRE_DEPTH_MAX = 64,

@@ -8,6 +8,11 @@
 
 /* -- Commands ------------------------------------------------------------- */
 
+struct context_options {
+	struct client_options client;
+	const char *token_command;
+};
+
 struct context_edit {
 	struct contexts contexts;
 	const char *file;
@@ -165,7 +170,8 @@ absolute_path(const struct call *call, const char *path)
 static enum exit_code
 run_set(const struct call *call)
 {
-	const struct client_options *options = call->options;
+	const struct context_options *own = call->options;
+	const struct client_options *options = &own->client;
 	struct context_edit *edit = arena_zalloc(call->arena, sizeof(*edit));
 	struct contexts *contexts = &edit->contexts;
 	enum exit_code code = edit_begin(call, edit);
@@ -179,6 +185,12 @@ run_set(const struct call *call)
 	if ((options->socket != NULL) == (options->servers.n != 0))
 		return command_usage(call->command,
 		    "exactly one of --server and --socket is required");
+	if ((options->socket != NULL) + (options->token_file != NULL) +
+	    (own->token_command != NULL) > 1)
+		return command_usage(call->command, "--socket, --token-file and "
+		    "--token-command exclude each other");
+	if (own->token_command != NULL && own->token_command[0] == '\0')
+		return command_usage(call->command, "--token-command is empty");
 	if (options->servers.n > CONTEXT_SERVERS_MAX)
 		return command_usage(call->command, "too many servers (at most %d)",
 		    CONTEXT_SERVERS_MAX);
@@ -195,6 +207,11 @@ run_set(const struct call *call)
 		.servers = options->servers.items,
 		.n_servers = options->servers.n,
 		.pki = absolute_path(call, options->pki),
+		/* Kubernetes rotates a token by changing a symbolic link. */
+		.token_file = options->token_file != NULL &&
+		    options->token_file[0] == '/' ? options->token_file :
+		    absolute_path(call, options->token_file),
+		.token_command = own->token_command,
 	};
 	return edit_commit(edit);
 }
@@ -219,7 +236,11 @@ run_delete(const struct call *call)
 /* -- Command definitions -------------------------------------------------- */
 
 static const struct option list_table[] = { CLIENT_OPTION_JSON, { 0 } };
-static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT, { 0 } };
+static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT,
+	{ "token-command", 0, OPTION_TEXT,
+	    offsetof(struct context_options, token_command), "COMMAND",
+	    "Run this shell command to get an OIDC token", NULL },
+	{ 0 } };
 
 #define CONTEXT(ident, word, arguments_, n, summary_, about_, table) \
 	const struct command command_context_##ident = { \
@@ -230,7 +251,7 @@ static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT, { 0 } };
 		.summary = summary_, \
 		.about = about_, \
 		.options = table, \
-		.options_size = sizeof(struct client_options), \
+		.options_size = sizeof(struct context_options), \
 		.run = run_##ident, \
 	}
 

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "cli/client/connection.h"
+#include "cli/client/token.h"
 #include "cli/core/input_file.h"
 #include "regent/version.h"
 
@@ -18,6 +19,7 @@ struct client {
 	struct arena *arena;
 	struct admin_conn link;
 	struct pki *pki; /* NULL for the admin socket */
+	struct str token; /* empty unless it replaces the client certificate */
 	int64_t timeout_ns;
 	bool json, stale;
 	bool printed_staleness; /* the staleness notice is printed once, not per page */
@@ -172,7 +174,9 @@ client_handshake(struct client *client, int64_t deadline)
 {
 	const struct wire_field *hello_fields = WIRE_FIELDS(hello,
 	    .protocol = value_int(WIRE_PROTOCOL),
-	    .program = value_string_c("regent " REGENT_VERSION));
+	    .program = value_string_c("regent " REGENT_VERSION),
+	    .token = client->token.len == 0 ? VALUE_UNDEF :
+		value_string(client->token));
 	struct wire_message message;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
@@ -187,6 +191,9 @@ client_handshake(struct client *client, int64_t deadline)
 	buf_clear(&client->pending_error);
 	buf_fini(&bytes);
 	code = client_receive(client, deadline, &message);
+	if (code == EXIT_REFUSED && client->token.len != 0)
+		buf_add_c(&client->pending_error,
+		    " (a controller accepts tokens only with oidc-issuer)");
 	if (code == EXIT_OK && message.type == WIRE_RESPONSE) { /* rejected */
 		struct wire_response fields;
 
@@ -227,14 +234,20 @@ open_local(struct client *client, const char *path)
 	    "or --server", path, diag.text);
 }
 
-/* Loads the client certificate and checks its expiry locally, because a failed
- * TLS handshake would not give the reason. */
+/* Loads the token or the client certificate. The certificate's expiry is checked
+ * locally, because a failed TLS handshake would not give the reason. */
 static enum exit_code
-open_pki(struct client *client, const char *dir)
+load_credentials(struct client *client, const struct context *endpoint)
 {
+	const char *dir = endpoint->pki;
 	char until[RFC3339_MAX];
 	struct diag diag = { 0 };
 
+	if (client_token_read(client->arena, endpoint, &client->token, &diag) != OK)
+		return client_error_diag(EXIT_USAGE, &diag);
+	if (client->token.len != 0)
+		return pki_open_anonymous(dir, &client->pki, &diag) == OK ?
+		    EXIT_OK : client_error_diag(EXIT_USAGE, &diag);
 	if (pki_open(dir, &client->pki, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	if (clock_wall_ns() < pki_until_ns(client->pki))
@@ -248,7 +261,7 @@ open_pki(struct client *client, const char *dir)
 static enum exit_code
 open_remote(struct client *client, const struct context *endpoint)
 {
-	enum exit_code code = open_pki(client, endpoint->pki), last;
+	enum exit_code code = load_credentials(client, endpoint), last;
 	int64_t end = clock_mono_ns() + client->timeout_ns;
 	struct buf all = { 0 };
 	size_t i;
@@ -288,7 +301,8 @@ static struct context
 context_from_flags(const struct client_options *options)
 {
 	return (struct context){ options->context, options->socket,
-		options->servers.items, options->servers.n, options->pki };
+		options->servers.items, options->servers.n, options->pki,
+		options->token_file };
 }
 
 bool

@@ -15,7 +15,7 @@
 /* Flags of every command that contacts a controller. This must be the first
  * member of the command's options struct. */
 struct client_options {
-	const char *socket, *context, *pki;
+	const char *socket, *context, *pki, *token_file;
 	struct option_list servers;
 	int64_t timeout_ns;
 	bool json, stale;
@@ -36,7 +36,11 @@ struct client_options {
 	    "REGENT_SERVER)", NULL }, \
 	{ "pki-dir", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
 	    "DIR", "Use the client certificate in this directory with " \
-	    "--server (env REGENT_PKI)", NULL }
+	    "--server, or only its ca.pem with a token (env REGENT_PKI)", NULL }, \
+	{ "token-file", 0, OPTION_TEXT, \
+	    offsetof(struct client_options, token_file), "FILE", \
+	    "Authenticate to --server with the OIDC token in this file (or in " \
+	    "env REGENT_TOKEN)", NULL }
 #define CLIENT_OPTION_JSON \
 	{ "json", 'j', OPTION_FLAG, offsetof(struct client_options, json), \
 	    NULL, "Print JSON", NULL }

@@ -100,8 +100,13 @@ read_field(const struct reader *r, struct str key, struct value value,
 		return read_text(r, where, value, &context->socket);
 	if (str_eq_c(key, "pki"))
 		return read_text(r, where, value, &context->pki);
+	if (str_eq_c(key, "token-file"))
+		return read_text(r, where, value, &context->token_file);
+	if (str_eq_c(key, "token-command"))
+		return read_text(r, where, value, &context->token_command);
 	return field_error(r, where,
-	    "unknown field; expected servers, pki or socket");
+	    "unknown field; expected servers, pki, token-file, token-command "
+	    "or socket");
 }
 
 static enum err
@@ -210,27 +215,31 @@ quote(const char *text, struct buf *out)
 }
 
 static void
+format_field(const char *name, const char *text, struct buf *out)
+{
+	if (text == NULL)
+		return;
+	buf_printf(out, "    %s: ", name);
+	quote(text, out);
+	buf_add_byte(out, '\n');
+}
+
+static void
 format_one(const struct context *context, struct buf *out)
 {
 	buf_add_c(out, "  ");
 	quote(context->name, out);
 	buf_add_c(out, ":\n");
-	if (context->socket != NULL) {
-		buf_add_c(out, "    socket: ");
-		quote(context->socket, out);
-		buf_add_byte(out, '\n');
-	}
+	format_field("socket", context->socket, out);
 	for (size_t i = 0; i < context->n_servers; i++) {
 		buf_add_c(out, i == 0 ? "    servers: [" : ", ");
 		quote(context->servers[i], out);
 	}
 	if (context->n_servers != 0)
 		buf_add_c(out, "]\n");
-	if (context->pki != NULL) {
-		buf_add_c(out, "    pki: ");
-		quote(context->pki, out);
-		buf_add_byte(out, '\n');
-	}
+	format_field("pki", context->pki, out);
+	format_field("token-file", context->token_file, out);
+	format_field("token-command", context->token_command, out);
 }
 
 void
@@ -369,6 +378,11 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 		return e;
 	if (endpoint.n_servers == 0 && endpoint.socket == NULL)
 		endpoint.socket = CONTEXT_SOCKET_DEFAULT;
+	if (flags->token_file != NULL && endpoint.socket != NULL)
+		return err_set(diag, ERR_INVAL, "--token-file requires --server: "
+		    "the admin socket identifies the local user");
+	if (flags->token_file != NULL)
+		endpoint.token_file = flags->token_file;
 	if (flags->pki != NULL)
 		endpoint.pki = flags->pki;
 	else if (endpoint.pki == NULL)
@@ -376,7 +390,8 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 	if (endpoint.socket == NULL && endpoint.pki == NULL)
 		return err_set(diag, ERR_INVAL,
 		    "connecting to %s requires a "
-		    "client certificate: set --pki-dir or REGENT_PKI",
+		    "client certificate, or the CA certificate and a token: "
+		    "set --pki-dir or REGENT_PKI",
 		    endpoint.servers[0]);
 	*ret = endpoint;
 	return OK;

@@ -32,6 +32,7 @@ struct context {
 	const char *const *servers;
 	size_t n_servers;
 	const char *pki; /* NULL falls back to REGENT_PKI */
+	const char *token_file, *token_command; /* sources of an OIDC token, or NULL */
 };
 
 struct contexts {

@@ -8,6 +8,11 @@
 #include "net/http/http.h"
 #include "opa/decision_log/logger.h"
 
+struct oidc_config {
+	const char *issuer, *audience, *jwks_url, *ca_file;
+	const char *username_claim, *groups_claim, *scopes;
+};
+
 struct controller_config {
 	/* Set by config_load(). */
 	uint64_t id;
@@ -24,6 +29,7 @@ struct controller_config {
 	struct config_list http_hosts;
 	const char *front_proxy; /* Path of a CA certificate. */
 	const char *front_proxy_name;
+	struct oidc_config oidc;
 	bool authorization;
 	bool anonymous_data_api;
 	const char *prometheus_url;
@@ -71,3 +77,7 @@ controller_config_find_token(const struct controller_config *config,
  * peer port. Fails if the directory cannot be created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
     struct controller_config *config, struct diag *diag);
+
+/* Returns true if `url` may be an endpoint of an OIDC provider: https, or http
+ * on this host, without credentials or characters that are special in headers. */
+bool oidc_url_is_secure(const char *url);

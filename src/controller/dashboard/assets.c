@@ -1,8 +1,9 @@
 /* Serves the dashboard's static assets: one gzip-compressed HTML page that is
- * embedded at build time, and its icon. They contain no data and need no
- * authentication. */
+ * embedded at build time, its icon, and its sign-in settings. They contain no
+ * data and need no authentication. */
 #include "controller/dashboard/ui.inc"
 #include "controller/dashboard/dashboard.h"
+#include "controller/runtime/oidc.h"
 
 static const struct http_field page_fields[] = {
 	{ "Content-Security-Policy", PAGE_POLICY },
@@ -13,11 +14,47 @@ static const struct http_field page_fields[] = {
 	{ NULL, NULL },
 };
 
+/* Lets the page exchange an authorization code at the OIDC provider. */
+static void
+allow_token_endpoint(const char *url, struct http_response *response)
+{
+	struct http_field *fields;
+
+	response->arena = arena_new();
+	fields = arena_memdup(response->arena, page_fields, sizeof(page_fields));
+	fields[0].value = arena_printf(response->arena, "%s %.*s", PAGE_POLICY,
+	    (int)strcspn(url, "?"), url);
+	response->fields = fields;
+}
+
 void
-dashboard_serve_page(void *owner, const struct http_request *request,
+dashboard_serve_oidc(const struct runtime *rt, struct http_response *response)
+{
+	const struct oidc_endpoints *endpoints;
+
+	if (rt->oidc == NULL) {
+		http_fail(response, 404, "OIDC is not configured (oidc-issuer)");
+		return;
+	}
+	endpoints = oidc_get_endpoints(rt->oidc);
+	if (endpoints->authorization[0] == '\0' || endpoints->token[0] == '\0') {
+		http_fail(response, 503, "the OIDC provider's sign-in endpoints "
+		    "are unknown: see the controller's log");
+		return;
+	}
+	response->arena = arena_new();
+	value_to_json(wire_object(response->arena, (struct wire_field[]){
+	    { "client_id", value_string_c(rt->config->oidc.audience) },
+	    { "scope", value_string_c(rt->config->oidc.scopes) },
+	    { "authorization_endpoint", value_string_c(endpoints->authorization) },
+	    { "token_endpoint", value_string_c(endpoints->token) },
+	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
+}
+
+void
+dashboard_serve_page(const struct runtime *rt, const struct http_request *request,
     struct http_response *response)
 {
-	UNUSED(owner);
 	if (strstr(http_header(request, "Accept-Encoding"), "gzip") == NULL) {
 		http_fail(response, 406, "the dashboard requires gzip encoding "
 		    "(curl --compressed); for a status, use `regent status` "
@@ -26,6 +63,8 @@ dashboard_serve_page(void *owner, const struct http_request *request,
 	}
 	response->content_type = "text/html; charset=utf-8";
 	response->fields = page_fields;
+	if (rt->oidc != NULL)
+		allow_token_endpoint(oidc_get_endpoints(rt->oidc)->token, response);
 	if (strcmp(http_header(request, "If-None-Match"), PAGE_ETAG) == 0) {
 		response->status = 304;
 		return;

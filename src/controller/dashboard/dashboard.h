@@ -28,10 +28,13 @@ void dashboard_serve(struct dashboard *dashboard,
 void dashboard_serve_action(struct dashboard *dashboard,
     const struct http_request *request, struct http_response *response);
 
-/* Serves the single-page application. `owner` is not used. */
-void dashboard_serve_page(void *owner, const struct http_request *request,
+/* Serves the single-page application. */
+void dashboard_serve_page(const struct runtime *rt, const struct http_request *request,
     struct http_response *response);
 
 /* Serves the favicon. `owner` is not used. */
 void dashboard_serve_icon(void *owner, const struct http_request *request,
     struct http_response *response);
+
+/* Responds with the public settings that the page needs for an OIDC sign-in. */
+void dashboard_serve_oidc(const struct runtime *rt, struct http_response *response);

@@ -382,6 +382,7 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 	    { "name", viewer->authenticated ? value_string_c(viewer->principal.name) :
 		VALUE_UNDEF },
 	    { "acts", value_bool(viewer->authenticated) },
+	    { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
 	    { "roles", roles_value(dashboard, arena, viewer) },
 	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
@@ -503,7 +504,7 @@ dashboard_serve_action(struct dashboard *dashboard,
 		    ": 1 and cannot come from another site");
 	} else if (!view.viewer.authenticated) {
 		http_fail(response, 403, "actions require an operator "
-		    "certificate; or use `regent %s`",
+		    "certificate or an OIDC token; or use `regent %s`",
 		    actions[i].command);
 	} else {
 		view.arena = arena_new();

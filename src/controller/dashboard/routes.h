@@ -34,7 +34,7 @@
  *     The output of `regent cluster status --json`, and in `agents` their number,
  *     their groups by version and region, and the unhealthy ones.
  *   GET whoami
- *     {name, can_write, roles: {REGION or REGION/NAMESPACE: role}}
+ *     {name, can_write, oidc, roles: {REGION or REGION/NAMESPACE: role}}
  *   GET events
  *     Server-sent events: `now` (the overview, first and whenever it changes),
  *     `decision` {key, t, before, after, reason} and `audit` (an annotation).
@@ -48,7 +48,7 @@
  *     Actions require a note and the header "Regent-Act: 1".
  *
  * An operator sees the objects for which it has a role, and has the same
- * permissions as in the CLI. A client with a bearer token, and an anonymous
+ * permissions as in the CLI. A client with a static token, and an anonymous
  * local client, can read all regions and change nothing. The anonymous client
  * sees policies and documents only with anonymous-data-api. */
 #pragma once

@@ -261,7 +261,8 @@ audience_keepalive(struct audience *audience)
 			link = &subscriber->next;
 			continue;
 		}
-		if (now - subscriber->since_ns > STREAM_LIFETIME_S * NS_PER_S) {
+		if (now - subscriber->since_ns > STREAM_LIFETIME_S * NS_PER_S ||
+		    principal_has_expired(&audience->viewer.principal)) {
 			subscriber_drop(link);
 			continue;
 		}

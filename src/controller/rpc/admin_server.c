@@ -1,5 +1,6 @@
 /* The admin server: CLI sessions with one message per frame, over the Unix
- * socket (authenticated by peer credentials) or over mutual TLS.
+ * socket (authenticated by peer credentials) or over TLS, with a client
+ * certificate or an OIDC token in the hello.
  *
  * A session multiplexes requests by ID, and responses can arrive in any order.
  * A disconnect cancels only the requests that have not been proposed. A client
@@ -12,6 +13,7 @@
 
 #include "base/resource_limits.h"
 #include "controller/rpc/http_bridge.h"
+#include "controller/runtime/oidc.h"
 #include "regent/version.h"
 
 enum {
@@ -19,6 +21,7 @@ enum {
 	ADMIN_REQUESTS_MAX = 64, /* pending per session */
 	ADMIN_IDLE_MS = 3600000,
 	ADMIN_UNAUTHENTICATED_MAX = 256, /* connections before the hello */
+	ADMIN_HELLO_MAX = WIRE_TOKEN_MAX + 1024, /* bytes from an anonymous client */
 	ADMIN_HANDSHAKE_TIMEOUT_MS = 10000,
 	ADMIN_RECHECK_MS = 2000, /* interval at which sessions are authorized again */
 };
@@ -27,6 +30,7 @@ struct session {
 	struct admin_server *admin;
 	struct net_stream *stream;
 	bool remote; /* over TLS, not over the Unix socket */
+	bool anonymous; /* has no certificate, and has not sent a valid token yet */
 	bool admitted; /* counts against ADMIN_SESSIONS_MAX */
 	bool welcome; /* the hello was accepted */
 	int64_t last_active_ns; /* time of the last frame, or of the connect */
@@ -142,8 +146,14 @@ respond_to_session(struct request *request, enum err code, const char *text,
 static void
 session_reject(struct session *session, const char *reason)
 {
-	log_warn("rejected admin session: address=%s user=%s error=%s",
-	    net_stream_peer(session->stream), session->principal.name, reason);
+	if (session->anonymous)
+		log_warn_ratelimited(&session->admin->rejected_warning,
+		    "rejected admin token: address=%s error=%s",
+		    net_stream_peer(session->stream), reason);
+	else
+		log_warn("rejected admin session: address=%s user=%s error=%s",
+		    net_stream_peer(session->stream), session->principal.name,
+		    reason);
 	session_send(session, WIRE_RESPONSE, WIRE_FIELDS(response,
 	    .id = value_int(0),
 	    .code = value_string_c(err_name(ERR_DENIED)),
@@ -219,6 +229,37 @@ session_admit(struct session *session)
 	return true;
 }
 
+/* Authenticates an anonymous session with the token in its first frame. Returns
+ * false after it has rejected the session. */
+static bool
+session_authenticate(struct session *session, struct str frame)
+{
+	struct wire_hello hello = { .token = STR("") };
+	struct arena *arena = arena_new();
+	struct wire_message message;
+	struct diag diag = { 0 };
+	struct http_user user;
+	enum err e;
+
+	if (wire_decode(arena, frame, WIRE_CHANNEL_ADMIN, &message, &diag) == OK &&
+	    message.type == WIRE_HELLO)
+		wire_hello_read(message.fields, &hello);
+	e = hello.token.len == 0 ? err_set(&diag, ERR_DENIED, "a client "
+	    "certificate or a hello with an OIDC token is required") :
+	    oidc_authenticate(session->admin->rt->oidc, hello.token, &user, &diag);
+	arena_free(arena);
+	if (e == OK) {
+		principal_from_user(&user, &session->principal);
+		e = rbac_require_any_role(session->admin->replica,
+		    &session->principal, &diag);
+	}
+	if (e == OK)
+		session->anonymous = false;
+	else
+		session_reject(session, diag.text);
+	return e == OK;
+}
+
 static void
 session_hello(struct session *session, struct arena *arena,
     const struct wire_message *message)
@@ -291,13 +332,31 @@ session_cancel(struct session *session, const struct wire_message *message)
 	}
 }
 
-/* Closes the session and returns false if its certificate or CA has become
+/* Ends a session and its watches with an explanation. */
+static void
+session_expire(struct session *session)
+{
+	static const char reason[] = "the token has expired: sign in again";
+
+	for (size_t i = session->pending.n; i-- > 0;)
+		if (session->pending.items[i]->follow != NULL)
+			request_fail(session->pending.items[i]->request, ERR_DENIED,
+			    "%s", reason);
+	if (net_stream_is_open(session->stream))
+		session_reject(session, reason);
+}
+
+/* Closes the session and returns false if its token, certificate or CA has become
  * invalid since the handshake. */
 static bool
 recheck_certificate(struct session *session)
 {
 	struct diag diag = { 0 };
 
+	if (principal_has_expired(&session->principal)) {
+		session_expire(session);
+		return false;
+	}
 	if (!session->remote || net_stream_recheck(session->stream, &diag) == OK)
 		return true;
 	log_warn("closing session, certificate is no longer valid: user=%s "
@@ -318,6 +377,9 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	enum err e;
 
 	UNUSED(data);
+	if (session->anonymous &&
+	    !session_authenticate(session, str_from((const char *)bytes, len)))
+		return;
 	if (!recheck_certificate(session))
 		return;
 	request = request_new(session->admin->rpc);
@@ -352,29 +414,25 @@ static void
 session_open(struct net_stream *stream, void *data)
 {
 	struct admin_server *admin = data;
-	char reason[DIAG_TEXT_MAX];
 	struct session *session = mem_zalloc(sizeof(*session));
 	struct diag diag = { 0 };
 
 	session->admin = admin;
 	session->stream = stream;
 	session->last_active_ns = clock_mono_ns();
-	session->remote = net_stream_identity(stream) != NULL;
+	session->remote = net_stream_is_tls(stream);
+	session->anonymous = session->remote && net_stream_identity(stream) == NULL;
 	session->next = admin->sessions;
 	session->link = &admin->sessions;
 	if (admin->sessions != NULL)
 		admin->sessions->link = &session->next;
 	admin->sessions = session;
 	net_stream_set_data(stream, session);
-	if (principal_from_stream(admin->rt, stream, &session->principal, &diag) !=
-	    OK) {
+	if (session->anonymous)
+		return;
+	if (principal_from_stream(admin->rt, stream, &session->principal, &diag) != OK ||
+	    rbac_require_any_role(admin->replica, &session->principal, &diag) != OK) {
 		session_reject(session, diag.text);
-	} else if (rbac_highest_role(admin->replica, &session->principal) ==
-	    NULL) {
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s has no role: an "
-		    "admin can grant one with `regent role grant %s viewer`",
-		    session->principal.name, session->principal.name));
-		session_reject(session, reason);
 	} else if (session->remote) { /* TLS has authenticated the client */
 		IGNORE_RESULT(session_admit(session));
 	}
@@ -400,7 +458,7 @@ session_close(struct net_stream *stream, enum err reason, const struct diag *dia
 	size_t i;
 
 	UNUSED(data);
-	if (reason != OK && reason != ERR_CLOSED)
+	if (reason != OK && reason != ERR_CLOSED && !session->anonymous)
 		log_info("admin session failed: user=%s error=%s",
 		    session->principal.name, diag->text);
 	for (i = session->pending.n; i-- > 0;) {
@@ -428,7 +486,7 @@ static const struct net_stream_ops admin_ops = {
 	.on_auth_failure = on_handshake_failed,
 };
 
-/* Opens the mutual TLS listener for remote operators. */
+/* Opens the TLS listener for remote operators. */
 static enum err
 remote_open(struct admin_server *admin, struct diag *diag)
 {
@@ -442,6 +500,8 @@ remote_open(struct admin_server *admin, struct diag *diag)
 	if (admin->rt->config->admin_address[0] == '\0')
 		return OK;
 	config.stream.pki = admin->rt->pki;
+	if (admin->rt->oidc != NULL)
+		config.stream.anonymous_frame_max = ADMIN_HELLO_MAX;
 	config.stream.connect_timeout_ms = ADMIN_HANDSHAKE_TIMEOUT_MS;
 	e = net_address_parse(admin->rt->config->admin_address, &address,
 	    diag);

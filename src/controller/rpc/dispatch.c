@@ -268,6 +268,8 @@ request_encode(const struct request *request, struct value args,
 		VALUE_UNDEF :
 		wire_u64(request->arena, request->seq),
 	    .principal = value_string(request->principal),
+	    .groups = request->caller == NULL ? VALUE_UNDEF :
+		row_text(str_from_c(request->caller->groups)),
 	    .role = value_string_c(request->rbac_enforced ? "granted" :
 							    "admin"));
 
@@ -605,6 +607,9 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 	wire_forward_read(message.fields, &msg);
 	IGNORE_RESULT(snprintf(caller.name, sizeof(caller.name), STR_FMT,
 	    STR_ARG(msg.principal)));
+	if (msg.groups.len != 0)
+		IGNORE_RESULT(snprintf(caller.groups, sizeof(caller.groups),
+		    STR_FMT, STR_ARG(msg.groups)));
 	caller.owner = str_eq_c(msg.role, "admin");
 	request_set_principal(request, &caller);
 	request->principal = msg.principal; /* an agent's name can be longer */

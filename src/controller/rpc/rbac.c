@@ -3,6 +3,7 @@
  * On the Unix socket, peer credentials identify a local user, named with the
  * member ID as in "root@1". Over TLS, the certificate gives the name, as in
  * "ann". Certificate names cannot contain '@', so the two kinds cannot collide.
+ * An OIDC token gives a name with the prefix "oidc:", and groups.
  *
  * The role is checked on the member that runs the command, so writes are
  * authorized on the leader. Root and regentd's own user bypass RBAC on the Unix
@@ -40,12 +41,28 @@ principal_from_uid(const struct runtime *rt, uid_t uid,
 	ret->owner = uid == 0 || uid == geteuid();
 }
 
+void
+principal_from_user(const struct http_user *user, struct rpc_principal *ret)
+{
+	*ret = (struct rpc_principal){ .expires_ns = user->expires_ns };
+	memcpy(ret->name, user->name, sizeof(ret->name));
+	memcpy(ret->groups, user->groups, sizeof(ret->groups));
+}
+
+bool
+principal_has_expired(const struct rpc_principal *principal)
+{
+	return principal->expires_ns != 0 && clock_wall_ns() >= principal->expires_ns;
+}
+
 bool
 principal_from_http(const struct runtime *rt, const struct http_principal *client,
     struct rpc_principal *ret)
 {
 	*ret = (struct rpc_principal){ .owner = false };
-	if (client->local)
+	if (client->user != NULL)
+		principal_from_user(client->user, ret);
+	else if (client->local)
 		principal_from_uid(rt, client->uid, ret);
 	else if (client->certified && client->identity.kind == PKI_OPERATOR)
 		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
@@ -96,6 +113,11 @@ rbac_load(const struct replica *replica, const struct rpc_principal *principal,
 	if (e == OK)
 		e = state_access_add(view, str_from_c(principal->name), arena, access,
 		    &diag);
+	for (const char *group = principal->groups, *end;
+	    e == OK && (end = strchr(group, '\n')) != NULL; group = end + 1)
+		e = state_access_add(view, str_from_c(arena_printf(arena,
+		    STATE_GROUP_PREFIX "%.*s", (int)(end - group), group)), arena,
+		    access, &diag);
 	state_view_close(view);
 	if (e != OK) {
 		log_error("cannot read roles: user=%s error=%s", principal->name,
@@ -114,6 +136,22 @@ rbac_highest_role(const struct replica *replica,
 
 	arena_free(arena);
 	return role == STATE_NO_ROLE ? NULL : row_enum_name(ROW_ENUM_role, role);
+}
+
+enum err
+rbac_require_any_role(const struct replica *replica,
+    const struct rpc_principal *principal, struct diag *diag)
+{
+	if (rbac_highest_role(replica, principal) != NULL)
+		return OK;
+	/* A provider's names can contain shell syntax, so no command quotes them. */
+	if (principal->expires_ns != 0)
+		return err_set(diag, ERR_DENIED, "%s has no role, and %s: an admin "
+		    "can grant one with `regent role grant`", principal->name,
+		    principal->groups[0] == '\0' ? "the token lists no groups" :
+		    "neither have the token's groups");
+	return err_set(diag, ERR_DENIED, "%s has no role: an admin can grant one "
+	    "with `regent role grant %s viewer`", principal->name, principal->name);
 }
 
 /* Authorization */

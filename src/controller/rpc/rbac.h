@@ -4,11 +4,13 @@
 
 #include "controller/rpc/rpc.h"
 
-enum { PRINCIPAL_NAME_MAX = 80 };
+enum { PRINCIPAL_NAME_MAX = HTTP_USER_NAME_MAX };
 
 /* An authenticated caller. It has no pointers, so it can be copied as bytes. */
 struct rpc_principal {
-	char name[PRINCIPAL_NAME_MAX]; /* "ann" or "root@1" */
+	char name[PRINCIPAL_NAME_MAX]; /* "ann", "root@1" or "oidc:ann" */
+	char groups[HTTP_USER_GROUPS_MAX]; /* Each name ends with a newline. */
+	int64_t expires_ns; /* Unix time at which the token expires, or 0 */
 	bool owner; /* root or regentd's user on a Unix socket; bypasses RBAC */
 };
 
@@ -19,8 +21,18 @@ MUST_CHECK enum err principal_from_stream(const struct runtime *rt,
     const struct net_stream *stream, struct rpc_principal *ret,
     struct diag *diag);
 
-/* Identifies an HTTP or gRPC client. Returns false if it has neither an
- * operator certificate nor socket credentials. */
+/* Identifies the user of a verified OIDC token. */
+void principal_from_user(const struct http_user *user, struct rpc_principal *ret);
+
+/* Returns true if the principal came from a token that has expired since. */
+bool principal_has_expired(const struct rpc_principal *principal);
+
+/* Returns ERR_DENIED, with advice, if the principal has no role anywhere. */
+MUST_CHECK enum err rbac_require_any_role(const struct replica *replica,
+    const struct rpc_principal *principal, struct diag *diag);
+
+/* Identifies an HTTP or gRPC client. Returns false if it has no OIDC token,
+ * operator certificate or socket credentials. */
 bool principal_from_http(const struct runtime *rt,
     const struct http_principal *client, struct rpc_principal *ret);
 

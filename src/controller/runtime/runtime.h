@@ -17,6 +17,7 @@ struct runtime {
 	struct metrics *metrics;
 	struct pki *pki; /* NULL without TLS credentials */
 	struct pki_proxy *proxy; /* Kubernetes front proxy CA, or NULL */
+	struct oidc *oidc; /* NULL without oidc-issuer */
 	struct net_pool *pool; /* ticks and other short jobs */
 	struct net_pool
 	    *background_pool; /* slow jobs, which must not delay ticks */

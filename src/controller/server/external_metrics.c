@@ -171,7 +171,8 @@ const struct rpc_principal *
 desired_principal(const struct runtime *rt, const struct http_principal *client,
     struct rpc_principal *principal)
 {
-	return client->certified && client->token < HTTP_VIEWER &&
+	return (client->certified || client->user != NULL) &&
+	    client->token < HTTP_VIEWER &&
 	    principal_from_http(rt, client, principal) ? principal : NULL;
 }
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "controller/dashboard/routes.h"
+#include "controller/runtime/oidc.h"
 #include "controller/server/external_metrics.h"
 #include "controller/server/internal.h"
 #include "controller/server/opa_api.h"
@@ -89,6 +90,25 @@ serve_health(void *owner, const struct http_request *request,
 }
 
 static void
+serve_page(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	const struct api_server *server = owner;
+
+	dashboard_serve_page(server->rt, request, response);
+}
+
+static void
+serve_oidc(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	const struct api_server *server = owner;
+
+	UNUSED(request);
+	dashboard_serve_oidc(server->rt, response);
+}
+
+static void
 serve_dashboard(void *owner, const struct http_request *request,
     struct http_response *response)
 {
@@ -134,11 +154,13 @@ serve_enrollment(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/", HTTP_ANONYMOUS, dashboard_serve_page,
+	{ "GET", "/", HTTP_ANONYMOUS, serve_page,
 	    "Serve the dashboard." },
 	{ "GET", "/favicon.ico", HTTP_ANONYMOUS, dashboard_serve_icon,
 	    "Serve "
 	    "the dashboard's icon." },
+	{ "GET", "/v1/oidc", HTTP_ANONYMOUS, serve_oidc,
+	    "Get the settings for signing in to the dashboard." },
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
 	{ "GET", "/v1/regent/*", HTTP_VIEWER, serve_dashboard,
 	    "Read dashboard data." },
@@ -179,6 +201,21 @@ get_http_role(void *owner, const struct pki_identity *identity)
 	    HTTP_ANONYMOUS;
 }
 
+static enum err
+authenticate_token(void *owner, struct str token, struct http_user *ret,
+    struct diag *diag)
+{
+	const struct api_server *server = owner;
+	struct rpc_principal principal;
+	enum err e = oidc_authenticate(server->rt->oidc, token, ret, diag);
+
+	if (e != OK)
+		return e;
+	principal_from_user(ret, &principal);
+	return rbac_require_any_role(server->replica, &principal, diag) == OK ?
+	    OK : ERR_REFUSED;
+}
+
 /* Builds the advertised URL. For a wildcard address it uses this member's peer host. */
 static char *
 build_url(const struct api_server *server)
@@ -213,6 +250,7 @@ api_server_auth_config(struct api_server *server, const char *address)
 		.pki = server->rt->pki,
 		.tokens = server->rt->config->http_tokens,
 		.role = get_http_role,
+		.authenticate = server->rt->oidc == NULL ? NULL : authenticate_token,
 		.hosts = server->rt->config->http_hosts.items,
 		.n_hosts = server->rt->config->http_hosts.n,
 		.on_tokens_reload = daemon_log_token_reload,

@@ -69,7 +69,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 	http_get_principal(request, &client);
 	if (!principal_from_http(rt, &client, &principal)) {
 		fail(response, ERR_DENIED, "writing documents requires an "
-		    "operator certificate; or use `regent data put`");
+		    "operator certificate or an OIDC token; or use `regent data put`");
 		return true;
 	}
 	create_only = strcmp(http_header(request, "If-None-Match"), "*") == 0;

@@ -149,7 +149,8 @@ http_listener_get_role(const struct http_listener *listener,
 {
 	unsigned line;
 
-	if (!listener->remote || (!listener->secure && listener->tokens == NULL))
+	if (!listener->remote || (!listener->secure && listener->tokens == NULL &&
+	    listener->config.authenticate == NULL))
 		*ret = HTTP_CALLER;
 	else if (!listener->secure || (listener->tokens != NULL &&
 	    str_starts_with(authorization, STR(BEARER))))
@@ -157,6 +158,26 @@ http_listener_get_role(const struct http_listener *listener,
 	else
 		return false;
 	return true;
+}
+
+enum err
+http_listener_authenticate(const struct http_listener *listener,
+    struct str authorization, struct http_user **ret, struct diag *diag)
+{
+	const struct http_listener_config *config = &listener->config;
+	struct http_user user;
+	unsigned line;
+	enum err e;
+
+	if (config->authenticate == NULL ||
+	    !str_starts_with(authorization, STR(BEARER)) ||
+	    http_listener_token_role(listener, authorization, &line) != HTTP_ANONYMOUS)
+		return ERR_NOTFOUND;
+	e = config->authenticate(config->owner, str_from(authorization.p +
+	    strlen(BEARER), authorization.len - strlen(BEARER)), &user, diag);
+	if (e == OK)
+		*ret = memcpy(mem_alloc(sizeof(user)), &user, sizeof(user));
+	return e;
 }
 
 /* Writes the peer's numeric address without the port, or "". */

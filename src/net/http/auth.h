@@ -16,6 +16,15 @@ enum http_role {
 	HTTP_CALLER, /* an application that checks circuits and reports calls */
 };
 
+enum { HTTP_USER_NAME_MAX = 128, HTTP_USER_GROUPS_MAX = 8 << 10 };
+
+/* A user who presented a valid token of an identity provider. */
+struct http_user {
+	char name[HTTP_USER_NAME_MAX];
+	char groups[HTTP_USER_GROUPS_MAX]; /* Each name ends with a newline. */
+	int64_t expires_ns; /* Unix time */
+};
+
 /* The client's identity: a certificate, a Unix socket user (`local`), a bearer
  * token or a remote address. */
 struct http_principal {
@@ -26,6 +35,7 @@ struct http_principal {
 	char remote_host[64]; /* remote address on a plaintext listener, or "" */
 	struct pki_identity identity;
 	uid_t uid;
+	const struct http_user *user; /* or NULL; valid as long as the request */
 };
 
 struct http_listener_config {
@@ -37,6 +47,12 @@ struct http_listener_config {
 	const char *tokens; /* path of the bearer token file; NULL or "" for none */
 	/* Maps a client certificate to a role. If NULL, certificates grant no role. */
 	enum http_role (*role)(void *owner, const struct pki_identity *identity);
+	/* Verifies a bearer token of an identity provider, for HTTP only. Returns
+	 * OK for a user with the viewer role, ERR_NOTFOUND for a token of another
+	 * kind, ERR_DENIED for an invalid one, and ERR_REFUSED for a user without
+	 * a role. May be NULL. */
+	enum err (*authenticate)(void *owner, struct str token,
+	    struct http_user *ret, struct diag *diag);
 	/* Accepted Host names besides the host name and those in the certificate. */
 	const char *const *hosts;
 	size_t n_hosts;
@@ -75,6 +91,10 @@ void http_listener_poll(struct http_listener *listener);
  * Returns false if the client certificate must decide. */
 bool http_listener_get_role(const struct http_listener *listener,
     struct str authorization, enum http_role *ret);
+/* Passes a bearer token that is not in the token file to `authenticate`, and
+ * returns its result, or ERR_NOTFOUND. Free `*ret` with mem_free(). */
+MUST_CHECK enum err http_listener_authenticate(const struct http_listener *listener,
+    struct str authorization, struct http_user **ret, struct diag *diag);
 /* Identifies the peer of `fd` from the socket and the Authorization header. The
  * server adds the certificate identity. */
 void http_listener_get_principal(const struct http_listener *listener, int fd,

@@ -38,6 +38,10 @@ log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
 static bool
 get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 {
+	if (principal->user != NULL) {
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s", principal->user->name));
+		return true;
+	}
 	if (principal->certified)
 		pki_identity_write(&principal->identity, out);
 	else if (principal->token != HTTP_ANONYMOUS)

@@ -56,6 +56,7 @@ struct http_server {
 /* State of one request. */
 struct request_state {
 	char *target;
+	struct http_user *user; /* verified once, so that all checks agree */
 	bool has_headers; /* the headers have arrived */
 	struct buf body;
 	bool too_large, over_budget;
@@ -154,6 +155,7 @@ http_get_principal(const struct http_request *request, struct http_principal *re
 	http_listener_get_principal(&server->listener, MHD_get_connection_info(
 	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
 	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
+	ret->user = pending->user;
 	ret->certified = server->tls != NULL && session != NULL &&
 	    tls_peer(session, server->listener.config.pki, &ret->identity,
 	    NULL) == OK;
@@ -191,18 +193,28 @@ static bool
 authorize(const struct http_server *server, const struct http_route *route,
     struct http_request *request, struct http_response *response)
 {
-	const struct request_state *pending = request->state;
+	struct request_state *pending = request->state;
 	const char *refused = route->any_host ? NULL : http_listener_check_origin(
 	    &server->listener,
 	    get_header(pending->connection, MHD_HTTP_HEADER_HOST),
 	    get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
 	struct diag diag = { 0 };
+	enum err e;
 
 	if (refused != NULL) {
 		http_fail(response, MHD_HTTP_FORBIDDEN, "%s", refused);
 		return false;
 	}
-	request->role = get_role(server, pending->connection, &diag);
+	e = route->role == HTTP_ANONYMOUS ? ERR_NOTFOUND :
+	    http_listener_authenticate(&server->listener, get_header(pending->connection,
+	    MHD_HTTP_HEADER_AUTHORIZATION), &pending->user, &diag);
+	if (e != OK && e != ERR_NOTFOUND) {
+		http_fail(response, e == ERR_REFUSED ? MHD_HTTP_FORBIDDEN :
+		    MHD_HTTP_UNAUTHORIZED, "%s", diag.text);
+		return false;
+	}
+	request->role = e == OK ? HTTP_VIEWER :
+	    get_role(server, pending->connection, &diag);
 	if (request->role >= route->role)
 		return true;
 	if (request->role == HTTP_ANONYMOUS)
@@ -399,6 +411,7 @@ http_target(const struct http_request *request)
 struct header_reader {
 	void (*fn)(void *ctx, const char *name, const char *value);
 	void *ctx;
+	bool hide_token; /* Policies read the headers, and must not get a user's token. */
 };
 
 static enum MHD_Result
@@ -408,7 +421,8 @@ header_read(void *arg, enum MHD_ValueKind kind, const char *name,
 	const struct header_reader *reader = arg;
 
 	UNUSED(kind);
-	reader->fn(reader->ctx, name, value == NULL ? "" : value);
+	if (!reader->hide_token || strcasecmp(name, MHD_HTTP_HEADER_AUTHORIZATION) != 0)
+		reader->fn(reader->ctx, name, value == NULL ? "" : value);
 	return MHD_YES;
 }
 
@@ -417,7 +431,7 @@ http_headers(const struct http_request *request,
     void (*fn)(void *ctx, const char *name, const char *value), void *ctx)
 {
 	const struct request_state *pending = request->state;
-	struct header_reader reader = { fn, ctx };
+	struct header_reader reader = { fn, ctx, pending->user != NULL };
 
 	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND,
 	    header_read, &reader));
@@ -698,6 +712,7 @@ http_completed(void *arg, struct MHD_Connection *connection, void **state,
 	((struct http_server *)arg)->response_bytes -= pending->response_bytes;
 	response_fini(&pending->response);
 	mem_free(pending->target);
+	mem_free(pending->user);
 	mem_free(pending);
 	*state = NULL;
 }

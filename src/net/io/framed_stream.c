@@ -261,7 +261,9 @@ find_frame(struct net_stream *stream, size_t at, struct str *ret)
 		return false;
 	memcpy(&len, p, sizeof(len));
 	len = ntohl(len);
-	if (len > stream->config.frame_max) {
+	if (len > (stream->config.anonymous_frame_max != 0 &&
+	    stream->slot.unauthenticated ? stream->config.anonymous_frame_max :
+	    stream->config.frame_max)) {
 		net_stream_shut(stream, ERR_LIMIT,
 		    "received a frame that is too long");
 		return false;
@@ -334,9 +336,12 @@ process_tls(struct net_stream *stream)
 	struct buf out = { 0 };
 	enum err e;
 
-	if (stream->session == NULL)
+	if (stream->session == NULL) {
 		stream->session = pki_session_new(stream->config.pki,
 		    stream->listener == NULL);
+		if (stream->config.anonymous_frame_max != 0)
+			pki_session_allow_anonymous(stream->session, NULL);
+	}
 	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len,
 	    &stream->in, &out, &diag);
 	buf_clear(&stream->raw);
@@ -349,7 +354,7 @@ process_tls(struct net_stream *stream)
 		net_stream_shut(stream, ERR_LIMIT,
 		    "the peer requests TLS output but does not read it");
 	else if (stream->state == HANDSHAKING &&
-	    pki_session_peer(stream->session) != NULL)
+	    pki_session_is_open(stream->session))
 		mark_open(stream);
 }
 
@@ -660,17 +665,24 @@ net_stream_mark_authenticated(struct net_stream *stream)
 		timer_start(stream, UINT64_MAX);
 }
 
+bool
+net_stream_is_tls(const struct net_stream *stream)
+{
+	return stream->config.pki != NULL;
+}
+
 const struct pki_identity *
 net_stream_identity(const struct net_stream *stream)
 {
-	return stream->session == NULL ? NULL :
+	return stream->session == NULL ||
+	    pki_session_peer(stream->session) == NULL ? NULL :
 	    pki_peer_identity(pki_session_peer(stream->session));
 }
 
 enum err
 net_stream_recheck(const struct net_stream *stream, struct diag *diag)
 {
-	return stream->session == NULL ? OK :
+	return net_stream_identity(stream) == NULL ? OK :
 	    pki_session_check(stream->session, diag);
 }
 

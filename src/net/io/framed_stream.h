@@ -40,6 +40,10 @@ struct net_stream_config {
 	size_t frame_max; /* largest payload in either direction */
 	size_t send_max; /* limit of the send queue in bytes */
 	struct pki *pki; /* credentials, or NULL for plaintext */
+	/* If not 0, a listener that limits unauthenticated streams also accepts
+	 * clients without a certificate. Their frames have this limit until
+	 * net_stream_mark_authenticated(). */
+	size_t anonymous_frame_max;
 	/* Time until on_open or, if the listener limits unauthenticated
 	 * streams, until net_stream_mark_authenticated(). For all timeouts, 0
 	 * disables. */
@@ -89,6 +93,9 @@ size_t net_stream_queued(const struct net_stream *stream);
 /* Returns true if the stream can send. */
 bool net_stream_is_open(const struct net_stream *stream);
 
+/* Returns true if the stream uses TLS, even if the peer has no certificate. */
+bool net_stream_is_tls(const struct net_stream *stream);
+
 /* Closes the stream and discards unsent data. May be repeated until on_close. */
 void net_stream_close(struct net_stream *stream);
 /* Stops reading and closes the stream once the send queue is empty. */
@@ -107,7 +114,7 @@ void *net_stream_data(const struct net_stream *stream);
 /* Marks the peer as authenticated, which exempts it from eviction and the
  * connect timeout. */
 void net_stream_mark_authenticated(struct net_stream *stream);
-/* Returns the peer's certificate identity, or NULL for plaintext. */
+/* Returns the peer's certificate identity, or NULL if it has none. */
 const struct pki_identity *net_stream_identity(const struct net_stream *stream);
 /* Revalidates the peer's certificate on a long-lived stream. Returns ERR_DENIED
  * if it has expired or its CA is no longer trusted. */

@@ -238,6 +238,22 @@ pki_open(const char *folder, struct pki **ret_pki, struct diag *diag)
 	return OK;
 }
 
+enum err
+pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag)
+{
+	struct credentials *c = mem_zalloc(sizeof(*c));
+	enum err e = load_ca(c, folder, find_layout(folder)->ca, diag);
+
+	if (e != OK) {
+		credentials_free(c);
+		return e;
+	}
+	c->tls = pki_tls_new(c->store);
+	*ret_pki = mem_zalloc(sizeof(**ret_pki));
+	(*ret_pki)->current = c;
+	return OK;
+}
+
 void
 pki_close(struct pki *pki)
 {

@@ -66,6 +66,11 @@ struct pki;
  * because it may be rotated soon; see pki_until_ns(). */
 MUST_CHECK enum err pki_open(const char *folder, struct pki **ret_pki,
     struct diag *diag);
+/* Loads only the CAs of `folder`, for a client that has no certificate. The
+ * result serves only for pki_session_new(), and accepts peers of any cluster
+ * that those CAs have signed. */
+MUST_CHECK enum err pki_open_anonymous(const char *folder, struct pki **ret_pki,
+    struct diag *diag);
 /* Returns true if `folder` contains a certificate under a supported name. */
 bool pki_has_certificate(const char *folder);
 

@@ -42,8 +42,9 @@ verify(X509_STORE_CTX *ctx, void *unused)
 	if (pki_ctx_verify(ctx, &from, &until, diag) != OK)
 		return 0;
 	if (pki_cert_identity(cert, &identity, diag) != OK ||
-	    pki_cert_identity(SSL_get_certificate(ssl), &self, diag) != OK ||
-	    pki_check_cluster(&self, &identity, diag) != OK) {
+	    (SSL_get_certificate(ssl) != NULL && /* See pki_open_anonymous(). */
+	    (pki_cert_identity(SSL_get_certificate(ssl), &self, diag) != OK ||
+	    pki_check_cluster(&self, &identity, diag) != OK))) {
 		X509_STORE_CTX_set_error(ctx,
 		    X509_V_ERR_APPLICATION_VERIFICATION);
 		return 0;

@@ -462,6 +462,22 @@ read_key(struct builtin_ctx *ctx, struct value jwk, struct token_key *key)
 	return status == BUILTIN_OK ? readers[kind](ctx, jwk, key) : status;
 }
 
+EVP_PKEY *
+jwk_read_public_key(struct arena *arena, struct value jwk)
+{
+	struct builtin_ctx ctx = { .arena = arena };
+	struct token_key key = { .private = false };
+	EVP_PKEY *result = NULL;
+
+	if (read_key(&ctx, jwk, &key) == BUILTIN_OK && !key.private &&
+	    key.error == NULL) {
+		result = key.key.pkey;
+		key.key.pkey = NULL;
+	}
+	key_fini(&key);
+	return result;
+}
+
 /* -- key sets -- */
 
 /* Prefixes the context's error message if `status` is BUILTIN_ERROR. */

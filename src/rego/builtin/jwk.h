@@ -1,5 +1,5 @@
 /* Keys for signing and verifying JWTs, from PEM or JSON Web Keys (RFC 7517).
- * Internal to this folder. */
+ * Only jwk_read_public_key() is for use outside this folder. */
 #pragma once
 
 #include "base/jws.h"
@@ -32,3 +32,7 @@ enum builtin_status token_keys_read(struct builtin_ctx *ctx, struct str json,
 
 /* Frees a key set. Accepts NULL. */
 void token_keys_free(struct token_keys *keys);
+
+/* Parses one JWK outside an evaluation, with `arena` as scratch space. Returns
+ * NULL unless it is a valid public key. Free the result with EVP_PKEY_free(). */
+struct evp_pkey_st *jwk_read_public_key(struct arena *arena, struct value jwk);

@@ -113,6 +113,9 @@ command_format(const struct state_command *c)
 	args_common_read(c->args, &common);
 	if (common.space.p != NULL || common.regional)
 		return STATE_ENTRY_SECURITY;
+	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&
+	    state_principal_is_oidc(common.user))
+		return STATE_ENTRY_SECURITY;
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
 		if (value_defined(decide.forecasts))

@@ -6,6 +6,26 @@
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
+bool
+state_oidc_name_is_valid(struct str name)
+{
+	return name.len <= STATE_OIDC_NAME_MAX && name_is_valid(NAME_TEXT, name);
+}
+
+static bool
+is_prefixed_name(struct str principal, struct str prefix)
+{
+	return str_starts_with(principal, prefix) && state_oidc_name_is_valid(
+	    str_from(principal.p + prefix.len, principal.len - prefix.len));
+}
+
+bool
+state_principal_is_oidc(struct str principal)
+{
+	return is_prefixed_name(principal, STR(STATE_OIDC_PREFIX)) ||
+	    is_prefixed_name(principal, STR(STATE_GROUP_PREFIX));
+}
+
 enum err
 state_principal_check(struct str principal, struct diag *diag)
 {
@@ -15,6 +35,8 @@ state_principal_check(struct str principal, struct diag *diag)
 	size_t user = at == NULL ? principal.len : (size_t)(at - principal.p);
 	bool valid = name_is_valid(NAME_ID, str_from(principal.p, user));
 
+	if (state_principal_is_oidc(principal))
+		return OK;
 	if (at != NULL) {
 		valid = valid && user + 1 < principal.len &&
 		    principal.len < STATE_PRINCIPAL_MAX;
@@ -22,7 +44,8 @@ state_principal_check(struct str principal, struct diag *diag)
 			valid = principal.p[i] >= '0' && principal.p[i] <= '9';
 	}
 	return valid ? OK : err_set(diag, ERR_INVAL, "a user must be a "
-	    "certificate name (ann) or USER@MEMBER (root@1)");
+	    "certificate name (ann), USER@MEMBER (root@1), oidc:NAME or "
+	    "group:NAME");
 }
 
 struct store_key

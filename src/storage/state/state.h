@@ -152,6 +152,18 @@ MUST_CHECK enum err state_name_check(struct str name, const char *label,
 /* Validates a document path: 1 to STATE_DATA_PARTS_MAX names separated by slashes. */
 MUST_CHECK enum err state_path_check(struct str path, struct diag *diag);
 
+/* Prefixes of the users and groups of an OIDC provider. The names of
+ * certificates and local users cannot contain a colon. */
+#define STATE_OIDC_PREFIX "oidc:"
+#define STATE_GROUP_PREFIX "group:"
+enum { STATE_OIDC_NAME_MAX = 120 }; /* bytes after the prefix */
+
+/* Returns true if `name` may follow one of the OIDC prefixes. */
+bool state_oidc_name_is_valid(struct str name);
+
+/* Returns true if `principal` is a valid OIDC user or group, with its prefix. */
+bool state_principal_is_oidc(struct str principal);
+
 /* Validates a principal: a certificate name ("ann") or a local user of a member
  * ("root@1"). */
 MUST_CHECK enum err state_principal_check(struct str principal, struct diag *diag);

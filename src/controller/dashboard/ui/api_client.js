@@ -19,6 +19,7 @@ function httpError(status, text) {
 async function request(path, options = {}) {
 	const response = await fetch('v1/regent/' + path, { ...options, headers: withToken(options.headers) });
 	const body = await response.json().catch(() => ({}));
+	if (response.status === 401 && overview) location.reload(); /* Discard the data and show the sign-in page. */
 	if (!response.ok) throw httpError(response.status, body.error);
 	lastContactMs = Date.now();
 	return body;

@@ -1,4 +1,4 @@
-/* Application shell: hash routing, DOM diffing, live refresh, keyboard and pointer handling, and sign-in.
+/* Application shell: hash routing, DOM diffing, live refresh, and keyboard and pointer handling.
  *
  * A view is a function that returns its whole HTML. render() patches only what differs, so focus, selection, scroll
  * position and expanded sections survive live updates. */
@@ -169,6 +169,7 @@ const clickHandlers = { /* Keyed by the button's data attribute. */
 	span: d => { selectedRange = +d.span; Math.max(RANGE_MAX, selectedRange) === view.data.range ? paint() : route(); },
 	mode: d => { mode = d.mode; selected = -1; paint(); },
 	close: (d, b) => b.closest('dialog').close(),
+	signin: () => startSignIn().catch(e => overview ? toast(e.message) : promptForToken(e)), signout: signOut,
 	help: () => $('#keys').showModal(),
 };
 document.onclick = e => {
@@ -216,21 +217,11 @@ onresize = () => view.draw && paint();
 setInterval(updateHeader, 1e3);
 setInterval(refresh, 1e4);
 
-/* Prompts for a bearer token after a 401 or 403 response. */
-function promptForToken(e) {
-	render(main, html`<section class="head"><h1>Sign in</h1><p>${e.message}.</p><form class="commands">
-<input type="password" name="token" aria-label="Token" placeholder="Token" required autocomplete="off"><button>Sign in</button></form></section>`);
-	$('form', main).onsubmit = e => {
-		e.preventDefault();
-		sessionStorage.setItem('token', e.target.token.value.trim());
-		init();
-	};
-}
-
 async function init() {
 	try {
 		const [body, identity] = await Promise.all([request('overview'), request('whoami').catch(() => ({}))]);
 		user = identity;
+		renderAccount();
 		onEvent('now', body);
 		streamEvents();
 	} catch (e) {
@@ -239,4 +230,4 @@ async function init() {
 		setTimeout(init, 3e3);
 	}
 }
-init();
+finishSignIn().then(init, promptForToken);

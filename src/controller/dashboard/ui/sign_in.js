@@ -1,0 +1,67 @@
+/* Sign-in with a pasted bearer token, or with OpenID Connect: the authorization code flow with PKCE (RFC 7636).
+ * The token stays in this tab's session storage. */
+
+const base64url = bytes => btoa(String.fromCharCode(...new Uint8Array(bytes))).replace(/[+/=]/g, c => ({ '+': '-', '/': '_' })[c] ?? '');
+const randomText = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
+const pageUrl = location.origin + location.pathname;
+
+async function fetchJson(url, options) {
+	const response = await fetch(url, options), body = await response.json();
+	if (!response.ok) throw httpError(response.status, body.error_description ?? body.error);
+	return body;
+}
+
+/* Redirects to the provider. */
+async function startSignIn() {
+	if (!isSecureContext) throw new Error('Single sign-on requires HTTPS');
+	const provider = await fetchJson('v1/oidc'), url = new URL(provider.authorization_endpoint);
+	const state = randomText(), nonce = randomText(), verifier = randomText();
+	const challenge = base64url(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(verifier)));
+	sessionStorage.setItem('sign-in', JSON.stringify({ provider, state, nonce, verifier, hash: location.hash }));
+	Object.entries({
+		response_type: 'code', client_id: provider.client_id, scope: provider.scope, redirect_uri: pageUrl, state, nonce,
+		code_challenge: challenge, code_challenge_method: 'S256',
+	}).forEach(pair => url.searchParams.set(...pair));
+	location.assign(url);
+}
+
+/* Exchanges the code in the provider's redirect, if there is one, for an ID token. */
+async function finishSignIn() {
+	const query = new URLSearchParams(location.search), started = JSON.parse(sessionStorage.getItem('sign-in'));
+	if (!query.has('state')) return;
+	sessionStorage.removeItem('sign-in');
+	history.replaceState(0, '', pageUrl + (started?.hash ?? ''));
+	if (query.get('state') !== started?.state) throw new Error('This sign-in was not started in this tab');
+	if (query.has('error')) throw new Error(query.get('error_description') ?? query.get('error'));
+	const { id_token } = await fetchJson(started.provider.token_endpoint, { method: 'POST', body: new URLSearchParams({
+		grant_type: 'authorization_code', client_id: started.provider.client_id, redirect_uri: pageUrl,
+		code: query.get('code'), code_verifier: started.verifier,
+	}) });
+	if (!id_token || JSON.parse(atob(id_token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/'))).nonce !== started.nonce)
+		throw new Error('The provider returned no ID token for this sign-in');
+	sessionStorage.setItem('token', id_token);
+}
+
+function signOut() {
+	sessionStorage.removeItem('token');
+	location.reload();
+}
+
+function renderAccount() {
+	render($('#account'), sessionStorage.getItem('token') ? html`${user.name} <button data-signout="1">Sign out</button>` :
+		html`${user.oidc && !user.name && html`<button data-signin="1">Sign in</button>`}`);
+}
+
+/* Shows the sign-in page, with the error that led to it. */
+async function promptForToken(e) {
+	const hasProvider = await fetchJson('v1/oidc').then(() => true, failure => failure.status === 503);
+	render(main, html`<section class="head"><h1>Sign in</h1><p>${e.message}.</p><form class="commands">
+${hasProvider && html`<button type="button" class="primary" data-signin="1">Sign in with SSO</button>`}
+<input type="password" name="token" aria-label="Token" placeholder="Token" required autocomplete="off"><button>Sign in</button></form></section>`);
+	renderAccount();
+	$('form', main).onsubmit = e => {
+		e.preventDefault();
+		sessionStorage.setItem('token', e.target.token.value.trim());
+		init();
+	};
+}
