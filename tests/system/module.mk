@@ -3,6 +3,7 @@
 system_tests = \
 	tests/system/test_decisions.py \
 	tests/system/test_target_size.py \
+	tests/system/test_tenancy.py \
 	tests/system/test_lease.py \
 	tests/system/test_agents.py \
 	tests/system/test_cluster.py \
