@@ -235,7 +235,7 @@ operator_needs_a_role_in_the_region(void **state)
 	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"ann\","
 	    "\"region\":\"eu\"}"));
 	poll_once();
-	expect_error(GRPC_PERMISSION_DENIED, "ann no longer has a role");
+	expect_error(GRPC_PERMISSION_DENIED, "ann has no role");
 	assert_null(m.timer);
 	caller = (struct http_principal){ 0 };
 }

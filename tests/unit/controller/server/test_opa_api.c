@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 
+#include "controller/rpc/rbac.h"
 #include "controller/server/opa_api.h"
 
 static struct opa_owner owner; /* callbacks passed to the OPA server */
@@ -56,7 +57,9 @@ __wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
 static void
 view_is_opened_under_the_lock(void **state)
 {
+	const struct rpc_principal principal = { .owner = true };
 	const struct opa_request request = { .method = STR("GET"),
+		.principal = str_from((const char *)&principal, sizeof(principal)),
 		.target = STR("/v1/data") };
 	const struct controller_config config = {
 		.http_address = "127.0.0.1:0" };
