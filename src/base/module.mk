@@ -24,6 +24,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/jws.h \
 	src/base/libcurl_init.c \
 	src/base/libcurl_init.h \
+	src/base/region_key.h \
 	src/base/resource_limits.def \
 	src/base/resource_limits.h \
 	src/base/log.c \

@@ -85,6 +85,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/status.c \
 	src/controller/handlers/targets.c \
 	src/controller/handlers/watch.c \
+	src/controller/replica/admission.c \
+	src/controller/replica/admission.h \
 	src/controller/replica/blob_upload.c \
 	src/controller/replica/blob_upload.h \
 	src/controller/replica/eval_inputs.c \

@@ -70,6 +70,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/vote_file.c \
 	src/storage/raft/vote_file.h \
 	src/storage/state/common_args.def \
+	src/storage/state/agent_rows.c \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
 	src/storage/state/audit_and_dedup.c \

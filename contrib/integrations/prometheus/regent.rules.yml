@@ -145,7 +145,7 @@ groups:
           summary: "No live agent is allowed to scale {{ $labels.target }}."
           action: "Run regent agent list. An agent with matching labels and a hook must be running."
       - alert: RegentDuplicateAgentID
-        expr: max by (agent) (regent_agent_duplicate_id) == 1
+        expr: max by (region, agent) (regent_agent_duplicate_id) == 1
         for: 1m
         labels: {severity: warning}
         annotations:

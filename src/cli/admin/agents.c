@@ -1,4 +1,6 @@
 /* regent agent: list registered agents with their liveness, and unregister them. */
+#include "api/row/row.h"
+#include "base/region_key.h"
 #include "cli/admin/resource.h"
 
 static enum exit_code
@@ -22,14 +24,88 @@ run_agent_list(const struct call *call)
 	return resource_list(call, "agent list", columns);
 }
 
+/* Splits the argument [REGION/]ID. The region is empty if --region is absent too. */
+static enum exit_code
+parse_agent(const struct call *call, struct str *region, struct str *id)
+{
+	const struct resource_options *options = call->options;
+
+	*region = region_key_region(str_from_c(call->args[0]));
+	*id = region_key_name(str_from_c(call->args[0]));
+	if (options->region == NULL)
+		return EXIT_OK;
+	if (region->len != 0 && !str_eq_c(*region, options->region))
+		return command_usage(call->command, "the argument and --region name "
+		    "different regions");
+	*region = str_from_c(options->region);
+	return EXIT_OK;
+}
+
+/* Returns the request arguments of the common flags, with `region` unless it is empty. */
+static struct value
+args_in_region(const struct call *call, struct str region)
+{
+	struct value args = resource_args(call, NO_FIELDS);
+
+	return region.len == 0 ? args : value_object_with(call->arena, args,
+	    value_string_c("region"), value_string(region));
+}
+
+static enum exit_code
+run_agent_show(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+	struct value found = VALUE_UNDEF;
+	struct client_rows rows;
+	struct str region, id;
+	enum exit_code code = parse_agent(call, &region, &id);
+
+	if (code == EXIT_OK)
+		code = client_list(&options->client, call->arena, "agent list",
+		    args_in_region(call, region), 0, &rows);
+	if (code != EXIT_OK)
+		return code;
+	for (uint32_t i = 0; i < rows.all.len; i++) {
+		struct row_agent agent;
+
+		row_agent_read(rows.all.items[i], &agent);
+		if (!str_eq(agent.agent, id))
+			continue;
+		if (value_defined(found))
+			return client_error(EXIT_REFUSED, "several regions have an agent "
+			    "%s: select one with REGION/%s", id.p, id.p);
+		found = rows.all.items[i];
+	}
+	if (!value_defined(found))
+		return client_error(EXIT_NOTFOUND, "there is no agent %s: see "
+		    "`regent agent list`", call->args[0]);
+	show_value(&options->client, found);
+	return EXIT_OK;
+}
+
 static enum exit_code
 run_agent_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "agent delete", (struct wire_field[]){
-	    { "agent", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } });
+	const struct resource_options *options = call->options;
+	struct value result = VALUE_UNDEF;
+	struct str region, id;
+	enum exit_code code = parse_agent(call, &region, &id);
+
+	if (code == EXIT_OK)
+		code = client_call(&options->client, call->arena, "agent delete",
+		    value_object_with(call->arena, args_in_region(call, region),
+			value_string_c("agent"), value_string(id)), STR(""), &result);
+	if (code == EXIT_OK)
+		show_value(&options->client, result);
+	return code;
 }
 
+static const struct option show_options[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
+	CLIENT_OPTION_STALE, { 0 } };
+
 RESOURCE_COMMAND(agent_list, "agent list", "", 0, "List agents", resource_list_table);
+RESOURCE_COMMAND(agent_show, "agent show", "AGENT", 1,
+    "Show an agent, given as REGION/ID or by a unique ID", show_options);
 RESOURCE_COMMAND(agent_delete, "agent delete", "AGENT", 1,
-    "Unregister an agent; a running agent registers again", resource_change_table);
+    "Unregister an agent; a running agent registers again",
+    resource_scoped_change_table);

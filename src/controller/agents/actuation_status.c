@@ -138,7 +138,8 @@ actuation_status_count_failed(const struct agent_registry *registry,
 	while ((e = map_next(&registry->actuations, &i)) != NULL) {
 		const struct actuation *actuation = e->data;
 
-		n += actuation->failed && str_eq_c(agent, actuation->agent);
+		n += actuation->failed && str_eq(agent,
+		    OBJECT_AGENT_KEY(e->key, str_from_c(actuation->agent)));
 	}
 	return n;
 }

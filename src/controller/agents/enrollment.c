@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 
+#include "base/region_key.h"
 #include "controller/agents/cert_issuer.h"
 
 enum {
@@ -120,7 +121,8 @@ read_token(struct request *request, const struct enroll_args *enroll_args,
 
 	if (e != OK)
 		return e;
-	e = state_get(view, STATE_TABLE_TOKEN, enroll_args->agent, request->arena,
+	e = state_get(view, STATE_TABLE_TOKEN,
+	    AGENT_KEY(enroll_args->region, enroll_args->agent), request->arena,
 	    &row, diag);
 	state_view_close(view);
 	row_token_read(row, ret);

@@ -13,8 +13,9 @@ enum {
 };
 
 struct candidate { /* an agent whose registration has expired */
-	char *agent;
+	char *agent; /* REGION/ID */
 	int64_t last;
+	bool shared_id; /* The command must name the region. */
 };
 
 struct agent_gc {
@@ -44,10 +45,13 @@ propose_delete(struct agent_gc *gc, const struct candidate *expired)
 {
 	struct arena *arena = arena_new();
 	struct candidate *candidate = mem_zalloc(sizeof(*candidate));
+	struct str key = str_from_c(expired->agent);
 	struct state_command command = { .kind = STATE_DELETE_AGENT,
 		.args = wire_object(arena,
 		    ARGS_FIELDS(delete_agent,
-			.agent = value_string_c(expired->agent),
+			.agent = value_string(region_key_name(key)),
+			.region = expired->shared_id ?
+			    value_string(region_key_region(key)) : VALUE_UNDEF,
 			.last = value_int(expired->last),
 			.note = value_string_c(arena_printf(arena,
 			    "%s: expired",
@@ -71,23 +75,27 @@ static enum err
 scan_page(struct agent_gc *gc, struct state_view *view,
     struct state_list_query *query, struct arena *arena, struct diag *diag)
 {
-	struct value rows;
-	enum err e = state_list(view, STATE_TABLE_AGENT, query, arena, &rows,
+	struct state_page page;
+	enum err e = state_list_page(view, STATE_TABLE_AGENT, query, arena, &page,
 	    diag);
 
 	if (e != OK)
 		return e;
-	for (uint32_t i = 0; i < rows.len; i++) {
+	for (uint32_t i = 0; i < page.rows.len; i++) {
 		struct row_agent row;
+		struct value unused;
+		struct str key;
 
-		row_agent_read(rows.items[i], &row);
-		query->after = row.agent;
+		row_agent_read(page.rows.items[i], &row);
+		key = AGENT_KEY(row.region, row.agent);
 		if (row.last < gc->before)
 			vec_push(&gc->candidates, ((struct candidate){
-			    mem_memdup0(row.agent.p, row.agent.len),
-			    row.last }));
+			    mem_memdup0(key.p, key.len), row.last,
+			    state_get(view, STATE_TABLE_AGENT, row.agent, arena,
+				&unused, NULL) == ERR_CONFLICT }));
 	}
-	return rows.len < STATE_LIST_MAX ? ERR_NOTFOUND : OK;
+	query->cursor = page.next;
+	return page.next.len == 0 ? ERR_NOTFOUND : OK;
 }
 
 /* Scans the agent table, on a worker. */

@@ -64,8 +64,9 @@ release(struct agent_server *server)
 
 /* Checks the agent and its lease token against the locally applied state. */
 static bool
-is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
+is_actuator(void *arg, struct str key, struct str agent_key, uint64_t token)
 {
+	struct str agent = region_key_name(agent_key);
 	const struct agent_server *server = arg;
 	struct arena *arena = arena_new();
 	struct value row = VALUE_UNDEF;
@@ -80,7 +81,7 @@ is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
 	    str_eq(target.lease.agent, agent) && target.lease.token == token :
 	    agent.len != 0 && str_eq(target.spec.actuator.agent, agent);
 	arena_free(arena);
-	return matches;
+	return matches && str_is_below(key, region_key_region(agent_key));
 }
 
 /* Returns true if the spec lets the agent report the target's metrics. */
@@ -140,6 +141,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	struct wire_report msg; /* the fields that are not metrics */
 	struct diag diag = { 0 };
 	enum window_add_result outcome;
+	struct str agent;
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
@@ -155,7 +157,8 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 		return;
 	}
 	wire_report_read(message.fields, &msg);
-	if (!liveness_admit_report(server->registry, report.agent, report.epoch,
+	agent = AGENT_KEY(report.region, report.agent);
+	if (!liveness_admit_report(server->registry, agent, report.epoch,
 		clock_mono_ns())) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited",
 		    NULL, 1);
@@ -172,10 +175,10 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	}
 	outcome = window_store_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
-	clock_skew_set(server->registry, report.agent,
-	    window_store_skew(windows_store(server->windows), report.agent));
+	clock_skew_set(server->registry, agent,
+	    window_store_skew(windows_store(server->windows), agent));
 	log_duplicate_scrapes(server, &report);
-	windows_update_observed(server->windows, report.agent, msg.observed,
+	windows_update_observed(server->windows, agent, msg.observed,
 	    clock_wall_ns(), is_actuator, server);
 	actuation_status_update(server->registry, &msg,
 	    replica_revision(server->replica), clock_mono_ns());

@@ -149,20 +149,25 @@ grant(struct lease_service *leases, const struct lessor_grant *grant)
 
 /* Returns the lessee with its current row, or NULL if there are too many. */
 static struct lessee *
-load_lessee(struct lease_service *leases, struct str agent)
+load_lessee(struct lease_service *leases, struct str region, struct str id,
+    struct arena *arena)
 {
-	struct lessee *lessee = lessor_agent(&leases->lessor, agent);
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
+	struct row_agent agent;
+	struct lessee *lessee;
 
-	if (lessee != NULL &&
-	    replica_open_view(leases->replica, &view, NULL) == OK) {
-		if (state_get(view, STATE_TABLE_AGENT, agent, lessee->arena,
-		    &row, NULL) != OK)
-			row = VALUE_UNDEF;
+	if (replica_open_view(leases->replica, &view, NULL) == OK) {
+		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT,
+		    AGENT_KEY(region, id), arena, &row, NULL));
 		state_view_close(view);
-		row_agent_read(row, &lessee->row);
 	}
+	row_agent_read(row, &agent);
+	/* An older member forwards the request without adding the region. */
+	lessee = lessor_agent(&leases->lessor,
+	    AGENT_KEY(agent.known ? agent.region : region, id));
+	if (lessee != NULL && agent.known)
+		row_agent_read(value_copy(lessee->arena, row), &lessee->row);
 	return lessee;
 }
 
@@ -227,7 +232,7 @@ run_lease_request(struct request *request)
 	lessee = msg.leases.tag != VALUE_ARRAY ||
 	    msg.leases.len > WIRE_LEASES_MAX || msg.agent.len == 0 ||
 	    msg.agent.len > STATE_NAME_MAX ? NULL :
-	    load_lessee(leases, msg.agent);
+	    load_lessee(leases, request->routing.region, msg.agent, request->arena);
 	if (lessee == NULL) {
 		request_fail(request, ERR_INVAL, "invalid or oversized lease "
 		    "request");
@@ -239,7 +244,7 @@ run_lease_request(struct request *request)
 		break;
 	case LESSOR_ID_DUPLICATE:
 		liveness_mark_duplicate_id(leases->registry,
-		    liveness_touch(leases->registry, msg.agent,
+		    liveness_touch(leases->registry, str_from_c(lessee->key),
 			clock_mono_ns()));
 		respond_id_in_use(request, false);
 		return;
@@ -261,6 +266,7 @@ run_lease_request(struct request *request)
 uint64_t
 lease_service_count(const struct lease_service *leases, struct str agent)
 {
+	struct str region = region_key_region(agent), id = region_key_name(agent);
 	struct map_entry *e;
 	uint64_t n = 0;
 
@@ -268,7 +274,7 @@ lease_service_count(const struct lease_service *leases, struct str agent)
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct lease_target *leased = e->data;
 
-		n += str_eq_c(agent, leased->agent);
+		n += str_eq_c(id, leased->agent) && str_is_below(e->key, region);
 	}
 	return n;
 }

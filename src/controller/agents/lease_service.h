@@ -1,5 +1,6 @@
 /* The lease service, which elects one agent as the actuator of each target that
- * selects agents by label. Call all functions on the event loop thread. */
+ * selects agents by label. Call all functions on the event loop thread.
+ * An agent is named by its key, REGION/ID. */
 #pragma once
 
 #include "controller/agents/registry.h"

@@ -2,11 +2,13 @@
  * (highest random weight). lessor.h lists the invariants. */
 #include "controller/agents/lessor.h"
 
+#include "base/region_key.h"
+
 static void
 lessee_free(struct lessee *lessee)
 {
 	arena_free(lessee->arena);
-	mem_free(lessee->agent);
+	mem_free(lessee->key);
 	mem_free(lessee);
 }
 
@@ -94,8 +96,9 @@ lessor_agent(struct lessor *lessor, struct str agent)
 		if (lessor->lessees.n >= LESSOR_AGENTS_MAX)
 			return NULL;
 		lessee = mem_zalloc(sizeof(*lessee));
-		lessee->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->agent,
+		lessee->key = mem_memdup0(agent.p, agent.len);
+		lessee->agent = region_key_name(str_from_c(lessee->key)).p;
+		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->key,
 		    agent.len), lessee));
 	}
 	arena_free(lessee->arena);
@@ -257,7 +260,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
 		const struct lease_target *target = e->data;
 		struct lessee *lessee = map_get(&lessor->lessees,
-		    str_from_c(target->agent));
+		    OBJECT_AGENT_KEY(e->key, str_from_c(target->agent)));
 
 		if (lessee != NULL)
 			lessee->leases++;

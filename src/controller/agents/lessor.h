@@ -35,7 +35,8 @@ enum {
 };
 
 struct lessee { /* an agent that can hold leases */
-	char *agent;
+	char *key; /* REGION/ID */
+	const char *agent; /* the ID within `key` */
 	int64_t last_seen_ns; /* last request; all times but leader_since_wall_ns are monotonic */
 	uint64_t epoch; /* the process that owns the ID, or 0 */
 	uint64_t next; /* the process that waits for the ID, or 0 */
@@ -95,7 +96,7 @@ bool lessor_is_ready(const struct lessor *lessor, int64_t now_ns);
 /* Agents */
 
 /* Returns the agent's record with an empty row, which the caller reads into its
- * arena. Returns NULL if there are too many agents. */
+ * arena. Returns NULL if there are too many agents. `agent` is REGION/ID. */
 struct lessee *lessor_agent(struct lessor *lessor, struct str agent);
 
 enum lessor_id {

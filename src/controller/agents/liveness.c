@@ -34,12 +34,26 @@ liveness_touch(struct agent_registry *registry, struct str agent,
 }
 
 static void
+export_duplicate_id(struct agent_registry *registry, const char *agent, bool duplicate)
+{
+	struct str key = str_from_c(agent);
+	char *region = mem_memdup0(agent, region_key_region(key).len);
+	const char *id = region_key_name(key).p;
+
+	if (duplicate)
+		metric_set(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, region, id, 1);
+	else
+		metric_remove(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, region, id);
+	mem_free(region);
+}
+
+static void
 clear_duplicate_id(struct agent_registry *registry, struct agent_liveness *liveness)
 {
 	if (liveness->duplicate_ns == 0)
 		return;
 	log_info("agent ID is unique again: agent=%s", liveness->agent);
-	metric_remove(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, liveness->agent, NULL);
+	export_duplicate_id(registry, liveness->agent, false);
 	liveness->duplicate_ns = 0;
 }
 
@@ -116,8 +130,7 @@ liveness_mark_duplicate_id(struct agent_registry *registry,
 	if (liveness->duplicate_ns == 0) {
 		log_warn("two processes use one agent ID, give each its own: "
 		    "agent=%s", liveness->agent);
-		metric_set(registry->rt->metrics, METRIC_AGENT_DUPLICATE_ID, liveness->agent,
-		    NULL, 1);
+		export_duplicate_id(registry, liveness->agent, true);
 	}
 	liveness->duplicate_ns = liveness->last_ns;
 }
@@ -186,4 +199,19 @@ const struct agent_liveness *
 liveness_find(const struct agent_registry *registry, struct str agent)
 {
 	return map_get(&registry->liveness, agent);
+}
+
+struct str
+liveness_find_region(const struct agent_registry *registry, struct str id, uint64_t epoch)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&registry->liveness, &i)) != NULL;) {
+		const struct agent_liveness *liveness = e->data;
+
+		if ((liveness->epoch == epoch || liveness->previous_epoch == epoch) &&
+		    str_eq(region_key_name(e->key), id))
+			return region_key_region(e->key);
+	}
+	return STR("");
 }

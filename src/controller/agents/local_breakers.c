@@ -39,7 +39,7 @@ local_breakers_update(struct agent_registry *registry,
     const struct wire_report *report, int64_t now_ns)
 {
 	struct value list = report->local_breakers;
-	struct str agent = report->agent;
+	struct str agent = AGENT_KEY(report->region, report->agent);
 	struct buf json = { 0 };
 	struct breaker_list *entry;
 
@@ -109,7 +109,7 @@ local_breakers_get(const struct agent_registry *registry, struct arena *arena,
 				avec_push(arena, &found, value_object_with(
 				    arena, list.items[k],
 				    value_string_c("agent"), value_string_c(
-				    arena_strdup(arena, entry->agent))));
+				    arena_strdup(arena, region_key_name(e->key).p))));
 		}
 	}
 	return value_array(found.items, found.n);

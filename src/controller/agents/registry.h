@@ -2,11 +2,14 @@
  * replicated row, namely liveness, clock skew, actuation results and local
  * breakers.
  *
+ * An agent is named by its key, REGION/ID; see AGENT_KEY().
+ *
  * All of it is bounded soft state that expires unless reports refresh it. Times
  * are monotonic. Call all functions on the event loop thread. */
 #pragma once
 
 #include "api/wire/wire.h"
+#include "base/region_key.h"
 #include "controller/runtime/runtime.h"
 
 struct agent_registry;
@@ -56,6 +59,11 @@ struct agent_liveness *liveness_touch(struct agent_registry *registry,
 /* Returns the agent's record, or NULL if there is none. */
 const struct agent_liveness *
 liveness_find(const struct agent_registry *registry, struct str agent);
+
+/* Returns the region in which process `epoch` reports as `id`, or an empty one. The
+ * result is valid until the next change to the registry. */
+struct str liveness_find_region(const struct agent_registry *registry, struct str id,
+    uint64_t epoch);
 
 /* Records a report from process `epoch`. Returns false if the agent exceeds its
  * report rate. */

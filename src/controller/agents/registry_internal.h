@@ -7,10 +7,10 @@
 
 struct agent_registry {
 	const struct runtime *rt;
-	struct map liveness; /* by agent ID */
-	struct map skews; /* by agent ID */
+	struct map liveness; /* by agent key */
+	struct map skews; /* by agent key */
 	struct map actuations; /* by target key */
-	struct map breakers; /* by agent ID */
+	struct map breakers; /* by agent key */
 	size_t json_bytes; /* held by `actuations` and `breakers` together */
 };
 

@@ -128,6 +128,7 @@ struct agent_request {
 	struct arena *arena;
 	struct wire_message message;
 	struct agent_peer peer;
+	struct str agent; /* the sender's key, REGION/ID */
 	struct sp_request *request;
 };
 
@@ -189,7 +190,7 @@ handle_register(struct agent_request *call)
 	struct wire_enroll msg;
 
 	wire_enroll_read(call->message.fields, &msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, msg.agent,
+	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
 	    clock_mono_ns()));
 	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent register"),
@@ -284,7 +285,7 @@ handle_catch_up(struct agent_request *call)
 
 	job->call = call;
 	wire_catch_up_read(call->message.fields, &job->msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, job->msg.agent,
+	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
 	    clock_mono_ns()));
 	if (!agent_server_has_cluster_id(call->server))
 		e = err_set(&diag, ERR_NOLEADER, "this controller is joining a "
@@ -327,14 +328,15 @@ handle_lease(struct agent_request *call)
 {
 	struct request *request = request_new(call->server->rpc);
 	struct wire_message message = { .type = WIRE_FORWARD };
-	struct wire_lease msg;
+	struct value region = value_string(region_key_region(call->agent));
 
-	wire_lease_read(call->message.fields, &msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, msg.agent,
-	    clock_mono_ns()));
+	if (region.len != 0)
+		IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
+		    clock_mono_ns()));
 	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
 	    .cmd = value_string_c("agent lease"),
-	    .args = call->message.fields,
+	    .args = value_object_with(call->arena, call->message.fields,
+		value_string_c("region"), region),
 	    .timeout_ms = value_int(LEASE_WAIT_MS)));
 	request->owner = call;
 	request->respond = on_lease_response;
@@ -450,7 +452,7 @@ handle_ack(struct agent_request *call)
 	struct agent_liveness *liveness;
 
 	wire_ack_read(call->message.fields, &msg);
-	liveness = liveness_touch(call->server->registry, msg.agent,
+	liveness = liveness_touch(call->server->registry, call->agent,
 	    clock_mono_ns());
 	liveness->revision = msg.revision;
 	liveness->refused = msg.rejected_revision;
@@ -459,10 +461,10 @@ handle_ack(struct agent_request *call)
 	if (liveness->refused != 0)
 		log_warn("agent rejected a revision: agent=" STR_FMT
 			 " revision=%llu error=%s",
-		    STR_ARG(msg.agent), (unsigned long long)liveness->refused,
+		    STR_ARG(call->agent), (unsigned long long)liveness->refused,
 		    liveness->reason);
 	respond_ack(call,
-	    agent_is_unregistered(call->server->replica, msg.agent) ?
+	    agent_is_unregistered(call->server->replica, call->agent) ?
 		ERR_NOTFOUND :
 		OK,
 	    liveness->duplicate_ns != 0);
@@ -478,12 +480,12 @@ handle_goodbye(struct agent_request *call)
 	 * expected for ten more minutes. */
 	if (windows_trylock(call->server->windows)) {
 		window_store_agent_left(windows_store(call->server->windows),
-		    msg.agent, msg.epoch);
+		    call->agent, msg.epoch);
 		windows_unlock(call->server->windows);
 	}
-	liveness_touch(call->server->registry, msg.agent, clock_mono_ns())->left =
+	liveness_touch(call->server->registry, call->agent, clock_mono_ns())->left =
 	    true;
-	lease_service_release_id(call->server->leases, msg.agent, msg.epoch);
+	lease_service_release_id(call->server->leases, call->agent, msg.epoch);
 	respond_ack(call, OK, false);
 }
 
@@ -500,14 +502,44 @@ static const struct {
 	{ WIRE_BYE, handle_goodbye },
 };
 
-/* Validates the agent ID, which every request has and which becomes a registry key. */
-static bool
-has_valid_id(const struct agent_request *call, struct diag *diag)
+/* Returns the region of the only registered agent with this ID, or else the region that
+ * the sending process names in its reports. The result is empty if neither is known. */
+static struct str
+find_region(const struct agent_request *call, struct str id)
 {
-	struct wire_bye msg;
+	struct wire_bye process; /* Lease requests have the same `epoch` field. */
+	struct value row = VALUE_UNDEF;
+	struct state_view *view;
+	struct row_agent agent;
 
-	wire_bye_read(call->message.fields, &msg);
-	return name_check(NAME_ID, msg.agent, "agent ID", diag) == OK;
+	if (replica_open_view(call->server->replica, &view, NULL) == OK) {
+		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, id, call->arena, &row,
+		    NULL));
+		state_view_close(view);
+	}
+	row_agent_read(row, &agent);
+	wire_bye_read(call->message.fields, &process);
+	return agent.known ? agent.region :
+	    liveness_find_region(call->server->registry, id, process.epoch);
+}
+
+/* Sets the sender's key, or returns false if its ID is invalid. Some requests name no
+ * region, which matters without a certificate. */
+static bool
+identify_sender(struct agent_request *call, struct diag *diag)
+{
+	struct wire_agent_identity sender;
+
+	wire_agent_identity_read(call->message.fields, &sender);
+	if (name_check(NAME_ID, sender.agent, "agent ID", diag) != OK)
+		return false;
+	if (call->peer.authenticated)
+		sender.region = str_from_c(call->peer.region);
+	else if (!name_is_valid(NAME_ID, sender.region))
+		sender.region = find_region(call, sender.agent);
+	call->agent = agent_key_write(arena_alloc(call->arena, AGENT_KEY_BYTES),
+	    sender.region, sender.agent);
+	return true;
 }
 
 static void
@@ -525,7 +557,7 @@ on_request(void *owner, struct sp_request *request,
 		.peer = agent_peer_from(identity), .request = request };
 	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message,
 	    &diag) == OK && agent_peer_check(&call->peer, call->message.fields,
-	    &diag) == OK && has_valid_id(call, &diag)) {
+	    &diag) == OK && identify_sender(call, &diag)) {
 		for (i = 0; i < ARRAY_LEN(handlers); i++) {
 			if (handlers[i].type == call->message.type) {
 				handlers[i].handle(call);

@@ -309,7 +309,8 @@ agents_done(void *data)
 		if (k < groups.n)
 			groups.items[k].n++;
 		problem = n_unhealthy == AGENTS_LISTED_MAX ? NULL :
-		    describe_problem(get_dashboard(request), arena, row.agent);
+		    describe_problem(get_dashboard(request), arena,
+			AGENT_KEY(row.region, row.agent));
 		if (problem != NULL)
 			unhealthy[n_unhealthy++] = wire_object(arena,
 			    (struct wire_field[]){

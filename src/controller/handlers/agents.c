@@ -16,9 +16,9 @@ agent_view(struct request *request, struct value row)
 
 	row_agent_read(row, &agent);
 	liveness = agent_registry_describe(get_handlers(request)->registry,
-	    request->arena, agent.agent);
+	    request->arena, AGENT_KEY(agent.region, agent.agent));
 	leases = lease_service_count(get_handlers(request)->leases,
-	    agent.agent);
+	    AGENT_KEY(agent.region, agent.agent));
 	if (leases != 0)
 		row = value_object_with(request->arena, row,
 		    value_string_c("leases"), wire_u64(request->arena, leases));
@@ -42,6 +42,12 @@ run_agent_delete(struct request *request)
 	    STR_ARG(args.agent), args.note.len == 0 ? "" : ": ",
 	    STR_ARG(args.note));
 
+	if (request->routing.region.p != NULL &&
+	    !replica_members_support(request->replica, STATE_ENTRY_SECURITY)) {
+		request_fail(request, ERR_REFUSED, "a member runs an older version that "
+		    "identifies agents by ID alone: omit the region, or upgrade it");
+		return;
+	}
 	request_propose(request, STATE_DELETE_AGENT, value_object_with(
 	    request->arena, request->args, value_string_c("note"),
 	    value_string_c(note)));

@@ -570,7 +570,8 @@ find_actuator(struct explain *explain, struct state_view *view, struct str name)
 	struct arena *arena = explain->request->arena;
 	struct value row;
 
-	if (name.len != 0 && state_get(view, STATE_TABLE_AGENT, name, arena,
+	if (name.len != 0 && state_get(view, STATE_TABLE_AGENT,
+	    OBJECT_AGENT_KEY(explain->request->routing.key, name), arena,
 	    &row, NULL) == ERR_NOTFOUND)
 		explain->missing = arena_strndup(arena, name.p, name.len);
 }

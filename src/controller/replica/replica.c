@@ -13,6 +13,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "controller/replica/admission.h"
 #include "controller/replica/history_writer.h"
 
 struct replica {
@@ -599,12 +600,17 @@ replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag)
 {
 	uint64_t subject = state_command_subject(command);
+	struct state_command admitted = *command;
+	struct arena *arena = arena_new();
 	struct proposal *proposal;
 	struct buf bytes = { 0 };
 	enum err e;
 
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
-	e = state_command_encode(command, &bytes, diag);
+	e = admission_check(replica, &admitted, arena, diag);
+	if (e == OK)
+		e = state_command_encode(&admitted, &bytes, diag);
+	arena_free(arena);
 	if (e != OK)
 		goto out;
 	proposal = mem_alloc(sizeof(*proposal));

@@ -6,6 +6,8 @@
  * that refers to it. */
 #include "controller/rpc/typo_check.h"
 
+#include "base/region_key.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -120,7 +122,8 @@ check_actuator(struct request *request, struct state_view *view,
 	if (state_list(view, STATE_TABLE_AGENT, &query, request->arena, &rows,
 	    NULL) != OK || rows.len == 0 || (actuator->agent.len == 0 ?
 	    rows.len == AGENTS_COMPARED_MAX : state_get(view, STATE_TABLE_AGENT,
-	    actuator->agent, request->arena, &row, NULL) != ERR_NOTFOUND))
+	    AGENT_KEY(region, actuator->agent), request->arena, &row,
+	    NULL) != ERR_NOTFOUND))
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_agent agent;

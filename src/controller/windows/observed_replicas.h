@@ -12,7 +12,7 @@ enum {
 
 struct observed_replicas {
 	char *key;
-	char agent[NAME_ID_BYTES + 1]; /* the reporter */
+	char agent[2 * (NAME_ID_BYTES + 1)]; /* the reporter, as REGION/ID */
 	int64_t
 	    verified_ns; /* when the reporter was last verified as the actuator */
 	uint64_t replicas, revision;

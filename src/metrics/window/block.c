@@ -14,6 +14,7 @@
  * Payload integers are unsigned LEB128 varints; the header is little-endian. A
  * block with many keys has several records. Each record is validated completely
  * before any of it is applied. */
+#include "base/region_key.h"
 #include "metrics/window/internal.h"
 
 #include <assert.h>
@@ -609,7 +610,8 @@ restore_part(struct window_store *store, struct series *series,
     const struct block_span *span, struct str name,
     const struct decoded_part *decoded)
 {
-	struct agent *agent = window_store_get_agent(store, name);
+	struct agent *agent = window_store_get_agent(store,
+	    OBJECT_AGENT_KEY(str_from_c(series->key), name));
 	struct part *part = agent == NULL ? NULL : series_part(series, agent);
 	int64_t s;
 
@@ -684,7 +686,8 @@ restore_agents(struct window_store *store, const struct record *record,
 		const struct decoded_part *part = &decoded->parts[i];
 		struct agent *agent = part->last_s < record->span.start_s ?
 		    NULL :
-		    window_store_get_agent(store, record->agents[part->agent]);
+		    window_store_get_agent(store,
+			OBJECT_AGENT_KEY(decoded->key, record->agents[part->agent]));
 
 		if (agent != NULL)
 			presence_add(&agent->presence, part->last_s);

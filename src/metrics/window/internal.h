@@ -112,7 +112,8 @@ struct skew {
 };
 
 struct agent {
-	char *name;
+	char *key; /* REGION/ID. */
+	const char *name; /* The ID within `key`. */
 	struct presence presence;
 	struct epoch epochs[WINDOW_EPOCHS];
 	struct skew skew;
@@ -511,7 +512,7 @@ struct window_store {
 	struct window_recording *recording; /* NULL unless recording or replaying. */
 };
 
-/* Finds or creates an agent. Returns NULL at the limit. */
+/* Finds or creates the agent REGION/ID. Returns NULL at the limit. */
 struct agent *window_store_get_agent(struct window_store *store, struct str name);
 
 /* Finds or creates a series and charges it to the agent `by`, which may be

@@ -166,7 +166,7 @@ reporter_reset_times(struct agent *agent)
 void
 agent_free(struct agent *agent)
 {
-	mem_free(agent->name);
+	mem_free(agent->key);
 	mem_free(agent);
 }
 

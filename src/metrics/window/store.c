@@ -6,6 +6,7 @@
  *    clock skew or at a limit.
  * 3. An agent cannot displace watched keys, use all room for unwatched keys, or
  *    exceed its memory quota. */
+#include "base/region_key.h"
 #include "base/resource_limits.h"
 #include "metrics/window/internal.h"
 
@@ -58,8 +59,9 @@ window_store_get_agent(struct window_store *store, struct str name)
 	if (agent != NULL || store->agents.n >= WINDOW_AGENTS_MAX)
 		return agent;
 	agent = mem_zalloc(sizeof(*agent));
-	agent->name = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(&store->agents, str_from(agent->name, name.len),
+	agent->key = mem_memdup0(name.p, name.len);
+	agent->name = region_key_name(str_from_c(agent->key)).p;
+	IGNORE_RESULT(map_put(&store->agents, str_from(agent->key, name.len),
 	    agent));
 	return agent;
 }
@@ -280,7 +282,8 @@ enum window_add_result
 window_store_add(struct window_store *store, const struct metric_report *report,
     int64_t now_s)
 {
-	struct agent *agent = window_store_get_agent(store, report->agent);
+	struct agent *agent = window_store_get_agent(store,
+	    AGENT_KEY(report->region, report->agent));
 	enum window_add_result result = WINDOW_TOO_LATE;
 	int64_t skew_s;
 	size_t i;
@@ -632,18 +635,18 @@ window_store_expire(struct window_store *store, int64_t now_s)
 		IGNORE_RESULT(map_delete(&store->keys, e->key));
 		series_free(series);
 	}
+	count_bytes(store);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;
 
 		/* All buckets of an agent with a slow clock are late until its skew
 		 * estimate has settled, so the estimate alone keeps the agent. */
 		if (agent->presence.last_s >= before || agent->n_unknown != 0 ||
-		    agent->skew.last_s >= before)
+		    agent->bytes != 0 || agent->skew.last_s >= before)
 			continue;
 		IGNORE_RESULT(map_delete(&store->agents, e->key));
 		agent_free(agent);
 	}
-	count_bytes(store);
 }
 
 struct window_counters

@@ -231,7 +231,7 @@ struct duplicate_scrape {
 bool window_store_next_duplicate(struct window_store *store, struct str key,
     struct duplicate_scrape *ret);
 /* Records that this epoch of the agent shut down cleanly, so that its reports
- * are no longer expected. */
+ * are no longer expected. `agent` is REGION/ID. */
 void window_store_agent_left(struct window_store *store, struct str agent,
     uint64_t epoch);
 /* Removes keys and agents that had no report for WINDOW_EXPECTED_S. */
@@ -256,7 +256,7 @@ struct window_counters {
 struct window_counters window_store_counters(const struct window_store *store,
     int64_t now_s);
 /* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
- * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. */
+ * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. `agent` is REGION/ID. */
 int64_t window_store_skew(const struct window_store *store, struct str agent);
 
 /* -- Watches -- */

@@ -102,6 +102,17 @@ has_baseline(const struct args_decide *decide)
 	return false;
 }
 
+/* Returns true if the command distinguishes agents of different regions. */
+static bool
+has_regional_agent(const struct state_command *c)
+{
+	struct args_common common;
+
+	args_common_read(c->args, &common);
+	return value_defined(common.shared_id) ||
+	    (c->kind == STATE_DELETE_AGENT && common.region.p != NULL);
+}
+
 static unsigned char
 command_format(const struct state_command *c)
 {
@@ -115,6 +126,8 @@ command_format(const struct state_command *c)
 		return STATE_ENTRY_SECURITY;
 	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&
 	    state_principal_is_oidc(common.user))
+		return STATE_ENTRY_SECURITY;
+	if (has_regional_agent(c))
 		return STATE_ENTRY_SECURITY;
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);

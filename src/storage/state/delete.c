@@ -127,26 +127,25 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_delete_agent args;
-	struct value row = VALUE_UNDEF;
 	struct row_agent agent;
-	struct store_key key;
+	struct agent_row found;
 	enum err e;
 
 	args_delete_agent_read(c->args, &args);
-	key = key_from_text(args.agent);
-	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &row, a->diag);
+	e = agent_row_find(a->txn, STORE_AGENT, args.region, args.agent, a->arena,
+	    &found, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no agent " STR_FMT
 		    ": see `regent agent list`", STR_ARG(args.agent));
 	if (e != OK)
 		return e;
-	row_agent_read(row, &agent);
+	row_agent_read(found.row, &agent);
 	if (args.last != 0 && args.last != agent.last)
 		return err_set(a->diag, ERR_CONFLICT, "the agent has "
 		    "registered again in the meantime");
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .agent = value_string(args.agent));
-	return store_delete(a->txn, STORE_AGENT, &key, a->diag);
+	return store_delete(a->txn, STORE_AGENT, &found.key, a->diag);
 }
 
 /* Regions */

@@ -213,6 +213,21 @@ MUST_CHECK enum err quota_check(struct apply *a);
  * names the rows in the message. */
 MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table,
     uint64_t max, const char *label);
+
+/* The result of a search for a registration or join token. */
+struct agent_row {
+	struct store_key key; /* the ID alone if there is no row */
+	struct value row; /* undefined if there is none */
+	bool in_other_region; /* another region has a row with this ID */
+};
+/* Searches STORE_AGENT or STORE_TOKEN, and always fills `found`. An empty `region`
+ * matches all. Returns ERR_NOTFOUND, or ERR_CONFLICT if several rows match. */
+MUST_CHECK enum err agent_row_find(struct store_txn *txn, enum store_table table,
+    struct str region, struct str id, struct arena *arena, struct agent_row *found,
+    struct diag *diag);
+/* Gets the key of the agent's row, or the key that a new row would have. */
+MUST_CHECK enum err agent_row_key(struct apply *a, enum store_table table,
+    struct str region, struct str id, bool shared_id, struct store_key *ret);
 /* Returns true if space is so low that history rows are evicted early. */
 bool quota_is_critical(const struct apply *a);
 

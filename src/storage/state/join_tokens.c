@@ -41,8 +41,7 @@ reserve_token(struct apply *a)
 	    "limit of %d unexpired tokens reached", STATE_TOKENS_MAX);
 }
 
-/* Agent ids are cluster-wide, so permission for one region must not allow
- * creating a token for an agent of another. */
+/* Without `shared_id`, the token would replace that of another region. */
 static enum err
 check_region(struct apply *a, const struct args_put_token *args,
     const struct store_key *key, struct value existing)
@@ -76,11 +75,15 @@ apply_put_token(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_put_token_read(c->args, &args);
-	key = key_from_text(args.agent);
+	e = agent_row_key(a, STORE_TOKEN, args.region, args.agent,
+	    value_defined(args.shared_id), &key);
+	if (e != OK)
+		return e;
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	is_new = e == ERR_NOTFOUND;
 	if (e == OK || is_new)
-		e = check_region(a, &args, &key, is_new ? VALUE_UNDEF : row);
+		e = value_defined(args.shared_id) ? OK :
+		    check_region(a, &args, &key, is_new ? VALUE_UNDEF : row);
 	if (e == OK && is_new)
 		e = reserve_token(a);
 	if (e != OK)
@@ -111,7 +114,9 @@ apply_use_token(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_use_token_read(c->args, &args);
-	key = key_from_text(args.agent);
+	e = agent_row_key(a, STORE_TOKEN, args.region, args.agent, false, &key);
+	if (e != OK)
+		return e;
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;

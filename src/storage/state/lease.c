@@ -114,8 +114,9 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	e = leased_get(a, args.key, args.token, &l);
 	if (e != OK)
 		return e;
-	agent_key = key_from_text(args.agent);
-	e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
+	e = agent_row_key(a, STORE_AGENT, l.parts.region, args.agent, false, &agent_key);
+	if (e == OK)
+		e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "the agent is not registered");
 	if (e != OK)

@@ -539,15 +539,21 @@ apply_register_agent(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_register_agent_read(c->args, &args);
-	key = key_from_text(args.agent);
-	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
+	e = agent_row_key(a, STORE_AGENT, args.region, args.agent,
+	    value_defined(args.shared_id), &key);
+	if (e == OK)
+		e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_AGENT, STATE_AGENTS_MAX, "agents");
 	if (e != OK)
 		return e;
 	row_agent_read(previous, &old);
 	revision = old.known ? wire_u64(a->arena, old.revision) : VALUE_UNDEF;
-	row = ROW_REWRITE(a->arena, c->args, agent,
+	row = !value_defined(args.shared_id) ? c->args : ROW_WRITE(a->arena, agent,
+	    .agent = value_string(args.agent), .region = value_string(args.region),
+	    .program = wire_text(args.program), .labels = args.labels,
+	    .actuates = args.actuates);
+	row = ROW_REWRITE(a->arena, row, agent,
 	    .first = value_int(old.known ? old.first : a->time),
 	    .last = old.known ? value_int(old.last) : VALUE_UNDEF,
 	    .revision = revision);

@@ -106,6 +106,12 @@ revision_check(struct apply *a, const struct state_command *c)
 	subject = command_subject(a, c, &common);
 	if (c->kind == STATE_DELETE_REGION) {
 		e = stream_get(a->txn, common.region, &row.revision, a->diag);
+	} else if (c->kind == STATE_DELETE_AGENT) {
+		struct agent_row found;
+
+		e = agent_row_find(a->txn, STORE_AGENT, common.region, common.agent,
+		    a->arena, &found, a->diag);
+		row_object_ref_read(found.row, &row);
 	} else {
 		e = row_get(a->txn, subject.table, &subject.key, a->arena,
 		    &value, a->diag);

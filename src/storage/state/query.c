@@ -1,5 +1,6 @@
 /* Read-only queries: single rows, paginated lists, decisions, active bundles
  * and blob contents. */
+#include "base/region_key.h"
 #include "storage/state/internal.h"
 
 static const struct {
@@ -90,9 +91,17 @@ state_get(struct state_view *view, enum state_table table, struct str text,
 	struct store_key key;
 	enum err e = table_key(table, text, &key, diag);
 
-	if (e == OK)
+	if (table == STATE_TABLE_AGENT || table == STATE_TABLE_TOKEN) {
+		struct agent_row found;
+
+		e = agent_row_find(view->txn, tables[table].table, region_key_region(text),
+		    region_key_name(text), arena, &found, diag);
+		if (e == OK)
+			*ret = found.row;
+	} else if (e == OK) {
 		e = row_get(view->txn, tables[table].table, &key, arena, ret,
 		    diag);
+	}
 	if (e == ERR_NOTFOUND || e == ERR_LIMIT)
 		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s",
 		    tables[table].label,

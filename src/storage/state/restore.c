@@ -161,16 +161,22 @@ put_active(struct restore *r, const struct backup_row *row, struct value value)
 }
 
 static enum err
-put_agent(struct restore *r, const struct backup_row *row)
+put_agent(struct restore *r, const struct backup_row *row, struct value value)
 {
 	struct store_key key = { 0 };
+	struct row_agent agent;
+	struct agent_row found;
 	struct str known;
 	enum err e;
 
+	row_agent_read(value, &agent);
 	store_key_add_bytes(&key, row->key.p, row->key.len);
 	e = store_get(r->a->txn, STORE_AGENT, &key, &known, r->a->diag);
+	if (e == ERR_NOTFOUND) /* The agent may be registered under its other key. */
+		e = agent_row_find(r->a->txn, STORE_AGENT, agent.region, agent.agent,
+		    r->a->arena, &found, r->a->diag);
 	if (e != ERR_NOTFOUND || r->n_agents >= STATE_AGENTS_MAX)
-		return e == ERR_NOTFOUND ? OK : e;
+		return e == ERR_NOTFOUND || e == ERR_CONFLICT ? OK : e;
 	r->n_agents++;
 	return copy_row(r, row);
 }
@@ -201,7 +207,7 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	case STORE_CIRCUIT:
 		return object_restore(r->a, ROW_CIRCUIT, value);
 	case STORE_AGENT:
-		return put_agent(r, row);
+		return put_agent(r, row, value);
 	default:
 		return copy_row(r, row);
 	}

@@ -351,13 +351,13 @@ enum state_table {
 	STATE_TABLE_CIRCUIT, /* by key */
 	STATE_TABLE_VERSION, /* by "region/version" */
 	STATE_TABLE_ACTIVE, /* by region */
-	STATE_TABLE_AGENT, /* by id */
+	STATE_TABLE_AGENT, /* by "region/id", or by id: ERR_CONFLICT if ambiguous */
 	STATE_TABLE_DATA, /* by "region/path" */
 	STATE_TABLE_OVERRIDE, /* by object key */
 	STATE_TABLE_AUDIT, /* by number */
 	STATE_TABLE_GRANT, /* by "user/region" */
 	STATE_TABLE_KEY, /* by "region/name" */
-	STATE_TABLE_TOKEN, /* by agent id */
+	STATE_TABLE_TOKEN, /* by the key of its agent */
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
 };
@@ -365,6 +365,10 @@ enum state_table {
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */
 MUST_CHECK enum err state_get(struct state_view *view, enum state_table table,
     struct str key, struct arena *arena, struct value *ret, struct diag *diag);
+
+/* Returns true if another region has a registration or join token with this ID. */
+bool state_agent_id_is_shared(struct state_view *view, struct str region,
+    struct str id, struct arena *arena);
 
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */

@@ -16,7 +16,7 @@ begin(bool is_leader)
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
-	IGNORE_RESULT(liveness_touch(m.registry, STR("n2"), 0));
+	IGNORE_RESULT(liveness_touch(m.registry, STR("eu/n2"), 0));
 	agent_gc_start(&m.rt, &m.replica, m.registry);
 }
 
@@ -50,7 +50,7 @@ expired_agent_is_deleted(void **state)
 	assert_false(is_registered("n1"));
 	assert_true(is_registered("n2"));
 	assert_text(row_of(m.f, STATE_TABLE_AUDIT, "0"), "note",
-	    "n1: expired");
+	    "eu/n1: expired");
 	end();
 }
 
@@ -65,7 +65,7 @@ many_live_agents_do_not_hide_an_expired_one(void **state)
 
 		does(m.f, STATE_REGISTER_AGENT, args);
 		IGNORE_RESULT(liveness_touch(m.registry,
-		    str_from_c(arena_printf(m.f->arena, "a%d", i)), 0));
+		    str_from_c(arena_printf(m.f->arena, "eu/a%d", i)), 0));
 	}
 	for (int i = 0; i < 7; i++) {
 		fire_timer();
@@ -90,6 +90,24 @@ agent_that_registers_during_deletion_is_kept(void **state)
 	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	log_apply_all();
 	assert_true(is_registered("n1"));
+	end();
+}
+
+static void
+live_agent_of_another_region_does_not_keep_an_id(void **state)
+{
+	UNUSED(state);
+	begin(true);
+	does(m.f, STATE_REGISTER_AGENT,
+	    json(m.f, "{\"agent\":\"n2\",\"region\":\"us\",\"shared_id\":true}"));
+	assert_true(is_registered("us/n2"));
+	for (int i = 0; i < 7; i++) {
+		fire_timer();
+		run_jobs();
+	}
+	log_apply_all();
+	assert_false(is_registered("us/n2"));
+	assert_true(is_registered("eu/n2"));
 	end();
 }
 
@@ -139,6 +157,7 @@ main(void)
 		WITH_MEMBER(expired_agent_is_deleted),
 		WITH_MEMBER(many_live_agents_do_not_hide_an_expired_one),
 		WITH_MEMBER(agent_that_registers_during_deletion_is_kept),
+		WITH_MEMBER(live_agent_of_another_region_does_not_keep_an_id),
 		WITH_MEMBER(follower_deletes_nothing),
 		WITH_MEMBER(recently_registered_agent_is_kept),
 		WITH_MEMBER(deleted_agent_is_unregistered),

@@ -1,4 +1,5 @@
 /* Tests the lessor: choice of holders, lease safety and ownership of agent IDs. */
+#include "base/region_key.h"
 #include "unit/controller/json_helpers.h"
 
 #include "controller/agents/lessor.h"
@@ -100,7 +101,8 @@ teardown(void **state)
 static struct lessee *
 agent_with(struct env *w, const char *name, const char *row)
 {
-	struct lessee *lessee = lessor_agent(&w->lessor, str_from_c(name));
+	struct lessee *lessee = lessor_agent(&w->lessor,
+	    AGENT_KEY(STR("eu"), str_from_c(name)));
 
 	assert_non_null(lessee);
 	row_agent_read(json(lessee->arena, "%s", row), &lessee->row);
@@ -585,11 +587,11 @@ goodbye_releases_the_id(void **state)
 	struct env *w = *state;
 
 	claim_id(w, "a", 1);
-	lessor_release_id(&w->lessor, STR("a"), 2); /* from another process */
-	lessor_release_id(&w->lessor, STR("a"), 0);
-	lessor_release_id(&w->lessor, STR("nobody"), 1);
+	lessor_release_id(&w->lessor, STR("eu/a"), 2); /* from another process */
+	lessor_release_id(&w->lessor, STR("eu/a"), 0);
+	lessor_release_id(&w->lessor, STR("eu/nobody"), 1);
 	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
-	lessor_release_id(&w->lessor, STR("a"), 1);
+	lessor_release_id(&w->lessor, STR("eu/a"), 1);
 	assert_int_equal(grants(w), 0); /* the stopped process gets no lease */
 	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_GRANTED);
 }

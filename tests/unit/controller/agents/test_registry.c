@@ -46,7 +46,7 @@ has_duplicate_id(struct env *w)
 {
 	const struct agent_liveness *liveness = map_get(&w->registry->liveness,
 	    STR("a"));
-	bool exported = metric_value(w->rt.metrics, METRIC_AGENT_DUPLICATE_ID, "a", NULL) == 1;
+	bool exported = metric_value(w->rt.metrics, METRIC_AGENT_DUPLICATE_ID, "", "a") == 1;
 
 	assert_int_equal(exported, liveness != NULL && liveness->duplicate_ns != 0);
 	return exported;

@@ -23,7 +23,7 @@ uint64_t
 __wrap_lease_service_count(const struct lease_service *leases, struct str agent)
 {
 	UNUSED(leases);
-	return str_eq_c(agent, "a1") ? 2 : 0;
+	return str_eq_c(agent, "eu/a1") ? 2 : 0;
 }
 
 static int
@@ -31,7 +31,7 @@ open_all(void **state)
 {
 	member_open_with_commands(state);
 	m.get_status = get_status;
-	liveness_touch(m.registry, STR("a1"), clock_mono_ns());
+	liveness_touch(m.registry, STR("eu/a1"), clock_mono_ns());
 	return 0;
 }
 

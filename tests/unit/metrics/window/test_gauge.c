@@ -127,7 +127,7 @@ departed_agent_is_excluded(void **state)
 	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, 20);
 	send_gauge(store, "b", DEPTH, NOW, 5);
-	window_store_agent_left(store, STR("a"), 1);
+	window_store_agent_left(store, STR("eu/a"), 1);
 	assert_true(depth(store, 10, NOW + 2) == 5);
 	window_store_free(store);
 }

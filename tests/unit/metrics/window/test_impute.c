@@ -85,7 +85,7 @@ idle_and_departed_agents_are_not_imputed(void **state)
 	calls(store, "b", BEGIN, OUTAGE, 50);
 	calls(store, "b", OUTAGE, OUTAGE + 60, 0);
 	calls(store, "c", BEGIN, OUTAGE, 50);
-	window_store_agent_left(store, STR("c"), 1);
+	window_store_agent_left(store, STR("eu/c"), 1);
 	assert_int_equal(rate(store, 10, OUTAGE + 30, true), 100);
 	window_store_free(store);
 }

@@ -66,13 +66,13 @@ clock_skew_is_reported_and_corrected(void **state)
 		struct window_store *store = window_store_new();
 
 		report_each_second(store, "a", NOW - 120, NOW + 1, ahead[i]);
-		assert_int_equal(window_store_skew(store, STR("a")), ahead[i]);
+		assert_int_equal(window_store_skew(store, STR("eu/a")), ahead[i]);
 		assert_int_equal(window_store_counters(store, NOW).skewed, 1);
 		assert_int_equal(read_window(store, TARGET, 30,
 		    NOW)->sums.requests, 300);
 		/* The skew clears once the clock is corrected. */
 		report_each_second(store, "a", NOW + 200, NOW + 290, 0);
-		assert_int_equal(window_store_skew(store, STR("a")), 0);
+		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
 		assert_int_equal(window_store_counters(store, NOW).skewed, 0);
 		window_store_free(store);
 	}
@@ -93,7 +93,7 @@ delayed_reports_are_not_clock_skew(void **state)
 		spec.sent_s = s + 1;
 		spec.bucket.start_s = s;
 		assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
-		assert_int_equal(window_store_skew(store, STR("a")), 0);
+		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
 	}
 	assert_int_equal(read_window(store, TARGET, 10, NOW - 10)->sums.requests,
 	    70);
@@ -197,10 +197,10 @@ departure_lasts_until_a_new_epoch(void **state)
 	assert_int_equal(send_report(store, &again, NOW + 21), WINDOW_ACCEPTED);
 	assert_int_equal(read_window(store, TARGET, 60, NOW + 21)->agents_expected,
 	    2);
-	window_store_agent_left(store, STR("b"), 7); /* An earlier epoch. */
+	window_store_agent_left(store, STR("eu/b"), 7); /* An earlier epoch. */
 	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected,
 	    2);
-	window_store_agent_left(store, STR("b"), 8);
+	window_store_agent_left(store, STR("eu/b"), 8);
 	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected,
 	    1);
 	window_store_free(store);
@@ -397,7 +397,7 @@ clock_that_is_slow_from_the_start_survives_expiry(void **state)
 		send_report(store, &spec, s);
 		window_store_expire(store, s);
 	}
-	assert_int_equal(window_store_skew(store, STR("a")), -90);
+	assert_int_equal(window_store_skew(store, STR("eu/a")), -90);
 	assert_int_equal(read_window(store, TARGET, 10, NOW)->sums.requests, 70);
 	window_store_free(store);
 }

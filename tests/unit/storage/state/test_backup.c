@@ -62,6 +62,8 @@ fill(struct fixture *f)
 	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\","
 	    "\"region\":\"us\",\"labels\":{\"rack\":\"a\"},"
 	    "\"actuates\":[\"*\"]}"));
+	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\",\"region\":\"ap\","
+	    "\"shared_id\":true}"));
 	does(f, STATE_LEASE_TARGET, json(f, "{\"key\":\"us/a/b/c\","
 	    "\"agent\":\"n1\",\"token\":0,\"hold_ms\":5000}"));
 }

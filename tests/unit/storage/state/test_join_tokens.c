@@ -37,7 +37,20 @@ token_is_bound_to_one_key(void **state)
 	assert_int_equal(use(f, "eu", OTHER, OTHER), OK);
 }
 
-/* Agent ids are cluster-wide. */
+static void
+regions_have_separate_tokens_for_a_shared_id(void **state)
+{
+	struct fixture *f = *state;
+
+	put(f, "n1", PROOF, 60);
+	does(f, STATE_PUT_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
+	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000,\"shared_id\":true}"));
+	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
+	assert_int_equal(use(f, "us", OTHER, OTHER), OK);
+	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
+}
+
+/* An entry without `shared_id` applies as it does on older members. */
 static void
 token_cannot_claim_agent_of_other_region(void **state)
 {
@@ -129,6 +142,8 @@ main(void)
 		    audit_log_names_the_agent, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    token_entries_use_token_format, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+		    regions_have_separate_tokens_for_a_shared_id, setup, teardown),
 		cmocka_unit_test_setup_teardown(token_expires, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    expired_tokens_are_evicted, setup, teardown),

@@ -1,0 +1,10 @@
+/* Admission control: checks of a command against the leader's applied state, before
+ * the command is proposed. Unlike the state machine, they may differ between versions. */
+#pragma once
+
+#include "controller/replica/replica.h"
+
+/* Checks `command`, and may replace its arguments with ones in `arena`. Returns
+ * ERR_REFUSED if an older member could not apply it. Call it on the event loop. */
+MUST_CHECK enum err admission_check(const struct replica *replica,
+    struct state_command *command, struct arena *arena, struct diag *diag);
