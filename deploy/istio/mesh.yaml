@@ -1,6 +1,8 @@
 # Registers the agents as Istio extension providers, under the names that policy.yaml
 # uses. Run `istioctl install -f mesh.yaml`, or add the extensionProviders to the
 # ConfigMap `istio`.
+#
+# This configuration fails open. For access control, use mesh-authz.yaml.
 apiVersion: install.istio.io/v1alpha1
 kind: IstioOperator
 spec:

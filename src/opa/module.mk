@@ -28,8 +28,13 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/decision_log/logger.h \
 	src/opa/decision_log/spool.c \
 	src/opa/decision_log/spool.h \
+	src/opa/envoy/body.c \
 	src/opa/envoy/check_request.c \
+	src/opa/envoy/check_response.c \
 	src/opa/envoy/envoy.h \
+	src/opa/envoy/fields.c \
+	src/opa/envoy/internal.h \
+	src/opa/envoy/path.c \
 	src/opa/envoy/request.c \
 	src/opa/server/authz.c \
 	src/opa/server/compile.c \

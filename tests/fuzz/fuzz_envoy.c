@@ -24,14 +24,15 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct buf out = { 0 };
 	struct str name, error;
 	struct value input;
+	struct str path = opa_envoy_normalize_path(arena, message).text;
 
+	must(str_find(path, STR("//"), 0) < 0 && str_find(path, STR("/../"), 0) < 0);
 	if (rtds_decode_request(message, &name, &error))
 		must(name.len <= size && error.len <= MAX(size, 32));
 	if (opa_envoy_decode_route(message, &request, &diag) != OK)
 		must(diag.text[0] != '\0');
 	diag = (struct diag){ 0 };
-	if (opa_envoy_input(arena, opa_envoy_decode_attributes(arena, message),
-		&input, &diag) != OK) {
+	if (opa_envoy_parse_request(arena, message, &input, &diag) != OK) {
 		must(diag.text[0] != '\0');
 	} else {
 		value_to_json(input, JSON_COMPACT, &out);

@@ -21,7 +21,11 @@ allow := {
 	"allowed": true,
 	"headers": {"x-user": http.method},
 	"response_headers_to_add": {"x-path": input.parsed_path[0]},
-} if input.parsed_path[0] != "admin"
+} if {
+	input.parsed_path[0] != "admin"
+	not input.parsed_body.role
+}
+allow := false if input.parsed_path == ["conflict"]
 allow := {"allowed": false, "http_status": 401, "body": "login required"} if {
 	input.parsed_path == ["admin", "a b"]
 	input.parsed_query.x == ["1"]
@@ -78,6 +82,8 @@ def istio(mesh, timeout):
         ("http.ext_authz.v3.ExtAuthz", {
             "transport_api_version": "V3", "clear_route_cache": True,
             "failure_mode_allow": authz["failOpen"],
+            "status_on_error": {"code": int(authz.get("statusOnError", 403))},
+            "with_request_body": authz.get("includeRequestBodyInCheck"),
             "grpc_service": {**service, "timeout": timeout},
             "filter_enabled_metadata": {
                 "filter": "envoy.filters.http.rbac", "path": [
@@ -94,9 +100,9 @@ def istio(mesh, timeout):
             log["additionalResponseTrailersToLog"]}}, cluster
 
 
-def read_mesh():
-    """Returns meshConfig from deploy/istio/mesh.yaml, parsed with `regent eval`."""
-    with open(os.path.join(SOURCE, "deploy/istio/mesh.yaml"),
+def read_mesh(name):
+    """Returns meshConfig from a file in deploy/istio, parsed with `regent eval`."""
+    with open(os.path.join(SOURCE, "deploy/istio", name),
               encoding="utf-8") as file:
         result = run_regent("eval", "--stdin-input", "--format", "raw",
                             "yaml.unmarshal(input).spec.meshConfig",
@@ -110,10 +116,10 @@ class Envoy(peers.Envoy):
     setup, and an upstream service that echoes the request timeout.
     """
 
-    def __init__(self, folder, grpc_port, http_port):
+    def __init__(self, folder, grpc_port, http_port, variant=""):
         self.by_grpc, self.by_http, self.by_istio, service = (
             free_port() for _ in range(4))
-        filters, log, cluster = istio(read_mesh(), f"{10 * SLOW}s")
+        filters, log, cluster = istio(read_mesh(f"mesh{variant}.yaml"), f"{10 * SLOW}s")
         http_authz = {"http_service": {
             "path_prefix": "/v1/authz", "server_uri": {
                 "uri": "http://regent", "cluster": "regent_http",
@@ -140,8 +146,9 @@ class Envoy(peers.Envoy):
             for name, port, kwargs in (("regent_http", http_port, {}),
                                        (cluster, grpc_port, HTTP2))]
         super().__init__(
-            folder, "envoy.yaml", {"10000": self.by_grpc, "8080": service,
-                                   "7421": grpc_port, "0.2s": f"{10 * SLOW}s"},
+            folder, f"envoy{variant}.yaml",
+            {"10000": self.by_grpc, "8080": service, "7421": grpc_port,
+             "0.5s" if variant else "0.2s": f"{10 * SLOW}s"},
             static_resources={"listeners": listeners, "clusters": clusters})
 
 
@@ -159,7 +166,7 @@ def envoy(tmp_path_factory):
             folder, "agent.yaml", example.replace("7421", str(grpc_port)).replace(
                 "=cart]", "=payments]")))
         proxy = Envoy(folder, grpc_port, agent.http)
-        proxy.fleet, proxy.agent = fleet, agent
+        proxy.fleet, proxy.agent, proxy.grpc_port = fleet, agent, grpc_port
         proxy.start()
         try:
             proxy.wait()
@@ -172,12 +179,13 @@ def envoy(tmp_path_factory):
             proxy.kill()
 
 
-def get(port, path):
-    """Sends a GET request through Envoy and returns (status, headers, text)."""
+def get(port, path, body=None, content_type="application/json"):
+    """Sends a GET, or a POST with a body, through Envoy and returns (status, headers, text)."""
     connection = http.client.HTTPConnection("127.0.0.1", port,
                                             timeout=20 * SLOW)
     try:
-        connection.request("GET", path, headers={"Host": "shop.example"})
+        connection.request("POST" if body else "GET", path, body,
+                           {"Host": "shop.example", "Content-Type": content_type})
         response = connection.getresponse()
         return response.status, response.headers, response.read().decode()
     finally:
@@ -235,3 +243,31 @@ def test_opa_envoy_plugin_policy_authorizes_requests(envoy):
         assert get(port, "/admin/count")[0] == 418
     assert envoy.agent.metric(
         'regent_agent_request_checks_total{result="failed"}') == 0
+
+
+def test_client_errors_do_not_pass_a_proxy_that_fails_open(envoy):
+    for port in (envoy.by_grpc, envoy.by_istio, envoy.by_http):
+        for path, status in (("//admin", 403), ("/%61dmin", 403), ("/conflict", 403),
+                             ("/x/../admin", 400), ("/admin;x", 400), ("/admin/%zz", 400),
+                             ("/x?a;b", 400), ("http://shop.example/admin", 403)):
+            assert get(port, path)[0] == status, path
+
+
+def test_authorization_fails_closed_and_circuit_breaking_fails_open(envoy, tmp_path):
+    form = b"--B\r\nContent-Disposition: form-data; name=role\r\n\r\n\xff\r\n--B--\r\n"
+    strict = Envoy(str(tmp_path), envoy.grpc_port, envoy.agent.http, "-authz").start()
+    try:
+        strict.wait()
+        assert get(strict.by_grpc, "/admin/../other")[0] == 200
+        for port in (strict.by_grpc, strict.by_istio):
+            assert get(port, "/other", b"{")[0] == 400
+            assert get(port, "/other", form, "multipart/form-data; boundary=B")[0] == 403
+            assert get(port, "/other")[0] == 200
+        envoy.agent.kill()
+        for proxy, status in ((strict, 503), (envoy, 200)):
+            assert get(proxy.by_grpc, "/other")[0] == status
+            assert get(proxy.by_istio, "/other")[0] == status
+    finally:
+        strict.kill()
+        if not envoy.agent.is_running():
+            envoy.agent.start()

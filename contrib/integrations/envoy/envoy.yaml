@@ -2,6 +2,8 @@
 # (ext_authz) and reports its outcome through the access log service (ALS). Neither
 # the service nor its clients need changes. Set `grpc-address: 127.0.0.1:7421` in
 # regent-agent.yaml.
+#
+# This configuration fails open. For access control, use envoy-authz.yaml.
 static_resources:
   listeners:
   - address: {socket_address: {address: 127.0.0.1, port_value: 10000}}

@@ -277,24 +277,25 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 /* Returns the entry's circuit. The order of precedence is the ext_authz check,
  * the custom tag, authz-routes, and the cluster name. */
 static struct str
-entry_circuit(const struct envoy *envoy, const struct access_log_entry *entry)
+entry_circuit(const struct envoy *envoy, struct arena *arena,
+    const struct access_log_entry *entry)
 {
 	struct str name = entry->checked_circuit;
 
 	if (name.len == 0)
 		name = entry->tag;
 	if (name.len == 0)
-		name = ext_authz_match_route(envoy, entry->host, entry->path);
+		name = ext_authz_match_route(envoy, arena, entry->host, entry->path);
 	return name.len != 0 ? name : agent_cluster_circuit(envoy->runtime->config,
 	    entry->cluster);
 }
 
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
-entry_to_outcome(struct envoy *envoy, const struct access_log_entry *entry,
-    struct reported_outcome *ret)
+entry_to_outcome(struct envoy *envoy, struct arena *arena,
+    const struct access_log_entry *entry, struct reported_outcome *ret)
 {
-	struct str name = entry_circuit(envoy, entry), key;
+	struct str name = entry_circuit(envoy, arena, entry), key;
 
 	/* An agent counted a denied request when it denied it. */
 	if (!entry->complete || name.len == 0 || entry->denied ||
@@ -329,7 +330,7 @@ ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
 		if (!access_log_decode_entry(f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "invalid access log "
 			    "entry");
-		if (entry_to_outcome(envoy, &entry, &outcome))
+		if (entry_to_outcome(envoy, arena, &entry, &outcome))
 			avec_push(arena, &outcomes, outcome);
 	}
 	if (in.malformed)

@@ -13,40 +13,51 @@
 #include "agent/envoy/internal.h"
 
 #define HTTP_PREFIX "/v1/authz"
+#define NO_POLICY "no policy is loaded yet"
 
 enum {
 	AUTHZ_UNKNOWN_MAX = 64, /* Unknown circuit names that are logged. */
+	UNKNOWN_NAME_MAX = 256, /* Bytes that are kept of such a name. */
+	/* Limits for the headers of an HTTP response. Envoy accepts 100 by default. */
+	HTTP_FIELDS_MAX = 90,
+	HTTP_FIELD_BYTES_MAX = 12 << 10,
+	HTTP_DENIAL_BODY_MAX = 64 << 10, /* The server may replace a larger response with 503. */
 	CIRCUIT_DENIED_STATUS = 503, /* Status for the client when a circuit denies. */
 };
 
 /* -- Route matching --------------------------------------------------------- */
 
+/* Removes the port, and the final dot of a fully qualified name. */
 static struct str
-strip_port(struct str host)
+host_name(struct str host)
 {
 	size_t i = host.len;
 
 	while (i > 0 && host.p[i - 1] >= '0' && host.p[i - 1] <= '9')
 		i--;
-	return i > 0 && host.p[i - 1] == ':' ? str_from(host.p, i - 1) : host;
+	if (i > 0 && host.p[i - 1] == ':')
+		host.len = i - 1;
+	host.len -= str_ends_with(host, STR("."));
+	return host;
 }
 
-/* Matches whole segments: "/pay" matches "/pay/x" and "/pay?x", but not "/payments". */
+/* Matches whole segments: "/pay" matches "/pay/x", but not "/payments". */
 static bool
 has_path_prefix(struct str path, struct str prefix)
 {
 	return str_starts_with(path, prefix) &&
 	    (path.len == prefix.len || str_ends_with(prefix, STR("/")) ||
-	    strchr("/?#", path.p[prefix.len]) != NULL);
+	    path.p[prefix.len] == '/');
 }
 
 /* A route for this host beats a route for any host; then the longest prefix wins. */
 struct str
-ext_authz_match_route(const struct envoy *envoy, struct str authority,
-    struct str path)
+ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
+    struct str authority, struct str target)
 {
 	const struct config_list *routes = &envoy->runtime->config->authz_routes;
-	struct str name = strip_port(authority), found = STR("");
+	struct str name = host_name(authority), found = STR("");
+	struct str path = opa_envoy_normalize_path(arena, target).text;
 	size_t best = 0;
 
 	for (size_t i = 0; i < routes->n; i++) {
@@ -54,7 +65,11 @@ ext_authz_match_route(const struct envoy *envoy, struct str authority,
 		size_t score;
 
 		if (agent_route_read(routes->items[i], &host, &prefix, &circuit,
-		    NULL) != OK || !has_path_prefix(path, prefix) ||
+		    NULL) != OK)
+			continue;
+		prefix = opa_envoy_normalize_path(arena, prefix).text;
+		host.len -= str_ends_with(host, STR("."));
+		if (!has_path_prefix(path, prefix) ||
 		    (host.len != 0 && (host.len != name.len ||
 		    strncasecmp(host.p, name.p, host.len) != 0)))
 			continue;
@@ -76,6 +91,7 @@ log_unknown(struct envoy *envoy, struct str name)
 	struct map *unknown = &envoy->unknown_circuits;
 	char *copy;
 
+	name.len = MIN(name.len, (size_t)UNKNOWN_NAME_MAX);
 	if (unknown->n == AUTHZ_UNKNOWN_MAX || map_has(unknown, name))
 		return;
 	copy = mem_memdup0(name.p, name.len);
@@ -163,7 +179,7 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
     const struct opa_envoy_route *request, struct opa_authz_result *ruling)
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
-	    ext_authz_match_route(envoy, request->host, request->path);
+	    ext_authz_match_route(envoy, arena, request->host, request->path);
 	struct value policy_metadata = ruling->metadata, metadata;
 	struct admission_result admission;
 
@@ -196,49 +212,32 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 
 /* -- gRPC ------------------------------------------------------------------- */
 
-/* Completes a Check call. If the policy failed, the call fails and the proxy's
- * failure mode decides, as if the agent were down. */
 static void
-finish_grpc(struct authz_eval *eval)
+respond_grpc(struct authz_eval *eval, const struct opa_authz_result *ruling)
 {
-	struct grpc_call *call = eval->data;
-
-	if (eval->e != OK) {
-		grpc_end(call, GRPC_INTERNAL, "%s", eval->diag.text);
-		return;
-	}
-	ext_authz_check_circuit(eval->envoy, eval->arena, &eval->request,
-	    &eval->ruling);
-	opa_envoy_respond(call, &eval->ruling);
+	opa_envoy_respond(eval->data, ruling);
 }
 
 void
 ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
     struct str message)
 {
-	struct authz_eval *eval = authz_eval_new(envoy);
-	struct diag diag = { 0 };
-	enum err e;
+	struct authz_eval *eval;
 
+	if (!authz_eval_is_ready(envoy)) {
+		grpc_end(call, GRPC_UNAVAILABLE, NO_POLICY);
+		return;
+	}
+	eval = authz_eval_new(envoy);
 	eval->message = str_from(arena_strndup(eval->arena, message.p, message.len),
 	    message.len);
-	eval->done = finish_grpc;
+	eval->respond = respond_grpc;
 	eval->data = call;
-	e = opa_envoy_decode_route(eval->message, &eval->request, &diag);
-	if (e == OK && authz_eval_is_enabled(envoy) &&
-	    !authz_eval_try_inline(eval)) {
-		e = authz_eval_submit(eval, &diag);
-		if (e == OK) {
-			call->data = eval;
-			return;
-		}
+	if (authz_eval_start(eval, call->deadline_ns)) {
+		call->data = eval;
+		return;
 	}
-	if (e == OK) {
-		finish_grpc(eval);
-	} else {
-		grpc_end(call, e == ERR_SYNTAX ? GRPC_INVALID_ARGUMENT :
-		    GRPC_UNAVAILABLE, "%s", diag.text);
-	}
+	respond_grpc(eval, &eval->ruling);
 	authz_eval_free(eval);
 }
 
@@ -262,74 +261,84 @@ ext_authz_http_status(const struct opa_authz_result *ruling)
 	    ruling->status;
 }
 
-/* Builds the HTTP response. For an allowed request, Envoy forwards only the
- * headers that its configuration lists. */
+static bool
+fits_http_response(const struct opa_fields *headers)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < headers->n; i++)
+		bytes += strlen(headers->items[i].name) + strlen(headers->items[i].value);
+	return headers->n <= HTTP_FIELDS_MAX && bytes <= HTTP_FIELD_BYTES_MAX;
+}
+
+/* Builds the HTTP response, which takes the arena if the ruling has headers. For an
+ * allowed request, Envoy forwards only the headers that its configuration lists. */
 static void
-build_http_response(struct authz_eval *eval, struct http_response *response)
+build_http_response(struct authz_eval *eval, struct opa_authz_result ruling,
+    struct http_response *response)
 {
 	const struct http_field end = { NULL, NULL };
-	struct opa_fields *headers = &eval->ruling.lists[OPA_HEADERS];
+	struct opa_fields *headers = &ruling.lists[OPA_HEADERS];
 
-	ext_authz_check_circuit(eval->envoy, eval->arena, &eval->request,
-	    &eval->ruling);
-	avec_push(eval->arena, headers, end);
-	response->fields = headers->items;
+	if (!fits_http_response(headers) || ruling.body.len > HTTP_DENIAL_BODY_MAX)
+		ruling = opa_envoy_denial(ERR_LIMIT);
+	if (headers->n != 0) {
+		avec_push(eval->arena, headers, end);
+		response->fields = headers->items;
+		response->arena = eval->arena;
+		eval->arena = NULL;
+	}
 	response->content_type = NULL; /* The ruling's headers include the content type. */
-	response->status = ext_authz_http_status(&eval->ruling);
-	buf_add_str(&response->body, eval->ruling.body);
-	response->arena = eval->arena;
-	eval->arena = NULL;
+	response->status = ext_authz_http_status(&ruling);
+	buf_add_str(&response->body, ruling.body);
 	agent_response_count(eval->envoy->runtime->metrics, response);
 }
 
 static void
-finish_http(struct authz_eval *eval)
+respond_http(struct authz_eval *eval, const struct opa_authz_result *ruling)
 {
 	struct http_response response;
 
 	http_response_init(&response);
-	if (eval->e == OK) {
-		build_http_response(eval, &response);
-	} else {
-		http_fail(&response, 503, "%s", eval->diag.text);
-		agent_response_count(eval->envoy->runtime->metrics, &response);
-	}
+	build_http_response(eval, *ruling, &response);
 	http_deferred_complete(eval->data, &response);
 }
 
-static struct str
-copy_string(struct arena *arena, const char *text)
+/* Returns the monotonic time at which Envoy stops waiting, or INT64_MAX. */
+static int64_t
+http_deadline_ns(const struct http_request *request)
 {
-	return str_from_c(arena_strdup(arena, text));
+	const char *text = http_header(request, "x-envoy-expected-rq-timeout-ms");
+	uint64_t ms;
+
+	return str_to_u64(str_from_c(text), &ms) && ms != 0 && ms <= INT32_MAX ?
+	    clock_mono_ns() + (int64_t)ms * NS_PER_MS : INT64_MAX;
 }
 
 void
 ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
     struct http_response *response)
 {
-	struct authz_eval *eval = authz_eval_new(envoy);
-	struct diag diag = { 0 };
+	const char *target = http_target(request);
+	bool has_prefix = str_starts_with(str_from_c(target), STR(HTTP_PREFIX));
+	struct authz_eval *eval;
 
-	eval->request.circuit = copy_string(eval->arena, http_header(request,
-	    "x-regent-circuit"));
-	eval->request.host = copy_string(eval->arena, http_header(request, "Host"));
-	eval->request.path = copy_string(eval->arena, http_target(request) +
-	    strlen(HTTP_PREFIX));
-	if (authz_eval_is_enabled(envoy))
-		eval->attributes = opa_envoy_attributes(eval->arena, request,
-		    eval->request.path);
-	if (!authz_eval_is_enabled(envoy) ||
-	    (request->body.len <= OPA_FAST_BODY && authz_eval_try_inline(eval))) {
-		build_http_response(eval, response);
-		authz_eval_free(eval);
+	if (!has_prefix || !authz_eval_is_ready(envoy)) {
+		if (has_prefix)
+			http_fail(response, 503, NO_POLICY);
+		else
+			http_fail(response, 400, HTTP_PREFIX " must not be percent-encoded");
+		agent_response_count(envoy->runtime->metrics, response);
 		return;
 	}
-	eval->done = finish_http;
-	if (authz_eval_submit(eval, &diag) == OK) {
+	eval = authz_eval_new(envoy);
+	eval->message = opa_envoy_encode_request(eval->arena, request,
+	    str_from_c(target + strlen(HTTP_PREFIX)));
+	eval->respond = respond_http;
+	if (authz_eval_start(eval, http_deadline_ns(request))) {
 		eval->data = http_defer(request);
 		return;
 	}
-	http_fail(response, 503, "%s", diag.text);
-	agent_response_count(envoy->runtime->metrics, response);
+	build_http_response(eval, eval->ruling, response);
 	authz_eval_free(eval);
 }

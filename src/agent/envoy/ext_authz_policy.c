@@ -2,21 +2,32 @@
  * follow the OPA-Envoy plugin, so that its policies run unchanged.
  *
  * A small request is first tried inline on the event loop under low limits.
- * Otherwise a worker does the decoding and the evaluation. There is no
- * deadline: the proxy has its own timeout, and fuel bounds the evaluation. */
+ * Otherwise a worker does the decoding and the evaluation.
+ *
+ * A client can provoke parse errors, evaluation errors, a full queue and a timeout. All
+ * of them are denials, because a proxy that fails open would forward the request. */
 #include "agent/envoy/internal.h"
 
 enum {
 	WORKER_THREADS = 2,
 	QUEUE_MAX = 256, /* Requests waiting for a worker. */
+	QUEUE_BYTES_MAX = 8 << 20, /* Total size above which only small requests are queued. */
+	SMALL_BYTES_MAX = 64 << 10,
+	DEADLINE_PERCENT = 75, /* Share of the proxy's timeout after which a request is denied. */
 	SPARE_BYTES_MAX = 64 << 10, /* Largest arena that is kept for reuse. */
 };
 
-bool
-authz_eval_is_enabled(const struct envoy *envoy)
+static bool
+is_enabled(const struct envoy *envoy)
 {
 	return envoy->runtime->config->authz_decision != NULL &&
 	    envoy->runtime->config->authz_decision[0] != '\0';
+}
+
+bool
+authz_eval_is_ready(const struct envoy *envoy)
+{
+	return !is_enabled(envoy) || bundle_cache_current(envoy->bundles) != NULL;
 }
 
 struct authz_eval *
@@ -49,29 +60,15 @@ authz_eval_free(struct authz_eval *eval)
 	mem_free(eval);
 }
 
-/* Replaces an error that the client caused with a denial. Proxies usually fail open,
- * so reporting it as a failure of the agent would bypass the policy. */
-static void
-deny_request(struct authz_eval *eval, unsigned status)
-{
-	eval->ruling = (struct opa_authz_result){ .denied = true,
-		.status = status };
-	eval->e = OK;
-}
-
 static void
 eval_run(void *data)
 {
 	struct authz_eval *eval = data;
 	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
-	bool malformed;
 
-	if (eval->message.len != 0)
-		eval->attributes = opa_envoy_decode_attributes(eval->arena,
-		    eval->message);
-	eval->e = opa_envoy_input(eval->arena, eval->attributes, &input,
+	eval->e = opa_envoy_parse_request(eval->arena, eval->message, &input,
 	    &eval->diag);
-	malformed = eval->e != OK;
+	eval->invalid = eval->e != OK;
 	if (eval->e == OK)
 		eval->e = compiled_bundle_eval(eval->policy, POLICY_AUTHZ,
 		    &(struct policy_eval_options){
@@ -89,55 +86,79 @@ eval_run(void *data)
 			.result = result,
 			.at_ns = eval->now_ns,
 			.error = eval->e == OK ? NULL : eval->diag.text });
-	/* A large request can exhaust the evaluation limits. The lower limits of an
-	 * inline evaluation do not count, because a worker repeats it. */
-	if (!eval->quick && eval->e == ERR_LIMIT)
-		deny_request(eval, 413);
-	else if (malformed && eval->e != ERR_LIMIT)
-		deny_request(eval, 400);
+	if (eval->e != OK)
+		eval->ruling = opa_envoy_denial(eval->e);
 }
 
 static void
-count_result(const struct authz_eval *eval)
+count_result(const struct authz_eval *eval, const char *result)
 {
-	metric_add(eval->envoy->runtime->metrics, METRIC_REQUEST_CHECKS,
-	    eval->e != OK	    ? "failed" :
-		eval->ruling.denied ? "deny" :
-				      "allow",
-	    NULL, 1);
+	metric_add(eval->envoy->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
 }
 
-bool
-authz_eval_try_inline(struct authz_eval *eval)
+static void
+log_warning(const char *record)
+{
+	log_record(LOG_WARN, record);
+}
+
+/* Records the result of an evaluation, and then checks the circuit. */
+static void
+eval_finish(struct authz_eval *eval)
+{
+	struct envoy *envoy = eval->envoy;
+
+	count_result(eval, eval->invalid ? "invalid" : eval->e != OK ? "failed" :
+	    eval->ruling.denied ? "deny" : "allow");
+	if (eval->e != OK) {
+		envoy->policy_warning.log = log_warning;
+		log_warn_ratelimited(&envoy->policy_warning,
+		    "denied a proxy's request after an error: error=%s", eval->diag.text);
+	}
+	ext_authz_check_circuit(envoy, eval->arena, &eval->request, &eval->ruling);
+}
+
+/* Evaluates the policy on the event loop under low limits, which saves the handoff to
+ * a worker. Returns false if a worker must evaluate it. */
+static bool
+try_inline(struct authz_eval *eval)
 {
 	struct envoy *envoy = eval->envoy;
 
 	/* Decision logging evaluates two more policies and writes, which is too
 	 * slow for the event loop. */
-	if (eval->message.len > OPA_FAST_BODY ||
-	    bundle_cache_current(envoy->bundles) == NULL ||
-	    agent_opa_decision_logger(envoy->api) != NULL)
+	if (eval->message.len > OPA_FAST_BODY || eval->logger != NULL)
 		return false;
 	if (envoy->inline_skips > 0) {
 		envoy->inline_skips--;
 		return false;
 	}
-	eval->policy =
-	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
-	eval->now_ns = clock_wall_ns();
 	eval->quick = true;
 	eval_run(eval);
-	if (eval->e == OK) {
-		count_result(eval);
+	if (eval->e == OK || eval->invalid)
 		return true;
-	}
-	compiled_bundle_unref(eval->policy);
-	eval->policy = NULL;
 	eval->quick = false;
-	eval->ruling = (struct opa_authz_result){ 0 };
 	eval->diag = (struct diag){ 0 };
 	envoy->inline_skips = OPA_FAST_SKIPS;
 	return false;
+}
+
+static void
+eval_expire(uv_timer_t *timer)
+{
+	const struct opa_authz_result denial = opa_envoy_denial(ERR_BUSY);
+	struct authz_eval *eval = timer->data;
+
+	atomic_store(&eval->cancel, true);
+	if (eval->data != NULL)
+		eval->respond(eval, &denial);
+	eval->data = NULL;
+}
+
+static void
+timer_free(uv_handle_t *timer)
+{
+	mem_free(timer);
 }
 
 static void
@@ -145,30 +166,70 @@ eval_done(void *data)
 {
 	struct authz_eval *eval = data;
 
-	count_result(eval);
-	if (eval->data != NULL)
-		eval->done(eval);
+	eval->envoy->queued_bytes -= eval->message.len;
+	if (eval->timer != NULL)
+		uv_close((uv_handle_t *)eval->timer, timer_free);
+	if (eval->data != NULL) {
+		eval_finish(eval);
+		eval->respond(eval, &eval->ruling);
+	} else {
+		count_result(eval, "timeout");
+	}
 	authz_eval_free(eval);
 }
 
-enum err
-authz_eval_submit(struct authz_eval *eval, struct diag *diag)
+/* Passes the evaluation to a worker. Returns false if the queue is full. */
+static bool
+submit(struct authz_eval *eval, int64_t deadline_ns)
 {
 	struct envoy *envoy = eval->envoy;
+	int64_t left_ms = MAX(deadline_ns - clock_mono_ns(), 0) / NS_PER_MS;
 
-	eval->policy =
-	    compiled_bundle_ref(bundle_cache_current(envoy->bundles));
-	eval->now_ns = clock_wall_ns();
-	if (eval->policy == NULL)
-		return err_set(diag, ERR_NOTFOUND, "no policy is loaded yet");
-	eval->logger = agent_opa_decision_logger(envoy->api);
 	if (envoy->authz_pool == NULL)
 		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
 		    WORKER_THREADS, QUEUE_MAX);
-	if (net_pool_submit(envoy->authz_pool, eval_run, eval_done,
-	    eval) == OK)
-		return OK;
-	metric_add(envoy->runtime->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
-	return err_set(diag, ERR_BUSY, "too many requests are waiting for "
-	    "policy evaluation");
+	if ((eval->message.len > SMALL_BYTES_MAX &&
+	    envoy->queued_bytes + eval->message.len > QUEUE_BYTES_MAX) ||
+	    net_pool_submit(envoy->authz_pool, eval_run, eval_done, eval) != OK)
+		return false;
+	envoy->queued_bytes += eval->message.len;
+	if (deadline_ns != INT64_MAX) {
+		eval->timer = mem_zalloc(sizeof(*eval->timer));
+		MUST(uv_timer_init(envoy->runtime->loop, eval->timer) == 0);
+		eval->timer->data = eval;
+		MUST(uv_timer_start(eval->timer, eval_expire,
+		    (uint64_t)left_ms * DEADLINE_PERCENT / 100, 0) == 0);
+	}
+	return true;
+}
+
+bool
+authz_eval_start(struct authz_eval *eval, int64_t deadline_ns)
+{
+	struct envoy *envoy = eval->envoy;
+
+	eval->e = opa_envoy_decode_route(eval->message, &eval->request, &eval->diag);
+	if (eval->e != OK) {
+		eval->invalid = true;
+		eval->ruling = opa_envoy_denial(eval->e);
+		eval_finish(eval);
+		return false;
+	}
+	if (!is_enabled(envoy)) {
+		ext_authz_check_circuit(envoy, eval->arena, &eval->request, &eval->ruling);
+		return false;
+	}
+	eval->policy = compiled_bundle_ref(bundle_cache_current(envoy->bundles));
+	eval->logger = agent_opa_decision_logger(envoy->api);
+	eval->now_ns = clock_wall_ns();
+	if (try_inline(eval)) {
+		eval_finish(eval);
+		return false;
+	}
+	/* This ruling stands unless a worker runs the evaluation. */
+	eval->ruling = opa_envoy_denial(ERR_BUSY);
+	if (submit(eval, deadline_ns))
+		return true;
+	count_result(eval, "busy");
+	return false;
 }

@@ -18,6 +18,8 @@ struct envoy {
 	struct map unknown_circuits; /* Names already logged; owns them. */
 	struct net_pool *authz_pool; /* NULL until a worker is first needed. */
 	struct arena *spare_arena; /* Kept for the next request; may be NULL. */
+	size_t queued_bytes; /* Total of the messages that were passed to workers. */
+	struct ratelimited_warning policy_warning;
 	unsigned inline_skips; /* Requests that go straight to a worker. */
 	struct rtds *rtds; /* NULL after envoy_stop(). */
 };
@@ -27,24 +29,26 @@ struct authz_eval {
 	struct envoy *envoy;
 	struct arena *arena; /* Backs all fields; NULL once the response owns it. */
 	struct opa_envoy_route request;
-	struct str message; /* The CheckRequest; empty if `attributes` is set. */
-	struct value attributes;
-	/* Runs once on the event loop when a worker has finished. */
-	void (*done)(struct authz_eval *eval);
-	void *data; /* The pending call or response; NULL if the proxy has left. */
+	struct str message; /* The CheckRequest. */
+	/* Sends a deferred response, at most once and on the event loop. After a timeout,
+	 * the ruling has no headers and a worker may still use the arena. */
+	void (*respond)(struct authz_eval *eval, const struct opa_authz_result *ruling);
+	uv_timer_t *timer; /* Fires before the proxy's deadline; may be NULL. */
+	void *data; /* The pending call or response; NULL once it has ended. */
 	atomic_bool cancel;
 
 	struct compiled_bundle *policy;
 	struct opa *logger; /* NULL if decision logging is off. */
 	int64_t now_ns;
 	bool quick; /* The evaluation runs on the event loop. */
-	enum err e; /* If it is not OK, `ruling` is invalid and `diag` is set. */
+	bool invalid; /* The parser rejected the request. */
+	enum err e; /* If it is not OK, `ruling` is a denial and `diag` is set. */
 	struct opa_authz_result ruling;
 	struct diag diag;
 };
 
-/* Returns true if authz-decision is configured. */
-bool authz_eval_is_enabled(const struct envoy *envoy);
+/* Returns false if authz-decision is configured and no policy is loaded. */
+bool authz_eval_is_ready(const struct envoy *envoy);
 
 /* Allocates an evaluation, reusing the spare arena if there is one. */
 struct authz_eval *authz_eval_new(struct envoy *envoy);
@@ -52,18 +56,14 @@ struct authz_eval *authz_eval_new(struct envoy *envoy);
 /* Frees an evaluation and keeps its arena for reuse if it is small. */
 void authz_eval_free(struct authz_eval *eval);
 
-/* Evaluates the policy on the event loop under low limits, which saves the handoff to
- * a worker. Returns false if the caller must use authz_eval_submit() instead. */
-bool authz_eval_try_inline(struct authz_eval *eval);
-
-/* Passes the evaluation to a worker; it is freed after its `done` callback. Returns
- * ERR_NOTFOUND if no policy is loaded and ERR_BUSY if the queue is full; the caller
- * then still owns `eval`. */
-MUST_CHECK enum err authz_eval_submit(struct authz_eval *eval, struct diag *diag);
+/* Checks the request against the policy and its circuit. Returns false if `ruling` is
+ * final; the caller then responds and frees `eval`. Otherwise `respond` runs before the
+ * monotonic `deadline_ns` (INT64_MAX for none), and `eval` is freed automatically. */
+bool authz_eval_start(struct authz_eval *eval, int64_t deadline_ns);
 
 /* Returns the circuit that authz-routes assigns to a request, or "" if there is none. */
-struct str ext_authz_match_route(const struct envoy *envoy, struct str authority,
-    struct str path);
+struct str ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
+    struct str authority, struct str target);
 
 /* Builds the runtime layer and writes envoy-runtime-file. */
 void rtds_open(struct envoy *envoy);

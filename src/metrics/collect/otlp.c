@@ -12,6 +12,7 @@
 #include "metrics/collect/otlp.h"
 
 #include <math.h>
+#include <stdio.h>
 
 #include "base/protobuf.h"
 #include "metrics/collect/push_receiver.h"
@@ -21,6 +22,7 @@ enum {
 	TEMPORALITY_DELTA = 1,
 	FLAG_NO_VALUE = 1,
 	ATTRIBUTE_KEY_MAX = 256, /* Longer attributes are hashed in the series key. */
+	NUMBER_TEXT_MAX = 32,
 	SCALE_MIN = -10, /* Scale range of exponential histograms. */
 	SCALE_MAX = 20,
 };
@@ -56,9 +58,10 @@ struct point {
 
 struct otlp {
 	struct push *push;
-	struct arena *arena; /* Reset after each request. */
 	struct sample_label labels[EXPOSE_LABELS_MAX];
+	char numbers[EXPOSE_LABELS_MAX][NUMBER_TEXT_MAX]; /* Text of numeric labels. */
 	size_t n_labels;
+	struct buf count_name; /* NAME_count of the current histogram. */
 	struct buf key;
 	struct bucket buckets[PUSH_BUCKETS_MAX];
 	size_t n_buckets;
@@ -75,30 +78,27 @@ malformed(struct diag *diag)
 
 /* Converts an AnyValue to text. Returns a NULL string for lists and maps. */
 static struct str
-read_any(struct otlp *otlp, struct str message)
+read_any(struct str message, char number[NUMBER_TEXT_MAX])
 {
 	struct proto in = proto_from(message);
-	struct str text = { NULL, 0 };
-	struct proto_field f;
+	struct proto_field f, last = { 0 };
 
 	while (proto_next(&in, &f))
-		switch (f.tag) {
-		case PROTO_BYTES(1):
-			text = f.bytes;
-			break;
-		case PROTO_NUMBER(2):
-			text = f.n != 0 ? STR("true") : STR("false");
-			break;
-		case PROTO_NUMBER(3):
-			text = str_from_c(arena_printf(otlp->arena, "%lld",
-			    (long long)f.n));
-			break;
-		case PROTO_DOUBLE(4):
-			text = str_from_c(arena_printf(otlp->arena, "%.15g",
-			    proto_double(&f)));
-			break;
-		}
-	return text;
+		if (f.tag >> 3 <= 4)
+			last = f;
+	switch (last.tag) {
+	case PROTO_BYTES(1):
+		return last.bytes;
+	case PROTO_NUMBER(2):
+		return last.n != 0 ? STR("true") : STR("false");
+	case PROTO_NUMBER(3):
+		IGNORE_RESULT(snprintf(number, NUMBER_TEXT_MAX, "%lld", (long long)last.n));
+		return str_from_c(number);
+	case PROTO_DOUBLE(4):
+		IGNORE_RESULT(snprintf(number, NUMBER_TEXT_MAX, "%.15g", proto_double(&last)));
+		return str_from_c(number);
+	}
+	return str_from(NULL, 0);
 }
 
 /* Hashes long attributes, such as a Java command line, to keep the key small. */
@@ -119,17 +119,14 @@ add_to_key(struct otlp *otlp, struct str attribute)
 static void
 add_attribute(struct otlp *otlp, struct str message)
 {
-	struct proto in = proto_from(message);
-	struct sample_label label = { STR(""), { NULL, 0 } };
-	struct proto_field f;
+	struct sample_label label;
 
 	add_to_key(otlp, message);
-	while (proto_next(&in, &f))
-		if (f.tag == PROTO_BYTES(1))
-			label.name = f.bytes;
-		else if (f.tag == PROTO_BYTES(2))
-			label.value = read_any(otlp, f.bytes);
-	if (label.value.p != NULL && otlp->n_labels < EXPOSE_LABELS_MAX)
+	if (otlp->n_labels == EXPOSE_LABELS_MAX ||
+	    !proto_pair(message, &label.name, &label.value))
+		return;
+	label.value = read_any(label.value, otlp->numbers[otlp->n_labels]);
+	if (label.value.p != NULL)
 		otlp->labels[otlp->n_labels++] = label;
 }
 
@@ -304,8 +301,9 @@ ingest_histogram(struct otlp *otlp, const struct metric *metric,
 	s->type = EXPOSE_HISTOGRAM;
 	s->value = point->value;
 	s->sample.unit = STR("");
-	s->sample.name = str_from_c(arena_printf(otlp->arena, STR_FMT "_count",
-	    STR_ARG(metric->name)));
+	buf_clear(&otlp->count_name);
+	buf_printf(&otlp->count_name, STR_FMT "_count", STR_ARG(metric->name));
+	s->sample.name = buf_str(&otlp->count_name);
 	buf_add_c(&otlp->key, "_count");
 	s->series = buf_str(&otlp->key);
 	push_number(otlp->push, s, point->at);
@@ -490,7 +488,6 @@ otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
 	if (e == OK)
 		e = ingest_request(otlp,
 		    buf_str(body->is_json ? &message : &plain), diag);
-	arena_reset(otlp->arena);
 	buf_fini(&plain);
 	buf_fini(&message);
 	return e;
@@ -537,7 +534,6 @@ otlp_open(struct arena *arena, struct value config,
 		return e;
 	*ret = mem_zalloc(sizeof(**ret));
 	(*ret)->push = push;
-	(*ret)->arena = arena_new();
 	return OK;
 }
 
@@ -547,7 +543,7 @@ otlp_close(struct otlp *otlp)
 	if (otlp == NULL)
 		return;
 	push_close(otlp->push);
-	arena_free(otlp->arena);
+	buf_fini(&otlp->count_name);
 	buf_fini(&otlp->key);
 	mem_free(otlp);
 }

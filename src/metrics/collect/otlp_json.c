@@ -6,9 +6,11 @@
 #include "base/protobuf.h"
 #include "metrics/collect/otlp.h"
 #include "api/wire/wire.h"
+#include "value/json_count.h"
 
 enum {
 	DEPTH_MAX = 32, /* JSON nesting. */
+	ELEMENTS_MAX = 750000, /* JSON values and keys. */
 	NUMBER_TEXT_MAX = 24, /* Bytes. */
 };
 
@@ -187,8 +189,11 @@ otlp_from_json(struct str json, struct buf *ret, struct diag *diag)
 {
 	const struct json_limits limits = { json.len, DEPTH_MAX, true };
 	struct arena *arena = arena_new();
-	struct value v;
-	enum err e = value_from_json(arena, json, &limits, &v, diag);
+	struct value v = VALUE_NIL;
+	enum err e = json_count(json).elements > ELEMENTS_MAX ?
+	    err_set(diag, ERR_LIMIT, "more than %d JSON elements in one request: "
+		"send smaller batches", ELEMENTS_MAX) :
+	    value_from_json(arena, json, &limits, &v, diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)
 		e = err_set(diag, ERR_SYNTAX, "not an object");

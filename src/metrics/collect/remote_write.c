@@ -137,8 +137,9 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 	enum err e = OK;
 
 	if (!read_labels(remote, message, &series)) {
+		e = push_next_sample(remote->push, diag);
 		push_reject_sample(remote->push);
-		return OK;
+		return e;
 	}
 	while (e == OK && proto_next(&in, &f)) {
 		if (f.tag != PROTO_BYTES(2))

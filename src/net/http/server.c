@@ -594,6 +594,20 @@ resolve_path(const char *path, char scratch[ALIASED_PATH_MAX])
 	return scratch;
 }
 
+/* Returns the status for an overloaded server. A proxy that fails open would forward the
+ * request after a 5xx, so routes for proxies get 429. */
+static unsigned
+overload_status(const struct http_server *server, const char *path)
+{
+	const char *rest;
+
+	for (size_t i = 0; i < server->config.n_routes; i++)
+		if (server->config.routes[i].any_host &&
+		    route_matches(&server->config.routes[i], path, &rest))
+			return MHD_HTTP_TOO_MANY_REQUESTS;
+	return MHD_HTTP_SERVICE_UNAVAILABLE;
+}
+
 static enum MHD_Result
 handle_request(struct http_server *server, struct MHD_Connection *connection,
     const char *url, const char *method, struct request_state *pending)
@@ -620,7 +634,7 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 		http_fail(&response, MHD_HTTP_CONTENT_TOO_LARGE,
 		    "the body is larger than %zu bytes", body_max(server));
 	else if (pending->over_budget)
-		http_fail(&response, MHD_HTTP_SERVICE_UNAVAILABLE,
+		http_fail(&response, overload_status(server, request.path),
 		    "too many large request bodies in progress");
 	else
 		http_dispatch(server, &request, &response);

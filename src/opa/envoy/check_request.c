@@ -1,29 +1,20 @@
-/* Protobuf codec for Envoy's ext_authz messages (envoy.service.auth.v3). These
- * fields are used for routing and responses:
+/* Protobuf codec for Envoy's CheckRequest (envoy.service.auth.v3). These
+ * fields are used for routing:
  *
  *   CheckRequest { AttributeContext attributes = 1; }
  *   AttributeContext { Request request = 4; map context_extensions = 10; }
  *   Request { HttpRequest http = 2; }
  *   HttpRequest { string path = 4; string host = 5; }
- *   CheckResponse { Status status = 1; Denied denied_response = 2;
- *       Ok ok_response = 3; Struct dynamic_metadata = 4; }
- *   Denied { HttpStatus status = 1; repeated HeaderValueOption headers = 2;
- *       string body = 3; }
- *   Ok { the fields in `lists` }
  *
  * A request holds all of the client's headers, including secrets, so this file
- * logs none of it. Envoy treats an empty response as an approval, so every
- * response states its result explicitly. */
+ * logs none of it. */
 #include <math.h>
+#include <strings.h>
 
 #include "base/protobuf.h"
-#include "opa/envoy/envoy.h"
+#include "opa/envoy/internal.h"
 
-enum {
-	CODE_PERMISSION_DENIED = 7, /* From google.rpc.Code. */
-	RESPONSE_BYTES_HINT = 256, /* Initial size of the response buffer. */
-	METADATA_DEPTH_MAX = 16,
-};
+enum { METADATA_DEPTH_MAX = 16 };
 
 /* -- Routing fields --------------------------------------------------------- */
 
@@ -88,6 +79,8 @@ opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
 			valid = read_attributes(f.bytes, &request);
 	if (!valid || in.malformed)
 		return err_set(diag, ERR_SYNTAX, "invalid CheckRequest");
+	if (envoy_contains(request.host, ",") || envoy_contains(request.circuit, ","))
+		return err_set(diag, ERR_SYNTAX, "request has more than one host or circuit");
 	*ret = request;
 	return OK;
 }
@@ -95,7 +88,11 @@ opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
 /* -- Attributes as JSON ----------------------------------------------------- */
 
 /* Descriptors of the messages in an AttributeContext, with their JSON field names. */
-enum type { TEXT, NUMBER, MESSAGE, TEXTS, STRUCTS }; /* The last two are maps. */
+enum type {
+	TEXT, NUMBER, MESSAGE,
+	TEXTS, STRUCTS, /* Maps. */
+	TARGET, HOST, BODY, HEADERS, /* These are also stored in the envoy_request. */
+};
 
 struct field {
 	unsigned number;
@@ -125,12 +122,12 @@ static const struct field timestamp[] = {
 	{ 1, "seconds", NUMBER }, { 2, "nanos", NUMBER }, { 0 },
 };
 static const struct field http[] = {
-	{ 1, "id", TEXT }, { 2, "method", TEXT }, { 3, "headers", TEXTS },
-	{ 4, "path", TEXT }, { 5, "host", TEXT }, { 6, "scheme", TEXT },
+	{ 1, "id", TEXT }, { 2, "method", TEXT }, { 3, "headers", HEADERS },
+	{ 4, "path", TARGET }, { 5, "host", HOST }, { 6, "scheme", TEXT },
 	{ 7, "query", TEXT }, { 8, "fragment", TEXT }, { 9, "size", NUMBER },
-	{ 10, "protocol", TEXT }, { 11, "body", TEXT },
+	{ 10, "protocol", TEXT }, { 11, "body", BODY },
 	/* With pack_as_bytes, raw_body is presented as "body" too. */
-	{ 12, "body", TEXT }, { 0 },
+	{ 12, "body", BODY }, { 0 },
 };
 static const struct field request[] = {
 	{ 1, "time", MESSAGE, timestamp }, { 2, "http", MESSAGE, http }, { 0 },
@@ -147,263 +144,314 @@ static const struct field attributes[] = {
 	{ 13, "routeMetadataContext", MESSAGE, metadata }, { 0 },
 };
 
-static struct value read_struct(struct str message, struct arena *arena,
-    unsigned depth);
+struct decoder {
+	struct arena *arena;
+	struct envoy_request request;
+	size_t n_fields;
+	enum err e; /* The first error, after which decoding stops. */
+	struct diag *diag;
+};
+
+static void
+malformed(struct decoder *d, const char *reason)
+{
+	if (d->e == OK)
+		d->e = err_set(d->diag, ERR_SYNTAX, "invalid CheckRequest: %s", reason);
+}
+
+/* Reads the next field and counts it, because a field of two bytes can take a hundred
+ * when it is decoded. */
+static bool
+next_field(struct decoder *d, struct proto *in, struct proto_field *ret)
+{
+	bool found = d->e == OK && proto_next(in, ret);
+
+	if (in->malformed)
+		malformed(d, "malformed protobuf");
+	else if (found && ++d->n_fields > ENVOY_FIELDS_MAX)
+		d->e = err_set(d->diag, ERR_LIMIT, "CheckRequest has more than %d fields",
+		    ENVOY_FIELDS_MAX);
+	return found && d->e == OK;
+}
+
+static struct value
+read_text(struct decoder *d, struct str bytes)
+{
+	return value_string(utf8_to_valid(d->arena, bytes));
+}
+
+/* Returns the key of a map entry, and stores its encoded value. */
+static struct value
+read_entry(struct decoder *d, struct str message, struct str *ret_value)
+{
+	struct str name;
+
+	if (!proto_pair(message, &name, ret_value))
+		malformed(d, "malformed map entry");
+	return read_text(d, name);
+}
+
+static struct value read_struct(struct decoder *d, struct str message, unsigned depth);
 
 /* Decodes a google.protobuf.Value. */
 static struct value
-read_value(struct str message, struct arena *arena, unsigned depth)
+read_value(struct decoder *d, struct str message, unsigned depth)
 {
 	struct proto in = proto_from(message), list;
 	struct value v = VALUE_NIL;
-	VEC(struct value) items = { 0 };
 	struct proto_field f, item;
 
-	while (depth < METADATA_DEPTH_MAX && proto_next(&in, &f)) {
+	if (depth == METADATA_DEPTH_MAX && d->e == OK)
+		d->e = err_set(d->diag, ERR_LIMIT, "metadata is nested more than %d deep",
+		    METADATA_DEPTH_MAX);
+	while (next_field(d, &in, &f)) {
+		VEC(struct value) items = { 0 };
+
 		if (f.tag == PROTO_DOUBLE(2) && isfinite(proto_double(&f)))
-			v = value_number_from_double(arena, proto_double(&f));
+			v = value_number_from_double(d->arena, proto_double(&f));
 		else if (f.tag == PROTO_BYTES(3))
-			v = value_string(utf8_to_valid(arena, f.bytes));
+			v = read_text(d, f.bytes);
 		else if (f.tag == PROTO_NUMBER(4))
 			v = value_bool(f.n != 0);
 		else if (f.tag == PROTO_BYTES(5))
-			v = read_struct(f.bytes, arena, depth + 1);
+			v = read_struct(d, f.bytes, depth + 1);
 		if (f.tag != PROTO_BYTES(6))
 			continue;
-		for (list = proto_from(f.bytes); proto_next(&list, &item);)
+		for (list = proto_from(f.bytes); next_field(d, &list, &item);)
 			if (item.tag == PROTO_BYTES(1))
-				avec_push(arena, &items, read_value(item.bytes,
-				    arena, depth + 1));
+				avec_push(d->arena, &items, read_value(d, item.bytes, depth + 1));
 		v = value_array(items.items, items.n);
 	}
 	return v;
 }
 
-/* Decodes a map entry as two strings, and stores the raw value in `*ret_value`. */
-static struct value_pair
-read_pair(struct str message, struct arena *arena, struct str *ret_value)
-{
-	struct str name;
-
-	IGNORE_RESULT(proto_pair(message, &name, ret_value));
-	return (struct value_pair){ value_string(utf8_to_valid(arena, name)),
-		value_string(utf8_to_valid(arena, *ret_value)) };
-}
-
 /* Decodes a google.protobuf.Struct. */
 static struct value
-read_struct(struct str message, struct arena *arena, unsigned depth)
+read_struct(struct decoder *d, struct str message, unsigned depth)
 {
 	struct proto in = proto_from(message);
-	VEC(struct value_pair) pairs = { 0 };
+	struct envoy_fields pairs = { 0 };
+	struct value_pair pair;
 	struct proto_field f;
 	struct str value;
 
-	while (proto_next(&in, &f))
+	while (next_field(d, &in, &f))
 		if (f.tag == PROTO_BYTES(1)) {
-			struct value_pair pair = read_pair(f.bytes, arena,
-			    &value);
-
-			pair.val = read_value(value, arena, depth);
-			avec_push(arena, &pairs, pair);
+			pair.key = read_entry(d, f.bytes, &value);
+			pair.val = read_value(d, value, depth);
+			avec_push(d->arena, &pairs, pair);
 		}
 	return value_object_from(pairs.items, pairs.n);
 }
 
-static struct value read_message(const struct field *fields, struct str message,
-    struct arena *arena);
+/* Decodes a map entry or a HeaderValue: 1 name, and 2 value or 3 raw value. */
+static void
+read_header(struct decoder *d, struct str message, struct envoy_fields *headers)
+{
+	struct proto in = proto_from(message);
+	struct str name = STR(""), value = STR("");
+	struct value_pair pair;
+	struct proto_field f;
+
+	while (next_field(d, &in, &f))
+		if (f.tag == PROTO_BYTES(1))
+			name = f.bytes;
+		else if ((f.tag == PROTO_BYTES(2) || f.tag == PROTO_BYTES(3)) && f.bytes.len != 0)
+			value = f.bytes;
+	if (d->e == OK && headers->n == ENVOY_HEADERS_MAX)
+		d->e = err_set(d->diag, ERR_LIMIT, "request has more than %d headers",
+		    ENVOY_HEADERS_MAX);
+	if (envoy_has_control(name) || envoy_has_control(value) ||
+	    envoy_contains(name, " ") || envoy_contains(name, "\t"))
+		malformed(d, "a header contains an invalid character");
+	/* Surrounding whitespace is not part of the value (RFC 9110, section 5.5). */
+	pair.key = read_text(d, envoy_lowercase(d->arena, name));
+	pair.val = read_text(d, envoy_trim(value));
+	avec_push(d->arena, headers, pair);
+}
+
+/* Joins the values of repeated headers with commas, as Envoy does. */
+static struct value
+join_headers(struct arena *arena, const struct envoy_fields *headers)
+{
+	struct value_pair *pairs = arena_memdup(arena, headers->items,
+	    headers->n * sizeof(*pairs));
+	struct value object = value_object_from(pairs, headers->n);
+	struct buf text = { 0 };
+
+	if (object.len == headers->n)
+		return object;
+	object = envoy_fields_group(arena, headers);
+	for (size_t i = 0; i < object.len; i++) {
+		buf_clear(&text);
+		for (size_t k = 0; k < object.pairs[i].val.len; k++) {
+			buf_add_str(&text, value_str(object.pairs[i].val.items[k]));
+			buf_add_byte(&text, ',');
+		}
+		pairs[i].val = value_string(str_from(arena_memdup(arena, text.data, text.len),
+		    text.len - 1));
+	}
+	buf_fini(&text);
+	return value_object_sorted(pairs, object.len);
+}
+
+/* Decodes the headers of an HttpRequest. With encode_raw_headers, Envoy sends them in
+ * header_map (13) instead of headers (3). */
+static struct value
+read_headers(struct decoder *d, struct str message)
+{
+	struct proto in = proto_from(message), map;
+	struct envoy_fields headers = { 0 };
+	struct proto_field f, entry;
+
+	while (d->e == OK && proto_next(&in, &f)) {
+		if (f.tag == PROTO_BYTES(3))
+			read_header(d, f.bytes, &headers);
+		if (f.tag != PROTO_BYTES(13))
+			continue;
+		for (map = proto_from(f.bytes); next_field(d, &map, &entry);)
+			if (entry.tag == PROTO_BYTES(1))
+				read_header(d, entry.bytes, &headers);
+	}
+	return headers.n == 0 ? VALUE_UNDEF : join_headers(d->arena, &headers);
+}
+
+static struct value read_message(struct decoder *d, const struct field *fields,
+    struct str message);
 
 /* Returns the field's value, or undefined if the message lacks it. */
 static struct value
-read_field(const struct field *field, struct str message, struct arena *arena)
+read_field(struct decoder *d, const struct field *field, struct str message)
 {
 	struct proto in = proto_from(message);
-	VEC(struct value_pair) pairs = { 0 };
+	struct envoy_fields pairs = { 0 };
 	struct value v = VALUE_UNDEF;
 	struct value_pair pair;
 	struct proto_field f;
 	struct str value;
 
-	while (proto_next(&in, &f)) {
+	if (field->type == HEADERS)
+		return d->request.headers = read_headers(d, message);
+	while (d->e == OK && proto_next(&in, &f)) {
 		if (f.tag != (field->type == NUMBER ?
 		    PROTO_NUMBER(field->number) : PROTO_BYTES(field->number)))
 			continue;
 		if (field->type == NUMBER) {
 			v = value_int((int64_t)f.n);
-		} else if (field->type == TEXT) {
-			v = value_string(utf8_to_valid(arena, f.bytes));
 		} else if (field->type == MESSAGE) {
-			v = read_message(field->inner, f.bytes, arena);
-		} else {
-			pair = read_pair(f.bytes, arena, &value);
-			if (field->type == STRUCTS)
-				pair.val = read_struct(value, arena, 0);
-			avec_push(arena, &pairs, pair);
+			if (value_defined(v))
+				malformed(d, "a singular message is repeated");
+			v = read_message(d, field->inner, f.bytes);
+		} else if (field->type == TEXTS || field->type == STRUCTS) {
+			pair.key = read_entry(d, f.bytes, &value);
+			pair.val = field->type == TEXTS ? read_text(d, value) :
+			    read_struct(d, value, 0);
+			avec_push(d->arena, &pairs, pair);
+		} else if (field->type != BODY || f.bytes.len != 0) {
+			v = read_text(d, f.bytes);
+			if (field->type == TARGET)
+				d->request.target = f.bytes;
+			else if (field->type == HOST)
+				d->request.host = f.bytes;
+			else if (field->type == BODY)
+				d->request.body = f.bytes;
 		}
 	}
 	return pairs.n == 0 ? v : value_object_from(pairs.items, pairs.n);
 }
 
 static struct value
-read_message(const struct field *fields, struct str message,
-    struct arena *arena)
+read_message(struct decoder *d, const struct field *fields, struct str message)
 {
-	VEC(struct value_pair) pairs = { 0 };
+	struct proto in = proto_from(message);
+	struct envoy_fields pairs = { 0 };
+	struct proto_field f;
 
+	/* Validate and count the fields once, because read_field() scans them repeatedly. */
+	while (next_field(d, &in, &f))
+		continue;
 	for (; fields->name != NULL; fields++) {
 		const struct value_pair pair = { value_string_c(fields->name),
-			read_field(fields, message, arena) };
+			read_field(d, fields, message) };
 
 		if (value_defined(pair.val))
-			avec_push(arena, &pairs, pair);
+			avec_push(d->arena, &pairs, pair);
 	}
 	return value_object_from(pairs.items, pairs.n);
 }
 
-struct value
-opa_envoy_decode_attributes(struct arena *arena, struct str message)
+enum err
+envoy_decode_request(struct arena *arena, struct str message, struct envoy_request *ret,
+    struct diag *diag)
 {
 	static const struct field check[] = {
 		{ 1, "attributes", MESSAGE, attributes }, { 0 },
 	};
+	struct decoder d = { .arena = arena, .diag = diag,
+		.request = { VALUE_UNDEF, VALUE_UNDEF, STR(""), STR(""), STR("") } };
+	struct value decoded = read_message(&d, check, message);
 
-	return read_field(check, message, arena);
+	d.request.attributes = wire_get(decoded, "attributes");
+	if (d.e == OK)
+		*ret = d.request;
+	return d.e;
 }
 
-/* -- Responses -------------------------------------------------------------- */
+/* -- Requests over HTTP ----------------------------------------------------- */
 
-/* For each list in a ruling, its field number in OkHttpResponse and its element
- * type. */
-static const struct {
-	unsigned field;
-	enum { HEADER, NAME, PARAMETER } kind;
-} lists[] = {
-	[OPA_HEADERS] = { 2, HEADER },
-	[OPA_CLIENT_HEADERS] = { 6, HEADER },
-	[OPA_REMOVED_HEADERS] = { 5, NAME },
-	[OPA_PARAMETERS] = { 7, PARAMETER },
-	[OPA_REMOVED_PARAMETERS] = { 8, NAME },
+struct transcoder {
+	struct buf *out;
+	struct buf host, circuit; /* Each value is followed by a comma. */
 };
 
 static void
-write_list(const struct opa_authz_result *ruling, enum opa_list list_id,
-    struct buf *out)
+write_entry(struct buf *out, unsigned field, const char *name, struct str value)
 {
-	const struct opa_fields *fields = &ruling->lists[list_id];
+	size_t entry = proto_begin(out, field);
 
-	for (size_t i = 0; i < fields->n; i++) {
-		struct str name = str_from_c(fields->items[i].name);
-		size_t item, header = 0;
-
-		if (lists[list_id].kind == NAME) {
-			proto_add_bytes(out, lists[list_id].field, name);
-			continue;
-		}
-		item = proto_begin(out, lists[list_id].field);
-		if (lists[list_id].kind == HEADER)
-			header = proto_begin(out, 1);
-		proto_add_bytes(out, 1, name);
-		proto_add_bytes(out, 2, str_from_c(fields->items[i].value));
-		if (lists[list_id].kind == HEADER)
-			proto_end(out, header);
-		proto_end(out, item);
-	}
+	proto_add_bytes(out, 1, str_from_c(name));
+	proto_add_bytes(out, 2, value);
+	proto_end(out, entry);
 }
 
-static void write_struct(struct value object, unsigned depth, struct buf *out);
-
-/* Encodes a google.protobuf.Value. */
 static void
-write_value(struct value v, unsigned depth, struct buf *out)
+write_header(void *ctx, const char *name, const char *text)
 {
-	double d = value_to_double(v);
-	size_t list;
-	uint64_t bits;
+	struct transcoder *t = ctx;
+	struct str value = envoy_trim(str_from_c(text));
 
-	if (depth == METADATA_DEPTH_MAX || v.tag == VALUE_NULL) {
-		proto_put_number(out, 1, 0);
-	} else if (value_is_number(v)) {
-		memcpy(&bits, &d, sizeof(bits));
-		proto_add_number(out, PROTO_DOUBLE(2));
-		proto_add_fixed64(out, bits);
-	} else if (v.tag == VALUE_STRING) {
-		proto_add_bytes(out, 3, value_str(v));
-	} else if (value_is_bool(v)) {
-		proto_put_number(out, 4, v.tag == VALUE_TRUE);
-	} else if (v.tag == VALUE_OBJECT) {
-		list = proto_begin(out, 5);
-		write_struct(v, depth + 1, out);
-		proto_end(out, list);
-	} else {
-		list = proto_begin(out, 6);
-		for (size_t i = 0; i < v.len; i++) {
-			size_t item = proto_begin(out, 1);
-
-			write_value(v.items[i], depth + 1, out);
-			proto_end(out, item);
-		}
-		proto_end(out, list);
-	}
+	write_entry(t->out, 3, name, value);
+	if (strcasecmp(name, "host") == 0)
+		buf_printf(&t->host, STR_FMT ",", STR_ARG(value));
+	else if (strcasecmp(name, "x-regent-circuit") == 0)
+		buf_printf(&t->circuit, STR_FMT ",", STR_ARG(value));
 }
 
-/* Encodes an object with string keys as a google.protobuf.Struct. */
-static void
-write_struct(struct value object, unsigned depth, struct buf *out)
-{
-	for (size_t i = 0; i < object.len; i++) {
-		size_t pair = proto_begin(out, 1), value;
-
-		proto_add_bytes(out, 1, value_str(object.pairs[i].key));
-		value = proto_begin(out, 2);
-		write_value(object.pairs[i].val, depth, out);
-		proto_end(out, value);
-		proto_end(out, pair);
-	}
-}
-
-void
-opa_envoy_encode_response(const struct opa_authz_result *ruling, struct buf *out)
-{
-	size_t status = proto_begin(out, 1), response;
-
-	if (ruling->denied)
-		proto_put_number(out, 1, CODE_PERMISSION_DENIED);
-	proto_end(out, status);
-	response = proto_begin(out, ruling->denied ? 2 : 3);
-	if (ruling->denied) {
-		status = proto_begin(out, 1);
-		proto_put_number(out, 1, ruling->status);
-		proto_end(out, status);
-		write_list(ruling, OPA_HEADERS, out);
-		proto_add_bytes(out, 3, ruling->body);
-	} else {
-		for (size_t i = 0; i < OPA_LIST__COUNT; i++)
-			write_list(ruling, (enum opa_list)i, out);
-	}
-	proto_end(out, response);
-	if (ruling->metadata.tag == VALUE_OBJECT) {
-		size_t metadata_mark = proto_begin(out, 4);
-
-		write_struct(ruling->metadata, 0, out);
-		proto_end(out, metadata_mark);
-	}
-}
-
-void
-opa_envoy_respond(struct grpc_call *call, const struct opa_authz_result *ruling)
+struct str
+opa_envoy_encode_request(struct arena *arena, const struct http_request *from,
+    struct str target)
 {
 	struct buf out = { 0 };
+	struct transcoder t = { .out = &out };
+	size_t attributes_mark = proto_begin(&out, 1);
+	size_t request_mark = proto_begin(&out, 4);
+	size_t http_mark = proto_begin(&out, 2);
+	struct str message;
 
-	buf_reserve(&out, RESPONSE_BYTES_HINT);
-	opa_envoy_encode_response(ruling, &out);
-	grpc_respond(call, buf_str(&out));
+	proto_add_bytes(&out, 2, str_from_c(from->method));
+	http_headers(from, write_header, &t);
+	proto_add_bytes(&out, 4, target);
+	if (t.host.len != 0)
+		proto_add_bytes(&out, 5, str_from(t.host.data, t.host.len - 1));
+	proto_add_bytes(&out, 12, from->body);
+	proto_end(&out, http_mark);
+	proto_end(&out, request_mark);
+	if (t.circuit.len != 0)
+		write_entry(&out, 10, "circuit", str_from(t.circuit.data, t.circuit.len - 1));
+	proto_end(&out, attributes_mark);
+	message = str_from(arena_memdup(arena, out.data, out.len), out.len);
+	buf_fini(&t.host);
+	buf_fini(&t.circuit);
 	buf_fini(&out);
-}
-
-void
-opa_envoy_deny_oversized(struct grpc_call *call)
-{
-	const struct opa_authz_result denial = opa_envoy_denial(ERR_LIMIT);
-
-	opa_envoy_respond(call, &denial);
+	return message;
 }

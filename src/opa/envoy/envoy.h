@@ -22,15 +22,21 @@ struct opa_envoy_route {
 	struct str host, path; /* As the client sent them, with port and query. */
 };
 
-/* Builds Envoy's AttributeContext in `arena` from an ext_authz HTTP request.
- * `path` is the original client's path. */
-struct value opa_envoy_attributes(struct arena *arena,
-    const struct http_request *request, struct str path);
-/* Builds the OPA-Envoy plugin's input document, borrowing from `attributes`,
- * Envoy's AttributeContext. Returns ERR_SYNTAX or ERR_LIMIT for an invalid path
- * or body. */
-MUST_CHECK enum err opa_envoy_input(struct arena *arena,
-    struct value attributes, struct value *ret, struct diag *diag);
+struct opa_envoy_path {
+	struct str text;
+	/* Names a construct that is invalid or that servers read differently, or is NULL.
+	 * If it is set, `text` is only the most common reading. */
+	const char *ambiguity;
+};
+
+/* Returns the path of a request target with percent escapes decoded, slashes merged and
+ * dot segments resolved. The result borrows from `arena` and `target`. */
+struct opa_envoy_path opa_envoy_normalize_path(struct arena *arena, struct str target);
+
+/* Converts an authorization request over HTTP to a CheckRequest in `arena`, so that both
+ * protocols share one parser. `target` is the original client's path and query. */
+struct str opa_envoy_encode_request(struct arena *arena, const struct http_request *from,
+    struct str target);
 
 enum opa_list {
 	OPA_HEADERS, /* Sent upstream, or to the client if denied. */
@@ -77,13 +83,9 @@ void opa_envoy_deny_oversized(struct grpc_call *call);
 void opa_envoy_respond(struct grpc_call *call, const struct opa_authz_result *result);
 
 /* Decodes the routing fields of a CheckRequest. `*ret` borrows from `message`. Returns
- * ERR_SYNTAX for malformed protobuf. */
+ * ERR_SYNTAX for malformed protobuf, or a repeated host or circuit. */
 MUST_CHECK enum err opa_envoy_decode_route(struct str message,
     struct opa_envoy_route *ret, struct diag *diag);
-
-/* Converts a CheckRequest's attributes to the JSON form that policies see. Skips
- * malformed fields. The result borrows from `arena` and `message`. */
-struct value opa_envoy_decode_attributes(struct arena *arena, struct str message);
 
 /* Appends the CheckResponse for `ruling` to `out`. */
 void opa_envoy_encode_response(const struct opa_authz_result *ruling,

@@ -139,9 +139,32 @@ opa_request_header(const struct opa_request *request, const char *name)
 
 /* -- Bodies -- */
 
+/* Any compressed body may expand to the base amounts. Beyond them, the expansion must be
+ * proportional to the bytes that the client sent. */
+enum {
+	EXPANDED_BYTES_BASE = 8 << 20,
+	EXPANDED_BYTES_RATIO = 100,
+	EXPANDED_ELEMENTS_BASE = 100000,
+	EXPANDED_ELEMENTS_RATIO = 10,
+};
+
+/* Estimates the elements of JSON, YAML or Rego text from its separators and operators. */
+static size_t
+count_elements(struct str text)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < text.len; i++)
+		n += strchr("\n\r,:;[{(.?=<>+-*/%&|", text.p[i]) != NULL;
+	return n;
+}
+
 enum err
 exchange_body(struct exchange *x, struct str *ret, struct diag *diag)
 {
+	uint64_t sent = x->request->body.len;
+	uint64_t bytes_max = EXPANDED_BYTES_BASE + sent * EXPANDED_BYTES_RATIO;
+	uint64_t elements_max = EXPANDED_ELEMENTS_BASE + sent * EXPANDED_ELEMENTS_RATIO;
 	struct buf plain = { 0 };
 	enum err e;
 
@@ -150,7 +173,10 @@ exchange_body(struct exchange *x, struct str *ret, struct diag *diag)
 		STR("gzip"), 0) < 0 ||
 	    ret->len == 0)
 		return OK;
-	e = gzip_decompress(*ret, x->body_max, &plain, diag);
+	e = gzip_decompress(*ret, (size_t)MIN(bytes_max, x->body_max), &plain, diag);
+	if (e == OK && count_elements(buf_str(&plain)) > elements_max)
+		e = err_set(diag, ERR_LIMIT, "compressed request body expands to more than "
+		    "%llu elements: send it uncompressed", (unsigned long long)elements_max);
 	if (e == OK)
 		*ret = str_from(arena_memdup(x->arena, buf_cstr(&plain),
 		    plain.len + 1), plain.len);

@@ -123,6 +123,21 @@ routes_select_circuit(void **state)
 		{ "x", "/pay", "payments" }, { "x", "/pay?a=/b", "payments" },
 		{ "x:80", "/pay/x", "payments" }, { "", "/pay/back", "refunds" },
 		{ "Shop.Example:8080", "/pay", "shop" },
+		{ "x", "//pay", "payments" },
+		{ "x", "/%70ay", "payments" },
+		{ "x", "/./pay", "payments" },
+		{ "x", "/x/../../pay", "payments" },
+		{ "x", "/x/%2e%2E/pay", "payments" },
+		{ "x", "/x/..;a/pay", "payments" },
+		{ "x", "/pay;v=1/x", "payments" },
+		{ "x", "/pay%2fx", "payments" },
+		{ "x", "/pay\\x", "payments" },
+		{ "x", "/pay/%zz", "payments" },
+		{ "x", "/pay%00x", "payments" },
+		{ "x", "/pay#x", "payments" },
+		{ "x", "http://x/pay", "payments" },
+		{ "x", "/pay//back", "refunds" }, { "x", "/pay%3Fx", "rest" },
+		{ "shop.example.:80", "/pay", "shop" },
 		{ "other.shop.example", "/pay", "payments" },
 	};
 	struct fixture fixture;
@@ -181,7 +196,7 @@ codec_matches_recorded_envoy_messages(void **state)
 	struct buf path = { 0 }, message = { 0 }, out = { 0 };
 	struct arena *arena = arena_new();
 	struct opa_envoy_route request;
-	struct value attributes;
+	struct value input;
 
 	UNUSED(state);
 	buf_printf(&path, "%s/tests/fuzz/corpus/envoy/get",
@@ -194,8 +209,8 @@ codec_matches_recorded_envoy_messages(void **state)
 	assert_true(str_eq_c(request.circuit, "payments"));
 	assert_true(str_eq_c(request.path, "/a/x?q=1"));
 	assert_true(str_eq_c(request.host, "127.0.0.1:25001"));
-	attributes = opa_envoy_decode_attributes(arena, buf_str(&message));
-	value_to_json(attributes, JSON_COMPACT, &out);
+	assert_int_equal(opa_envoy_parse_request(arena, buf_str(&message), &input, NULL), OK);
+	value_to_json(input, JSON_COMPACT, &out);
 	assert_non_null(strstr(buf_cstr(&out), "\"contextExtensions\":{"
 	    "\"circuit\":\"payments\"},\"destination\":{\"address\":{"
 	    "\"socketAddress\":{\"address\":\"127.0.0.1\","
