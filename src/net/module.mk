@@ -20,6 +20,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/gzip.h \
 	src/net/http/handshake_throttle.c \
 	src/net/http/handshake_throttle.h \
+	src/net/http/header_budget.c \
+	src/net/http/header_budget.h \
 	src/net/http/http.h \
 	src/net/http/origin_check.c \
 	src/net/http/origin_check.h \

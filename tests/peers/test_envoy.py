@@ -251,6 +251,7 @@ def test_client_errors_do_not_pass_a_proxy_that_fails_open(envoy):
                              ("/x/../admin", 400), ("/admin;x", 400), ("/admin/%zz", 400),
                              ("/x?a;b", 400), ("http://shop.example/admin", 403)):
             assert get(port, path)[0] == status, path
+    assert get(envoy.by_http, "/admin?" + "a&" * 600)[0] == 431
 
 
 def test_authorization_fails_closed_and_circuit_breaking_fails_open(envoy, tmp_path):

@@ -177,6 +177,17 @@ def test_malformed_or_oversized_request_is_denied(agent):
     assert check(agent.grpc, b"\xff") == 400
 
 
+def test_request_that_fills_the_http_header_buffer_gets_a_response(agent):
+    requests = [("/admin?" + "a&" * 600, JSON, b""),
+                ("/echo", JSON, b'"%s"' % (b"a" * 10000), "a: " + "b" * 25000)]
+    for n in range(31000, 32600, 40):
+        requests += [("/admin", JSON, b"", "a: " + "b" * n),
+                     ("/admin", JSON, b"", "Cookie: a=" + "b" * (n // 2)),
+                     ("/admin?" + "a" * n, JSON, b"")]
+    for request in requests:
+        assert http_status(agent.http, *request) in (403, 413, 414, 431)
+
+
 def test_slow_evaluation_is_denied_before_the_proxy_times_out(agent):
     # An attempt gets 413 instead if it runs out of fuel before the timer fires.
     wait_until(lambda: http_status(agent.http, "/", JSON, EXPENSIVE,

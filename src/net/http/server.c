@@ -18,6 +18,7 @@
 #include "base/resource_limits.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
+#include "net/http/header_budget.h"
 #include "net/http/response_stream.h"
 #include "net/http/server_tls.h"
 #include "net/http/bearer_tokens.h"
@@ -383,6 +384,9 @@ response_send(struct http_server *server, struct MHD_Connection *connection,
 	struct MHD_Response *mhd_response;
 	enum MHD_Result result;
 
+	if (stream == NULL && response->fields != NULL &&
+	    !header_budget_check(connection, pending->target, response->fields))
+		return MHD_NO;
 	response_account(server, pending, response);
 	if (stream != NULL) {
 		mhd_response = stream_response(stream, buf_str(&response->body));
@@ -622,6 +626,8 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 	if (pending->ready)
 		return response_send(server, connection, pending,
 		    &pending->response);
+	if (!header_budget_check(connection, pending->target, NULL))
+		return MHD_NO;
 	if (http_hold(server, connection, pending))
 		return MHD_YES;
 	http_response_init(&response);
@@ -684,7 +690,7 @@ http_begin(void *arg, const char *target, struct MHD_Connection *connection)
 	struct request_state *pending = mem_zalloc(sizeof(*pending));
 
 	UNUSED(arg);
-	UNUSED(connection);
+	header_budget_check_target(connection, target);
 	pending->target = mem_strdup(target);
 	return pending;
 }
@@ -844,6 +850,7 @@ http_start(struct http_server *server, int fd, struct diag *diag)
 	    MHD_OPTION_CONNECTION_LIMIT, server->conns.max,
 	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->conns.host_max,
 	    MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
+	    MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HEADER_BUDGET_BYTES,
 	    MHD_OPTION_URI_LOG_CALLBACK, http_begin, server,
 	    MHD_OPTION_NOTIFY_COMPLETED, http_completed, server,
 	    MHD_OPTION_NOTIFY_CONNECTION, http_connection, server,

@@ -152,7 +152,8 @@ struct opa_authz_result
 opa_envoy_denial(enum err e)
 {
 	return (struct opa_authz_result){ .denied = true,
-		.status = e == ERR_SYNTAX ? 400 : e == ERR_LIMIT ? 413 : e == ERR_BUSY ? 429 : 403 };
+		.status = e == ERR_SYNTAX ? 400 : e == ERR_LIMIT ? 413 :
+		    e == ERR_BUSY ? 429 : 403 };
 }
 
 /* -- Responses -------------------------------------------------------------- */

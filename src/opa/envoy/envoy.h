@@ -72,6 +72,10 @@ MUST_CHECK enum err opa_envoy_parse_result(struct arena *arena,
 MUST_CHECK enum err opa_envoy_parse_request(struct arena *arena, struct str message,
     struct value *ret, struct diag *diag);
 
+/* Works like opa_envoy_parse_request(), but omits parsed_body and truncated_body. */
+MUST_CHECK enum err opa_envoy_parse_head(struct arena *arena, struct str message,
+    struct value *ret, struct diag *diag);
+
 /* Returns the denial for a request whose parsing or evaluation failed with `e`. Never
  * fail the call instead: a client can provoke these errors, and a proxy may fail open. */
 struct opa_authz_result opa_envoy_denial(enum err e);

@@ -30,14 +30,14 @@ parse_target(struct arena *arena, struct str target, struct value *ret_path,
 	return envoy_parse_form(arena, target, ret_query, diag);
 }
 
-enum err
-opa_envoy_parse_request(struct arena *arena, struct str message, struct value *ret,
+static enum err
+build_input(struct arena *arena, struct str message, bool with_body, struct value *ret,
     struct diag *diag)
 {
 	struct value version = wire_object(arena, (struct wire_field[]){
 	    { "encoding", value_string_c("protojson") },
 	    { "ext_authz", value_string_c("v3") }, { NULL, VALUE_UNDEF } });
-	struct value path = VALUE_NIL, query = VALUE_NIL, body = VALUE_NIL;
+	struct value path = VALUE_NIL, query = VALUE_NIL, body = VALUE_UNDEF;
 	struct envoy_request request;
 	bool truncated = false;
 	enum err e = envoy_decode_request(arena, message, &request, diag);
@@ -46,13 +46,27 @@ opa_envoy_parse_request(struct arena *arena, struct str message, struct value *r
 		e = err_set(diag, ERR_SYNTAX, "request has more than one host");
 	if (e == OK)
 		e = parse_target(arena, request.target, &path, &query, diag);
-	if (e == OK)
+	if (e == OK && with_body)
 		e = envoy_parse_body(arena, &request, &body, &truncated, diag);
 	if (e == OK)
 		*ret = wire_object(arena, (struct wire_field[]){
 		    { "attributes", request.attributes }, { "parsed_path", path },
 		    { "parsed_query", query }, { "parsed_body", body },
-		    { "truncated_body", value_bool(truncated) },
+		    { "truncated_body", with_body ? value_bool(truncated) : VALUE_UNDEF },
 		    { "version", version }, { NULL, VALUE_UNDEF } });
 	return e;
+}
+
+enum err
+opa_envoy_parse_request(struct arena *arena, struct str message, struct value *ret,
+    struct diag *diag)
+{
+	return build_input(arena, message, true, ret, diag);
+}
+
+enum err
+opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret,
+    struct diag *diag)
+{
+	return build_input(arena, message, false, ret, diag);
 }

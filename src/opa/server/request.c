@@ -144,18 +144,25 @@ opa_request_header(const struct opa_request *request, const char *name)
 enum {
 	EXPANDED_BYTES_BASE = 8 << 20,
 	EXPANDED_BYTES_RATIO = 100,
-	EXPANDED_ELEMENTS_BASE = 100000,
-	EXPANDED_ELEMENTS_RATIO = 10,
+	EXPANDED_ELEMENTS_BASE = 200000,
+	EXPANDED_ELEMENTS_RATIO = 20,
 };
 
-/* Estimates the elements of JSON, YAML or Rego text from its separators and operators. */
+/* Estimates the elements of JSON, YAML or Rego text by counting words and punctuation. */
 static size_t
 count_elements(struct str text)
 {
 	size_t n = 0;
+	bool in_word = false;
 
-	for (size_t i = 0; i < text.len; i++)
-		n += strchr("\n\r,:;[{(.?=<>+-*/%&|", text.p[i]) != NULL;
+	for (size_t i = 0; i < text.len; i++) {
+		int c = (unsigned char)text.p[i];
+		bool is_word = c >= 0x80 || c == '_' || ascii_is_digit(c) ||
+		    (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+
+		n += is_word ? !in_word : !ascii_is_space(c);
+		in_word = is_word;
+	}
 	return n;
 }
 
