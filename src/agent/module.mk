@@ -69,6 +69,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/state_cache.h \
 	src/agent/state/state_file.c \
 	src/agent/state/state_file.h \
+	src/agent/sync/check_in.c \
 	src/agent/sync/enrollment.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \

@@ -29,6 +29,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/forecast_checkpoint.def \
 	src/api/row/change_feed_entry.def \
 	src/api/row/field_index.h \
+	src/api/row/revocation.def \
 	src/api/row/role_binding.def \
 	src/api/row/group.def \
 	src/api/row/history_entry.def \

@@ -3,6 +3,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/actuation_status.c \
 	src/controller/agents/cert_issuer.c \
 	src/controller/agents/cert_issuer.h \
+	src/controller/agents/check_in.c \
+	src/controller/agents/conflicts.c \
 	src/controller/agents/enrollment.c \
 	src/controller/agents/enrollment.h \
 	src/controller/agents/gc.c \
@@ -79,6 +81,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/internal.h \
 	src/controller/handlers/membership.c \
 	src/controller/handlers/regions.c \
+	src/controller/handlers/revocations.c \
 	src/controller/handlers/roles.c \
 	src/controller/handlers/rollout.c \
 	src/controller/handlers/signing_keys.c \

@@ -45,6 +45,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/worker_pool.h \
 	src/net/net.h \
 	src/net/pki/cert_store.c \
+	src/net/pki/deny_list.c \
+	src/net/pki/deny_list.h \
 	src/net/pki/enrollment.c \
 	src/net/pki/front_proxy.c \
 	src/net/pki/identity.c \

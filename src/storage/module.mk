@@ -95,6 +95,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/precondition.c \
 	src/storage/state/query.c \
 	src/storage/state/restore.c \
+	src/storage/state/revocations.c \
 	src/storage/state/roles.c \
 	src/storage/state/rollout.c \
 	src/storage/state/row.c \

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "net/pki/pki.h"
+#include "net/pki/deny_list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -43,6 +43,17 @@ try_identity(struct str text)
 }
 
 static void
+try_subject(struct str text)
+{
+	char *copy = mem_memdup0(text.p, text.len), subject[PKI_SUBJECT_MAX];
+
+	assert(!pki_subject_is_valid(text) || text.len < PKI_SUBJECT_MAX);
+	if (pki_subject_from_serial(copy, subject, NULL) == OK)
+		assert(pki_subject_is_valid(str_from_c(subject)));
+	mem_free(copy);
+}
+
+static void
 try_session(bool is_client, const uint8_t *data, size_t size)
 {
 	struct pki_session *session = pki_session_new(member(), is_client);
@@ -69,6 +80,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	char key[SHA256_HEX_SIZE];
 
 	try_identity(text);
+	try_subject(text);
 	IGNORE_RESULT(pki_request_key(text, key, &diag));
 	if (pki_peer_new(member(), text, &peer, &diag) == OK)
 		abort(); /* No input can carry this CA's signature. */

@@ -63,7 +63,7 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 # The headers that other subsystems may include. A subsystem without an entry
 # exports all of its headers except internal.h.
 PUBLIC_HEADERS = {
-    "net": ["net/net.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
+    "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h", "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",

@@ -17,8 +17,24 @@ struct agent_sync {
 	struct subscription *subscription;
 	struct reporter *reporter;
 	struct waker *waker;
+	struct check_in *check_in;
 	int64_t next_renewal_check_ns; /* Monotonic. */
 };
+
+/* -- check_in.c ----------------------------------------------------------- */
+
+/* Loads the saved deny list. Call this before any controller is dialed. */
+void check_in_open(struct agent_sync *sync);
+
+/* Frees the state, after the report sockets have been closed. */
+void check_in_close(struct agent_sync *sync);
+
+/* Sends the check-ins that are due. `followed` is the index of the subscription's
+ * controller, and `rejection` the reason for rejecting its last update, or NULL. */
+void check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection);
+
+/* Returns the IDs of the cluster's members, valid until the loop runs again. */
+struct value check_in_members(const struct agent_sync *sync);
 
 /* -- enrollment.c --------------------------------------------------------- */
 
@@ -40,6 +56,9 @@ void reporter_close(struct agent_sync *sync);
 
 /* Dials all report sockets again. Queued reports are kept. */
 void reporter_dial(struct agent_sync *sync);
+
+/* Returns the report socket of the controller with this index. */
+struct sp_client *reporter_client(const struct agent_sync *sync, size_t controller);
 
 /* Returns the status of the report connection to the controller with this index. */
 const struct sp_client_status *reporter_status(const struct agent_sync *sync,

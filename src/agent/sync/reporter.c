@@ -206,6 +206,12 @@ reporter_dial(struct agent_sync *sync)
 		    sync->runtime->controllers[i]);
 }
 
+struct sp_client *
+reporter_client(const struct agent_sync *sync, size_t controller)
+{
+	return sync->reporter->queues[controller].client;
+}
+
 const struct sp_client_status *
 reporter_status(const struct agent_sync *sync, size_t controller)
 {

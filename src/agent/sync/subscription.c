@@ -742,6 +742,8 @@ agent_sync_poll(struct agent_sync *sync)
 		connectivity_set_status(sync->connectivity, i, i == sub->controller ?
 		    sp_client_status(sub->feed) : reporter_status(sync, i));
 	connectivity_poll(sync->connectivity);
+	check_in_poll(sync, sub->controller,
+	    sub->rejected_revision == 0 ? NULL : sub->rejection);
 	check_id_ownership(sub);
 	if (!connectivity_has_leader(sync->connectivity) &&
 	    now - sub->dialed_ns > failover_timeout_ns(sub)) {
@@ -790,6 +792,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	    { "twin", sub->duplicate_id ||
 		(connectivity_id_is_taken(sync->connectivity) &&
 		!sub->awaits_old_lease) ? value_bool(true) : VALUE_UNDEF },
+	    { "members", value_copy(arena, check_in_members(sync)) },
 	    { "tried", connectivity_status(sync->connectivity, arena) },
 	    { NULL, VALUE_UNDEF } });
 }

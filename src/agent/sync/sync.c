@@ -17,6 +17,7 @@ agent_sync_open(const struct agent_runtime *runtime,
 	sync->actuator = actuator;
 	sync->on_change = on_change;
 	sync->on_change_arg = arg;
+	check_in_open(sync);
 	subscription_open(sync);
 	reporter_open(sync);
 	waker_open(sync);
@@ -33,6 +34,7 @@ agent_sync_close(struct agent_sync *sync)
 	subscription_close(sync);
 	waker_close(sync);
 	reporter_close(sync);
+	check_in_close(sync);
 	mem_free(sync);
 }
 

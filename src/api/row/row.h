@@ -140,6 +140,7 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 	K(document, "external data document") \
 	K(grant, "role binding") \
 	K(key, "bundle signing key") \
+	K(revocation, "certificate revocation") \
 	K(token, "join token") \
 	K(audit, "audit log entry") \
 	K(blob, "blob metadata") \

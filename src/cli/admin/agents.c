@@ -107,5 +107,5 @@ RESOURCE_COMMAND(agent_list, "agent list", "", 0, "List agents", resource_list_t
 RESOURCE_COMMAND(agent_show, "agent show", "AGENT", 1,
     "Show an agent, given as REGION/ID or by a unique ID", show_options);
 RESOURCE_COMMAND(agent_delete, "agent delete", "AGENT", 1,
-    "Unregister an agent; a running agent registers again",
+    "Unregister an agent and revoke its certificates",
     resource_scoped_change_table);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/row/row.h"
 #include "cli/client/client.h"
 
 enum {
@@ -19,7 +20,7 @@ enum {
 struct backup_options {
 	struct client_options client;
 	const char *note;
-	bool yes;
+	bool yes, restore_roles;
 };
 
 static const struct backup_options defaults = {
@@ -30,6 +31,9 @@ static const struct option backup_table[] = { CLIENT_OPTIONS, { 0 } };
 static const struct option restore_table[] = { CLIENT_OPTIONS,
 	{ "note", 'n', OPTION_TEXT, offsetof(struct backup_options, note),
 	    "TEXT", "Record a reason in the audit log", NULL },
+	{ "restore-roles", 0, OPTION_FLAG,
+	    offsetof(struct backup_options, restore_roles), NULL,
+	    "Also restore roles that were revoked after the backup", NULL },
 	{ "yes", 'y', OPTION_FLAG, offsetof(struct backup_options, yes), NULL,
 	    "Do not prompt for confirmation", NULL },
 	{ 0 } };
@@ -286,6 +290,33 @@ upload_chunks(struct client *client, struct arena *arena, struct str file,
 	return code;
 }
 
+/* Prints the result. Without --json, its warnings go to standard error. */
+static void
+print_restored(const struct call *call, struct value value)
+{
+	static const char *const fields[] = { "revision", "time", "rows", "generation" };
+	const struct backup_options *options = call->options;
+	struct row_result result;
+	struct buf out = { 0 };
+
+	if (options->client.json) {
+		show_value(&options->client, value);
+		return;
+	}
+	show_value(&options->client,
+	    wire_select_fields(call->arena, value, fields, ARRAY_LEN(fields)));
+	row_result_read(value, &result);
+	for (uint32_t i = 0; result.warnings.tag == VALUE_ARRAY &&
+	    i < result.warnings.len; i++) {
+		buf_add_c(&out, "regent: warning: ");
+		show_text(result.warnings.items[i], &out);
+		buf_add_byte(&out, '\n');
+	}
+	if (out.len != 0)
+		command_print_error(&out);
+	buf_fini(&out);
+}
+
 static enum exit_code
 restore(const struct call *call, struct str file)
 {
@@ -304,10 +335,12 @@ restore(const struct call *call, struct str file)
 		    (struct wire_field[]){
 			{ "sha256", value_string_c(sha256) },
 			{ "size", wire_u64(arena, file.len) },
+			{ "restore_roles", options->restore_roles ?
+			    value_bool(true) : VALUE_UNDEF },
 			{ "note", wire_text_c(options->note) },
 			{ NULL, VALUE_UNDEF } }), STR(""), &response);
 	if (code == EXIT_OK)
-		show_value(&options->client, response.result);
+		print_restored(call, response.result);
 	client_close(client);
 	arena_free(arena);
 	return code;
@@ -371,7 +404,8 @@ const struct command command_restore = {
 	    "that still exist keep their runtime state: a target keeps its "
 	    "replica count, within the restored bounds and unless it has an "
 	    "override, and an open circuit stays open. The audit log is kept "
-	    "and records the restore.",
+	    "and records the restore. Roles and certificates that this cluster "
+	    "revoked after the backup stay revoked, with a warning.",
 	.options = restore_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),

@@ -86,13 +86,13 @@ MEMBERS(cluster_add, "cluster add", "ID HOST:PORT", 2, 2, run_add, change_table,
     "then start regentd as usual. Run this command before or after that. The "
     "member joins as a learner and becomes a voter automatically when it has "
     "caught up; regent cluster status shows its progress. The ID of a "
-    "removed member can be reused.");
+    "removed member can be reused with a new certificate.");
 MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_with_id, change_table,
     "Remove a member from the cluster",
     "The request is rejected if the remaining members would not form a quorum. "
     "A leader transfers leadership first. The removed member shuts down and "
-    "refuses to start again; a member that is down does so when it "
-    "reconnects.");
+    "refuses to start again. Its existing certificates are revoked, so a member "
+    "that is down cannot reconnect.");
 MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1,
     run_transfer_leader,
     plain_table, "Transfer leadership to another member",

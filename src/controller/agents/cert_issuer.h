@@ -8,5 +8,6 @@
  * `arena`, or ERR_UNSUPPORTED if this member has no issuer. */
 MUST_CHECK enum err cert_issuer_sign(const struct runtime *rt,
     struct arena *arena, const char *region, const char *agent,
-    struct str request, struct value *ret_certificate,
+    struct str request, const struct pki_identity *renewed,
+    struct value *ret_certificate,
     struct value *ret_authorities, struct diag *diag);

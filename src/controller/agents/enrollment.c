@@ -219,7 +219,7 @@ on_token_checked(struct request *request, enum err code, const char *text,
 	net_timer_free(pending->timer);
 	if (code == OK) {
 		code = cert_issuer_sign(pending->enrollment->rt, request->arena,
-		    pending->region, pending->agent, pending->request,
+		    pending->region, pending->agent, pending->request, NULL,
 		    &certificate, &authorities, &diag);
 		text = diag.text;
 	}

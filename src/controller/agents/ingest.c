@@ -145,6 +145,8 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
+	if (e == OK && message.type != WIRE_REPORT)
+		e = err_set(&diag, ERR_INVAL, "invalid check-in");
 	if (e == OK)
 		e = agent_peer_check(peer, message.fields, &diag);
 	if (e == OK)
@@ -277,6 +279,8 @@ ingest_handle_report(void *data, struct sp_request *request,
 	const struct agent_peer peer = agent_peer_from(identity);
 	enum err e = OK;
 
+	if (check_in_handle(server, request, &peer, bytes))
+		return;
 	if (server->backlog == NULL && try_acquire(server)) {
 		ingest_report(server, &peer, bytes);
 		release(server);

@@ -71,6 +71,7 @@ agent_registry_expire(struct agent_registry *registry, int64_t now_ns)
 	liveness_expire(registry, now_ns);
 	actuation_status_expire(registry, now_ns);
 	local_breakers_expire(registry, now_ns);
+	agent_conflicts_expire(registry, now_ns);
 }
 
 void
@@ -85,5 +86,6 @@ agent_registry_free(struct agent_registry *registry)
 	map_fini(&registry->skews);
 	map_fini(&registry->actuations);
 	map_fini(&registry->breakers);
+	map_fini(&registry->conflicts);
 	mem_free(registry);
 }

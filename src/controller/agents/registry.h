@@ -113,3 +113,11 @@ void local_breakers_update(struct agent_registry *registry,
  * circuit locally. */
 struct value local_breakers_get(const struct agent_registry *registry,
     struct arena *arena, struct str key);
+
+/* Records why an agent does not follow this cluster. A NULL `text` clears that. */
+void agent_conflict_set(struct agent_registry *registry, struct str region,
+    struct str agent, const char *text);
+
+/* Returns the lasting conflicts as an array of {region, agent, text} in `arena`. */
+struct value agent_conflicts_list(const struct agent_registry *registry,
+    struct arena *arena);

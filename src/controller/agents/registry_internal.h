@@ -11,6 +11,7 @@ struct agent_registry {
 	struct map skews; /* by agent key */
 	struct map actuations; /* by target key */
 	struct map breakers; /* by agent key */
+	struct map conflicts; /* by agent key */
 	size_t json_bytes; /* held by `actuations` and `breakers` together */
 };
 
@@ -20,6 +21,9 @@ void liveness_expire(struct agent_registry *registry, int64_t now_ns);
 
 /* Removes the actuation results that were not reported again in time. */
 void actuation_status_expire(struct agent_registry *registry, int64_t now_ns);
+
+/* Removes the conflicts that were not reported again in time. */
+void agent_conflicts_expire(struct agent_registry *registry, int64_t now_ns);
 
 /* Removes the breaker lists that were not reported again in time. */
 void local_breakers_expire(struct agent_registry *registry, int64_t now_ns);

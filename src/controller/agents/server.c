@@ -129,6 +129,7 @@ struct agent_request {
 	struct wire_message message;
 	struct agent_peer peer;
 	struct str agent; /* the sender's key, REGION/ID */
+	const struct pki_identity *identity; /* valid until the handler returns */
 	struct sp_request *request;
 };
 
@@ -427,8 +428,8 @@ handle_renew_certificate(struct agent_request *call)
 	    err_set(&diag, ERR_DENIED,
 		"certificate renewal requires a client certificate") :
 	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region,
-		call->peer.agent, msg.request, &certificate, &authorities,
-		&diag);
+		call->peer.agent, msg.request, call->identity, &certificate,
+		&authorities, &diag);
 	respond(call, WIRE_CERTIFIED, WIRE_FIELDS(certified,
 	    .code = value_string_c(err_name(e)),
 	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
@@ -554,7 +555,8 @@ on_request(void *owner, struct sp_request *request,
 	size_t i;
 
 	*call = (struct agent_request){ .server = server, .arena = arena,
-		.peer = agent_peer_from(identity), .request = request };
+		.peer = agent_peer_from(identity), .identity = identity,
+		.request = request };
 	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message,
 	    &diag) == OK && agent_peer_check(&call->peer, call->message.fields,
 	    &diag) == OK && identify_sender(call, &diag)) {

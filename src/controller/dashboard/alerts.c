@@ -236,6 +236,33 @@ add_member_alerts(struct alert_list *alerts)
 	}
 }
 
+#define CONFLICT(FIELD) \
+	FIELD(region, STR, REQUIRED, "the agent's region") \
+	FIELD(agent, STR, REQUIRED, "agent ID") \
+	FIELD(text, STR, REQUIRED, "reason")
+WIRE_STRUCT(conflict, CONFLICT)
+
+static void
+add_agent_alerts(struct alert_list *alerts)
+{
+	struct arena *arena = alerts->ctx->arena;
+	struct value rows = agent_conflicts_list(alerts->ctx->dashboard->registry, arena);
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct conflict row;
+
+		conflict_read(rows.items[i], &row);
+		if (!region_filter_allows(&alerts->ctx->filter, row.region))
+			continue;
+		alert_add(alerts, &(struct alert){ .severity = 1, .status = "missing",
+		    .title = arena_printf(arena, "Agent " STR_FMT "/" STR_FMT
+			" refuses a controller or follows another one",
+			STR_ARG(row.region), STR_ARG(row.agent)),
+		    .text = arena_strndup(arena, row.text.p, row.text.len),
+		    .command = "regent agent list" });
+	}
+}
+
 static void
 add_override_notice(struct alert_list *alerts, struct value row)
 {
@@ -368,6 +395,7 @@ collect_alerts(struct alert_list *alerts)
 	for_each_rollout(alerts, add_stopped_rollout);
 	for (; i < n; i++)
 		add_object_alert(alerts, list[i]);
+	add_agent_alerts(alerts);
 	for (uint32_t k = 0; overrides.tag == VALUE_ARRAY && k < overrides.len; k++)
 		add_override_notice(alerts, overrides.items[k]);
 	for_each_rollout(alerts, add_rollout_notice);

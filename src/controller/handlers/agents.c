@@ -35,7 +35,7 @@ run_agent_list(struct request *request)
 /* Puts the agent ID into the note, because the audit row that the command
  * writes must stay identical to that of older members. */
 static void
-run_agent_delete(struct request *request)
+propose_delete(struct request *request)
 {
 	const struct agent_delete_args args = get_agent_delete_args(request);
 	const char *note = arena_printf(request->arena, STR_FMT "%s" STR_FMT,
@@ -51,6 +51,18 @@ run_agent_delete(struct request *request)
 	request_propose(request, STATE_DELETE_AGENT, value_object_with(
 	    request->arena, request->args, value_string_c("note"),
 	    value_string_c(note)));
+}
+
+static void
+run_agent_delete(struct request *request)
+{
+	if (get_handlers(request)->rt->pki == NULL) {
+		propose_delete(request);
+		return;
+	}
+	request->args = value_object_with(request->arena, request->args,
+	    value_string_c("revoke"), value_bool(true));
+	require_member_format(request, STATE_ENTRY_SECURITY, propose_delete);
 }
 
 static void

@@ -245,7 +245,7 @@ upload_chunk(struct request *request)
 }
 
 /* Handles "restore put", whose body is the chunk at `offset`. The first chunk
- * also checks that all members support restores. */
+ * also checks that all members support restores that keep revocations. */
 static void
 run_restore_put(struct request *request)
 {
@@ -256,7 +256,7 @@ run_restore_put(struct request *request)
 		request_fail(request, ERR_INVAL, "invalid backup chunk: check "
 		    "sha256, offset and body");
 	else if (args.offset == 0)
-		require_member_support(request, STATE_RESTORE, upload_chunk);
+		require_member_format(request, STATE_ENTRY_SECURITY, upload_chunk);
 	else
 		upload_chunk(request);
 }
@@ -264,13 +264,14 @@ run_restore_put(struct request *request)
 static void
 propose_restore(struct request *request)
 {
-	propose_args(request, STATE_RESTORE);
+	request_propose(request, STATE_RESTORE, value_object_with(request->arena,
+	    request->args, value_string_c("check_revoked"), value_bool(true)));
 }
 
 static void
 run_restore(struct request *request)
 {
-	require_member_support(request, STATE_RESTORE, propose_restore);
+	require_member_format(request, STATE_ENTRY_SECURITY, propose_restore);
 }
 
 const struct rpc_command backup_commands[] = {

@@ -13,6 +13,7 @@ static const struct rpc_command *const tables[] = {
 	history_commands,
 	membership_commands,
 	region_commands,
+	revocation_commands,
 	role_commands,
 	rollout_commands,
 	signing_key_commands,

@@ -27,6 +27,7 @@ extern const struct rpc_command explain_commands[];
 extern const struct rpc_command history_commands[];
 extern const struct rpc_command membership_commands[];
 extern const struct rpc_command region_commands[];
+extern const struct rpc_command revocation_commands[];
 extern const struct rpc_command role_commands[];
 extern const struct rpc_command rollout_commands[];
 extern const struct rpc_command signing_key_commands[];
@@ -109,6 +110,15 @@ void require_member_support(struct request *request,
 /* Works like require_member_support(), for an argument that needs entry `format`. */
 void require_member_format(struct request *request, unsigned format,
     void (*then)(struct request *request));
+
+/* Calls `then` unless revoking `subject` would disconnect a member, in which case it
+ * fails the request. The certificates of unreachable members are unknown. */
+void require_unused_by_members(struct request *request, struct str subject,
+    void (*then)(struct request *request));
+
+/* Starts revoking the certificates of a member that `removal` has removed, and adds a
+ * note to that request without responding to it. */
+void revoke_removed_member(struct request *removal, uint64_t id);
 
 /* Writes a member's promotion or demotion to the audit log. `data` is the
  * struct handlers. */

@@ -152,6 +152,7 @@ on_removed(enum err e, void *data)
 		return;
 	}
 	audit_request(request, "member-removed", "removed");
+	revoke_removed_member(request, get_member_args(request).member);
 	respond_member(request, get_member_args(request).member);
 }
 

@@ -5,6 +5,7 @@
 #include "controller/handlers/internal.h"
 #include "controller/rpc/rbac.h"
 #include "controller/runtime/credentials.h"
+#include "net/pki/deny_list.h"
 #include "regent/version.h"
 
 enum { MEMBER_TIMEOUT_MS = 1500 }; /* must fit within the reserve of a ROUTE_LEADER_CHECK command */
@@ -68,10 +69,21 @@ member_status(struct request *request, const char *hash_key)
 		{ NULL, VALUE_UNDEF } });
 }
 
+/* Returns this member's status for a survey. */
+static struct value
+own_report(struct request *request)
+{
+	const struct pki *pki = get_handlers(request)->rt->pki;
+	struct value status = member_status(request, REPORT_HASH_KEY);
+
+	return pki == NULL ? status : value_object_with(request->arena, status,
+	    value_string_c("subjects"), pki_own_subjects(pki, request->arena));
+}
+
 static void
 run_member_status(struct request *request)
 {
-	request_done(request, member_status(request, REPORT_HASH_KEY), 0);
+	request_done(request, own_report(request), 0);
 }
 
 enum { OVERRIDES_LISTED_MAX = 1000 };
@@ -127,17 +139,38 @@ list_active(struct request *request, struct state_view *view, struct value *ret,
 	return OK;
 }
 
+static struct value
+visible_conflicts(struct request *request)
+{
+	struct value rows = agent_conflicts_list(get_handlers(request)->registry,
+	    request->arena);
+	VEC(struct value) visible = { 0 };
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_object_ref ref;
+
+		row_object_ref_read(rows.items[i], &ref);
+		if (state_access_can_read(request->access, ref.region))
+			avec_push(request->arena, &visible, ref.raw);
+	}
+	return value_array(visible.items, visible.n);
+}
+
 static void
 run_status(struct request *request)
 {
 	struct state_list_query some = { .limit = OVERRIDES_LISTED_MAX };
-	struct value active = VALUE_UNDEF, status, failed;
+	struct value active = VALUE_UNDEF, status, failed, conflicts;
 	struct state_page overrides;
 	struct state_view *view;
 	struct diag diag = { 0 };
 	enum err e;
 
 	status = member_status(request, "hash");
+	conflicts = visible_conflicts(request);
+	if (conflicts.len != 0)
+		status = value_object_with(request->arena, status,
+		    value_string_c("agent_conflicts"), conflicts);
 	view = request_view(request);
 	if (view == NULL)
 		return;
@@ -172,6 +205,7 @@ run_status(struct request *request)
 	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
 	FIELD(state_hash, ANY, OPTIONAL, "hash of the state") \
+	FIELD(subjects, LIST, OPTIONAL, "deny list subjects of its certificate chain") \
 	FIELD(format, U64, OPTIONAL, "newest supported entry format") \
 	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
 	    "without one")
@@ -183,6 +217,7 @@ struct survey {
 	struct value reports[CLUSTER_MEMBERS_MAX]; /* undefined if the member did not respond */
 	size_t waiting;
 	void (*end)(struct survey *survey);
+	struct str subject; /* used by require_unused_by_members() */
 	/* Used by require_member_support(). */
 	unsigned format;
 	void (*then)(struct request *request);
@@ -307,7 +342,7 @@ survey_members(struct request *request, const struct survey *init)
 	if (request->leader_unconfirmed)
 		survey->cluster.leader_id = 0;
 	survey->waiting = 1; /* held until all requests are sent */
-	survey->reports[0] = member_status(request, REPORT_HASH_KEY);
+	survey->reports[0] = own_report(request);
 	for (size_t i = 1; i < survey->cluster.n_members; i++)
 		survey_send(survey, i);
 	if (--survey->waiting == 0)
@@ -354,6 +389,38 @@ require_member_format(struct request *request, unsigned format,
 {
 	survey_members(request, &(struct survey){ .end = check_member_formats,
 	    .format = format, .then = then });
+}
+
+static void
+check_member_subjects(struct survey *survey)
+{
+	for (size_t i = 0; i < survey->cluster.n_members; i++) {
+		unsigned long long id = survey->cluster.members[i].id;
+		bool used = str_eq_c(survey->subject,
+		    arena_printf(survey->request->arena, "member/%llu", id));
+		struct member_report report;
+
+		member_report_read(survey->reports[i], &report);
+		for (uint32_t k = 0; k < report.subjects.len; k++)
+			used |= value_eq(report.subjects.items[k],
+			    value_string(survey->subject));
+		if (!used)
+			continue;
+		request_fail(survey->request, ERR_REFUSED, "cannot revoke a "
+		    "certificate that member %llu depends on: give the member a new "
+		    "one first, or run regent cluster remove %llu; --force "
+		    "disconnects it anyway", id, id);
+		return;
+	}
+	survey->then(survey->request);
+}
+
+void
+require_unused_by_members(struct request *request, struct str subject,
+    void (*then)(struct request *request))
+{
+	survey_members(request, &(struct survey){ .end = check_member_subjects,
+	    .subject = subject, .then = then });
 }
 
 const struct rpc_command status_commands[] = {

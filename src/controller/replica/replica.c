@@ -15,6 +15,7 @@
 
 #include "controller/replica/admission.h"
 #include "controller/replica/history_writer.h"
+#include "net/pki/deny_list.h"
 
 struct replica {
 	const struct runtime *rt;
@@ -227,6 +228,48 @@ settle(struct diag *diag, void *data)
 	return state_sync(replica->state, diag);
 }
 
+/* Copies the replicated deny list to the credentials, which all listeners check. */
+static void
+load_deny_list(void *data)
+{
+	enum { RETRY_MS = 100 };
+	struct replica *replica = data;
+	struct state_list_query query = { .limit = 0 };
+	VEC(struct value_pair) entries = { 0 };
+	struct state_page page = { 0 };
+	struct state_view *view = NULL;
+	struct diag diag = { 0 };
+	struct arena *arena;
+	enum err e;
+
+	if (replica->rt->pki == NULL)
+		return;
+	e = state_view_open(replica->state, &view, &diag);
+	if (e == ERR_BUSY) { /* This revision never comes, so the wait times out. */
+		replica_wait(replica, UINT64_MAX, RETRY_MS, load_deny_list, replica);
+		return;
+	}
+	if (e != OK)
+		die(diag.text, replica);
+	arena = arena_new();
+	do {
+		if (state_list_page(view, STATE_TABLE_REVOCATION, &query, arena,
+		    &page, &diag) != OK)
+			die(diag.text, replica);
+		for (uint32_t i = 0; i < page.rows.len; i++) {
+			struct row_revocation row;
+
+			row_revocation_read(page.rows.items[i], &row);
+			avec_push(arena, &entries, ((struct value_pair){
+			    value_string(row.subject), value_int(row.before) }));
+		}
+		query.cursor = page.next;
+	} while (page.next.len != 0);
+	pki_deny_list_set(replica->rt->pki, value_object_from(entries.items, entries.n));
+	state_view_close(view);
+	arena_free(arena);
+}
+
 static void
 notify_applied(const struct replica *replica,
     const struct state_results *results)
@@ -256,6 +299,8 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
 		replica->timeline = results->timeline;
 		metric_set(replica->rt->metrics, METRIC_REVISION, NULL, NULL,
 		    (double)results->revision);
+		if (results->deny_list_changed)
+			load_deny_list(replica);
 		notify_applied(replica, results);
 		replica_wake(replica);
 	}
@@ -334,6 +379,7 @@ on_restored(uint64_t index, void *data)
 	if (reload_position(replica, &diag) != OK)
 		log_error("cannot read the installed snapshot: error=%s",
 		    diag.text);
+	load_deny_list(replica);
 	replica_wake(replica);
 }
 
@@ -566,6 +612,8 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", config->data_dir));
 	if (e == OK)
 		e = open_state(replica, dir, &options.applied_index, diag);
+	if (e == OK)
+		load_deny_list(replica);
 	if (e == OK)
 		replica->history = history_writer_open(replica->rt,
 		    replica->state);

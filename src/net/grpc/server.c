@@ -19,7 +19,6 @@ enum {
 	FD_LIMIT_PERCENT = 20, /* share of the open-file limit */
 	READ_BYTES = 64 << 10, /* per connection and loop iteration */
 	OUT_MAX = 256 << 10, /* unsent bytes; the session adds at most a quarter */
-	CHECK_MS = 60000, /* interval for revalidating certificates */
 };
 
 struct conn {
@@ -35,7 +34,6 @@ struct conn {
 	size_t partial; /* this connection's part of server->partial */
 	int64_t since_ns, last_read_ns; /* times of the accept and the last read */
 	int64_t wrote_ns; /* time of the last write progress */
-	int64_t checked_ns; /* time of the last certificate check */
 	bool closing;
 	struct conn *next, **link;
 };
@@ -359,8 +357,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	conn->server = server;
 	conn->fd = fd;
 	conn->from = *from;
-	conn->since_ns = conn->last_read_ns = conn->wrote_ns = conn->checked_ns =
-	    clock_mono_ns();
+	conn->since_ns = conn->last_read_ns = conn->wrote_ns = clock_mono_ns();
 	conn->session = grpc_session_new(&owner);
 	if (server->listener.secure) {
 		conn->tls = pki_session_new(server->listener.config.pki, false);
@@ -418,12 +415,8 @@ conn_poll(struct conn *conn, int64_t now_ns)
 	if (conn->out_at < conn->out.len &&
 	    now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS)
 		return false;
-	if (peer != NULL && now_ns - conn->checked_ns > CHECK_MS * NS_PER_MS) {
-		conn->checked_ns = now_ns;
-		if (pki_peer_check(conn->server->listener.config.pki, peer, NULL) !=
-		    OK)
-			return false;
-	}
+	if (peer != NULL && pki_session_check(conn->tls, NULL) != OK)
+		return false;
 	return grpc_session_poll(conn->session, now_ns);
 }
 

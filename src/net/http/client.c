@@ -12,6 +12,7 @@
 #include "net/http/client.h"
 #include "base/libcurl_init.h"
 #include "net/http/origin_check.h"
+#include "net/pki/pki.h"
 
 enum {
 	CLIENT_IDLE_MAX = 32, /* idle connections in the pool */
@@ -480,6 +481,7 @@ call_set_limits(struct http_call *call, const struct http_call_options *options)
 	SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
 	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
 	SET(call, CURLOPT_PROXY, ""); /* also disables proxy environment variables */
+	SET(call, CURLOPT_SSL_CIPHER_LIST, PKI_TLS12_CIPHERS);
 	SET(call, CURLOPT_NOSIGNAL, 1L);
 	SET(call, CURLOPT_QUICK_EXIT, 1L); /* do not wait for the resolver */
 }

@@ -27,6 +27,7 @@ struct http_conn {
 	uint64_t round; /* last round in which its turn was used */
 	int64_t since_ns;
 	struct tls *tls; /* credentials at accept time */
+	struct pki_peer *peer; /* NULL until a certificate has been accepted */
 	struct http_conn *next, **link;
 };
 
@@ -116,13 +117,28 @@ evict_if_needed(const struct http_conn_set *set)
 		conn_shutdown(oldest);
 }
 
+enum err
+http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
+    struct pki_identity *ret, struct diag *diag)
+{
+	struct http_conn *conn = get_conn(connection);
+	enum err e = conn->peer != NULL ? pki_peer_check(pki, conn->peer, diag) :
+	    tls_peer(MHD_get_connection_info(connection,
+	    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session, pki, &conn->peer, diag);
+
+	if (e == OK)
+		*ret = *pki_peer_identity(conn->peer);
+	return e;
+}
+
 void
-http_conns_expire(const struct http_conn_set *set)
+http_conns_expire(const struct http_conn_set *set, const struct pki *pki)
 {
 	int64_t now_ns = clock_mono_ns();
 
 	for (struct http_conn *v = set->newest; v != NULL; v = v->next)
-		if (v->since_ns != INT64_MAX && conn_is_expired(v, now_ns))
+		if (v->since_ns != INT64_MAX && (conn_is_expired(v, now_ns) ||
+		    (v->peer != NULL && pki_peer_check(pki, v->peer, NULL) != OK)))
 			conn_shutdown(v);
 }
 
@@ -183,6 +199,7 @@ http_conn_on_close(struct http_conn_set *set, void *context)
 	if (conn->next != NULL)
 		conn->next->link = conn->link;
 	set->n--;
+	pki_peer_free(conn->peer);
 	tls_unref(conn->tls);
 	mem_free(conn);
 }

@@ -8,6 +8,8 @@
 #include "net/http/client_quota.h"
 
 struct handshake_throttle;
+struct pki;
+struct pki_identity;
 struct tls;
 struct http_conn;
 
@@ -48,7 +50,12 @@ void http_conns_start_run(struct http_conn_set *set);
 bool http_conn_peer_closed(struct MHD_Connection *connection);
 /* Shuts down the socket. libmicrohttpd closes the connection later. */
 void http_conn_drop(struct MHD_Connection *connection);
-/* Drops connections that have missed their deadline. */
-void http_conns_expire(const struct http_conn_set *set);
+/* Returns the identity in a TLS client's certificate. Returns ERR_NOTFOUND if there is
+ * none, or ERR_DENIED if it is not valid now. */
+MUST_CHECK enum err http_conn_get_identity(struct MHD_Connection *connection,
+    const struct pki *pki, struct pki_identity *ret, struct diag *diag);
+/* Drops connections that have missed their deadline, or whose certificate is no
+ * longer valid. */
+void http_conns_expire(const struct http_conn_set *set, const struct pki *pki);
 /* Returns true if more than half of the slots are used, which disables keep-alive. */
 bool http_conns_are_busy(const struct http_conn_set *set);

@@ -141,7 +141,7 @@ get_certificate_role(const struct http_server *server,
 	if (session != NULL && tls_is_proxy(session, server->config.proxy))
 		return HTTP_VIEWER;
 	if (session == NULL || config->role == NULL ||
-	    tls_peer(session, config->pki, &identity, diag) != OK)
+	    http_conn_get_identity(connection, config->pki, &identity, diag) != OK)
 		return HTTP_ANONYMOUS;
 	return config->role(config->owner, &identity);
 }
@@ -158,8 +158,8 @@ http_get_principal(const struct http_request *request, struct http_principal *re
 	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
 	ret->user = pending->user;
 	ret->certified = server->tls != NULL && session != NULL &&
-	    tls_peer(session, server->listener.config.pki, &ret->identity,
-	    NULL) == OK;
+	    http_conn_get_identity(pending->connection, server->listener.config.pki,
+	    &ret->identity, NULL) == OK;
 }
 
 void
@@ -773,7 +773,7 @@ http_poll(uv_timer_t *timer)
 {
 	struct http_server *server = timer->data;
 
-	http_conns_expire(&server->conns);
+	http_conns_expire(&server->conns, server->listener.config.pki);
 	http_listener_poll(&server->listener);
 	http_run(server, LIMIT_LOOP_SLICE_MS);
 }

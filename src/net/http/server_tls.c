@@ -136,19 +136,14 @@ tls_chain(void *session, struct buf *chain, struct diag *diag)
 }
 
 enum err
-tls_peer(void *session, const struct pki *pki, struct pki_identity *ret,
+tls_peer(void *session, const struct pki *pki, struct pki_peer **ret,
     struct diag *diag)
 {
-	struct pki_peer *peer;
 	struct buf chain = { 0 };
 	enum err e = tls_chain(session, &chain, diag);
 
 	if (e == OK)
-		e = pki_peer_new(pki, buf_str(&chain), &peer, diag);
-	if (e == OK) {
-		*ret = *pki_peer_identity(peer);
-		pki_peer_free(peer);
-	}
+		e = pki_peer_new(pki, buf_str(&chain), ret, diag);
 	buf_fini(&chain);
 	return e;
 }

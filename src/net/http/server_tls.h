@@ -25,16 +25,17 @@ bool tls_is_open(void *session);
 
 /* Returns true if the interrupted handshake is waiting to write. */
 bool tls_wants_write(void *session);
-/* Verifies the client certificate and returns its identity. Returns
+/* Verifies the client certificate and creates its peer. Returns
  * ERR_NOTFOUND if there is none, or ERR_DENIED with the reason. */
 MUST_CHECK enum err tls_peer(void *session, const struct pki *pki,
-    struct pki_identity *ret, struct diag *diag);
+    struct pki_peer **ret, struct diag *diag);
 
 /* Returns true if the client certificate belongs to the front proxy. */
 bool tls_is_proxy(void *session, const struct pki_proxy *proxy);
 
 /* GnuTLS priority string. Finite-field groups are disabled, because the client
- * picks the group and each such handshake would block the loop for 0.1 s. */
+ * picks the group and each such handshake would block the loop for 0.1 s. Only
+ * AEAD ciphers with forward secrecy remain, which excludes CBC. */
 #define TLS_PRIORITIES \
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:" \
-	"+GROUP-SECP256R1:+GROUP-SECP384R1:-DHE-RSA"
+	"+GROUP-SECP256R1:+GROUP-SECP384R1:-DHE-RSA:-RSA:-MAC-ALL:+AEAD"

@@ -199,7 +199,7 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 }
 
 static MUST_CHECK enum err
-load(const char *folder, struct credentials **ret,
+load(const char *folder, struct deny_list *deny_list, struct credentials **ret,
     struct pki_identity *ret_self, struct diag *diag)
 {
 	const struct layout *layout = find_layout(folder);
@@ -209,7 +209,7 @@ load(const char *folder, struct credentials **ret,
 	if (e == OK)
 		e = load_key(c, folder, layout->key, diag);
 	if (e == OK) {
-		c->tls = pki_tls_new(c->store);
+		c->tls = pki_tls_new(c->store, deny_list);
 		e = load_cert(c, folder, layout->cert, ret_self, diag);
 	}
 	if (e != OK) {
@@ -227,9 +227,10 @@ pki_open(const char *folder, struct pki **ret_pki, struct diag *diag)
 	enum err e;
 
 	pki->watch.last_polled = pki->watch.last_reported = stamp(folder);
-	e = load(folder, &pki->current, &pki->self, diag);
+	pki->deny_list = deny_list_new();
+	e = load(folder, pki->deny_list, &pki->current, &pki->self, diag);
 	if (e != OK) {
-		mem_free(pki);
+		pki_close(pki);
 		return e;
 	}
 	pki->folder = mem_strdup(folder);
@@ -248,9 +249,10 @@ pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag)
 		credentials_free(c);
 		return e;
 	}
-	c->tls = pki_tls_new(c->store);
 	*ret_pki = mem_zalloc(sizeof(**ret_pki));
 	(*ret_pki)->current = c;
+	(*ret_pki)->deny_list = deny_list_new();
+	c->tls = pki_tls_new(c->store, (*ret_pki)->deny_list);
 	return OK;
 }
 
@@ -260,6 +262,7 @@ pki_close(struct pki *pki)
 	if (pki == NULL)
 		return;
 	credentials_free(pki->current);
+	deny_list_unref(pki->deny_list);
 	mem_free(pki->folder);
 	mem_free(pki);
 }
@@ -275,7 +278,7 @@ pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
 	*ret_changed = false;
 	if (!file_watch_poll(&pki->watch, stamp(pki->folder)))
 		return OK;
-	e = load(pki->folder, &c, &self, diag);
+	e = load(pki->folder, pki->deny_list, &c, &self, diag);
 	if (e != OK)
 		return e;
 	pki_identity_write(&pki->self, old_uri);

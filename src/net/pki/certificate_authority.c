@@ -1,7 +1,6 @@
 /* Built-in certificate authority (CA). It issues certificates for members,
  * operators and agents, and intermediate CAs for agent enrollment. The root key
  * is needed only for issuing and can be kept offline. */
-#include <openssl/bn.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -19,7 +18,8 @@
 #define ISSUER_KEY "issuer-key.pem"
 
 enum {
-	SERIAL_BITS = 127, /* random, so that serial numbers do not repeat */
+	SERIAL_BYTES = 20,
+	SERIAL_MAGIC = 0x52474e54, /* "RGNT" */
 	BACKDATE_S = 86400, /* backdating, to tolerate clock skew */
 	LABEL_BYTES = 64, /* X.509 limit for a common name; longer ones are truncated */
 };
@@ -31,6 +31,7 @@ struct cert_spec {
 	const char *const *hosts;
 	size_t n_hosts;
 	int64_t valid_ns;
+	const struct pki_identity *renewed; /* NULL unless an agent renews */
 	bool is_ca;
 	X509 *issuer; /* NULL for a self-signed certificate */
 	EVP_PKEY *issuer_key;
@@ -81,16 +82,31 @@ add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 	return e;
 }
 
+/* A serial number is SERIAL_MAGIC, the time of issue and 64 random bits. Revoking an
+ * identity needs that time, and notBefore is backdated and has only seconds. */
 static void
-set_serial(X509 *cert)
+set_serial(X509 *cert, int64_t issued_ns)
 {
-	BIGNUM *serial = BN_new();
+	struct buf serial = { 0 };
 
-	MUST(serial != NULL &&
-	    BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) ==
-		1 &&
-	    BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(cert)) != NULL);
-	BN_free(serial);
+	buf_add_u32(&serial, SERIAL_MAGIC);
+	buf_add_u64(&serial, (uint64_t)issued_ns);
+	buf_add_u64(&serial, rng_os_u64());
+	MUST(ASN1_STRING_set(X509_get_serialNumber(cert), serial.data,
+	    SERIAL_BYTES) == 1);
+	buf_fini(&serial);
+}
+
+int64_t
+pki_cert_issued_ns(const X509 *cert, int64_t fallback_ns)
+{
+	const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
+	const unsigned char *bytes = ASN1_STRING_get0_data(serial);
+
+	if (ASN1_STRING_length(serial) != SERIAL_BYTES ||
+	    bytes_get_u32(bytes) != SERIAL_MAGIC)
+		return fallback_ns;
+	return (int64_t)bytes_get_u64(bytes + sizeof(uint32_t));
 }
 
 /* Returns the basic constraints. The root allows one level of intermediate CAs. */
@@ -128,7 +144,8 @@ create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
 
 	MUST(cert != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
 	    X509_set_pubkey(cert, key) == 1);
-	set_serial(cert);
+	set_serial(cert, spec->renewed != NULL ? spec->renewed->issued_ns :
+	    clock_wall_ns());
 	set_times(cert, spec);
 	subject = X509_get_subject_name(cert);
 	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC,
@@ -354,7 +371,7 @@ pki_authority_resign(const char *folder, bool *ret_changed, struct diag *diag)
 		    "self-signed: ask its issuer for a new certificate");
 	} else if (malformed) {
 		X509_EXTENSION_free(X509_delete_ext(cert, at));
-		set_serial(cert);
+		set_serial(cert, clock_wall_ns());
 		MUST(X509_sign(cert, root.key, EVP_sha256()) > 0);
 		e = pki_write_certs(folder, CA_CERT, root.certs, diag);
 	}
@@ -511,14 +528,14 @@ add_chain(X509 *cert, const struct authority *issuer, struct buf *out)
 /* The issuer is loaded on every call, so a replacement takes effect immediately. */
 enum err
 pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
-    struct str request_text, int64_t valid_ns, struct buf *certificate,
-    struct diag *diag)
+    struct str request_text, int64_t valid_ns, const struct pki_identity *renewed,
+    struct buf *certificate, struct diag *diag)
 {
 	struct authority issuer = { 0 };
 	struct pki_identity identity = { .kind = PKI_AGENT };
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
 	struct cert_spec spec = { .uri = uri, .label = label,
-		.valid_ns = valid_ns };
+		.valid_ns = valid_ns, .renewed = renewed };
 	X509_REQ *request = NULL;
 	X509 *cert = NULL;
 	enum err e = pki_read_request(request_text, &request, diag);
@@ -542,6 +559,11 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 	if (e == OK)
 		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert,
 		    diag);
+	if (e == OK)
+		pki_cert_key(cert, identity.key);
+	if (e == OK && renewed != NULL && strcmp(identity.key, renewed->key) != 0)
+		e = err_set(diag, ERR_DENIED, "a renewal must keep the key of the "
+		    "current certificate: enroll again to change the key");
 	if (e == OK)
 		add_chain(cert, &issuer, certificate);
 	X509_free(cert);

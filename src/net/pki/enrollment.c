@@ -350,23 +350,32 @@ pki_is_enrolled(const struct pki *pki)
 	return enrolled;
 }
 
-void
-pki_authority_fingerprint(const struct pki *pki,
-    unsigned char out[PKI_FINGERPRINT_SIZE])
+STACK_OF(X509) * pki_own_chain(const struct pki *pki)
 {
 	STACK_OF(X509) *certs = own_certs(pki), *chain;
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
-	unsigned char digest[EVP_MAX_MD_SIZE];
-	unsigned len;
 
 	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, pki->current->store,
 		sk_X509_value(certs, 0), certs) == 1);
 	X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
 	MUST(X509_verify_cert(ctx) == 1); /* verified at load time */
-	chain = X509_STORE_CTX_get0_chain(ctx);
+	chain = X509_STORE_CTX_get1_chain(ctx);
+	MUST(chain != NULL);
+	X509_STORE_CTX_free(ctx);
+	sk_X509_pop_free(certs, X509_free);
+	return chain;
+}
+
+void
+pki_authority_fingerprint(const struct pki *pki,
+    unsigned char out[PKI_FINGERPRINT_SIZE])
+{
+	STACK_OF(X509) *chain = pki_own_chain(pki);
+	unsigned char digest[EVP_MAX_MD_SIZE];
+	unsigned len;
+
 	MUST(X509_digest(sk_X509_value(chain, sk_X509_num(chain) - 1),
 		EVP_sha256(), digest, &len) == 1);
 	memcpy(out, digest, PKI_FINGERPRINT_SIZE);
-	X509_STORE_CTX_free(ctx);
-	sk_X509_pop_free(certs, X509_free);
+	sk_X509_pop_free(chain, X509_free);
 }

@@ -5,7 +5,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
-#include "net/pki/pki.h"
+#include "net/pki/deny_list.h"
 
 enum { PKI_PATH_BYTES = 4096 };
 
@@ -13,6 +13,7 @@ struct pki {
 	char *folder;
 	struct pki_identity self;
 	struct credentials *current;
+	struct deny_list *deny_list;
 	uint64_t loads; /* incremented on each successful load */
 	struct file_watch watch; /* watches the three files */
 };
@@ -29,8 +30,10 @@ struct credentials {
 
 struct pki_peer {
 	struct pki_identity identity;
-	X509 *cert;
-	STACK_OF(X509) * others; /* the rest of the peer's chain */
+	STACK_OF(X509) * chain; /* as verified, from the leaf to the trust anchor */
+	struct deny_list *deny_list;
+	uint64_t checked_version; /* of the deny list, whose mutex guards this field */
+	uint64_t checked_at_load; /* value of pki->loads at the last verification */
 	int64_t until_ns;
 };
 
@@ -90,15 +93,34 @@ MUST_CHECK enum err pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns,
 MUST_CHECK enum err pki_cert_verify(X509_STORE *store, X509 *cert,
     STACK_OF(X509) * others, unsigned long flags, int64_t *ret_from_ns,
     int64_t *ret_until_ns, struct diag *diag);
-/* Returns ERR_DENIED if the identity belongs to another cluster. */
-MUST_CHECK enum err pki_check_cluster(const struct pki_identity *self,
-    const struct pki_identity *identity, struct diag *diag);
-/* Creates a peer from verified certificates, adding references to them. */
-struct pki_peer *pki_peer_from_verified(X509 *cert, STACK_OF(X509) * others,
-    const struct pki_identity *identity, int64_t until_ns);
+/* Authenticates the peer of any listener or dialer: verifies the chain in `ctx` for the
+ * context's purpose, the identity, its cluster and the deny list. Returns ERR_DENIED,
+ * and sets the context's error for the TLS alert. A NULL `cluster` accepts any.
+ * Thread-safe. */
+MUST_CHECK enum err pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
+    struct deny_list *deny_list, struct pki_peer **ret_peer, struct diag *diag);
+
+/* Computes the SHA-256 of a certificate's SubjectPublicKeyInfo. */
+void pki_cert_key(const X509 *cert, char out[SHA256_HEX_SIZE]);
+
+/* Returns the time of issue that the built-in CA has recorded in the certificate, or
+ * `fallback_ns` for a certificate from another CA. */
+int64_t pki_cert_issued_ns(const X509 *cert, int64_t fallback_ns);
+
+/* Returns the program's chain up to its trust anchor. The caller frees it. */
+STACK_OF(X509) * pki_own_chain(const struct pki *pki);
+
+/* Creates an empty deny list with one reference. */
+struct deny_list *deny_list_new(void);
+
+/* Adds a reference and returns `list`. Thread-safe. */
+struct deny_list *deny_list_ref(struct deny_list *list);
+
+/* Drops a reference. Accepts NULL. Thread-safe. */
+void deny_list_unref(struct deny_list *list);
 
 /* Creates a mutual TLS context for clients and servers that trusts `store`. */
-SSL_CTX *pki_tls_new(X509_STORE *store);
+SSL_CTX *pki_tls_new(X509_STORE *store, struct deny_list *deny_list);
 
 /* Parses one or more PEM certificates, or returns ERR_INVAL. `path` is only for
  * errors. */

@@ -47,6 +47,9 @@ struct pki_identity {
 	char cluster[PKI_CLUSTER_BYTES + 1];
 	char region[NAME_ID_BYTES + 1]; /* agents only */
 	char name[NAME_ID_BYTES + 1]; /* agent id or operator name */
+	/* The remaining fields are set only for a verified peer. */
+	char key[SHA256_HEX_SIZE]; /* SHA-256 of the public key */
+	int64_t issued_ns; /* time of issue, which an agent's renewals keep */
 };
 
 /* Parses a SPIFFE ID in one of the three forms, or returns ERR_INVAL. */
@@ -112,8 +115,12 @@ struct str pki_chain(const struct pki *pki);
 /* A peer whose certificate has been verified. */
 struct pki_peer;
 
-/* Verifies an untrusted DER chain, or returns ERR_DENIED with the reason. This
- * takes about 0.3 ms, so reuse the peer. */
+/* Starts the error text for a peer whose chain is untrusted, expired or revoked. */
+#define PKI_VERIFY_FAILED "certificate verification failed: "
+
+/* Verifies a TLS client's untrusted DER chain, including its extended key usage and
+ * the deny list, or returns ERR_DENIED with the reason. This takes about 0.3 ms, so
+ * reuse the peer. */
 MUST_CHECK enum err pki_peer_new(const struct pki *pki, struct str chain,
     struct pki_peer **ret_peer, struct diag *diag);
 void pki_peer_free(struct pki_peer *peer); /* Accepts NULL. */
@@ -122,10 +129,12 @@ const struct pki_identity *pki_peer_identity(const struct pki_peer *peer);
 
 /* Returns the expiry of the peer's chain, in Unix nanoseconds. */
 int64_t pki_peer_until_ns(const struct pki_peer *peer);
-/* Verifies the peer's chain again with the current time and CAs, or returns
- * ERR_DENIED. As expensive as pki_peer_new(). */
-MUST_CHECK enum err pki_peer_check(const struct pki *pki,
-    const struct pki_peer *peer, struct diag *diag);
+/* Returns ERR_DENIED if the peer has since expired, been revoked or lost its CA. This
+ * is cheap enough for every message, because only a change repeats the work. */
+MUST_CHECK enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer,
+    struct diag *diag);
+/* Returns ERR_DENIED if the deny list matches the peer. Thread-safe. */
+MUST_CHECK enum err pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag);
 
 /* -- Front proxies --------------------------------------------------------- */
 
@@ -143,6 +152,9 @@ MUST_CHECK enum err pki_proxy_check(const struct pki_proxy *proxy,
     struct str chain, struct diag *diag);
 
 /* -- TLS sessions ---------------------------------------------------------- */
+
+/* The OpenSSL cipher list for TLS 1.2: AEAD with forward secrecy, and so no CBC. */
+#define PKI_TLS12_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
 
 /* One side of a mutual TLS 1.3 connection. It works on buffers and never
  * blocks; the caller does the socket I/O. */
@@ -169,9 +181,8 @@ bool pki_session_is_open(const struct pki_session *session);
 void pki_session_write(struct pki_session *session, const void *bytes,
     size_t len, struct buf *out);
 /* Returns the peer, or NULL during the handshake or without a client certificate. */
-const struct pki_peer *pki_session_peer(const struct pki_session *session);
-/* Works like pki_peer_check() but is cheap enough for every message: it
- * verifies the chain again only after a reload or expiry. */
+struct pki_peer *pki_session_peer(const struct pki_session *session);
+/* Calls pki_peer_check() for the session's peer, which must exist. */
 MUST_CHECK enum err pki_session_check(struct pki_session *session,
     struct diag *diag);
 
@@ -230,10 +241,12 @@ void pki_authority_fingerprint(const struct pki *pki,
     unsigned char out[PKI_FINGERPRINT_SIZE]);
 /* Signs the CSR of an agent that the caller has authenticated, and appends the
  * PEM chain. Returns ERR_INVAL for a bad CSR, ERR_DENIED if the issuer does not
- * cover the agent, or ERR_NOTFOUND without an issuer. */
+ * cover the agent, or ERR_NOTFOUND without an issuer. `renewed` is the peer that
+ * renews its certificate, or NULL. A renewal must keep the key and inherits the time
+ * of issue, so that it cannot escape a revocation. */
 MUST_CHECK enum err pki_issue_agent(const struct pki *pki, const char *region,
     const char *agent, struct str request, int64_t valid_ns,
-    struct buf *certificate, struct diag *diag);
+    const struct pki_identity *renewed, struct buf *certificate, struct diag *diag);
 /* Computes the SHA-256 of a CSR's public key, or returns ERR_INVAL. */
 MUST_CHECK enum err pki_request_key(struct str request,
     char ret[SHA256_HEX_SIZE], struct diag *diag);

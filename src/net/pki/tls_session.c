@@ -14,7 +14,6 @@ struct pki_session {
 	SSL *ssl;
 	BIO *in, *out; /* owned by `ssl` */
 	struct pki_peer *peer; /* authenticated once the handshake completes */
-	uint64_t checked_at_load; /* value of pki->loads at the last check */
 	struct diag rejection; /* reason for rejecting the peer */
 	const char *protocol; /* ALPN protocol, or NULL */
 };
@@ -28,31 +27,41 @@ enum { RECORD_MAX = 16 << 10 /* plaintext bytes per record */ };
 /* Verifies the peer's chain and identity for OpenSSL. It uses nothing of `struct pki`,
  * so it can run on any thread. */
 static int
-verify(X509_STORE_CTX *ctx, void *unused)
+verify(X509_STORE_CTX *ctx, void *deny_list)
 {
 	SSL *ssl = X509_STORE_CTX_get_ex_data(ctx,
 	    SSL_get_ex_data_X509_STORE_CTX_idx());
 	struct pki_session *session = SSL_get_app_data(ssl);
-	X509 *cert = X509_STORE_CTX_get0_cert(ctx);
-	struct diag *diag = &session->rejection;
-	struct pki_identity identity, self;
-	int64_t from, until;
+	X509 *own = SSL_get_certificate(ssl); /* NULL after pki_open_anonymous() */
+	struct pki_identity self;
 
-	UNUSED(unused);
-	if (pki_ctx_verify(ctx, &from, &until, diag) != OK)
-		return 0;
-	if (pki_cert_identity(cert, &identity, diag) != OK ||
-	    (SSL_get_certificate(ssl) != NULL && /* See pki_open_anonymous(). */
-	    (pki_cert_identity(SSL_get_certificate(ssl), &self, diag) != OK ||
-	    pki_check_cluster(&self, &identity, diag) != OK))) {
-		X509_STORE_CTX_set_error(ctx,
-		    X509_V_ERR_APPLICATION_VERIFICATION);
-		return 0;
-	}
-	pki_peer_free(session->peer);
-	session->peer = pki_peer_from_verified(cert,
-	    X509_STORE_CTX_get0_untrusted(ctx), &identity, until);
-	return 1;
+	/* Other threads use the peer, so a second handshake must not replace it. */
+	return session->peer == NULL &&
+	    (own == NULL || pki_cert_identity(own, &self, &session->rejection) == OK) &&
+	    pki_peer_verify(ctx, own == NULL ? NULL : self.cluster, deny_list,
+		&session->peer, &session->rejection) == OK;
+}
+
+/* The slot in which a context holds its reference to the deny list. */
+static int deny_list_index;
+
+static void
+release_deny_list(void *context, void *deny_list, CRYPTO_EX_DATA *data, int index,
+    long number, void *arg)
+{
+	UNUSED(context);
+	UNUSED(data);
+	UNUSED(index);
+	UNUSED(number);
+	UNUSED(arg);
+	deny_list_unref(deny_list);
+}
+
+static void
+reserve_deny_list_index(void)
+{
+	deny_list_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL,
+	    release_deny_list);
 }
 
 /* Selects the application protocol (ALPN, RFC 7301). */
@@ -77,8 +86,9 @@ select_alpn(SSL *ssl, const unsigned char **ret, unsigned char *ret_len,
 }
 
 SSL_CTX *
-pki_tls_new(X509_STORE *store)
+pki_tls_new(X509_STORE *store, struct deny_list *deny_list)
 {
+	static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
 	SSL_CTX *tls = SSL_CTX_new(TLS_method());
 
 	MUST(tls != NULL &&
@@ -86,11 +96,14 @@ pki_tls_new(X509_STORE *store)
 	    SSL_CTX_set1_groups_list(tls, GROUPS) == 1 &&
 	    SSL_CTX_set_num_tickets(tls, 0) == 1);
 	SSL_CTX_set1_cert_store(tls, store);
+	/* A resumed session would skip verify(), and so the deny list. */
 	SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
 	SSL_CTX_set_max_cert_list(tls, PKI_CHAIN_MAX);
 	SSL_CTX_set_verify(tls,
 	    SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-	SSL_CTX_set_cert_verify_callback(tls, verify, NULL);
+	MUST(CRYPTO_THREAD_run_once(&once, reserve_deny_list_index) == 1 &&
+	    SSL_CTX_set_ex_data(tls, deny_list_index, deny_list_ref(deny_list)) == 1);
+	SSL_CTX_set_cert_verify_callback(tls, verify, deny_list);
 	SSL_CTX_set_alpn_select_cb(tls, select_alpn, NULL);
 	return tls;
 }
@@ -156,7 +169,7 @@ void
 pki_session_allow_12(struct pki_session *session)
 {
 	MUST(SSL_set_min_proto_version(session->ssl, TLS1_2_VERSION) == 1 &&
-	    SSL_set_cipher_list(session->ssl, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1);
+	    SSL_set_cipher_list(session->ssl, PKI_TLS12_CIPHERS) == 1);
 	SSL_set_options(session->ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
 }
 
@@ -173,26 +186,16 @@ pki_session_is_open(const struct pki_session *session)
 	return SSL_is_init_finished(session->ssl);
 }
 
-const struct pki_peer *
+struct pki_peer *
 pki_session_peer(const struct pki_session *session)
 {
 	return SSL_is_init_finished(session->ssl) ? session->peer : NULL;
 }
 
-/* Only expiry or a reload can invalidate a verified chain. */
 enum err
 pki_session_check(struct pki_session *session, struct diag *diag)
 {
-	const struct pki *pki = session->pki;
-	enum err e;
-
-	if (session->checked_at_load == pki->loads &&
-	    clock_wall_ns() < session->peer->until_ns)
-		return OK;
-	e = pki_peer_check(pki, session->peer, diag);
-	if (e == OK)
-		session->checked_at_load = pki->loads;
-	return e;
+	return pki_peer_check(session->pki, session->peer, diag);
 }
 
 /* Moves pending TLS output to `out`. */

@@ -115,8 +115,8 @@ check_names(const STACK_OF(X509) * chain, struct diag *diag)
 			continue;
 		if (pki_cert_uri(sk_X509_value(chain, 0), uri, diag) != OK ||
 		    !pki_is_below(uri, issuer))
-			return err_set(diag, ERR_DENIED, "certificate "
-			    "verification failed: %s may not issue it", issuer);
+			return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED
+			    "%s may not issue it", issuer);
 	}
 	return OK;
 }
@@ -129,8 +129,8 @@ pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
 	const STACK_OF(X509) * chain;
 
 	if (X509_verify_cert(ctx) != 1)
-		return err_set(diag, ERR_DENIED, "certificate verification "
-		    "failed: %s", X509_verify_cert_error_string(
+		return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED "%s",
+		    X509_verify_cert_error_string(
 			X509_STORE_CTX_get_error(ctx)));
 	chain = X509_STORE_CTX_get0_chain(ctx);
 	if (check_names(chain, diag) != OK) {
@@ -167,18 +167,42 @@ pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
 
 /* -- Peers ----------------------------------------------------------------- */
 
-struct pki_peer *
-pki_peer_from_verified(X509 *cert, STACK_OF(X509) * others,
-    const struct pki_identity *identity, int64_t until_ns)
+enum err
+pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
+    struct deny_list *deny_list, struct pki_peer **ret_peer, struct diag *diag)
 {
-	struct pki_peer *peer = mem_zalloc(sizeof(*peer));
+	X509 *cert = X509_STORE_CTX_get0_cert(ctx);
+	struct pki_identity identity;
+	struct pki_peer *peer;
+	int64_t from = 0, until = 0;
+	enum err e = pki_ctx_verify(ctx, &from, &until, diag);
 
-	MUST(X509_up_ref(cert) == 1);
-	peer->cert = cert;
-	peer->others = X509_chain_up_ref(others);
-	peer->identity = *identity;
-	peer->until_ns = until_ns;
-	return peer;
+	if (e != OK)
+		return e;
+	e = pki_cert_identity(cert, &identity, diag);
+	if (e == OK && cluster != NULL && strcmp(cluster, identity.cluster) != 0)
+		e = err_set(diag, ERR_DENIED, "the certificate is for the "
+		    "cluster %s, not %s", identity.cluster, cluster);
+	if (e != OK) {
+		X509_STORE_CTX_set_error(ctx, X509_V_ERR_APPLICATION_VERIFICATION);
+		return e;
+	}
+	pki_cert_key(cert, identity.key);
+	identity.issued_ns = pki_cert_issued_ns(cert,
+	    time_ns(X509_get0_notBefore(cert)));
+	peer = mem_alloc(sizeof(*peer));
+	*peer = (struct pki_peer){ .identity = identity, .until_ns = until,
+		.chain = X509_STORE_CTX_get1_chain(ctx),
+		.deny_list = deny_list_ref(deny_list) };
+	MUST(peer->chain != NULL);
+	e = pki_peer_check_revoked(peer, diag);
+	if (e != OK) {
+		X509_STORE_CTX_set_error(ctx, X509_V_ERR_CERT_REVOKED);
+		pki_peer_free(peer);
+		return e;
+	}
+	*ret_peer = peer;
+	return OK;
 }
 
 void
@@ -186,8 +210,8 @@ pki_peer_free(struct pki_peer *peer)
 {
 	if (peer == NULL)
 		return;
-	X509_free(peer->cert);
-	sk_X509_pop_free(peer->others, X509_free);
+	deny_list_unref(peer->deny_list);
+	sk_X509_pop_free(peer->chain, X509_free);
 	mem_free(peer);
 }
 
@@ -228,49 +252,43 @@ pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
 }
 
 enum err
-pki_check_cluster(const struct pki_identity *self,
-    const struct pki_identity *identity, struct diag *diag)
-{
-	if (strcmp(self->cluster, identity->cluster) == 0)
-		return OK;
-	return err_set(diag, ERR_DENIED, "the certificate is for the cluster "
-	    "%s, not %s", identity->cluster, self->cluster);
-}
-
-enum err
 pki_peer_new(const struct pki *pki, struct str chain,
     struct pki_peer **ret_peer, struct diag *diag)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
-	struct pki_identity identity;
-	int64_t from, until;
-	X509 *cert = NULL;
+	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
 	enum err e;
 
-	MUST(certs != NULL);
+	MUST(certs != NULL && ctx != NULL);
 	e = pki_read_chain(chain, certs, diag);
 	if (e == OK) {
-		cert = sk_X509_shift(certs);
-		e = pki_cert_verify(pki->current->store, cert, certs, 0, &from,
-		    &until, diag);
+		/* OpenSSL sets the same purpose in its own handshakes. */
+		MUST(X509_STORE_CTX_init(ctx, pki->current->store,
+		    sk_X509_value(certs, 0), certs) == 1 &&
+		    X509_STORE_CTX_set_purpose(ctx, X509_PURPOSE_SSL_CLIENT) == 1);
+		e = pki_peer_verify(ctx, pki->self.cluster, pki->deny_list,
+		    ret_peer, diag);
 	}
 	if (e == OK)
-		e = pki_cert_identity(cert, &identity, diag);
-	if (e == OK)
-		e = pki_check_cluster(&pki->self, &identity, diag);
-	if (e == OK)
-		*ret_peer = pki_peer_from_verified(cert, certs, &identity, until);
-	X509_free(cert);
+		(*ret_peer)->checked_at_load = pki->loads;
+	X509_STORE_CTX_free(ctx);
 	sk_X509_pop_free(certs, X509_free);
+	ERR_clear_error();
 	return e;
 }
 
 enum err
-pki_peer_check(const struct pki *pki, const struct pki_peer *peer,
-    struct diag *diag)
+pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag)
 {
 	int64_t from, until;
+	enum err e = pki_peer_check_revoked(peer, diag);
 
-	return pki_cert_verify(pki->current->store, peer->cert, peer->others, 0,
-	    &from, &until, diag);
+	if (e != OK || (peer->checked_at_load == pki->loads &&
+	    clock_wall_ns() < peer->until_ns))
+		return e;
+	e = pki_cert_verify(pki->current->store, sk_X509_value(peer->chain, 0),
+	    peer->chain, 0, &from, &until, diag);
+	if (e == OK)
+		peer->checked_at_load = pki->loads;
+	return e;
 }

@@ -339,10 +339,11 @@ sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 }
 
 void
-sp_conn_set_peer(struct sp_conn *conn, const struct pki_peer *peer)
+sp_conn_set_peer(struct sp_conn *conn, struct pki_peer *peer)
 {
 	pthread_mutex_lock(&conn->endpoint->mutex);
 	conn->authenticated = true;
+	conn->peer = peer;
 	conn->identity = *pki_peer_identity(peer);
 	conn->expires_wall_ns = pki_peer_until_ns(peer);
 	pthread_mutex_unlock(&conn->endpoint->mutex);
@@ -628,6 +629,7 @@ sweep(void *data)
 	struct sp_endpoint *endpoint = data;
 	int64_t now_ns = clock_mono_ns(), wall_ns = clock_wall_ns();
 	char host[INET6_ADDRSTRLEN];
+	struct diag diag = { 0 };
 	struct sp_conn *conn;
 
 	pthread_mutex_lock(&endpoint->mutex);
@@ -643,7 +645,10 @@ sweep(void *data)
 			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
 			ended = !get_peer_host(conn->stream, host);
 		}
-		if (ended || timeout != NULL)
+		if (!ended && conn->peer != NULL &&
+		    pki_peer_check_revoked(conn->peer, &diag) != OK)
+			close_conn(conn, diag.text);
+		else if (ended || timeout != NULL)
 			close_conn(conn, ended ? NULL : timeout);
 	}
 	pthread_mutex_unlock(&endpoint->mutex);

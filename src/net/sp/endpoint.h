@@ -45,6 +45,7 @@ struct sp_conn {
 	struct ws_upgrade upgrade;
 	bool authenticated; /* `identity` is valid */
 	struct pki_identity identity;
+	struct pki_peer *peer;
 	uint32_t pipe_id; /* 0 until nng has made it a pipe */
 	unsigned n_requests; /* messages read and not yet released */
 	struct sent_messages responses;
@@ -160,8 +161,9 @@ bool sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
 /* Charges `cpu_ns` to the share of a server's handshakes. */
 void sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns);
 
-/* Records the peer that a completed handshake has authenticated. */
-void sp_conn_set_peer(struct sp_conn *conn, const struct pki_peer *peer);
+/* Records the peer that a completed handshake has authenticated, and borrows it until
+ * sp_conn_remove(). */
+void sp_conn_set_peer(struct sp_conn *conn, struct pki_peer *peer);
 
 /* Asks the loop to authorize `upgrade`. Returns ERR_BUSY and pauses the connection
  * until the result is known. */

@@ -193,7 +193,7 @@ static int
 tls_handshake(nng_tls_engine_conn *c)
 {
 	int64_t begin_ns = clock_thread_ns();
-	const struct pki_peer *peer;
+	struct pki_peer *peer;
 	int rv;
 
 	if (c->session == NULL)

@@ -20,7 +20,7 @@ enum {
 	PEER_UNAUTHENTICATED_MAX = 2 * NET_BACKLOG, /* unauthenticated connections */
 	PEER_HANDSHAKE_MS = 5000, /* connect and handshake timeout */
 	REJECT_LOG_INTERVAL_MS = 60000,
-	RECHECK_MS = 10000, /* certificate revalidation interval */
+	RECHECK_MS = 1000, /* certificate revalidation interval */
 	TICK_MS = 100,
 	PEER_CLOCK_MS = 500, /* longest round trip usable for a clock estimate */
 	PING_MS = 1000,

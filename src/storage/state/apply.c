@@ -44,6 +44,8 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_REVOKE] = apply_revoke,
 	[STATE_PUT_KEY] = apply_put_key,
 	[STATE_DELETE_KEY] = apply_delete_key,
+	[STATE_PUT_REVOCATION] = apply_put_revocation,
+	[STATE_DELETE_REVOCATION] = apply_delete_revocation,
 	[STATE_PUT_TOKEN] = apply_put_token,
 	[STATE_USE_TOKEN] = apply_use_token,
 	[STATE_DELETE_AGENT] = apply_delete_agent,
@@ -191,6 +193,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	results->revision = a->counters.n[COUNTER_REVISION];
 	results->timeline = a->counters.n[COUNTER_TIMELINE];
 	results->time = a->time;
+	results->deny_list_changed = a->deny_list_changed;
 	results->decided = a->decided.items;
 	results->n_decided = a->decided.n;
 	results->checkpoints = value_array(a->checkpoints.items, a->checkpoints.n);

@@ -14,7 +14,7 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
-	STORE_PULL,
+	STORE_PULL, STORE_REVOCATION,
 };
 
 struct writer {

@@ -205,6 +205,18 @@ verify_key(struct verifier *v, struct value value, struct store_key *ret)
 }
 
 static enum err
+verify_revocation(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_revocation row;
+
+	row_revocation_read(value, &row);
+	*ret = key_from_revocation(row.subject);
+	if (!str_eq(row.region, revocation_region(row.subject)))
+		return err_set(v->diag, ERR_INVAL, "the region does not match");
+	return revocation_check(row.subject, v->diag);
+}
+
+static enum err
 verify_source(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_document row;
@@ -311,6 +323,8 @@ static const struct {
 	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", verify_target, NULL },
 	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit,
 	    NULL },
+	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation",
+	    verify_revocation, NULL },
 	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
 };
 

@@ -77,6 +77,8 @@ static const struct {
 /* The entry format that introduced each command. */
 static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_RESTORE] = STATE_ENTRY_RESTORE,
+	[STATE_PUT_REVOCATION] = STATE_ENTRY_SECURITY,
+	[STATE_DELETE_REVOCATION] = STATE_ENTRY_SECURITY,
 	[STATE_PUT_TOKEN] = STATE_ENTRY_TOKEN,
 	[STATE_USE_TOKEN] = STATE_ENTRY_TOKEN,
 	[STATE_PULL_BUNDLE] = STATE_ENTRY_PULL,
@@ -88,6 +90,19 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 };
 
 enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
+
+static bool
+has_revocation_args(const struct state_command *c)
+{
+	struct args_delete_agent agent = { .revoke = false };
+	struct args_restore restore = { .check_revoked = false };
+
+	if (c->kind == STATE_DELETE_AGENT)
+		args_delete_agent_read(c->args, &agent);
+	if (c->kind == STATE_RESTORE)
+		args_restore_read(c->args, &restore);
+	return agent.revoke || restore.check_revoked;
+}
 
 static bool
 has_baseline(const struct args_decide *decide)
@@ -139,6 +154,8 @@ command_format(const struct state_command *c)
 		    value_defined(decide.checkpoints))
 			return STATE_ENTRY_RECORDED_INPUTS;
 	}
+	if (has_revocation_args(c))
+		return STATE_ENTRY_SECURITY;
 	if (c->kind == STATE_PUT_CHUNK) {
 		args_put_chunk_read(c->args, &chunk);
 		if (chunk.chunk >= LEGACY_CHUNKS_MAX)
@@ -604,11 +621,11 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		if (c->kind == STATE_PUT_KEY)
 			e = check_key(c->args, diag);
 		return e == OK ? check_key_name(common, diag) : e;
-	case STATE_PUT_TOKEN:
-	case STATE_USE_TOKEN:
+	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
+		return revocation_check(common->key, diag);
+	case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
 		return check_token(c, common, diag);
-	case STATE_GRANT:
-	case STATE_REVOKE:
+	case STATE_GRANT: case STATE_REVOKE:
 		return check_grant(c, common, diag);
 	case STATE_AUDIT:
 		return state_name_check(common->event, "event", false, diag);

@@ -143,6 +143,8 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
 	if (args.last != 0 && args.last != agent.last)
 		return err_set(a->diag, ERR_CONFLICT, "the agent has "
 		    "registered again in the meantime");
+	if (args.revoke && (e = revocation_add_agent(a, &agent, args.note)) != OK)
+		return e;
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .agent = value_string(args.agent));
 	return store_delete(a->txn, STORE_AGENT, &found.key, a->diag);

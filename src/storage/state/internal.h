@@ -132,6 +132,7 @@ struct apply {
 	int64_t time;
 	uint64_t quota;
 	bool changed;
+	bool deny_list_changed;
 	struct str principal; /* principal of the current command */
 	uint32_t n_decisions; /* logged by this entry */
 	VEC(struct change) changes; /* allocated in `arena`, like the next two */
@@ -253,6 +254,7 @@ command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
 command_fn apply_lease_target, apply_done_target;
 command_fn apply_rewind, apply_restore;
 command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
+command_fn apply_put_revocation, apply_delete_revocation;
 command_fn apply_put_token, apply_use_token;
 
 /* Returns true if the override is in effect at `tick`. */
@@ -267,6 +269,21 @@ MUST_CHECK enum err override_index_update(struct apply *a,
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
     struct arena *arena, struct value *ret, struct diag *diag);
+
+/* Revocations */
+
+/* Returns ERR_INVAL unless `subject` is a valid subject of the deny list. */
+MUST_CHECK enum err revocation_check(struct str subject, struct diag *diag);
+/* Returns the region of an agent identity, or "*" for any other subject. */
+struct str revocation_region(struct str subject);
+/* Builds the store key of a deny list entry. */
+struct store_key key_from_revocation(struct str subject);
+/* Gets the number of entries that can still be added for `region`. */
+MUST_CHECK enum err revocation_room(struct apply *a, struct str region, uint64_t *ret);
+/* Revokes an agent's certificates and join token. Returns ERR_LIMIT, writing nothing,
+ * if its region's part of the deny list is full. */
+MUST_CHECK enum err revocation_add_agent(struct apply *a,
+    const struct row_agent *agent, struct str note);
 
 /* Change feed */
 
@@ -297,7 +314,7 @@ MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
 
 /* Backups */
 
-enum { BACKUP_TABLES = 11 };
+enum { BACKUP_TABLES = 12 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
 
 struct backup_row {

@@ -19,6 +19,7 @@ static const struct {
 	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
 	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
+	[STATE_TABLE_REVOCATION] = { STORE_REVOCATION, "revocation of", true },
 	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
 	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
 };
@@ -51,6 +52,9 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 			    "the name must have two parts, such as REGION/PATH");
 		*ret = key_from_pair(str_from(text.p, (size_t)slash),
 		    str_from(text.p + slash + 1, text.len - (size_t)slash - 1));
+		return OK;
+	case STATE_TABLE_REVOCATION:
+		*ret = key_from_revocation(text);
 		return OK;
 	case STATE_TABLE_OVERRIDE:
 		e = state_key_parse(text, &parts, diag);

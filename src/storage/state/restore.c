@@ -9,11 +9,15 @@
  *    load.
  * 3. Agent registrations are merged. History tables are not restored.
  * 4. Revisions, the timeline, permit generations and bundle versions only
- *    increase. The new timeline makes agents fetch a snapshot. */
+ *    increase. The new timeline makes agents fetch a snapshot.
+ * 5. The deny list is merged. With `check_revoked`, a role that this cluster has
+ *    since revoked or lowered stays so, as an exception to rule 1. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 enum { ANCESTORS_MAX = 16 /* ancestor cluster ids kept */ };
+
+enum { WARNINGS_MAX = 50 /* listed in the result; the others are counted */ };
 
 struct newest { /* highest bundle version that a region had */
 	struct str region;
@@ -28,7 +32,134 @@ struct restore {
 	uint64_t n_agents;
 	VEC(struct newest) newest;
 	VEC(struct str) blobs; /* referenced by deleted rows */
+	struct map kept_roles; /* by key: the current row, undefined if revoked */
+	VEC(struct value) warnings; /* in `results` */
+	size_t n_warnings;
+	struct arena *results;
+	struct str room_region; /* region whose deny list entries are being merged */
+	uint64_t room;
 };
+
+/* Revoked roles and certificates */
+
+static void
+add_warning(struct restore *r, const char *text)
+{
+	if (r->n_warnings++ < WARNINGS_MAX)
+		avec_push(r->results, &r->warnings,
+		    value_string_c(arena_strdup(r->results, text)));
+}
+
+/* Gets the current row with the key of a backup's row, or undefined. */
+static enum err
+get_current(struct restore *r, const struct backup_row *row, struct arena *arena,
+    struct value *ret)
+{
+	struct store_key key = { 0 };
+	enum err e;
+
+	*ret = VALUE_UNDEF;
+	store_key_add_bytes(&key, row->key.p, row->key.len);
+	e = row_get(r->a->txn, row->table, &key, arena, ret, r->a->diag);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* Reports a role or signing key of the backup that is no longer in effect. A key is
+ * restored anyway, because a region without keys accepts unsigned bundles. */
+static enum err
+check_revoked_row(struct restore *r, const struct backup_row *row, bool restore_roles)
+{
+	struct value saved, *current = arena_alloc(r->arena, sizeof(*current));
+	struct row_grant grant, current_grant;
+	struct row_key key, current_key;
+	enum err e = row_decode(r->arena, row->value, &saved, r->a->diag);
+
+	if (e != OK || (e = get_current(r, row, r->arena, current)) != OK)
+		return e;
+	if (row->table == STORE_KEY) {
+		row_key_read(saved, &key);
+		row_key_read(*current, &current_key);
+		if (!str_eq(key.pem, current_key.pem))
+			add_warning(r, arena_printf(r->arena, "signing key " STR_FMT
+			    "/" STR_FMT " was deleted or replaced after the backup, "
+			    "and is trusted again", STR_ARG(key.region),
+			    STR_ARG(key.name)));
+		return OK;
+	}
+	row_grant_read(saved, &grant);
+	row_grant_read(*current, &current_grant);
+	if (current_grant.known && current_grant.role >= grant.role)
+		return OK;
+	add_warning(r, arena_printf(r->arena, "role %s of " STR_FMT " in region "
+	    STR_FMT "%s" STR_FMT " was revoked after the backup, and %s",
+	    row_enum_name(ROW_ENUM_role, (int)grant.role), STR_ARG(grant.principal),
+	    STR_ARG(grant.region), grant.space.len == 0 ? "" : ", namespace ",
+	    STR_ARG(grant.space), restore_roles ? "is granted again" :
+	    "stays revoked (see --restore-roles)"));
+	if (!restore_roles)
+		IGNORE_RESULT(map_put(&r->kept_roles, row->key, current));
+	return OK;
+}
+
+/* Reports a deny list entry that is newer than the backup, and deletes nothing. */
+static enum err
+check_revocation(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	struct restore *r = data;
+	struct row_revocation row;
+	struct value value;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	*ret_delete = false;
+	if (e != OK)
+		return e;
+	row_revocation_read(value, &row);
+	if (row.time > r->backup.header.time)
+		add_warning(r, arena_printf(r->arena, "certificate " STR_FMT " was "
+		    "revoked after the backup, and stays revoked",
+		    STR_ARG(row.text.len != 0 ? row.text : row.subject)));
+	return OK;
+}
+
+/* Compares the backup with the current state. A missing role counts as revoked only
+ * if this state descends from the backup's: it has the same timeline, or it was
+ * restored from the same cluster before. */
+static enum err
+check_revoked(struct restore *r, bool restore_roles)
+{
+	struct state_view view = { .txn = r->a->txn };
+	bool descends = r->a->counters.n[COUNTER_TIMELINE] == r->backup.header.timeline;
+	struct str rest = r->backup.rows;
+	struct backup_row row;
+	struct value ancestors;
+	size_t n;
+	enum err e = state_ancestor_clusters(&view, r->arena, &ancestors, r->a->diag);
+
+	for (uint32_t i = 0; e == OK && i < ancestors.len; i++)
+		descends |= value_eq(ancestors.items[i],
+		    value_string(r->backup.header.cluster));
+	if (!descends)
+		add_warning(r, "this cluster did not write the backup, and cannot know "
+		    "which roles and certificates were revoked after it: review "
+		    "regent role list and regent pki revocations");
+	while (e == OK && descends && backup_next(&rest, &row))
+		if (row.table == STORE_GRANT || row.table == STORE_KEY)
+			e = check_revoked_row(r, &row, restore_roles);
+	return e != OK ? e :
+	    rows_delete(r->a, STORE_REVOCATION, NULL, check_revocation, r, &n);
+}
+
+static struct value
+warnings_value(struct restore *r)
+{
+	if (r->n_warnings > WARNINGS_MAX)
+		avec_push(r->results, &r->warnings, value_string_c(arena_printf(
+		    r->results, "%zu more roles, keys or certificates are affected",
+		    r->n_warnings - WARNINGS_MAX)));
+	return r->n_warnings == 0 ? VALUE_UNDEF :
+	    value_array(r->warnings.items, r->warnings.n);
+}
 
 /* Deleting old rows */
 
@@ -181,6 +312,46 @@ put_agent(struct restore *r, const struct backup_row *row, struct value value)
 	return copy_row(r, row);
 }
 
+static enum err
+put_grant(struct restore *r, const struct backup_row *row)
+{
+	const struct value *kept = map_get(&r->kept_roles, row->key);
+	struct store_key key = { 0 };
+
+	if (kept == NULL)
+		return copy_row(r, row);
+	store_key_add_bytes(&key, row->key.p, row->key.len);
+	return !value_defined(*kept) ? OK :
+	    row_put(r->a->txn, STORE_GRANT, &key, *kept, r->a->diag);
+}
+
+static enum err
+put_revocation(struct restore *r, const struct backup_row *row, struct value value)
+{
+	struct row_revocation saved, current;
+	enum err e;
+
+	row_revocation_read(value, &saved);
+	e = get_current(r, row, r->a->arena, &value);
+	row_revocation_read(value, &current);
+	if (e == OK && !str_eq(saved.region, r->room_region)) {
+		r->room_region = value_str(value_copy(r->arena,
+		    value_string(saved.region)));
+		e = revocation_room(r->a, saved.region, &r->room);
+	}
+	if (e != OK || (current.known && current.before >= saved.before))
+		return e;
+	if (!current.known && r->room == 0) {
+		add_warning(r, arena_printf(r->a->arena, "the revocation of " STR_FMT
+		    " is not restored, because the deny list is full",
+		    STR_ARG(saved.subject)));
+		return OK;
+	}
+	r->room -= !current.known;
+	r->a->deny_list_changed = true;
+	return copy_row(r, row);
+}
+
 /* Restores one row, whose decoded form is `value`. */
 static enum err
 put_row(struct restore *r, const struct backup_row *row, struct value value)
@@ -200,6 +371,10 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 		e = copy_row(r, row);
 		return e != OK || document.sha256.len == 0 ? e :
 		    blob_ref(r->a, document.sha256, document.size);
+	case STORE_GRANT:
+		return put_grant(r, row);
+	case STORE_REVOCATION:
+		return put_revocation(r, row, value);
 	case STORE_ACTIVE:
 		return put_active(r, row, value);
 	case STORE_TARGET:
@@ -378,13 +553,15 @@ advance_counters(struct restore *r)
 enum err
 apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct restore r = { .a = a, .arena = arena_new() };
+	struct restore r = { .a = a, .arena = arena_new(), .results = a->arena };
 	struct args_restore args;
 	struct buf file = { 0 };
 	enum err e;
 
 	args_restore_read(c->args, &args);
 	e = restore_read(&r, args.sha256, args.size, &file);
+	if (e == OK && args.check_revoked)
+		e = check_revoked(&r, args.restore_roles);
 	if (e != OK)
 		goto out;
 	advance_counters(&r);
@@ -398,6 +575,7 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 	*ret = ROW_WRITE(a->arena, result,
 	    .revision = wire_u64(a->arena, r.backup.header.revision),
 	    .time = value_int(r.backup.header.time),
+	    .warnings = warnings_value(&r),
 	    .rows = wire_u64(a->arena, r.backup.n_rows),
 	    .timeline = wire_u64(a->arena, a->counters.n[COUNTER_TIMELINE]));
 	/* Later commands in this entry get a newer revision than the restored rows. */
@@ -405,6 +583,7 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 	a->changed = true;
 out:
 	buf_fini(&file);
+	map_fini(&r.kept_roles);
 	arena_free(r.arena);
 	return e;
 }

@@ -90,6 +90,8 @@ enum {
 	STATE_DATA_DEPTH_MAX = 32, /* nesting of a document */
 	STATE_GRANTS_MAX = 4096, /* role bindings */
 	STATE_KEYS_MAX = 256, /* signing keys */
+	STATE_REVOCATIONS_MAX = 2048, /* deny list entries per region, and for "*" */
+	STATE_REVOCATIONS_ALL_MAX = (STATE_REGIONS_MAX + 1) * STATE_REVOCATIONS_MAX,
 	STATE_TOKENS_MAX = 4096, /* join tokens */
 	STATE_TOKEN_MAX_S = 30 * 24 * 3600, /* lifetime of a join token */
 	STATE_PEM_MAX = 8 << 10, /* bytes of a public key */
@@ -291,6 +293,7 @@ struct state_results { /* results of one entry */
 	int64_t time; /* commit time */
 	uint64_t digest; /* prefix of the state hash; never 0 */
 	bool skipped; /* already applied, so there are no results */
+	bool deny_list_changed;
 	size_t n;
 	const struct state_result *items;
 	size_t n_streams;
@@ -358,6 +361,7 @@ enum state_table {
 	STATE_TABLE_GRANT, /* by "user/region" */
 	STATE_TABLE_KEY, /* by "region/name" */
 	STATE_TABLE_TOKEN, /* by the key of its agent */
+	STATE_TABLE_REVOCATION, /* by subject */
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
 };

@@ -242,8 +242,13 @@ on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer
 	sp_respond(reply, STR("OK"));
 	/* Every report must pass the controller's parser. */
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
-	    &diag) != OK || metric_report_parse(arena, message.fields,
-	    &report, &diag) != OK)
+	    &diag) != OK)
+		fail_msg("%s", diag.text);
+	if (message.type == WIRE_CHECK_IN) {
+		arena_free(arena);
+		return;
+	}
+	if (metric_report_parse(arena, message.fields, &report, &diag) != OK)
 		fail_msg("%s", diag.text);
 	fake->reports++;
 	if (fake == fixture->fakes && fixture->n_reports < FIXTURE_REPORTS_MAX)

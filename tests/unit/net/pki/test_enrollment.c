@@ -4,6 +4,8 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "net/pki/deny_list.h"
+
 struct enrollment {
 	struct pki *member;
 	struct pki_token token;
@@ -45,7 +47,7 @@ issue(struct enrollment *e, const char *region, const char *agent)
 {
 	buf_clear(&e->certificate);
 	return pki_issue_agent(e->member, region, agent, buf_str(&e->request),
-	    CERT_YEAR_NS, &e->certificate, &e->diag);
+	    CERT_YEAR_NS, NULL, &e->certificate, &e->diag);
 }
 
 static enum err
@@ -90,6 +92,58 @@ token_signature_binds_agent_and_csr(void **state)
 	assert_int_equal(pki_request_key(request, key, NULL), OK);
 	assert_int_equal(pki_request_key(STR("nonsense"), key, NULL),
 	    ERR_INVAL);
+	end(certs, &e);
+}
+
+/* Returns the member's verdict on the installed certificate if `subject` is revoked. */
+static enum err
+verify_installed(struct pki_fixture *certs, struct enrollment *e, const char *subject,
+    int64_t time_ns, struct pki_identity *ret)
+{
+	struct value_pair entry = { value_string_c(subject), value_int(time_ns) };
+	struct pki *agent = certs_open(certs, "n1");
+	struct pki_peer *peer = NULL;
+	enum err result;
+
+	pki_deny_list_set(e->member, value_object_from(&entry, 1));
+	result = pki_peer_new(e->member, pki_chain(agent), &peer, NULL);
+	if (result == OK)
+		*ret = *pki_peer_identity(peer);
+	pki_peer_free(peer);
+	pki_close(agent);
+	return result;
+}
+
+static void
+renewal_does_not_escape_revocation(void **state)
+{
+	struct pki_fixture *certs = *state;
+	const char *subjects[3] = { "agent/eu/n1" }, *text;
+	struct arena *arena = arena_new();
+	struct pki_identity first = { 0 };
+	struct enrollment e;
+	int64_t now_ns;
+
+	begin(certs, &e, NULL);
+	assert_int_equal(issue(&e, "eu", "n1"), OK);
+	assert_int_equal(install(certs, &e, NULL, pki_pem(e.member).ca), OK);
+	now_ns = clock_wall_ns();
+	assert_int_equal(verify_installed(certs, &e, "agent/us/n1", now_ns, &first), OK);
+	assert_int_equal(pki_subject_from_file(certs_path(certs, "n1/cert.pem"), arena,
+	    &subjects[1], &text, NULL), OK);
+	assert_int_equal(pki_subject_from_file(certs_path(certs, "member/issuer.pem"),
+	    arena, &subjects[2], &text, NULL), OK);
+	buf_clear(&e.certificate);
+	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request),
+	    CERT_YEAR_NS, &first, &e.certificate, NULL), OK);
+	assert_int_equal(install(certs, &e, NULL, pki_pem(e.member).ca), OK);
+	for (size_t i = 0; i < ARRAY_LEN(subjects); i++)
+		assert_int_equal(verify_installed(certs, &e, subjects[i], now_ns, &first),
+		    ERR_DENIED);
+	first.key[0] ^= 1;
+	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request),
+	    CERT_YEAR_NS, &first, &e.certificate, NULL), ERR_DENIED);
+	arena_free(arena);
 	end(certs, &e);
 }
 
@@ -250,6 +304,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(token_signature_binds_agent_and_csr),
+		cmocka_unit_test(renewal_does_not_escape_revocation),
 		cmocka_unit_test(installed_certificate_is_trusted),
 		cmocka_unit_test(foreign_certificate_is_not_installed),
 		cmocka_unit_test(

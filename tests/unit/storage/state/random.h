@@ -252,6 +252,9 @@ static inline struct value
 random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *region)
 {
+	if (kind == STATE_PUT_REVOCATION || kind == STATE_DELETE_REVOCATION)
+		return json(f, "{\"key\":\"%s\"}",
+		    rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
 	if (kind == STATE_AUDIT)
 		return json(f, "{\"event\":\"e\"}");
 	if (kind == STATE_RESTORE) /* placeholder; random_entry() handles restores */
@@ -339,8 +342,8 @@ random_command(struct fixture *f, struct rng *rng)
 		break;
 	case STATE_GRANT: case STATE_REVOKE: case STATE_PUT_KEY:
 	case STATE_DELETE_KEY: case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
-	case STATE_REWIND:
-	case STATE_AUDIT:
+	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
+	case STATE_REWIND: case STATE_AUDIT:
 	case STATE_RESTORE:
 		args = random_other(f, rng, kind, region);
 		break;

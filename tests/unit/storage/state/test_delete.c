@@ -172,6 +172,41 @@ deletes_run_in_full_state(void **state)
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void
+revoking_agent_deletes_its_token(void **state)
+{
+	struct fixture *f = *state;
+	const char *agent = "\"agent\":\"a1\",\"region\":\"eu\"";
+
+	does(f, STATE_PUT_TOKEN, json(f, "{%s,\"proof\":\"%064d\","
+	    "\"for_ns\":3600000000000}", agent, 1));
+	/* Garbage collection does not set `revoke`. */
+	for (int revoke = 0; revoke < 2; revoke++) {
+		does(f, STATE_REGISTER_AGENT, json(f, "{%s}", agent));
+		does(f, STATE_DELETE_AGENT, json(f, "{%s%s}", agent,
+		    revoke ? ",\"revoke\":true" : ""));
+		assert_int_equal(apply(f, STATE_USE_TOKEN, json(f, "{%s,\"proof\":"
+		    "\"%064d\",\"used\":\"%064d\"}", agent, 1, 2))->code,
+		    revoke ? ERR_DENIED : OK);
+		assert_int_equal(apply(f, STATE_DELETE_REVOCATION, json(f,
+		    "{\"key\":\"agent/eu/a1\"}"))->code, revoke ? OK : ERR_NOTFOUND);
+	}
+}
+
+static void
+one_region_cannot_fill_deny_list(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i <= STATE_REVOCATIONS_MAX; i++)
+		assert_int_equal(apply(f, STATE_PUT_REVOCATION, json(f,
+		    "{\"key\":\"agent/eu/a%d\"}", i))->code,
+		    i < STATE_REVOCATIONS_MAX ? OK : ERR_LIMIT);
+	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"agent/eu/a1\"}"));
+	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"agent/us/a1\"}"));
+	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"member/3\"}"));
+}
+
 int
 main(void)
 {
@@ -181,6 +216,8 @@ main(void)
 		T(only_empty_region_can_be_deleted),
 		T(agents_do_not_create_regions),
 		T(reregistered_agent_is_not_deleted),
+		T(revoking_agent_deletes_its_token),
+		T(one_region_cannot_fill_deny_list),
 		T(registration_size_is_limited),
 		T(deletes_run_in_full_state),
 	};

@@ -1,0 +1,113 @@
+/* Handles the check-in that each agent sends to every controller. The response
+ * carries the deny list and the member list, and the request reveals an agent that
+ * does not follow this cluster. */
+#include <inttypes.h>
+
+#include "controller/agents/server_internal.h"
+#include "net/pki/deny_list.h"
+
+enum { CHECK_IN_BYTES_MAX = 640 }; /* larger messages are not decoded twice */
+
+/* Returns the deny list without the agent identities of other regions. */
+static struct value
+regional_deny_list(const struct pki *pki, struct arena *arena, struct str region)
+{
+	struct str own = str_from_c(arena_printf(arena, "agent/" STR_FMT,
+	    STR_ARG(region)));
+	struct value all = pki_deny_list_get(pki);
+	VEC(struct value_pair) entries = { 0 };
+
+	for (uint32_t i = 0; i < all.len; i++) {
+		struct str subject = value_str(all.pairs[i].key);
+
+		if (!str_is_below(subject, STR("agent")) || str_is_below(subject, own))
+			avec_push(arena, &entries, all.pairs[i]);
+	}
+	return value_object_sorted(entries.items, entries.n);
+}
+
+/* Returns the reason why the agent does not follow this cluster, or NULL. A follower
+ * can be slightly ahead, so the text includes the revision: a conflict counts only if
+ * the next check-in yields the same text. */
+static const char *
+find_conflict(const struct agent_server *server, struct arena *arena,
+    const struct wire_check_in *msg, const struct cluster_status *status)
+{
+	uint64_t timeline = replica_timeline(server->replica);
+	bool follows_member = msg->member == 0;
+
+	for (size_t i = 0; i < status->n_members; i++)
+		follows_member |= status->members[i].id == msg->member;
+	if (!replica_is_healthy(server->replica))
+		return NULL;
+	if (msg->foreign)
+		return "It follows another cluster. Check its controllers, and empty "
+		    "its data directory.";
+	if (!follows_member)
+		return arena_printf(arena, "It follows controller %" PRIu64 ", which "
+		    "is not a member.", msg->member);
+	if (msg->timeline > timeline)
+		return "It has a newer timeline from another controller, and refuses "
+		    "updates. Check its controllers, and empty its data directory.";
+	if (msg->timeline == timeline &&
+	    msg->revision > replica_revision(server->replica))
+		return arena_printf(arena, "It has revision %" PRIu64 " from another "
+		    "controller, and refuses older ones. Check its controllers, and "
+		    "empty its data directory.", msg->revision);
+	return msg->refusal.len == 0 ? NULL :
+	    arena_printf(arena, "It refuses " STR_FMT, STR_ARG(msg->refusal));
+}
+
+static void
+respond(struct agent_server *server, struct sp_request *request, struct arena *arena,
+    const struct wire_check_in *msg)
+{
+	const struct pki *pki = server->rt->pki;
+	uint64_t version = pki == NULL ? 0 : pki_deny_list_version(pki);
+	struct value members[CLUSTER_MEMBERS_MAX];
+	struct cluster_status status;
+	struct buf bytes = { 0 };
+	struct diag diag = { 0 };
+
+	cluster_status(replica_cluster(server->replica), &status);
+	for (size_t i = 0; i < status.n_members; i++)
+		members[i] = wire_u64(arena, status.members[i].id);
+	agent_conflict_set(server->registry, msg->region, msg->agent,
+	    find_conflict(server, arena, msg, &status));
+	if (wire_encode_fields(WIRE_CHECKED_IN, WIRE_FIELDS(checked_in,
+	    .cluster = value_string_c(server->cluster_id),
+	    .member = wire_u64(arena, status.id),
+	    .members = status.role != CLUSTER_LEADER ? VALUE_UNDEF :
+		value_array(members, status.n_members),
+	    .version = wire_u64(arena, version),
+	    .revoked = pki == NULL || msg->version == version ? VALUE_UNDEF :
+		regional_deny_list(pki, arena, msg->region)),
+	    STR(""), &bytes, &diag) != OK)
+		log_error("cannot encode the deny list: error=%s", diag.text);
+	sp_respond(request, buf_str(&bytes));
+	buf_fini(&bytes);
+}
+
+bool
+check_in_handle(struct agent_server *server, struct sp_request *request,
+    const struct agent_peer *peer, struct str bytes)
+{
+	struct wire_message message;
+	struct wire_check_in msg;
+	struct diag diag = { 0 };
+	struct arena *arena;
+	bool valid;
+
+	if (bytes.len > CHECK_IN_BYTES_MAX)
+		return false;
+	arena = arena_new();
+	valid = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) == OK &&
+	    message.type == WIRE_CHECK_IN &&
+	    agent_peer_check(peer, message.fields, &diag) == OK;
+	if (valid) {
+		wire_check_in_read(message.fields, &msg);
+		respond(server, request, arena, &msg);
+	}
+	arena_free(arena);
+	return valid;
+}

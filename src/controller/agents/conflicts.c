@@ -1,0 +1,97 @@
+/* Tracks the agents that refuse a controller or follow another cluster. */
+#include "controller/agents/registry_internal.h"
+
+enum {
+	CONFLICT_TTL_S = 30,
+	CONFLICTS_LISTED_MAX = 20, /* per region */
+};
+
+struct conflict {
+	char *key; /* REGION/ID */
+	size_t region_len;
+	char *text;
+	bool confirmed; /* two check-ins in a row had the same text */
+	int64_t last_ns;
+};
+
+static void
+conflict_delete(struct agent_registry *registry, struct conflict *conflict)
+{
+	IGNORE_RESULT(map_delete(&registry->conflicts, str_from_c(conflict->key)));
+	mem_free(conflict->key);
+	mem_free(conflict->text);
+	mem_free(conflict);
+}
+
+void
+agent_conflict_set(struct agent_registry *registry, struct str region,
+    struct str agent, const char *text)
+{
+	struct conflict *conflict;
+	struct buf key = { 0 };
+
+	buf_printf(&key, STR_FMT "/" STR_FMT, STR_ARG(region), STR_ARG(agent));
+	conflict = map_get(&registry->conflicts, buf_str(&key));
+	if (conflict == NULL && text != NULL &&
+	    registry->conflicts.n < LIVENESS_AGENTS_MAX) {
+		conflict = mem_zalloc(sizeof(*conflict));
+		conflict->key = mem_strdup(buf_cstr(&key));
+		conflict->region_len = region.len;
+		IGNORE_RESULT(map_put(&registry->conflicts, str_from_c(conflict->key),
+		    conflict));
+	}
+	buf_fini(&key);
+	if (conflict == NULL)
+		return;
+	if (text == NULL) {
+		conflict_delete(registry, conflict);
+		return;
+	}
+	conflict->confirmed |= conflict->text != NULL && strcmp(conflict->text, text) == 0;
+	conflict->last_ns = clock_mono_ns();
+	mem_free(conflict->text);
+	conflict->text = mem_strdup(text);
+}
+
+void
+agent_conflicts_expire(struct agent_registry *registry, int64_t now_ns)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&registry->conflicts, &i)) != NULL;) {
+		struct conflict *conflict = entry->data;
+
+		if (now_ns - conflict->last_ns > CONFLICT_TTL_S * NS_PER_S)
+			conflict_delete(registry, conflict);
+	}
+}
+
+struct value
+agent_conflicts_list(const struct agent_registry *registry, struct arena *arena)
+{
+	VEC(struct value) rows = { 0 };
+	struct map counts = { 0 };
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&registry->conflicts, &i)) != NULL;) {
+		const struct conflict *conflict = entry->data;
+		struct str region = str_from(conflict->key, conflict->region_len);
+		size_t *n = map_get(&counts, region);
+
+		if (n == NULL) {
+			n = arena_zalloc(arena, sizeof(*n));
+			IGNORE_RESULT(map_put(&counts, region, n));
+		}
+		if (!conflict->confirmed || ++*n > CONFLICTS_LISTED_MAX)
+			continue;
+		avec_push(arena, &rows, value_copy(arena, wire_object(arena,
+		    (struct wire_field[]){ { "region", value_string(region) },
+			{ "agent", value_string_c(conflict->key + region.len + 1) },
+			{ "text", value_string_c(*n < CONFLICTS_LISTED_MAX ?
+			    conflict->text : arena_printf(arena, "%s (Further agents "
+			    "of this region are not listed.)", conflict->text)) },
+			{ NULL, VALUE_UNDEF } })));
+	}
+	map_fini(&counts);
+	return value_array(rows.items, rows.n);
+}
