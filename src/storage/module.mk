@@ -94,6 +94,8 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/object.c \
 	src/storage/state/precondition.c \
 	src/storage/state/query.c \
+	src/storage/state/region_quota.c \
+	src/storage/state/region_quota.h \
 	src/storage/state/restore.c \
 	src/storage/state/revocations.c \
 	src/storage/state/roles.c \

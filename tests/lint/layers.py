@@ -78,7 +78,7 @@ PUBLIC_HEADERS = {
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h"],
     "storage": ["storage/raft/node.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",
-                "storage/history/history.h"],
+                "storage/state/region_quota.h", "storage/history/history.h"],
 }
 
 # Third-party headers (or folders of headers), and the folders that wrap them.

@@ -291,8 +291,8 @@ handle_catch_up(struct agent_request *call)
 	if (!agent_server_has_cluster_id(call->server))
 		e = err_set(&diag, ERR_NOLEADER, "this controller is joining a "
 		    "cluster and has no state yet");
-	else if (net_pool_submit(call->server->rt->catch_up_pool, catch_up_read,
-	    catch_up_done, job) == OK)
+	else if (net_pool_submit_for(call->server->rt->catch_up_pool,
+	    region_key_region(call->agent), catch_up_read, catch_up_done, job) == OK)
 		return;
 	else
 		e = err_set(&diag, ERR_BUSY, "too many agents are catching up: "

@@ -306,7 +306,8 @@ on_validated(void *data)
 		blob_upload_start(submission->service->replica,
 		    submission->arena, submission->document.principal,
 		    &(struct blob_range){
-			submission->sha256, buf_str(&submission->json), 0 },
+			submission->sha256, buf_str(&submission->json), 0,
+			submission->document.region },
 		    on_uploaded, submission);
 }
 
@@ -342,7 +343,7 @@ document_submit(struct bundle_service *service, const struct document *document,
 	d->from = arena_strdup(arena, document->from);
 	if (document->sha256 != NULL)
 		d->sha256 = arena_strdup(arena, document->sha256);
-	if (net_pool_submit(service->rt->background_pool, validate_job,
+	if (net_pool_submit_for(service->rt->background_pool, d->region, validate_job,
 		on_validated, submission) == OK)
 		return OK;
 	validation_fini(&submission->validation);
@@ -411,7 +412,8 @@ run_data_put(struct request *request)
 		request_fail_diag(request, &diag);
 	else if (document_submit(request->service, &document, on_submitted,
 		     request) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+		request_fail(request, ERR_BUSY, "the validation queue of region " STR_FMT
+		    " is full: try again later", STR_ARG(document.region));
 }
 
 /* Handles "data show": responds with the row and the document. */

@@ -10,13 +10,15 @@
  * rejection. */
 #include "controller/bundles/poller.h"
 
+#include "base/resource_limits.h"
+
 #include <assert.h>
 #include <stdio.h>
 
 enum {
 	PULL_POLL_MS = 1000,
 	PULL_TIMEOUT_MS = 10000, /* of one document download */
-	DOWNLOADS_MAX = 16, /* concurrent downloads */
+	REGION_DOWNLOADS_MIN = 2, /* allowed even above LIMIT_DOWNLOADS */
 	PULL_TEXT_MAX = 400, /* bytes of an error message that are stored */
 	PULL_BUNDLE_TIMEOUT_MS = 60000,
 	PULL_PUSH_TIMEOUT_MS = 600000, /* includes the wait in the validation queue */
@@ -50,10 +52,12 @@ struct source {
 	struct source_poller *poller;
 	const struct source_kind *kind;
 	char *key;
+	struct str region; /* the start of `key` */
 	uint64_t revision; /* of the source in its row */
 	int64_t next_ns; /* next download; wall clock */
 	unsigned n_failed; /* consecutive failed downloads */
 	bool busy; /* downloading or submitting */
+	bool submitting; /* one per region at a time, so that pushes need not wait long */
 	bool fetched; /* `body` waits to be submitted */
 	struct buf body, etag;
 	struct verdict verdict; /* only for bundles */
@@ -69,7 +73,6 @@ struct source_poller {
 	struct rng rng;
 	struct map sources; /* key -> struct source */
 	unsigned n_busy;
-	bool submitting; /* one submission at a time, to leave workers for other jobs */
 };
 
 /* Returns the polling interval, clamped because a restored backup may hold any
@@ -80,6 +83,28 @@ every_ns(const struct source *source)
 	const uint64_t max = STATE_PULL_MAX_S * (uint64_t)NS_PER_S;
 
 	return MAX((int64_t)MIN(source->row.every_ns, max), NS_PER_S);
+}
+
+struct region_load {
+	unsigned n_busy, n_submitting;
+};
+
+/* Counts the active sources in the region of `source`. */
+static struct region_load
+region_load(const struct source *source)
+{
+	struct region_load load = { 0 };
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&source->poller->sources, &i)) != NULL;) {
+		const struct source *other = entry->data;
+
+		if (other->busy && str_eq(other->region, source->region)) {
+			load.n_busy++;
+			load.n_submitting += other->submitting;
+		}
+	}
+	return load;
 }
 
 /* Outcomes */
@@ -187,7 +212,7 @@ on_submitted(enum err code, const char *text, struct value result,
 
 	UNUSED(result);
 	UNUSED(revision);
-	poller->submitting = false;
+	source->submitting = false;
 	finish(source, code == OK ? NULL : text);
 	submit_next(poller);
 }
@@ -289,7 +314,7 @@ submit_bundle(struct source *source, const struct row_document *row)
 	buf_clear(&verdict->etag);
 	buf_add_str(&verdict->etag, buf_str(&source->etag));
 	if (same || str_eq_c(row->sha256, sha256)) {
-		source->poller->submitting = false;
+		source->submitting = false;
 		finish_unchanged(source);
 		return;
 	}
@@ -322,7 +347,7 @@ submit(struct source *source)
 
 	source->fetched = false;
 	if (read_row(source, arena, &row)) {
-		source->poller->submitting = true;
+		source->submitting = true;
 		source->kind->put(source, &row);
 	} else {
 		finish(source, NULL); /* the source was deleted or replaced */
@@ -337,11 +362,10 @@ submit_next(struct source_poller *poller)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0; !poller->submitting && (entry = map_next(
-	    &poller->sources, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
 		struct source *source = entry->data;
 
-		if (source->fetched)
+		if (source->fetched && region_load(source).n_submitting == 0)
 			submit(source);
 	}
 }
@@ -442,6 +466,7 @@ get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
 		source->poller = poller;
 		source->kind = kind;
 		source->key = mem_memdup0(key.data, key.len);
+		source->region = str_from(source->key, row->region.len);
 		IGNORE_RESULT(map_put(&poller->sources,
 		    str_from(source->key, key.len), source));
 	}
@@ -471,7 +496,9 @@ next_due(struct source_poller *poller, int64_t now_ns)
 		    MAX(every_ns(source), source->kind->backoff_max_ns))
 			source->next_ns = 0;
 		if (source->present && !source->busy && source->next_ns <= now_ns &&
-		    (due == NULL || source->next_ns < due->next_ns))
+		    (due == NULL || source->next_ns < due->next_ns) &&
+		    (poller->n_busy < LIMIT_DOWNLOADS ||
+		    region_load(source).n_busy < REGION_DOWNLOADS_MIN))
 			due = source;
 	}
 	return due;
@@ -548,8 +575,7 @@ start_due(struct source_poller *poller, struct arena *arena)
 	state_view_close(view);
 	if (e != OK)
 		return;
-	while (poller->n_busy < DOWNLOADS_MAX &&
-	    (source = next_due(poller, now_ns)) != NULL)
+	while ((source = next_due(poller, now_ns)) != NULL)
 		start_download(source, now_ns);
 	remove_deleted(poller);
 }

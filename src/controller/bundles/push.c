@@ -460,7 +460,7 @@ on_validated(void *data)
 	if (finish_early(push))
 		return;
 	blob_upload_start(request->replica, request->arena, request->principal,
-	    &(struct blob_range){ push->sha256, push->bytes, 0 },
+	    &(struct blob_range){ push->sha256, push->bytes, 0, request->routing.region },
 	    on_uploaded, push);
 }
 
@@ -509,9 +509,11 @@ push_start(struct bundle_service *service, struct request *request,
 	validation_init(&push->validation);
 	request->data = push;
 	request->data_free = push_free;
-	e = net_pool_submit(service->rt->background_pool, run, done, push);
+	e = net_pool_submit_for(service->rt->background_pool, request->routing.region,
+	    run, done, push);
 	if (e != OK)
-		request_fail(request, e, "%s", err_text(e));
+		request_fail(request, e, "the validation queue of region " STR_FMT
+		    " is full: try again later", STR_ARG(request->routing.region));
 }
 
 static void

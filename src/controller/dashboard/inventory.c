@@ -205,9 +205,9 @@ run_files(struct request *request)
 	row_version_read(row, &files->version);
 	if (e != OK)
 		request_fail_diag(request, &diag);
-	else if (net_pool_submit(get_dashboard(request)->rt->pool, files_read,
-		     files_done, files) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+	else
+		request_submit_read(request, get_dashboard(request)->rt->pool,
+		    files_read, files_done, files);
 }
 
 /* Agents */
@@ -333,9 +333,8 @@ run_agents(struct request *request)
 	struct agents_job *agents = arena_zalloc(request->arena, sizeof(*agents));
 
 	agents->request = request;
-	if (net_pool_submit(get_dashboard(request)->rt->pool, agents_read,
-		agents_done, agents) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+	request_submit_read(request, get_dashboard(request)->rt->pool,
+	    agents_read, agents_done, agents);
 }
 
 const struct rpc_command inventory_commands[] = {

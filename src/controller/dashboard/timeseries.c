@@ -394,9 +394,8 @@ run_series(struct request *request)
 	older->from_ns = MAX(args.begin, now_s - HISTORY_SPAN_MAX_S) *
 	    NS_PER_S;
 	older->to_ns = now_s * NS_PER_S;
-	if (net_pool_submit(get_dashboard(request)->rt->background_pool,
-		read_history_steps, on_history_read, older) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+	request_submit_read(request, get_dashboard(request)->rt->background_pool,
+	    read_history_steps, on_history_read, older);
 }
 
 const struct rpc_command timeseries_commands[] = {

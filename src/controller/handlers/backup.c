@@ -178,7 +178,7 @@ run_backup(struct request *request)
 	get_handlers(request)->backups = backup;
 	cluster_status(replica_cluster(request->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, backup->cluster);
-	if (net_pool_submit(get_handlers(request)->rt->background_pool,
+	if (net_pool_submit_for(get_handlers(request)->rt->background_pool, STR("/backup"),
 		create_job, on_created, backup) == OK)
 		return;
 	backup_free(backup);
@@ -241,7 +241,7 @@ upload_chunk(struct request *request)
 	blob_upload_start(request->replica, request->arena, request->principal,
 	    &(struct blob_range){ arena_strndup(request->arena,
 	    args.sha256.p, args.sha256.len), request->body,
-	    args.offset / STATE_CHUNK_SIZE }, on_chunk_stored, request);
+	    args.offset / STATE_CHUNK_SIZE, STR("") }, on_chunk_stored, request);
 }
 
 /* Handles "restore put", whose body is the chunk at `offset`. The first chunk

@@ -618,9 +618,8 @@ run_explain(struct request *request)
 	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
 		&explain->queried) ||
 	    !value_defined(scaling_spec_queries(request->arena, &target.spec));
-	if (net_pool_submit(get_handlers(request)->rt->pool, explain_run,
-		explain_done, explain) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+	request_submit_read(request, get_handlers(request)->rt->pool,
+	    explain_run, explain_done, explain);
 }
 
 const struct rpc_command explain_commands[] = {

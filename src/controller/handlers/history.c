@@ -242,9 +242,9 @@ start_job(struct request *request, net_fn *read, net_fn *done)
 		    "this member keeps no history: --history-retention-size is 0");
 		job->missing_s = INT32_MAX;
 		finish(job, respond_list);
-	} else if (net_pool_submit(get_handlers(request)->rt->background_pool,
-		       read, done, job) != OK)
-		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+	} else
+		request_submit_read(request, get_handlers(request)->rt->background_pool,
+		    read, done, job);
 }
 
 static void

@@ -7,20 +7,14 @@
  * still be downgraded. If both first registrations are in flight together, the later
  * one replaces the earlier, whose agent then registers again. */
 static enum err
-mark_shared_id(const struct replica *replica, struct state_command *command,
-    struct arena *arena, struct diag *diag)
+mark_shared_id(const struct replica *replica, struct state_view *view,
+    struct state_command *command, struct arena *arena, struct diag *diag)
 {
 	struct args_common args;
-	struct state_view *view;
-	bool shared;
-	enum err e = replica_open_view(replica, &view, diag);
 
-	if (e != OK)
-		return e;
 	args_common_read(command->args, &args);
-	shared = state_agent_id_is_shared(view, args.region, args.agent, arena);
-	state_view_close(view);
-	if (!shared && !value_defined(args.shared_id))
+	if (!state_agent_id_is_shared(view, args.region, args.agent, arena) &&
+	    !value_defined(args.shared_id))
 		return OK;
 	if (!replica_members_support(replica, STATE_ENTRY_SECURITY))
 		return err_set(diag, ERR_REFUSED, "another region uses the agent ID "
@@ -32,10 +26,23 @@ mark_shared_id(const struct replica *replica, struct state_command *command,
 }
 
 enum err
-admission_check(const struct replica *replica, struct state_command *command,
-    struct arena *arena, struct diag *diag)
+admission_check(const struct replica *replica, struct region_quota *quota,
+    struct state_command *command, struct arena *arena, struct diag *diag)
 {
-	if (command->kind == STATE_REGISTER_AGENT || command->kind == STATE_PUT_TOKEN)
-		return mark_shared_id(replica, command, arena, diag);
-	return OK;
+	uint64_t capacity = replica_quota(replica);
+	struct state_view *view;
+	enum err e;
+
+	/* Decisions have no quota, and a follower's proposal fails anyway. */
+	if (command->kind == STATE_DECIDE || !cluster_is_leader(replica_cluster(replica)))
+		return OK;
+	e = replica_open_view(replica, &view, diag);
+	if (e != OK)
+		return e;
+	e = region_quota_check(quota, view, command, capacity, arena, diag);
+	if (e == OK &&
+	    (command->kind == STATE_REGISTER_AGENT || command->kind == STATE_PUT_TOKEN))
+		e = mark_shared_id(replica, view, command, arena, diag);
+	state_view_close(view);
+	return e;
 }

@@ -46,10 +46,17 @@ upload_next(struct upload *upload)
 	    .sha256 = value_string_c(upload->range.sha256),
 	    .chunk = wire_u64(upload->arena, upload->range.first +
 		upload->next / STATE_CHUNK_SIZE)));
+	if (upload->next == 0) {
+		command.upload_region = upload->range.region;
+		command.upload_size = upload->range.bytes.len;
+	}
 	upload->next += command.body.len;
 	e = replica_submit(upload->replica, &command, on_chunk_applied, upload,
 	    &diag);
-	if (e != OK)
+	if (e == ERR_LIMIT) /* A result carries the message to the user. */
+		upload->done(OK, &(struct state_result){ .code = e, .text = diag.text,
+		    .value = VALUE_UNDEF }, upload->data);
+	else if (e != OK)
 		upload->done(e, NULL, upload->data);
 }
 

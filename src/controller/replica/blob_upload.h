@@ -8,6 +8,7 @@ struct blob_range {
 	const char *sha256; /* of the whole blob */
 	struct str bytes; /* not empty */
 	uint64_t first; /* index of the first chunk in `bytes` */
+	struct str region; /* whose quota the bytes count toward; may be empty */
 };
 
 /* Proposes the chunks one at a time. Calls `done` once, with the result of the

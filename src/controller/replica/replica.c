@@ -24,6 +24,7 @@ struct replica {
 	struct history_writer *history; /* NULL if history is disabled */
 	VEC(struct replica_subscriber) subscribers;
 	struct waiter *waiters;
+	struct region_quota quota;
 	int64_t ahead_ns; /* cluster time minus this host's clock */
 	/* The event loop's copy of the position in the state. */
 	uint64_t applied_revision, timeline;
@@ -655,7 +656,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	enum err e;
 
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
-	e = admission_check(replica, &admitted, arena, diag);
+	e = admission_check(replica, &replica->quota, &admitted, arena, diag);
 	if (e == OK)
 		e = state_command_encode(&admitted, &bytes, diag);
 	arena_free(arena);

@@ -3,7 +3,9 @@
  * history.
  *
  * It runs in a low-priority sandbox process with a CPU limit, for one region at
- * a time. A new leader starts over. A small region is replayed completely at
+ * a time, in turns. A new leader starts over.
+ *
+ * A small region is replayed completely at
  * 10-second resolution; a larger one only for its targets, by the minute, and
  * sampled if necessary. The result is judged like that of the later steps.
  * Without stored history, the step passes. */
@@ -51,6 +53,7 @@ struct backtester {
 	struct backtest_job *job; /* the current backtest, or NULL */
 	struct sandbox sandbox; /* valid while `runs` is set */
 	bool runs;
+	uint32_t next_region; /* index at which the next search starts */
 	int tries; /* finished attempts; the maximum means done */
 	size_t proposing; /* proposals in flight */
 };
@@ -292,6 +295,7 @@ find_rollout(struct backtester *backtester)
 	struct value rows = VALUE_UNDEF;
 	struct state_view *view;
 	struct diag diag = { 0 };
+	uint32_t first = backtester->next_region;
 	bool found = false;
 	enum err e = replica_open_view(backtester->replica, &view, &diag);
 
@@ -302,7 +306,8 @@ find_rollout(struct backtester *backtester)
 		for (uint32_t i = 0; e == OK && !found && i < rows.len; i++) {
 			struct row_active active;
 
-			row_active_read(rows.items[i], &active);
+			row_active_read(rows.items[(first + i) % rows.len], &active);
+			backtester->next_region = (first + i + 1) % rows.len;
 			found = active.rollout.known &&
 			    active.rollout.phase == ROW_IN_PROGRESS &&
 			    active.rollout.step == ROW_STEP_REPLAY;

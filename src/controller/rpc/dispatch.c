@@ -177,6 +177,19 @@ request_propose(struct request *request, enum state_command_kind kind,
 		request_fail_diag(request, &diag);
 }
 
+void
+request_submit_read(struct request *request, struct net_pool *pool, net_fn *run,
+    net_fn *done, void *data)
+{
+	/* The prefix keeps a user out of the queue of a region with the same name. */
+	const char *tenant = arena_printf(request->arena, "user/" STR_FMT,
+	    STR_ARG(request->principal));
+
+	if (net_pool_submit_for(pool, str_from_c(tenant), run, done, data) != OK)
+		request_fail(request, ERR_BUSY, "too many requests of this user are "
+		    "queued: try again later");
+}
+
 /* Forwarding */
 
 /* A forwarded request's result, held until its revision is applied locally. */

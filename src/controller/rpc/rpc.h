@@ -137,6 +137,11 @@ struct request {
 	void (*data_free)(void *data); /* called on free and before a retry */
 };
 
+/* Queues a read on `pool`, or fails the request with ERR_BUSY. Users take turns, because
+ * a read can span regions. */
+void request_submit_read(struct request *request, struct net_pool *pool, net_fn *run,
+    net_fn *done, void *data);
+
 /* Handles a peer message that is not a command, and answers it with
  * cluster_reply(). `message` is valid during the call. */
 typedef void rpc_peer_fn(void *data, const struct wire_message *message,

@@ -6,11 +6,17 @@
  * result. A new leader that catches up on a tick queries the same time and gets
  * the same results. Identical queries are deduplicated. The request rate is
  * also queried for BEFORE_S earlier, so the traffic drop guard needs no stored
- * state. */
+ * state.
+ *
+ * Each region has its own queue, and a free slot goes to the region with the fewest
+ * queries in flight (max-min fairness). Regions share no queries, because a shared one
+ * could wait in the queue of a slow region. */
 #include "controller/windows/promql_queries.h"
 
 #include <stdio.h>
 
+#include "base/region_key.h"
+#include "base/resource_limits.h"
 #include "controller/replica/eval_inputs.h"
 #include "metrics/promql/promql.h"
 
@@ -18,13 +24,21 @@ enum {
 	ROUND_MS = 3000,
 	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
-	CONCURRENT_QUERIES = 32,
-	QUERIES_MAX = 4096, /* distinct queries per round */
 	BEFORE_S = 60, /* lookback of the traffic drop guard */
+};
+
+struct region_queue {
+	struct str region;
+	VEC(struct query *) queries; /* lookback queries come last */
+	struct map by_text; /* PromQL text -> struct query */
+	size_t n_skipped; /* queries above LIMIT_REGION_QUERIES */
+	size_t next; /* index of the first query not yet sent */
+	size_t n_waiting;
 };
 
 struct query {
 	struct round *round;
+	struct region_queue *queue;
 	struct str text;
 	int64_t at_ns;
 	struct query *before; /* the query BEFORE_S earlier, or NULL */
@@ -43,11 +57,8 @@ struct round {
 	struct prometheus *prometheus;
 	int64_t tick_ns;
 	struct arena *arena;
-	VEC(struct query *) queries; /* lookback queries come last */
+	VEC(struct region_queue *) queues;
 	VEC(struct binding) bindings; /* sorted by target key */
-	struct map by_text; /* PromQL text -> struct query */
-	bool overflow;
-	size_t next; /* index of the first query not yet sent */
 	size_t n_waiting;
 	struct net_timer *deadline;
 	bool done;
@@ -62,20 +73,35 @@ struct prometheus {
 
 /* Collecting the queries, on a worker */
 
-/* Adds a query. Returns NULL if the round is full. */
+/* Returns the queue of `region`. The scan visits the regions one after another. */
+static struct region_queue *
+get_or_add_queue(struct round *round, struct str region)
+{
+	struct region_queue *queue = round->queues.n == 0 ? NULL :
+	    round->queues.items[round->queues.n - 1];
+
+	if (queue != NULL && str_eq(queue->region, region))
+		return queue;
+	queue = arena_zalloc(round->arena, sizeof(*queue));
+	queue->region = region;
+	avec_push(round->arena, &round->queues, queue);
+	return queue;
+}
+
+/* Adds a query. Returns NULL if the queue is full. */
 static struct query *
-query_add(struct round *round, struct str text, int64_t at_ns)
+query_add(struct round *round, struct region_queue *queue, struct str text, int64_t at_ns)
 {
 	struct query *query;
 
-	if (round->queries.n == QUERIES_MAX) {
-		round->overflow = true;
+	if (queue->queries.n == LIMIT_REGION_QUERIES) {
+		queue->n_skipped++;
 		return NULL;
 	}
 	query = arena_zalloc(round->arena, sizeof(*query));
 	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
-		.outcome = PROMQL_FAILED };
-	avec_push(round->arena, &round->queries, query);
+		.queue = queue, .outcome = PROMQL_FAILED };
+	avec_push(round->arena, &queue->queries, query);
 	return query;
 }
 
@@ -83,14 +109,15 @@ static void
 binding_add(struct round *round, struct str key, struct value name,
     struct str text)
 {
-	struct query *query = map_get(&round->by_text, text);
+	struct region_queue *queue = get_or_add_queue(round, region_key_region(key));
+	struct query *query = map_get(&queue->by_text, text);
 	struct binding binding;
 
 	if (query == NULL) {
-		query = query_add(round, text, round->tick_ns);
+		query = query_add(round, queue, text, round->tick_ns);
 		if (query == NULL)
 			return;
-		IGNORE_RESULT(map_put(&round->by_text, text, query));
+		IGNORE_RESULT(map_put(&queue->by_text, text, query));
 	}
 	binding = (struct binding){ key, value_str(name), query };
 	avec_push(round->arena, &round->bindings, binding);
@@ -109,7 +136,7 @@ add_lookback_queries(struct round *round)
 		struct query *query = round->bindings.items[i].query;
 
 		if (is_rate(&round->bindings.items[i]) && query->before == NULL)
-			query->before = query_add(round, query->text,
+			query->before = query_add(round, query->queue, query->text,
 			    query->at_ns - BEFORE_S * NS_PER_S);
 	}
 }
@@ -150,17 +177,14 @@ round_list(void *data)
 
 /* Sending the queries, on the event loop */
 
-static void
-round_end(struct round *round)
+/* Cancels the unanswered queries. Returns true if any query failed or was skipped. */
+static bool
+queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 {
-	struct prometheus *prometheus = round->prometheus;
 	size_t n_failed = 0;
 
-	round->done = true;
-	net_timer_free(round->deadline);
-	round->deadline = NULL;
-	for (size_t i = 0; i < round->queries.n; i++) {
-		struct query *query = round->queries.items[i];
+	for (size_t i = 0; i < queue->queries.n; i++) {
+		struct query *query = queue->queries.items[i];
 
 		if (query->call != NULL)
 			http_call_cancel(query->call);
@@ -170,13 +194,25 @@ round_end(struct round *round)
 		    promql_result_name(query->outcome), NULL, 1);
 	}
 	if (n_failed != 0 && !prometheus->warned)
-		log_warn("Prometheus queries failed: failed=%zu total=%zu",
-		    n_failed, round->queries.n);
-	if (round->overflow && !prometheus->warned)
-		log_warn(
-		    "too many Prometheus queries, skipping the rest: max=%d",
-		    QUERIES_MAX);
-	prometheus->warned = n_failed != 0 || round->overflow;
+		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT,
+		    n_failed, queue->queries.n, STR_ARG(queue->region));
+	if (queue->n_skipped != 0 && !prometheus->warned)
+		log_warn("too many Prometheus queries, skipping the rest: max=%d region="
+		    STR_FMT, LIMIT_REGION_QUERIES, STR_ARG(queue->region));
+	return n_failed != 0 || queue->n_skipped != 0;
+}
+
+static void
+round_end(struct round *round)
+{
+	bool failed = false;
+
+	round->done = true;
+	net_timer_free(round->deadline);
+	round->deadline = NULL;
+	for (size_t i = 0; i < round->queues.n; i++)
+		failed |= queue_end(round->prometheus, round->queues.items[i]);
+	round->prometheus->warned = failed;
 }
 
 static void
@@ -202,16 +238,34 @@ on_response(void *owner, const struct http_reply *reply)
 		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
 		    STR_ARG(query->text), reply->e != OK ? reply->text : error);
 	query->round->n_waiting--;
+	query->queue->n_waiting--;
 	round_send(query->round);
+}
+
+/* Returns the queue that may send a query now, or NULL. */
+static struct region_queue *
+next_queue(const struct round *round)
+{
+	struct region_queue *best = NULL;
+
+	for (size_t i = 0; i < round->queues.n; i++) {
+		struct region_queue *queue = round->queues.items[i];
+
+		if (queue->next < queue->queries.n &&
+		    (round->n_waiting < LIMIT_CONCURRENT_QUERIES || queue->n_waiting == 0) &&
+		    (best == NULL || queue->n_waiting < best->n_waiting))
+			best = queue;
+	}
+	return best;
 }
 
 static void
 round_send(struct round *round)
 {
-	while (round->next < round->queries.n &&
-	    round->n_waiting < CONCURRENT_QUERIES &&
-	    !round->prometheus->rt->stopping) {
-		struct query *query = round->queries.items[round->next++];
+	struct region_queue *queue;
+
+	while (!round->prometheus->rt->stopping && (queue = next_queue(round)) != NULL) {
+		struct query *query = queue->queries.items[queue->next++];
 		struct buf url = { 0 };
 		struct http_call_options request = {
 			.reply_max = RESPONSE_BYTES_MAX,
@@ -224,8 +278,10 @@ round_send(struct round *round)
 		    query->text, query->at_ns, &url);
 		request.url = buf_cstr(&url);
 		if (http_call(round->prometheus->rt->http, &request, &query->call,
-			NULL) == OK)
+			NULL) == OK) {
 			round->n_waiting++;
+			queue->n_waiting++;
+		}
 		buf_fini(&url);
 	}
 	if (round->n_waiting == 0 && !round->done)
@@ -237,7 +293,7 @@ round_listed(void *data)
 {
 	struct round *round = data;
 
-	if (round->prometheus->rt->stopping || round->queries.n == 0) {
+	if (round->prometheus->rt->stopping || round->queues.n == 0) {
 		round->done = true;
 		return;
 	}
@@ -252,7 +308,8 @@ round_free(struct round *round)
 {
 	if (round == NULL)
 		return;
-	map_fini(&round->by_text);
+	for (size_t i = 0; i < round->queues.n; i++)
+		map_fini(&round->queues.items[i]->by_text);
 	arena_free(round->arena);
 	mem_free(round);
 }

@@ -114,6 +114,7 @@ struct skew {
 struct agent {
 	char *key; /* REGION/ID. */
 	const char *name; /* The ID within `key`. */
+	struct region_usage *region;
 	struct presence presence;
 	struct epoch epochs[WINDOW_EPOCHS];
 	struct skew skew;
@@ -493,6 +494,7 @@ struct gap_reports {
 };
 
 struct window_store {
+	struct map regions; /* Usage of each region that has agents. */
 	struct map agents; /* Name to struct agent. */
 	struct map keys; /* Key to struct series. */
 	size_t n_unknown;

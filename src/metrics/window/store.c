@@ -5,12 +5,32 @@
  * 2. Windows depend on the set of reports, not on their order, except under
  *    clock skew or at a limit.
  * 3. An agent cannot displace watched keys, use all room for unwatched keys, or
- *    exceed its memory quota. */
+ *    exceed its memory quota. A region cannot exceed its share of agents or memory. */
+#include "base/fair_share.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
 #include "metrics/window/internal.h"
 
 #include <assert.h>
+
+struct region_usage {
+	char *name;
+	size_t n_agents, bytes;
+};
+
+/* Frees an agent, and its region's record if it was the last one. */
+static void
+release_agent(struct window_store *store, struct agent *agent)
+{
+	struct region_usage *region = agent->region;
+
+	agent_free(agent);
+	if (--region->n_agents != 0)
+		return;
+	IGNORE_RESULT(map_delete(&store->regions, str_from_c(region->name)));
+	mem_free(region->name);
+	mem_free(region);
+}
 
 static void
 coverage_init(struct window_store *store)
@@ -40,7 +60,8 @@ window_store_free(struct window_store *store)
 	for (i = 0; (e = map_next(&store->keys, &i)) != NULL;)
 		series_free(e->data);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;)
-		agent_free(e->data);
+		release_agent(store, e->data);
+	map_fini(&store->regions);
 	map_fini(&store->keys);
 	map_fini(&store->agents);
 	prefix_fini(&store->covered_seconds);
@@ -51,14 +72,40 @@ window_store_free(struct window_store *store)
 
 /* -- Agents, series and partitions -- */
 
+/* Counts a new agent of a region. Returns NULL if the region has used its share. */
+static struct region_usage *
+reserve_agent(struct window_store *store, struct str name)
+{
+	char *copy = mem_memdup0(name.p, name.len);
+	struct region_usage *region = map_get(&store->regions, str_from_c(copy));
+
+	if (region == NULL) {
+		region = mem_zalloc(sizeof(*region));
+		*region = (struct region_usage){ .name = copy, .n_agents = 1 };
+		IGNORE_RESULT(map_put(&store->regions, str_from_c(copy), region));
+		return region;
+	}
+	mem_free(copy);
+	if (region->n_agents >= fair_share(WINDOW_AGENTS_MAX,
+	    store->agents.n - region->n_agents, store->regions.n))
+		return NULL;
+	region->n_agents++;
+	return region;
+}
+
 struct agent *
 window_store_get_agent(struct window_store *store, struct str name)
 {
 	struct agent *agent = map_get(&store->agents, name);
+	struct region_usage *region;
 
 	if (agent != NULL || store->agents.n >= WINDOW_AGENTS_MAX)
 		return agent;
+	region = reserve_agent(store, region_key_region(name));
+	if (region == NULL)
+		return NULL;
 	agent = mem_zalloc(sizeof(*agent));
+	agent->region = region;
 	agent->key = mem_memdup0(name.p, name.len);
 	agent->name = region_key_name(str_from_c(agent->key)).p;
 	IGNORE_RESULT(map_put(&store->agents, str_from(agent->key, name.len),
@@ -133,6 +180,8 @@ window_store_get_part(struct window_store *store, struct series *series,
 		return part;
 	if (store->bytes + bytes > LIMIT_WINDOW_BYTES ||
 	    agent->bytes + bytes > LIMIT_WINDOW_BYTES_AGENT ||
+	    agent->region->bytes + bytes > fair_share(LIMIT_WINDOW_BYTES,
+	    store->bytes - agent->region->bytes, store->regions.n) ||
 	    (unwatched && store->unwatched_bytes + bytes >
 	    LIMIT_WINDOW_BYTES_UNKNOWN))
 		return NULL;
@@ -141,6 +190,7 @@ window_store_get_part(struct window_store *store, struct series *series,
 		return NULL;
 	store->bytes += bytes;
 	agent->bytes += bytes;
+	agent->region->bytes += bytes;
 	store->unwatched_bytes += unwatched ? bytes : 0;
 	return part;
 }
@@ -163,6 +213,13 @@ count_bytes(struct window_store *store)
 			store->unwatched_bytes += series->parts.n * bytes;
 		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;)
 			((struct part *)p->data)->agent->bytes += bytes;
+	}
+	for (size_t i = 0; (e = map_next(&store->regions, &i)) != NULL;)
+		((struct region_usage *)e->data)->bytes = 0;
+	for (size_t i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
+		const struct agent *agent = e->data;
+
+		agent->region->bytes += agent->bytes;
 	}
 }
 
@@ -645,7 +702,7 @@ window_store_expire(struct window_store *store, int64_t now_s)
 		    agent->bytes != 0 || agent->skew.last_s >= before)
 			continue;
 		IGNORE_RESULT(map_delete(&store->agents, e->key));
-		agent_free(agent);
+		release_agent(store, agent);
 	}
 }
 

@@ -3,6 +3,7 @@
 
 #include <sys/resource.h>
 
+#include "base/fair_share.h"
 #include "net/io/framed_stream.h"
 
 struct conn_host { /* Connection count of one source host. */
@@ -85,6 +86,14 @@ conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
 {
 	limit->partial += partial - slot->partial;
 	slot->partial = partial;
+}
+
+bool
+conn_limit_exceeds_share(const struct conn_limit *limit, const struct conn_slot *slot,
+    unsigned capacity)
+{
+	return slot->host->n >
+	    fair_share(capacity, limit->n_all - slot->host->n, limit->hosts.n);
 }
 
 static bool

@@ -39,6 +39,11 @@ void conn_limit_remove(struct conn_limit *limit,
 void conn_limit_mark_authenticated(struct conn_limit *limit,
     struct conn_slot *slot);
 
+/* Returns true if the host of `slot`, which may stand for a region, holds more than its
+ * fair_share() of `capacity`. */
+bool conn_limit_exceeds_share(const struct conn_limit *limit, const struct conn_slot *slot,
+    unsigned capacity);
+
 /* Sets the bytes that the connection buffers in incomplete frames. */
 void conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
     size_t partial);

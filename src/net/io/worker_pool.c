@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/fair_share.h"
 #include "net/io/wakeup.h"
 
 #define LOOP_SLICE_NS (100 * NS_PER_US) /* shortest slice that Linux allows */
@@ -116,6 +117,17 @@ struct job {
 	struct net_pool *pool;
 	net_fn *run, *done;
 	void *data;
+	struct tenant *tenant; /* may be NULL */
+};
+
+/* Only one job of a tenant is running or in the pool's queue. When it ends, the next
+ * goes to the back of that queue, which results in round-robin scheduling. */
+struct tenant {
+	struct job *first, **last; /* waiting jobs; guarded by the pool's lock */
+	bool active; /* a job is queued or running; guarded by the pool's lock */
+	unsigned n_jobs; /* until `done` */
+	struct str name;
+	char name_bytes[];
 };
 
 struct net_pool {
@@ -125,6 +137,8 @@ struct net_pool {
 	struct job *first, **last; /* queued jobs */
 	bool stopping;
 	unsigned n_jobs, queue_max; /* `n_jobs` counts jobs until `done` */
+	unsigned n_tenant_jobs; /* not part of `n_jobs` */
+	struct map tenants; /* those with jobs, by name; used only on the loop */
 	unsigned n_threads;
 	pthread_t threads[NET_POOL_THREADS_MAX];
 };
@@ -133,10 +147,41 @@ static void
 job_done(void *data)
 {
 	struct job *job = data;
+	struct tenant *tenant = job->tenant;
 
-	job->pool->n_jobs--;
+	if (tenant == NULL)
+		job->pool->n_jobs--;
+	else
+		job->pool->n_tenant_jobs--;
+	if (tenant != NULL && --tenant->n_jobs == 0)
+		mem_free(map_delete(&job->pool->tenants, tenant->name));
 	job->done(job->data);
 	mem_free(job);
+}
+
+/* The caller holds the lock. */
+static void
+pool_enqueue(struct net_pool *pool, struct job *job)
+{
+	job->next = NULL;
+	*pool->last = job;
+	pool->last = &job->next;
+	pthread_cond_signal(&pool->wake);
+}
+
+/* Moves the tenant's next job to the pool's queue. The caller holds the lock. */
+static void
+tenant_advance(struct net_pool *pool, struct tenant *tenant)
+{
+	struct job *job = tenant->first;
+
+	tenant->active = job != NULL;
+	if (job == NULL)
+		return;
+	tenant->first = job->next;
+	if (tenant->first == NULL)
+		tenant->last = &tenant->first;
+	pool_enqueue(pool, job);
 }
 
 /* Waits for a job. Returns NULL when the pool is stopping and the queue is empty. */
@@ -169,6 +214,11 @@ pool_thread(void *data)
 	IGNORE_RESULT(pthread_setschedparam(pthread_self(), SCHED_BATCH, &param));
 	while ((job = pool_next_job(pool)) != NULL) {
 		job->run(job->data);
+		if (job->tenant != NULL) {
+			pthread_mutex_lock(&pool->lock);
+			tenant_advance(pool, job->tenant);
+			pthread_mutex_unlock(&pool->lock);
+		}
 		net_mailbox_post(pool->mailbox, job_done, job);
 	}
 	return NULL;
@@ -207,12 +257,52 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 	if (pool->n_jobs == pool->queue_max)
 		return ERR_BUSY;
 	job = mem_alloc(sizeof(*job));
-	*job = (struct job){ NULL, pool, run, done, data };
+	*job = (struct job){ NULL, pool, run, done, data, NULL };
 	pool->n_jobs++;
 	pthread_mutex_lock(&pool->lock);
-	*pool->last = job;
-	pool->last = &job->next;
-	pthread_cond_signal(&pool->wake);
+	pool_enqueue(pool, job);
+	pthread_mutex_unlock(&pool->lock);
+	return OK;
+}
+
+static struct tenant *
+tenant_new(struct net_pool *pool, struct str name)
+{
+	struct tenant *tenant = mem_zalloc(sizeof(*tenant) + name.len);
+
+	if (name.len != 0)
+		memcpy(tenant->name_bytes, name.p, name.len);
+	tenant->name = str_from(tenant->name_bytes, name.len);
+	tenant->last = &tenant->first;
+	IGNORE_RESULT(map_put(&pool->tenants, tenant->name, tenant));
+	return tenant;
+}
+
+enum err
+net_pool_submit_for(struct net_pool *pool, struct str name, net_fn *run, net_fn *done,
+    void *data)
+{
+	struct tenant *tenant = map_get(&pool->tenants, name);
+	struct job *job;
+
+	if (pool->stopping)
+		return ERR_CLOSED;
+	/* Any number of tenants may still arrive, and each gets room for one job. */
+	if (pool->n_tenant_jobs == NET_POOL_QUEUE_MAX || (tenant != NULL &&
+	    tenant->n_jobs >= fair_share(pool->queue_max,
+	    pool->n_tenant_jobs - tenant->n_jobs, pool->queue_max)))
+		return ERR_BUSY;
+	if (tenant == NULL)
+		tenant = tenant_new(pool, name);
+	job = mem_alloc(sizeof(*job));
+	*job = (struct job){ NULL, pool, run, done, data, tenant };
+	tenant->n_jobs++;
+	pool->n_tenant_jobs++;
+	pthread_mutex_lock(&pool->lock);
+	*tenant->last = job;
+	tenant->last = &job->next;
+	if (!tenant->active)
+		tenant_advance(pool, tenant);
 	pthread_mutex_unlock(&pool->lock);
 	return OK;
 }
@@ -229,6 +319,7 @@ net_pool_close(struct net_pool *pool)
 	for (unsigned i = 0; i < pool->n_threads; i++)
 		pthread_join(pool->threads[i], NULL);
 	net_mailbox_close(pool->mailbox); /* runs the last `done` callbacks */
+	map_fini(&pool->tenants);
 	pthread_cond_destroy(&pool->wake);
 	pthread_mutex_destroy(&pool->lock);
 	mem_free(pool);

@@ -37,6 +37,14 @@ enum {
 
 TAILQ_HEAD(conn_list, sp_conn);
 
+/* The order of queued handshakes. A peer's region is known only after its handshake, so
+ * an address counts toward the region that last authenticated from it. */
+struct handshake_turns {
+	uint64_t n_steps;
+	uint64_t host_step[HOST_BUCKETS], region_step[HOST_BUCKETS]; /* the latest turn */
+	uint16_t host_region[HOST_BUCKETS]; /* index of `region_step`; 0 if unknown */
+};
+
 struct sp_endpoint {
 	struct sp_endpoint_config config;
 	char address[NET_ADDRESS_TEXT_MAX];
@@ -53,9 +61,9 @@ struct sp_endpoint {
 	struct conn_list conns;
 	struct conn_list handshakes, paused; /* FIFO; `paused` has the other reasons */
 	struct map pipes; /* connections by pipe ID */
-	struct conn_limit limit, agent_limit;
+	struct conn_limit limit, agent_limit, region_limit;
 	int64_t handshakes_paid_ns;
-	uint64_t n_handshake_steps, *last_step; /* the latter by host bucket; servers only */
+	struct handshake_turns *turns; /* NULL for a client */
 	STAILQ_HEAD(, sp_event) events;
 	struct sp_endpoint_status status;
 };
@@ -166,6 +174,7 @@ mark_closing(struct sp_conn *conn, const char *error)
 	unpause_conn(conn);
 	conn_limit_remove(&conn->endpoint->limit, &conn->slot);
 	conn_limit_remove(&conn->endpoint->agent_limit, &conn->agent_slot);
+	conn_limit_remove(&conn->endpoint->region_limit, &conn->region_slot);
 }
 
 static void
@@ -330,11 +339,13 @@ void
 sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 {
 	struct sp_endpoint *endpoint = conn->endpoint;
+	struct handshake_turns *turns = endpoint->turns;
 
 	pthread_mutex_lock(&endpoint->mutex);
 	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
 	    HANDSHAKE_BURST_MS);
-	endpoint->last_step[conn->host_bucket] = ++endpoint->n_handshake_steps;
+	turns->host_step[conn->host_bucket] = ++turns->n_steps;
+	turns->region_step[turns->host_region[conn->host_bucket]] = turns->n_steps;
 	pthread_mutex_unlock(&endpoint->mutex);
 }
 
@@ -461,6 +472,24 @@ reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
 	    sp_route_path(conn->upgrade.route), conn->upgrade.region);
 }
 
+static enum err
+reserve_region_slot(struct sp_conn *conn, struct diag *diag)
+{
+	struct sp_endpoint *endpoint = conn->endpoint;
+	struct str region = str_from_c(conn->identity.region);
+
+	endpoint->turns->host_region[conn->host_bucket] =
+	    (uint16_t)(1 + hash_bytes(region.p, region.len) % (HOST_BUCKETS - 1));
+	conn_limit_add(&endpoint->region_limit, &conn->region_slot, region);
+	if (!conn_limit_exceeds_share(&endpoint->region_limit, &conn->region_slot,
+	    endpoint->limit.all_max))
+		return OK;
+	conn_limit_remove(&endpoint->region_limit, &conn->region_slot);
+	return err_set(diag, ERR_LIMIT, "region %s has used its share of the agent port's %u "
+	    "connections: stop unused agents, or raise the controller's open-file limit",
+	    region.p, endpoint->limit.all_max);
+}
+
 static void
 authorize(struct sp_conn *conn)
 {
@@ -475,6 +504,8 @@ authorize(struct sp_conn *conn)
 	lock_and_unpin(conn);
 	if (e == OK && conn->authenticated && !conn->closing)
 		e = reserve_agent_slot(conn, &diag);
+	if (e == OK && conn->authenticated && !conn->closing)
+		e = reserve_region_slot(conn, &diag);
 	if (e == OK) {
 		/* nng accepts the upgrade before it creates the pipe, and a connection
 		 * that the peer sees as established must not be evicted. */
@@ -498,22 +529,33 @@ resume(struct sp_conn *conn)
 	lock_and_unpin(conn);
 }
 
-/* Returns a queued handshake of the address that has waited longest for its turn, so
- * that one address cannot starve the others (stochastic fair queuing). Within an
- * address, started handshakes go first, and then the oldest. */
+/* Returns true if the handshake of `a` goes before that of `b`. The region that has
+ * waited longest goes first, and within it the address that has (hierarchical stochastic
+ * fair queuing). Within an address, started handshakes go first. */
+static bool
+goes_before(const struct handshake_turns *turns, const struct sp_conn *a,
+    const struct sp_conn *b)
+{
+	uint64_t step_a = turns->region_step[turns->host_region[a->host_bucket]];
+	uint64_t step_b = turns->region_step[turns->host_region[b->host_bucket]];
+
+	if (step_a == step_b) {
+		step_a = turns->host_step[a->host_bucket];
+		step_b = turns->host_step[b->host_bucket];
+	}
+	return step_a != step_b ? step_a < step_b :
+	    a->handshake_started && !b->handshake_started;
+}
+
+/* Returns the queued handshake whose turn it is, or the oldest of several. */
 static struct sp_conn *
 pick_handshake(struct sp_endpoint *endpoint)
 {
 	struct sp_conn *conn, *best = TAILQ_FIRST(&endpoint->handshakes);
 
-	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link) {
-		uint64_t step = endpoint->last_step[conn->host_bucket];
-		uint64_t best_step = endpoint->last_step[best->host_bucket];
-
-		if (step < best_step || (step == best_step &&
-		    conn->handshake_started && !best->handshake_started))
+	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link)
+		if (goes_before(endpoint->turns, conn, best))
 			best = conn;
-	}
 	return best;
 }
 
@@ -680,7 +722,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 			.host_max = MAX(max * LIMIT_HOST_SHARE / 100, 1u) };
 		endpoint->closing_max = net_connection_limit(CLOSING_MAX,
 		    CLOSING_FILES_PERCENT);
-		endpoint->last_step = mem_calloc(HOST_BUCKETS, sizeof(uint64_t));
+		endpoint->turns = mem_zalloc(sizeof(*endpoint->turns));
 		endpoint->agent_limit.host_max = LIMIT_CONNECTIONS_PER_AGENT;
 	}
 	if (pki != NULL)
@@ -839,10 +881,11 @@ sp_endpoint_unref(struct sp_endpoint *endpoint)
 	if (atomic_fetch_sub(&endpoint->n_refs, 1) != 1)
 		return;
 	SSL_CTX_free(endpoint->tls);
-	mem_free(endpoint->last_step);
+	mem_free(endpoint->turns);
 	map_fini(&endpoint->pipes);
 	conn_limit_fini(&endpoint->limit);
 	conn_limit_fini(&endpoint->agent_limit);
+	conn_limit_fini(&endpoint->region_limit);
 	IGNORE_RESULT(pthread_cond_destroy(&endpoint->unpinned));
 	IGNORE_RESULT(pthread_cond_destroy(&endpoint->removed));
 	IGNORE_RESULT(pthread_mutex_destroy(&endpoint->mutex));

@@ -36,7 +36,7 @@ struct sp_conn {
 	unsigned host_bucket; /* its hash, for the handshake queue */
 	/* The endpoint's mutex guards the remaining fields. */
 	TAILQ_ENTRY(sp_conn) link, pause_link;
-	struct conn_slot slot, agent_slot; /* quotas per address and per agent */
+	struct conn_slot slot, agent_slot, region_slot; /* per address, agent and region */
 	unsigned n_pins; /* threads that are using `stream` */
 	bool closing;
 	enum sp_pause pause;

@@ -370,7 +370,7 @@ sp_publish(struct sp_server *server, struct str region, struct str bytes)
 		return OK;
 	publication = mem_alloc(sizeof(*publication));
 	*publication = (struct publication){ feed->socket, sp_message_new(bytes) };
-	if (net_pool_submit(server->publisher, send_publication, mem_free,
+	if (net_pool_submit_for(server->publisher, region, send_publication, mem_free,
 	    publication) == OK)
 		return OK;
 	nng_msg_free(publication->msg);

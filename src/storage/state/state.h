@@ -204,6 +204,9 @@ struct state_command {
 	struct str principal; /* ann or root@1; empty for the system */
 	struct str client; /* empty disables deduplication */
 	uint64_t seq;
+	/* Set on the first chunk of a region's blob, for its quota. They are not encoded. */
+	struct str upload_region;
+	uint64_t upload_size;
 };
 
 /* Returns the command's name as a static string. */

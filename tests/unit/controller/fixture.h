@@ -295,6 +295,14 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 	return OK;
 }
 
+enum err
+net_pool_submit_for(struct net_pool *pool, struct str tenant, net_fn *run, net_fn *done,
+    void *data)
+{
+	UNUSED(tenant);
+	return net_pool_submit(pool, run, done, data);
+}
+
 struct net_timer *
 net_timer_new(uv_loop_t *loop, net_fn *fn, void *data)
 {

@@ -483,11 +483,28 @@ token_is_sent_only_to_its_url_prefix(void **state)
 
 #define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
+static void
+busy_region_does_not_delay_another(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 20; i++)
+		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
+	advance(1);
+	respond_to("hangs", 200, "{}");
+	does(m.f, STATE_PULL_DATA, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
+	    "\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
+	fire_timer();
+	respond_to("shop", 200, "{}");
+	assert_int_equal(m.n_jobs, 2);
+	commit_all();
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		CASE(downloads_are_aligned_to_the_interval),
+		CASE(busy_region_does_not_delay_another),
 		CASE(failure_keeps_the_previous_document),
 		CASE(download_of_a_removed_source_is_discarded),
 		CASE(only_the_leader_polls_and_records_status),

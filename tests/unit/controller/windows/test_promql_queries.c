@@ -222,11 +222,30 @@ latest_results_exist_only_on_the_leader(void **state)
 
 #define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
+static void
+slow_region_does_not_delay_another(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 80; i++)
+		does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"%s/a/b/t%d\",\"spec\":"
+		    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"%s%d\"}}}",
+		    i < 40 ? "eu" : "us", i, i < 40 ? "slow" : "fast", i));
+	assert_false(ready(TICK_S));
+	run_jobs();
+	for (int i = 0; i < 40; i++) {
+		assert_int_equal(calls_open(), 32);
+		respond_to("fast", 200, number("1"));
+	}
+	while (!ready(TICK_S))
+		respond_to("slow", 200, number("1"));
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		CASE(tick_waits_for_its_results),
+		CASE(slow_region_does_not_delay_another),
 		CASE(identical_queries_are_deduplicated),
 		CASE(request_rate_has_a_lookback_query),
 		CASE(failed_query_gives_null),

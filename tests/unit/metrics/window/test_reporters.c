@@ -402,11 +402,33 @@ clock_that_is_slow_from_the_start_survives_expiry(void **state)
 	window_store_free(store);
 }
 
+static void
+region_cannot_take_all_agent_slots(void **state)
+{
+	struct window_store *store = window_store_new();
+	struct metric_report us = { .agent = STR("0"), .region = STR("us"), .epoch = 1 };
+	struct metric_report eu = { .region = STR("eu"), .epoch = 1 };
+	char name[16];
+	int n = 0;
+
+	UNUSED(state);
+	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
+	do { /* The first report differs from that of us only in its region. */
+		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", n++));
+		eu.agent = str_from_c(name);
+	} while (window_store_add(store, &eu, NOW) == WINDOW_ACCEPTED);
+	assert_int_equal(n, WINDOW_AGENTS_MAX * 3 / 4);
+	us.agent = STR("1");
+	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
+	window_store_free(store);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_report_counts_twice),
+		cmocka_unit_test(region_cannot_take_all_agent_slots),
 		cmocka_unit_test(
 		    clock_skew_is_reported_and_corrected),
 		cmocka_unit_test(delayed_reports_are_not_clock_skew),

@@ -212,12 +212,56 @@ signal_during_callback_is_not_lost(void **state)
 	assert_int_equal(n_wakeups, 3);
 }
 
+static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
+
+static void
+wait_at_gate(void *data)
+{
+	UNUSED(data);
+	pthread_mutex_lock(&gate);
+	pthread_mutex_unlock(&gate);
+}
+
+static void
+do_nothing(void *data)
+{
+	UNUSED(data);
+}
+
+static void
+count_job(void *data)
+{
+	++*(unsigned *)data;
+}
+
+static void
+tenant_gets_one_worker_and_part_of_the_queue(void **state)
+{
+	struct net_pool *pool = net_pool_new(&loop, 2, 8);
+	unsigned n_queued = 0, n_slow = 0, n_fast = 0;
+
+	UNUSED(state);
+	pthread_mutex_lock(&gate);
+	while (net_pool_submit_for(pool, STR("eu"), wait_at_gate, count_job, &n_slow) == OK)
+		n_queued++;
+	assert_int_equal(n_queued, 6);
+	assert_int_equal(net_pool_submit_for(pool, STR("us"), do_nothing, count_job, &n_fast),
+	    OK);
+	while (n_fast == 0)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_int_equal(n_slow, 0);
+	pthread_mutex_unlock(&gate);
+	net_pool_close(pool);
+	assert_int_equal(n_slow, n_queued);
+}
+
 int
 main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(signal_during_callback_is_not_lost),
+		TEST(tenant_gets_one_worker_and_part_of_the_queue),
 		TEST(posts_from_a_thread_arrive_on_the_loop_in_order),
 		TEST(jobs_run_on_threads_and_are_reported_on_the_loop),
 		TEST(closing_a_pool_waits_for_its_jobs),

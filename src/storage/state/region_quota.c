@@ -1,0 +1,289 @@
+/* Per-region storage quotas. A region's usage is counted by a scan, which runs only when
+ * the whole cluster is above LIMIT_REGION_SHARE of the capacity. */
+#include "storage/state/region_quota.h"
+
+#include <stdio.h>
+
+#include "base/fair_share.h"
+#include "base/region_key.h"
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum { CHUNK_S = 10 }; /* longest time for one chunk of a running upload */
+
+static const struct resource {
+	enum state_command_kind kind; /* the command that adds a row */
+	enum state_table table;
+	enum store_table store;
+	bool by_region; /* keys start with the region */
+	uint64_t max;
+	const char *label;
+} resources[] = {
+#define RESOURCE(kind, table, by_region, max, label) \
+	{ STATE_##kind, STATE_TABLE_##table, STORE_##table, by_region, max, label }
+	RESOURCE(PUT_TARGET, TARGET, true, STATE_TARGETS_MAX, "targets"),
+	RESOURCE(PUT_CIRCUIT, CIRCUIT, true, STATE_CIRCUITS_MAX, "circuits"),
+	RESOURCE(PUT_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
+	RESOURCE(PULL_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
+	RESOURCE(PUT_KEY, KEY, true, STATE_KEYS_MAX, "signing keys"),
+	RESOURCE(REGISTER_AGENT, AGENT, false, STATE_AGENTS_MAX, "agents"),
+	RESOURCE(PUT_TOKEN, TOKEN, false, STATE_TOKENS_MAX, "join tokens"),
+	RESOURCE(GRANT, GRANT, false, STATE_GRANTS_MAX, "role bindings"),
+#undef RESOURCE
+};
+
+struct check {
+	struct region_quota *quota;
+	struct state_view *view;
+	struct str region;
+	uint64_t capacity; /* bytes */
+	struct arena *arena;
+	struct diag *diag;
+};
+
+struct usage {
+	uint64_t rows, bytes; /* of the region */
+	uint64_t expired; /* join tokens of any region, which are evicted on demand */
+};
+
+/* Adds the region's rows in a table, and the blobs that they refer to, to `usage`. */
+static enum err
+add_usage(const struct check *c, enum store_table table, bool by_region, struct usage *usage)
+{
+	const struct store_key prefix = key_from_text(c->region);
+	bool has_blobs = table == STORE_DATA || table == STORE_VERSION;
+	struct store_cursor *cursor = NULL;
+	struct map blobs = { 0 };
+	struct str key, bytes;
+	enum err e = store_cursor_open(c->view->txn, table, by_region ? &prefix : NULL, NULL,
+	    false, &cursor, c->diag);
+
+	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, c->diag)) == OK) {
+		struct value value = VALUE_UNDEF;
+		struct row_document row = { .size = 0 }; /* Other rows use the same names. */
+		struct row_token token = { .until = INT64_MAX };
+
+		if (has_blobs || !by_region) {
+			e = row_decode(c->arena, bytes, &value, c->diag);
+			row_document_read(value, &row);
+		}
+		if (table == STORE_TOKEN)
+			row_token_read(value, &token);
+		if (token.known && token.until <= clock_wall_ns()) {
+			usage->expired++;
+		} else if (by_region || str_eq(row.region, c->region)) {
+			usage->rows++;
+			usage->bytes += store_row_size(key.len, bytes.len);
+		}
+		if (row.size != 0 && map_put(&blobs, row.sha256, usage) == NULL)
+			usage->bytes += row.size;
+	}
+	store_cursor_close(cursor);
+	map_fini(&blobs);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* Counts the regions, including the checked one, which may not exist yet. */
+static uint64_t
+count_regions(const struct check *c)
+{
+	struct value regions = value_array(NULL, 0);
+	uint64_t n = 1;
+
+	IGNORE_RESULT(state_regions(c->view, c->arena, &regions, NULL));
+	for (uint32_t i = 0; i < regions.len; i++)
+		n += !str_eq(value_str(regions.items[i]), c->region);
+	return n;
+}
+
+/* Returns false if no region can be above its share while all together hold `total`. */
+static bool
+is_contended(const struct check *c, uint64_t total, uint64_t capacity)
+{
+	return total > capacity * LIMIT_REGION_SHARE / 100 && count_regions(c) > 1;
+}
+
+static enum err
+check_new_row(const struct check *c, const struct resource *resource)
+{
+	struct usage usage = { 0 };
+	uint64_t total = 0, share;
+	enum err e = store_count(c->view->txn, resource->store, &total, c->diag);
+
+	if (e != OK || !is_contended(c, total + 1, resource->max))
+		return e;
+	e = add_usage(c, resource->store, resource->by_region, &usage);
+	share = fair_share(resource->max, total - usage.expired - usage.rows,
+	    count_regions(c));
+	if (e != OK || usage.rows < share)
+		return e;
+	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " has reached its quota of %llu "
+	    "%s: delete unused ones", STR_ARG(c->region), (unsigned long long)share,
+	    resource->label);
+}
+
+/* Drops the uploads that are complete or gone, and returns the region's remaining ones. */
+static struct usage
+prune_uploads(const struct check *c)
+{
+	struct region_quota *quota = c->quota;
+	int64_t recent_ns = clock_mono_ns() - CHUNK_S * NS_PER_S;
+	struct usage usage = { 0 };
+	size_t n = 0;
+
+	for (size_t i = 0; i < quota->n_uploads; i++) {
+		struct pending_upload upload = quota->uploads[i];
+		const struct store_key key = key_from_text(str_from_c(upload.sha256));
+		struct value row = VALUE_UNDEF;
+		struct row_blob blob;
+
+		IGNORE_RESULT(row_get(c->view->txn, STORE_UPLOAD, &key, c->arena, &row, NULL));
+		row_blob_read(row, &blob);
+		if (!blob.known ? upload.started_ns < recent_ns : (blob.refs != 0 ||
+		    blob.time < clock_wall_ns() - STATE_UPLOAD_S * NS_PER_S))
+			continue;
+		if (blob.known) /* From now on, a missing blob was deleted. */
+			upload.started_ns = INT64_MIN;
+		upload.idle = blob.known && blob.time < clock_wall_ns() - CHUNK_S * NS_PER_S;
+		quota->uploads[n++] = upload;
+		if (str_eq_c(c->region, upload.region)) {
+			usage.rows++;
+			usage.bytes += upload.size;
+		}
+	}
+	quota->n_uploads = n;
+	return usage;
+}
+
+static enum err
+check_new_bytes(const struct check *c, uint64_t added)
+{
+	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT,
+		STORE_VERSION, STORE_DATA, STORE_KEY };
+	uint64_t total = store_stamp(c->view->txn)->bytes, share;
+	struct usage usage = prune_uploads(c);
+	enum err e = OK;
+
+	if (!is_contended(c, total + usage.bytes + added, c->capacity))
+		return OK;
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(tables); i++)
+		e = add_usage(c, tables[i], true, &usage);
+	share = fair_share(c->capacity, total - MIN(total, usage.bytes), count_regions(c));
+	if (e != OK || usage.bytes + added <= share)
+		return e;
+	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " would exceed its storage quota "
+	    "(%llu KiB used, quota %llu KiB): delete unused bundle versions, documents or "
+	    "objects", STR_ARG(c->region), (unsigned long long)usage.bytes >> 10,
+	    (unsigned long long)share >> 10);
+}
+
+/* The state evicts the least recently written of STATE_UPLOADS_MAX uploads, so a region
+ * may run only half as many while another region is uploading. */
+static bool
+would_evict_another_region(const struct check *c)
+{
+	size_t own = 0, others = 0;
+
+	for (size_t i = 0; i < c->quota->n_uploads; i++) {
+		const struct pending_upload *upload = &c->quota->uploads[i];
+
+		if (str_eq_c(c->region, upload->region))
+			own += !upload->idle;
+		else
+			others += !upload->idle;
+	}
+	return others != 0 && own >= STATE_UPLOADS_MAX / 2;
+}
+
+/* The chunks of a refused push stay until they expire, so they must count as well. */
+static enum err
+check_upload(const struct check *c, const struct state_command *command)
+{
+	struct region_quota *quota = c->quota;
+	struct args_put_chunk args;
+	struct pending_upload *upload;
+	uint64_t own = prune_uploads(c).rows;
+	enum err e;
+
+	args_put_chunk_read(command->args, &args);
+	for (size_t i = 0; i < quota->n_uploads; i++)
+		if (str_eq_c(args.sha256, quota->uploads[i].sha256))
+			return OK; /* A repeated upload reuses the chunks. */
+	e = check_new_bytes(c, command->upload_size);
+	if (e != OK)
+		return e;
+	if (quota->n_uploads == ARRAY_LEN(quota->uploads) || would_evict_another_region(c) ||
+	    own >= ARRAY_LEN(quota->uploads) * LIMIT_REGION_SHARE / 100)
+		return err_set(c->diag, ERR_BUSY, "too many uploads are in progress: try "
+		    "again later");
+	upload = &quota->uploads[quota->n_uploads++];
+	upload->size = command->upload_size;
+	upload->started_ns = clock_mono_ns();
+	IGNORE_RESULT(snprintf(upload->region, sizeof(upload->region), STR_FMT,
+	    STR_ARG(c->region)));
+	IGNORE_RESULT(snprintf(upload->sha256, sizeof(upload->sha256), STR_FMT,
+	    STR_ARG(args.sha256)));
+	return OK;
+}
+
+/* Returns the encoded size of the spec in a row or in a command's arguments, or 0. */
+static size_t
+spec_size(struct value object)
+{
+	struct args_put_target args;
+	struct buf bytes = { 0 };
+	size_t size;
+
+	args_put_target_read(object, &args);
+	if (value_defined(args.spec))
+		value_to_msgpack(args.spec, &bytes);
+	size = bytes.len;
+	buf_fini(&bytes);
+	return size;
+}
+
+/* Returns the key of the row that a command writes, for state_get(). */
+static struct str
+row_name(const struct args_common *args, struct arena *arena)
+{
+	const struct str parts[] = { args->key, args->user, args->region, args->space,
+		args->path, args->name, args->agent };
+	const char *name = "";
+
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+		if (parts[i].len != 0)
+			name = arena_printf(arena, "%s%s" STR_FMT, name,
+			    name[0] == '\0' ? "" : "/", STR_ARG(parts[i]));
+	return str_from_c(name);
+}
+
+enum err
+region_quota_check(struct region_quota *quota, struct state_view *view,
+    const struct state_command *command, uint64_t capacity, struct arena *arena,
+    struct diag *diag)
+{
+	struct check c = { quota, view, command->upload_region, capacity, arena, diag };
+	const struct resource *resource = NULL;
+	struct value old = VALUE_UNDEF;
+	struct args_common args;
+	size_t size, old_size;
+	enum err e = OK;
+
+	args_common_read(command->args, &args);
+	for (size_t i = 0; i < ARRAY_LEN(resources); i++)
+		if (resources[i].kind == command->kind)
+			resource = &resources[i];
+	if (resource != NULL)
+		c.region = args.key.len != 0 ? region_key_region(args.key) : args.region;
+	/* Only a user of all regions can write to "*", which therefore has no quota. */
+	if (!name_is_valid(NAME_ID, c.region))
+		return OK;
+	if (resource == NULL)
+		return check_upload(&c, command);
+	if (state_get(view, resource->table, row_name(&args, arena), arena, &old,
+	    NULL) != OK)
+		e = check_new_row(&c, resource);
+	size = spec_size(command->args);
+	old_size = spec_size(old);
+	return e != OK || size <= old_size ? e : check_new_bytes(&c, size - old_size);
+}
