@@ -75,11 +75,11 @@ def provider(tmp_path_factory):
         yield instance
 
 
-def trust_only(fleet, authority="authority"):
+def trust_only(fleet):
     """Returns a directory that has nothing but a CA certificate."""
-    folder = os.path.join(fleet.home, "trust-" + authority)
+    folder = os.path.join(fleet.home, "trust")
     os.makedirs(folder, exist_ok=True)
-    shutil.copy(os.path.join(fleet.home, authority, "ca.pem"), folder)
+    shutil.copy(os.path.join(fleet.home, "authority", "ca.pem"), folder)
     return folder
 
 
@@ -91,7 +91,9 @@ def fleet(provider):
             instance.regent_json("target", "put", f"{region}/shop/deployment/web",
                                  "-", stdin="{min: 1, max: 9}")
         instance.regent_json("role", "grant", "root", "admin")
-        instance.regent_json("role", "grant", "group:admins", "admin")
+        # The leader must first learn that its peer supports group bindings.
+        wait_until(lambda: instance.regent("role", "grant", "group:admins", "admin").code == OK,
+                   30, "a group binding")
         instance.entry.regent_json("role", "grant", "group:EU team", "author",
                                    "--region", "eu")
         wait_until(lambda: "loaded OIDC keys" in instance.entry.log_text(), 30, "keys")
@@ -99,9 +101,9 @@ def fleet(provider):
         assert not any("eyJ" in c.log_text() for c in instance.controllers.values())
 
 
-def endpoint(fleet, authority="authority"):
+def endpoint(fleet):
     return ["--server", f"127.0.0.1:{fleet.entry.admin_port}",
-            "--pki-dir", trust_only(fleet, authority)]
+            "--pki-dir", trust_only(fleet)]
 
 
 def cli(fleet, token, *args):
@@ -188,6 +190,12 @@ def test_bad_token_is_refused(fleet, provider, changes, reason):
         assert response["code"] == "DENIED" and reason in response["text"]
     status, _ = fetch(fleet, token, "/v1/policies?region=eu")
     assert status == (403 if reason == "no role" else 401)
+
+
+def test_certificate_still_works(fleet):
+    result = run_regent("role", "list", *endpoint(fleet)[:3], fleet.issue("operator/root"),
+                        env={"REGENT_TOKEN": "for-another-cluster"})
+    assert result.code == OK and "group:admins" in result.out, result
 
 
 def test_altered_token_is_refused(fleet, provider):
@@ -287,6 +295,20 @@ def test_policy_cannot_read_the_token(make_fleet, provider):
     dev.regent_json("role", "grant", "group:x", "viewer")
     wait_until(lambda: fetch(dev, provider.token(), "/v1/data?region=eu")[0] == 200, 20, "200")
     assert fetch(dev, "eyJ", "/v1/data?region=eu")[0] == 401
+
+
+@pytest.mark.parametrize("changes", [{"issuer": "https://other.example"},
+                                     {"jwks_uri": "http://192.0.2.1/"},
+                                     {"token_endpoint": "https://a; script-src *"}])
+def test_bad_discovery_is_ignored_and_jwks_url_replaces_it(make_fleet, provider, changes):
+    with contextlib.closing(HttpServer()) as issuer:
+        issuer.body = json.dumps({"issuer": issuer.url, "jwks_uri": issuer.url, **changes}).encode()
+        dev = make_fleet(0, "--oidc-issuer", issuer.url, "--oidc-audience", "regent",
+                         "--oidc-jwks-url", provider.url, "--oidc-groups-claim", "teams")
+        dev.entry, token = dev.any(), provider.token(iss=issuer.url, sub="1", teams="a")
+        dev.regent_json("role", "grant", "group:a", "viewer")
+        wait_until(lambda: '"oidc:1"' in fetch(dev, token)[1], 20, "the user")
+        assert "cannot discover" in dev.entry.log_text()
 
 
 @pytest.mark.parametrize("flags, key", [

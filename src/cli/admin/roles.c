@@ -52,7 +52,9 @@ run_role_list(const struct call *call)
 RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
     "Grant an RBAC role in a namespace, a region or all regions", grant_table,
     "USER is the name in a client certificate (ann for operator/ann), or "
-    "NAME@MEMBER for a local user on a controller's host (bob@1). ROLE is "
+    "NAME@MEMBER for a local user on a controller's host (bob@1). "
+    "oidc:NAME and group:NAME name a user and a group of the OIDC provider. "
+    "ROLE is "
     "viewer, operator, author or admin. A viewer has read access. An "
     "operator can also override targets and circuits and roll back bundles. "
     "An author can also change bundles, data documents, targets and "
