@@ -448,6 +448,8 @@ prepare(struct arena *arena, struct controller_config *config,
 	if (config->dev)
 		e = controller_config_dev(arena, config, diag);
 	if (e == OK)
+		e = oidc_config_check(&config->oidc, diag);
+	if (e == OK)
 		e = controller_config_check(config, diag);
 	if (e != OK)
 		return e;

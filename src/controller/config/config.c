@@ -323,40 +323,6 @@ parse_members(struct controller_config *config, struct diag *diag)
 	return OK;
 }
 
-bool
-oidc_url_is_secure(const char *url)
-{
-	for (const char *p = url; *p != '\0'; p++)
-		if (*p <= ' ' || *p > '~' || strchr("\"#'*,;@\\", *p) != NULL)
-			return false;
-	return strncmp(url, "https://", 8) == 0 ||
-	    (strncmp(url, "http://", 7) == 0 && http_url_is_local(url));
-}
-
-static enum err
-check_oidc(const struct oidc_config *oidc, struct diag *diag)
-{
-	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' &&
-	    oidc->jwks_url[0] == '\0' && oidc->ca_file[0] == '\0')
-		return OK;
-	if (!oidc_url_is_secure(oidc->issuer) || strchr(oidc->issuer, '?') != NULL)
-		return err_set(diag, ERR_INVAL, "oidc-issuer: expected the "
-		    "provider's https URL, without credentials or a query");
-	if (oidc->audience[0] == '\0')
-		return err_set(diag, ERR_INVAL, "oidc-audience: missing: set it "
-		    "to Regent's client ID at the provider");
-	if (oidc->jwks_url[0] != '\0' && !oidc_url_is_secure(oidc->jwks_url))
-		return err_set(diag, ERR_INVAL, "oidc-jwks-url: expected an "
-		    "https URL without credentials");
-	if (oidc->ca_file[0] != '\0' && access(oidc->ca_file, R_OK) != 0)
-		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s",
-		    oidc->ca_file);
-	if (oidc->username_claim[0] == '\0')
-		return err_set(diag, ERR_INVAL, "oidc-username-claim: expected "
-		    "the name of a claim, such as sub or email");
-	return OK;
-}
-
 enum err
 controller_config_check(struct controller_config *config, struct diag *diag)
 {
@@ -385,8 +351,6 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], diag) != OK)
 			return ERR_INVAL;
-	if (check_oidc(&config->oidc, diag) != OK)
-		return ERR_INVAL;
 	if (config->id == 0)
 		return err_set(diag, ERR_INVAL,
 		    "id: missing: a member requires id and peers");

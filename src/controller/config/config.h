@@ -77,7 +77,3 @@ controller_config_find_token(const struct controller_config *config,
  * peer port. Fails if the directory cannot be created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
     struct controller_config *config, struct diag *diag);
-
-/* Returns true if `url` may be an endpoint of an OIDC provider: https, or http
- * on this host, without credentials or characters that are special in headers. */
-bool oidc_url_is_secure(const char *url);

@@ -7,6 +7,7 @@
 #include "controller/runtime/oidc.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "controller/runtime/oidc_token.h"
 
@@ -26,6 +27,42 @@ struct oidc {
 	int64_t refreshed_ns; /* monotonic end of the last attempt */
 	struct ratelimited_warning discovery_warning, keys_warning;
 };
+
+/* Returns true if `url` may be an endpoint of an OIDC provider: https, or http
+ * on this host, without credentials or characters that are special in headers. */
+static bool
+oidc_url_is_secure(const char *url)
+{
+	for (const char *p = url; *p != '\0'; p++)
+		if (*p <= ' ' || *p > '~' || strchr("\"#'*,;@\\", *p) != NULL)
+			return false;
+	return strncmp(url, "https://", 8) == 0 ||
+	    (strncmp(url, "http://", 7) == 0 && http_url_is_local(url));
+}
+
+enum err
+oidc_config_check(const struct oidc_config *oidc, struct diag *diag)
+{
+	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' &&
+	    oidc->jwks_url[0] == '\0' && oidc->ca_file[0] == '\0')
+		return OK;
+	if (!oidc_url_is_secure(oidc->issuer) || strchr(oidc->issuer, '?') != NULL)
+		return err_set(diag, ERR_INVAL, "oidc-issuer: expected the "
+		    "provider's https URL, without credentials or a query");
+	if (oidc->audience[0] == '\0')
+		return err_set(diag, ERR_INVAL, "oidc-audience: missing: set it "
+		    "to Regent's client ID at the provider");
+	if (oidc->jwks_url[0] != '\0' && !oidc_url_is_secure(oidc->jwks_url))
+		return err_set(diag, ERR_INVAL, "oidc-jwks-url: expected an "
+		    "https URL without credentials");
+	if (oidc->ca_file[0] != '\0' && access(oidc->ca_file, R_OK) != 0)
+		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s",
+		    oidc->ca_file);
+	if (oidc->username_claim[0] == '\0')
+		return err_set(diag, ERR_INVAL, "oidc-username-claim: expected "
+		    "the name of a claim, such as sub or email");
+	return OK;
+}
 
 static void
 fetch(struct oidc *oidc, const char *url, http_reply_fn *fn)

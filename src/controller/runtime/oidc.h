@@ -9,6 +9,10 @@ struct oidc_endpoints {
 	char keys[HTTP_URL_MAX], authorization[HTTP_URL_MAX], token[HTTP_URL_MAX];
 };
 
+/* Validates the oidc keys. Returns ERR_INVAL with the name of the key. */
+MUST_CHECK enum err oidc_config_check(const struct oidc_config *oidc,
+    struct diag *diag);
+
 /* Starts loading the provider's keys, or returns NULL without oidc-issuer. The
  * result lives until the process exits. */
 struct oidc *oidc_start(const struct runtime *rt);
