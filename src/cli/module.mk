@@ -88,15 +88,13 @@ regent_SOURCES = \
 	src/cli/rego/bench_loop.c \
 	src/cli/rego/bench_loop.h \
 	src/cli/rego/build.c \
+	src/cli/rego/bundle_source.c \
+	src/cli/rego/bundle_source.h \
 	src/cli/rego/capabilities.c \
 	src/cli/rego/check.c \
-	src/cli/rego/decision_log_config.c \
-	src/cli/rego/decision_log_config.h \
 	src/cli/rego/deps.c \
 	src/cli/rego/eval.c \
 	src/cli/rego/exec.c \
-	src/cli/rego/exec_config.c \
-	src/cli/rego/exec_config.h \
 	src/cli/rego/file_watch.c \
 	src/cli/rego/file_watch.h \
 	src/cli/rego/fmt.c \
@@ -108,12 +106,20 @@ regent_SOURCES = \
 	src/cli/rego/lsp.c \
 	src/cli/rego/opa_config.c \
 	src/cli/rego/opa_config.h \
+	src/cli/rego/opa_settings.c \
+	src/cli/rego/opa_settings.h \
 	src/cli/rego/oracle.c \
 	src/cli/rego/parse.c \
 	src/cli/rego/refactor.c \
 	src/cli/rego/run.c \
 	src/cli/rego/serve.c \
 	src/cli/rego/serve.h \
+	src/cli/rego/serve_bundles.c \
+	src/cli/rego/serve_bundles.h \
+	src/cli/rego/serve_envoy.c \
+	src/cli/rego/serve_envoy.h \
+	src/cli/rego/serve_status.c \
+	src/cli/rego/serve_status.h \
 	src/cli/rego/sign.c \
 	src/cli/rego/signing_options.c \
 	src/cli/rego/signing_options.h \
@@ -132,7 +138,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes logging metric-sources monitoring multi-region \
-	oidc opa operations overrides policies ports rbac retention rollout \
+	oidc opa opa-server operations overrides policies ports rbac retention rollout \
 	sizing tls troubleshooting upgrades
 reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target

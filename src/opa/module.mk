@@ -36,7 +36,9 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/envoy/internal.h \
 	src/opa/envoy/path.c \
 	src/opa/envoy/request.c \
+	src/opa/server/activate.c \
 	src/opa/server/authz.c \
+	src/opa/server/config_keys.def \
 	src/opa/server/compile.c \
 	src/opa/server/data_read.c \
 	src/opa/server/eval.c \

@@ -81,6 +81,7 @@ def test_bundle_is_downloaded_from_its_service(folder, service, token):
     ("bundles.authz.resource=/other", "bundles/authz: download failed with HTTP status 404"),
     ("bundles.authz.resource=empty", "bundle bundles/authz: "),
     ("services.s.url=http://127.0.0.1:1", "config error: bundles/authz: "),
+    ("bundles.authz.signing.keyid=k,keys.k.key=secret", "missing .signatures.json"),
     ("services.s.url=file:///etc", "config error: ")])
 def test_failed_download_produces_no_decisions(folder, service, more, cause):
     done = run(folder, "exec -c config.yaml --set services.s.credentials.bearer.token_path=token,"
@@ -115,9 +116,10 @@ def test_large_batch_logs_every_decision(folder, tmp_path):
 
 
 @pytest.mark.parametrize("words, cause", [
-    ("--set status.console=true", "status/console: unsupported key"),
-    ("--set discovery.resource=x", "discovery/resource: unsupported key"),
-    ("--set bundles.a.signing.keyid=k", "bundles/a/signing: unsupported key"),
+    ("--set status.console=true", "status: unsupported key"),
+    ("--set discovery.resource=x", "discovery: unsupported key"),
+    ("--set bundles.a.signing.keyid=k", "bundles/a/signing/keyid: not found"),
+    ("--set bundles.a.signing.keyid=k,keys.k.key=${UNSET_KEY}", "keys/k/key: missing"),
     ("--set bundles.a.service=s,services.s.credentials.oauth2.client_id=1",
      "services/s/credentials/oauth2: unsupported key"),
     ("--set bundles.a.resource=x", "bundles/a/service: missing"),
@@ -125,7 +127,7 @@ def test_large_batch_logs_every_decision(folder, tmp_path):
     ("--set bundles.a=1", "bundles/a: expected an object"),
     ("--set bundles.a.resource=true", "bundles/a/resource: expected a string"),
     ("--set bundles.a.service=s --set-file services.s.headers.A=config.yaml", "single line"),
-    ("--set decision_logs.service=s", "cannot upload to a service"),
+    ("--set decision_logs.service=s,services.s.url=http://localhost", "cannot upload to a service"),
     ("--set labels.a=1", "labels/a: expected a string"),
     ("--set services[0].url=x", "use services.NAME"),
     ("--set " + "a." * 40 + "a=1", "expected KEY=VALUE"),

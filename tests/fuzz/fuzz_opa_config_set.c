@@ -1,7 +1,7 @@
 /* Fuzzes the --set option for OPA configuration, with one option per input
  * line. The result must be an error message or a valid JSON object, and
  * applying the options twice must not change it. */
-#include "cli/rego/opa_config.h"
+#include "cli/rego/opa_settings.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -28,6 +28,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const char *lines[2 * LINES_MAX];
 	struct opa_config_options options = { .set.items = lines };
 	struct value config, again;
+	struct opa_settings settings;
 	struct diag diag = { 0 };
 	size_t n = 0;
 
@@ -42,6 +43,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		options.set.n = 2 * n;
 		MUST(opa_config_read(arena, &options, &again, &diag) == OK);
 		MUST(value_eq(again, config));
+		if (opa_settings_read(arena, &options, &settings, &diag) == OK)
+			check_json(arena, settings.document);
 	} else {
 		MUST(diag.text[0] != '\0');
 	}

@@ -66,7 +66,7 @@ PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h", "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h"],
-    "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def",
+    "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def", "opa/server/config_keys.def",
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
             "opa/decision_log/config_keys.def", "opa/server/opa.h", "opa/envoy/envoy.h"],
     "metrics": ["metrics/window/window.h", "metrics/window/metric_buckets.h",

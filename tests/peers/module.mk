@@ -16,6 +16,7 @@ peers_tests = \
 	tests/peers/test_kubernetes_actuator.py \
 	tests/peers/test_oidc.py \
 	tests/peers/test_opa_bundle_download.py \
+	tests/peers/test_opa_sidecar.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_dashboard.py \
 	tests/peers/test_rego_cpp.py \

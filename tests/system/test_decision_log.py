@@ -256,10 +256,10 @@ hidden := ["/input/password", "/input/card"]
 
 @pytest.mark.parametrize("args, expected_error", [
     ("decision_logs.consol=true", "decision_logs/consol: unsupported key"),
-    ("decision_logs.console=5x", "expected a number"),
+    ("decision_logs.console=5x", "expected true or false"),
     ("decision_logs.service=x", "services/x/url: missing"),
     ("decision_logs", "expected KEY=VALUE"),
-    ("bundles.x.service=y", "bundles/x/service: unsupported key"),
+    ("bundles.x.service=y", "services/y/url: missing"),
 ])
 def test_unsupported_config_is_rejected(args, expected_error):
     result = run_regent("run", "--server", "--set", args)

@@ -221,6 +221,17 @@ static const struct entry deprecated[] = {
 #undef DEPRECATED
 };
 
+static const struct entry opa_keys[] = {
+#define KEY(path, type, description) { path, #type, "", description },
+#include "opa/server/config_keys.def"
+};
+
+static const struct entry opa_unsupported[] = {
+#define NO_KEY(path, advice) { path, "", "", advice "." },
+#define NO_FLAG(name, advice) { "--" name, "", "", advice "." },
+#include "opa/server/config_keys.def"
+};
+
 static const struct entry errors[] = {
 #define X(name, text, remedy) { #name, text, "", remedy },
 #include "base/err.def"
@@ -306,6 +317,7 @@ static const struct {
 	LIST(source_scrape), LIST(source_push), LIST(source_group),
 	LIST(source_rule), LIST(source_signals), LIST(scenario),
 	LIST(scenario_event), LIST(guards), LIST(deprecated),
+	LIST(opa_keys), LIST(opa_unsupported),
 #undef LIST
 };
 

@@ -237,7 +237,7 @@ start_server(const struct bench *b, const char *socket)
 	null_fd = open("/dev/null", O_WRONLY);
 	IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
 	_exit((int)serve_run(b->call, &opts,
-	    compatible_version(b->options->policy.compatible), read_served,
+	    &b->options->policy, read_served,
 	    &watch));
 }
 
@@ -457,7 +457,7 @@ bench_run(const struct call *call)
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &diag) != OK)
 		return command_usage(&command_bench, "%s", diag.text);
-	b.eval.host = policy_host(b.capabilities, 0);
+	b.eval.host = policy_host(b.capabilities, NULL);
 	if (options->stdin_query == (call->n_args == 1))
 		return command_usage(&command_bench,
 		    "specify query argument or --stdin");

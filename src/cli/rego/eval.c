@@ -646,7 +646,7 @@ check_options(const struct call *call, struct evaluation *ev)
 	if (policy_capabilities(call->arena, &options->policy,
 	    &ev->capabilities, &diag) != OK)
 		return command_usage(&command_eval, "%s", diag.text);
-	ev->host = *policy_host(ev->capabilities, 0);
+	ev->host = *policy_host(ev->capabilities, NULL);
 	return EXIT_OK;
 }
 

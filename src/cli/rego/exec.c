@@ -3,7 +3,8 @@
 #include <fts.h>
 #include <stdio.h>
 
-#include "cli/rego/exec_config.h"
+#include "cli/rego/bundle_source.h"
+#include "cli/rego/loader.h"
 
 enum {
 	DECISION_MAX = 4096, /* maximum length of --decision */
@@ -64,7 +65,11 @@ static const struct option exec_table[] = {
 struct executor {
 	const struct call *call;
 	const struct exec_options *options;
-	struct exec_config config;
+	struct opa_settings config;
+	/* Parallel arrays with one entry per bundle; see struct policy_paths. */
+	VEC(const char *) names;
+	VEC(const char *) paths;
+	VEC(struct str) archives;
 	const char *decision;
 	struct opa *opa; /* logs decisions; NULL if logging is off */
 	uv_loop_t loop; /* for the decision logger; runs only at shutdown */
@@ -323,40 +328,74 @@ exec_path(struct executor *x, const char *root)
 
 /* -- Policies ------------------------------------------------------------- */
 
-/* Converts a decision path such as "p/allow" to the query data["p"]["allow"]. */
-static struct str
-decision_query(const struct executor *x)
+static void
+add_bundle(struct executor *x, const char *name, const char *path,
+    struct str archive)
 {
-	const char *path = x->decision;
-	struct buf text = { 0 };
-	struct str query;
+	avec_push(x->call->arena, &x->names, name);
+	avec_push(x->call->arena, &x->paths, path);
+	avec_push(x->call->arena, &x->archives, archive);
+}
 
-	buf_add_c(&text, "data");
-	while (*path != '\0') {
-		size_t n = strcspn(path, "/");
+static enum err
+fetch_bundle(struct executor *x, const struct bundle_source *source,
+    struct diag *diag)
+{
+	struct arena *arena = x->call->arena;
+	const char *path = arena_printf(arena, "bundles/%s", source->name);
+	unsigned timeout_ms = x->options->timeout <= 0 ? BUNDLE_DOWNLOAD_MS :
+	    (unsigned)MIN(x->options->timeout / NS_PER_MS + 1, INT32_MAX);
+	struct str archive = { 0 };
+	struct diag cause = { 0 };
+	struct bundle verified;
+	enum err e = OK;
 
-		if (n > 0) {
-			buf_add_byte(&text, '[');
-			value_to_json(value_string(str_from(path, n)), 0,
-			    &text);
-			buf_add_byte(&text, ']');
-		}
-		path += n + (path[n] == '/');
-	}
-	query = str_from(arena_strndup(x->call->arena, text.data, text.len),
-	    text.len);
-	buf_fini(&text);
-	return query;
+	if (source->path == NULL)
+		e = bundle_source_download(arena, source, timeout_ms, &archive, &cause);
+	if (e == OK && source->keys.n > 0)
+		e = bundle_source_read(arena, source, &x->options->policy.signing,
+		    archive, &verified, &cause);
+	if (e != OK)
+		return err_set(diag, e, "%s: %s", path, cause.text);
+	add_bundle(x, source->name, source->path != NULL ? source->path : path,
+	    archive);
+	return OK;
+}
+
+/* Reads the configuration and downloads its bundles. */
+static enum err
+configure(struct executor *x, struct diag *diag)
+{
+	const struct option_list *local = &x->options->bundles;
+	struct opa_settings *config = &x->config;
+	enum err e = opa_settings_read(x->call->arena, &x->options->config, config,
+	    diag);
+
+	if (e != OK)
+		return e;
+	if (config->upload.to != NULL)
+		return err_set(diag, ERR_INVAL, "decision_logs: exec cannot "
+		    "upload to a service; set decision_logs.console=true");
+	if (config->status.console || config->status.service != NULL ||
+	    config->envoy.address != NULL)
+		return err_set(diag, ERR_INVAL, "%s: unsupported key; it needs "
+		    "regent run --server",
+		    config->envoy.address != NULL ? "plugins" : "status");
+	for (size_t i = 0; i < config->bundles.n && e == OK; i++)
+		e = fetch_bundle(x, &config->bundles.items[i], diag);
+	for (size_t i = 0; i < local->n; i++)
+		add_bundle(x, local->items[i], local->items[i], (struct str){ 0 });
+	return e;
 }
 
 /* Renames bundle modules to their paths within the bundle. */
 static void
 name_modules(const struct executor *x, struct load *load)
 {
-	const char *const *bundles = x->config.paths.items;
+	const char *const *bundles = x->paths.items;
 
 	for (size_t i = 0; i < load->sources.n; i++)
-		for (size_t k = 0; k < x->config.paths.n; k++) {
+		for (size_t k = 0; k < x->paths.n; k++) {
 			size_t len = strlen(bundles[k]);
 			const char *file = load->sources.items[i].file;
 
@@ -371,31 +410,31 @@ static void
 open_log(struct executor *x, const struct load *load,
     const struct policy_bundles *read)
 {
-	struct exec_config *config = &x->config;
+	struct opa_settings *config = &x->config;
 	struct rego_errors errors = { .arena = x->call->arena };
 	VEC(struct opa_bundle) bundles = { 0 };
 	struct diag diag = { 0 };
 
 	/* A path that is listed twice was loaded only once. */
-	for (size_t i = 0; i < config->paths.n; i++) {
+	for (size_t i = 0; i < x->paths.n; i++) {
 		size_t k = 0;
 
-		while (strcmp(config->paths.items[k], config->paths.items[i]) != 0)
+		while (strcmp(x->paths.items[k], x->paths.items[i]) != 0)
 			k++;
 		if (k == i && bundles.n < read->list.n) {
-			struct opa_bundle one = { .name = config->names.items[i],
+			struct opa_bundle one = { .name = x->names.items[i],
 				.revision = read->list.items[bundles.n].revision };
 
 			avec_push(x->call->arena, &bundles, one);
 		}
 	}
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	config->decision_log.metrics = metrics_new();
+	config->console.metrics = metrics_new();
 	MUST(uv_loop_init(&x->loop) == 0);
-	MUST(decision_log_new(&x->loop, &config->decision_log, &config->log.logger,
+	MUST(decision_log_new(&x->loop, &config->console, &config->log.logger,
 	    &diag) == OK);
 	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
-	    .log = config->log });
+	    .runtime = x->host->runtime, .log = config->log });
 	MUST(opa_load(x->opa, &(struct opa_parts){ .data = load->data,
 	    .sources = load->sources.items, .n_sources = load->sources.n,
 	    .bundles = bundles.items, .n_bundles = bundles.n,
@@ -411,7 +450,7 @@ close_log(struct executor *x)
 	decision_log_free(x->config.log.logger);
 	IGNORE_RESULT(uv_run(&x->loop, UV_RUN_DEFAULT));
 	MUST(uv_loop_close(&x->loop) == 0);
-	metrics_free(x->config.decision_log.metrics);
+	metrics_free(x->config.console.metrics);
 }
 
 static MUST_CHECK enum err
@@ -420,9 +459,9 @@ prepare(struct executor *x, struct rego_errors *errors)
 	const struct exec_options *options = x->options;
 	struct policy_bundles read = { 0 };
 	struct policy_paths paths = { .data = options->data.items,
-		.n_data = options->data.n, .bundles = x->config.paths.items,
-		.n_bundles = x->config.paths.n,
-		.archives = x->config.archives.items, .loaded_bundles = &read,
+		.n_data = options->data.n, .bundles = x->paths.items,
+		.n_bundles = x->paths.n,
+		.archives = x->archives.items, .loaded_bundles = &read,
 		.options = &options->policy };
 	struct rego_options opts = { .host = true };
 	struct diag diag = { 0 };
@@ -434,7 +473,7 @@ prepare(struct executor *x, struct rego_errors *errors)
 		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 		return ERR_INVAL;
 	}
-	x->host = policy_host(opts.capabilities, x->config.cache_bytes);
+	x->host = policy_host(opts.capabilities, &x->config);
 	paths.capabilities = opts.capabilities;
 	e = policy_read(x->call->arena, &paths, &load, errors);
 	if (e != OK)
@@ -445,7 +484,8 @@ prepare(struct executor *x, struct rego_errors *errors)
 	e = rego_compile(load.sources.items, load.sources.n, &opts, &x->policy,
 	    errors);
 	if (e == OK)
-		e = rego_prepare(x->policy, decision_query(x), &opts, &x->query,
+		e = rego_prepare(x->policy, str_from_c(opa_config_query(
+		    x->call->arena, str_from_c(x->decision))), &opts, &x->query,
 		    errors);
 	if (e == OK)
 		x->batch = rego_batch_new(x->policy);
@@ -522,8 +562,7 @@ exec_run(const struct call *call)
 	if (options->fail + options->fail_defined + options->fail_non_empty > 1)
 		return fail("exec error: --fail, --fail-defined and "
 		    "--fail-non-empty are mutually exclusive");
-	if (exec_config_read(call->arena, &options->config, &options->bundles,
-	    options->timeout, &x.config, &diag) != OK)
+	if (configure(&x, &diag) != OK)
 		return fail(arena_printf(call->arena, "config error: %s",
 		    diag.text));
 	x.decision = options->decision != NULL ? options->decision :
@@ -551,14 +590,9 @@ const struct command command_exec = {
 	.summary = "Evaluate a decision for each of many input files",
 	.about = "Each .json, .yaml and .yml file in the paths is an input "
 	    "document. Directories are searched recursively.\n\nThe "
-	    "following OPA configuration keys are supported: "
-	    "default_decision; bundles.NAME with resource (file://PATH, or a "
-	    "path below the service URL) and service; services.NAME with "
-	    "url, headers, tls.ca_cert and credentials.bearer (token, "
-	    "token_path, scheme); decision_logs with console, mask_decision "
-	    "and drop_decision; labels. Other keys are errors. Each bundle "
-	    "is downloaded once, and redirects are not followed. ${NAME} "
-	    "expands to an environment variable.",
+	    "configuration is that of `regent run --server` (see regent help "
+	    "opa-server), without status, plugins and decision log uploads. "
+	    "Each bundle is downloaded once.",
 	.options = exec_table,
 	.options_size = sizeof(struct exec_options),
 	.run = exec_run,

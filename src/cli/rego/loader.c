@@ -9,6 +9,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "cli/rego/opa_settings.h"
 #include "opa/bundle/roots.h"
 #include "rego/host/host.h"
 
@@ -70,17 +71,45 @@ policy_capabilities(struct arena *arena, const struct policy_options *options,
 	    "such file or capabilities version found: %s", name);
 }
 
+static struct value
+runtime_document(struct arena *arena, const struct opa_settings *settings)
+{
+	VEC(struct value_pair) env = { 0 };
+	struct value runtime = VALUE_UNDEF;
+
+	for (char **entry = environ; *entry != NULL; entry++) {
+		size_t len = strcspn(*entry, "=");
+		struct str text = str_from_c(*entry + len + ((*entry)[len] == '='));
+		const struct value_pair pair = {
+			value_string(utf8_to_valid(arena, str_from(*entry, len))),
+			value_string(utf8_to_valid(arena, text)) };
+
+		avec_push(arena, &env, pair);
+	}
+	opa_set_member(arena, &runtime, "env", value_object_from(env.items, env.n));
+	opa_set_member(arena, &runtime, "version", value_string_c(OPA_VERSION));
+	opa_set_member(arena, &runtime, "commit", value_string_c(""));
+	if (settings != NULL)
+		opa_set_member(arena, &runtime, "config", settings->document);
+	return runtime;
+}
+
 const struct rego_host *
-policy_host(const struct rego_capabilities *capabilities, size_t cache_bytes)
+policy_host(const struct rego_capabilities *capabilities,
+    const struct opa_settings *settings)
 {
 	static struct fetch *fetch;
 	static struct rego_host host;
+	static struct arena *arena;
 
+	arena_free(arena);
+	arena = arena_new();
+	host.runtime = runtime_document(arena, settings);
 	fetch_free(fetch);
 	fetch = fetch_new(capabilities != NULL ? capabilities->hosts :
 						 VALUE_UNDEF);
-	if (cache_bytes != 0)
-		fetch_set_cache(fetch, cache_bytes);
+	if (settings != NULL && settings->cache_bytes != 0)
+		fetch_set_cache(fetch, settings->cache_bytes);
 	host.net = fetch_net(fetch);
 	return &host;
 }

@@ -128,12 +128,13 @@ MUST_CHECK enum err policy_capabilities(struct arena *arena,
     const struct policy_options *options, const struct rego_capabilities **ret,
     struct diag *diag);
 
-/* Returns the host functions (http.send) restricted to the hosts that
- * `capabilities` allows; NULL allows all. `cache_bytes` sizes the response
- * cache, and 0 selects the default. The result is static and valid until the
- * next call. */
+struct opa_settings;
+
+/* Returns the host functions: opa.runtime(), with the process's environment,
+ * and http.send, restricted to the hosts that `capabilities` allows. Both
+ * arguments may be NULL. The result is static and valid until the next call. */
 const struct rego_host *policy_host(const struct rego_capabilities *capabilities,
-    size_t cache_bytes);
+    const struct opa_settings *settings);
 
 /* Loads the JSON Schemas at `path` into `opts`. Does nothing if `path` is NULL
  * or empty. */

@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "opa/server/opa.h"
 #include "rego/tool.h"
 
 enum {
@@ -12,12 +13,6 @@ enum {
 	KEY_PARTS_MAX = 32,
 	DIGITS_MAX = 18, /* longer numbers are treated as strings */
 };
-
-struct value
-opa_config_member(struct value object, const char *name)
-{
-	return value_path_c(object, (const char *const[]){ name, NULL });
-}
 
 /* Copies the buffer to the arena and frees it. */
 static struct str
@@ -65,8 +60,8 @@ read_text(struct arena *arena, const char *path, struct str *ret,
 	return OK;
 }
 
-enum err
-opa_config_read_file(struct arena *arena, const char *path, struct str *ret,
+static enum err
+read_trimmed(struct arena *arena, const char *path, struct str *ret,
     struct diag *diag)
 {
 	struct str text = { 0 };
@@ -140,7 +135,7 @@ set_one(struct arena *arena, const char **at, bool from_file,
 	(*at)++;
 	text = next_token(arena, at, ",");
 	*at += **at == ',';
-	if (from_file && opa_config_read_file(arena, text.p, &text, diag) != OK)
+	if (from_file && read_trimmed(arena, text.p, &text, diag) != OK)
 		return ERR_INVAL;
 	text = utf8_to_valid(arena, text);
 	v = from_file ? value_string(text) : parse_scalar(text);
@@ -172,13 +167,13 @@ set_all(struct arena *arena, const struct option_list *list, bool from_file,
 static enum err
 name_services(struct arena *arena, struct value *config, struct diag *diag)
 {
-	struct value list = opa_config_member(*config, "services");
+	struct value list = opa_member(*config, "services");
 	struct value named = value_object_from(NULL, 0);
 
 	if (list.tag != VALUE_ARRAY)
 		return OK;
 	for (uint32_t i = 0; i < list.len; i++) {
-		struct value name = opa_config_member(list.items[i], "name");
+		struct value name = opa_member(list.items[i], "name");
 
 		if (name.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL,
@@ -234,19 +229,24 @@ opa_config_read(struct arena *arena,
 	return e;
 }
 
-enum err
-opa_config_extract_cache_size(struct arena *arena, struct value *config,
-    size_t *ret_bytes, struct diag *diag)
+const char *
+opa_config_query(struct arena *arena, struct str path)
 {
-	static const char *const path[] = { "caching", "inter_query_builtin_cache",
-		"max_size_bytes", NULL };
-	struct value max = value_path_c(*config, path);
+	struct buf query = { 0 };
 
-	if (value_defined(max) && (max.tag != VALUE_INT || max.i < 0))
-		return err_set(diag, ERR_INVAL, "%s/%s/%s: expected a number of bytes",
-		    path[0], path[1], path[2]);
-	*ret_bytes = value_defined(max) ? (size_t)max.i : 0;
-	*config = value_object_with(arena, *config, value_string_c(path[0]),
-	    value_object_from(NULL, 0));
-	return OK;
+	buf_add_c(&query, "data");
+	while (path.len > 0) {
+		ptrdiff_t slash = str_find(path, STR("/"), 0);
+		size_t len = slash < 0 ? path.len : (size_t)slash;
+
+		if (len > 0) {
+			buf_add_byte(&query, '[');
+			value_to_rego(value_string(str_from(path.p, len)),
+			    &query);
+			buf_add_byte(&query, ']');
+		}
+		len += slash >= 0;
+		path = str_from(path.p + len, path.len - len);
+	}
+	return move_to_arena(arena, &query).p;
 }

@@ -33,15 +33,5 @@ MUST_CHECK enum err opa_config_read(struct arena *arena,
     const struct opa_config_options *options, struct value *ret,
     struct diag *diag);
 
-/* Removes the `caching` section and returns the size of the http.send cache in
- * bytes, or 0. The section's other keys only tune OPA's eviction and are
- * ignored. Returns ERR_INVAL for an invalid size. */
-MUST_CHECK enum err opa_config_extract_cache_size(struct arena *arena,
-    struct value *config, size_t *ret_bytes, struct diag *diag);
-
-/* Reads a file and trims the surrounding white space. */
-MUST_CHECK enum err opa_config_read_file(struct arena *arena, const char *path,
-    struct str *ret, struct diag *diag);
-/* Returns the member `name` of `object`, or VALUE_UNDEF if it is missing or
- * `object` is not an object. */
-struct value opa_config_member(struct value object, const char *name);
+/* Converts a decision path such as "/p/allow" to the query data["p"]["allow"]. */
+const char *opa_config_query(struct arena *arena, struct str path);

@@ -56,31 +56,10 @@ static const struct option run_table[] = {
 	UNUSED_FLAG("pprof"),
 #undef UNUSED_FLAG
 	POLICY_UNUSED("log-level-request", 0, struct run_options, unused),
-	POLICY_UNUSED("ready-timeout", 0, struct run_options, unused),
-	POLICY_UNUSED("shutdown-grace-period", 0, struct run_options, unused),
-	POLICY_UNSUPPORTED("shutdown-wait-period", 0,
-	    "not supported: delay the "
-	    "signal instead, for example with a preStop hook"),
-#define BY_PKI(name) \
-	POLICY_UNSUPPORTED(name, 0, "not supported: configure TLS with --pki-dir (see " \
-	    "regent help access)")
-	BY_PKI("tls-cert-file"),
-	BY_PKI("tls-private-key-file"),
-	BY_PKI("tls-ca-cert-file"),
-	BY_PKI("tls-cert-refresh-period"),
-	BY_PKI("tls-cipher-suites"),
-	BY_PKI("min-tls-version"),
-#undef BY_PKI
-	POLICY_UNSUPPORTED("diagnostic-addr", 0,
-	    "not supported: every --addr "
-	    "serves /health and /metrics"),
-	POLICY_UNSUPPORTED("h2c", 0, "not supported: the server uses HTTP/1.1"),
-	POLICY_UNSUPPORTED("unix-socket-perm", 0,
-	    "not supported: restrict the "
-	    "permissions of the socket's directory instead"),
-	POLICY_UNSUPPORTED("watch-config", 0,
-	    "not supported: the configuration is "
-	    "read only at startup"),
+	/* Certificates are reloaded whenever their files change. */
+	POLICY_UNUSED("tls-cert-refresh-period", 0, struct run_options, unused),
+#define NO_FLAG(name, advice) POLICY_UNSUPPORTED(name, 0, "not supported: " advice),
+#include "opa/server/config_keys.def"
 	{ 0 },
 };
 #undef AT
@@ -502,7 +481,7 @@ run_repl(struct shell *shell)
 	shell->session = repl_new(&load,
 	    compatible_version(options->policy.compatible));
 	repl_set_json(shell->session, options->format == RUN_JSON);
-	repl_set_net(shell->session, policy_host(NULL, 0)->net);
+	repl_set_host(shell->session, policy_host(NULL, NULL));
 	if (repl_check(shell->session, &errors) != OK) {
 		repl_free(shell->session);
 		return print_errors("initialization error: ", &errors, false);
@@ -529,8 +508,7 @@ run_run(const struct call *call)
 	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
 		return command_usage(&command_run, "%s", diag.text);
 	code = options->serve.on ? serve_run(call, &options->serve,
-	    compatible_version(options->policy.compatible), read_files,
-	    &shell.watch) : run_repl(&shell);
+	    &options->policy, read_files, &shell.watch) : run_repl(&shell);
 	watch_free(shell.watch);
 	return code;
 }
@@ -552,9 +530,10 @@ const struct command command_run = {
 	    "--watch, changed files are reloaded and replace the clients' "
 	    "modifications. --set decision_logs.console=true logs each "
 	    "decision to standard error in OPA's format. --config-file "
-	    "accepts OPA's decision_logs settings and the service that "
-	    "receives the logs.",
+	    "accepts OPA's configuration of bundle services, decision logs, "
+	    "status reports and the Envoy plugin; see regent help opa-server.",
 	.options = run_table,
 	.options_size = sizeof(struct run_options),
+	.defaults = &(const struct run_options){ .serve.shutdown_grace_s = SERVE_GRACE_S },
 	.run = run_run,
 };

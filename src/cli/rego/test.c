@@ -230,6 +230,15 @@ print_errors(const struct run *run, const struct rego_errors *errors)
 	return EXIT_FAILED;
 }
 
+static void
+add_process_host(struct run *run)
+{
+	const struct rego_host *host = policy_host(run->capabilities, NULL);
+
+	run->host.net = host->net;
+	run->host.runtime = host->runtime;
+}
+
 static enum err
 compile(struct run *run, struct rego_errors *errors)
 {
@@ -261,7 +270,7 @@ compile(struct run *run, struct rego_errors *errors)
 		    "data.circuit_breaker", &run->tester, errors);
 	if (e == OK) {
 		run->host = sim_tester_host(run->tester);
-		run->host.net = policy_host(run->capabilities, 0)->net;
+		add_process_host(run);
 	}
 	return e;
 }

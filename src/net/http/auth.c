@@ -73,9 +73,9 @@ listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
 		return e;
 	listener->loopback = net_address_is_local(&address);
 	listener->remote = !listener->loopback;
-	listener->secure = listener->remote && config->pki != NULL &&
-	    !config->insecure;
-	if (listener->remote && !config->insecure && config->pki == NULL)
+	listener->secure = config->always_tls ||
+	    (listener->remote && config->pki != NULL && !config->insecure);
+	if (listener->remote && !config->insecure && !listener->secure)
 		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
 		    "configure certificates with --pki-dir, or allow plaintext "
 		    "with --insecure", address.text);
@@ -155,6 +155,8 @@ http_listener_get_role(const struct http_listener *listener,
 	else if (!listener->secure || (listener->tokens != NULL &&
 	    str_starts_with(authorization, STR(BEARER))))
 		*ret = http_listener_token_role(listener, authorization, &line);
+	else if (listener->config.external != NULL)
+		*ret = listener->tokens == NULL ? HTTP_CALLER : HTTP_ANONYMOUS;
 	else
 		return false;
 	return true;
@@ -218,7 +220,8 @@ is_server_name(const struct http_listener *listener, struct str host)
 	struct str name = origin_host(host);
 	char hostname[HOST_NAME_MAX + 1] = "";
 
-	if (origin_is_rebinding_safe(host) ||
+	/* A browser that was rebound to this server rejects its certificate. */
+	if (origin_is_rebinding_safe(host) || config->external != NULL ||
 	    (listener->secure && pki_has_host(config->pki, name)))
 		return true;
 	for (size_t i = 0; i < config->n_hosts; i++)
@@ -232,12 +235,13 @@ const char *
 http_listener_check_origin(const struct http_listener *listener, struct str host,
     struct str origin)
 {
-	if (listener->remote &&
+	if ((listener->remote || listener->secure) &&
 	    ((host.len != 0 && !is_server_name(listener, host)) ||
 		(origin.len != 0 && !origin_url_matches(origin, host))))
 		return "Host must be an IP address or a name of this server "
 		    "(see http-hosts), and Origin must match it";
-	if (listener->loopback && ((host.len != 0 && !origin_is_loopback(host)) ||
+	if (listener->loopback && !listener->secure &&
+	    ((host.len != 0 && !origin_is_loopback(host)) ||
 	    (origin.len != 0 && !origin_url_is_loopback(origin))))
 		return "Host and Origin must be localhost or a loopback address";
 	return NULL;

@@ -38,12 +38,22 @@ struct http_principal {
 	const struct http_user *user; /* or NULL; valid as long as the request */
 };
 
+/* TLS credentials from outside the cluster's PKI, for HTTP only. If `pem.ca` is
+ * not NULL, the handshake requires a client certificate from those CAs. */
+struct http_external_tls {
+	struct pki_pem pem;
+	bool only_tls13;
+};
+
 struct http_listener_config {
 	const char *address; /* "127.0.0.1:8080", "[::1]:0", "unix:/path" */
 	/* Credentials for serving remote clients over TLS. If NULL, a
 	 * non-loopback address requires `insecure`. */
 	struct pki *pki;
 	bool insecure; /* serve remote clients in plaintext */
+	bool always_tls; /* use TLS on any TCP address; needs `pki` or `external` */
+	/* Replaces `pki` if not NULL. Clients then get their roles as in plaintext. */
+	const struct http_external_tls *external;
 	const char *tokens; /* path of the bearer token file; NULL or "" for none */
 	/* Maps a client certificate to a role. If NULL, certificates grant no role. */
 	enum http_role (*role)(void *owner, const struct pki_identity *identity);

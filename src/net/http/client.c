@@ -478,6 +478,8 @@ call_set_limits(struct http_call *call, const struct http_call_options *options)
 						    HTTP_REPLY_MAX;
 	SET(call, CURLOPT_TIMEOUT_MS, ms);
 	SET(call, CURLOPT_CONNECTTIMEOUT_MS, ms);
+	SET(call, CURLOPT_LOW_SPEED_LIMIT, options->silence_s > 0 ? 1L : 0L);
+	SET(call, CURLOPT_LOW_SPEED_TIME, (long)options->silence_s);
 	SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
 	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
 	SET(call, CURLOPT_PROXY, ""); /* also disables proxy environment variables */
@@ -673,13 +675,14 @@ http_client_free(struct http_client *client)
 	uv_close((uv_handle_t *)&client->timer, timer_closed);
 }
 
-enum err
-http_bearer(const char *path, struct buf *header, struct diag *diag)
+static enum err
+read_token(const char *path, const char *scheme, struct buf *header,
+    struct diag *diag)
 {
 	size_t before = header->len, begin;
 	enum err e;
 
-	buf_add_c(header, "Authorization: Bearer ");
+	buf_printf(header, "Authorization: %s ", scheme);
 	begin = header->len;
 	e = file_read_regular(path, CLIENT_TOKEN_MAX, header, diag);
 	while (header->len > begin &&
@@ -693,6 +696,46 @@ http_bearer(const char *path, struct buf *header, struct diag *diag)
 			    "the token contains white space");
 	if (e != OK)
 		header->len = before;
+	return e;
+}
+
+enum err
+http_bearer(const char *path, struct buf *header, struct diag *diag)
+{
+	return read_token(path, "Bearer", header, diag);
+}
+
+enum err
+http_service_call(struct http_client *client, const struct http_service *service,
+    const struct http_call_options *options, struct diag *diag)
+{
+	struct http_call_options request = *options;
+	VEC(const char *) headers = { 0 };
+	struct buf authorization = { 0 };
+	enum err e = OK;
+
+	if (service == NULL)
+		return http_call(client, options, NULL, diag);
+	for (size_t i = 0; options->headers != NULL && options->headers[i] != NULL; i++)
+		vec_push(&headers, options->headers[i]);
+	for (size_t i = 0; i < service->n_headers; i++)
+		vec_push(&headers, service->headers[i]);
+	if (service->token_file != NULL) {
+		e = read_token(service->token_file, service->scheme, &authorization, diag);
+		vec_push(&headers, buf_cstr(&authorization));
+	}
+	vec_push(&headers, NULL);
+	request.headers = headers.items;
+	request.ca_file = service->ca_file;
+	request.certificate = service->certificate;
+	request.key = service->key;
+	request.skip_verify = service->skip_verify;
+	request.silence_s = service->silence_s == 0 ? 0 :
+	    service->silence_s + options->silence_s;
+	if (e == OK)
+		e = http_call(client, &request, NULL, diag);
+	buf_fini(&authorization);
+	vec_fini(&headers);
 	return e;
 }
 

@@ -59,6 +59,7 @@ struct http_call_options {
 	const char *const *headers; /* NULL-terminated list of "Name: value" */
 	size_t reply_max; /* bytes; 0 = HTTP_REPLY_MAX */
 	unsigned timeout_ms; /* 0 = HTTP_TIMEOUT_MS */
+	unsigned silence_s; /* timeout while no bytes are transferred; 0 = none */
 	/* Restricts the addresses of an untrusted URL. Borrowed until the
 	 * callback. NULL allows all. */
 	const struct egress_allowlist *allowlist;
@@ -104,3 +105,21 @@ MUST_CHECK enum err http_call(struct http_client *client,
     struct diag *diag);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);
+
+/* A server's base URL, and the credentials for all requests to it. */
+struct http_service {
+	const char *url;
+	/* Lines of "Name: value". The remaining slots are for the request. */
+	const char *headers[HTTP_HEADERS_MAX - 4];
+	size_t n_headers;
+	const char *token_file, *scheme; /* Authorization, unless the file is NULL */
+	const char *ca_file, *certificate, *key; /* as in http_call_options */
+	bool skip_verify;
+	unsigned silence_s; /* added to the request's; 0 = no timeout */
+};
+
+/* Works like http_call(), with the headers and TLS settings of `service`, which
+ * may be NULL. Also fails like http_bearer(). */
+MUST_CHECK enum err http_service_call(struct http_client *client,
+    const struct http_service *service, const struct http_call_options *options,
+    struct diag *diag);

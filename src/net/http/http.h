@@ -45,6 +45,16 @@ const char *http_target(const struct http_request *request);
 void http_get_principal(const struct http_request *request,
     struct http_principal *ret);
 
+/* A client certificate from the CAs of struct http_external_tls. */
+struct http_certificate {
+	struct str subject; /* RFC 4514 */
+	struct str chain; /* PEM, leaf first */
+};
+
+/* Returns the client's verified certificate in `arena`, or empty strings. */
+struct http_certificate http_get_certificate(const struct http_request *request,
+    struct arena *arena);
+
 /* Buffer size for http_remote_address(). */
 enum { HTTP_ADDRESS_MAX = 128 };
 

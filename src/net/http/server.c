@@ -176,6 +176,15 @@ http_remote_address(const struct http_request *request, char out[HTTP_ADDRESS_MA
 		net_address_format(info->client_addr, out);
 }
 
+struct http_certificate
+http_get_certificate(const struct http_request *request, struct arena *arena)
+{
+	const struct request_state *pending = request->state;
+
+	return tls_external_peer(pending->server->tls,
+	    get_tls_session(pending->connection), arena);
+}
+
 /* Returns the client's role. For HTTP_ANONYMOUS, `diag` may hold the reason. */
 static enum http_role
 get_role(const struct http_server *server, struct MHD_Connection *connection,
@@ -183,6 +192,8 @@ get_role(const struct http_server *server, struct MHD_Connection *connection,
 {
 	enum http_role role;
 
+	if (tls_external_expired(server->tls, get_tls_session(connection)))
+		return HTTP_ANONYMOUS;
 	return http_listener_get_role(&server->listener, get_header(connection,
 	    MHD_HTTP_HEADER_AUTHORIZATION), &role) ? role :
 	    get_certificate_role(server, connection, diag);
@@ -835,7 +846,7 @@ static enum err
 http_start(struct http_server *server, int fd, struct diag *diag)
 {
 	const struct pki_pem pem = server->tls == NULL ? (struct pki_pem){ 0 } :
-	    pki_pem(server->listener.config.pki);
+	    tls_pem(&server->listener.config);
 	struct MHD_OptionItem secure[] = {
 		{ MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)pem.key },
 		{ MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)pem.cert },
@@ -883,7 +894,7 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 		server->conns.host_max = MAX(server->conns.max *
 		    LIMIT_HOST_SHARE / 100, 1u);
 	if (e == OK && server->listener.secure)
-		e = tls_new(config->listener.pki, &server->tls, diag);
+		e = tls_new(&config->listener, &server->tls, diag);
 	if (e == OK && server->listener.secure)
 		e = handshake_throttle_new(loop, run_handshake, server,
 		    &server->conns.throttle, diag);
@@ -912,7 +923,7 @@ http_server_reload_tls(struct http_server *server, struct diag *diag)
 
 	if (server == NULL || server->tls == NULL)
 		return OK;
-	e = tls_new(server->listener.config.pki, &tls, diag);
+	e = tls_new(&server->listener.config, &tls, diag);
 	if (e != OK)
 		return e;
 	tls_unref(server->tls);

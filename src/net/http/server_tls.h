@@ -2,14 +2,17 @@
  * gnutls_session_t. Event loop thread only. */
 #pragma once
 
-#include "net/pki/pki.h"
+#include "net/http/http.h"
 
 struct tls; /* a reference-counted certificate and key */
 
-/* Copies the current certificate and key from `pki`. Returns ERR_INVAL if
+/* Returns a listener's current credentials, borrowed. */
+struct pki_pem tls_pem(const struct http_listener_config *config);
+
+/* Copies a listener's current certificate and key. Returns ERR_INVAL if
  * GnuTLS rejects them. */
-MUST_CHECK enum err tls_new(const struct pki *pki, struct tls **ret,
-    struct diag *diag);
+MUST_CHECK enum err tls_new(const struct http_listener_config *config,
+    struct tls **ret, struct diag *diag);
 
 /* Adds a reference and returns `tls`. Accepts NULL. */
 struct tls *tls_ref(struct tls *tls);
@@ -29,6 +32,14 @@ bool tls_wants_write(void *session);
  * ERR_NOTFOUND if there is none, or ERR_DENIED with the reason. */
 MUST_CHECK enum err tls_peer(void *session, const struct pki *pki,
     struct pki_peer **ret, struct diag *diag);
+
+/* Returns true if a connection has outlived its client certificate from an
+ * external CA. `tls` may be NULL. */
+bool tls_external_expired(const struct tls *tls, void *session);
+
+/* Implements http_get_certificate(). `tls` may be NULL. */
+struct http_certificate tls_external_peer(const struct tls *tls, void *session,
+    struct arena *arena);
 
 /* Returns true if the client certificate belongs to the front proxy. */
 bool tls_is_proxy(void *session, const struct pki_proxy *proxy);

@@ -32,6 +32,7 @@ http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
 	sink->token = mem_strdup(config->token == NULL ? "" :
 	    config->token);
 	sink->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
+	sink->service = config->service;
 	sink->packed_max = config->upload_max;
 	sink->text_max = config->upload_max;
 	sink->delay_min_ms = config->delay_min_ms;

@@ -29,6 +29,7 @@ void file_sink_write(struct file_sink *sink, struct str events,
 /* Uploads one batch at a time. */
 struct http_sink {
 	char *url, *token, *pki; /* `token` and `pki` may be "". */
+	const struct http_service *service; /* May be NULL. */
 	size_t packed_max;
 	uint64_t delay_min_ms, delay_max_ms;
 	/* Owned by the event loop. */

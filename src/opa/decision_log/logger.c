@@ -147,7 +147,7 @@ send_batch(struct decision_logger *logger)
 	if (sink->authorization.len > 0)
 		headers[3] = buf_cstr(&sink->authorization);
 	sink->in_flight = true;
-	if (http_call(logger->client, &request, NULL, &diag) != OK)
+	if (http_service_call(logger->client, sink->service, &request, &diag) != OK)
 		on_upload_done(logger, &(struct http_reply){ .e = diag.code,
 		    .text = diag.text });
 	buf_fini(&sink->ready);
@@ -237,6 +237,17 @@ decision_log_flush(struct decision_logger *logger)
 {
 	work(logger);
 	report_counts(logger, &logger->count);
+}
+
+bool
+decision_log_drain(struct decision_logger *logger)
+{
+	struct http_sink *sink = &logger->http_sink;
+
+	if (sink->delay_max_ms > 0)
+		sink->due_ms = sink->delay_min_ms = sink->delay_max_ms = 0;
+	poll_logger(logger);
+	return !logger->working && spool_bytes(sink->spool) == 0;
 }
 
 void

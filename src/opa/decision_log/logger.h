@@ -21,7 +21,7 @@ enum {
 	DECISION_LOG_POLL_MS = 100, /* Flush interval. */
 };
 
-struct decision_log_config { /* Copied, except for `metrics`. */
+struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 	/* "-" for a stream, a file path, or an http(s) URL. NULL or "" disables
 	 * logging. */
 	const char *to;
@@ -39,6 +39,7 @@ struct decision_log_config { /* Copied, except for `metrics`. */
 	/* Directory with the client certificate, key and CA. NULL or "" uses no
 	 * certificate and the system's CAs. */
 	const char *pki;
+	const struct http_service *service; /* Replaces `token` and `pki`; may be NULL. */
 	struct metrics *metrics;
 };
 
@@ -58,6 +59,9 @@ void decision_log_free(struct decision_logger *logger);
 /* Flushes queued events synchronously. For programs that never run the loop and
  * have no collector. */
 void decision_log_flush(struct decision_logger *logger);
+/* Uploads without the usual delay from now on. Returns true once the collector
+ * has every event. Call it repeatedly on the loop before stopping. */
+bool decision_log_drain(struct decision_logger *logger);
 /* Queues a copy of an event, which is JSON without line breaks. Thread-safe. */
 void decision_log_add(struct decision_logger *logger, struct str event);
 /* Counts an event that could not be built as lost. The reason is logged at most

@@ -118,6 +118,28 @@ build_input(struct exchange *x, struct value body)
 	return value_object_from(pairs, n);
 }
 
+/* Adds the verified client certificate, if there is one, to `input`. On failure,
+ * responds with an error and returns false. */
+static bool
+add_certificate(struct exchange *x, struct value *input)
+{
+	const struct http_certificate *certificate = &x->request->certificate;
+	struct eval_call call = { .input = value_string(certificate->chain),
+		.query = STR("crypto.x509.parse_certificates(input)"),
+		.internal = true, .strict = true };
+	bool ok;
+
+	if (certificate->chain.len == 0)
+		return true;
+	opa_set_member(x->arena, input, "identity", value_string(certificate->subject));
+	ok = eval_call_run(x, &call);
+	if (ok && call.results.n > 0)
+		opa_set_member(x->arena, input, "client_certificates",
+		    call.results.list[0].exprs[0]);
+	eval_call_fini(&call);
+	return ok;
+}
+
 /* Interprets the decision, a boolean or an object with `allowed` and `reason`.
  * Responds with an error unless it allows the request. */
 static bool
@@ -157,6 +179,8 @@ authz_allows(struct exchange *x)
 	if (!read_body(x, &body))
 		return false;
 	call.input = build_input(x, body);
+	if (!add_certificate(x, &call.input))
+		return false;
 	allowed = eval_call_run(x, &call) && check_decision(x, &call);
 	eval_call_fini(&call);
 	return allowed;

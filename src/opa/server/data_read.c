@@ -172,5 +172,37 @@ data_webhook(struct exchange *x)
 void
 data_default(struct exchange *x)
 {
-	webhook(x, STR("system/main"));
+	webhook(x, str_from_c(x->opa->config.default_decision));
+}
+
+void
+opa_decide(struct opa *opa, struct arena *arena, const atomic_bool *cancel,
+    struct opa_decision *decision)
+{
+	const struct opa_request request = { 0 };
+	struct opa_response response = { 0 };
+	struct exchange x = { .opa = opa, .request = &request,
+		.response = &response, .cancel = cancel, .arena = arena,
+		.watch.arena = arena, .started_ns = clock_mono_ns(),
+		.snapshot = opa_snapshot_acquire(opa) };
+	struct eval_call call = { .input = decision->input, .internal = true };
+	bool ok = exchange_path_query(&x, decision->path, &call.query, NULL) &&
+	    eval_call_run(&x, &call);
+
+	/* The result may borrow from the snapshot. */
+	if (ok && call.results.n > 0)
+		decision->result = value_copy(arena, call.results.list[0].exprs[0]);
+	else if (ok)
+		decision->error = "undefined decision";
+	decision->id = arena_strdup(arena, reply_id(&x));
+	event_log(&x, decision);
+	if (!ok)
+		decision->error = arena_strdup(arena, buf_cstr(&response.body));
+	if (response.printed.len > 0)
+		log_info("print: " STR_FMT, STR_ARG(buf_str(&response.printed)));
+	eval_call_fini(&call);
+	buf_fini(&response.printed);
+	buf_fini(&response.body);
+	buf_fini(&x.json);
+	opa_snapshot_unref(x.snapshot);
 }

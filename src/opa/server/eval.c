@@ -209,6 +209,7 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 	struct rego_net_memo host_calls = { .arena = x->arena };
 	/* The fast path runs on the event loop and must not wait for the network. */
 	const struct rego_host host = { .net_memo = &host_calls,
+		.runtime = x->opa->config.runtime,
 		.net = x->fast_path ? NULL : x->opa->config.net };
 	struct rego_eval eval = { .input = call->input,
 		.data = x->snapshot->data,

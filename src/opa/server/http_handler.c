@@ -106,6 +106,7 @@ job_copy_request(struct job *job, const struct http_request *request)
 
 	http_remote_address(request, from);
 	own->from = job_copy(job, str_from_c(from));
+	own->certificate = http_get_certificate(request, job->arena);
 	own->method = job_copy(job, own->method);
 	own->target = job_copy(job, own->target);
 	own->body = job_copy(job, own->body);

@@ -46,8 +46,10 @@ struct opa_snapshot {
 struct opa {
 	struct opa_config config;
 	char id[OPA_ID_SIZE]; /* Identifies this process. */
-	pthread_mutex_t lock; /* Protects the current snapshot pointer. */
+	pthread_mutex_t lock; /* Protects `current` and the status. */
 	struct opa_snapshot *current;
+	struct opa_status status;
+	struct arena *status_arena;
 	pthread_mutex_t writing; /* Serializes writers. */
 	unsigned skips; /* Requests that will skip the fast path. */
 };
@@ -70,6 +72,10 @@ void opa_snapshot_unref(struct opa_snapshot *snapshot);
  * opa->writing. */
 void opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
     const struct snapshot_change *change);
+/* Compiles a copy of the sources, data and bundles in `parts`, and makes it the
+ * current snapshot. The caller holds opa->writing. */
+MUST_CHECK enum err opa_snapshot_replace(struct opa *opa,
+    const struct opa_parts *parts, struct rego_errors *errors);
 /* Returns the compiler options for policies over `data`. */
 struct rego_options opa_compile_options(struct value data);
 /* Returns the snapshot's policy, borrowed. With options->trace, returns a

@@ -33,19 +33,19 @@ to_object(struct arena *arena, const struct fields *fields)
 	    fields->n * sizeof(*fields->list)), fields->n);
 }
 
-static struct value
-build_labels(const struct exchange *x)
+struct value
+opa_labels(const struct opa *opa, struct arena *arena)
 {
-	const struct opa_log *log = &x->opa->config.log;
+	const struct opa_log *log = &opa->config.log;
 	struct fields fields = { 0 };
 
-	put_text(&fields, "id", str_from_c(log->id == NULL ? x->opa->id :
+	put_text(&fields, "id", str_from_c(log->id == NULL ? opa->id :
 							     log->id));
 	put_text(&fields, "region", str_from_c(log->region == NULL ? "" :
 								     log->region));
 	put_text(&fields, "version", STR(REGENT_VERSION));
-	return log->labels.tag != VALUE_OBJECT ? to_object(x->arena, &fields) :
-	    value_merge(x->arena, to_object(x->arena, &fields), log->labels);
+	return log->labels.tag != VALUE_OBJECT ? to_object(arena, &fields) :
+	    value_merge(arena, to_object(arena, &fields), log->labels);
 }
 
 static struct value
@@ -98,7 +98,7 @@ build_event(struct exchange *x, const struct opa_decision *decision)
 		path = str_from(path.p + 1, path.len - 1);
 	clock_format_rfc3339(decision->at_ns != 0 ? decision->at_ns :
 						    clock_wall_ns(), time);
-	put(&fields, "labels", build_labels(x));
+	put(&fields, "labels", opa_labels(x->opa, x->arena));
 	put_text(&fields, "decision_id",
 	    str_from_c(decision->id != NULL ? decision->id : reply_id(x)));
 	put(&fields, "bundles", build_bundles(x));
@@ -217,6 +217,11 @@ event_log(struct exchange *x, const struct opa_decision *decision)
 	    mask_event(x->arena, result, &event, &diag) != OK) {
 		decision_log_count_lost(log->logger, "%s: %s", mask, diag.text);
 		return;
+	}
+	if (log->copy != NULL) {
+		value_to_json(event, 0, &text);
+		decision_log_add(log->copy, buf_str(&text));
+		buf_clear(&text);
 	}
 	if (log->console)
 		event = for_console(x->arena, event);

@@ -30,6 +30,27 @@ enum {
 	OPA_FAST_SKIPS = 100, /* Requests that skip it after one exceeded them. */
 };
 
+/* The release of OPA whose behavior Regent follows. */
+#define OPA_VERSION "1.23.3"
+
+/* Returns a member of `object`, or undefined if there is none. */
+static inline struct value
+opa_member(struct value object, const char *name)
+{
+	return value_path_c(object, (const char *const[]){ name, NULL });
+}
+
+/* Replaces `*object` by a copy with the member `name`, which is borrowed. A value
+ * that is not an object counts as {}. Does nothing if `v` is undefined. */
+static inline void
+opa_set_member(struct arena *arena, struct value *object, const char *name,
+    struct value v)
+{
+	if (value_defined(v))
+		*object = value_object_with(arena, object->tag == VALUE_OBJECT ?
+		    *object : VALUE_UNDEF, value_string_c(name), v);
+}
+
 /* -- Contents -- */
 
 struct opa_bundle {
@@ -66,6 +87,7 @@ struct opa_log {
 	const char *id, *region; /* Labels; NULL uses the process ID, and no region. */
 	struct value labels; /* Extra labels: an object, or undefined. */
 	bool console; /* Add the fields of OPA's console format. */
+	struct decision_logger *copy; /* Also gets events, without them; may be NULL. */
 };
 
 struct opa_config {
@@ -77,6 +99,10 @@ struct opa_config {
 	bool authorizes; /* Enforce data.system.authz.allow. */
 	bool identifies; /* Pass the bearer token as input.identity. */
 	const struct rego_net *net; /* NULL disables network builtins. */
+	/* The result of opa.runtime(), or undefined. GET /v1/config returns its
+	 * `config`. The daemons leave it unset: their policies are not trusted. */
+	struct value runtime;
+	const char *default_decision; /* NULL is "/system/main". */
 	struct opa_log log; /* Its pointers must outlive the instance. */
 };
 
@@ -93,6 +119,25 @@ void opa_free(struct opa *opa);
 MUST_CHECK enum err opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors);
 
+/* Replaces the policies and data under the old and new roots of the bundle
+ * `name` with a copy of `bundle`, or applies a delta bundle. If roots overlap
+ * or the result does not compile, changes nothing and fills `errors`, whose
+ * arena also serves as scratch memory. Thread-safe. */
+MUST_CHECK enum err opa_activate(struct opa *opa, const char *name,
+    const char *etag, const struct bundle *bundle, struct rego_errors *errors);
+
+/* The state behind /health and /v1/status. */
+struct opa_status {
+	struct value report; /* OPA's status report, or undefined. */
+	const char *missing; /* The names of inactive bundles, or NULL. */
+};
+
+/* Stores a copy of `status`. Thread-safe. */
+void opa_set_status(struct opa *opa, const struct opa_status *status);
+
+/* Returns the labels of decision logs and status reports, in `arena`. */
+struct value opa_labels(const struct opa *opa, struct arena *arena);
+
 /* -- Requests -- */
 
 struct opa_header {
@@ -108,6 +153,7 @@ struct opa_request {
 	struct str body;
 	struct str principal; /* Passed to the `pick` callback; may be "". */
 	struct str from; /* Client address for the log; "" if unknown. */
+	struct http_certificate certificate; /* For data.system.authz. */
 };
 
 /* Zero-initialize it. The caller frees both buffers. */
@@ -153,6 +199,12 @@ struct opa_decision {
 /* Logs a decision made outside the REST API, after applying the drop and mask
  * policies. Thread-safe. */
 void opa_log_decision(struct opa *opa, const struct opa_decision *decision);
+
+/* Evaluates the rule at decision->path for decision->input, and logs it. Sets
+ * `id`, and `result` or `error`, in `arena`. Setting `*cancel` aborts the
+ * evaluation. Thread-safe. */
+void opa_decide(struct opa *opa, struct arena *arena, const atomic_bool *cancel,
+    struct opa_decision *decision);
 
 /* -- HTTP integration -- */
 

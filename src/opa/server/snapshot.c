@@ -177,6 +177,31 @@ opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
 }
 
 enum err
+opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts,
+    struct rego_errors *errors)
+{
+	struct rego_options options = opa_compile_options(parts->data);
+	struct opa_snapshot *next;
+	struct rego_policy *policy;
+	enum err e = rego_compile(parts->sources, parts->n_sources, &options,
+	    &policy, errors);
+
+	if (e != OK)
+		return e;
+	next = snapshot_create(NULL, policy);
+	next->sources = parts->sources;
+	next->n_sources = parts->n_sources;
+	next->data = parts->data;
+	next->bundles = parts->bundles;
+	next->n_bundles = parts->n_bundles;
+	snapshot_compact(next);
+	next->own_precomputed = rego_precomputed_new(policy, next->data);
+	next->precomputed = next->own_precomputed;
+	snapshot_install(opa, next);
+	return OK;
+}
+
+enum err
 opa_load(struct opa *opa, const struct opa_parts *parts,
     struct rego_errors *errors)
 {
@@ -313,6 +338,8 @@ opa_new(const struct opa_config *config)
 	const struct opa_parts empty = { .data = VALUE_UNDEF };
 
 	opa->config = *config;
+	if (config->default_decision == NULL)
+		opa->config.default_decision = "/system/main";
 	reply_make_id(opa->id);
 	MUST(pthread_mutex_init(&opa->lock, NULL) == 0);
 	MUST(pthread_mutex_init(&opa->writing, NULL) == 0);
@@ -327,6 +354,7 @@ opa_free(struct opa *opa)
 	if (opa == NULL)
 		return;
 	opa_snapshot_unref(opa->current);
+	arena_free(opa->status_arena);
 	MUST(pthread_mutex_destroy(&opa->writing) == 0);
 	MUST(pthread_mutex_destroy(&opa->lock) == 0);
 	mem_free(opa);

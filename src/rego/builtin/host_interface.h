@@ -78,4 +78,5 @@ struct rego_host {
 	void *ctx; /* passed to both functions */
 	const struct rego_net *net; /* NULL = no network access */
 	struct rego_net_memo *net_memo; /* NULL = each evaluation has its own */
+	struct value runtime; /* the result of opa.runtime(); undefined = {} */
 };

@@ -1,4 +1,5 @@
 /* The print, trace and opa.runtime builtins, and template string interpolation. */
+#include "rego/builtin/host_interface.h"
 #include "rego/builtin/helpers.h"
 
 /* Appends a value as OPA prints it; a string has no quotes. */
@@ -113,8 +114,8 @@ enum builtin_status
 builtin_opa_runtime(struct builtin_ctx *ctx, const struct value *args,
     struct value *ret)
 {
-	UNUSED(ctx);
 	UNUSED(args);
-	*ret = value_object_from(NULL, 0);
+	*ret = ctx->host != NULL && value_defined(ctx->host->runtime) ?
+	    ctx->host->runtime : value_object_from(NULL, 0);
 	return BUILTIN_OK;
 }

@@ -50,9 +50,9 @@ repl_set_cancel(struct repl *repl, const atomic_bool *cancel)
 }
 
 void
-repl_set_net(struct repl *repl, const struct rego_net *net)
+repl_set_host(struct repl *repl, const struct rego_host *host)
 {
-	repl->host.net = net;
+	repl->host = *host;
 }
 
 /* -- packages ------------------------------------------------------------- */

@@ -38,8 +38,8 @@ bool repl_is_complete(struct repl *repl, struct str text);
 void repl_set_json(struct repl *repl, bool json);
 /* Sets the flag that cancels a running evaluation. May be NULL. */
 void repl_set_cancel(struct repl *repl, const atomic_bool *cancel);
-/* Sets the network access for builtins such as http.send. NULL disables it. */
-void repl_set_net(struct repl *repl, const struct rego_net *net);
+/* Sets the host of builtins such as http.send and opa.runtime. Copies `host`. */
+void repl_set_host(struct repl *repl, const struct rego_host *host);
 /* Replaces the loaded files with `load`, which is borrowed. Returns ERR_SYNTAX,
  * fills `errors` and keeps the old files if the result does not compile. */
 MUST_CHECK enum err repl_reload(struct repl *repl,
