@@ -407,32 +407,69 @@ add_plan(struct builder *b)
 
 /* -- Writing -------------------------------------------------------------- */
 
-/* Formats the modules and sets their paths in the bundle. */
-static MUST_CHECK enum err
-format(struct builder *b)
+static void
+warn(const char *subject, const char *text)
 {
+	struct buf out = { 0 };
+
+	buf_printf(&out, "warning: %s: %s\n", subject, text);
+	command_print_error(&out);
+	buf_fini(&out);
+}
+
+/* Formats a module. It stays as it is if the formatted text would not parse or
+ * would have another meaning. */
+static void
+format(struct builder *b, struct rego_source *source)
+{
+	const struct format_options opts = {
+		.oldest = source->version,
+		.newest = source->version,
+		.quote_keywords = b->capabilities != NULL &&
+		    !features_have(&b->capabilities->features,
+			FEATURE_KEYWORDS_IN_REFS, source->version == REGO_V2),
+	};
+	struct rego_errors errors = { .arena = b->arena };
+	struct rego_source formatted = *source;
 	struct buf text = { 0 };
-	enum err e = OK;
+	enum err e = format_source(b->arena, source->file, source->text,
+	    source->version, &opts, &text, &errors);
 
-	for (size_t i = 0; i < b->sources.n && e == OK; i++) {
-		struct rego_source *source = &b->sources.items[i];
-		const struct format_options opts = {
-			.oldest = source->version,
-			.newest = source->version,
-			.quote_keywords = b->capabilities != NULL &&
-			    !features_have(&b->capabilities->features,
-				FEATURE_KEYWORDS_IN_REFS,
-				source->version == REGO_V2),
-		};
-
-		buf_clear(&text);
-		e = format_source(b->arena, source->file, source->text,
-		    source->version, &opts, &text, &b->errors);
-		source->text = str_from(arena_strndup(b->arena, text.data,
-		    text.len), text.len);
-		source->file = b->bundle_paths.items[i];
-	}
+	formatted.text = str_from(arena_strndup(b->arena, buf_cstr(&text), text.len),
+	    text.len);
+	if (e == OK && rego_check_syntax(&formatted, 1, b->capabilities, &errors) == OK)
+		*source = formatted;
+	else
+		warn(source->file, "cannot format the module, so it is included unformatted");
 	buf_fini(&text);
+}
+
+/* Loads and compiles the archive, so that a bundle that no server could
+ * activate fails the build. */
+static MUST_CHECK enum err
+reload(struct builder *b, struct str archive)
+{
+	const struct bundle_options read = { .unverified = true, .empty = true };
+	struct rego_options opts = compile_options(b);
+	struct rego_policy *policy = NULL;
+	struct diag inner = { 0 };
+	char text[DIAG_TEXT_MAX];
+	struct bundle bundle;
+	enum err e = bundle_read_archive_with(b->arena, archive, &read, &bundle, &inner);
+
+	b->error_prefix = "the bundle would not load: ";
+	if (e != OK) {
+		diag_format(&inner, text, sizeof(text));
+		if (e != ERR_LIMIT)
+			return err_set(&b->diag, e, "%s%s", b->error_prefix, text);
+		/* The bundle may be meant for OPA, whose limits are higher. */
+		warn("Regent cannot load this bundle", text);
+		return OK;
+	}
+	opts.data = bundle.data;
+	opts.only_check = true;
+	e = rego_compile(bundle.sources, bundle.n_sources, &opts, &policy, &b->errors);
+	rego_policy_unref(policy);
 	return e;
 }
 
@@ -448,6 +485,10 @@ write_bundle(struct builder *b)
 	struct buf out = { 0 };
 	enum err e;
 
+	for (size_t i = 0; i < b->sources.n; i++) {
+		format(b, &b->sources.items[i]);
+		b->sources.items[i].file = b->bundle_paths.items[i];
+	}
 	if (b->plan.p != NULL) {
 		struct rego_source plan = { .file = "plan.json",
 			.text = b->plan };
@@ -469,6 +510,8 @@ write_bundle(struct builder *b)
 	}
 	if (e == OK)
 		e = bundle_write(&parts, &out, &b->diag);
+	if (e == OK)
+		e = reload(b, buf_str(&out));
 	if (e == OK && to_stdout)
 		command_print_data(&out);
 	else if (e == OK)
@@ -524,8 +567,6 @@ build_run(const struct call *call)
 		e = optimize(&b);
 	if (e == OK)
 		e = add_plan(&b);
-	if (e == OK)
-		e = format(&b);
 	if (e == OK)
 		e = write_bundle(&b);
 	return e == OK ? EXIT_OK : print_errors(&b);

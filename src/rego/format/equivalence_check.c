@@ -142,6 +142,24 @@ print_imports(struct arena *arena, const struct ast_module *module,
 			buf_printf(out, "%s\n", lines.items[i]);
 }
 
+/* Prints the METADATA blocks, which rego.metadata.rule() and entry points
+ * depend on. */
+static void
+print_metadata(const struct ast_module *module, struct buf *out)
+{
+	unsigned next_row = 0;
+
+	for (size_t i = 0; i < module->n_comments; i++) {
+		const struct ast_comment *comment = &module->comments[i];
+
+		if (!comment_is_metadata(comment) &&
+		    (comment->loc.row != next_row || comment->loc.col != 1))
+			continue;
+		buf_printf(out, "\n#" STR_FMT, STR_ARG(comment->text));
+		next_row = comment->loc.row + 1;
+	}
+}
+
 static void
 print_normalized(struct arena *arena, struct ast_module *module, struct buf *out)
 {
@@ -162,6 +180,7 @@ print_normalized(struct arena *arena, struct ast_module *module, struct buf *out
 	print_imports(arena, module, out);
 	rules.n_imports = 0;
 	print_module(&rules, out);
+	print_metadata(module, out);
 }
 
 /* Reports the first line that differs. */

@@ -149,6 +149,8 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	bool negated_group = expr->negated &&
 	    (ast_is_logic(expr) || (w->style.v2 && expr_leads_brace(expr)));
 	enum write_status status;
+	struct writer before;
+	size_t len;
 
 	if (group)
 		w->group_expr = NULL;
@@ -157,6 +159,8 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 		return status;
 	if (!w->in_line)
 		line_start(w);
+	before = *w;
+	len = w->out->len;
 	if (expr->negated)
 		write_c(w, "not ");
 	if (negated_group)
@@ -164,6 +168,10 @@ write_expr(struct writer *w, const struct ast_expr *expr)
 	if (group)
 		write_c(w, "(");
 	status = write_kind(w, expr);
+	/* Nothing after a verbatim term is written, so that term must be the last. */
+	if (status == WRITE_VERBATIM &&
+	    (w->incomplete || group || negated_group || expr->n_with > 0))
+		return rewrite_verbatim(w, &before, len, expr->loc);
 	if (status != WRITE_OK)
 		return status;
 	if (group)

@@ -147,12 +147,18 @@ rule_close_row(const struct ast_rule *rule)
 	return closing_row(&rule->loc, NULL, "{}");
 }
 
-/* Returns true if the body is one expression that starts on the head's last line. */
+/* Returns true if the body is one expression that starts on the head's last
+ * line. After `else`, a leading brace needs parentheses, in which `=` and `:=`
+ * are invalid. */
 static bool
-fits_line(const struct ast_rule *rule)
+fits_line(const struct ast_rule *rule, bool is_else)
 {
 	const struct ast_expr *expr = rule->body.exprs[0];
+	struct str name = expr->kind == EXPR_CALL ? term_name(expr->call.items[0]) : STR("");
 
+	if (is_else && !expr->negated && expr_leads_brace(expr) &&
+	    (str_eq_c(name, "eq") || str_eq_c(name, "assign")))
+		return false;
 	return rule->body.n == 1 && !is_set(expr) &&
 	    expr->loc->row == end_row(&rule->head.loc);
 }
@@ -201,7 +207,7 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 	w->raw_with_comment = true;
 	if (uses_if(w, rule))
 		write_c(w, " if");
-	if (uses_if(w, rule) && fits_line(rule)) {
+	if (uses_if(w, rule) && fits_line(rule, is_else)) {
 		write_c(w, " ");
 		/* In an else branch, a leading brace would start a body. */
 		if (is_else && !rule->body.exprs[0]->negated &&
@@ -284,6 +290,9 @@ write_else_lead(struct writer *w, const struct ast_rule *rule)
 static enum write_status
 write_rule(struct writer *w, const struct ast_rule *rule)
 {
+	const struct writer before = *w;
+	const struct ast_loc *loc = &rule->loc;
+	size_t len = w->out->len;
 	enum write_status status = write_branch(w, rule, false);
 
 	while (status == WRITE_OK && rule->else_rule != NULL) {
@@ -291,6 +300,10 @@ write_rule(struct writer *w, const struct ast_rule *rule)
 		rule = rule->else_rule;
 		if (status == WRITE_OK)
 			status = write_branch(w, rule, true);
+	}
+	if (status != WRITE_FAILED && (status == WRITE_VERBATIM || w->incomplete)) {
+		status = rewrite_verbatim(w, &before, len, loc);
+		line_end(w);
 	}
 	return status == WRITE_OK ? status : discard_comments(w, status);
 }

@@ -542,6 +542,7 @@ write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 {
 	size_t len = w->out->len;
 	unsigned level = w->level;
+	bool incomplete = w->incomplete;
 	struct comments left = w->pending;
 	enum write_status status = write_term_group(w, term, group);
 
@@ -549,6 +550,7 @@ write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 		return status;
 	w->out->len = len;
 	w->level = level;
+	w->incomplete = incomplete;
 	/* The verbatim text already contains this comment. */
 	if (w->line_end != NULL && term->loc->text.len > 0 &&
 	    w->line_end->loc.row >= term->loc->row &&

@@ -75,11 +75,12 @@ enum write_status
 discard_comments(struct writer *w, enum write_status status)
 {
 	w->pending.n = 0;
+	w->incomplete = true;
 	return status;
 }
 
-static bool
-is_metadata(const struct ast_comment *comment)
+bool
+comment_is_metadata(const struct ast_comment *comment)
 {
 	size_t i = 0;
 
@@ -104,10 +105,10 @@ write_comments(struct writer *w, const struct comments *comments)
 		if (gap > 1) {
 			line_blank(w);
 			metadata = false;
-		} else if (gap == 1 && metadata && is_metadata(comment)) {
+		} else if (gap == 1 && metadata && comment_is_metadata(comment)) {
 			line_blank(w);
 		}
-		if (is_metadata(comment))
+		if (comment_is_metadata(comment))
 			metadata = true;
 		if (!w->in_line)
 			line_start(w);
@@ -177,4 +178,23 @@ write_raw(struct writer *w, const struct ast_loc *loc)
 	}
 	w->pending = left;
 	return WRITE_OK;
+}
+
+enum write_status
+rewrite_verbatim(struct writer *w, const struct writer *before, size_t len,
+    const struct ast_loc *loc)
+{
+	unsigned last = end_row(loc);
+
+	*w = *before;
+	w->out->len = len;
+	if (!w->in_line)
+		line_start(w);
+	write_str(w, loc->text);
+	/* The text contains the comments above its last line. */
+	if (w->line_end != NULL && w->line_end->loc.row >= loc->row &&
+	    w->line_end->loc.row < last)
+		w->line_end = NULL;
+	(void)pop_comments_above(w, last);
+	return w->line_end == NULL ? flush_comments(w, last) : WRITE_OK;
 }

@@ -45,6 +45,7 @@ struct writer {
 	bool keep_line_end; /* defer that comment to the next line */
 	bool in_line; /* the line's indentation has been written */
 	bool raw_with_comment; /* verbatim text includes its trailing comment */
+	bool incomplete; /* a node was abandoned, and nothing has replaced it yet */
 	unsigned level; /* indentation level */
 	const struct ast_expr *group_expr; /* this expression and term get parentheses */
 	const struct ast_term *group_term;
@@ -76,6 +77,8 @@ MUST_CHECK enum write_status level_down(struct writer *w);
  * around one. Returns `status`. */
 enum write_status discard_comments(struct writer *w, enum write_status status);
 
+/* Returns true if the comment starts a METADATA block. */
+bool comment_is_metadata(const struct ast_comment *comment);
 /* Writes each comment on its own line and preserves gaps as single blank lines. */
 void write_comments(struct writer *w, const struct comments *comments);
 /* Removes and returns the pending comments above `row`. */
@@ -86,6 +89,11 @@ struct comments pop_comments_above(struct writer *w, unsigned row);
 MUST_CHECK enum write_status flush_comments(struct writer *w, unsigned row);
 /* Copies the source text of `loc` and drops the pending comments inside it. */
 MUST_CHECK enum write_status write_raw(struct writer *w, const struct ast_loc *loc);
+
+/* Undoes everything since the writer was `before` and had `len` bytes of output,
+ * and copies the source text of `loc` instead. */
+MUST_CHECK enum write_status rewrite_verbatim(struct writer *w,
+    const struct writer *before, size_t len, const struct ast_loc *loc);
 
 /* -- locations -- */
 
