@@ -200,6 +200,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/partial/residual_query.c \
 	src/rego/partial/optimize_rules.c \
 	src/rego/partial/solve.c \
+	src/rego/partial/soundness.c \
 	src/rego/partial/substitution.c \
 	src/rego/plan/ir_builder.c \
 	src/rego/plan/expr.c \
@@ -239,6 +240,8 @@ src_rego_librego_la_SOURCES = \
 	src/rego/regex/unicode.c \
 	src/rego/rego.c \
 	src/rego/rego.h \
+	src/rego/traced_eval.c \
+	src/rego/traced_eval.h \
 	src/rego/schema/validate.c \
 	src/rego/schema/string_formats.c \
 	src/rego/schema/internal.h \

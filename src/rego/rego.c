@@ -15,6 +15,7 @@
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/compile/test_rules.h"
+#include "rego/traced_eval.h"
 #include "rego/types/types.h"
 #include "rego/vm/leaf_interp.h"
 #include "rego/syntax/visit.h"
@@ -26,6 +27,7 @@ struct rego_policy {
 	struct compiled *compiled;
 	struct plan plan;
 	struct rego_rule_info *rules;
+	struct rego_policy *untraced; /* The origin of a traced policy, or NULL. */
 };
 
 struct rego_query {
@@ -34,6 +36,7 @@ struct rego_query {
 	struct compiled_query compiled;
 	struct ir_func *func;
 	const struct leaf *leaf; /* The leaf form of the queried rule, or NULL. */
+	struct rego_query *untraced; /* Computes the results of a traced query. */
 };
 
 /* Copies borrowed locations into the errors' arena and adds hints, for the
@@ -225,10 +228,11 @@ rego_compile(const struct rego_source *sources, size_t n,
 	if (e == OK)
 		e = compile_modules(arena, modules, n, options,
 		    &policy->compiled, errors);
-	if (e == OK)
+	if (e == OK) {
+		policy->compiled->options.trace = false;
 		e = plan_init(&policy->plan, policy->compiled, errors);
-	if (e == OK && !policy->compiled->options.trace &&
-	    !policy->compiled->options.only_check)
+	}
+	if (e == OK && !options->only_check)
 		code_generate(&policy->plan.program, arena);
 	if (parsed)
 		phase_done(options, REGO_MODULE_COMPILE);
@@ -240,7 +244,39 @@ rego_compile(const struct rego_source *sources, size_t n,
 	atomic_init(&policy->refs, 1);
 	policy->arena = arena;
 	list_rules(policy);
+	if (options->trace) {
+		e = rego_policy_trace(policy, ret, errors);
+		rego_policy_unref(policy);
+		return e;
+	}
 	*ret = policy;
+	return OK;
+}
+
+enum err
+rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret,
+    struct rego_errors *errors)
+{
+	struct arena *arena = arena_new();
+	struct rego_policy *traced = arena_zalloc(arena, sizeof(*traced));
+	size_t from = errors->list.n;
+	enum err e;
+
+	assert(policy->untraced == NULL);
+	traced->compiled = arena_memdup(arena, policy->compiled, sizeof(*policy->compiled));
+	traced->compiled->arena = traced->arena = arena;
+	traced->compiled->options.trace = true;
+	e = plan_init(&traced->plan, traced->compiled, errors);
+	if (e != OK) {
+		finalize_errors(errors, from);
+		arena_free(arena);
+		return e;
+	}
+	atomic_init(&traced->refs, 1);
+	rego_policy_ref(policy);
+	traced->untraced = policy;
+	traced->rules = policy->rules;
+	*ret = traced;
 	return OK;
 }
 
@@ -282,6 +318,25 @@ rego_read_package(const struct rego_source *source,
 	return e;
 }
 
+struct value
+rego_package_keys(const struct rego_source *source, struct arena *arena)
+{
+	struct rego_errors errors = { .arena = arena_new() };
+	VEC(struct value) keys = { 0 };
+	struct ast_module *module;
+
+	if (parse_sources(errors.arena, copy_sources(errors.arena, source, 1), 1, NULL,
+	    &module, &errors) == OK)
+		for (size_t i = 1; i < module->package->list.n; i++) {
+			struct value key = value_copy(arena,
+			    module->package->list.items[i]->scalar);
+
+			avec_push(arena, &keys, key);
+		}
+	arena_free(errors.arena);
+	return value_array(keys.items, keys.n);
+}
+
 void
 rego_policy_ref(struct rego_policy *policy)
 {
@@ -296,6 +351,7 @@ rego_policy_unref(struct rego_policy *policy)
 		1)
 		return;
 	code_free(&policy->plan.program);
+	rego_policy_unref(policy->untraced);
 	arena_free(policy->arena);
 }
 
@@ -385,6 +441,13 @@ rego_policy_has_path(const struct rego_policy *policy, const char *path)
 		node = compiled_find(policy->compiled, term);
 	arena_free(arena);
 	return node != NULL;
+}
+
+bool
+rego_policy_same_type(const struct rego_policy *a, const struct rego_policy *b,
+    const struct ast_list *path)
+{
+	return compiled_same_type(a->compiled, b->compiled, path);
 }
 
 void
@@ -522,9 +585,13 @@ plan_prepared(struct rego_policy *policy, struct rego_query *query,
 	enum err e = plan_query(&policy->plan, arena, &query->compiled,
 	    &query->func, errors);
 
+	if (e == OK && policy->untraced != NULL) {
+		query->untraced = arena_memdup(arena, query, sizeof(*query));
+		e = plan_prepared(policy->untraced, query->untraced, arena, errors);
+	}
 	if (e != OK)
 		return e;
-	if (!policy->compiled->options.trace)
+	if (policy->untraced == NULL)
 		generate_bytecode(&policy->plan.program, query, arena);
 	rego_policy_ref(policy);
 	query->policy = policy;
@@ -608,6 +675,8 @@ rego_query_free(struct rego_query *query)
 {
 	if (query == NULL)
 		return;
+	if (query->untraced != NULL)
+		rego_policy_unref(query->untraced->policy);
 	rego_policy_unref(query->policy);
 	arena_free(query->arena);
 }
@@ -659,17 +728,52 @@ rego_query_print_code(const struct rego_query *query, struct buf *out)
 		code_print(program->funcs[i], out);
 }
 
+static const struct rego_query *
+without_trace(const struct rego_query *query)
+{
+	return query->untraced != NULL ? query->untraced : query;
+}
+
+/* The arguments of an evaluation, for traced_eval(). */
+struct query_run {
+	const struct rego_query *query;
+	struct arena *arena;
+	void *ret;
+	const struct partial_options *partial;
+};
+
+static enum err
+run_partial(void *ctx, bool traced, const struct rego_eval *eval, uint64_t *ret_hash,
+    struct rego_errors *errors)
+{
+	const struct query_run *run = ctx;
+	const struct rego_query *query = traced ? run->query : without_trace(run->query);
+	struct partial_options options = *run->partial;
+	struct partial_result unused = { 0 };
+	size_t from = errors->list.n;
+	enum err e;
+
+	options.eval = *eval;
+	e = partial_query(&query->policy->plan, &options, &query->compiled, run->arena,
+	    traced ? &unused : run->ret, errors);
+	partial_result_fini(&unused);
+	finalize_errors(errors, from);
+	*ret_hash = 0;
+	return e;
+}
+
 enum err
 rego_query_partial_eval(const struct rego_query *query,
     const struct partial_options *options, struct arena *arena,
     struct partial_result *ret, struct rego_errors *errors)
 {
-	size_t from = errors->list.n;
-	enum err e = partial_query(&query->policy->plan, options, &query->compiled,
-	    arena, ret, errors);
+	struct query_run run = { query, arena, ret, options };
+	uint64_t hash;
 
-	finalize_errors(errors, from);
-	return e;
+	if (query->untraced == NULL && options->eval.meter == NULL)
+		return run_partial(&run, false, &options->eval, &hash, errors);
+	return traced_eval(run_partial, &run, &query->compiled.body, &options->eval,
+	    arena, errors);
 }
 
 /* Evaluation */
@@ -677,12 +781,16 @@ rego_query_partial_eval(const struct rego_query *query,
 struct rego_batch *
 rego_batch_new(const struct rego_policy *policy)
 {
+	if (policy->untraced != NULL)
+		policy = policy->untraced;
 	return batch_new(&policy->plan.program);
 }
 
 struct rego_precomputed *
 rego_precomputed_new(const struct rego_policy *policy, struct value data)
 {
+	if (policy->untraced != NULL)
+		policy = policy->untraced;
 	return precomputed_new(&policy->plan.program, data);
 }
 
@@ -726,8 +834,8 @@ eval_rule(const struct rego_query *query, const struct rego_eval *eval,
 	return OK;
 }
 
-enum err
-rego_eval(const struct rego_query *query, const struct rego_eval *eval,
+static enum err
+eval_rows(const struct rego_query *query, const struct rego_eval *eval,
     struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
@@ -735,9 +843,6 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 	struct vm_rows rows;
 	enum err e;
 
-	if (!eval->plain && query->func->code != NULL &&
-	    query->func->code->rule != NULL)
-		return eval_rule(query, eval, arena, ret, errors);
 	e = vm_run(&query->policy->plan.program, query->func, eval, arena,
 	    &rows, errors);
 	if (e != OK) {
@@ -758,6 +863,49 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 	return OK;
 }
 
+static enum err
+run_query(void *ctx, bool traced, const struct rego_eval *eval, uint64_t *ret_hash,
+    struct rego_errors *errors)
+{
+	const struct query_run *run = ctx;
+	struct rego_results unused = { 0 }, *results = traced ? &unused : run->ret;
+	enum err e = traced ? eval_rows(run->query, eval, run->arena, results, errors) :
+	    rego_eval(without_trace(run->query), eval, run->arena, results, errors);
+
+	*ret_hash = e == OK ? results->n : 0;
+	for (size_t i = 0; e == OK && i < results->n; i++)
+		for (size_t k = 0; k < results->list[i].n_exprs; k++)
+			*ret_hash += value_hash(results->list[i].exprs[k]);
+	return e;
+}
+
+enum err
+rego_eval(const struct rego_query *query, const struct rego_eval *eval,
+    struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
+{
+	if (!eval->plain && query->func->code != NULL &&
+	    query->func->code->rule != NULL)
+		return eval_rule(query, eval, arena, ret, errors);
+	/* Tests use `plain` to get the result of the traced form itself. */
+	if (eval->meter == NULL && (query->untraced == NULL || eval->plain))
+		return eval_rows(query, eval, arena, ret, errors);
+	return traced_eval(run_query, &(struct query_run){ query, arena, ret },
+	    &query->compiled.body, eval, arena, errors);
+}
+
+static __attribute__((noinline)) enum err
+eval_traced_value(const struct rego_query *query, const struct rego_eval *eval,
+    struct arena *arena, struct value *ret, struct rego_errors *errors)
+{
+	struct rego_results results = { 0 };
+	enum err e = rego_eval(query, eval, arena, &results, errors);
+
+	if (e == OK)
+		*ret = results.n == 0 || query->compiled.n_exprs == 0 ? VALUE_UNDEF :
+		    results.list[0].exprs[0];
+	return e;
+}
+
 /* Not inlined, so that the leaf rule fast path does not pay for this stack frame. */
 static __attribute__((noinline)) enum err
 eval_value(const struct rego_query *query, const struct rego_eval *eval,
@@ -767,6 +915,8 @@ eval_value(const struct rego_query *query, const struct rego_eval *eval,
 	struct value v;
 	enum err e;
 
+	if (query->untraced != NULL)
+		return eval_traced_value(query, eval, arena, ret, errors);
 	e = vm_run_value(&query->policy->plan.program, query->func, eval, arena,
 	    &v, errors);
 	if (e != OK)
@@ -790,6 +940,7 @@ void
 rego_explain(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
+	query = without_trace(query);
 	explain_query(&query->policy->plan, &query->compiled, eval, out);
 }
 
@@ -797,6 +948,7 @@ bool
 rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)
 {
+	query = without_trace(query);
 	return explain_near_miss(&query->policy->plan, &query->compiled, eval, out);
 }
 

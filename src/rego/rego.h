@@ -67,6 +67,25 @@ MUST_CHECK enum err rego_read_package(const struct rego_source *source,
     const struct rego_capabilities *capabilities, const char **ret,
     struct rego_errors *errors);
 
+/* Returns the package of a source as an array of strings in `arena`, such as
+ * ["a", "b"]. The array is empty if the source is invalid. */
+struct value rego_package_keys(const struct rego_source *source, struct arena *arena);
+
+/* Derives a policy that emits trace events from one that does not, as the
+ * option `trace` does. The new policy holds a reference to `policy`, which
+ * computes its results and whose precomputed rules it accepts. Returns
+ * ERR_SYNTAX if a rule exceeds the IR's limits. Thread-safe. */
+MUST_CHECK enum err rego_policy_trace(struct rego_policy *policy,
+    struct rego_policy **ret, struct rego_errors *errors);
+/* Copies stack traces from the errors of a traced evaluation to the matching
+ * entries of `errors`, which borrow them. */
+void rego_errors_copy_stacks(struct rego_errors *errors, const struct rego_errors *from);
+
+/* Returns true if the document of the rule at `path` has the same inferred type
+ * in both policies. */
+bool rego_policy_same_type(const struct rego_policy *a, const struct rego_policy *b,
+    const struct ast_list *path);
+
 /* Acquires a reference to the policy. */
 void rego_policy_ref(struct rego_policy *policy);
 

@@ -121,7 +121,7 @@ def test_policies_config_and_metrics_have_opa_format(go, server):  # noqa: F811
         call("ListPolicies"), call("Config"),
         call("PostData", "more/half", input={"by": 2},
              params={"instrument": "true", "provenance": "true"})])
-    assert len(ids) == len(POLICIES)
+    assert len(ids) == len(POLICIES) - 1  # The list omits package system.
     assert send(go, server.port, [call("GetPolicy", ids["data.more"])]) == [[200, "data.more"]]
     assert config["result"]["default_decision"] == "/system/main"
     assert measured["provenance"]["version"] == config["result"]["labels"]["version"]

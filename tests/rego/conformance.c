@@ -363,6 +363,7 @@ evaluate(struct case_run *t, const struct rego_policy *policy,
 		.host = &t->run->host,
 		.nondet_used = t->run->options.all_variants ? &nondet : NULL,
 		.trace = t->variant == VARIANT_TRACED ? &trace : NULL,
+		.plain = t->variant == VARIANT_TRACED,
 	};
 	struct rego_results results = { 0 };
 	struct arena *eval_arena = arena_new();

@@ -17,6 +17,7 @@ differences, and how often each builtin and language construct was evaluated and
     --show N        number of differences to show (default 10)
     --family NAME   use one generator: calls, language, or leaf (off by default)
     --capabilities FILE  OPA's capabilities (default ../../../shared/opa/capabilities.json)
+    --exact         accept none of the differences in differ.md
     --rows          print only `NAME VALUE` lines, for contrib/bench
     --least N       minimum evaluations of each builtin and construct
 
@@ -175,16 +176,11 @@ def unstable(options, request, i):
 
 def known_difference(options, request, i, ours, theirs):
     """Returns the entry of differ.md that explains the difference, or None."""
-    if ours is None or theirs is None:
+    if ours is None or theirs is None or options.exact:
         return None
     if theirs.startswith("panic"):
         return "OPA panics"
     (head, lines), (other, more) = normalize(ours), normalize(theirs)
-    if "--optimize" in options.ours and (head, other) == ("error rego_type_error", "undefined"):
-        return "keys known after -O"
-    if "--optimize" in options.ours and other == "error eval_conflict_error" and \
-            "grouping" in request["evals"][i][3]:
-        return "errors in bodies that cannot match"
     if head == other and (set(lines) <= set(more) or set(more) <= set(lines)):
         return "early exit"
     text = "\n".join(request["modules"]) + request["evals"][i][0]
@@ -396,6 +392,7 @@ def main():
     parser.add_argument("--capabilities", default=os.path.join(
         HERE, "../../../shared/opa/capabilities.json"))
     parser.add_argument("--rows", action="store_true")
+    parser.add_argument("--exact", action="store_true")
     parser.add_argument("--raw", action="store_true")
     parser.add_argument("--least", type=int, default=0)
     options = parser.parse_args()

@@ -15,6 +15,7 @@
  *     --batch     like --slots, but evaluate each line in batches, and
  *                 use precomputed rules on every other line
  *     --partial   also report where the residual query disagrees
+ *     --traced    evaluate with tracing
  *     --lenient   disable strict builtin errors
  *     --optimize  like --lenient, but apply `regent build -O`,
  *                 alternating between levels 1 and 2
@@ -33,7 +34,7 @@ enum {
 #define NOW_NS INT64_C(1700000000123456789) /* as in opa_evaluate.go */
 
 static struct {
-	bool plain, batch, slots, silent, partial, lenient, optimize;
+	bool plain, batch, slots, silent, partial, lenient, optimize, traced;
 	unsigned line;
 	struct rego_source sources[MODULES_MAX]; /* of the current request */
 	size_t n_sources;
@@ -131,9 +132,17 @@ check_residuals(struct rego_policy *policy, struct str query,
 }
 
 static void
+ignore_event(void *ctx, const struct trace_event *event)
+{
+	UNUSED(ctx);
+	UNUSED(event);
+}
+
+static void
 evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
     struct value request, struct value spec, struct buf *out)
 {
+	static const struct rego_trace trace = { .event = ignore_event, .vars = true };
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct rego_options options = { .print = !driver.silent };
@@ -152,6 +161,7 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 							    FUEL_MAX },
 		.print = driver.silent ? NULL : &printed,
 		.plain = driver.plain,
+		.trace = driver.traced ? &trace : NULL,
 		.batch = batches[strict],
 	};
 	enum err e = rego_prepare(policy, text(spec, "query"), &options,
@@ -198,7 +208,7 @@ compile(struct value request, struct rego_policy **ret,
 {
 	struct value modules = field(request, "modules");
 	struct value version = field(request, "version");
-	struct rego_options options = { .print = !driver.silent };
+	struct rego_options options = { .print = !driver.silent, .trace = driver.traced };
 	struct rego_source *sources = driver.sources;
 	size_t n = 0;
 
@@ -257,6 +267,7 @@ main(int argc, char **argv)
 		{ "slots", no_argument, NULL, 'l' },
 		{ "silent", no_argument, NULL, 's' },
 		{ "partial", no_argument, NULL, 'P' },
+		{ "traced", no_argument, NULL, 't' },
 		{ "lenient", no_argument, NULL, 'm' },
 		{ "optimize", no_argument, NULL, 'O' },
 		{ 0 },
@@ -267,6 +278,7 @@ main(int argc, char **argv)
 		if (option == '?')
 			return 2;
 		driver.plain |= option == 'p';
+		driver.traced |= option == 't';
 		driver.partial |= option == 'P';
 		driver.optimize |= option == 'O';
 		driver.lenient |= option == 'O' || option == 'm';

@@ -202,7 +202,7 @@ engine_tests() {
 	library kubernetes $checks lib/kubernetes lib/test lib/cloud/metadata.rego \
 		checks/kubernetes
 	library google $checks lib/cloud lib/test checks/cloud/google
-	library opa github.com/open-policy-agent/opa@v1.23.2 build/policy
+	library opa github.com/open-policy-agent/opa@v1.23.3 build/policy
 	library conftest github.com/open-policy-agent/conftest@v0.71.1 \
 		examples/kubernetes/policy
 	rm -rf libraries/policies && cp -r "$top/policies" libraries/policies &&

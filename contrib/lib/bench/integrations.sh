@@ -144,7 +144,7 @@ integrations_data() {
 		"$top"/policies/scaling/scaling.rego
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
-	start "$data/opa.log" "$peers"/opa-* run -s --disable-telemetry \
+	start "$data/opa.log" "$(ls -t "$peers"/opa-* | head -n 1)" run -s --disable-telemetry \
 		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/envoy_authz.rego"
 	pids+=("$!")
 	: >data.out

@@ -16,7 +16,7 @@ version_run(const struct call *call)
 
 	UNUSED(call);
 	buf_printf(&out, "regent %s\nRego v0 and v1, compatible with OPA "
-	    "1.23.2\nadmin protocol %d, input document %d\n", REGENT_VERSION,
+	    "1.23.3\nadmin protocol %d, input document %d\n", REGENT_VERSION,
 	    REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
 	command_print(&out);
 	buf_fini(&out);

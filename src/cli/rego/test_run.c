@@ -185,7 +185,7 @@ add_stack(struct run *run, struct test_execution *done)
 		    run->load.sources.n, &opts, &run->traced, &errors));
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
-		trace_copy_stacks(&done->result.errors, &again.errors);
+		rego_errors_copy_stacks(&done->result.errors, &again.errors);
 	}
 	IGNORE_RESULT(policy_deadline(0));
 }

@@ -112,6 +112,38 @@ write_is_owned(struct exchange *x, const struct path_segments *path)
 	return false;
 }
 
+/* A document under data.system could stand in for a rule that is not defined,
+ * such as system.log.drop, or hold the tokens that system.authz accepts. */
+static bool
+fail_protected(struct exchange *x)
+{
+	reply_fail(x, 400, "invalid_parameter", NULL, "the data API cannot change "
+	    "the protected document data.system: load it from a file or a bundle");
+	return false;
+}
+
+/* Returns true if the path may be written. Otherwise responds with an error. */
+static bool
+check_writable(struct exchange *x, const struct path_segments *path)
+{
+	if (write_is_owned(x, path))
+		return false;
+	return path->list.n == 0 || !is_below(path, "system") || fail_protected(x);
+}
+
+/* Checks that new data leaves data.system unchanged, which a write to the root
+ * might not. On failure, responds with an error and returns false. */
+static bool
+check_system_kept(struct exchange *x, struct value data)
+{
+	const struct value *before = value_object_find(x->snapshot->data, "system");
+	const struct value *after = value_object_find(data, "system");
+
+	return before == after ||
+	    (before != NULL && after != NULL && value_eq(*before, *after)) ||
+	    fail_protected(x);
+}
+
 /* -- Lookup -- */
 
 /* Parses a segment as an index of `array`. Returns an error message, or NULL on
@@ -257,6 +289,10 @@ commit(struct exchange *x, struct arena *arena, struct value data)
 	struct rego_errors errors = { .arena = x->arena };
 	struct rego_policy *policy = NULL;
 
+	if (!check_system_kept(x, data)) {
+		arena_free(arena);
+		return;
+	}
 	if (may_conflict(snapshot, data) && rego_compile(snapshot->sources,
 	    snapshot->n_sources, &options, &policy, &errors) != OK) {
 		reply_fail_text(x, 400, "invalid_parameter", &errors);
@@ -296,7 +332,7 @@ static bool
 read_path(struct exchange *x, struct path_segments *ret)
 {
 	if (opa_split_path(x->arena, x->path, ret))
-		return !write_is_owned(x, ret);
+		return check_writable(x, ret);
 	reply_fail(x, 400, "invalid_parameter", NULL, "bad path: " STR_FMT,
 	    STR_ARG(x->path));
 	return false;
@@ -443,7 +479,7 @@ static bool
 patch(struct exchange *x, struct arena *arena, const struct operation *o,
     struct value *data)
 {
-	if (write_is_owned(x, &o->path))
+	if (!check_writable(x, &o->path))
 		return false;
 	if (o->path.list.n > 0)
 		return check_operation(x, *data, &o->path, o->op) &&

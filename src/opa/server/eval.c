@@ -182,8 +182,6 @@ attach_tracing(struct exchange *x, struct eval_call *call, struct rego_eval *eva
 		labels_init(&call->labels, x->arena, call->prepared, eval);
 	if (flag_applies(x, call, "instrument"))
 		stopwatch_instrument(&x->watch, eval);
-	if (eval->trace == NULL) /* A traced evaluation uses a separately compiled policy. */
-		eval->precomputed = x->snapshot->precomputed;
 }
 
 static bool
@@ -213,6 +211,7 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 		.net = x->fast_path ? NULL : x->opa->config.net };
 	struct rego_eval eval = { .input = call->input,
 		.data = x->snapshot->data,
+		.precomputed = x->snapshot->precomputed,
 		.now_ns = clock_wall_ns(),
 		.seed = rng_os_u64(),
 		.strict_errors = call->strict,

@@ -27,6 +27,38 @@ requested_id(struct exchange *x)
 	return name;
 }
 
+/* Returns the segments of a module's package, or none if it does not parse. */
+static struct path_segments
+package_path(struct exchange *x, const struct rego_source *source)
+{
+	struct path_segments path = { 0 };
+	struct value keys = rego_package_keys(source, x->arena);
+
+	for (uint32_t i = 0; i < keys.len; i++)
+		avec_push(x->arena, &path.list, value_str(keys.items[i]));
+	return path;
+}
+
+/* Returns true for `system` and the packages below it, which control
+ * authorization and the masking of decision logs. Every rule lies below its
+ * package, so no other module can define a rule there. */
+static bool
+is_protected(struct path_segments package)
+{
+	return package.list.n == 0 || str_eq_c(package.list.items[0], "system");
+}
+
+/* Returns true, and responds with an error, if the package is protected. */
+static bool
+refuse_protected(struct exchange *x, struct path_segments package)
+{
+	if (!is_protected(package))
+		return false;
+	reply_fail(x, 400, "invalid_parameter", NULL, "the policy API cannot access "
+	    "the protected package system: load its modules from a file or a bundle");
+	return true;
+}
+
 static void
 add_policy(struct exchange *x, const struct rego_source *source)
 {
@@ -49,8 +81,10 @@ policies_list(struct exchange *x)
 {
 	reply_member(x, "result");
 	buf_add_byte(&x->json, '[');
-	for (size_t i = 0; i < x->snapshot->n_sources; i++) {
-		if (i > 0)
+	for (size_t i = 0, listed = 0; i < x->snapshot->n_sources; i++) {
+		if (is_protected(package_path(x, &x->snapshot->sources[i])))
+			continue;
+		if (listed++ > 0)
 			buf_add_byte(&x->json, ',');
 		add_policy(x, &x->snapshot->sources[i]);
 	}
@@ -80,35 +114,21 @@ policies_get(struct exchange *x)
 		fail_name(x, name);
 		return;
 	}
+	if (refuse_protected(x, package_path(x, source)))
+		return;
 	reply_member(x, "result");
 	add_policy(x, source);
 	reply_object(x);
 }
 
-/* Returns true, and responds with an error, if a bundle owns the module's package. */
+/* Returns true, and responds with an error, if the module's package is
+ * protected or a bundle owns it. */
 static bool
-is_owned(struct exchange *x, const struct rego_source *source)
+refuse_write(struct exchange *x, const struct rego_source *source)
 {
-	struct rego_errors errors = { .arena = x->arena };
-	struct path_segments path = { 0 };
-	struct str package;
-	const char *text;
+	struct path_segments package = package_path(x, source);
 
-	if (x->snapshot->n_bundles == 0 ||
-	    rego_read_package(source, NULL, &text, &errors) != OK)
-		return false;
-	package = str_from_c(text);
-	while (package.len > 0) {
-		ptrdiff_t dot = str_find(package, STR("."), 0);
-		size_t len = dot < 0 ? package.len : (size_t)dot;
-
-		if (package.p != text) /* Skip the leading "data". */
-			avec_push(x->arena, &path.list,
-			    str_from(package.p, len));
-		len += dot >= 0;
-		package = str_from(package.p + len, package.len - len);
-	}
-	return write_is_owned(x, &path);
+	return refuse_protected(x, package) || write_is_owned(x, &package);
 }
 
 /* Compiles the sources and installs them as a new snapshot. Takes ownership of
@@ -149,7 +169,7 @@ policies_put(struct exchange *x)
 	size_t at = old == NULL ? snapshot->n_sources :
 				  (size_t)(old - snapshot->sources);
 
-	if (old != NULL && is_owned(x, old))
+	if (old != NULL && refuse_write(x, old))
 		return;
 	stopwatch_start(&x->watch);
 	if (exchange_body(x, &body, &diag) != OK) {
@@ -175,7 +195,7 @@ policies_put(struct exchange *x)
 			    "error(s) occurred while compiling module(s)");
 		return;
 	}
-	if (is_owned(x, &source))
+	if (refuse_write(x, &source))
 		return;
 	arena = arena_new();
 	sources = arena_array(arena, snapshot->n_sources + 1, sizeof(*sources));
@@ -203,7 +223,7 @@ policies_delete(struct exchange *x)
 		fail_name(x, name);
 		return;
 	}
-	if (is_owned(x, old))
+	if (refuse_write(x, old))
 		return;
 	arena = arena_new();
 	sources = arena_array(arena, snapshot->n_sources, sizeof(*sources));

@@ -266,17 +266,14 @@ opa_snapshot_policy(struct opa_snapshot *snapshot,
     const struct rego_options *options, struct rego_policy **ret,
     struct rego_errors *errors)
 {
-	struct rego_options compile_options = opa_compile_options(snapshot->data);
 	enum err e = OK;
 
 	*ret = snapshot->policy;
 	if (!options->trace)
 		return OK;
-	compile_options.trace = true;
 	MUST(pthread_mutex_lock(&snapshot->tracing) == 0);
 	if (snapshot->traced == NULL)
-		e = rego_compile(snapshot->sources, snapshot->n_sources,
-		    &compile_options, &snapshot->traced, errors);
+		e = rego_policy_trace(snapshot->policy, &snapshot->traced, errors);
 	*ret = snapshot->traced;
 	MUST(pthread_mutex_unlock(&snapshot->tracing) == 0);
 	return e;

@@ -243,20 +243,14 @@ array_subset(struct value super, struct value sub)
 	return false;
 }
 
-/* Follows OPA: duplicates in the array count as separate matches, and an empty
- * array does not contain the empty set. */
+/* Returns true if every member of the set occurs in the array. */
 static bool
 array_has_set(struct value super, struct value sub)
 {
-	size_t missing = sub.len, i;
-
-	for (i = 0; i < super.len; i++) {
-		if (missing > 0 && value_set_has(sub, super.items[i]))
-			missing--;
-		if (missing == 0)
-			return true;
-	}
-	return false;
+	for (size_t i = 0; i < sub.len; i++)
+		if (!array_subset(super, value_array(&sub.items[i], 1)))
+			return false;
+	return true;
 }
 
 static bool

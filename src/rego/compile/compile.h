@@ -63,6 +63,11 @@ struct compiled {
 	struct builtin_set custom_builtins; /* Custom builtins. */
 };
 
+/* Returns true if the document of the rule at `path` has the same inferred type
+ * in both policies. */
+bool compiled_same_type(const struct compiled *a, const struct compiled *b,
+    const struct ast_list *path);
+
 /* Returns true if two terms are syntactically equal. */
 bool term_eq(const struct ast_term *a, const struct ast_term *b);
 

@@ -265,3 +265,21 @@ typing_arity_error(struct compiler *c, const struct ast_expr *expr,
 	    error.text);
 	typing_fini(&t);
 }
+
+/* Returns the type of the outermost rule on a path, or NULL. */
+static const struct type *
+type_on_path(const struct type_node *node, const struct ast_list *path)
+{
+	size_t n = ground_prefix(path);
+
+	for (size_t i = 0; i < n && node != NULL && node->type == NULL; i++)
+		node = type_node_child(node, path->items[i]);
+	return node != NULL ? node->type : NULL;
+}
+
+bool
+compiled_same_type(const struct compiled *a, const struct compiled *b,
+    const struct ast_list *path)
+{
+	return type_cmp(type_on_path(a->types, path), type_on_path(b->types, path)) == 0;
+}

@@ -42,11 +42,12 @@ join(struct var_uses *p, struct ast_list *ref)
 /* Returns true if joining changes a lookup: in a `data` path, the number 2 also
  * matches the key "2". */
 static bool
-changes_lookup(const struct ast_term *ref, const struct ast_list *keys)
+changes_lookup(const struct partial *p, const struct ast_term *ref,
+    const struct ast_list *keys)
 {
 	for (size_t i = 0; ast_is_var(ref->list.items[0], "data") && i < keys->n; i++)
-		if (keys->items[i]->kind == TERM_SCALAR &&
-		    value_is_number(keys->items[i]->scalar))
+		if (keys->items[i]->kind == TERM_SCALAR ?
+		    partial_key_is_numeric(keys->items[i]->scalar) : partial_is_exact(p))
 			return true;
 	return false;
 }
@@ -63,7 +64,7 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 
 		p->all++;
 		p->fixed |= p->term->kind != TERM_REF ||
-		    changes_lookup(p->term, &rest);
+		    changes_lookup(p->partial, p->term, &rest);
 		ast_walk_list(visitor, &rest);
 		if (p->replace)
 			join(p, &term->list);
@@ -232,6 +233,10 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 	if (uses.fixed || uses.strict == 0 ||
 	    partial_size(term) >
 		(uses.all > 1 ? COPIED_NODES_MAX : MOVED_NODES_MAX))
+		return false;
+	/* Moving the term up would turn an iteration into a lookup, which converts
+	 * numeric keys. */
+	if (first < at && partial_is_exact(p))
 		return false;
 	if (uses.all > 1 &&
 	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))

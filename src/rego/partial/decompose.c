@@ -75,7 +75,9 @@ select_member(struct partial *p, const struct partial_side *side,
 	const struct ast_list *ref = &side->term->list;
 	size_t n = partial_n_members(ref->items[0]);
 
-	if (!partial_branches_fit(p, ret, n))
+	/* Members of a set, such as 1 and 1.0, may merge at run time. */
+	if ((ref->items[0]->kind == TERM_SET && partial_is_exact(p)) ||
+	    !partial_branches_fit(p, ret, n))
 		return false;
 	for (size_t i = 0; i < n; i++) {
 		struct ast_pair member = partial_member(p, ref->items[0], i);
@@ -109,6 +111,8 @@ split_known_side(struct partial *p, const struct partial_side *side,
 		for (size_t i = 1; i < original->n; i++) {
 			if (partial_term_is_known(p, original->items[i]))
 				continue;
+			if (partial_is_exact(p) && partial_lookup_converts(p, original, i))
+				return false;
 			term->list.items[i] = partial_new_var(p);
 			partial_add(&keys, partial_equation(p, side->expr,
 			    original->items[i], term->list.items[i]));

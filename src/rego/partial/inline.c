@@ -114,8 +114,11 @@ static void
 match(struct partial *p, const struct rule_use *m, struct ast_term *requested,
     struct ast_term *own, struct matches *ret)
 {
-	bool early = requested->kind == TERM_SCALAR &&
-	    (own->kind == TERM_VAR || own->kind == TERM_SCALAR);
+	/* The VM binds a requested key before the body, which then looks it up. */
+	bool bound = requested->kind == TERM_SCALAR ||
+	    (partial_is_exact(p) && !partial_has_free(p, requested));
+	bool early = bound && (own->kind == TERM_VAR || own->kind == TERM_SCALAR ||
+	    partial_is_exact(p));
 
 	partial_add(early ? &ret->before : &ret->after,
 	    partial_equation(p, m->expr, requested, own));
@@ -160,7 +163,7 @@ inline_rules(struct partial *p, struct rule_use *m, struct partial_branches *ret
 	    !ast_is_var(m->ref->items[0], "data") || partial_is_preserved(p, m->ref) ||
 	    !partial_is_virtual(p, m->ref) ||
 	    !add_rules(p, m, p->plan->compiled->root, 1) ||
-	    (p->errors == NULL && !cannot_conflict(&m->rules)) ||
+	    (partial_is_exact(p) && !cannot_conflict(&m->rules)) ||
 	    !partial_branches_fit(p, ret, m->rules.n))
 		return false;
 	for (size_t i = 0; i < m->rules.n; i++)

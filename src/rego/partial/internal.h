@@ -42,6 +42,9 @@ struct partial {
 	 * targets are unknown. This never holds for the query itself. */
 	bool under_with;
 	uint8_t *rules[2]; /* enum partial_state, by `under_with` and rule number. */
+	/* enum partial_state, by the number of a node's first rule. KNOWN means
+	 * that the node cannot raise a conflict error. */
+	uint8_t *conflict_free;
 	size_t n_rules; /* Includes `else` branches. */
 	unsigned depth; /* The depth of the rules being analyzed. */
 	struct map constants; /* Maps the text of a ref to its struct value. */
@@ -55,8 +58,29 @@ struct partial {
 	unsigned nested; /* The nesting depth of `not` and `every` bodies. */
 	unsigned n_vars; /* The number of generated variables. */
 	bool folded; /* A document was evaluated or a rule was inlined. */
+	bool may_conflict; /* A kept expression can raise a conflict error. */
 	bool too_large; /* An expression was kept because it had too many branches. */
 };
+
+/* Returns true when rules are optimized, which must preserve every answer. The
+ * residual of a query follows OPA instead. */
+static inline bool
+partial_is_exact(const struct partial *p)
+{
+	return p->errors == NULL;
+}
+
+/* soundness.c */
+
+/* Returns true unless the expression certainly raises no conflict error. */
+bool partial_may_conflict(struct partial *p, struct ast_expr *expr);
+/* Returns true if an expression in one of the node's rules may raise a conflict error. */
+bool partial_bodies_may_conflict(struct partial *p, const struct rule_node *node);
+/* Returns true for a number, or a string that may spell one. */
+bool partial_key_is_numeric(struct value key);
+/* Returns true if part `at` of the ref may find a key that it does not equal. In
+ * base documents, 42 also finds the key "42", and "0" the first element. */
+bool partial_lookup_converts(struct partial *p, const struct ast_list *ref, size_t at);
 
 /* unknowns.c */
 

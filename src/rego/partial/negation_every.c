@@ -191,6 +191,9 @@ partial_every(struct partial *p, const struct ast_expr *expr,
 	if (!p->options->enumerates || domain->kind == TERM_VAR ||
 	    !partial_is_plain(domain) || n > PARTIAL_EXPRS_MAX)
 		return false;
+	/* Members such as 1 and 1.0 may merge at run time. */
+	if (domain->kind == TERM_SET && partial_is_exact(p))
+		return false;
 	if (domain->kind == TERM_SCALAR && !value_is_collection(domain->scalar))
 		return true;
 	for (size_t i = 0; i < n && all.n_branches > 0; i++) {

@@ -168,6 +168,10 @@ struct obstacles {
 	const struct ast_module *module;
 	bool large; /* A value is too large. */
 	bool name_clash; /* A name or keyword has another meaning there. */
+	/* A literal has computed members or keys. Renaming variables can change
+	 * which of two equal ones, such as 1 and 1.0, remains. */
+	bool may_merge;
+	bool number_key; /* The key became 1, where p[1.0] ran the body with 1.0. */
 };
 
 /* Returns true if a rule or an import of the module shadows the name. */
@@ -196,6 +200,11 @@ find_in_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	o->large = o->large || (term->kind == TERM_SCALAR &&
 	    term->loc == &ast_no_location && partial_is_large(term->scalar));
+	o->may_merge |= term->kind == TERM_SET && term->list.n > 1 &&
+	    (!term_is_ground(term) || !partial_is_plain(term));
+	for (size_t i = 0; term->kind == TERM_OBJECT && i < term->object.n; i++)
+		o->may_merge |= term->object.n > 1 &&
+		    term->object.pairs[i].key->kind != TERM_SCALAR;
 	o->name_clash |= term->kind == TERM_VAR && !var_is_root(term->var) &&
 	    is_shadowed(o, term->var);
 	return false;
@@ -227,10 +236,60 @@ solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases 
 	for (size_t i = 0; i < ret->n; i++) {
 		const struct ast_head *head = &ret->items[i].head;
 
+		o.number_key |= head->key != NULL && head->key->kind == TERM_SCALAR &&
+		    value_is_number(head->key->scalar) && rule->head.key->kind == TERM_VAR;
 		ast_walk_term(&visitor, head->value != NULL ? head->value : head->key);
 		ast_walk_body(&visitor, &ret->items[i].body);
 	}
 	return o;
+}
+
+/* A search for lookups by the key of a partial rule. */
+struct key_lookup {
+	struct partial *p;
+	struct var_set keys;
+	bool converts;
+};
+
+static bool
+find_key_lookup(struct ast_visitor *visitor, struct ast_term *term)
+{
+	struct key_lookup *k = visitor->ctx;
+
+	for (size_t i = 1; term->kind == TERM_REF && i < term->list.n; i++)
+		k->converts |= term->list.items[i]->kind == TERM_VAR &&
+		    var_set_has(&k->keys, term->list.items[i]->var) &&
+		    partial_lookup_converts(k->p, &term->list, i);
+	return k->converts;
+}
+
+/* Returns true if the rule holds for keys that it does not enumerate. With
+ * `p contains x if data.a[x]`, p[42] holds if data.a has the key "42". */
+static bool
+converts_key(struct partial *p, const struct ast_rule *rule)
+{
+	struct key_lookup k = { p };
+	struct ast_body body = rule->body;
+
+	vars_collect_list(p->arena, &k.keys, 0, &rule->head.ref->list, 1);
+	if (rule->head.key != NULL)
+		vars_collect_term(p->arena, &k.keys, 0, rule->head.key);
+	ast_walk_body(&(struct ast_visitor){ .term = find_key_lookup, .ctx = &k }, &body);
+	return k.converts;
+}
+
+/* Returns true if making the rule's value constant could enable an early exit
+ * that skips an error in another rule of the same document. */
+static bool
+may_hide_conflict(struct partial *p, const struct ast_rule *rule)
+{
+	const struct ast_term path = ast_ref_from_list(rule->path);
+	const struct rule_node *node = compiled_find(p->plan->compiled, &path);
+
+	return rule->head.value != NULL && !term_is_ground(rule->head.value) &&
+	    node != NULL && node->n_rules > 1 &&
+	    (!partial_spend(p, node->n_rules * PARTIAL_STEP_FUEL) ||
+		partial_bodies_may_conflict(p, node));
 }
 
 static void
@@ -238,6 +297,7 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
     struct partial_edits *ret)
 {
 	struct partial_edit edit = { .file = rule->module->file,
+		.path = &rule->path,
 		.start = rule->loc.offset,
 		.end = rule->loc.offset + rule->loc.text.len };
 	struct partial_cases cases;
@@ -245,8 +305,10 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	struct buf text = { 0 };
 
 	if (rule->is_default || rule->else_rule != NULL || rule->synthetic ||
-	    rule->module->version == REGO_V0 || shares_head(rule))
+	    rule->module->version == REGO_V0 || shares_head(rule) ||
+	    may_hide_conflict(p, rule) || converts_key(p, rule))
 		return;
+	p->may_conflict = false;
 	rule = partial_fresh_rule(p, rule);
 	o = solve_rule(p, rule, &cases);
 	if (o.large) {
@@ -256,7 +318,12 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	}
 	/* A rule without solutions must stay, because others refer to it and a
 	 * set must be empty, not undefined. */
-	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash)
+	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash ||
+	    o.may_merge || o.number_key)
+		return;
+	/* The residual drops and reorders expressions, which could turn an error
+	 * into a result. */
+	if (p->may_conflict)
 		return;
 	partial_write(p, &cases, &text);
 	partial_fix_escapes(&text);

@@ -76,6 +76,7 @@ struct partial_edit {
 	const char *file; /* The module's file name. */
 	size_t start, end; /* The byte range in the source. */
 	struct str text;
+	const struct ast_list *path; /* The rule's path, borrowed from the policy. */
 };
 struct partial_edits {
 	VEC(struct partial_edit) list;

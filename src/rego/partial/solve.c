@@ -176,6 +176,7 @@ keep(struct partial *p, struct ast_expr *expr)
 
 	vars_collect_expr(p->arena, &vars, VARS_SAFETY, expr);
 	partial_defer(p, &vars);
+	p->may_conflict |= partial_is_exact(p) && partial_may_conflict(p, expr);
 	avec_push(p->arena, &p->kept, expr);
 }
 

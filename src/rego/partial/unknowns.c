@@ -6,6 +6,14 @@
 
 /* Refs */
 
+/* In base documents, 42 and "42" can name the same member. */
+static bool
+may_be_same_key(struct value a, struct value b)
+{
+	return value_eq(a, b) || (value_is_number(a) != value_is_number(b) &&
+	    partial_key_is_numeric(a) && partial_key_is_numeric(b));
+}
+
 /* Returns true if the two documents can be equal, or one can contain the other. */
 static bool
 refs_overlap(const struct ast_list *a, const struct ast_list *b)
@@ -15,7 +23,7 @@ refs_overlap(const struct ast_list *a, const struct ast_list *b)
 	for (size_t i = 1; i < a->n && i < b->n; i++)
 		if (a->items[i]->kind == TERM_SCALAR &&
 		    b->items[i]->kind == TERM_SCALAR &&
-		    !value_eq(a->items[i]->scalar, b->items[i]->scalar))
+		    !may_be_same_key(a->items[i]->scalar, b->items[i]->scalar))
 			return false;
 	return true;
 }
@@ -422,6 +430,7 @@ partial_init(struct partial *p, const struct plan *plan,
 			p->n_rules++;
 	for (size_t i = 0; i < ARRAY_LEN(p->rules); i++)
 		p->rules[i] = arena_zalloc(arena, p->n_rules);
+	p->conflict_free = arena_zalloc(arena, p->n_rules);
 	if (query != NULL) {
 		ast_walk_body(&visitor, query);
 		rules = partial_reachable_rules(p, NULL, 0, query);

@@ -190,7 +190,7 @@ struct ir_index_condition {
 	 * delimiters. */
 	struct str text;
 };
-/* Returns the segment of `text` from `*at` to the next unescaped delimiter, and
+/* Returns the segment of `text` from `*at` to the next delimiter, and
  * advances `*at`. Returns false after the last segment. */
 bool index_next_part(struct str text, struct str delimiters, size_t *at,
     struct str *ret);

@@ -1,6 +1,6 @@
 /* Emulates OPA's rule indexing for traces: extracts each rule's conditions on
  * the input, base documents and arguments, so that a trace names the same rules
- * as OPA's. Untraced evaluation uses bytecode/rule_index.c instead.
+ * as OPA's. It selects events and never a result (rego/traced_eval.h).
  *
  * Like OPA's indexer, it ignores the operands of `and` and `or` and variables
  * that iterate over a literal, and does not look up keys in data collections. */
@@ -378,36 +378,23 @@ index_next_part(struct str text, struct str delimiters, size_t *at,
     struct str *ret)
 {
 	size_t from = *at, i = from;
-	bool escaped = false;
 
 	if (from > text.len)
 		return false;
-	for (; i < text.len; i++) {
-		if (text.p[i] == '\\' || escaped)
-			escaped = !escaped;
-		else if (memchr(delimiters.p, text.p[i], delimiters.len) !=
-		    NULL)
-			break;
-	}
+	while (i < text.len && memchr(delimiters.p, text.p[i], delimiters.len) == NULL)
+		i++;
 	*ret = str_from(text.p + from, i - from);
 	*at = i + 1;
 	return true;
 }
 
-/* Returns true if a glob segment has no unescaped wildcards. */
+/* Returns true if a glob segment has no wildcards or escapes. */
 static bool
 is_plain(struct str part)
 {
-	bool escaped = false;
-
-	for (size_t i = 0; i < part.len; i++) {
-		if (part.p[i] == '\\')
-			escaped = !escaped;
-		else if (!escaped && strchr("[?{*", part.p[i]) != NULL)
+	for (size_t i = 0; i < part.len; i++)
+		if (strchr("[?{*\\", part.p[i]) != NULL)
 			return false;
-		else
-			escaped = false;
-	}
 	return true;
 }
 

@@ -1,7 +1,8 @@
 /* Applies the source edits from constant folding and compiles the result again.
  * The type checker now sees constants where it saw documents of any type, so it
  * may reject an expression that can never be true. Such an edit is dropped and
- * its rule stays unchanged. */
+ * its rule stays unchanged. So is an edit that changes the type of its rule,
+ * because a query that was undefined could become a type error. */
 #include "rego/tool/bundle_optimizer.h"
 
 /* An edit and the byte range of its text in the new source. */
@@ -13,6 +14,7 @@ struct applied_edit {
 
 struct optimizer {
 	struct arena *arena;
+	const struct rego_policy *original;
 	const struct rego_source *before;
 	struct rego_source *after;
 	size_t n;
@@ -64,6 +66,19 @@ drop_edit_at(struct optimizer *o, const struct ast_loc *loc)
 		o->edits[i].dropped = true;
 }
 
+/* Drops the edits of rules whose types changed. Returns true if there are any. */
+static bool
+drop_retyped(struct optimizer *o, const struct rego_policy *policy)
+{
+	bool found = false;
+
+	for (size_t i = 0; i < o->n_edits; i++)
+		if (!o->edits[i].dropped &&
+		    !rego_policy_same_type(o->original, policy, o->edits[i].edit->path))
+			o->edits[i].dropped = found = true;
+	return found;
+}
+
 /* Applies the edits and compiles. Returns false if edits were dropped and
  * another attempt is needed. */
 static bool
@@ -76,6 +91,8 @@ try_compile(struct optimizer *o, const struct rego_options *options)
 	for (size_t i = 0; i < o->n; i++)
 		o->after[i].text = apply_edits(o, &o->before[i]);
 	e = rego_compile(o->after, o->n, options, &policy, &errors);
+	if (e == OK && drop_retyped(o, policy))
+		e = ERR_REFUSED;
 	rego_policy_unref(policy);
 	for (size_t i = 0; e != OK && i < errors.list.n; i++)
 		drop_edit_at(o, &errors.list.items[i].loc);
@@ -124,6 +141,7 @@ tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
 		return e;
 	e = find_edits(&o, policy, options, &edits, diag);
 	if (e == OK) {
+		o.original = policy;
 		o.after = arena_memdup(arena, sources, n * sizeof(*sources));
 		o.n_edits = edits.list.n;
 		o.edits = arena_zalloc(arena, o.n_edits * sizeof(*o.edits));

@@ -7,7 +7,7 @@
 struct builtin;
 
 /* The OPA release whose language this engine implements. */
-#define TOOL_CAPABILITIES_VERSION "v1.23.2"
+#define TOOL_CAPABILITIES_VERSION "v1.23.3"
 
 /* Appends this engine's capabilities for the given language version, as
  * indented JSON followed by a newline. */

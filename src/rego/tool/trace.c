@@ -778,23 +778,6 @@ trace_report(const struct trace_log *log, enum trace_mode mode, bool vars,
 /* -- stack traces -- */
 
 void
-trace_copy_stacks(struct rego_errors *errors, const struct rego_errors *from)
-{
-	if (errors->list.n != from->list.n)
-		return;
-	for (size_t i = 0; i < from->list.n; i++) {
-		struct rego_error *to = &errors->list.items[i];
-		const struct rego_error *error = &from->list.items[i];
-
-		if (to->code != error->code ||
-		    strcmp(to->text, error->text) != 0)
-			continue;
-		to->stack = error->stack;
-		to->n_stack = error->n_stack;
-	}
-}
-
-void
 trace_add_stacks(struct rego_policy *traced, struct str query,
     const struct rego_options *options, const struct rego_eval *eval,
     struct rego_errors *errors, struct rego_errors *builtin_errors)
@@ -812,9 +795,9 @@ trace_add_stacks(struct rego_policy *traced, struct str query,
 	if (rego_prepare(traced, query, options, &prepared, &traced_errors) == OK)
 		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results,
 		    &traced_errors));
-	trace_copy_stacks(errors, &traced_errors);
+	rego_errors_copy_stacks(errors, &traced_errors);
 	if (builtin_errors != NULL)
-		trace_copy_stacks(builtin_errors, &builtin);
+		rego_errors_copy_stacks(builtin_errors, &builtin);
 	rego_query_free(prepared);
 	arena_free(arena);
 }

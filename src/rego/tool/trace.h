@@ -70,10 +70,6 @@ void trace_print_fail(const struct trace_item *item, size_t indent,
 void trace_add_stacks(struct rego_policy *traced, struct str query,
     const struct rego_options *options, const struct rego_eval *eval,
     struct rego_errors *errors, struct rego_errors *builtin_errors);
-/* Copies stack traces from the errors of a traced evaluation to the matching
- * entries of `errors`. */
-void trace_copy_stacks(struct rego_errors *errors,
-    const struct rego_errors *from);
 /* Returns the last failed expression in the policy, or NULL. If `key` is
  * defined, considers only the test case in which a variable has that value. */
 const struct trace_item *trace_last_fail(const struct trace_log *log,

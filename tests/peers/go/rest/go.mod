@@ -2,7 +2,7 @@ module regent.test/rest
 
 go 1.26.0
 
-require github.com/open-policy-agent/opa v1.23.2
+require github.com/open-policy-agent/opa v1.23.3
 
 require (
 	github.com/agnivade/levenshtein v1.2.2 // indirect

@@ -231,6 +231,82 @@ authz_sees_the_normalized_path(void **state)
 	opa_free(opa);
 }
 
+static void
+system_is_protected_from_both_apis(void **state)
+{
+	static const char *const refused[][3] = {
+		{ "PUT", "/v1/policies/x", "package system.authz\nallow := true" },
+		{ "PUT", "/v1/policies/x", "package system\nauthz.allow := true" },
+		{ "PUT", "/v1/policies/x", "package system[\"a-b\"]\nx := 1" },
+		{ "PUT", "/v1/policies/a.rego", "package other" },
+		{ "DELETE", "/v1/policies/a.rego", "" },
+		{ "GET", "/v1/policies/a.rego", "" },
+		{ "PUT", "/v1/data/system/log/drop", "true" },
+		{ "PUT", "/v1/data//%73ystem/token", "1" },
+		{ "DELETE", "/v1/data/system", "" },
+		{ "PUT", "/v1/data", "{}" },
+		{ "PUT", "/v1/data", "{\"system\":{\"token\":2}}" },
+		{ "PATCH", "/v1/data", "[{\"op\":\"add\",\"path\":\"/system/x\",\"value\":1}]" },
+		{ "PATCH", "/v1/data", "[{\"op\":\"replace\",\"path\":\"/\",\"value\":{}}]" },
+	};
+	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
+	const struct rego_source source = { .file = "a.rego", .version = REGO_V1,
+		.text = STR("package system.authz\ndefault allow := false") };
+	struct opa_parts parts = { .sources = &source, .n_sources = 1 };
+	struct rego_errors errors = { .arena = arena_new() };
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(rego_parse_value(errors.arena, STR("{\"system\":{\"token\":1}}"),
+	    &parts.data, &errors), OK);
+	assert_int_equal(opa_load(opa, &parts, &errors), OK);
+	for (size_t i = 0; i < ARRAY_LEN(refused); i++) {
+		assert_int_equal(call_api(opa, refused[i][0], refused[i][1], refused[i][2],
+		    &out), 400);
+		assert_non_null(strstr(buf_cstr(&out), "protected"));
+	}
+	assert_int_equal(call_api(opa, "GET", "/v1/policies", "", &out), 200);
+	assert_string_equal(buf_cstr(&out), "{\"result\":[]}\n");
+	assert_int_equal(call_api(opa, "PUT", "/v1/data/systems", "1", &out), 204);
+	assert_int_equal(call_api(opa, "PUT", "/v1/policies/x",
+	    "package systemd\nsystem.authz.allow := true", &out), 200);
+	assert_int_equal(call_api(opa, "GET", "/v1/data/system/authz/allow", "", &out), 200);
+	assert_string_equal(buf_cstr(&out), "{\"result\":false}\n");
+	buf_fini(&out);
+	opa_free(opa);
+	arena_free(errors.arena);
+}
+
+static void
+diagnostic_parameters_do_not_change_a_result(void **state)
+{
+	static const char *const params[] = { "", "explain=fails", "explain=full",
+		"explain=notes&pretty", "instrument", "rule_labels" };
+	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1,
+	    .limits.fuel = 10000 });
+	struct arena *arena = arena_new();
+	struct buf out = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(call_api(opa, "PUT", "/v1/policies/p", "package p\n"
+	    "c := 1\nc := 2\ndeny if { c; input.m == 1 }\nallow if not deny\n"
+	    "n := sum([x | some x in numbers.range(1, input); x > 0; x > 1; x > 2])",
+	    &out), 200);
+	for (size_t i = 0; i < ARRAY_LEN(params); i++) {
+		assert_int_equal(call_api(opa, "GET",
+		    arena_printf(arena, "/v1/data/p/allow?%s", params[i]), "", &out), 500);
+		/* Only the traced run exceeds the fuel limit. */
+		assert_int_equal(call_api(opa, "POST", arena_printf(arena, "/v1/data/p/n?%s",
+		    params[i]), "{\"input\":600}", &out), 200);
+		assert_non_null(strstr(buf_cstr(&out), "180297"));
+		if (strstr(params[i], "notes") != NULL)
+			assert_non_null(strstr(buf_cstr(&out), "incomplete"));
+	}
+	buf_fini(&out);
+	arena_free(arena);
+	opa_free(opa);
+}
+
 static void *
 count_up(void *opa)
 {
@@ -353,6 +429,8 @@ main(void)
 		cmocka_unit_test(decisions_have_ids_of_their_own),
 		cmocka_unit_test(
 		    authz_sees_the_normalized_path),
+		cmocka_unit_test(system_is_protected_from_both_apis),
+		cmocka_unit_test(diagnostic_parameters_do_not_change_a_result),
 		cmocka_unit_test(concurrent_writes_are_not_lost),
 		cmocka_unit_test(response_size_is_bounded_by_memory_limit),
 		cmocka_unit_test(nothing_is_logged_before_the_first_bundle),

@@ -1,4 +1,4 @@
-/* Calls builtins directly and compares their results with those of OPA 1.23.2.
+/* Calls builtins directly and compares their results with those of OPA 1.23.3.
  * Also tests fuel and memory accounting. */
 #include <stdarg.h>
 #include <stddef.h>

@@ -90,7 +90,7 @@ data_only_expressions_are_folded(void **state)
 
 	f->data = json(f, "{\"users\": [{\"n\": \"ann\"}, {\"n\": \"bob\"}]}");
 	assert_rules(f, "n := count(data.users)", "n := 2");
-	assert_rules(f, "p contains u.n if some u in data.users",
+	assert_rules(f, "p contains lower(u.n) if some u in data.users",
 	    "p contains \"ann\"\n\np contains \"bob\"");
 	assert_rules(f, "p if data.users[_].n == input.n",
 	    "p if \"ann\" = input.n\n\np if \"bob\" = input.n");

@@ -52,6 +52,7 @@ measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
 	uint64_t steps = 0;
 	struct rego_eval eval = { .data = value_object_from(&pair, 1),
 		.strict_errors = strict,
+		.plain = mode == TRACED, /* The traced form has no joins. */
 		.fuel_used = &steps };
 	struct rego_precomputed *steady = NULL;
 	struct value v;
