@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "rego/compile/compile.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
 #include "rego/syntax/visit.h"
@@ -100,19 +101,35 @@ is_column(const struct ast_expr *expr, struct column *ret)
 	return false;
 }
 
+/* Returns true if the column is an operand of a condition that is not negated. */
+static bool
+requires_column(const struct ast_body *body, const struct ast_term *column)
+{
+	for (size_t i = 0; i < body->n; i++) {
+		const struct ast_expr *expr = body->exprs[i];
+
+		if (expr->kind != EXPR_CALL || expr->negated)
+			continue;
+		for (size_t k = 1; k < expr->call.n; k++)
+			if (term_eq(expr->call.items[k], column))
+				return true;
+	}
+	return false;
+}
+
 /* Replaces variables with the columns that they are bound to, and drops the
- * bindings. In `x = input.a.b; not x in [1]` the binding requires b to exist.
- * The row filter keeps that meaning, because no condition holds for a NULL
- * column. */
+ * bindings. In `x = input.a.b; not x in [1]` only the binding requires b to
+ * exist, so it moves to the end as an existence check. */
 static void
 substitute_columns(struct ast_body *body)
 {
 	for (size_t i = 0; i < body->n; i++) {
+		struct ast_expr *binding = body->exprs[i];
 		struct column column;
 		struct ast_visitor visitor = { .term = substitute_column,
 			.ctx = &column };
 
-		if (!is_column(body->exprs[i], &column))
+		if (!is_column(binding, &column))
 			continue;
 		for (size_t k = 0; k < body->n; k++)
 			if (k != i)
@@ -122,6 +139,8 @@ substitute_columns(struct ast_body *body)
 		body->n--;
 		memmove(&body->exprs[i], &body->exprs[i + 1],
 		    (body->n - i) * sizeof(body->exprs[0]));
+		if (!requires_column(body, column.ref))
+			body->exprs[body->n++] = binding;
 		i--;
 	}
 }
