@@ -342,6 +342,18 @@ log_line(enum log_level level, const char *fmt, ...)
 }
 
 void
+log_audit(const char *fmt, ...)
+{
+	char record[RECORD_SIZE];
+	va_list ap;
+
+	va_start(ap, fmt);
+	log_vformat(record, sizeof(record), fmt, ap);
+	va_end(ap);
+	IGNORE_RESULT(write_record(LOG_INFO, record));
+}
+
+void
 log_record(enum log_level level, const char *record)
 {
 	if (should_log(level) && !write_record(level, record))

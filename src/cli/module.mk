@@ -5,6 +5,7 @@ regent_SOURCES = \
 	src/cli/admin/apply.c \
 	src/cli/admin/apply_diff.c \
 	src/cli/admin/audit.c \
+	src/cli/admin/audit_verify.c \
 	src/cli/admin/backup.c \
 	src/cli/admin/bundle_diff.c \
 	src/cli/admin/bundles.c \

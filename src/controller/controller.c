@@ -26,6 +26,7 @@
 #include "controller/dashboard/dashboard.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/handlers/handlers.h"
+#include "controller/replica/audit_export.h"
 #include "controller/replica/peer_health.h"
 #include "controller/replica/replica.h"
 #include "controller/rollout/backtest.h"
@@ -59,6 +60,7 @@ struct controller {
 	struct runtime rt;
 	struct credentials credentials;
 	struct replica *replica;
+	struct audit_export *audit_export;
 	struct peer_health *peer_health;
 	struct rpc *rpc;
 	struct windows *windows;
@@ -228,6 +230,7 @@ exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
+	audit_export_stop(c->audit_export);
 	decision_log_stop(c->decision_logger);
 	remove_temporary(c->rt.config);
 	log_info("stopped");
@@ -404,6 +407,8 @@ start(struct controller *c, struct diag *diag)
 
 	if (e == OK)
 		e = replica_open(&c->rt, &c->replica, diag);
+	if (e == OK)
+		e = audit_export_start(&c->rt, c->replica, &c->audit_export, diag);
 	if (e != OK)
 		return e;
 	c->peer_health = peer_health_start(&c->rt, c->replica);

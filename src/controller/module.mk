@@ -31,8 +31,11 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/poller.c \
 	src/controller/bundles/poller.h \
 	src/controller/bundles/push.c \
+	src/controller/bundles/reactivate.c \
 	src/controller/bundles/service.c \
 	src/controller/bundles/service.h \
+	src/controller/bundles/signature.c \
+	src/controller/bundles/signature.h \
 	src/controller/bundles/validate.c \
 	src/controller/bundles/validate.h \
 	src/controller/config/config.c \
@@ -68,6 +71,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/status_cache.c \
 	src/controller/evaluator/status_cache.h \
 	src/controller/handlers/agents.c \
+	src/controller/handlers/audit.c \
 	src/controller/handlers/backup.c \
 	src/controller/handlers/bundles.c \
 	src/controller/handlers/circuits.c \
@@ -90,6 +94,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/watch.c \
 	src/controller/replica/admission.c \
 	src/controller/replica/admission.h \
+	src/controller/replica/audit_export.c \
+	src/controller/replica/audit_export.h \
 	src/controller/replica/blob_upload.c \
 	src/controller/replica/blob_upload.h \
 	src/controller/replica/eval_inputs.c \
@@ -115,6 +121,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/rpc/http_bridge.h \
 	src/controller/rpc/internal.h \
 	src/controller/rpc/linearizable_read.c \
+	src/controller/rpc/rate_limit.c \
 	src/controller/rpc/rbac.c \
 	src/controller/rpc/rbac.h \
 	src/controller/rpc/rpc.h \

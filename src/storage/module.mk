@@ -1,6 +1,7 @@
 noinst_LTLIBRARIES += src/storage/libstorage.la
-# The CLI uses only this file, which needs neither libraft nor LMDB.
-src_storage_libstorage_la_SOURCES = src/storage/state/spec_validate.c
+# The CLI uses only these files, which need neither libraft nor LMDB.
+src_storage_libstorage_la_SOURCES = src/storage/state/audit_chain.c \
+	src/storage/state/spec_validate.c
 
 if DAEMONS
 src_storage_libstorage_la_SOURCES += \
@@ -74,6 +75,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
 	src/storage/state/audit_and_dedup.c \
+	src/storage/state/audit_retention.c \
 	src/storage/state/backup.c \
 	src/storage/state/backup_verify.c \
 	src/storage/state/blob.c \

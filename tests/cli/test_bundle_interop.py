@@ -99,3 +99,15 @@ def test_both_tools_build_identical_files(folder):
         assert run(folder, "tar", "xzf", f"{name}.tar.gz", "-C",
                    name).returncode == 0
     assert run(folder, "diff", "-r", "ours", "opa").stdout == ""
+
+
+@pytest.mark.parametrize("command,output,bundle", [("build", "b.tar.gz", "b.tar.gz"),
+                                                   ("sign", ".", ".")])
+def test_opa_verifies_signature_with_region_and_expiry(folder, command, output, bundle):
+    private, public = (str(folder / name) for name in make_key(folder, "ES256", "key"))
+    signed = run(folder / "b", REGENT, command, "-b", ".", "--signing-key", private, "-o", output,
+                 "--signing-alg", "ES256", "--region", "eu,us", "--expires", "90d")
+    assert signed.returncode == 0, signed.stdout + signed.stderr
+    read = run(folder / "b", OPA, "build", "-b", bundle, "--signing-alg", "ES256",
+               "--verification-key", public, "-o", "../c.tar.gz")
+    assert read.returncode == 0, read.stdout + read.stderr

@@ -1,9 +1,22 @@
 /* Fuzzes backup verification. The input is used as a whole file, and as the
  * rows of a file with a valid header and digest, so that the row parser is
- * reached. */
+ * reached. It is also verified as an exported audit record. */
 #include "storage/state/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+verify_audit_record(struct str text)
+{
+	struct arena *arena = arena_new();
+	struct state_audit_chain chain = { 0 };
+	struct diag diag = { 0 };
+	struct value record;
+
+	if (value_from_json(arena, text, NULL, &record, &diag) == OK)
+		IGNORE_RESULT(state_audit_chain_add(&chain, record, &diag));
+	arena_free(arena);
+}
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -16,6 +29,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size),
 	    &diag));
+	verify_audit_record(str_from((const char *)data, size));
 	wire_backup_begin(&header, &file);
 	buf_add(&file, data, size);
 	sha256_bytes(file.data, file.len, digest);

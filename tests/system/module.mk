@@ -17,7 +17,9 @@ system_tests = \
 	tests/system/test_decision_log.py \
 	tests/system/test_ext_authz.py \
 	tests/system/test_overrides.py \
+	tests/system/test_audit.py \
 	tests/system/test_backup.py \
+	tests/system/test_bundle_signatures.py \
 	tests/system/test_formats.py \
 	tests/system/test_upgrade.py \
 	tests/system/test_member_mtls.py \

@@ -79,6 +79,7 @@ REGION_WRITES = {
 }
 CLUSTER_COMMANDS = {
     **dict.fromkeys(("pki revoke", "pki forget", "pki revocations"), {"subject": "serial/1"}),
+    **dict.fromkeys(("audit verify", "backup audit"), {}),
     **dict.fromkeys(("backup", "backup read", "restore put", "restore", "cluster recover"), {}),
     **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer"), {"member": 2}),
     **dict.fromkeys(("agent delete", "agent register", "agent lease", "agent enrol"),

@@ -3,6 +3,8 @@
 
 #include <unistd.h>
 
+#include "storage/state/state.h"
+
 enum {
 	KEY_BYTES_MAX = 64 << 10,
 	CLAIMS_BYTES_MAX = 1 << 20,
@@ -81,6 +83,37 @@ read_claims(struct arena *arena, const char *path, struct value *ret,
 	return e;
 }
 
+/* Adds the claims of --region and --expires, which OPA ignores. */
+static MUST_CHECK enum err
+add_restrictions(struct arena *arena, const struct signing_options *options,
+    struct value *claims, struct diag *diag)
+{
+	struct value *regions = arena_array(arena, options->regions.n, sizeof(*regions));
+	int64_t ns, from_s = 0;
+
+	if (options->regions.given && options->regions.n == 0)
+		return err_set(diag, ERR_INVAL, "--region must not be empty");
+	for (size_t i = 0; i < options->regions.n; i++) {
+		regions[i] = value_string_c(options->regions.items[i]);
+		if (state_name_check(value_str(regions[i]), "region", true, diag) != OK)
+			return ERR_INVAL;
+	}
+	if (options->regions.n != 0)
+		*claims = value_object_with(arena, *claims, value_string_c("region"),
+		    value_array(regions, options->regions.n));
+	if (options->expires == NULL)
+		return OK;
+	if (clock_parse_duration(options->expires, &ns))
+		from_s = clock_wall_ns() / NS_PER_S;
+	else if (!clock_parse_rfc3339(str_from_c(options->expires), &ns))
+		return err_set(diag, ERR_INVAL, "--expires must be a duration such as "
+		    "90d or a time such as 2030-01-31T18:00:00Z, not %s",
+		    options->expires);
+	*claims = value_object_with(arena, *claims, value_string_c("exp"),
+	    value_int(from_s + ns / NS_PER_S));
+	return OK;
+}
+
 enum err
 signing_signer(struct arena *arena, const struct signing_options *options,
     const struct bundle_signer **ret, struct diag *diag)
@@ -90,13 +123,16 @@ signing_signer(struct arena *arena, const struct signing_options *options,
 	enum err e;
 
 	*ret = NULL;
-	if (options->signing_key == NULL && options->claims != NULL)
+	if (options->signing_key == NULL && (options->claims != NULL ||
+	    options->regions.given || options->expires != NULL))
 		return err_set(diag, ERR_REFUSED, SIGNING_KEY_MISSING);
 	if (options->signing_key == NULL)
 		return OK;
 	e = read_key(arena, options->signing_key, &signer.key, diag);
 	if (e == OK && options->claims != NULL)
 		e = read_claims(arena, options->claims, &signer.claims, diag);
+	if (e == OK)
+		e = add_restrictions(arena, options, &signer.claims, diag);
 	if (e != OK)
 		return e;
 	*ret = arena_memdup(arena, &signer, sizeof(signer));

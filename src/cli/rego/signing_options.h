@@ -12,6 +12,8 @@ struct signing_options {
 	struct option_list exclude;
 	/* Signing. */
 	const char *signing_key, *claims;
+	struct option_list regions;
+	const char *expires;
 };
 
 /* Option table rows for the member `field` of the options struct `type`. */
@@ -38,6 +40,11 @@ struct signing_options {
 	    "Sign with this HMAC secret or PEM private key file", NULL }, \
 	{ "claims-file", 0, OPTION_TEXT, offsetof(type, field.claims), \
 	    "FILE", "Add the claims in this JSON file to the signature", NULL }, \
+	{ "region", 0, OPTION_COMMA_LIST, offsetof(type, field.regions), "NAME", \
+	    "Let controllers accept the signature only in these regions", NULL }, \
+	{ "expires", 0, OPTION_TEXT, offsetof(type, field.expires), "TIME", \
+	    "Let controllers accept the signature for this long, such as 90d, or " \
+	    "until this RFC 3339 time", NULL }, \
 	{ "signing-plugin", 0, OPTION_UNSUPPORTED, 0, NULL, \
 	    "not supported: regent has no plugins", NULL }
 

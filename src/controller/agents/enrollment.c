@@ -80,6 +80,7 @@ enrollment_create_token(const struct enrollment *enrollment,
 	    sizeof(*proposal));
 	const struct state_command command = { .kind = STATE_PUT_TOKEN,
 		.args = request->args, .principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.client = request->client, .seq = request->seq };
 	struct diag diag = { 0 };
 

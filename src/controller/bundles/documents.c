@@ -269,6 +269,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	struct submission *submission = data;
 	const struct document *d = &submission->document;
 	struct state_command command = { .kind = STATE_PUT_DATA,
+		.rbac_enforced = d->rbac_enforced,
 		.principal = d->principal, .client = d->client, .seq = d->seq };
 	struct diag diag = { 0 };
 
@@ -393,6 +394,7 @@ run_data_put(struct request *request)
 		.region = region_or_default(request),
 		.path = args.path,
 		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
 		.seq = request->seq,
 		.text = request->body,

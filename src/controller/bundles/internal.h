@@ -26,6 +26,7 @@ struct document {
 	struct str region, path, principal;
 	struct str client; /* with `seq`, the deduplication key; may be empty */
 	uint64_t seq;
+	bool rbac_enforced; /* as in struct request */
 	struct str text; /* JSON or YAML */
 	struct value note; /* or undefined */
 	struct value if_revision; /* precondition, or undefined */

@@ -5,11 +5,12 @@
  *
  * Activation includes a dry run on live input. Its findings are advisory,
  * unless the client set `careful`: then they are returned and nothing changes.
- * A rollback skips all of this. */
+ * A rollback only has its signature verified (reactivate.c). */
 #include <stdio.h>
 
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
+#include "controller/bundles/signature.h"
 #include "controller/bundles/validate.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
@@ -26,6 +27,7 @@ struct push {
 	uint64_t source_revision; /* of the polled source, or 0 */
 	struct str bytes; /* the archive */
 	char sha256[SHA256_HEX_SIZE];
+	struct signature_proof proof;
 	struct validation validation;
 	struct value files; /* file names, for display */
 	struct value queried; /* latest Prometheus results */
@@ -73,67 +75,6 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 	    digest, diag);
 	state_view_close(view);
 	return e;
-}
-
-/* Reads the signing keys of the region and those of "*". */
-static enum err
-push_keys(struct push *push, struct arena *arena, struct value *ret_regional,
-    struct value *ret_all, struct diag *diag)
-{
-	const struct state_list_query regional = {
-		.region = push->request->routing.region };
-	const struct state_list_query all = { .region = STR("*") };
-	struct state_view *view;
-	enum err e = replica_open_view(push->request->replica, &view, diag);
-
-	if (e != OK)
-		return e;
-	e = state_list(view, STATE_TABLE_KEY, &regional, arena, ret_regional, diag);
-	if (e == OK)
-		e = state_list(view, STATE_TABLE_KEY, &all, arena, ret_all,
-		    diag);
-	state_view_close(view);
-	return e;
-}
-
-static enum err
-read_signed(struct arena *arena, struct str bytes, struct value keys,
-    struct bundle *ret, struct diag *diag)
-{
-	enum err e = ERR_REFUSED;
-
-	for (uint32_t i = 0; e != OK && i < keys.len; i++) {
-		struct bundle_verifier verifier = { NULL };
-		const struct bundle_options options = { .verifier = &verifier };
-		struct row_key key;
-
-		row_key_read(keys.items[i], &key);
-		verifier.alg = arena_strndup(arena, key.alg.p, key.alg.len);
-		verifier.key = key.pem;
-		e = bundle_read_archive_with(arena, bytes, &options, ret, diag);
-	}
-	return e;
-}
-
-/* Reads the archive. If signing keys exist, one of them must have signed it. */
-static enum err
-push_read(struct push *push, struct arena *arena, struct bundle *ret,
-    struct diag *diag)
-{
-	struct value regional, all;
-	struct diag inner = { 0 };
-	enum err e = push_keys(push, arena, &regional, &all, diag);
-
-	if (e != OK)
-		return e;
-	if (regional.len == 0 && all.len == 0)
-		return bundle_read_archive(arena, push->bytes, ret, diag);
-	if (read_signed(arena, push->bytes, regional, ret, &inner) == OK ||
-	    read_signed(arena, push->bytes, all, ret, &inner) == OK)
-		return OK;
-	return err_set(diag, ERR_REFUSED, "the bundle is not signed by a key "
-	    "of this region (%s): sign it with `regent build --signing-key`, "
-	    "and see `regent signing-key list`", inner.text);
 }
 
 /* Adds notes for a probably misspelled region, and for objects that the bundle
@@ -276,7 +217,9 @@ validate_job(void *data)
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
-	if (push_read(push, arena, &bundle, &diag) != OK ||
+	if (signature_read_bundle(push->request->replica,
+		push->request->routing.region, push->bytes, arena, &bundle,
+		&push->proof, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
 		validation_fail_diag(&push->validation, &diag);
 	} else {
@@ -293,8 +236,7 @@ validate_job(void *data)
 	arena_free(arena);
 }
 
-/* Runs the dry run for a stored version. The state machine reports a missing
- * version later. */
+/* Verifies the signature of a stored version, and runs its dry run. */
 static void
 dry_run_version_job(void *data)
 {
@@ -307,18 +249,26 @@ dry_run_version_job(void *data)
 	struct bundle bundle;
 	struct value row;
 	uint64_t size;
-	enum err e = replica_open_view(request->replica, &view, NULL);
+	struct diag diag = { 0 };
+	enum err e = replica_open_view(request->replica, &view, &diag);
 
 	if (e == OK) {
 		e = state_get(view, STATE_TABLE_VERSION, str_from_c(
 		    arena_printf(arena, STR_FMT "/%llu",
 		    STR_ARG(request->routing.region),
 		    (unsigned long long)push->args.version)), arena, &row,
-		    NULL);
+		    &diag);
+		if (e == ERR_NOTFOUND)
+			e = err_set(&diag, e, "region " STR_FMT " has no bundle "
+			    "version %llu", STR_ARG(request->routing.region),
+			    (unsigned long long)push->args.version);
 		row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 		if (e == OK)
 			e = state_bundle_read(view, version.sha256, 0,
-			    STATE_BUNDLE_MAX, &archive, &size, NULL);
+			    STATE_BUNDLE_MAX, &archive, &size, &diag);
+		if (e == OK)
+			e = signature_check_stored(view, version.region,
+			    version.region, version.sha256, &push->proof, &diag);
 		state_view_close(view);
 	}
 	if (e == OK && bundle_read_archive(arena, buf_str(&archive), &bundle,
@@ -326,7 +276,10 @@ dry_run_version_job(void *data)
 		sha256_hex(archive.data, archive.len, push->sha256);
 		run_dry_run(push, &bundle);
 	}
-	push_find_rules(push);
+	if (e == OK)
+		push_find_rules(push);
+	else
+		validation_fail(&push->validation, e, "%s", diag.text);
 	buf_fini(&archive);
 	arena_free(arena);
 }
@@ -380,6 +333,18 @@ on_committed(enum err e, const struct state_result *result, void *data)
 }
 
 static void
+propose(struct push *push, const struct state_command *command)
+{
+	struct request *request = push->request;
+	struct diag diag = { 0 };
+
+	if (signature_confirm(request->replica, request->routing.region,
+		&push->proof, &diag) != OK ||
+	    replica_submit(request->replica, command, on_committed, push, &diag) != OK)
+		request_fail_diag(request, &diag);
+}
+
+static void
 on_uploaded(enum err e, const struct state_result *result, void *data)
 {
 	struct push *push = data;
@@ -388,10 +353,10 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	struct state_command command = {
 		.kind = STATE_PUT_BUNDLE,
 		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
 		.seq = request->seq,
 	};
-	struct diag diag = { 0 };
 
 	if (e != OK || result->code != OK) {
 		fail_proposal(push, e, result);
@@ -409,9 +374,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .rules = push->release,
 	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
-	if (replica_submit(request->replica, &command, on_committed, push,
-	    &diag) != OK)
-		request_fail_diag(request, &diag);
+	propose(push, &command);
 }
 
 /* Responds with the findings if the client requested a dry run. Returns true if
@@ -479,14 +442,13 @@ on_version_checked(void *data)
 		    .if_revision = push->args.if_revision,
 		    .note = wire_text(push->args.note))),
 		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
 		.seq = request->seq,
 	};
-	struct diag diag = { 0 };
 
-	if (!finish_early(push) && replica_submit(request->replica, &command,
-	    on_committed, push, &diag) != OK)
-		request_fail_diag(request, &diag);
+	if (!finish_early(push))
+		propose(push, &command);
 }
 
 /* Starts the validation job. */

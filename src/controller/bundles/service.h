@@ -22,6 +22,12 @@ struct bundle_service *bundle_service_new(const struct runtime *rt,
 void bundle_start_rollout(struct bundle_service *service,
     struct request *request);
 
+/* Proposes STATE_ROLLBACK, STATE_DELETE_BUNDLE or a STATE_TURN_ROLLOUT that
+ * resumes a rollout, if the stored version that it puts in control is allowed in
+ * the region, and responds. `args` must live as long as the request. */
+void bundle_reactivate(struct bundle_service *service, struct request *request,
+    enum state_command_kind kind, struct value args);
+
 /* Adds a note to the response if the region polls a bundle source, because the
  * next new bundle there replaces the operator's choice. */
 void bundle_note_source(struct request *request);

@@ -118,6 +118,22 @@ static const struct config_key controller_keys[] = {
 #include "daemon/otlp_config_keys.def"
 	KEY("decision-log-ticks", BOOL, log_ticks, "false", 0, 0, "",
 	    "Log every evaluation of every target and circuit, not only changes."),
+	KEY("audit-retention", DURATION, audit_retention_s, "30d", 1, 315360000, "s",
+	    "Keep audit records for at least this long. The leader's value applies."),
+	KEY("audit-log", TEXT, audit_log.to, "", 0, 0, "",
+	    "Export audit records to an http or https collector, to a file (one "
+	    "record per line), or to standard output (-)."),
+	KEY("audit-log-resource", TEXT, audit_log.resource, "/audit", 0, 0, "",
+	    "Append this path to the audit collector's URL."),
+	KEY("audit-log-token", TEXT, audit_log.token, "", 0, 0, "",
+	    "Read the audit collector's bearer token from this file."),
+	KEY("audit-log-pki", TEXT, audit_log.pki, "", 0, 0, "",
+	    "Read the audit collector's CA and a client certificate from this "
+	    "directory, as for decision-log-pki."),
+	KEY("write-rate-limit", NUMBER, write_rate, "50", 0, 1000000, "",
+	    "Limit each user to this many changes per second, after a burst of "
+	    "ten times as many. Root on the admin socket is exempt. 0 disables "
+	    "the limit."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
 	    "Log to standard error as text (logfmt) or json."),
 	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages."),

@@ -36,6 +36,9 @@ struct controller_config {
 	struct config_list pull_allowlist;
 	struct config_list pull_tokens; /* "[REGION] URL FILE" */
 	struct decision_log_config log;
+	struct decision_log_config audit_log;
+	uint64_t audit_retention_s;
+	uint64_t write_rate; /* Per user and second; 0 means no limit. */
 	struct otlp_exporter_config otlp;
 	bool log_ticks;
 	const char *log_format;

@@ -328,7 +328,7 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view,
 
 		if (region->job != job->number)
 			region_refresh(region, view); /* the region has only circuits */
-		for (size_t n = rollout_evaluate(&region->rollout,
+		for (size_t n = rollout_evaluate(&region->rollout, view,
 				region->policy, tick, job->arena, commands),
 			    k = 0;
 		     k < n; k++)

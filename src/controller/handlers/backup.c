@@ -2,7 +2,7 @@
  *
  * A backup is written to an unlinked temporary file, so a slow download holds
  * neither an LMDB snapshot nor memory. An abandoned backup is dropped after
- * BACKUP_IDLE_MS.
+ * BACKUP_IDLE_MS. No backup starts before its audit record is committed.
  *
  * A restore uploads its chunks through the Raft log like a bundle. One more
  * command then replaces the state. */
@@ -16,6 +16,7 @@
 
 #include "controller/handlers/internal.h"
 #include "controller/replica/blob_upload.h"
+#include "controller/rpc/http_bridge.h"
 
 enum {
 	BACKUPS_MAX = 4, /* waiting to be downloaded */
@@ -154,7 +155,7 @@ on_created(void *data)
 }
 
 static void
-run_backup(struct request *request)
+start_backup(struct request *request)
 {
 	struct backup *backup, *other;
 	struct cluster_status status;
@@ -184,6 +185,47 @@ run_backup(struct request *request)
 	backup_free(backup);
 	request_fail(request, ERR_BUSY, "this member's job queue is full: try "
 	    "again later");
+}
+
+static void
+on_audited(struct request *audit, enum err code, const char *text,
+    struct value result, uint64_t revision, bool more)
+{
+	UNUSED(result);
+	UNUSED(revision);
+	UNUSED(more);
+	/* A leader of an older version does not know the command. */
+	if (code == OK || (code == ERR_INVAL &&
+	    !replica_members_support(audit->replica, STATE_ENTRY_SECURITY)))
+		start_backup(audit->owner);
+	else
+		request_fail(audit->owner, code, "cannot record the backup in the "
+		    "audit log: %s", text == NULL ? err_text(code) : text);
+	request_free(audit);
+}
+
+/* Any member can create a backup, but only the leader can audit it. */
+static void
+run_backup(struct request *request)
+{
+	struct request *audit = request_new(request->rpc);
+	const struct wire_message message = request_build_message(audit->arena,
+	    "backup audit", value_object_from(NULL, 0), request_remaining_ms(request));
+
+	audit->owner = request;
+	audit->respond = on_audited;
+	audit->principal = request->principal;
+	audit->rbac_enforced = request->rbac_enforced;
+	audit->caller = request->caller;
+	request_start(audit, &message);
+}
+
+static void
+run_backup_audit(struct request *request)
+{
+	request_propose(request, STATE_AUDIT, wire_object(request->arena,
+	    ARGS_FIELDS(audit, .event = value_string_c("backup"),
+		.text = value_string_c("requested a backup"))));
 }
 
 /* Handles "backup read": responds with the chunk at `offset` as the body. */
@@ -277,6 +319,8 @@ run_restore(struct request *request)
 const struct rpc_command backup_commands[] = {
 	{ "backup", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_READ,
 	    run_backup, NULL },
+	{ "backup audit", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	    run_backup_audit, NULL },
 	{ "backup read", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
 	    run_backup_read, backup_args_specs },
 	{ "restore put", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,

@@ -86,13 +86,15 @@ static void
 run_bundle_rollback(struct request *request)
 {
 	bundle_note_source(request);
-	propose_args(request, STATE_ROLLBACK);
+	bundle_reactivate(get_handlers(request)->bundles, request,
+	    STATE_ROLLBACK, request->args);
 }
 
 static void
 run_bundle_delete(struct request *request)
 {
-	propose_args(request, STATE_DELETE_BUNDLE);
+	bundle_reactivate(get_handlers(request)->bundles, request,
+	    STATE_DELETE_BUNDLE, request->args);
 }
 
 static void

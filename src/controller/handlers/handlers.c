@@ -5,6 +5,7 @@
 
 static const struct rpc_command *const tables[] = {
 	agent_commands,
+	audit_commands,
 	backup_commands,
 	bundle_commands,
 	circuit_commands,

@@ -19,6 +19,7 @@ struct handlers {
 
 /* The command table of each file. */
 extern const struct rpc_command agent_commands[];
+extern const struct rpc_command audit_commands[];
 extern const struct rpc_command backup_commands[];
 extern const struct rpc_command bundle_commands[];
 extern const struct rpc_command circuit_commands[];

@@ -76,14 +76,16 @@ static void
 set_phase(struct request *request, enum row_phase to, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
+	struct value turn = wire_object(request->arena, ARGS_FIELDS(turn_rollout,
+	    .region = wire_text(request->routing.region),
+	    .to = row_enum_value(ROW_ENUM_phase, (int)to), .next = value_bool(next),
+	    .if_revision = args.if_revision, .note = wire_text(args.note)));
 
-	request_propose(request, STATE_TURN_ROLLOUT,
-	    wire_object(request->arena,
-		ARGS_FIELDS(turn_rollout,
-		    .region = wire_text(request->routing.region),
-		    .to = row_enum_value(ROW_ENUM_phase, (int)to),
-		    .next = value_bool(next), .if_revision = args.if_revision,
-		    .note = wire_text(args.note))));
+	if (to == ROW_IN_PROGRESS)
+		bundle_reactivate(get_handlers(request)->bundles, request,
+		    STATE_TURN_ROLLOUT, turn);
+	else
+		request_propose(request, STATE_TURN_ROLLOUT, turn);
 }
 
 static void

@@ -31,6 +31,9 @@ struct replica {
 
 	/* The hash and last index of the state when it was opened or replaced. */
 	uint64_t digest, digest_index;
+
+	/* The term and monotonic time of the last audited proposal. */
+	uint64_t audit_term, audit_ms;
 };
 
 /* A caller that waits for a revision to be applied. */
@@ -644,12 +647,31 @@ on_proposal_done(enum err e, struct cluster_results *opaque, size_t i, void *dat
 	mem_free(proposal);
 }
 
+/* Adds the retention period and the elapsed time to an audited command. Time
+ * from before this term does not count, because another leader has counted it. */
+static struct state_command
+with_audit_time(struct replica *replica, struct state_command command)
+{
+	uint64_t now_ms = (uint64_t)(clock_mono_ns() / NS_PER_MS);
+
+	if (!state_command_is_audited(command.kind) ||
+	    !replica_members_support(replica, STATE_ENTRY_SECURITY))
+		return command;
+	command.audit_retention_s = replica->rt->config->audit_retention_s;
+	if (replica->audit_ms != 0 &&
+	    replica->audit_term == cluster_term(replica->cluster))
+		command.audit_elapsed_ms = now_ms - replica->audit_ms;
+	replica->audit_term = cluster_term(replica->cluster);
+	replica->audit_ms = now_ms;
+	return command;
+}
+
 enum err
 replica_submit(struct replica *replica, const struct state_command *command,
     replica_done_fn *done, void *data, struct diag *diag)
 {
 	uint64_t subject = state_command_subject(command);
-	struct state_command admitted = *command;
+	struct state_command admitted = with_audit_time(replica, *command);
 	struct arena *arena = arena_new();
 	struct proposal *proposal;
 	struct buf bytes = { 0 };

@@ -2,6 +2,7 @@
  * follow the backtest. */
 #include "controller/rollout/analysis.h"
 
+#include "controller/bundles/signature.h"
 #include "controller/replica/eval_inputs.h"
 #include "storage/state/args.h"
 
@@ -276,10 +277,22 @@ check_canary(struct rollout *rollout)
 	    "no target or circuit matches the canary in data.regent.release";
 }
 
+const char *
+rollout_check_signature(struct state_view *view, struct str region,
+    const struct row_rollout *row, struct arena *arena)
+{
+	struct diag diag = { 0 };
+
+	if (signature_check_stored(view, region, region, row->sha256, NULL, &diag) == OK)
+		return NULL;
+	utf8_sanitize(diag.text);
+	return arena_strdup(arena, diag.text);
+}
+
 size_t
-rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
-    const struct pipeline_tick *tick, struct arena *arena,
-    struct state_command ret[ROLLOUT_COMMANDS_MAX])
+rollout_evaluate(struct rollout *rollout, struct state_view *view,
+    const struct pipeline_policy *policy, const struct pipeline_tick *tick,
+    struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct row_rollout_comparison *sums = &rollout->row.comparison;
 	const char *reason;
@@ -304,6 +317,9 @@ rollout_evaluate(struct rollout *rollout, const struct pipeline_policy *policy,
 	if (reason == NULL)
 		reason = pipeline_check_rollout(policy, &rollout->row,
 		    tick->tick_ns, arena);
+	if (reason == NULL && over)
+		reason = rollout_check_signature(view, str_from_c(rollout->region),
+		    &rollout->row, arena);
 	return rollout_build_commands(str_from_c(rollout->region),
 	    &rollout->row, reason, over, arena, ret);
 }

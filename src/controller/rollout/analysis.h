@@ -55,8 +55,12 @@ void rollout_compare(struct rollout *rollout, enum row_object kind,
 size_t rollout_build_commands(struct str region, const struct row_rollout *row,
     const char *reason, bool over, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX]);
+/* Returns a reason, in `arena`, to stop the rollout before its next step because
+ * the candidate's signature is no longer valid, or NULL. */
+const char *rollout_check_signature(struct state_view *view, struct str region,
+    const struct row_rollout *row, struct arena *arena);
 /* Applies the rollout rules after a scaling tick. Returns commands as
  * rollout_build_commands() does. */
-size_t rollout_evaluate(struct rollout *rollout,
+size_t rollout_evaluate(struct rollout *rollout, struct state_view *view,
     const struct pipeline_policy *policy, const struct pipeline_tick *tick,
     struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX]);

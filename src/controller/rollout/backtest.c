@@ -356,6 +356,21 @@ start_sandbox(void *data)
 		    diag.text);
 }
 
+static void
+check_signature(const struct replica *replica, struct backtest_job *job)
+{
+	const char *reason = "cannot read the signing keys";
+	struct state_view *view;
+
+	if (replica_open_view(replica, &view, NULL) == OK) {
+		reason = rollout_check_signature(view, job->region, &job->rollout,
+		    job->arena);
+		state_view_close(view);
+	}
+	if (reason != NULL)
+		job->result.reason = str_from_c(reason);
+}
+
 /* Collects the result of a process that has exited or hangs. */
 static void
 collect_result(void *data)
@@ -376,6 +391,7 @@ collect_result(void *data)
 	if (!job->result.known)
 		job->result.reason = STR("the backtest exceeded its time or "
 		    "memory limit");
+	check_signature(backtester->replica, job);
 	buf_fini(&output);
 }
 

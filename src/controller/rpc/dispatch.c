@@ -89,10 +89,16 @@ static void request_dispatch(void *data);
 void
 request_retry_later(struct request *request)
 {
+	request_delay(request, FORWARDING_RETRY_MS);
+}
+
+void
+request_delay(struct request *request, uint64_t ms)
+{
 	if (request->retry == NULL)
 		request->retry = net_timer_new(request->rpc->rt->loop,
 		    request_dispatch, request);
-	net_timer_start(request->retry, FORWARDING_RETRY_MS, 0);
+	net_timer_start(request->retry, ms, 0);
 }
 
 /* Responds with an error, or schedules a retry from the start. */
@@ -167,6 +173,7 @@ request_propose(struct request *request, enum state_command_kind kind,
 		.kind = kind,
 		.args = args,
 		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
 		.seq = request->seq,
 	};
@@ -338,11 +345,6 @@ request_forward(struct request *request)
 
 /* Authorization */
 
-enum {
-	DENIALS_MAX = 20, /* denials written to the audit log per period */
-	DENIALS_PERIOD_S = 60,
-};
-
 static void
 on_audit_done(enum err e, const struct state_result *result, void *data)
 {
@@ -357,10 +359,10 @@ on_audit_done(enum err e, const struct state_result *result, void *data)
 static void
 audit_denial(struct request *request, const char *text)
 {
-	int64_t now = clock_mono_ns();
 	struct state_command command = {
 		.kind = STATE_AUDIT,
 		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
 		.args = wire_object(request->arena, ARGS_FIELDS(audit,
 		    .event = value_string_c("refused"),
 		    .key = wire_text(request->routing.key),
@@ -368,11 +370,7 @@ audit_denial(struct request *request, const char *text)
 	};
 	struct diag diag = { 0 };
 
-	if (now - request->rpc->denied_since_ns > DENIALS_PERIOD_S * NS_PER_S) {
-		request->rpc->denied_since_ns = now;
-		request->rpc->n_denied = 0;
-	}
-	if (request->rpc->n_denied++ < DENIALS_MAX &&
+	if (rate_limit_denial(request) &&
 	    replica_submit(request->replica, &command, on_audit_done, NULL,
 		&diag) != OK)
 		log_warn("cannot audit a denied request: error=%s", diag.text);
@@ -385,7 +383,8 @@ request_run(struct request *request)
 	struct diag diag = { 0 };
 
 	if (rbac_authorize(request, &diag) == OK) {
-		request->command->run(request);
+		if (rate_limit_write(request))
+			request->command->run(request);
 		return;
 	}
 	log_warn("request denied: error=%s", diag.text);

@@ -14,6 +14,15 @@ struct rpc_peer_handler {
 	void *data;
 };
 
+struct rate_bucket {
+	unsigned char user[SHA256_SIZE]; /* digest of the name */
+	int64_t full_ns; /* monotonic time at which it has refilled */
+};
+
+struct rate_limiter {
+	VEC(struct rate_bucket) buckets;
+};
+
 struct rpc {
 	const struct runtime *rt;
 	struct replica *replica;
@@ -26,11 +35,18 @@ struct rpc {
 		struct request *waiting, *in_flight;
 	} reads;
 
-	/* Rate limit for denials in the audit log: start of the period, and
-	 * count. */
-	int64_t denied_since_ns;
-	unsigned n_denied;
+	struct rate_limiter writes, denials;
 };
+
+/* Returns true if an authorized request may run now. Otherwise it has been
+ * delayed or has failed with ERR_BUSY, and the caller must not use it. */
+bool rate_limit_write(struct request *request);
+
+/* Returns true if the user's denied request may be written to the audit log. */
+bool rate_limit_denial(struct request *request);
+
+/* Dispatches the request again after `ms`. */
+void request_delay(struct request *request, uint64_t ms);
 
 /* Dispatches the request again after the retry interval. */
 void request_retry_later(struct request *request);

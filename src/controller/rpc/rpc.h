@@ -122,6 +122,7 @@ struct request {
 	struct forwarding forwarding;
 	struct net_timer *retry; /* NULL until the first retry */
 	int64_t since_ns; /* monotonic start time */
+	bool rate_checked; /* it has been counted against the write rate limit */
 	bool read_ready; /* the consistency check is complete */
 	bool leader_unconfirmed; /* ROUTE_LEADER_CHECK found no leader */
 	uint64_t revision; /* that must be applied before the read runs */

@@ -31,6 +31,9 @@ struct bundle_verifier {
 	const char *scope; /* The required scope, or NULL. */
 	const char *const *exclude; /* Patterns of files to skip. */
 	size_t n_exclude;
+	/* Another algorithm and key that may have signed the bundle, or NULL. */
+	const struct bundle_verifier *alternative;
+	struct value *ret_claims; /* Receives the verified JWT claims; may be NULL. */
 };
 
 struct bundle_signer {

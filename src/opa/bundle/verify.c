@@ -140,8 +140,12 @@ read_payload(struct arena *arena, struct str token,
 	enum err e;
 
 	e = split(token, &input, &encoded, &signature, diag);
-	if (e == OK)
-		e = check_signature(verifier, input, signature, diag);
+	if (e != OK)
+		return e;
+	e = check_signature(verifier, input, signature, diag);
+	for (const struct bundle_verifier *other = verifier->alternative;
+	    e != OK && other != NULL; other = other->alternative)
+		e = check_signature(other, input, signature, diag);
 	if (e == OK && (jws_decode(encoded, &text) != OK ||
 	    value_from_json(arena, buf_str(&text), NULL, &payload, &inner) !=
 	    OK || payload.tag != VALUE_OBJECT))
@@ -281,6 +285,8 @@ bundle_verify(const struct bundle_files *files,
 		e = read_list(payload, &list, diag);
 	if (e == OK)
 		e = check_files(files, &list, verifier, diag);
+	if (e == OK && verifier->ret_claims != NULL)
+		*verifier->ret_claims = payload;
 	map_fini(&list);
 	return e;
 }

@@ -39,12 +39,14 @@ http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
 	sink->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
 	if (!str_starts_with(to, STR("http://")) &&
 	    !str_starts_with(to, STR("https://")))
-		return err_set(diag, ERR_INVAL, "decision-log: %.200s begins "
-		    "with neither http:// nor https://", config->to);
+		return err_set(diag, ERR_INVAL, "%s-log: %.200s begins "
+		    "with neither http:// nor https://",
+		    config->audit ? "audit" : "decision", config->to);
 	if (config->directory[0] == '\0')
 		return err_set(diag, ERR_INVAL, "decision-log: uploading to a "
 		    "collector requires a data directory for the spool");
-	buf_printf(&spool, "%s/decisions", config->directory);
+	buf_printf(&spool, "%s/%s", config->directory,
+	    config->audit ? "audit" : "decisions");
 	e = spool_open(buf_cstr(&spool),
 	    MAX(config->spool_mib, (uint64_t)DECISION_LOG_SPOOL_MIN_MIB) << 20,
 	    &sink->spool, diag);

@@ -68,6 +68,7 @@ void http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms)
 struct decision_logger {
 	uv_loop_t *loop;
 	struct metrics *metrics;
+	bool audit;
 	struct net_timer *timer;
 	struct net_pool *pool; /* One worker thread. */
 	struct http_client *client; /* NULL unless uploading. */

@@ -11,6 +11,13 @@ enum {
 	WARNING_INTERVAL_MS = 60000, /* Between warnings about lost events. */
 };
 
+/* The audit log shares this code, but has its own metrics and messages. */
+#define LOG_METRIC(logger, name) \
+	((logger)->audit ? METRIC_AUDIT_##name : METRIC_DECISION_##name)
+#define LOG_LINE(logger, level, fmt, ...) \
+	log_line(level, (logger)->audit ? "audit log " fmt : "decision log " fmt, \
+	    __VA_ARGS__)
+
 /* -- Adding events -- */
 
 void
@@ -82,18 +89,18 @@ report_counts(struct decision_logger *logger,
 {
 	uint64_t now_ms = uv_now(logger->loop);
 
-	metric_add(logger->metrics, METRIC_DECISION_EVENTS, "written", NULL,
+	metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "written", NULL,
 	    (double)count->written);
-	metric_add(logger->metrics, METRIC_DECISION_EVENTS, "lost", NULL,
+	metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "lost", NULL,
 	    (double)count->lost);
 	if (logger->client != NULL)
-		metric_set(logger->metrics, METRIC_DECISION_BYTES, NULL, NULL,
+		metric_set(logger->metrics, LOG_METRIC(logger, BYTES), NULL, NULL,
 		    (double)spool_bytes(logger->http_sink.spool));
 	logger->lost_since_warning += count->lost;
 	if (count->reason[0] == '\0' || (logger->last_warning_ms != 0 &&
 	    now_ms < logger->last_warning_ms + WARNING_INTERVAL_MS))
 		return;
-	log_warn("decision log events lost: error=%s count=%llu", count->reason,
+	LOG_LINE(logger, LOG_WARN, "events lost: error=%s count=%llu", count->reason,
 	    (unsigned long long)logger->lost_since_warning);
 	logger->lost_since_warning = 0;
 	logger->last_warning_ms = now_ms;
@@ -108,18 +115,18 @@ on_upload_done(void *data, const struct http_reply *reply)
 	struct http_sink *sink = &logger->http_sink;
 	bool accepted = reply->e == OK && reply->status / 100 == 2;
 
-	metric_add(logger->metrics, METRIC_DECISION_UPLOADS,
+	metric_add(logger->metrics, LOG_METRIC(logger, UPLOADS),
 	    accepted ? "ok" : "failed", NULL, 1);
 	if (accepted)
-		metric_add(logger->metrics, METRIC_DECISION_EVENTS, "written",
+		metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "written",
 		    NULL, (double)sink->n);
 	if (accepted && sink->failures > 0)
-		log_info("decision log upload recovered: address=%s", sink->url);
+		LOG_LINE(logger, LOG_INFO, "upload recovered: address=%s", sink->url);
 	else if (!accepted && sink->failures == 0 && reply->status != 0)
-		log_warn("decision log upload failed, will retry: address=%s "
+		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s "
 		    "status=%u", sink->url, reply->status);
 	else if (!accepted && sink->failures == 0)
-		log_warn("decision log upload failed, will retry: address=%s "
+		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s "
 		    "error=%s", sink->url, reply->text);
 	sink->in_flight = false;
 	sink->acked = accepted;
@@ -220,6 +227,7 @@ decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
 		logger->file_sink.path = mem_strdup(config->to);
 	}
 	logger->loop = loop;
+	logger->audit = config->audit;
 	logger->metrics = config->metrics;
 	logger->file_sink.stream = config->stream != 0 ? config->stream :
 						     STDOUT_FILENO;

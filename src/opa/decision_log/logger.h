@@ -41,6 +41,7 @@ struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 	const char *pki;
 	const struct http_service *service; /* Replaces `token` and `pki`; may be NULL. */
 	struct metrics *metrics;
+	bool audit; /* Use the spool, metrics and messages of the audit log. */
 };
 
 struct decision_logger;

@@ -67,10 +67,13 @@ quota_is_critical(const struct apply *a)
 }
 
 static bool
-quota_allows(struct apply *a, enum state_command_kind kind)
+quota_allows(struct apply *a, const struct state_command *c)
 {
+	/* A full database must not prevent a backup, which needs an audit record. */
+	if (c->kind == STATE_AUDIT && c->audit_retention_s != 0)
+		return true;
 	return store_stamp(a->txn)->bytes < a->quota + a->quota / 2 ||
-	    command_frees_space(kind);
+	    command_frees_space(c->kind);
 }
 
 enum err
@@ -97,7 +100,9 @@ run_command(struct apply *a, const struct state_command *c, struct str bytes,
 
 	a->principal = c->principal;
 	a->changed = false;
-	e = quota_allows(a, c->kind) ? revision_check(a, c) : quota_check(a);
+	e = state_command_is_audited(c->kind) ? audit_admit(a, c) : OK;
+	if (e == OK)
+		e = quota_allows(a, c) ? revision_check(a, c) : quota_check(a);
 	if (e == OK)
 		e = handlers[c->kind](a, c, &result->value);
 	changed = a->changed;
@@ -112,7 +117,7 @@ run_command(struct apply *a, const struct state_command *c, struct str bytes,
 	}
 	result->revision = a->changed ? a->revision :
 	    a->counters.n[COUNTER_REVISION];
-	return changed && command_is_audited(c->kind) ?
+	return changed && state_command_is_audited(c->kind) ?
 	    audit_put(a, c, bytes) : OK;
 }
 

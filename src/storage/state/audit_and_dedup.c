@@ -1,5 +1,5 @@
 /* Client request deduplication (idempotency, exactly-once semantics, Raft
- * dissertation section 6.3) and the hash-chained, tamper-evident audit log. */
+ * dissertation section 6.3) and the contents of audit records. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -193,6 +193,18 @@ dedup_get(struct apply *a, const struct state_command *c,
 	return OK;
 }
 
+bool
+state_is_duplicate(struct state_view *view, struct str client, uint64_t seq)
+{
+	struct store_key key;
+	struct str bytes;
+
+	if (client.len == 0 || seq == WATERMARK_SEQ)
+		return false;
+	key = dedup_key(client, seq);
+	return store_get(view->txn, STORE_DEDUP, &key, &bytes, NULL) == OK;
+}
+
 /* Evicts the oldest cached result. */
 static enum err
 dedup_evict_oldest(struct apply *a)
@@ -269,15 +281,6 @@ dedup_put(struct apply *a, const struct state_command *c,
 
 /* Audit log */
 
-static struct value
-hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
-{
-	char *hex = arena_alloc(a->arena, SHA256_HEX_SIZE);
-
-	hex_encode(digest, SHA256_SIZE, hex);
-	return value_string_c(hex);
-}
-
 /* Returns the subject of a command: its object key, user, region-qualified name
  * or region. */
 static struct value
@@ -333,52 +336,19 @@ audit_args(struct apply *a, const struct state_command *c,
 	return ret.len == 0 ? VALUE_UNDEF : ret;
 }
 
-/* Trims the audit log in batches, like dedup_evict(). */
-static enum err
-audit_trim(struct apply *a)
-{
-	uint64_t *n = a->counters.n;
-	enum err e = OK;
-
-	if (!needs_trim(a, n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST],
-	    STATE_AUDIT_MAX))
-		return OK;
-	for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++) {
-		struct store_key key = { 0 };
-
-		store_key_add_u64(&key, n[COUNTER_AUDIT_FIRST]++);
-		e = store_delete(a->txn, STORE_AUDIT, &key, a->diag);
-	}
-	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
-}
-
 enum err
 audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 {
-	unsigned char digest[SHA256_SIZE];
-	struct store_key key = { 0 };
-	struct buf canonical = { 0 };
+	char digest[SHA256_HEX_SIZE];
 	struct args_common common;
-	struct value row;
-	enum err e;
 
 	args_common_read(c->args, &common);
-	sha256_bytes(bytes.p, bytes.len, digest);
-	row = ROW_WRITE(a->arena, audit,
-	    .number = wire_u64(a->arena, a->counters.n[COUNTER_AUDIT_NEXT]),
+	sha256_hex(bytes.p, bytes.len, digest);
+	return audit_append(a, c, ROW_WRITE(a->arena, audit,
 	    .revision = wire_u64(a->arena, a->revision),
 	    .time = value_int(a->time), .user = value_string(a->principal),
 	    .command = value_string_c(state_command_name(c->kind)),
 	    .key = audit_subject(a, &common), .args = audit_args(a, c, &common),
 	    .note = wire_text(common.note), .event = wire_text(common.event),
-	    .text = wire_text(common.text), .args_sha256 = hex_value(a, digest),
-	    .previous = hex_value(a, a->counters.audit_hash));
-	value_to_msgpack(row, &canonical);
-	sha256_bytes(canonical.data, canonical.len, a->counters.audit_hash);
-	buf_fini(&canonical);
-	row = ROW_REWRITE(a->arena, row, audit,
-	    .hash = hex_value(a, a->counters.audit_hash));
-	store_key_add_u64(&key, a->counters.n[COUNTER_AUDIT_NEXT]++);
-	e = row_put(a->txn, STORE_AUDIT, &key, row, a->diag);
-	return e == OK ? audit_trim(a) : e;
+	    .text = wire_text(common.text), .args_sha256 = value_string_c(digest)));
 }

@@ -220,12 +220,13 @@ default_rollback_version(struct apply *a, struct str region,
 			return e;
 	}
 	return err_set(a->diag, ERR_NOTFOUND, "no other version was active in "
-	    "region " STR_FMT " before version %llu: specify one with --version",
+	    "region " STR_FMT " before version %llu: use `regent bundle activate`",
 	    STR_ARG(region), (unsigned long long)active->version);
 }
 
 /* Gets an explicit rollback target, which must be on the stack or older than
- * the active version. */
+ * the active version. Only old log entries use the latter, because the leader
+ * checks a request with state_rollback_version(). */
 static enum err
 explicit_rollback_version(struct apply *a, struct str region,
     const struct row_active *active, uint64_t wanted, struct row_version *ret)
@@ -237,6 +238,26 @@ explicit_rollback_version(struct apply *a, struct str region,
 		    (unsigned long long)wanted,
 		    (unsigned long long)active->version);
 	return version_get(a, region, wanted, ret);
+}
+
+enum err
+state_rollback_version(struct state_view *view, const struct row_active *active,
+    uint64_t wanted, struct arena *arena, struct row_version *ret,
+    struct diag *diag)
+{
+	struct apply a = { .txn = view->txn, .arena = arena, .diag = diag };
+	enum err e;
+
+	if (wanted == 0)
+		return default_rollback_version(&a, active->region, active, ret);
+	e = version_get(&a, active->region, wanted, ret);
+	if (e != OK || stack_find(active, wanted) < stack_length(active))
+		return e;
+	return err_set(diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
+	    "/%llu: it was not active before version %llu, or was itself rolled "
+	    "back; an author can use `regent bundle activate`",
+	    STR_ARG(active->region), (unsigned long long)wanted,
+	    (unsigned long long)active->version);
 }
 
 enum err

@@ -185,7 +185,7 @@ state_command_name(enum state_command_kind kind)
 }
 
 bool
-command_is_audited(enum state_command_kind kind)
+state_command_is_audited(enum state_command_kind kind)
 {
 	return commands[kind].audited;
 }
@@ -708,14 +708,18 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 	FIELD(a, ANY, REQUIRED, "arguments") \
 	FIELD##_AS(user, "by", STR, OPTIONAL, "principal") \
 	FIELD(id, STR, OPTIONAL, "client id") \
-	FIELD(n, U64, OPTIONAL, "client sequence number")
+	FIELD(n, U64, OPTIONAL, "client sequence number") \
+	FIELD(ar, U64, OPTIONAL, "audit retention, in seconds") \
+	FIELD(ae, U64, OPTIONAL, "time since the previous audited command, in ms") \
+	FIELD(rb, BOOL, OPTIONAL, "the principal is subject to RBAC")
 WIRE_STRUCT(packed, PACKED)
 
 enum err
 state_command_encode(const struct state_command *c, struct buf *out,
     struct diag *diag)
 {
-	struct value_pair pairs[5];
+	struct value_pair pairs[8];
+	unsigned char format;
 	size_t begin = out->len, n = 0, len;
 	enum err e = check_command(c, diag);
 
@@ -735,8 +739,18 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n].key = value_string(STR("n"));
 		pairs[n++].val = value_int((int64_t)(c->seq & INT64_MAX));
 	}
+	format = command_format(c);
+	if (c->audit_retention_s != 0) {
+		format = MAX(format, (unsigned char)STATE_ENTRY_SECURITY);
+		pairs[n].key = value_string(STR("ar"));
+		pairs[n++].val = value_int((int64_t)c->audit_retention_s);
+		pairs[n].key = value_string(STR("ae"));
+		pairs[n++].val = value_int((int64_t)c->audit_elapsed_ms);
+		pairs[n].key = value_string(STR("rb"));
+		pairs[n++].val = value_bool(c->rbac_enforced);
+	}
 	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
-	out->data[begin] = (char)command_format(c);
+	out->data[begin] = (char)format;
 	value_to_msgpack(value_object_from(pairs, n), out);
 	len = out->len - begin - COMMAND_HEADER;
 	if (len > args_max(c->kind)) {
@@ -797,6 +811,9 @@ state_command_decode(struct arena *arena, struct str bytes,
 	c.principal = packed.user;
 	c.client = packed.id;
 	c.seq = packed.n;
+	c.audit_retention_s = packed.ar;
+	c.audit_elapsed_ms = packed.ae;
+	c.rbac_enforced = packed.rb;
 	e = check_command(&c, diag);
 	if (e == OK)
 		*ret = c;

@@ -25,8 +25,6 @@ struct entry { /* an entry being parsed */
 	struct str rest; /* unread commands */
 };
 
-/* Returns true if the command is recorded in the audit log. */
-bool command_is_audited(enum state_command_kind kind);
 /* Returns true if the command frees space and may run when the database is full. */
 bool command_frees_space(enum state_command_kind kind);
 /* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
@@ -351,6 +349,17 @@ MUST_CHECK enum err dedup_put(struct apply *a, const struct state_command *c,
 /* Appends an audit entry for the command, whose encoding is `bytes`. */
 MUST_CHECK enum err audit_put(struct apply *a, const struct state_command *c,
     struct str bytes);
+
+/* Computes the hash of an audit record, without its field `hash`. */
+void audit_hash(struct value record, unsigned char ret[SHA256_SIZE]);
+/* Adds a hexadecimal hash to `sum` (`sign` 1) or subtracts it (-1), modulo 2^256. */
+void audit_sum_add(unsigned char sum[SHA256_SIZE], struct str hash, int sign);
+/* Advances the audit log's clock before an audited command runs. Returns
+ * ERR_LIMIT if there is no space for its record. */
+MUST_CHECK enum err audit_admit(struct apply *a, const struct state_command *c);
+/* Links `record` into the hash chain, stores it and deletes expired records. */
+MUST_CHECK enum err audit_append(struct apply *a, const struct state_command *c,
+    struct value record);
 
 struct state {
 	struct store *store;

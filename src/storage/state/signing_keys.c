@@ -1,6 +1,6 @@
 /* Commands for bundle signing keys. If a region or "*" has keys, a pushed
- * bundle must be signed by one of them. Members verify at push time, so
- * versions stored earlier can still be activated. */
+ * bundle must be signed by one of them. The leader verifies that before each
+ * activation (controller/bundles/signature.c). */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 

@@ -66,7 +66,7 @@ enum {
 	STATE_AGENTS_MAX = 20000,
 	STATE_DECISIONS_MAX = 20000,
 	STATE_DECISION_BYTES_MAX = 16 << 20, /* also at most a quarter of the quota */
-	STATE_AUDIT_MAX = 10000,
+	STATE_AUDIT_MAX = 10000, /* audit records before STATE_ENTRY_SECURITY */
 	STATE_DEDUP_MAX = 10000, /* cached results */
 	STATE_DEDUP_S = 600, /* lifetime of a client's watermark */
 	STATE_DEDUP_WATERMARKS_MAX = 40000, /* watermarks */
@@ -207,7 +207,16 @@ struct state_command {
 	/* Set on the first chunk of a region's blob, for its quota. They are not encoded. */
 	struct str upload_region;
 	uint64_t upload_size;
+	/* The principal is subject to RBAC, so the command is refused if its
+	 * share of the audit log is full. */
+	bool rbac_enforced;
+	/* The leader sets these for an audited command; see audit_retention.c. */
+	uint64_t audit_retention_s; /* 0 until all members support it */
+	uint64_t audit_elapsed_ms; /* since the leader's previous such command */
 };
+
+/* Returns true if the command is recorded in the audit log. */
+bool state_command_is_audited(enum state_command_kind kind);
 
 /* Returns the command's name as a static string. */
 const char *state_command_name(enum state_command_kind kind);
@@ -497,6 +506,41 @@ struct state_key state_path_scope(struct str path);
  * cursors never name a hidden one. Lookups by key are not affected. Borrows
  * `access`. */
 void state_view_restrict(struct state_view *view, const struct state_access *access);
+
+/* Gets the version that a rollback of `active` may activate: `wanted` if it is
+ * on the rollback stack, or the top of the stack if `wanted` is 0. Returns
+ * ERR_NOTFOUND if there is no such version, and ERR_REFUSED for any other. */
+MUST_CHECK enum err state_rollback_version(struct state_view *view,
+    const struct row_active *active, uint64_t wanted, struct arena *arena,
+    struct row_version *ret, struct diag *diag);
+
+/* Returns true if the client's command `seq` was applied, so that proposing it
+ * again cannot change anything. */
+bool state_is_duplicate(struct state_view *view, struct str client, uint64_t seq);
+
+/* Audit log */
+
+/* The progress of a hash chain verification. Initialize it with zeros. */
+struct state_audit_chain {
+	uint64_t n, first, last; /* count, and numbers of the outermost records */
+	uint64_t missing; /* first number that was skipped, or 0 */
+	char hash[SHA256_HEX_SIZE]; /* of the last record */
+	unsigned char sum[SHA256_SIZE]; /* of all hashes */
+	bool sealed; /* the last record has the field `retained` */
+	bool complete; /* that field matches the records before it */
+};
+
+/* Verifies the next record, which is untrusted, and adds it to the chain.
+ * Ignores a repetition of the last one. Returns ERR_CORRUPT with its number. */
+MUST_CHECK enum err state_audit_chain_add(struct state_audit_chain *chain,
+    struct value record, struct diag *diag);
+/* Verifies the stored audit log. Returns ERR_CORRUPT if a record was altered or
+ * removed other than by retention, or if no record has the hash `anchor`, which
+ * may be empty. */
+MUST_CHECK enum err state_audit_verify(struct state_view *view, struct str anchor,
+    struct state_audit_chain *ret, struct diag *diag);
+/* Returns the number that the next audit record gets. */
+uint64_t state_audit_next(const struct state_view *view);
 
 /* Change feed */
 

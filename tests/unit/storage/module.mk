@@ -19,6 +19,7 @@ storage_tests = \
 	tests/unit/storage/raft/test_truncate \
 	tests/unit/storage/raft/test_vote_file \
 	tests/unit/storage/state/test_apply \
+	tests/unit/storage/state/test_audit_retention \
 	tests/unit/storage/state/test_backup \
 	tests/unit/storage/state/test_bundle \
 	tests/unit/storage/state/test_bundle_source \
@@ -77,6 +78,7 @@ tests_unit_storage_raft_test_rejoin_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_truncate_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_raft_test_vote_file_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_apply_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
+tests_unit_storage_state_test_audit_retention_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_backup_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_bundle_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)
 tests_unit_storage_state_test_bundle_source_LDADD = $(STORAGE_LIBS) $(TEST_LIBS)

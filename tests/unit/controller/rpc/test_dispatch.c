@@ -282,7 +282,7 @@ audit_of_denials_is_rate_limited(void **state)
 		send_command(CHANGE, STR(""));
 		expect_outcome(ERR_DENIED, NULL);
 	}
-	assert_int_equal(m.n_log, 20);
+	assert_in_range(m.n_log, 20, 40); /* the bucket refills meanwhile */
 	log_apply_all();
 }
 

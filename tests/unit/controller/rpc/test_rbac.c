@@ -15,7 +15,8 @@ static const struct role_commands {
 	    "region list", "role list", "key list", "read", "watch",
 	    "history", "history named", "history signals", "rollout list",
 	    "board now", "board alone", "board objects", "board history",
-	    "board agents", "board bundles", "board files", "pki revocations" } },
+	    "board agents", "board bundles", "board files", "pki revocations",
+	    "audit verify" } },
 	{ ROW_OPERATOR, { "bundle rollback", "rollout pause", "rollout abort",
 	    "target pause", "target set",
 	    "target resume", "circuit force", "circuit release" } },
@@ -28,7 +29,7 @@ static const struct role_commands {
 	    "agent register", "backup", "backup read", "restore put",
 	    "restore", "cluster add", "cluster remove",
 	    "cluster transfer", "cluster recover", "agent token",
-	    "agent enrol", "pki revoke", "pki forget" } },
+	    "agent enrol", "pki revoke", "pki forget", "backup audit" } },
 };
 
 static int

@@ -1,0 +1,135 @@
+/* Admission control for commands that implicitly put a stored version in
+ * control: a rollback, the resumption of a rollout, and the deletion of a
+ * region's bundles, after which the default bundle applies. */
+#include "controller/bundles/internal.h"
+#include "controller/bundles/signature.h"
+
+struct reactivation {
+	struct request *request;
+	enum state_command_kind kind;
+	struct value args;
+	struct str owner, sha256; /* of the bundle to verify; empty if there is none */
+	struct signature_proof proof;
+	enum err e;
+	struct diag diag;
+};
+
+static void
+set_arg(struct reactivation *r, const char *name, uint64_t number)
+{
+	r->args = value_object_with(r->request->arena, r->args,
+	    value_string_c(name), wire_u64(r->request->arena, number));
+}
+
+/* With `verify`, the command names its exact effect, so that a concurrent change
+ * cannot redirect it to a version that was not verified. */
+static enum err
+resolve_rollback(struct reactivation *r, struct state_view *view,
+    const struct row_active *active, bool verify)
+{
+	struct arena *arena = r->request->arena;
+	struct args_rollback args;
+	struct row_version version;
+	enum err e;
+
+	args_rollback_read(r->args, &args);
+	if (args.version == 0 && state_rollout_in_progress(&active->rollout)) {
+		r->kind = STATE_TURN_ROLLOUT;
+		r->args = wire_object(arena, ARGS_FIELDS(turn_rollout,
+		    .region = value_string(active->region),
+		    .to = row_enum_value(ROW_ENUM_phase, ROW_STOPPED),
+		    .note = wire_text(args.note)));
+	} else {
+		e = state_rollback_version(view, active, args.version, arena,
+		    &version, &r->diag);
+		if (e != OK || !verify)
+			return e;
+		r->sha256 = version.sha256;
+		set_arg(r, "version", version.version);
+	}
+	set_arg(r, "if_revision", args.if_revision == UINT64_MAX ?
+	    active->revision : args.if_revision);
+	return OK;
+}
+
+/* Finds the bundle whose signature must be verified, if any. */
+static enum err
+resolve(struct reactivation *r, struct state_view *view)
+{
+	struct request *request = r->request;
+	bool verify = signature_is_required(view, r->owner);
+	struct args_rollback args; /* delete_bundle has the same arguments */
+	struct value row = VALUE_UNDEF;
+	struct row_active active;
+	enum err e;
+
+	args_rollback_read(r->args, &args);
+	if (!verify && (r->kind != STATE_ROLLBACK || args.version == 0))
+		return OK;
+	/* A retry must get its original result, although the state has moved on. */
+	if (state_is_duplicate(view, request->client, request->seq))
+		return OK;
+	if (r->kind == STATE_DELETE_BUNDLE) {
+		if (args.version != 0 || str_eq_c(r->owner, "*"))
+			return OK;
+		r->owner = STR("*");
+	}
+	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row,
+	    &r->diag);
+	row_active_read(row, &active);
+	if (r->kind == STATE_ROLLBACK)
+		return e == OK ? resolve_rollback(r, view, &active, verify) : e;
+	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 :
+	    active.rollout.sha256;
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+static void
+verify_job(void *data)
+{
+	struct reactivation *r = data;
+	struct state_view *view;
+
+	r->e = replica_open_view(r->request->replica, &view, &r->diag);
+	if (r->e != OK)
+		return;
+	r->e = signature_check_stored(view, r->request->routing.region, r->owner,
+	    r->sha256, &r->proof, &r->diag);
+	state_view_close(view);
+}
+
+static void
+finish(void *data)
+{
+	struct reactivation *r = data;
+
+	if (r->e == OK && r->sha256.len != 0)
+		r->e = signature_confirm(r->request->replica,
+		    r->request->routing.region, &r->proof, &r->diag);
+	if (r->e == OK)
+		request_propose(r->request, r->kind, r->args);
+	else
+		request_fail_diag(r->request, &r->diag);
+}
+
+void
+bundle_reactivate(struct bundle_service *service, struct request *request,
+    enum state_command_kind kind, struct value args)
+{
+	struct reactivation *r = arena_alloc(request->arena, sizeof(*r));
+	struct state_view *view = request_view(request);
+
+	if (view == NULL)
+		return;
+	*r = (struct reactivation){ .request = request, .kind = kind, .args = args,
+		.owner = request->routing.region };
+	r->e = request_require(r->owner, "region", &r->diag);
+	if (r->e == OK)
+		r->e = resolve(r, view);
+	state_view_close(view);
+	if (r->e != OK || r->sha256.len == 0)
+		finish(r);
+	else if (net_pool_submit_for(service->rt->background_pool,
+	    request->routing.region, verify_job, finish, r) != OK)
+		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
+}

@@ -1,0 +1,177 @@
+/* Audit log export with at-least-once delivery. The exporter follows the audit
+ * table with a cursor, so it also finds records that arrived in a snapshot or
+ * were committed just before a crash. Every member exports every record. */
+#include "controller/replica/audit_export.h"
+
+#include <limits.h>
+#include <stdio.h>
+
+enum {
+	EXPORT_POLL_MS = 500,
+	EXPORT_PAGE_BYTES = 512 << 10, /* fits into the sink's queue as JSON */
+	EXPORT_SPOOL_MIB = 256,
+	EXPORT_UPLOAD_BYTES = 32 << 10,
+	EXPORT_DELAY_MS = 1000,
+	CURSOR_POLLS = 10, /* between updates of the cursor file */
+	NUMBER_BYTES = 24,
+};
+
+struct audit_export {
+	struct replica *replica;
+	struct decision_logger *sink; /* NULL if there is none */
+	struct net_timer *timer;
+	char path[PATH_MAX]; /* of the cursor file */
+	uint64_t next; /* number of the next record */
+	uint64_t flushed; /* an earlier `next`, which the sink had time to write */
+	uint64_t stored; /* value in the cursor file */
+	uint64_t revision; /* up to which all records were written */
+	unsigned n_polls;
+	bool behind; /* the timer is working through a backlog */
+};
+
+static void
+write_record(struct audit_export *exporter, struct value record)
+{
+	struct buf json = { 0 };
+	struct row_audit row;
+
+	row_audit_read(record, &row);
+	if (row.number != exporter->next && exporter->next != 0)
+		log_warn("audit records expired before this member exported them: "
+		    "count=%llu", (unsigned long long)(row.number - exporter->next));
+	exporter->next = row.number + 1;
+	if (value_defined(row.args))
+		value_to_json(row.args, 0, &json);
+	/* Free text comes last, because a long line is truncated. */
+	log_audit("audit: number=%llu hash=" STR_FMT " user=" STR_FMT " command="
+	    STR_FMT " region=" STR_FMT " key=" STR_FMT " args=%s text=" STR_FMT
+	    " note=" STR_FMT, (unsigned long long)row.number, STR_ARG(row.hash),
+	    STR_ARG(row.user), STR_ARG(row.event.len != 0 ? row.event : row.command),
+	    STR_ARG(row.region), STR_ARG(row.key), buf_cstr(&json),
+	    STR_ARG(row.text), STR_ARG(row.note));
+	if (exporter->sink != NULL) {
+		buf_clear(&json);
+		value_to_json(record, 0, &json);
+		decision_log_add(exporter->sink, buf_str(&json));
+	}
+	buf_fini(&json);
+}
+
+static void
+write_page(struct audit_export *exporter, struct state_view *view)
+{
+	struct state_list_query query = { .bytes = EXPORT_PAGE_BYTES };
+	struct arena *arena = arena_new();
+	struct value rows = value_array(NULL, 0);
+	struct diag diag = { 0 };
+
+	if (exporter->next != 0)
+		query.after = str_from_c(arena_printf(arena, "%llu",
+		    (unsigned long long)exporter->next - 1));
+	if (state_list(view, STATE_TABLE_AUDIT, &query, arena, &rows, &diag) != OK)
+		log_warn("cannot read the audit log, will retry: error=%s", diag.text);
+	for (uint32_t i = 0; i < rows.len; i++)
+		write_record(exporter, rows.items[i]);
+	arena_free(arena);
+}
+
+static void
+catch_up(struct audit_export *exporter)
+{
+	uint64_t revision = replica_revision(exporter->replica);
+	struct state_view *view;
+
+	if (revision == exporter->revision ||
+	    replica_open_view(exporter->replica, &view, NULL) != OK)
+		return;
+	/* A member that resynchronizes starts from an older state. */
+	exporter->next = MIN(exporter->next, state_audit_next(view));
+	if (exporter->next < state_audit_next(view))
+		write_page(exporter, view);
+	exporter->behind = exporter->next < state_audit_next(view);
+	if (!exporter->behind)
+		exporter->revision = revision;
+	state_view_close(view);
+}
+
+/* The file is not synced, because its loss only repeats records. */
+static void
+store_cursor(struct audit_export *exporter, uint64_t next)
+{
+	char text[NUMBER_BYTES];
+	struct diag diag = { 0 };
+
+	if (next == exporter->stored)
+		return;
+	exporter->stored = next;
+	IGNORE_RESULT(snprintf(text, sizeof(text), "%llu", (unsigned long long)next));
+	if (file_write(exporter->path, text, strlen(text), &diag) != OK)
+		log_warn("cannot store the audit cursor: error=%s", diag.text);
+}
+
+static void
+on_timer(void *data)
+{
+	struct audit_export *exporter = data;
+
+	catch_up(exporter);
+	if (++exporter->n_polls % CURSOR_POLLS != 0)
+		return;
+	store_cursor(exporter, MIN(exporter->flushed, exporter->next));
+	exporter->flushed = exporter->next;
+}
+
+static void
+on_applied(void *data, const struct state_results *results)
+{
+	struct audit_export *exporter = data;
+
+	UNUSED(results);
+	if (!exporter->behind || exporter->sink == NULL)
+		catch_up(exporter);
+}
+
+enum err
+audit_export_start(const struct runtime *rt, struct replica *replica,
+    struct audit_export **ret, struct diag *diag)
+{
+	struct decision_log_config config = rt->config->audit_log;
+	struct audit_export *exporter;
+	struct decision_logger *sink;
+	struct buf text = { 0 };
+	enum err e;
+
+	config.audit = true;
+	config.directory = rt->config->data_dir;
+	config.metrics = rt->metrics;
+	config.spool_mib = EXPORT_SPOOL_MIB;
+	config.upload_max = EXPORT_UPLOAD_BYTES;
+	config.delay_min_ms = config.delay_max_ms = EXPORT_DELAY_MS;
+	e = decision_log_new(rt->loop, &config, &sink, diag);
+	if (e != OK)
+		return e;
+	exporter = mem_zalloc(sizeof(*exporter));
+	exporter->replica = replica;
+	exporter->sink = sink;
+	/* With its own cursor, a sink that is added later gets all stored records. */
+	IGNORE_RESULT(snprintf(exporter->path, sizeof(exporter->path), "%s/audit.%s",
+	    config.directory, sink == NULL ? "logged" : "exported"));
+	if (file_read_regular(exporter->path, NUMBER_BYTES, &text, NULL) == OK &&
+	    str_to_u64(buf_str(&text), &exporter->stored))
+		exporter->next = exporter->flushed = exporter->stored;
+	buf_fini(&text);
+	replica_subscribe(replica, &(struct replica_subscriber){
+	    .on_applied = on_applied, .data = exporter });
+	exporter->timer = net_timer_new(rt->loop, on_timer, exporter);
+	net_timer_start(exporter->timer, EXPORT_POLL_MS, EXPORT_POLL_MS);
+	*ret = exporter;
+	return OK;
+}
+
+void
+audit_export_stop(struct audit_export *exporter)
+{
+	net_timer_stop(exporter->timer);
+	decision_log_stop(exporter->sink);
+	store_cursor(exporter, exporter->next);
+}

@@ -1,0 +1,485 @@
+/* Retention of the audit log: expiry by age, and a quota per region and account.
+ *
+ * Age is measured in uptime: each audited command carries the monotonic time
+ * since the leader's previous one. A wall clock, a rewind or a restore therefore
+ * expires nothing. Time that is lost in a leader change only delays expiry.
+ *
+ * The log may use half of the state's quota. That pool is divided with dynamic
+ * thresholds (Choudhury and Hahne, 1998): a region or an account is full when its
+ * size times a weight reaches the free space, so some always remains for others.
+ * An account is one user, or one kind of automatic event, in one region.
+ *
+ * A command of a user who is subject to RBAC is refused when there is no space.
+ * Other commands must not fail, and replace their own account's oldest records.
+ *
+ * The first command with a retention period enables these rules. Before that,
+ * the log keeps the newest STATE_AUDIT_MAX records. */
+#include "base/region_key.h"
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+enum {
+	WEIGHT_REGION = 1, /* at most half of the pool */
+	WEIGHT_USER = 2, /* at most a third */
+	WEIGHT_AUTOMATIC = 32,
+	RESERVE_PERCENT = 60, /* of the pool, up to which a region can revoke and delete */
+	ACCOUNT_MIN_BYTES = 64 << 10, /* available even in a full region */
+	REPLACED_MAX = 8, /* records of its own account that a new one deletes */
+};
+
+struct totals {
+	uint64_t retention_s; /* 0 before retention is enabled */
+	uint64_t uptime_ms;
+	uint64_t bytes; /* of all accounts */
+	unsigned char sum[SHA256_SIZE]; /* of the hashes of all stored records */
+};
+
+struct account {
+	struct str region; /* that the record belongs to */
+	struct str name; /* REGION/USER, REGION/:EVENT or :denied/USER */
+	uint64_t weight;
+};
+
+/* Rows */
+
+static struct store_key
+record_key(uint64_t number)
+{
+	struct store_key key = { 0 };
+
+	store_key_add_u64(&key, number);
+	return key;
+}
+
+static struct store_key
+queue_key(const struct row_audit *record)
+{
+	struct store_key key = key_from_pair(STR("queue"), record->account);
+
+	store_key_add_u64(&key, record->number);
+	return key;
+}
+
+static enum err
+index_put(struct apply *a, struct store_key key, const struct store_key *value)
+{
+	return store_put(a->txn, STORE_AUDIT_INDEX, &key,
+	    str_from((const char *)value->bytes, value->len), a->diag);
+}
+
+static enum err
+totals_read(struct apply *a, struct totals *ret)
+{
+	struct store_key key = key_from_text(STR("totals"));
+	struct str bytes;
+	enum err e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
+
+	*ret = (struct totals){ 0 };
+	if (e != OK)
+		return e == ERR_NOTFOUND ? OK : e;
+	if (!store_key_read_u64(&bytes, &ret->retention_s) ||
+	    !store_key_read_u64(&bytes, &ret->uptime_ms) ||
+	    !store_key_read_u64(&bytes, &ret->bytes) || bytes.len != SHA256_SIZE)
+		return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
+	memcpy(ret->sum, bytes.p, SHA256_SIZE);
+	return OK;
+}
+
+static enum err
+totals_write(struct apply *a, const struct totals *totals)
+{
+	struct store_key value = record_key(totals->retention_s);
+
+	store_key_add_u64(&value, totals->uptime_ms);
+	store_key_add_u64(&value, totals->bytes);
+	store_key_add_bytes(&value, totals->sum, SHA256_SIZE);
+	return index_put(a, key_from_text(STR("totals")), &value);
+}
+
+/* Gets the size of an account or a region. */
+static enum err
+usage_get(struct apply *a, struct str name, uint64_t *ret)
+{
+	struct store_key key = key_from_pair(STR("usage"), name);
+	struct str bytes;
+	enum err e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
+
+	*ret = 0;
+	if (e == OK && !store_key_read_u64(&bytes, ret))
+		return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+static enum err
+usage_add(struct apply *a, struct str name, int64_t bytes)
+{
+	struct store_key key = key_from_pair(STR("usage"), name), value;
+	uint64_t used;
+	enum err e = usage_get(a, name, &used);
+
+	if (e != OK)
+		return e;
+	used += (uint64_t)bytes;
+	value = record_key(used);
+	return used == 0 ? store_delete(a->txn, STORE_AUDIT_INDEX, &key, a->diag) :
+	    index_put(a, key, &value);
+}
+
+/* Gets the oldest record of an account, or of the log if `account` is NULL.
+ * `ret->known` is false if there is none. */
+static enum err
+oldest_get(struct apply *a, const struct account *account, struct row_audit *ret)
+{
+	struct store_key prefix = { 0 }, number = { 0 };
+	struct value record = VALUE_UNDEF;
+	struct store_cursor *cursor;
+	struct str key, bytes;
+	enum err e;
+
+	if (account != NULL)
+		prefix = key_from_pair(STR("queue"), account->name);
+	e = store_cursor_open(a->txn, account == NULL ? STORE_AUDIT :
+	    STORE_AUDIT_INDEX, &prefix, NULL, false, &cursor, a->diag);
+	if (e == OK) {
+		e = store_cursor_next(cursor, &key, &bytes, a->diag);
+		if (e == OK)
+			store_key_add_bytes(&number, key.p + prefix.len,
+			    key.len - prefix.len);
+		store_cursor_close(cursor);
+	}
+	if (e == OK)
+		e = row_get(a->txn, STORE_AUDIT, &number, a->arena, &record, a->diag);
+	row_audit_read(record, ret);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* Accounts */
+
+/* Returns true for commands that agents, polled sources and policies cause. */
+static bool
+is_automatic(const struct state_command *c)
+{
+	struct args_put_data put; /* put_bundle has the same `pull` argument */
+	struct args_turn_rollout turn;
+	struct args_delete_agent expiry;
+
+	args_put_data_read(c->args, &put);
+	args_turn_rollout_read(c->args, &turn);
+	args_delete_agent_read(c->args, &expiry);
+	return c->kind == STATE_LEASE_TARGET || c->kind == STATE_USE_TOKEN ||
+	    c->kind == STATE_AUDIT || put.source_revision != UINT64_MAX ||
+	    turn.activation != UINT64_MAX || expiry.last != 0;
+}
+
+static struct account
+account_of(struct apply *a, const struct state_command *c)
+{
+	struct account account = { .region = STR("*"), .weight = WEIGHT_USER };
+	struct str holder = c->principal, group;
+	struct args_common common;
+	struct state_key key;
+
+	args_common_read(c->args, &common);
+	if (common.region.len != 0)
+		account.region = common.region;
+	else if (common.key.len != 0 && state_key_parse(common.key, &key, NULL) == OK)
+		account.region = key.region;
+	/* A denied request must not use the space of the region that it names. */
+	group = str_eq_c(common.event, "refused") ? STR(":denied") : account.region;
+	if (!c->rbac_enforced && is_automatic(c)) {
+		account.weight = WEIGHT_AUTOMATIC;
+		holder = common.event.len != 0 ? common.event :
+		    str_from_c(state_command_name(c->kind));
+	}
+	account.name = str_from_c(arena_printf(a->arena, STR_FMT "/%s" STR_FMT,
+	    STR_ARG(group), account.weight == WEIGHT_AUTOMATIC ? ":" : "",
+	    STR_ARG(holder)));
+	return account;
+}
+
+/* Adds a record to the totals and to its account (`sign` 1), or removes it (-1). */
+static enum err
+charge(struct apply *a, struct totals *totals, const struct row_audit *record,
+    int sign)
+{
+	struct store_key queue;
+	struct buf encoded = { 0 };
+	int64_t bytes;
+	enum err e;
+
+	audit_sum_add(totals->sum, record->hash, sign);
+	if (record->account.len == 0) /* written before retention was enabled */
+		return OK;
+	queue = queue_key(record);
+	row_encode(record->raw, &encoded);
+	bytes = sign * (int64_t)(store_row_size(sizeof(uint64_t), encoded.len) +
+	    store_row_size(queue.len, 0));
+	buf_fini(&encoded);
+	totals->bytes += (uint64_t)bytes;
+	e = sign > 0 ? store_put(a->txn, STORE_AUDIT_INDEX, &queue, STR(""), a->diag) :
+	    store_delete(a->txn, STORE_AUDIT_INDEX, &queue, a->diag);
+	if (e == OK)
+		e = usage_add(a, record->account, bytes);
+	return e == OK ? usage_add(a, region_key_region(record->account), bytes) : e;
+}
+
+static uint64_t
+free_bytes(const struct apply *a, const struct totals *totals)
+{
+	return a->quota / 2 - MIN(a->quota / 2, totals->bytes);
+}
+
+static bool
+is_expired(const struct totals *totals, const struct row_audit *record)
+{
+	return record->known &&
+	    (totals->uptime_ms - record->uptime_ms) / 1000 >= totals->retention_s;
+}
+
+/* Reading the whole log */
+
+typedef enum err record_fn(void *data, struct value record, struct diag *diag);
+
+static enum err
+for_each_record(struct store_txn *txn, record_fn *fn, void *data, struct diag *diag)
+{
+	struct store_cursor *cursor;
+	struct arena *arena;
+	struct str key, bytes;
+	struct value record;
+	enum err e = store_cursor_open(txn, STORE_AUDIT, NULL, NULL, false,
+	    &cursor, diag);
+
+	if (e != OK)
+		return e;
+	arena = arena_new();
+	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
+		e = row_decode(arena, bytes, &record, diag);
+		if (e == OK)
+			e = fn(data, record, diag);
+		arena_reset(arena);
+	}
+	arena_free(arena);
+	store_cursor_close(cursor);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+static enum err
+sum_record(void *sum, struct value record, struct diag *diag)
+{
+	struct row_audit row;
+
+	UNUSED(diag);
+	row_audit_read(record, &row);
+	audit_sum_add(sum, row.hash, 1);
+	return OK;
+}
+
+struct verification {
+	struct state_audit_chain chain;
+	struct str anchor; /* empty once it was found */
+};
+
+static enum err
+verify_record(void *data, struct value record, struct diag *diag)
+{
+	struct verification *v = data;
+	enum err e = state_audit_chain_add(&v->chain, record, diag);
+
+	if (str_eq_c(v->anchor, v->chain.hash))
+		v->anchor = STR("");
+	return e;
+}
+
+uint64_t
+state_audit_next(const struct state_view *view)
+{
+	return view->counters.n[COUNTER_AUDIT_NEXT];
+}
+
+enum err
+state_audit_verify(struct state_view *view, struct str anchor,
+    struct state_audit_chain *ret, struct diag *diag)
+{
+	struct verification v = { .anchor = anchor };
+	uint64_t next = state_audit_next(view);
+	char newest[SHA256_HEX_SIZE];
+	enum err e = for_each_record(view->txn, verify_record, &v, diag);
+
+	if (e != OK)
+		return e;
+	hex_encode(view->counters.audit_hash, SHA256_SIZE, newest);
+	if (next != 0 && strcmp(v.chain.hash, newest) != 0)
+		return err_set(diag, ERR_CORRUPT, "the audit log was truncated: "
+		    "record %llu is missing or was replaced",
+		    (unsigned long long)next - 1);
+	if (v.chain.sealed ? !v.chain.complete :
+	    v.chain.n != next - view->counters.n[COUNTER_AUDIT_FIRST])
+		return err_set(diag, ERR_CORRUPT, "audit records were removed "
+		    "before they expired: compare the log with another member's");
+	if (v.anchor.len != 0)
+		return err_set(diag, ERR_CORRUPT, "no audit record has the hash of "
+		    "the anchor: the log was rewritten, or that record has expired");
+	*ret = v.chain;
+	return OK;
+}
+
+/* Admission */
+
+static enum err
+check_space(struct apply *a, const struct totals *totals,
+    const struct state_command *c)
+{
+	const struct account account = account_of(a, c);
+	uint64_t available = free_bytes(a, totals), own, region;
+	bool reserve;
+	struct row_audit oldest;
+	enum err e = usage_get(a, account.name, &own);
+
+	if (e == OK)
+		e = usage_get(a, region_key_region(account.name), &region);
+	if (e != OK)
+		return e;
+	reserve = own < ACCOUNT_MIN_BYTES || (command_frees_space(c->kind) &&
+	    region * 100 < (available + totals->bytes) * RESERVE_PERCENT);
+	if (reserve ? available > 0 :
+	    own * WEIGHT_USER < available && region * WEIGHT_REGION < available)
+		return OK;
+	e = oldest_get(a, &account, &oldest);
+	if (e != OK || is_expired(totals, &oldest))
+		return e;
+	return err_set(a->diag, ERR_LIMIT, "the audit log has no space for "
+	    STR_FMT " in region " STR_FMT " (the user has %llu KiB, the region "
+	    "%llu KiB): wait until records expire, or lower --audit-retention",
+	    STR_ARG(c->principal), STR_ARG(account.region),
+	    (unsigned long long)own >> 10, (unsigned long long)region >> 10);
+}
+
+enum err
+audit_admit(struct apply *a, const struct state_command *c)
+{
+	struct totals totals;
+	enum err e;
+
+	if (c->audit_retention_s == 0)
+		return OK;
+	e = totals_read(a, &totals);
+	if (e == OK && totals.retention_s == 0)
+		e = for_each_record(a->txn, sum_record, totals.sum, a->diag);
+	totals.retention_s = c->audit_retention_s;
+	totals.uptime_ms += c->audit_elapsed_ms;
+	if (e == OK)
+		e = totals_write(a, &totals);
+	return e == OK && c->rbac_enforced ? check_space(a, &totals, c) : e;
+}
+
+/* Appending */
+
+/* Deletes the oldest records of an account, or of the log if `account` is NULL,
+ * while they are expired or, with `replace`, while the account is full. */
+static enum err
+delete_oldest(struct apply *a, struct totals *totals,
+    const struct account *account, bool replace)
+{
+	int max = account == NULL ? (int)STATE_DROP_ROWS : (int)REPLACED_MAX;
+	enum err e = OK;
+
+	for (int i = 0; e == OK && i < max; i++) {
+		struct row_audit oldest;
+		struct store_key key;
+		uint64_t own = 0;
+		bool full;
+
+		e = oldest_get(a, account, &oldest);
+		if (e == OK && replace)
+			e = usage_get(a, account->name, &own);
+		full = own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) ||
+		    own * account->weight >= free_bytes(a, totals));
+		if (e != OK || !oldest.known || !(full || is_expired(totals, &oldest)))
+			break;
+		key = record_key(oldest.number);
+		e = charge(a, totals, &oldest, -1);
+		if (e == OK)
+			e = store_delete(a->txn, STORE_AUDIT, &key, a->diag);
+	}
+	return e;
+}
+
+static struct value
+hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
+{
+	char *hex = arena_alloc(a->arena, SHA256_HEX_SIZE);
+
+	hex_encode(digest, SHA256_SIZE, hex);
+	return value_string_c(hex);
+}
+
+/* Gives the record its number and hashes, and stores it. */
+static enum err
+link_record(struct apply *a, struct value *record)
+{
+	uint64_t number = a->counters.n[COUNTER_AUDIT_NEXT]++;
+	struct store_key key = record_key(number);
+
+	*record = ROW_REWRITE(a->arena, *record, audit,
+	    .number = wire_u64(a->arena, number),
+	    .previous = hex_value(a, a->counters.audit_hash));
+	audit_hash(*record, a->counters.audit_hash);
+	*record = ROW_REWRITE(a->arena, *record, audit,
+	    .hash = hex_value(a, a->counters.audit_hash));
+	return row_put(a->txn, STORE_AUDIT, &key, *record, a->diag);
+}
+
+static enum err
+append_by_count(struct apply *a, struct value record)
+{
+	uint64_t *n = a->counters.n;
+	enum err e = link_record(a, &record);
+
+	if (n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST] <= (uint64_t)
+	    (quota_is_critical(a) ? STATE_HISTORY_MIN : STATE_AUDIT_MAX))
+		return e;
+	for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++) {
+		struct store_key key = record_key(n[COUNTER_AUDIT_FIRST]++);
+
+		e = store_delete(a->txn, STORE_AUDIT, &key, a->diag);
+	}
+	return e;
+}
+
+static enum err
+append_by_age(struct apply *a, struct totals *totals,
+    const struct state_command *c, struct value record)
+{
+	const struct account account = account_of(a, c);
+	struct row_audit row;
+	/* A command in an older format does not show whether RBAC applied. */
+	enum err e = delete_oldest(a, totals, &account,
+	    !c->rbac_enforced && c->audit_retention_s != 0);
+
+	if (e == OK)
+		e = delete_oldest(a, totals, NULL, false);
+	record = ROW_REWRITE(a->arena, record, audit,
+	    .region = value_string(account.region),
+	    .account = value_string(account.name),
+	    .uptime_ms = wire_u64(a->arena, totals->uptime_ms),
+	    .retained = hex_value(a, totals->sum));
+	if (e == OK)
+		e = link_record(a, &record);
+	row_audit_read(record, &row);
+	if (e == OK)
+		e = charge(a, totals, &row, 1);
+	return e == OK ? totals_write(a, totals) : e;
+}
+
+enum err
+audit_append(struct apply *a, const struct state_command *c, struct value record)
+{
+	struct totals totals;
+	enum err e = totals_read(a, &totals);
+
+	if (e == OK)
+		e = totals.retention_s == 0 ? append_by_count(a, record) :
+		    append_by_age(a, &totals, c, record);
+	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
+}

@@ -1,0 +1,162 @@
+/* Tests expiry, quotas and verification of the audit log. */
+#include "common.h"
+
+#include "storage/state/internal.h"
+
+enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
+
+/* Applies a command as a current leader proposes it. Only root bypasses RBAC. */
+static enum err
+run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
+    enum state_command_kind kind, struct value args)
+{
+	const struct state_command c = { .kind = kind, .args = args,
+		.principal = str_from_c(user),
+		.rbac_enforced = strcmp(user, "root@1") != 0,
+		.audit_retention_s = RETENTION_S,
+		.audit_elapsed_ms = elapsed_s * 1000 };
+	struct buf bytes = { 0 };
+	struct str encoded;
+
+	assert_int_equal(state_command_encode(&c, &bytes, &f->diag), OK);
+	assert_int_equal(bytes.data[0], STATE_ENTRY_SECURITY);
+	encoded = buf_str(&bytes);
+	apply_entry(f, entry(f, &encoded, 1));
+	buf_fini(&bytes);
+	return f->results->items[0].code;
+}
+
+static enum err
+change(struct fixture *f, const char *user, const char *region, uint64_t elapsed_s)
+{
+	return run_as(f, user, elapsed_s, STATE_PUT_TARGET, json(f,
+	    "{\"key\":\"%s/a/deployment/web\",\"spec\":{\"min\":1,\"max\":%d},"
+	    "\"note\":\"%01000d\"}", region, 2 + (int)f->index, 0));
+}
+
+/* Returns the number of changes that were accepted. */
+static unsigned
+flood(struct fixture *f, const char *user, const char *region)
+{
+	unsigned n = 0;
+
+	while (n < FLOOD_MAX && change(f, user, region, 0) == OK)
+		n++;
+	return n;
+}
+
+static struct state_audit_chain
+verified(struct fixture *f)
+{
+	struct state_view *view = view_of(f);
+	struct state_audit_chain chain = { 0 };
+
+	if (state_audit_verify(view, STR(""), &chain, &f->diag) != OK)
+		fail_msg("%s", f->diag.text);
+	state_view_close(view);
+	return chain;
+}
+
+static void
+flood_is_refused_and_leaves_space_for_others(void **state)
+{
+	struct fixture *f = *state;
+	unsigned n = flood(f, "oli", "eu");
+
+	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
+	assert_text(row_of(f, STATE_TABLE_AUDIT, "0"), "region", "eu");
+	n += flood(f, "ole", "eu");
+	assert_in_range(flood(f, "ola", "eu"), 10, 50); /* the region is full */
+	assert_true(flood(f, "uma", "us") > n / 4);
+	assert_int_equal(run_as(f, "oli", 0, STATE_DELETE_TARGET,
+	    json(f, "{\"key\":\"eu/a/deployment/web\"}")), OK);
+	assert_int_equal(verified(f).n, verified(f).last + 1);
+	assert_true(status_of(f).bytes < TEST_QUOTA / 2);
+	assert_int_equal(change(f, "oli", "eu", RETENTION_S - 1), ERR_LIMIT);
+	assert_int_equal(change(f, "oli", "eu", 1), OK);
+	assert_true(verified(f).first > 0);
+}
+
+static void
+only_elapsed_time_expires_records(void **state)
+{
+	struct fixture *f = *state;
+	int64_t now = f->now;
+
+	put_target(f, CHECKOUT, 1, 2); /* in the previous entry format */
+	assert_int_equal(verified(f).n, 1);
+	assert_text(row_of(f, STATE_TABLE_AUDIT, "0"), "region", "(none)");
+	assert_int_equal(change(f, "ann", "eu", 0), OK);
+	f->now += 1000000000 * NS_PER_S;
+	assert_int_equal(change(f, "ann", "eu", RETENTION_S - 1), OK);
+	f->now = now;
+	assert_int_equal(run_as(f, "root@1", 0, STATE_REWIND,
+	    json(f, "{\"to\":%lld,\"by_ns\":1}", (long long)now)), OK);
+	assert_int_equal(verified(f).n, 4);
+	assert_int_equal(change(f, "uma", "us", 1), OK);
+	assert_int_equal(verified(f).first, 2);
+	assert_int_equal(verified(f).n, 3);
+}
+
+/* Verifies the log with one record replaced, or deleted if `record` is undefined. */
+static void
+expect_detected(struct fixture *f, uint64_t number, struct value record,
+    const char *text)
+{
+	struct state_audit_chain chain;
+	struct state_view view;
+	struct store_key key = { 0 };
+
+	store_key_add_u64(&key, number);
+	assert_int_equal(store_begin(f->state->store, &view.txn, NULL), OK);
+	assert_int_equal(counters_read(view.txn, &view.counters, NULL), OK);
+	assert_int_equal(value_defined(record) ?
+	    row_put(view.txn, STORE_AUDIT, &key, record, NULL) :
+	    store_delete(view.txn, STORE_AUDIT, &key, NULL), OK);
+	assert_int_equal(state_audit_verify(&view, STR(""), &chain, &f->diag),
+	    ERR_CORRUPT);
+	store_abort(view.txn);
+	assert_non_null(strstr(f->diag.text, text));
+}
+
+static void
+tampering_is_detected_despite_gaps(void **state)
+{
+	struct fixture *f = *state;
+	unsigned char digest[SHA256_SIZE];
+	char hash[SHA256_HEX_SIZE];
+	struct state_audit_chain chain;
+	struct value forged;
+
+	assert_int_equal(change(f, "ann", "eu", 0), OK);
+	assert_int_equal(change(f, "root@1", "us", 0), OK);
+	assert_int_equal(flood(f, "root@1", "eu"), FLOOD_MAX);
+	chain = verified(f);
+	assert_int_equal(chain.first, 0);
+	assert_int_equal(chain.missing, 2); /* root replaced only its records in eu */
+	expect_detected(f, 0, VALUE_UNDEF, "removed");
+	expect_detected(f, 1, VALUE_UNDEF, "removed");
+	expect_detected(f, chain.last - 5, VALUE_UNDEF, "removed");
+	expect_detected(f, chain.last, VALUE_UNDEF, "truncated");
+	forged = ROW_REWRITE(f->arena, row_of(f, STATE_TABLE_AUDIT, "1"), audit,
+	    .user = value_string_c("bob"));
+	expect_detected(f, 1, forged, "altered");
+	audit_hash(forged, digest);
+	hex_encode(digest, SHA256_SIZE, hash);
+	expect_detected(f, 1, ROW_REWRITE(f->arena, forged, audit,
+	    .hash = value_string_c(hash)), "removed");
+}
+
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		T(flood_is_refused_and_leaves_space_for_others),
+		T(only_elapsed_time_expires_records),
+		T(tampering_is_detected_despite_gaps),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
