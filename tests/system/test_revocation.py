@@ -218,8 +218,14 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     agent.kill()
     rogue.start()
     wait_until(lambda: "revoked" in rogue.log_text(), 60, "the peers refuse the member")
-    for identifier in (1, 2):
-        fleet.controllers[identifier].kill()
+    # A leader that removes itself is revoked by its successor.
+    leader = fleet.leader()
+    survivor = fleet.controllers[3 - leader.id]
+    wait_until(lambda: leader.regent("cluster", "remove", str(leader.id)).code == OK or
+               not leader.is_running(), 60, "the leader is removed")
+    wait_until(lambda: f"member/{leader.id}" in survivor.regent("pki", "revocations").out and
+               not leader.is_running(), 60, "the leader is revoked and exits")
+    survivor.kill()
     wait_refused(agent.start())
 
 

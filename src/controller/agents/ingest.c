@@ -279,8 +279,6 @@ ingest_handle_report(void *data, struct sp_request *request,
 	const struct agent_peer peer = agent_peer_from(identity);
 	enum err e = OK;
 
-	if (check_in_handle(server, request, &peer, bytes))
-		return;
 	if (server->backlog == NULL && try_acquire(server)) {
 		ingest_report(server, &peer, bytes);
 		release(server);

@@ -575,6 +575,16 @@ on_request(void *owner, struct sp_request *request,
 	    .text = value_string_c(diag.text)), str_from("", 0));
 }
 
+static void
+on_report(void *owner, struct sp_request *request,
+    const struct pki_identity *identity, struct str bytes)
+{
+	const struct agent_peer peer = agent_peer_from(identity);
+
+	if (!check_in_handle(owner, request, &peer, bytes))
+		ingest_handle_report(owner, request, identity, bytes);
+}
+
 /* Lifecycle */
 
 static void
@@ -613,7 +623,7 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 	e = sp_server_open(rt->loop, &(struct sp_server_config){
 		.address = rt->config->agent_address, .pki = rt->pki,
 		.insecure = rt->config->insecure, .on_rpc = on_request,
-		.on_report = ingest_handle_report, .on_rejected = on_rejected,
+		.on_report = on_report, .on_rejected = on_rejected,
 		.owner = server }, &server->sockets, &cause);
 	if (e != OK) {
 		mem_free(server);

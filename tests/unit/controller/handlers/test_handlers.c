@@ -568,8 +568,8 @@ command_needs_support_from_all_members(void **state)
 		int since;
 		enum err code; /* result when all members support it */
 	} rows[] = {
-		{ "restore", STATE_ENTRY_RESTORE, ERR_NOTFOUND },
-		{ "restore put", STATE_ENTRY_RESTORE, OK },
+		{ "restore", STATE_ENTRY_SECURITY, ERR_NOTFOUND },
+		{ "restore put", STATE_ENTRY_SECURITY, OK },
 		{ "agent token", STATE_ENTRY_TOKEN, ERR_UNSUPPORTED },
 	};
 
