@@ -26,7 +26,7 @@ mark_shared_id(const struct replica *replica, struct state_view *view,
 }
 
 enum err
-admission_check(const struct replica *replica, struct region_quota *quota,
+proposal_admit(const struct replica *replica, struct region_quota *quota,
     struct state_command *command, struct arena *arena, struct diag *diag)
 {
 	uint64_t capacity = replica_quota(replica);

@@ -678,7 +678,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	enum err e;
 
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
-	e = admission_check(replica, &replica->quota, &admitted, arena, diag);
+	e = proposal_admit(replica, &replica->quota, &admitted, arena, diag);
 	if (e == OK)
 		e = state_command_encode(&admitted, &bytes, diag);
 	arena_free(arena);
