@@ -1,6 +1,7 @@
 /* regent version: prints the program, Rego, admin protocol and input format
  * versions. */
 #include "cli/core/command.h"
+#include "opa/server/opa.h"
 #include "regent/version.h"
 
 static const struct option version_table[] = {
@@ -16,8 +17,8 @@ version_run(const struct call *call)
 
 	UNUSED(call);
 	buf_printf(&out, "regent %s\nRego v0 and v1, compatible with OPA "
-	    "1.23.3\nadmin protocol %d, input document %d\n", REGENT_VERSION,
-	    REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
+	    OPA_VERSION "\nadmin protocol %d, input document %d\n",
+	    REGENT_VERSION, REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
