@@ -224,6 +224,9 @@ def fleet(tmp_path_factory):
             wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.https_port, fleet.grpc_port, fleet.source = https_port, grpc_port, source
         populate(fleet.root)
+        fleet.agent("secret", "eu2", hook=())
+        wait_until(lambda: len(fleet.root.request("agent list")["result"]) == 2 and
+                   fleet.root.request("board now")["result"]["reporting"], 30, "the agent reports")
         yield fleet
 
 
@@ -311,6 +314,7 @@ def test_reads_show_nothing_foreign(fleet, attacker):
                 # Only an error may repeat the victim's name from the request.
                 assert code != "OK" or not re.search(b"vault|ledger", raw), (cmd, args, raw)
     assert attacker.call("board history", {"key": TARGET})[0] == "DENIED"
+    assert attacker.request("board now")["result"]["agents"] == 0
 
 
 def http_requests():

@@ -6,6 +6,7 @@
  * cloned host, make the epoch alternate. A restart changes it only once. */
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
+#include "storage/state/state.h"
 
 enum {
 	ALTERNATIONS_MIN = 4, /* alternations that delayed reports cannot explain */
@@ -177,7 +178,7 @@ agent_registry_describe(const struct agent_registry *registry,
 
 void
 liveness_count(const struct agent_registry *registry, unsigned within_ms,
-    size_t *ret_known, size_t *ret_reporting)
+    const struct state_access *access, size_t *ret_known, size_t *ret_reporting)
 {
 	int64_t now = clock_mono_ns();
 	struct map_entry *entry;
@@ -187,7 +188,8 @@ liveness_count(const struct agent_registry *registry, unsigned within_ms,
 	     (entry = map_next(&registry->liveness, &i)) != NULL;) {
 		const struct agent_liveness *liveness = entry->data;
 
-		if (liveness->left)
+		if (liveness->left || !state_access_can_read(access,
+		    state_path_scope(str_from_c(liveness->agent)).region))
 			continue;
 		++*ret_known;
 		*ret_reporting += now - liveness->last_ns <

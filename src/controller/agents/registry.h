@@ -13,6 +13,7 @@
 #include "controller/runtime/runtime.h"
 
 struct agent_registry;
+struct state_access;
 struct window_store;
 
 enum {
@@ -75,9 +76,9 @@ void liveness_mark_duplicate_id(struct agent_registry *registry,
     struct agent_liveness *liveness);
 
 /* Counts the agents that have not shut down cleanly, and those among them that sent
- * a message within `within_ms`. */
+ * a message within `within_ms`, in the regions that `access` can read. */
 void liveness_count(const struct agent_registry *registry, unsigned within_ms,
-    size_t *ret_known, size_t *ret_reporting);
+    const struct state_access *access, size_t *ret_known, size_t *ret_reporting);
 
 /* Records by how many seconds the agent's clock is ahead, and logs when a skew
  * begins or ends. */

@@ -22,7 +22,7 @@ build_overview(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 		return e;
 	alerts = alerts_build(ctx, &omitted);
 	liveness_count(ctx->dashboard->registry, DASHBOARD_AGENT_TIMEOUT_MS,
-	    &known, &reporting);
+	    ctx->filter.access, &known, &reporting);
 	cluster_status(replica_cluster(ctx->dashboard->replica), &status);
 	*ret = wire_object(arena,
 	    (struct wire_field[]){ { "time", value_int(ctx->now_s) },
