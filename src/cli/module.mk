@@ -29,7 +29,6 @@ regent_SOURCES = \
 	src/cli/admin/regions.c \
 	src/cli/admin/resource.c \
 	src/cli/admin/resource.h \
-	src/cli/admin/revocations.c \
 	src/cli/admin/roles.c \
 	src/cli/admin/rollout.c \
 	src/cli/admin/signing_keys.c \
