@@ -77,7 +77,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/audit_and_dedup.c \
 	src/storage/state/audit_retention.c \
 	src/storage/state/backup.c \
-	src/storage/state/backup_verify.c \
 	src/storage/state/blob.c \
 	src/storage/state/bundle.c \
 	src/storage/state/bundle_source.c \
@@ -88,7 +87,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/data.c \
 	src/storage/state/decisions.c \
 	src/storage/state/delete.c \
-	src/storage/state/find.c \
 	src/storage/state/internal.h \
 	src/storage/state/join_tokens.c \
 	src/storage/state/lease.c \

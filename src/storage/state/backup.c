@@ -1,5 +1,5 @@
-/* Writes a logical backup of the state, which restore.c loads. Rows are ordered
- * by backup_tables and then by key:
+/* Writes and verifies a logical backup of the state, which restore.c loads. Rows
+ * are ordered by backup_tables and then by key:
  *
  *   table (1) | key length (2) | value length (4) | key | value
  *
@@ -152,6 +152,448 @@ state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
 	if (e == OK)
 		*ret = w.summary;
 	buf_fini(&w.bytes);
+	arena_free(arena);
+	return e;
+}
+
+/* Verification before a restore. A restore is one log entry that
+ * every member applies, so an error in the middle of it would stop the whole
+ * cluster. The verifier checks everything that the restore relies on, using only
+ * the file's bytes: row order, keys, references and counts. */
+
+struct blob_info {
+	unsigned char digest[SHA256_SIZE];
+	uint64_t size;
+};
+
+struct verifier {
+	struct arena *arena; /* lives for the whole verification */
+	struct arena *row_arena; /* reset after each row */
+	struct diag *diag;
+	struct backup_row row;
+	VEC(struct str) regions;
+	VEC(struct blob_info) blobs; /* sorted by digest */
+	struct sha256 *sha; /* running hash of the last blob */
+	uint64_t n[STORE__COUNT];
+};
+
+/* Parsing */
+
+bool
+backup_next(struct str *rows, struct backup_row *ret)
+{
+	struct str rest = *rows, head;
+	uint32_t value_len;
+	size_t key_len;
+
+	if (rest.len < 7)
+		return false;
+	head = str_from(rest.p + 3, 4);
+	(void)store_key_read_u32(&head, &value_len);
+	key_len = (size_t)((unsigned char)rest.p[1] << 8 |
+	    (unsigned char)rest.p[2]);
+	if (rest.len - 7 < key_len || rest.len - 7 - key_len < value_len)
+		return false;
+	*ret = (struct backup_row){ (enum store_table)(unsigned char)rest.p[0],
+		str_from(rest.p + 7, key_len),
+		str_from(rest.p + 7 + key_len, value_len) };
+	*rows = str_from(rest.p + 7 + key_len + value_len,
+	    rest.len - 7 - key_len - value_len);
+	return true;
+}
+
+/* Blobs */
+
+/* Verifies the digest of the last blob once all its chunks are read. */
+static enum err
+blob_end(struct verifier *v)
+{
+	unsigned char digest[SHA256_SIZE];
+
+	if (v->sha == NULL)
+		return OK;
+	sha256_finish(v->sha, digest);
+	v->sha = NULL;
+	if (memcmp(digest, vec_last(&v->blobs).digest, SHA256_SIZE) == 0)
+		return OK;
+	return err_set(v->diag, ERR_INVAL,
+	    "blob chunks do not match their digest");
+}
+
+static enum err
+verify_chunk(struct verifier *v)
+{
+	struct str rest = v->row.key, data = v->row.value;
+	struct blob_info next = { .size = 0 }, *last;
+	uint32_t chunk;
+	enum err e = OK;
+
+	if (rest.len != SHA256_SIZE + 4 || data.len == 0 ||
+	    data.len > STATE_CHUNK_SIZE)
+		return err_set(v->diag, ERR_INVAL, "invalid blob chunk");
+	memcpy(next.digest, rest.p, SHA256_SIZE);
+	rest = str_from(rest.p + SHA256_SIZE, 4);
+	(void)store_key_read_u32(&rest, &chunk);
+	if (chunk == 0) {
+		e = blob_end(v);
+		if (e != OK)
+			return e;
+		avec_push(v->arena, &v->blobs, next);
+		v->sha = sha256_new();
+	}
+	last = v->blobs.n == 0 ? NULL : &vec_last(&v->blobs);
+	if (last == NULL || v->sha == NULL ||
+	    memcmp(last->digest, next.digest, SHA256_SIZE) != 0 ||
+	    last->size != (uint64_t)chunk * STATE_CHUNK_SIZE)
+		return err_set(v->diag, ERR_INVAL, "a blob chunk is missing");
+	last->size += data.len;
+	sha256_add(v->sha, data.p, data.len);
+	return OK;
+}
+
+static enum err
+require_blob(struct verifier *v, struct str sha256, uint64_t size)
+{
+	unsigned char digest[SHA256_SIZE] = { 0 };
+	size_t from = 0, to = v->blobs.n;
+	char name[SHA256_HEX_SIZE];
+
+	IGNORE_RESULT(hex_decode(sha256, digest, sizeof(digest)));
+	hex_encode(digest, sizeof(digest), name);
+	if (!str_eq_c(sha256, name))
+		return err_set(v->diag, ERR_INVAL, "invalid digest");
+	while (from < to) {
+		size_t middle = from + (to - from) / 2;
+		const struct blob_info *blob = &v->blobs.items[middle];
+		int c = memcmp(blob->digest, digest, SHA256_SIZE);
+
+		if (c == 0 && blob->size == size && size <= STATE_BUNDLE_MAX)
+			return OK;
+		if (c < 0)
+			from = middle + 1;
+		else
+			to = middle;
+	}
+	return err_set(v->diag, ERR_INVAL,
+	    "the contents of blob " STR_FMT " are missing", STR_ARG(sha256));
+}
+
+/* Rows */
+
+static enum err
+verify_region(struct verifier *v)
+{
+	struct str key = v->row.key, region = STR("");
+	size_t len = v->row.value.len;
+
+	if (!store_key_read_str(&key, &region) || key.len != 0 ||
+	    (len != 9 && len != 17) || v->row.value.p[0] != STATE_ROW_FORMAT)
+		return err_set(v->diag, ERR_INVAL, "invalid region row");
+	avec_push(v->arena, &v->regions, region);
+	return state_name_check(region, "region", true, v->diag);
+}
+
+static enum err
+require_region(struct verifier *v, struct str region)
+{
+	for (size_t i = 0; i < v->regions.n; i++)
+		if (str_eq(v->regions.items[i], region))
+			return OK;
+	return err_set(v->diag, ERR_INVAL, "its region is missing");
+}
+
+static enum err
+verify_version(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_version row;
+	enum err e;
+
+	row_version_read(value, &row);
+	*ret = key_from_version(row.region, row.version);
+	e = require_region(v, row.region);
+	return e == OK ? require_blob(v, row.sha256, row.size) : e;
+}
+
+static enum err
+verify_active(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_active row;
+	enum err e;
+
+	row_active_read(value, &row);
+	*ret = key_from_text(row.region);
+	e = require_region(v, row.region);
+	return e == OK ? require_blob(v, row.sha256, row.size) : e;
+}
+
+static enum err
+verify_document(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_document row;
+	enum err e;
+
+	row_document_read(value, &row);
+	*ret = key_from_pair(row.region, row.path);
+	e = state_name_check(row.region, "region", true, v->diag);
+	if (e == OK)
+		e = state_path_check(row.path, v->diag);
+	return e != OK || row.sha256.len == 0 ? e :
+	    require_blob(v, row.sha256, row.size);
+}
+
+static enum err
+verify_grant(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_grant row;
+
+	row_grant_read(value, &row);
+	*ret = key_from_grant(row.principal, row.region, row.space);
+	return state_principal_check(row.principal, v->diag);
+}
+
+static enum err
+verify_key(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_key row;
+
+	row_key_read(value, &row);
+	*ret = key_from_pair(row.region, row.name);
+	return state_name_check(row.region, "region", true, v->diag);
+}
+
+static enum err
+verify_revocation(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_revocation row;
+
+	row_revocation_read(value, &row);
+	*ret = key_from_revocation(row.subject);
+	if (!str_eq(row.region, revocation_region(row.subject)))
+		return err_set(v->diag, ERR_INVAL, "the region does not match");
+	return revocation_check(row.subject, v->diag);
+}
+
+static enum err
+verify_source(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_document row;
+
+	row_document_read(value, &row);
+	*ret = key_from_text(row.region);
+	return state_name_check(row.region, "region", true, v->diag);
+}
+
+static enum err
+verify_agent(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_agent row;
+
+	row_agent_read(value, &row);
+	*ret = key_from_text(row.agent);
+	if (v->row.key.len > ret->len)
+		*ret = key_from_pair(row.agent, row.region);
+	return state_name_check(row.agent, "agent id", false, v->diag);
+}
+
+/* Checks that the row still fits after it is merged with an existing object. */
+static enum err
+verify_size(struct verifier *v, struct value spec,
+    const struct row_override *override, const struct row_change *changed)
+{
+	enum { OVERRIDE_BYTES_MAX = 2048 };
+	struct buf bytes = { 0 };
+	size_t spec_len, len;
+
+	value_to_msgpack(spec, &bytes);
+	spec_len = bytes.len;
+	if (override->known)
+		value_to_msgpack(override->raw, &bytes);
+	if (changed->known)
+		value_to_msgpack(changed->raw, &bytes);
+	len = bytes.len - spec_len;
+	buf_fini(&bytes);
+	if (spec_len <= STATE_ARGS_MAX && len <= OVERRIDE_BYTES_MAX &&
+	    v->row.value.len <= STATE_ROW_MAX - OVERRIDE_BYTES_MAX)
+		return OK;
+	return err_set(v->diag, ERR_INVAL, "the row is too large");
+}
+
+static enum err
+verify_target(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_target row;
+	struct state_key key;
+	enum err e;
+
+	row_target_read(value, &row);
+	e = state_object_key(row.key, ROW_TARGET, &key, v->diag);
+	if (e == OK)
+		e = require_region(v, key.region);
+	if (e == OK)
+		e = state_check_target(row.spec.raw, v->diag);
+	if (e != OK)
+		return e;
+	*ret = key_from_object(&key);
+	return verify_size(v, row.spec.raw, &row.override, &row.changed);
+}
+
+static enum err
+verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_circuit row;
+	struct state_key key;
+	enum err e;
+
+	row_circuit_read(value, &row);
+	e = state_object_key(row.key, ROW_CIRCUIT, &key, v->diag);
+	if (e == OK)
+		e = require_region(v, key.region);
+	if (e == OK)
+		e = state_check_circuit(row.spec.raw, v->diag);
+	if (e != OK)
+		return e;
+	*ret = key_from_object(&key);
+	return verify_size(v, row.spec.raw, &row.override, &row.changed);
+}
+
+/* Whole file */
+
+static const struct {
+	uint64_t max;
+	const char *label;
+	/* Validates a decoded row and returns its expected key. NULL for tables
+	 * of raw bytes. */
+	enum err (*row)(struct verifier *v, struct value value,
+	    struct store_key *ret);
+	enum err (*bytes)(struct verifier *v);
+} tables[STORE__COUNT] = {
+	[STORE_STREAM] = { STATE_REGIONS_MAX, "region", NULL, verify_region },
+	[STORE_BLOB] = { UINT32_MAX, "bundle", NULL, verify_chunk },
+	[STORE_VERSION] = { UINT32_MAX, "version", verify_version, NULL },
+	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active,
+	    NULL },
+	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document,
+	    NULL },
+	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", verify_grant, NULL },
+	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL },
+	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", verify_agent, NULL },
+	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", verify_target, NULL },
+	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit,
+	    NULL },
+	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation",
+	    verify_revocation, NULL },
+	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
+};
+
+enum { ROW_GROWTH_MAX = 64 }; /* bytes by which a restore may grow a row */
+
+static enum err
+verify_row(struct verifier *v)
+{
+	enum store_table table = v->row.table;
+	struct store_key key = { 0 };
+	struct value value;
+	enum err e;
+
+	if (++v->n[table] > tables[table].max)
+		return err_set(v->diag, ERR_INVAL, "more than %llu rows in the "
+		    "table",
+		    (unsigned long long)tables[table].max);
+	if (tables[table].bytes != NULL)
+		return tables[table].bytes(v);
+	e = blob_end(v);
+	if (e == OK && v->row.value.len > STATE_ROW_MAX - ROW_GROWTH_MAX)
+		e = err_set(v->diag, ERR_INVAL, "the row is too large");
+	if (e == OK)
+		e = row_decode(v->row_arena, v->row.value, &value, v->diag);
+	if (e == OK)
+		e = tables[table].row(v, value, &key);
+	if (e == OK && (key.bad || !str_eq(v->row.key,
+	    str_from((const char *)key.bytes, key.len))))
+		e = err_set(v->diag, ERR_INVAL, "the key does not match the row");
+	return e;
+}
+
+/* Returns the table's position in backup_tables, or BACKUP_TABLES if it is not
+ * backed up. */
+static size_t
+rank(enum store_table table)
+{
+	size_t i = 0;
+
+	while (i < BACKUP_TABLES && backup_tables[i] != table)
+		i++;
+	return i;
+}
+
+static enum err
+verify_rows(struct verifier *v, struct backup *backup)
+{
+	struct str rest = backup->rows, last = { NULL, 0 };
+	size_t at = 0, next;
+	enum err e = OK;
+
+	while (e == OK && rest.len != 0) {
+		backup->n_rows++;
+		if (!backup_next(&rest, &v->row))
+			return err_set(v->diag, ERR_INVAL, "the file ends early");
+		next = rank(v->row.table);
+		if (next == BACKUP_TABLES || next < at ||
+		    (next == at && str_cmp(last, v->row.key) >= 0))
+			return err_set(v->diag, ERR_INVAL,
+			    "its rows are not in order");
+		e = verify_row(v);
+		at = next;
+		last = v->row.key;
+		backup->map_bytes += store_row_size(last.len, v->row.value.len);
+		arena_reset(v->row_arena);
+	}
+	return e == OK ? blob_end(v) : e;
+}
+
+/* Rejects counters so large that they could overflow after the restore. */
+static bool
+is_plausible(const struct wire_backup *header)
+{
+	const uint64_t max = UINT64_C(1) << 56;
+
+	return header->revision < max && header->timeline < max &&
+	    header->time >= 0 && header->time < INT64_MAX / 2;
+}
+
+enum err
+backup_parse_and_verify(struct arena *arena, struct str file, struct backup *ret,
+    struct diag *diag)
+{
+	struct diag cause = { 0 };
+	struct verifier v = { .arena = arena, .row_arena = arena_new(),
+		.diag = &cause };
+	struct backup backup = { .n_rows = 0 };
+	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows,
+	    diag);
+
+	if (e == OK && !is_plausible(&backup.header))
+		e = err_set(diag, ERR_INVAL, "the backup has an implausible "
+		    "revision, timeline or time");
+	if (e == OK && verify_rows(&v, &backup) != OK)
+		e = err_set(diag, ERR_INVAL, "cannot restore the backup: row "
+		    "%llu (%s): %s", (unsigned long long)
+		    backup.n_rows, rank(v.row.table) == BACKUP_TABLES ?
+		    "unknown" : tables[v.row.table].label, cause.text);
+	sha256_free(v.sha);
+	arena_free(v.row_arena);
+	if (e == OK)
+		*ret = backup;
+	return e;
+}
+
+enum err
+state_verify_backup(struct str file, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct backup backup;
+	enum err e = backup_parse_and_verify(arena, file, &backup, diag);
+
 	arena_free(arena);
 	return e;
 }
