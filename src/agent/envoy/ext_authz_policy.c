@@ -13,7 +13,6 @@ enum {
 	QUEUE_MAX = 256, /* Requests waiting for a worker. */
 	QUEUE_BYTES_MAX = 8 << 20, /* Total size above which only small requests are queued. */
 	SMALL_BYTES_MAX = 64 << 10,
-	DEADLINE_PERCENT = 75, /* Share of the proxy's timeout after which a request is denied. */
 	SPARE_BYTES_MAX = 64 << 10, /* Largest arena that is kept for reuse. */
 };
 
@@ -183,7 +182,6 @@ static bool
 submit(struct authz_eval *eval, int64_t deadline_ns)
 {
 	struct envoy *envoy = eval->envoy;
-	int64_t left_ms = MAX(deadline_ns - clock_mono_ns(), 0) / NS_PER_MS;
 
 	if (envoy->authz_pool == NULL)
 		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
@@ -198,7 +196,7 @@ submit(struct authz_eval *eval, int64_t deadline_ns)
 		MUST(uv_timer_init(envoy->runtime->loop, eval->timer) == 0);
 		eval->timer->data = eval;
 		MUST(uv_timer_start(eval->timer, eval_expire,
-		    (uint64_t)left_ms * DEADLINE_PERCENT / 100, 0) == 0);
+		    opa_envoy_timeout_ms(deadline_ns), 0) == 0);
 	}
 	return true;
 }

@@ -9,6 +9,7 @@ enum { QUEUED_BYTES_MAX = 64 << 20 }; /* of all requests that await a decision *
 
 struct envoy_plugin {
 	const struct envoy_settings *settings;
+	uv_loop_t *loop;
 	struct opa *opa;
 	struct grpc_server *server;
 	struct net_pool *pool;
@@ -19,6 +20,7 @@ struct check {
 	struct envoy_plugin *plugin;
 	struct grpc_call *call; /* invalid once `canceled` is set */
 	atomic_bool canceled;
+	struct net_timer *timer; /* fires before the proxy's deadline */
 	struct arena *arena; /* holds this struct */
 	struct str message;
 	struct opa_authz_result result;
@@ -67,6 +69,15 @@ respond(struct grpc_call *call, struct opa_authz_result result)
 }
 
 static void
+on_timeout(void *data)
+{
+	struct check *check = data;
+
+	if (!atomic_exchange(&check->canceled, true))
+		respond(check->call, opa_envoy_denial(ERR_BUSY));
+}
+
+static void
 on_decided(void *data)
 {
 	struct check *check = data;
@@ -74,6 +85,7 @@ on_decided(void *data)
 	check->plugin->queued_bytes -= check->message.len;
 	if (!atomic_load(&check->canceled))
 		respond(check->call, check->result);
+	net_timer_free(check->timer);
 	arena_free(check->arena);
 }
 
@@ -88,6 +100,8 @@ on_check(struct grpc_call *call, struct str message)
 	check->call = call;
 	check->arena = arena;
 	check->message = str_from(arena_strndup(arena, message.p, message.len), message.len);
+	check->timer = net_timer_new(plugin->loop, on_timeout, check);
+	net_timer_start(check->timer, opa_envoy_timeout_ms(call->deadline_ns), 0);
 	call->data = check;
 	plugin->queued_bytes += message.len;
 	if (plugin->queued_bytes <= QUEUED_BYTES_MAX &&
@@ -143,6 +157,7 @@ envoy_plugin_new(uv_loop_t *loop, const char *address,
 		return e;
 	}
 	plugin->settings = settings;
+	plugin->loop = loop;
 	plugin->opa = opa;
 	plugin->pool = net_pool_new(loop, n_threads, OPA_JOBS_MAX);
 	log_info("listening for Envoy: address=%s decision=%s", address,

@@ -299,3 +299,12 @@ opa_envoy_deny_oversized(struct grpc_call *call)
 
 	opa_envoy_respond(call, &denial);
 }
+
+uint64_t
+opa_envoy_timeout_ms(int64_t deadline_ns)
+{
+	enum { DEADLINE_PERCENT = 75 };
+
+	return (uint64_t)MAX(deadline_ns - clock_mono_ns(), 0) / NS_PER_MS *
+	    DEADLINE_PERCENT / 100;
+}

@@ -80,6 +80,10 @@ MUST_CHECK enum err opa_envoy_parse_head(struct arena *arena, struct str message
  * fail the call instead: a client can provoke these errors, and a proxy may fail open. */
 struct opa_authz_result opa_envoy_denial(enum err e);
 
+/* Returns the milliseconds after which to deny a request, so that the denial reaches the
+ * proxy before its monotonic `deadline_ns`. */
+uint64_t opa_envoy_timeout_ms(int64_t deadline_ns);
+
 /* Responds to a Check call whose message is too large, as a method's `on_oversized`. */
 void opa_envoy_deny_oversized(struct grpc_call *call);
 
