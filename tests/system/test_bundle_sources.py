@@ -80,7 +80,7 @@ def test_controller_serves_active_bundle_with_etag(fleet, tmp_path):
 
 def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     push(fleet, tmp_path, "p1", 3)
-    result = fleet.regent("bundle", "source", "set", url(fleet, "p1") + "#\x9b2J",
+    result = fleet.regent("bundle", "source", "set", url(fleet, "p1") + "?\x9b2J",
                           "--region", "p2", "--every", "5s",
                           "--note", "one source")
     assert result.code == OK, result
