@@ -1,6 +1,6 @@
 noinst_LTLIBRARIES += src/storage/libstorage.la
 # The CLI uses only these files, which need neither libraft nor LMDB.
-src_storage_libstorage_la_SOURCES = src/storage/state/audit_chain.c \
+src_storage_libstorage_la_SOURCES = src/storage/state/audit/hash_chain.c \
 	src/storage/state/spec_validate.c
 
 if DAEMONS
@@ -75,7 +75,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
 	src/storage/state/audit_and_dedup.c \
-	src/storage/state/audit_retention.c \
+	src/storage/state/audit/retention.c \
 	src/storage/state/backup.c \
 	src/storage/state/blob.c \
 	src/storage/state/bundle.c \
