@@ -138,7 +138,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes logging metric-sources monitoring multi-region \
-	oidc opa opa-server operations overrides policies ports rbac retention rollout \
+	oidc opa opa-server operations overrides policies ports rbac retention rollout security \
 	sizing tls troubleshooting upgrades
 reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target

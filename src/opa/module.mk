@@ -32,7 +32,7 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/envoy/check_request.c \
 	src/opa/envoy/check_response.c \
 	src/opa/envoy/envoy.h \
-	src/opa/envoy/fields.c \
+	src/opa/envoy/http_fields.c \
 	src/opa/envoy/internal.h \
 	src/opa/envoy/path.c \
 	src/opa/envoy/request.c \

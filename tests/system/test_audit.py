@@ -46,7 +46,7 @@ def test_backup_on_follower_is_audited_and_restore_keeps_the_log(fleet, tmp_path
     before = fleet.regent_json("audit", "verify")
     fleet.regent_json("restore", backup, "--yes")
     for c in fleet.controllers.values():
-        assert c.regent_json("audit", "verify", "--anchor", before["hash"])["first"] == 0
+        assert c.regent_json("audit", "verify", "--anchor", before["hash"])["first_number"] == 0
     assert fleet.regent("audit", "verify", "--anchor", "0" * 64).code == FAILED
 
 
@@ -121,5 +121,5 @@ def test_every_record_is_logged_and_exported_before_it_expires(make_fleet, tmp_p
 
     def expired():
         fleet.regent_json("target", "set", f"{KEY}0", "2")
-        return fleet.regent_json("audit", "verify")["first"] > 0
+        return fleet.regent_json("audit", "verify")["first_number"] > 0
     wait_until(expired, 30, "records expire")

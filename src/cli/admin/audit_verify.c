@@ -135,8 +135,8 @@ run_audit_verify(const struct call *call)
 	show_value(&options->client, wire_object(arena, (struct wire_field[]){
 	    { "valid", value_bool(true) },
 	    { "records", wire_u64(arena, summary.records) },
-	    { "first", wire_u64(arena, summary.first) },
-	    { "last", wire_u64(arena, summary.last) },
+	    { "first_number", wire_u64(arena, summary.first) },
+	    { "last_number", wire_u64(arena, summary.last) },
 	    { "hash", row_text(summary.hash) }, { NULL, VALUE_UNDEF } }));
 	return EXIT_OK;
 }

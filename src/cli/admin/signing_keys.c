@@ -55,8 +55,8 @@ RESOURCE_COMMAND_ABOUT(signing_key_add, "signing-key add", "NAME FILE", 2,
     "FILE is a public key in PEM format. If a region has any regional or "
     "global signing key, controllers accept only bundles that are signed by "
     "one of those keys. Archives can be signed (regent build --signing-key); "
-    "directories cannot. Versions that are already stored are kept and can "
-    "still be activated.");
+    "directories cannot. The active bundle keeps running. A stored version "
+    "is verified again before it is activated or rolled back to.");
 RESOURCE_COMMAND(signing_key_delete, "signing-key delete", "NAME", 1,
     "Remove a bundle signing key", resource_scoped_change_table);
 RESOURCE_COMMAND(signing_key_list, "signing-key list", "", 0,

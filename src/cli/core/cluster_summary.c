@@ -24,6 +24,8 @@ cluster_summary_write(struct value overview, struct buf *out)
 		buf_printf(out, "leader %" PRIu64, counts.leader);
 	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " members up",
 	    counts.members - MIN(counts.members_down, counts.members), counts.members);
-	buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting",
-	    counts.reporting, counts.agents);
+	/* A user with a role in only a namespace cannot see agents. */
+	if (counts.agents != 0)
+		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting",
+		    counts.reporting, counts.agents);
 }

@@ -151,7 +151,8 @@ rbac_require_any_role(const struct replica *replica,
 		    principal->groups[0] == '\0' ? "the token lists no groups" :
 		    "neither have the token's groups");
 	return err_set(diag, ERR_DENIED, "%s has no role: an admin can grant one "
-	    "with `regent role grant %s viewer`", principal->name, principal->name);
+	    "with `regent role grant %s viewer --region REGION`", principal->name,
+	    principal->name);
 }
 
 /* Authorization */
