@@ -243,14 +243,20 @@ array_subset(struct value super, struct value sub)
 	return false;
 }
 
-/* Returns true if every member of the set occurs in the array. */
-static bool
-array_has_set(struct value super, struct value sub)
+/* Tests whether every member of the set occurs in the array. */
+static enum builtin_status
+array_has_set(struct builtin_ctx *ctx, struct value super, struct value sub,
+    struct value *ret)
 {
-	for (size_t i = 0; i < sub.len; i++)
-		if (!array_subset(super, value_array(&sub.items[i], 1)))
-			return false;
-	return true;
+	struct value *found = builtin_items(ctx, super.len);
+	size_t n = 0;
+
+	if (found == NULL)
+		return BUILTIN_HALT;
+	for (size_t i = 0; i < super.len; i++)
+		if (value_set_has(sub, super.items[i]))
+			found[n++] = super.items[i];
+	return builtin_bool(value_set_from(found, n).len == sub.len, ret);
 }
 
 static bool
@@ -296,7 +302,7 @@ builtin_object_subset(struct builtin_ctx *ctx, const struct value *args,
 	if (super.tag == VALUE_ARRAY && sub.tag == VALUE_ARRAY)
 		return builtin_bool(array_subset(super, sub), ret);
 	if (super.tag == VALUE_ARRAY && sub.tag == VALUE_SET)
-		return builtin_bool(array_has_set(super, sub), ret);
+		return array_has_set(ctx, super, sub, ret);
 	return builtin_type_fail(ctx, "both arguments object.subset must be "
 	    "of the same type or array and set");
 }
