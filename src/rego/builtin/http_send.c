@@ -63,7 +63,7 @@ typedef enum err net_call_fn(struct builtin_ctx *ctx,
 
 struct rego_net_memo_entry {
 	const struct rego_net_memo_entry *previous;
-	struct value key; /* a request object or a host name */
+	struct value key; /* a request object, a host name, or an array of digests */
 	struct value result;
 	enum err e; /* OK, or the error whose message is `text` */
 	const char *text;
@@ -74,6 +74,46 @@ memo_copy(const struct builtin_ctx *ctx, const struct rego_net_memo *memo,
     struct value v)
 {
 	return memo->arena == ctx->arena ? v : value_copy(memo->arena, v);
+}
+
+static const struct rego_net_memo_entry *
+memo_find(const struct rego_net_memo *memo, struct value key)
+{
+	const struct rego_net_memo_entry *entry = memo->last;
+
+	while (entry != NULL && !value_eq(entry->key, key))
+		entry = entry->previous;
+	return entry;
+}
+
+void
+builtin_memoize_signature(struct builtin_ctx *ctx, struct str jwk, struct str text,
+    struct buf *signature)
+{
+	char digests[2][SHA256_HEX_SIZE];
+	struct value parts[2], key;
+	const struct rego_net_memo_entry *entry;
+	struct rego_net_memo_entry next;
+	struct rego_net_memo *memo;
+
+	if (ctx->host == NULL || ctx->host->net == NULL || ctx->host->net_memo == NULL)
+		return;
+	memo = ctx->host->net_memo;
+	sha256_hex(text.p, text.len, digests[0]);
+	sha256_hex(jwk.p, jwk.len, digests[1]);
+	parts[0] = value_string_c(digests[0]);
+	parts[1] = value_string_c(digests[1]);
+	key = value_array(parts, ARRAY_LEN(parts));
+	entry = memo_find(memo, key);
+	if (entry != NULL) {
+		buf_clear(signature);
+		buf_add_str(signature, value_str(entry->result));
+		return;
+	}
+	next = (struct rego_net_memo_entry){ .previous = memo->last,
+		.key = value_copy(memo->arena, key),
+		.result = value_copy(memo->arena, value_string(buf_str(signature))) };
+	memo->last = arena_memdup(memo->arena, &next, sizeof(next));
 }
 
 /* Returns the memoized result for `key`, or calls `perform` and memoizes its
@@ -92,9 +132,7 @@ call_memoized(struct builtin_ctx *ctx, net_call_fn *perform,
 		cache->net_memo.arena = ctx->arena;
 		memo = &cache->net_memo;
 	}
-	for (entry = memo->last; entry != NULL; entry = entry->previous)
-		if (value_eq(entry->key, key))
-			break;
+	entry = memo_find(memo, key);
 	if (entry == NULL) {
 		enum err e = perform(ctx, &call, ret);
 

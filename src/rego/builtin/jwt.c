@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 
 #include "rego/builtin/encoding.h"
+#include "rego/builtin/eval_cache.h"
 #include "rego/builtin/jwk.h"
 #include "rego/builtin/helpers.h"
 
@@ -593,7 +594,7 @@ read_alg(struct builtin_ctx *ctx, struct str header, struct str payload,
 }
 
 static enum builtin_status
-sign(struct builtin_ctx *ctx, const struct jws_alg *alg,
+sign(struct builtin_ctx *ctx, const struct jws_alg *alg, struct str jwk,
     const struct token_key *key, struct str header, struct str payload,
     struct value *ret)
 {
@@ -614,6 +615,8 @@ sign(struct builtin_ctx *ctx, const struct jws_alg *alg,
 		e = jws_sign_with(alg, &key->key, buf_str(&token.buf),
 		    &signature, &ctx->diag);
 	if (e == OK) {
+		if (key->key.pkey != NULL)
+			builtin_memoize_signature(ctx, jwk, buf_str(&token.buf), &signature);
 		buf_add_byte(&token.buf, '.');
 		jws_encode(buf_str(&signature), &token.buf);
 		status = sink_end(&token, ret);
@@ -644,7 +647,7 @@ encode_sign(struct builtin_ctx *ctx, struct str header, struct str payload,
 	if (status == BUILTIN_OK)
 		status = read_alg(ctx, header, payload, &alg);
 	if (status == BUILTIN_OK)
-		status = sign(ctx, alg, &keys->items[0], header, payload, ret);
+		status = sign(ctx, alg, jwk, &keys->items[0], header, payload, ret);
 	token_keys_free(keys);
 	return status;
 }
