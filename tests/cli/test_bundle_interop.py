@@ -16,6 +16,7 @@ pytestmark = pytest.mark.skipif(OPA is None, reason="opa is not installed")
 FILES = {
     "b/.manifest": '{"roots": ["shop", "prices"], "revision": "r1"}',
     "b/shop/shop.rego": "package shop\n\ncost := data.prices.apple * 2\n",
+    "b/shop/café.rego": "package shop\n\nopen := true\n",
     "b/prices/data.yaml": "apple: 1.50\nnote: <é>\n",
 }
 KEYS = {

@@ -151,7 +151,9 @@ write_file(struct archive *a, const struct bundle_file *file)
 	archive_entry_set_perm(entry, 0644);
 	archive_entry_set_size(entry, (la_int64_t)file->content.len);
 	archive_entry_set_mtime(entry, 0, 0);
-	ok = archive_write_header(a, entry) == ARCHIVE_OK &&
+	/* In the C locale, libarchive warns about a non-ASCII name and stores its
+	 * bytes unchanged. */
+	ok = archive_write_header(a, entry) >= ARCHIVE_WARN &&
 	    archive_write_data(a, file->content.p, file->content.len) ==
 	    (la_ssize_t)file->content.len;
 	archive_entry_free(entry);
