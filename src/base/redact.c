@@ -35,14 +35,19 @@ mask(char *from, const char *to)
 	return to != from;
 }
 
-/* Redacts the value of NAME=VALUE, which ends at `end`, if it is a secret. */
+/* Redacts the value of NAME=VALUE, which ends at `end`, if it is a secret. Any
+ * header of a service may be one. */
 static bool
 redact_assignment(char *name, const char *end)
 {
 	char *equals = memchr(name, '=', (size_t)(end - name));
+	size_t len;
 
-	return equals != NULL && is_secret_name(name, (size_t)(equals - name)) &&
-	    mask(equals + 1, end);
+	if (equals == NULL)
+		return false;
+	len = (size_t)(equals - name);
+	return (is_secret_name(name, len) ||
+	    str_find(str_from(name, len), STR(".headers."), 0) >= 0) && mask(equals + 1, end);
 }
 
 bool

@@ -100,8 +100,9 @@ static void
 secret_arguments_are_redacted_but_copied(void **state)
 {
 	char words[][32] = { "regent", "--signing-key", "ab", "--set=a.token=c=d",
-		"--token-file", "path" };
-	char *argv[] = { words[0], words[1], words[2], words[3], words[4], words[5] };
+		"--token-file", "path", "s.a.headers.Cookie=e" };
+	char *argv[] = { words[0], words[1], words[2], words[3], words[4], words[5],
+		words[6] };
 	struct arena *arena = arena_new();
 	char **copy = redact_arguments(arena, ARRAY_LEN(argv), argv);
 
@@ -109,6 +110,7 @@ secret_arguments_are_redacted_but_copied(void **state)
 	assert_string_equal(argv[2], "**");
 	assert_string_equal(argv[3], "--set=a.token=***");
 	assert_string_equal(argv[5], "path");
+	assert_string_equal(argv[6], "s.a.headers.Cookie=*");
 	assert_string_equal(copy[2], "ab");
 	assert_null(copy[ARRAY_LEN(argv)]);
 	arena_free(arena);
