@@ -281,6 +281,20 @@ get_header(const struct envoy_request *request, const char *name)
 	return v == NULL ? STR("") : value_str(*v);
 }
 
+/* Returns true for the length-prefixed messages of gRPC or Connect: a flag byte, four
+ * bytes of length, and a compressed or JSON message. No JSON text starts like that, even
+ * in UTF-16 or UTF-32, so the media type cannot hide a JSON body from the policy. */
+static bool
+is_framed(struct str type, struct str body)
+{
+	enum { PREFIX = 5, COMPRESSED = 1 };
+	static const char *const types[] = { "application/grpc+json",
+		"application/grpc-web+json", "application/connect+json", NULL };
+
+	return is_listed(type, types) && body.len > PREFIX && body.p[1] == 0 &&
+	    (body.p[0] == COMPRESSED || (body.p[0] == 0 && body.p[PREFIX] == '{'));
+}
+
 static enum err
 parse_complete(struct parser *parser, const struct envoy_request *request,
     struct value *ret)
@@ -288,7 +302,7 @@ parse_complete(struct parser *parser, const struct envoy_request *request,
 	struct str text = get_header(request, "content-type");
 	struct header type;
 
-	if (find_format(parser->arena, text) == OPAQUE)
+	if (find_format(parser->arena, text) == OPAQUE || is_framed(text, request->body))
 		return OK;
 	if (!parse_header(parser->arena, text, &type))
 		return invalid(parser, "Content-Type is malformed or repeated");
