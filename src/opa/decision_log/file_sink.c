@@ -16,7 +16,8 @@ enum {
 };
 
 /* Writes all of `text`, waiting for a stalled reader until shutdown. Writes of
- * at most PIPE_BUF bytes do not block once poll() reports room. */
+ * at most PIPE_BUF bytes do not block once poll() reports room. They end with a
+ * line if possible, so that another log on the same stream cannot split an event. */
 static enum err
 write_all(const struct file_sink *sink, int fd, struct str text,
     struct diag *diag)
@@ -25,6 +26,8 @@ write_all(const struct file_sink *sink, int fd, struct str text,
 
 	while (text.len > 0) {
 		int n = poll(&ready, 1, STALL_POLL_MS);
+		size_t len = MIN(text.len, (size_t)PIPE_BUF);
+		const char *newline = memrchr(text.p, '\n', len);
 		ssize_t done;
 
 		if (n == 0 && atomic_load(sink->stopping))
@@ -32,7 +35,7 @@ write_all(const struct file_sink *sink, int fd, struct str text,
 			    "log has stalled");
 		if (n == 0 || (n < 0 && errno == EINTR))
 			continue;
-		done = write(fd, text.p, MIN(text.len, (size_t)PIPE_BUF));
+		done = write(fd, text.p, newline != NULL ? (size_t)(newline - text.p) + 1 : len);
 		if (done < 0 && errno != EINTR && errno != EAGAIN)
 			return err_errno(diag, "decision log");
 		done = MAX(done, 0);
