@@ -1,6 +1,7 @@
 """Tests `regent run --server` as a replacement for an OPA sidecar. Tests with the parameter
 `engine` make the same assertions about the real OPA."""
 import base64
+import contextlib
 import gzip
 import hashlib
 import hmac
@@ -9,6 +10,7 @@ import http.server
 import io
 import json
 import os
+import socket
 import ssl
 import subprocess
 import tarfile
@@ -37,6 +39,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):  # pylint: disable=invalid-name
         body = self.server.files.get(self.path)
+        if isinstance(self.connection, ssl.SSLSocket):
+            self.headers["Certified"] = str(bool(self.connection.getpeercert()))
+        if isinstance(body, str):
+            self.respond(302, b"moved", Location=body)
+            return
+        if self.path == "/hang":
+            self.server.hanging.append(self)
+            self.rfile.read()
+            return
         etag = f'"{hashlib.sha256(body or b"").hexdigest()}"'
         headers = {"ETag": etag, "Content-Type": "application/vnd.openpolicyagent.bundles"}
         if body is None:
@@ -56,14 +67,24 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+@contextlib.contextmanager
+def serving(tls=None):
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.files, server.requests, server.posted, server.hanging = {}, [], {}, []
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        server.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
 @pytest.fixture(name="service")
 def _service():
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.files, server.requests, server.posted = {}, [], {}
-        server.url = f"http://127.0.0.1:{server.server_port}"
-        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+    with serving() as server:
         yield server
-        server.shutdown()
 
 
 class Sidecar(Process):
@@ -264,9 +285,106 @@ allow if {
     assert [status(name) for name in ("bob", "eve", "server", None)] == [401, 0, 0, 0]
     assert status("ann", version=ssl.TLSVersion.TLSv1_2) == 0
     assert http_get(port, "/health")[0] in (0, 400)
-    assert http_get(server.http, "/v1/data")[0] == 401
+    assert [http_get(server.http, path)[0] for path in ("/v1/data", "/metrics")] == [401, 401]
     issue(tmp_path, "server", "other", "serverAuth")
     server.until(lambda: status("ann", ca="other") == 200)
+
+
+def test_credentials_follow_redirects_only_within_the_origin(start, service, tmp_path):
+    def credentials(server):
+        return {(headers["Authorization"], headers["X-Team"], headers["Certified"])
+                for _, _, headers in server.requests}
+
+    for args in [("ca",), ("server", "ca", "serverAuth"), ("ann", "ca")]:
+        issue(tmp_path, *args)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=tmp_path / "ca.pem")
+    tls.load_cert_chain(tmp_path / "server.pem", tmp_path / "server.key")
+    tls.verify_mode = ssl.CERT_OPTIONAL
+    with serving(tls) as origin, serving(tls) as mirror:
+        origin.files = {"/bundles/a": "/moved", "/moved": f"{mirror.url}/a",
+                        "/bundles/loop": "loop", "/bundles/plain": service.url}
+        mirror.files = {"/a": "/b", "/b": archive("1", ["a"], {"a/data.json": 1})}
+        server = start("regent", status={"console": True}, services={"s": {
+            "url": origin.url.replace("//", "//user:password@"), "headers": {"X-Team": "t"},
+            "tls": {"ca_cert": f"{tmp_path}/ca.pem"},
+            "credentials": {"bearer": {"token": "x"}, "client_tls": {
+                "cert": f"{tmp_path}/ann.pem", "private_key": f"{tmp_path}/ann.key"}}}},
+            bundles={name: {"polling": POLLING} for name in ("a", "loop", "plain")})
+        server.until(lambda: any(status == 304 for _, status, _ in mirror.requests))
+        assert server.get("data/a") == 1
+        server.until_error("loop", '"http_code": 302')
+        server.until_error("plain", '"http_code": 302')
+        server.stop()
+        assert credentials(origin) == {("Bearer x", "t", "True")}
+        assert credentials(mirror) == {(None, None, "False")} and not service.requests
+
+
+def test_remote_https_without_access_control_is_only_a_webhook(tmp_path):
+    """Runs in a network namespace, where a wildcard address is not exposed."""
+    if subprocess.run(["unshare", "-rn", "ip", "link", "set", "lo", "up"],
+                      check=False, capture_output=True).returncode:
+        pytest.skip("network namespaces are not available")
+    issue(tmp_path, "ca")
+    issue(tmp_path, "s", "ca", "serverAuth")
+    write(str(tmp_path), "main.rego", "package system\nmain := true")
+    done = subprocess.run(["unshare", "-rn", "sh", "-c", """
+        ip link set lo up
+        "$0" run -s --addr=:8443 --tls-cert-file=s.pem --tls-private-key-file=s.key main.rego &
+        for request in GET/health POST/ PUT/v1/data/x GET/v1/data POST//v1/query; do
+            "$1" -ks --noproxy '*' --retry 6 --retry-connrefused -o /dev/null -w '%{http_code} ' \\
+                -X "${request%%/*}" "https://127.0.0.1:8443/${request#*/}"
+        done
+        kill $!; wait $!""", program("regent"), installed("curl")],
+                          cwd=tmp_path, check=True, capture_output=True, text=True)
+    assert done.stdout.split() == ["200", "200", "403", "403", "403"], done
+
+
+def hanging_policy(service, folder):
+    return write(str(folder), "hang.rego", f"""package envoy.authz
+allow if http.send({{"method": "GET", "url": "{service.url}/hang", "timeout": "10m"}})""")
+
+
+def test_probes_succeed_with_busy_workers_and_during_shutdown_wait(start, service, tmp_path):
+    server = start("regent", "--shutdown-wait-period=600", hanging_policy(service, tmp_path))
+    with contextlib.ExitStack() as stack:
+        for count in range(1, 17):
+            stack.enter_context(socket.create_connection(("127.0.0.1", server.http))).sendall(
+                b"GET /v1/data/envoy HTTP/1.0\r\n\r\n")
+            server.until(lambda count=count: len(service.hanging) == count)
+        server.process.terminate()  # A second signal ends the wait.
+        for path in "/health", "/metrics", "/health":
+            assert http_get(server.http, path, seconds=60)[0] == 200
+
+
+def test_console_decisions_are_written_as_whole_lines():
+    port = free_port()
+    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)  # Keeps the writes apart.
+    with ours, subprocess.Popen([program("regent"), "run", "-s", f"--addr=127.0.0.1:{port}",
+                                 "--set=decision_logs.console=true"], stderr=theirs) as server:
+        theirs.close()
+        try:
+            wait_until(lambda: http_get(port, "/health")[0], 60, "the server listens")
+            for _ in range(6):
+                http_get(port, "/v1/data", "POST", json.dumps({"input": "x" * 2000}))
+        finally:
+            server.terminate()
+        assert {chunk[-1:] for chunk in iter(lambda: ours.recv(1 << 16), b"")} == {b"\n"}
+
+
+def test_tracing_repeats_no_side_effect(start, service, tmp_path):
+    issue(tmp_path, "ca")
+    server = start("regent", write(str(tmp_path), "t.rego", f"""package t
+key := crypto.x509.parse_rsa_private_key(`{(tmp_path / "ca.key").read_text()}`)
+claims := {{"jti": uuid.rfc4122(""), "n": rand.intn("", 1000000), "at": time.now_ns()}}
+p if {{
+    print("sending")
+    http.send({{"method": "POST", "url": "{service.url}/pay",
+        "body": io.jwt.encode_sign({{"alg": "ES256"}}, claims, key)}})
+}}"""), decision_logs={"console": True})
+    assert all(server.get(f"data/t/p?{flag}") for flag in ("", "explain=notes", "instrument"))
+    server.stop()
+    assert len(service.posted["/pay"]) == len(server.console("Decision Log")) == 3
+    assert server.log_text().count("sending") == 3
 
 
 @pytest.mark.parametrize("args, error", [
@@ -274,7 +392,7 @@ allow if {
     ("--addr=127.0.0.1:0 --diagnostic-addr=https://127.0.0.1:0", "HTTPS needs"),
     ("--addr=https://127.0.0.1:0 --insecure", "HTTPS needs"),
     ("--set=plugins.envoy_ext_authz_grpc.addr=https://127.0.0.1:0", "does not support TLS"),
-    ("--addr=192.0.2.1:0 --tls-cert-file=FILE --tls-private-key-file=FILE", "any client could"),
+    ("--addr=192.0.2.1:0", "not a loopback address"),
     ("--addr=127.0.0.1:0 --tls-cert-file=FILE --tls-private-key-file=FILE", "cannot use the cert"),
     ("--authentication=tls", "--tls-ca-cert-file"),
     ("--set=plugins.other=null", "plugins/other: unsupported key"),
@@ -306,10 +424,10 @@ def jwt(role):
 
 
 def test_command_line_of_envoy_tutorial_authorizes_requests(start, service, tmp_path):
-    def status(role, body=None, path="/people"):
+    def status(role, body=None, path="/people", media="json"):
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
         connection.request("POST" if body else "GET", path, body,
-                           {"Token": jwt(role), "Content-Type": "application/json"})
+                           {"Token": jwt(role), "Content-Type": f"application/{media}"})
         with connection.getresponse() as response:
             connection.close()
             return response.status
@@ -335,14 +453,32 @@ def test_command_line_of_envoy_tutorial_authorizes_requests(start, service, tmp_
         assert [status("reader"), status("writer", '{"name": "ann"}')] == [200, 200]
         assert [status("reader", "{}"), status("writer", '{"name": "root"}'),
                 status("reader", path="/conflict"), status("writer", "{")] == [403, 403, 403, 400]
+        assert [status("writer", body, media="connect+json") for body in
+                (b"\0\0\0\0\2{}", '{"name": "ann"}', "{}".encode("utf-32-be"))] == [403, 200, 400]
         server.stop()
         assert [event.get("result") for event in server.console("Decision Log")] == \
-            [None, True, True, False, False, None, None]
+            [None, True, True, False, False, None, None, False, True, None]
         assert server.console("Status Log")[-1]["bundles"]["default"]["active_revision"] == "1"
 
         server = start("regent", *args, "--ready-timeout=60", f"{plugin}.dry-run=true",
                        f"{plugin}.skip-request-body-parse=true")
         server.until(lambda: status("reader", "{") == 200 and server.console("Decision Log"))
         assert server.console("Decision Log")[0]["result"] is False
+    finally:
+        envoy.kill()
+
+
+def test_slow_check_is_denied_before_envoy_fails_open(start, service, tmp_path):
+    port, grpc = free_port(), free_port()
+    server = start("regent", f"--set=plugins.envoy_ext_authz_grpc.addr=127.0.0.1:{grpc}",
+                   hanging_policy(service, tmp_path))
+    envoy = Envoy(str(tmp_path), "envoy-authz.yaml", {
+        "value: 10000": f"value: {port}", "value: 8080": f"value: {service.server_port}",
+        "value: 7421": f"value: {grpc}", "allow: false": "allow: true", "0.5s": "2s"})
+    try:
+        envoy.start().wait()
+        # An overloaded machine can miss one deadline.
+        server.until(lambda: http_get(port, "/", seconds=60)[0] == 429 and service.hanging)
+        server.until(lambda: all(handler.rfile.closed for handler in service.hanging))
     finally:
         envoy.kill()

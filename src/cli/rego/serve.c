@@ -2,13 +2,14 @@
  * requests and a thread pool evaluates them.
  *
  * As in the daemons, local clients need no authentication. Remote clients need
- * a certificate or a token, unless --insecure is set. The diagnostic and Envoy
- * listeners cannot change anything, and are open as in OPA. */
+ * a certificate or a token, unless --insecure is set. The diagnostic, webhook and
+ * Envoy listeners cannot change anything, and are open as in OPA. */
 #include "cli/rego/serve.h"
 
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "opa/bundle/bundle.h"
 #include "cli/rego/serve_envoy.h"
@@ -18,7 +19,8 @@
 #include "regent/version.h"
 
 enum {
-	THREADS_MAX = 8,
+	/* More than most hosts have cores, because http.send blocks its thread. */
+	THREADS = NET_POOL_THREADS_MAX,
 	WATCH_MS = 500,
 	BODY_MAX = 32 << 20, /* bytes */
 	PEM_MAX = 1 << 20, /* bytes */
@@ -43,6 +45,7 @@ struct server {
 	struct pki *pki;
 	struct opa *opa;
 	struct opa_server *api;
+	struct opa_server *probes; /* so that slow decisions do not fail liveness probes */
 	struct opa_settings settings;
 	struct decision_logger *console, *uploader; /* either may be NULL */
 	const char *temporary; /* the spool's directory, if it must be removed */
@@ -209,30 +212,70 @@ count_response(void *owner, const struct http_response *response)
 }
 
 static void
-handle_metrics(void *owner, const struct http_request *request,
-    struct http_response *ret)
+render_metrics(void *owner, struct http_response *ret)
 {
 	struct server *s = owner;
 
-	UNUSED(request);
+	ret->status = 200;
 	ret->content_type = METRICS_CONTENT_TYPE;
 	metrics_render(s->metrics, &ret->body);
 }
 
+static void
+handle_probe(void *owner, const struct http_request *request,
+    struct http_response *ret)
+{
+	struct server *s = owner;
+
+	opa_serve(s->probes, s->opa, STR(""), request, ret);
+}
+
+#define ACCESS_ADVICE "set --authentication=tls, --authorization=basic or " \
+	"--http-tokens, or open the whole API to any client with --insecure"
+
+static void
+refuse_api(void *owner, const struct http_request *request, struct http_response *ret)
+{
+	UNUSED(request);
+	opa_serve_error(ret, 403, "unauthorized", "this address serves only the "
+	    "default decision: " ACCESS_ADVICE);
+	count_response(owner, ret);
+}
+
 static const struct http_route serve_routes[] = {
-	{ "GET", "/metrics", HTTP_VIEWER, handle_metrics, "OpenMetrics." },
-	{ "GET", "/health", HTTP_ANONYMOUS, handle_api,
-	    "Returns 200 when the server "
-	    "is ready." },
+	{ "GET", "/metrics", HTTP_VIEWER, handle_probe, "OpenMetrics." },
+	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API." },
+	{ "GET", "/health/*", HTTP_CALLER, handle_probe, "OPA's Health API." },
 	{ "*", "/", HTTP_CALLER, handle_api, "OPA's REST API." },
 	{ "*", "/*", HTTP_CALLER, handle_api, "OPA's REST API." },
 };
 
 static const struct http_route diagnostic_routes[] = {
-	{ "GET", "/metrics", HTTP_ANONYMOUS, handle_metrics, "OpenMetrics.", true },
-	{ "GET", "/health", HTTP_ANONYMOUS, handle_api, "OPA's Health API.", true },
-	{ "GET", "/health/*", HTTP_ANONYMOUS, handle_api, "OPA's Health API.", true },
+	{ "GET", "/metrics", HTTP_ANONYMOUS, handle_probe, "OpenMetrics.", true },
+	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API.", true },
+	{ "GET", "/health/*", HTTP_ANONYMOUS, handle_probe, "OPA's Health API.", true },
 };
+
+/* For HTTPS without access control, which is how Kubernetes calls an admission webhook. */
+static const struct http_route webhook_routes[] = {
+	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API." },
+	{ "POST", "/", HTTP_CALLER, handle_api, "The default decision." },
+	{ "*", "/*", HTTP_ANONYMOUS, refuse_api, "Returns 403." },
+};
+
+/* Returns the address of all interfaces, including IPv6 if sockets are dual-stack. */
+static const char *
+wildcard_host(void)
+{
+	int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0), v6_only = 1;
+	socklen_t len = sizeof(v6_only);
+
+	if (fd >= 0) {
+		IGNORE_RESULT(getsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &v6_only, &len));
+		close(fd);
+	}
+	return v6_only ? "0.0.0.0" : "[::]";
+}
 
 /* Converts OPA's address forms "unix:///path", "http://host:port" and ":8181"
  * (all interfaces) to a listen address. */
@@ -245,7 +288,7 @@ listen_address(struct arena *arena, const char *text)
 		text += 7;
 	else if (strncmp(text, "https://", 8) == 0)
 		text += 8;
-	return text[0] == ':' ? arena_printf(arena, "0.0.0.0%s", text) : text;
+	return text[0] == ':' ? arena_printf(arena, "%s%s", wildcard_host(), text) : text;
 }
 
 /* Authorizes every identity with a certificate from the cluster's CA. */
@@ -258,11 +301,12 @@ peer_role(void *owner, const struct pki_identity *identity)
 }
 
 /* Selects TLS as OPA does: for https://, and with --tls-cert-file for every TCP
- * address without a scheme. */
+ * address without a scheme. Restricts the routes if nothing controls remote access. */
 static MUST_CHECK enum err
 select_tls(struct server *s, const char *address,
-    struct http_listener_config *listener, struct diag *diag)
+    struct http_config *config, struct diag *diag)
 {
+	struct http_listener_config *listener = &config->listener;
 	const struct serve_options *options = s->options;
 	bool https = strncmp(address, "https://", 8) == 0;
 	struct net_address parsed;
@@ -284,9 +328,11 @@ select_tls(struct server *s, const char *address,
 	    options->authentication == AUTHENTICATION_TLS || options->authorization != 0 ||
 	    (options->tokens != NULL && options->tokens[0] != '\0'))
 		return OK;
-	return err_set(diag, ERR_DENIED, "%s: any client could change the policies: "
-	    "set --authentication=tls, --authorization=basic or --http-tokens, or "
-	    "allow it with --insecure", address);
+	log_warn("serving only the default decision and /health: address=%s advice=%s",
+	    address, ACCESS_ADVICE);
+	config->routes = webhook_routes;
+	config->n_routes = ARRAY_LEN(webhook_routes);
+	return OK;
 }
 
 static MUST_CHECK enum err
@@ -314,7 +360,7 @@ listen_at(struct server *s, const char *address, bool diagnostic, struct diag *d
 	if (s->n_servers == ADDRESSES_MAX)
 		return err_set(diag, ERR_LIMIT, "too many addresses (at most %d)",
 		    ADDRESSES_MAX);
-	e = select_tls(s, address, &config.listener, diag);
+	e = select_tls(s, address, &config, diag);
 	if (e == OK)
 		e = http_server_new(&s->loop, &config, server, diag);
 	if (e != OK)
@@ -326,12 +372,6 @@ listen_at(struct server *s, const char *address, bool diagnostic, struct diag *d
 	else
 		log_info("listening: address=%s", config.listener.address);
 	return OK;
-}
-
-static unsigned
-thread_count(void)
-{
-	return MIN(uv_available_parallelism(), (unsigned)THREADS_MAX);
 }
 
 static MUST_CHECK enum err
@@ -356,7 +396,7 @@ listen_all(struct server *s, struct diag *diag)
 		e = listen_at(s, diagnostic->items[i], true, diag);
 	if (e == OK && envoy->address != NULL)
 		e = envoy_plugin_new(&s->loop, listen_address(s->call->arena,
-		    envoy->address), envoy, s->opa, thread_count(), &s->envoy, diag);
+		    envoy->address), envoy, s->opa, THREADS, &s->envoy, diag);
 	return e;
 }
 
@@ -374,6 +414,9 @@ on_signal(uv_signal_t *handle, int number)
 static void
 open_loop(struct server *s)
 {
+	const struct opa_owner owner = { .count = count_response,
+		.metrics = render_metrics, .owner = s };
+
 	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	MUST(uv_loop_init(&s->loop) == 0);
 	MUST(uv_signal_init(&s->loop, &s->term) == 0);
@@ -382,8 +425,8 @@ open_loop(struct server *s)
 	s->term.data = s->interrupt.data = s->timer.data = s;
 	MUST(uv_signal_start(&s->term, on_signal, SIGTERM) == 0);
 	MUST(uv_signal_start(&s->interrupt, on_signal, SIGINT) == 0);
-	s->api = opa_server_new(&s->loop, thread_count(),
-	    &(struct opa_owner){ .count = count_response, .owner = s });
+	s->api = opa_server_new(&s->loop, THREADS, &owner);
+	s->probes = opa_server_new(&s->loop, 1, &owner);
 	if (*s->watch != NULL)
 		s->reload_pool = net_pool_new(&s->loop, 1, 1);
 	MUST(uv_timer_start(&s->timer, watch_files, WATCH_MS, WATCH_MS) == 0);
@@ -425,6 +468,7 @@ close_loop(struct server *s)
 	s->reload_pool = NULL;
 	envoy_plugin_free(s->envoy);
 	opa_server_free(s->api);
+	opa_server_free(s->probes);
 	while (s->n_servers > 0)
 		http_server_free(s->servers[--s->n_servers]);
 	bundle_poller_free(s->poller);

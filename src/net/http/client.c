@@ -18,6 +18,7 @@ enum {
 	CLIENT_IDLE_MAX = 32, /* idle connections in the pool */
 	CLIENT_TYPE_MAX = 256, /* bytes kept of a header value */
 	CLIENT_TOKEN_MAX = 16 << 10, /* size of a token file */
+	CLIENT_REDIRECTS_MAX = 10,
 };
 
 struct http_client {
@@ -35,6 +36,8 @@ struct http_call {
 	struct http_call *prev, *next;
 	CURL *easy;
 	struct curl_slist *headers;
+	struct curl_slist *public_headers; /* the tail of `headers` without credentials */
+	unsigned redirects_left;
 	http_reply_fn *fn;
 	void *owner;
 	size_t reply_max, head_bytes;
@@ -158,6 +161,8 @@ call_report(struct http_call *call, CURLcode code)
 	call->fn(call->owner, &reply);
 }
 
+static bool call_follow_redirect(struct http_call *call);
+
 /* Invokes the callbacks of finished calls. */
 static void
 client_deliver(struct http_client *client)
@@ -176,6 +181,8 @@ client_deliver(struct http_client *client)
 		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle,
 		    CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
+		if (code == CURLE_OK && call_follow_redirect(call))
+			continue;
 		call_detach(call); /* The callback may free the client. */
 		call_report(call, code);
 		call_free(call);
@@ -636,6 +643,57 @@ http_call(struct http_client *client, const struct http_call_options *options,
 	return OK;
 }
 
+/* -- Redirects ------------------------------------------------------------- */
+
+/* Returns true if both URLs have the same scheme, host and port. */
+static bool
+is_same_origin(const char *a, const char *b)
+{
+	struct buf plain_a = { 0 }, plain_b = { 0 }, unused = { 0 };
+	ptrdiff_t path;
+	bool same;
+
+	http_url_normalize(a, &plain_a, &unused);
+	http_url_normalize(b, &plain_b, &unused);
+	path = plain_a.len == 0 ? -1 : str_find(buf_str(&plain_a), STR("/"), strlen("https://"));
+	same = path >= 0 &&
+	    str_starts_with(buf_str(&plain_b), str_from(plain_a.data, (size_t)path + 1));
+	buf_fini(&plain_a);
+	buf_fini(&plain_b);
+	buf_fini(&unused);
+	return same;
+}
+
+/* Restarts a finished call at its Location, or returns false. With
+ * CURLOPT_FOLLOWLOCATION, any host would get the custom headers and the client
+ * certificate. */
+static bool
+call_follow_redirect(struct http_call *call)
+{
+	char *from = NULL, *to = NULL;
+
+	if (call->redirects_left == 0)
+		return false;
+	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_EFFECTIVE_URL, &from));
+	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_REDIRECT_URL, &to));
+	if (from == NULL || to == NULL || !url_is_http(to) || strlen(to) > HTTP_URL_MAX ||
+	    (strncmp(from, "https:", 6) == 0 && strncmp(to, "https:", 6) != 0))
+		return false;
+	if (!is_same_origin(from, to)) {
+		SET(call, CURLOPT_HTTPHEADER, call->public_headers);
+		SET(call, CURLOPT_SSLCERT, NULL);
+		SET(call, CURLOPT_SSLKEY, NULL);
+	}
+	SET(call, CURLOPT_URL, to);
+	call->redirects_left--;
+	buf_clear(&call->body);
+	buf_clear(&call->content_type);
+	buf_clear(&call->etag);
+	IGNORE_RESULT(curl_multi_remove_handle(call->client->multi, call->easy));
+	MUST(curl_multi_add_handle(call->client->multi, call->easy) == CURLM_OK);
+	return true;
+}
+
 /* -- Client lifecycle ------------------------------------------------------ */
 
 #define SET_MULTI(client, option, value) \
@@ -712,18 +770,21 @@ http_service_call(struct http_client *client, const struct http_service *service
 	struct http_call_options request = *options;
 	VEC(const char *) headers = { 0 };
 	struct buf authorization = { 0 };
+	struct http_call *call = NULL;
+	size_t n_private;
 	enum err e = OK;
 
 	if (service == NULL)
 		return http_call(client, options, NULL, diag);
-	for (size_t i = 0; options->headers != NULL && options->headers[i] != NULL; i++)
-		vec_push(&headers, options->headers[i]);
 	for (size_t i = 0; i < service->n_headers; i++)
 		vec_push(&headers, service->headers[i]);
 	if (service->token_file != NULL) {
 		e = read_token(service->token_file, service->scheme, &authorization, diag);
 		vec_push(&headers, buf_cstr(&authorization));
 	}
+	n_private = headers.n;
+	for (size_t i = 0; options->headers != NULL && options->headers[i] != NULL; i++)
+		vec_push(&headers, options->headers[i]);
 	vec_push(&headers, NULL);
 	request.headers = headers.items;
 	request.ca_file = service->ca_file;
@@ -733,7 +794,12 @@ http_service_call(struct http_client *client, const struct http_service *service
 	request.silence_s = service->silence_s == 0 ? 0 :
 	    service->silence_s + options->silence_s;
 	if (e == OK)
-		e = http_call(client, &request, NULL, diag);
+		e = http_call(client, &request, &call, diag);
+	if (call != NULL && options->method == NULL && options->body.len == 0) {
+		call->redirects_left = CLIENT_REDIRECTS_MAX;
+		for (call->public_headers = call->headers; n_private > 0; n_private--)
+			call->public_headers = call->public_headers->next;
+	}
 	buf_fini(&authorization);
 	vec_fini(&headers);
 	return e;

@@ -1,7 +1,7 @@
 /* Asynchronous HTTP client: libcurl on the libuv event loop.
  *
- * It supports only http and https, does not follow redirects and ignores proxy
- * environment variables, so a request goes exactly where its URL says. Every
+ * It supports only http and https. http_call() follows no redirects and ignores
+ * proxy environment variables, so a request goes where its URL says. Every
  * request has a time and size limit. Certificates are verified by default. Use
  * a client only on its loop's thread. */
 #pragma once
@@ -119,7 +119,9 @@ struct http_service {
 };
 
 /* Works like http_call(), with the headers and TLS settings of `service`, which
- * may be NULL. Also fails like http_bearer(). */
+ * may be NULL. Also fails like http_bearer(). A GET from a service follows
+ * redirects, except from https to http. Once it leaves the service's origin, it
+ * omits the service's headers, token and client certificate. */
 MUST_CHECK enum err http_service_call(struct http_client *client,
     const struct http_service *service, const struct http_call_options *options,
     struct diag *diag);

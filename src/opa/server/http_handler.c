@@ -62,6 +62,8 @@ job_respond(struct job *job, struct http_response *ret)
 		.encoding = job->response.gzipped ? "gzip" : NULL,
 		.fields = job->response.varies ? vary : NULL,
 		.body = job->response.body };
+	if (job->response.is_metrics && job->server->owner.metrics != NULL)
+		job->server->owner.metrics(job->server->owner.owner, ret);
 	if (job->response.allow[0] != '\0')
 		http_allow(ret, job->response.allow);
 	if (job->response.printed.len > 0)

@@ -164,6 +164,7 @@ struct opa_response {
 	char allow[sizeof("GET, POST, PUT, PATCH, DELETE")];
 	bool varies; /* Send "Vary: Accept-Encoding". */
 	bool gzipped; /* The body is gzipped. */
+	bool is_metrics; /* An authorized GET /metrics, which the owner answers. */
 	struct buf body;
 	struct buf printed; /* Output of print() in policies. */
 };
@@ -218,6 +219,8 @@ struct opa_owner { /* Each callback may be NULL. */
 	    struct opa_response *response);
 	/* Observes each response, on the event loop. */
 	void (*count)(void *owner, const struct http_response *response);
+	/* Answers GET /metrics after authorization, on the event loop. */
+	void (*metrics)(void *owner, struct http_response *response);
 	void *owner;
 };
 

@@ -13,6 +13,13 @@ struct route {
 	exchange_fn *fn; /* NULL responds with 405. */
 };
 
+static void
+metrics_get(struct exchange *x)
+{
+	reply_status(x, 404); /* This stands if the owner has no metrics. */
+	x->response->is_metrics = true;
+}
+
 static const struct route routes[] = {
 	{ "GET", "/v1/data", true, false, true, data_get },
 	{ "POST", "/v1/data", true, false, true, data_post },
@@ -36,6 +43,7 @@ static const struct route routes[] = {
 	{ "GET", "/v1/status", false, false, false, opa_status_get },
 	{ "GET", "/health", false, false, false, health_get },
 	{ "GET", "/health/", true, false, false, health_rule_get },
+	{ "GET", "/metrics", false, false, false, metrics_get },
 	{ "POST", "/", false, false, false, data_default },
 	{ "GET", "/", false, false, false, opa_index_get },
 };
