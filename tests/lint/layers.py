@@ -76,7 +76,7 @@ PUBLIC_HEADERS = {
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def",
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h"],
-    "storage": ["storage/raft/node.h", "storage/state/state.h",
+    "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",
                 "storage/state/region_quota.h", "storage/history/history.h"],
 }

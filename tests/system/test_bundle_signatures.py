@@ -151,3 +151,11 @@ def test_rollout_stops_when_its_key_is_deleted(fleet):
                "the rollout stops")
     region.refuses("not signed", "rollout", "resume", "--force", "--note", "anyway")
     assert region.active() == 1
+
+
+def test_restore_warns_that_it_drops_a_newer_key(fleet, tmp_path):
+    backup = str(tmp_path / "backup")
+    fleet.regent_json("backup", backup)
+    Region(fleet, "later").trust("new")
+    warning, = fleet.regent_json("restore", backup)["warnings"]
+    assert "later/new" in warning

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from conftest import running_fleet
 from fleet import FAST_ELECTION, OK, SLOW, Agent, free_port, run_regent, wait_until
-from wire import PROTOCOL, frame, message
+from wire import PROTOCOL, Admin, frame, message
 
 HELLO = message("hello", protocol=PROTOCOL, program="test")
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
@@ -213,7 +213,7 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     agent, rogue = fleet.agent("n1", "eu"), fleet.controllers[3]
     rogue.stop()
     fleet.leader().regent_json("cluster", "remove", "3")
-    wait_until(lambda: "member/3" in trust(agent)["revoked"] and
+    wait_until(lambda: trust(agent)["revoked"].get("member/3", 0) > 1 and
                sorted(trust(agent)["members"]) == [1, 2], 60, "the agent saves both lists")
     agent.kill()
     rogue.start()
@@ -223,10 +223,55 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     survivor = fleet.controllers[3 - leader.id]
     wait_until(lambda: leader.regent("cluster", "remove", str(leader.id)).code == OK or
                not leader.is_running(), 60, "the leader is removed")
-    wait_until(lambda: f"member/{leader.id}" in survivor.regent("pki", "revocations").out and
+    wait_until(lambda: survivor.regent("pki", "revocations").out.count("removed from") == 2 and
                not leader.is_running(), 60, "the leader is revoked and exits")
     survivor.kill()
     wait_refused(agent.start())
+
+
+def test_leader_completes_interrupted_revocation_of_member(fleet):
+    """Writes the intents that a crash leaves before (1) and after (7) a removal."""
+    def revoked_before():
+        return {row["subject"]: row["before"] for row in fleet.regent_json("pki", "revocations")}
+    with Admin(fleet.any().socket, seconds=30 * SLOW) as session:
+        for member in (1, 7):
+            session.send_write("pki revoke", subject=f"member/{member}", before=1, force=True,
+                               text="pending until the member is removed")
+            assert session.receive()["code"] == "OK"
+    wait_until(lambda: revoked_before()["member/7"] > 1, 30, "the former member is revoked")
+    assert revoked_before()["member/1"] == 1
+
+
+def test_agent_that_obeyed_removed_member_returns_or_shows_in_status(make_fleet, tmp_path):
+    def wait_scaled(count):
+        wait_until(lambda: [call["desired"] for call in scaler.hook_calls()[-1:]] == [count], 90,
+                   lambda: f"{count} replicas: {scaler.feed()}")
+    fleet = make_fleet(3, *FAST_ELECTION, validity="1d")
+    key, backup = "eu/shop/deployment/web", str(tmp_path / "backup")
+    *members, rogue = fleet.controllers.values()
+    fleet.regent_json("target", "put", key, "-", stdin="min: 1\nmax: 9\nactuator: {agent: n1}")
+    fleet.regent_json("target", "set", key, "4")
+    rogue.regent_json("backup", backup)
+    rogue.stop()
+    fleet.leader().regent_json("cluster", "remove", "3")
+    for c in members:
+        c.kill()
+    subprocess.run([rogue.argv[0], "recover", *rogue.argv[1:]], check=True, capture_output=True)
+    rogue.start()
+    fleet.leader().regent_json("restore", backup)  # Its timeline is now the newer one.
+    rogue.regent_json("target", "set", key, "9")
+    scaler, poisoned = fleet.agent("n1", "eu"), fleet.agent("n2", "eu")
+    wait_scaled(9)
+    scaler.stop()
+    for c in members:
+        rogue.regent_json("pki", "revoke", "--identity", f"member/{c.id}", "--force")
+    wait_until(lambda: len(trust(poisoned)["revoked"]) == 2, 60, "the agent has both entries")
+    rogue.kill()
+    for process in (*members, scaler):
+        process.start()
+    wait_scaled(4)
+    wait_until(lambda: "Agent at 127.0.0.1 refuses" in fleet.regent("status").out, 60,
+               "the status shows the agent that cannot connect")
 
 
 def test_status_shows_agents_that_refuse_or_follow_another_controller(fleet, make_fleet):

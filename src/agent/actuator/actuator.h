@@ -49,6 +49,10 @@ void actuator_close(struct actuator *actuator);
 /* Reconciles all assigned targets. Call after each change of the state cache. */
 void actuator_refresh(struct actuator *actuator);
 
+/* Disregards applied decisions that contradict the state cache, and reconciles their
+ * targets. Call after actuator_refresh() when the cache was rewound. */
+void actuator_rewind(struct actuator *actuator);
+
 /* Returns true if the configuration provides a way to scale targets. */
 bool actuator_can_scale(const struct actuator *actuator);
 

@@ -282,6 +282,32 @@ reconciler_run(struct managed_target *target)
 	target->overlapped = true;
 }
 
+/* Makes a decision older than all others if it cannot have led to `latest`. */
+static bool
+demote(struct replica_decision *decision, const struct replica_decision *latest)
+{
+	if (is_newer(latest, decision) ||
+	    (!is_newer(decision, latest) && decision->desired == latest->desired))
+		return false;
+	decision->timeline = 0;
+	return true;
+}
+
+void
+actuator_rewind(struct actuator *actuator)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&actuator->targets, &i)) != NULL;) {
+		struct managed_target *target = entry->data;
+
+		demote(&target->running, &target->latest);
+		if (demote(&target->applied, &target->latest))
+			journal_save(target);
+		reconciler_run(target);
+	}
+}
+
 static void
 on_observation_done(void *owner, const struct hook_result *result)
 {

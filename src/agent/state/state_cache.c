@@ -547,6 +547,12 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	return STATE_CACHE_APPLIED;
 }
 
+void
+state_cache_rewind(struct state_cache *cache)
+{
+	cache->timeline = cache->revision = 0;
+}
+
 bool
 state_cache_is_foreign(const struct state_cache *cache, struct str cluster)
 {

@@ -56,6 +56,10 @@ bool state_cache_is_foreign(const struct state_cache *cache, struct str cluster)
 void state_cache_accept_successor(struct state_cache *cache, struct str cluster,
     struct value predecessors);
 
+/* Forgets the timeline and revision, so that the next snapshot applies even if it is
+ * older. The rows stay in use until then. */
+void state_cache_rewind(struct state_cache *cache);
+
 /* Applies one publication, entirely or not at all. `changes` is an array of
  * {kind, key, value}; a null value deletes the row. */
 enum state_cache_result state_cache_apply_changes(struct state_cache *cache,

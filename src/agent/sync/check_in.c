@@ -3,12 +3,16 @@
  *
  * The lists do not travel on the feed, because the followed controller could then
  * withhold its own revocation. The deny list is a grow-only set, so neither a restore
- * nor a stale controller can make the agent accept a revoked certificate again. */
+ * nor a stale controller can make the agent accept a revoked certificate again.
+ *
+ * When a member is revoked, the cached state may have come from it, at any revision. The
+ * agent then replaces it with a snapshot from a controller that knows the revocation. */
 #include "agent/sync/internal.h"
 #include "net/pki/deny_list.h"
 
 enum {
 	CHECK_IN_INTERVAL_MS = 3500, /* The next poll after this time sends a request. */
+	DISCONNECT_MS = 3000, /* By then a revoked peer has lost its connections. */
 	REVOKED_MAX = 16384, /* A controller sends at most a quarter of this. */
 	MEMBERS_MAX = 64,
 	FILE_BYTES_MAX = 8 << 20,
@@ -17,13 +21,15 @@ enum {
 
 #define TRUST_FILE(FIELD) \
 	FIELD(members, LIST, REQUIRED, "IDs of the cluster's members") \
+	FIELD(suspect, STR, OPTIONAL, "revoked member that may have sent the state") \
 	FIELD(revoked, MAP, REQUIRED, "the deny list")
 WIRE_STRUCT(trust_file, TRUST_FILE)
 
 struct check_in_peer { /* One controller. */
 	struct agent_sync *sync;
 	bool pending;
-	int64_t due_ns; /* Monotonic. */
+	bool lists_suspect; /* Its deny list has the revocation of `suspect`. */
+	int64_t due_ns, responded_ns; /* Both are monotonic. */
 	uint64_t version, member; /* These and `cluster` are from its last response. */
 	char cluster[STATE_CACHE_CLUSTER_MAX + 1];
 };
@@ -33,6 +39,8 @@ struct check_in {
 	struct value members[MEMBERS_MAX];
 	size_t n_members;
 	struct buf path; /* Empty without credentials or a data directory. */
+	char suspect[PKI_SUBJECT_MAX]; /* Empty unless a snapshot is needed. */
+	int64_t suspected_ns; /* Monotonic. */
 	bool unsaved;
 	struct ratelimited_warning save_warning;
 };
@@ -71,6 +79,17 @@ is_outsider(const struct check_in *self, uint64_t id)
 	return id != 0 && self->n_members != 0;
 }
 
+static void
+set_suspect(struct check_in *self, struct str subject)
+{
+	IGNORE_RESULT(snprintf(self->suspect, sizeof(self->suspect), STR_FMT,
+	    STR_ARG(subject)));
+	self->suspected_ns = clock_mono_ns();
+	self->unsaved = true;
+	for (size_t i = 0; i < AGENT_CONTROLLERS_MAX; i++)
+		self->peers[i].lists_suspect = false;
+}
+
 /* Merges a valid deny list into the current one. Above REVOKED_MAX, entries that the
  * controller no longer has are dropped, starting with agents, which sort first. */
 static void
@@ -84,8 +103,11 @@ merge_revoked(struct agent_sync *sync, struct arena *arena, struct value receive
 		struct value_pair entry = received.pairs[i];
 		struct value time = value_get(known, entry.key);
 
-		if (value_defined(time) && value_cmp(time, entry.val) > 0)
+		if (value_defined(time) && value_cmp(time, entry.val) >= 0)
 			entry.val = time;
+		else if (str_starts_with(value_str(entry.key), STR("member/")) &&
+		    state_cache_timeline(sync->cache) != 0)
+			set_suspect(sync->check_in, value_str(entry.key));
 		avec_push(arena, &all, entry);
 	}
 	for (uint32_t i = known.len; i-- > 0;) {
@@ -116,6 +138,7 @@ save(struct agent_sync *sync, struct arena *arena)
 		return;
 	value_to_json(wire_object(arena, (struct wire_field[]){
 	    { "members", check_in_members(sync) },
+	    { "suspect", value_string_c(self->suspect) },
 	    { "revoked", pki_deny_list_get(sync->runtime->pki) },
 	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &text);
 	self->unsaved = file_write_atomic(buf_cstr(&self->path), text.data, text.len,
@@ -146,6 +169,8 @@ load(struct agent_sync *sync)
 	if (e == OK) {
 		pki_deny_list_set(sync->runtime->pki, file.revoked);
 		set_members(sync, file.members);
+		if (file.suspect.len != 0)
+			set_suspect(sync->check_in, file.suspect);
 	} else if (e != ERR_NOTFOUND) {
 		log_error("cannot load the deny list, so revoked certificates are "
 		    "accepted until a controller sends it: path=%s error=%s", path,
@@ -164,12 +189,41 @@ is_foreign(const struct check_in_peer *peer)
 	    state_cache_is_foreign(peer->sync->cache, str_from_c(peer->cluster));
 }
 
+bool
+check_in_needs_snapshot(const struct agent_sync *sync, size_t controller)
+{
+	const struct check_in *self = sync->check_in;
+	const struct check_in_peer *peer = &self->peers[controller];
+
+	return peer->lists_suspect && !is_foreign(peer) &&
+	    peer->responded_ns - self->suspected_ns > DISCONNECT_MS * NS_PER_MS;
+}
+
+void
+check_in_on_snapshot(struct agent_sync *sync)
+{
+	log_info("reloaded the state after a member was revoked: identity=%s",
+	    sync->check_in->suspect);
+	set_suspect(sync->check_in, STR(""));
+}
+
+static bool
+lists_suspect(const struct agent_sync *sync, struct value received)
+{
+	struct value subject = value_string_c(sync->check_in->suspect);
+	struct value time = value_get(pki_deny_list_get(sync->runtime->pki), subject);
+	struct value listed = value_get(received, subject);
+
+	return value_defined(time) && value_defined(listed) && value_eq(listed, time);
+}
+
 static void
 handle_response(struct check_in_peer *peer, struct arena *arena,
     const struct wire_checked_in *msg)
 {
 	struct agent_sync *sync = peer->sync;
 
+	peer->responded_ns = clock_mono_ns();
 	peer->member = msg->member;
 	peer->version = msg->version;
 	IGNORE_RESULT(snprintf(peer->cluster, sizeof(peer->cluster), STR_FMT,
@@ -183,6 +237,7 @@ handle_response(struct check_in_peer *peer, struct arena *arena,
 		else
 			log_warn("ignoring an invalid deny list: member=%llu",
 			    (unsigned long long)msg->member);
+		peer->lists_suspect = lists_suspect(sync, msg->revoked);
 	}
 	save(sync, arena);
 }

@@ -33,6 +33,13 @@ void check_in_close(struct agent_sync *sync);
  * controller, and `rejection` the reason for rejecting its last update, or NULL. */
 void check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection);
 
+/* Returns true if a revoked member may have sent the cached state, and the controller
+ * with this index can replace it. */
+bool check_in_needs_snapshot(const struct agent_sync *sync, size_t controller);
+
+/* Records that such a controller's snapshot has been applied. */
+void check_in_on_snapshot(struct agent_sync *sync);
+
 /* Returns the IDs of the cluster's members, valid until the loop runs again. */
 struct value check_in_members(const struct agent_sync *sync);
 

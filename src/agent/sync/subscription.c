@@ -77,6 +77,8 @@ struct subscription {
 	VEC(struct value) changes;
 	size_t pages_bytes;
 	struct value cursor; /* Continuation token for the next page. */
+	bool reloading; /* The catch-up requests a snapshot, whatever the cache has. */
+	uint64_t reload_revision; /* The cache's revision when that started. */
 	unsigned failovers; /* Failovers since the last contact with a leader. */
 };
 
@@ -93,6 +95,7 @@ discard_pages(struct subscription *sub)
 	sub->changes.n = sub->changes.cap = 0;
 	sub->pages_bytes = 0;
 	sub->cursor = VALUE_UNDEF;
+	sub->reloading = false;
 }
 
 static void
@@ -150,13 +153,32 @@ mark_ready(struct subscription *sub)
 	admission_on_synced(sync->breakers);
 }
 
+/* The snapshot must reach the disk before the need for it is forgotten there. */
+static void
+finish_reload(struct agent_sync *sync)
+{
+	struct diag diag = { 0 };
+
+	if (state_cache_save(sync->cache, &diag) != OK)
+		log_warn("cannot save the reloaded state: error=%s", diag.text);
+	actuator_rewind(sync->actuator);
+	check_in_on_snapshot(sync);
+}
+
 /* Applies the collected pages of a complete catch-up response. */
 static void
 apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 {
 	struct agent_sync *sync = sub->sync;
 	struct diag diag = { 0 };
+	uint64_t revision = state_cache_revision(sync->cache);
+	/* A snapshot that a publication has overtaken is requested again. */
+	bool rewind = sub->reloading && decoded->snapshot &&
+	    check_in_needs_snapshot(sync, sub->controller) &&
+	    (revision == sub->reload_revision || revision <= decoded->revision);
 
+	if (rewind)
+		state_cache_rewind(sync->cache);
 	switch (state_cache_apply_catch_up(sync->cache, decoded->cluster,
 	    decoded->timeline, decoded->revision, decoded->snapshot,
 	    value_array(sub->changes.items, sub->changes.n), &diag)) {
@@ -165,6 +187,8 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 		mark_ready(sub);
 		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
+		if (rewind)
+			finish_reload(sync);
 		break;
 	case STATE_CACHE_STALE: /* A publication arrived first. */
 		mark_ready(sub);
@@ -250,13 +274,30 @@ request_catch_up(struct subscription *sub)
 	const struct wire_field *fields = WIRE_FIELDS(catch_up,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
-	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
+	    .timeline = wire_u64(arena,
+		sub->reloading ? 0 : state_cache_timeline(sync->cache)),
+	    .revision = wire_u64(arena,
+		sub->reloading ? 0 : state_cache_revision(sync->cache)),
 	    .cursor = sub->cursor);
 
 	sub->state = STATE_SYNCING;
 	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
 	arena_free(arena);
+}
+
+/* Starts or resumes replacing a state that a revoked member may have sent. */
+static void
+poll_reload(struct subscription *sub)
+{
+	if (sub->requests[REQUEST_CATCH_UP].pending || sub->rejected_revision != 0 ||
+	    !check_in_needs_snapshot(sub->sync, sub->controller))
+		return;
+	if (!sub->reloading) {
+		discard_pages(sub);
+		sub->reloading = true;
+		sub->reload_revision = state_cache_revision(sub->sync->cache);
+	}
+	request_catch_up(sub);
 }
 
 /* -- Registration and acknowledgments --------------------------------------- */
@@ -750,6 +791,7 @@ agent_sync_poll(struct agent_sync *sync)
 		fail_over(sub);
 		return;
 	}
+	poll_reload(sub);
 	/* Register periodically, because the controllers remove agents that
 	 * stay away. */
 	if (!sub->registered ||

@@ -111,3 +111,24 @@ check_in_handle(struct agent_server *server, struct sp_request *request,
 	arena_free(arena);
 	return valid;
 }
+
+/* The peer is not authenticated, so it is listed by address, outside of any region. */
+void
+check_in_note_failure(struct agent_server *server, const char *host, const char *error)
+{
+	static const struct {
+		const char *error, *text; /* `error` is from pki_session_error() */
+	} alerts[] = {
+		{ "the peer rejected our certificate: certificate revoked",
+		    "Its deny list has this controller. If regent pki revocations "
+		    "does not, it obeyed another controller: check its controllers, "
+		    "and empty its data directory." },
+		{ "the peer rejected our certificate: unknown CA",
+		    "It does not trust this controller's CA. Check its ca.pem." },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(alerts); i++)
+		if (strcmp(error, alerts[i].error) == 0)
+			agent_conflict_set(server->registry, STR("*"), str_from_c(host),
+			    alerts[i].text);
+}

@@ -593,6 +593,7 @@ on_rejected(void *owner, unsigned count, const char *host, const char *error)
 	struct agent_server *server = owner;
 	uint64_t cause = hash_bytes(error, strlen(error));
 
+	check_in_note_failure(server, host, error);
 	/* A new cause is logged at once. This runs at most once per second. */
 	if (cause != server->rejected_cause)
 		server->rejected_warning.last_logged_ns = 0;

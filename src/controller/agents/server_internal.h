@@ -90,3 +90,8 @@ void ingest_poll(struct agent_server *server);
 /* Responds to a message on the report route and returns true if it is a check-in. */
 bool check_in_handle(struct agent_server *server, struct sp_request *request,
     const struct agent_peer *peer, struct str bytes);
+
+/* Records a conflict if a connection's `error` shows that the peer at `host` refuses this
+ * controller's certificate, and so cannot check in. */
+void check_in_note_failure(struct agent_server *server, const char *host,
+    const char *error);

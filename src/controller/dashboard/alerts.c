@@ -255,9 +255,11 @@ add_agent_alerts(struct alert_list *alerts)
 		if (!region_filter_allows(&alerts->ctx->filter, row.region))
 			continue;
 		alert_add(alerts, &(struct alert){ .severity = 1, .status = "missing",
-		    .title = arena_printf(arena, "Agent " STR_FMT "/" STR_FMT
+		    .title = arena_printf(arena, "Agent %s" STR_FMT
 			" refuses a controller or follows another one",
-			STR_ARG(row.region), STR_ARG(row.agent)),
+			str_eq_c(row.region, "*") ? "at " :
+			    arena_printf(arena, STR_FMT "/", STR_ARG(row.region)),
+			STR_ARG(row.agent)),
 		    .text = arena_strndup(arena, row.text.p, row.text.len),
 		    .command = "regent agent list" });
 	}

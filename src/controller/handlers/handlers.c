@@ -45,5 +45,6 @@ handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
 		rpc_register(rpc, tables[i], handlers);
 	replica_subscribe(replica, &subscriber);
+	revocation_start(handlers);
 	return handlers;
 }

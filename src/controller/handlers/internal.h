@@ -15,6 +15,8 @@ struct handlers {
 	const struct enrollment *enrollment;
 	struct bundle_service *bundles;
 	struct backup *backups; /* being downloaded */
+	struct net_timer *intent_timer; /* completes interrupted revocations */
+	unsigned n_revoking; /* revocations of members that are in flight */
 };
 
 /* The command table of each file. */
@@ -116,6 +118,15 @@ void require_member_format(struct request *request, unsigned format,
  * fails the request. The certificates of unreachable members are unknown. */
 void require_unused_by_members(struct request *request, struct str subject,
     void (*then)(struct request *request));
+
+/* Starts completing the revocations of removed members that a crash interrupted. */
+void revocation_start(struct handlers *handlers);
+
+/* Commits the intent to revoke a member once it is removed, and then calls `done` with
+ * the request, or fails the request. Returns false, and does neither, if the cluster
+ * cannot revoke certificates. */
+bool revocation_prepare_removal(struct request *request, uint64_t id, struct str note,
+    replica_done_fn *done);
 
 /* Starts revoking the certificates of a member that `removal` has removed, and adds a
  * note to that request without responding to it. */

@@ -173,21 +173,42 @@ on_stepped_down(enum err e, void *data)
 }
 
 static void
+remove_member(struct request *request)
+{
+	struct diag diag = { 0 };
+
+	if (cluster_remove(replica_cluster(request->replica),
+	    get_member_args(request).member, on_removed, request, &diag) != OK)
+		request_fail_diag(request, &diag);
+}
+
+static void
+on_removal_prepared(enum err e, const struct state_result *result, void *data)
+{
+	if (e != OK)
+		request_fail(data, e, "%s", err_text(e));
+	else if (result->code != OK)
+		request_fail(data, result->code, "%s", result->text);
+	else
+		remove_member(data);
+}
+
+static void
 run_cluster_remove(struct request *request)
 {
-	struct cluster *cluster = replica_cluster(request->replica);
-	uint64_t id = get_member_args(request).member;
+	const struct member_args args = get_member_args(request);
 	struct diag diag = { 0 };
-	enum err e;
 
 	if (!check_member_id(request))
 		return;
-	if (id == get_handlers(request)->rt->config->id)
-		e = cluster_transfer(cluster, 0, on_stepped_down, request, &diag);
-	else
-		e = cluster_remove(cluster, id, on_removed, request, &diag);
-	if (e != OK)
-		request_fail_diag(request, &diag);
+	if (args.member == get_handlers(request)->rt->config->id) {
+		if (cluster_transfer(replica_cluster(request->replica), 0,
+		    on_stepped_down, request, &diag) != OK)
+			request_fail_diag(request, &diag);
+	} else if (!revocation_prepare_removal(request, args.member, args.note,
+	    on_removal_prepared)) {
+		remove_member(request);
+	}
 }
 
 static void

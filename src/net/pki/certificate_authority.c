@@ -555,6 +555,9 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 		if (!pki_is_below(uri, issuer.uri))
 			e = err_set(diag, ERR_DENIED, "this member's issuer "
 			    "covers %s and cannot issue %s", issuer.uri, uri);
+		else if (deny_list_has_cert(pki->deny_list, spec.issuer))
+			e = err_set(diag, ERR_DENIED, "this member's issuer was "
+			    "revoked: replace it with regent pki issuer");
 	}
 	if (e == OK)
 		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert,

@@ -237,6 +237,15 @@ is_listed(const struct deny_list *list, const char *subject, int64_t issued_ns)
 	    issued_ns <= time_ns;
 }
 
+bool
+deny_list_has_cert(const struct deny_list *list, const X509 *cert)
+{
+	struct cert_subjects subjects = get_subjects(cert);
+
+	return is_listed(list, subjects.key, INT64_MIN) ||
+	    is_listed(list, subjects.serial, INT64_MIN);
+}
+
 static bool
 is_revoked(const struct deny_list *list, const struct pki_peer *peer)
 {
@@ -244,13 +253,9 @@ is_revoked(const struct deny_list *list, const struct pki_peer *peer)
 
 	if (list->entries.len == 0)
 		return false;
-	for (int i = 0; i < sk_X509_num(peer->chain); i++) {
-		struct cert_subjects link = get_subjects(sk_X509_value(peer->chain, i));
-
-		if (is_listed(list, link.key, INT64_MIN) ||
-		    is_listed(list, link.serial, INT64_MIN))
+	for (int i = 0; i < sk_X509_num(peer->chain); i++)
+		if (deny_list_has_cert(list, sk_X509_value(peer->chain, i)))
 			return true;
-	}
 	pki_identity_write(&peer->identity, uri);
 	return is_listed(list, uri + strlen("spiffe:///") +
 	    strlen(peer->identity.cluster), peer->identity.issued_ns);

@@ -119,6 +119,10 @@ struct deny_list *deny_list_ref(struct deny_list *list);
 /* Drops a reference. Accepts NULL. Thread-safe. */
 void deny_list_unref(struct deny_list *list);
 
+/* Returns true if the certificate's key or serial number is listed. The caller must be
+ * the thread that owns the list, or hold its mutex. */
+bool deny_list_has_cert(const struct deny_list *list, const X509 *cert);
+
 /* Creates a mutual TLS context for clients and servers that trusts `store`. */
 SSL_CTX *pki_tls_new(X509_STORE *store, struct deny_list *deny_list);
 

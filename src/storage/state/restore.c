@@ -122,6 +122,27 @@ check_revocation(void *data, struct str key, struct str bytes, bool *ret_delete)
 	return OK;
 }
 
+/* Reports a signing key that is newer than the backup, and deletes nothing. */
+static enum err
+check_added_key(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	struct restore *r = data;
+	struct row_key row;
+	struct value value;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	*ret_delete = false;
+	if (e != OK)
+		return e;
+	row_key_read(value, &row);
+	if (row.time > r->backup.header.time)
+		add_warning(r, arena_printf(r->arena, "signing key " STR_FMT "/" STR_FMT
+		    " was added after the backup, and is lost: a region without keys "
+		    "accepts unsigned bundles", STR_ARG(row.region), STR_ARG(row.name)));
+	return OK;
+}
+
 /* Compares the backup with the current state. A missing role counts as revoked only
  * if this state descends from the backup's: it has the same timeline, or it was
  * restored from the same cluster before. */
@@ -146,6 +167,8 @@ check_revoked(struct restore *r, bool restore_roles)
 	while (e == OK && descends && backup_next(&rest, &row))
 		if (row.table == STORE_GRANT || row.table == STORE_KEY)
 			e = check_revoked_row(r, &row, restore_roles);
+	if (e == OK)
+		e = rows_delete(r->a, STORE_KEY, NULL, check_added_key, r, &n);
 	return e != OK ? e :
 	    rows_delete(r->a, STORE_REVOCATION, NULL, check_revocation, r, &n);
 }

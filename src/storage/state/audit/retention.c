@@ -23,6 +23,7 @@ enum {
 	WEIGHT_USER = 2, /* at most a third */
 	WEIGHT_AUTOMATIC = 32,
 	RESERVE_PERCENT = 60, /* of the pool, up to which a region can revoke and delete */
+	REVOKE_DIVISOR = 64, /* this fraction of the state's quota is only for revoking */
 	ACCOUNT_MIN_BYTES = 64 << 10, /* available even in a full region */
 	REPLACED_MAX = 8, /* records of its own account that a new one deletes */
 };
@@ -342,6 +343,9 @@ check_space(struct apply *a, const struct totals *totals,
 		return e;
 	reserve = own < ACCOUNT_MIN_BYTES || (command_frees_space(c->kind) &&
 	    region * 100 < (available + totals->bytes) * RESERVE_PERCENT);
+	/* A user who fills the pool through many regions must remain revocable. */
+	if (c->kind != STATE_REVOKE && c->kind != STATE_PUT_REVOCATION)
+		available -= MIN(available, a->quota / REVOKE_DIVISOR);
 	if (reserve ? available > 0 :
 	    own * WEIGHT_USER < available && region * WEIGHT_REGION < available)
 		return OK;

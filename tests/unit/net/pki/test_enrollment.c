@@ -140,6 +140,9 @@ renewal_does_not_escape_revocation(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(subjects); i++)
 		assert_int_equal(verify_installed(certs, &e, subjects[i], now_ns, &first),
 		    ERR_DENIED);
+	/* A revoked issuer must not replace a certificate that still works. */
+	assert_int_equal(issue(&e, "eu", "n1"), ERR_DENIED);
+	pki_deny_list_set(e.member, value_object_from(NULL, 0));
 	first.key[0] ^= 1;
 	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request),
 	    CERT_YEAR_NS, &first, &e.certificate, NULL), ERR_DENIED);

@@ -78,6 +78,17 @@ flood_is_refused_and_leaves_space_for_others(void **state)
 }
 
 static void
+flood_of_many_regions_leaves_space_to_revoke(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i < STATE_REGIONS_MAX; i++)
+		flood(f, "oli", arena_printf(f->arena, "r%d", i));
+	assert_int_equal(run_as(f, "ann", 0, STATE_PUT_REVOCATION,
+	    json(f, "{\"key\":\"operator/oli\"}")), OK);
+}
+
+static void
 only_elapsed_time_expires_records(void **state)
 {
 	struct fixture *f = *state;
@@ -154,6 +165,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		T(flood_is_refused_and_leaves_space_for_others),
+		T(flood_of_many_regions_leaves_space_to_revoke),
 		T(only_elapsed_time_expires_records),
 		T(tampering_is_detected_despite_gaps),
 	};
