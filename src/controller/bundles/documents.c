@@ -118,7 +118,7 @@ set_at_path(struct arena *arena, struct value object, struct str path,
 /* The validation of one document against all regions that would see it. */
 struct region_check {
 	struct submission *submission;
-	struct state_view *view;
+	struct state_view *view; /* NULL while tests run */
 	struct arena *arena;
 	struct value value; /* the document */
 	VEC(const char *) done; /* pairs of bundle and data digests already validated */
@@ -179,6 +179,9 @@ validate_for_region(struct region_check *check, struct str region,
 		return e;
 	e = state_bundle_read(check->view, active.sha256, 0, STATE_BUNDLE_MAX,
 	    &archive, &size, diag);
+	/* An open view can block the writes of all regions, and tests take long. */
+	state_view_close(check->view);
+	check->view = NULL;
 	if (e == OK)
 		validate_bundle(&submission->validation, buf_str(&archive),
 		    set_at_path(check->arena, external, submission->document.path,
@@ -191,7 +194,7 @@ validate_for_region(struct region_check *check, struct str region,
 		    "\n(bundle version %llu, active in "
 		    "region " STR_FMT ", with this document)",
 		    (unsigned long long)active.version, STR_ARG(region));
-	return OK;
+	return replica_open_view(submission->service->replica, &check->view, diag);
 }
 
 static enum err

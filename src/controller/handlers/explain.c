@@ -267,17 +267,21 @@ last_allowance(struct value row)
 /* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
  * stays NULL if no bundle is active. */
 static enum err
-now_tick(struct explain *explain, struct state_view *view,
-    struct pipeline_policy **ret_policy, struct arena *arena,
-    struct pipeline_tick *tick, struct diag *diag)
+now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
+    struct arena *arena, struct pipeline_tick *tick, struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct value circuits, row = VALUE_UNDEF, external;
+	struct value circuits, row = VALUE_UNDEF, external = VALUE_UNDEF;
+	struct str region = region_key_region(explain->ref.key);
+	struct buf archive = { 0 };
+	struct state_view *view;
 	struct row_active active;
-	struct state_key key;
 	char digest[SHA256_HEX_SIZE];
-	enum err e;
+	uint64_t size;
+	enum err e = replica_open_view(explain->request->replica, &view, diag);
 
+	if (e != OK)
+		return e;
 	*tick = pipeline_tick_init(windows_store(get_handlers(explain->request)
 						   ->windows),
 	    latest_tick_ns(explain->ref.tick),
@@ -288,21 +292,23 @@ now_tick(struct explain *explain, struct state_view *view,
 	tick->allowance = last_allowance(explain->object);
 	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
 	    diag);
-	if (e != OK)
-		return e;
-	pipeline_tick_circuits(tick, arena, circuits);
-	e = state_key_parse(explain->ref.key, &key, diag);
-	if (e == OK && state_active(view, key.region, arena, &row, NULL) != OK)
-		return OK;
+	if (e == OK)
+		pipeline_tick_circuits(tick, arena, circuits);
+	IGNORE_RESULT(state_active(view, region, arena, &row, NULL));
 	row_active_read(row, &active);
-	if (e == OK)
-		e = state_external(view, key.region, arena, &external, digest,
-		    diag);
-	if (e == OK)
-		e = compile_active_bundle(view, &active, external, ret_policy,
-		    &errors, diag);
-	tick->active = (struct pipeline_active){ .policy = *ret_policy,
-		.version = active.version, .activation = active.activation };
+	if (e == OK && active.known)
+		e = state_external(view, region, arena, &external, digest, diag);
+	if (e == OK && active.known)
+		e = state_bundle_read(view, active.sha256, 0, active.size, &archive,
+		    &size, diag);
+	/* An open view can block the writes of all regions, and compiling takes long. */
+	state_view_close(view);
+	if (e == OK && active.known) {
+		e = compile_archive(buf_str(&archive), external, ret_policy, &errors, diag);
+		tick->active = (struct pipeline_active){ .policy = *ret_policy,
+			.version = active.version, .activation = active.activation };
+	}
+	buf_fini(&archive);
 	return e;
 }
 
@@ -376,14 +382,9 @@ explain_target_now(struct explain *explain)
 	struct pipeline_tick tick;
 	struct pipeline_observed observed;
 	struct pipeline_result result;
-	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = replica_open_view(explain->request->replica, &view, &diag);
+	enum err e = now_tick(explain, &policy, arena, &tick, &diag);
 
-	if (e == OK) {
-		e = now_tick(explain, view, &policy, arena, &tick, &diag);
-		state_view_close(view);
-	}
 	if (e == OK) {
 		windows_lock(get_handlers(explain->request)->windows);
 		observed = windows_get_observed(get_handlers(explain->request)
@@ -618,7 +619,7 @@ run_explain(struct request *request)
 	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
 		&explain->queried) ||
 	    !value_defined(scaling_spec_queries(request->arena, &target.spec));
-	request_submit_read(request, get_handlers(request)->rt->pool,
+	request_submit_read(request, get_handlers(request)->rt->background_pool,
 	    explain_run, explain_done, explain);
 }
 

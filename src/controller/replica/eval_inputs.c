@@ -67,24 +67,31 @@ table_read_all(struct state_view *view, enum state_table table,
 }
 
 enum err
+compile_archive(struct str archive, struct value external, struct pipeline_policy **ret,
+    struct rego_errors *errors, struct diag *diag)
+{
+	struct bundle bundle;
+	enum err e = bundle_read_archive(errors->arena, archive, &bundle, diag);
+
+	if (e != OK)
+		return e;
+	bundle = bundle_with_external(errors->arena, &bundle, external);
+	return pipeline_policy_new(&bundle, ret, errors, diag);
+}
+
+enum err
 compile_active_bundle(struct state_view *view, const struct row_active *active,
     struct value external, struct pipeline_policy **ret,
     struct rego_errors *errors, struct diag *diag)
 {
 	struct buf archive = { 0 };
-	struct bundle bundle;
 	uint64_t total = 0;
 	enum err e;
 
 	e = state_bundle_read(view, active->sha256, 0, active->size, &archive,
 	    &total, diag);
 	if (e == OK)
-		e = bundle_read_archive(errors->arena, buf_str(&archive),
-		    &bundle, diag);
-	if (e == OK)
-		bundle = bundle_with_external(errors->arena, &bundle, external);
-	if (e == OK)
-		e = pipeline_policy_new(&bundle, ret, errors, diag);
+		e = compile_archive(buf_str(&archive), external, ret, errors, diag);
 	buf_fini(&archive);
 	return e;
 }
