@@ -4,16 +4,17 @@
 #include "storage/state/args.h"
 
 /* Only an ID that two regions use needs the newer entry format, so other clusters can
- * still be downgraded. If both first registrations are in flight together, the later
- * one replaces the earlier, whose agent then registers again. */
+ * still be downgraded. */
 static enum err
-mark_shared_id(const struct replica *replica, struct state_view *view,
-    struct state_command *command, struct arena *arena, struct diag *diag)
+mark_shared_id(const struct replica *replica, const struct region_quota *quota,
+    struct state_view *view, struct state_command *command, struct arena *arena,
+    struct diag *diag)
 {
 	struct args_common args;
 
 	args_common_read(command->args, &args);
 	if (!state_agent_id_is_shared(view, args.region, args.agent, arena) &&
+	    !region_quota_id_is_reserved(quota, args.region, args.agent) &&
 	    !value_defined(args.shared_id))
 		return OK;
 	if (!replica_members_support(replica, STATE_ENTRY_SECURITY))
@@ -27,7 +28,8 @@ mark_shared_id(const struct replica *replica, struct state_view *view,
 
 enum err
 proposal_admit(const struct replica *replica, struct region_quota *quota,
-    struct state_command *command, struct arena *arena, struct diag *diag)
+    struct state_command *command, struct arena *arena,
+    struct quota_reservation *reservation, struct diag *diag)
 {
 	uint64_t capacity = replica_quota(replica);
 	struct state_view *view;
@@ -39,10 +41,10 @@ proposal_admit(const struct replica *replica, struct region_quota *quota,
 	e = replica_open_view(replica, &view, diag);
 	if (e != OK)
 		return e;
-	e = region_quota_check(quota, view, command, capacity, arena, diag);
+	e = region_quota_check(quota, view, command, capacity, arena, reservation, diag);
 	if (e == OK &&
 	    (command->kind == STATE_REGISTER_AGENT || command->kind == STATE_PUT_TOKEN))
-		e = mark_shared_id(replica, view, command, arena, diag);
+		e = mark_shared_id(replica, quota, view, command, arena, diag);
 	state_view_close(view);
 	return e;
 }

@@ -7,6 +7,8 @@
 
 /* Checks `command`, and may replace its arguments with ones in `arena`. Returns
  * ERR_REFUSED if an older member could not apply it, or the errors of
- * region_quota_check(). Call it on the event loop. */
+ * region_quota_check(). The caller releases `reservation`, also after an error.
+ * Call it on the event loop. */
 MUST_CHECK enum err proposal_admit(const struct replica *replica, struct region_quota *quota,
-    struct state_command *command, struct arena *arena, struct diag *diag);
+    struct state_command *command, struct arena *arena,
+    struct quota_reservation *reservation, struct diag *diag);

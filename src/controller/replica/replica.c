@@ -49,6 +49,7 @@ struct waiter {
 struct proposal {
 	replica_done_fn *done;
 	void *data;
+	struct quota_reservation reservation;
 };
 
 /* Raft callbacks */
@@ -643,6 +644,7 @@ on_proposal_done(enum err e, struct cluster_results *opaque, size_t i, void *dat
 		assert(results != NULL && i < results->n);
 		result = &results->items[i];
 	}
+	quota_reservation_release(&proposal->reservation);
 	proposal->done(e, result, proposal->data);
 	mem_free(proposal);
 }
@@ -673,28 +675,30 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	uint64_t subject = state_command_subject(command);
 	struct state_command admitted = with_audit_time(replica, *command);
 	struct arena *arena = arena_new();
-	struct proposal *proposal;
+	struct proposal *proposal = mem_alloc(sizeof(*proposal));
 	struct buf bytes = { 0 };
 	enum err e;
 
+	*proposal = (struct proposal){ .done = done, .data = data };
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
-	e = proposal_admit(replica, &replica->quota, &admitted, arena, diag);
+	e = proposal_admit(replica, &replica->quota, &admitted, arena,
+	    &proposal->reservation, diag);
 	if (e == OK)
 		e = state_command_encode(&admitted, &bytes, diag);
 	arena_free(arena);
 	if (e != OK)
 		goto out;
-	proposal = mem_alloc(sizeof(*proposal));
-	*proposal = (struct proposal){ done, data };
 	e = cluster_propose(replica->cluster, bytes.data, bytes.len,
 	    on_proposal_done, proposal);
-	if (e != OK) {
-		mem_free(proposal);
+	if (e != OK)
 		err_set(diag, e, "%s", err_text(e));
-	}
 	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED,
 	    e == OK ? "accepted" : err_name(e), NULL, 1);
 out:
+	if (e != OK) {
+		quota_reservation_release(&proposal->reservation);
+		mem_free(proposal);
+	}
 	buf_fini(&bytes);
 	return e;
 }

@@ -103,15 +103,35 @@ is_contended(const struct check *c, uint64_t total, uint64_t capacity)
 	return total > capacity * LIMIT_REGION_SHARE / 100 && count_regions(c) > 1;
 }
 
+/* Sums the reservations of `region`, or of all if it is empty. Only the rows of
+ * `resource` count, which may be NULL. */
+static struct usage
+sum_reservations(const struct check *c, struct str region, const struct resource *resource)
+{
+	const struct quota_reservation *r;
+	struct usage usage = { 0 };
+
+	LIST_FOREACH(r, &c->quota->reservations, link) {
+		if (region.len != 0 && !str_eq_c(region, r->region))
+			continue;
+		usage.bytes += r->bytes;
+		if (resource != NULL && r->table == resource->table)
+			usage.rows += r->rows;
+	}
+	return usage;
+}
+
 static enum err
 check_new_row(const struct check *c, const struct resource *resource)
 {
-	struct usage usage = { 0 };
+	struct usage usage;
 	uint64_t total = 0, share;
 	enum err e = store_count(c->view->txn, resource->store, &total, c->diag);
 
+	total += sum_reservations(c, STR(""), resource).rows;
 	if (e != OK || !is_contended(c, total + 1, resource->max))
 		return e;
+	usage = sum_reservations(c, c->region, resource);
 	e = add_usage(c, resource->store, resource->by_region, &usage);
 	share = fair_share(resource->max, total - usage.expired - usage.rows,
 	    count_regions(c));
@@ -164,8 +184,10 @@ check_new_bytes(const struct check *c, uint64_t added)
 	struct usage usage = prune_uploads(c);
 	enum err e = OK;
 
+	total += sum_reservations(c, STR(""), NULL).bytes;
 	if (!is_contended(c, total + usage.bytes + added, c->capacity))
 		return OK;
+	usage.bytes += sum_reservations(c, c->region, NULL).bytes;
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(tables); i++)
 		e = add_usage(c, tables[i], true, &usage);
 	share = fair_share(c->capacity, total - MIN(total, usage.bytes), count_regions(c));
@@ -242,31 +264,43 @@ spec_size(struct value object)
 	return size;
 }
 
-/* Returns the key of the row that a command writes, for state_get(). */
-static struct str
-row_name(const struct args_common *args, struct arena *arena)
+/* Returns the row that a command replaces, or undefined. */
+static struct value
+find_old_row(const struct check *c, const struct resource *resource,
+    const struct args_common *args)
 {
-	const struct str parts[] = { args->key, args->user, args->region, args->space,
-		args->path, args->name, args->agent };
+	const struct str parts[] = { args->key, args->region, args->path, args->name,
+		args->agent };
+	struct value row = VALUE_UNDEF;
 	const char *name = "";
 
+	/* A binding has no text key, because a user's name can contain slashes. */
+	if (resource->store == STORE_GRANT) {
+		const struct store_key key = key_from_grant(args->user, args->region,
+		    args->space);
+
+		IGNORE_RESULT(row_get(c->view->txn, STORE_GRANT, &key, c->arena, &row, NULL));
+		return row;
+	}
 	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
 		if (parts[i].len != 0)
-			name = arena_printf(arena, "%s%s" STR_FMT, name,
+			name = arena_printf(c->arena, "%s%s" STR_FMT, name,
 			    name[0] == '\0' ? "" : "/", STR_ARG(parts[i]));
-	return str_from_c(name);
+	IGNORE_RESULT(state_get(c->view, resource->table, str_from_c(name), c->arena, &row,
+	    NULL));
+	return row;
 }
 
 enum err
 region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
-    struct diag *diag)
+    struct quota_reservation *reservation, struct diag *diag)
 {
 	struct check c = { quota, view, command->upload_region, capacity, arena, diag };
 	const struct resource *resource = NULL;
-	struct value old = VALUE_UNDEF;
+	struct value old;
 	struct args_common args;
-	size_t size, old_size;
+	size_t size;
 	enum err e = OK;
 
 	args_common_read(command->args, &args);
@@ -280,10 +314,40 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 		return OK;
 	if (resource == NULL)
 		return check_upload(&c, command);
-	if (state_get(view, resource->table, row_name(&args, arena), arena, &old,
-	    NULL) != OK)
+	old = find_old_row(&c, resource, &args);
+	if (!value_defined(old))
 		e = check_new_row(&c, resource);
 	size = spec_size(command->args);
-	old_size = spec_size(old);
-	return e != OK || size <= old_size ? e : check_new_bytes(&c, size - old_size);
+	size -= MIN(size, spec_size(old));
+	if (e == OK && size != 0)
+		e = check_new_bytes(&c, size);
+	if (e != OK || (value_defined(old) && size == 0))
+		return e;
+	*reservation = (struct quota_reservation){ .held = true, .table = resource->table,
+		.rows = !value_defined(old), .bytes = size };
+	memcpy(reservation->region, c.region.p, c.region.len);
+	if (name_is_valid(NAME_ID, args.agent))
+		memcpy(reservation->agent, args.agent.p, args.agent.len);
+	LIST_INSERT_HEAD(&quota->reservations, reservation, link);
+	return OK;
+}
+
+void
+quota_reservation_release(struct quota_reservation *reservation)
+{
+	if (reservation->held)
+		LIST_REMOVE(reservation, link);
+	reservation->held = false;
+}
+
+bool
+region_quota_id_is_reserved(const struct region_quota *quota, struct str region,
+    struct str agent)
+{
+	const struct quota_reservation *r;
+
+	LIST_FOREACH(r, &quota->reservations, link)
+		if (str_eq_c(agent, r->agent) && !str_eq_c(region, r->region))
+			return true;
+	return false;
 }

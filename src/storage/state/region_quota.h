@@ -1,9 +1,11 @@
 /* Per-region quotas on the rows and bytes of the replicated state.
  *
  * The leader checks them before it proposes a command, so they do not change how an entry
- * is applied. Commands that are in flight together can exceed a quota by their own size.
- * Not thread-safe. */
+ * is applied. A command that is in flight holds a reservation, which counts like stored
+ * rows. Not thread-safe. */
 #pragma once
+
+#include <sys/queue.h>
 
 #include "storage/state/state.h"
 
@@ -15,14 +17,33 @@ struct pending_upload {
 	bool idle; /* no chunk has arrived recently */
 };
 
+/* What a proposed command will add. Zero-initialize it. */
+struct quota_reservation {
+	LIST_ENTRY(quota_reservation) link;
+	bool held;
+	char region[STATE_NAME_MAX + 1];
+	char agent[STATE_NAME_MAX + 1]; /* of a registration or join token */
+	enum state_table table;
+	uint64_t rows, bytes;
+};
+
 /* Zero-initialize it. The state does not record the region of an upload, so this does. */
 struct region_quota {
 	struct pending_upload uploads[4 * STATE_UPLOADS_MAX];
 	size_t n_uploads;
+	LIST_HEAD(, quota_reservation) reservations;
 };
 
 /* Returns ERR_LIMIT if `command` would take its region above its fair_share() of a table
- * or of `capacity` bytes, or ERR_BUSY if it has too many uploads. `arena` is scratch space. */
+ * or of `capacity` bytes, or ERR_BUSY if it has too many uploads. `arena` is scratch space.
+ * Otherwise `reservation` counts until it is released, and must not move. */
 MUST_CHECK enum err region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
-    struct diag *diag);
+    struct quota_reservation *reservation, struct diag *diag);
+
+/* Ends a reservation, if it is held, once its command has been applied or has failed. */
+void quota_reservation_release(struct quota_reservation *reservation);
+
+/* Returns true if another region than `region` has a reservation for the agent ID. */
+bool region_quota_id_is_reserved(const struct region_quota *quota, struct str region,
+    struct str agent);
