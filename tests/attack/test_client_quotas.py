@@ -116,3 +116,15 @@ def test_one_user_cannot_evict_sessions_of_others(fleet):
     assert "admin session limit reached" in fleet.any().log_text()
     for session in [ann, *bob]:
         session.socket.close()
+
+
+def test_user_above_the_share_is_evicted_first(fleet):
+    port, ann, bob = fleet.any().admin_port, *map(fleet.issue, ("operator/ann", "operator/bob"))
+    sessions = [Session(port, pki) for pki in [ann, *[bob] * (SESSIONS - 1), ann]]
+    assert sessions[0].is_open()
+    # Pending requests are limited across the sessions of a user.
+    codes = [session.request("decisions", follow=True)["code"] for session in sessions[3:-1] * 4]
+    assert (codes[0], codes[-1]) == ("OK", "BUSY")
+    assert sessions[-1].request("status")["code"] == "OK"
+    for session in sessions:
+        session.socket.close()

@@ -64,7 +64,8 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 # exports all of its headers except internal.h.
 PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
-            "net/http/client.h", "net/http/gzip.h", "daemon/otlp_config_keys.def"],
+            "net/http/client.h", "net/http/gzip.h", "net/io/conn_limit.h",
+            "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def", "opa/server/config_keys.def",
             "opa/bundle/roots.h", "opa/decision_log/logger.h",

@@ -466,6 +466,22 @@ def test_team_manages_its_namespace(fleet, tmp_path):
         user.write("target put", key=key, spec={**spec, "max": 8})
 
 
+def test_regional_user_reads_own_audit_records_and_no_totals(fleet):
+    with User(fleet, "regional", "viewer", region="eu2") as user:
+        assert {row["region"] for row in user.regent("audit", "list", "--json").json()} == {"eu2"}
+        for cmd in ("status", "member status"):
+            assert not {"bytes", "signals"} & set(user.request(cmd)["result"])
+
+
+def test_team_of_all_regions_cannot_create_a_region(fleet):
+    with User(fleet, "wiki", "admin", region="*", namespace="wiki") as user:
+        for cmd, args in (("target put", {"key": "new/wiki/deployment/pages", "spec": SPEC}),
+                          ("role grant", {"who": "wiki", "role": "admin", "region": "new",
+                                          "namespace": "wiki"})):
+            assert user.request(cmd, new_region=True, **args)["code"] == "DENIED"
+        user.write("target put", key="eu2/wiki/deployment/pages", spec=SPEC)
+
+
 def test_loss_of_role_ends_sessions_and_streams(fleet):
     scope = {"region": "eu2", "namespace": "shop2"}
     with User(fleet, "leaver", "viewer", **scope) as idle, \

@@ -1,5 +1,6 @@
 /* Admin commands for RBAC role bindings and the audit log. */
 #include "controller/handlers/internal.h"
+#include "storage/state/args.h"
 
 static void
 propose_grant(struct request *request)
@@ -13,11 +14,14 @@ propose_revoke(struct request *request)
 	propose_args(request, STATE_REVOKE);
 }
 
-/* Older members cannot apply a binding that has a namespace. */
+/* Older members cannot apply a binding that has a namespace or an OIDC name. */
 static void
 change_role(struct request *request, void (*propose)(struct request *request))
 {
-	if (request->routing.space.p != NULL)
+	struct args_common args;
+
+	args_common_read(request->args, &args);
+	if (args.space.p != NULL || state_principal_is_oidc(args.user))
 		require_member_format(request, STATE_ENTRY_SECURITY, propose);
 	else
 		propose(request);
@@ -54,7 +58,7 @@ const struct rpc_command role_commands[] = {
 	    run_role_revoke, NULL },
 	{ "role list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_role_list, list_args_specs },
-	{ "audit list", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_READ,
+	{ "audit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_audit_list, list_args_specs },
 	{ NULL },
 };

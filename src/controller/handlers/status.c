@@ -27,11 +27,13 @@ role_value(enum cluster_role role)
  * the cluster status of neither version compares the two kinds. */
 #define REPORT_HASH_KEY "state_hash"
 
-/* Returns this member's own status, with the state hash under `hash_key`. */
+/* Returns this member's own status, with the state hash under `hash_key`. Totals
+ * over all regions need a global role. */
 static struct value
 member_status(struct request *request, const char *hash_key)
 {
 	struct arena *arena = request->arena;
+	bool global = state_access_can_read(request->access, STR("*"));
 	struct state_status state = { 0 };
 	struct cluster_status cluster;
 	struct state_view *view;
@@ -55,8 +57,8 @@ member_status(struct request *request, const char *hash_key)
 		{ "timeline", wire_u64(arena, state.timeline) },
 		{ "generation", wire_u64(arena, state.timeline) },
 		{ hash_key, value_string_c(arena_strdup(arena, state.hash)) },
-		{ "bytes", wire_u64(arena, state.bytes) },
-		{ "signals",
+		{ "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
+		{ "signals", !global ? VALUE_UNDEF :
 		    windows_status(get_handlers(request)->windows, arena) },
 		{ "version", value_string_c(REGENT_VERSION) },
 		{ "format", value_int(STATE_ENTRY_FORMAT) },

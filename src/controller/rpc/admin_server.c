@@ -14,11 +14,14 @@
 #include "base/resource_limits.h"
 #include "controller/rpc/http_bridge.h"
 #include "controller/runtime/oidc.h"
+#include "net/io/conn_limit.h"
 #include "regent/version.h"
 
 enum {
 	ADMIN_SESSIONS_MAX = 64,
 	ADMIN_REQUESTS_MAX = 64, /* pending per session */
+	/* Per user, so that one cannot fill the Raft queue or a link to the leader. */
+	ADMIN_USER_REQUESTS_MAX = CLUSTER_REQUESTS_MAX / 4,
 	ADMIN_IDLE_MS = 3600000,
 	ADMIN_UNAUTHENTICATED_MAX = 256, /* connections before the hello */
 	ADMIN_HELLO_MAX = WIRE_TOKEN_MAX + 1024, /* bytes from an anonymous client */
@@ -41,6 +44,8 @@ struct session {
 
 /* A pending request. `session` is NULL after the client has disconnected. */
 struct pending_request {
+	struct admin_server *admin;
+	struct conn_slot user_slot;
 	struct session *session;
 	struct request *request;
 	uint64_t id; /* chosen by the client */
@@ -55,6 +60,7 @@ struct admin_server {
 	struct net_listener *listener;
 	struct net_listener *remote; /* NULL without an admin address */
 	struct session *sessions;
+	struct conn_limit user_requests; /* pending requests, by user */
 	struct net_timer *recheck;
 	struct ratelimited_warning limit_warning, rejected_warning;
 	unsigned n_rejected;
@@ -116,6 +122,7 @@ pending_remove(struct pending_request *pending)
 			break;
 		}
 	}
+	conn_limit_remove(&pending->admin->user_requests, &pending->user_slot);
 	mem_free(pending);
 }
 
@@ -181,9 +188,37 @@ evicts_before(const struct session *a, const struct session *b)
 	return x != y ? x < y : a->last_active_ns < b->last_active_ns;
 }
 
+static bool
+shares_limit(const struct session *s, const struct session *with)
+{
+	return s->admitted && s->remote == with->remote && net_stream_is_open(s->stream);
+}
+
+/* Returns the first session to evict of a user who is above LIMIT_CLIENT_SHARE, or NULL. */
+static struct session *
+find_excess_session(const struct session *session)
+{
+	struct session *all = session->admin->sessions, *first = NULL;
+
+	for (struct session *s = all; s != NULL; s = s->next) {
+		unsigned n = 0;
+
+		if (!shares_limit(s, session) || s->principal.owner)
+			continue;
+		for (const struct session *t = all; t != NULL; t = t->next)
+			n += shares_limit(t, session) &&
+			    strcmp(t->principal.name, s->principal.name) == 0;
+		if (n > ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100 &&
+		    (first == NULL || evicts_before(s, first)))
+			first = s;
+	}
+	return first;
+}
+
 /* Admits a session. Scripts leak sessions, so at the limit the least recently
  * used idle one is evicted, or else one that only watches. A user who has
- * reached LIMIT_CLIENT_SHARE evicts only that user's own sessions. Local and
+ * reached LIMIT_CLIENT_SHARE evicts only that user's own sessions, and one
+ * above it is evicted first, even with pending requests. Local and
  * remote sessions are counted separately, so remote clients cannot block the
  * Unix socket. Returns false if all sessions have pending requests. */
 static bool
@@ -198,8 +233,7 @@ session_admit(struct session *session)
 		bool is_own = strcmp(s->principal.name,
 				  session->principal.name) == 0;
 
-		if (!s->admitted || s->remote != session->remote ||
-		    !net_stream_is_open(s->stream))
+		if (!shares_limit(s, session))
 			continue;
 		n++;
 		n_user_sessions += is_own;
@@ -212,6 +246,8 @@ session_admit(struct session *session)
 	}
 	if (n_user_sessions >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
+	else if (n >= ADMIN_SESSIONS_MAX && (s = find_excess_session(session)) != NULL)
+		oldest = s;
 	if (n >= ADMIN_SESSIONS_MAX)
 		log_warn_ratelimited(&session->admin->limit_warning,
 		    "admin session limit reached: total=%u user_sessions=%u "
@@ -296,9 +332,11 @@ session_request(struct session *session, struct request *request,
     const struct wire_message *message)
 {
 	struct pending_request *pending = mem_zalloc(sizeof(*pending));
+	struct conn_limit *limit = &session->admin->user_requests;
 	struct wire_request msg;
 
 	wire_request_read(message->fields, &msg);
+	pending->admin = session->admin;
 	pending->session = session;
 	pending->request = request;
 	pending->id = msg.id;
@@ -306,10 +344,15 @@ session_request(struct session *session, struct request *request,
 	request->respond = respond_to_session;
 	request_set_principal(request, &session->principal);
 	vec_push(&session->pending, pending);
+	conn_limit_add(limit, &pending->user_slot, request->principal);
 	if (session->pending.n > ADMIN_REQUESTS_MAX)
 		request_fail(request, ERR_BUSY, "more than %d requests are "
 		    "pending in this session",
 		    ADMIN_REQUESTS_MAX);
+	else if (request->rbac_enforced &&
+	    conn_limit_pick_victim(limit, &pending->user_slot) != NULL)
+		request_fail(request, ERR_BUSY, "more than %d requests of this user are "
+		    "pending: try again later", ADMIN_USER_REQUESTS_MAX);
 	else
 		request_start(request, message);
 }
@@ -469,7 +512,7 @@ session_close(struct net_stream *stream, enum err reason, const struct diag *dia
 		pending->request->forwarding.canceled = true;
 		if (pending->follow != NULL) {
 			request_free(pending->request);
-			mem_free(pending);
+			pending_remove(pending);
 		}
 	}
 	vec_fini(&session->pending);
@@ -650,6 +693,7 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 		e = remote_open(admin, diag);
 	if (e != OK)
 		return e;
+	admin->user_requests.host_max = ADMIN_USER_REQUESTS_MAX;
 	admin->recheck = net_timer_new(rt->loop, on_recheck, admin);
 	net_timer_start(admin->recheck, ADMIN_RECHECK_MS, ADMIN_RECHECK_MS);
 	*ret = admin;

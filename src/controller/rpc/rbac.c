@@ -243,6 +243,21 @@ rbac_authorize(struct request *request, struct diag *diag)
 	return require_all_of(request, STR("*"), STR(""), diag);
 }
 
+bool
+rbac_may_create_region(const struct request *request, struct str region)
+{
+	const struct state_access *access = request->access;
+
+	for (size_t i = 0; access != NULL && i < access->grants.n; i++) {
+		const struct row_grant *grant = &access->grants.items[i];
+
+		if (grant->role >= request->command->role && (str_eq(grant->region, region) ||
+		    (str_eq_c(grant->region, "*") && grant->space.len == 0)))
+			return true;
+	}
+	return access == NULL;
+}
+
 /* References in a spec */
 
 static bool

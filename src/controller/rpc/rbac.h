@@ -52,6 +52,10 @@ const struct state_access *rbac_load(const struct replica *replica,
  * call it again to notice revoked roles. */
 MUST_CHECK enum err rbac_authorize(struct request *request, struct diag *diag);
 
+/* Returns false if the caller's role for the command covers `region` only through a
+ * namespace of all regions. Such a team could otherwise use up the cluster's regions. */
+bool rbac_may_create_region(const struct request *request, struct str region);
+
 /* Checks that putting `spec` at the request's key neither reads nor disturbs an
  * object that is outside the caller's roles. Returns ERR_DENIED if it does. */
 MUST_CHECK enum err rbac_authorize_spec(struct request *request,

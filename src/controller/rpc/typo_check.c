@@ -7,6 +7,7 @@
 #include "controller/rpc/typo_check.h"
 
 #include "base/region_key.h"
+#include "controller/rpc/rbac.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -80,17 +81,23 @@ typo_check_region(struct request *request, struct str region,
 {
 	struct arena *arena = request->arena;
 	struct state_view *view;
+	bool may_create = rbac_may_create_region(request, region);
 	struct str nearest;
 	struct value all;
 	enum err e;
 
-	if (wire_bool_or(request->args, "new_region", false) ||
+	if ((may_create && wire_bool_or(request->args, "new_region", false)) ||
 	    region.len == 0 || str_eq_c(region, "*"))
 		return OK;
 	e = replica_open_view(request->replica, &view, diag);
 	if (e != OK)
 		return e;
 	e = state_regions(view, arena, &all, diag);
+	if (e == OK && !may_create && !is_known(region, all) &&
+	    !region_is_in_use(view, arena, region))
+		e = err_set(diag, ERR_DENIED, "region " STR_FMT " does not exist, and a "
+		    "role for a namespace of all regions cannot create one",
+		    STR_ARG(region));
 	if (e == OK && !is_known(region, all) &&
 	    !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR(""))) {

@@ -144,6 +144,8 @@ is_visible(const struct state_view *view, enum state_table table,
 {
 	struct row_grant grant = { .space = STR("") };
 
+	if (q->region.len > 0 && ref->region.len > 0 && !str_eq(q->region, ref->region))
+		return false;
 	if (table == STATE_TABLE_TARGET || table == STATE_TABLE_CIRCUIT ||
 	    table == STATE_TABLE_OVERRIDE)
 		return state_access_can_read(view->access, ref->key);
@@ -162,19 +164,25 @@ struct page_builder {
 	struct store_key last; /* key of the last row added */
 };
 
+/* Ends the page with a cursor that continues after `key`. */
+static void
+page_end(struct state_page *page, const void *key, size_t len, struct arena *arena)
+{
+	char *text = arena_alloc(arena, 2 * len + 1);
+
+	hex_encode(key, len, text);
+	page->next = str_from_c(text);
+}
+
 /* Adds a row of `len` encoded bytes. If the page is full, sets its cursor and
  * returns false. */
 static bool
 page_add(struct page_builder *rows, struct str key, struct value row, size_t len,
     struct arena *arena, struct state_page *page)
 {
-	char *text;
-
 	if (rows->v.n > 0 && (rows->v.n == rows->limit ||
 	    (rows->bytes_max != 0 && rows->bytes >= rows->bytes_max))) {
-		text = arena_alloc(arena, 2 * sizeof(rows->last.bytes) + 1);
-		hex_encode(rows->last.bytes, rows->last.len, text);
-		page->next = str_from_c(text);
+		page_end(page, rows->last.bytes, rows->last.len, arena);
 		return false;
 	}
 	avec_push(arena, &rows->v, row);
@@ -239,6 +247,7 @@ state_list_page(struct state_view *view, enum state_table table,
 	struct state_page page = { .next = STR("") };
 	struct store_cursor *cursor;
 	struct str key, bytes;
+	size_t scanned = 0;
 	enum err e = list_open(view, table, q, &cursor, diag);
 
 	if (e != OK)
@@ -251,12 +260,16 @@ state_list_page(struct state_view *view, enum state_table table,
 		if (e != OK)
 			break;
 		row_object_ref_read(row, &ref);
-		if (q->region.len > 0 && ref.region.len > 0 &&
-		    !str_eq(q->region, ref.region))
-			continue;
 		if (is_visible(view, table, q, &ref) &&
 		    !page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
+		/* The audit log is too long to search at once. Its keys are numbers, so
+		 * a cursor may name a hidden row. */
+		scanned += bytes.len;
+		if (table == STATE_TABLE_AUDIT && q->bytes != 0 && scanned >= q->bytes) {
+			page_end(&page, key.p, key.len, arena);
+			break;
+		}
 	}
 	store_cursor_close(cursor);
 	if (e != OK && e != ERR_NOTFOUND)
