@@ -133,6 +133,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/runtime/oidc.h \
 	src/controller/runtime/oidc_token.c \
 	src/controller/runtime/oidc_token.h \
+	src/controller/runtime/region_limits.h \
 	src/controller/runtime/runtime.c \
 	src/controller/runtime/runtime.h \
 	src/controller/server/external_metrics.c \

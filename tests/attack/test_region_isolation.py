@@ -2,8 +2,10 @@
 import contextlib
 import io
 import json
+import select
 import tarfile
 import threading
+import time
 
 import pytest
 import wire
@@ -121,17 +123,95 @@ def test_region_cannot_fill_the_database(admin, args):
     assert put_document(admin, "us", "other", 600000)["code"] == "OK"
 
 
-def test_slow_bundle_tests_do_not_delay_another_region(admin):
-    source = ("package slow\n" + "".join(
-        f"test_{i} if count([1 | some a in numbers.range(1, 300); "
-        f"some b in numbers.range(1, 300); a + b == -{i + 1}]) == 0\n"
+def pipeline(admin, cmd, requests):
+    """Sends the requests in one write, and returns the codes of the responses."""
+    admin.send_raw(b"".join(
+        wire.frame(wire.message("request", id=i, cmd=cmd, args=args, timeout_ms=60000))
+        for i, args in enumerate(requests)))
+    return [admin.receive()["code"] for _ in requests]
+
+
+def test_commands_in_flight_count_against_the_quota(admin):
+    key, codes = {"region": "eu", "alg": "RS256", "pem": "-----BEGIN PUBLIC KEY-----"}, []
+    for batch in range(4):
+        codes += pipeline(admin, "key put", [{**key, "name": f"k{batch}-{i}"} for i in range(63)])
+    assert codes.count("OK") == 192
+
+
+def test_two_regions_register_one_id_at_once(admin):
+    pipeline(admin, "agent register", [{"agent": "n1", "region": r} for r in ("eu", "us")])
+    assert [row["region"] for row in admin.request("agent list")["result"]] == ["eu", "us"]
+
+
+def test_region_cannot_take_all_request_slots(make_fleet):
+    """Without a leader, each registration keeps its slot until it times out."""
+    fleet = make_fleet(2, *FAST_ELECTION, validity="1d")
+    leader, (follower,) = fleet.leader(), fleet.followers()
+    names = [f"n{i}" for i in range(16)]
+    eu = {name: tls_context(fleet.issue(f"agent/eu/{name}")) for name in names}
+    us = fleet.issue("agent/us/n1")
+    with contextlib.ExitStack() as stack:
+        def connect(tls):
+            return stack.enter_context(Client(follower.agent_port, "/rpc", tls))
+
+        clients, victim = [(name, connect(eu[name])) for name in names * 3], connect(us)
+        leader.kill()
+        wait_until(lambda: http_get(follower.http, "/health")[0] == 503, 30, "no leader")
+        for name, client in clients * 8:
+            client.send(wire.message("enrol", agent=name, region="eu", epoch=1, program="test"))
+        for _ in range(5):
+            victim.request("bye", agent="n1", epoch=1)
+        assert not select.select([client.sock for _, client in clients], [], [], 0)[0]
+        clients.pop()[1].reset()
+        leader.start()
+        assert all(client.receive() for _, client in clients * 8)
+
+
+def test_dropped_series_appear_in_status(dev):
+    put_target(dev, "eu/shop/deployment/web")
+    buckets = [{"key": f"eu/shop/circuit/unknown{i}", "start": int(time.time()), "requests": 1}
+               for i in range(501)]
+    with Client(dev.any().agent_port, "/report") as client:
+        client.exchange(wire.message("report", agent="many", region="eu", epoch=1, seq=1,
+                                     time=time.time_ns(), buckets=buckets))
+    wait_until(lambda: "eu exceeds its quota of metric windows" in dev.regent("status").out, 10,
+               "the alert")
+
+
+def slow_bundle(size):
+    """Returns a bundle whose tests take time in proportion to the Rego term `size`."""
+    head = f"package scaling\ndesired_replicas := 2\ndefault size := 1\nsize := {size}\n"
+    source = (head + "".join(
+        f"test_{i} if count([1 | some a in numbers.range(1, size); "
+        f"some b in numbers.range(1, size); a + b == -{i + 1}]) == 0\n"
         for i in range(1000))).encode()
-    archive, info = io.BytesIO(), tarfile.TarInfo("slow_test.rego")
+    archive, info = io.BytesIO(), tarfile.TarInfo("slow.rego")
     info.size = len(source)
     with tarfile.open(fileobj=archive, mode="w:gz") as tar:
         tar.addfile(info, io.BytesIO(source))
+    return archive.getvalue()
+
+
+def test_slow_document_validation_does_not_block_writes(admin):
+    """Once half of the database has been used, a write waits for all open views."""
+    response = admin.request("bundle push", slow_bundle("data.external.size"), region="eu",
+                             timeout_ms=60000)
+    assert response["code"] == "OK", response
+    for _ in range(4):
+        admin.send("request", b"300", id=0, cmd="data put", args={"region": "eu", "path": "size"},
+                   timeout_ms=600000)
+    responses = []
+    for i in range(16):
+        responses.append(put_document(admin, "us", "limits", 600000 + i))
+        while responses[-1]["id"] == 0:
+            responses.append(admin.receive())
+        assert responses[-1]["code"] == "OK", responses
+    assert [r["id"] for r in responses].count(0) < 4
+
+
+def test_slow_bundle_tests_do_not_delay_another_region(admin):
     for i in range(8):
-        admin.send("request", archive.getvalue(), id=100 + i, cmd="bundle push",
+        admin.send("request", slow_bundle(300), id=100 + i, cmd="bundle push",
                    args={"region": "eu"}, timeout_ms=600000)
     responses = [put_document(admin, "us", "limits")]
     while responses[-1]["id"] != admin.number:

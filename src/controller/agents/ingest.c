@@ -5,9 +5,11 @@
  * blocks. */
 #include <stdio.h>
 
+#include "base/fair_share.h"
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
 #include "controller/agents/server_internal.h"
+#include "controller/runtime/region_limits.h"
 
 enum {
 	BACKLOG_POLL_MS =
@@ -177,6 +179,8 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	}
 	outcome = window_store_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
+	if (outcome == WINDOW_FULL)
+		region_limit_record(server->rt, report.region, REGION_LIMIT_WINDOWS);
 	clock_skew_set(server->registry, agent,
 	    window_store_skew(windows_store(server->windows), agent));
 	log_duplicate_scrapes(server, &report);
@@ -192,18 +196,34 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 
 /* Backlog */
 
-/* Queues a report, or returns false if the backlog is full. A slow policy or a
- * descheduled writer can hold the mutex for a long time. */
+struct backlog_usage {
+	char region[NAME_ID_BYTES + 1]; /* empty without certificates */
+	size_t bytes;
+};
+
+/* Queues a report, or returns false if the backlog or the region's share is full.
+ * A slow policy or a descheduled writer can hold the mutex for a long time. */
 static bool
 backlog_push(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
 {
+	struct backlog_usage *usage = map_get(&server->backlog_regions,
+	    str_from_c(peer->region));
 	struct queued_report *queued;
+	size_t size = sizeof(*queued) + bytes.len, own = usage == NULL ? 0 : usage->bytes;
 
-	if (server->backlog_bytes + sizeof(*queued) + bytes.len >
-	    LIMIT_REPORT_BACKLOG_BYTES)
+	if (server->backlog_bytes + size > LIMIT_REPORT_BACKLOG_BYTES ||
+	    own + size > fair_share(LIMIT_REPORT_BACKLOG_BYTES, server->backlog_bytes - own,
+	    peer->authenticated ? STATE_REGIONS_MAX : 1))
 		return false;
-	queued = mem_alloc(sizeof(*queued) + bytes.len);
+	if (usage == NULL) {
+		usage = mem_zalloc(sizeof(*usage));
+		memcpy(usage->region, peer->region, sizeof(usage->region));
+		IGNORE_RESULT(map_put(&server->backlog_regions, str_from_c(usage->region),
+		    usage));
+	}
+	usage->bytes += size;
+	queued = mem_alloc(size);
 	*queued = (struct queued_report){ .peer = *peer, .len = bytes.len };
 	if (bytes.len != 0)
 		memcpy(queued->bytes, bytes.p, bytes.len);
@@ -212,7 +232,7 @@ backlog_push(struct agent_server *server, const struct agent_peer *peer,
 		    BACKLOG_POLL_MS);
 	*server->backlog_end = queued;
 	server->backlog_end = &queued->next;
-	server->backlog_bytes += sizeof(*queued) + queued->len;
+	server->backlog_bytes += size;
 	return true;
 }
 
@@ -220,9 +240,14 @@ static struct queued_report *
 backlog_pop(struct agent_server *server)
 {
 	struct queued_report *queued = server->backlog;
+	struct backlog_usage *usage;
 
 	if (queued == NULL)
 		return NULL;
+	usage = map_get(&server->backlog_regions, str_from_c(queued->peer.region));
+	usage->bytes -= sizeof(*queued) + queued->len;
+	if (usage->bytes == 0)
+		mem_free(map_delete(&server->backlog_regions, str_from_c(usage->region)));
 	server->backlog = queued->next;
 	server->backlog_bytes -= sizeof(*queued) + queued->len;
 	if (server->backlog == NULL)
@@ -266,6 +291,7 @@ ingest_close(struct agent_server *server)
 
 	while ((queued = backlog_pop(server)) != NULL)
 		mem_free(queued);
+	map_fini(&server->backlog_regions);
 	net_timer_free(server->backlog_timer);
 	server->backlog_timer = NULL;
 }

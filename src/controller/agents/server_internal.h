@@ -45,6 +45,7 @@ struct agent_server {
 	struct state_view *view; /* open while reports are ingested */
 	struct queued_report *backlog, **backlog_end; /* FIFO */
 	size_t backlog_bytes;
+	struct map backlog_regions; /* each region's part of `backlog_bytes` */
 	struct net_timer *backlog_timer; /* runs while the backlog is not empty */
 };
 

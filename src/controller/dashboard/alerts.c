@@ -2,8 +2,10 @@
  * and operator overrides. Each alert has a severity, a description and a CLI
  * command to run next. */
 #include "controller/dashboard/internal.h"
+#include "controller/runtime/region_limits.h"
 
 enum { MEMBER_TIMEOUT_MS = 5000 }; /* silence until a member counts as down */
+enum { REGION_LIMIT_ALERT_S = 120 }; /* after the last dropped metric */
 
 struct alert {
 	unsigned severity; /* 0 is critical, 1 is a warning, 2 is intentional */
@@ -266,6 +268,39 @@ add_agent_alerts(struct alert_list *alerts)
 }
 
 static void
+add_region_limit_alerts(struct alert_list *alerts)
+{
+	static const struct {
+		const char *resource, *label, *text;
+	} limits[] = {
+		{ REGION_LIMIT_QUERIES, "Prometheus queries", "Some queries are not sent, "
+		    "so their targets lack metrics. Use fewer or faster queries." },
+		{ REGION_LIMIT_WINDOWS, "metric windows", "New series are dropped. Report "
+		    "on fewer objects, and only on ones that exist." },
+	};
+	struct response_ctx *ctx = alerts->ctx;
+	int64_t recent_s = clock_wall_ns() / NS_PER_S - REGION_LIMIT_ALERT_S;
+	struct value regions = value_array(NULL, 0);
+
+	IGNORE_RESULT(state_regions(ctx->filter.view, ctx->arena, &regions, NULL));
+	for (uint32_t i = 0; i < regions.len; i++) {
+		struct str region = value_str(regions.items[i]);
+		const char *name = arena_strndup(ctx->arena, region.p, region.len);
+
+		for (size_t k = 0; k < ARRAY_LEN(limits); k++) {
+			if (!region_filter_allows(&ctx->filter, region) ||
+			    metric_value(ctx->dashboard->rt->metrics, METRIC_REGION_LIMITED_AT,
+			    name, limits[k].resource) < (double)recent_s)
+				continue;
+			alert_add(alerts, &(struct alert){ .severity = 1, .status = "missing",
+			    .title = arena_printf(ctx->arena, "Region %s exceeds its quota "
+				"of %s", name, limits[k].label),
+			    .text = limits[k].text, .command = "regent help limits" });
+		}
+	}
+}
+
+static void
 add_override_notice(struct alert_list *alerts, struct value row)
 {
 	struct arena *arena = alerts->ctx->arena;
@@ -394,6 +429,7 @@ collect_alerts(struct alert_list *alerts)
 	for (; i < n && status_alert_severity(list[i]->alert) == 0; i++)
 		add_object_alert(alerts, list[i]);
 	add_member_alerts(alerts);
+	add_region_limit_alerts(alerts);
 	for_each_rollout(alerts, add_stopped_rollout);
 	for (; i < n; i++)
 		add_object_alert(alerts, list[i]);

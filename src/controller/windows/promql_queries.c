@@ -18,6 +18,7 @@
 #include "base/region_key.h"
 #include "base/resource_limits.h"
 #include "controller/replica/eval_inputs.h"
+#include "controller/runtime/region_limits.h"
 #include "metrics/promql/promql.h"
 
 enum {
@@ -193,6 +194,8 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
 		    promql_result_name(query->outcome), NULL, 1);
 	}
+	if (queue->n_skipped != 0 || queue->next < queue->queries.n)
+		region_limit_record(prometheus->rt, queue->region, REGION_LIMIT_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT,
 		    n_failed, queue->queries.n, STR_ARG(queue->region));

@@ -358,7 +358,9 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 		enum window_add_result bucket_result = add_bucket(store, agent,
 		    report, &report->buckets[i], skew_s, now_s);
 
-		if (result != WINDOW_ACCEPTED)
+		/* Accepted buckets must not hide that a limit was reached. */
+		if (bucket_result == WINDOW_FULL ||
+		    (result != WINDOW_ACCEPTED && result != WINDOW_FULL))
 			result = bucket_result;
 	}
 	if (report->n_buckets == 0)

@@ -2,7 +2,9 @@
  *
  * Each request has an nng context, and its completions are posted to the loop:
  *
- *   IDLE -> RECEIVING -> HANDLING -> SENDING -> IDLE
+ *   IDLE -> RECEIVING -> [WAITING ->] HANDLING -> SENDING -> IDLE
+ *
+ * A request waits while its region has used its share of LIMIT_PORT_REQUESTS.
  *
  * nng encrypts and writes a publication to every subscriber on the sending thread,
  * so a worker sends them.
@@ -19,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/fair_share.h"
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
 #include "net/sp/tls_engine.h"
@@ -27,10 +30,26 @@ enum {
 	RECEIVERS = 16, /* contexts per REP socket that wait for a request */
 	BACKLOG = 4096, /* connections that wait in the kernel; nng sets 128 */
 	DESCRIPTOR_SEARCH_MAX = 1024, /* The port opens early, so its descriptor is low. */
+	WAITING_BYTES_MAX = 32 << 20, /* per region; the sender is disconnected above it */
+	WAITING_OVERHEAD = 512, /* bytes that each waiting request counts in addition */
 	URL_MAX = NET_ADDRESS_TEXT_MAX + NAME_ID_BYTES + 32,
 };
 
-enum request_state { REQUEST_IDLE, REQUEST_RECEIVING, REQUEST_HANDLING, REQUEST_SENDING };
+enum request_state {
+	REQUEST_IDLE,
+	REQUEST_RECEIVING,
+	REQUEST_WAITING,
+	REQUEST_HANDLING,
+	REQUEST_SENDING
+};
+
+/* A region with requests in progress. Peers without a certificate have none. */
+struct region_requests {
+	char name[NAME_ID_BYTES + 1];
+	unsigned n_handling;
+	size_t waiting_bytes;
+	STAILQ_HEAD(, sp_request) waiting;
+};
 
 struct sp_request {
 	struct responder *responder;
@@ -39,7 +58,9 @@ struct sp_request {
 	nng_ctx context;
 	nng_aio *aio;
 	uint32_t pipe_id;
-	struct conn_slot agent_slot; /* while HANDLING */
+	struct conn_slot agent_slot; /* while WAITING or HANDLING */
+	struct region_requests *region; /* likewise; may be NULL */
+	STAILQ_ENTRY(sp_request) link;
 };
 
 struct responder { /* A REP socket. */
@@ -49,6 +70,7 @@ struct responder { /* A REP socket. */
 	VEC(struct sp_request *) all, idle;
 	unsigned n_receiving, n_handling;
 	struct conn_limit agent_limit; /* requests being handled, by agent */
+	struct map regions; /* struct region_requests by name */
 };
 
 struct feed { /* A PUB socket. */
@@ -188,8 +210,8 @@ start_receiving(struct responder *responder)
 static nng_msg *
 take_message(struct sp_request *request)
 {
-	return request->state == REQUEST_RECEIVING && nng_aio_result(request->aio) == 0 ?
-	    nng_aio_get_msg(request->aio) : NULL;
+	return (request->state == REQUEST_RECEIVING || request->state == REQUEST_WAITING) &&
+	    nng_aio_result(request->aio) == 0 ? nng_aio_get_msg(request->aio) : NULL;
 }
 
 /* Requests outlive their connection, so the limit per connection alone would let an
@@ -208,33 +230,120 @@ reserve_agent_slot(struct sp_request *request, const struct pki_identity *peer)
 	return false;
 }
 
-/* Passes a message to the owner. Returns false if its connection is closed instead. */
+static struct region_requests *
+get_or_add_region(struct responder *responder, const char *name)
+{
+	struct region_requests *region = map_get(&responder->regions, str_from_c(name));
+
+	if (region != NULL)
+		return region;
+	region = mem_zalloc(sizeof(*region));
+	IGNORE_RESULT(snprintf(region->name, sizeof(region->name), "%s", name));
+	STAILQ_INIT(&region->waiting);
+	IGNORE_RESULT(map_put(&responder->regions, str_from_c(region->name), region));
+	return region;
+}
+
+/* Takes a slot, or returns false if the region has used its share. Any number of
+ * regions may still arrive, and each can have one request. */
 static bool
+acquire_slot(struct responder *responder, struct region_requests *region)
+{
+	if (region != NULL) {
+		if (region->n_handling >= fair_share(LIMIT_PORT_REQUESTS,
+		    responder->n_handling - region->n_handling, LIMIT_PORT_REQUESTS))
+			return false;
+		region->n_handling++;
+	}
+	responder->n_handling++;
+	return true;
+}
+
+static size_t
+waiting_size(struct sp_request *request)
+{
+	return WAITING_OVERHEAD + nng_msg_len(take_message(request));
+}
+
+/* Frees the request's slot, and resumes the waiting requests of its region that fit. */
+static void
+release_slot(struct sp_request *request)
+{
+	struct responder *responder = request->responder;
+	struct region_requests *region = request->region;
+	struct sp_request *next;
+
+	conn_limit_remove(&responder->agent_limit, &request->agent_slot);
+	responder->n_handling--;
+	if (region == NULL)
+		return;
+	region->n_handling--;
+	while ((next = STAILQ_FIRST(&region->waiting)) != NULL &&
+	    acquire_slot(responder, region)) {
+		STAILQ_REMOVE_HEAD(&region->waiting, link);
+		region->waiting_bytes -= waiting_size(next);
+		sp_endpoint_post(responder->server->endpoint, &next->event);
+	}
+	if (region->n_handling == 0)
+		mem_free(map_delete(&responder->regions, str_from_c(region->name)));
+}
+
+/* Returns the next state of a new request: HANDLING, WAITING, or IDLE if its connection
+ * is closed instead. `peer` is NULL without credentials. */
+static enum request_state
+admit_request(struct sp_request *request, const struct pki_identity *peer)
+{
+	struct responder *responder = request->responder;
+	struct region_requests *region;
+
+	if (peer != NULL && !reserve_agent_slot(request, peer)) {
+		sp_endpoint_close_pipe(responder->server->endpoint, request->pipe_id,
+		    "the agent has too many requests in progress");
+		return REQUEST_IDLE;
+	}
+	region = peer == NULL ? NULL : get_or_add_region(responder, peer->region);
+	request->region = region;
+	if ((region == NULL || STAILQ_EMPTY(&region->waiting)) &&
+	    acquire_slot(responder, region))
+		return REQUEST_HANDLING;
+	if (region->waiting_bytes + waiting_size(request) > WAITING_BYTES_MAX) {
+		conn_limit_remove(&responder->agent_limit, &request->agent_slot);
+		sp_endpoint_close_pipe(responder->server->endpoint, request->pipe_id,
+		    "the agent's region has too many waiting requests");
+		return REQUEST_IDLE;
+	}
+	region->waiting_bytes += waiting_size(request);
+	STAILQ_INSERT_TAIL(&region->waiting, request, link);
+	return REQUEST_WAITING;
+}
+
+/* Passes a new or resumed request to the owner, unless it must wait or is dropped. */
+static void
 handle_request(struct sp_request *request, nng_msg *msg)
 {
 	struct responder *responder = request->responder;
 	struct sp_server *server = responder->server;
+	bool resumed = request->state == REQUEST_WAITING, authenticated;
 	int64_t begin_ns = clock_thread_ns();
 	struct pki_identity peer;
-	bool authenticated;
 
 	request->pipe_id = nng_msg_get_pipe(msg).id;
 	if (!sp_endpoint_get_peer(server->endpoint, request->pipe_id, &peer,
-	    &authenticated))
-		return false;
-	if (authenticated && !reserve_agent_slot(request, &peer)) {
-		sp_endpoint_close_pipe(server->endpoint, request->pipe_id,
-		    "the agent has too many requests in progress");
-		return false;
+	    &authenticated)) {
+		if (resumed)
+			release_slot(request);
+		request->state = REQUEST_IDLE;
+		return;
 	}
-	request->state = REQUEST_HANDLING;
-	responder->n_handling++;
+	request->state = resumed ? REQUEST_HANDLING :
+	    admit_request(request, authenticated ? &peer : NULL);
+	if (request->state != REQUEST_HANDLING)
+		return;
 	responder->on_request(server->config.owner, request,
 	    authenticated ? &peer : NULL,
 	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
 	sp_endpoint_charge(server->endpoint, request->pipe_id,
 	    clock_thread_ns() - begin_ns);
-	return true;
 }
 
 static void
@@ -243,19 +352,18 @@ on_request_event(struct sp_event *event)
 	struct sp_request *request = CONTAINER_OF(event, struct sp_request, event);
 	struct responder *responder = request->responder;
 	nng_msg *msg = take_message(request);
-	bool handled = false;
 
-	if (request->state == REQUEST_SENDING) {
+	if (request->state == REQUEST_SENDING)
 		sp_endpoint_release(responder->server->endpoint, request->pipe_id);
-	} else {
+	else if (request->state == REQUEST_RECEIVING)
 		responder->n_receiving--;
-		handled = msg != NULL && handle_request(request, msg);
-	}
-	if (!handled) {
-		request->state = REQUEST_IDLE;
-		vec_push(&responder->idle, request);
-	}
 	if (msg != NULL)
+		handle_request(request, msg);
+	else
+		request->state = REQUEST_IDLE;
+	if (request->state == REQUEST_IDLE)
+		vec_push(&responder->idle, request);
+	if (msg != NULL && request->state != REQUEST_WAITING)
 		nng_msg_free(msg);
 	start_receiving(responder);
 }
@@ -265,8 +373,7 @@ sp_respond(struct sp_request *request, struct str bytes)
 {
 	assert(request->state == REQUEST_HANDLING);
 	request->state = REQUEST_SENDING;
-	request->responder->n_handling--;
-	conn_limit_remove(&request->responder->agent_limit, &request->agent_slot);
+	release_slot(request);
 	sp_endpoint_respond(request->responder->server->endpoint, request->pipe_id,
 	    request->context, request->aio, sp_message_new(bytes));
 }
@@ -290,6 +397,8 @@ responder_open(struct responder *responder, struct sp_server *server,
 static void
 responder_close(struct responder *responder)
 {
+	struct map_entry *entry;
+
 	IGNORE_RESULT(nng_close(responder->socket)); /* and its contexts */
 	for (size_t i = 0; i < responder->all.n; i++) {
 		struct sp_request *request = responder->all.items[i];
@@ -302,6 +411,9 @@ responder_close(struct responder *responder)
 		conn_limit_remove(&responder->agent_limit, &request->agent_slot);
 		mem_free(request);
 	}
+	for (size_t i = 0; (entry = map_next(&responder->regions, &i)) != NULL;)
+		mem_free(entry->data);
+	map_fini(&responder->regions);
 	conn_limit_fini(&responder->agent_limit);
 	vec_fini(&responder->all);
 	vec_fini(&responder->idle);

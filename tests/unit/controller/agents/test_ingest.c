@@ -215,6 +215,22 @@ malformed_report_does_not_affect_others(void **state)
 	assert_true(str_eq_c(last_reason(w), "two"));
 }
 
+static void
+region_cannot_fill_the_backlog(void **state)
+{
+	const struct pki_identity eu = { .region = "eu" }, us = { .region = "us" };
+	struct env *w = *state;
+	struct str report = str_from(arena_zalloc(w->arena, 65536), 65536);
+
+	windows_lock(w->server.windows);
+	while (n_busy == 0)
+		ingest_handle_report(&w->server, NULL, &eu, report);
+	ingest_handle_report(&w->server, NULL, &us, report);
+	windows_unlock(w->server.windows);
+	assert_int_equal(n_busy, 1);
+	drain(w);
+}
+
 #define CASE(test) \
 	cmocka_unit_test_setup_teardown(test, open_env, close_env)
 
@@ -226,6 +242,7 @@ main(void)
 		CASE(report_is_queued_without_lock_if_no_view_is_free),
 		CASE(backlog_drains_without_new_reports),
 		CASE(reports_beyond_the_backlog_limit_are_dropped),
+		CASE(region_cannot_fill_the_backlog),
 		CASE(malformed_report_does_not_affect_others),
 	};
 

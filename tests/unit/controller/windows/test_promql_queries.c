@@ -240,12 +240,32 @@ slow_region_does_not_delay_another(void **state)
 		respond_to("slow", 200, number("1"));
 }
 
+static void
+exceeded_quota_is_recorded(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 513; i++) {
+		const char *queries = "";
+
+		for (int k = 0; k < 8; k++)
+			queries = arena_printf(m.f->arena, "%s,\"m%d\":\"q%d\"", queries, k,
+			    8 * i + k);
+		target(arena_printf(m.f->arena, "t%d", i),
+		    arena_printf(m.f->arena, "{%s}", queries + 1));
+	}
+	calls.busy = true;
+	assert_false(ready(TICK_S));
+	run_jobs();
+	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu", "queries") > 0);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		CASE(tick_waits_for_its_results),
 		CASE(slow_region_does_not_delay_another),
+		CASE(exceeded_quota_is_recorded),
 		CASE(identical_queries_are_deduplicated),
 		CASE(request_rate_has_a_lookback_query),
 		CASE(failed_query_gives_null),

@@ -1,0 +1,23 @@
+/* Records when a limit drops the metrics of a region, for alerts. Nobody gets an error
+ * in that case, unlike for a write. Use it on the event loop thread. */
+#pragma once
+
+#include <stdio.h>
+
+#include "base/name_validation.h"
+#include "controller/runtime/runtime.h"
+
+/* Values of the label `resource`. */
+#define REGION_LIMIT_QUERIES "queries"
+#define REGION_LIMIT_WINDOWS "windows"
+
+/* Notes that `region` has just exceeded its limit for `resource`. */
+static inline void
+region_limit_record(const struct runtime *rt, struct str region, const char *resource)
+{
+	char name[NAME_ID_BYTES + 1];
+
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(region)));
+	metric_set(rt->metrics, METRIC_REGION_LIMITED_AT, name, resource,
+	    (double)(clock_wall_ns() / NS_PER_S));
+}
