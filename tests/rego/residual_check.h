@@ -65,12 +65,19 @@ residual_add_unknowns(struct residual_check *t, const char *root, struct value d
 {
 	for (size_t i = 0; document.tag == VALUE_OBJECT && i < document.len &&
 	    *n < RESIDUAL_UNKNOWNS_MAX; i += step) {
+		struct value key = document.pairs[i].key;
 		struct buf ref = { 0 };
+		uint64_t number;
 
+		/* The residual data[2] is correct, but cannot be evaluated here: as in
+		 * OPA, the type checker accepts it in a rule and not in a query. */
+		if (strcmp(root, "data") == 0 && key.tag == VALUE_STRING &&
+		    str_to_u64(value_str(key), &number))
+			continue;
 		buf_printf(&ref, "%s[", root);
-		value_to_rego(document.pairs[i].key, &ref);
+		value_to_rego(key, &ref);
 		buf_add_byte(&ref, ']');
-		if (document.pairs[i].key.tag == VALUE_STRING)
+		if (key.tag == VALUE_STRING)
 			refs[(*n)++] = arena_strndup(t->arena, ref.data, ref.len);
 		buf_fini(&ref);
 	}
