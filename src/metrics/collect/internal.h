@@ -35,6 +35,7 @@ unsigned listener_port(const struct listener *listener);
 
 /* -- Rate smoothing (rate_smoothing.c) -- */
 
+struct rule_match;
 struct smoother;
 
 /* Creates a smoother. It borrows both arguments. */
@@ -53,6 +54,10 @@ void smoother_add(struct smoother *smoother, const struct metric_update *update,
  * too many targets and circuits. */
 bool smoother_put(struct smoother *smoother, const struct metric_update *update,
     unsigned seconds);
+/* Reports a series as lost for `lost_s` seconds to the targets whose calls it counted,
+ * given its `n` matches. Returns false if there are none. */
+bool smoother_put_lost(struct smoother *smoother, const struct rule_match *matches,
+    size_t n, unsigned lost_s);
 /* Multiplies the update's counts by `factor`, which is from 0 to 1. */
 void update_scale_counts(struct metric_update *update, double factor);
 /* Emits this second's share of the queued updates. Call it every second. */

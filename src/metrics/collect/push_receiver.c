@@ -445,21 +445,12 @@ static bool
 report_if_lost(struct push *push, const struct series *series, int64_t now_ms)
 {
 	int64_t lost_ms = now_ms - series->counted_until_ms;
-	bool reported = false;
 
 	if (series->counted_until_ms == 0 || series->trend.rate == 0 ||
 	    lost_ms <= PUSH_JITTER_MS || lost_ms > WINDOW_EXPECTED_S * 1000)
 		return false;
-	for (size_t i = 0; i < series->n_matches; i++) {
-		const struct rule_match *match = &series->matches[i];
-		const struct metric_update update = { .object = ROW_TARGET,
-			.name = match->to, .lost_s = (unsigned)(lost_ms / 1000) };
-
-		if (match->rule->object == ROW_TARGET &&
-		    mapping_rule_counts_calls(match->rule))
-			reported |= smoother_put(push->smoother, &update, 1);
-	}
-	return reported;
+	return smoother_put_lost(push->smoother, series->matches, series->n_matches,
+	    (unsigned)(lost_ms / 1000));
 }
 
 void

@@ -1,6 +1,7 @@
 /* Rate smoothing: spreads the counts of one scrape evenly over the seconds
  * until the next. */
 #include "metrics/collect/internal.h"
+#include "metrics/collect/mapping_match.h"
 
 enum { STREAMS_MAX = 1000 }; /* Targets and circuits per collector. */
 
@@ -166,6 +167,23 @@ smoother_add(struct smoother *smoother, const struct metric_update *update,
 {
 	collector_count(smoother->owner, smoother->source,
 	    smoother_put(smoother, update, seconds) ? SAMPLE_USED : SAMPLE_LIMIT);
+}
+
+bool
+smoother_put_lost(struct smoother *smoother, const struct rule_match *matches,
+    size_t n, unsigned lost_s)
+{
+	bool reported = false;
+
+	for (size_t i = 0; i < n; i++) {
+		const struct metric_update update = { .object = ROW_TARGET,
+			.name = matches[i].to, .lost_s = lost_s };
+
+		if (matches[i].rule->object == ROW_TARGET &&
+		    mapping_rule_counts_calls(matches[i].rule))
+			reported |= smoother_put(smoother, &update, 1);
+	}
+	return reported;
 }
 
 void

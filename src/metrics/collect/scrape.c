@@ -4,6 +4,9 @@
  * and the whole new value counts. A histogram was reset if any bucket
  * decreased. A series that was absent for a while starts with a new baseline.
  *
+ * A growing series that vanishes from a response is reported as lost. The controllers
+ * tell that from label churn by the rate of the others (window/call_gaps.c).
+ *
  * A sample may have its own timestamp, if the exporter caches or relays it. It is
  * then dropped when it is old, and a counter's increase covers the time between
  * two timestamps. */
@@ -45,11 +48,16 @@ struct counter {
 	int64_t time_ms; /* The timestamp of `last`, or 0. */
 	struct counter_trend trend;
 	uint64_t round; /* The last scrape that contained it. */
+	unsigned lost_s; /* Seconds for which it has been absent. */
+	bool has_baseline;
+	size_t n_matches;
+	struct rule_match matches[];
 };
 
 struct histogram {
 	char *key;
 	uint64_t round;
+	unsigned lost_s;
 	struct bucket *buckets; /* SCRAPE_BUCKETS_MAX entries. */
 	size_t n, n_last; /* n_last is 0 without a baseline. */
 	double sum, sum_last; /* NAN if unknown. */
@@ -88,9 +96,25 @@ struct scrapes {
 
 /* -- Series state -- */
 
+static struct counter *
+counter_new(struct scrape *scrape, const struct exposition_sample *s)
+{
+	struct rule_match matches[RULE_MATCHES_MAX];
+	struct buf to = { 0 }; /* The caller still needs scrape->to. */
+	size_t n = rule_matches_find(&scrape->endpoint.rules, s, &to, matches);
+	struct counter *counter = mem_zalloc(sizeof(*counter) + n * sizeof(*matches));
+
+	buf_fini(&to);
+	counter->key = mem_memdup0(s->series.p, s->series.len);
+	counter->n_matches = n;
+	memcpy(counter->matches, matches, n * sizeof(*matches));
+	return counter;
+}
+
 static void
 counter_free(struct counter *counter)
 {
+	rule_matches_fini(counter->matches, counter->n_matches);
 	mem_free(counter->key);
 	mem_free(counter);
 }
@@ -104,9 +128,47 @@ histogram_free(struct histogram *h)
 	mem_free(h);
 }
 
-/* Removes series last seen before `round`. */
+/* Returns true if an absent series may hide traffic, which an idle one cannot. */
+static bool
+is_missed(const struct counter_trend *trend, unsigned lost_s)
+{
+	return trend->rate > 0 && lost_s < WINDOW_EXPECTED_S;
+}
+
+/* Reports the series that the last response lacked. Call it every second. */
 static void
-scrape_expire(struct scrape *scrape, uint64_t round)
+scrape_report_lost(struct scrape *scrape)
+{
+	struct map_entry *e;
+	size_t i;
+
+	for (i = 0; (e = map_next(&scrape->counters, &i)) != NULL;) {
+		struct counter *c = e->data;
+
+		if (c->round != scrape->round && is_missed(&c->trend, c->lost_s))
+			smoother_put_lost(scrape->smoother, c->matches, c->n_matches,
+			    ++c->lost_s);
+	}
+	for (i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
+		struct histogram *h = e->data;
+
+		if (h->round != scrape->round && is_missed(&h->trend, h->lost_s))
+			smoother_put_lost(scrape->smoother, h->matches, h->n_matches,
+			    ++h->lost_s);
+	}
+}
+
+/* Returns true if lost series can stay and still leave room for new ones. */
+static bool
+scrape_has_room(const struct scrape *scrape)
+{
+	return scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX / 2;
+}
+
+/* Removes series last seen before `round`. With `keep_lost`, those that may hide
+ * traffic lose only their baseline. */
+static void
+scrape_expire(struct scrape *scrape, uint64_t round, bool keep_lost)
 {
 	struct map_entry *e;
 	size_t i;
@@ -116,6 +178,9 @@ scrape_expire(struct scrape *scrape, uint64_t round)
 
 		if (counter->round >= round)
 			continue;
+		counter->has_baseline = false;
+		if (keep_lost && is_missed(&counter->trend, counter->lost_s))
+			continue;
 		IGNORE_RESULT(map_delete(&scrape->counters, e->key));
 		counter_free(counter);
 	}
@@ -123,6 +188,9 @@ scrape_expire(struct scrape *scrape, uint64_t round)
 		struct histogram *h = e->data;
 
 		if (h->round >= round)
+			continue;
+		h->n_last = 0;
+		if (keep_lost && is_missed(&h->trend, h->lost_s))
 			continue;
 		IGNORE_RESULT(map_delete(&scrape->histograms, e->key));
 		histogram_free(h);
@@ -182,17 +250,16 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
     double *ret, struct period *ret_period)
 {
 	struct counter *counter = map_get(&scrape->counters, s->series);
-	bool known = counter != NULL, reset;
+	bool known = counter != NULL && counter->has_baseline, reset;
 
 	if (!(s->value >= 0) || !isfinite(s->value)) {
 		scrape_count(scrape, SAMPLE_BAD);
 		return false;
 	}
-	if (!known) {
+	if (counter == NULL) {
 		if (scrape_is_full(scrape))
 			return false;
-		counter = mem_zalloc(sizeof(*counter));
-		counter->key = mem_memdup0(s->series.p, s->series.len);
+		counter = counter_new(scrape, s);
 		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key,
 		    s->series.len), counter));
 	}
@@ -207,6 +274,8 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
 	counter->last = s->value;
 	counter->time_ms = s->time_ms;
 	counter->round = scrape->round;
+	counter->lost_s = 0;
+	counter->has_baseline = true;
 	return known;
 }
 
@@ -293,6 +362,7 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 		return false;
 	if (h->round != scrape->round) {
 		h->round = scrape->round;
+		h->lost_s = 0;
 		h->n = 0;
 		h->time_ms = s->time_ms;
 	}
@@ -442,7 +512,8 @@ ingest_text(struct scrape *scrape, struct str text)
 			histogram_end(scrape, h);
 	}
 	if (scrape->round > SCRAPE_EXPIRE_ROUNDS)
-		scrape_expire(scrape, scrape->round - SCRAPE_EXPIRE_ROUNDS);
+		scrape_expire(scrape, scrape->round - SCRAPE_EXPIRE_ROUNDS,
+		    scrape_has_room(scrape));
 }
 
 static void
@@ -470,7 +541,7 @@ scrape_time(struct scrape *scrape)
 	period->elapsed_s = (double)MAX(now - scrape->last_success_ns, NS_PER_MS) /
 	    (double)NS_PER_S;
 	if (period->elapsed_s > SCRAPE_STALE_S + scrape->interval_s)
-		scrape_expire(scrape, UINT64_MAX);
+		scrape_expire(scrape, UINT64_MAX, scrape_has_room(scrape));
 	period->spread_s = MAX(scrape->interval_s,
 	    (unsigned)MIN(period->elapsed_s + 0.5, (double)SCRAPE_STALE_S));
 	period->is_outage = period->elapsed_s > scrape->interval_s + SCRAPE_JITTER_S;
@@ -542,6 +613,7 @@ scrapes_poll(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
+		scrape_report_lost(scrape);
 		smoother_poll(scrape->smoother);
 		if (scrape->wait_s != 0 && --scrape->wait_s != 0)
 			continue;
@@ -645,7 +717,7 @@ scrapes_close(struct scrapes *scrapes)
 	for (i = 0; i < scrapes->n; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		scrape_expire(scrape, UINT64_MAX);
+		scrape_expire(scrape, UINT64_MAX, false);
 		map_fini(&scrape->counters);
 		map_fini(&scrape->histograms);
 		smoother_free(scrape->smoother);

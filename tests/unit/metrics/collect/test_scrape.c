@@ -553,6 +553,44 @@ calls_above_the_last_bucket_take_their_mean(void **state)
 	assert_in_range(p99_of("", "", "d_ms", 0, 0), 51, 53);
 }
 
+static void
+vanished_series_is_lost_until_it_returns(void **state)
+{
+	struct fixture *f = fixture_new(timing);
+
+	UNUSED(state);
+	feed(f, HISTOGRAM(1, 1, 1));
+	feed(f, HISTOGRAM(9, 9, 9));
+	for (int i = 0; i < 20; i++)
+		feed(f, "d_count{job=\"y\"} 1\n");
+	assert_int_equal(recorder_get(&f->recorder, "x")->lost_s, 40);
+	assert_int_equal(recorder_get(&f->recorder, "n")->lost_s, 40);
+	/* The first value is only a baseline. The idle series is not missed. */
+	feed(f, HISTOGRAM(500, 500, 500));
+	feed(f, HISTOGRAM(502, 502, 502));
+	assert_int_equal(recorder_get(&f->recorder, "x")->lost_s, 0);
+	assert_int_equal(recorder_get(&f->recorder, "n")->lost_s, 0);
+	assert_int_equal(sums(f, "x")->requests, 10);
+	assert_int_equal(sums(f, "n")->requests, 10);
+	fixture_free(f);
+}
+
+static void
+vanished_series_is_eventually_forgotten(void **state)
+{
+	struct fixture *f = fixture_new(counting);
+
+	UNUSED(state);
+	feed(f, "r_total{code=\"200\"} 1\nr_total{code=\"503\"} 1\n");
+	feed(f, "r_total{code=\"200\"} 2\nr_total{code=\"503\"} 2\n");
+	for (int i = 0; i < WINDOW_EXPECTED_S / 2; i++)
+		feed(f, "r_total{code=\"200\"} 2\n");
+	assert_int_equal(recorder_get(&f->recorder, "a")->lost_s, WINDOW_EXPECTED_S);
+	feed(f, "r_total{code=\"200\"} 2\n");
+	assert_int_equal(recorder_get(&f->recorder, "a")->lost_s, 0);
+	fixture_free(f);
+}
+
 int
 main(void)
 {
@@ -578,6 +616,8 @@ main(void)
 		cmocka_unit_test(old_and_repeated_timestamps_are_no_samples),
 		cmocka_unit_test(declared_unit_applies_unless_the_rule_has_one),
 		cmocka_unit_test(calls_above_the_last_bucket_take_their_mean),
+		cmocka_unit_test(vanished_series_is_lost_until_it_returns),
+		cmocka_unit_test(vanished_series_is_eventually_forgotten),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
