@@ -17,7 +17,7 @@ package latency_slo
 defaults := {
 	"objective": 0.99,
 	# The fast burn rate, over Regent's own windows: 2% of a month's budget per
-	# hour. It adds the share `fast_step` of the replicas.
+	# hour. It adds the share `fast_step` of the replicas, if they are busy.
 	"fast": 14.4,
 	"fast_step": 0.5,
 	# The slow burn rate, over optional Prometheus queries. It adds one replica
@@ -76,9 +76,9 @@ low_load if {
 	not burning
 }
 
-burning if burns(long.slow_rate, config.low)
+burning if burns(recent.slow_rate, config.low)
 
-burning if burns(long.error_rate, config.low)
+burning if burns(recent.error_rate, config.low)
 
 burning if burns(recent.rejected_rate, config.low)
 
@@ -131,7 +131,13 @@ for_load := ceil(needed) if {
 	low_load
 } else := now
 
-for_burn := now + max([1, ceil(now * config.fast_step)]) if {
+# Replicas with CPU to spare usually wait for a dependency, and more of them do not help.
+# They still grow by one, because a limit such as a worker pool looks the same.
+burn_step := 1 if {
+	recent.cpu_avg < config.cpu
+} else := max([1, ceil(now * config.fast_step)])
+
+for_burn := now + burn_step if {
 	fast_burn
 	not grew_in_short
 } else := now + 1 if {

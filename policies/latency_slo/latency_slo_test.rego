@@ -61,6 +61,13 @@ test_a_slow_burn_adds_one_in_half_an_hour if {
 
 at_cpu(cpu) := object.union(both(0), {"cpu_avg": cpu})
 
+test_a_burn_with_spare_cpu_adds_only_one if {
+	desired(object.union(at_cpu(0.3), both(0.15)), both(0.15)) == 5
+	desired(object.union(at_cpu(0.7), both(0.15)), both(0.15)) == 6
+}
+
+test_a_burn_that_is_over_keeps_no_spare_replicas if later(both(0.15), at_cpu(0.4), []) == 3
+
 test_low_burn_alone_removes_nothing if desired(both(0.001), both(0.001)) == 4
 
 test_only_spare_replicas_are_removed if {
