@@ -152,6 +152,7 @@ enum {
 	SVG_WIDTH = 900,
 	SVG_HEIGHT = 110, /* per chart, including its legend */
 	SVG_EDGE = 20,
+	SVG_AXIS = 80, /* position of the y-axis, with its labels to the left */
 	SVG_LINE = 20, /* height of a line of text */
 };
 
@@ -174,7 +175,7 @@ svg_path(const struct chart *chart, size_t line, const struct range *scale,
     double top, struct buf *out)
 {
 	const double *points = chart->lines[line].points;
-	double step_width = (double)(SVG_WIDTH - 2 * SVG_EDGE) / (double)chart->n;
+	double step_width = (double)(SVG_WIDTH - SVG_AXIS - SVG_EDGE) / (double)chart->n;
 	double height = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
 	bool pen_down = false;
 	size_t next;
@@ -191,7 +192,7 @@ svg_path(const struct chart *chart, size_t line, const struct range *scale,
 			next++;
 		if (!isnan(point))
 			buf_printf(out, "%c%.1f %.1fh%.1f", pen_down ? 'L' : 'M',
-			    SVG_EDGE + (double)i * step_width,
+			    SVG_AXIS + (double)i * step_width,
 			    top + height - scale_point(scale, point, height),
 			    (double)(next - i) * step_width);
 		pen_down = !isnan(point);
@@ -199,12 +200,35 @@ svg_path(const struct chart *chart, size_t line, const struct range *scale,
 	buf_add_c(out, "\"/>\n");
 }
 
+/* Appends the y-axis, with a label and a grid line at its ends and its middle, or at
+ * each named value. */
+static void
+svg_axis(const struct chart *chart, const struct range *scale, int top,
+    struct buf *out)
+{
+	const int height = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
+	int steps = chart->labels != NULL ? (int)scale->high : 2;
+
+	buf_printf(out, "<path stroke=\"#ccc\" d=\"M%d %dv%d\"/>\n", SVG_AXIS, top,
+	    height);
+	for (int i = 0; i <= steps; i++) {
+		int y = top + height - height * i / steps;
+
+		buf_printf(out, "<path stroke=\"%s\" d=\"M%d %dH%d\"/>\n"
+		    "<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">",
+		    i == 0 ? "#ccc" : "#eee", SVG_AXIS, y, SVG_WIDTH - SVG_EDGE,
+		    SVG_AXIS - 6, y + 4);
+		add_point(chart, scale->low + (scale->high - scale->low) * i / steps, out);
+		buf_add_c(out, "</text>\n");
+	}
+}
+
 static void
 svg_chart(const struct chart *chart, int top, struct buf *out)
 {
 	const struct range scale = chart_scale(chart);
 
-	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_EDGE,
+	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_AXIS,
 	    top + SVG_LINE - 6);
 	for (size_t i = 0; i < chart->n_lines; i++) {
 		buf_printf(out, "<tspan fill=\"%s\">", svg_colors[i]);
@@ -213,8 +237,8 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 		IGNORE_RESULT(add_legend(chart, i, out));
 		buf_add_c(out, "</tspan>\n\t");
 	}
-	buf_printf(out, "</text>\n<path stroke=\"#ccc\" d=\"M%d %dH%d\"/>\n",
-	    SVG_EDGE, top + SVG_HEIGHT - SVG_EDGE, SVG_WIDTH - SVG_EDGE);
+	buf_add_c(out, "</text>\n");
+	svg_axis(chart, &scale, top + SVG_LINE, out);
 	for (size_t i = 0; i < chart->n_lines; i++)
 		svg_path(chart, i, &scale, top + SVG_LINE, out);
 }
@@ -239,7 +263,7 @@ chart_svg(const char *title, const char *from, const char *to,
 	    "<text x=\"%d\" y=\"%d\" fill=\"#666\">%s</text>\n"
 	    "<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">%s"
 	    "</text>\n</svg>\n",
-	    SVG_EDGE, bottom, from, SVG_WIDTH - SVG_EDGE, bottom, to);
+	    SVG_AXIS, bottom, from, SVG_WIDTH - SVG_EDGE, bottom, to);
 }
 
 /* -- Points --------------------------------------------------------------- */

@@ -67,8 +67,12 @@ svg_has_all_points_and_escapes_labels(void **state)
 	assert_non_null(strstr(buf_cstr(&out), ">a &#38; b</text>"));
 	assert_non_null(strstr(buf_cstr(&out), "&#60;b&#62;: 1 (0 to 2)"));
 	assert_non_null(strstr(buf_cstr(&out),
-	    "d=\"M20.0 130.0h215.0M450.0 "
-	    "60.0h215.0L665.0 95.0h215.0\""));
+	    "d=\"M80.0 130.0h200.0M480.0 "
+	    "60.0h200.0L680.0 95.0h200.0\""));
+	assert_non_null(strstr(buf_cstr(&out),
+	    "y=\"134\" fill=\"#666\" text-anchor=\"end\">0<"));
+	assert_non_null(strstr(buf_cstr(&out),
+	    "y=\"64\" fill=\"#666\" text-anchor=\"end\">2<"));
 	assert_null(strstr(buf_cstr(&out), "nan"));
 }
 
