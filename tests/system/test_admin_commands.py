@@ -526,7 +526,11 @@ def test_list_prints_table_with_header(dev):
     result = dev.regent("target", "list", "--region", "b10")
     head, row = result.out.splitlines()
     assert head.split()[:2] == ["TARGET", "DESIRED"]
-    assert row.split()[:2] == ["b10/shop/deployment/web", "3"]
+    assert row.split()[:2] == ["b10/shop/deployment/web", "unknown"]
+    dev.regent_json("target", "put", "b10/shop/deployment/www", "-",
+                    stdin="min: 3\nmax: 9\nreplicas: 4\n")
+    row = dev.regent("target", "list", "--region", "b10").out.splitlines()[2]
+    assert row.split()[:2] == ["b10/shop/deployment/www", "4"]
 
 
 def test_regent_socket_variable_selects_controller(dev):

@@ -67,7 +67,7 @@ def fleet(tmp_path_factory):
                                 "--note", "first")
         for key in (WEB, FAR):
             started.regent_json("target", "put", key, "-",
-                                stdin="min: 2\nmax: 9\n")
+                                stdin="min: 2\nmax: 9\nreplicas: 2\n")
         started.regent_json("circuit", "put", PAY, "-", stdin="service: pay\n")
         wait_until(lambda: len(api_get(started.leader(), "objects")["objects"]) == 3,
                    30, "all objects are evaluated")

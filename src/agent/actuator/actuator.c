@@ -62,14 +62,14 @@ on_observe_timer(void *data)
 
 bool
 actuator_record_replicas(struct actuator *actuator, struct str key,
-    uint64_t replicas, uint64_t ready)
+    uint64_t requested, uint64_t replicas, uint64_t ready)
 {
 	struct managed_target *target = map_get(&actuator->targets, key);
 
 	if (target == NULL || !target->assigned)
 		return false;
 	observer_record(target, &(struct wire_counted){ .replicas = replicas,
-	    .requested = ACTUATOR_READY_UNKNOWN, .ready = ready }, false);
+	    .requested = requested, .ready = ready }, false);
 	reconciler_run(target);
 	return true;
 }

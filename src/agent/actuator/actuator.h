@@ -57,9 +57,10 @@ void actuator_rewind(struct actuator *actuator);
 bool actuator_can_scale(const struct actuator *actuator);
 
 /* Records a replica count that an application or collector reported. Returns false if
- * the target is not assigned to this agent. */
+ * the target is not assigned to this agent. `requested` and `ready` may be
+ * ACTUATOR_READY_UNKNOWN. */
 bool actuator_record_replicas(struct actuator *actuator, struct str key,
-    uint64_t replicas, uint64_t ready);
+    uint64_t requested, uint64_t replicas, uint64_t ready);
 
 /* Returns the fresh observations for a report. Borrows from `arena` and `actuator`. */
 struct value actuator_observations(const struct actuator *actuator,

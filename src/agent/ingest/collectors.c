@@ -60,7 +60,7 @@ on_sample(void *arg, const struct metric_update *sample)
 	arena = arena_new();
 	if (sample->has_replicas)
 		accepted = actuator_record_replicas(ingest->actuator, key,
-		    sample->replicas,
+		    ACTUATOR_READY_UNKNOWN, sample->replicas,
 		    sample->has_ready ? sample->ready : ACTUATOR_READY_UNKNOWN);
 	if (sample->object == ROW_TARGET)
 		key = push_api_target_key(arena, key, target);

@@ -31,6 +31,7 @@ const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 	FIELD(cpu, ANY, OPTIONAL, "CPU utilization") \
 	FIELD(memory, ANY, OPTIONAL, "memory utilization") \
 	FIELD(replicas, U64, NO_DEFAULT, "running replicas") \
+	FIELD(requested, U64, NO_DEFAULT, "replicas that the platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "ready replicas") \
 	FIELD(gauges, MAP, OPTIONAL, "map of gauge names to numbers")
 WIRE_STRUCT(signal_body, SIGNAL_FIELDS)
@@ -377,7 +378,7 @@ struct gauges {
 	struct str target;
 	double cpu, memory;
 	bool has_replicas;
-	uint64_t replicas, ready;
+	uint64_t requested, replicas, ready;
 	struct metric_gauge named[METRIC_GAUGES_MAX];
 	size_t n_named;
 };
@@ -433,6 +434,7 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	g.target = decoded.target;
 	g.has_replicas = decoded.replicas != UINT64_MAX;
 	g.replicas = g.has_replicas ? decoded.replicas : 0;
+	g.requested = decoded.requested;
 	g.ready = decoded.ready;
 	if (g.replicas > ACTUATOR_REPLICAS_MAX)
 		return err_set(diag, ERR_INVAL,
@@ -442,6 +444,10 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	    g.ready > g.replicas))
 		return err_set(diag, ERR_INVAL, "field \"ready\" requires "
 		    "\"replicas\" and must not exceed it");
+	if (g.requested != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
+	    g.requested > ACTUATOR_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL, "field \"requested\" requires "
+		    "\"replicas\" and must be from 0 to %d", ACTUATOR_REPLICAS_MAX);
 	if (g.cpu < 0 && g.memory < 0 && !g.has_replicas && g.n_named == 0)
 		return err_set(diag, ERR_INVAL, "one of \"cpu\", \"memory\", "
 		    "\"replicas\" and \"gauges\" is required");
@@ -493,8 +499,8 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	}
 	ret->unknown = unknown_names(arena, row, gauges);
 	if (gauges->has_replicas &&
-	    !actuator_record_replicas(ingest->actuator, key, gauges->replicas,
-		gauges->ready)) {
+	    !actuator_record_replicas(ingest->actuator, key, gauges->requested,
+		gauges->replicas, gauges->ready)) {
 		ret->reason = "only the target's actuator accepts a replica count";
 		if (!has_utilization && gauges->n_named == 0)
 			return false;

@@ -2,6 +2,7 @@
  * remove their overrides. */
 #include <stdlib.h>
 
+#include "api/row/row.h"
 #include "cli/admin/resource.h"
 
 static enum exit_code
@@ -10,12 +11,31 @@ run_target_put(const struct call *call)
 	return resource_put(call, "target put");
 }
 
+/* Returns the rows with "unknown" for each desired count that is a placeholder. */
+static struct value
+without_placeholders(struct arena *arena, struct value rows)
+{
+	struct value *items = arena_array(arena, rows.len, sizeof(*items));
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_target target;
+
+		items[i] = rows.items[i];
+		row_target_read(items[i], &target);
+		if (row_target_size(&target) == ROW_SIZE_UNKNOWN)
+			items[i] = value_object_with(arena, items[i],
+			    value_string_c("desired"), value_string_c("unknown"));
+	}
+	return value_array(items, rows.len);
+}
+
 static enum exit_code
 run_target_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "TARGET", "key", false },
 		{ "DESIRED", "desired", false },
+		{ "REQUESTED", "status.requested", false },
 		{ "OBSERVED", "status.observed", false },
 		{ "READY", "status.ready", false },
 		{ "MIN", "spec.min", false },
@@ -25,8 +45,15 @@ run_target_list(const struct call *call)
 		{ "REASON", "reason", false },
 		{ NULL, NULL, false },
 	};
+	const struct resource_options *options = call->options;
+	struct client_rows rows;
+	enum exit_code code = client_list(&options->client, call->arena, "target list",
+	    resource_args(call, NO_FIELDS), options->limit, &rows);
 
-	return resource_list(call, "target list", columns);
+	if (code == EXIT_OK)
+		show_rows(&options->client, options->client.json ? rows.all :
+		    without_placeholders(call->arena, rows.all), columns);
+	return code;
 }
 
 static enum exit_code

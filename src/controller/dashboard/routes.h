@@ -22,7 +22,8 @@
  *      limits: {min, max}}
  *     A step is [s, proposed, desired, observed, guard], or [s, state] for a
  *     circuit, and starts s seconds after `from`. Steps before `known` come from
- *     stored decisions. Each point is the maximum of its interval.
+ *     stored decisions. Each point is the maximum of its interval. An unknown
+ *     count is null.
  *   GET explain/KEY?at=
  *     The output of `regent explain --json`, with times in nanoseconds.
  *   GET bundles

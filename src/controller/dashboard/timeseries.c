@@ -70,6 +70,7 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 		.guard = limiting_guard(arena, row.trace),
 		.proposed = (uint32_t)proposed,
 		.desired = (uint32_t)row.desired,
+		.size_unknown = status.size == ROW_SIZE_UNKNOWN,
 		/* A stored 0 can also mean that nothing was observed. */
 		.observed = status.observed == 0 ? UINT32_MAX :
 		    (uint32_t)status.observed };
@@ -88,7 +89,7 @@ same_step(const struct status_step *a, const struct status_step *b)
 {
 	return a->proposed == b->proposed && a->desired == b->desired &&
 	    a->observed == b->observed && a->state == b->state &&
-	    strcmp(a->guard, b->guard) == 0;
+	    a->size_unknown == b->size_unknown && strcmp(a->guard, b->guard) == 0;
 }
 
 static void
@@ -188,7 +189,7 @@ decided_value(struct arena *arena, const struct status_object *object,
 
 	while (i > 1 && steps[i - 1].desired == steps[i - 2].desired)
 		i--;
-	if (i > 1) {
+	if (i > 1 && !steps[i - 2].size_unknown) {
 		items[0] = value_int(steps[i - 1].tick_s);
 		items[1] = value_int(steps[i - 2].desired);
 		items[2] = value_int(steps[i - 1].desired);
@@ -234,7 +235,8 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		    value_string_c(
 			status_alert_name(status_object_alert(object))) },
 		{ "desired",
-		    is_circuit ? VALUE_UNDEF : value_int(step->desired) },
+		    is_circuit || step->size_unknown ? VALUE_UNDEF :
+			value_int(step->desired) },
 		{ "observed",
 		    is_circuit || step->observed == UINT32_MAX ?
 			VALUE_UNDEF :

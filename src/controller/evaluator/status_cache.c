@@ -321,6 +321,7 @@ step_add(struct status_object *object, const struct status_step *now)
 
 	if (last != NULL && last->proposed == now->proposed &&
 	    last->desired == now->desired && last->observed == now->observed &&
+	    last->size_unknown == now->size_unknown &&
 	    last->state == now->state && strcmp(last->guard, now->guard) == 0)
 		return;
 	if (object->steps.n == STATUS_STEPS_MAX) {
@@ -429,6 +430,7 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 	    &(struct status_step){ .tick_s = tick_s,
 		.proposed = result->proposed,
 		.desired = result->desired,
+		.size_unknown = result->size == ROW_SIZE_UNKNOWN,
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
 		.guard = result->guard == NULL ? "" : result->guard });
 	advance_series(object, tick_s);
@@ -729,8 +731,8 @@ step_value(const struct status_object *object, const struct status_step *step,
 		row[1] = row_enum_value(ROW_ENUM_state, (int)step->state);
 		return value_array(row, 2);
 	}
-	row[1] = value_int(step->proposed);
-	row[2] = value_int(step->desired);
+	row[1] = step->size_unknown ? VALUE_NIL : value_int(step->proposed);
+	row[2] = step->size_unknown ? VALUE_NIL : value_int(step->desired);
 	row[3] = step->observed == UINT32_MAX ? VALUE_NIL :
 						value_int(step->observed);
 	row[4] = value_string_c(arena_strdup(arena, step->guard));

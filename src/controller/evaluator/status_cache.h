@@ -51,6 +51,7 @@ struct status_step { /* an object's state from one tick until the next step */
 	int64_t tick_s;
 	const char *guard; /* that limited a target, or "" */
 	uint32_t proposed, desired; /* targets only */
+	bool size_unknown; /* both counts are placeholders */
 	uint32_t observed; /* targets only; UINT32_MAX if unknown */
 	enum row_state state; /* effective state; circuits only */
 };

@@ -9,7 +9,7 @@
 #include <math.h>
 #include <stdio.h>
 
-enum { GAUGES_MAX = 12 };
+enum { GAUGES_MAX = 13 };
 
 struct gauge_object {
 	char *key;
@@ -34,11 +34,11 @@ static const enum metric_id ids[2][GAUGES_MAX] = {
 	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK,
 	    METRIC_FROZEN, METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED,
 	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT,
-	    METRIC_MISSING_METRICS },
+	    METRIC_MISSING_METRICS, METRIC_REQUESTED },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
 	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE },
 };
-static const size_t n_ids[2] = { 12, 5 };
+static const size_t n_ids[2] = { 13, 5 };
 
 static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 	[ROW_CIRCUIT] = "circuit" };
@@ -155,7 +155,8 @@ tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		result->anomaly != NULL ? 1 : NAN,
 		result->candidate_divergence != NULL ? 1 : NAN,
 		result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
-		    (double)result->evidence.n_missing_metrics : NAN };
+		    (double)result->evidence.n_missing_metrics : NAN,
+		observed->known && observed->requested_known ? observed->requested : NAN };
 
 	export_values(gauges, ROW_TARGET, object, now);
 	export_guard(gauges, object, result->guard == NULL ? "" : result->guard);

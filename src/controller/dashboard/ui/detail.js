@@ -63,7 +63,7 @@ class Lanes {
 x="${px(this.x(a))}" width="${px(Math.max(1.5, this.x(b) - this.x(a)))}"/>`));
 	}
 }
-const formatReplicas = ([, , decided, observed]) => observed == null || observed === decided ? decided ?? '–' : `${observed} of ${decided}`;
+const formatReplicas = ([, , decided, observed]) => decided == null ? observed ?? '–' : observed == null || observed === decided ? decided : `${observed} of ${decided}`;
 
 /* Returns the metrics to plot, starting with those that have a limit. */
 function plottedMetrics({ series, limits }, circuit) {
@@ -85,7 +85,7 @@ function viewObject(data) {
 		formatMetric('load', selected(forecast.load)));
 	if (!id.circuit) lanes.replicas(rows, row, series.limits);
 	const title = id.circuit ? `${id.name} is ${humanize(last[1] ?? 'closed')} in ${id.region}` :
-		`${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
+		last[2] == null ? `The size of ${id.name} is unknown` : `${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
 	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status)}${title}</h1>
 <p>${alert ? `${alert.since ? `Since ${formatTime(alert.since)}. ` : ''}${alert.title}. ${alert.text ?? ''}` : 'Controlled by its policy.'}</p>
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${renderActions(id, key, last[2] ?? 1, alert?.status === 'override')}</div></section>
@@ -135,7 +135,7 @@ function renderTrace(trace, reason) {
 function renderExplanation(id, t, row, { at, explanation, limits }) {
 	const { decision = {} } = explanation, shown = at || !explanation.now ? decision : { ...decision, input: undefined, ...explanation.now };
 	const trace = shown.trace?.length ? shown.trace : Array.isArray(shown.explanation) ? shown.explanation : [], c = formatClock(t, 1);
-	const proposed = row[1] ?? shown.proposed, desired = row[2] ?? shown.desired;
+	const proposed = row[1] ?? shown.proposed, desired = row.length ? row[2] : shown.desired;
 	const limitedBy = trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? shown.reason;
 	const lead = id.circuit ? `At ${c} the circuit was ${humanize(row[1] ?? shown.state ?? 'closed')}` :
 		desired == null ? `No data for ${c}` : proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :

@@ -136,7 +136,7 @@ function describeObject(object) {
 			reason: object.reason || rate != null && `${formatMetric('error_rate', rate)} of calls fail` };
 	}
 	const [t, before, after] = object.decided ?? [], converged = object.observed == null || object.observed === object.desired;
-	return { icon: object.alert || 'target', number: converged ? object.desired : `${object.observed} of ${object.desired}`,
+	return { icon: object.alert || 'target', number: object.desired == null ? object.observed ?? '–' : converged ? object.desired : `${object.observed} of ${object.desired}`,
 		cls: { '': 'dim', stuck: 'critical', override: 'policy' }[object.alert ?? ''] ?? 'warn',
 		/* The reason belongs to the latest decision, which may not be the one that changed the count. */
 		reason: [before != null && `${before} → ${after} at ${formatTime(t)}`, object.reason].filter(Boolean).join('; ') };

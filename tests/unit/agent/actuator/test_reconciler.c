@@ -527,15 +527,15 @@ an_old_observation_is_not_reported_as_new(void **state)
 	UNUSED(state);
 	begin(&fixture, "true");
 	decide(&fixture, 4, 7, ",\"mode\":\"observe\"");
-	assert_true(actuator_record_replicas(fixture.actuator, STR(KEY), 6,
-	    ACTUATOR_READY_UNKNOWN));
+	assert_true(actuator_record_replicas(fixture.actuator, STR(KEY),
+	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
 	assert_true(was_observed(&fixture));
 	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "echo nonsense");
 	fixture_run_for(&fixture, 2600);
 	assert_false(was_observed(&fixture));
-	assert_false(actuator_record_replicas(fixture.actuator, STR("eu/x/y/z"), 6,
-	    ACTUATOR_READY_UNKNOWN));
+	assert_false(actuator_record_replicas(fixture.actuator, STR("eu/x/y/z"),
+	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
 	fixture_stop(&fixture);
 }
 

@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "agent/ingest/push_api.h"
 #include "rego/tool.h"
 #include "metrics/collect/collect.h"
 
@@ -127,12 +128,31 @@ errors_are_never_more_than_requests(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+pushed_requested_count_is_observed(void **state)
+{
+	struct fixture fixture;
+	struct diag diag = { 0 };
+	struct value response, observed;
+
+	UNUSED(state);
+	start(&fixture);
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	    STR("{\"target\":\"web\",\"requested\":6,\"replicas\":5}"),
+	    clock_wall_ns(), &response, &diag), OK);
+	observed = actuator_observations(fixture.actuator, fixture.arena).items[0];
+	assert_int_equal(wire_u64_or(observed, "requested", 0), 6);
+	assert_int_equal(wire_u64_or(observed, "replicas", 0), 5);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_packet_becomes_a_report),
 		cmocka_unit_test(errors_are_never_more_than_requests),
+		cmocka_unit_test(pushed_requested_count_is_observed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

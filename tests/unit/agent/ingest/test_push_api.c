@@ -226,6 +226,8 @@ gauges_are_checked_and_counted(void **state)
 		"{\"target\":\"" TARGET "\",\"cpu\":-0.1}",
 		"{\"target\":\"" TARGET "\",\"cpu\":1e400}",
 		"{\"target\":\"" TARGET "\",\"replicas\":1.5}",
+		"{\"target\":\"" TARGET "\",\"cpu\":0.5,\"requested\":1}",
+		"{\"target\":\"" TARGET "\",\"replicas\":1,\"requested\":100001}",
 		"{\"target\":\"" TARGET "\",\"cpu\":0.5,\"load\":1}",
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"q\":\"1\"}}",
 		"{\"target\":\"" TARGET "\",\"gauges\":{\"q\":1e16}}",

@@ -187,6 +187,41 @@ policy_error_appears_in_the_alert(void **state)
 }
 
 static void
+unmet_budget_is_a_warning_while_it_lasts(void **state)
+{
+	struct value now;
+
+	UNUSED(state);
+	status_cache_update_target(m.seen, STR(WEB), tick_s,
+	    &(struct pipeline_result){ .desired = 9, .budget_unmet = true },
+	    &(struct pipeline_observed){ .known = false });
+	now = run_command("board now", "{}");
+	expect_json(now, "needs/0/word", "\"over budget\"");
+	expect_json(now, "needs/0/level", "1");
+	expect_text(now, "needs/0/title", "web cannot meet its SLO budget");
+	tick_s += 10;
+	tick_target(WEB, 9, "", false);
+	expect_json(run_command("board now", "{}"), "needs", "[]");
+}
+
+static void
+unknown_size_has_no_desired_count(void **state)
+{
+	struct value v;
+
+	UNUSED(state);
+	status_cache_update_target(m.seen, STR(WEB), tick_s,
+	    &(struct pipeline_result){ .before = 4, .desired = 4,
+		.size = ROW_SIZE_UNKNOWN },
+	    &(struct pipeline_observed){ .known = false });
+	v = run_command("board objects", "{\"group\":\"eu/shop\"}");
+	expect_json(v, "objects/1/key", "\"" WEB "\"");
+	expect_json(v, "objects/1/desired", "");
+	v = at(v, "objects/1/steps");
+	expect_json(v.items[v.len - 1], "2", "null");
+}
+
+static void
 anomaly_is_a_warning(void **state)
 {
 	struct value now;
@@ -546,6 +581,8 @@ main(void)
 		TEST(healthy_cluster_has_no_alerts),
 		TEST(alerts_are_ordered_by_severity),
 		TEST(policy_error_appears_in_the_alert),
+		TEST(unmet_budget_is_a_warning_while_it_lasts),
+		TEST(unknown_size_has_no_desired_count),
 		TEST(anomaly_is_a_warning),
 		TEST(overrides_are_listed_as_intentional),
 		TEST(operator_changes_are_annotated),

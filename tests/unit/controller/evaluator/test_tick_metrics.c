@@ -102,7 +102,9 @@ target_gauges_match_the_tick(void **state)
 	struct env *w = *state;
 
 	target(w, 1, "max", (struct pipeline_observed){ .known = true,
-	    .replicas = 4, .ready_known = true, .ready = 3 });
+	    .replicas = 4, .ready_known = true, .ready = 3,
+	    .requested_known = true, .requested = 6 });
+	assert_true(gauge_value(w, METRIC_REQUESTED, WEB, NULL) == 6);
 	assert_true(gauge_value(w, METRIC_PROPOSED, WEB, NULL) == 7);
 	assert_true(gauge_value(w, METRIC_DESIRED, WEB, NULL) == 5);
 	assert_true(gauge_value(w, METRIC_OBSERVED, WEB, NULL) == 4);
@@ -125,6 +127,7 @@ unobserved_replicas_have_no_series(void **state)
 	target(w, 1, "",
 	    (struct pipeline_observed){ .known = true, .replicas = 4 });
 	assert_true(has_series(w, METRIC_OBSERVED, WEB));
+	assert_false(has_series(w, METRIC_REQUESTED, WEB));
 	assert_false(has_series(w, METRIC_READY, WEB));
 	target(w, 2, "", (struct pipeline_observed){ .known = false });
 	assert_false(has_series(w, METRIC_OBSERVED, WEB));
