@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "net/io/worker_pool.h"
+#include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
 
 enum {
@@ -167,6 +168,8 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 	if (event == NNG_PIPE_EV_ADD_PRE) {
 		tls_engine_attach_pipe(pipe);
 		dialer_id = nng_pipe_dialer(pipe).id;
+	} else {
+		task_barrier_wait();
 	}
 	pthread_mutex_lock(&client->mutex);
 	LIST_FOREACH(dial, &client->dials, link) {
@@ -292,8 +295,12 @@ expire_dials(void *owner)
 		pthread_mutex_lock(&client->mutex);
 		expired = !dial->returned && dial->deadline_ns < clock_mono_ns();
 		pthread_mutex_unlock(&client->mutex);
-		if (expired)
+		if (expired) {
+			struct reaper_pause *pause = reaper_pause();
+
 			IGNORE_RESULT(nng_dialer_close(dial->dialer));
+			reaper_resume(pause);
+		}
 	}
 }
 
@@ -463,6 +470,24 @@ sp_requester_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route)
 	return client;
 }
 
+/* nng 1.10 releases a dialer twice if it and its socket are closed concurrently. */
+static void
+close_dialers(struct sp_client *client)
+{
+	struct reaper_pause *pause = reaper_pause();
+	struct dial *dial;
+
+	if (pause == NULL)
+		return;
+	LIST_FOREACH(dial, &client->dials, link) {
+		IGNORE_RESULT(nng_dialer_close(dial->dialer));
+		if (!dial->joined)
+			MUST(pthread_join(dial->thread, NULL) == 0);
+		dial->joined = true;
+	}
+	reaper_resume(pause);
+}
+
 static void
 teardown(void *owner)
 {
@@ -480,6 +505,7 @@ teardown(void *owner)
 		IGNORE_RESULT(nng_ctx_close(operation->context));
 		nng_aio_free(operation->aio);
 	}
+	close_dialers(client);
 	IGNORE_RESULT(nng_close(client->socket));
 	while ((dial = LIST_FIRST(&client->dials)) != NULL) {
 		LIST_REMOVE(dial, link);

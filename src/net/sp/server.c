@@ -24,6 +24,7 @@
 #include "base/fair_share.h"
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
 
 enum {
@@ -80,6 +81,7 @@ struct feed { /* A PUB socket. */
 };
 
 struct sp_server {
+	VEC(nng_listener) listeners;
 	struct sp_server_config config;
 	struct sp_endpoint *endpoint;
 	nng_tls_config *tls;
@@ -100,6 +102,8 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 
 	if (event == NNG_PIPE_EV_ADD_PRE)
 		tls_engine_attach_pipe(pipe);
+	else
+		task_barrier_wait();
 	if (feed != NULL && event == NNG_PIPE_EV_ADD_PRE)
 		atomic_fetch_add(&feed->n_subscribers, 1);
 	else if (feed != NULL)
@@ -121,6 +125,8 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, feed) == 0);
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, on_pipe_event, feed) == 0);
 	rv = nng_listener_create(&listener, socket, url);
+	if (rv == 0)
+		vec_push(&server->listeners, listener);
 	if (rv == 0) /* Subscribers send only control frames. */
 		rv = nng_listener_set_size(listener, NNG_OPT_RECVMAXSZ,
 		    feed != NULL ? WS_CONTROL_PAYLOAD_MAX : WS_MESSAGE_MAX);
@@ -604,8 +610,14 @@ static void
 teardown(void *owner)
 {
 	struct sp_server *server = owner;
+	struct reaper_pause *pause = reaper_pause();
 	struct map_entry *entry;
 
+	/* Closing a socket waits for the reaper, so the listeners close first. */
+	for (size_t i = 0; pause != NULL && i < server->listeners.n; i++)
+		IGNORE_RESULT(nng_listener_close(server->listeners.items[i]));
+	reaper_resume(pause);
+	vec_fini(&server->listeners);
 	for (size_t i = 0; (entry = map_next(&server->feeds, &i)) != NULL;) {
 		struct feed *feed = entry->data;
 

@@ -20,6 +20,7 @@
 
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/task_barrier.h"
 
 enum {
 	HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX,
@@ -586,6 +587,7 @@ register_engine(void)
 	MUST(bio_method != NULL && BIO_meth_set_read_ex(bio_method, bio_read) &&
 	    BIO_meth_set_write_ex(bio_method, bio_write) &&
 	    BIO_meth_set_ctrl(bio_method, bio_control));
+	task_barrier_init();
 	/* Initialize nng first, because that registers its built-in engine. */
 	if (nng_tls_config_alloc(&config, NNG_TLS_MODE_CLIENT) == 0)
 		nng_tls_config_free(config);

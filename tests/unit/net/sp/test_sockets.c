@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <malloc.h>
+#include <nng/nng.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 #include "net/sp/client.h"
 #include "net/sp/endpoint.h"
 #include "net/sp/server.h"
+#include "net/sp/task_barrier.h"
 
 enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 64 };
 
@@ -804,6 +806,50 @@ feeds_of_unknown_regions_are_limited(void **state)
 	expect_closed(raw_upgrade("/feed/new", "429"));
 }
 
+/* -- Races in the reaper of nng 1.10 (task_barrier.h) ---------------------- */
+
+#if NNG_MINOR_VERSION >= 8
+enum { RACE_ROUNDS = 200 };
+
+static void
+finish_slowly(void *finished)
+{
+	usleep(50000);
+	atomic_store((atomic_bool *)finished, true);
+}
+
+static void
+barrier_waits_for_a_running_callback(void **state)
+{
+	atomic_bool finished = false;
+	int64_t start_ns = __real_clock_mono_ns();
+	nng_aio *aio;
+
+	UNUSED(state);
+	assert_int_equal(nng_aio_alloc(&aio, finish_slowly, &finished), 0);
+	assert_true(nng_aio_begin(aio));
+	nng_aio_finish(aio, 0);
+	task_barrier_wait();
+	assert_true(finished || __real_clock_mono_ns() - start_ns >= NS_PER_S);
+	nng_aio_free(aio);
+}
+
+static void
+closing_during_a_dial_or_accept_does_not_crash(void **state)
+{
+	UNUSED(state);
+	for (unsigned i = 0; i < RACE_ROUNDS; i++) {
+		struct sp_client *client = sp_requester_new(&w.loop, NULL, SP_RPC);
+
+		sp_client_dial(client, w.address);
+		usleep(5 * i);
+		sp_client_close(client);
+		restart_server(NULL);
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+}
+#endif
+
 #define PLAIN(test) cmocka_unit_test_setup_teardown(test, setup_plain, teardown)
 #define TLS(test) cmocka_unit_test_setup_teardown(test, setup_tls, teardown)
 
@@ -817,6 +863,10 @@ main(void)
 		TLS(pending_requests_follow_a_redial),
 		TLS(subscriber_reconnects_to_restarted_server),
 		PLAIN(rapid_redials_leave_the_client_working),
+#if NNG_MINOR_VERSION >= 8
+		PLAIN(barrier_waits_for_a_running_callback),
+		PLAIN(closing_during_a_dial_or_accept_does_not_crash),
+#endif
 		PLAIN(server_is_reachable_by_another_name),
 		PLAIN(addresses_are_validated),
 		TLS(only_agents_of_the_cluster_are_admitted),
