@@ -84,13 +84,26 @@ control_len(struct str text, size_t i, uint32_t *ret_rune)
 	return rune_is_control(*ret_rune) ? len : 0;
 }
 
+/* Returns the number of leading bytes that are printable ASCII and need no escape.
+ * Copying such runs matters, because every audited change is logged. */
+static size_t
+plain_len(const char *text, size_t len)
+{
+	size_t n = 0;
+
+	while (n < len && text[n] > ' ' && text[n] <= '~' && text[n] != '"' &&
+	    text[n] != '\\' && text[n] != '=')
+		n++;
+	return n;
+}
+
 /* Returns true if `text` can be written without quotes. */
 static bool
 is_bare(struct str text, bool allow_spaces)
 {
 	uint32_t rune;
 
-	for (size_t i = 0; i < text.len; i++)
+	for (size_t i = plain_len(text.p, text.len); i < text.len; i++)
 		if (control_len(text, i, &rune) != 0 ||
 		    strchr("\"\\=", text.p[i]) != NULL ||
 		    (text.p[i] == ' ' && !allow_spaces))
@@ -109,8 +122,14 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 	for (size_t i = 0; i < text.len; i++) {
 		uint32_t rune;
 		size_t n_control = control_len(text, i, &rune);
+		size_t n_plain = plain_len(text.p + i,
+		    MIN(text.len - i, out->size - out->len - 2));
 		char escape[8] = { text.p[i] };
 
+		if (n_plain != 0 && append(out, str_from(text.p + i, n_plain), 2)) {
+			i += n_plain - 1;
+			continue;
+		}
 		if (text.p[i] == '"' || text.p[i] == '\\' || text.p[i] == '\n') {
 			escape[0] = '\\';
 			escape[1] = text.p[i] == '\n' ? 'n' : text.p[i];
@@ -151,7 +170,7 @@ find_message_end(const char *text)
 static size_t
 formatted_offset(const char *fmt, const char *end, size_t max, va_list ap)
 {
-	char prefix[TEXT_SIZE];
+	char prefix[TEXT_SIZE], unused[TEXT_SIZE]; /* glibc is slow without a buffer. */
 	va_list copy;
 	int len;
 
@@ -163,7 +182,7 @@ formatted_offset(const char *fmt, const char *end, size_t max, va_list ap)
 	/* The compiler has checked the whole format at the call site. */
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
-	len = vsnprintf(NULL, 0, prefix, copy);
+	len = vsnprintf(unused, sizeof(unused), prefix, copy);
 #pragma GCC diagnostic pop
 	va_end(copy);
 	return len < 0 ? max : MIN((size_t)len, max);
@@ -184,8 +203,8 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 	va_end(copy);
 	redact_urls(text);
 	len = strlen(text);
-	append_token(&out, str_from(text, formatted_offset(fmt, next, len, ap)),
-	    true);
+	end = formatted_offset(fmt, next, len, ap);
+	append_token(&out, str_from(text, end), true);
 	next += *next == ':';
 	for (unsigned n = 0; *next != '\0' && n < FIELDS_MAX; n++) {
 		struct str key = str_from(next, key_prefix_len(next));
@@ -194,7 +213,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 		    !append(&out, key, 3))
 			break;
 		next += key.len;
-		start = formatted_offset(fmt, next, len, ap);
+		start = MIN(end + (n == 0) + key.len, len); /* The first follows a colon. */
 		while (*next != '\0' && key_prefix_len(next) == 0)
 			next++;
 		end = formatted_offset(fmt, next, len, ap);
@@ -217,7 +236,7 @@ scan_token(const char *text, bool is_message)
 		    strcspn(text, " ");
 		return is_bare(str_from(text, i), is_message) ? i : 0;
 	}
-	for (; text[i] != '"'; i++) {
+	for (; text[i += plain_len(text + i, all.len - i)] != '"'; i++) {
 		uint32_t rune;
 
 		if (control_len(all, i, &rune) != 0)
