@@ -126,6 +126,9 @@ def test_exact_replay_finds_documents_after_kill(make_fleet, tmp_path):
 
 
 def test_history_command_supports_all_formats(fleet):
+    # If the first decision was the peak, the next change is a scale-in, which needs metrics.
+    wait_until(lambda: report_calls(fleet) and len(fleet.any().regent(
+        "history", "target", WEB, "-o", "csv").out.splitlines()) > 2, 120, "a second change")
     result = fleet.any().regent("history", "target", WEB)
     assert "REASON" in result.out.splitlines()[0], result
     end = fleet.any().regent("history", "target", WEB.rpartition("/")[2])
