@@ -47,14 +47,15 @@ REGO_LIBS = src/rego/librego.la $(CURL_LIBS) $(VALUE_LIBS)
 BUNDLE_LIBS = src/opa/libbundle.la $(ARCHIVE_LIBS) $(REGO_LIBS)
 OPA_LIBS = src/opa/libopa.la $(BUNDLE_LIBS) $(NET_LIBS)
 METRICS_LIBS = src/metrics/libmetrics.la $(SNAPPY_LIBS) $(NET_LIBS)
+KUBERNETES_LIBS = src/kubernetes/libkubernetes.la $(NET_LIBS)
 DECISION_LIBS = src/decision/libdecision.la $(BUNDLE_LIBS) $(METRICS_LIBS)
 STORAGE_LIBS = src/storage/libstorage.la $(RAFT_LIBS) $(LMDB_LIBS) $(ZSTD_LIBS) $(NET_LIBS)
 DAEMON_LIBS = src/daemon/libdaemon.la $(SECCOMP_LIBS) $(NET_LIBS)
 CIRCUIT_LIBS = src/libregent/libcircuit.la $(API_LIBS)
 CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS) \
 	$(DECISION_LIBS) $(OPA_LIBS)
-AGENT_LIBS = src/agent/libagent.la $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
-CLI_LIBS = $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
+AGENT_LIBS = src/agent/libagent.la $(KUBERNETES_LIBS) $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
+CLI_LIBS = $(KUBERNETES_LIBS) $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
 
 # Every unit test links cmocka and the test case filter. The program is never built;
 # it exists only to give automake a rule for the filter's object file.
@@ -68,6 +69,7 @@ include src/net/module.mk
 include src/rego/module.mk
 include src/opa/module.mk
 include src/metrics/module.mk
+include src/kubernetes/module.mk
 include src/decision/module.mk
 include src/storage/module.mk
 include src/libregent/module.mk

@@ -25,14 +25,15 @@ DEPENDENCIES = {
     "rego": [],
     "opa": ["api", "net", "rego"],
     "metrics": ["api", "net"],
+    "kubernetes": ["api", "net"],
     "decision": ["api", "metrics/window", "rego", "opa/bundle"],
     "storage": ["api", "net"],
     "daemon": ["net"],
     "libregent": ["api", "rego", "opa/bundle"],
     "controller": LIBRARIES + ["storage", "daemon"],
-    "agent": LIBRARIES + ["daemon"],
+    "agent": LIBRARIES + ["daemon", "kubernetes"],
     # The CLI validates specs with the code of the state machine.
-    "cli": LIBRARIES + ["storage/state"],
+    "cli": LIBRARIES + ["storage/state", "kubernetes"],
 }
 
 # The folders of each subsystem, lowest first. A folder may use only the folders
@@ -45,6 +46,7 @@ FOLDER_ORDER = {
             "plan bytecode vm explain partial . host tool lsp ir_export",
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
+    "kubernetes": "client resources",
     "decision": "settings scaling breaker memory forecast pipeline backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
