@@ -97,6 +97,13 @@ static const struct config_key agent_keys[] = {
 	    0, "",
 	    "Verify the API server against this CA. Empty uses the "
 	    "system's CAs."),
+	KEY("kubernetes-resources", BOOL, kubernetes_resources, "false", 0, 0, "",
+	    "Sync ScalingTarget, Circuit and PolicyBundle resources into this "
+	    "region. Requires kubernetes, and this agent in the controllers' "
+	    "resource-agents."),
+	KEY("kubernetes-resource-limit", NUMBER, resources_per_namespace, "2000", 1,
+	    100000, "",
+	    "Sync at most this many resources of each kind from one namespace."),
 	KEY("observe-interval", DURATION, observe_ms, "5s", 100, 600000, "ms",
 	    "Observe each target at this interval."),
 	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
@@ -295,6 +302,8 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		e = check_name("controllers", NULL, diag);
 	if (e != OK)
 		return e;
+	if (config->kubernetes_resources && !config->kubernetes)
+		return err_set(diag, ERR_INVAL, "kubernetes-resources: requires kubernetes");
 	if (!log_format_parse(config->log_format, &format))
 		return err_set(diag, ERR_INVAL,
 		    "log-format: %s is neither text nor json",

@@ -34,6 +34,8 @@ struct agent_config {
 	struct value sources; /* Parsed by metrics/collect/collect.h. */
 	struct decision_log_config log;
 	struct otlp_exporter_config otlp;
+	bool kubernetes_resources;
+	uint64_t resources_per_namespace;
 	bool insecure, verbose;
 	bool kubernetes;
 	uint64_t observe_ms, hook_ms, controller_timeout_ms,

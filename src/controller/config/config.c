@@ -107,6 +107,11 @@ static const struct config_key controller_keys[] = {
 	    "[REGION] URL FILE, where URL is a prefix that ends with a slash. "
 	    "Without REGION, the token is only for sources that an author in all "
 	    "regions has set."),
+	KEY_WITH_EXAMPLE("resource-agents", TEXTS, resource_agents, 0, 0,
+	    "default/kubernetes",
+	    "Let these agents, as REGION/ID, write the targets, circuits and bundle "
+	    "of their region from Kubernetes custom resources. An entry may be a "
+	    "comma-separated list."),
 	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent "
 	    "pki issue). Without one, all members must run on this host, and "
@@ -292,6 +297,41 @@ controller_config_find_token(const struct controller_config *config,
 	return e;
 }
 
+/* Removes the first item from a comma-separated list, and returns it. */
+static struct str
+next_item(const char **list)
+{
+	struct str item = str_from(*list, strcspn(*list, ", "));
+
+	*list += item.len + strspn(*list + item.len, ", ");
+	return item;
+}
+
+static enum err
+check_resource_agents(const char *list, struct diag *diag)
+{
+	while (*list != '\0') {
+		struct str item = next_item(&list);
+		size_t slash = strcspn(item.p, "/");
+
+		if (slash >= item.len || !name_is_valid(NAME_ID, str_from(item.p, slash)) ||
+		    !name_is_valid(NAME_ID, str_from(item.p + slash + 1, item.len - slash - 1)))
+			return err_set(diag, ERR_INVAL, "resource-agents: " STR_FMT " is not "
+			    "REGION/ID, such as default/kubernetes", STR_ARG(item));
+	}
+	return OK;
+}
+
+bool
+controller_config_has_resource_agent(const struct controller_config *config, struct str agent)
+{
+	for (size_t i = 0; i < config->resource_agents.n; i++)
+		for (const char *list = config->resource_agents.items[i]; *list != '\0';)
+			if (str_eq(next_item(&list), agent))
+				return true;
+	return false;
+}
+
 static enum err
 parse_peer(const char *text, struct cluster_peer *peer, struct diag *diag)
 {
@@ -366,6 +406,9 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 			    inner.text);
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], diag) != OK)
+			return ERR_INVAL;
+	for (size_t i = 0; i < config->resource_agents.n; i++)
+		if (check_resource_agents(config->resource_agents.items[i], diag) != OK)
 			return ERR_INVAL;
 	if (config->id == 0)
 		return err_set(diag, ERR_INVAL,

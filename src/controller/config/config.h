@@ -35,6 +35,7 @@ struct controller_config {
 	const char *prometheus_url;
 	struct config_list pull_allowlist;
 	struct config_list pull_tokens; /* "[REGION] URL FILE" */
+	struct config_list resource_agents; /* "REGION/ID,..." */
 	struct decision_log_config log;
 	struct decision_log_config audit_log;
 	uint64_t audit_retention_s;
@@ -76,6 +77,9 @@ MUST_CHECK enum err
 controller_config_find_token(const struct controller_config *config,
     const char *url, struct str region, bool regional, struct arena *arena,
     const char **ret, struct diag *diag);
+/* Returns true if resource-agents lists `agent`, which is REGION/ID. */
+bool controller_config_has_resource_agent(const struct controller_config *config,
+    struct str agent);
 /* Applies --dev: a single member with a temporary data directory and a free
  * peer port. Fails if the directory cannot be created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
