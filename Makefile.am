@@ -85,6 +85,7 @@ include src/agent/module.mk
 include tests/system/module.mk
 include tests/attack/module.mk
 include tests/peers/module.mk
+include tests/kubernetes/module.mk
 include tests/chaos/module.mk
 include tests/unit/storage/module.mk
 include tests/unit/daemon/module.mk
