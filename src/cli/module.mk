@@ -76,6 +76,9 @@ regent_SOURCES = \
 	src/cli/core/version.c \
 	src/cli/help.c \
 	src/cli/help.h \
+	src/cli/kubernetes/crds.c \
+	src/cli/kubernetes/yaml_output.c \
+	src/cli/kubernetes/yaml_output.h \
 	src/cli/main.c \
 	src/cli/manual/json_schema.c \
 	src/cli/manual/markdown.c \
@@ -148,7 +151,7 @@ manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	$(guide_topics:%=src/docs/guides/%.md) \
 	$(reference_topics:%=src/docs/reference/%.md) \
 	src/cli/manual/manual.css src/cli/manual/manual.js
-EXTRA_DIST += $(manual_files)
+EXTRA_DIST += $(manual_files) src/cli/kubernetes/crd_parts.yaml
 
 # The manual shows the agent's schemas even in a build without the agent.
 agent_schemadir = $(pkgdatadir)/schema
@@ -156,9 +159,9 @@ dist_agent_schema_DATA = \
 	src/agent/ingest/schema/outcomes.json \
 	src/agent/ingest/schema/signals.json
 
-# Embeds the manual and the JSON Schemas in the program, as C string literals.
+# Embeds the manual and the schemas in the program, as C string literals.
 src/cli/texts.c: $(manual_files) $(dist_pipeline_schema_DATA) \
-		$(dist_agent_schema_DATA) src/cli/module.mk
+		$(dist_agent_schema_DATA) src/cli/kubernetes/crd_parts.yaml src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
 	    echo '#include "cli/manual/topics.h"'; \
 	    echo 'const struct topic_file topic_files[] = {'; \

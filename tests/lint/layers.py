@@ -54,7 +54,7 @@ FOLDER_ORDER = {
                   "evaluator handlers dashboard server .",
     "agent": "config runtime state breaker actuator ingest api envoy sync "
              "server .",
-    "cli": "core manual client rego backtest admin tui .",
+    "cli": "core manual client rego backtest admin kubernetes tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

@@ -1,0 +1,120 @@
+# The parts of the CustomResourceDefinitions that exist only in Kubernetes. crds.c merges
+# `spec` over the JSON Schema that `generated` names. After a change here or to a spec, run
+#
+#     regent crds > deploy/helm/regent/files/crds.yaml
+- names: {kind: ScalingTarget, plural: scalingtargets, singular: scalingtarget, shortNames: [rst], categories: [regent]}
+  scope: Namespaced
+  description: A ScalingTarget makes Regent scale a workload of the same namespace.
+  generated: target
+  columns:
+  - {name: Kind, type: string, priority: 1, jsonPath: .spec.scaleTargetRef.kind}
+  - {name: Workload, type: string, priority: 1, jsonPath: .spec.scaleTargetRef.name}
+  - {name: Min, type: integer, jsonPath: .spec.minReplicas}
+  - {name: Max, type: integer, jsonPath: .spec.maxReplicas}
+  - {name: Current, type: integer, jsonPath: .status.currentReplicas}
+  - {name: Desired, type: integer, jsonPath: .status.desiredReplicas}
+  - &mode {name: Mode, type: string, jsonPath: .spec.mode}
+  - &ready {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+  - &age {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+  - &reason {name: Reason, type: string, jsonPath: .status.reason}
+  spec:
+    description: the workload, and how to scale it
+    required: [scaleTargetRef, maxReplicas]
+    x-kubernetes-validations:
+    - {rule: self.minReplicas <= self.maxReplicas, message: minReplicas must not exceed maxReplicas}
+    properties:
+      scaleTargetRef:
+        type: object
+        description: workload to scale; any resource with the scale subresource
+        required: [name]
+        x-kubernetes-validations: [{rule: self == oldSelf, message: scaleTargetRef is immutable}]
+        properties:
+          apiVersion: {type: string, description: API version of the workload, default: apps/v1, maxLength: 317}
+          kind: {type: string, description: kind of the workload, default: Deployment, maxLength: 63, pattern: '^[A-Za-z][-A-Za-z0-9]*$'}
+          name: &name {type: string, description: name of the object, maxLength: 253, pattern: &name_pattern '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'}
+      minReplicas: {default: 1}
+      mode: {default: Enforce, description: Enforce applies decisions; Observe only records them}
+      dependsOn:
+        description: names of the Circuits in this namespace that the workload depends on
+        items: {maxLength: 253, pattern: *name_pattern}
+      metrics:
+        description: metrics to track; the one that needs the most replicas decides
+        items:
+          x-kubernetes-validations:
+          - {rule: has(self.resource) != has(self.name), message: specify either resource or name}
+  status:
+    <<: &common_status
+      observedGeneration: &generation {type: integer, format: int64, description: generation of the spec that this describes}
+      reason: {type: string, description: explanation of the current state}
+      conditions:
+        type: array
+        description: latest observations; Ready is true when the spec is in effect
+        x-kubernetes-list-type: map
+        x-kubernetes-list-map-keys: [type]
+        items:
+          type: object
+          required: [type, status, reason, lastTransitionTime]
+          properties:
+            type: {type: string, description: name of the condition}
+            status: {type: string, description: whether the condition holds, enum: ['True', 'False', Unknown]}
+            reason: {type: string, description: cause as one word in CamelCase}
+            message: {type: string, description: cause as a sentence}
+            observedGeneration: *generation
+            lastTransitionTime: {type: string, format: date-time, description: time at which the status last changed}
+    key: &key {type: string, description: key of the object in regent commands}
+    bundleVersion: &bundle {type: integer, description: version of the bundle that made the last decision}
+    currentReplicas: {type: integer, description: size of the workload}
+    readyReplicas: {type: integer, description: ready replicas of the workload}
+    desiredReplicas: {type: integer, description: size that Regent decided or recommends}
+    lastScaleTime: {type: string, format: date-time, description: time of the last change of size}
+
+- names: {kind: Circuit, plural: circuits, singular: circuit, shortNames: [rcb], categories: [regent]}
+  scope: Namespaced
+  description: A Circuit is a circuit breaker that all callers of a service share.
+  generated: circuit
+  columns:
+  - {name: Service, type: string, jsonPath: .spec.service}
+  - {name: State, type: string, jsonPath: .status.state}
+  - *mode
+  - *ready
+  - *age
+  - *reason
+  spec:
+    description: the service, and when to stop calling it
+    properties:
+      mode: {default: Enforce, description: Enforce denies calls; Shadow only records decisions}
+  status:
+    <<: *common_status
+    key: *key
+    bundleVersion: *bundle
+    state: {type: string, description: state of the breaker}
+
+- names: {kind: PolicyBundle, plural: policybundles, singular: policybundle, shortNames: [rpb], categories: [regent]}
+  scope: Cluster
+  description: A PolicyBundle supplies the Rego policies and data of this cluster's region.
+  columns:
+  - {name: Version, type: integer, jsonPath: .status.version}
+  - *ready
+  - *age
+  - *reason
+  spec:
+    type: object
+    description: source of the bundle
+    x-kubernetes-validations:
+    - {rule: has(self.configMap) != has(self.url), message: specify either configMap or url}
+    - {rule: '!has(self.interval) || has(self.url)', message: interval needs url}
+    properties:
+      configMap:
+        type: object
+        description: ConfigMap whose keys are the files of the bundle
+        required: [namespace, name]
+        properties:
+          namespace: {type: string, description: namespace of the ConfigMap, maxLength: 63, pattern: *name_pattern}
+          name: *name
+      url: {type: string, description: URL of a bundle archive, minLength: 1, maxLength: 2048}
+      interval: {type: string, description: 'time between polls of the URL, such as 60s', maxLength: 32, pattern: '^([0-9]+[smh])+$'}
+  status:
+    <<: *common_status
+    version: {type: integer, description: version of the bundle in Regent}
+    digest: {type: string, description: digest of the bundle}
+    step: {type: string, description: current step of the bundle's rollout}

@@ -1,0 +1,220 @@
+/* regent crds: generates the CustomResourceDefinitions. The JSON Schemas of target and
+ * circuit specs are reduced to the structural schemas that Kubernetes requires, and
+ * merged with crd_parts.yaml. All input is compiled in, and therefore trusted. */
+#include "api/wire/wire.h"
+#include "cli/core/command.h"
+#include "cli/kubernetes/yaml_output.h"
+#include "cli/manual/topics.h"
+#include "kubernetes/resources/convert.h"
+#include "value/yaml/yaml.h"
+
+#define OBJECT(...) wire_object(arena, (struct wire_field[]){ __VA_ARGS__, { 0 } })
+
+/* How the names of an object's fields are converted. */
+enum naming { NAMING_TOP_LEVEL, NAMING_NESTED, NAMING_VERBATIM };
+
+static struct value structural(struct arena *arena, struct value schema,
+    enum naming naming);
+
+static struct value
+with(struct arena *arena, struct value object, const char *key, struct value v)
+{
+	return value_object_with(arena, object, value_string_c(key), v);
+}
+
+static struct value
+list_of(struct arena *arena, struct value item)
+{
+	return value_array(arena_memdup(arena, &item, sizeof(item)), 1);
+}
+
+static struct value
+field_name(struct arena *arena, struct value name, enum naming naming)
+{
+	return naming == NAMING_VERBATIM ? name : value_string(custom_resource_field_name(
+	    arena, value_str(name), naming == NAMING_TOP_LEVEL));
+}
+
+/* Returns the schema of `mode` with the values that a custom resource uses. */
+static struct value
+mode_schema(struct arena *arena, struct value schema)
+{
+	struct value modes = wire_get(schema, "enum");
+	struct value *items = arena_array(arena, modes.len, sizeof(*items));
+
+	for (uint32_t i = 0; i < modes.len; i++)
+		items[i] = wire_get(custom_resource_from_spec(arena,
+		    OBJECT({ "mode", modes.items[i] })), "mode");
+	return with(arena, schema, "enum", value_array(items, modes.len));
+}
+
+static struct value
+structural_properties(struct arena *arena, struct value properties, enum naming naming)
+{
+	struct value result = value_object_from(NULL, 0);
+
+	for (uint32_t i = 0; i < properties.len; i++) {
+		struct value name = field_name(arena, properties.pairs[i].key, naming);
+		bool verbatim = naming == NAMING_VERBATIM ||
+		    custom_resource_field_is_verbatim(value_str(name));
+		struct value schema = structural(arena, properties.pairs[i].val,
+		    verbatim ? NAMING_VERBATIM : NAMING_NESTED);
+
+		if (naming == NAMING_TOP_LEVEL && str_eq_c(value_str(name), "mode"))
+			schema = mode_schema(arena, schema);
+		if (name.len != 0)
+			result = value_object_with(arena, result, name, schema);
+	}
+	return result;
+}
+
+/* Returns the schema with the fields of all its `oneOf` alternatives. CEL rules restrict
+ * their combinations, with better error messages. */
+static struct value
+alternatives_merge(struct arena *arena, struct value schema)
+{
+	static const char *const keywords[] = { "type", "properties" };
+	struct value alternatives = wire_get(schema, "oneOf");
+
+	for (uint32_t i = 0; i < alternatives.len; i++)
+		schema = value_merge(arena, schema, wire_select_fields(arena,
+		    alternatives_merge(arena, alternatives.items[i]), keywords,
+		    ARRAY_LEN(keywords)));
+	return schema;
+}
+
+/* Returns the keywords that constrain a value itself. A default becomes part of the
+ * description: the API server would store it, where it would override the bundle. */
+static struct value
+structural_constraints(struct arena *arena, struct value schema)
+{
+	static const char *const keywords[] = { "description", "type", "enum", "pattern",
+		"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems",
+		"minProperties", "maxProperties" };
+	struct value result = wire_select_fields(arena, schema, keywords,
+	    ARRAY_LEN(keywords));
+	struct value above = wire_get(schema, "exclusiveMinimum");
+	struct buf text = { 0 };
+
+	if (value_defined(wire_get(schema, "enum")))
+		result = with(arena, result, "type", value_string_c("string"));
+	if (value_defined(above))
+		result = value_merge(arena, result, OBJECT({ "minimum", above },
+		    { "exclusiveMinimum", value_bool(true) }));
+	if (value_defined(wire_get(schema, "default"))) {
+		buf_add_str(&text, wire_str_or(schema, "description", STR("")));
+		buf_add_c(&text, "; default ");
+		value_to_json(wire_get(schema, "default"), JSON_COMPACT, &text);
+		result = with(arena, result, "description",
+		    value_copy(arena, value_string(buf_str(&text))));
+	}
+	buf_fini(&text);
+	return result;
+}
+
+static struct value
+structural(struct arena *arena, struct value schema, enum naming naming)
+{
+	const char *const any_value = "x-kubernetes-preserve-unknown-fields";
+	struct value merged = alternatives_merge(arena, schema);
+	struct value result = structural_constraints(arena, merged);
+	struct value type = wire_get(result, "type");
+	struct value properties = wire_get(merged, "properties");
+	struct value values = wire_get(merged, "additionalProperties");
+	struct value required = wire_get(merged, "required");
+	struct value *names = arena_array(arena, required.len, sizeof(*names));
+
+	/* Kubernetes has no union types. The controllers validate such a field. */
+	if (type.tag != VALUE_STRING)
+		return OBJECT({ "description", wire_get(result, "description") },
+		    { any_value, value_bool(true) });
+	for (uint32_t i = 0; i < required.len; i++)
+		names[i] = field_name(arena, required.items[i], naming);
+	if (required.len != 0)
+		result = with(arena, result, "required", value_array(names, required.len));
+	if (str_eq_c(value_str(type), "array"))
+		return with(arena, result, "items",
+		    structural(arena, wire_get(merged, "items"), naming));
+	if (value_defined(properties))
+		return with(arena, result, "properties",
+		    structural_properties(arena, properties, naming));
+	if (values.tag == VALUE_OBJECT)
+		return with(arena, result, "additionalProperties",
+		    structural(arena, values, naming));
+	return str_eq_c(value_str(type), "object") ?
+	    with(arena, result, any_value, value_bool(true)) : result;
+}
+
+static struct value
+resource_schema(struct arena *arena, struct value parts)
+{
+	struct value object = value_string_c("object"), spec = wire_get(parts, "spec");
+	struct value generated = spec_schema(arena,
+	    wire_str_or(parts, "generated", STR("")), true);
+	struct value status = OBJECT({ "type", object },
+	    { "description", value_string_c("state that the agent last observed") },
+	    { "properties", wire_get(parts, "status") });
+
+	if (value_defined(generated))
+		spec = value_merge(arena, spec, structural(arena, generated,
+		    NAMING_TOP_LEVEL));
+	return OBJECT({ "type", object },
+	    { "description", wire_get(parts, "description") },
+	    { "required", list_of(arena, value_string_c("spec")) },
+	    { "properties", OBJECT({ "spec", spec }, { "status", status }) });
+}
+
+static struct value
+definition(struct arena *arena, struct value parts)
+{
+	struct str plural = value_str(wire_get(wire_get(parts, "names"), "plural"));
+	struct value version = OBJECT({ "name", value_string_c(CUSTOM_RESOURCE_VERSION) },
+	    { "served", value_bool(true) }, { "storage", value_bool(true) },
+	    { "subresources", OBJECT({ "status", value_object_from(NULL, 0) }) },
+	    { "additionalPrinterColumns", wire_get(parts, "columns") },
+	    { "schema", OBJECT({ "openAPIV3Schema", resource_schema(arena, parts) }) });
+	/* Deleting a definition would delete all of its resources. */
+	struct value annotations = OBJECT({ "helm.sh/resource-policy",
+	    value_string_c("keep") });
+
+	return OBJECT({ "apiVersion", value_string_c("apiextensions.k8s.io/v1") },
+	    { "kind", value_string_c("CustomResourceDefinition") },
+	    { "metadata", OBJECT({ "annotations", annotations },
+		{ "name", value_string_c(arena_printf(arena,
+		    STR_FMT "." CUSTOM_RESOURCE_GROUP, STR_ARG(plural))) }) },
+	    { "spec", OBJECT({ "group", value_string_c(CUSTOM_RESOURCE_GROUP) },
+		{ "scope", wire_get(parts, "scope") },
+		{ "names", wire_get(parts, "names") },
+		{ "versions", list_of(arena, version) }) });
+}
+
+static enum exit_code
+crds_run(const struct call *call)
+{
+	struct buf out = { 0 };
+	struct value kinds;
+
+	MUST(yaml_to_data(call->arena, topic_file_text("crd_parts.yaml"), &kinds,
+	    NULL) == OK);
+	buf_add_c(&out, "# Generated by `regent crds`. Do not edit.\n");
+	for (uint32_t i = 0; i < kinds.len; i++) {
+		buf_add_c(&out, i == 0 ? "" : "---\n");
+		yaml_output_add(definition(call->arena, kinds.items[i]), 0, &out);
+	}
+	command_print(&out);
+	buf_fini(&out);
+	return EXIT_OK;
+}
+
+static const struct option crds_table[] = { { 0 } };
+
+const struct command command_crds = {
+	.name = "crds",
+	.arguments = "",
+	.summary = "Print the Kubernetes CustomResourceDefinitions",
+	.about = "Prints the definitions of ScalingTarget, Circuit and PolicyBundle for "
+	    "this version of Regent. The Helm chart installs the same definitions; use this "
+	    "command if you manage CRDs separately.",
+	.options = crds_table,
+	.run = crds_run,
+};

@@ -1,0 +1,246 @@
+/* Renames the fields of specs between snake_case and camelCase, and derives keys
+ * from custom resources. */
+#include "kubernetes/resources/convert.h"
+
+#include "api/wire/wire.h"
+
+enum { RENAME_DEPTH_MAX = 8 }; /* No valid spec has fields this deep. */
+
+enum direction { TO_SPEC, TO_RESOURCE };
+
+/* Top-level fields that are not renamed mechanically, indexed by direction. An
+ * empty name means that the field does not exist on that side. */
+static const char *const irregular_fields[][2] = {
+	{ "min", "minReplicas" },
+	{ "max", "maxReplicas" },
+	{ "actuator", "" },
+	{ "", "scaleTargetRef" },
+};
+
+/* Kinds whose names other projects reuse, and the group that the bare name means. */
+static const struct {
+	const char *kind, *group;
+} well_known_kinds[] = {
+	{ "deployment", "apps" },
+	{ "replicaset", "apps" },
+	{ "statefulset", "apps" },
+	{ "rollout", "argoproj.io" },
+};
+
+static char
+to_lower(char c)
+{
+	return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+}
+
+static char
+to_upper(char c)
+{
+	return (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
+}
+
+bool
+custom_resource_field_is_verbatim(struct str field)
+{
+	static const char *const fields[] = { "settings", "parameters", "labels",
+		"queries", "gauges" };
+
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+		if (str_eq_c(field, fields[i]))
+			return true;
+	return false;
+}
+
+static struct str
+field_rename(struct arena *arena, struct str field, bool top_level, enum direction to)
+{
+	char *name = arena_array(arena, field.len + 1, 2);
+	size_t n = 0;
+
+	for (size_t i = 0; top_level && i < ARRAY_LEN(irregular_fields); i++)
+		if (field.len != 0 && str_eq_c(field, irregular_fields[i][!to]))
+			return str_from_c(irregular_fields[i][to]);
+	for (size_t i = 0; i < field.len; i++) {
+		char c = field.p[i];
+
+		if (to == TO_RESOURCE && c == '_' && i + 1 < field.len) {
+			c = to_upper(field.p[++i]);
+		} else if (to == TO_SPEC && c != to_lower(c)) {
+			name[n++] = '_';
+			c = to_lower(c);
+		}
+		name[n++] = c;
+	}
+	return str_from(name, n);
+}
+
+struct str
+custom_resource_field_name(struct arena *arena, struct str field, bool top_level)
+{
+	return field_rename(arena, field, top_level, TO_RESOURCE);
+}
+
+static struct value
+fields_rename(struct arena *arena, struct value v, unsigned depth, enum direction to)
+{
+	struct value_pair *pairs;
+	size_t n = 0;
+
+	if (depth == RENAME_DEPTH_MAX || !value_is_collection(v))
+		return v;
+	if (v.tag != VALUE_OBJECT) {
+		struct value *items = arena_array(arena, v.len, sizeof(*items));
+
+		for (uint32_t i = 0; i < v.len; i++)
+			items[i] = fields_rename(arena, v.items[i], depth + 1, to);
+		return value_array(items, v.len);
+	}
+	pairs = arena_array(arena, v.len, sizeof(*pairs));
+	for (uint32_t i = 0; i < v.len; i++) {
+		struct str name = field_rename(arena, value_str(v.pairs[i].key),
+		    depth == 0, to);
+
+		if (name.len != 0)
+			pairs[n++] = (struct value_pair){ value_string(name),
+				custom_resource_field_is_verbatim(name) ? v.pairs[i].val :
+				fields_rename(arena, v.pairs[i].val, depth + 1, to) };
+	}
+	return value_object_from(pairs, n);
+}
+
+static struct str
+text_or(struct value v, const char *fallback)
+{
+	return v.tag == VALUE_STRING && v.len != 0 ? value_str(v) : str_from_c(fallback);
+}
+
+static struct value
+spec_convert(struct arena *arena, struct value spec, enum direction to)
+{
+	struct str mode = text_or(wire_get(spec, "mode"), "");
+	char *word = arena_strndup(arena, mode.p, mode.len);
+
+	spec = fields_rename(arena, spec, 0, to);
+	if (mode.len == 0)
+		return spec;
+	word[0] = to == TO_SPEC ? to_lower(word[0]) : to_upper(word[0]);
+	return value_object_with(arena, spec, value_string_c("mode"),
+	    value_string(str_from(word, mode.len)));
+}
+
+/* Returns true if `name` cannot change the structure of the key that it is put in. */
+static bool
+is_key_part(struct str name)
+{
+	return name.len != 0 && memchr(name.p, '/', name.len) == NULL &&
+	    memchr(name.p, '\0', name.len) == NULL;
+}
+
+/* Returns the KIND of a key for a scaleTargetRef. */
+static struct str
+workload_kind(struct arena *arena, struct value ref)
+{
+	struct str kind = text_or(wire_get(ref, "kind"), "Deployment");
+	struct str version = text_or(wire_get(ref, "apiVersion"), "");
+	ptrdiff_t slash = str_find(version, STR("/"), 0);
+	struct str group = str_from(version.p, slash < 0 ? 0 : (size_t)slash);
+	char *lower = arena_strndup(arena, kind.p, kind.len);
+
+	for (size_t i = 0; i < kind.len; i++)
+		lower[i] = to_lower(lower[i]);
+	/* Only the groups of custom resources have a dot. */
+	if (str_find(group, STR("."), 0) < 0)
+		return str_from(lower, kind.len);
+	for (size_t i = 0; i < ARRAY_LEN(well_known_kinds); i++)
+		if (strcmp(lower, well_known_kinds[i].kind) == 0 &&
+		    !str_eq_c(group, well_known_kinds[i].group))
+			return str_from_c(arena_printf(arena, "%s." STR_FMT, lower,
+			    STR_ARG(group)));
+	return str_from(lower, kind.len);
+}
+
+/* Replaces the circuit names in `depends_on` with keys below `prefix`. */
+static enum err
+dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec,
+    struct diag *diag)
+{
+	struct value names = wire_get(*spec, "depends_on"), *keys;
+
+	if (!value_defined(names))
+		return OK;
+	if (names.tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, "spec.dependsOn: expected a list");
+	keys = arena_array(arena, names.len, sizeof(*keys));
+	for (uint32_t i = 0; i < names.len; i++) {
+		struct str name = text_or(names.items[i], "");
+
+		if (!is_key_part(name))
+			return err_set(diag, ERR_INVAL, "spec.dependsOn[%u]: expected the "
+			    "name of a Circuit in the same namespace", (unsigned)i);
+		keys[i] = value_string_c(arena_printf(arena, "%s/circuit/" STR_FMT, prefix,
+		    STR_ARG(name)));
+	}
+	*spec = value_object_with(arena, *spec, value_string_c("depends_on"),
+	    value_array(keys, names.len));
+	return OK;
+}
+
+enum err
+custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
+    struct value resource, struct str region, struct str agent, struct str *ret_key,
+    struct value *ret_spec, struct diag *diag)
+{
+	bool target = kind == CUSTOM_RESOURCE_TARGET;
+	struct value metadata = wire_get(resource, "metadata");
+	struct value spec = wire_get(resource, "spec");
+	struct value ref = wire_get(spec, "scaleTargetRef");
+	struct str namespace = text_or(wire_get(metadata, "namespace"), "");
+	struct str name = text_or(wire_get(target ? ref : metadata, "name"), "");
+	struct str key_kind = target ? workload_kind(arena, ref) : STR("circuit");
+	const char *prefix = arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(region),
+	    STR_ARG(namespace));
+	enum err e;
+
+	if (spec.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "spec: expected an object");
+	if (!is_key_part(namespace))
+		return err_set(diag, ERR_INVAL, "metadata.namespace: expected a name");
+	if (!is_key_part(name))
+		return err_set(diag, ERR_INVAL, "%s.name: expected a name",
+		    target ? "spec.scaleTargetRef" : "metadata");
+	if (target && (!is_key_part(key_kind) || str_eq_c(key_kind, "circuit")))
+		return err_set(diag, ERR_INVAL, "spec.scaleTargetRef.kind: expected the "
+		    "kind of a workload, such as Deployment");
+	spec = spec_convert(arena, spec, TO_SPEC);
+	e = dependencies_qualify(arena, prefix, &spec, diag);
+	if (e != OK)
+		return e;
+	if (target && agent.len != 0)
+		spec = value_object_with(arena, spec, value_string_c("actuator"),
+		    value_nest(arena, STR("agent"), value_string(agent)));
+	*ret_key = str_from_c(arena_printf(arena, "%s/" STR_FMT "/" STR_FMT, prefix,
+	    STR_ARG(key_kind), STR_ARG(name)));
+	*ret_spec = spec;
+	return OK;
+}
+
+struct value
+custom_resource_from_spec(struct arena *arena, struct value spec)
+{
+	struct value keys = wire_get(spec, "depends_on"), *names;
+
+	spec = spec_convert(arena, spec, TO_RESOURCE);
+	if (keys.tag != VALUE_ARRAY)
+		return spec;
+	names = arena_array(arena, keys.len, sizeof(*names));
+	for (uint32_t i = 0; i < keys.len; i++) {
+		struct str key = value_str(keys.items[i]);
+		size_t start = key.len;
+
+		while (start > 0 && key.p[start - 1] != '/')
+			start--;
+		names[i] = value_string(str_from(key.p + start, key.len - start));
+	}
+	return value_object_with(arena, spec, value_string_c("dependsOn"),
+	    value_array(names, keys.len));
+}

@@ -1,0 +1,34 @@
+/* Conversion between Regent's custom resources and target or circuit specs.
+ *
+ * The spec of a custom resource is the spec of `regent apply` with its field
+ * names in camelCase. convert.c lists the exceptions. All functions are
+ * thread-safe, and their results live in `arena` and borrow from the input. */
+#pragma once
+
+#include "value/value.h"
+
+#define CUSTOM_RESOURCE_GROUP "regent.example"
+#define CUSTOM_RESOURCE_VERSION "v1alpha1"
+#define CUSTOM_RESOURCE_API_VERSION CUSTOM_RESOURCE_GROUP "/" CUSTOM_RESOURCE_VERSION
+
+enum custom_resource_kind { CUSTOM_RESOURCE_TARGET, CUSTOM_RESOURCE_CIRCUIT };
+
+/* Converts a whole ScalingTarget or Circuit to its key, REGION/NAMESPACE/KIND/NAME,
+ * and its spec. The key and `depends_on` always have the resource's own namespace.
+ * A target gets the actuator `agent`, unless that is empty. Returns ERR_INVAL if no
+ * key can be formed. The controllers validate the spec and the key's length. */
+MUST_CHECK enum err custom_resource_to_spec(struct arena *arena,
+    enum custom_resource_kind kind, struct value resource, struct str region,
+    struct str agent, struct str *ret_key, struct value *ret_spec, struct diag *diag);
+
+/* Converts a valid spec to the `spec` of a custom resource. The caller adds a
+ * target's `scaleTargetRef`. */
+struct value custom_resource_from_spec(struct arena *arena, struct value spec);
+
+/* Returns the name that a field of a spec has in a custom resource, or an empty
+ * string if it has none. `top_level` is false for the fields of nested objects. */
+struct str custom_resource_field_name(struct arena *arena, struct str field,
+    bool top_level);
+
+/* Returns true if the keys inside `field` are data, which is not renamed. */
+bool custom_resource_field_is_verbatim(struct str field);
