@@ -39,6 +39,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/last_decision.def \
 	src/api/row/lease.def \
 	src/api/row/manifest.def \
+	src/api/row/metric_fields.def \
 	src/api/row/metrics.def \
 	src/api/row/object_common.def \
 	src/api/row/object_ref.def \
@@ -66,6 +67,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/bundle_version.def \
 	src/api/row/window.def \
 	src/api/row/encode.c \
+	src/api/row/metric_entry.c \
+	src/api/row/metric_entry.h \
 	src/api/row/scaling_spec.c \
 	src/api/row/scaling_spec.h \
 	src/api/shm/internal.h \

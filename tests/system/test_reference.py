@@ -250,6 +250,16 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"parameters": {"tier": [1, {"a": None}]}}, {"parameters": []}, {"slo": None},
     {"hook_ms": 99}, {"settings": {"scale_down_stabilization_s": 60}},
     {"settings": {"down_window": 60}}, {"settings": {"prefer": "speed"}},
+    {"paused": True}, {"paused": "true"}, {"paused_replicas": 0}, {"paused_replicas": -1},
+    *({"metrics": [{**source, **target}]} for source in [
+        {"resource": "memory", "container": "app"}, {"resource": "cpu", "activation": 1},
+        {"name": "a", "server": "b"}, {"name": "a", "query": "x", "server": "b", "if_empty": 0},
+        {"name": "a", "pods": {"metric": "m", "selector": "a=b"}}, {"name": "a", "pods": {}},
+        {"name": "a", "object": {"kind": "Service", "name": "web", "metric": "m"}},
+        {"name": "a", "external": {"metric": "m"}, "activation": 0},
+        {"name": "a", "external": {"metric": "m"}, "query": "x"},
+        {"name": "a", "scrape": {"port": 80, "metric": "m"}},
+    ] for target in [{"average": 0.5}, {"value": 2}]),
 ]] + [("target", {"min": 1}), ("target", [])] + [("circuit", {**CIRCUIT, **more}) for more in [
     {}, {"scope": "zone"}, {"scope": "planet"}, {"each": "instance"}, {"each": "zone"},
     {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},

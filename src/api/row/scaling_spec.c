@@ -1,26 +1,18 @@
 /* Validates and parses `metrics`, `slo` and `parameters` of a target spec. */
 #include "api/row/scaling_spec.h"
 
-#include <math.h>
 #include <stdio.h>
 
 #include "api/wire/wire.h"
 #include "base/clock.h"
-#include "base/name_validation.h"
 
 enum {
-	UTILIZATION_MAX = 1000, /* Percent; usage may exceed a resource request. */
 	LATENCY_MAX_S = 3600,
+	/* The limits of versions without Kubernetes support. */
+	LEGACY_ENTRIES_MAX = 8,
+	LEGACY_QUERY_MAX = 1024,
+	LEGACY_UTILIZATION_MAX = 1000,
 };
-
-#define METRIC_FIELDS(FIELD) \
-	FIELD(resource, STR, OPTIONAL, "cpu or memory") \
-	FIELD(utilization, ANY, OPTIONAL, "target utilization in percent") \
-	FIELD(name, STR, OPTIONAL, "name in input.metrics") \
-	FIELD(query, STR, OPTIONAL, "PromQL query") \
-	FIELD(per_replica, ANY, OPTIONAL, "target value per replica") \
-	FIELD(value, ANY, OPTIONAL, "target value")
-WIRE_STRUCT(metric, METRIC_FIELDS)
 
 #define SLO_FIELDS(FIELD) \
 	FIELD(p99_latency, ANY, REQUIRED, "duration") \
@@ -69,9 +61,9 @@ scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec)
 	    VALUE_UNDEF;
 
 	for (uint32_t i = 0; i < metric_count(spec); i++) {
-		struct metric metric;
+		struct metric_entry metric;
 
-		metric_read(spec->metrics.items[i], &metric);
+		metric_entry_read(spec->metrics.items[i], &metric);
 		if (metric.name.len != 0 && metric.query.len != 0)
 			queries = with_name(arena, queries, metric.name,
 			    metric.query);
@@ -87,9 +79,9 @@ scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec)
 	    VALUE_UNDEF;
 
 	for (uint32_t i = 0; i < metric_count(spec); i++) {
-		struct metric metric;
+		struct metric_entry metric;
 
-		metric_read(spec->metrics.items[i], &metric);
+		metric_entry_read(spec->metrics.items[i], &metric);
 		if (metric.name.len != 0 && !metric_name_is_builtin(metric.name) &&
 		    !has_name(queries, metric.name) &&
 		    !has_name(gauges, metric.name))
@@ -102,103 +94,37 @@ scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec)
 
 /* Validating `metrics` */
 
-static bool
-is_positive(struct value v)
-{
-	return value_is_number(v) && value_to_double(v) > 0 &&
-	    isfinite(value_to_double(v));
-}
-
-static enum err
-check_resource(const struct metric *metric, const char *at, struct diag *diag)
-{
-	if (!str_eq_c(metric->resource, "cpu") &&
-	    !str_eq_c(metric->resource, "memory"))
-		return err_set(diag, ERR_INVAL,
-		    "%s: resource: expected \"cpu\" or \"memory\"", at);
-	if (metric->query.p != NULL || value_defined(metric->per_replica) ||
-	    value_defined(metric->value))
-		return err_set(diag, ERR_INVAL, "%s: a resource takes only "
-		    "utilization; query, per_replica and value need a name", at);
-	if (!is_positive(metric->utilization) ||
-	    value_to_double(metric->utilization) < 1 ||
-	    value_to_double(metric->utilization) > UTILIZATION_MAX)
-		return err_set(diag, ERR_INVAL, "%s: utilization: expected a "
-		    "percentage from 1 to %d, such as 70", at, UTILIZATION_MAX);
-	return OK;
-}
-
-static enum err
-check_named(const struct metric *metric, const char *at, struct diag *diag)
-{
-	bool average = value_defined(metric->per_replica);
-	struct diag cause = { 0 };
-
-	if (name_check(NAME_ID, metric->name, "name", &cause) != OK)
-		return err_set(diag, ERR_INVAL, "%s: %s", at, cause.text);
-	if (value_defined(metric->utilization) ||
-	    average == value_defined(metric->value))
-		return err_set(diag, ERR_INVAL, "%s: a named metric takes either "
-		    "per_replica or value", at);
-	if (!is_positive(average ? metric->per_replica : metric->value))
-		return err_set(diag, ERR_INVAL, "%s: %s: expected a number "
-		    "above 0", at, average ? "per_replica" : "value");
-	if (metric->query.p != NULL &&
-	    (metric->query.len == 0 || metric->query.len > SPEC_QUERY_MAX))
-		return err_set(diag, ERR_INVAL, "%s: a query has 1 to %d bytes",
-		    at, SPEC_QUERY_MAX);
-	return OK;
-}
-
-/* Returns the name of a valid entry's metric in input.metrics. */
-static struct str
-input_name(const struct metric *metric)
-{
-	return metric->name.p != NULL ? metric->name :
-	    str_eq_c(metric->resource, "cpu") ? STR("cpu_avg") : STR("memory_avg");
-}
-
 /* Validates entry `i` of `metrics`, whose earlier entries are valid. */
 static enum err
-check_metric(const struct row_target_spec *spec, uint32_t i, struct diag *diag)
+check_metric(struct arena *arena, const struct row_target_spec *spec, uint32_t i,
+    struct diag *diag)
 {
-	static const struct wire_spec fields[] = { METRIC_FIELDS(WIRE_SPEC) };
-	struct value entry = spec->metrics.items[i];
-	struct metric metric, earlier;
+	struct metric_entry metric, earlier;
 	char at[32];
 	enum err e;
 
 	snprintf(at, sizeof(at), "metrics[%u]", (unsigned)i);
-	e = wire_check(entry, fields, ARRAY_LEN(fields), at, diag);
+	e = metric_entry_check(spec->metrics.items[i], at, diag);
 	if (e != OK)
 		return e;
-	for (uint32_t k = 0; k < entry.len; k++)
-		if (entry.pairs[k].val.tag == VALUE_NULL)
-			return err_set(diag, ERR_INVAL, "%s: " STR_FMT " has no "
-			    "value", at, STR_ARG(value_str(entry.pairs[k].key)));
-	metric_read(entry, &metric);
-	if ((metric.resource.p != NULL) == (metric.name.p != NULL))
-		return err_set(diag, ERR_INVAL,
-		    "%s: specify either resource or name", at);
-	e = metric.name.p != NULL ? check_named(&metric, at, diag) :
-	    check_resource(&metric, at, diag);
-	for (uint32_t k = 0; e == OK && k < i; k++) {
-		metric_read(spec->metrics.items[k], &earlier);
-		if (str_eq(input_name(&metric), input_name(&earlier)))
-			e = err_set(diag, ERR_INVAL, "%s: metrics[%u] has the "
+	metric_entry_read(spec->metrics.items[i], &metric);
+	for (uint32_t k = 0; k < i; k++) {
+		metric_entry_read(spec->metrics.items[k], &earlier);
+		if (str_eq(metric_entry_name(arena, &metric), metric_entry_name(arena, &earlier)))
+			return err_set(diag, ERR_INVAL, "%s: metrics[%u] has the "
 			    "same metric", at, (unsigned)k);
 	}
-	if (e == OK && metric.query.p != NULL &&
+	if (metric.name.p != NULL && metric.from != METRIC_FROM_AGENTS &&
 	    has_name(spec->queries, metric.name))
-		e = err_set(diag, ERR_INVAL, "%s: " STR_FMT " already has a "
+		return err_set(diag, ERR_INVAL, "%s: " STR_FMT " already has a "
 		    "query under \"queries\"", at, STR_ARG(metric.name));
-	return e;
+	return OK;
 }
 
-static bool
-exceeds_source_limit(struct value sources)
+static uint32_t
+source_count(struct value sources)
 {
-	return value_defined(sources) && sources.len > SPEC_SOURCES_MAX;
+	return value_defined(sources) ? sources.len : 0;
 }
 
 static enum err
@@ -213,16 +139,13 @@ check_metrics(const struct row_target_spec *spec, struct diag *diag)
 	if (spec->metrics.len > SPEC_METRICS_MAX)
 		return err_set(diag, ERR_INVAL, "metrics: at most %d are allowed",
 		    SPEC_METRICS_MAX);
-	for (uint32_t i = 0; e == OK && i < spec->metrics.len; i++)
-		e = check_metric(spec, i, diag);
-	if (e != OK)
-		return e;
 	arena = arena_new();
-	if (exceeds_source_limit(scaling_spec_queries(arena, spec)) ||
-	    exceeds_source_limit(scaling_spec_gauges(arena, spec)))
+	for (uint32_t i = 0; e == OK && i < spec->metrics.len; i++)
+		e = check_metric(arena, spec, i, diag);
+	if (e == OK && (source_count(scaling_spec_queries(arena, spec)) > SPEC_SOURCES_MAX ||
+	    source_count(scaling_spec_gauges(arena, spec)) > SPEC_GAUGES_MAX))
 		e = err_set(diag, ERR_INVAL, "metrics: a target has at most %d "
-		    "queries and %d gauges in total", SPEC_SOURCES_MAX,
-		    SPEC_SOURCES_MAX);
+		    "queries and %d gauges in total", SPEC_SOURCES_MAX, SPEC_GAUGES_MAX);
 	arena_free(arena);
 	return e;
 }
@@ -326,4 +249,38 @@ scaling_spec_check(struct value spec, struct diag *diag)
 	if (e == OK && value_defined(parsed.parameters))
 		e = check_parameters(parsed.parameters, diag);
 	return e;
+}
+
+/* Compatibility */
+
+static bool
+is_legacy_entry(struct value entry)
+{
+	struct metric_entry metric;
+
+	metric_entry_read(entry, &metric);
+	/* It had a name or a resource, a target value and an optional query. */
+	return entry.len == (metric.from == METRIC_FROM_QUERY ? 3 : 2) &&
+	    !value_defined(metric.average) && (!value_is_number(metric.utilization) ||
+	    value_to_double(metric.utilization) <= LEGACY_UTILIZATION_MAX);
+}
+
+bool
+scaling_spec_is_legacy(struct value raw)
+{
+	struct arena *arena = arena_new();
+	struct row_target_spec spec;
+	struct value queries;
+	bool legacy;
+
+	row_target_spec_read(raw, &spec);
+	queries = scaling_spec_queries(arena, &spec);
+	legacy = !spec.paused && spec.paused_replicas == UINT64_MAX &&
+	    MAX(metric_count(&spec), source_count(queries)) <= LEGACY_ENTRIES_MAX;
+	for (uint32_t i = 0; legacy && i < metric_count(&spec); i++)
+		legacy = is_legacy_entry(spec.metrics.items[i]);
+	for (uint32_t i = 0; legacy && i < source_count(queries); i++)
+		legacy = queries.pairs[i].val.len <= LEGACY_QUERY_MAX;
+	arena_free(arena);
+	return legacy;
 }

@@ -2,12 +2,13 @@
  * and `parameters`. All functions are thread-safe. */
 #pragma once
 
+#include "api/row/metric_entry.h"
 #include "api/row/row.h"
 
 enum {
-	SPEC_METRICS_MAX = 8, /* Entries of `metrics`. */
-	SPEC_SOURCES_MAX = 8, /* Queries of one target, and also its gauges. */
-	SPEC_QUERY_MAX = 1024, /* Bytes of a PromQL query. */
+	SPEC_METRICS_MAX = 16, /* Entries of `metrics`. */
+	SPEC_SOURCES_MAX = 16, /* Queries of one target. */
+	SPEC_GAUGES_MAX = 8, /* Gauges of one target. */
 	SPEC_PARAMETERS_MAX = 2048, /* Bytes of `parameters` as JSON. */
 };
 /* The default and the range of `slo.budget`. */
@@ -18,6 +19,9 @@ enum {
 /* Validates `metrics`, `slo` and `parameters` of a target spec. Returns
  * ERR_INVAL with the offending field. */
 MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
+
+/* Returns true if versions without Kubernetes support understand the spec. */
+bool scaling_spec_is_legacy(struct value spec);
 
 /* Parses the spec's `slo` into a latency in milliseconds and a budget as a
  * fraction. Returns false if it is absent or invalid. */

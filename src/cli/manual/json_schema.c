@@ -4,22 +4,20 @@
 #include <assert.h>
 
 #include "cli/manual/topics.h"
-#include "api/row/row.h"
+#include "api/row/metric_entry.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */
 #define NAME_PATTERN "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
 #define MAP_OF "\"type\": \"object\", \"additionalProperties\": "
 
-#define QUERY "{\"type\": \"string\", \"minLength\": 1, \"maxLength\": 1024}"
-#define NAMED_METRIC(target) \
-	"{" MAP_OF "false, \"required\": [\"name\", \"" target "\"], " \
-	"\"properties\": {\"name\": {\"type\": \"string\", " NAME_PATTERN "}, " \
-	"\"query\": " QUERY ", \"" target "\": {\"type\": \"number\", " \
-	"\"exclusiveMinimum\": 0}}}"
+#define STRING_UP_TO(bytes) "\"type\": \"string\", \"minLength\": 1, \"maxLength\": " #bytes
+#define QUERY "{" STRING_UP_TO(4096) "}"
+static_assert(SPEC_QUERY_MAX == 4096 && SPEC_TEXT_MAX == 1024 &&
+    SPEC_UTILIZATION_MAX == 10000, "the schema states these limits");
 
 enum type {
 	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, GROUP, MAP,
-	METRICS, SLO, PARAMETERS
+	METRICS, SLO, PARAMETERS, BOOL
 };
 
 /* Schema text for each field type: the part before the upper limit, the keyword of
@@ -54,12 +52,8 @@ static const struct {
 	    "\"maximum\": 1000000}, \"priority\": {\"type\": \"integer\"}}", NULL, "" },
 	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
 	    NULL, "" },
-	[METRICS] = { "\"type\": \"array\", \"items\": {\"oneOf\": [{" MAP_OF
-	    "false, \"required\": [\"resource\", \"utilization\"], "
-	    "\"properties\": {\"resource\": {\"enum\": [\"cpu\", \"memory\"]}, "
-	    "\"utilization\": {\"type\": \"number\", \"minimum\": 1, "
-	    "\"maximum\": 1000}}}, " NAMED_METRIC("per_replica") ", "
-	    NAMED_METRIC("value") "]}", "maxItems", "" },
+	[BOOL] = { "\"type\": \"boolean\"", NULL, "" },
+	[METRICS] = { "\"type\": \"array\"", "maxItems", "" },
 	[SLO] = { MAP_OF "false, \"required\": [\"p99_latency\"], "
 	    "\"properties\": {\"p99_latency\": {\"type\": \"string\", "
 	    "\"pattern\": \"^([0-9.]+(ns|us|ms|s|m|h))+$\"}, \"budget\": "
@@ -106,6 +100,91 @@ add_choices(const char *choices, struct buf *out)
 	buf_add_c(out, "\"]");
 }
 
+/* Entries of `metrics` */
+
+static const char *const metric_types[] = {
+	[METRIC_FIELD_NAME] = "\"type\": \"string\", " NAME_PATTERN,
+	[METRIC_FIELD_TEXT] = STRING_UP_TO(1024),
+	[METRIC_FIELD_QUERY] = STRING_UP_TO(4096),
+	[METRIC_FIELD_CHOICE] = "\"type\": \"string\"",
+	[METRIC_FIELD_PORT] = "\"type\": \"integer\", \"minimum\": 1, \"maximum\": 65535",
+	[METRIC_FIELD_PERCENT] = "\"type\": \"number\", \"minimum\": 1, \"maximum\": 10000",
+	[METRIC_FIELD_POSITIVE] = "\"type\": \"number\", \"exclusiveMinimum\": 0",
+	[METRIC_FIELD_AMOUNT] = "\"type\": \"number\", \"minimum\": 0",
+	[METRIC_FIELD_MAP] = MAP_OF "false",
+};
+
+/* Returns the separator for the next item of the list or map that `out` ends in. */
+static const char *
+separator(const struct buf *out)
+{
+	return strchr("[{", out->data[out->len - 1]) != NULL ? "" : ", ";
+}
+
+static void
+add_metric_properties(const char *parent, struct buf *out)
+{
+	const struct metric_field *f;
+
+	buf_add_c(out, ", \"properties\": {");
+	for (f = metric_fields; f->name != NULL; f++) {
+		if (strcmp(f->parent, parent) != 0)
+			continue;
+		buf_printf(out, "%s\"%s\": {%s, \"description\": ", separator(out), f->name,
+		    metric_types[f->type]);
+		value_to_json(value_string_c(f->description), JSON_COMPACT, out);
+		if (f->choices != NULL)
+			add_choices(f->choices, out);
+		if (f->type == METRIC_FIELD_MAP)
+			add_metric_properties(f->name, out);
+		buf_add_c(out, "}");
+	}
+	buf_add_c(out, "}");
+	if (parent[0] == '\0')
+		return;
+	buf_add_c(out, ", \"required\": [");
+	for (f = metric_fields; f->name != NULL; f++)
+		if (strcmp(f->parent, parent) == 0 && f->role == METRIC_ROLE_REQUIRED)
+			buf_printf(out, "%s\"%s\"", separator(out), f->name);
+	buf_add_c(out, "]");
+}
+
+/* Appends the fields that one source requires and excludes. It states no types, so
+ * that Kubernetes accepts the schema as structural. */
+static void
+add_metric_form(unsigned source_bit, struct buf *out)
+{
+	const struct metric_field *f;
+
+	buf_printf(out, "%s{\"required\": [", separator(out));
+	for (f = metric_fields; f->name != NULL; f++)
+		if ((f->sources & source_bit) != 0 &&
+		    (f->role == METRIC_ROLE_REQUIRED || f->role == METRIC_ROLE_SOURCE))
+			buf_printf(out, "%s\"%s\"", separator(out), f->name);
+	buf_add_c(out, "], \"oneOf\": [");
+	for (f = metric_fields; f->name != NULL; f++)
+		if ((f->sources & source_bit) != 0 && f->role == METRIC_ROLE_TARGET)
+			buf_printf(out, "%s{\"required\": [\"%s\"]}", separator(out), f->name);
+	buf_add_c(out, "], \"not\": {\"anyOf\": [");
+	for (f = metric_fields; f->name != NULL; f++)
+		if (f->sources != 0 && (f->sources & source_bit) == 0)
+			buf_printf(out, "%s{\"required\": [\"%s\"]}", separator(out), f->name);
+	buf_add_c(out, "]}}");
+}
+
+static void
+add_metric_items(struct buf *out)
+{
+	buf_add_c(out, ", \"items\": {" MAP_OF "false");
+	add_metric_properties("", out);
+	buf_add_c(out, ", \"oneOf\": [");
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		add_metric_form(1u << from, out);
+	buf_add_c(out, "]}");
+}
+
+/* Specs */
+
 static void
 add_field(struct arena *arena, const struct field *field, bool with_settings,
     struct buf *out)
@@ -122,6 +201,8 @@ add_field(struct arena *arena, const struct field *field, bool with_settings,
 		    (long long)field->max);
 	if (field->choices != NULL)
 		add_choices(field->choices, out);
+	if (field->type == METRICS)
+		add_metric_items(out);
 	if (field->type == MAP && with_settings)
 		add_settings(arena, circuit ? "circuits" : "targets", out);
 	buf_printf(out, "%s}", types[field->type].end);

@@ -71,7 +71,7 @@ add_type(const struct keywords *keywords, struct buf *out)
 	}
 	if (value_defined(keywords->minimum)) {
 		buf_add_c(out, value_defined(keywords->maximum) ? ", " :
-		    ", at min ");
+		    ", at least ");
 		add_json(keywords->minimum, out);
 	}
 	if (value_defined(keywords->maximum)) {

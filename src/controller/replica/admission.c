@@ -38,6 +38,10 @@ proposal_admit(const struct replica *replica, struct region_quota *quota,
 	/* Decisions have no quota, and a follower's proposal fails anyway. */
 	if (command->kind == STATE_DECIDE || !cluster_is_leader(replica_cluster(replica)))
 		return OK;
+	if (state_command_format(command) >= STATE_ENTRY_KUBERNETES &&
+	    !replica_members_support(replica, STATE_ENTRY_KUBERNETES))
+		return err_set(diag, ERR_REFUSED, "a member runs an older version that does "
+		    "not support this request: upgrade all controllers first");
 	e = replica_open_view(replica, &view, diag);
 	if (e != OK)
 		return e;

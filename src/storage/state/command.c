@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "api/row/scaling_spec.h"
 #include "base/resource_limits.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
@@ -131,12 +132,18 @@ has_regional_agent(const struct state_command *c)
 static unsigned char
 command_format(const struct state_command *c)
 {
+	struct args_put_target target;
 	struct args_put_chunk chunk;
 	struct args_put_bundle bundle;
 	struct args_decide decide;
 	struct args_common common;
 
 	args_common_read(c->args, &common);
+	if (c->kind == STATE_PUT_TARGET) {
+		args_put_target_read(c->args, &target);
+		if (!scaling_spec_is_legacy(target.spec))
+			return STATE_ENTRY_KUBERNETES;
+	}
 	if (common.space.p != NULL || common.regional)
 		return STATE_ENTRY_SECURITY;
 	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&
@@ -169,6 +176,12 @@ command_format(const struct state_command *c)
 			return STATE_ENTRY_PULL;
 	}
 	return (unsigned char)state_command_min_format(c->kind);
+}
+
+unsigned
+state_command_format(const struct state_command *command)
+{
+	return command_format(command);
 }
 
 unsigned

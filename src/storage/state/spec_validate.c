@@ -119,6 +119,7 @@ state_object_key(struct str text, enum row_object kind,
 
 enum spec_kind { SPEC_TARGET, SPEC_CIRCUIT };
 enum spec_type {
+	SPEC_BOOL,
 	SPEC_INT,
 	SPEC_TEXT,
 	SPEC_CHOICE,
@@ -329,32 +330,12 @@ check_group(const struct spec_row *row, struct value v, struct diag *diag)
 }
 
 static enum err
-check_choice(const struct spec_row *row, struct value v, struct diag *diag)
-{
-	struct buf expected = { 0 };
-	enum err e = OK;
-
-	for (const char *choice = row->choices; choice != NULL;) {
-		size_t len = strcspn(choice, "|");
-		bool last = choice[len] == '\0';
-
-		if (str_eq(value_str(v), str_from(choice, len)))
-			goto out;
-		buf_printf(&expected, "%s\"%.*s\"", expected.len == 0 ? "" :
-		    last ? " or " : ", ", (int)len, choice);
-		choice = last ? NULL : choice + len + 1;
-	}
-	e = err_set(diag, ERR_INVAL, "%s: expected %s", row->name,
-	    buf_cstr(&expected));
-out:
-	buf_fini(&expected);
-	return e;
-}
-
-static enum err
 check_field(const struct spec_row *row, struct value v, struct diag *diag)
 {
 	switch (row->type) {
+	case SPEC_BOOL:
+		return value_is_bool(v) ? OK : err_set(diag, ERR_INVAL,
+		    "%s: expected true or false, got %s", row->name, value_type_name(v));
 	case SPEC_INT:
 		if (v.tag != VALUE_INT)
 			return err_set(diag, ERR_INVAL,
@@ -371,7 +352,8 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 		if (v.tag != VALUE_STRING)
 			return err_set(diag, ERR_INVAL, "%s: expected a "
 			    "string, got %s", row->name, value_type_name(v));
-		return row->choices == NULL ? OK : check_choice(row, v, diag);
+		return row->choices == NULL ? OK :
+		    spec_check_choice(row->choices, v, row->name, diag);
 	case SPEC_NAME:
 		return v.tag == VALUE_STRING ? state_name_check(value_str(v),
 		    row->name, false, diag) : err_set(diag, ERR_INVAL,

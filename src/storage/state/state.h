@@ -223,6 +223,8 @@ bool state_command_is_audited(enum state_command_kind kind);
 const char *state_command_name(enum state_command_kind kind);
 /* Looks up a command by name. Returns false if it is unknown. */
 bool state_command_from_name(struct str name, enum state_command_kind *ret);
+/* Returns the lowest entry format that can express the command's arguments. */
+unsigned state_command_format(const struct state_command *command);
 /* Returns the entry format that introduced the command. */
 unsigned state_command_min_format(enum state_command_kind kind);
 

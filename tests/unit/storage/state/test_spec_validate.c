@@ -138,7 +138,7 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
 		{ METRICS("{\"resource\":\"cpu\",\"utilization\":0.7}"),
 		    "metrics[0]: utilization: expected a percentage from 1 to "
-		    "1000, such as 70" },
+		    "10000, such as 70" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":1}"),
 		    "metrics[0]: a named metric takes either per_replica or value" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":null}"),
@@ -149,10 +149,14 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "metrics[0]: unknown field \"target\"" },
 		{ SPEC("\"queries\":{\"depth\":\"y\"},\"metrics\":[" DEPTH "]"),
 		    "metrics[0]: depth already has a query under \"queries\"" },
-		{ SPEC("\"queries\":{\"a\":\"y\",\"b\":\"y\",\"c\":\"y\",\"d\":\"y\","
-		    "\"e\":\"y\",\"f\":\"y\",\"g\":\"y\",\"h\":\"y\"},"
-		    "\"metrics\":[" DEPTH "]"), "metrics: a target has at most 8 "
-		    "queries and 8 gauges in total" },
+		{ SPEC("\"gauges\":{\"a\":\"sum\",\"b\":\"sum\",\"c\":\"sum\",\"d\":\"sum\","
+		    "\"e\":\"sum\",\"f\":\"sum\",\"g\":\"sum\",\"h\":\"sum\"},"
+		    "\"metrics\":[{\"name\":\"i\",\"value\":1}]"),
+		    "metrics: a target has at most 16 queries and 8 gauges in total" },
+		{ METRICS("{\"name\":\"a\",\"pods\":{\"metric\":\"m\"}}"),
+		    "metrics[0]: pods takes average" },
+		{ METRICS("{\"name\":\"a\",\"scrape\":{\"metric\":\"m\",\"port\":0}}"),
+		    "metrics[0]: scrape: port: expected a port from 1 to 65535" },
 		{ SPEC("\"slo\":{\"p99_latency\":500}"), "slo: p99_latency: "
 		    "expected a duration of up to 1h with a unit, such as 500ms" },
 		{ SPEC("\"slo\":{\"p99_latency\":\"1s\",\"budget\":\"99%\"}"),

@@ -1,0 +1,73 @@
+/* One entry of a target's `metrics`: its fields (metric_fields.def), their
+ * validation and their parsed form. All functions are thread-safe. */
+#pragma once
+
+#include "value/value.h"
+
+enum {
+	SPEC_QUERY_MAX = 4096, /* Bytes of a PromQL query. */
+	SPEC_TEXT_MAX = 1024, /* Bytes of another text, such as a label selector. */
+	SPEC_UTILIZATION_MAX = 10000, /* Percent; usage may far exceed a request. */
+};
+
+enum metric_from {
+	METRIC_FROM_AGENTS, /* The entry names no source. */
+	METRIC_FROM_RESOURCE,
+	METRIC_FROM_QUERY,
+	METRIC_FROM_PODS,
+	METRIC_FROM_OBJECT,
+	METRIC_FROM_EXTERNAL,
+	METRIC_FROM_SCRAPE,
+	METRIC_FROM__COUNT,
+};
+
+struct metric_field {
+	const char *parent, *name;
+	enum {
+		METRIC_FIELD_NAME, /* A NAME_ID. */
+		METRIC_FIELD_TEXT,
+		METRIC_FIELD_QUERY,
+		METRIC_FIELD_CHOICE,
+		METRIC_FIELD_PORT,
+		METRIC_FIELD_PERCENT,
+		METRIC_FIELD_POSITIVE,
+		METRIC_FIELD_AMOUNT, /* A number that is not negative. */
+		METRIC_FIELD_MAP, /* Holds the fields that have it as their parent. */
+	} type;
+	enum {
+		METRIC_ROLE_OPTIONAL,
+		METRIC_ROLE_REQUIRED,
+		METRIC_ROLE_SOURCE, /* Selects the source. */
+		METRIC_ROLE_TARGET, /* An entry has exactly one of these. */
+	} role;
+	unsigned sources; /* Bit set of the sources that allow the field. */
+	const char *choices; /* Allowed values, separated by |. */
+	const char *description;
+};
+/* The rows of metric_fields.def, followed by one whose name is NULL. */
+extern const struct metric_field metric_fields[];
+
+/* Absent strings are { NULL, 0 }, and absent values are undefined. */
+struct metric_entry {
+	enum metric_from from;
+	struct value source; /* The field that selects the source, such as `pods`. */
+	struct str name, resource, container, query, server;
+	struct value utilization, average, per_replica, value, if_empty, activation;
+};
+
+/* Parses an entry without validating it. The result borrows from `entry`. */
+void metric_entry_read(struct value entry, struct metric_entry *ret);
+
+/* Validates an entry. Returns ERR_INVAL with a message that starts with `at`. */
+MUST_CHECK enum err metric_entry_check(struct value entry, const char *at,
+    struct diag *diag);
+
+/* Returns the name of a valid entry's metric in input.metrics. For a resource, it
+ * is RESOURCE_avg with `utilization` and RESOURCE_usage with `average`, followed by
+ * .CONTAINER if there is one. It is in `arena` or borrows from the entry. */
+struct str metric_entry_name(struct arena *arena, const struct metric_entry *entry);
+
+/* Checks that `v` is one of `choices`, which are separated by |. Returns ERR_INVAL
+ * with a message that starts with `at` and lists them. */
+MUST_CHECK enum err spec_check_choice(const char *choices, struct value v,
+    const char *at, struct diag *diag);
