@@ -55,6 +55,7 @@ struct dial { /* One connection attempt, and the connection if it succeeds. */
 	bool returned; /* nng_dialer_start() has returned `result`. */
 	int result;
 	bool ended; /* It failed, was replaced, or lost its pipe. */
+	bool pipe_removed;
 };
 
 struct sp_client {
@@ -125,12 +126,13 @@ invalid:
 /* -- Connection attempts --------------------------------------------------- */
 
 /* Unlocks the mutex after a change to `dial`. Whichever thread first sees that the
- * attempt has both returned and ended closes the dialer. */
+ * attempt has both returned and ended closes the dialer. The removal of the pipe does
+ * not wait for the dial thread, which may not run again before nng redials. */
 static void
 unlock_dial(struct dial *dial)
 {
 	struct sp_client *client = dial->client;
-	bool finished = dial->returned && dial->ended;
+	bool finished = dial->pipe_removed || (dial->returned && dial->ended);
 	nng_dialer dialer = dial->dialer;
 	uint32_t pipe_id = dial->pipe_id;
 
@@ -176,7 +178,7 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 		if (dial->dialer.id == dialer_id) {
 			dial->pipe_id = pipe.id;
 		} else if (dial->pipe_id == pipe.id) {
-			dial->ended = true;
+			dial->ended = dial->pipe_removed = true;
 			unlock_dial(dial);
 			return;
 		}

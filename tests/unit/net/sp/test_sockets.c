@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <malloc.h>
 #include <nng/nng.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -806,6 +807,62 @@ feeds_of_unknown_regions_are_limited(void **state)
 	expect_closed(raw_upgrade("/feed/new", "429"));
 }
 
+/* -- Automatic redial ------------------------------------------------------ */
+
+static atomic_bool stall_dial_thread;
+
+int __real_nng_dialer_start(nng_dialer dialer, int flags);
+int __wrap_nng_dialer_start(nng_dialer dialer, int flags);
+
+int
+__wrap_nng_dialer_start(nng_dialer dialer, int flags)
+{
+	int result = __real_nng_dialer_start(dialer, flags);
+
+	while (stall_dial_thread)
+		usleep(1000);
+	return result;
+}
+
+/* Returns a loopback listener with the smallest backlog, and its address in both forms. */
+static int
+listen_without_backlog(struct sockaddr_in *at, char address[SP_ADDRESS_MAX])
+{
+	int listener = socket(AF_INET, SOCK_STREAM, 0);
+	socklen_t len = sizeof(*at);
+
+	*at = (struct sockaddr_in){ AF_INET, 0, { htonl(INADDR_LOOPBACK) } };
+	assert_int_equal(bind(listener, (struct sockaddr *)at, len), 0);
+	assert_int_equal(listen(listener, 0), 0);
+	assert_int_equal(getsockname(listener, (struct sockaddr *)at, &len), 0);
+	snprintf(address, SP_ADDRESS_MAX, "127.0.0.1:%u", ntohs(at->sin_port));
+	return listener;
+}
+
+/* Closing a dialer during nng's own redial is a use after free. */
+static void
+nng_does_not_redial_while_the_dial_thread_is_stalled(void **state)
+{
+	struct sp_client *client = sp_requester_new(&w.loop, NULL, SP_RPC);
+	char address[SP_ADDRESS_MAX], request[1024];
+	struct sockaddr_in at;
+	struct pollfd listener = { listen_without_backlog(&at, address), POLLIN };
+	int fd, redials;
+
+	UNUSED(state);
+	stall_dial_thread = true;
+	sp_client_dial(client, address);
+	fd = accept(listener.fd, NULL, NULL);
+	assert_true(read(fd, request, sizeof(request)) >= 0);
+	close(fd);
+	settle();
+	redials = poll(&listener, 1, 1500);
+	stall_dial_thread = false;
+	sp_client_close(client);
+	close(listener.fd);
+	assert_int_equal(redials, 0);
+}
+
 /* -- Races in the reaper of nng 1.10 (task_barrier.h) ---------------------- */
 
 #if NNG_MINOR_VERSION >= 8
@@ -839,18 +896,14 @@ barrier_waits_for_a_running_callback(void **state)
 static void
 closing_during_a_dial_or_accept_does_not_crash(void **state)
 {
-	struct sockaddr_in at = { AF_INET, 0, { htonl(INADDR_LOOPBACK) } };
-	int listener = socket(AF_INET, SOCK_STREAM, 0), first = socket(AF_INET, SOCK_STREAM, 0);
 	struct sp_client *clients[RACE_ROUNDS];
-	socklen_t len = sizeof(at);
 	char address[SP_ADDRESS_MAX];
+	struct sockaddr_in at;
+	int listener = listen_without_backlog(&at, address);
+	int first = socket(AF_INET, SOCK_STREAM, 0);
 
 	UNUSED(state);
-	assert_int_equal(bind(listener, (struct sockaddr *)&at, len), 0);
-	assert_int_equal(listen(listener, 0), 0);
-	assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &len), 0);
-	assert_int_equal(connect(first, (struct sockaddr *)&at, len), 0);
-	snprintf(address, sizeof(address), "127.0.0.1:%u", ntohs(at.sin_port));
+	assert_int_equal(connect(first, (struct sockaddr *)&at, sizeof(at)), 0);
 	for (unsigned i = 0; i < RACE_ROUNDS; i++) {
 		clients[i] = sp_requester_new(&w.loop, NULL, SP_RPC);
 		sp_client_dial(clients[i], address);
@@ -879,6 +932,7 @@ main(void)
 		TLS(pending_requests_follow_a_redial),
 		TLS(subscriber_reconnects_to_restarted_server),
 		PLAIN(rapid_redials_leave_the_client_working),
+		PLAIN(nng_does_not_redial_while_the_dial_thread_is_stalled),
 #if NNG_MINOR_VERSION >= 8
 		PLAIN(barrier_waits_for_a_running_callback),
 		PLAIN(closing_during_a_dial_or_accept_does_not_crash),
