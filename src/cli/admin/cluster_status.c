@@ -47,6 +47,8 @@ describe_problem(struct value members, uint32_t i, struct buf *out)
 		    STR_ARG(value_str(member.refused)));
 	else if (str_eq_c(member.role, "unreachable"))
 		buf_printf(out, "member %" PRIu64 " is unreachable\n", member.id);
+	else if (str_eq_c(member.role, "candidate"))
+		buf_printf(out, "member %" PRIu64 " follows no leader\n", member.id);
 	else if (member.rejoining)
 		buf_printf(out, "member %" PRIu64 " is resynchronizing and "
 		    "does not vote yet\n", member.id);

@@ -401,6 +401,12 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	switch (message->type) {
 	case RAFT_APPEND_ENTRIES:
 		record_append_entries(shim, message);
+		/* The core rejects an older term by returning prev_log_index, and 0
+		 * means success. STALE_RESULT would drop that result, so the leader
+		 * would never step down and this member would never catch up. */
+		if (message->append_entries.term < raft->current_term &&
+		    message->append_entries.prev_log_index == 0)
+			message->append_entries.prev_log_index = 1;
 		return false;
 	case RAFT_INSTALL_SNAPSHOT:
 		return filter_install_snapshot(shim, message);

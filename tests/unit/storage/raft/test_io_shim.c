@@ -208,6 +208,25 @@ stale_result_is_not_sent_to_new_leader(void **state)
 	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
 }
 
+/* After a failed send, a leader probes from the start of its log. */
+static void
+leader_of_an_older_term_is_rejected_at_every_index(void **state)
+{
+	UNUSED(state);
+	node.disk_term = 5;
+	start(GUARD__COUNT);
+	for (raft_index prev = 0; prev < 3; prev++) {
+		const struct raft_message *result;
+
+		node.n_sent = 0;
+		send_entries(2, 2, prev, prev == 0 ? 0 : 1, 1);
+		result = last_sent(RAFT_APPEND_ENTRIES_RESULT);
+		assert_non_null(result);
+		assert_int_equal(result->append_entries_result.term, 5);
+		assert_int_not_equal(result->append_entries_result.rejected, 0);
+	}
+}
+
 static void
 dropped_result_frees_entries_once(void **state)
 {
@@ -337,6 +356,7 @@ main(void)
 		TEST(transfer_waits_for_pending_writes),
 		TEST(no_election_during_snapshot_install),
 		TEST(stale_result_is_not_sent_to_new_leader),
+		TEST(leader_of_an_older_term_is_rejected_at_every_index),
 		TEST(dropped_result_frees_entries_once),
 		TEST(entries_covered_by_snapshot_are_skipped),
 		TEST(leader_conflicting_with_snapshot_stops_node),
