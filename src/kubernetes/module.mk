@@ -1,5 +1,13 @@
 noinst_LTLIBRARIES += src/kubernetes/libkubernetes.la
 src_kubernetes_libkubernetes_la_SOURCES = \
+	src/kubernetes/client/client.c \
+	src/kubernetes/client/client.h \
+	src/kubernetes/client/discovery.c \
+	src/kubernetes/client/discovery.h \
+	src/kubernetes/client/informer.c \
+	src/kubernetes/client/informer.h \
+	src/kubernetes/client/protocol.c \
+	src/kubernetes/client/protocol.h \
 	src/kubernetes/resources/convert.c \
 	src/kubernetes/resources/convert.h \
 	src/kubernetes/resources/quantity.c \

@@ -19,6 +19,10 @@ enum {
 	CLIENT_TYPE_MAX = 256, /* bytes kept of a header value */
 	CLIENT_TOKEN_MAX = 16 << 10, /* size of a token file */
 	CLIENT_REDIRECTS_MAX = 10,
+	CLIENT_PENDING_MAX = 64 << 20, /* streamed bytes read in one loop iteration */
+	/* With Linux's nine probes, a dead peer is detected after 37 s. */
+	CLIENT_KEEPALIVE_IDLE_S = 10,
+	CLIENT_KEEPALIVE_INTERVAL_S = 3,
 };
 
 struct http_client {
@@ -26,7 +30,7 @@ struct http_client {
 	CURLM *multi;
 	uv_timer_t timer;
 	struct http_call *calls; /* in flight */
-	size_t n_calls;
+	size_t n_calls, n_streams;
 	unsigned handles; /* open libuv handles */
 	bool delivering, closing;
 };
@@ -39,6 +43,8 @@ struct http_call {
 	struct curl_slist *public_headers; /* the tail of `headers` without credentials */
 	unsigned redirects_left;
 	http_reply_fn *fn;
+	http_data_fn *data;
+	struct buf pending; /* bytes for `data` */
 	void *owner;
 	size_t reply_max, head_bytes;
 	int64_t until_ns; /* 0 for no deadline */
@@ -85,6 +91,16 @@ watch_closed(uv_handle_t *handle)
 
 /* -- Call completion ------------------------------------------------------- */
 
+/* libcurl counts busy connections toward the pool's size, so streams would
+ * displace the idle ones. */
+static void
+client_set_streams(struct http_client *client, size_t n)
+{
+	client->n_streams = n;
+	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS,
+	    (long)(CLIENT_IDLE_MAX + n)) == CURLM_OK);
+}
+
 /* Removes the call from the client and from libcurl. */
 static void
 call_detach(struct http_call *call)
@@ -97,7 +113,10 @@ call_detach(struct http_call *call)
 		call->prev->next = call->next;
 	else
 		client->calls = call->next;
-	client->n_calls--;
+	if (call->data != NULL)
+		client_set_streams(client, client->n_streams - 1);
+	else
+		client->n_calls--;
 	IGNORE_RESULT(curl_multi_remove_handle(client->multi, call->easy));
 }
 
@@ -107,6 +126,7 @@ call_free(struct http_call *call)
 	curl_easy_cleanup(call->easy);
 	curl_slist_free_all(call->headers);
 	buf_fini(&call->body);
+	buf_fini(&call->pending);
 	buf_fini(&call->content_type);
 	buf_fini(&call->etag);
 	mem_free(call);
@@ -133,21 +153,30 @@ call_error(const struct http_call *call, CURLcode code)
 	return code == CURLE_OK ? OK : ERR_IO;
 }
 
+static unsigned
+call_status(const struct http_call *call)
+{
+	long status = 0;
+
+	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &status));
+	return (unsigned)status;
+}
+
 static void
 call_report(struct http_call *call, CURLcode code)
 {
 	struct http_reply reply = {
 		.e = call_error(call, code),
+		.status = call_status(call),
 		.content_type = buf_str(&call->content_type),
 		.etag = buf_str(&call->etag),
 		.body = buf_str(&call->body),
 		.text = "",
 	};
-	long status = 0;
+	curl_off_t wait_s = 0;
 
-	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE,
-	    &status));
-	reply.status = (unsigned)status;
+	IGNORE_RESULT(curl_easy_getinfo(call->easy, CURLINFO_RETRY_AFTER, &wait_s));
+	reply.retry_after_s = wait_s < 0 ? 0 : (unsigned)MIN(wait_s, (curl_off_t)INT32_MAX);
 	if (reply.e == ERR_LIMIT)
 		reply.text = "the response is too large";
 	else if (reply.e == ERR_CANCELLED)
@@ -163,7 +192,26 @@ call_report(struct http_call *call, CURLcode code)
 
 static bool call_follow_redirect(struct http_call *call);
 
-/* Invokes the callbacks of finished calls. */
+/* Delivers the pending bytes of one stream, or returns false if there are none.
+ * The callback may remove any call, so each search starts over. */
+static bool
+client_deliver_data(struct http_client *client)
+{
+	struct http_call *call = client->n_streams > 0 ? client->calls : NULL;
+	struct buf data;
+
+	while (call != NULL && call->pending.len == 0)
+		call = call->next;
+	if (call == NULL)
+		return false;
+	data = call->pending;
+	call->pending = (struct buf){ 0 };
+	call->data(call->owner, buf_str(&data));
+	buf_fini(&data);
+	return true;
+}
+
+/* Invokes the callbacks of streams, and then those of finished calls. */
 static void
 client_deliver(struct http_client *client)
 {
@@ -172,6 +220,8 @@ client_deliver(struct http_client *client)
 
 	assert(!client->delivering);
 	client->delivering = true;
+	while (client_deliver_data(client))
+		;
 	while (!client->closing &&
 	    (message = curl_multi_info_read(client->multi, &left)) != NULL) {
 		CURLcode code = message->data.result;
@@ -288,13 +338,15 @@ static size_t
 on_body(char *p, size_t size, size_t n, void *owner)
 {
 	struct http_call *call = owner;
+	bool streamed = call->data != NULL && call_status(call) / 100 == 2;
+	struct buf *to = streamed ? &call->pending : &call->body;
 
 	assert(size == 1);
-	if (n > call->reply_max - call->body.len) {
+	if (n > (streamed ? CLIENT_PENDING_MAX : call->reply_max) - to->len) {
 		call->too_long = true;
 		return 0;
 	}
-	buf_add(&call->body, p, n);
+	buf_add(to, p, n);
 	return n;
 }
 
@@ -484,10 +536,18 @@ call_set_limits(struct http_call *call, const struct http_call_options *options)
 	call->reply_max = options->reply_max != 0 ? options->reply_max :
 						    HTTP_REPLY_MAX;
 	SET(call, CURLOPT_TIMEOUT_MS, ms);
-	SET(call, CURLOPT_CONNECTTIMEOUT_MS, ms);
+	SET(call, CURLOPT_CONNECTTIMEOUT_MS,
+	    call->data != NULL ? MIN(ms, (long)HTTP_TIMEOUT_MS) : ms);
 	SET(call, CURLOPT_LOW_SPEED_LIMIT, options->silence_s > 0 ? 1L : 0L);
 	SET(call, CURLOPT_LOW_SPEED_TIME, (long)options->silence_s);
-	SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
+	if (call->data == NULL)
+		SET(call, CURLOPT_MAXFILESIZE_LARGE, (curl_off_t)call->reply_max);
+	if (options->exclusive) {
+		SET(call, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+		SET(call, CURLOPT_TCP_KEEPALIVE, 1L);
+		SET(call, CURLOPT_TCP_KEEPIDLE, (long)CLIENT_KEEPALIVE_IDLE_S);
+		SET(call, CURLOPT_TCP_KEEPINTVL, (long)CLIENT_KEEPALIVE_INTERVAL_S);
+	}
 	SET(call, CURLOPT_PROTOCOLS_STR, "http,https");
 	SET(call, CURLOPT_PROXY, ""); /* also disables proxy environment variables */
 	SET(call, CURLOPT_SSL_CIPHER_LIST, PKI_TLS12_CIPHERS);
@@ -598,7 +658,7 @@ check_options(const struct http_client *client,
 	if (n > HTTP_HEADERS_MAX)
 		return err_set(diag, ERR_INVAL, "more than %d headers",
 		    HTTP_HEADERS_MAX);
-	if (client->n_calls >= HTTP_CALLS_MAX)
+	if (options->data == NULL && client->n_calls >= HTTP_CALLS_MAX)
 		return err_set(diag, ERR_BUSY, "more than %d requests in "
 		    "flight", HTTP_CALLS_MAX);
 	return OK;
@@ -617,6 +677,7 @@ http_call(struct http_client *client, const struct http_call_options *options,
 	call = mem_zalloc(sizeof(*call));
 	call->client = client;
 	call->fn = options->fn;
+	call->data = options->data;
 	call->owner = options->owner;
 	call->easy = curl_easy_init();
 	assert(call->easy != NULL);
@@ -635,7 +696,10 @@ http_call(struct http_client *client, const struct http_call_options *options,
 	if (call->next != NULL)
 		call->next->prev = call;
 	client->calls = call;
-	client->n_calls++;
+	if (call->data != NULL)
+		client_set_streams(client, client->n_streams + 1);
+	else
+		client->n_calls++;
 	/* libcurl starts the transfer from a timer, so no callback runs here. */
 	MUST(curl_multi_add_handle(client->multi, call->easy) == CURLM_OK);
 	if (ret != NULL)
@@ -712,7 +776,7 @@ http_client_new(uv_loop_t *loop)
 	SET_MULTI(client, CURLMOPT_SOCKETDATA, client);
 	SET_MULTI(client, CURLMOPT_TIMERFUNCTION, on_timer);
 	SET_MULTI(client, CURLMOPT_TIMERDATA, client);
-	SET_MULTI(client, CURLMOPT_MAXCONNECTS, (long)CLIENT_IDLE_MAX);
+	client_set_streams(client, 0);
 	MUST(uv_timer_init(loop, &client->timer) == 0);
 	client->timer.data = client;
 	client->handles++;

@@ -13,7 +13,7 @@
 #include "net/http/egress_allowlist.h"
 
 enum {
-	HTTP_CALLS_MAX = 256, /* requests in flight per client */
+	HTTP_CALLS_MAX = 256, /* requests in flight per client, streams apart */
 	HTTP_URL_MAX = 4096, /* URL length */
 	HTTP_HEADERS_MAX = 16, /* extra headers per request */
 	HTTP_HEAD_MAX = 64 << 10, /* total size of the response headers */
@@ -45,11 +45,16 @@ struct http_reply {
 	unsigned status; /* HTTP status, or 0 if none was received */
 	const char *text; /* error message, or "" */
 	struct str content_type, etag; /* empty if absent */
+	unsigned retry_after_s; /* from Retry-After; 0 if absent or invalid */
 	struct str body;
 };
 /* Called once per request. `reply` is valid until the callback returns. The
  * callback may start or cancel other calls and free the client. */
 typedef void http_reply_fn(void *owner, const struct http_reply *reply);
+
+/* Receives the next bytes of a streamed body, which are valid until it returns.
+ * It may cancel any call, including its own, and free the client. */
+typedef void http_data_fn(void *owner, struct str data);
 
 /* Options for one request. Strings and the body are copied. */
 struct http_call_options {
@@ -71,6 +76,12 @@ struct http_call_options {
 	int64_t until_ns;
 	/* PEM files of the client certificate and key, or NULL. */
 	const char *certificate, *key;
+	/* Uses HTTP/1.1 with TCP keepalive. No other request then shares the
+	 * connection at the same time, and a timeout discards it. */
+	bool exclusive;
+	/* Streams the body of a 2xx response, which `reply_max` then does not
+	 * limit. The caller limits the number of streams. May be NULL. */
+	http_data_fn *data;
 	http_reply_fn *fn;
 	void *owner;
 };
