@@ -62,8 +62,11 @@
 # Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}.
 #observe-command: [/usr/local/bin/count-replicas]
 
-# Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is deployment, statefulset or replicaset.
+# Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
 #kubernetes: false
+
+# Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
+#kubernetes-namespaces: [shop, billing]
 
 # Use this Kubernetes API server. Leave it empty in a pod.
 #kubernetes-url:
@@ -73,6 +76,12 @@
 
 # Verify the API server against this CA. Empty uses the system's CAs.
 #kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
+
+# Sync ScalingTarget, Circuit and PolicyBundle resources into this region. Requires kubernetes, and this agent in the controllers' resource-agents.
+#kubernetes-resources: false
+
+# Sync at most this many resources of each kind from one namespace.
+#kubernetes-resource-limit: 2000
 
 # Observe each target at this interval.
 #observe-interval: 5s

@@ -9,6 +9,7 @@
 #include "agent/breaker/breakers.h"
 #include "agent/envoy/envoy.h"
 #include "agent/ingest/ingest.h"
+#include "agent/kubernetes/kubernetes.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
 #include "regent/version.h"
@@ -26,6 +27,7 @@ struct agent {
 	struct agent_runtime *runtime;
 	struct agent_state *state;
 	struct breakers *breakers;
+	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
 	struct agent_api *api;
@@ -121,10 +123,12 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	if (e == OK)
 		e = breakers_open(runtime, agent->state, &agent->breakers, diag);
 	if (e == OK)
-		e = actuator_open(runtime, agent->state, &agent->actuator, diag);
-	if (e == OK)
-		e = agent_ingest_open(runtime, agent->state, agent->breakers,
-		    agent->actuator, &agent->ingest, diag);
+		e = agent_kubernetes_open(runtime, &agent->kubernetes, diag);
+	if (e != OK)
+		return e;
+	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes);
+	e = agent_ingest_open(runtime, agent->state, agent->breakers,
+	    agent->actuator, &agent->ingest, diag);
 	if (e == OK)
 		e = agent_api_open(runtime, agent->state, agent->breakers,
 		    &agent->api, diag);
@@ -158,6 +162,7 @@ agent_close(struct agent *agent)
 	agent_api_close(agent->api);
 	agent_ingest_close(agent->ingest);
 	actuator_close(agent->actuator);
+	agent_kubernetes_close(agent->kubernetes);
 	breakers_close(agent->breakers);
 	agent_state_close(agent->state);
 	otlp_exporter_free(agent->otlp_exporter);

@@ -9,10 +9,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/exec_hook.h \
 	src/agent/actuator/internal.h \
 	src/agent/actuator/journal.c \
-	src/agent/actuator/kubernetes_client.c \
-	src/agent/actuator/kubernetes_client.h \
-	src/agent/actuator/kubernetes_scale.c \
-	src/agent/actuator/kubernetes_scale.h \
+	src/agent/actuator/kubernetes_backend.c \
 	src/agent/actuator/observer.c \
 	src/agent/actuator/reconciler.c \
 	src/agent/agent.c \
@@ -52,6 +49,19 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/internal.h \
 	src/agent/ingest/push_api.c \
 	src/agent/ingest/push_api.h \
+	src/agent/kubernetes/autoscalers.c \
+	src/agent/kubernetes/internal.h \
+	src/agent/kubernetes/kubernetes.c \
+	src/agent/kubernetes/kubernetes.h \
+	src/agent/kubernetes/objects.c \
+	src/agent/kubernetes/objects.h \
+	src/agent/kubernetes/pods.c \
+	src/agent/kubernetes/pods.h \
+	src/agent/kubernetes/resource_watch.c \
+	src/agent/kubernetes/scale.c \
+	src/agent/kubernetes/workload_state.c \
+	src/agent/kubernetes/workloads.c \
+	src/agent/kubernetes/workloads.h \
 	src/agent/runtime/runtime.c \
 	src/agent/runtime/runtime.h \
 	src/agent/server/grpc.c \

@@ -371,7 +371,7 @@ start_policy_services(struct controller *c, struct diag *diag)
 	c->poller = source_poller_start(c->bundles);
 	c->backtester = backtester_start(rt, c->replica, c->windows);
 	c->evaluator = evaluator_start(rt, c->replica, c->windows,
-	    c->prometheus, &logger);
+	    c->prometheus, c->registry, &logger);
 	return OK;
 }
 

@@ -52,8 +52,8 @@ FOLDER_ORDER = {
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
                   "evaluator handlers dashboard server .",
-    "agent": "config runtime state breaker actuator ingest api envoy sync "
-             "server .",
+    "agent": "config runtime state breaker kubernetes actuator ingest api envoy "
+             "sync server .",
     "cli": "core manual client rego backtest admin kubernetes tui .",
 }
 

@@ -1,6 +1,7 @@
 /* Tracks which targets are assigned to this agent, maintains their leases, and builds
  * the actuator's part of the reports. */
 #include "agent/actuator/internal.h"
+#include "agent/kubernetes/kubernetes.h"
 
 enum {
 	TARGETS_MAX = WIRE_LEASES_MAX,
@@ -14,6 +15,13 @@ token_value(const struct managed_target *target, struct arena *arena)
 	return target->leased ? wire_u64(arena, target->token) : VALUE_UNDEF;
 }
 
+/* Returns a copy of `text`, or undefined if it is empty. */
+static struct value
+text_value(struct arena *arena, const char *text)
+{
+	return text[0] == '\0' ? VALUE_UNDEF : value_string_c(arena_strdup(arena, text));
+}
+
 struct value
 actuator_collect_results(struct actuator *actuator, struct arena *arena)
 {
@@ -25,8 +33,12 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 
 	while ((e = map_next(targets, &i)) != NULL) {
 		struct managed_target *target = e->data;
+		const struct workload *workload = target->kube.workload;
+		/* A failure is history once Regent no longer writes to the workload. */
+		bool has_run = target->last_run.result != NULL && (workload == NULL ||
+		    workload->writable);
 
-		if (!target->assigned || target->last_run.result == NULL ||
+		if (!target->assigned || (!has_run && workload == NULL) ||
 		    (target->last_run.reported_ns != 0 &&
 			now - target->last_run.reported_ns <
 			    RESULT_REPEAT_S * NS_PER_S))
@@ -34,7 +46,12 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		target->last_run.reported_ns = now;
 		list[n++] = wire_object(arena, WIRE_FIELDS(hook,
 		    .key = value_string_c(target->key),
-		    .result = value_string_c(target->last_run.result),
+		    .result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
+		    .reason = workload == NULL ? VALUE_UNDEF : text_value(arena, workload->reason),
+		    .message = workload == NULL ? VALUE_UNDEF :
+			text_value(arena, workload->message),
+		    .autoscaler = workload == NULL ? VALUE_UNDEF :
+			text_value(arena, workload->autoscaler),
 		    .status = value_int(target->last_run.status),
 		    .signal = target->last_run.signal == 0 ? VALUE_UNDEF :
 			value_int(target->last_run.signal),
@@ -43,7 +60,7 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    .revision = wire_u64(arena, target->last_run.decision.revision),
 		    .time = value_int(target->last_run.time_ns),
 		    .token = token_value(target, arena),
-		    .errors = value_string_c(arena_strdup(arena,
+		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
 			target->last_run.errors))));
 	}
 	return value_array(list, n);
@@ -68,6 +85,8 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 
 	if (target == NULL || !target->assigned)
 		return false;
+	if (actuator->workloads != NULL)
+		return true; /* The API server is authoritative. */
 	observer_record(target, &(struct wire_counted){ .replicas = replicas,
 	    .requested = requested, .ready = ready }, false);
 	reconciler_run(target);
@@ -104,6 +123,11 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		    .replicas = wire_u64(arena, target->observed),
 		    .requested = requested_value(target, arena),
 		    .ready = target_ready_value(target, arena),
+		    .takeover = target->kube.takeover == 0 ? VALUE_UNDEF :
+			wire_u64(arena, target->kube.takeover),
+		    .yielded = target->kube.workload != NULL && target->kube.workload->yielded ?
+			value_bool(true) : VALUE_UNDEF,
+		    .rolling = target->kube.rolling ? value_bool(true) : VALUE_UNDEF,
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),
 		    .token = token_value(target, arena)));
@@ -281,17 +305,14 @@ actuator_refresh(struct actuator *actuator)
 		target->enforce = row->spec.mode != ROW_OBSERVE;
 		target->size = size_basis(row);
 		target->override_revision = override_revision(row);
-		if (actuator->kube != NULL && target->enforce &&
-		    !target->access_checked) {
-			target->access_checked = true;
-			kube_client_check_access(actuator->kube, target->key);
-		}
 		target->latest = (struct replica_decision){
 			.timeline = state_cache_timeline(actuator->cache),
 			.revision = row->revision,
 			.desired = row->desired,
 		};
 		update_lease(target, row);
+		if (actuator->workloads != NULL)
+			kubernetes_backend_refresh(target, row);
 		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
 			reconciler_observe(target);
 		reconciler_run(target);
@@ -299,35 +320,26 @@ actuator_refresh(struct actuator *actuator)
 	drop_unassigned(actuator);
 }
 
-enum err
+struct actuator *
 actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct actuator **ret, struct diag *diag)
+    const struct agent_state *state, const struct agent_kubernetes *kubernetes)
 {
 	const struct agent_config *config = runtime->config;
-	const struct kube_client_config kube_config = {
-		.url = config->kubernetes_url,
-		.token_file = config->kubernetes_token,
-		.ca_file = config->kubernetes_ca,
-	};
-	struct kube_client *kube = NULL;
-	struct actuator *actuator;
-	enum err e = !config->kubernetes ? OK :
-	    kube_client_open(runtime->loop, &kube_config, &kube, diag);
+	struct actuator *actuator = mem_zalloc(sizeof(*actuator));
 
-	if (e != OK)
-		return e;
-	actuator = mem_zalloc(sizeof(*actuator));
 	actuator->runtime = runtime;
 	actuator->cache = agent_state_cache(state);
 	actuator->bundles = agent_state_bundles(state);
 	actuator->connectivity = agent_state_connectivity(state);
-	actuator->kube = kube;
+	if (kubernetes != NULL) {
+		actuator->workloads = agent_kubernetes_workloads(kubernetes);
+		workloads_subscribe(actuator->workloads, kubernetes_backend_on_change, actuator);
+	}
 	actuator->observe_timer =
 	    net_timer_new(runtime->loop, on_observe_timer, actuator);
 	net_timer_start(actuator->observe_timer, 0, config->observe_ms);
 	actuator_refresh(actuator);
-	*ret = actuator;
-	return OK;
+	return actuator;
 }
 
 void
@@ -342,7 +354,7 @@ actuator_close(struct actuator *actuator)
 	while ((e = map_next(&actuator->targets, &i)) != NULL)
 		reconciler_close_target(e->data);
 	map_fini(&actuator->targets);
-	/* Canceling the Kubernetes requests frees the targets that wait for them. */
-	kube_client_close(actuator->kube);
+	if (actuator->workloads != NULL)
+		workloads_unsubscribe(actuator->workloads, actuator);
 	mem_free(actuator);
 }

@@ -25,7 +25,9 @@
  *  7. A count that is unknown or outdated (enum row_size) never runs. A provisional
  *     one runs only if there is nothing to observe, or the observation agrees.
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
- *     again under the same token. Another lease holder first requests a new revision. */
+ *     again under the same token. Another lease holder first requests a new revision.
+ *  9. A Kubernetes workload is written only while it is observed and has no other
+ *     autoscaler, and never with a decision from before Regent took it over. */
 #pragma once
 
 #include "agent/state/agent_state.h"
@@ -36,11 +38,12 @@ enum { ACTUATOR_REPLICAS_MAX = 100000 }; /* Largest plausible observed count. */
 #define ACTUATOR_READY_UNKNOWN UINT64_MAX
 
 struct actuator;
+struct agent_kubernetes;
 
 /* Creates the actuator and starts reconciling the targets in the saved state. Borrows
- * `runtime` and `state`. Returns ERR_INVAL for an invalid Kubernetes configuration. */
-MUST_CHECK enum err actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct actuator **ret, struct diag *diag);
+ * its arguments. `kubernetes` may be NULL. */
+struct actuator *actuator_open(const struct agent_runtime *runtime,
+    const struct agent_state *state, const struct agent_kubernetes *kubernetes);
 
 /* Frees the actuator and kills its observers. A running scale command is left to
  * finish; if the process exits first, the next start repeats it. Accepts NULL. */

@@ -117,7 +117,6 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
     hook_fn *on_done, struct hook **ret, struct diag *diag)
 {
 	const struct agent_config *agent_config = target->actuator->runtime->config;
-	struct kube_client *kube = target->actuator->kube;
 	unsigned ms = (unsigned)(scale ? scale_timeout_ms(target) :
 					 agent_config->hook_ms);
 	struct hook_config config = {
@@ -133,19 +132,8 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
 	struct buf input = { 0 };
 	enum err e;
 
-	if (kube != NULL) {
-		struct kube_run run = {
-			.job = scale ? WORKLOAD_SET : WORKLOAD_OBSERVE,
-			.key = target->key,
-			.desired = target->latest.desired,
-			.until_ns = until_ns,
-			.timeout_ms = ms,
-			.fn = on_done,
-			.owner = target,
-		};
-
-		return kube_client_start(kube, &run, diag);
-	}
+	if (target->kube.workload != NULL)
+		return kubernetes_backend_scale(target, &config, diag);
 	encode_input(target, &input);
 	config.input = buf_str(&input);
 	e = hook_run(target->actuator->runtime->loop, &config, ret, diag);

@@ -3,12 +3,27 @@
 
 #include "agent/actuator/actuator.h"
 #include "agent/actuator/drift.h"
-#include "agent/actuator/kubernetes_client.h"
+#include "agent/actuator/exec_hook.h"
+#include "agent/kubernetes/workloads.h"
 
 enum { STDERR_LOG_MAX = 3500 }; /* Bytes of a command's standard error to log. */
 
 struct replica_decision {
 	uint64_t timeline, revision, desired;
+};
+
+/* A target's state in the Kubernetes back end. All zeros with other back ends. */
+struct kubernetes_target {
+	const struct workload *workload;
+	uint64_t takeover; /* The current takeover ID; 0 while Regent has no control. */
+	uint64_t decided_takeover; /* The ID on which the latest decision is based. */
+	bool needs_new_id; /* The next takeover cannot continue that of the row. */
+	bool may_wake; /* The row allows scaling up from zero. */
+	bool rolling; /* A rolling update explains the number of pods. */
+	uint64_t updated; /* Updated pods at the last observation. */
+	int64_t updated_ns; /* When that count last changed (monotonic). */
+	uint64_t reason_hash, message_hash, autoscaler_hash; /* To detect changes. */
+	hook_fn *on_scaled;
 };
 
 /* A target assigned to this agent. It outlives the actuator while a command runs. */
@@ -44,7 +59,7 @@ struct managed_target {
 	unsigned failures; /* Consecutive failed runs. */
 	bool backing_off; /* The retry timer is pending. */
 	struct net_timer *retry;
-	bool access_checked; /* A Kubernetes dry run has been requested. */
+	struct kubernetes_target kube;
 
 	/* Result of the last scale run, for the controllers. */
 	struct {
@@ -74,7 +89,7 @@ struct actuator {
 	const struct connectivity *connectivity;
 
 	struct map targets; /* Key to struct managed_target. */
-	struct kube_client *kube; /* NULL if commands scale and observe. */
+	struct workloads *workloads; /* NULL without Kubernetes. */
 	struct net_timer *observe_timer;
 	bool limit_logged;
 };
@@ -115,6 +130,24 @@ MUST_CHECK enum err backend_write_file(struct managed_target *target,
 struct value target_ready_value(const struct managed_target *target,
     struct arena *arena);
 
+/* -- kubernetes_backend.c ------------------------------------------------- */
+
+/* Tracks the target's workload. Call after each change of its row. */
+void kubernetes_backend_refresh(struct managed_target *target, const struct row_target *row);
+
+/* Records the workload's cached counts, if they are current, and reconciles the target. */
+void kubernetes_backend_observe(struct managed_target *target);
+
+/* Handles a changed workload. It is the workloads_fn of the actuator `owner`. */
+void kubernetes_backend_on_change(void *owner, const struct workload *workload);
+
+/* Returns true if the latest decision may be written to the workload (invariant 9). */
+bool kubernetes_backend_may_scale(const struct managed_target *target);
+
+/* Starts a scale run with the deadlines and the callback of `run`. */
+MUST_CHECK enum err kubernetes_backend_scale(struct managed_target *target,
+    const struct hook_config *run, struct diag *diag);
+
 /* -- observer.c ----------------------------------------------------------- */
 
 /* Starts an observation, unless one is in progress or no observer is configured.
@@ -134,7 +167,8 @@ void observer_record(struct managed_target *target,
  * else the existing one. */
 uint64_t observer_size(const struct managed_target *target);
 
-/* Returns true if the last observation is at most about two intervals old. */
+/* Returns true if the last observation is at most about two intervals old, or in
+ * Kubernetes, while the watch is healthy. */
 bool observer_is_fresh(const struct managed_target *target);
 
 /* Returns the target's progress_s setting, from the bundle and its spec. */

@@ -1,5 +1,5 @@
-/* Observation of replica counts: runs observe-command or reads the Kubernetes status,
- * and feeds the counts to drift detection. */
+/* Observation of replica counts: runs observe-command, and feeds the counts of any
+ * source to drift detection. */
 #include "agent/actuator/internal.h"
 
 enum {
@@ -16,6 +16,8 @@ observer_is_fresh(const struct managed_target *target)
 	    OBSERVED_INTERVALS *
 		(int64_t)target->actuator->runtime->config->observe_ms;
 
+	if (target->kube.workload != NULL)
+		return target->has_observed && target->kube.workload->observed;
 	return target->has_observed &&
 	    clock_mono_ns() - target->observed_mono_ns < ms * NS_PER_MS;
 }
@@ -84,8 +86,7 @@ observer_handle_result(struct managed_target *target,
 	char text[HOOK_TEXT_MAX];
 	struct diag diag = { 0 };
 
-	/* Kubernetes returns the count as soon as it is reachable, so keep waiting. */
-	target->observer_ran |= result->e == OK || target->actuator->kube == NULL;
+	target->observer_ran = true;
 	if (result->e != OK)
 		log_line(failure_log_level(target),
 		    "cannot observe replicas: target=%s error=%s output=" STR_FMT,

@@ -13,6 +13,10 @@ reconciler_close_target(struct managed_target *target)
 	target->retry = NULL;
 	if (target->observer != NULL)
 		hook_kill(target->observer);
+	if (target->kube.workload != NULL) {
+		workloads_untrack(target->actuator->workloads, str_from_c(target->key));
+		target->scaling = false;
+	}
 	if (target->scaling || target->observing)
 		return;
 	mem_free(target->last_run.errors);
@@ -184,6 +188,7 @@ may_run(const struct managed_target *target)
 {
 	return target->assigned && target->enforce && !target->scaling &&
 	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
+	    (target->kube.workload == NULL || kubernetes_backend_may_scale(target)) &&
 	    (target->leased ? clock_boot_ns() < target->lease_until_ns :
 	    connectivity_owns_id(target->actuator->connectivity));
 }
@@ -326,5 +331,8 @@ on_observation_done(void *owner, const struct hook_result *result)
 void
 reconciler_observe(struct managed_target *target)
 {
-	observer_start(target, on_observation_done);
+	if (target->kube.workload != NULL)
+		kubernetes_backend_observe(target);
+	else
+		observer_start(target, on_observation_done);
 }

@@ -86,7 +86,11 @@ static const struct config_key agent_keys[] = {
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
 	    "Scale and observe targets through the Kubernetes scale "
 	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
-	    "is deployment, statefulset or replicaset."),
+	    "is the lowercase singular, such as deployment or rollout."),
+	KEY_WITH_EXAMPLE("kubernetes-namespaces", TEXTS, kubernetes_namespaces, 0, 0,
+	    "shop, billing",
+	    "Watch only these namespaces, so that a Role in each suffices. An "
+	    "entry may be a comma-separated list. Empty watches all."),
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
 	    "Use this Kubernetes API server. Leave it empty in a pod."),
 	KEY("kubernetes-token-file", TEXT, kubernetes_token, KUBE_FILES "token",
@@ -234,9 +238,10 @@ const struct config_program agent_program = {
 	    "{\"replicas\":N}, or {\"replicas\":N,\"ready\":M} if it knows "
 	    "how many replicas are ready.\n\nWith --kubernetes, no commands "
 	    "are needed. The target eu/shop/deployment/web is the Deployment "
-	    "web in the namespace shop, and the agent reads and patches its "
+	    "web in the namespace shop, and the agent watches it and patches its "
 	    "scale subresource. The service account needs get and patch on "
-	    "deployments/scale, and get on deployments.\n\nOPA clients can "
+	    "deployments/scale, and list and watch on deployments, pods, "
+	    "horizontalpodautoscalers and scaledobjects.\n\nOPA clients can "
 	    "evaluate the region's policy through the read-only OPA REST API "
 	    "(/v1/data/PATH, /v1/query). Applications that link libregent "
 	    "(regent_circuit(3)) check circuits and report outcomes through "
@@ -291,6 +296,44 @@ agent_cluster_read(const char *text, struct str *ret_cluster,
 }
 
 enum err
+agent_config_namespaces(const struct agent_config *config, struct buf *out, struct diag *diag)
+{
+	struct map seen = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; i < config->kubernetes_namespaces.n; i++) {
+		const char *list = config->kubernetes_namespaces.items[i];
+
+		while (e == OK && *(list += strspn(list, ", ")) != '\0') {
+			struct str name = str_from(list, strcspn(list, ", "));
+
+			if (strspn(list, "abcdefghijklmnopqrstuvwxyz0123456789-") != name.len)
+				e = err_set(diag, ERR_INVAL, "kubernetes-namespaces: " STR_FMT
+				    " is not a namespace: use lowercase letters, digits and -",
+				    STR_ARG(name));
+			else if (map_put(&seen, name, out) == NULL)
+				buf_printf(out, "%s" STR_FMT, out->len == 0 ? "" : ",",
+				    STR_ARG(name));
+			list += name.len;
+		}
+	}
+	map_fini(&seen);
+	return e;
+}
+
+static enum err
+check_namespaces(const struct agent_config *config, struct diag *diag)
+{
+	struct buf list = { 0 };
+	enum err e = agent_config_namespaces(config, &list, diag);
+
+	if (e == OK && list.len != 0 && !config->kubernetes)
+		e = err_set(diag, ERR_INVAL, "kubernetes-namespaces: requires kubernetes");
+	buf_fini(&list);
+	return e;
+}
+
+enum err
 agent_config_check(const struct agent_config *config, struct diag *diag)
 {
 	enum log_format format;
@@ -300,6 +343,8 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		e = check_name("region", config->region, diag);
 	if (e == OK && config->controllers.n == 0)
 		e = check_name("controllers", NULL, diag);
+	if (e == OK)
+		e = check_namespaces(config, diag);
 	if (e != OK)
 		return e;
 	if (config->kubernetes_resources && !config->kubernetes)

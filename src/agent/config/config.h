@@ -26,6 +26,7 @@ struct agent_config {
 	struct config_list labels; /* NAME=VALUE */
 	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
+	struct config_list kubernetes_namespaces; /* See agent_config_namespaces(). */
 	const char *on_disconnect; /* "hold", "closed" or "local" */
 	const char *log_format;
 	const char *pki_dir; /* "" or NULL if there is no certificate. */
@@ -67,3 +68,8 @@ struct str agent_cluster_circuit(const struct agent_config *config,
 
 /* Returns the value of the agent's `zone` label, or NULL if it has none. */
 const char *agent_zone(const struct agent_config *config);
+
+/* Writes the distinct kubernetes-namespaces to the empty buffer `out`, separated by
+ * commas. Returns ERR_INVAL for an invalid name. */
+MUST_CHECK enum err agent_config_namespaces(const struct agent_config *config, struct buf *out,
+    struct diag *diag);

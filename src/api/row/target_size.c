@@ -26,6 +26,15 @@ is_restored(const struct row_target *target, const struct row_status *status)
 	    target->changed.revision < decided && decided < target->revision;
 }
 
+/* Returns true if the count is a recommendation that was only compared with the
+ * real size. */
+static bool
+has_left_observe_mode(const struct row_target *target, const struct row_status *status)
+{
+	return target->spec.mode != ROW_OBSERVE && !status->yielded &&
+	    value_defined(value_get(target->status, value_string_c("agrees")));
+}
+
 enum row_size
 row_target_size(const struct row_target *target)
 {
@@ -45,7 +54,7 @@ row_target_size(const struct row_target *target)
 		return ROW_SIZE_UNKNOWN;
 	/* A pause must not revive the count of a recreated target. */
 	if (restored || (status.override_time != 0 && !override->known) ||
-	    is_recreated(target))
+	    is_recreated(target) || has_left_observe_mode(target, &status))
 		return ROW_SIZE_OUTDATED;
 	return status.size;
 }

@@ -288,14 +288,17 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 #define HOOK(FIELD) \
 	FIELD(agent, ANY, REQUIRED, "agent that ran it") \
 	FIELD(desired, ANY, REQUIRED, "requested replica count") \
-	FIELD(result, STR, REQUIRED, "ok, exit, killed, timeout or failed") \
+	FIELD(result, STR, OPTIONAL, "ok, exit, killed, timeout or failed") \
+	FIELD(reason, ANY, OPTIONAL, "name of the workload's problem") \
+	FIELD(message, ANY, OPTIONAL, "its cause") \
+	FIELD(autoscaler, ANY, OPTIONAL, "another autoscaler of the workload") \
 	FIELD(status, ANY, OPTIONAL, "exit status") \
 	FIELD(signal, ANY, OPTIONAL, "terminating signal") \
 	FIELD(failures, ANY, OPTIONAL, "consecutive failures") \
 	FIELD(errors, ANY, OPTIONAL, "error output")
 WIRE_STRUCT(hook, HOOK)
 
-/* Appends the result of the actuator's last run. */
+/* Appends the state of the workload and the result of the actuator's last run. */
 static void
 explain_hook(struct value status, struct buf *out)
 {
@@ -304,6 +307,20 @@ explain_hook(struct value status, struct buf *out)
 	if (!value_defined(status))
 		return;
 	hook_read(status, &hook);
+	if (value_defined(hook.autoscaler)) {
+		buf_add_c(out, "scaled by: ");
+		show_text(hook.autoscaler, out);
+		buf_add_byte(out, '\n');
+	}
+	if (value_defined(hook.reason)) {
+		buf_add_c(out, "workload: ");
+		show_text(hook.reason, out);
+		buf_add_c(out, ": ");
+		show_text(hook.message, out);
+		buf_add_byte(out, '\n');
+	}
+	if (hook.result.len == 0)
+		return;
 	buf_add_c(out, "actuator on ");
 	show_text(hook.agent, out);
 	buf_add_c(out, ", scaling to ");
@@ -327,7 +344,8 @@ explain_hook(struct value status, struct buf *out)
 	buf_add_c(out, ", consecutive failures: ");
 	show_text(hook.failures, out);
 	buf_add_byte(out, '\n');
-	if (hook.errors.tag != VALUE_STRING || hook.errors.len == 0)
+	if (hook.errors.tag != VALUE_STRING || hook.errors.len == 0 ||
+	    (value_defined(hook.message) && value_eq(hook.errors, hook.message)))
 		return;
 	show_text(hook.errors, out);
 	if (hook.errors.text[hook.errors.len - 1] != '\n')

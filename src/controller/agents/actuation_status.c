@@ -13,7 +13,7 @@ enum {
 struct actuation {
 	char *key, *agent, *json;
 	uint64_t token; /* lease token; 0 if the target names its agent */
-	bool failed;
+	bool failed, has_problem;
 	int64_t reported_ns; /* monotonic */
 	size_t bytes; /* length of `json` */
 };
@@ -70,7 +70,8 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 	actuation = get_or_add(registry, hook.key);
 	if (actuation == NULL || (hook.token != 0 && hook.token < actuation->token))
 		return;
-	actuation->failed = !str_eq_c(hook.result, "ok");
+	actuation->failed = hook.result.len != 0 && !str_eq_c(hook.result, "ok");
+	actuation->has_problem = hook.reason.len != 0;
 	actuation->token = hook.token;
 	actuation->reported_ns = now_ns;
 	actuation_set(registry, actuation, report->agent, json);
@@ -125,6 +126,14 @@ actuation_status_get(const struct agent_registry *registry, struct arena *arena,
 		return VALUE_UNDEF;
 	return value_object_with(arena, v, value_string_c("agent"),
 	    value_string_c(arena_strdup(arena, actuation->agent)));
+}
+
+bool
+actuation_status_has_problem(const struct agent_registry *registry, struct str key)
+{
+	const struct actuation *actuation = map_get(&registry->actuations, key);
+
+	return actuation != NULL && actuation->has_problem;
 }
 
 uint64_t

@@ -60,18 +60,25 @@ short_name(struct str key)
 #define ACTUATION(FIELD) \
 	FIELD(agent, STR, OPTIONAL, "agent that ran the scale command") \
 	FIELD(result, STR, OPTIONAL, "ok, exit, killed, timeout or failed") \
+	FIELD(reason, STR, OPTIONAL, "name of the workload's problem") \
+	FIELD(message, STR, OPTIONAL, "its cause") \
 	FIELD(status, U64, OPTIONAL, "exit status")
 WIRE_STRUCT(actuation, ACTUATION)
 
 static const char *
-stuck_text(struct response_ctx *ctx, const struct status_object *object)
+actuation_text(struct response_ctx *ctx, const struct status_object *object)
 {
 	struct arena *arena = ctx->arena;
 	struct actuation hook;
 
 	actuation_read(actuation_status_get(ctx->dashboard->registry, arena,
 	    str_from_c(object->key)), &hook);
-	if (hook.agent.len == 0)
+	if (hook.reason.len != 0)
+		return arena_printf(arena, STR_FMT ": " STR_FMT, STR_ARG(hook.reason),
+		    STR_ARG(hook.message));
+	if (object->alert == STATUS_WORKLOAD)
+		return "It has just been resolved.";
+	if (hook.result.len == 0)
 		return "No agent has reported scaling it recently.";
 	if (str_eq_c(hook.result, "ok"))
 		return "The scale command succeeded, but the replicas are not "
@@ -125,6 +132,9 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 		    name);
 		alert->text = "More headroom does not help. Raise max, fix the cause "
 		    "of the latency, or relax the SLO.";
+	} else if (object->alert == STATUS_WORKLOAD) {
+		alert->title = arena_printf(arena, "The workload %s has a problem", name);
+		alert->text = actuation_text(ctx, object);
 	} else if (object->alert == STATUS_ANOMALY) {
 		alert->title = arena_printf(arena,
 		    "%s has an unusual desired count of %u replicas",
@@ -137,7 +147,7 @@ describe_target(struct response_ctx *ctx, const struct status_object *object,
 			step->desired) :
 		    arena_printf(arena, "%s has %u of %u replicas", name,
 			step->observed, step->desired);
-		alert->text = stuck_text(ctx, object);
+		alert->text = actuation_text(ctx, object);
 	}
 }
 

@@ -11,6 +11,7 @@
 #include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 
+struct agent_registry;
 struct evaluator;
 struct opa_decision;
 
@@ -34,7 +35,8 @@ struct tick_logger {
  * lives until the process exits. */
 struct evaluator *evaluator_start(const struct runtime *rt,
     struct replica *replica, struct windows *windows,
-    struct prometheus *prometheus, const struct tick_logger *logger);
+    struct prometheus *prometheus, const struct agent_registry *registry,
+    const struct tick_logger *logger);
 
 /* Stops starting new ticks. */
 void evaluator_stop(struct evaluator *evaluator);

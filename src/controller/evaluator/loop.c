@@ -4,6 +4,7 @@
  * scheduler.c decides which tick is due. Each proposed row names the revision
  * that it was computed from (optimistic concurrency), so the state machine
  * drops a decision that an operator's command has overtaken. */
+#include "controller/agents/registry.h"
 #include "controller/evaluator/internal.h"
 #include "controller/evaluator/tick_metrics.h"
 #include "controller/evaluator/status_cache.h"
@@ -36,7 +37,8 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		tick_metrics_target(evaluator->gauges, outcome->key, job->number,
 		    result, &outcome->observed);
 		status_cache_update_target(evaluator->status_cache,
-		    outcome->key, tick_s, result, &outcome->observed);
+		    outcome->key, tick_s, result, &outcome->observed,
+		    actuation_status_has_problem(evaluator->registry, outcome->key));
 	}
 }
 
@@ -259,11 +261,12 @@ on_timer(void *data)
 struct evaluator *
 evaluator_start(const struct runtime *rt, struct replica *replica,
     struct windows *windows, struct prometheus *prometheus,
-    const struct tick_logger *logger)
+    const struct agent_registry *registry, const struct tick_logger *logger)
 {
 	struct evaluator *evaluator = mem_alloc(sizeof(*evaluator));
 
 	*evaluator = (struct evaluator){ .rt = rt,
+		.registry = registry,
 		.replica = replica,
 		.windows = windows,
 		.prometheus = prometheus,

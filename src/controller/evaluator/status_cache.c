@@ -32,6 +32,7 @@ static const struct {
 	[STATUS_NO_RESULT] = { 1, "no result" },
 	[STATUS_MISSING_METRICS] = { 1, "no metrics" },
 	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
+	[STATUS_WORKLOAD] = { 1, "workload" },
 	[STATUS_STUCK] = { 0, "stuck" },
 	[STATUS_OPEN] = { 0, "open" },
 };
@@ -363,10 +364,12 @@ has_low_coverage(const struct pipeline_result *result)
 }
 
 static enum status_alert
-target_alert(const struct pipeline_result *result)
+target_alert(const struct pipeline_result *result, bool has_problem)
 {
 	if (result->stuck)
 		return STATUS_STUCK;
+	if (has_problem)
+		return STATUS_WORKLOAD;
 	/* A missing metric is the likely cause of an undefined result. */
 	if (result->evidence.warm && result->evidence.missing_metrics != NULL &&
 	    (result->failure == PIPELINE_OK || result->failure == PIPELINE_UNDEFINED))
@@ -405,13 +408,13 @@ add_override_step(struct status_object *object, int64_t tick_s,
 void
 status_cache_update_target(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed)
+    const struct pipeline_observed *observed, bool has_problem)
 {
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
 	struct row_input input;
 	struct str detail;
 
-	set_alert(cache, object, target_alert(result), tick_s);
+	set_alert(cache, object, target_alert(result, has_problem), tick_s);
 	if (object->alert == STATUS_LOW_COVERAGE)
 		detail = guard_reason(result);
 	else if (object->alert == STATUS_NO_HELP)

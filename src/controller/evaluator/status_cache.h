@@ -30,6 +30,7 @@ enum status_alert {
 	STATUS_NO_RESULT, /* the policy or a query has no result */
 	STATUS_MISSING_METRICS, /* an expected metric is missing or stale */
 	STATUS_LOW_COVERAGE, /* too few agents report */
+	STATUS_WORKLOAD, /* the actuator reports a problem with the workload */
 	STATUS_STUCK, /* the desired replica count is not reached */
 	STATUS_OPEN, /* calls are denied */
 };
@@ -89,10 +90,10 @@ void status_cache_free(struct status_cache *cache);
 
 /* Updates from ticks */
 
-/* Records the result of a target's tick. */
+/* Records the result of a target's tick, and whether its workload has a problem. */
 void status_cache_update_target(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed);
+    const struct pipeline_observed *observed, bool has_problem);
 /* Records the result of a circuit's tick. `sums` covers the preceding minute,
  * and may be NULL. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key,

@@ -109,12 +109,18 @@ enum err
 desired_read(struct value row, uint64_t *ret, struct diag *diag)
 {
 	struct row_target target;
+	struct row_status status;
 
 	row_target_read(row, &target);
+	row_status_read(target.status, &status);
 	if (target.spec.mode == ROW_OBSERVE)
 		return err_set(diag, ERR_REFUSED, STR_FMT " is in mode "
 		    "observe, so its decisions must not be applied: set mode "
 		    "enforce", STR_ARG(target.key));
+	if (status.yielded)
+		return err_set(diag, ERR_REFUSED, "Regent does not control the workload of "
+		    STR_FMT ": run `regent explain target " STR_FMT "` for the reason",
+		    STR_ARG(target.key), STR_ARG(target.key));
 	/* The initial count, or the count from before a policy failure, is not
 	 * a decision. */
 	if (!target.override.known &&

@@ -17,6 +17,8 @@ struct observed_replicas {
 	    verified_ns; /* when the reporter was last verified as the actuator */
 	uint64_t replicas, revision;
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
+	uint64_t takeover; /* these are as in struct pipeline_observed */
+	bool yielded, rolling;
 	uint64_t token; /* lease token; 0 if the target names its agent */
 	int64_t at_ns; /* time of the last report */
 	int64_t since_ns; /* time of the last change; 0 if there was none */

@@ -57,7 +57,6 @@ target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 	int64_t hour = baseline_hour(object);
 	struct baseline_band band = baseline_at(baseline, hour);
 
-	row_status_read(object->status, &d->before);
 	/* An override is intentional, so it is not anomalous and does not enter
 	 * the baseline. */
 	if (object->override != NULL)

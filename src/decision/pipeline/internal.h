@@ -189,6 +189,8 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */
 	bool adopted; /* The observed size replaced the stored count. */
+	uint64_t takeover; /* These are from the last valid pipeline_observed. */
+	bool yielded, rolling;
 	struct row_status before; /* Status at the previous tick. */
 	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
 	 * a divergent candidate, or NULL; and the baseline if it changed. */

@@ -192,6 +192,10 @@ struct pipeline_observed { /* The actuator's latest report. */
 	/* An agent has reported a request that the windows do not show yet. The
 	 * evaluation only takes the target from zero replicas. */
 	bool woken;
+	/* Changes whenever the actuator gains control of the workload; 0 = none. */
+	uint64_t takeover;
+	bool yielded; /* The actuator leaves the size to someone else. */
+	bool rolling; /* A rolling update explains `replicas`. */
 };
 
 /* The outcome of an evaluation. The names are also values of a metric label. */

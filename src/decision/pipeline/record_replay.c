@@ -17,6 +17,9 @@ enum {
 	OBSERVED_SINCE,
 	OBSERVED_READY,
 	OBSERVED_REQUESTED,
+	OBSERVED_TAKEOVER, /* The parts from here on are omitted if all are 0. */
+	OBSERVED_YIELDED,
+	OBSERVED_ROLLING,
 	OBSERVED_PARTS,
 };
 
@@ -37,7 +40,11 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	parts[OBSERVED_REQUESTED] = observed->requested_known ?
 	    value_int(observed->requested) :
 	    VALUE_NIL;
-	return value_array(parts, OBSERVED_PARTS);
+	parts[OBSERVED_TAKEOVER] = value_int((int64_t)observed->takeover);
+	parts[OBSERVED_YIELDED] = value_int(observed->yielded);
+	parts[OBSERVED_ROLLING] = value_int(observed->rolling);
+	return value_array(parts, observed->takeover != 0 || observed->yielded ||
+	    observed->rolling ? OBSERVED_PARTS : OBSERVED_TAKEOVER);
 }
 
 static struct value
@@ -287,6 +294,9 @@ decode_observed(struct value parts)
 {
 	return (struct pipeline_observed){ .known = parts.tag == VALUE_ARRAY,
 		.replicas = (uint32_t)get_element(parts, OBSERVED, UINT32_MAX),
+		.takeover = (uint64_t)get_element(parts, OBSERVED_TAKEOVER, INT64_MAX),
+		.yielded = get_element(parts, OBSERVED_YIELDED, 1) != 0,
+		.rolling = get_element(parts, OBSERVED_ROLLING, 1) != 0,
 		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
 		.ready_known = value_is_number(value_get(parts,

@@ -370,6 +370,8 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	    in->observed : in->desired);
 	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
+	if (d->rolling && in->requested == in->desired)
+		ret->stuck = false;
 	target_size_end(d, ret);
 }
 
@@ -458,6 +460,8 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 					   VALUE_UNDEF,
 	    .failure = failure_value(&d->object),
 	    .size = row_size_value(d->size),
+	    .takeover = d->takeover != 0 ? value_int((int64_t)d->takeover) : VALUE_UNDEF,
+	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
 	    .override_time = d->object.override != NULL ?
 		value_int(d->object.override->time) : VALUE_UNDEF,
 	    .requested = d->in.requested_known ? value_int(d->in.requested) :
@@ -540,6 +544,7 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 	return decision->desired != clamp_replicas(object->target->desired) ||
 	    d->adopted || d->size != row_target_size(object->target) ||
 	    (object->decided->known && d->size != d->before.size) ||
+	    d->takeover != d->before.takeover ||
 	    object->decided->revision < object->target->fence ||
 	    d->before.override_time !=
 		(object->override != NULL ? object->override->time : 0);

@@ -1,7 +1,8 @@
 /* Establishes a target's size before the guards rely on it.
  *
  * The stored count of a new or restored target, or of one whose override has
- * ended, may not match the workload. The first observation replaces it.
+ * ended, may not match the workload. Neither may that of a target whose size
+ * someone else has set until now. The first observation replaces it.
  * Until then it is published only if an operator or the policy asks for it. */
 #include "decision/pipeline/internal.h"
 
@@ -34,8 +35,13 @@ target_read_observation(struct target_ctx *d,
 	in->observed_known = observed->known &&
 	    observed->replicas <= SCALE_REPLICAS_MAX &&
 	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
+	row_status_read(d->object.status, &d->before);
+	d->takeover = in->observed_known ? observed->takeover : d->before.takeover;
+	d->yielded = in->observed_known ? observed->yielded : d->before.yielded;
+	in->observe |= d->yielded;
 	if (!in->observed_known)
 		return;
+	d->rolling = observed->rolling;
 	in->ready_known = observed->ready_known;
 	in->ready = in->ready_known ? observed->ready : 0;
 	in->observed = observed->replicas;
@@ -55,6 +61,11 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	uint32_t stored = in->desired;
 
 	d->size = row_target_size(object->target);
+	if (d->takeover != 0 && d->takeover != d->before.takeover) {
+		d->memory->used = false; /* The stabilization window starts again. */
+		if (d->size != ROW_SIZE_UNKNOWN)
+			d->size = ROW_SIZE_OUTDATED;
+	}
 	if (object->override != NULL) {
 		if (object->override->kind == ROW_OVERRIDE_SET)
 			d->size = ROW_SIZE_CONFIRMED;
@@ -123,7 +134,7 @@ pipeline_size_text(enum row_size size)
 	case ROW_SIZE_UNKNOWN:
 		return "no size has been observed, so none is applied";
 	case ROW_SIZE_OUTDATED:
-		return "no size has been observed since a restore or an "
+		return "no size has been observed since a restore, a takeover or an "
 		    "override, so none is applied";
 	case ROW_SIZE_CONFIRMED:
 	case ROW_SIZE_PROVISIONAL:

@@ -173,7 +173,8 @@ public_value(struct arena *arena, struct value row)
 	row_target_read(row, &object);
 	if (value_defined(value_get(row, value_string_c("desired"))))
 		row = ROW_REWRITE(arena, row, target,
-		    .size = row_size_value(row_target_size(&object)));
+		    .size = row_size_value(row_target_size(&object)),
+		    .takeover = value_get(object.status, value_string_c("takeover")));
 	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
 	    .status = VALUE_NIL, .baseline = VALUE_NIL, .tick = VALUE_NIL,
 	    .proposed = VALUE_NIL,

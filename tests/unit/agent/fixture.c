@@ -441,8 +441,7 @@ fixture_try_open(struct fixture *fixture, struct diag *diag)
 		e = breakers_open(runtime, fixture->state, &fixture->breakers,
 		    diag);
 	if (e == OK)
-		e = actuator_open(runtime, fixture->state, &fixture->actuator,
-		    diag);
+		fixture->actuator = actuator_open(runtime, fixture->state, NULL);
 	if (e == OK)
 		e = agent_ingest_open(runtime, fixture->state, fixture->breakers,
 		    fixture->actuator, &fixture->ingest, diag);

@@ -1,8 +1,6 @@
 agent_tests = \
 	tests/unit/agent/actuator/test_drift \
 	tests/unit/agent/actuator/test_exec_hook \
-	tests/unit/agent/actuator/test_kubernetes_client \
-	tests/unit/agent/actuator/test_kubernetes_scale \
 	tests/unit/agent/actuator/test_reconciler \
 	tests/unit/agent/api/test_opa_api \
 	tests/unit/agent/api/test_request_policy \
@@ -16,6 +14,7 @@ agent_tests = \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_push_api \
+	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_program
@@ -28,10 +27,7 @@ tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT
 	$(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
-tests_unit_agent_actuator_test_kubernetes_client_LDADD = src/libregent/libcircuit.la \
-	$(AGENT_LIBS) $(TEST_LIBS)
-tests_unit_agent_actuator_test_kubernetes_scale_LDADD = src/libregent/libcircuit.la \
-	$(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_reconciler_SOURCES = \
 	tests/unit/agent/actuator/test_reconciler.c tests/unit/agent/fixture.c
 tests_unit_agent_actuator_test_reconciler_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \

@@ -1,6 +1,7 @@
 /* Tests the evaluator's loop on a leader: CPU budgets, memory use and rollouts. */
 #include "unit/controller/bundle_helpers.h"
 
+#include "controller/agents/registry.h"
 #include "controller/server/opa_api.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/evaluator/cpu_budget.h"
@@ -92,7 +93,7 @@ begin(void **state)
 	m.rt.config = &config;
 	start_windows();
 	m.seen = evaluator_status_cache(keep_alive(evaluator_start(&m.rt,
-	    &m.replica, m.windows, NULL,
+	    &m.replica, m.windows, NULL, keep_alive(agent_registry_new(&m.rt)),
 	    &(struct tick_logger){ .log = NULL })));
 	return 0;
 }

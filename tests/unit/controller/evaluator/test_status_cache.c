@@ -54,7 +54,7 @@ target(struct env *w, const char *key, int64_t after_s, uint32_t desired,
 
 	status_cache_update_target(w->cache, str_from_c(key), BEGIN_S + after_s,
 	    &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 3 });
+	    &(struct pipeline_observed){ .known = true, .replicas = 3 }, false);
 }
 
 static void
@@ -111,10 +111,10 @@ missing_metric_raises_an_alert_once_the_windows_are_full(void **state)
 		.evidence.missing_metrics = "cpu_avg is missing" };
 	const struct pipeline_observed observed = { .known = false };
 
-	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result, &observed);
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result, &observed, false);
 	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert, STATUS_NO_RESULT);
 	result.evidence.warm = true;
-	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result, &observed);
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result, &observed, false);
 	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
 	    STATUS_MISSING_METRICS);
 	assert_string_equal(status_cache_find(w->cache, STR(WEB))->detail,
@@ -130,7 +130,7 @@ forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 
 	pipeline_result_copy(&result, false, w->arena);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
-	    &(struct pipeline_observed){ .known = false });
+	    &(struct pipeline_observed){ .known = false }, false);
 	return status_object_forecast(status_cache_find(w->cache, STR(WEB)),
 	    &(struct status_span){ BEGIN_S, BEGIN_S + 180, 3 }, w->arena);
 }
@@ -160,11 +160,11 @@ override_between_ticks_adds_a_step(void **state)
 
 	target(w, WEB, 0, 4, false);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 6 });
+	    &(struct pipeline_observed){ .known = true, .replicas = 6 }, false);
 	result.desired = result.before = 5;
 	result.guard = "override"; /* this override is still in place */
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 20, &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 5 });
+	    &(struct pipeline_observed){ .known = true, .replicas = 5 }, false);
 	expect_json(w,
 	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
 		w->arena),
@@ -264,7 +264,7 @@ idle_target_has_no_coverage_alert(void **state)
 
 		status_cache_update_target(w->cache, STR(WEB),
 		    BEGIN_S + (int64_t)i, &result,
-		    &(struct pipeline_observed){ .known = false });
+		    &(struct pipeline_observed){ .known = false }, false);
 		assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
 		    rows[i].alert);
 		if (i == 0)
@@ -284,7 +284,7 @@ stopped_scale_out_is_an_alert(void **state)
 	struct env *w = *state;
 
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result,
-	    &(struct pipeline_observed){ .known = false });
+	    &(struct pipeline_observed){ .known = false }, false);
 	object = status_cache_find(w->cache, STR(WEB));
 	assert_string_equal(status_alert_name(object->alert), "no help");
 	assert_string_equal(object->detail, "CPU is at 20%");

@@ -1,0 +1,168 @@
+/* The Kubernetes back end: observes targets through the workload cache, and scales them
+ * only after a takeover handshake with the leader.
+ *
+ * Whenever Regent gains control of a workload (it is new or recreated, its HPA is gone,
+ * or its target leaves observe mode), the agent reports a new takeover ID. The leader
+ * then continues from the reported size, and returns the ID with its decisions. A decision
+ * with another ID is stale and never runs. The upper bits of an ID identify the workload,
+ * so an agent that restarts or receives the lease can keep the ID in the target's row. */
+#include "agent/actuator/internal.h"
+
+#include <stdlib.h>
+
+enum { /* An ID fits the 53 bits that every JSON reader preserves. */
+	IDENTITY_HEX_DIGITS = 7,
+	NONCE_BITS = 20,
+};
+
+/* Returns a nonzero number for the object, and for who applies its decisions. */
+static uint64_t
+workload_identity(const struct workload *workload)
+{
+	char hex[SHA256_HEX_SIZE];
+
+	sha256_hex(workload->uid, strlen(workload->uid), hex);
+	hex[IDENTITY_HEX_DIGITS] = '\0';
+	return (strtoull(hex, NULL, 16) + 1) * 2 + workload->follows;
+}
+
+static void
+update_takeover(struct managed_target *target)
+{
+	struct kubernetes_target *kube = &target->kube;
+	uint64_t identity;
+
+	if (!target->enforce || kube->workload->yielded) {
+		kube->takeover = 0;
+		kube->needs_new_id = true;
+		return;
+	}
+	if (!kube->workload->observed)
+		return;
+	identity = workload_identity(kube->workload);
+	if (kube->takeover >> NONCE_BITS == identity)
+		return;
+	if (!kube->needs_new_id && kube->decided_takeover >> NONCE_BITS == identity) {
+		kube->takeover = kube->decided_takeover;
+	} else {
+		kube->takeover = identity << NONCE_BITS |
+		    (uint64_t)(clock_wall_ns() / NS_PER_MS) % (1u << NONCE_BITS);
+		target->dirty = true;
+	}
+	kube->needs_new_id = true;
+}
+
+static void
+track(struct managed_target *target)
+{
+	target->kube.workload = workloads_track(target->actuator->workloads,
+	    str_from_c(target->key), target->enforce, target->kube.may_wake ||
+	    (target->applied.revision != 0 && target->applied.desired == 0));
+}
+
+void
+kubernetes_backend_refresh(struct managed_target *target, const struct row_target *row)
+{
+	struct kubernetes_target *kube = &target->kube;
+
+	kube->decided_takeover = row->takeover;
+	kube->may_wake = row->spec.min == 0 || row->desired == 0 ||
+	    target->override_revision != 0 || row->spec.paused_replicas != UINT64_MAX;
+	track(target);
+	if (!target->enforce || kube->takeover == 0)
+		update_takeover(target);
+}
+
+/* Returns true if a rolling update explains why the pods differ from the requested count:
+ * it has surge pods, or it has recently replaced one. */
+static bool
+is_rolling(struct managed_target *target)
+{
+	struct kubernetes_target *kube = &target->kube;
+	const struct workload *workload = kube->workload;
+
+	if (workload->updated != kube->updated)
+		kube->updated_ns = clock_mono_ns();
+	kube->updated = workload->updated;
+	return workload->updated != 0 && workload->updated < workload->existing &&
+	    (workload->existing >= workload->requested ||
+		clock_mono_ns() - kube->updated_ns < target_progress_s(target) * NS_PER_S);
+}
+
+void
+kubernetes_backend_observe(struct managed_target *target)
+{
+	const struct workload *workload = target->kube.workload;
+
+	if (!target->assigned)
+		return;
+	track(target);
+	if (!workload->observed)
+		return;
+	target->observer_ran = true;
+	target->kube.rolling = is_rolling(target);
+	observer_record(target, &(struct wire_counted){ .replicas = workload->existing,
+	    .requested = workload->requested, .ready = workload->ready }, false);
+	reconciler_run(target);
+}
+
+/* Stores a hash of `text`, which is 0 if it is empty. Returns true if it has changed. */
+static bool
+update_hash(uint64_t *hash, const char *text)
+{
+	uint64_t previous = *hash;
+
+	*hash = text[0] == '\0' ? 0 : hash_bytes(text, strlen(text));
+	return *hash != previous;
+}
+
+void
+kubernetes_backend_on_change(void *owner, const struct workload *workload)
+{
+	struct actuator *actuator = owner;
+	struct managed_target *target = map_get(&actuator->targets, str_from_c(workload->key));
+
+	if (update_hash(&target->kube.reason_hash, workload->reason)) {
+		if (workload->reason[0] == '\0')
+			log_info("workload problem is resolved: target=%s", target->key);
+		else
+			log_warn("workload has a problem: target=%s reason=%s error=%s",
+			    target->key, workload->reason, workload->message);
+	}
+	if (update_hash(&target->kube.message_hash, workload->message))
+		target->last_run.reported_ns = 0;
+	if (update_hash(&target->kube.autoscaler_hash, workload->autoscaler))
+		target->last_run.reported_ns = 0;
+	update_takeover(target);
+	kubernetes_backend_observe(target);
+}
+
+bool
+kubernetes_backend_may_scale(const struct managed_target *target)
+{
+	const struct kubernetes_target *kube = &target->kube;
+
+	/* The count of `target set` does not depend on an earlier size. */
+	return kube->workload->writable &&
+	    (kube->takeover == kube->decided_takeover || target->override_revision != 0);
+}
+
+static void
+on_scaled(void *owner, enum err e, const char *error)
+{
+	struct managed_target *target = owner;
+
+	target->kube.on_scaled(target, &(struct hook_result){ .e = e,
+	    .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
+}
+
+enum err
+kubernetes_backend_scale(struct managed_target *target, const struct hook_config *run,
+    struct diag *diag)
+{
+	target->kube.on_scaled = run->fn;
+	return workloads_scale(target->actuator->workloads, str_from_c(target->key),
+	    &(struct workload_write){ .replicas = target->latest.desired,
+		.until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,
+		.owner = target }, diag);
+}

@@ -1,0 +1,99 @@
+/* Constructs the Kubernetes client and the caches that depend on it. */
+#include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/pods.h"
+
+struct agent_kubernetes {
+	char *namespaces;
+	struct k8s_client *client;
+	struct k8s_discovery *discovery;
+	struct pod_cache *pods;
+	struct workloads *workloads;
+};
+
+static void
+on_discovery_refreshed(void *owner)
+{
+	const struct agent_kubernetes *kubernetes = owner;
+
+	workloads_invalidate(kubernetes->workloads, NULL);
+}
+
+enum err
+agent_kubernetes_open(const struct agent_runtime *runtime, struct agent_kubernetes **ret,
+    struct diag *diag)
+{
+	const struct agent_config *config = runtime->config;
+	const struct k8s_client_config client_config = {
+		.url = config->kubernetes_url,
+		.token_file = config->kubernetes_token,
+		.ca_file = config->kubernetes_ca,
+		.metrics = runtime->metrics,
+	};
+	struct agent_kubernetes *kubernetes;
+	struct k8s_client *client = NULL;
+	struct buf namespaces = { 0 };
+	enum err e;
+
+	if (!config->kubernetes) {
+		*ret = NULL;
+		return OK;
+	}
+	e = agent_config_namespaces(config, &namespaces, diag);
+	if (e == OK)
+		e = k8s_client_new(runtime->loop, &client_config, &client, diag);
+	if (e != OK) {
+		buf_fini(&namespaces);
+		return e;
+	}
+	kubernetes = mem_zalloc(sizeof(*kubernetes));
+	kubernetes->namespaces = buf_take(&namespaces);
+	kubernetes->client = client;
+	kubernetes->discovery = k8s_discovery_new(client, on_discovery_refreshed, kubernetes);
+	kubernetes->pods = pod_cache_new(client, kubernetes->namespaces);
+	kubernetes->workloads = workloads_new(kubernetes);
+	*ret = kubernetes;
+	return OK;
+}
+
+void
+agent_kubernetes_close(struct agent_kubernetes *kubernetes)
+{
+	if (kubernetes == NULL)
+		return;
+	workloads_free(kubernetes->workloads);
+	pod_cache_free(kubernetes->pods);
+	k8s_discovery_free(kubernetes->discovery);
+	k8s_client_free(kubernetes->client);
+	mem_free(kubernetes->namespaces);
+	mem_free(kubernetes);
+}
+
+struct k8s_client *
+agent_kubernetes_client(const struct agent_kubernetes *kubernetes)
+{
+	return kubernetes->client;
+}
+
+struct k8s_discovery *
+agent_kubernetes_discovery(const struct agent_kubernetes *kubernetes)
+{
+	return kubernetes->discovery;
+}
+
+struct workloads *
+agent_kubernetes_workloads(const struct agent_kubernetes *kubernetes)
+{
+	return kubernetes->workloads;
+}
+
+struct pod_cache *
+agent_kubernetes_pods(const struct agent_kubernetes *kubernetes)
+{
+	return kubernetes->pods;
+}
+
+const char *
+agent_kubernetes_namespaces(const struct agent_kubernetes *kubernetes)
+{
+	return kubernetes->namespaces;
+}

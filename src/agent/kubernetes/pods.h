@@ -1,0 +1,68 @@
+/* A compact cache of the cluster's pods, kept current by an informer.
+ *
+ * Only the fields that autoscaling needs are stored. Pods with equal labels share
+ * them, and an inverted index from labels to pods makes a selection cost about
+ * as much as its result. The informer starts at the first selection, so an agent
+ * that needs no pods lists none. All functions run on the event loop. */
+#pragma once
+
+#include "value/value.h"
+
+struct k8s_client;
+struct pod_cache;
+
+enum pod_phase { POD_PENDING, POD_RUNNING, POD_SUCCEEDED, POD_FAILED, POD_PHASE_UNKNOWN };
+
+/* The status of a pod's Ready condition. */
+enum pod_readiness { POD_READY_ABSENT, POD_READY_TRUE, POD_READY_FALSE, POD_READY_UNKNOWN };
+
+enum pod_resource { POD_CPU, POD_MEMORY, POD_RESOURCES };
+
+/* A regular or sidecar container. */
+struct pod_container {
+	const char *name;
+	double requests[POD_RESOURCES]; /* thousandths; -1 if not set */
+};
+
+/* Strings are empty, never NULL, if the pod lacks the field. */
+struct pod {
+	const char *name, *uid, *ip;
+	const char *unschedulable; /* the scheduler's message */
+	enum pod_phase phase;
+	enum pod_readiness readiness;
+	bool terminating, host_network;
+	int64_t start_ms, ready_change_ms; /* Unix time; 0 if not set */
+	double requests[POD_RESOURCES]; /* of the whole pod; -1 if a container has none */
+	const struct pod_container *containers;
+	uint32_t n_containers;
+};
+
+struct pod_list {
+	const struct pod **items;
+	size_t n, cap;
+};
+
+/* Counts of the selected pods that are neither terminating nor finished. */
+struct pod_summary {
+	int64_t total, ready, unschedulable;
+	const char *unschedulable_cause; /* of one such pod, or NULL */
+};
+
+/* Returns "cpu" or "memory". */
+const char *pod_resource_name(enum pod_resource resource);
+
+/* Creates a cache of the pods in `namespaces`, which are separated by commas, or
+ * in all for "". The arguments must outlive it. */
+struct pod_cache *pod_cache_new(struct k8s_client *client, const char *namespaces);
+void pod_cache_free(struct pod_cache *cache); /* Accepts NULL. */
+
+/* Lists the pods of a namespace that match `selector`, in the string syntax. The
+ * list is in `arena`, and the pods are valid until the caller returns to the
+ * event loop. Returns ERR_BUSY before the first list is complete, the informer's
+ * error while it fails, and ERR_INVAL for an empty selector. */
+MUST_CHECK enum err pod_cache_select(struct pod_cache *cache, struct arena *arena,
+    const char *namespace, const char *selector, struct pod_list *ret, struct diag *diag);
+
+/* Counts the pods that pod_cache_select() would list, with the same errors. */
+MUST_CHECK enum err pod_cache_summarize(struct pod_cache *cache, const char *namespace,
+    const char *selector, struct pod_summary *ret, struct diag *diag);

@@ -1,0 +1,84 @@
+/* Cache of the workloads that this agent's targets name, kept current by informers.
+ *
+ * The key REGION/NAMESPACE/KIND/NAME names an object of any resource that has a scale
+ * subresource. The actuator tracks the keys of its targets; other components only
+ * read. Call all functions on the event loop thread. */
+#pragma once
+
+#include "base/base.h"
+
+/* The number of ready replicas is not known. */
+#define WORKLOAD_READY_UNKNOWN UINT64_MAX
+
+/* The state of one tracked workload. Strings are never NULL. They are valid until
+ * control returns to the event loop. */
+struct workload {
+	const char *key, *namespace, *name;
+	const char *api_version, *kind; /* "apps/v1" and "Deployment"; "" until known. */
+
+	/* The object exists, and its watch is healthy. Otherwise the next fields are
+	 * empty or out of date. */
+	bool observed;
+	const char *uid;
+	const char *selector; /* Of its pods, in label selector syntax; "" if none. */
+	uint64_t requested, existing, ready;
+	uint64_t updated; /* Pods of the newest template; 0 if the kind does not say. */
+
+	/* Another autoscaler of the workload, as in "HorizontalPodAutoscaler web", or
+	 * "". It is set in observe mode too, where it is not a problem. */
+	const char *autoscaler;
+	bool follows; /* That autoscaler applies Regent's decisions. */
+	bool yielded; /* Regent leaves the size to another autoscaler or to the owner. */
+	/* The workload is observed, is known to have no other autoscaler, and was not
+	 * disabled by its owner. */
+	bool writable;
+
+	/* The most important problem, as the reason and message of a condition. Both are
+	 * "" if there is none, and during the first read. The reasons are InvalidTarget,
+	 * UnknownKind, Forbidden, APIError, WorkloadNotFound, Conflict, ScalingDisabled,
+	 * ReplicaFailure, Unschedulable and ProgressDeadlineExceeded. */
+	const char *reason, *message;
+};
+
+struct workloads;
+
+/* Returns the workload of a target, or NULL if the key is not tracked. */
+const struct workload *workloads_get(const struct workloads *workloads, struct str key);
+
+/* Returns the next tracked workload, or NULL at the end. Start with `*i` set to 0. */
+const struct workload *workloads_next(const struct workloads *workloads, size_t *i);
+
+/* Receives a workload of which any field has changed. */
+typedef void workloads_fn(void *owner, const struct workload *workload);
+
+/* Registers a callback. It is only called from the event loop, never from within
+ * another function of this header. */
+void workloads_subscribe(struct workloads *workloads, workloads_fn *fn, void *owner);
+
+/* Removes the callback of `owner`. */
+void workloads_unsubscribe(struct workloads *workloads, void *owner);
+
+/* -- For the actuator ----------------------------------------------------- */
+
+/* Starts tracking a key, or updates its target's properties. Unless `may_wake` is
+ * true, or was true while the workload went to zero, zero replicas disable scaling.
+ * The result is valid until workloads_untrack(). */
+const struct workload *workloads_track(struct workloads *workloads, struct str key,
+    bool enforce, bool may_wake);
+
+/* Stops tracking a key, and cancels its write without a callback. */
+void workloads_untrack(struct workloads *workloads, struct str key);
+
+struct workload_write {
+	uint64_t replicas;
+	int64_t until_ns; /* Nothing is written after this clock_boot_ns(); 0 = no limit. */
+	unsigned timeout_ms;
+	/* Receives the result: OK, ERR_CANCELLED after `until_ns`, or ERR_DENIED. */
+	void (*done)(void *owner, enum err e, const char *error);
+	void *owner;
+};
+
+/* Starts to set the size of a writable workload that has no write in progress. Copies
+ * `write`. The callback does not run after an error. */
+MUST_CHECK enum err workloads_scale(struct workloads *workloads, struct str key,
+    const struct workload_write *write, struct diag *diag);
