@@ -39,6 +39,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/listener.c \
 	src/net/io/framed_stream.c \
 	src/net/io/framed_stream.h \
+	src/net/io/resolver.c \
+	src/net/io/resolver.h \
 	src/net/io/wakeup.c \
 	src/net/io/wakeup.h \
 	src/net/io/worker_pool.c \

@@ -31,10 +31,11 @@ static const struct config_key controller_keys[] = {
 	KEY_WITH_EXAMPLE("peers", TEXTS, peers, 0, 0,
 	    "1=127.0.0.1:7414, 2=127.0.0.1:7424, 3=127.0.0.1:7434",
 	    "List the initial members, including this one, as ID=HOST:PORT. "
+	    "HOST is an IP address or, with pki-dir, a DNS name. "
 	    "Later membership changes are stored in the cluster."),
 	KEY("peer-address", TEXT, peer_address, NULL, 0, 0, "",
 	    "Listen for other members on this address instead of the one in "
-	    "peers."),
+	    "peers. If that is a DNS name, the default is 0.0.0.0 and its port."),
 	KEY("admin-socket", TEXT, admin_socket, "/run/regentd/admin.sock", 0, 0,
 	    "", "Listen for the regent CLI on this Unix socket."),
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
@@ -211,7 +212,7 @@ const struct config_program controller_program = {
 	    "metrics-api scaler (GET /v1/keda/REGION/NAMESPACE/KIND/NAME), "
 	    "or with the external and external-push scalers on "
 	    "--grpc-address. Both receive an error if the current decision "
-	    "is unknown. deploy/kubernetes-hpa has the manifests.",
+	    "is unknown. regent-kubernetes(7) describes the setup.",
 	.subcommands = controller_subcommands,
 	.keys = controller_keys,
 	.aliases = DEPRECATED_CONTROLLER_KEY,

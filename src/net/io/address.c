@@ -46,8 +46,15 @@ parse_port(const char *text, in_port_t *ret_port)
 	return true;
 }
 
+bool
+net_is_host_name(const char *host)
+{
+	return host[0] != '\0' && host[strspn(host, "abcdefghijklmnopqrstuvwxyz"
+	    "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
+}
+
 static enum err
-parse_host(const char *text, const char *host, in_port_t port,
+parse_host(const char *text, const char *host, in_port_t port, bool allow_name,
     struct net_address *address, struct diag *diag)
 {
 	struct sockaddr_in *in = (struct sockaddr_in *)&address->sockaddr;
@@ -67,13 +74,16 @@ parse_host(const char *text, const char *host, in_port_t port,
 		address->len = sizeof(*in6);
 		return OK;
 	}
-	return err_set(diag, ERR_INVAL,
-	    "address \"%s\": \"%s\" is neither an IP address nor localhost",
-	    text, host);
+	/* A host of only digits and dots is a mistyped IP address. */
+	address->is_name = allow_name && text[0] != '[' && net_is_host_name(host) &&
+	    host[strspn(host, "0123456789.")] != '\0';
+	return address->is_name ? OK : err_set(diag, ERR_INVAL,
+	    "address \"%s\": \"%s\" is neither an IP address nor %s",
+	    text, host, allow_name ? "a DNS name" : "localhost");
 }
 
-enum err
-net_address_parse(const char *text, struct net_address *ret_address,
+static enum err
+parse_address(const char *text, bool allow_name, struct net_address *ret_address,
     struct diag *diag)
 {
 	struct net_address address = { .len = 0 };
@@ -104,11 +114,25 @@ net_address_parse(const char *text, struct net_address *ret_address,
 	}
 	memcpy(host, text, len);
 	host[len] = 0;
-	e = parse_host(address.text, host, port, &address, diag);
+	e = parse_host(address.text, host, port, allow_name, &address, diag);
 out:
 	if (e == OK)
 		*ret_address = address;
 	return e;
+}
+
+enum err
+net_address_parse(const char *text, struct net_address *ret_address,
+    struct diag *diag)
+{
+	return parse_address(text, false, ret_address, diag);
+}
+
+enum err
+net_address_parse_remote(const char *text, struct net_address *ret_address,
+    struct diag *diag)
+{
+	return parse_address(text, true, ret_address, diag);
 }
 
 bool

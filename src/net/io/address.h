@@ -14,6 +14,7 @@ enum {
 struct net_address {
 	struct sockaddr_storage sockaddr;
 	socklen_t len;
+	bool is_name; /* a DNS name, for which `sockaddr` is unset */
 	char text[NET_ADDRESS_TEXT_MAX]; /* original text */
 };
 
@@ -21,6 +22,14 @@ struct net_address {
  * "/path". Other host names are not resolved. Returns ERR_INVAL. */
 MUST_CHECK enum err net_address_parse(const char *text,
     struct net_address *ret_address, struct diag *diag);
+
+/* Parses an address to connect to. It works like net_address_parse(), and also accepts
+ * a DNS name, such as "ctl1.example:7000", which net_connect() resolves. */
+MUST_CHECK enum err net_address_parse_remote(const char *text,
+    struct net_address *ret_address, struct diag *diag);
+
+/* Returns true if `host` has only the characters of a DNS name or IPv4 address. */
+bool net_is_host_name(const char *host);
 
 /* Returns true for a Unix socket address. */
 bool net_address_is_unix(const struct net_address *address);

@@ -70,6 +70,8 @@ net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 		return;
 	if (stream->listener != NULL)
 		conn_limit_remove(&stream->listener->limit, &stream->slot);
+	net_lookup_cancel(stream->lookup);
+	stream->lookup = NULL;
 	stream->state = CLOSING;
 	stream->close_reason = reason;
 	if (reason != OK)
@@ -93,6 +95,9 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 	const struct net_stream_config *config = &stream->config;
 	size_t left;
 
+	/* The resolver has its own timeouts, after which it tries the next server. */
+	if (stream->lookup != NULL)
+		return;
 	if ((stream->state <= HANDSHAKING || stream->slot.unauthenticated) &&
 	    stream->throttled_at == 0 &&
 	    has_expired(now, stream->connect_at, config->connect_timeout_ms)) {
@@ -524,6 +529,29 @@ net_stream_new(uv_loop_t *loop, bool is_unix,
 	return stream;
 }
 
+static void
+connect_tcp(struct net_stream *stream, const struct sockaddr *address)
+{
+	int status = uv_tcp_connect(&stream->connect, &stream->h.tcp, address,
+	    on_connect);
+
+	if (status != 0)
+		net_stream_shut(stream, ERR_IO, uv_strerror(status));
+}
+
+static void
+on_resolved(const struct sockaddr *address, const char *error, void *data)
+{
+	struct net_stream *stream = data;
+
+	stream->lookup = NULL;
+	stream->connect_at = uv_now(stream->timer.loop);
+	if (address != NULL)
+		connect_tcp(stream, address);
+	else
+		net_stream_shut(stream, ERR_NOTFOUND, error);
+}
+
 enum err
 net_connect(uv_loop_t *loop, const struct net_address *address,
     const struct net_stream_config *config, const struct net_stream_ops *ops,
@@ -533,9 +561,9 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 	const struct sockaddr_un *un =
 	    (const struct sockaddr_un *)&address->sockaddr;
 	struct net_stream *stream;
-	int status;
+	struct diag cause = { 0 };
 
-	if (address->len == 0)
+	if (address->len == 0 && !address->is_name)
 		return err_set(diag, ERR_INVAL, "no address to connect to");
 	stream = net_stream_new(loop, is_unix, config, ops, data);
 	memcpy(stream->peer, address->text, sizeof(stream->peer));
@@ -547,10 +575,11 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 		    on_connect);
 		return OK;
 	}
-	status = uv_tcp_connect(&stream->connect, &stream->h.tcp,
-	    (const struct sockaddr *)&address->sockaddr, on_connect);
-	if (status != 0)
-		net_stream_shut(stream, ERR_IO, uv_strerror(status));
+	if (!address->is_name)
+		connect_tcp(stream, (const struct sockaddr *)&address->sockaddr);
+	else if (net_lookup_start(loop, address, on_resolved, stream, &stream->lookup,
+	    &cause) != OK)
+		net_stream_shut(stream, ERR_NOTFOUND, cause.text);
 	return OK;
 }
 

@@ -72,7 +72,8 @@ struct net_stream_ops {
 };
 
 /* Starts connecting. Returns ERR_INVAL for an empty address; other errors
- * arrive through on_close. `ops` and `data` are borrowed until then. */
+ * arrive through on_close. `ops` and `data` are borrowed until then. A DNS name
+ * is resolved for each call, and ERR_NOTFOUND means that this failed. */
 MUST_CHECK enum err net_connect(uv_loop_t *loop,
     const struct net_address *address, const struct net_stream_config *config,
     const struct net_stream_ops *ops, void *data,

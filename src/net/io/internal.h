@@ -3,6 +3,7 @@
 
 #include "net/io/conn_limit.h"
 #include "net/io/framed_stream.h"
+#include "net/io/resolver.h"
 
 union net_handle {
 	uv_handle_t handle;
@@ -17,6 +18,7 @@ struct net_stream {
 	union net_handle h;
 	uv_timer_t timer;
 	uv_connect_t connect;
+	struct net_lookup *lookup; /* the DNS lookup in progress, or NULL */
 	struct net_stream_config config;
 	const struct net_stream_ops *ops;
 	void *data;

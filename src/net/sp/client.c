@@ -78,13 +78,6 @@ struct sp_client {
 
 /* -- Addresses ------------------------------------------------------------- */
 
-static bool
-is_host_name(const char *host)
-{
-	return host[0] != '\0' && host[strspn(host, "abcdefghijklmnopqrstuvwxyz"
-	    "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
-}
-
 enum err
 sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
     struct diag *diag)
@@ -104,7 +97,7 @@ sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(host)));
 	IGNORE_RESULT(snprintf(address, sizeof(address), "%s:%u", name,
 	    (unsigned)(uint16_t)port));
-	if (!valid || (name[0] != '[' && !is_host_name(name)))
+	if (!valid || (name[0] != '[' && !net_is_host_name(name)))
 		goto invalid;
 	if (net_address_parse(address, &numeric, NULL) == OK &&
 	    !net_address_is_unix(&numeric)) {

@@ -37,7 +37,7 @@ check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
 		    "a cluster has 1 to %d members, not %zu",
 		    CLUSTER_MEMBERS_MAX, n_peers);
 	for (size_t i = 0; i < n_peers; i++) {
-		e = net_address_parse(peers[i].address, &address, diag);
+		e = net_address_parse_remote(peers[i].address, &address, diag);
 		if (e != OK)
 			return e;
 		if (peers[i].id == 0)

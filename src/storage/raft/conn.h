@@ -87,11 +87,11 @@ struct peer {
 	struct peer *next; /* in the list of removed peers */
 	uint64_t conf_index; /* highest configuration index that it reported */
 	struct cluster_peer address; /* address to dial */
-	struct net_address resolved;
+	struct net_address parsed;
 	char alt_address[NET_ADDRESS_TEXT_MAX]; /* alternative address, or empty */
 	struct conn *out, *in;
 	bool reconnected; /* the connection was lost since the last AppendEntries */
-	uint64_t dial_at_ms, dial_wait_ms, ping_at_ms;
+	uint64_t dial_at_ms, dial_wait_ms, ping_at_ms, dns_log_at_ms;
 	uint64_t contact_ms; /* 0 = never */
 	int64_t pinged_ns; /* monotonic */
 	struct peer_status status;

@@ -61,11 +61,11 @@ peers_get(const struct peers *peers, uint64_t id)
 
 /* Parses a peer's address. Without TLS it must be local. */
 static enum err
-resolve_address(const struct peers *peers, uint64_t id, const char *address,
+parse_address(const struct peers *peers, uint64_t id, const char *address,
     struct net_address *ret_where, struct diag *diag)
 {
 	struct net_address where;
-	enum err e = net_address_parse(address, &where, diag);
+	enum err e = net_address_parse_remote(address, &where, diag);
 
 	if (e == OK && !net_address_is_local(&where) && peers->pki == NULL)
 		e = err_set(diag, ERR_DENIED, "member %" PRIu64 " is at %s, "
@@ -90,8 +90,8 @@ swap_address(const struct peers *peers, struct peer *peer)
 {
 	char previous[NET_ADDRESS_TEXT_MAX];
 
-	if (peer->alt_address[0] == 0 || resolve_address(peers, peer->address.id,
-		peer->alt_address, &peer->resolved, NULL) != OK)
+	if (peer->alt_address[0] == 0 || parse_address(peers, peer->address.id,
+		peer->alt_address, &peer->parsed, NULL) != OK)
 		return;
 	memcpy(previous, peer->address.address, sizeof(previous));
 	memcpy(peer->address.address, peer->alt_address, sizeof(previous));
@@ -576,6 +576,11 @@ on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 	} else {
 		if (reason == ERR_DENIED)
 			record_refusal(peers, peer, diag->text);
+		if (reason == ERR_NOTFOUND && now >= peer->dns_log_at_ms) {
+			peers_log(peers, LOG_WARN, "cannot resolve peer: member=%" PRIu64
+			    " error=%s", peer->address.id, diag->text);
+			peer->dns_log_at_ms = now + REJECT_LOG_INTERVAL_MS;
+		}
 		swap_address(peers, peer);
 	}
 	peer->dial_at_ms = now +
@@ -669,7 +674,7 @@ dial(struct peers *peers, struct peer *peer)
 	struct diag diag = { 0 };
 
 	peer->out = conn;
-	if (net_connect(peers->loop, &peer->resolved, &config, &dial_ops, conn,
+	if (net_connect(peers->loop, &peer->parsed, &config, &dial_ops, conn,
 		&conn->stream, &diag) != OK) {
 		on_outbound_closed(conn, ERR_IO, &diag);
 		conn_free(conn);
@@ -747,7 +752,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 {
 	struct net_address where;
 	struct peer *peer;
-	enum err e = resolve_address(peers, address->id, address->address, &where,
+	enum err e = parse_address(peers, address->id, address->address, &where,
 	    diag);
 
 	if (e != OK)
@@ -757,7 +762,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 		    CLUSTER_MEMBERS_MAX);
 	peer = mem_zalloc(sizeof(*peer));
 	peer->address = *address;
-	peer->resolved = where;
+	peer->parsed = where;
 	peer->dial_wait_ms = REDIAL_MIN_MS;
 	peers->peers[peers->n++] = peer;
 	return OK;

@@ -43,7 +43,7 @@ membership_check_add(const struct cluster_status *status,
     const struct cluster_peer *peer, bool local, struct diag *diag)
 {
 	struct net_address address;
-	enum err e = net_address_parse(peer->address, &address, diag);
+	enum err e = net_address_parse_remote(peer->address, &address, diag);
 
 	if (e != OK)
 		return e;

@@ -706,6 +706,24 @@ known_members(const struct cluster *cluster,
 	return OK;
 }
 
+/* A member with a DNS name listens on all interfaces by default, because the name may
+ * not resolve yet, or may belong to a load balancer. */
+static enum err
+get_listen_address(const struct cluster *cluster, struct net_address *ret_address,
+    struct diag *diag)
+{
+	char any[NET_ADDRESS_TEXT_MAX];
+	enum err e;
+
+	if (cluster->options.listen != NULL)
+		return net_address_parse(cluster->options.listen, ret_address, diag);
+	e = net_address_parse_remote(cluster->address, ret_address, diag);
+	if (e != OK || !ret_address->is_name)
+		return e;
+	snprintf(any, sizeof(any), "0.0.0.0%.6s", strrchr(cluster->address, ':'));
+	return net_address_parse(any, ret_address, diag);
+}
+
 static enum err
 start_peers(struct cluster *cluster, struct diag *diag)
 {
@@ -735,8 +753,7 @@ start_peers(struct cluster *cluster, struct diag *diag)
 	}
 	memcpy(cluster->member.address, cluster->address,
 	    sizeof(cluster->member.address));
-	e = net_address_parse(cluster->options.listen != NULL ?
-		cluster->options.listen : cluster->address, &listen, diag);
+	e = get_listen_address(cluster, &listen, diag);
 	if (e != OK)
 		return e;
 	return peers_new(cluster->loop, &cluster->member, &listen,

@@ -76,11 +76,29 @@ an_address_that_is_too_long_is_refused(void **state)
 	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
 }
 
+static void
+remote_addresses_may_be_dns_names(void **state)
+{
+	static const char *const invalid[] = { "ctl1.example", "10.0.0.256:80",
+		"10.1:80", "a b:80", "[ctl1]:80", "http://ctl1:80", ":80" };
+	struct net_address address;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
+		assert_int_equal(net_address_parse_remote(invalid[i], &address, NULL),
+		    ERR_INVAL);
+	assert_int_equal(net_address_parse_remote("ctl1.example:80", &address, NULL), OK);
+	assert_true(address.is_name && !net_address_is_local(&address));
+	assert_int_equal(net_address_parse_remote("localhost:80", &address, NULL), OK);
+	assert_true(!address.is_name && net_address_is_local(&address));
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(addresses_are_read_and_written),
+		cmocka_unit_test(remote_addresses_may_be_dns_names),
 		cmocka_unit_test(an_address_that_is_too_long_is_refused),
 	};
 

@@ -7,7 +7,9 @@
 #include <cmocka.h>
 
 #include <arpa/inet.h>
+#include <netdb.h>
 #include <netinet/in.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -328,6 +330,60 @@ refused_connection_is_reported_on_close(void **state)
 	assert_int_equal(client.n_opened, 0);
 }
 
+static atomic_bool dns_hangs;
+
+/* Replaces the system's resolver. Only known.example exists. */
+int
+getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
+    struct addrinfo **ret)
+{
+	static _Thread_local struct sockaddr_in in;
+	static _Thread_local struct addrinfo info;
+
+	UNUSED(hints);
+	while (atomic_load(&dns_hangs))
+		usleep(1000);
+	in = (struct sockaddr_in){ .sin_family = AF_INET,
+		.sin_port = htons((uint16_t)atoi(port)),
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	info = (struct addrinfo){ .ai_addr = (void *)&in, .ai_addrlen = sizeof(in) };
+	*ret = &info;
+	return strcmp(host, "known.example") == 0 ? 0 : EAI_NONAME;
+}
+
+void
+freeaddrinfo(struct addrinfo *info)
+{
+	UNUSED(info);
+}
+
+static void
+names_are_resolved_without_blocking_the_loop(void **state)
+{
+	struct end server = { 0 }, client = { 0 }, canceled = { 0 }, unknown = { 0 };
+	struct net_address address;
+	char text[64];
+
+	UNUSED(state);
+	snprintf(text, sizeof(text), "known.example:%u",
+	    net_listener_port(listen_any(&server, &limits, &address)));
+	assert_int_equal(net_address_parse_remote(text, &address, NULL), OK);
+	atomic_store(&dns_hangs, true);
+	dial(&address, &limits, &client);
+	dial(&address, &limits, &canceled);
+	net_stream_close(canceled.stream);
+	run_until(&canceled.n_closed, 1);
+	atomic_store(&dns_hangs, false);
+	run_until(&client.n_opened, 1);
+	net_stream_close(client.stream);
+	run_until(&server.n_closed, 1);
+
+	assert_int_equal(net_address_parse_remote("other.example:1", &address, NULL), OK);
+	dial(&address, &limits, &unknown);
+	run_until(&unknown.n_closed, 1);
+	assert_int_equal(unknown.reason, ERR_NOTFOUND);
+}
+
 static void
 write_after_reset_raises_no_sigpipe(void **state)
 {
@@ -562,6 +618,7 @@ main(void)
 		TEST(eof_inside_frame_is_reported),
 		TEST(a_peer_that_does_not_read_gets_a_bounded_queue),
 		TEST(refused_connection_is_reported_on_close),
+		TEST(names_are_resolved_without_blocking_the_loop),
 		TEST(write_after_reset_raises_no_sigpipe),
 		TEST(close_in_on_frame_stops_delivery),
 		TEST(finish_flushes_send_queue),
