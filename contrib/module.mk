@@ -1,7 +1,7 @@
 # Developer scripts, integration files and example programs.
 EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo \
 	contrib/peers contrib/setup contrib/lib contrib/examples/agent.yaml \
-	contrib/integrations/envoy contrib/integrations/grafana \
+	contrib/examples/kubernetes contrib/integrations/envoy contrib/integrations/grafana \
 	contrib/integrations/prometheus contrib/integrations/vim \
 	src/docs/dashboard.png
 

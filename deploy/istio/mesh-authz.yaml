@@ -9,7 +9,7 @@ spec:
     extensionProviders:
     - name: regent
       envoyExtAuthzGrpc:
-        service: regent-agent.regent.svc.cluster.local
+        service: regent-node-agent.regent.svc.cluster.local
         port: 7421
         timeout: 0.5s
         failOpen: false
@@ -19,7 +19,7 @@ spec:
         includeRequestBodyInCheck: {maxRequestBytes: 1048576, allowPartialMessage: false, packAsBytes: true}
     - name: regent-log
       envoyHttpAls:
-        service: regent-agent.regent.svc.cluster.local
+        service: regent-node-agent.regent.svc.cluster.local
         port: 7421
         logName: regent
         additionalResponseHeadersToLog: [grpc-status]

@@ -10,13 +10,13 @@ spec:
     extensionProviders:
     - name: regent
       envoyExtAuthzGrpc:
-        service: regent-agent.regent.svc.cluster.local
+        service: regent-node-agent.regent.svc.cluster.local
         port: 7421
         timeout: 0.2s
         failOpen: true # Allow all requests if the agent is down.
     - name: regent-log
       envoyHttpAls:
-        service: regent-agent.regent.svc.cluster.local
+        service: regent-node-agent.regent.svc.cluster.local
         port: 7421
         logName: regent
         additionalResponseHeadersToLog: [grpc-status]

@@ -77,6 +77,7 @@ regent_SOURCES = \
 	src/cli/help.c \
 	src/cli/help.h \
 	src/cli/kubernetes/crds.c \
+	src/cli/kubernetes/pki_sync.c \
 	src/cli/kubernetes/yaml_output.c \
 	src/cli/kubernetes/yaml_output.h \
 	src/cli/main.c \

@@ -122,6 +122,9 @@ class ControlPlane(ApiClient):
                    f"--service-account-signing-key-file={key}", "--authorization-mode=RBAC",
                    "--service-cluster-ip-range=127.1.0.0/16", "--endpoint-reconciler-type=none",
                    f"--requestheader-client-ca-file={self.front_proxy_ca}",
+                   # Passes kubectl exec on as a WebSocket, which pod_runner.py can serve.
+                   "--feature-gates=TranslateStreamCloseWebsocketRequests=false",
+                   f"--kubelet-client-certificate={self.ca_file}", f"--kubelet-client-key={key}",
                    "--requestheader-allowed-names=front-proxy-client",
                    "--requestheader-username-headers=X-Remote-User",
                    "--requestheader-group-headers=X-Remote-Group",

@@ -37,11 +37,17 @@ def set_ready(api, path, pod, ready):
         "application/strategic-merge-patch+json")
 
 
+def is_regent_pod(pod):
+    return labels_of(pod).get("app.kubernetes.io/name") == "regent"
+
+
 def sync_pod(api, pod):
     metadata = pod["metadata"]
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
     if pod["spec"]["schedulerName"] != "default-scheduler":
         return
+    if is_regent_pod(pod) and "pod-runner" in labels_of(api.get("/api/v1/nodes/node-1")):
+        return  # pod_runner.py runs it.
     if "deletionTimestamp" in metadata:
         api.request("DELETE", path, {"gracePeriodSeconds": 0})
     elif "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":

@@ -1,8 +1,13 @@
 # tests/kubernetes: tests against a real control plane (control_plane.py).
-kubernetes_tests =
+kubernetes_tests = \
+	tests/kubernetes/test_chart.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \
+	tests/kubernetes/chart_values.yaml \
 	tests/kubernetes/conftest.py \
 	tests/kubernetes/control_plane.py \
-	tests/kubernetes/fake_node.py
+	tests/kubernetes/fake_node.py \
+	tests/kubernetes/kubelet_api.py \
+	tests/kubernetes/linux_namespace.py \
+	tests/kubernetes/pod_runner.py

@@ -11,10 +11,10 @@ KEY = "eu/shop/deployment/checkout"
 
 
 def manifest(name):
-    """Returns a manifest from deploy/kubernetes-hpa, parsed with `regent eval`."""
-    path = os.path.join(TOP, "deploy", "kubernetes-hpa", name + ".yaml")
+    """Returns a manifest from contrib/examples/kubernetes, for the region eu."""
+    path = os.path.join(TOP, "contrib", "examples", "kubernetes", name + ".yaml")
     result = run_regent("eval", "--input", path, "input")
-    return result.json()["result"][0]["expressions"][0]["value"]
+    return json.loads(result.out.replace("default", "eu"))["result"][0]["expressions"][0]["value"]
 
 
 def send(port, text, tls=None):

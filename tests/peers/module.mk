@@ -12,7 +12,6 @@ peers_tests = \
 	tests/peers/test_opa_java_client.py \
 	tests/peers/test_opa_javascript_sdk.py \
 	tests/peers/test_keda.py \
-	tests/peers/test_manifests.py \
 	tests/peers/test_kubernetes_actuator.py \
 	tests/peers/test_oidc.py \
 	tests/peers/test_opa_bundle_download.py \

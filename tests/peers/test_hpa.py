@@ -104,10 +104,10 @@ def test_front_proxy_authenticates_by_certificate(make_fleet, tmp_path):
     status, body = send(port, metrics_request(region="us"), tls_as(ann))
     assert status == 403 and "requires the role viewer in region us" in \
         body["message"]
-    spec = manifest("apiservice")["spec"]  # The API server polls this path for availability.
-    status, body = send(port, f"GET /apis/{spec['group']}/{spec['version']} "
+    api = "external.metrics.k8s.io/v1beta1"  # The API server polls it for availability.
+    status, body = send(port, f"GET /apis/{api} "
                         "HTTP/1.1\r\nHost: 10.1.2.3\r\n\r\n", tls_as(front))
-    assert body["groupVersion"] == f"{spec['group']}/{spec['version']}"
+    assert body["groupVersion"] == api
 
 
 def test_real_hpa_controller_follows_target(dev):

@@ -146,7 +146,8 @@ def test_real_scalers_authenticate_with_certificate(tmp_path):
     assert run_regent("pki", "issue", issuer, "member/1", member_pki, "--host",
                       "localhost").code == OK
     assert run_regent("pki", "issue", issuer, "operator/keda", keda_pki).code == OK
-    secret = {one["parameter"]: f"@{keda_pki}/{one['key']}" for one in
+    files = {"ca.crt": "ca.pem", "tls.crt": "cert.pem", "tls.key": "key.pem"}
+    secret = {one["parameter"]: f"@{keda_pki}/{files[one['key']]}" for one in
               manifest("keda-authentication")["spec"]["secretTargetRef"]}
     by_http, by_grpc = free_port(), free_port()
     request = {"metrics-api": {**TRIGGER, **secret,

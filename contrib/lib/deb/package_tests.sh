@@ -74,6 +74,8 @@ test_image() {
 	quietly "$out/image.log" build_image || return 1
 	cat >"$out/image/try" <<-'EOF'
 		set -e
+		# The Helm chart runs these programs.
+		for name in regent-agent date getent sleep; do command -v $name; done
 		member="--id 1 --peers 1=127.0.0.1:7414"
 		regentd init $member
 		regentd $member &

@@ -92,6 +92,8 @@ int64_t pki_from_ns(const struct pki *pki);
 
 /* Returns the end of the chain's validity period, in Unix nanoseconds. */
 int64_t pki_until_ns(const struct pki *pki);
+/* Returns the expiry of the first certificate in a PEM text, or 0 if it has none. */
+int64_t pki_pem_until_ns(const char *pem);
 /* Returns true if less than a fifth of the validity period remains. */
 bool pki_needs_renewal(const struct pki *pki, int64_t wall_ns);
 

@@ -92,6 +92,21 @@ time_ns(const ASN1_TIME *time)
 	return s >= INT64_MAX / NS_PER_S ? INT64_MAX : s * NS_PER_S;
 }
 
+int64_t
+pki_pem_until_ns(const char *pem)
+{
+	STACK_OF(X509) *certs = NULL;
+	struct buf text = { 0 };
+	int64_t until_ns = 0;
+
+	buf_printf(&text, "%s\n", pem);
+	if (pki_read_certs("", &text, &certs, NULL) == OK)
+		until_ns = time_ns(X509_get0_notAfter(sk_X509_value(certs, 0)));
+	sk_X509_pop_free(certs, X509_free);
+	buf_fini(&text);
+	return until_ns;
+}
+
 bool
 pki_is_below(const char *uri, const char *issuer)
 {

@@ -1,15 +1,14 @@
 # A KEDA ScaledObject that follows Regent's decision for the target
-# eu/shop/deployment/checkout. An unambiguous part of the key also works, as in
+# default/shop/deployment/checkout. An unambiguous part of the key also works, as in
 # /v1/keda/checkout.
 #
 # To scale from zero without a polling delay, use the gRPC trigger instead:
 #
 #	type: external-push # or external
-#	metadata: {scalerAddress: "regent.regent.svc:7416", enableTLS: "true", region: eu,
+#	metadata: {scalerAddress: "regent.regent.svc:7416", enableTLS: "true", region: default,
 #	    target: checkout}
 #
-# It uses the same authentication. Run the controllers with --grpc-address
-# 0.0.0.0:7416 and add that port to their Service.
+# Both need keda-authentication.yaml.
 #
 # If Regent has no decision, it returns an error. KEDA then keeps the current replica
 # count, or applies `fallback`.
@@ -27,7 +26,7 @@ spec:
     - type: metrics-api
       metricType: AverageValue
       metadata:
-        url: https://regent.regent.svc:7413/v1/keda/eu/shop/deployment/checkout
+        url: https://regent.regent.svc:7413/v1/keda/default/shop/deployment/checkout
         valueLocation: desired
         targetValue: "1"
         authModes: tls

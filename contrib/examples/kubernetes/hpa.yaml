@@ -1,7 +1,7 @@
 # A HorizontalPodAutoscaler that follows Regent's decision for the target
-# eu/shop/deployment/checkout. The namespace comes from this object, and the rest of
+# default/shop/deployment/checkout. The namespace comes from this object, and the rest of
 # the key from the labels. If the metric is missing, `kubectl describe hpa` shows
-# why.
+# why. Install the chart with externalMetrics.enabled=true.
 #
 # Regent has already applied stabilization and rate limits, so `behavior` turns off
 # the HPA's own. The HPA still ignores changes of up to 10%, unless you set
@@ -25,7 +25,7 @@ spec:
           name: regent_desired_replicas
           selector:
             matchLabels:
-              region: eu
+              region: default
               kind: deployment
               target: checkout
         target:

@@ -1,0 +1,1 @@
+../../../../contrib/integrations/prometheus/regent.rules.yml

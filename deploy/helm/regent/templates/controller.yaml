@@ -1,0 +1,182 @@
+{{- define "regent.controllerConfig" -}}
+cluster: {{ .Values.clusterName | quote }}
+data-dir: /var/lib/regentd/state
+pki-dir: /secrets/pki
+agent-address: "{{ .Values.listenAddress }}:7410"
+http-address: "{{ .Values.listenAddress }}:7413"
+peer-address: "{{ .Values.listenAddress }}:7414"
+admin-address: "{{ .Values.listenAddress }}:7415"
+http-tokens: /secrets/tokens/tokens
+log-format: json
+resource-agents:
+{{- range prepend .Values.controller.remoteRegions .Values.region }}
+- {{ . }}/kubernetes
+{{- end }}
+{{- if .Values.keda.enabled }}
+grpc-address: "{{ .Values.listenAddress }}:7416"
+{{- end }}
+{{- if .Values.externalMetrics.enabled }}
+front-proxy: /secrets/front-proxy/ca.crt
+{{- end }}
+{{- with .Values.prometheus.url }}
+prometheus-url: {{ trimSuffix "/" . | quote }}
+{{- end }}
+{{- if .Values.prometheus.headersSecret }}
+prometheus-headers: /secrets/prometheus-headers/headers
+{{- end }}
+{{- if .Values.prometheus.pkiSecret }}
+prometheus-pki: /secrets/prometheus-pki
+{{- end }}
+{{- with .Values.prometheus.servers }}
+prometheus-servers:
+  {{- range $server, $_ := . }}
+  - {{ $server }} {{ trimSuffix "/" .url }}
+    {{- if .headersSecret }} headers=/secrets/prometheus-headers-{{ $server }}/headers{{ end }}
+    {{- if .pkiSecret }} pki=/secrets/prometheus-pki-{{ $server }}{{ end }}
+    {{- with .allow }} allow={{ join "," . }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "regent.controllerFiles" -}}
+regentd.yaml: |
+  {{- mergeOverwrite (include "regent.controllerConfig" . | fromYaml) .Values.controller.config | toYaml | nindent 2 }}
+{{ (.Files.Glob "files/*.sh").AsConfig }}
+{{- end }}
+
+{{- /* Takes (list ROOT MEMBER_ID). */}}
+{{- define "regent.controllerPod" -}}
+{{- $id := last . }}
+{{- with $root := first . }}
+{{- $name := include "regent.name" . }}
+{{- $wait := int .Values.controller.restartWaitSeconds }}
+metadata:
+  labels: {regent.example/member: "{{ $id }}"}
+  annotations: {checksum/config: {{ include "regent.controllerFiles" . | sha256sum | quote }}}
+secrets:
+  pki: {{ $name }}-controller-{{ $id }}
+  tokens: {{ $name }}-tokens
+  {{- if .Values.externalMetrics.enabled }}
+  front-proxy: {{ $name }}-front-proxy
+  {{- end }}
+  {{- range $server, $_ := merge (dict "" .Values.prometheus) .Values.prometheus.servers }}
+  {{- with .headersSecret }}
+  {{ print "prometheus-headers-" $server | trimSuffix "-" }}: {{ quote . }}
+  {{- end }}
+  {{- with .pkiSecret }}
+  {{ print "prometheus-pki-" $server | trimSuffix "-" }}: {{ quote . }}
+  {{- end }}
+  {{- end }}
+spec:
+  serviceAccountName: {{ $name }}-controller
+  automountServiceAccountToken: false
+  terminationGracePeriodSeconds: {{ add $wait 30 }}
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: {{ . }}
+          labelSelector:
+            matchLabels: {{- include "regent.selector" (list $root "controller") | nindent 14 }}
+      {{- end }}
+  volumes:
+  - {name: config, configMap: {name: {{ $name }}-controller}}
+  - {name: run, emptyDir: {}}
+  - {name: tmp, emptyDir: {}}
+container:
+  command: [sh, /etc/regent/start.sh]
+  env:
+  - {name: MEMBER_ID, value: "{{ $id }}"}
+  - name: PEERS
+    value:{{ range $i, $host := include "regent.memberHosts" . | splitList " " }} {{ add1 $i }}={{ $host }}:7414{{ end }}
+  - name: INITIAL_REPLICAS
+    valueFrom: {configMapKeyRef: {name: {{ $name }}-bootstrap, key: initialReplicas}}
+  {{- if .Values.externalMetrics.enabled }}
+  - name: FRONT_PROXY_NAME
+    valueFrom: {secretKeyRef: {name: {{ $name }}-front-proxy, key: name}}
+  args: [--front-proxy-name, {{ .Values.externalMetrics.frontProxyName | default "$(FRONT_PROXY_NAME)" | quote }}]
+  {{- end }}
+  ports:
+  - {name: agents, containerPort: 7410}
+  - {name: http, containerPort: 7413}
+  - {name: raft, containerPort: 7414}
+  - {name: admin, containerPort: 7415}
+  {{- if .Values.keda.enabled }}
+  - {name: grpc, containerPort: 7416}
+  {{- end }}
+  {{- include "regent.probes" . | nindent 2 }}
+  lifecycle:
+    preStop:
+      exec: {command: [sh, /etc/regent/pre-stop.sh, {{ $name }}-controller.{{ .Release.Namespace }}.svc, "{{ $wait }}"]}
+  volumeMounts:
+  - {name: state, mountPath: /var/lib/regentd}
+  - {name: config, mountPath: /etc/regent, readOnly: true}
+  - {name: run, mountPath: /run/regentd}
+  - {name: tmp, mountPath: /tmp}
+{{- end }}
+{{- end }}
+
+{{- if .Values.controller.enabled }}
+{{- $values := .Values.controller }}
+{{- $name := print (include "regent.name" .) "-controller" }}
+apiVersion: v1
+kind: ServiceAccount
+{{ include "regent.metadata" (list $ "controller" $name) }}
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "regent.metadata" (list $ "controller" $name) }}
+data: {{- include "regent.controllerFiles" . | nindent 2 }}
+---
+# These values identify the Raft cluster, so they last as long as its volumes.
+apiVersion: v1
+kind: ConfigMap
+{{ include "regent.metadata" (list $ "controller" (print (include "regent.name" .) "-bootstrap")) }}
+  annotations: {{- include "regent.keep" . | nindent 4 }}
+immutable: true
+data:
+  clusterName: {{ .Values.clusterName | quote }}
+  initialReplicas: {{ $values.initialReplicas | default $values.replicas | quote }}
+{{- range $id := untilStep 1 (add1 $values.replicas | int) 1 }}
+---
+# Each member has its own StatefulSet, because the pods of one would share their Secrets.
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "regent.metadata" (list $ "controller" (print $name "-" $id)) }}
+spec:
+  serviceName: {{ $name }}
+  replicas: 1
+  # With OrderedReady, a rollback would not replace a pod that never became ready.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: {{ $values.updateStrategy }}}
+  selector:
+    matchLabels: {{- include "regent.selector" (list $ "controller") | nindent 6 }}
+      regent.example/member: "{{ $id }}"
+  template: {{- include "regent.pod" (list $ "controller" $values (include "regent.controllerPod" (list $ $id))) | nindent 4 }}
+  volumeClaimTemplates:
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata: {name: state}
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with $values.persistence.storageClass }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources:
+        requests: {storage: {{ $values.persistence.size }}}
+{{- end }}
+{{- if $values.podDisruptionBudget.enabled }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "regent.metadata" (list $ "controller" $name) }}
+spec:
+  # maxUnavailable would miscount while one of the StatefulSets has no pod.
+  minAvailable: {{ sub $values.replicas 1 }}
+  selector:
+    matchLabels: {{- include "regent.selector" (list $ "controller") | nindent 6 }}
+{{- end }}
+{{- end }}

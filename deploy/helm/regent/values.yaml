@@ -1,0 +1,169 @@
+# Values of the Regent chart. `regent help kubernetes` is the installation guide.
+
+# Replaces the prefix of all object names, which is derived from the release name.
+fullnameOverride: ""
+# Labels for all objects.
+commonLabels: {}
+
+# The image that deploy/Containerfile builds.
+image:
+  repository: regent
+  tag: "" # The default is the chart's appVersion.
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The name of the Regent cluster in certificates. It cannot change after installation.
+clusterName: regent
+# The region of this Kubernetes cluster: the first part of every target's key.
+region: default
+# The address on which all pods listen. Use "[::]" in an IPv6 cluster.
+listenAddress: 0.0.0.0
+
+crds:
+  install: true
+  # Keep the CRDs, and with them all custom resources, at uninstallation.
+  keep: true
+
+controller:
+  # Disable for an agent-only installation, and set agent.controllers.
+  enabled: true
+  replicas: 3
+  # Before you change `replicas`, set this to its value at the first installation.
+  # 0 means the same as `replicas`.
+  initialReplicas: 0
+  # With OnDelete, an upgrade restarts no controller until you delete its pod.
+  updateStrategy: RollingUpdate
+  # Members restart one after another. Each waits at most this long for its turn.
+  restartWaitSeconds: 180
+  persistence:
+    size: 10Gi
+    storageClass: "" # The default is the cluster's default class.
+  podDisruptionBudget:
+    enabled: true
+  # One Service per member, through which agents in other clusters connect.
+  agentService:
+    enabled: false
+    type: LoadBalancer
+    annotations: {}
+    loadBalancerSourceRanges: []
+  # The regions of agent-only installations. Their agents get a certificate, and may
+  # sync custom resources.
+  remoteRegions: []
+  # Further keys of regentd's configuration file.
+  config: {}
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+  # agent, nodeAgents and certificates accept the remaining keys too.
+  nodeSelector: {}
+  tolerations: []
+  affinity: {} # By default, controllers prefer separate nodes and zones.
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# The agent that reads metrics, scales workloads and syncs custom resources.
+agent:
+  enabled: true
+  # For an agent-only installation: the address of every controller, as HOST[:PORT].
+  controllers: []
+  # A Secret with the certificate of agent/REGION/kubernetes, instead of an issued one.
+  existingSecret: ""
+  # Further keys of regent-agent's configuration file.
+  config: {}
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+
+# An agent on every node, which serves circuit checks to applications and proxies.
+# It needs cert-manager and its csi-driver, which gives each pod its own certificate.
+nodeAgents:
+  enabled: false
+  # If config has grpc-address, the Service also gets that port.
+  config: {}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+
+rbac:
+  create: true
+  # Limit the agent to these namespaces, which must exist. The default is all.
+  namespaces: []
+  # Namespaces, besides the release's, whose ConfigMaps a PolicyBundle may name.
+  bundleNamespaces: []
+  # Resources with a /scale subresource, in addition to the built-in workloads.
+  scalableResources:
+  - {apiGroup: argoproj.io, resources: [rollouts]}
+  # Add ScalingTargets and Circuits to the built-in roles view, edit and admin.
+  aggregateToUserRoles: true
+
+certificates:
+  # job: a Job creates a CA and the certificates, and a CronJob renews them.
+  # cert-manager: the chart creates Certificate resources.
+  provider: job
+  validityDays: 365
+  renewalSchedule: "17 3 * * *"
+  # For cert-manager: an issuer that only Regent uses. The default is a new CA.
+  issuerRef: {}
+  # Further DNS names for the controllers' certificates.
+  extraHosts: []
+  # Users who get a client certificate, in the Secret regent-operator-NAME.
+  operators: []
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+# The default server for PromQL queries. CPU and memory targets need none.
+prometheus:
+  url: ""
+  # A Secret whose key `headers` has one "Name: value" per line.
+  headersSecret: ""
+  # A Secret with ca.pem and, for a client certificate, cert.pem and key.pem.
+  pkiSecret: ""
+  # Further servers by name, each with the three keys above. `allow` optionally lists
+  # the namespaces whose targets may use a server, as REGION/NAMESPACE.
+  servers: {}
+
+# Serve the External Metrics API, so that an HPA can follow Regent. A cluster can have
+# only one such provider; KEDA and prometheus-adapter are others.
+externalMetrics:
+  enabled: false
+  # The common name of the API server's front proxy. The default is detected.
+  frontProxyName: ""
+
+# Serve KEDA's external scaler protocol, and issue a certificate for the user keda.
+keda:
+  enabled: false
+
+networkPolicy:
+  enabled: true
+  # The peers that may reach the HTTP, gRPC and admin ports, which all authenticate
+  # their clients. The default is any peer, because the API server's address varies.
+  clients: []
+
+# These two need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# These satisfy the Pod Security Standard `restricted`. On OpenShift, set the three
+# IDs to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# Further manifests, which may contain template expressions.
+extraObjects: []

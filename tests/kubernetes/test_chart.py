@@ -1,0 +1,396 @@
+"""Tests the Helm chart: its rendering, and its life cycle on a real control plane, where
+pod_runner.py runs its pods. Each fixture takes the one installation a step further.
+"""
+import base64
+import contextlib
+import itertools
+import json
+import os
+import ssl
+import subprocess
+import time
+
+import linux_namespace
+import pod_runner
+import pytest
+from control_plane import find_program
+from fleet import CRASHED, SOURCE, program, run_regent, wait_until
+
+CONTROLLERS = pod_runner.CONTROLLERS
+MANAGER_FLAGS = ["--horizontal-pod-autoscaler-sync-period=2s"]
+CHART = f"{SOURCE}/deploy/helm/regent"
+ALL_OPTIONS = ["-f", f"{SOURCE}/tests/kubernetes/chart_values.yaml",
+               "-f", f"{SOURCE}/deploy/istio/values.yaml"]
+CERT_MANAGER = ["--set", "certificates.provider=cert-manager"]
+AGENT_ONLY = ["--set", "controller.enabled=false,region=eu,agent.existingSecret=regent-agent-eu",
+              "--set", "agent.controllers={%s}" % ",".join(
+                  f"regent-controller-{n}.regent.svc" for n in (1, 2, 3))]
+SECRETS = "/api/v1/namespaces/regent/secrets"
+WEB = "/apis/apps/v1/namespaces/shop/deployments/web"
+TARGET = "/apis/regent.example/v1alpha1/namespaces/shop/scalingtargets/web"
+MEMBERS = [f"regent-controller-{n}" for n in (1, 2, 3)]
+
+
+# -- Rendering ----------------------------------------------------------------
+
+def helm(*args):
+    path = find_program("helm") or pytest.skip(
+        "helm is not installed; run contrib/peers kubernetes")
+    return subprocess.run([path, *args], capture_output=True, text=True, check=False)
+
+
+def template(*args):
+    result = helm("template", "regent", CHART, "-n", "regent", *args)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def parse(text):
+    """Returns the documents of a YAML text."""
+    return run_regent("eval", "--stdin-input", "--format", "raw",
+                      "[d | d := yaml.unmarshal(input[_]); d != null]",
+                      stdin=json.dumps(text.split("\n---\n"))).json()
+
+
+def read(path):
+    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
+        return file.read()
+
+
+def specs(manifests, kind):
+    return {m["metadata"]["name"]: m["spec"] for m in manifests if m["kind"] == kind}
+
+
+@pytest.mark.parametrize("args", [[], ALL_OPTIONS, ALL_OPTIONS + CERT_MANAGER, AGENT_ONLY])
+def test_chart_passes_lint_and_renders_deterministically(args):
+    result = helm("lint", "--strict", CHART, *args)
+    assert result.returncode == 0, result.stdout
+    assert template(*args) == template(*args, "--is-upgrade")
+
+
+@pytest.mark.parametrize("values, named", [
+    ("controler.replicas=3", "controler"), ("controller.replicas=2", "replicas"),
+    ("region=EU/1", "region"), ("certificates.provider=none", "provider"),
+    ("controller.config.peers=x", "peers"), ("prometheus.servers.a.pkiSecret=x", "url"),
+    ("controller.enabled=false", "agent.controllers"),
+    ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
+    ("controller.remoteRegions={default}", "remoteRegions")])
+def test_invalid_values_are_refused(values, named):
+    result = helm("template", CHART, "--set", values)
+    assert result.returncode != 0 and named in result.stderr
+
+
+def test_default_image_is_the_containerfiles():
+    version = parse(read(f"{CHART}/Chart.yaml"))[0]["appVersion"]
+    assert f"[{version}]" in read("configure.ac")
+    assert f"-t regent:{version} " in read("deploy/Containerfile")
+
+
+def test_cert_manager_issues_what_the_job_does():
+    def job_arguments(manifests):
+        job, = specs(manifests, "Job").values()
+        return {argument.split("=", 1)[1]
+                for argument in job["template"]["spec"]["containers"][0]["args"]
+                if argument.startswith(("--certificate=", "--ca="))}
+    manifests = parse(template(*ALL_OPTIONS, *CERT_MANAGER))
+    assert not job_arguments(manifests)
+    assert job_arguments(parse(template(*ALL_OPTIONS))) - {"regent-ca"} == {
+        ",".join([spec["uris"][0].replace("spiffe://regent/", f"{spec['secretName']}="),
+                  *spec.get("dnsNames", [])])
+        for spec in specs(manifests, "Certificate").values() if "isCA" not in spec}
+
+
+def test_prometheus_rule_has_the_shipped_rules():
+    assert [specs(parse(template(*ALL_OPTIONS)), "PrometheusRule")["regent"]] == \
+        parse(read("contrib/integrations/prometheus/regent.rules.yml"))
+    rules = template(*AGENT_ONLY, "--set", "prometheusRule.enabled=true")
+    assert "RegentCertificateExpiring" in rules and "RegentNoLeader" not in rules
+
+
+# -- Installation -------------------------------------------------------------
+
+class Cluster:
+    """A control plane whose pod runner runs the release "regent"."""
+
+    def __init__(self, plane, runner):
+        self.plane, self.runner, self.job_numbers = plane, runner, itertools.count()
+
+    def wait(self, condition, description):
+        # The pause keeps polling from loading the API server.
+        return wait_until(lambda: condition() or time.sleep(0.3), 150,
+                          lambda: description + self.runner.logs())
+
+    def pod(self, prefix):
+        return self.runner.find("regent", prefix)
+
+    def wait_ready(self, replaced=()):
+        self.wait(lambda: all(pod and pod not in replaced and pod.is_ready()
+                              for pod in map(self.pod, [*MEMBERS, "regent-agent"])), "ready pods")
+
+    def install(self, *args):
+        result = self.plane.run("helm", "install", "regent", CHART, "-n", "regent",
+                                "--create-namespace", *args)
+        assert "Warning" not in result.stderr
+        self.wait_ready()
+
+    def regent(self, *args):
+        """Runs regent in a controller's pod, and returns its output."""
+        return self.pod(MEMBERS[0]).output("regent", *args)
+
+    def secret(self, name, key):
+        return base64.b64decode(self.plane.get(f"{SECRETS}/{name}")["data"][key]).decode()
+
+    def renew(self, *args):
+        """Runs the CronJob once, with further arguments. Returns its exit status and output."""
+        spec = self.plane.get("/apis/batch/v1/namespaces/regent/cronjobs/regent-pki"
+                              )["spec"]["jobTemplate"]["spec"]
+        spec["template"]["spec"]["containers"][0]["args"] += args
+        name = f"renew-{next(self.job_numbers)}"
+        self.plane.create({"apiVersion": "batch/v1", "kind": "Job", "spec": spec | {"backoffLimit": 0},
+                           "metadata": {"namespace": "regent", "name": name}})
+        pod = self.wait(lambda: self.pod(name), name)
+        self.wait(lambda: not pod.thread.is_alive(), name)
+        return pod.exit_status, pod.log_text()
+
+    def resizes(self):
+        """Returns how often the workload's size has changed."""
+        return self.plane.get(WEB)["metadata"]["generation"] - 1
+
+    def scale_with_load(self, replicas):
+        """Raises the load, and asserts that Regent follows it in one step."""
+        before = self.resizes()
+        self.plane.set_metrics("shop", cpu={"web": 0.69 * replicas})
+        self.wait(lambda: self.resizes() != before, "a scale-out")
+        assert (self.plane.replicas(WEB), self.resizes()) == (replicas, before + 1)
+
+
+def create_restricted_namespace(plane, name):
+    plane.patch(f"/api/v1/namespaces/{plane.namespace(name)}", {"metadata": {"labels": {
+        f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}}})
+
+
+def create_foreign_crds(plane):
+    """Creates schemaless CRDs for the operators that are not installed."""
+    for group, kind in [("cert-manager.io", "Issuer"), ("monitoring.coreos.com", "ServiceMonitor"),
+                        ("monitoring.coreos.com", "PrometheusRule")]:
+        plane.create({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{kind.lower()}s.{group}"},
+            "spec": {"group": group, "scope": "Namespaced",
+                     "names": {"kind": kind, "plural": f"{kind.lower()}s"},
+                     "versions": [{"name": "v1", "served": True, "storage": True, "schema": {
+                         "openAPIV3Schema": {"type": "object",
+                                             "x-kubernetes-preserve-unknown-fields": True}}}]}})
+
+
+@pytest.fixture(scope="module")
+def installed(plane):
+    if not linux_namespace.is_supported():
+        pytest.skip("running pods needs iproute2 and unprivileged user namespaces")
+    create_foreign_crds(plane)
+    create_restricted_namespace(plane, "regent")
+    plane.set_metrics(plane.namespace("shop"), cpu={"web": 0.69 * 4}, window_s=1)
+    plane.wait_ready_replicas(plane.deployment("shop", "web", 4), 4)
+    plane.hpa("shop", "web")
+    with contextlib.closing(pod_runner.PodRunner(plane)) as runner:
+        cluster = Cluster(plane, runner)
+        cluster.install()
+        yield cluster
+    for pod in runner.pods.values():
+        assert pod.restarts == 0 and not CRASHED.search(pod.log_text()), pod.log_text()
+
+
+def test_each_pod_has_only_its_own_key(installed):
+    for name, identity in zip([*MEMBERS, "regent-agent"],
+                              ["member/1", "member/2", "member/3", "agent/default/kubernetes"]):
+        pod = installed.pod(name)
+        assert identity in pod.output("regent", "pki", "show", "/secrets/pki")
+        assert pod.output("find", "/secrets", "-name", "*.key") == "/secrets/pki/tls.key\n"
+        assert any("projected" in v for v in pod.spec["volumes"]) == (name == "regent-agent")
+
+
+def is_allowed(plane, account, verb, group, resource, namespace, name=""):
+    resource, _, subresource = resource.partition("/")
+    return plane.call("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": {
+        "user": f"system:serviceaccount:regent:regent-{account}", "resourceAttributes": {
+            "verb": verb, "group": group, "resource": resource, "subresource": subresource,
+            "namespace": namespace, "name": name}}})["status"]["allowed"]
+
+
+def test_roles_are_minimal(installed, plane):
+    assert is_allowed(plane, "agent", "patch", "argoproj.io", "rollouts/scale", "shop")
+    for request in [("agent", "get", "", "secrets", "regent", "regent-ca"),
+                    ("agent", "list", "", "configmaps", "shop"),
+                    ("agent", "patch", "apps", "deployments", "shop"),
+                    ("agent", "patch", "regent.example", "scalingtargets", "shop"),
+                    ("controller", "list", "", "pods", "regent"),
+                    ("pki", "get", "", "secrets", "regent", "other"),
+                    ("pki", "create", "", "secrets", "shop")]:
+        assert not is_allowed(plane, *request), request
+    admin = json.dumps(plane.get("/apis/rbac.authorization.k8s.io/v1/clusterroles/admin"))
+    assert "scalingtargets" in admin and "policybundles" not in admin
+
+
+def test_disruption_budget_allows_one_eviction(installed, plane):
+    path = "/apis/policy/v1/namespaces/regent/poddisruptionbudgets/regent-controller"
+    installed.wait(lambda: {"currentHealthy": 3, "disruptionsAllowed": 1}.items() <=
+                   plane.get(path)["status"].items(), "the budget")
+
+
+def test_certificates_are_renewed_only_when_due(installed):
+    ca = installed.secret("regent-ca", "tls.key")
+    status, output = installed.renew()
+    assert status == 0 and set(output.split()[1::2]) == {"unchanged"}
+    # A third of this period is more than even the CA has left.
+    status, output = installed.renew("--valid=12000d")
+    assert status == 1 and "expires soon" in output and output.count("updated") == 4
+    for pod in map(installed.pod, [*MEMBERS, "regent-agent"]):
+        installed.wait(lambda: "loaded new credentials" in pod.log_text(), "a reload")
+    assert installed.secret("regent-ca", "tls.key") == ca
+
+
+def test_lost_ca_is_not_replaced(installed, plane):
+    ca = plane.get(f"{SECRETS}/regent-ca")
+    plane.delete(f"{SECRETS}/regent-ca")
+    status, output = installed.renew()
+    plane.create(ca | {"metadata": {"namespace": "regent", "name": "regent-ca"}})
+    assert status == 1 and "restore the CA" in output
+
+
+# -- Migration ----------------------------------------------------------------
+
+@pytest.fixture(scope="module")
+def imported(installed, plane):
+    plane.kubectl("apply", "-f", "-",
+                  stdin=plane.run(program("regent"), "import", "--all-namespaces").stdout)
+    installed.wait(lambda: plane.get(TARGET).get("status", {}).get("desiredReplicas") == 4,
+                   "a recommendation")
+    return installed
+
+
+def test_imported_hpa_is_observed_and_reported(imported, plane):
+    assert {"shop", "web", "4", "Observe"} <= set(
+        plane.kubectl("get", "scalingtargets", "-A").split())
+    imported.wait(lambda: "shop/deployment/web" in plane.run(
+        program("regent"), "report", "--since", "7d", check=False).stdout, "the report")
+    assert imported.resizes() == 0
+
+
+@pytest.fixture(scope="module")
+def enforcing(imported, plane):
+    plane.delete("/apis/autoscaling/v2/namespaces/shop/horizontalpodautoscalers/web")
+    plane.patch(TARGET, {"spec": {"mode": "Enforce"}})
+    imported.scale_with_load(6)
+    return imported
+
+
+def test_agent_scales_and_records_events_with_its_role(enforcing, plane):
+    enforcing.wait(lambda: plane.get("/api/v1/namespaces/shop/events?fieldSelector="
+                                     "involvedObject.kind=ScalingTarget")["items"], "an Event")
+    assert enforcing.resizes() == 1
+    assert "forbidden" not in enforcing.pod("regent-agent").log_text().lower()
+
+
+# -- Upgrade ------------------------------------------------------------------
+
+@pytest.fixture(scope="module")
+def upgraded(enforcing, plane):
+    enforcing.old_members = list(map(enforcing.pod, MEMBERS))
+    old_agent, ca = enforcing.pod("regent-agent"), enforcing.secret("regent-ca", "tls.key")
+    plane.delete("/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io")
+    plane.helm("upgrade", "regent", CHART, "-n", "regent", *ALL_OPTIONS)
+    enforcing.wait_ready(replaced=[*enforcing.old_members, old_agent])
+    enforcing.wait(lambda: enforcing.pod("regent-node-agent").is_ready(), "the node agent")
+    assert enforcing.secret("regent-ca", "tls.key") == ca
+    return enforcing
+
+
+def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
+    """Every member has a new IP address afterward, so this also tests name resolution."""
+    outages = sorted((old.stopped_at, upgraded.pod(old.name).started_at)
+                     for old in upgraded.old_members)
+    assert all(first[1] < second[0] for first, second in itertools.pairwise(outages))
+    assert upgraded.resizes() == 1
+    assert not is_allowed(plane, "agent", "list", "", "pods", "default")
+    upgraded.scale_with_load(8)
+    assert "forbidden" not in upgraded.pod("regent-agent").log_text().lower()
+
+
+def test_service_monitors_can_scrape(upgraded, plane):
+    monitors = plane.get("/apis/monitoring.coreos.com/v1/servicemonitors")["items"]
+    assert len(monitors) == 3
+    for monitor in monitors:
+        name, (endpoint,) = monitor["metadata"]["name"], monitor["spec"]["endpoints"]
+        port, = (port["targetPort"] for service in plane.get("/api/v1/services")["items"]
+                 if monitor["spec"]["selector"]["matchLabels"].items() <=
+                 service["metadata"].get("labels", {}).items()
+                 for port in service["spec"]["ports"] if port["name"] == endpoint["port"])
+        tls, pod = endpoint["tlsConfig"], upgraded.pod(name)
+        context = ssl.create_default_context(cadata=upgraded.secret(**tls["ca"]["secret"]))
+        token = upgraded.secret(**endpoint["authorization"]["credentials"])
+        assert "regent_certificate_end_time_seconds" in pod.https_get(
+            port, "/metrics", context, tls["serverName"], {"Authorization": f"Bearer {token}"})[1]
+        assert pod.https_get(port, "/metrics")[0] == 401
+
+
+def test_istio_routes_to_a_listener(upgraded, plane):
+    sidecar, = specs(parse(plane.kubectl("kustomize", f"{SOURCE}/deploy/istio")), "Sidecar").values()
+    pod, (ingress,) = upgraded.pod("regent-node-agent"), sidecar["ingress"]
+    assert sidecar["workloadSelector"]["labels"].items() <= \
+        plane.get(pod.path)["metadata"]["labels"].items()
+    host, port = ingress["defaultEndpoint"].split(":")
+    pod.sandbox.connect((host, int(port))).close()
+    for name in "mesh", "mesh-authz":
+        mesh = parse(read(f"deploy/istio/{name}.yaml"))[0]["spec"]["meshConfig"]
+        provider = mesh["extensionProviders"][0]["envoyExtAuthzGrpc"]
+        service = plane.get("/api/v1/namespaces/{1}/services/{0}".format(
+            *provider["service"].split(".")))
+        assert (provider["port"], ingress["port"]["number"]) in [
+            (port["port"], port["targetPort"]) for port in service["spec"]["ports"]]
+
+
+def test_hpa_follows_through_the_api_service(upgraded, plane):
+    workload, key = plane.deployment("shop", "checkout", 1), "default/shop/deployment/checkout"
+    plane.kubectl("-n", "regent", "exec", "-i", "regent-controller-1-0", "--",
+                  "regent", "target", "put", key, "-", stdin="{min: 1, max: 9}")
+    upgraded.regent("target", "set", key, "3")
+    plane.create(parse(read("contrib/examples/kubernetes/hpa.yaml"))[0])
+    upgraded.wait(lambda: plane.replicas(workload) == 3, "the HPA")
+
+
+def test_agent_only_release_syncs_its_region(upgraded, plane):
+    create_restricted_namespace(plane, "eu")
+    plane.create(plane.get(f"{SECRETS}/regent-agent-eu") | {
+        "metadata": {"namespace": "eu", "name": "regent-agent-eu"}})
+    manifests = template(*AGENT_ONLY, "-n", "eu", "--set", "crds.install=false",
+                         "--set", "rbac.namespaces={%s}" % plane.namespace("billing"))
+    plane.kubectl("apply", "-f", "-", stdin=manifests)
+    workload = plane.deployment("billing", "api", 1)
+    plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget",
+                  "metadata": {"namespace": "billing", "name": "api"},
+                  "spec": {"scaleTargetRef": {"name": "api"}, "minReplicas": 2, "maxReplicas": 3}})
+    upgraded.wait(lambda: plane.replicas(workload) == 2, "the agent of eu")
+    assert "eu/billing/deployment/api" in upgraded.regent("target", "list")
+    plane.kubectl("delete", "-f", "-", stdin=manifests)
+
+
+def test_policy_bundle_is_read_from_a_config_map(upgraded, plane):
+    source = {"namespace": "regent", "name": "policies"}
+    plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
+                  "data": {"authz.rego": "package authz\n\nallow := true\n"}})
+    path = plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "PolicyBundle",
+                         "metadata": {"name": "default"}, "spec": {"configMap": source}})
+    upgraded.wait(lambda: plane.get(path).get("status", {}).get("version"), "the bundle")
+
+
+def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
+    before = upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")
+    upgraded.regent("role", "grant", "ann", "viewer")
+    plane.helm("uninstall", "regent", "-n", "regent")
+    upgraded.wait(lambda: not any(pod.thread.is_alive()
+                                  for pod in list(upgraded.runner.pods.values())), "no pods")
+    assert "finalizers" not in plane.get(TARGET)["metadata"]
+    upgraded.install("--set", "controller.config.scaling-interval=2s")
+    assert "ann" in upgraded.regent("role", "list")
+    assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before
+    upgraded.scale_with_load(11)
