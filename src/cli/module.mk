@@ -77,9 +77,9 @@ regent_SOURCES = \
 	src/cli/help.c \
 	src/cli/help.h \
 	src/cli/kubernetes/crds.c \
+	src/cli/kubernetes/import.c \
 	src/cli/kubernetes/pki_sync.c \
-	src/cli/kubernetes/yaml_output.c \
-	src/cli/kubernetes/yaml_output.h \
+	$(importer_sources) \
 	src/cli/main.c \
 	src/cli/manual/json_schema.c \
 	src/cli/manual/markdown.c \
@@ -136,6 +136,23 @@ regent_SOURCES = \
 	src/cli/tui/top_render.c \
 	src/cli/tui/top_render.h
 
+# The fuzzer links these too.
+importer_sources = \
+	src/cli/kubernetes/advice.c \
+	src/cli/kubernetes/hpa.c \
+	src/cli/kubernetes/importer.c \
+	src/cli/kubernetes/importer.h \
+	src/cli/kubernetes/istio.c \
+	src/cli/kubernetes/keda.c \
+	src/cli/kubernetes/keda_broker.c \
+	src/cli/kubernetes/keda_cron.c \
+	src/cli/kubernetes/source_field.c \
+	src/cli/kubernetes/source_field.h \
+	src/cli/kubernetes/translation.c \
+	src/cli/kubernetes/translation.h \
+	src/cli/kubernetes/yaml_output.c \
+	src/cli/kubernetes/yaml_output.h
+
 nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
@@ -144,6 +161,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes logging metric-sources monitoring multi-region \
 	oidc opa opa-server operations overrides policies ports rbac retention rollout security \
 	sizing tls troubleshooting upgrades
+guide_topics += kubernetes-migration
 reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)

@@ -13,6 +13,7 @@ fuzzers = \
 	tests/fuzz/fuzz_glob \
 	tests/fuzz/fuzz_graphql \
 	tests/fuzz/fuzz_grpc \
+	tests/fuzz/fuzz_import \
 	tests/fuzz/fuzz_json \
 	tests/fuzz/fuzz_json_schema \
 	tests/fuzz/fuzz_load_trace \
@@ -96,6 +97,9 @@ tests_fuzz_fuzz_grpc_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_history_SOURCES = tests/fuzz/fuzz_history.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_history_LDADD = $(STORAGE_LIBS)
 tests_fuzz_fuzz_history_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(importer_sources) $(FUZZ_MAIN)
+tests_fuzz_fuzz_import_LDADD = $(CLI_LIBS)
+tests_fuzz_fuzz_import_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDADD = $(VALUE_LIBS)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

@@ -1,6 +1,7 @@
 # tests/kubernetes: tests against a real control plane (control_plane.py).
 kubernetes_tests = \
 	tests/kubernetes/test_chart.py
+kubernetes_tests += tests/kubernetes/test_import.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \

@@ -1,9 +1,6 @@
 /* regent apply: declarative (GitOps) management of targets and circuits. Diffs
  * manifest files against the cluster and writes each change with
  * compare-and-swap. */
-#include <errno.h>
-#include <fts.h>
-
 #include "cli/client/client.h"
 #include "cli/admin/manifests.h"
 #include "cli/rego/loader.h"
@@ -56,76 +53,23 @@ struct apply_ctx {
 /* -- Files ---------------------------------------------------------------- */
 
 static void
-read_file(struct apply_ctx *a, const char *path)
+add_error(void *objects, const struct diag *diag)
 {
-	struct arena *arena = a->call->arena;
-	struct diag diag = { 0 };
-	struct str text;
-	enum err e = input_file_read(arena, path, &text, &diag);
-
-	if (e == OK && text.len > APPLY_FILE_MAX)
-		e = err_set(&diag, ERR_LIMIT,
-		    "%s: file is larger than %d bytes", path, APPLY_FILE_MAX);
-	if (e == OK)
-		manifests_add_file(&a->objects,
-		    strcmp(path, "-") == 0 ? "standard input" :
-					     arena_strdup(arena, path),
-		    text);
-	else
-		manifests_add_error(&a->objects, &diag);
+	manifests_add_error(objects, diag);
 }
 
-static int
-by_name(const FTSENT **x, const FTSENT **y)
-{
-	return strcmp((*x)->fts_name, (*y)->fts_name);
-}
-
-static bool
-is_manifest_name(const char *name)
-{
-	struct str text = str_from_c(name);
-
-	return str_ends_with(text, STR(".yaml")) ||
-	    str_ends_with(text, STR(".yml")) ||
-	    str_ends_with(text, STR(".json"));
-}
-
-/* Reads a file with any extension, or the manifests below a directory. */
 static void
-read_path(struct apply_ctx *a, const char *path)
+add_file(void *objects, const char *name, struct str text)
 {
-	char *name = arena_strdup(a->call->arena, path);
-	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
-	    by_name);
 	struct diag diag = { 0 };
-	FTSENT *entry;
-	size_t n = 0;
 
-	while (fts != NULL && (entry = fts_read(fts)) != NULL) {
-		bool is_dir = entry->fts_info == FTS_D ||
-		    entry->fts_info == FTS_DP;
-
-		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
-			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
-		} else if (entry->fts_errno != 0) {
-			errno = entry->fts_errno;
-			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
-			manifests_add_error(&a->objects, &diag);
-			n++;
-		} else if (!is_dir &&
-		    (entry->fts_level == 0 || is_manifest_name(entry->fts_name))) {
-			read_file(a, entry->fts_path);
-			n++;
-		}
-	}
-	if (fts != NULL)
-		IGNORE_RESULT(fts_close(fts));
-	if (n > 0)
+	if (text.len <= APPLY_FILE_MAX) {
+		manifests_add_file(objects, name, text);
 		return;
-	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or "
-	    ".json files found", path));
-	manifests_add_error(&a->objects, &diag);
+	}
+	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes",
+	    name, APPLY_FILE_MAX));
+	manifests_add_error(objects, &diag);
 }
 
 static enum exit_code
@@ -133,14 +77,9 @@ read_objects(struct apply_ctx *a)
 {
 	struct manifest_set *objects = &a->objects;
 
-	for (size_t i = 0; i < a->options->files.n; i++) {
-		const char *path = a->options->files.items[i];
-
-		if (strcmp(path, "-") == 0)
-			read_file(a, path);
-		else
-			read_path(a, path);
-	}
+	for (size_t i = 0; i < a->options->files.n; i++)
+		input_manifests_read(a->call->arena, a->options->files.items[i],
+		    &(struct manifest_visitor){ objects, add_file, add_error });
 	if (objects->n_errors == 0)
 		return EXIT_OK;
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)

@@ -1,7 +1,8 @@
-/* Reads a file argument, or standard input for "-", into an arena. */
+/* Reads file and directory arguments, or standard input for "-", into an arena. */
 #include "cli/core/input_file.h"
 
 #include <errno.h>
+#include <fts.h>
 #include <unistd.h>
 
 #include "rego/tool.h"
@@ -53,4 +54,80 @@ input_file_read(struct arena *arena, const char *path, struct str *ret,
 		    text.len);
 	buf_fini(&text);
 	return e;
+}
+
+static void
+visit_file(struct arena *arena, const char *path, const struct manifest_visitor *visitor)
+{
+	struct diag diag = { 0 };
+	struct str text = { 0 };
+
+	if (input_file_read(arena, path, &text, &diag) != OK)
+		visitor->error(visitor->ctx, &diag);
+	else
+		visitor->file(visitor->ctx, strcmp(path, "-") == 0 ? "standard input" :
+		    arena_strdup(arena, path), text);
+}
+
+static int
+by_name(const FTSENT **x, const FTSENT **y)
+{
+	return strcmp((*x)->fts_name, (*y)->fts_name);
+}
+
+static bool
+is_manifest_name(const char *name)
+{
+	struct str text = str_from_c(name);
+
+	return str_ends_with(text, STR(".yaml")) ||
+	    str_ends_with(text, STR(".yml")) ||
+	    str_ends_with(text, STR(".json"));
+}
+
+/* Reads a file with any extension, or the manifests below a directory. */
+static void
+visit_path(struct arena *arena, const char *path, const struct manifest_visitor *visitor)
+{
+	char *name = arena_strdup(arena, path);
+	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
+	    by_name);
+	struct diag diag = { 0 };
+	FTSENT *entry;
+	size_t n = 0;
+
+	while (fts != NULL && (entry = fts_read(fts)) != NULL) {
+		bool is_dir = entry->fts_info == FTS_D ||
+		    entry->fts_info == FTS_DP;
+
+		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
+			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
+		} else if (entry->fts_errno != 0) {
+			errno = entry->fts_errno;
+			IGNORE_RESULT(err_errno(&diag, entry->fts_path));
+			visitor->error(visitor->ctx, &diag);
+			n++;
+		} else if (!is_dir &&
+		    (entry->fts_level == 0 || is_manifest_name(entry->fts_name))) {
+			visit_file(arena, entry->fts_path, visitor);
+			n++;
+		}
+	}
+	if (fts != NULL)
+		IGNORE_RESULT(fts_close(fts));
+	if (n > 0)
+		return;
+	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or "
+	    ".json files found", path));
+	visitor->error(visitor->ctx, &diag);
+}
+
+void
+input_manifests_read(struct arena *arena, const char *path,
+    const struct manifest_visitor *visitor)
+{
+	if (strcmp(path, "-") == 0)
+		visit_file(arena, path, visitor);
+	else
+		visit_path(arena, path, visitor);
 }

@@ -8,7 +8,7 @@
   generated: target
   columns:
   - {name: Kind, type: string, priority: 1, jsonPath: .spec.scaleTargetRef.kind}
-  - {name: Workload, type: string, priority: 1, jsonPath: .spec.scaleTargetRef.name}
+  - {name: Workload, type: string, jsonPath: .spec.scaleTargetRef.name}
   - {name: Min, type: integer, jsonPath: .spec.minReplicas}
   - {name: Max, type: integer, jsonPath: .spec.maxReplicas}
   - {name: Current, type: integer, jsonPath: .status.currentReplicas}
@@ -39,9 +39,6 @@
         items: {maxLength: 253, pattern: *name_pattern}
       metrics:
         description: metrics to track; the one that needs the most replicas decides
-        items:
-          x-kubernetes-validations:
-          - {rule: has(self.resource) != has(self.name), message: specify either resource or name}
   status:
     <<: &common_status
       observedGeneration: &generation {type: integer, format: int64, description: generation of the spec that this describes}

@@ -1,6 +1,7 @@
 /* regent crds: generates the CustomResourceDefinitions. The JSON Schemas of target and
  * circuit specs are reduced to the structural schemas that Kubernetes requires, and
  * merged with crd_parts.yaml. All input is compiled in, and therefore trusted. */
+#include "api/row/metric_entry.h"
 #include "api/wire/wire.h"
 #include "cli/core/command.h"
 #include "cli/kubernetes/yaml_output.h"
@@ -48,6 +49,64 @@ mode_schema(struct arena *arena, struct value schema)
 	return with(arena, schema, "enum", value_array(items, modes.len));
 }
 
+/* Lists the fields of a metric that have `role` and that one of `sources` allows: as
+ * names, or with `cel` as a CEL expression that counts those that are set. */
+static const char *
+metric_field_list(struct arena *arena, unsigned role, unsigned sources, bool cel)
+{
+	const char *list = "";
+
+	for (const struct metric_field *f = metric_fields; f->name != NULL; f++) {
+		struct str name = custom_resource_field_name(arena, str_from_c(f->name), false);
+
+		if (f->role == role && (f->sources & sources) != 0)
+			list = arena_printf(arena, cel ? "%s%shas(self." STR_FMT ")" :
+			    "%s%s" STR_FMT, list, list[0] == '\0' ? "" : ", ", STR_ARG(name));
+	}
+	return cel ? arena_printf(arena, "[%s].filter(x, x).size()", list) : list;
+}
+
+#define RULE(rule, ...) OBJECT({ "rule", value_string_c(rule) }, \
+	{ "message", value_string_c(arena_printf(arena, __VA_ARGS__)) })
+
+/* Returns the rule that ties a field of a metric to the sources that allow it. */
+static struct value
+metric_field_rule(struct arena *arena, const struct metric_field *field)
+{
+	struct str name = custom_resource_field_name(arena, str_from_c(field->name), false);
+	bool needs_source = (field->sources & 1u << METRIC_FROM_AGENTS) == 0;
+	unsigned sources = needs_source ? field->sources : ~field->sources;
+
+	return RULE(arena_printf(arena, "!has(self." STR_FMT ") || %s %s 0", STR_ARG(name),
+	    metric_field_list(arena, METRIC_ROLE_SOURCE, sources, true),
+	    needs_source ? ">" : "=="), STR_FMT " is %s with: %s", STR_ARG(name),
+	    needs_source ? "only valid" : "not valid",
+	    metric_field_list(arena, METRIC_ROLE_SOURCE, sources, false));
+}
+
+/* Returns the schema of `metrics` with CEL rules, whose errors are clearer than those
+ * of the JSON Schema's `oneOf`. */
+static struct value
+metrics_schema(struct arena *arena, struct value schema)
+{
+	VEC(struct value) rules = { 0 };
+
+	avec_push(arena, &rules, RULE("has(self.resource) != has(self.name)",
+	    "specify either resource or name"));
+	avec_push(arena, &rules, RULE(arena_printf(arena, "%s <= 1",
+	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, true)), "specify at most one of: %s",
+	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, false)));
+	avec_push(arena, &rules, RULE(arena_printf(arena, "%s == 1",
+	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, true)), "specify exactly one of: %s",
+	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, false)));
+	for (const struct metric_field *f = metric_fields; f->name != NULL; f++)
+		if (f->sources != 0 &&
+		    (f->role == METRIC_ROLE_OPTIONAL || f->role == METRIC_ROLE_TARGET))
+			avec_push(arena, &rules, metric_field_rule(arena, f));
+	return value_merge(arena, schema, value_nest(arena,
+	    STR("items/x-kubernetes-validations"), value_array(rules.items, rules.n)));
+}
+
 static struct value
 structural_properties(struct arena *arena, struct value properties, enum naming naming)
 {
@@ -62,25 +121,12 @@ structural_properties(struct arena *arena, struct value properties, enum naming 
 
 		if (naming == NAMING_TOP_LEVEL && str_eq_c(value_str(name), "mode"))
 			schema = mode_schema(arena, schema);
+		if (naming == NAMING_TOP_LEVEL && str_eq_c(value_str(name), "metrics"))
+			schema = metrics_schema(arena, schema);
 		if (name.len != 0)
 			result = value_object_with(arena, result, name, schema);
 	}
 	return result;
-}
-
-/* Returns the schema with the fields of all its `oneOf` alternatives. CEL rules restrict
- * their combinations, with better error messages. */
-static struct value
-alternatives_merge(struct arena *arena, struct value schema)
-{
-	static const char *const keywords[] = { "type", "properties" };
-	struct value alternatives = wire_get(schema, "oneOf");
-
-	for (uint32_t i = 0; i < alternatives.len; i++)
-		schema = value_merge(arena, schema, wire_select_fields(arena,
-		    alternatives_merge(arena, alternatives.items[i]), keywords,
-		    ARRAY_LEN(keywords)));
-	return schema;
 }
 
 /* Returns the keywords that constrain a value itself. A default becomes part of the
@@ -116,12 +162,11 @@ static struct value
 structural(struct arena *arena, struct value schema, enum naming naming)
 {
 	const char *const any_value = "x-kubernetes-preserve-unknown-fields";
-	struct value merged = alternatives_merge(arena, schema);
-	struct value result = structural_constraints(arena, merged);
+	struct value result = structural_constraints(arena, schema);
 	struct value type = wire_get(result, "type");
-	struct value properties = wire_get(merged, "properties");
-	struct value values = wire_get(merged, "additionalProperties");
-	struct value required = wire_get(merged, "required");
+	struct value properties = wire_get(schema, "properties");
+	struct value values = wire_get(schema, "additionalProperties");
+	struct value required = wire_get(schema, "required");
 	struct value *names = arena_array(arena, required.len, sizeof(*names));
 
 	/* Kubernetes has no union types. The controllers validate such a field. */
@@ -134,7 +179,7 @@ structural(struct arena *arena, struct value schema, enum naming naming)
 		result = with(arena, result, "required", value_array(names, required.len));
 	if (str_eq_c(value_str(type), "array"))
 		return with(arena, result, "items",
-		    structural(arena, wire_get(merged, "items"), naming));
+		    structural(arena, wire_get(schema, "items"), naming));
 	if (value_defined(properties))
 		return with(arena, result, "properties",
 		    structural_properties(arena, properties, naming));

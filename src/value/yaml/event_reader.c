@@ -173,7 +173,28 @@ yaml_read(struct yaml_reader *r, union yaml_result *ret)
 	return OK;
 }
 
-/* Reads the stream and builds at most one document. */
+/* Builds an array of the documents that start at the current event. */
+static MUST_CHECK enum err
+read_documents(struct yaml_reader *r, union yaml_result *ret)
+{
+	VEC(struct value) documents = { 0 };
+	enum err e = OK;
+
+	while (e == OK && r->event.type != YAML_STREAM_END_EVENT) {
+		if (r->event.type != YAML_DOCUMENT_START_EVENT &&
+		    r->event.type != YAML_DOCUMENT_END_EVENT) {
+			e = yaml_read(r, ret);
+			if (e != OK)
+				return e;
+			avec_push(r->arena, &documents, ret->value);
+		}
+		e = yaml_next(r);
+	}
+	ret->value = value_array(documents.items, documents.n);
+	return e;
+}
+
+/* Reads the stream. Without `all_documents`, builds at most one document. */
 static MUST_CHECK enum err
 read_stream(struct yaml_reader *r, union yaml_result *ret)
 {
@@ -181,6 +202,8 @@ read_stream(struct yaml_reader *r, union yaml_result *ret)
 
 	if (e == OK)
 		e = yaml_next(r);
+	if (e == OK && r->all_documents)
+		return read_documents(r, ret);
 	if (e == OK && r->event.type == YAML_DOCUMENT_START_EVENT) {
 		e = yaml_next(r);
 		if (e == OK)

@@ -34,6 +34,7 @@ struct yaml_reader {
 	const char *file; /* file name for diagnostics, or NULL */
 	bool go_compat; /* follow the behavior and messages of Go's yaml.v3 */
 	bool validate_rest; /* also validate the text after the first document */
+	bool all_documents; /* build an array of the documents; for the value builder */
 	/* Internal state. */
 	yaml_parser_t parser;
 	yaml_event_t event; /* current event */

@@ -287,6 +287,16 @@ yaml_to_value(struct arena *arena, struct str text, const char *file,
 }
 
 enum err
+yaml_to_documents(struct arena *arena, struct str text, struct value *ret,
+    struct diag *diag)
+{
+	struct yaml_reader r = { .arena = arena, .diag = diag, .go_compat = true,
+		.all_documents = true };
+
+	return read_value(&r, text, ret);
+}
+
+enum err
 yaml_to_data(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag)
 {

@@ -24,6 +24,9 @@ MUST_CHECK enum err yaml_to_value(struct arena *arena, struct str text,
  * Errors use Go's messages, which include the line. */
 MUST_CHECK enum err yaml_to_data(struct arena *arena, struct str text,
     struct value *ret, struct diag *diag);
+/* Works like yaml_to_data(), but returns an array of all documents. */
+MUST_CHECK enum err yaml_to_documents(struct arena *arena, struct str text,
+    struct value *ret, struct diag *diag);
 /* Returns the line of the mapping key at `path`, or of its longest existing
  * prefix, for error messages. Returns 0 if unknown. */
 unsigned yaml_row(struct str text, const struct str path[], size_t n);

@@ -20,10 +20,7 @@ spec:
       type: string
       jsonPath: '.spec.scaleTargetRef.kind'
       priority: 1
-    - name: Workload
-      type: string
-      jsonPath: '.spec.scaleTargetRef.name'
-      priority: 1
+    - {name: Workload, type: string, jsonPath: '.spec.scaleTargetRef.name'}
     - {name: Min, type: integer, jsonPath: '.spec.minReplicas'}
     - {name: Max, type: integer, jsonPath: '.spec.maxReplicas'}
     - {name: Current, type: integer, jsonPath: '.status.currentReplicas'}
@@ -128,27 +125,180 @@ spec:
                 items:
                   type: object
                   properties:
-                    name: {type: string, pattern: '^[-A-Za-z0-9_.]{1,63}$'}
+                    name:
+                      type: string
+                      description: 'name in input.metrics; without a source, agents report the metric'
+                      pattern: '^[-A-Za-z0-9_.]{1,63}$'
                     resource:
                       type: string
+                      description: 'resource to track; such an entry has no name'
                       enum: [cpu, memory]
-                    query: {type: string, maxLength: 1024, minLength: 1}
-                    perReplica: {type: number, exclusiveMinimum: true, minimum: 0}
-                    utilization: {type: number, maximum: 1000, minimum: 1}
-                    value: {type: number, exclusiveMinimum: true, minimum: 0}
+                    container:
+                      type: string
+                      description: 'container whose resource is tracked (default: the whole pod)'
+                      pattern: '^[-A-Za-z0-9_.]{1,63}$'
+                    pods:
+                      type: object
+                      description: 'metric of each pod, from the Kubernetes custom metrics API'
+                      properties:
+                        metric:
+                          type: string
+                          description: name of the metric
+                          maxLength: 1024
+                          minLength: 1
+                        selector:
+                          type: string
+                          description: 'label selector of the series, such as `verb=GET,code in (200,204)`'
+                          maxLength: 1024
+                          minLength: 1
+                      required: [metric]
+                    object:
+                      type: object
+                      description: 'metric of an object in the namespace, from the Kubernetes custom metrics API'
+                      properties:
+                        apiVersion:
+                          type: string
+                          description: 'API version of the object (default: v1)'
+                          maxLength: 1024
+                          minLength: 1
+                        kind:
+                          type: string
+                          description: kind of the object
+                          pattern: '^[-A-Za-z0-9_.]{1,63}$'
+                        name:
+                          type: string
+                          description: name of the object
+                          maxLength: 1024
+                          minLength: 1
+                        metric:
+                          type: string
+                          description: name of the metric
+                          maxLength: 1024
+                          minLength: 1
+                        selector:
+                          type: string
+                          description: 'label selector of the series, such as `verb=GET,code in (200,204)`'
+                          maxLength: 1024
+                          minLength: 1
+                      required: [kind, name, metric]
+                    external:
+                      type: object
+                      description: metric from the Kubernetes external metrics API
+                      properties:
+                        metric:
+                          type: string
+                          description: name of the metric
+                          maxLength: 1024
+                          minLength: 1
+                        selector:
+                          type: string
+                          description: 'label selector of the series, such as `verb=GET,code in (200,204)`'
+                          maxLength: 1024
+                          minLength: 1
+                      required: [metric]
+                    query:
+                      type: string
+                      description: PromQL query that returns one value
+                      maxLength: 4096
+                      minLength: 1
+                    activation:
+                      type: number
+                      description: 'with min 0, the metric needs replicas only while it is above this value'
+                      minimum: 0
+                    average:
+                      type: number
+                      description: 'target for the average over the pods; cores or bytes for a resource'
+                      exclusiveMinimum: true
+                      minimum: 0
+                    ifEmpty:
+                      type: number
+                      description: 'value of a query that succeeds without a number (default: the metric is missing)'
+                      minimum: 0
+                    perReplica:
+                      type: number
+                      description: target for the metric divided by the replicas
+                      exclusiveMinimum: true
+                      minimum: 0
+                    scrape:
+                      type: object
+                      description: "metric that the workload's pods serve in the Prometheus text format"
+                      properties:
+                        metric:
+                          type: string
+                          description: name of the metric
+                          maxLength: 1024
+                          minLength: 1
+                        path:
+                          type: string
+                          description: 'URL path (default: /metrics)'
+                          maxLength: 1024
+                          minLength: 1
+                        port:
+                          type: integer
+                          description: port of the pods
+                          maximum: 65535
+                          minimum: 1
+                        selector:
+                          type: string
+                          description: 'label selector of the series, such as `verb=GET,code in (200,204)`'
+                          maxLength: 1024
+                          minLength: 1
+                      required: [port, metric]
+                    server:
+                      type: string
+                      description: 'Prometheus server to query (default: the one named `default`)'
+                      pattern: '^[-A-Za-z0-9_.]{1,63}$'
+                    utilization:
+                      type: number
+                      description: target utilization of the resource in percent
+                      maximum: 10000
+                      minimum: 1
+                    value:
+                      type: number
+                      description: target for the metric itself
+                      exclusiveMinimum: true
+                      minimum: 0
                   x-kubernetes-validations:
                   - message: specify either resource or name
                     rule: 'has(self.resource) != has(self.name)'
-                maxItems: 8
+                  - message: 'specify at most one of: resource, query, pods, object, external, scrape'
+                    rule: '[has(self.resource), has(self.query), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() <= 1'
+                  - message: 'specify exactly one of: utilization, average, perReplica, value'
+                    rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value)].filter(x, x).size() == 1'
+                  - message: 'container is only valid with: resource'
+                    rule: '!has(self.container) || [has(self.resource)].filter(x, x).size() > 0'
+                  - message: 'server is only valid with: query'
+                    rule: '!has(self.server) || [has(self.query)].filter(x, x).size() > 0'
+                  - message: 'ifEmpty is only valid with: query'
+                    rule: '!has(self.ifEmpty) || [has(self.query)].filter(x, x).size() > 0'
+                  - message: 'utilization is only valid with: resource'
+                    rule: '!has(self.utilization) || [has(self.resource)].filter(x, x).size() > 0'
+                  - message: 'average is only valid with: resource, pods, scrape'
+                    rule: '!has(self.average) || [has(self.resource), has(self.pods), has(self.scrape)].filter(x, x).size() > 0'
+                  - message: 'perReplica is not valid with: resource, pods'
+                    rule: '!has(self.perReplica) || [has(self.resource), has(self.pods)].filter(x, x).size() == 0'
+                  - message: 'value is not valid with: resource, pods, scrape'
+                    rule: '!has(self.value) || [has(self.resource), has(self.pods), has(self.scrape)].filter(x, x).size() == 0'
+                  - message: 'activation is not valid with: resource'
+                    rule: '!has(self.activation) || [has(self.resource)].filter(x, x).size() == 0'
+                maxItems: 16
               parameters:
                 type: object
                 description: free-form map passed to the policy as input.spec.parameters
                 x-kubernetes-preserve-unknown-fields: true
+              paused:
+                type: boolean
+                description: stops scaling and leaves the size as it is
+              pausedReplicas:
+                type: integer
+                description: 'stops scaling and holds this size, which may be outside min and max'
+                maximum: 100000
+                minimum: 0
               queries:
                 type: object
                 description: PromQL queries by metric name
-                additionalProperties: {type: string, maxLength: 1024, minLength: 1}
-                maxProperties: 8
+                additionalProperties: {type: string, maxLength: 4096, minLength: 1}
+                maxProperties: 16
               replicas:
                 type: integer
                 description: 'replicas to start with while there is nothing to observe; an observed size takes precedence'

@@ -1,0 +1,196 @@
+/* regent import: reads manifests from files or from a cluster. It reaches a cluster
+ * through kubectl, so that every kubeconfig and credential plugin works. */
+#include <stdio.h>
+#include <sys/wait.h>
+
+#include "base/name_validation.h"
+#include "cli/client/client.h"
+#include "cli/core/input_file.h"
+#include "cli/kubernetes/importer.h"
+
+enum { KUBECTL_OUTPUT_MAX = 256 << 20, SHELL_NOT_FOUND = 127 };
+enum { OUTPUT_RESOURCES, OUTPUT_TARGETS };
+
+struct import_options {
+	struct option_list files;
+	const char *namespace, *kubeconfig, *kube_context, *region, *agent;
+	bool all_namespaces;
+	unsigned output;
+};
+
+static const char *const outputs[] = { "resources", "targets", NULL };
+
+#define AT(field) offsetof(struct import_options, field)
+static const struct option import_table[] = {
+	{ "file", 'f', OPTION_LIST, AT(files), "PATH",
+	    "Read a file, a directory of .yaml, .yml and .json files, or - for standard "
+	    "input, instead of the cluster (repeatable)", NULL },
+	{ "all-namespaces", 'A', OPTION_FLAG, AT(all_namespaces), NULL,
+	    "Read all namespaces of the cluster", NULL },
+	{ "namespace", 'n', OPTION_TEXT, AT(namespace), "NAME",
+	    "Read this namespace; with --file, assume it for objects that have none", NULL },
+	{ "kubeconfig", 0, OPTION_TEXT, AT(kubeconfig), "FILE",
+	    "Use this kubeconfig (env KUBECONFIG)", NULL },
+	{ "kube-context", 0, OPTION_TEXT, AT(kube_context), "NAME",
+	    "Use this context of the kubeconfig", NULL },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
+	    "Print custom resources, or the input of regent apply", outputs },
+	{ "region", 0, OPTION_TEXT, AT(region), "NAME",
+	    "Use this region with -o targets (default \"default\")", NULL },
+	{ "agent", 0, OPTION_TEXT, AT(agent), "ID",
+	    "Use this actuator with -o targets (default \"kubernetes\")", NULL },
+	{ 0 },
+};
+#undef AT
+
+struct import_ctx {
+	const struct import_options *options;
+	struct importer importer;
+	bool read_failed;
+};
+
+static void
+report_error(void *ctx, const struct diag *diag)
+{
+	struct import_ctx *c = ctx;
+
+	IGNORE_RESULT(client_error(EXIT_FAILED, "%s", diag->text));
+	c->read_failed = true;
+}
+
+static void
+add_text(void *ctx, const char *name, struct str text)
+{
+	struct import_ctx *c = ctx;
+	struct diag diag = { 0 };
+
+	if (importer_add(&c->importer, text, &diag) == OK)
+		return;
+	IGNORE_RESULT(client_error(EXIT_FAILED, "%s: %s%s", name, diag.text,
+	    str_find(text, STR("{{"), 0) < 0 ? "" : "; render templates first, as in "
+	    "`helm template CHART | regent import -f -`"));
+	c->read_failed = true;
+}
+
+/* Appends --name=value, quoted for the shell, unless `value` is NULL. */
+static void
+flag_add(struct buf *command, const char *name, const char *value)
+{
+	if (value == NULL)
+		return;
+	buf_printf(command, " --%s='", name);
+	for (; *value != '\0'; value++)
+		if (*value == '\'')
+			buf_add_c(command, "'\\''");
+		else
+			buf_add_byte(command, *value);
+	buf_add_byte(command, '\'');
+}
+
+/* Runs kubectl, which prints its own errors, and appends its output. There is no timeout,
+ * because a credential plugin may wait for a sign-in. */
+static enum err
+kubectl_run(const struct import_options *options, const char *arguments, struct buf *out,
+    struct diag *diag)
+{
+	struct buf command = { 0 };
+	char block[BUFSIZ];
+	FILE *output;
+	size_t got;
+	int status;
+
+	buf_printf(&command, "kubectl %s", arguments);
+	flag_add(&command, "kubeconfig", options->kubeconfig);
+	flag_add(&command, "context", options->kube_context);
+	flag_add(&command, "namespace", options->namespace);
+	output = popen(buf_cstr(&command), "r");
+	buf_fini(&command);
+	if (output == NULL)
+		return err_errno(diag, "cannot run kubectl");
+	while (out->len <= KUBECTL_OUTPUT_MAX && (got = fread(block, 1, sizeof(block), output)) > 0)
+		buf_add(out, block, got);
+	status = pclose(output);
+	if (out->len > KUBECTL_OUTPUT_MAX)
+		return err_set(diag, ERR_LIMIT, "`kubectl %s` printed more than %d MiB; import "
+		    "one namespace at a time", arguments, KUBECTL_OUTPUT_MAX >> 20);
+	if (WIFEXITED(status) && WEXITSTATUS(status) == SHELL_NOT_FOUND)
+		return err_set(diag, ERR_IO, "cannot read the cluster without kubectl; install "
+		    "it, or pass manifests with --file");
+	return status == 0 ? OK : err_set(diag, ERR_IO, "`kubectl %s` failed; check the "
+	    "kubeconfig and your permissions, or pass manifests with --file", arguments);
+}
+
+static void
+cluster_read(struct import_ctx *c)
+{
+	struct arena *arena = c->importer.arena;
+	struct buf served = { 0 }, list = { 0 };
+	struct diag diag = { 0 };
+	const char *resource;
+
+	/* If an aggregated API is down, kubectl fails but still lists the other resources. */
+	buf_add_byte(&served, '\n');
+	if (kubectl_run(c->options, "api-resources -o name", &served, &diag) != OK &&
+	    served.len == 1)
+		report_error(c, &diag);
+	for (size_t i = 0; (resource = importer_resource(i)) != NULL; i++) {
+		if (strstr(buf_cstr(&served), arena_printf(arena, "\n%s\n", resource)) == NULL)
+			continue;
+		if (kubectl_run(c->options, arena_printf(arena, "get %s -o json%s", resource,
+		    c->options->all_namespaces ? " --all-namespaces" : ""), &list, &diag) != OK)
+			report_error(c, &diag);
+		else
+			add_text(c, resource, str_from(arena_memdup(arena, list.data, list.len),
+			    list.len));
+		buf_clear(&list);
+	}
+	buf_fini(&served);
+	buf_fini(&list);
+}
+
+static enum exit_code
+import_run(const struct call *call)
+{
+	const struct import_options *o = call->options;
+	struct import_ctx c = { .options = o, .importer = { .arena = call->arena,
+		.as_targets = o->output == OUTPUT_TARGETS, .region = o->region,
+		.agent = o->agent, .namespace = o->namespace } };
+	struct diag diag = { 0 };
+
+	if (o->files.n != 0 && (o->all_namespaces || o->kubeconfig != NULL ||
+	    o->kube_context != NULL))
+		return command_usage(call->command, "--file cannot be combined with "
+		    "--all-namespaces, --kubeconfig or --kube-context");
+	if (name_check(NAME_ID, str_from_c(o->region), "--region", &diag) != OK ||
+	    name_check(NAME_ID, str_from_c(o->agent), "--agent", &diag) != OK)
+		return command_usage(call->command, "%s", diag.text);
+	for (size_t i = 0; i < o->files.n; i++)
+		input_manifests_read(call->arena, o->files.items[i],
+		    &(struct manifest_visitor){ &c, add_text, report_error });
+	if (o->files.n == 0)
+		cluster_read(&c);
+	/* A user who may list HPAs but not DestinationRules still gets the HPAs. */
+	if (c.read_failed && (o->files.n != 0 || c.importer.objects.n == 0))
+		return client_error(EXIT_REFUSED, "nothing was imported");
+	importer_run(&c.importer);
+	command_print(&c.importer.output);
+	command_print_error(&c.importer.messages);
+	importer_fini(&c.importer);
+	return c.read_failed || c.importer.n_refused != 0 ? EXIT_FAILED : EXIT_OK;
+}
+
+const struct command command_import = {
+	.name = "import",
+	.arguments = "",
+	.summary = "Convert HPAs, KEDA and Istio objects to Regent's",
+	.about = "Reads HorizontalPodAutoscalers, KEDA ScaledObjects and the outlier detection "
+	    "of Istio DestinationRules from files, or from a cluster through kubectl. Prints "
+	    "ScalingTargets in observe mode and Circuits in shadow mode. It changes nothing "
+	    "and needs no controller. Every field that is not translated is named on standard "
+	    "error and in a comment. If an object cannot be imported, the others are printed "
+	    "and the exit status is 1. See regent help kubernetes-migration.",
+	.options = import_table,
+	.defaults = &(const struct import_options){ .region = "default", .agent = "kubernetes" },
+	.options_size = sizeof(struct import_options),
+	.run = import_run,
+};

@@ -1,0 +1,356 @@
+/* Dispatches Kubernetes objects to their translators, validates the results, and writes
+ * them with their notes. */
+#include "cli/kubernetes/importer.h"
+
+#include "cli/kubernetes/translation.h"
+#include "cli/kubernetes/yaml_output.h"
+#include "decision/pipeline/pipeline.h"
+#include "kubernetes/resources/convert.h"
+#include "storage/state/state.h"
+#include "value/yaml/yaml.h"
+
+enum {
+	LIST_DEPTH_MAX = 8,
+	OBJECT_BYTES_MAX = 4 << 20, /* in memory; Kubernetes stores at most 1.5 MiB */
+};
+
+/* With one of these labels, a deployment tool would adopt or prune the new resource. */
+#define OWNERSHIP_LABELS "app.kubernetes.io/instance|app.kubernetes.io/managed-by|" \
+	"heritage|*helm.sh/*|*argoproj.io/*|*fluxcd.io/*|*keda.sh/*|*k14s.io/*|" \
+	"applyset.kubernetes.io/*|addonmanager.kubernetes.io/*|applied-by"
+
+static void
+scaled_job_refuse(struct translation *t, struct source_field object)
+{
+	UNUSED(t);
+	source_reject(source_get(object, "kind"), "a ScaledJob creates Jobs, but Regent only "
+	    "resizes workloads; keep it in KEDA, or run the consumer as a Deployment");
+}
+
+static const struct source_kind {
+	const char *kind, *resource;
+	void (*translate)(struct translation *t, struct source_field object);
+	enum custom_resource_kind result;
+} source_kinds[] = {
+	{ "HorizontalPodAutoscaler", "horizontalpodautoscalers.autoscaling", hpa_translate,
+	    CUSTOM_RESOURCE_TARGET },
+	{ "ScaledObject", "scaledobjects.keda.sh", keda_translate, CUSTOM_RESOURCE_TARGET },
+	{ "ScaledJob", "scaledjobs.keda.sh", scaled_job_refuse, CUSTOM_RESOURCE_TARGET },
+	{ "DestinationRule", "destinationrules.networking.istio.io", istio_translate,
+	    CUSTOM_RESOURCE_CIRCUIT },
+};
+
+static const struct result_kind {
+	const char *kind, *section, *mode;
+	enum row_object row;
+	enum err (*check)(struct value spec, struct diag *diag);
+} result_kinds[] = {
+	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", "observe", ROW_TARGET,
+	    state_check_target },
+	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", "shadow", ROW_CIRCUIT,
+	    state_check_circuit },
+};
+
+struct run {
+	struct importer *importer;
+	bool name_servers;
+	struct map origins; /* from each key to the title of the object that it came from */
+	struct map names, ignored_kinds; /* sets */
+	struct buf sections[ARRAY_LEN(result_kinds)];
+	size_t n_incomplete;
+};
+
+/* One object on its way through the import. */
+struct item {
+	struct translation t;
+	struct source_field object;
+	enum custom_resource_kind kind;
+	const char *title, *name, *namespace; /* `namespace` may be "" */
+	struct value labels, resource, spec;
+	struct str key;
+};
+
+const char *
+importer_resource(size_t i)
+{
+	return i < ARRAY_LEN(source_kinds) ? source_kinds[i].resource : NULL;
+}
+
+/* Input */
+
+/* `type` has the apiVersion and kind that the items of a typed list omit. */
+static enum err
+objects_add(struct importer *importer, struct value v, struct value type, unsigned depth,
+    struct diag *diag)
+{
+	struct str kind = wire_str_or(v, "kind", STR(""));
+	struct arena *arena = importer->arena;
+	enum err e = OK;
+
+	if (depth == LIST_DEPTH_MAX)
+		return err_set(diag, ERR_LIMIT, "lists are nested more than %d deep",
+		    LIST_DEPTH_MAX);
+	if (str_ends_with(kind, STR("List")) && wire_get(v, "items").tag == VALUE_ARRAY) {
+		type = OBJECT(arena, { "apiVersion", wire_get(v, "apiVersion") },
+		    { "kind", value_string(str_from(kind.p, kind.len - strlen("List"))) });
+		v = wire_get(v, "items");
+	}
+	if (v.tag == VALUE_OBJECT)
+		avec_push(arena, &importer->objects, value_merge(arena, v, type));
+	for (uint32_t i = 0; e == OK && v.tag == VALUE_ARRAY && i < v.len; i++)
+		e = objects_add(importer, v.items[i], type, depth + 1, diag);
+	return e;
+}
+
+enum err
+importer_add(struct importer *importer, struct str text, struct diag *diag)
+{
+	struct value v;
+	enum err e = value_from_json(importer->arena, text, NULL, &v, NULL);
+
+	if (e != OK)
+		e = yaml_to_documents(importer->arena, text, &v, diag);
+	return e != OK ? e : objects_add(importer, v, value_object_from(NULL, 0), 0, diag);
+}
+
+/* Translation */
+
+static void
+metadata_read(const struct importer *importer, struct item *item)
+{
+	struct source_field metadata = source_get(item->object, "metadata");
+	struct source_field labels = source_get(metadata, "labels");
+	struct arena *arena = item->t.arena;
+	VEC(struct value_pair) copied = { 0 };
+
+	source_use(source_get(item->object, "apiVersion"));
+	source_use(source_get(item->object, "status"));
+	source_use(source_get(metadata, "managedFields"));
+	item->name = translation_object_name(source_get(metadata, "name"), NULL);
+	item->namespace = translation_object_name(source_get(metadata, "namespace"),
+	    importer->namespace != NULL ? importer->namespace : "");
+	item->title = arena_printf(importer->arena, "%s %s%s%s",
+	    source_text(source_get(item->object, "kind"), NULL), item->namespace,
+	    item->namespace[0] == '\0' ? "" : "/", source_peek(source_get(metadata, "name")));
+	for (uint32_t i = 0; labels.value.tag == VALUE_OBJECT && i < labels.value.len; i++) {
+		struct value_pair label = labels.value.pairs[i];
+
+		if (label.val.tag != VALUE_STRING || label.key.len > SOURCE_PATH_MAX ||
+		    source_matches(OWNERSHIP_LABELS,
+			arena_strndup(arena, label.key.text, label.key.len)))
+			continue;
+		source_use(source_at(labels, i));
+		avec_push(arena, &copied, label);
+	}
+	item->labels = copied.n == 0 ? VALUE_UNDEF : value_object_sorted(copied.items, copied.n);
+}
+
+/* An HPA and a ScaledObject may share a name, but their ScalingTargets cannot. Circuits
+ * with the same name have the same key, which is an error. */
+static const char *
+resource_name(struct run *run, const struct item *item)
+{
+	struct arena *arena = run->importer->arena;
+	const char *name = item->name;
+
+	if (item->kind == CUSTOM_RESOURCE_TARGET && map_put(&run->names,
+	    str_from_c(arena_printf(arena, "%s/%s", item->namespace, name)), run) != NULL) {
+		name = arena_printf(arena, "%s-" STR_FMT, name,
+		    STR_ARG(value_str(wire_get(item->t.workload, "name"))));
+		if (map_put(&run->names, str_from_c(arena_printf(arena, "%s/%s",
+		    item->namespace, name)), run) != NULL)
+			source_reject(source_get(item->object, "metadata"),
+			    "the name is in use; rename the object");
+	}
+	return name;
+}
+
+static void
+resource_build(struct run *run, struct item *item)
+{
+	struct translation *t = &item->t;
+	struct arena *arena = t->arena;
+
+	if (t->metrics.n != 0)
+		translation_set(t, "metrics", value_array(t->metrics.items, t->metrics.n));
+	if (t->schedule.n != 0)
+		translation_set(t, "settings/schedule",
+		    value_array(t->schedule.items, t->schedule.n));
+	if (run->importer->as_targets && value_defined(item->labels))
+		translation_set(t, "labels", item->labels);
+	item->resource = OBJECT(arena,
+	    { "apiVersion", value_string_c(CUSTOM_RESOURCE_API_VERSION) },
+	    { "kind", value_string_c(result_kinds[item->kind].kind) },
+	    { "metadata", OBJECT(arena, { "name", value_string_c(resource_name(run, item)) },
+		{ "namespace", item->namespace[0] == '\0' ? VALUE_UNDEF :
+		    value_string_c(item->namespace) }, { "labels", item->labels }) },
+	    { "spec", value_merge(arena, custom_resource_from_spec(arena, t->spec),
+		OBJECT(arena, { "scaleTargetRef", t->workload })) });
+}
+
+/* Converts the resource as the agent would, and checks it as a controller would. */
+static void
+resource_check(struct run *run, struct item *item)
+{
+	const struct result_kind *kind = &result_kinds[item->kind];
+	const struct importer *importer = run->importer;
+	struct source_field spec = source_get(item->object, "spec");
+	struct arena *arena = item->t.arena;
+	struct value resource = value_merge(arena, item->resource, value_nest(arena,
+	    STR("metadata/namespace"), value_string_c("default")));
+	struct diag diag = { 0 };
+	struct state_key parts;
+
+	if (custom_resource_to_spec(arena, item->kind, resource, str_from_c(importer->region),
+		str_from_c(importer->agent), &item->key, &item->spec, &diag) != OK ||
+	    state_object_key(item->key, kind->row, &parts, &diag) != OK ||
+	    kind->check(item->spec, &diag) != OK ||
+	    pipeline_check_spec(kind->row, item->spec, &diag) != OK)
+		source_reject(spec, "%s", diag.text);
+	else if (map_has(&run->origins, item->key))
+		source_reject(spec, STR_FMT " was already imported from %s; merge the two by "
+		    "hand", STR_ARG(item->key), (const char *)map_get(&run->origins, item->key));
+}
+
+/* Output */
+
+/* Writes the errors, or else the notes, to `messages` and as comments to `yaml` (unless it
+ * is NULL). Consecutive notes with the same text share a line. */
+static void
+notes_write(const struct item *item, bool errors, struct buf *messages, struct buf *yaml,
+    unsigned indent)
+{
+	const struct source_note *notes = item->t.reader.notes.items;
+	size_t n = item->t.reader.notes.n;
+	struct buf line = { 0 };
+
+	if (n != 0)
+		buf_printf(messages, "%s:%s\n", item->title, errors ? " not imported" : "");
+	for (size_t i = 0; i < n; i++) {
+		if (notes[i].is_error != errors)
+			continue;
+		buf_printf(&line, "%s%s", line.len == 0 ? "" : ", ", notes[i].path);
+		if (i + 1 < n && notes[i + 1].is_error == errors &&
+		    strcmp(notes[i].text, notes[i + 1].text) == 0)
+			continue;
+		buf_printf(&line, ": %s", notes[i].text);
+		buf_printf(messages, "  %s\n", buf_cstr(&line));
+		if (yaml != NULL)
+			yaml_output_add_comment(buf_str(&line), indent, yaml);
+		buf_clear(&line);
+	}
+	buf_fini(&line);
+}
+
+static void
+item_write(struct run *run, const struct item *item)
+{
+	struct importer *importer = run->importer;
+	struct arena *arena = item->t.arena;
+	const char *key = arena_strndup(importer->arena, item->key.p, item->key.len);
+	struct buf *out = importer->as_targets ? &run->sections[item->kind] : &importer->output;
+	unsigned indent = importer->as_targets ? 2 : 0;
+
+	if (!importer->as_targets && out->len != 0)
+		buf_add_c(out, "---\n");
+	yaml_output_add_comment(str_from_c(arena_printf(arena, "Imported from %s.",
+	    item->title)), indent, out);
+	notes_write(item, false, &importer->messages, out, indent);
+	yaml_output_add(importer->as_targets ? OBJECT(arena, { key, item->spec }) :
+	    item->resource, indent, out);
+	map_put(&run->origins, str_from_c(key), (char *)item->title);
+	importer->n_imported++;
+	run->n_incomplete += item->t.incomplete;
+}
+
+static void
+object_import(struct run *run, const struct source_kind *kind, struct value object)
+{
+	struct importer *importer = run->importer;
+	struct arena *arena = arena_new();
+	struct item item = { .kind = kind->result, .t = { .arena = arena,
+		.reader.arena = arena, .name_servers = run->name_servers } };
+	struct translation *t = &item.t;
+
+	item.object = (struct source_field){ &t->reader, object, "", false };
+	t->spec = OBJECT(arena, { "mode", value_string_c(result_kinds[item.kind].mode) });
+	metadata_read(importer, &item);
+	if (value_total_size(object) > OBJECT_BYTES_MAX / sizeof(struct value))
+		source_reject(source_get(item.object, "spec"), "the object is larger than %d MiB",
+		    OBJECT_BYTES_MAX >> 20);
+	else
+		kind->translate(t, item.object);
+	if (t->skipped == NULL && !translation_failed_since(t, 0)) {
+		source_report_unused(item.object, translation_advice);
+		resource_build(run, &item);
+		resource_check(run, &item);
+	}
+	if (t->skipped != NULL) {
+		buf_printf(&importer->messages, "%s: skipped: %s\n", item.title, t->skipped);
+	} else if (translation_failed_since(t, 0)) {
+		notes_write(&item, true, &importer->messages, NULL, 0);
+		importer->n_refused++;
+	} else {
+		item_write(run, &item);
+	}
+	map_fini(&t->reader.used);
+	arena_free(arena);
+}
+
+static void
+summary_write(const struct run *run)
+{
+	struct importer *importer = run->importer;
+	struct buf *out = &importer->messages;
+	const struct map_entry *entry;
+	size_t cursor = 0, n = 0;
+
+	while ((entry = map_next(&run->ignored_kinds, &cursor)) != NULL)
+		buf_printf(out, "%s" STR_FMT, n++ == 0 ? "ignored other kinds: " : ", ",
+		    STR_ARG(entry->key));
+	buf_printf(out, "%s%zu imported", n == 0 ? "" : "\n", importer->n_imported);
+	if (run->n_incomplete != 0)
+		buf_printf(out, " (%zu with a metric that has no source)", run->n_incomplete);
+	if (importer->n_refused != 0)
+		buf_printf(out, ", %zu not imported", importer->n_refused);
+	else if (importer->n_imported == 0)
+		buf_add_c(out, ": found no HPA, ScaledObject or outlier detection");
+	buf_add_byte(out, '\n');
+}
+
+void
+importer_run(struct importer *importer)
+{
+	struct run run = { .importer = importer, .name_servers =
+		keda_uses_several_servers(importer->objects.items, importer->objects.n) };
+
+	for (size_t i = 0; i < importer->objects.n; i++) {
+		struct value object = importer->objects.items[i];
+		struct str kind = wire_str_or(object, "kind", STR(""));
+		size_t k = 0;
+
+		while (k < ARRAY_LEN(source_kinds) && !str_eq_c(kind, source_kinds[k].kind))
+			k++;
+		if (k < ARRAY_LEN(source_kinds))
+			object_import(&run, &source_kinds[k], object);
+		else
+			map_put(&run.ignored_kinds, kind.len == 0 ? STR("(no kind)") : kind, &run);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(run.sections); i++) {
+		if (run.sections[i].len != 0)
+			buf_printf(&importer->output, "%s:\n%s", result_kinds[i].section,
+			    buf_cstr(&run.sections[i]));
+		buf_fini(&run.sections[i]);
+	}
+	summary_write(&run);
+	map_fini(&run.origins);
+	map_fini(&run.names);
+	map_fini(&run.ignored_kinds);
+}
+
+void
+importer_fini(struct importer *importer)
+{
+	buf_fini(&importer->output);
+	buf_fini(&importer->messages);
+}

@@ -1,0 +1,304 @@
+/* Translates KEDA ScaledObjects. */
+#include "base/ascii.h"
+#include "cli/kubernetes/translation.h"
+
+#define ANNOTATION_PREFIX "autoscaling.keda.sh/"
+
+/* The keys in which triggers without a translation keep their target value. */
+#define TARGET_KEYS "targetValue|threshold|value|targetQueryValue|targetMetricValue|" \
+	"queryValue|queueLength|lagThreshold|unprocessedEventThreshold"
+
+enum {
+	DEFAULT_MAX_REPLICAS = 100,
+	DEFAULT_POLLING_S = 30,
+	DEFAULT_COOLDOWN_S = 300,
+	FALLBACK_MIN_S = 10,
+	FALLBACK_MAX_S = 86400,
+};
+
+/* Triggers */
+
+/* Returns the host, port and path of a URL, which hold no credentials. */
+static struct str
+server_location(struct str url)
+{
+	ptrdiff_t scheme = str_find(url, STR("://"), 0), query = str_find(url, STR("?"), 0);
+	size_t start = scheme < 0 ? 0 : (size_t)scheme + 3;
+	size_t end = query < 0 ? url.len : (size_t)query;
+
+	for (size_t i = start; i < url.len; i++)
+		if (url.p[i] == '@')
+			start = i + 1;
+	while (end > start && url.p[end - 1] == '/')
+		end--;
+	return end > start ? str_from(url.p + start, end - start) : STR("");
+}
+
+bool
+keda_uses_several_servers(const struct value *objects, size_t n)
+{
+	struct str first = { 0 };
+
+	for (size_t i = 0; i < n; i++) {
+		struct value triggers = wire_get(wire_get(objects[i], "spec"), "triggers");
+
+		for (uint32_t k = 0; triggers.tag == VALUE_ARRAY && k < triggers.len; k++) {
+			struct value trigger = triggers.items[k];
+			struct str server = server_location(wire_str_or(
+			    wire_get(trigger, "metadata"), "serverAddress", STR("")));
+
+			if (!str_eq_c(wire_str_or(trigger, "type", STR("")), "prometheus"))
+				continue;
+			if (first.p != NULL && !str_eq(first, server))
+				return true;
+			first = server;
+		}
+	}
+	return false;
+}
+
+/* Returns the `server` of a query. Its digest distinguishes URLs that differ only late. */
+static struct value
+server_translate(struct translation *t, struct source_field address)
+{
+	struct str location = server_location(str_from_c(source_text(address, "")));
+	const char *text = arena_strndup(t->arena, location.p, location.len), *name;
+	uint8_t digest[SHA256_SIZE];
+
+	if (!t->name_servers) {
+		source_note(address, "the query runs on the agent's default Prometheus server; "
+		    "point --prometheus at %s", text);
+		return VALUE_UNDEF;
+	}
+	sha256_bytes(location.p, location.len, digest);
+	name = arena_printf(t->arena, "%.*s-%02x%02x", (int)MIN(strcspn(text, ".:/"), 32u),
+	    translation_slug(t->arena, text), digest[0], digest[1]);
+	source_note(address, "the input uses several Prometheus servers; give the agent "
+	    "--prometheus %s=URL for %s, or remove `server` to use the default one", name, text);
+	return value_string_c(name);
+}
+
+static void
+prometheus_read(struct translation *t, struct source_field metadata,
+    struct metric_draft *draft)
+{
+	static const char *const tenant_keys[] = { "customHeaders", "cortexOrgID", "namespace",
+		"queryParameters" };
+	struct str query = str_from_c(source_text(source_get(metadata, "query"), NULL));
+	bool empty_is_zero = source_bool(source_get(metadata, "ignoreNullValues"), true);
+
+	while (query.len != 0 && ascii_is_space(query.p[query.len - 1]))
+		query.len--;
+	/* A query for the wrong tenant is empty, which must not look like no load. */
+	for (size_t i = 0; i < ARRAY_LEN(tenant_keys); i++) {
+		if (!source_has(source_get(metadata, tenant_keys[i])))
+			continue;
+		source_note(source_get(metadata, tenant_keys[i]), "not sent with the query, so "
+		    "an empty result counts as missing instead of 0; use --prometheus-headers "
+		    "or a label in the query, then set ifEmpty");
+		empty_is_zero = false;
+	}
+	draft->name = source_text(source_get(metadata, "metricName"), draft->name);
+	draft->target = source_quantity(source_get(metadata, "threshold"), SOURCE_REQUIRED);
+	draft->source = OBJECT(t->arena, { "query", value_string(query) },
+	    { "server", server_translate(t, source_get(metadata, "serverAddress")) },
+	    { "if_empty", empty_is_zero ? value_int(0) : VALUE_UNDEF });
+}
+
+static void
+resource_read(struct arena *arena, const char *resource, struct source_field metadata,
+    struct metric_draft *draft)
+{
+	struct source_field type = source_has(source_get(metadata, "type")) ?
+	    source_get(metadata, "type") : source_get(draft->origin, "metricType");
+	const char *container = source_text(source_get(metadata, "containerName"), "");
+	const char *choice = source_text(type, "");
+
+	if (!source_matches("Utilization|AverageValue", choice))
+		source_reject(type, "expected Utilization or AverageValue");
+	draft->target_key = strcmp(choice, "Utilization") == 0 ? "utilization" : "average";
+	draft->target = source_quantity(source_get(metadata, "value"), SOURCE_REQUIRED);
+	draft->source = OBJECT(arena, { "resource", value_string_c(resource) },
+	    { "container", container[0] == '\0' ? VALUE_UNDEF : value_string_c(container) });
+}
+
+/* Reads what all external metrics have. Each trigger type has its own name for the
+ * activation threshold, such as activationLagThreshold. */
+static void
+thresholds_read(struct source_field metadata, struct metric_draft *draft)
+{
+	struct source_field type = source_get(draft->origin, "metricType");
+	const char *choice = source_text(type, "AverageValue");
+	struct value v = metadata.value;
+
+	if (strcmp(choice, "Value") == 0)
+		draft->target_key = "value";
+	else if (strcmp(choice, "AverageValue") != 0)
+		source_reject(type, "expected AverageValue or Value");
+	for (uint32_t i = 0; v.tag == VALUE_OBJECT && i < v.len; i++) {
+		struct str key = value_str(v.pairs[i].key);
+
+		if (str_starts_with(key, STR("activation")) &&
+		    !str_ends_with(key, STR("FromEnv"))) {
+			draft->activation = source_quantity(source_at(metadata, i), 0);
+			return;
+		}
+	}
+}
+
+/* Returns true if the trigger can start a workload that has no replicas. */
+static bool
+trigger_translate(struct translation *t, struct source_field trigger)
+{
+	struct metric_draft draft = translation_begin_metric(trigger);
+	struct source_field metadata = source_get(trigger, "metadata");
+	const char *type = source_text(source_get(trigger, "type"), NULL);
+	bool is_resource = source_matches("cpu|memory", type), is_cron = strcmp(type, "cron") == 0;
+
+	draft.name = translation_slug(t->arena, type);
+	if (is_resource) {
+		resource_read(t->arena, type, metadata, &draft);
+	} else if (is_cron) {
+		keda_cron_translate(t, metadata);
+	} else if (strcmp(type, "prometheus") == 0) {
+		prometheus_read(t, metadata, &draft);
+	} else if (!keda_broker_translate(type, metadata, &draft)) {
+		source_reject(source_get(trigger, "type"), "Regent knows no exporter for this "
+		    "%s trigger; export its value to Prometheus", draft.name);
+		draft.target = source_quantity(source_get(metadata, TARGET_KEYS), 0);
+	}
+	if (!is_resource && !is_cron)
+		thresholds_read(metadata, &draft);
+	draft.name = source_text(source_get(trigger, "name"), draft.name);
+	if (!is_cron || translation_failed_since(t, draft.first_note))
+		translation_add_metric(t, &draft);
+	return !is_resource;
+}
+
+static void
+formula_translate(struct translation *t, struct source_field modifiers)
+{
+	struct metric_draft draft = translation_begin_metric(modifiers);
+
+	if (source_peek(source_get(modifiers, "formula"))[0] == '\0')
+		return;
+	source_reject(source_get(modifiers, "formula"), "not translated, so each trigger scales "
+	    "out by its own threshold; write the formula as one query, and remove the metrics "
+	    "that it combines");
+	draft.name = "formula";
+	draft.target = source_quantity(source_get(modifiers, "target"), 0);
+	thresholds_read(modifiers, &draft);
+	translation_add_metric(t, &draft);
+}
+
+/* Sizes */
+
+/* KEDA's cooldown delays only the step to zero, unlike the setting cooldown_s. */
+static void
+cooldown_translate(struct translation *t, struct source_field cooldown, int64_t min)
+{
+	int64_t cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, INT32_MAX);
+	int64_t window_s = wire_i64_or(wire_get(t->spec, "settings"),
+	    "scale_down_stabilization_s", 0);
+
+	if (min != 0 && source_has(cooldown))
+		source_note(cooldown, "not needed; it delays only the step to 0 replicas, "
+		    "which this target never takes");
+	else if (min == 0 && cooldown_s != window_s)
+		source_note(cooldown, "the step to 0 replicas waits %lld s like any scale-in, "
+		    "instead of %lld s; change settings.scale_down_stabilization_s if needed",
+		    (long long)window_s, (long long)cooldown_s);
+}
+
+static void
+bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
+{
+	struct source_field minimum = source_get(spec, "minReplicaCount");
+	struct source_field idle = source_get(spec, "idleReplicaCount");
+	int64_t min = source_integer(minimum, 0, TRANSLATION_REPLICAS_MAX);
+	int64_t idle_replicas = source_integer(idle, min, TRANSLATION_REPLICAS_MAX);
+
+	if (min == 1 && idle_replicas == 0)
+		min = 0;
+	if (idle_replicas != min)
+		source_note(idle, "no equivalent, so an idle workload keeps %lld replicas; for "
+		    "none, set the minimum to 0 and settings.zero to allowed", (long long)min);
+	if (min == 0 && !can_wake) {
+		source_note(minimum, "the minimum is 1, as in KEDA, because CPU and memory "
+		    "cannot start a workload; add another metric to scale to 0");
+		min = 1;
+	}
+	translation_set_bounds(t, min, source_integer(source_get(spec, "maxReplicaCount"),
+	    DEFAULT_MAX_REPLICAS, TRANSLATION_REPLICAS_MAX));
+	cooldown_translate(t, source_get(spec, "cooldownPeriod"), min);
+}
+
+static void
+fallback_translate(struct translation *t, struct source_field fallback,
+    struct source_field polling)
+{
+	struct source_field behavior = source_get(fallback, "behavior");
+	struct source_field threshold = source_get(fallback, "failureThreshold");
+	const char *choice = source_text(behavior, "static");
+	int64_t replicas = source_integer(source_get(fallback, "replicas"), 0,
+	    TRANSLATION_REPLICAS_MAX);
+	int64_t wanted_s = source_integer(threshold, SOURCE_REQUIRED, INT32_MAX), after_s;
+
+	if (!source_matches("currentReplicas|currentReplicasIfHigher", choice))
+		source_note(behavior, "Regent never scales in without metrics, so a workload "
+		    "above the fallback size keeps its size; use `regent target set` to lower it");
+	if (source_matches("currentReplicas|currentReplicasIfLower", choice))
+		return;
+	wanted_s *= source_integer(polling, DEFAULT_POLLING_S, INT32_MAX);
+	if (source_has(polling))
+		source_note(polling, "used only for settings.fallback_s; Regent reads the "
+		    "metrics of all targets at one interval");
+	after_s = MAX(wanted_s, FALLBACK_MIN_S);
+	after_s = MIN(after_s, FALLBACK_MAX_S);
+	if (after_s != wanted_s)
+		source_note(threshold, "settings.fallback_s is %lld s, the nearest value that "
+		    "Regent accepts", (long long)after_s);
+	translation_set(t, "settings/fallback_replicas", value_int(replicas));
+	translation_set(t, "settings/fallback_s", value_int(after_s));
+}
+
+static void
+pauses_translate(struct translation *t, struct source_field annotations)
+{
+	struct source_field replicas = source_get(annotations, ANNOTATION_PREFIX "paused-replicas");
+	bool paused = source_bool(source_get(annotations, ANNOTATION_PREFIX "paused"), false);
+
+	if (source_has(replicas))
+		translation_set(t, "paused_replicas", value_int(source_integer(replicas,
+		    SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
+	else if (paused)
+		translation_set(t, "paused", value_bool(true));
+	if (source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-in"), false))
+		translation_set(t, "settings/down_select", value_string_c("disabled"));
+	if (source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-out"), false))
+		translation_set(t, "settings/up_select", value_string_c("disabled"));
+}
+
+void
+keda_translate(struct translation *t, struct source_field object)
+{
+	struct source_field spec = source_get(object, "spec");
+	struct source_field triggers = source_get(spec, "triggers");
+	struct source_field advanced = source_get(spec, "advanced");
+	uint32_t n = source_count(triggers);
+	bool can_wake = false;
+
+	translation_set_workload(t, source_get(spec, "scaleTargetRef"));
+	if (n == 0)
+		source_reject(triggers, "at least one trigger is required");
+	for (uint32_t i = 0; i < n; i++)
+		can_wake |= trigger_translate(t, source_at(triggers, i));
+	formula_translate(t, source_get(advanced, "scalingModifiers"));
+	hpa_translate_behavior(t, source_get(source_get(advanced,
+	    "horizontalPodAutoscalerConfig"), "behavior"));
+	bounds_translate(t, spec, can_wake);
+	if (source_has(source_get(spec, "fallback")))
+		fallback_translate(t, source_get(spec, "fallback"),
+		    source_get(spec, "pollingInterval"));
+	pauses_translate(t, source_get(source_get(object, "metadata"), "annotations"));
+}

@@ -1,0 +1,82 @@
+/* Translation of one HPA, ScaledObject or DestinationRule to a target or circuit spec.
+ * Problems become notes of the reader. The object is imported unless one is an error. */
+#pragma once
+
+#include "api/wire/wire.h"
+#include "cli/kubernetes/source_field.h"
+
+enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in storage/state/spec.def */
+
+/* Builds an object from { "name", value } pairs. Undefined values are omitted. */
+#define OBJECT(arena, ...) wire_object(arena, (struct wire_field[]){ __VA_ARGS__, { 0 } })
+
+struct translation {
+	struct arena *arena;
+	struct source_reader reader;
+	bool name_servers; /* The input uses more than one Prometheus server. */
+	struct value spec, workload; /* `workload` is the scaleTargetRef. */
+	VEC(struct value) metrics, schedule;
+	bool incomplete; /* A metric has no source. */
+	const char *skipped; /* why there is nothing to import, or NULL */
+};
+
+/* An entry of `metrics` under construction. */
+struct metric_draft {
+	struct source_field origin; /* the HPA's metric or KEDA's trigger */
+	size_t first_note; /* number of notes before `origin` was read */
+	const char *name; /* any text; a valid and unique name is derived from it */
+	struct value source; /* the fields that select the source */
+	const char *target_key; /* such as "per_replica" */
+	double target, activation;
+};
+
+/* What to say about the fields that no translator uses (advice.c). */
+extern const struct source_advice translation_advice[];
+
+/* Sets the field of the spec at `path`, such as "settings/zero". */
+void translation_set(struct translation *t, const char *path, struct value v);
+
+/* Sets `min` and `max`, and allows scale to zero if `min` is 0. */
+void translation_set_bounds(struct translation *t, int64_t min, int64_t max);
+
+/* Reads a scaleTargetRef. */
+void translation_set_workload(struct translation *t, struct source_field ref);
+
+/* Reads the name of a Kubernetes object like source_text(), and validates it. */
+const char *translation_object_name(struct source_field field, const char *fallback);
+
+/* Returns a valid Regent name that resembles `text`, with room for a short suffix. */
+const char *translation_slug(struct arena *arena, const char *text);
+
+/* Starts the translation of a metric. */
+struct metric_draft translation_begin_metric(struct source_field origin);
+
+/* Returns true if a field was rejected since the reader had `first_note` notes. */
+bool translation_failed_since(const struct translation *t, size_t first_note);
+
+/* Adds the metric. If it is invalid or one of its fields was rejected, adds it without a
+ * source instead of failing: it is then missing, which visibly blocks scale-in. */
+void translation_add_metric(struct translation *t, struct metric_draft *draft);
+
+/* Translates a HorizontalPodAutoscaler of any API version. */
+void hpa_translate(struct translation *t, struct source_field object);
+
+/* Translates an HPA's `behavior`, with the HPA's defaults for what is absent. */
+void hpa_translate_behavior(struct translation *t, struct source_field behavior);
+
+/* Translates a KEDA ScaledObject. */
+void keda_translate(struct translation *t, struct source_field object);
+
+/* Returns true if the `n` objects have triggers for more than one Prometheus server. */
+bool keda_uses_several_servers(const struct value *objects, size_t n);
+
+/* Sets the query and target of a broker's trigger. Returns false, using no field, if no
+ * standard exporter has the metric. */
+bool keda_broker_translate(const char *type, struct source_field metadata,
+    struct metric_draft *draft);
+
+/* Adds the periods of a cron trigger to the schedule, or rejects a field. */
+void keda_cron_translate(struct translation *t, struct source_field metadata);
+
+/* Translates the outlier detection of an Istio DestinationRule. */
+void istio_translate(struct translation *t, struct source_field object);

@@ -1,0 +1,289 @@
+"""regent import from files, and regent crds. tests/kubernetes has the tests with a cluster."""
+import copy
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
+TOP = pathlib.Path(__file__).parents[2]
+MANIFESTS = TOP / "tests/fuzz/corpus/import"
+HPA_DEFAULTS = {"scale_down_stabilization_s": 300, "up_percent": 100, "up_replicas": 4,
+                "up_period_s": 15}
+CPU = {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}}
+
+
+def regent(*args, stdin="", status=0, env=None):
+    result = subprocess.run([REGENT, *args], input=stdin, capture_output=True, text=True,
+                            timeout=60, check=False, env={**os.environ, **(env or {})})
+    assert result.returncode == status, result.stderr
+    return result
+
+
+def run_import(*objects, flags=(), status=0):
+    """Returns the printed documents, and standard error."""
+    result = regent("import", "-f", "-", *flags, stdin=yaml.safe_dump_all(objects), status=status)
+    return list(yaml.safe_load_all(result.stdout)), result.stderr
+
+
+def target_spec(source):
+    (file,), _ = run_import(source, flags=("-o", "targets"))
+    (spec,) = file["targets"].values()
+    return spec
+
+
+def manifest(name):
+    return yaml.safe_load((MANIFESTS / name).read_text())
+
+
+def hpa(name="web", **spec):
+    return {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler",
+            "metadata": {"name": name},
+            "spec": {"scaleTargetRef": {"name": name}, "maxReplicas": 9, **spec}}
+
+
+def scaled_object(*triggers, name="web", **spec):
+    return {"kind": "ScaledObject", "metadata": {"name": name},
+            "spec": {"scaleTargetRef": {"name": name}, "triggers": list(triggers), **spec}}
+
+
+def trigger(kind, **metadata):
+    return {"type": kind, "metadata": metadata}
+
+
+def cron(start, end):
+    return trigger("cron", timezone="UTC", start=start, end=end, desiredReplicas="3")
+
+
+def recommendation(spec, replicas, **metrics):
+    state = {"spec": spec, "metrics": metrics, "current_replicas": replicas,
+             "ready_replicas": replicas}
+    return json.loads(regent("eval", "-I", "-f", "raw", "data.regent.scaling.desired_replicas",
+                             stdin=json.dumps(state)).stdout)
+
+
+def test_chart_has_the_generated_crds():
+    path = "deploy/helm/regent/files/crds.yaml"
+    current = regent("crds").stdout == (TOP / path).read_text()
+    assert current, f"run: regent crds > {path}"
+
+
+def test_hpa_with_every_metric_type():
+    (resource,), notes = run_import(manifest("hpa.yaml"))
+    assert resource["metadata"] == {"name": "api", "labels": {"team": "no"}}
+    assert resource["spec"] == {
+        "scaleTargetRef": manifest("hpa.yaml")["spec"]["scaleTargetRef"],
+        "mode": "Observe", "minReplicas": 2, "maxReplicas": 50,
+        "metrics": [
+            {"resource": "memory", "container": "app", "average": 1536 << 20},
+            {"name": "sessions", "average": 1.5,
+             "pods": {"metric": "sessions", "selector": "state in (busy,idle)"}},
+            {"name": "sessions_2", "value": 2000,
+             "object": {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "name": "front",
+                        "metric": "sessions"}},
+            {"name": "cloud_backlog", "perReplica": 30,
+             "external": {"metric": "cloud|backlog", "selector": "queue=mail"}},
+            {"resource": "cpu", "utilization": 65}],
+        "settings": {"scale_up_stabilization_s": 20, "up_select": "min", "up_percent": 40,
+                     "up_replicas": 7, "up_period_s": 30, "scale_down_stabilization_s": 300,
+                     "down_select": "max", "down_percent": 0, "down_replicas": 1,
+                     "down_period_s": 90}}
+    assert "spec.behavior.scaleUp.policies" in notes and "scaleDown" not in notes
+
+
+def test_hpa_defaults():
+    spec = target_spec(hpa())
+    assert spec == {"mode": "observe", "min": 1, "max": 9, "actuator": {"agent": "kubernetes"},
+                    "metrics": [{"resource": "cpu", "utilization": 80}], "settings": HPA_DEFAULTS}
+    assert recommendation(spec, 3, cpu_avg=1.6) == 6
+
+
+def test_v1_annotations_in_a_typed_list():
+    (resource,), notes = run_import(manifest("list.json"))
+    assert resource["spec"]["metrics"] == [{"name": "jobs", "pods": {"metric": "jobs"}, "average": 4}]
+    assert resource["spec"]["settings"] == {**HPA_DEFAULTS, "scale_down_stabilization_s": 0}
+    assert "[0].pods.extra" in notes
+
+
+def test_scaled_object():
+    spec = target_spec(manifest("keda.yaml"))
+    assert (spec["min"], spec["max"], spec["paused_replicas"]) == (0, 100, 0)
+    assert "rabbitmq_queue_messages_ready" in spec["metrics"][1].pop("query")
+    assert spec["metrics"] == [
+        {"name": "age", "value": 0.5, "activation": 0.1, "if_empty": 0,
+         "query": manifest("keda.yaml")["spec"]["triggers"][0]["metadata"]["query"].strip()},
+        {"name": "rabbitmq", "per_replica": 40},
+        {"resource": "cpu", "container": "app", "average": 0.25},
+        {"name": "postgresql", "per_replica": 9}]
+    assert spec["settings"] == {
+        **HPA_DEFAULTS, "zero": "allowed", "fallback_replicas": 3, "fallback_s": 60,
+        "down_select": "disabled", "up_tolerance": 5,
+        "schedule": [{"zone": "Asia/Tokyo", "days": ["fri"], "from": "22:00", "to": "06:15", "min": 8}]}
+
+
+def test_activation_threshold_wakes_the_workload():
+    spec = target_spec(scaled_object(CPU, trigger("redis", listName="a", activationListLength="3")))
+    assert [recommendation(spec, 0, redis=n) for n in (3, 4)] == [0, 1]
+    assert target_spec(scaled_object(CPU))["min"] == 1
+
+
+def test_directory_as_targets():
+    result = regent("import", "-f", MANIFESTS, "-n", "bank", "-o", "targets", "--region", "eu")
+    file = yaml.safe_load(result.stdout)
+    assert list(file["targets"]) == ["eu/bank/statefulset.apps.kruise.io/api",
+                                     "eu/bank/deployment/mailer", "eu/bank/deployment/old"]
+    assert file["circuits"] == {"eu/bank/circuit/ledger-rule": {
+        "service": "ledger", "mode": "shadow", "each": "instance",
+        "settings": {"consecutive_failures": 3, "open_ms": 90000, "max_open_ms": 300000,
+                     "max_ejection_percent": 10}}}
+    for text in (result.stdout, result.stderr):
+        assert "spec.cooldownPeriod" in text and "spec.trafficPolicy.connectionPool" in text
+        assert "hunter2" not in text
+
+
+def walk(value, path=""):
+    """Yields (collection, key, path) for everything below `value`."""
+    if isinstance(value, (dict, list)):
+        for key in list(value) if isinstance(value, dict) else range(len(value)):
+            child = f"{path}[{key}]" if isinstance(key, int) else f"{path}.{key}"
+            yield value, key, child
+            yield from walk(value[key], child)
+
+
+@pytest.mark.parametrize("name", ["hpa.yaml", "keda.yaml", "istio.yaml"])
+def test_every_field_changes_the_result_or_is_named(name):
+    source = manifest(name)
+    (original,), notes = run_import(source)
+    paths, variants = [], []
+    for parent, key, path in walk(source["spec"], "spec"):
+        old = parent[key]
+        # The HPA infers the type of a target from its fields.
+        if isinstance(old, list) or path.endswith("target.type") or \
+                (path in notes and not isinstance(old, dict)):
+            continue
+        parent[key] = {**old, "novel": "x"} if isinstance(old, dict) else \
+            old + 1 if isinstance(old, int) else "1" + old
+        source["metadata"]["namespace"] = f"n{len(paths)}"
+        paths.append(path + ".novel" * isinstance(old, dict))
+        variants.append(copy.deepcopy(source))
+        parent[key] = old
+    resources, notes = run_import(*variants, {"kind": "ScaledJob"}, status=1)
+    assert len(resources) > len(paths) / 2
+    for resource in resources:
+        path = paths[int(resource["metadata"]["namespace"][1:])]
+        assert resource["spec"] != original["spec"] or path in notes, path
+
+
+@pytest.mark.parametrize("source", [
+    scaled_object(CPU, trigger("azure-queue", queueName="a")),
+    scaled_object(CPU, trigger("kafka", consumerGroupFromEnv="GROUP")),
+    scaled_object(CPU, trigger("redis", listName="a", listLengthFromEnv="LENGTH")),
+    scaled_object(CPU, trigger("rabbitmq", queueName="a", mode="DeliverGetRate", value="2")),
+    scaled_object(CPU, trigger("prometheus", query="x" * 5000, threshold="1")),
+    scaled_object(CPU, cron("0 0 24 12 *", "0 0 27 12 *")),
+    scaled_object(CPU, cron("*/2 * * * *", "1/2 * * * *")),
+    scaled_object(CPU, advanced={"scalingModifiers": {"formula": "a + b", "target": "2"}}),
+    hpa(targetCPUUtilizationPercentage=50, metrics=[
+        {"type": "Resource", "resource": {"name": "example.com/gpu", "targetAverageValue": 1}}]),
+])
+def test_untranslated_metric_blocks_scale_in_only(source):
+    spec = target_spec(source)
+    assert not any("query" in metric for metric in spec["metrics"])
+    assert [recommendation(spec, 4, cpu_avg=cpu) for cpu in (0.1, 1)] == [4, 8]
+
+
+@pytest.mark.parametrize("start, end, rows", [
+    ("0 8,14 * * *", "30 9,15 * * ?", ["08:00 09:30", "14:00 15:30"]),
+    ("0 18 * * MON-wed", "0 0 * * 2-4", ["18:00 24:00 mon tue wed"]),
+    ("0 18 * * 5", "0 6 * * 1", ["18:00 24:00 fri", "00:00 24:00 sat sun", "00:00 06:00 mon"]),
+])
+def test_cron_becomes_a_schedule(start, end, rows):
+    schedule = target_spec(scaled_object(CPU, cron(start, end)))["settings"]["schedule"]
+    assert [" ".join([r["from"], r["to"], *r.get("days", [])]) for r in schedule] == rows
+
+
+def test_query_that_may_reach_the_wrong_data_is_never_zero():
+    first, second = target_spec(scaled_object(
+        trigger("prometheus", serverAddress="http://p.a", query="x", threshold="1"),
+        trigger("prometheus", serverAddress="http://p.b", query="x", threshold="1",
+                customHeaders="X-Scope-OrgID=b")))["metrics"]
+    assert first["server"] != second["server"] and "if_empty" not in second
+
+
+SQS = 'aws_sqs_approximate_number_of_messages_%s_average{queue_name="q"}'
+NATS = 'jetstream_consumer_num_%s{stream_name="s",consumer_name="c"}'
+# Each trigger with the series for which its query must give 7.
+BROKERS = [
+    (trigger("kafka", consumerGroup="g"), {
+        f'kafka_consumergroup_lag{{consumergroup="{group}",partition="{n}",pod="{pod}"}}': lag
+        for n, lag in enumerate([3, 4, -1]) for group in "gh" for pod in "ab"}),
+    (trigger("rabbitmq", queueName='a"\\\n@'), {r'rabbitmq_queue_messages{queue="a\"\\\n@"}': 7}),
+    (trigger("rabbitmq", queueName=r"^a\.", useRegex="true", excludeUnacknowledged="true"), {
+        f'rabbitmq_queue_messages_ready{{queue="{q}"}}': 3.5 for q in ("a.x", "a.y", "ab", "ba.")}),
+    (trigger("rabbitmq", queueName="q", mode="MessageRate"),
+     {'rabbitmq_queue_messages_published_total{queue="q"}': "0+105"}),
+    (trigger("redis", listName="l", databaseIndex="2"), {'redis_key_size{db="db2",key="l"}': 7}),
+    (trigger("redis-streams", stream="s"), {'redis_stream_length{db="db0",stream="s"}': 7}),
+    (trigger("redis-streams", stream="s", consumerGroup="g", lagCount="2"),
+     {'redis_stream_group_lag{db="db0",stream="s",group="g"}': 7}),
+    (trigger("aws-sqs-queue", queueURL="https://sqs.example/1/q"),
+     {SQS % "visible": 3, SQS % "not_visible": 4, SQS % "delayed": 9}),
+    (trigger("aws-sqs-queue", queueURL="q", scaleOnInFlight="false", scaleOnDelayed="true"),
+     {SQS % "visible": 3, SQS % "not_visible": 9, SQS % "delayed": 4}),
+    (trigger("azure-servicebus", queueName="q"), {'servicebus_queue_active_messages{name="q"}': 7}),
+    (trigger("azure-servicebus", topicName="t", subscriptionName="s"),
+     {'servicebus_subscription_active_messages{name="s",topic_name="t"}': 7}),
+    (trigger("gcp-pubsub", subscriptionName="projects/p/subscriptions/s"),
+     {"stackdriver_pubsub_subscription_pubsub_googleapis_com_subscription_"
+      'num_undelivered_messages{subscription_id="s"}': 7}),
+    (trigger("nats-jetstream", stream="s", consumer="c"), {NATS % "pending": 5, NATS % "ack_pending": 2}),
+    (trigger("pulsar", topic="t", subscription="s"),
+     {'pulsar_subscription_back_log{topic="t",subscription="s"}': 7}),
+    (trigger("artemis-queue", queueName="q"), {'artemis_message_count{queue="q"}': 7}),
+]
+
+
+@pytest.mark.skipif(shutil.which("promtool") is None, reason="promtool is not installed")
+def test_prometheus_evaluates_the_broker_queries(tmp_path):
+    metrics = target_spec(scaled_object(*(source for source, _ in BROKERS)))["metrics"]
+    assert not any("if_empty" in metric for metric in metrics)
+    (tmp_path / "test.yaml").write_text(json.dumps({"tests": [{
+        "interval": "15s",
+        "input_series": [{"series": name, "values": f"{v}x8"} for name, v in series.items()],
+        "promql_expr_test": [{"expr": f"round({metric['query']}, 0.5)", "eval_time": "2m",
+                              "exp_samples": [{"labels": "{}", "value": 7}]}],
+    } for metric, (_, series) in zip(metrics, BROKERS, strict=True)]}))
+    subprocess.run(["promtool", "test", "rules", tmp_path / "test.yaml"], check=True, timeout=120)
+
+
+@pytest.mark.parametrize("source", [
+    {"kind": "ScaledJob", "metadata": {"name": "a"}},
+    hpa("a", minReplicas=10),
+    hpa("a", maxReplicas="many"),
+    hpa("${NAME}"),
+    scaled_object(CPU),
+    scaled_object(*[trigger("redis", listName="a")] * 17, name="a"),
+])
+def test_refused_object_fails_and_leaves_the_others(source):
+    (resource,), notes = run_import(hpa(), source, status=1)
+    assert resource["spec"]["maxReplicas"] == 9 and "1 not imported" in notes
+
+
+def test_generated_and_unrelated_objects_are_skipped():
+    generated = hpa()
+    generated["metadata"]["ownerReferences"] = [{"kind": "ScaledObject", "name": "web"}]
+    resources, notes = run_import(
+        None, {"kind": "List", "items": [generated, {"kind": "Service"}]}, scaled_object(CPU),
+        {"kind": "DestinationRule", "metadata": {"name": "a"}}, hpa(scaleTargetRef={"name": "b"}))
+    assert [resource["metadata"]["name"] for resource in resources] == ["web", "web-b"]
+    assert notes.count("skipped") == 2 and "Service" in notes
+
+
+def test_unreadable_input_prints_nothing():
+    result = regent("import", "-f", MANIFESTS, "-f", "-", stdin="a: 1\n---\nb: c: d\n", status=65)
+    assert result.stdout == "" and "standard input: yaml: line 3" in result.stderr
+    assert "without kubectl" in regent("import", "-A", env={"PATH": "/nonexistent"}, status=65).stderr
