@@ -40,6 +40,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/validate.h \
 	src/controller/config/config.c \
 	src/controller/config/config.h \
+	src/controller/config/prometheus_servers.c \
+	src/controller/config/prometheus_servers.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
 	src/controller/dashboard/alerts.c \

@@ -17,6 +17,7 @@
 #include "base/protobuf.h"
 #include "net/http/client.h"
 #include "net/http/gzip.h"
+#include "net/http/header_file.h"
 #include "net/net.h"
 #include "regent/version.h"
 
@@ -215,37 +216,9 @@ otlp_encode_metrics(const struct metrics *metrics,
 	return n;
 }
 
-/* Reads the header file into `text`, and stores its lines after the fixed headers. */
-static enum err
-read_headers(const char *path, struct buf *text,
-    const char *headers[HTTP_HEADERS_MAX + 1], struct diag *diag)
-{
-	size_t n = N_FIXED_HEADERS;
-	char *line, *rest;
-	enum err e;
-
-	if (path[0] == '\0')
-		return OK;
-	e = file_read_regular(path, OTLP_EXPORT_HEADERS_MAX, text, diag);
-	if (e != OK)
-		return e;
-	buf_add_byte(text, '\0');
-	for (rest = text->data; (line = strsep(&rest, "\n")) != NULL;) {
-		if (line[0] == '\0')
-			continue;
-		if (strchr(line, ':') == NULL || strchr(line, '\r') != NULL)
-			return err_set(diag, ERR_INVAL, "otlp-headers: %s has "
-			    "a line that is not Name: value", path);
-		if (n == HTTP_HEADERS_MAX)
-			return err_set(diag, ERR_INVAL, "otlp-headers: %s has "
-			    "more than %d lines", path,
-			    HTTP_HEADERS_MAX - N_FIXED_HEADERS);
-		headers[n++] = line;
-	}
-	return OK;
-}
-
 /* Sending */
+
+#define FIXED_HEADERS "Content-Type: application/x-protobuf", "Content-Encoding: gzip", "Expect:"
 
 /* Schedules the next export. The jitter spreads out daemons that started together. */
 static void
@@ -294,9 +267,7 @@ on_response(void *data, const struct http_reply *reply)
 static void
 send_batch(struct otlp_exporter *export)
 {
-	const char *headers[HTTP_HEADERS_MAX + 1] = {
-		"Content-Type: application/x-protobuf",
-		"Content-Encoding: gzip", "Expect:" };
+	const char *headers[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
 	const struct otlp_resource resource = { export->service, export->instance };
 	struct http_call_options request = { .url = export->config.url,
 		.headers = headers,
@@ -316,7 +287,7 @@ send_batch(struct otlp_exporter *export)
 		request.ca_file = export->trust.ca;
 		request.certificate = export->trust.certificate;
 		request.key = export->trust.key;
-		e = read_headers(export->config.headers, &text, headers, &diag);
+		e = http_header_file_read(export->config.headers, &text, headers, &diag);
 		if (e == OK)
 			e = http_call(export->client, &request, NULL, &diag);
 		if (e != OK)
@@ -341,7 +312,7 @@ otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
     const struct otlp_resource *resource, const struct metrics *metrics,
     struct otlp_exporter **ret, struct diag *diag)
 {
-	const char *headers[HTTP_HEADERS_MAX + 1];
+	const char *headers[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
 	struct str url = str_from_c(config->url == NULL ? "" : config->url);
 	struct buf text = { 0 };
 	struct otlp_exporter *export;
@@ -354,7 +325,7 @@ otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
 	    !str_starts_with(url, STR("https://")))
 		return err_set(diag, ERR_INVAL, "otlp-url: %.200s begins with "
 		    "neither http:// nor https://", config->url);
-	e = read_headers(config->headers, &text, headers, diag);
+	e = http_header_file_read(config->headers, &text, headers, diag);
 	buf_fini(&text);
 	if (e != OK)
 		return e;

@@ -13,7 +13,6 @@
 enum {
 	/* Points per request, which bounds the time that encoding blocks the loop. */
 	OTLP_EXPORT_POINTS_MAX = 2000,
-	OTLP_EXPORT_HEADERS_MAX = 8 << 10, /* Size limit of the header file, in bytes. */
 };
 
 struct otlp_exporter_config { /* The strings are borrowed. */

@@ -18,6 +18,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/egress_allowlist.h \
 	src/net/http/gzip.c \
 	src/net/http/gzip.h \
+	src/net/http/header_file.c \
+	src/net/http/header_file.h \
 	src/net/http/handshake_throttle.c \
 	src/net/http/handshake_throttle.h \
 	src/net/http/header_budget.c \

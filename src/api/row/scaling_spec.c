@@ -54,6 +54,19 @@ with_name(struct arena *arena, struct value map, struct str name, struct str tex
 	    value_object_from(NULL, 0), value_string(name), value_string(text));
 }
 
+struct metric_entry
+scaling_spec_entry(const struct row_target_spec *spec, struct str name)
+{
+	struct metric_entry metric;
+
+	for (uint32_t i = 0; i < metric_count(spec); i++) {
+		metric_entry_read(spec->metrics.items[i], &metric);
+		if (str_eq(metric.name, name))
+			return metric;
+	}
+	return (struct metric_entry){ .from = METRIC_FROM_AGENTS };
+}
+
 struct value
 scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec)
 {

@@ -36,6 +36,9 @@ bool metric_name_is_builtin(struct str name);
 struct value scaling_spec_queries(struct arena *arena,
     const struct row_target_spec *spec);
 
+/* Returns the entry of `metrics` with this name. Without one, all fields are absent. */
+struct metric_entry scaling_spec_entry(const struct row_target_spec *spec, struct str name);
+
 /* Returns {name: aggregation} for the gauges that agents report, like
  * scaling_spec_queries(). Besides `gauges`, it has the `metrics` entries without
  * another source: their sum with `per_replica`, and otherwise their maximum. */

@@ -428,6 +428,7 @@ explain_circuit_now(const struct evaluation *now, struct buf *out)
 #define METRIC_STATUS(FIELD) \
 	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
 	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
+	FIELD(error, ANY, OPTIONAL, "why it is missing") \
 	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \
 	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
 WIRE_STRUCT(metric_status, METRIC_STATUS)
@@ -454,6 +455,10 @@ explain_metric_status(struct value input, struct buf *out)
 			buf_add_c(out, ", last sample ");
 			show_text(status.age_s, out);
 			buf_add_c(out, " s ago");
+		}
+		if (value_defined(status.error)) {
+			buf_add_c(out, ": ");
+			show_text(status.error, out);
 		}
 		if (value_defined(status.measured)) {
 			buf_add_c(out, ", measured as ");

@@ -97,6 +97,16 @@ static const struct config_key controller_keys[] = {
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
 	    "Send targets' PromQL queries to this server, http://HOST:PORT."),
+	KEY("prometheus-headers", TEXT, prometheus_headers, "", 0, 0, "",
+	    "Send the Name: value lines of this file as headers to prometheus-url."),
+	KEY("prometheus-pki", TEXT, prometheus_pki, "", 0, 0, "",
+	    "Verify prometheus-url with ca.pem in this directory, and authenticate "
+	    "with cert.pem and key.pem if they exist."),
+	KEY_WITH_EXAMPLE("prometheus-servers", TEXTS, prometheus_servers, 0, 0,
+	    "thanos https://thanos.example allow=eu/shop",
+	    "Define servers that a target's metrics select by name. Each entry is "
+	    "NAME URL [headers=FILE] [token=FILE] [pki=DIR] "
+	    "[allow=REGION/NAMESPACE,...]."),
 	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
 	    "Allow bundle and data sources only in these networks. By default, "
@@ -380,6 +390,35 @@ parse_members(struct controller_config *config, struct diag *diag)
 	return OK;
 }
 
+/* Builds the server list. prometheus-url comes last, so that a tenant can have its
+ * own default server. */
+static enum err
+check_prometheus(struct controller_config *config, struct diag *diag)
+{
+	struct prometheus_server server;
+	struct diag cause = { 0 };
+
+	config->prometheus.n = 0;
+	for (size_t i = 0; i < config->prometheus_servers.n; i++)
+		if (prometheus_server_parse(str_from_c(config->prometheus_servers.items[i]),
+		    &server, &cause) != OK ||
+		    prometheus_servers_add(&config->prometheus, &server, &cause) != OK)
+			return err_set(diag, ERR_INVAL, "prometheus-servers: entry %zu: %s%s%s",
+			    i + 1, cause.file, cause.file[0] == '\0' ? "" : ": ", cause.text);
+	server = (struct prometheus_server){ .name = STR("default"),
+		.url = str_from_c(config->prometheus_url),
+		.headers = str_from_c(config->prometheus_headers),
+		.pki = str_from_c(config->prometheus_pki) };
+	if (server.url.len == 0 && server.headers.len + server.pki.len != 0)
+		return err_set(diag, ERR_INVAL,
+		    "prometheus-headers and prometheus-pki need prometheus-url");
+	if (server.url.len != 0 &&
+	    prometheus_servers_add(&config->prometheus, &server, &cause) != OK)
+		return err_set(diag, ERR_INVAL, "prometheus-url: %s%s%s", cause.file,
+		    cause.file[0] == '\0' ? "" : ": ", cause.text);
+	return OK;
+}
+
 enum err
 controller_config_check(struct controller_config *config, struct diag *diag)
 {
@@ -390,13 +429,8 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "log-format: %s is neither text nor json",
 		    config->log_format);
-	if (config->prometheus_url[0] != '\0' &&
-	    ((strncmp(config->prometheus_url, "http://", 7) != 0 &&
-	    strncmp(config->prometheus_url, "https://", 8) != 0) ||
-	    str_ends_with(str_from_c(config->prometheus_url), STR("/"))))
-		return err_set(diag, ERR_INVAL, "prometheus-url: %s is not "
-		    "http://HOST:PORT without a trailing slash",
-		    config->prometheus_url);
+	if (check_prometheus(config, diag) != OK)
+		return ERR_INVAL;
 	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "admin-address: remote clients "
 		    "authenticate with certificates; set --pki-dir");

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "storage/raft/node.h"
+#include "controller/config/prometheus_servers.h"
 #include "daemon/daemon.h"
 #include "daemon/otlp_exporter.h"
 #include "net/http/http.h"
@@ -32,7 +33,8 @@ struct controller_config {
 	struct oidc_config oidc;
 	bool authorization;
 	bool anonymous_data_api;
-	const char *prometheus_url;
+	const char *prometheus_url, *prometheus_headers, *prometheus_pki;
+	struct config_list prometheus_servers; /* "NAME URL [OPTION=VALUE]..." */
 	struct config_list pull_allowlist;
 	struct config_list pull_tokens; /* "[REGION] URL FILE" */
 	struct config_list resource_agents; /* "REGION/ID,..." */
@@ -56,6 +58,7 @@ struct controller_config {
 	struct cluster_peer members[CLUSTER_MEMBERS_MAX];
 	size_t n_members;
 	struct egress_allowlist egress_allowlist;
+	struct prometheus_servers prometheus;
 	bool temporary; /* --dev created the data directory. */
 	char **argv; /* The process's arguments, for a restart by exec. */
 };

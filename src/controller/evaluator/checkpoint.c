@@ -14,7 +14,7 @@ struct last_value { /* of a target or a region */
 struct row_builder {
 	struct value_pair observed[CHECKPOINT_TARGETS_MAX];
 	struct value_pair queried[CHECKPOINT_TARGETS_MAX];
-	uint32_t n, n_queried;
+	uint32_t n, n_queried, n_results;
 };
 
 void
@@ -84,8 +84,19 @@ finish_row(struct arena *arena, const struct checkpoint_region *region,
 					  sizeof(*builder->queried)),
 		    builder->n_queried));
 
-	builder->n = builder->n_queried = 0;
+	builder->n = builder->n_queried = builder->n_results = 0;
 	return row;
+}
+
+/* Replaces error messages with null, because a backtest does not need them. */
+static struct value
+without_errors(struct arena *arena, struct value results)
+{
+	for (uint32_t i = 0; i < results.len; i++)
+		if (results.pairs[i].val.tag == VALUE_STRING)
+			results = value_object_with(arena, results, results.pairs[i].key,
+			    VALUE_NIL);
+	return results;
 }
 
 static void
@@ -94,7 +105,8 @@ add_target(struct checkpointer *checkpointer,
     struct arena *arena)
 {
 	struct value both[] = { observed_value(arena, target->observed),
-		value_defined(target->queried) ? target->queried : VALUE_NIL };
+		value_defined(target->queried) ? without_errors(arena, target->queried) :
+						 VALUE_NIL };
 
 	if (!update_hash(checkpointer, target->key,
 		value_array(both, ARRAY_LEN(both))))
@@ -102,6 +114,7 @@ add_target(struct checkpointer *checkpointer,
 	builder->observed[builder->n++] = (struct value_pair){
 		value_string(target->key), both[0]
 	};
+	builder->n_results += both[1].len;
 	if (value_defined(target->queried))
 		builder->queried[builder->n_queried++] = (struct value_pair){
 			value_string(target->key), both[1]
@@ -141,7 +154,8 @@ checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
 		for (size_t i = 0; i < n_targets; i++) {
 			if (!str_is_below(targets[i].key, name))
 				continue;
-			if (builder->n == CHECKPOINT_TARGETS_MAX)
+			if (builder->n == CHECKPOINT_TARGETS_MAX ||
+			    builder->n_results >= CHECKPOINT_RESULTS_MAX)
 				avec_push(arena, &rows,
 				    finish_row(arena, region, tick_ns, full,
 					builder));

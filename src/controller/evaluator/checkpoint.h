@@ -9,6 +9,7 @@ enum {
 	CHECKPOINT_INTERVAL_S = 60, /* interval between checkpoints */
 	CHECKPOINT_FULL_INTERVAL_S = 3600, /* interval between full checkpoints */
 	CHECKPOINT_TARGETS_MAX = 500, /* per row */
+	CHECKPOINT_RESULTS_MAX = 1000, /* query results after which a row is full */
 };
 
 struct checkpointer { /* zero-initialize */

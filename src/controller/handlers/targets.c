@@ -2,9 +2,32 @@
  * overrides. */
 #include "controller/handlers/internal.h"
 
+/* A missing server is only noted, because it may be configured afterwards. */
+static void
+note_unknown_server(struct request *request)
+{
+	const struct prometheus_server *server;
+	struct row_target_spec spec;
+	struct diag diag = { 0 };
+
+	row_target_spec_read(get_create_args(request).spec, &spec);
+	for (uint32_t i = 0; spec.metrics.tag == VALUE_ARRAY && i < spec.metrics.len; i++) {
+		struct metric_entry entry;
+
+		metric_entry_read(spec.metrics.items[i], &entry);
+		if (entry.from == METRIC_FROM_QUERY && prometheus_servers_find(
+		    &get_handlers(request)->rt->config->prometheus, entry.server,
+		    request->routing.key, &server, &diag) != OK) {
+			request_add_note(request, "metrics[%u]: %s", (unsigned)i, diag.text);
+			return;
+		}
+	}
+}
+
 static void
 run_target_put(struct request *request)
 {
+	note_unknown_server(request);
 	put_object(request, STATE_PUT_TARGET, state_check_target);
 }
 

@@ -8,13 +8,14 @@
  * also queried for BEFORE_S earlier, so the traffic drop guard needs no stored
  * state.
  *
- * Each region has its own queue, and a free slot goes to the region with the fewest
+ * Each region has one queue per server, and a free slot goes to the queue with the fewest
  * queries in flight (max-min fairness). Regions share no queries, because a shared one
- * could wait in the queue of a slow region. */
+ * could wait in the queue of a slow region. Credentials are read once per round. */
 #include "controller/windows/promql_queries.h"
 
 #include <stdio.h>
 
+#include "base/redact.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
 #include "controller/replica/eval_inputs.h"
@@ -30,6 +31,10 @@ enum {
 
 struct region_queue {
 	struct str region;
+	const struct prometheus_server *server;
+	const char *url;
+	struct prometheus_credentials credentials;
+	struct diag failure; /* of reading the credentials */
 	VEC(struct query *) queries; /* lookback queries come last */
 	struct map by_text; /* PromQL text -> struct query */
 	size_t n_skipped; /* queries above LIMIT_REGION_QUERIES */
@@ -43,7 +48,7 @@ struct query {
 	struct str text;
 	int64_t at_ns;
 	struct query *before; /* the query BEFORE_S earlier, or NULL */
-	bool responded;
+	const char *error; /* why it has no result; NULL if it succeeded */
 	enum promql_result outcome;
 	double number;
 	struct http_call *call; /* NULL unless in flight */
@@ -51,7 +56,9 @@ struct query {
 
 struct binding { /* binds a query to one metric of one target */
 	struct str key, name;
+	struct value if_empty;
 	struct query *query;
+	const char *error; /* why `query` is NULL */
 };
 
 struct round {
@@ -74,17 +81,23 @@ struct prometheus {
 
 /* Collecting the queries, on a worker */
 
-/* Returns the queue of `region`. The scan visits the regions one after another. */
+/* Returns the region's queue for `server`. The scan visits the regions in turn. */
 static struct region_queue *
-get_or_add_queue(struct round *round, struct str region)
+get_or_add_queue(struct round *round, struct str region,
+    const struct prometheus_server *server)
 {
-	struct region_queue *queue = round->queues.n == 0 ? NULL :
-	    round->queues.items[round->queues.n - 1];
+	struct region_queue *queue;
 
-	if (queue != NULL && str_eq(queue->region, region))
-		return queue;
+	for (size_t i = round->queues.n;
+	    i-- > 0 && str_eq(round->queues.items[i]->region, region);)
+		if (round->queues.items[i]->server == server)
+			return round->queues.items[i];
 	queue = arena_zalloc(round->arena, sizeof(*queue));
 	queue->region = region;
+	queue->server = server;
+	queue->url = arena_strndup(round->arena, server->url.p, server->url.len);
+	IGNORE_RESULT(prometheus_credentials_read(server, round->arena, &queue->credentials,
+	    &queue->failure));
 	avec_push(round->arena, &round->queues, queue);
 	return queue;
 }
@@ -101,33 +114,39 @@ query_add(struct round *round, struct region_queue *queue, struct str text, int6
 	}
 	query = arena_zalloc(round->arena, sizeof(*query));
 	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
-		.queue = queue, .outcome = PROMQL_FAILED };
+		.queue = queue, .outcome = PROMQL_FAILED,
+		.error = "not sent in time: there are too many or too slow queries" };
 	avec_push(round->arena, &queue->queries, query);
 	return query;
 }
 
 static void
-binding_add(struct round *round, struct str key, struct value name,
-    struct str text)
+binding_add(struct round *round, struct str key, struct str name, struct str text,
+    struct metric_entry entry)
 {
-	struct region_queue *queue = get_or_add_queue(round, region_key_region(key));
-	struct query *query = map_get(&queue->by_text, text);
-	struct binding binding;
+	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty),
+		NULL, "not sent: the region has too many queries for the server" };
+	const struct prometheus_server *server;
+	struct region_queue *queue;
+	struct diag diag = { 0 };
 
-	if (query == NULL) {
-		query = query_add(round, queue, text, round->tick_ns);
-		if (query == NULL)
-			return;
-		IGNORE_RESULT(map_put(&queue->by_text, text, query));
+	if (prometheus_servers_find(&round->prometheus->rt->config->prometheus, entry.server,
+	    key, &server, &diag) != OK) {
+		binding.error = arena_strdup(round->arena, diag.text);
+	} else {
+		queue = get_or_add_queue(round, region_key_region(key), server);
+		binding.query = map_get(&queue->by_text, text);
+		if (binding.query == NULL &&
+		    (binding.query = query_add(round, queue, text, round->tick_ns)) != NULL)
+			IGNORE_RESULT(map_put(&queue->by_text, text, binding.query));
 	}
-	binding = (struct binding){ key, value_str(name), query };
 	avec_push(round->arena, &round->bindings, binding);
 }
 
 static bool
 is_rate(const struct binding *binding)
 {
-	return str_eq_c(binding->name, PIPELINE_RATE);
+	return binding->query != NULL && str_eq_c(binding->name, PIPELINE_RATE);
 }
 
 static void
@@ -157,8 +176,8 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 	key = value_str(value_copy(round->arena, value_string(target.key)));
 	all = value_copy(round->arena, all);
 	for (uint32_t i = 0; i < all.len; i++)
-		binding_add(round, key, all.pairs[i].key,
-		    value_str(all.pairs[i].val));
+		binding_add(round, key, value_str(all.pairs[i].key), value_str(all.pairs[i].val),
+		    scaling_spec_entry(&target.spec, value_str(all.pairs[i].key)));
 }
 
 static void
@@ -182,6 +201,7 @@ round_list(void *data)
 static bool
 queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 {
+	const char *error = queue->failure.text;
 	size_t n_failed = 0;
 
 	for (size_t i = 0; i < queue->queries.n; i++) {
@@ -190,6 +210,8 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		if (query->call != NULL)
 			http_call_cancel(query->call);
 		query->call = NULL;
+		if (query->outcome == PROMQL_FAILED && error[0] == '\0')
+			error = query->error;
 		n_failed += query->outcome == PROMQL_FAILED;
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
 		    promql_result_name(query->outcome), NULL, 1);
@@ -197,8 +219,9 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 	if (queue->n_skipped != 0 || queue->next < queue->queries.n)
 		region_limit_record(prometheus->rt, queue->region, REGION_LIMIT_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
-		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT,
-		    n_failed, queue->queries.n, STR_ARG(queue->region));
+		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
+		    " server=" STR_FMT " error=%s", n_failed, queue->queries.n,
+		    STR_ARG(queue->region), STR_ARG(queue->server->name), error);
 	if (queue->n_skipped != 0 && !prometheus->warned)
 		log_warn("too many Prometheus queries, skipping the rest: max=%d region="
 		    STR_FMT, LIMIT_REGION_QUERIES, STR_ARG(queue->region));
@@ -233,13 +256,20 @@ on_response(void *owner, const struct http_reply *reply)
 	char error[PROMQL_REASON_MAX] = "";
 
 	query->call = NULL;
-	query->responded = true;
-	if (reply->e == OK)
+	if (reply->e != OK)
+		snprintf(error, sizeof(error), "%s", reply->text);
+	else if (reply->status == 401 || reply->status == 403) /* The body may quote them. */
+		snprintf(error, sizeof(error), "the server refused the credentials: HTTP status %u",
+		    reply->status);
+	else
 		query->outcome = promql_read(reply->status, reply->body,
 		    &query->number, error);
-	if (reply->e != OK || error[0] != '\0')
+	IGNORE_RESULT(redact_urls(error));
+	utf8_sanitize(error);
+	query->error = error[0] == '\0' ? NULL : arena_strdup(query->round->arena, error);
+	if (query->error != NULL)
 		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
-		    STR_ARG(query->text), reply->e != OK ? reply->text : error);
+		    STR_ARG(query->text), error);
 	query->round->n_waiting--;
 	query->queue->n_waiting--;
 	round_send(query->round);
@@ -263,30 +293,46 @@ next_queue(const struct round *round)
 }
 
 static void
+query_send(struct query *query)
+{
+	struct region_queue *queue = query->queue;
+	struct http_call_options request = { .reply_max = RESPONSE_BYTES_MAX,
+		.timeout_ms = QUERY_TIMEOUT_MS, .headers = queue->credentials.headers,
+		.ca_file = queue->credentials.ca, .key = queue->credentials.key,
+		.certificate = queue->credentials.certificate,
+		.fn = on_response, .owner = query };
+	struct buf url = { 0 };
+
+	if (queue->failure.code != OK) {
+		query->error = "the controller cannot read the server's credentials";
+		return;
+	}
+	promql_url(queue->url, query->text, query->at_ns, &url);
+	request.url = buf_cstr(&url);
+	/* Some proxies allow only GET, so only a long query is posted as a form. */
+	if (url.len > HTTP_URL_MAX) {
+		char *form = strrchr(url.data, '?');
+
+		*form = '\0';
+		request.body = str_from_c(form + 1);
+	}
+	if (http_call(query->round->prometheus->rt->http, &request, &query->call, NULL) == OK) {
+		query->error = "no response in time";
+		query->round->n_waiting++;
+		queue->n_waiting++;
+	} else {
+		query->error = "cannot start the request";
+	}
+	buf_fini(&url);
+}
+
+static void
 round_send(struct round *round)
 {
 	struct region_queue *queue;
 
-	while (!round->prometheus->rt->stopping && (queue = next_queue(round)) != NULL) {
-		struct query *query = queue->queries.items[queue->next++];
-		struct buf url = { 0 };
-		struct http_call_options request = {
-			.reply_max = RESPONSE_BYTES_MAX,
-			.timeout_ms = QUERY_TIMEOUT_MS,
-			.fn = on_response,
-			.owner = query
-		};
-
-		promql_url(round->prometheus->rt->config->prometheus_url,
-		    query->text, query->at_ns, &url);
-		request.url = buf_cstr(&url);
-		if (http_call(round->prometheus->rt->http, &request, &query->call,
-			NULL) == OK) {
-			round->n_waiting++;
-			queue->n_waiting++;
-		}
-		buf_fini(&url);
-	}
+	while (!round->prometheus->rt->stopping && (queue = next_queue(round)) != NULL)
+		query_send(queue->queries.items[queue->next++]);
 	if (round->n_waiting == 0 && !round->done)
 		round_end(round);
 }
@@ -334,10 +380,12 @@ round_start(struct prometheus *prometheus, int64_t tick_ns)
 
 /* Results */
 
+#define NO_SERVER "no Prometheus server is configured: set the controllers' prometheus-url"
+
 bool
 prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 {
-	if (prometheus->rt->config->prometheus_url[0] == '\0')
+	if (prometheus->rt->config->prometheus.n == 0)
 		return true;
 	if (prometheus->round != NULL && !prometheus->round->done)
 		return false;
@@ -348,13 +396,18 @@ prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 }
 
 static struct value
-result_value(const struct query *query, struct arena *arena)
+result_value(const struct binding *binding, const struct query *query, struct arena *arena)
 {
-	return query == NULL || query->outcome != PROMQL_NUMBER ? VALUE_NIL :
-	    value_number_from_double(arena, query->number);
+	const char *error = query == NULL ? binding->error : query->error;
+
+	if (error != NULL)
+		return value_string_c(error);
+	if (query->outcome == PROMQL_NUMBER)
+		return value_number_from_double(arena, query->number);
+	return value_defined(binding->if_empty) ? binding->if_empty : VALUE_NIL;
 }
 
-/* Returns {name: number or null} for the bindings [from, to) of one target. */
+/* Returns {name: result} for the bindings [from, to) of one target. */
 static struct value
 target_results(const struct round *round, size_t from, size_t to,
     struct arena *arena)
@@ -368,11 +421,11 @@ target_results(const struct round *round, size_t from, size_t to,
 		const struct binding *binding = &round->bindings.items[i];
 
 		pairs[n++] = (struct value_pair){ value_string(binding->name),
-			result_value(binding->query, arena) };
+			result_value(binding, binding->query, arena) };
 		if (is_rate(binding))
 			pairs[n++] = (struct value_pair){
 				value_string_c(PIPELINE_RATE_BEFORE),
-				result_value(binding->query->before, arena) };
+				result_value(binding, binding->query->before, arena) };
 	}
 	return value_object_from(pairs, n);
 }
@@ -405,6 +458,8 @@ prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 {
 	const struct round *round = prometheus->round;
 
+	if (prometheus->rt->config->prometheus.n == 0)
+		return value_string_c(NO_SERVER);
 	if (round == NULL || !round->done || round->tick_ns != tick_ns)
 		return VALUE_UNDEF;
 	return all_results(round, arena);
@@ -417,8 +472,10 @@ prometheus_latest(struct prometheus *prometheus, struct arena *arena,
 	const struct round *round = prometheus->round;
 
 	*ret = VALUE_UNDEF;
-	if (prometheus->rt->config->prometheus_url[0] == '\0')
+	if (prometheus->rt->config->prometheus.n == 0) {
+		*ret = value_string_c(NO_SERVER);
 		return true;
+	}
 	if (round == NULL || !round->done ||
 	    !cluster_is_leader(replica_cluster(prometheus->replica)))
 		return false;

@@ -196,6 +196,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	 * a divergent candidate, or NULL; and the baseline if it changed. */
 	const char *anomaly, *candidate_divergence;
 	struct value baseline;
+	bool has_query_error;
 	struct value queried; /* Query results by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
@@ -362,6 +363,9 @@ void freeze_find(const struct object *object,
 struct value related_circuits(const struct object *object);
 
 /* The policy's input (input.c) */
+
+/* Returns a target's query results by name, an error message for all, or undefined. */
+struct value object_query_results(const struct object *object);
 
 /* Returns `metrics` overlaid with `queried`. A null in `queried` removes the metric. */
 struct value metrics_with(struct arena *arena, struct value metrics,

@@ -37,6 +37,7 @@ struct status {
 	enum metric_state state;
 	int64_t age_s; /* Negative if unknown. */
 	unsigned sources; /* Bit mask of metric_source values. */
+	struct str error; /* Why it is missing, if that is known. */
 };
 
 struct survey {
@@ -75,6 +76,7 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 		return;
 	s->pairs[s->n++] = (struct value_pair){ value_string(name), OBJECT(arena,
 	    { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
+	    { "error", row_text(status.error) },
 	    { "measured", str_eq_c(name, "cpu_avg") ? s->d->measured_cpu : VALUE_UNDEF },
 	    { "source", source },
 	    { "state", value_string_c(state_names[status.state]) }) };
@@ -87,6 +89,8 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 	if (value_defined(source))
 		buf_printf(&s->unusable, " from " STR_FMT, STR_ARG(value_str(source)));
 	buf_printf(&s->unusable, " is %s", state_names[status.state]);
+	if (status.error.len != 0)
+		buf_printf(&s->unusable, " (" STR_FMT ")", STR_ARG(status.error));
 	s->d->in.evidence.n_missing_metrics++;
 }
 
@@ -213,9 +217,14 @@ add_builtins(struct survey *s, bool present)
 static void
 add_queries(struct survey *s)
 {
+	struct value results = object_query_results(&s->d->object);
+
 	for (uint32_t i = 0; s->queries.tag == VALUE_OBJECT && i < s->queries.len; i++) {
 		struct str name = value_str(s->queries.pairs[i].key);
-		struct status status = { STATE_MISSING, -1, 1u << METRIC_SOURCE_PROMQL };
+		struct status status = { .state = STATE_MISSING, .age_s = -1,
+			.sources = 1u << METRIC_SOURCE_PROMQL };
+		struct value result = results.tag == VALUE_STRING ? results :
+		    value_get(results, value_string(name));
 		bool expected = !is_excused(s, find_builtin(name));
 
 		if (has_member(s->metrics, name)) {
@@ -223,6 +232,9 @@ add_queries(struct survey *s)
 			status.age_s = query_timing(s->queries.pairs[i].val).offset_s;
 		} else if (!expected) {
 			s->d->in.evidence.failed_queries--;
+		} else if (result.tag == VALUE_STRING) {
+			status.error = value_str(result);
+			s->d->has_query_error = true;
 		}
 		add_status(s, name, status, expected);
 	}

@@ -60,9 +60,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 	    .observed = target ? observed_value(object->arena, observed) :
 				 VALUE_UNDEF,
 	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
-	    .queried = target ?
-		value_get(tick->queried, value_string(object->key)) :
-		VALUE_UNDEF,
+	    .queried = target ? object_query_results(object) : VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
 	    .forecast = value_get(input, value_string_c("forecast")),

@@ -511,6 +511,8 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	}
 	if (line != NULL)
 		buf_printf(&text, "; %s", line);
+	if (d->has_query_error && strcmp(decision->cause, "freshness") != 0)
+		buf_printf(&text, "; %s", d->in.evidence.missing_metrics);
 	if (object->override_ended != NULL)
 		buf_printf(&text, "; %s", object->override_ended);
 	if (!row_size_is_usable(d->size))

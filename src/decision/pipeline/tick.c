@@ -297,6 +297,15 @@ object_fini(struct object *object)
 		arena_free(object->scratch);
 }
 
+struct value
+object_query_results(const struct object *object)
+{
+	struct value all = object->tick->queried;
+
+	return all.tag == VALUE_STRING && value_defined(object->queries) ? all :
+	    value_get(all, value_string(object->key));
+}
+
 int64_t
 object_tick_s(const struct object *object)
 {

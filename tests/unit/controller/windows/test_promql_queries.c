@@ -6,7 +6,7 @@
 enum { TICK_S = 1700000010 };
 
 static struct controller_config config = { .id = 1,
-	.prometheus_url = "http://prom" };
+	.prometheus = { { { .name = { "default", 7 }, .url = { "http://prom", 11 } } }, 1 } };
 
 static int
 begin(void **state)
@@ -125,9 +125,8 @@ request_rate_has_a_lookback_query(void **state)
 	    "\"request_rate a minute before\":90}}");
 }
 
-/* The policy sees null, not the previous value. */
 static void
-failed_query_gives_null(void **state)
+failed_query_gives_its_error(void **state)
 {
 	UNUSED(state);
 	target("web", "{\"a\":\"a\",\"b\":\"b\",\"c\":\"c\"}");
@@ -137,8 +136,8 @@ failed_query_gives_null(void **state)
 	respond_to("query=b", 500, "");
 	fail_call("query=c", ERR_TIMEOUT, "no answer");
 	assert_true(ready(TICK_S));
-	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":null,"
-	    "\"c\":null}}");
+	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":"
+	    "\"not a Prometheus response: HTTP status 500\",\"c\":\"no answer\"}}");
 	assert_false(ready(TICK_S + 10));
 	run_jobs();
 	respond_to("query=a", 200, number("2"));
@@ -147,8 +146,8 @@ failed_query_gives_null(void **state)
 	assert_true(ready(TICK_S + 10));
 	assert_int_equal(calls_open(), 0);
 	expect_results(TICK_S + 10,
-	    "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":null,"
-	    "\"c\":null}}");
+	    "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":\"no response in time\","
+	    "\"c\":\"no response in time\"}}");
 }
 
 static void
@@ -192,11 +191,12 @@ tick_does_not_wait_for_unsent_queries(void **state)
 	assert_false(ready(TICK_S + 20));
 	run_jobs();
 	assert_true(ready(TICK_S + 20));
-	expect_results(TICK_S + 20, "{\"eu/shop/deployment/web\":{\"a\":null}}");
+	expect_results(TICK_S + 20,
+	    "{\"eu/shop/deployment/web\":{\"a\":\"cannot start the request\"}}");
 	/* No server is configured. */
-	config.prometheus_url = "";
+	config.prometheus.n = 0;
 	assert_true(ready(TICK_S + 30));
-	config.prometheus_url = "http://prom";
+	config.prometheus.n = 1;
 	assert_int_equal(m.n_jobs, 0);
 }
 
@@ -244,12 +244,12 @@ static void
 exceeded_quota_is_recorded(void **state)
 {
 	UNUSED(state);
-	for (int i = 0; i < 513; i++) {
+	for (int i = 0; i < 1025; i++) {
 		const char *queries = "";
 
-		for (int k = 0; k < 8; k++)
+		for (int k = 0; k < 16; k++)
 			queries = arena_printf(m.f->arena, "%s,\"m%d\":\"q%d\"", queries, k,
-			    8 * i + k);
+			    16 * i + k);
 		target(arena_printf(m.f->arena, "t%d", i),
 		    arena_printf(m.f->arena, "{%s}", queries + 1));
 	}
@@ -257,6 +257,9 @@ exceeded_quota_is_recorded(void **state)
 	assert_false(ready(TICK_S));
 	run_jobs();
 	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu", "queries") > 0);
+	assert_true(str_starts_with(value_str(value_path_c(prometheus_results(m.prometheus,
+	    TICK_S * NS_PER_S, m.f->arena), (const char *const[]){ "eu/shop/deployment/t999",
+	    "m0", NULL })), STR("not sent: the region has too many")));
 }
 
 int
@@ -268,7 +271,7 @@ main(void)
 		CASE(exceeded_quota_is_recorded),
 		CASE(identical_queries_are_deduplicated),
 		CASE(request_rate_has_a_lookback_query),
-		CASE(failed_query_gives_null),
+		CASE(failed_query_gives_its_error),
 		CASE(concurrency_is_limited),
 		CASE(tick_does_not_wait_for_unsent_queries),
 		CASE(latest_results_exist_only_on_the_leader),
