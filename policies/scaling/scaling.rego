@@ -26,7 +26,12 @@ desired_replicas := min([max([replicas | some replicas in proposals]), 100000])
 
 proposals := object.union(recommendations, holds) if count(recommendations) > 0
 
-recommendations[concat("/", ["metrics", name])] := replicas if some name, replicas in tracked
+recommendations[concat("/", ["metrics", name])] := replicas if {
+	not inactive
+	some name, replicas in tracked
+}
+
+recommendations["activation"] := 0 if inactive
 
 recommendations["forecast"] := input.forecast.replicas if self_tuning
 
@@ -143,6 +148,30 @@ missing contains "the load for the SLO" if {
 	not by_latency
 }
 
+# Activation thresholds, as in KEDA
+
+# Resources do not count, because an idle replica uses some.
+thresholds[entry.name] := object.get(entry, "activation", 0) if some entry in input.spec.metrics
+
+active if {
+	some name, threshold in thresholds
+	offered(name) > threshold
+}
+
+# A missing metric does not start the first replica, and does not stop the last one.
+active if {
+	current > 0
+	some name, _ in thresholds
+	not offered(name)
+}
+
+inactive if {
+	input.spec.min == 0
+	some entry in input.spec.metrics
+	offered(entry.name) <= entry.activation
+	not active
+}
+
 # Self-tuning
 
 self_tuning if input.spec.slo
@@ -206,6 +235,8 @@ else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metri
 else := sprintf("%s is %v with a target of %v", [name, rounded(metric(name)), entry.value])
 
 reasons contains describe(name, entries[name]) if some name, _ in tracked
+
+reasons contains "no metric is above its activation threshold" if inactive
 
 reasons contains input.forecast.summary if recommendations.forecast
 

@@ -232,6 +232,8 @@ struct scale_input {
 	/* Describes an operator's override for the trace (user and reason), or NULL. */
 	const char *override;
 	uint32_t override_replicas;
+	bool override_unbounded; /* The override may be outside `min` and `max`. */
+	double rate_activation; /* Requests per second that need no replica. */
 	/* Describes the group that limits the count to `allowance`, or NULL. */
 	const char *group;
 	uint32_t allowance;
@@ -319,6 +321,7 @@ struct scale_memory {
 	unsigned n_readied;
 	struct scale_trial trial;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
+	int64_t idle_ns; /* With zero_cooldown_s, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */
 	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */

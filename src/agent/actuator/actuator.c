@@ -302,7 +302,8 @@ actuator_refresh(struct actuator *actuator)
 		if (target == NULL)
 			continue;
 		target->assigned = true;
-		target->enforce = row->spec.mode != ROW_OBSERVE;
+		target->enforce = row->spec.mode != ROW_OBSERVE &&
+		    !scaling_spec_is_suspended(&row->spec);
 		target->size = size_basis(row);
 		target->override_revision = override_revision(row);
 		target->latest = (struct replica_decision){

@@ -288,7 +288,8 @@ scaling_spec_is_legacy(struct value raw)
 
 	row_target_spec_read(raw, &spec);
 	queries = scaling_spec_queries(arena, &spec);
-	legacy = !spec.paused && spec.paused_replicas == UINT64_MAX &&
+	legacy = !scaling_spec_is_paused(&spec) &&
+	    !has_name(spec.settings, STR("zero_cooldown_s")) &&
 	    MAX(metric_count(&spec), source_count(queries)) <= LEGACY_ENTRIES_MAX;
 	for (uint32_t i = 0; legacy && i < metric_count(&spec); i++)
 		legacy = is_legacy_entry(spec.metrics.items[i]);

@@ -20,6 +20,20 @@ enum {
  * ERR_INVAL with the offending field. */
 MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
 
+/* Returns true if the spec has `paused` or `paused_replicas`. */
+static inline bool
+scaling_spec_is_paused(const struct row_target_spec *spec)
+{
+	return spec->known && (spec->paused || spec->paused_replicas != UINT64_MAX);
+}
+
+/* Returns true if the spec is paused without a size, so that others may set one. */
+static inline bool
+scaling_spec_is_suspended(const struct row_target_spec *spec)
+{
+	return spec->paused && spec->paused_replicas == UINT64_MAX;
+}
+
 /* Returns true if versions without Kubernetes support understand the spec. */
 bool scaling_spec_is_legacy(struct value spec);
 

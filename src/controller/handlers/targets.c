@@ -78,6 +78,12 @@ run_target_delete(struct request *request)
 static void
 run_target_override(struct request *request)
 {
+	struct args_pin_target args;
+
+	args_pin_target_read(request->args, &args);
+	if (args.replicas == 0 && replica_members_support(request->replica, STATE_ENTRY_KUBERNETES))
+		request->args = value_object_with(request->arena, request->args,
+		    value_string_c("allow_zero"), value_bool(true));
 	propose_args(request, STATE_PIN_TARGET);
 }
 

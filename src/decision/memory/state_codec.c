@@ -327,6 +327,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "up_bits", m->up_bits);
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
+	add_u64(&builder, "zero", (uint64_t)m->idle_ns);
 	return builder_finish(&builder);
 }
 
@@ -391,6 +392,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
 	trial_read(get_list(map, "trial"), &ret->trial);
 	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
+	ret->idle_ns = get_int(map, "zero", INT64_MAX);
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);

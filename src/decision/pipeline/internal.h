@@ -364,6 +364,9 @@ struct value related_circuits(const struct object *object);
 
 /* The policy's input (input.c) */
 
+/* Returns the `activation` of the request rate, or 0. */
+double rate_activation(const struct row_target_spec *spec);
+
 /* Returns a target's query results by name, an error message for all, or undefined. */
 struct value object_query_results(const struct object *object);
 

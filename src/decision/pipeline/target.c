@@ -351,6 +351,7 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->observe = spec->mode == ROW_OBSERVE;
 	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
 	    spec->metrics.len != 0 || spec->service.len != 0;
+	in->rate_activation = rate_activation(spec);
 	in->propose = propose;
 	in->metric = metric;
 	in->signal = target_signal;
@@ -370,7 +371,8 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	    in->observed : in->desired);
 	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
-	if (d->rolling && in->requested == in->desired)
+	if ((d->rolling && in->requested == in->desired) ||
+	    scaling_spec_is_suspended(&object->target->spec))
 		ret->stuck = false;
 	target_size_end(d, ret);
 }
@@ -422,6 +424,7 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_size_begin(d, observed->at_ns);
 	if (object->override != NULL) {
 		in->override = object_override_text(object);
+		in->override_unbounded = object->override->unbounded;
 		in->override_replicas = clamp_replicas(object->override->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);

@@ -120,11 +120,19 @@ target_size_end(struct target_ctx *d, const struct scale_decision *decision)
 		d->size = ROW_SIZE_PROVISIONAL;
 }
 
+double
+rate_activation(const struct row_target_spec *spec)
+{
+	struct value activation = scaling_spec_entry(spec, STR(PIPELINE_RATE)).activation;
+
+	return value_is_number(activation) ? value_to_double(activation) : 0;
+}
+
 bool
 pipeline_can_wake(const struct row_target *target)
 {
 	return target->known && target->desired == 0 && target->spec.max != 0 &&
-	    !target->override.known;
+	    !target->override.known && rate_activation(&target->spec) == 0;
 }
 
 const char *

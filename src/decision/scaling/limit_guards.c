@@ -289,12 +289,42 @@ guard_traffic_drop(struct guard_ctx *g)
 /* Scale to zero */
 
 static bool
-is_positive(const struct scale_input *in, const char *metric)
+is_above(const struct scale_input *in, const char *metric, double threshold)
 {
 	double value;
 
 	return in->metric != NULL &&
-	    in->metric(in->ctx, str_from_c(metric), &value) && value > 0;
+	    in->metric(in->ctx, str_from_c(metric), &value) && value > threshold;
+}
+
+static const struct scale_floor *current_floor(const struct scale_input *in);
+
+static bool
+receives_requests(const struct scale_input *in)
+{
+	return is_above(in, "request_rate", in->rate_activation) ||
+	    is_above(in, "rejected_rate", 0);
+}
+
+/* Returns true if nothing asks for a replica. Missing metrics do not show that. */
+static bool
+is_idle(const struct scale_input *in)
+{
+	const struct scale_floor *floor = current_floor(in);
+
+	if (in->woken || receives_requests(in) || (floor != NULL && floor->replicas != 0))
+		return false;
+	return in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas == 0 :
+	    !in->has_metric_source;
+}
+
+static bool
+is_cooling_down(const struct guard_ctx *g)
+{
+	int64_t idle_ns = g->memory->idle_ns;
+
+	return idle_ns != 0 && g->input->desired != 0 &&
+	    g->input->tick_ns - idle_ns < S_TO_NS(g->input->settings->zero_cooldown_s);
 }
 
 /* Returns why the target needs a replica, or NULL. A request that woke it
@@ -310,9 +340,9 @@ why_not_zero(const struct guard_ctx *g)
 	if (woken_ns != 0 &&
 	    in->tick_ns - woken_ns < S_TO_NS(in->settings->window_s))
 		return "a request arrived at zero replicas";
-	if (is_positive(in, "request_rate") || is_positive(in, "rejected_rate"))
+	if (receives_requests(in))
 		return "the target receives requests";
-	return NULL;
+	return is_cooling_down(g) ? "idle for less than zero_cooldown_s" : NULL;
 }
 
 /* The floors run later and take precedence. */
@@ -323,6 +353,10 @@ guard_zero(struct guard_ctx *g)
 
 	if (g->input->woken)
 		g->memory->woken_ns = g->input->tick_ns;
+	if (g->input->settings->zero_cooldown_s == 0 || !is_idle(g->input))
+		g->memory->idle_ns = 0;
+	else if (g->memory->idle_ns == 0)
+		g->memory->idle_ns = g->input->tick_ns;
 	if (g->n != 0 || (reason = why_not_zero(g)) == NULL)
 		return;
 	g->n = 1;
@@ -400,7 +434,7 @@ end_period(struct guard_ctx *g, uint32_t floor)
 		n = MAX(n, in->proposal.replicas);
 	if (n == 0 && why_not_zero(g) != NULL)
 		n = 1;
-	if (floor >= m->floor || in->desired <= n) {
+	if (floor >= m->floor || (in->desired <= n && !is_cooling_down(g))) {
 		m->floor = floor;
 	} else if (g->n > n) {
 		g->n = n;
@@ -475,8 +509,8 @@ guard_group(struct guard_ctx *g)
 	g->reason = in->group;
 }
 
-/* An override takes precedence over the policy and the settings, but not over
- * the spec's bounds. It is traced even if it changes nothing. */
+/* An override takes precedence over the policy and the settings, but usually not
+ * over the spec's bounds. It is traced even if it changes nothing. */
 void
 guard_override(struct guard_ctx *g)
 {
@@ -484,7 +518,8 @@ guard_override(struct guard_ctx *g)
 
 	if (in->override == NULL)
 		return;
-	g->n = MAX(MIN(in->override_replicas, in->max), in->min);
+	g->n = in->override_unbounded ? in->override_replicas :
+	    MAX(MIN(in->override_replicas, in->max), in->min);
 	g->reason = in->override;
 	g->always_trace = true;
 }

@@ -129,21 +129,29 @@ has_regional_agent(const struct state_command *c)
 	    (c->kind == STATE_DELETE_AGENT && common.region.p != NULL);
 }
 
+static bool
+has_kubernetes_spec(const struct state_command *c)
+{
+	struct args_put_target put; /* A circuit has the same arguments. */
+	struct args_pin_target pin;
+
+	args_put_target_read(c->args, &put);
+	args_pin_target_read(c->args, &pin);
+	return value_defined(pin.allow_zero) || value_defined(put.yield_name) ||
+	    (c->kind == STATE_PUT_TARGET && !scaling_spec_is_legacy(put.spec));
+}
+
 static unsigned char
 command_format(const struct state_command *c)
 {
-	struct args_put_target target;
 	struct args_put_chunk chunk;
 	struct args_put_bundle bundle;
 	struct args_decide decide;
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (c->kind == STATE_PUT_TARGET) {
-		args_put_target_read(c->args, &target);
-		if (!scaling_spec_is_legacy(target.spec))
-			return STATE_ENTRY_KUBERNETES;
-	}
+	if (has_kubernetes_spec(c))
+		return STATE_ENTRY_KUBERNETES;
 	if (common.space.p != NULL || common.regional)
 		return STATE_ENTRY_SECURITY;
 	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&

@@ -52,7 +52,8 @@ check_target(const struct decision_ctx *d, bool overridden)
 	if (overridden && desired != target->desired &&
 	    desired != target->override.replicas)
 		return "an override sets a different replica count";
-	if (desired < target->spec.min || desired > target->spec.max)
+	if ((desired < target->spec.min || desired > target->spec.max) &&
+	    !(overridden && target->override.unbounded))
 		return "the count is outside of the target's min and max";
 	if (value_defined(d->row.circuit))
 		return "a target's decision contains a circuit state";

@@ -2,6 +2,7 @@
  * that register agents. */
 #include <stdio.h>
 
+#include "api/row/scaling_spec.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -223,7 +224,37 @@ desired_for_spec(const struct row_target *target,
 	bool is_initial = !target->known ||
 	    (spec->replicas != UINT64_MAX && !state_is_decided(target));
 
+	if (spec->paused_replicas != UINT64_MAX)
+		return spec->paused_replicas;
+	if (target->known && (spec->paused ||
+	    (target->override.unbounded && !scaling_spec_is_paused(&target->spec))))
+		return target->desired;
 	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
+}
+
+/* A paused spec is an override that lasts as long as the spec says so. Returns the
+ * new override, null to remove it, or undefined to keep the current one. */
+static struct value
+override_for_spec(struct apply *a, const struct row_target *target,
+    const struct row_target_spec *spec, struct value desired)
+{
+	bool was_paused = scaling_spec_is_paused(&target->spec);
+
+	if (!scaling_spec_is_paused(spec))
+		return was_paused ? VALUE_NIL : VALUE_UNDEF;
+	if (was_paused && spec->paused_replicas == target->spec.paused_replicas)
+		return VALUE_UNDEF;
+	return ROW_REWRITE(a->arena, new_override(a, 0, STR("paused in the spec")), override,
+	    .replicas = desired, .unbounded = value_bool(true),
+	    .kind = row_enum_value(ROW_ENUM_override_kind,
+		scaling_spec_is_suspended(spec) ? ROW_OVERRIDE_PAUSE : ROW_OVERRIDE_SET));
+}
+
+static enum err
+paused_by_spec(struct apply *a, const struct object *o)
+{
+	return err_set(a->diag, ERR_REFUSED, STR_FMT " is paused in its spec: change or "
+	    "remove paused and paused_replicas there", STR_ARG(o->text));
 }
 
 enum err
@@ -253,6 +284,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .spec = args.spec, .desired = desired,
+	    .override = override_for_spec(a, &o.target, &spec, desired),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .fence = reassigned ? wire_u64(a->arena, a->revision) :
@@ -286,7 +318,7 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 	uint64_t replicas;
 	struct value hold;
 	struct object o;
-	bool set;
+	bool set, unbounded;
 	enum err e;
 
 	args_pin_target_read(c->args, &args);
@@ -296,15 +328,20 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 	if (!value_defined(o.row))
 		return no_object(a, &o, "target");
 	spec = &o.target.spec;
+	if (scaling_spec_is_paused(spec))
+		return paused_by_spec(a, &o);
 	set = args.replicas != UINT64_MAX;
 	replicas = set ? args.replicas : o.target.desired;
-	if (replicas != clamp(replicas, spec))
+	unbounded = replicas == 0 &&
+	    (args.allow_zero.tag == VALUE_TRUE || o.target.override.unbounded);
+	if (!unbounded && replicas != clamp(replicas, spec))
 		return err_set(a->diag, ERR_REFUSED, "%llu is outside of the "
 		    "target's bounds, %llu to %llu", (unsigned long long)replicas,
 		    (unsigned long long)clamp(0, spec),
 		    (unsigned long long)clamp(UINT32_MAX, spec));
 	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note),
 	    override, .replicas = wire_u64(a->arena, replicas),
+	    .unbounded = unbounded ? value_bool(true) : VALUE_UNDEF,
 	    .kind = row_enum_value(ROW_ENUM_override_kind,
 		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
@@ -329,10 +366,13 @@ apply_release_target(struct apply *a, const struct state_command *c,
 		return e;
 	if (!value_defined(o.row))
 		return no_object(a, &o, "target");
+	if (scaling_spec_is_paused(&o.target.spec))
+		return paused_by_spec(a, &o);
 	if (!o.target.override.known)
 		return err_set(a->diag, ERR_REFUSED,
 		    STR_FMT " is neither paused nor set", STR_ARG(o.text));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
+	    .desired = wire_u64(a->arena, clamp(o.target.desired, &o.target.spec)),
 	    .override = VALUE_NIL, .changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
@@ -477,8 +517,8 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	}
 	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
 	    .spec = saved.spec.raw,
-	    .desired = wire_u64(a->arena, clamp(keep_count ? current->desired :
-		saved.desired, &saved.spec)),
+	    .desired = wire_u64(a->arena, saved.override.unbounded ? saved.desired :
+		clamp(keep_count ? current->desired : saved.desired, &saved.spec)),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .fence = reassigned ? revision : VALUE_UNDEF,
