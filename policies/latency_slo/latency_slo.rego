@@ -36,7 +36,9 @@ objectives := data.slo if {
 
 all := object.union(defaults, object.get(objectives, "*", {}))
 
-config := object.union(all, object.get(objectives, input.deployment, {}))
+config := object.union(all, own) if own := objectives[concat("/", [input.namespace, input.deployment])]
+
+else := object.union(all, object.get(objectives, input.deployment, {}))
 
 # Undefined for an invalid objective such as 99, so that nothing changes.
 budget := 1 - config.objective if {

@@ -24,7 +24,9 @@ queues := data.queues if {
 
 all := object.union(defaults, object.get(queues, "*", {}))
 
-config := object.union(all, object.get(queues, input.deployment, {}))
+config := object.union(all, own) if own := queues[concat("/", [input.namespace, input.deployment])]
+
+else := object.union(all, object.get(queues, input.deployment, {}))
 
 now := input.current_replicas
 

@@ -14,7 +14,9 @@ defaults := {"high": 1.2, "low": 0.9}
 
 all := object.union(defaults, object.get(data.tracked, "*", {}))
 
-config := object.union(all, object.get(data.tracked, input.deployment, {}))
+config := object.union(all, own) if own := data.tracked[concat("/", [input.namespace, input.deployment])]
+
+else := object.union(all, object.get(data.tracked, input.deployment, {}))
 
 now := input.current_replicas
 

@@ -176,6 +176,7 @@ publish_circuit(struct breakers *breakers, struct str key,
 	struct circuit_entry entry = {
 		.state = state_numbers[result.state],
 		.mode = mode_numbers[row->mode],
+		.qualified = state_cache_needs_namespace(breakers->cache, key),
 		.generation = result.generation,
 		.permits = result.limited ?
 		    admission_permits(breakers, key, row) :

@@ -70,6 +70,9 @@ static const struct config_key agent_keys[] = {
 	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
 	    "Let these users report outcomes through shared memory, in "
 	    "addition to the agent's own user."),
+	KEY("default-namespace", TEXT, default_namespace, "", 0, 0, "",
+	    "Look up targets and circuits only in this namespace, unless their "
+	    "name includes another."),
 	KEY_WITH_EXAMPLE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
 	    "Set labels, as NAME=VALUE, by which targets select their "
 	    "actuator. The label zone sets the agent's zone."),

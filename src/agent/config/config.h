@@ -23,6 +23,7 @@ struct agent_config {
 	const char *shm_dir; /* "" or NULL disables shared memory. */
 	struct config_list circuit_users; /* User names or IDs. */
 	struct config_list scale_command, observe_command;
+	const char *default_namespace;
 	struct config_list labels; /* NAME=VALUE */
 	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;

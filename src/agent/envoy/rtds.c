@@ -139,8 +139,7 @@ add_all_clusters(struct envoy *envoy)
 		if (str_find(key, STR("@"), 0) < 0 &&
 		    agent_cluster_circuit(envoy->runtime->config, cluster).p ==
 			cluster.p &&
-		    state_cache_find_circuit(envoy->cache, cluster, &found)
-			->known)
+		    state_cache_find_circuit(envoy->cache, cluster, &found) == row)
 			add_cluster(envoy, cluster, key, row);
 	}
 }

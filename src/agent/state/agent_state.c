@@ -29,6 +29,7 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 		return e;
 	}
 	state_cache_set_zone(cache, agent_zone(config));
+	state_cache_set_namespace(cache, config->default_namespace);
 	if (load.code != OK)
 		log_warn("starting without saved state: path=%s error=%s",
 		    load.file, load.text);

@@ -43,6 +43,7 @@ struct state_cache {
 	char successor[STATE_CACHE_CLUSTER_MAX +
 	    1]; /* The cluster restored from this one, or "". */
 	char *zone; /* NULL if the agent has no zone. */
+	struct str default_namespace; /* Borrowed; empty if there is none. */
 	uint64_t timeline, revision;
 	struct map rows; /* Row ID to struct row. */
 	/* Maps each key suffix after a slash to its row, or to `ambiguous`. */
@@ -252,6 +253,23 @@ log_ambiguous_name(struct state_cache *cache, const struct row *row,
 	buf_fini(&logged);
 }
 
+static bool
+is_qualified(const struct row *row)
+{
+	return row->circuit != NULL ? row->circuit->qualified :
+	    row->target != NULL && row->target->qualified;
+}
+
+/* Returns true if only names that include the namespace refer to the row. */
+static bool
+needs_namespace(const struct state_cache *cache, const struct row *row)
+{
+	const char *slash = strchr(row->id, '/');
+
+	return cache->default_namespace.len == 0 || slash == NULL ? is_qualified(row) :
+	    !str_is_below(str_from_c(slash + 1), cache->default_namespace);
+}
+
 static void
 index_add(struct state_cache *cache, const struct row *row)
 {
@@ -273,6 +291,8 @@ index_add(struct state_cache *cache, const struct row *row)
 			log_ambiguous_name(cache, row, other, rest);
 		IGNORE_RESULT(map_put(suffixes, rest,
 		    (void *)(uintptr_t)(other != NULL ? &ambiguous : row)));
+		if (needs_namespace(cache, row))
+			break;
 	}
 }
 
@@ -311,6 +331,7 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 	struct arena *arena;
 	struct buf id = { 0 };
 	struct row *row;
+	bool is_new, was_qualified;
 
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(kind), STR_ARG(key));
 	if (value.tag == VALUE_NULL) {
@@ -319,11 +340,12 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 		return;
 	}
 	row = map_get(&cache->rows, buf_str(&id));
-	if (row == NULL) {
+	is_new = row == NULL;
+	was_qualified = !is_new && is_qualified(row);
+	if (is_new) {
 		row = mem_zalloc(sizeof(*row));
 		row->id = buf_take(&id);
 		IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
-		index_add(cache, row);
 	}
 	buf_fini(&id);
 	arena = arena_new();
@@ -331,6 +353,12 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 	row->arena = arena;
 	row->value = value_copy(arena, value);
 	row_set_view(row, zone_view(cache, kind, row->value, arena));
+	if (is_new) {
+		index_add(cache, row);
+	} else if (is_qualified(row) != was_qualified) {
+		index_clear(cache);
+		cache->index_stale = true;
+	}
 }
 
 /* The row fields that the agent cannot work without. */
@@ -701,6 +729,22 @@ state_cache_next_target(const struct state_cache *cache, size_t *i,
 
 	*ret_row = target_from_row(cache, row);
 	return row != NULL;
+}
+
+void
+state_cache_set_namespace(struct state_cache *cache, const char *name)
+{
+	cache->default_namespace = str_from_c(name == NULL ? "" : name);
+	index_clear(cache);
+	index_rebuild(cache);
+}
+
+bool
+state_cache_needs_namespace(const struct state_cache *cache, struct str key)
+{
+	const struct row *row = row_get(cache, "circuit", key);
+
+	return row != NULL && needs_namespace(cache, row);
 }
 
 /* Returns the row with this key or unique key suffix, or NULL. */

@@ -42,6 +42,13 @@ void state_cache_close(struct state_cache *cache);
  * then show the state of that zone. */
 void state_cache_set_zone(struct state_cache *cache, const char *zone);
 
+/* Makes names without a namespace refer only to objects of this one. `name` is
+ * borrowed; NULL or "" means none. */
+void state_cache_set_namespace(struct state_cache *cache, const char *name);
+
+/* Returns true if only names that include its namespace refer to the circuit `key`. */
+bool state_cache_needs_namespace(const struct state_cache *cache, struct str key);
+
 /* Returns the timeline of the cached state, or 0 if the cache is empty. */
 uint64_t state_cache_timeline(const struct state_cache *cache);
 

@@ -114,6 +114,7 @@ slot_publish(struct circuit_table *table, struct entry *entry,
 		memcpy(entry->settings, e->settings.p, e->settings.len);
 	entry->published.settings = str_from_c(entry->settings);
 	entry->status.used = true;
+	entry->status.qualified = e->qualified;
 	entry->status.state = e->state;
 	entry->status.mode = e->mode;
 	entry->status.copy ^= 1;
@@ -191,6 +192,11 @@ circuit_table_put(struct circuit_table *table, struct str name,
 {
 	struct entry *entry = map_get(&table->by_name, name);
 
+	/* A new incarnation makes applications look the name up again. */
+	if (entry != NULL && entry->status.qualified != e->qualified) {
+		slot_release(table, entry);
+		entry = NULL;
+	}
 	if (entry == NULL) {
 		if (name.len == 0 || name.len >= CIRCUIT_NAME_SIZE ||
 		    memchr(name.p, '\0', name.len) != NULL)

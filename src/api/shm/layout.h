@@ -83,6 +83,7 @@ enum circuit_state { CIRCUIT_CLOSED, CIRCUIT_OPEN, CIRCUIT_HALF_OPEN };
 /* Unpacked status word of a slot. */
 struct circuit_slot_status {
 	bool used;
+	bool qualified; /* only names that include the namespace match */
 	unsigned state, mode; /* enum circuit_state; mode as in regent/circuit.h */
 	unsigned copy; /* 0 or 1 */
 	unsigned version; /* 10 bits */
@@ -100,7 +101,7 @@ slot_status_pack(const struct circuit_slot_status *m)
 {
 	return (uint64_t)m->used | (uint64_t)(m->state & 3) << 1 |
 	    (uint64_t)(m->mode & 3) << 3 | (uint64_t)(m->copy & 1) << 5 |
-	    (uint64_t)(m->version & 0x3ff) << 6 |
+	    (uint64_t)(m->version & 0x3ff) << 6 | (uint64_t)m->qualified << 16 |
 	    (uint64_t)(m->stamp & (CIRCUIT_STAMPS - 1)) << 32 |
 	    (uint64_t)(m->incarnation & 0xffff) << 48;
 }
@@ -109,7 +110,7 @@ slot_status_pack(const struct circuit_slot_status *m)
 static inline struct circuit_slot_status
 slot_status_unpack(uint64_t word)
 {
-	return (struct circuit_slot_status){ .used = word & 1,
+	return (struct circuit_slot_status){ .used = word & 1, .qualified = word >> 16 & 1,
 		.state = (unsigned)(word >> 1) & 3, .mode = SLOT_MODE(word),
 		.copy = (unsigned)(word >> 5) & 1,
 		.version = (unsigned)(word >> 6) & 0x3ff,

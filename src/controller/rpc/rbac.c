@@ -294,23 +294,18 @@ check_dependencies(const struct request *request, struct value raw_spec,
 	return OK;
 }
 
-/* Applications may use a bare name while it is unique in the region. A second
- * object with that name would cut off the first one's metrics and checks. */
+/* Applications may omit the namespace of a name. Only an author of the whole region
+ * may make that ambiguous, because it cuts off another team's metrics and checks. */
 static enum err
-check_new_name(const struct request *request, struct state_view *view,
-    enum state_table table, struct diag *diag)
+protect_short_names(struct request *request, struct diag *diag)
 {
 	struct state_key key;
 	enum err e = state_key_parse(request->routing.key, &key, diag);
 
-	if (e != OK ||
-	    state_access_role(request->access, key.region, STR("")) >= (int)ROW_AUTHOR)
-		return e;
-	e = state_check_name_owner(view, table, &key, request->access, diag);
-	return e != ERR_EXISTS ? e : err_set(diag, ERR_DENIED, "cannot create " STR_FMT
-	    ": another namespace uses the name, which would become ambiguous for its "
-	    "applications; choose another name, or have an author of the whole region "
-	    "create it", STR_ARG(request->routing.key));
+	if (e == OK && state_access_role(request->access, key.region, STR("")) < (int)ROW_AUTHOR)
+		request->args = value_object_with(request->arena, request->args,
+		    value_string_c("yield_name"), value_bool(true));
+	return e;
 }
 
 enum err
@@ -327,8 +322,10 @@ rbac_authorize_spec(struct request *request, enum state_table table,
 	if (e != OK)
 		return e;
 	e = state_get(view, table, request->routing.key, request->arena, &stored, diag);
-	if (e == ERR_NOTFOUND)
-		e = check_new_name(request, view, table, diag);
+	/* An existing object may be deleted before this request is applied. */
+	if (e == ERR_NOTFOUND ||
+	    (e == OK && replica_members_support(request->replica, STATE_ENTRY_KUBERNETES)))
+		e = protect_short_names(request, diag);
 	state_view_close(view);
 	return e == OK && table == STATE_TABLE_TARGET ?
 	    check_dependencies(request, spec, stored, diag) : e;

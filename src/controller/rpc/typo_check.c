@@ -186,9 +186,13 @@ check_ambiguous_name(struct request *request, struct state_view *view,
 	struct str key = request->routing.key, other;
 	struct value row;
 
-	if (state_get(view, table, key, request->arena, &row, NULL) ==
-	    ERR_NOTFOUND && state_find_same_name(view, table, key, request->arena,
-	    &other, NULL) == OK)
+	if (state_get(view, table, key, request->arena, &row, NULL) != ERR_NOTFOUND ||
+	    state_find_same_name(view, table, key, request->arena, &other, NULL) != OK)
+		return;
+	if (value_defined(value_get(request->args, value_string_c("yield_name"))))
+		request_add_note(request, "the region already has this name: applications "
+		    "must use NAMESPACE/KIND/NAME, or an agent with default-namespace");
+	else
 		request_add_note(request, STR_FMT " has the same name: "
 		    "applications must use a longer part of the key to reach "
 		    "either one", STR_ARG(other));
@@ -227,8 +231,8 @@ typo_check_object(struct request *request, enum state_table table,
 	if (state_key_parse(request->routing.key, &key, NULL) != OK ||
 	    replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	state_view_restrict(view, request->access);
 	check_ambiguous_name(request, view, table);
+	state_view_restrict(view, request->access);
 	row_target_spec_read(table == STATE_TABLE_TARGET ?
 	    raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)

@@ -198,6 +198,8 @@ find_name(struct regent_circuit *circuit)
 	char name[CIRCUIT_NAME_SIZE];
 	uint64_t i, found = 0;
 	bool ambiguous = false;
+	/* NAME and KIND/NAME have at most one slash. */
+	bool is_short = strchr(circuit->name, '/') == strrchr(circuit->name, '/');
 
 	if (location_is_valid(circuit))
 		return;
@@ -207,7 +209,8 @@ find_name(struct regent_circuit *circuit)
 		int match = incarnation == 0 ? 0 :
 		    name_matches(name, circuit->name);
 
-		if (match == 0)
+		if (match == 0 || (is_short &&
+		    slot_status_unpack(atomic_load(&circuit->table->slots[i].word)).qualified))
 			continue;
 		ambiguous = found != 0 && match == 1;
 		found = i << 16 | incarnation;

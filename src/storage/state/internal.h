@@ -372,3 +372,8 @@ struct state_view {
 	struct store_txn *txn;
 	struct counters counters;
 };
+
+/* Determines whether the name of `key`, without a namespace, already refers to an
+ * object in another namespace of its region. */
+MUST_CHECK enum err short_name_is_taken(struct apply *a, enum row_object kind,
+    const struct state_key *key, bool *ret);

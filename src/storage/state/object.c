@@ -12,6 +12,7 @@ struct object {
 	struct state_key parts;
 	struct store_key key;
 	struct value row; /* undefined if it does not exist */
+	bool qualified; /* a new object yields its short name */
 	/* `row`, decoded into the member that matches its kind. */
 	struct row_target target;
 	struct row_circuit circuit;
@@ -101,6 +102,7 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 	enum err e;
 
 	row = ROW_REWRITE(a->arena, row, object_common, .key = value_string(o->text),
+	    .qualified = o->qualified ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
@@ -274,6 +276,8 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	if (e == OK && !value_defined(o.row))
 		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX,
 		    "targets");
+	if (e == OK && !value_defined(o.row) && args.yield_name.tag == VALUE_TRUE)
+		e = short_name_is_taken(a, ROW_TARGET, &o.parts, &o.qualified);
 	if (e == OK)
 		e = stream_ensure(a, o.parts.region);
 	if (e != OK)
@@ -406,6 +410,8 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 	if (e == OK && !value_defined(o.row))
 		e = quota_check_insert(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX,
 		    "circuits");
+	if (e == OK && !value_defined(o.row) && args.yield_name.tag == VALUE_TRUE)
+		e = short_name_is_taken(a, ROW_CIRCUIT, &o.parts, &o.qualified);
 	if (e == OK)
 		e = stream_ensure(a, o.parts.region);
 	if (e != OK)
@@ -516,7 +522,7 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 		    .fence = revision);
 	}
 	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
-	    .spec = saved.spec.raw,
+	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 	    .desired = wire_u64(a->arena, saved.override.unbounded ? saved.desired :
 		clamp(keep_count ? current->desired : saved.desired, &saved.spec)),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
@@ -538,7 +544,7 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	if (!value_defined(o->row))
 		o->row = new_circuit(a, a->revision);
 	return object_put(a, o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o->row, circuit,
-	    .spec = saved.spec.raw,
+	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,

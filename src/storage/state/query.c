@@ -557,20 +557,33 @@ state_find_same_name(struct state_view *view, enum state_table table,
 }
 
 enum err
-state_check_name_owner(struct state_view *view, enum state_table table,
-    const struct state_key *key, const struct state_access *access,
-    struct diag *diag)
+short_name_is_taken(struct apply *a, enum row_object kind, const struct state_key *key,
+    bool *ret)
 {
+	struct state_view view = { .txn = a->txn };
 	struct find find;
-	enum err e = find_open(&find, view, table, key->region, STR("*"), diag);
+	enum err e = find_open(&find, &view, kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
+	    STATE_TABLE_TARGET, key->region, STR("*"), a->diag);
+	struct row_object_common other = { .qualified = true };
 
 	if (e != OK)
 		return e;
-	while (e == OK && (e = find_step(&find, diag)) == OK)
-		if (str_eq(find.at.name, key->name) && state_access_role(access,
-		    key->region, find.at.space) < (int)ROW_AUTHOR)
-			e = ERR_EXISTS;
+	while (e == OK && other.qualified && (e = find_step(&find, a->diag)) == OK) {
+		struct store_key other_key;
+		struct arena *arena;
+		struct value row;
+
+		if (!str_eq(find.at.name, key->name) || str_eq(find.at.space, key->space))
+			continue;
+		other_key = key_from_object(&find.at);
+		arena = arena_new();
+		e = row_get(a->txn, object_table(kind), &other_key, arena, &row, a->diag);
+		if (e == OK)
+			row_object_common_read(row, &other);
+		arena_free(arena);
+	}
 	store_cursor_close(find.cursor);
+	*ret = !other.qualified;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 

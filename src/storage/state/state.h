@@ -395,12 +395,6 @@ MUST_CHECK enum err state_find_same_name(struct state_view *view,
     enum state_table table, struct str key, struct arena *arena,
     struct str *ret_key, struct diag *diag);
 
-/* Returns ERR_EXISTS if an object in the region of `key` has the same name and
- * `access` does not allow changing it. */
-MUST_CHECK enum err state_check_name_owner(struct state_view *view,
-    enum state_table table, const struct state_key *key,
-    const struct state_access *access, struct diag *diag);
-
 /* Finds the one target or circuit that matches `pattern`, in which region,
  * namespace and kind may be "*". Returns ERR_NOTFOUND with a suggestion, or
  * ERR_CONFLICT if several match. */
