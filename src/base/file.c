@@ -112,8 +112,16 @@ file_check_private(const char *path, struct diag *diag)
 	if (stat(path, &st) != 0 || (st.st_mode & (S_IWGRP | S_IRWXO)) == 0)
 		return OK;
 	return err_at(diag, ERR_DENIED, path, 0, 0, "other users can read or "
-	    "modify this secret (mode %03o): run chmod 600 on it, and "
-	    "replace it if it may have leaked", (unsigned)st.st_mode & 0777);
+	    "modify this secret (mode %03o): run chmod 600 on it (in a Kubernetes "
+	    "volume, set defaultMode: 0440), and replace it if it may have leaked",
+	    (unsigned)st.st_mode & 0777);
+}
+
+bool
+file_is_volume_internal(const char *name)
+{
+	return name[0] == '.' && name[1] == '.' &&
+	    ((name[2] >= '0' && name[2] <= '9') || strncmp(name + 2, "data", 4) == 0);
 }
 
 uint64_t

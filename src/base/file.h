@@ -28,6 +28,10 @@ void file_open_standard(void);
  * users. Returns OK if stat() fails; reading the file reports that error. */
 MUST_CHECK enum err file_check_private(const char *path, struct diag *diag);
 
+/* Returns true for "..data" and "..TIMESTAMP", in which the kubelet keeps the files
+ * of a ConfigMap or Secret volume. The volume's other entries link into them. */
+bool file_is_volume_internal(const char *name);
+
 /* Debounced change detection for files that another process writes. */
 struct file_watch {
 	uint64_t last_polled,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -54,6 +55,34 @@ leads_to_file(const char *link)
 	return stat(link, &st) == 0 && S_ISREG(st.st_mode);
 }
 
+/* Works like lstat() on the entry `full` of `dir`, but follows a link to a file inside
+ * the bundle, and the kubelet's link to a directory. Other directory links could form
+ * cycles, and links to hidden files could publish secrets. */
+static int
+entry_stat(const struct bundle_files *files, const char *dir, const char *full,
+    struct stat *ret)
+{
+	char target[PATH_MAX], top[PATH_MAX];
+	struct stat st;
+	const char *inner;
+
+	if (lstat(full, ret) != 0)
+		return -1;
+	if (!S_ISLNK(ret->st_mode) || realpath(full, target) == NULL || stat(target, &st) != 0)
+		return 0;
+	if (realpath(dir, top) != NULL && str_is_below(str_from_c(target), str_from_c(top))) {
+		inner = target + strlen(top) + 1;
+		if (file_is_volume_internal(inner) &&
+		    strcmp(inner + strcspn(inner, "/"), strrchr(full, '/')) == 0)
+			*ret = st;
+	}
+	if (S_ISREG(st.st_mode) && realpath(files->directory, top) != NULL &&
+	    str_is_below(str_from_c(target), str_from_c(top)) &&
+	    strstr(target + strlen(top), "/.") == NULL)
+		*ret = st;
+	return 0;
+}
+
 static enum err
 visit(void *arg, const char *dir, const char *prefix, const char *name,
     unsigned depth, struct diag *diag)
@@ -65,7 +94,7 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 	    arena_printf(files->arena, "%s/%s", prefix, name);
 	struct stat st;
 
-	if (lstat(full, &st) != 0)
+	if (entry_stat(files, dir, full, &st) != 0)
 		return err_errno(diag, full);
 	if (S_ISLNK(st.st_mode) && files->links && leads_to_file(full))
 		return read_one(files, full, relative, diag);
@@ -83,7 +112,7 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 static bool
 is_ignored(const struct bundle_files *files, const char *name)
 {
-	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || file_is_volume_internal(name))
 		return true;
 	for (size_t i = 0; i < files->n_ignore; i++)
 		if (fnmatch(files->ignore[i], name, FNM_PATHNAME) == 0)
@@ -157,7 +186,7 @@ scan_entry(void *arg, const char *dir, const char *prefix, const char *name,
 	const char *relative = bundle_path_in(arena, prefix, name);
 	struct stat st;
 
-	if (lstat(full, &st) != 0)
+	if (entry_stat(found->files, dir, full, &st) != 0)
 		return err_errno(diag, full);
 	if (S_ISDIR(st.st_mode))
 		return find_manifests(found, full, relative, depth + 1, diag);
@@ -220,7 +249,7 @@ bundle_list_outside_root(struct arena *arena, const char *path,
     const struct bundle_options *options, const char **ret_root,
     const char *const **ret)
 {
-	const struct bundle_files files = { .arena = arena,
+	const struct bundle_files files = { .arena = arena, .directory = path,
 		.ignore = options->ignore, .n_ignore = options->n_ignore };
 	struct manifests found = { .files = &files };
 	const char *root;
@@ -250,12 +279,19 @@ bundle_list_outside_root(struct arena *arena, const char *path,
 enum err
 bundle_walk(struct bundle_files *files, const char *path, struct diag *diag)
 {
-	const char *root;
-	enum err e = find_root(files, path, &root, diag);
+	const char *volume = arena_printf(files->arena, "%s/..data", path), *root;
+	uint64_t stamp = file_stamp(volume, 0);
+	enum err e;
 
+	files->directory = path;
+	e = find_root(files, path, &root, diag);
 	if (e != OK)
 		return e;
 	files->root = root;
-	return walk(files, root[0] == '\0' ? path :
+	e = walk(files, root[0] == '\0' ? path :
 	    arena_printf(files->arena, "%s/%s", path, root), "", 0, diag);
+	/* The files could be from two versions of a ConfigMap. */
+	if (e == OK && file_stamp(volume, 0) != stamp)
+		return err_set(diag, ERR_BUSY, "%s was updated while it was read: try again", path);
+	return e;
 }

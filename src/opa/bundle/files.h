@@ -26,6 +26,7 @@ struct bundle_files {
 	bool all; /* Keep every file, for signing and verification. */
 	bool links; /* Follow symbolic links to files. */
 	const char *where; /* The caller's path, for errors, or NULL. */
+	const char *directory; /* Directories only: the path that links must stay in. */
 	const char *root; /* Directories only: the relative bundle root. */
 	VEC(struct bundle_file) list; /* In the arena. */
 	struct map paths; /* All paths seen. */

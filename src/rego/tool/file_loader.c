@@ -334,7 +334,7 @@ list_directory(struct loader *l, const char *path, size_t *ret_n)
 	}
 	while (names.n <= LOAD_FILES_MAX && (entry = readdir(dir)) != NULL)
 		if (strcmp(entry->d_name, ".") != 0 &&
-		    strcmp(entry->d_name, "..") != 0)
+		    strcmp(entry->d_name, "..") != 0 && !file_is_volume_internal(entry->d_name))
 			avec_push(l->arena, &names, ((struct entry){
 			    arena_strdup(l->arena, entry->d_name), entry->d_type }));
 	IGNORE_RESULT(closedir(dir));

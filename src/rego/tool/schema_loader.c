@@ -78,7 +78,7 @@ read_entry(struct reader *r, const char *parent, const char *name)
 	struct stat info;
 	enum err e;
 
-	if (lstat(path, &info) != 0)
+	if (stat(path, &info) != 0 && lstat(path, &info) != 0)
 		return fail_errno(r, "lstat", path);
 	if (!S_ISDIR(info.st_mode))
 		return read_file(r, path, false);
@@ -101,7 +101,7 @@ read_directory(struct reader *r, const char *path)
 		return fail_errno(r, "open", path);
 	while (e == OK && (entry = readdir(dir)) != NULL) {
 		if (strcmp(entry->d_name, ".") != 0 &&
-		    strcmp(entry->d_name, "..") != 0)
+		    strcmp(entry->d_name, "..") != 0 && !file_is_volume_internal(entry->d_name))
 			e = read_entry(r, path, entry->d_name);
 	}
 	IGNORE_RESULT(closedir(dir));
