@@ -50,6 +50,9 @@
 # Let these users report outcomes through shared memory, in addition to the agent's own user.
 #circuit-users: []
 
+# Look up targets and circuits only in this namespace, unless their name includes another.
+#default-namespace:
+
 # Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone.
 #labels: [zone=a, role=scaler]
 

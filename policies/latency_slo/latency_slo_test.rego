@@ -129,3 +129,10 @@ test_reason_gives_the_burn_rate if {
 	reasons := latency_slo.reasons with input as request(both(0.2), both(0.2)) with data.slo as objectives
 	"the error budget burns 20 times too fast" in reasons
 }
+
+test_entry_of_the_namespace_takes_precedence if {
+	every namespace, expected in {"blog": 1, "shop": 2} {
+		latency_slo.config.fast == expected with input as {"namespace": namespace, "deployment": "web"}
+			with data.slo as {"web": {"fast": 1}, "shop/web": {"fast": 2}}
+	}
+}

@@ -86,3 +86,10 @@ test_without_data_the_defaults_decide if {
 	p := queue_depth.proposals with input as request("mailer", {"queue_depth": 600}) with data.queues as null
 	p == {"depth": 10}
 }
+
+test_entry_of_the_namespace_takes_precedence if {
+	every namespace, expected in {"blog": 1, "shop": 2} {
+		queue_depth.config.rate == expected with input as {"namespace": namespace, "deployment": "web"}
+			with data.queues as {"web": {"rate": 1}, "shop/web": {"rate": 2}}
+	}
+}

@@ -160,3 +160,20 @@ test_reasons_name_each_metric if {
 		"no scale-in without age",
 	}
 }
+
+test_activation_decides_only_between_zero_and_more if {
+	spec := {"min": 0, "metrics": [object.union(queue, {"activation": 5}), cpu]}
+	desired(spec, {"queue_depth": 5}, {"current_replicas": 0}) == 0
+	desired(spec, {"queue_depth": 6}, {"current_replicas": 0}) == 1
+	desired(spec, {"queue_depth": 5, "cpu_avg": 0.7}, {}) == 0
+	desired(spec, {"queue_depth": 6, "cpu_avg": 0.7}, {}) == 10
+	desired(object.union(spec, {"min": 1}), {"queue_depth": 5, "cpu_avg": 0.7}, {}) == 10
+	"no metric is above its activation threshold" in reasons(spec, {"queue_depth": 5}, {})
+}
+
+test_missing_metric_neither_activates_nor_deactivates if {
+	spec := {"min": 0, "metrics": [object.union(queue, {"activation": 5}), {"name": "lag", "per_replica": 1}, cpu]}
+	desired(spec, {"queue_depth": 5}, {"current_replicas": 0}) == 0
+	desired(spec, {"queue_depth": 5, "lag": 2}, {"current_replicas": 0}) == 2
+	desired(spec, {"queue_depth": 5, "cpu_avg": 1.4}, {}) == 20
+}

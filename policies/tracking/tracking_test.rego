@@ -76,3 +76,10 @@ test_no_proposal_without_configuration if {
 	p := tracking.proposals with input as request(2, {"request_rate": 80, "cpu_avg": 0.9}) with data.tracked as {}
 	p == {}
 }
+
+test_entry_of_the_namespace_takes_precedence if {
+	every namespace, expected in {"blog": 1, "shop": 2} {
+		tracking.config.cpu == expected with input as {"namespace": namespace, "deployment": "web"}
+			with data.tracked as {"web": {"cpu": 1}, "shop/web": {"cpu": 2}}
+	}
+}

@@ -25,7 +25,6 @@ enum {
 	CUMULATIVE = 2,
 	RETRY_MAX_MS = 60000, /* Backoff limit, unless the interval is longer. */
 	RETRY_DOUBLINGS = 10,
-	N_FIXED_HEADERS = 3, /* Headers that every request has. */
 };
 
 struct otlp_exporter {

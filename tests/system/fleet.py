@@ -642,6 +642,19 @@ def write(folder, name, text):
     return path
 
 
+def write_volume(folder, files):
+    """Creates or updates `folder` as the kubelet does for a ConfigMap or Secret."""
+    os.makedirs(folder, exist_ok=True)
+    dated = tempfile.mkdtemp(prefix="..2026_", dir=folder)
+    for name, text in files.items():
+        os.chmod(write(dated, name, text), 0o440)
+    os.symlink(os.path.basename(dated), f"{folder}/..data_tmp")
+    os.rename(f"{folder}/..data_tmp", f"{folder}/..data")
+    for name in {name.split("/")[0] for name in files} - set(os.listdir(folder)):
+        os.symlink(f"..data/{name}", f"{folder}/{name}")
+    return str(folder)
+
+
 def make_bundle(folder, files=None, data=None, manifest=None):
     """Copies the policy library and `files` into `folder` as a bundle, with the step scaling
     example as the package `scaling`. Omits the pipeline tests, which exceed the controller's

@@ -1,12 +1,14 @@
 """Tests targets that scale on PromQL queries, against a real Prometheus."""
+import base64
 import json
 import os
 import shutil
+import subprocess
 import urllib.parse
 
 import pytest
 from fleet import (OK, REFUSED, HttpServer, Process, free_port, http_get,
-                   wait_until, write)
+                   program, wait_until, write, write_volume)
 
 pytestmark = pytest.mark.skipif(shutil.which("prometheus") is None,
                                 reason="prometheus is not installed")
@@ -165,8 +167,8 @@ def test_invalid_promql_is_counted_as_failed(fleet):
 
 
 @pytest.mark.parametrize("queries", [
-    {"a b": "x"}, {"a": ""}, {"a": 3}, {"a": "x" * 1025}, [],
-    {f"q{i}": "x" for i in range(9)}])
+    {"a b": "x"}, {"a": ""}, {"a": 3}, {"a": "x" * 4097}, [],
+    {f"q{i}": "x" for i in range(17)}])
 def test_invalid_queries_in_spec_are_rejected(fleet, queries):
     result = fleet.regent("target", "put", "q5/shop/deployment/w", "-",
                          stdin=json.dumps({"min": 1, "max": 2,
@@ -183,3 +185,79 @@ def test_unreachable_prometheus_does_not_block_ticks(make_fleet, tmp_path):
                         "*").code == OK
     key = put_target(fleet, "q6/shop/deployment/worker", queue_depth="x")
     wait_until(lambda: show(fleet, key)["desired"] == 6, 40, "the target is scaled")
+
+
+@pytest.fixture
+def protected(tmp_path):
+    """Starts a Prometheus that requires a client certificate and a password.
+
+    Yields its URL and the files of a client's PKI directory."""
+    port, cert, key = free_port(), tmp_path / "cert.pem", tmp_path / "key.pem"
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                    "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test", "-addext",
+                    "subjectAltName=IP:127.0.0.1", "-out", cert, "-keyout", key],
+                   check=True, capture_output=True)
+    web = write(str(tmp_path), "web.yml", json.dumps({
+        "tls_server_config": {"cert_file": str(cert), "key_file": str(key),
+                              "client_ca_file": str(cert),
+                              "client_auth_type": "RequireAndVerifyClientCert"},
+        "basic_auth_users": {  # The bcrypt hash of hunter2.
+            "shop": "$2b$04$6A3YZEokQBOiQNblknMNIugXaokw/OXBRrD0FAmVe5dPgf5KIEjqq"}}))
+    process = Process("prometheus", [
+        "prometheus", "--config.file", os.devnull, "--web.config.file", web,
+        "--storage.tsdb.path", str(tmp_path / "data"), "--web.listen-address",
+        f"127.0.0.1:{port}"], str(tmp_path / "log")).start()
+    yield f"https://127.0.0.1:{port}", {
+        "ca.pem": cert.read_text(), "cert.pem": cert.read_text(), "key.pem": key.read_text()}
+    process.kill()
+
+
+def test_servers_have_their_own_credentials_and_tenants(make_fleet, protected, prometheus,
+                                                        tmp_path):
+    url, pki = protected
+    old, new = (base64.b64encode(b"shop:" + word).decode() for word in (b"expired", b"hunter2"))
+    secret = write_volume(tmp_path / "secret", {**pki, "headers": f"Authorization: Basic {old}"})
+    fleet = make_fleet(
+        0, "--scaling-interval", "1000", "--verbose", "--prometheus-url", url,
+        "--prometheus-headers", f"{secret}/headers", "--prometheus-pki", secret,
+        "--prometheus-servers", f"open http://127.0.0.1:{prometheus} allow=us/*,*/shop",
+        "--prometheus-servers", f"default {url} headers={secret}/headers allow=eu/blog")
+
+    def put(name, query="vector(3)", **more):
+        result = fleet.regent("target", "put", f"eu/{name}", "-", stdin=json.dumps({
+            "min": 1, "max": 9, "replicas": 1,
+            "metrics": [{"name": "jobs", "query": query, "per_replica": 1, **more}]}))
+        assert result.code == OK, result
+        return result.err
+
+    def expect_error(name, text):
+        def explain():
+            return fleet.regent("explain", "target", name).out
+        wait_until(lambda: text in explain(), 60, explain)
+        assert show(fleet, name)["desired"] == 1 and old not in explain()
+
+    put("shop/job/rotated", if_empty=5)
+    put("blog/job/untrusted")
+    put("shop/job/empty", "no_such_series", server="open", if_empty=3)
+    put("shop/job/long", "vector(3)" + " + 0" * 500, server="open")
+    assert "no Prometheus server" in put("blog/job/foreign", server="open")
+    assert "no Prometheus server" in put("shop/job/unknown", server="typo")
+    expect_error("rotated", "HTTP status 401")
+    expect_error("untrusted", "certificate")
+    expect_error("foreign", "no Prometheus server")
+    expect_error("unknown", "no Prometheus server")
+    wait_until(lambda: "no Prometheus server" in show(fleet, "unknown").get("reason", ""), 40,
+               "the decision names the error")
+    write_volume(secret, {**pki, "headers": f"Authorization: Basic {new}\n"})
+    for name in ("rotated", "empty", "long"):
+        wait_until(lambda: show(fleet, name)["desired"] == 3, 40, lambda: show(fleet, name))
+    assert not [text for text in (old, new) if text in fleet.any().log_text()]
+
+
+@pytest.mark.parametrize("entry", [
+    "http://a", "a a", "a http://a alow=eu/shop", "a http://a allow=shop", "a http://a allow=",
+    "a http://a headers=/missing", "a http://a token=/missing", "a https://a pki=/missing"])
+def test_invalid_server_stops_the_start(entry):
+    result = subprocess.run([program("regentd"), "--dev", "--prometheus-servers", entry],
+                            capture_output=True, text=True, timeout=60)
+    assert result.returncode != 0 and "prometheus-servers: entry 1" in result.stderr

@@ -3,7 +3,7 @@ target at zero replicas.
 """
 import json
 
-from fleet import OK, http_get, wait_until
+from fleet import OK, REFUSED, http_get, wait_until
 
 KEY = "eu/shop/deployment/web"
 
@@ -58,3 +58,39 @@ def test_request_wakes_target_between_ticks(make_fleet):
     wait_until(lambda: told(agent) == [0], 30, "the target is at zero")
     assert agent.outcomes({"target": "web", "ok": True, "duration_ms": 5})
     wait_until(lambda: told(agent) == [0, 1], 30, lambda: f"it wakes: {show(fleet)}")
+
+
+def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    agent, backup = fleet.agent("n1", "eu"), str(tmp_path / "backup")
+
+    def expect(count):
+        wait_until(lambda: told(agent)[-1:] == [count], 30, lambda: f"{count}: {show(fleet)}")
+        agent.observe(count)
+        wait_until(lambda: show(fleet).get("status", {}).get("observed") == count, 30,
+                   lambda: f"a tick is committed: {show(fleet)}")
+        assert show(fleet)["desired"] == count
+
+    agent.observe(5)
+    put(fleet, min=2, max=9, paused_replicas=0)
+    expect(0)
+    assert set(told(agent)) == {0} and KEY in fleet.regent("status").out
+    assert fleet.regent("target", "resume", KEY).code == REFUSED
+    assert fleet.regent("backup", backup).code == OK
+    put(fleet, min=2, max=9)
+    expect(2)
+    assert fleet.regent("target", "set", KEY, "1").code == REFUSED
+    fleet.regent_json("target", "set", KEY, "0")
+    put(fleet, min=3, max=9)
+    expect(0)
+    fleet.regent_json("target", "set", KEY, "0", "--for", "1s")
+    expect(3)
+    assert fleet.regent("restore", backup, "--yes").code == OK
+    expect(0)
+
+    # Without a size, a pause leaves the workload to others.
+    put(fleet, min=2, max=9, paused=True)
+    agent.observe(7)
+    wait_until(lambda: show(fleet)["status"]["observed"] == 7, 30, "the new size is seen")
+    put(fleet, min=2, max=9)
+    expect(7)

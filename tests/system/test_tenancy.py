@@ -456,14 +456,37 @@ def test_team_manages_its_namespace(fleet, tmp_path):
         assert [r["who"] for r in fleet.regent_json("role", "list", *scope)] == \
             ["blogger", "intern"]
         output("role", "revoke", "intern", *scope)
-        # A second "vault" would make the other team's short name ambiguous.
-        result = user.regent("target", "put", "eu2/blog/deployment/vault", "-",
-                             stdin=json.dumps(SPEC))
-        assert result.code == REFUSED and "ambiguous" in result.err, result
         # The team keeps a foreign dependency that an authorized user has added.
         spec = {**SPEC, "depends_on": [CIRCUIT]}
         fleet.root.write("target put", key=key, spec=spec)
         user.write("target put", key=key, spec={**spec, "max": 8})
+
+
+def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
+    first, second = "eu/one/circuit/db", "eu/two/circuit/db"
+    fleet.root.write("circuit put", key=first, spec={"service": "db"})
+    with User(fleet, "second", "admin", region="eu", namespace="two") as user:
+        result = user.regent("circuit", "put", second, "-", stdin='{"service": "db"}')
+        assert result.code == OK and "NAMESPACE/KIND/NAME" in result.err, result
+        assert first not in result.err
+        user.write("circuit force", key=second, state="open")
+    shared = fleet.agent("shared", "eu")
+    sidecar = fleet.agent("sidecar", "eu", "--default-namespace", "two")
+
+    def resolve(agent, name):
+        return {True: first, False: second}.get(agent.peek(name).get("allow"))
+
+    for agent, own in ((shared, first), (sidecar, second)):
+        wait_until(lambda: resolve(agent, "two/circuit/db") == second, 30, "the agent syncs")
+        assert resolve(agent, "db") == resolve(agent, "circuit/db") == own
+        assert resolve(agent, "one/circuit/db") == first
+    fleet.root.write("circuit delete", key=first)
+    wait_until(lambda: resolve(shared, "db") is None, 30, "the name is not inherited")
+    with User(fleet, "first", "author", region="eu", namespace="one") as user:
+        user.write("circuit put", key=first, spec={"service": "db"})
+    wait_until(lambda: resolve(shared, "db") == first, 30, "the name is free for its team")
+    for agent in (shared, sidecar):
+        agent.stop()
 
 
 def test_regional_user_reads_own_audit_records_and_no_totals(fleet):

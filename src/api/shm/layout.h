@@ -9,7 +9,7 @@
  * a closed circuit. The remaining data is double-buffered and read like a
  * seqlock: the agent fills the inactive copy, then switches the word.
  *
- *   word   | used | state | mode | copy | version | stamp | incarnation |
+ *   word   | used | state | mode | copy | version | qualified | stamp | incarnation |
  *
  * `incarnation` changes when the slot is reused for another circuit. `stamp`
  * changes with the circuit's generation and identifies outdated reports and

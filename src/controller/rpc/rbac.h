@@ -57,6 +57,7 @@ MUST_CHECK enum err rbac_authorize(struct request *request, struct diag *diag);
 bool rbac_may_create_region(const struct request *request, struct str region);
 
 /* Checks that putting `spec` at the request's key neither reads nor disturbs an
- * object that is outside the caller's roles. Returns ERR_DENIED if it does. */
+ * object that is outside the caller's roles. Returns ERR_DENIED if it does. Adds
+ * `yield_name` to the arguments unless the caller is an author of the whole region. */
 MUST_CHECK enum err rbac_authorize_spec(struct request *request,
     enum state_table table, struct value spec, struct diag *diag);

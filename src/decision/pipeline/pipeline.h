@@ -149,8 +149,9 @@ struct pipeline_tick {
 	 * circuits that were open in the last hour by protected service.
 	 * Undefined if circuits are unknown. */
 	struct value circuits, by_service;
-	/* Prometheus results as of the tick: {target key: {name: number or
-	 * null}}, or undefined without queries. PIPELINE_RATE_BEFORE, which is
+	/* Prometheus results as of the tick: {target key: {name: number, null if
+	 * empty, or an error message}}, one error message for all targets, or
+	 * undefined without queries. PIPELINE_RATE_BEFORE, which is
 	 * not a valid query name, holds the request rate of a minute earlier. */
 	struct value queried;
 	const atomic_bool *cancel; /* Setting it stops evaluations; may be NULL. */

@@ -133,6 +133,16 @@ circuit_is_found_by_key_or_suffix(void **state)
 	assert_string_equal(name_of(circuit, &status), "");
 	assert_true(check(circuit).allow);
 	regent_circuit_close(circuit);
+	assert_true(circuit_table_put(env.table, str_from_c(names[2]),
+	    &(struct circuit_entry){ .qualified = true, .until_ns = INT64_MAX }));
+	for (size_t i = 0; i < 3; i++) {
+		static const char *const lookups[] = { "mail", "circuit/mail",
+			"bank/circuit/mail" };
+
+		circuit = shm_env_open(&env, lookups[i]);
+		assert_string_equal(name_of(circuit, &status), names[i == 2 ? 2 : 1]);
+		regent_circuit_close(circuit);
+	}
 	circuit = shm_env_open(&env, "ayments");
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_UNKNOWN);
 	assert_int_equal(check(circuit).ticket, 0);

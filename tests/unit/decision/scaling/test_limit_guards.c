@@ -188,6 +188,29 @@ trace_names_the_schedule(void **state)
 /* Scale to zero */
 
 static void
+zero_cooldown_delays_only_the_last_replica(void **state)
+{
+	static const uint32_t steps[][2] = { { 0, 1 }, { 0, 1 }, { 1, 1 }, { 0, 1 }, { 0, 1 },
+		{ 0, 0 }, { 0, 0 } };
+	const struct scale_proposal undefined = { .outcome = POLICY_UNDEFINED };
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 5);
+	b.settings.cooldown_s = 0;
+	b.settings.zero_cooldown_s = 2 * PERIOD_S;
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+		assert_int_equal(propose_count(&b, steps[i][0]), steps[i][1]);
+	/* A scheduled period of a target without metrics has just ended. */
+	b.memory = (struct scale_memory){ .floor = 5 };
+	b.input.desired = 5;
+	b.input.evidence.samples = 0;
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(decide(&b, undefined), i < 2);
+	bench_fini(&b);
+}
+
+static void
 scale_to_zero_must_be_allowed(void **state)
 {
 	struct bench b;
@@ -346,6 +369,7 @@ main(void)
 		cmocka_unit_test(the_flap_budget_is_never_exceeded),
 		cmocka_unit_test(a_schedule_follows_the_clocks_of_its_zone),
 		cmocka_unit_test(trace_names_the_schedule),
+		cmocka_unit_test(zero_cooldown_delays_only_the_last_replica),
 		cmocka_unit_test(scale_to_zero_must_be_allowed),
 		cmocka_unit_test(an_open_circuit_freezes_scale_in),
 		cmocka_unit_test(agreement_is_a_share_of_the_time),

@@ -326,7 +326,9 @@ links_and_devices_are_refused(void **state)
 	put(f, "x.rego", "package x");
 	link_to(f, "x.rego", "README.md");
 	assert_int_equal(read_dir(f), OK);
-	link_to(f, "x.rego", "y.rego");
+	link_to(f, "x.rego", "inside.rego");
+	assert_int_equal(read_dir(f), OK);
+	link_to(f, "/etc/passwd", "y.rego");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
 	assert_string_equal(f->diag.file, "y.rego");
 }
@@ -338,7 +340,10 @@ file_links_are_followed_only_on_request(void **state)
 	struct fixture *f = *state;
 
 	put(f, "x.rego", "package x");
-	link_to(f, "x.rego", "y.rego");
+	put(f, ".hidden", "package y");
+	link_to(f, ".hidden", "y.rego");
+	assert_int_equal(read_dir(f), ERR_REFUSED);
+	f->diag = (struct diag){ 0 };
 	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle,
 	    &f->diag), OK);
 	assert_int_equal(f->bundle.n_sources, 2);
