@@ -19,6 +19,8 @@ enum {
 	STOP_TIMEOUT_MS = 2000, /* Longest time from SIGTERM to exit. */
 	LINGER_MS = 100, /* Time for the last report to leave the socket. */
 	CLOSE_ITERATIONS = 4, /* Loop iterations that free closed handles. */
+	REFRESH_PAUSE_FACTOR = 10, /* Multiple of the CPU time of the last refresh. */
+	REFRESH_PAUSE_MAX_MS = 200,
 	PROGRESS_MS = 500, /* Interval of agent_progress_fn. */
 };
 
@@ -37,7 +39,8 @@ struct agent {
 
 	struct daemon_credentials *cert_watcher; /* NULL without credentials. */
 	struct otlp_exporter *otlp_exporter; /* NULL if no collector is configured. */
-	struct net_timer *poll_timer, *stop_timer;
+	struct net_timer *poll_timer, *stop_timer, *refresh_timer;
+	int64_t next_refresh_ns; /* Monotonic. */
 	int64_t stop_deadline_ns; /* Until then, the last reports may be delivered. */
 	agent_progress_fn *on_progress;
 	void *progress_arg;
@@ -60,12 +63,32 @@ on_certificate_loaded(const struct pki *pki, void *data)
 		agent_listeners_reload_tls(agent->listeners);
 }
 
+/* A refresh visits every target. Pausing in proportion to its cost lets a burst of
+ * changes share one, instead of taking quadratic time. */
+static void
+refresh_targets(void *data)
+{
+	struct agent *agent = data;
+	int64_t wait_ms = (agent->next_refresh_ns - clock_mono_ns()) / NS_PER_MS;
+	int64_t cpu_ns = clock_thread_ns();
+
+	if (wait_ms > 0) {
+		net_timer_start(agent->refresh_timer, (uint64_t)wait_ms, 0);
+		return;
+	}
+	net_timer_stop(agent->refresh_timer);
+	actuator_refresh(agent->actuator);
+	cpu_ns = clock_thread_ns() - cpu_ns;
+	agent->next_refresh_ns = clock_mono_ns() +
+	    MIN(REFRESH_PAUSE_FACTOR * cpu_ns, REFRESH_PAUSE_MAX_MS * NS_PER_MS);
+}
+
 static void
 on_state_changed(void *data)
 {
 	struct agent *agent = data;
 
-	actuator_refresh(agent->actuator);
+	refresh_targets(agent);
 	shm_publisher_refresh(agent->breakers);
 	envoy_refresh(agent->envoy);
 	bundle_cache_refresh(agent_state_bundles(agent->state));
@@ -83,7 +106,7 @@ on_poll(void *data)
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, false);
 	local_breaker_tick(agent->breakers, clock_wall_ns());
-	agent_state_save(agent->state);
+	agent_state_checkpoint(agent->state);
 }
 
 /* The instance name includes the region, because an agent ID is unique only within it. */
@@ -145,6 +168,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		e = open_otlp_exporter(agent, diag);
 	if (e != OK)
 		return e;
+	agent->refresh_timer = net_timer_new(&agent->loop, refresh_targets, agent);
 	agent->poll_timer = net_timer_new(&agent->loop, on_poll, agent);
 	net_timer_start(agent->poll_timer, 0, POLL_MS);
 	return OK;
@@ -155,6 +179,7 @@ agent_close(struct agent *agent)
 {
 	net_timer_free(agent->poll_timer);
 	net_timer_free(agent->stop_timer);
+	net_timer_free(agent->refresh_timer);
 	daemon_credentials_free(agent->cert_watcher);
 	agent_listeners_close(agent->listeners);
 	agent_sync_close(agent->sync);

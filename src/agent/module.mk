@@ -12,6 +12,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/kubernetes_backend.c \
 	src/agent/actuator/observer.c \
 	src/agent/actuator/reconciler.c \
+	src/agent/actuator/run_queue.c \
 	src/agent/agent.c \
 	src/agent/agent.h \
 	src/agent/api/api.c \

@@ -15,6 +15,7 @@ fuzzers = \
 	tests/fuzz/fuzz_grpc \
 	tests/fuzz/fuzz_import \
 	tests/fuzz/fuzz_json \
+	tests/fuzz/fuzz_kubernetes_client \
 	tests/fuzz/fuzz_json_schema \
 	tests/fuzz/fuzz_load_trace \
 	tests/fuzz/fuzz_lsp \
@@ -103,6 +104,9 @@ tests_fuzz_fuzz_import_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDADD = $(VALUE_LIBS)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_kubernetes_client_SOURCES = tests/fuzz/fuzz_kubernetes_client.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_kubernetes_client_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) $(VALUE_LIBS)
+tests_fuzz_fuzz_kubernetes_client_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_schema_SOURCES = tests/fuzz/fuzz_json_schema.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_schema_LDADD = $(REGO_LIBS)
 tests_fuzz_fuzz_json_schema_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

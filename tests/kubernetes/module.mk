@@ -2,6 +2,7 @@
 kubernetes_tests = \
 	tests/kubernetes/test_chart.py
 kubernetes_tests += tests/kubernetes/test_import.py
+kubernetes_tests += tests/kubernetes/test_client.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \

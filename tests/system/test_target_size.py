@@ -1,9 +1,10 @@
 """Tests that only observed or instructed sizes reach a workload, and that a request wakes a
 target at zero replicas.
 """
+import fcntl
 import json
 
-from fleet import OK, REFUSED, http_get, wait_until
+from fleet import OK, REFUSED, http_get, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 
@@ -94,3 +95,24 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     wait_until(lambda: show(fleet)["status"]["observed"] == 7, 30, "the new size is seen")
     put(fleet, min=2, max=9)
     expect(7)
+
+
+def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    gate, log = write(fleet.home, "gate", ""), write(fleet.home, "log", "")
+    targets = {f"{KEY}-{i}": {"min": 2, "max": 5, "actuator": actuator} for i, actuator
+               in enumerate([{"labels": {"role": "scaler"}}] * 66 + [{"agent": "n1"}] * 4)}
+    manifest = write(fleet.home, "targets.json", json.dumps({"targets": targets}))
+    assert fleet.regent("apply", "-f", manifest).code == OK
+    with open(gate, encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        agent = fleet.agent("n1", "eu", "--labels", "role=scaler",
+                            "--scale-command", "/bin/sh", "-c", 'cat >>"$0"', log,
+                            "--observe-command", "/usr/bin/flock", "-s", gate,
+                            "echo", '{"replicas": 1}', "--observe-interval", "3000", hook=())
+        wait_until(lambda: "observers per agent" in fleet.regent("status").out, 60,
+                   lambda: fleet.regent("status").out)
+    agent.hook_log = log
+    wait_until(lambda: {call["target"] for call in agent.hook_calls()} == set(targets), 60,
+               lambda: f"all targets are scaled: {len(told(agent))}")
+    agent.stop()

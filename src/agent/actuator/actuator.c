@@ -4,9 +4,13 @@
 #include "agent/kubernetes/kubernetes.h"
 
 enum {
-	TARGETS_MAX = WIRE_LEASES_MAX,
 	/* A run result is repeated at this interval for controllers that restarted. */
 	RESULT_REPEAT_S = 30,
+	RESULT_BYTES_MAX = 512 << 10, /* Per second, approximately; the others wait. */
+	/* Unchanged observations are spread over a few reports of this size or more. */
+	OBSERVATIONS_PER_S = 256,
+	OBSERVATION_REPEAT_MAX_S = 5,
+	SCALE_DELAY_MAX_MS = 60000,
 };
 
 static struct value
@@ -29,9 +33,10 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 	struct value *list = arena_array(arena, targets->n, sizeof(*list));
 	int64_t now = clock_mono_ns();
 	struct map_entry *e;
-	size_t i = 0, n = 0;
+	size_t n = 0, bytes = 0;
 
-	while ((e = map_next(targets, &i)) != NULL) {
+	while (bytes < RESULT_BYTES_MAX &&
+	    (e = map_next(targets, &actuator->results_cursor)) != NULL) {
 		struct managed_target *target = e->data;
 		const struct workload *workload = target->kube.workload;
 		/* A failure is history once Regent no longer writes to the workload. */
@@ -62,7 +67,10 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    .token = token_value(target, arena),
 		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
 			target->last_run.errors))));
+		bytes += value_total_size(list[n - 1]) * sizeof(struct value);
 	}
+	if (bytes < RESULT_BYTES_MAX)
+		actuator->results_cursor = 0;
 	return value_array(list, n);
 }
 
@@ -135,8 +143,40 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 	return value_array(list, n);
 }
 
-/* Returns the managed target with this key, creating it if necessary, or NULL
- * at the limit. */
+struct value
+actuator_collect_observations(struct actuator *actuator, struct arena *arena)
+{
+	struct value all = actuator_observations(actuator, arena);
+	struct value *list = arena_array(arena, all.len, sizeof(*list));
+	uint64_t period = MIN(1 + all.len / OBSERVATIONS_PER_S,
+	    (uint32_t)OBSERVATION_REPEAT_MAX_S);
+	size_t n = 0;
+
+	actuator->round++;
+	for (uint32_t i = 0; i < all.len; i++) {
+		struct value item = all.items[i];
+		struct managed_target *target = map_get(&actuator->targets,
+		    value_str(value_get(item, value_string_c("key"))));
+		uint64_t hash = value_hash(value_object_with(arena, item,
+		    value_string_c("time"), VALUE_NIL));
+
+		if (hash == target->reported_hash && (actuator->round + i) % period != 0 &&
+		    actuator->round - target->reported_round < period)
+			continue;
+		target->reported_hash = hash;
+		target->reported_round = actuator->round;
+		list[n++] = item;
+	}
+	return value_array(list, n);
+}
+
+bool
+actuator_scaling_is_late(const struct actuator *actuator)
+{
+	return run_queue_delay_ms(&actuator->scale_queue) > SCALE_DELAY_MAX_MS;
+}
+
+/* Returns the managed target with this key, creating it if necessary. */
 static struct managed_target *
 get_target(struct actuator *actuator, struct str key)
 {
@@ -144,15 +184,6 @@ get_target(struct actuator *actuator, struct str key)
 
 	if (target != NULL)
 		return target;
-	if (actuator->targets.n >= TARGETS_MAX) {
-		if (!actuator->limit_logged)
-			log_error("too many targets are assigned to this "
-			    "agent, ignoring one: max=%d target="
-			    STR_FMT, TARGETS_MAX,
-			    STR_ARG(key));
-		actuator->limit_logged = true;
-		return NULL;
-	}
 	target = reconciler_new_target(actuator, key);
 	IGNORE_RESULT(map_put(&actuator->targets,
 	    str_from(target->key, key.len), target));
@@ -184,6 +215,8 @@ drop_unassigned(struct actuator *actuator)
 		if (target->assigned || target->scaling)
 			continue;
 		IGNORE_RESULT(map_delete(&actuator->targets, e->key));
+		if (!state_cache_target(actuator->cache, str_from_c(target->key))->known)
+			journal_remove(target);
 		reconciler_close_target(target);
 	}
 }
@@ -336,6 +369,8 @@ actuator_open(const struct agent_runtime *runtime,
 		actuator->workloads = agent_kubernetes_workloads(kubernetes);
 		workloads_subscribe(actuator->workloads, kubernetes_backend_on_change, actuator);
 	}
+	run_queue_init(&actuator->scale_queue, runtime->loop, reconciler_run);
+	run_queue_init(&actuator->observe_queue, runtime->loop, reconciler_observe);
 	actuator->observe_timer =
 	    net_timer_new(runtime->loop, on_observe_timer, actuator);
 	net_timer_start(actuator->observe_timer, 0, config->observe_ms);
@@ -355,6 +390,8 @@ actuator_close(struct actuator *actuator)
 	while ((e = map_next(&actuator->targets, &i)) != NULL)
 		reconciler_close_target(e->data);
 	map_fini(&actuator->targets);
+	run_queue_fini(&actuator->scale_queue);
+	run_queue_fini(&actuator->observe_queue);
 	if (actuator->workloads != NULL)
 		workloads_unsubscribe(actuator->workloads, actuator);
 	mem_free(actuator);

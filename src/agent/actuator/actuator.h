@@ -32,7 +32,10 @@
 
 #include "agent/state/agent_state.h"
 
-enum { ACTUATOR_REPLICAS_MAX = 100000 }; /* Largest plausible observed count. */
+enum {
+	ACTUATOR_REPLICAS_MAX = 100000, /* Largest plausible observed count. */
+	ACTUATOR_RUNS_MAX = 64, /* Concurrent scale runs, and concurrent observations. */
+};
 
 /* The number of ready or requested replicas was not reported. */
 #define ACTUATOR_READY_UNKNOWN UINT64_MAX
@@ -68,6 +71,17 @@ bool actuator_record_replicas(struct actuator *actuator, struct str key,
 /* Returns the fresh observations for a report. Borrows from `arena` and `actuator`. */
 struct value actuator_observations(const struct actuator *actuator,
     struct arena *arena);
+
+/* Returns those of the fresh observations that are due. With many targets, an unchanged
+ * one is only repeated every few calls. Call once per second. */
+struct value actuator_collect_observations(struct actuator *actuator,
+    struct arena *arena);
+
+/* Returns true if targets wait too long for a scale run, because of ACTUATOR_RUNS_MAX. */
+bool actuator_scaling_is_late(const struct actuator *actuator);
+
+/* Returns true if observations go stale because of ACTUATOR_RUNS_MAX. */
+bool actuator_observing_is_late(const struct actuator *actuator);
 
 /* Returns the run results that are due for a report, and marks them as reported.
  * Borrows from `arena` and `actuator`. */

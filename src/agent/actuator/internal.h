@@ -31,6 +31,7 @@ struct managed_target {
 	struct actuator *actuator; /* Invalid once `closing` is set. */
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
+	bool journal_durable; /* The journal must survive a power loss. */
 	bool closing; /* Freed when its last command has ended. */
 
 	/* Copied from the target's row. */
@@ -80,6 +81,17 @@ struct managed_target {
 	uint64_t observed; /* The existing replicas. */
 	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
 	int64_t observed_ns, observed_mono_ns;
+	uint64_t reported_hash; /* Of the last reported observation, without its time. */
+	uint64_t reported_round;
+};
+
+struct run_queue {
+	struct map running, waiting; /* By key. */
+	void (*resume)(struct managed_target *target);
+	const struct managed_target *next; /* The target that is being resumed. */
+	struct net_timer *timer;
+	bool scheduled; /* The timer is pending. */
+	unsigned started; /* Runs since it last fired. */
 };
 
 struct actuator {
@@ -91,7 +103,9 @@ struct actuator {
 	struct map targets; /* Key to struct managed_target. */
 	struct workloads *workloads; /* NULL without Kubernetes. */
 	struct net_timer *observe_timer;
-	bool limit_logged;
+	struct run_queue scale_queue, observe_queue;
+	uint64_t round; /* Calls of actuator_collect_observations(). */
+	size_t results_cursor; /* Where in `targets` the next run results begin. */
 };
 
 /* -- journal.c ------------------------------------------------------------ */
@@ -102,6 +116,27 @@ void journal_load(struct managed_target *target, const char *directory);
 
 /* Writes the target's journal file atomically. A failure is only logged. */
 void journal_save(const struct managed_target *target);
+
+/* Deletes the journal file of a deleted target, unless it is durable. */
+void journal_remove(const struct managed_target *target);
+
+/* -- run_queue.c ---------------------------------------------------------- */
+
+/* Initializes a queue, which calls `resume` when a waiting target may try again. */
+void run_queue_init(struct run_queue *queue, uv_loop_t *loop,
+    void (*resume)(struct managed_target *target));
+
+/* Frees a queue that all targets have left. */
+void run_queue_fini(struct run_queue *queue);
+
+/* Takes a slot for a run and returns true, or makes the target wait. */
+bool run_queue_enter(struct run_queue *queue, struct managed_target *target);
+
+/* Releases the target's slot or its place in the queue, if it has one. */
+void run_queue_leave(struct run_queue *queue, const struct managed_target *target);
+
+/* Returns how long the first target has been waiting, or 0. */
+int64_t run_queue_delay_ms(const struct run_queue *queue);
 
 /* -- backend.c ------------------------------------------------------------ */
 

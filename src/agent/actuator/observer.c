@@ -22,6 +22,13 @@ observer_is_fresh(const struct managed_target *target)
 	    clock_mono_ns() - target->observed_mono_ns < ms * NS_PER_MS;
 }
 
+bool
+actuator_observing_is_late(const struct actuator *actuator)
+{
+	return run_queue_delay_ms(&actuator->observe_queue) >
+	    OBSERVED_SLACK_MS + (int64_t)actuator->runtime->config->observe_ms;
+}
+
 int64_t
 target_progress_s(const struct managed_target *target)
 {
@@ -109,13 +116,15 @@ observer_start(struct managed_target *target, hook_fn *on_done)
 	struct diag diag = { 0 };
 
 	if (!backend_has_observer(target->actuator->runtime->config) ||
-	    !target->assigned || target->observing)
+	    !target->assigned || target->observing ||
+	    !run_queue_enter(&target->actuator->observe_queue, target))
 		return;
 	target->overlapped = target->scaling;
 	target->observing = backend_start(target, false, 0, on_done,
 	    &target->observer, &diag) == OK;
-	if (!target->observing)
-		log_line(failure_log_level(target),
-		    "cannot start the observer: target=%s error=%s", target->key,
-		    diag.text);
+	if (target->observing)
+		return;
+	run_queue_leave(&target->actuator->observe_queue, target);
+	log_line(failure_log_level(target),
+	    "cannot start the observer: target=%s error=%s", target->key, diag.text);
 }

@@ -5,9 +5,25 @@
 
 #include <inttypes.h>
 
+/* Removes what the actuator and the metrics know about the target. */
+static void
+detach_target(struct managed_target *target)
+{
+	static const char *const results[] = { "ok", "timeout", "exit", "failed", "killed",
+		"not_started" };
+
+	run_queue_leave(&target->actuator->scale_queue, target);
+	run_queue_leave(&target->actuator->observe_queue, target);
+	for (size_t i = 0; i < ARRAY_LEN(results); i++)
+		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
+		    target->key, results[i]);
+}
+
 void
 reconciler_close_target(struct managed_target *target)
 {
+	if (!target->closing)
+		detach_target(target);
 	target->closing = true;
 	net_timer_free(target->retry);
 	target->retry = NULL;
@@ -119,15 +135,14 @@ on_scale_done(void *owner, const struct hook_result *result)
 	if (result->e == OK)
 		mark_applied(target);
 	/* The target was only kept until this run ended. */
-	if (!target->closing && !target->assigned) {
+	if (!target->closing && !target->assigned)
 		IGNORE_RESULT(map_delete(&target->actuator->targets,
 		    str_from_c(target->key)));
-		target->closing = true;
-	}
-	if (target->closing) {
+	if (target->closing || !target->assigned) {
 		reconciler_close_target(target);
 		return;
 	}
+	run_queue_leave(&target->actuator->scale_queue, target);
 	if (result->e == ERR_CANCELLED) {
 		log_warn("lease expired before the scale run started: "
 		    "target=%s revision=%" PRIu64, target->key, target->running.revision);
@@ -218,7 +233,7 @@ reconciler_has_drifted(const struct managed_target *target)
 }
 
 /* Returns true if the latest decision needs a run. Marks it as applied if it
- * repeats the applied count, and counts a drift correction. */
+ * repeats the applied count. */
 static bool
 needs_run(struct managed_target *target)
 {
@@ -233,18 +248,12 @@ needs_run(struct managed_target *target)
 	if (is_newer(&target->latest, &target->applied))
 		return !target->backing_off ||
 		    is_newer(&target->latest, &target->running);
-	if (target->backing_off || !target->applied_here ||
-	    !reconciler_has_drifted(target))
-		return false;
-	log_info("correcting drift: target=%s observed=%" PRIu64
-		 " desired=%" PRIu64,
-	    target->key, observer_size(target), target->latest.desired);
-	target->drift.corrections++;
-	return true;
+	return !target->backing_off && target->applied_here &&
+	    reconciler_has_drifted(target);
 }
 
-void
-reconciler_run(struct managed_target *target)
+static void
+start_run(struct managed_target *target)
 {
 	const struct hook_result written = { .e = OK, .errors = STR("") };
 	bool has_scaler = backend_has_scaler(target->actuator->runtime->config);
@@ -252,9 +261,11 @@ reconciler_run(struct managed_target *target)
 	struct diag diag = { 0 };
 	enum err e = OK;
 
-	adopt_applied(target);
-	if (!may_run(target) || !needs_run(target))
-		return;
+	if (!is_newer(&target->latest, &target->applied)) {
+		log_info("correcting drift: target=%s observed=%" PRIu64 " desired=%" PRIu64,
+		    target->key, observer_size(target), target->latest.desired);
+		target->drift.corrections++;
+	}
 	if (is_newer(&target->latest, &target->running))
 		target->failures = 0;
 	target->running = target->latest;
@@ -285,6 +296,19 @@ reconciler_run(struct managed_target *target)
 		record_result(target, &written);
 	}
 	target->overlapped = true;
+}
+
+void
+reconciler_run(struct managed_target *target)
+{
+	struct run_queue *queue = &target->actuator->scale_queue;
+
+	adopt_applied(target);
+	if (!may_run(target) || !needs_run(target) || !run_queue_enter(queue, target))
+		return;
+	start_run(target);
+	if (!target->scaling)
+		run_queue_leave(queue, target);
 }
 
 /* Makes a decision older than all others if it cannot have led to `latest`. */
@@ -324,6 +348,7 @@ on_observation_done(void *owner, const struct hook_result *result)
 		reconciler_close_target(target);
 		return;
 	}
+	run_queue_leave(&target->actuator->observe_queue, target);
 	observer_handle_result(target, result);
 	reconciler_run(target);
 }

@@ -2,7 +2,12 @@
  * saving with rate-limited error logging. */
 #include "agent/state/agent_state.h"
 
-enum { SAVE_ERROR_LOG_INTERVAL_S = 60 };
+enum {
+	SAVE_ERROR_LOG_INTERVAL_S = 60,
+	/* A save writes all rows, so a large region is saved less often. */
+	SAVE_ROWS_PER_S = 500,
+	SAVE_INTERVAL_MAX_S = 10,
+};
 
 struct agent_state {
 	struct state_cache *cache;
@@ -10,6 +15,7 @@ struct agent_state {
 	struct connectivity *connectivity;
 	struct buckets *buckets;
 	bool synced;
+	size_t unsaved_s;
 	int64_t save_error_logged_ns; /* Monotonic; 0 while saving succeeds. */
 };
 
@@ -111,6 +117,16 @@ agent_state_poll(struct agent_state *state)
 	bundle_cache_poll(state->bundles);
 	state_cache_expire_instances(state->cache, has_recent_calls,
 	    state->buckets);
+}
+
+void
+agent_state_checkpoint(struct agent_state *state)
+{
+	if (++state->unsaved_s < MIN(state_cache_size(state->cache) / SAVE_ROWS_PER_S,
+	    (size_t)SAVE_INTERVAL_MAX_S))
+		return;
+	state->unsaved_s = 0;
+	agent_state_save(state);
 }
 
 void

@@ -51,3 +51,6 @@ void agent_state_poll(struct agent_state *state);
 
 /* Writes the state cache to disk if it changed. Logs a failure once per minute. */
 void agent_state_save(struct agent_state *state);
+
+/* Calls agent_state_save() if a save is due. Call once per second. */
+void agent_state_checkpoint(struct agent_state *state);

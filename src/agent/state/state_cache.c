@@ -52,7 +52,7 @@ struct state_cache {
 	VEC(struct row *) instances; /* The instance rows, which are also in `rows`. */
 	struct row_circuit no_circuit; /* Returned for unknown keys. */
 	struct row_target no_target;
-	bool index_stale; /* `suffixes` is empty until the update is complete. */
+	bool index_stale; /* `suffixes` is empty until the next lookup or poll. */
 	bool dirty;
 };
 
@@ -297,13 +297,15 @@ index_add(struct state_cache *cache, const struct row *row)
 }
 
 /* Rebuilds the suffix index. After a deletion only a full scan shows whether a
- * suffix is unique again. */
+ * suffix is unique again, so a series of deletions shares one rebuild. */
 static void
 index_rebuild(struct state_cache *cache)
 {
 	struct map_entry *e;
 	size_t i = 0;
 
+	if (!cache->index_stale)
+		return;
 	cache->index_stale = false;
 	while ((e = map_next(&cache->rows, &i)) != NULL)
 		if (((const struct row *)e->data)->parent_id_len == 0)
@@ -518,8 +520,6 @@ apply_changes(struct state_cache *cache, struct value changes)
 		put_row(cache, change.kind, change.key, change.value);
 	}
 	instances_refresh(cache);
-	if (cache->index_stale)
-		index_rebuild(cache);
 	cache->dirty = true;
 }
 
@@ -637,6 +637,12 @@ state_cache_revision(const struct state_cache *cache)
 	return cache->revision;
 }
 
+size_t
+state_cache_size(const struct state_cache *cache)
+{
+	return cache->rows.n - cache->instances.n;
+}
+
 static const struct row *
 row_get(const struct state_cache *cache, const char *kind, struct str key)
 {
@@ -749,7 +755,7 @@ state_cache_needs_namespace(const struct state_cache *cache, struct str key)
 
 /* Returns the row with this key or unique key suffix, or NULL. */
 static const struct row *
-row_find(const struct state_cache *cache, const char *kind, struct str name,
+row_find(struct state_cache *cache, const char *kind, struct str name,
     struct str *ret_key)
 {
 	const struct row *row = row_get(cache, kind, name);
@@ -757,6 +763,7 @@ row_find(const struct state_cache *cache, const char *kind, struct str name,
 	*ret_key = name;
 	if (row != NULL)
 		return row;
+	index_rebuild(cache);
 	row = map_get(&cache->suffixes[kind_index(str_from_c(kind))], name);
 	if (row == NULL || row == &ambiguous)
 		return NULL;
@@ -808,6 +815,7 @@ void
 state_cache_expire_instances(struct state_cache *cache,
     bool (*used)(void *arg, struct str key), void *arg)
 {
+	index_rebuild(cache); /* It also logs ambiguous names. */
 	for (size_t i = 0; i < cache->instances.n; i++) {
 		struct row *row = cache->instances.items[i];
 

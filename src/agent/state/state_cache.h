@@ -55,6 +55,9 @@ uint64_t state_cache_timeline(const struct state_cache *cache);
 /* Returns the last applied revision, or 0 if there is none. */
 uint64_t state_cache_revision(const struct state_cache *cache);
 
+/* Returns the number of rows that a save writes. */
+size_t state_cache_size(const struct state_cache *cache);
+
 /* Returns true if the cached state belongs to another cluster. An empty cache
  * accepts any cluster. */
 bool state_cache_is_foreign(const struct state_cache *cache, struct str cluster);

@@ -6,13 +6,16 @@
 
 enum {
 	QUEUE_MAX = 60, /* Reports queued per controller. */
+	QUEUE_BYTES_MAX = 16 << 20,
 	REPORT_BYTES_MAX = 512 << 10, /* Bytes of buckets per report. */
+	OBSERVED_BYTES_MAX = 256 << 10, /* Bytes of observations per report. */
+	WARNING_INTERVAL_S = 60,
 	REPORT_IDLE_S = 3, /* An idle agent sends a heartbeat at this interval. */
 };
 
 struct report_queue { /* The undelivered reports for one controller. */
 	struct buf bytes[QUEUE_MAX];
-	size_t head, n;
+	size_t head, n, size; /* `size` is in bytes. */
 	uint64_t first; /* Sequence number of the oldest report. */
 	struct sp_client *client;
 	uint64_t in_flight_seq; /* Sequence number of the report in flight. */
@@ -23,11 +26,14 @@ struct reporter {
 	int64_t sent_ns; /* Monotonic. */
 	struct report_queue queues[AGENT_CONTROLLERS_MAX];
 	uint64_t seq;
+	int64_t next_warning_ns; /* Monotonic. */
 };
 
 static void
 queue_pop(struct report_queue *queue)
 {
+	queue->size -= queue->bytes[queue->head].len;
+	buf_fini(&queue->bytes[queue->head]);
 	queue->head = (queue->head + 1) % QUEUE_MAX;
 	queue->n--;
 	queue->first++;
@@ -39,10 +45,10 @@ queue_push(struct reporter *reporter, size_t i, struct str bytes)
 	struct report_queue *queue = &reporter->queues[i];
 	struct buf *slot;
 
-	if (queue->n == QUEUE_MAX)
+	while (queue->n == QUEUE_MAX || queue->size > QUEUE_BYTES_MAX)
 		queue_pop(queue);
 	slot = &queue->bytes[(queue->head + queue->n) % QUEUE_MAX];
-	buf_clear(slot);
+	queue->size += bytes.len;
 	buf_add_str(slot, bytes);
 	queue->n++;
 }
@@ -109,6 +115,32 @@ reporter_send_wake(struct agent_sync *sync, struct value keys)
 	arena_free(arena);
 }
 
+/* Returns the names of the limits that the agent exceeds, or undefined. */
+static struct value
+exceeded_limits(struct agent_sync *sync, struct arena *arena)
+{
+	const struct {
+		const char *name;
+		bool exceeded;
+	} limits[] = {
+		{ WIRE_LIMIT_SCALE_RUNS, actuator_scaling_is_late(sync->actuator) },
+		{ WIRE_LIMIT_OBSERVERS, actuator_observing_is_late(sync->actuator) },
+		{ WIRE_LIMIT_METRIC_KEYS, buckets_check_overflow(sync->buckets) },
+	};
+	VEC(struct value) names = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
+		if (!limits[i].exceeded)
+			continue;
+		avec_push(arena, &names, value_string_c(limits[i].name));
+		if (clock_mono_ns() < sync->reporter->next_warning_ns)
+			continue;
+		sync->reporter->next_warning_ns = clock_mono_ns() + WARNING_INTERVAL_S * NS_PER_S;
+		log_warn("agent exceeds a limit, see regent status: limit=%s", limits[i].name);
+	}
+	return names.n == 0 ? VALUE_UNDEF : value_array(names.items, names.n);
+}
+
 /* Encodes one report and queues it for all controllers. */
 static void
 enqueue_report(struct agent_sync *sync, struct arena *arena,
@@ -127,6 +159,7 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
 	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks,
 	    .local_breakers = local_breakers,
+	    .limits = exceeded_limits(sync, arena),
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;
@@ -135,21 +168,24 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	enqueue_fields(sync, fields, empty);
 }
 
-/* Returns how many leading buckets fit one report. The first one always does. */
-static uint32_t
-count_fitting_buckets(struct value buckets)
+/* Removes and returns the leading items that fit one report. The first one always does. */
+static struct value
+take_fitting(struct value *list, size_t bytes_max)
 {
+	const struct value *items = list->items;
 	struct buf bytes = { 0 };
 	uint32_t n = 0;
 
-	while (n < buckets.len && n < METRIC_BUCKETS_MAX) {
-		value_to_msgpack(buckets.items[n], &bytes);
-		if (bytes.len > REPORT_BYTES_MAX && n > 0)
+	while (n < list->len && n < METRIC_BUCKETS_MAX) {
+		value_to_msgpack(items[n], &bytes);
+		if (bytes.len > bytes_max && n > 0)
 			break;
 		n++;
 	}
 	buf_fini(&bytes);
-	return n;
+	if (n > 0)
+		*list = value_array(items + n, list->len - n);
+	return value_array(items, n);
 }
 
 void
@@ -158,7 +194,7 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	struct arena *arena = arena_new();
 	struct value buckets = buckets_flush(sync->buckets, arena,
 	    clock_wall_ns() / NS_PER_S + last);
-	struct value observed = actuator_observations(sync->actuator, arena);
+	struct value observed = actuator_collect_observations(sync->actuator, arena);
 	struct value hooks = actuator_collect_results(sync->actuator, arena);
 	struct value local_breakers = local_breaker_report(sync->breakers, arena);
 	struct value none = value_array(NULL, 0);
@@ -172,14 +208,14 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	 * the shutdown. */
 	while (buckets.len != 0 || observed.len != 0 ||
 	    value_defined(local_breakers) || last) {
-		uint32_t n = count_fitting_buckets(buckets);
+		struct value some_buckets = take_fitting(&buckets, REPORT_BYTES_MAX);
+		struct value some_observed = take_fitting(&observed, OBSERVED_BYTES_MAX);
+		bool more = buckets.len != 0 || observed.len != 0;
 
-		enqueue_report(sync, arena, value_array(buckets.items, n),
-		    observed, none, local_breakers, last && n == buckets.len);
+		enqueue_report(sync, arena, some_buckets, some_observed, none,
+		    local_breakers, last && !more);
 		local_breakers = VALUE_UNDEF;
-		last = last && n != buckets.len;
-		buckets = value_array(buckets.items + n, buckets.len - n);
-		observed = none;
+		last = last && more;
 	}
 	if (clock_mono_ns() - sync->reporter->sent_ns >=
 	    REPORT_IDLE_S * NS_PER_S)

@@ -161,6 +161,7 @@ finish_reload(struct agent_sync *sync)
 
 	if (state_cache_save(sync->cache, &diag) != OK)
 		log_warn("cannot save the reloaded state: error=%s", diag.text);
+	actuator_refresh(sync->actuator); /* `on_change` may have deferred it. */
 	actuator_rewind(sync->actuator);
 	check_in_on_snapshot(sync);
 }

@@ -113,7 +113,9 @@ MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes,
 enum {
 	WIRE_LEASE_GIVE_UP_MS = 5000,
 	WIRE_LEASE_SLACK_MS = 3000,
-	WIRE_LEASES_MAX = 64, /* per agent */
+	/* The limits per agent. All of its claims must fit one message. */
+	WIRE_LEASES_MAX = 5000,
+	WIRE_LEASE_KEY_BYTES_MAX = 640 << 10, /* all keys together */
 };
 
 /* Field schemas */
@@ -263,6 +265,11 @@ wire_text_c(const char *text)
 #define WIRE_READ_LIST(from, name, need) wire_get(from, name)
 #define WIRE_READ_MAP(from, name, need) wire_get(from, name)
 #define WIRE_READ_ANY(from, name, need) wire_get(from, name)
+
+/* Names in the `limits` list of a report. */
+#define WIRE_LIMIT_SCALE_RUNS "scale_runs"
+#define WIRE_LIMIT_OBSERVERS "observers"
+#define WIRE_LIMIT_METRIC_KEYS "metric_keys"
 
 enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 

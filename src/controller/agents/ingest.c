@@ -126,6 +126,19 @@ wake_targets(struct agent_server *server, const struct agent_peer *peer,
 	}
 }
 
+/* Records the known limits among those that an agent exceeds. */
+static void
+record_limits(struct agent_server *server, struct str region, struct value names)
+{
+	static const char *const known[] = { WIRE_LIMIT_SCALE_RUNS, WIRE_LIMIT_OBSERVERS,
+		WIRE_LIMIT_METRIC_KEYS };
+
+	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++)
+		for (size_t k = 0; k < ARRAY_LEN(known); k++)
+			if (value_eq(names.items[i], value_string_c(known[k])))
+				region_limit_record(server->rt, region, known[k]);
+}
+
 static void
 ingest_report(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
@@ -169,6 +182,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 		arena_free(arena);
 		return;
 	}
+	record_limits(server, report.region, msg.limits);
 	wake_targets(server, peer, &report, msg.wake);
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye &&

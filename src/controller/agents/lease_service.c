@@ -14,8 +14,12 @@
 
 #include "controller/agents/lessor.h"
 #include "controller/replica/eval_inputs.h"
+#include "controller/runtime/region_limits.h"
 
-enum { LEASES_POLL_MS = 500 };
+enum {
+	LEASES_POLL_MS = 500,
+	RECORDS_MAX = 256, /* actuation records per request; the next one repeats the rest */
+};
 
 struct lease_service {
 	const struct runtime *rt;
@@ -39,7 +43,7 @@ on_target_removed(const char *key, void *data)
 	struct lease_service *leases = data;
 
 	metric_remove(leases->rt->metrics, METRIC_LEASE_MISSING, key, NULL);
-	metric_remove_by_label(leases->rt->metrics, METRIC_LEASE_GRANTS, key);
+	metric_remove(leases->rt->metrics, METRIC_LEASE_GRANTS, key, NULL);
 }
 
 /* Proposals */
@@ -107,8 +111,9 @@ propose(struct lease_service *leases, const struct lease_target *leased,
 }
 
 /* Records that the holder actuated a newer revision, or that an earlier
- * actuation was lost and must be repeated under a new revision. */
-static void
+ * actuation was lost and must be repeated under a new revision. Returns false if
+ * there is nothing to record. */
+static bool
 record_actuation(struct lease_service *leases, struct lease_target *leased,
     const struct wire_lease_renewal *claim)
 {
@@ -116,7 +121,7 @@ record_actuation(struct lease_service *leases, struct lease_target *leased,
 	struct arena *arena;
 
 	if (!lessor_should_record(leased, claim->revision, &lost))
-		return;
+		return false;
 	arena = arena_new();
 	if (propose(leases, leased, STATE_DONE_TARGET,
 	    ARGS_FIELDS(done_target,
@@ -127,6 +132,7 @@ record_actuation(struct lease_service *leases, struct lease_target *leased,
 	    .lost = lost ? value_bool(true) : VALUE_UNDEF), NULL, 0))
 		lessor_mark_recorded(leased, claim->revision, lost);
 	arena_free(arena);
+	return true;
 }
 
 static void
@@ -194,7 +200,7 @@ confirm_all(struct request *request, const struct lessee *lessee,
 	struct lease_service *leases = request->service;
 	struct value *granted = arena_array(request->arena, list.len,
 	    sizeof(*granted));
-	size_t n = 0;
+	size_t n = 0, n_records = 0;
 
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_lease_renewal claim;
@@ -205,7 +211,8 @@ confirm_all(struct request *request, const struct lessee *lessee,
 		    claim.token, clock_mono_ns());
 		if (leased == NULL)
 			continue;
-		record_actuation(leases, leased, &claim);
+		if (n_records < RECORDS_MAX)
+			n_records += record_actuation(leases, leased, &claim);
 		granted[n++] = wire_object(request->arena,
 		    WIRE_FIELDS(granted_lease,
 		    .key = value_string(claim.key),
@@ -379,6 +386,9 @@ grant_leases(struct lease_service *leases)
 
 		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key,
 		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
+		if (leased->over_limit)
+			region_limit_record(leases->rt, region_key_region(e->key),
+			    REGION_LIMIT_LEASES);
 	}
 	for (size_t i = 0; i < n; i++)
 		grant(leases, &grants[i]);

@@ -2,6 +2,8 @@
  * (highest random weight). lessor.h lists the invariants. */
 #include "controller/agents/lessor.h"
 
+#include <stdio.h>
+
 #include "base/region_key.h"
 
 static void
@@ -208,24 +210,44 @@ weight(const char *key, const char *agent)
 	return mixed;
 }
 
+/* The previous holder always has room, because the lease is already counted. */
+static bool
+has_room(const struct lessee *lessee, const struct lease_target *target)
+{
+	return strcmp(target->agent, lessee->agent) == 0 ||
+	    (lessee->leases < WIRE_LEASES_MAX &&
+	    lessee->key_bytes + strlen(target->key) <= WIRE_LEASE_KEY_BYTES_MAX);
+}
+
+static void
+count_lease(struct lessee *lessee, const struct lease_target *target)
+{
+	lessee->leases++;
+	lessee->key_bytes += strlen(target->key);
+}
+
 static struct lessee *
-best_lessee(const struct lessor *lessor, const struct lease_target *target,
+best_lessee(const struct lessor *lessor, struct lease_target *target,
     int64_t now_ns)
 {
 	struct lessee *best = NULL;
+	bool has_candidate = false;
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;) {
 		struct lessee *lessee = e->data;
 
-		if (lessee->leases < WIRE_LEASES_MAX &&
-		    now_ns - lessee->last_seen_ns < LESSOR_LIVE_MS * NS_PER_MS &&
-		    state_lease_eligible(&lessee->row, str_from_c(target->key),
-		    &target->actuator) && (best == NULL ||
+		if (now_ns - lessee->last_seen_ns >= LESSOR_LIVE_MS * NS_PER_MS ||
+		    !state_lease_eligible(&lessee->row, str_from_c(target->key),
+		    &target->actuator))
+			continue;
+		has_candidate = true;
+		if (has_room(lessee, target) && (best == NULL ||
 		    weight(target->key, lessee->agent) >
 		    weight(target->key, best->agent)))
 			best = lessee;
 	}
+	target->over_limit = has_candidate && best == NULL;
 	return best;
 }
 
@@ -252,18 +274,21 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 		struct lessee *lessee = e->data;
 
 		lessee->leases = 0;
+		lessee->key_bytes = 0;
 		if (lessee->last_seen_ns >= old_ns)
 			continue;
 		IGNORE_RESULT(map_delete(&lessor->lessees, e->key));
 		lessee_free(lessee);
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
-		const struct lease_target *target = e->data;
+		struct lease_target *target = e->data;
 		struct lessee *lessee = map_get(&lessor->lessees,
-		    OBJECT_AGENT_KEY(e->key, str_from_c(target->agent)));
+		    OBJECT_AGENT_KEY(e->key, str_from_c(target->busy ?
+		    target->grantee : target->agent)));
 
+		target->over_limit = false;
 		if (lessee != NULL)
-			lessee->leases++;
+			count_lease(lessee, target);
 	}
 }
 
@@ -286,7 +311,9 @@ lessor_grants(struct lessor *lessor, int64_t now_ns,
 
 		if (lessee == NULL)
 			continue;
-		lessee->leases++;
+		count_lease(lessee, target);
+		IGNORE_RESULT(snprintf(target->grantee, sizeof(target->grantee), "%s",
+		    lessee->agent));
 		grants[n++] = (struct lessor_grant){ target, lessee,
 			WIRE_LEASE_GIVE_UP_MS +
 			MIN(lessee->hook_ms, target->hook_ms) };

@@ -43,6 +43,7 @@ struct lessee { /* an agent that can hold leases */
 	int64_t next_ns; /* time of that process's first request */
 	uint64_t hook_ms; /* the agent's actuation timeout */
 	unsigned leases; /* held as of the current poll */
+	size_t key_bytes; /* of those leases */
 	struct arena *arena; /* holds `row` */
 	struct row_agent row;
 };
@@ -57,7 +58,9 @@ struct lease_target { /* a target that selects its actuator by label */
 	int64_t confirmed_ns;
 	uint64_t last_scan; /* number of the last scan that found the target */
 	uint64_t granted; /* scans up to this number predate the last grant */
+	bool over_limit; /* it needs a holder, and every candidate is at its limit */
 	bool busy; /* a grant is in flight */
+	char grantee[STATE_NAME_MAX + 1]; /* the agent of that grant */
 	bool moving; /* a grant was proposed since the token was read */
 };
 

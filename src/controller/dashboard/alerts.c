@@ -278,15 +278,24 @@ add_agent_alerts(struct alert_list *alerts)
 }
 
 static void
-add_region_limit_alerts(struct alert_list *alerts)
+add_region_limit_alerts(struct alert_list *alerts, int severity)
 {
 	static const struct {
+		int severity;
 		const char *resource, *label, *text;
 	} limits[] = {
-		{ REGION_LIMIT_QUERIES, "Prometheus queries", "Some queries are not sent, "
+		{ 1, REGION_LIMIT_QUERIES, "Prometheus queries", "Some queries are not sent, "
 		    "so their targets lack metrics. Use fewer or faster queries." },
-		{ REGION_LIMIT_WINDOWS, "metric windows", "New series are dropped. Report "
+		{ 1, REGION_LIMIT_WINDOWS, "metric windows", "New series are dropped. Report "
 		    "on fewer objects, and only on ones that exist." },
+		{ 0, REGION_LIMIT_LEASES, "leases per agent", "Some targets are not scaled. Add "
+		    "an agent with their labels, or select their actuator by ID." },
+		{ 0, WIRE_LIMIT_SCALE_RUNS, "scale runs per agent", "Targets wait too long to be "
+		    "scaled. Make scaling faster, or spread them over more agents." },
+		{ 0, WIRE_LIMIT_OBSERVERS, "observers per agent", "Replica counts go stale. Make "
+		    "observe-command faster, raise observe-interval, or add agents." },
+		{ 0, WIRE_LIMIT_METRIC_KEYS, "metric keys per agent", "An agent drops the metrics "
+		    "of further objects. Spread their sources over more agents." },
 	};
 	struct response_ctx *ctx = alerts->ctx;
 	int64_t recent_s = clock_wall_ns() / NS_PER_S - REGION_LIMIT_ALERT_S;
@@ -298,11 +307,13 @@ add_region_limit_alerts(struct alert_list *alerts)
 		const char *name = arena_strndup(ctx->arena, region.p, region.len);
 
 		for (size_t k = 0; k < ARRAY_LEN(limits); k++) {
-			if (!region_filter_allows(&ctx->filter, region) ||
+			if (limits[k].severity != severity ||
+			    !region_filter_allows(&ctx->filter, region) ||
 			    metric_value(ctx->dashboard->rt->metrics, METRIC_REGION_LIMITED_AT,
 			    name, limits[k].resource) < (double)recent_s)
 				continue;
-			alert_add(alerts, &(struct alert){ .severity = 1, .status = "missing",
+			alert_add(alerts, &(struct alert){ .severity = severity,
+			    .status = "missing",
 			    .title = arena_printf(ctx->arena, "Region %s exceeds its quota "
 				"of %s", name, limits[k].label),
 			    .text = limits[k].text, .command = "regent help limits" });
@@ -436,10 +447,12 @@ collect_alerts(struct alert_list *alerts)
 	       i = 0;
 	struct value overrides = alerts->ctx->overrides;
 
+	/* A limit comes first, because the alerts that it causes can fill the list. */
+	add_region_limit_alerts(alerts, 0);
 	for (; i < n && status_alert_severity(list[i]->alert) == 0; i++)
 		add_object_alert(alerts, list[i]);
 	add_member_alerts(alerts);
-	add_region_limit_alerts(alerts);
+	add_region_limit_alerts(alerts, 1);
 	for_each_rollout(alerts, add_stopped_rollout);
 	for (; i < n; i++)
 		add_object_alert(alerts, list[i]);

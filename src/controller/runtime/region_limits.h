@@ -1,4 +1,4 @@
-/* Records when a limit drops the metrics of a region, for alerts. Nobody gets an error
+/* Records when a region or its agents exceed a limit, for alerts. Nobody gets an error
  * in that case, unlike for a write. Use it on the event loop thread. */
 #pragma once
 
@@ -7,7 +7,8 @@
 #include "base/name_validation.h"
 #include "controller/runtime/runtime.h"
 
-/* Values of the label `resource`. */
+/* Values of the label `resource`, besides the WIRE_LIMIT_* of agents. */
+#define REGION_LIMIT_LEASES "leases"
 #define REGION_LIMIT_QUERIES "queries"
 #define REGION_LIMIT_WINDOWS "windows"
 

@@ -20,7 +20,7 @@ struct bucket {
 	bool used;
 	int64_t start_s;
 	struct metric_sums sums;
-	struct hist latency;
+	struct hist *latency; /* It is large, so it is allocated on first use. */
 	uint64_t generation, probes_ok, probes_failed;
 	struct generation_flow flows[GENERATIONS_MAX]; /* Newest first. */
 	size_t n_flows;
@@ -54,6 +54,7 @@ struct series {
 
 struct buckets {
 	struct map series;
+	bool overflowed;
 	buckets_request_fn *on_request; /* May be NULL. */
 	void *on_request_arg;
 };
@@ -67,6 +68,8 @@ buckets_new(void)
 static void
 series_free(struct series *series)
 {
+	for (size_t i = 0; i < ARRAY_LEN(series->slots); i++)
+		mem_free(series->slots[i].latency);
 	mem_free(series->key);
 	mem_free(series);
 }
@@ -92,8 +95,10 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 	struct series *series = map_get(&set->series, key);
 
 	if (series == NULL) {
-		if (set->series.n >= BUCKETS_KEYS_MAX)
+		if (set->series.n >= BUCKETS_KEYS_MAX) {
+			set->overflowed = true;
 			return NULL;
+		}
 		series = mem_zalloc(sizeof(*series));
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
@@ -116,6 +121,14 @@ series_bucket(struct series *series, int64_t now_s)
 	if (!slot->used)
 		*slot = (struct bucket){ .used = true, .start_s = now_s };
 	return slot;
+}
+
+static struct hist *
+bucket_latency(struct bucket *slot)
+{
+	if (slot->latency == NULL)
+		slot->latency = mem_zalloc(sizeof(*slot->latency));
+	return slot->latency;
 }
 
 /* Marks the series as measured by this agent, and returns its bucket for `now_s`.
@@ -334,7 +347,7 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	if (outcome->slow)
 		sums->slow += uncounted;
 	if (outcome->duration_ms >= 0)
-		hist_add(&slot->latency,
+		hist_add(bucket_latency(slot),
 		    hist_index(outcome->duration_ms * 1000), outcome->count);
 	return true;
 }
@@ -444,7 +457,7 @@ buckets_add_sums(struct buckets *set, struct str key,
 	gauge_mean(sums->memory_sum, sums->memory_n, &to->memory_sum,
 	    &to->memory_n);
 	for (i = 0; i < n_latency; i++)
-		hist_add(&slot->latency, latency[i].index, latency[i].count);
+		hist_add(bucket_latency(slot), latency[i].index, latency[i].count);
 	return true;
 }
 
@@ -621,17 +634,16 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };
-	struct hist_pair *pairs = slot->latency.total == 0 ? NULL :
-	    arena_array(arena, MIN(slot->latency.total, (uint64_t)HIST_BUCKETS),
-		sizeof(*pairs));
-	uint64_t left = slot->latency.total;
+	uint64_t left = slot->latency == NULL ? 0 : slot->latency->total;
+	struct hist_pair *pairs = left == 0 ? NULL :
+	    arena_array(arena, MIN(left, (uint64_t)HIST_BUCKETS), sizeof(*pairs));
 
 	carry_excess(bucket.sums.requests, &bucket.sums.errors,
 	    &series->carried_errors);
 	carry_excess(bucket.sums.requests, &bucket.sums.slow,
 	    &series->carried_slow);
-	for (unsigned i = slot->latency.from; left != 0; i++) {
-		uint64_t count = slot->latency.counts[i];
+	for (unsigned i = left == 0 ? 0 : slot->latency->from; left != 0; i++) {
+		uint64_t count = slot->latency->counts[i];
 
 		if (count != 0)
 			pairs[bucket.n_latency++] = (struct hist_pair){
@@ -685,6 +697,15 @@ buckets_has_key(const struct buckets *set, struct str key)
 	return map_has(&set->series, key);
 }
 
+bool
+buckets_check_overflow(struct buckets *set)
+{
+	bool overflowed = set->overflowed;
+
+	set->overflowed = false;
+	return overflowed;
+}
+
 struct value
 buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 {
@@ -705,6 +726,8 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 				continue;
 			buckets[n++] = encode_bucket(arena, series, slot);
 			slot->used = false;
+			mem_free(slot->latency);
+			slot->latency = NULL;
 		}
 		if (n == before && series->closed_s < now_s &&
 		    series->is_reporter) {

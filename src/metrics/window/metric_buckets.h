@@ -14,8 +14,8 @@
 #include "metrics/window/window.h"
 
 enum {
-	/* Keys per agent, enough for 1,000 circuits and 500 targets. */
-	BUCKETS_KEYS_MAX = 2000,
+	/* Keys per agent, enough for 1,000 circuits and 5,000 targets. */
+	BUCKETS_KEYS_MAX = 6000,
 	/* An idle key is evicted after this time. A target's key stays longer,
 	 * because the target only scales in while its idleness is reported. */
 	BUCKETS_IDLE_S = 600,
@@ -115,6 +115,8 @@ void buckets_set_source(struct buckets *set, struct str key,
     enum metric_measure measure, enum metric_source source);
 /* Returns true if the key has been used and not evicted yet. */
 bool buckets_has_key(const struct buckets *set, struct str key);
+/* Returns true if BUCKETS_KEYS_MAX has rejected a key since the last call. */
+bool buckets_check_overflow(struct buckets *set);
 /* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly
  * empty array of buckets in report format, allocated in `arena`. */
 struct value buckets_flush(struct buckets *set, struct arena *arena,

@@ -20,7 +20,7 @@ struct env {
 	bool leads;
 	uint64_t term;
 	uint64_t revision; /* of the state */
-	struct row_target rows[TARGETS];
+	struct row_target rows[WIRE_LEASES_MAX + 11];
 	size_t n_rows;
 	struct lessor_grant grants[LESSOR_GRANTS_MAX];
 	unsigned gone;
@@ -49,7 +49,7 @@ advance(struct env *w, int64_t ms)
 static void
 target_put(struct env *w, const char *key, const char *labels)
 {
-	assert_true(w->n_rows < TARGETS);
+	assert_true(w->n_rows < ARRAY_LEN(w->rows));
 	row_target_read(json(w->arena, "{\"key\":\"%s\",\"spec\":{\"actuator\":"
 	    "{\"labels\":%s}}}", key, labels), &w->rows[w->n_rows++]);
 	w->revision++;
@@ -251,16 +251,25 @@ static void
 leases_per_agent_are_limited(void **state)
 {
 	struct env *w = *state;
+	size_t total = 0;
 
 	for (int i = 0; i < WIRE_LEASES_MAX + 10; i++)
 		target_put(w,
 		    arena_printf(w->arena, "eu/shop/deployment/n%d", i), "{}");
 	scan(w);
 	claim_id(w, "a", 1);
-	assert_int_equal(grants(w), WIRE_LEASES_MAX);
-	for (size_t i = 0; i < WIRE_LEASES_MAX; i++)
-		commit(w, &w->grants[i]);
-	assert_int_equal(grants(w), 0); /* existing leases count toward the limit */
+	/* Both existing leases and grants in flight count toward the limit. */
+	for (size_t n; (n = grants(w)) > 0; total += n) {
+		for (size_t i = 0; i < n; i++) {
+			if (i % 2 == 0)
+				commit(w, &w->grants[i]);
+			else
+				lessor_proposed(w->grants[i].target);
+		}
+	}
+	assert_int_equal(total, WIRE_LEASES_MAX);
+	assert_true(lessor_target(&w->lessor, w->lessor.epoch,
+	    w->rows[w->n_rows - 1].key)->over_limit);
 	claim_id(w, "b", 1);
 	assert_int_equal(grants(w), 11);
 	assert_string_equal(w->grants[0].lessee->agent, "b");

@@ -244,6 +244,8 @@ number_of_keys_is_limited(void **state)
 		    &outcome, 1);
 	}
 	assert_int_equal(accepted, BUCKETS_KEYS_MAX);
+	assert_true(buckets_check_overflow(set));
+	assert_false(buckets_check_overflow(set));
 	buckets_free(set);
 }
 

@@ -24,11 +24,12 @@ struct fixture {
 	struct http_client *client;
 	struct result {
 		enum err e;
-		unsigned status;
+		unsigned status, retry_after_s;
 		char type[64], etag[64], body[256], text[256];
 		size_t len;
 	} results[REPLIES_MAX];
 	size_t n_results, wanted;
+	size_t streamed;
 	bool free_in_callback;
 	size_t n_later, later_wanted;
 };
@@ -122,6 +123,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	result->e = reply->e;
 	result->status = reply->status;
+	result->retry_after_s = reply->retry_after_s;
 	result->len = reply->body.len;
 	copy_text(result->type, sizeof(result->type), reply->content_type);
 	copy_text(result->etag, sizeof(result->etag), reply->etag);
@@ -578,6 +580,75 @@ deferred_response_survives_disconnect(void **state)
 	fixture_free(f);
 }
 
+static void
+on_data(void *owner, struct str data)
+{
+	struct fixture *f = owner;
+
+	assert_int_equal(f->n_results, 0);
+	f->streamed += data.len;
+	if (f->free_in_callback)
+		on_reply(f, &(struct http_reply){ .text = "", .body = data,
+		    .content_type = STR(""), .etag = STR("") });
+}
+
+static void
+stream_is_not_limited_in_size(void **state)
+{
+	struct fixture *f = fixture_new();
+
+	UNUSED(state);
+	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n",
+	    .response = "0123456789", .times = 1000 },
+	    &(struct http_call_options){ .data = on_data, .reply_max = 100 });
+	assert_int_equal(f->results[0].e, OK);
+	assert_int_equal(f->results[0].len, 0);
+	assert_int_equal(f->streamed, 10000);
+	fixture_free(f);
+}
+
+static void
+open_stream_delivers_and_may_free_the_client(void **state)
+{
+	struct fixture *f = fixture_new();
+
+	UNUSED(state);
+	f->free_in_callback = true;
+	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\nevent" },
+	    &(struct http_call_options){ .data = on_data, .exclusive = true });
+	assert_string_equal(f->results[0].body, "event");
+	fixture_free(f);
+}
+
+static void
+silent_stream_times_out_with_its_status(void **state)
+{
+	struct fixture *f = fixture_new();
+
+	UNUSED(state);
+	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n" },
+	    &(struct http_call_options){ .data = on_data, .silence_s = 3,
+		.timeout_ms = 3600 * 1000 });
+	assert_int_equal(f->results[0].e, ERR_TIMEOUT);
+	assert_int_equal(f->results[0].status, 200);
+	fixture_free(f);
+}
+
+static void
+refused_stream_has_body_and_retry_after(void **state)
+{
+	struct fixture *f = fixture_new();
+
+	UNUSED(state);
+	request_raw(f, &(struct raw_server){
+	    .response = "HTTP/1.1 429 Busy\r\nRetry-After: 7\r\n\r\nlater" },
+	    &(struct http_call_options){ .data = on_data });
+	assert_int_equal(f->streamed, 0);
+	assert_int_equal(f->results[0].retry_after_s, 7);
+	assert_string_equal(f->results[0].body, "later");
+	fixture_free(f);
+}
+
 int
 main(void)
 {
@@ -597,6 +668,10 @@ main(void)
 		cmocka_unit_test(other_schemes_are_refused),
 		cmocka_unit_test(canceled_call_gets_no_callback),
 		cmocka_unit_test(a_callback_may_free_the_client),
+		cmocka_unit_test(stream_is_not_limited_in_size),
+		cmocka_unit_test(open_stream_delivers_and_may_free_the_client),
+		cmocka_unit_test(silent_stream_times_out_with_its_status),
+		cmocka_unit_test(refused_stream_has_body_and_retry_after),
 		cmocka_unit_test(deferred_responses_arrive),
 		cmocka_unit_test(server_stop_fails_deferred_requests),
 		cmocka_unit_test(deferred_response_survives_disconnect),

@@ -1,0 +1,22 @@
+# shellcheck shell=bash disable=SC2154 # Sourced by contrib/bench.
+# kubernetes-scale: one agent with WORKLOADS Deployments (default: 2000).
+
+group_kubernetes_scale() {
+	local name value count=${WORKLOADS:-2000}
+	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
+	prepare regent regentd regent-agent
+	builddir=$build python3 "$top/tests/bench/kubernetes_scale.py" "$count" \
+		>kubernetes-scale.out || fail "kubernetes_scale.py failed"
+	while read -r name value; do
+		case $name in
+		scaled) set -- workloads '>=' "$count" ;;
+		idle_requests) set -- /s '<=' 1 ;;
+		agent_peak) set -- MiB '<=' $((count > 2000 ? count * 150 / 2000 : 150)) ;;
+		*_peak) set -- MiB ;;
+		*_requests) set -- /s ;;
+		*_cpu) set -- cores ;;
+		*) set -- s ;;
+		esac
+		row kubernetes-scale "$name" "$value" "$@"
+	done <kubernetes-scale.out
+}
