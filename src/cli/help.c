@@ -287,7 +287,7 @@ join_arguments(const struct call *call)
 }
 
 /* Appends the help for the command, command group or topic that the arguments name.
- * A group and a topic can share a name; both are shown then. Returns false if the
+ * A topic can share the name of either; both are shown then. Returns false if the
  * arguments name none of them. */
 static bool
 add_named(const struct call *call, const struct manual *manual, struct buf *out)
@@ -299,9 +299,13 @@ add_named(const struct call *call, const struct manual *manual, struct buf *out)
 
 	if (command != NULL && used == call->n_args) {
 		help_command(command, out);
-		if (topic != NULL)
+		if (topic != NULL && strcmp(topic->name, command->name) == 0) {
+			buf_add_byte(out, '\n');
+			manual_add_text(manual, topic, out);
+		} else if (topic != NULL) {
 			buf_printf(out, "\nSee also: regent help %s\n",
 			    topic->name);
+		}
 		return true;
 	}
 	if (call->n_args == 1 && help_family(call->args[0], out) && topic != NULL)

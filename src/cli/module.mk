@@ -50,8 +50,11 @@ regent_SOURCES = \
 	src/cli/client/connection.h \
 	src/cli/client/context_file.c \
 	src/cli/client/context_file.h \
+	src/cli/client/dial_stdio.c \
 	src/cli/client/key_match.c \
 	src/cli/client/key_match.h \
+	src/cli/client/kubectl.c \
+	src/cli/client/kubectl.h \
 	src/cli/client/output.c \
 	src/cli/client/token.c \
 	src/cli/client/token.h \
@@ -131,6 +134,9 @@ regent_SOURCES = \
 	src/cli/rego/test_report.c \
 	src/cli/rego/test_run.c \
 	src/cli/rego/test.h \
+	src/cli/report/command.c \
+	src/cli/report/render.c \
+	src/cli/report/render.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \
@@ -159,7 +165,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes logging metric-sources monitoring multi-region \
-	oidc opa opa-server operations overrides policies ports rbac retention rollout security \
+	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-migration
 reference_topics = api circuit commands configuration deprecated errors feed hook \

@@ -68,6 +68,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/tick_metrics.c \
 	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
+	src/controller/evaluator/rollup_recorder.c \
 	src/controller/evaluator/scheduler.c \
 	src/controller/evaluator/scheduler.h \
 	src/controller/evaluator/status_cache.c \

@@ -35,6 +35,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/input.c \
 	src/decision/pipeline/internal.h \
 	src/decision/pipeline/local_breaker.c \
+	src/decision/pipeline/observe_sample.c \
 	src/decision/pipeline/outlier.c \
 	src/decision/pipeline/pipeline.h \
 	src/decision/pipeline/policy.c \
@@ -50,6 +51,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/target.c \
 	src/decision/pipeline/target_size.c \
 	src/decision/pipeline/tick.c \
+	src/decision/report/comparison.c \
+	src/decision/report/report.h \
+	src/decision/report/rollup.c \
+	src/decision/report/summary.c \
 	src/decision/scaling/hourly_baseline.c \
 	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \

@@ -31,6 +31,7 @@ fuzzers = \
 	tests/fuzz/fuzz_regex \
 	tests/fuzz/fuzz_rego_parser \
 	tests/fuzz/fuzz_remote_write \
+	tests/fuzz/fuzz_rollup \
 	tests/fuzz/fuzz_scenario \
 	tests/fuzz/fuzz_scrape \
 	tests/fuzz/fuzz_shm_ring \
@@ -162,6 +163,9 @@ tests_fuzz_fuzz_rego_parser_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_remote_write_SOURCES = tests/fuzz/fuzz_remote_write.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_remote_write_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_remote_write_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_rollup_SOURCES = tests/fuzz/fuzz_rollup.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_rollup_LDADD = $(DECISION_LIBS)
+tests_fuzz_fuzz_rollup_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_load_trace_SOURCES = tests/fuzz/fuzz_load_trace.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_load_trace_LDADD = $(DECISION_LIBS)
 tests_fuzz_fuzz_load_trace_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

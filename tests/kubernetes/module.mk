@@ -3,6 +3,7 @@ kubernetes_tests = \
 	tests/kubernetes/test_chart.py
 kubernetes_tests += tests/kubernetes/test_import.py
 kubernetes_tests += tests/kubernetes/test_client.py
+kubernetes_tests += tests/kubernetes/test_report.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \

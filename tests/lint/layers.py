@@ -47,14 +47,14 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": "settings scaling breaker memory forecast pipeline backtest sim",
+    "decision": "settings scaling breaker memory forecast pipeline report backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
                   "evaluator handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes actuator ingest api envoy "
              "sync server .",
-    "cli": "core manual client rego backtest admin kubernetes tui .",
+    "cli": "core manual client rego backtest report admin kubernetes tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of
@@ -77,7 +77,7 @@ PUBLIC_HEADERS = {
                 "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
-                 "decision/sim/sim.h", "decision/sim/scenario.def",
+                 "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",

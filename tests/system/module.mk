@@ -28,6 +28,7 @@ system_tests = \
 	tests/system/test_feed.py \
 	tests/system/test_https_auth.py \
 	tests/system/test_history.py \
+	tests/system/test_report.py \
 	tests/system/test_revocation.py \
 	tests/system/test_rollout.py \
 	tests/system/test_dashboard_api.py \

@@ -55,6 +55,7 @@ READS = {
     "explain": [{}, {"at": 2**32}],
     "history": [{"whole": True, "minutes": True}],
     "history named": [{"version": 1}, {"digest": DIGEST}],
+    "report": [{"period_s": 3600}, {"period_s": 2**62, "namespace": "shop2"}],
     "watch": [{"since": 0}],
 }
 OBJECT_WRITES = {
@@ -194,6 +195,7 @@ def populate(root):
         root.write("target put", key=f"{region}/shop/deployment/web", spec=SPEC)
         root.write("circuit put", key=f"{region}/shop/circuit/pay", spec={"service": "pay"})
     root.write("target put", key=TARGET, spec={**SPEC, "labels": {"a": "secret"}}, **note)
+    root.write("target put", key="eu2/shop2/deployment/secret", spec={**SPEC, "mode": "observe"})
     root.write("circuit put", key=CIRCUIT, spec={"service": "secret"}, **note)
     root.write("target put", key="secret/shop/deployment/web", spec=SPEC)
     root.request("agent register", agent="n1", region="eu2", program="secret")
@@ -205,6 +207,7 @@ def populate(root):
     root.write("bundle pull", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
     root.write("key put", region="eu2", **WRITES["key put"], **note)
     wait_until(lambda: root.request("history", target=TARGET).get("result"), 30, "a decision")
+    wait_until(lambda: root.request("report", period_s=3600)["result"]["targets"], 30, "a rollup")
     root.write("target set", key=TARGET, replicas=5, **note)
     root.write("circuit force", key=CIRCUIT, state="open", **note)
 

@@ -265,7 +265,8 @@ CONTEXT(use, "use", "NAME", 1, "Set the current context",
     "REGENT_CONTEXT.", NULL);
 CONTEXT(set, "set", "NAME", 1, "Create or update a context",
     "A context is a name for a cluster's connection settings: either --server "
-    "with --pki-dir, or --socket. This command does not contact the cluster. "
+    "with --pki-dir, --server kubernetes://NAMESPACE, or --socket. "
+    "This command does not contact the cluster. "
     "With --context all, status, cluster status and the list commands query "
     "every context in turn and continue if one is unreachable. bundle push "
     "and bundle rollback run in every cluster that has the region, stop at "

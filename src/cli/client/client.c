@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "cli/client/connection.h"
+#include "cli/client/kubectl.h"
 #include "cli/client/token.h"
 #include "cli/core/input_file.h"
 #include "regent/version.h"
@@ -175,8 +176,8 @@ client_handshake(struct client *client, int64_t deadline)
 	const struct wire_field *hello_fields = WIRE_FIELDS(hello,
 	    .protocol = value_int(WIRE_PROTOCOL),
 	    .program = value_string_c("regent " REGENT_VERSION),
-	    .token = client->token.len == 0 ? VALUE_UNDEF :
-		value_string(client->token));
+	    .token = client->token.len == 0 || client->link.session == NULL ?
+		VALUE_UNDEF : value_string(client->token));
 	struct wire_message message;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
@@ -231,7 +232,7 @@ open_local(struct client *client, const char *path)
 		    "controller's user", path);
 	return client_error(EXIT_UNREACHABLE, "cannot connect to a "
 	    "controller at %s: %s; select one with --socket, REGENT_SOCKET "
-	    "or --server", path, diag.text);
+	    "or --server, such as --server kubernetes://NAMESPACE", path, diag.text);
 }
 
 /* Loads the token or the client certificate. The certificate's expiry is checked
@@ -261,7 +262,8 @@ load_credentials(struct client *client, const struct context *endpoint)
 static enum exit_code
 open_remote(struct client *client, const struct context *endpoint)
 {
-	enum exit_code code = load_credentials(client, endpoint), last;
+	enum exit_code last, code = context_tls_server(endpoint) == NULL ? EXIT_OK :
+	    load_credentials(client, endpoint);
 	int64_t end = clock_mono_ns() + client->timeout_ns;
 	struct buf all = { 0 };
 	size_t i;
@@ -272,13 +274,15 @@ open_remote(struct client *client, const struct context *endpoint)
 	for (i = 0; i < endpoint->n_servers; i++) {
 		int64_t now = clock_mono_ns(), deadline = now +
 		    MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
+		const char *server = endpoint->servers[i];
 		struct diag diag = { 0 };
+		enum err e = kubectl_is_address(server) ?
+		    kubectl_connect(client->arena, server, deadline, &client->link, &diag) :
+		    admin_conn_open_remote(server, client->pki, deadline, &client->link, &diag);
 
 		buf_clear(&client->pending_error);
 		buf_clear(&client->in);
-		last = admin_conn_open_remote(endpoint->servers[i], client->pki,
-			   deadline, &client->link, &diag) == OK ?
-		    client_handshake(client, deadline) :
+		last = e == OK ? client_handshake(client, deadline) :
 		    client_transport_error(client, &diag);
 		if (last == EXIT_OK)
 			break;
@@ -286,7 +290,7 @@ open_remote(struct client *client, const struct context *endpoint)
 		if (last == EXIT_REFUSED)
 			code = last;
 		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ",
-		    endpoint->servers[i], buf_cstr(&client->pending_error));
+		    server, buf_cstr(&client->pending_error));
 	}
 	if (i < endpoint->n_servers)
 		code = EXIT_OK;
@@ -313,6 +317,38 @@ client_is_all_contexts(const struct client_options *options)
 	return contexts_selects_all(&flags);
 }
 
+static int64_t
+get_timeout_ns(const struct client_options *options)
+{
+	return options->timeout_ns > 0 ? options->timeout_ns : CLIENT_TIMEOUT_S * NS_PER_S;
+}
+
+enum exit_code
+client_discover(struct client_options *options, struct arena *arena)
+{
+	const struct context flags = context_from_flags(options);
+	struct admin_conn local = { .fd = -1 };
+	struct diag diag = { 0 };
+	struct context endpoint;
+	const char *server = NULL;
+
+	if (contexts_resolve(arena, &flags, &endpoint, &diag) != OK)
+		return client_error_diag(EXIT_USAGE, &diag);
+	if (!endpoint.is_default ||
+	    admin_conn_open_local(endpoint.socket, &local, NULL) != ERR_CLOSED) {
+		admin_conn_close(&local);
+		return EXIT_OK;
+	}
+	if (kubectl_discover(arena, clock_mono_ns() + get_timeout_ns(options), &server,
+	    &diag) != OK)
+		return client_error(EXIT_UNREACHABLE, "cannot find a controller at %s or in "
+		    "kubectl's current context: %s", endpoint.socket, diag.text);
+	if (server == NULL)
+		return EXIT_OK;
+	avec_push(arena, &options->servers, server);
+	return client_error(EXIT_OK, "using %s", server);
+}
+
 enum exit_code
 client_open(const struct client_options *options, struct arena *arena,
     struct client **ret)
@@ -330,8 +366,7 @@ client_open(const struct client_options *options, struct arena *arena,
 	client->arena = arena;
 	client->json = options->json;
 	client->stale = options->stale;
-	client->timeout_ns = options->timeout_ns > 0 ? options->timeout_ns :
-	    CLIENT_TIMEOUT_S * NS_PER_S;
+	client->timeout_ns = get_timeout_ns(options);
 	code = endpoint.socket != NULL ? open_local(client, endpoint.socket) :
 	    open_remote(client, &endpoint);
 	client->open = code == EXIT_OK;

@@ -32,8 +32,8 @@ struct client_options {
 	    CONTEXT_SOCKET_DEFAULT ")", NULL }, \
 	{ "server", 0, OPTION_COMMA_LIST, \
 	    offsetof(struct client_options, servers), "HOST:PORT", \
-	    "Connect to a remote controller; several are tried in order (env " \
-	    "REGENT_SERVER)", NULL }, \
+	    "Connect to a remote controller, or to kubernetes://NAMESPACE through " \
+	    "kubectl; several are tried in order (env REGENT_SERVER)", NULL }, \
 	{ "pki-dir", 0, OPTION_TEXT, offsetof(struct client_options, pki), \
 	    "DIR", "Use the client certificate in this directory with " \
 	    "--server, or only its ca.pem with a token (env REGENT_PKI)", NULL }, \
@@ -94,6 +94,11 @@ enum exit_code client_error_diag(enum exit_code code,
  * if it is unreadable or larger than `max` bytes. */
 MUST_CHECK enum exit_code client_read_file(struct arena *arena, const char *file,
     size_t max, struct str *ret);
+/* Points `options` at the installation in kubectl's current context, and names it on
+ * standard error, if no endpoint is configured and no controller runs locally. It is
+ * for read-only commands, because the user has not chosen that cluster. */
+MUST_CHECK enum exit_code client_discover(struct client_options *options,
+    struct arena *arena);
 /* Connects to a controller and performs the handshake. The caller frees `*ret`
  * with client_close. */
 MUST_CHECK enum exit_code client_open(const struct client_options *options,
@@ -146,6 +151,8 @@ struct show_column {
 	bool time; /* format Unix nanoseconds as a UTC time */
 };
 
+/* Returns the value at a dotted path, or VALUE_UNDEF. */
+struct value show_value_at(struct value row, const char *path);
 /* Appends the rows as an aligned table with a header. */
 void show_table_text(struct value rows, const struct show_column columns[],
     struct buf *out);

@@ -8,10 +8,15 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
+
+extern char **environ;
 
 enum {
 	KEEPALIVE_S = 30,
@@ -23,6 +28,8 @@ void
 admin_conn_close(struct admin_conn *conn)
 {
 	pki_session_free(conn->session);
+	if (conn->child != 0 && kill(conn->child, SIGKILL) == 0)
+		IGNORE_RESULT(admin_conn_wait(conn));
 	if (conn->fd >= 0)
 		close(conn->fd);
 	*conn = (struct admin_conn){ .fd = -1 };
@@ -95,6 +102,47 @@ send_all(int fd, const char *at, size_t len, struct diag *diag)
 	return OK;
 }
 
+/* -- Child process -------------------------------------------------------- */
+
+enum err
+admin_conn_open_command(const char *const argv[], bool quiet, struct admin_conn *ret,
+    struct diag *diag)
+{
+	posix_spawn_file_actions_t actions;
+	int fds[2], error;
+	pid_t child;
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0)
+		return err_errno(diag, "socketpair");
+	MUST(posix_spawn_file_actions_init(&actions) == 0);
+	MUST(posix_spawn_file_actions_adddup2(&actions, fds[1], STDIN_FILENO) == 0);
+	MUST(posix_spawn_file_actions_adddup2(&actions, fds[1], STDOUT_FILENO) == 0);
+	if (quiet)
+		MUST(posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null",
+		    O_WRONLY, 0) == 0);
+	error = posix_spawnp(&child, argv[0], &actions, NULL, (char *const *)(uintptr_t)argv,
+	    environ);
+	MUST(posix_spawn_file_actions_destroy(&actions) == 0);
+	close(fds[1]);
+	if (error != 0) {
+		close(fds[0]);
+		return err_set(diag, ERR_CLOSED, "cannot run %s: %s", argv[0], strerror(error));
+	}
+	*ret = (struct admin_conn){ .fd = fds[0], .child = child };
+	return OK;
+}
+
+bool
+admin_conn_wait(struct admin_conn *conn)
+{
+	int status = -1;
+
+	while (waitpid(conn->child, &status, 0) < 0 && errno == EINTR)
+		;
+	conn->child = 0;
+	return status == 0;
+}
+
 /* -- TLS ------------------------------------------------------------------ */
 
 /* Passes received bytes to the TLS session and sends any records that it produces. */
@@ -126,8 +174,8 @@ admin_conn_read(struct admin_conn *conn, int64_t deadline, struct buf *in,
 	if (n < 0 && errno == EINTR)
 		return OK;
 	if (n <= 0)
-		return err_set(diag, ERR_CLOSED,
-		    "the controller closed the connection");
+		return err_set(diag, ERR_CLOSED, "%s closed the connection",
+		    conn->child != 0 ? "kubectl" : "the controller");
 	if (conn->session != NULL)
 		return tls_feed(conn, bytes, (size_t)n, in, diag);
 	buf_add(in, bytes, (size_t)n);

@@ -1,7 +1,9 @@
 /* Blocking transport from the CLI to a controller: the Unix admin socket, where
- * peer credentials identify the user, or TCP with mutual TLS. Deadlines are
- * monotonic nanoseconds. */
+ * peer credentials identify the user, TCP with mutual TLS, or a child process that
+ * relays to an admin socket. Deadlines are monotonic nanoseconds. */
 #pragma once
+
+#include <sys/types.h>
 
 #include "base/base.h"
 #include "net/pki/pki.h"
@@ -11,6 +13,7 @@
 struct admin_conn {
 	int fd; /* -1 if closed */
 	struct pki_session *session; /* NULL without TLS */
+	pid_t child; /* the process at the other end, or 0 */
 };
 
 /* Connects to the Unix socket at `path`. Returns ERR_DENIED without permission,
@@ -22,6 +25,13 @@ MUST_CHECK enum err admin_conn_open_local(const char *path, struct admin_conn *r
  * ERR_INVAL, ERR_DENIED, ERR_TIMEOUT or ERR_CLOSED. */
 MUST_CHECK enum err admin_conn_open_remote(const char *server, struct pki *pki,
     int64_t deadline, struct admin_conn *ret, struct diag *diag);
+/* Starts a program from PATH, and connects to its standard input and output. With
+ * `quiet`, its standard error is discarded. Closing the connection ends the program.
+ * Returns ERR_CLOSED if it cannot be started. */
+MUST_CHECK enum err admin_conn_open_command(const char *const argv[], bool quiet,
+    struct admin_conn *ret, struct diag *diag);
+/* Waits for that program to exit. Returns true if it succeeded. */
+bool admin_conn_wait(struct admin_conn *conn);
 void admin_conn_close(struct admin_conn *conn); /* accepts a closed connection */
 
 /* Sends all bytes. Returns ERR_CLOSED if the connection fails. */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "cli/client/kubectl.h"
 #include "rego/tool.h"
 
 const char *
@@ -354,6 +355,15 @@ load_context(struct arena *arena, const char *name, struct context *ret,
 	return OK;
 }
 
+const char *
+context_tls_server(const struct context *context)
+{
+	for (size_t i = 0; i < context->n_servers; i++)
+		if (!kubectl_is_address(context->servers[i]))
+			return context->servers[i];
+	return NULL;
+}
+
 enum err
 contexts_resolve(struct arena *arena, const struct context *flags,
     struct context *ret, struct diag *diag)
@@ -376,10 +386,11 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 	}
 	if (e != OK)
 		return e;
-	if (endpoint.n_servers == 0 && endpoint.socket == NULL)
+	endpoint.is_default = endpoint.n_servers == 0 && endpoint.socket == NULL;
+	if (endpoint.is_default)
 		endpoint.socket = CONTEXT_SOCKET_DEFAULT;
-	if (flags->token_file != NULL && endpoint.socket != NULL)
-		return err_set(diag, ERR_INVAL, "--token-file requires --server: "
+	if (flags->token_file != NULL && context_tls_server(&endpoint) == NULL)
+		return err_set(diag, ERR_INVAL, "--token-file requires --server HOST:PORT: "
 		    "the admin socket identifies the local user");
 	if (flags->token_file != NULL)
 		endpoint.token_file = flags->token_file;
@@ -387,12 +398,12 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 		endpoint.pki = flags->pki;
 	else if (endpoint.pki == NULL)
 		endpoint.pki = env_value("REGENT_PKI");
-	if (endpoint.socket == NULL && endpoint.pki == NULL)
+	if (context_tls_server(&endpoint) != NULL && endpoint.pki == NULL)
 		return err_set(diag, ERR_INVAL,
 		    "connecting to %s requires a "
 		    "client certificate, or the CA certificate and a token: "
 		    "set --pki-dir or REGENT_PKI",
-		    endpoint.servers[0]);
+		    context_tls_server(&endpoint));
 	*ret = endpoint;
 	return OK;
 }

@@ -33,6 +33,7 @@ struct context {
 	size_t n_servers;
 	const char *pki; /* NULL falls back to REGENT_PKI */
 	const char *token_file, *token_command; /* sources of an OIDC token, or NULL */
+	bool is_default; /* nothing selects an endpoint, so `socket` is the default */
 };
 
 struct contexts {
@@ -62,6 +63,8 @@ struct context *contexts_find(struct contexts *contexts, const char *name);
 const char *contexts_env_override(void);
 /* Returns true if `flags` and the environment select all contexts. */
 bool contexts_selects_all(const struct context *flags);
+/* Returns the first server that is reached over TLS, or NULL. */
+const char *context_tls_server(const struct context *context);
 /* Resolves the endpoint of a single-cluster command. The precedence is `flags`,
  * the environment, the current context and the default socket. Returns
  * ERR_NOTFOUND for an unknown context and ERR_INVAL for unusable settings. */

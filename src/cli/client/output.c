@@ -2,9 +2,8 @@
 #include "api/deprecated_keys.h"
 #include "cli/client/client.h"
 
-/* Returns the value at a dotted path, or VALUE_UNDEF. */
-static struct value
-value_at_path(struct value row, const char *path)
+struct value
+show_value_at(struct value row, const char *path)
 {
 	while (*path != '\0' && value_defined(row)) {
 		size_t len = strcspn(path, ".");
@@ -61,7 +60,7 @@ is_time(struct value key)
 static void
 show_cell(struct value row, const struct show_column *column, struct buf *out)
 {
-	struct value value = value_at_path(row, column->path);
+	struct value value = show_value_at(row, column->path);
 	size_t from = out->len;
 
 	if (column->time)

@@ -251,19 +251,20 @@ chart_svg(const char *title, const char *from, const char *to,
 
 	buf_printf(out,
 	    "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" "
-	    "height=\"%d\" font-family=\"sans-serif\" font-size=\"13\">\n"
+	    "height=\"%d\" viewBox=\"0 0 %d %d\" font-family=\"sans-serif\" font-size=\"13\">\n"
 	    "<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n"
 	    "<text x=\"%d\" y=\"%d\" font-weight=\"bold\">",
-	    SVG_WIDTH, bottom + SVG_LINE, SVG_EDGE, SVG_LINE + 4);
+	    SVG_WIDTH, bottom + SVG_LINE, SVG_WIDTH, bottom + SVG_LINE, SVG_EDGE, SVG_LINE + 4);
 	add_escaped(title, out);
 	buf_add_c(out, "</text>\n");
 	for (size_t i = 0; i < n; i++)
 		svg_chart(&charts[i], top + (int)i * SVG_HEIGHT, out);
-	buf_printf(out,
-	    "<text x=\"%d\" y=\"%d\" fill=\"#666\">%s</text>\n"
-	    "<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">%s"
-	    "</text>\n</svg>\n",
-	    SVG_AXIS, bottom, from, SVG_WIDTH - SVG_EDGE, bottom, to);
+	buf_printf(out, "<text x=\"%d\" y=\"%d\" fill=\"#666\">", SVG_AXIS, bottom);
+	add_escaped(from, out);
+	buf_printf(out, "</text>\n<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">",
+	    SVG_WIDTH - SVG_EDGE, bottom);
+	add_escaped(to, out);
+	buf_add_c(out, "</text>\n</svg>\n");
 }
 
 /* -- Points --------------------------------------------------------------- */

@@ -35,6 +35,6 @@ double chart_point(struct value v);
 void chart_write(const struct chart *chart, bool color, struct buf *out);
 
 /* Appends a complete SVG document with `n` charts. `from` and `to` label the
- * time axis and are not escaped. */
+ * time axis. */
 void chart_svg(const char *title, const char *from, const char *to,
     const struct chart charts[], size_t n, struct buf *out);

@@ -162,7 +162,7 @@ static const struct config_key controller_keys[] = {
 	KEY("history-retention-size", NUMBER, history_retention_mib, "1024", 0,
 	    1 << 20, "MiB",
 	    "Limit the disk space for the last 7 days of decisions and their "
-	    "inputs. 0 stores none."),
+	    "inputs. Reports may use half as much again. 0 stores none."),
 	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128, 1 << 20,
 	    "",
 	    "Take a Raft snapshot after this many log entries, or "

@@ -227,6 +227,8 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		outcome.observed = windows_get_observed(job->evaluator->windows,
 		    key);
 		outcome.observed.woken = job->woken.n != 0;
+		outcome.observed.own_size = outcome.observed.woken ? NULL :
+		    rollup_recorder_own_size(&job->evaluator->recorder, key);
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
@@ -472,6 +474,8 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		if (targets && job->woken.n == 0) {
 			evaluate_rollouts(job, view, tick);
 			sweep_forecasters(job->evaluator, job->number);
+			rollup_recorder_add(&job->evaluator->recorder, job,
+			    tick->period_ns / NS_PER_S);
 		}
 	}
 	arena_free(tick->scratch);
@@ -575,8 +579,10 @@ tick_job_run(void *data)
 	enum err e;
 
 	/* Another leader may have stored newer checkpoints. */
-	if (job->term != job->evaluator->forecast_term)
+	if (job->term != job->evaluator->forecast_term) {
 		sweep_forecasters(job->evaluator, 0);
+		rollup_recorder_reset(&job->evaluator->recorder);
+	}
 	job->evaluator->forecast_term = job->term;
 	e = replica_open_view(job->evaluator->replica, &view, &job->diag);
 	if (e == OK) {

@@ -38,8 +38,10 @@ struct tick_job {
 	VEC(struct region_usage) usage;
 	VEC(struct state_command) rollouts; /* commands that advance rollouts */
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
+	VEC(struct value) rollups; /* records of the targets in observe mode */
 	uint64_t term; /* 0 unless this member leads */
 	bool stores_forecasts; /* all members support their checkpoints */
+	bool stores_rollups; /* all members support them */
 	/* If not empty, only these targets are evaluated, between two ticks. */
 	VEC(struct str) woken;
 	bool watch; /* updates the window subscriptions; not a tick */
@@ -49,6 +51,11 @@ struct tick_job {
 	struct map stale; /* keys whose decision the state machine dropped */
 	size_t proposing; /* proposals in flight */
 	bool committed; /* no proposal has failed so far */
+};
+
+struct rollup_recorder { /* all zeros is empty */
+	struct map targets; /* by key */
+	int64_t from_s, to_s; /* the open interval */
 };
 
 struct evaluator {
@@ -67,7 +74,17 @@ struct evaluator {
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
+	struct rollup_recorder recorder; /* of the same term; owned by the worker */
 };
+
+/* Adds the job's outcomes to the open interval. If that ends, moves it to job->rollups. */
+void rollup_recorder_add(struct rollup_recorder *recorder, struct tick_job *job,
+    int64_t period_s);
+/* Returns a recorded target's state for the pipeline, valid during the tick, or NULL. */
+struct own_size *rollup_recorder_own_size(const struct rollup_recorder *recorder,
+    struct str key);
+/* Discards the open interval and frees the recorder's memory. */
+void rollup_recorder_reset(struct rollup_recorder *recorder);
 
 /* Looks for the next step at once if targets wait to be woken. */
 void evaluator_hurry(struct evaluator *evaluator);

@@ -159,6 +159,8 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	    STATE_ENTRY_BASELINE);
 	job->stores_forecasts = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_FORECAST);
+	job->stores_rollups = replica_members_support(evaluator->replica,
+	    STATE_ENTRY_KUBERNETES);
 	job->term = evaluator->scheduler.term;
 	job->queried = job->kind == TICK_TARGETS && !job->watch ?
 	    prometheus_results(evaluator->prometheus, job->tick_ns,

@@ -349,6 +349,25 @@ propose_forecasts(struct tick_job *job)
 	}
 }
 
+static void
+propose_rollups(struct tick_job *job)
+{
+	struct state_command command = { .kind = STATE_DECIDE };
+	struct diag diag = { 0 };
+
+	for (size_t i = 0; i < job->rollups.n; i++) {
+		command.args = wire_object(job->arena,
+		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
+			.rollups = value_array(&job->rollups.items[i], 1)));
+		if (replica_submit(job->evaluator->replica, &command,
+			on_checkpoint_done, NULL, &diag) != OK) {
+			log_warn("cannot store rollups, reports will have a gap: error=%s",
+			    diag.text);
+			return;
+		}
+	}
+}
+
 void
 tick_job_propose(struct tick_job *job)
 {
@@ -362,6 +381,8 @@ tick_job_propose(struct tick_job *job)
 		propose_rollouts(job);
 	if (job->committed)
 		propose_forecasts(job);
+	if (job->committed && job->stores_rollups)
+		propose_rollups(job);
 	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS &&
 	    job->woken.n == 0)
 		propose_checkpoint(job);

@@ -1,5 +1,5 @@
 /* Queries on this member's history: decisions, the blobs that they refer to,
- * and metric blocks. A query can scan a lot of data, so it runs on the
+ * metric blocks and reports. A query can scan a lot of data, so it runs on the
  * background pool.
  *
  * With the `lacks` argument, a peer asks only how many of the requested seconds
@@ -10,6 +10,7 @@
 #include "controller/handlers/internal.h"
 #include "controller/replica/history_writer.h"
 #include "controller/windows/block_store.h"
+#include "decision/report/report.h"
 
 enum {
 	BLOB_CHUNK_BYTES = 4 << 20,
@@ -19,6 +20,7 @@ enum {
 #define HISTORY_ARGS(FIELD) \
 	FIELD(begin, I64, OPTIONAL, "start, in Unix seconds") \
 	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
+	FIELD(period_s, U64, OPTIONAL, "length of a report, which ends now") \
 	FIELD(newest, BOOL, OPTIONAL, "newest first") \
 	FIELD##_AS(with_inputs, "whole", BOOL, OPTIONAL, \
 	    "include the recorded inputs") \
@@ -440,6 +442,61 @@ run_history_blocks(struct request *request)
 	start_job(request, blocks_read, blob_done);
 }
 
+/* Reports */
+
+static bool
+report_includes(void *data, struct str key)
+{
+	const struct request *request = data;
+	const struct request_routing *filter = &request->routing;
+
+	return (filter->target.len == 0 || str_eq(key, filter->target)) &&
+	    (filter->space.len == 0 || str_eq(state_path_scope(key).space, filter->space)) &&
+	    state_access_can_read(request->access, key);
+}
+
+static void
+report_read(void *data)
+{
+	struct history_job *job = data;
+	struct request *request = job->request;
+	struct history *history = history_writer_rollups(replica_history(request->replica));
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	const struct report_query period = {
+		.from_s = now_s - (int64_t)MIN(job->args.period_s, (uint64_t)now_s),
+		.to_s = now_s, .includes = report_includes, .data = request };
+	const struct history_query query = { .kinds = 1u << HISTORY_ROLLUP,
+		.region = str_eq_c(request->routing.region, "*") ? STR("") :
+		    request->routing.region,
+		.from_ns = seconds_to_ns(period.from_s) };
+	struct history_reader *reader;
+	struct history_record record;
+	struct report *report;
+
+	report_gaps(job, history, &query);
+	request->note = NULL; /* A report states its own coverage. */
+	if (job->args.missing_only)
+		return;
+	report = report_new(&period);
+	reader = history_read(history, &query);
+	while (job->e == OK && history_next(reader, &record)) {
+		report_add(report, record.body);
+		if (request_remaining_ms(request) == 1)
+			job->e = err_set(&job->diag, ERR_TIMEOUT, "the report took too long: "
+			    "shorten --since or raise --timeout");
+	}
+	history_reader_free(reader);
+	if (job->e == OK)
+		job->e = report_finish(report, request->arena, &job->rows, &job->diag);
+	report_free(report);
+}
+
+static void
+run_report(struct request *request)
+{
+	start_job(request, report_read, list_done);
+}
+
 const struct rpc_command history_commands[] = {
 	{ "history", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
 	    run_history, history_args_specs },
@@ -447,5 +504,7 @@ const struct rpc_command history_commands[] = {
 	    run_history_blob, history_args_specs },
 	{ "history signals", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
 	    run_history_blocks, history_args_specs },
+	{ "report", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
+	    run_report, history_args_specs },
 	{ NULL },
 };

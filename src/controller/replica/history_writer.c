@@ -12,12 +12,14 @@
 #include <pthread.h>
 #include <stdio.h>
 
+#include "base/jws.h"
 #include "storage/state/args.h"
 
 enum {
 	POLL_MS = 1000,
 	MAINTENANCE_S = 30, /* compaction interval, and retry delay after an error */
 	KEEP_DAYS = 7,
+	ROLLUP_KEEP_DAYS = 31,
 	CATCH_UP_PAGE_ROWS = 1000,
 	CATCH_UP_PAGE_BYTES = 1 << 20,
 	BLOBS_PER_RUN = 64,
@@ -36,6 +38,8 @@ struct history_writer {
 	const struct runtime *rt;
 	struct state *state;
 	struct history *history;
+	/* Separate, so that decisions neither evict rollups nor slow down a report. */
+	struct history *rollups;
 	struct net_timer *timer;
 	bool busy; /* a maintenance job is running */
 	/* Monotonic times of the next compaction and the next blob search. They
@@ -91,12 +95,34 @@ add_checkpoint(struct history_writer *writer, struct arena *arena, struct value 
 	buf_fini(&body);
 }
 
+static void
+add_rollups(struct history_writer *writer, const struct state_results *results)
+{
+	struct buf body = { 0 };
+
+	for (uint32_t i = 0; i < results->rollups.len; i++) {
+		struct value key = value_get(results->rollups.items[i], value_int(0));
+		struct value text = value_get(results->rollups.items[i], value_int(1));
+
+		buf_clear(&body);
+		if (key.tag != VALUE_STRING || text.tag != VALUE_STRING ||
+		    jws_decode(value_str(text), &body) != OK)
+			continue;
+		history_add(writer->rollups, &(struct history_record){ .kind = HISTORY_ROLLUP,
+		    .timeline = results->timeline, .revision = results->revision, .position = i,
+		    .time_ns = results->time, .key = value_str(key), .body = buf_str(&body) });
+		writer->added = true;
+	}
+	buf_fini(&body);
+}
+
 void
 history_writer_add(struct history_writer *writer,
     const struct state_results *results)
 {
 	if (writer == NULL || results->skipped)
 		return;
+	add_rollups(writer, results);
 	for (size_t i = 0; i < results->n_decided; i++) {
 		const struct state_decision *decided = &results->decided[i];
 
@@ -129,6 +155,8 @@ history_writer_flush(struct history_writer *writer)
 		return;
 	writer->added = false;
 	e = history_write(writer->history, &diag);
+	if (e == OK)
+		e = history_write(writer->rollups, &diag);
 	if ((e != OK) == writer->failure_logged)
 		return;
 	writer->failure_logged = e != OK;
@@ -219,6 +247,25 @@ history_writer_catch_up(struct history_writer *writer)
 	} while (e == OK && query.cursor.len != 0);
 	state_view_close(view);
 	arena_reset(writer->arena);
+	history_writer_flush(writer);
+}
+
+void
+history_writer_skip_rollups(struct history_writer *writer)
+{
+	struct state_status status;
+	struct state_view *view;
+	struct diag diag = { 0 };
+
+	if (writer == NULL || history_last(writer->rollups).number == 0 ||
+	    state_view_open(writer->state, &view, &diag) != OK)
+		return;
+	if (state_status(view, &status, &diag) == OK)
+		history_add(writer->rollups, &(struct history_record){ .kind = HISTORY_GAP,
+		    .timeline = status.timeline, .revision = status.revision,
+		    .time_ns = status.time, .key = STR("*"), .body = STR("") });
+	state_view_close(view);
+	writer->added = true;
 	history_writer_flush(writer);
 }
 
@@ -376,6 +423,8 @@ run_maintenance(void *data)
 	writer->due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
 	if (history_compact(writer->history, clock_wall_ns(), &diag) != OK)
 		log_warn("cannot compact history: error=%s", diag.text);
+	if (history_compact(writer->rollups, clock_wall_ns(), &diag) != OK)
+		log_warn("cannot compact rollups: error=%s", diag.text);
 }
 
 static void
@@ -404,37 +453,48 @@ on_timer(void *data)
 
 /* Lifecycle */
 
-struct history_writer *
-history_writer_open(const struct runtime *rt, struct state *state)
+static bool
+open_store(const struct runtime *rt, const char *name, uint64_t max_bytes, int64_t days,
+    struct history **ret)
 {
-	const struct history_options options = {
-		.max_bytes = rt->config->history_retention_mib << 20,
-		.retention_ns = KEEP_DAYS * INT64_C(24) * 3600 * NS_PER_S
-	};
-	struct history_writer *writer;
+	const struct history_options options = { .max_bytes = max_bytes,
+		.retention_ns = days * 24 * 3600 * NS_PER_S };
 	char dir[PATH_MAX];
 	struct diag diag = { 0 };
 	struct history_counts counts;
 
-	if (rt->config->history_retention_mib == 0)
-		return NULL;
-	writer = mem_zalloc(sizeof(*writer));
-	writer->rt = rt;
-	writer->state = state;
-	writer->arena = arena_new();
-	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/history",
-	    rt->config->data_dir));
-	if (history_open(dir, &options, &writer->history, &diag) != OK) {
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/%s", rt->config->data_dir, name));
+	if (history_open(dir, &options, ret, &diag) != OK) {
 		log_error("cannot open history, it is disabled: error=%s",
 		    diag.text);
-		arena_free(writer->arena);
-		mem_free(writer);
-		return NULL;
+		return false;
 	}
-	counts = history_counts(writer->history);
+	counts = history_counts(*ret);
 	if (counts.damaged != 0)
 		log_warn("removed corrupt history files: count=%llu path=%s",
 		    (unsigned long long)counts.damaged, dir);
+	return true;
+}
+
+struct history_writer *
+history_writer_open(const struct runtime *rt, struct state *state)
+{
+	uint64_t max_bytes = rt->config->history_retention_mib << 20;
+	struct history_writer *writer;
+
+	if (max_bytes == 0)
+		return NULL;
+	writer = mem_zalloc(sizeof(*writer));
+	if (!open_store(rt, "history", max_bytes, KEEP_DAYS, &writer->history) ||
+	    !open_store(rt, "history/rollups", max_bytes / 2, ROLLUP_KEEP_DAYS,
+		&writer->rollups)) {
+		history_close(writer->history);
+		mem_free(writer);
+		return NULL;
+	}
+	writer->rt = rt;
+	writer->state = state;
+	writer->arena = arena_new();
 	MUST(pthread_mutex_init(&writer->lock, NULL) == 0);
 	history_writer_catch_up(writer);
 	writer->timer = net_timer_new(rt->loop, on_timer, writer);
@@ -449,6 +509,7 @@ history_writer_close(struct history_writer *writer)
 		return;
 	net_timer_free(writer->timer);
 	history_close(writer->history);
+	history_close(writer->rollups);
 	for (size_t i = 0; i < writer->cache.n; i++)
 		buf_fini(&writer->cache.items[i].json);
 	vec_fini(&writer->cache);
@@ -461,4 +522,10 @@ struct history *
 history_writer_store(const struct history_writer *writer)
 {
 	return writer->history;
+}
+
+struct history *
+history_writer_rollups(const struct history_writer *writer)
+{
+	return writer == NULL ? NULL : writer->rollups;
 }

@@ -20,6 +20,10 @@ void history_writer_close(struct history_writer *writer);
 /* Returns the underlying history, for reading. Thread-safe. */
 struct history *history_writer_store(const struct history_writer *writer);
 
+/* Returns the separate history of the rollups for reports, or NULL if `writer` is NULL.
+ * Thread-safe. */
+struct history *history_writer_rollups(const struct history_writer *writer);
+
 /* Buffers the decisions and checkpoints of an applied entry. Call on the store
  * thread. Accepts NULL. */
 void history_writer_add(struct history_writer *writer,
@@ -32,6 +36,10 @@ void history_writer_flush(struct history_writer *writer);
 /* Adds the decisions that the state has and the history lacks, after a snapshot
  * replaced the state. Call on the store thread. Accepts NULL. */
 void history_writer_catch_up(struct history_writer *writer);
+
+/* Marks that rollups are missing, after a snapshot replaced the state. Call on the
+ * store thread. Accepts NULL. */
+void history_writer_skip_rollups(struct history_writer *writer);
 
 /* Caches the documents that a tick uses for up to a minute, because the state
  * may drop them before a decision refers to them. Thread-safe. */

@@ -347,8 +347,10 @@ restore(const unsigned char *bytes, size_t len, struct diag *diag, void *data)
 	enum err e = state_restore(replica->state,
 	    str_from((const char *)bytes, len), diag);
 
-	if (e == OK)
+	if (e == OK) {
 		history_writer_catch_up(replica->history);
+		history_writer_skip_rollups(replica->history);
+	}
 	return e;
 }
 

@@ -34,6 +34,7 @@ struct forecast_sample {
 	/* The size is not the forecaster's choice, or a dependency is down.
 	 * Violations are then no evidence of too little headroom. */
 	bool constrained;
+	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
 };
 
 enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU };

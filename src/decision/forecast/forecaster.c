@@ -81,14 +81,15 @@ static void
 measure_startup(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
 	double *startup_s = &f->control.startup_s, elapsed_s;
+	uint32_t desired = s->external != 0 ? s->external : s->desired;
 
-	if (!f->running || s->desired < f->ordered || s->constrained) {
+	if (!f->running || desired < f->ordered || (s->constrained && s->external == 0)) {
 		f->ordered = 0;
-	} else if (f->ordered == 0 && s->desired > f->last_desired) {
-		f->ordered = s->desired;
+	} else if (f->ordered == 0 && desired > f->last_desired) {
+		f->ordered = desired;
 		f->ordered_step = step - 1;
 	}
-	f->last_desired = s->desired;
+	f->last_desired = desired;
 	if (f->ordered == 0 || s->ready < f->ordered)
 		return;
 	f->ordered = 0;

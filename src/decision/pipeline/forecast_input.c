@@ -49,6 +49,8 @@ read_sample(struct target_ctx *d)
 		.cpu = get_metric(metrics, "cpu_avg"),
 		.ready = in->ready_known ? in->ready : in->observed,
 		.desired = in->desired,
+		.external = !in->observe || !in->ready_known ? 0 :
+		    in->requested_known ? in->requested : in->observed,
 		.constrained = in->override != NULL || in->observe ||
 		    in->desired >= in->max || in->freeze_out != NULL };
 	double slo_ms;

@@ -175,6 +175,14 @@ struct pipeline_tick pipeline_tick_init(const struct window_store *windows,
 void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
     struct value rows);
 
+/* The size that a target in observe mode would have on its own. All zeros starts
+ * from its desired count. */
+struct own_size {
+	int64_t tick_ns; /* Of the last update. */
+	uint32_t desired;
+	struct scale_memory memory;
+};
+
 struct pipeline_observed { /* The actuator's latest report. */
 	bool known;
 	uint32_t replicas; /* Those that exist, ready or not. */
@@ -197,6 +205,7 @@ struct pipeline_observed { /* The actuator's latest report. */
 	uint64_t takeover;
 	bool yielded; /* The actuator leaves the size to someone else. */
 	bool rolling; /* A rolling update explains `replicas`. */
+	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
 };
 
 /* The outcome of an evaluation. The names are also values of a metric label. */
@@ -242,6 +251,29 @@ struct group_claim {
 	uint32_t held; /* Requested or existing before the tick. */
 };
 
+/* What defines the needed capacity. The values are stored in rollups. */
+enum observe_goal {
+	OBSERVE_GOAL_NONE,
+	OBSERVE_GOAL_METRICS, /* The target values of the spec's `metrics`. */
+	OBSERVE_GOAL_CPU, /* The default CPU utilization. */
+	OBSERVE_GOAL_LATENCY, /* The load that a replica is known to serve well. */
+};
+
+/* A target in observe mode just before a tick, for decision/report. */
+struct observe_sample {
+	bool known;
+	bool is_gap; /* The sizes cannot be compared, and only `reason` is valid. */
+	const char *reason; /* For the gap, or for Regent's size. */
+	uint32_t actual, regent; /* The replicas that each autoscaler has asked for. */
+	bool ready_known;
+	uint32_t ready; /* All existing replicas, unless `ready_known`. */
+	enum observe_goal goal;
+	/* The replicas that the goal needs: by totals, and by averages for each
+	 * replica that was ready in the last `window_s`. */
+	double need, need_per_ready;
+	int64_t window_s;
+};
+
 struct pipeline_result {
 	/* One row of a decide command (storage/state/decision_args.def), or undefined if
 	 * nothing changed. A quiet row updates only guard state, status and
@@ -266,6 +298,7 @@ struct pipeline_result {
 	const char *anomaly, *candidate_divergence;
 	bool compared; /* Another autoscaler was observed. */
 	double agreement; /* Fraction of the time in agreement with it. */
+	struct observe_sample sample;
 	struct value input; /* A target's policy input; otherwise undefined. */
 	const char *const *trace; /* A target's trace, also if no decision is recorded. */
 	size_t n_trace;

@@ -661,6 +661,8 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->candidate_divergence = d.candidate_divergence;
 	ret->compared = decision.compared;
 	ret->agreement = decision.agreement;
+	if (target.spec.mode == ROW_OBSERVE)
+		ret->sample = target_observe_sample(&d, decision.desired, observed->own_size);
 	ret->capped = windows.long_window.capped != NULL;
 	ret->input = d.input;
 	ret->trace = decision.trace;

@@ -81,6 +81,7 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	    arena);
 	result->evidence.missing_metrics = copy_text(
 	    result->evidence.missing_metrics, arena);
+	result->sample.reason = copy_text(result->sample.reason, arena);
 	result->anomaly = copy_text(result->anomaly, arena);
 	result->candidate_divergence = copy_text(result->candidate_divergence,
 	    arena);

@@ -33,7 +33,9 @@
 	X(GAP, "gap", \
 	    "key *: this member may have missed decisions since the previous " \
 	    "record") \
-	X(MINUTE, "minute", "a checkpoint row, with key REGION/*")
+	X(MINUTE, "minute", "a checkpoint row, with key REGION/*") \
+	X(ROLLUP, "rollup", \
+	    "no row, but rollups of one region (decision/report), keyed by the first")
 
 enum history_kind {
 #define X(ident, name, description) HISTORY_##ident,

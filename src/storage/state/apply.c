@@ -202,6 +202,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	results->decided = a->decided.items;
 	results->n_decided = a->decided.n;
 	results->checkpoints = value_array(a->checkpoints.items, a->checkpoints.n);
+	results->rollups = value_array(a->rollups.items, a->rollups.n);
 	e = counters_write(a->txn, &a->counters, a->diag);
 	results->digest = state_digest(a->txn);
 	return e;
@@ -245,7 +246,7 @@ state_apply(struct state *state, uint64_t index, uint64_t term,
 	enum err e;
 
 	results = arena_zalloc(a.arena, sizeof(*results));
-	results->checkpoints = VALUE_UNDEF;
+	results->checkpoints = results->rollups = VALUE_UNDEF;
 	results->arena = a.arena;
 	results->index = index;
 	results->term = term;

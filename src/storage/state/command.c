@@ -161,6 +161,8 @@ command_format(const struct state_command *c)
 		return STATE_ENTRY_SECURITY;
 	if (c->kind == STATE_DECIDE) {
 		args_decide_read(c->args, &decide);
+		if (value_defined(decide.rollups))
+			return STATE_ENTRY_KUBERNETES;
 		if (value_defined(decide.forecasts))
 			return STATE_ENTRY_FORECAST;
 		if (has_baseline(&decide))

@@ -417,6 +417,8 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 	for (uint32_t i = 0;
 	     value_defined(args.checkpoints) && i < args.checkpoints.len; i++)
 		avec_push(a->arena, &a->checkpoints, args.checkpoints.items[i]);
+	for (uint32_t i = 0; value_defined(args.rollups) && i < args.rollups.len; i++)
+		avec_push(a->arena, &a->rollups, args.rollups.items[i]);
 	for (uint32_t i = 0; e == OK && i < args.rows.len; i++) {
 		struct decision_ctx d;
 		const char *reason = NULL;

@@ -135,7 +135,7 @@ struct apply {
 	uint32_t n_decisions; /* logged by this entry */
 	VEC(struct change) changes; /* allocated in `arena`, like the next two */
 	VEC(struct state_decision) decided;
-	VEC(struct value) checkpoints;
+	VEC(struct value) checkpoints, rollups;
 	struct diag *diag;
 };
 

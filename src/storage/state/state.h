@@ -317,6 +317,7 @@ struct state_results { /* results of one entry */
 	const struct state_decision
 	    *decided; /* for the decision history */
 	struct value checkpoints; /* array of checkpoint rows, or undefined */
+	struct value rollups; /* array of the commands' rollups, or undefined */
 };
 
 /* Frees the results. Accepts NULL. */

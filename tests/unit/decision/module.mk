@@ -27,6 +27,7 @@ decision_tests = \
 	tests/unit/decision/settings/test_settings \
 	tests/unit/decision/sim/test_baseline_breakers \
 	tests/unit/decision/sim/test_event_loop \
+	tests/unit/decision/report/test_report \
 	tests/unit/decision/sim/test_scaler \
 	tests/unit/decision/sim/test_scenario \
 	tests/unit/decision/sim/test_service_model \
@@ -73,6 +74,7 @@ tests_unit_decision_scaling_test_limit_guards_LDADD = $(DECISION_LIBS) $(TEST_LI
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_baseline_breakers_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_event_loop_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_report_test_report_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scaler_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

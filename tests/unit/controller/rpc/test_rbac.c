@@ -13,7 +13,7 @@ static const struct role_commands {
 	    "circuit list", "circuit show", "data list", "data show",
 	    "decisions", "audit list", "explain", "agent list",
 	    "region list", "role list", "key list", "read", "watch",
-	    "history", "history named", "history signals", "rollout list",
+	    "history", "history named", "history signals", "report", "rollout list",
 	    "board now", "board alone", "board objects", "board history",
 	    "board agents", "board bundles", "board files", "pki revocations",
 	    "audit verify" } },
