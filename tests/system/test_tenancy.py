@@ -208,6 +208,7 @@ def populate(root):
     root.write("key put", region="eu2", **WRITES["key put"], **note)
     wait_until(lambda: root.request("history", target=TARGET).get("result"), 30, "a decision")
     wait_until(lambda: root.request("report", period_s=3600)["result"]["targets"], 30, "a rollup")
+    root.write("target delete", key="eu2/shop2/deployment/secret")  # Its report remains.
     root.write("target set", key=TARGET, replicas=5, **note)
     root.write("circuit force", key=CIRCUIT, state="open", **note)
 
