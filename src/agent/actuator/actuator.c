@@ -159,8 +159,12 @@ actuator_collect_observations(struct actuator *actuator, struct arena *arena)
 		    value_str(value_get(item, value_string_c("key"))));
 		uint64_t hash = value_hash(value_object_with(arena, item,
 		    value_string_c("time"), VALUE_NIL));
+		/* The leader adopts a size only from a report of the last second. */
+		bool adopted = target->size == ROW_SIZE_CONFIRMED &&
+		    target->kube.takeover == target->kube.decided_takeover;
 
-		if (hash == target->reported_hash && (actuator->round + i) % period != 0 &&
+		if (adopted && hash == target->reported_hash &&
+		    (actuator->round + i) % period != 0 &&
 		    actuator->round - target->reported_round < period)
 			continue;
 		target->reported_hash = hash;

@@ -73,8 +73,8 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	}
 	if (object->override_ended != NULL && d->size != ROW_SIZE_UNKNOWN)
 		d->size = ROW_SIZE_OUTDATED;
-	/* Actuators report every second. An older report may be from before the
-	 * target was deleted, or its agent stopped. */
+	/* Actuators report an unconfirmed size every second. An older report may be
+	 * from before the target was deleted, or its agent stopped. */
 	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
 	    reported_ns >= in->tick_ns - NS_PER_S) {
 		start_from(d, in->requested_known ? in->requested : in->observed);

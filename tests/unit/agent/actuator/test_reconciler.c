@@ -794,6 +794,45 @@ decision_is_written_to_scale_directory(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+only_unchanged_confirmed_sizes_are_reported_less_often(void **state)
+{
+	enum { TARGETS = 1100, PERIOD = 5 };
+	unsigned reports[TARGETS] = { 0 };
+	struct buf rows = { 0 };
+	struct fixture fixture;
+
+	UNUSED(state);
+	fixture_start(&fixture, 0);
+	fixture.config.observe_ms = 600000;
+	fixture_open(&fixture);
+	for (int i = 0; i < TARGETS; i++)
+		buf_printf(&rows, "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
+		    "\"desired\":1,\"revision\":1,\"decided\":{},%s"
+		    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}", i == 0 ? '[' : ',', i,
+		    i == 0 ? "\"size\":\"unknown\"," : "");
+	buf_add_byte(&rows, ']');
+	fixture_set_state(&fixture, 1, buf_cstr(&rows));
+	actuator_refresh(fixture.actuator);
+	for (unsigned i = 0; i < TARGETS; i++)
+		assert_true(actuator_record_replicas(fixture.actuator,
+		    str_from_c(arena_printf(fixture.arena, KEY "%u", i)), i, i, i));
+	assert_int_equal(actuator_collect_observations(fixture.actuator, fixture.arena).len,
+	    TARGETS);
+	for (unsigned round = 0; round < PERIOD; round++) {
+		struct value list;
+
+		actuator_record_replicas(fixture.actuator, STR(KEY "1"), 2 + round, 1, 1);
+		list = actuator_collect_observations(fixture.actuator, fixture.arena);
+		for (uint32_t i = 0; i < list.len; i++)
+			reports[wire_u64_or(list.items[i], "replicas", 0)]++;
+	}
+	for (size_t i = 0; i < TARGETS; i++)
+		assert_int_equal(reports[i], i < 2 ? PERIOD : 1);
+	buf_fini(&rows);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -832,6 +871,7 @@ main(void)
 		cmocka_unit_test(
 		    override_with_applied_count_runs_once),
 		cmocka_unit_test(an_old_observation_is_not_reported_as_new),
+		cmocka_unit_test(only_unchanged_confirmed_sizes_are_reported_less_often),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
