@@ -1,12 +1,12 @@
 #!/bin/sh
-# Usage: pre-stop.sh SERVICE SECONDS
+# Usage: pre-stop.sh SECONDS
 #
 # Delays a controller's termination until it is its turn, for at most SECONDS. An upgrade
 # terminates the pods of all members at once. Member N proceeds when all members have been
 # healthy for 5 * (N - 1) seconds, so the restart of a lower member makes it wait again.
 set -u
 now=$(date +%s)
-deadline=$((now + $2))
+deadline=$((now + $1))
 healthy_since=$now
 quorum_at=$now
 while [ "$now" -lt "$deadline" ]; do
@@ -20,7 +20,7 @@ while [ "$now" -lt "$deadline" ]; do
 		fi
 	fi
 	# Waiting protects nothing without a quorum, or once the Service is uninstalled.
-	[ $((now - quorum_at)) -lt 15 ] && getent hosts "$1" || break
+	[ $((now - quorum_at)) -lt 15 ] && getent hosts "$SERVICE" || break
 	sleep 1
 	now=$(date +%s)
 done >/dev/null 2>&1

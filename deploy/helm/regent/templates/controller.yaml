@@ -89,8 +89,7 @@ container:
   command: [sh, /etc/regent/start.sh]
   env:
   - {name: MEMBER_ID, value: "{{ $id }}"}
-  - name: PEERS
-    value:{{ range $i, $host := include "regent.memberHosts" . | splitList " " }} {{ add1 $i }}={{ $host }}:7414{{ end }}
+  - {name: SERVICE, value: {{ $name }}-controller.{{ .Release.Namespace }}.svc}
   - name: INITIAL_REPLICAS
     valueFrom: {configMapKeyRef: {name: {{ $name }}-bootstrap, key: initialReplicas}}
   {{- if .Values.externalMetrics.enabled }}
@@ -109,7 +108,7 @@ container:
   {{- include "regent.probes" . | nindent 2 }}
   lifecycle:
     preStop:
-      exec: {command: [sh, /etc/regent/pre-stop.sh, {{ $name }}-controller.{{ .Release.Namespace }}.svc, "{{ $wait }}"]}
+      exec: {command: [sh, /etc/regent/pre-stop.sh, "{{ $wait }}"]}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regentd}
   - {name: config, mountPath: /etc/regent, readOnly: true}
