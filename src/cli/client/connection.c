@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -15,6 +14,8 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "net/io/resolver.h"
 
 extern char **environ;
 
@@ -245,10 +246,10 @@ split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
 }
 
 static enum err
-tcp_connect(const struct addrinfo *at, int64_t deadline, int *ret,
+tcp_connect(const struct sockaddr_storage *at, int64_t deadline, int *ret,
     struct diag *diag)
 {
-	int fd = socket(at->ai_family,
+	int fd = socket(at->ss_family,
 	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	socklen_t len = sizeof(int);
 	int error = 0, one = 1, idle = KEEPALIVE_S;
@@ -256,7 +257,7 @@ tcp_connect(const struct addrinfo *at, int64_t deadline, int *ret,
 
 	if (fd < 0)
 		return err_errno(diag, "socket");
-	if (connect(fd, at->ai_addr, at->ai_addrlen) != 0)
+	if (connect(fd, (const struct sockaddr *)at, sizeof(*at)) != 0)
 		error = errno;
 	if (error == EINPROGRESS) {
 		e = wait_for(fd, POLLOUT, deadline, diag);
@@ -282,7 +283,7 @@ tcp_connect(const struct addrinfo *at, int64_t deadline, int *ret,
 
 /* Connects to one address and performs the TLS handshake. */
 static enum err
-connect_tls(const struct addrinfo *at, struct pki *pki, int64_t deadline,
+connect_tls(const struct sockaddr_storage *at, struct pki *pki, int64_t deadline,
     struct admin_conn *ret, struct diag *diag)
 {
 	struct admin_conn conn = { .fd = -1 };
@@ -306,29 +307,22 @@ enum err
 admin_conn_open_remote(const char *server, struct pki *pki, int64_t deadline,
     struct admin_conn *ret, struct diag *diag)
 {
-	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-	struct addrinfo *addresses = NULL, *at;
+	struct net_addresses addresses;
+	struct diag cause = { 0 };
 	char host[SERVER_MAX];
 	const char *port;
 	enum err e = split_server(server, host, &port, diag);
-	int64_t n_left = 0;
-	int error;
 
 	if (e != OK)
 		return e;
-	error = getaddrinfo(host, port, &hints, &addresses);
-	if (error != 0)
-		return err_set(diag, ERR_CLOSED, "%s", gai_strerror(error));
-	for (at = addresses; at != NULL; at = at->ai_next)
-		n_left++;
+	if (net_resolve(host, port, deadline, &addresses, &cause) != OK)
+		return err_set(diag, ERR_CLOSED, "%s", cause.text);
 	e = ERR_CLOSED;
-	for (at = addresses; e != OK && e != ERR_DENIED && at != NULL;
-	     at = at->ai_next) {
-		int64_t now = clock_mono_ns();
+	for (size_t i = 0; e != OK && e != ERR_DENIED && i < addresses.n; i++) {
+		int64_t now = clock_mono_ns(), n_left = (int64_t)(addresses.n - i);
 
-		e = connect_tls(at, pki,
-		    now + MAX(deadline - now, 0) / n_left--, ret, diag);
+		e = connect_tls(&addresses.items[i], pki,
+		    now + MAX(deadline - now, 0) / n_left, ret, diag);
 	}
-	freeaddrinfo(addresses);
 	return e;
 }

@@ -1,76 +1,151 @@
-/* Runs getaddrinfo() on a detached thread. The request and the result travel over a
- * socket pair, so the thread shares no memory with the loop and can outlive it. */
+/* Runs getaddrinfo() on a thread. The request and the result travel over a socket pair,
+ * so the thread shares no memory with its caller and can outlive it. */
 #include "net/io/resolver.h"
 
+#include <errno.h>
+#include <limits.h>
 #include <netdb.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-struct net_lookup {
-	uv_poll_t poll;
-	int fd;
-	net_lookup_fn *fn;
-	void *data;
+struct lookup_request {
+	char host[NI_MAXHOST], port[NI_MAXSERV];
 };
 
 struct lookup_result {
 	int status; /* of getaddrinfo() */
-	struct sockaddr_storage address;
+	struct net_addresses found;
+};
+
+struct lookup_thread {
+	pthread_t id;
+	int fd; /* becomes readable with the result */
+	bool joined;
+};
+
+struct net_lookup {
+	struct lookup_thread thread;
+	uv_poll_t poll;
+	net_lookup_fn *fn;
+	void *data;
 };
 
 static atomic_uint n_threads;
 
 static void
-resolve(char *text, struct lookup_result *result)
+resolve(const struct lookup_request *request, struct lookup_result *result)
 {
-	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM,
-		.ai_flags = AI_NUMERICSERV };
-	char *colon = strrchr(text, ':');
-	struct addrinfo *found;
-	uint64_t n = 0;
+	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
+	struct net_addresses *found = &result->found;
+	struct addrinfo *list, *at;
 
-	*colon = '\0';
-	result->status = getaddrinfo(text, colon + 1, &hints, &found);
+	result->status = getaddrinfo(request->host, request->port, &hints, &list);
 	if (result->status != 0)
 		return;
-	/* This is reservoir sampling. */
-	for (const struct addrinfo *at = found; at != NULL; at = at->ai_next)
-		if (rng_os_u64() % ++n == 0)
-			memcpy(&result->address, at->ai_addr, at->ai_addrlen);
-	freeaddrinfo(found);
+	for (at = list; at != NULL && found->n < NET_ADDRESSES_MAX; at = at->ai_next)
+		memcpy(&found->items[found->n++], at->ai_addr, at->ai_addrlen);
+	freeaddrinfo(list);
 }
 
 static void *
-run_lookup(void *data)
+thread_run(void *data)
 {
 	int fd = (int)(intptr_t)data;
 	struct lookup_result result = { .status = EAI_FAIL };
-	char text[NET_ADDRESS_TEXT_MAX];
+	struct lookup_request request;
 
-	if (recv(fd, text, sizeof(text), 0) == sizeof(text))
-		resolve(text, &result);
+	if (recv(fd, &request, sizeof(request), 0) == sizeof(request))
+		resolve(&request, &result);
 	IGNORE_RESULT(send(fd, &result, sizeof(result), MSG_NOSIGNAL));
 	close(fd);
 	atomic_fetch_sub(&n_threads, 1);
 	return NULL;
 }
 
-static void
-on_result(uv_poll_t *poll, int status, int events)
+static enum err
+thread_start(struct lookup_thread *thread, struct str host, const char *port,
+    struct diag *diag)
 {
-	struct net_lookup *lookup = poll->data;
-	struct lookup_result result;
+	struct lookup_request request = { "", "" };
+	int fds[2];
+
+	IGNORE_RESULT(snprintf(request.host, sizeof(request.host), STR_FMT, STR_ARG(host)));
+	IGNORE_RESULT(snprintf(request.port, sizeof(request.port), "%.16s", port));
+	if (atomic_load(&n_threads) >= NET_LOOKUPS_MAX)
+		return err_set(diag, ERR_LIMIT, "%d DNS lookups are still unanswered",
+		    NET_LOOKUPS_MAX);
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0)
+		return err_errno(diag, "socketpair");
+	thread->fd = fds[0];
+	atomic_fetch_add(&n_threads, 1);
+	if (send(fds[0], &request, sizeof(request), 0) > 0 &&
+	    pthread_create(&thread->id, NULL, thread_run, (void *)(intptr_t)fds[1]) == 0)
+		return OK;
+	atomic_fetch_sub(&n_threads, 1);
+	close(fds[0]);
+	close(fds[1]);
+	return err_set(diag, ERR_IO, "cannot start a thread for a DNS lookup");
+}
+
+/* Reads the result, once the descriptor is readable. Returns NULL or an error text. */
+static const char *
+thread_finish(struct lookup_thread *thread, struct net_addresses *ret)
+{
+	struct lookup_result result = { .status = EAI_FAIL };
+
+	MUST(pthread_join(thread->id, NULL) == 0);
+	thread->joined = true;
+	IGNORE_RESULT(recv(thread->fd, &result, sizeof(result), 0));
+	*ret = result.found;
+	return result.status == 0 ? NULL : gai_strerror(result.status);
+}
+
+static void
+thread_release(struct lookup_thread *thread)
+{
+	if (!thread->joined)
+		MUST(pthread_detach(thread->id) == 0);
+	close(thread->fd);
+}
+
+enum err
+net_resolve(const char *host, const char *port, int64_t deadline_ns,
+    struct net_addresses *ret, struct diag *diag)
+{
+	struct lookup_thread thread = { .fd = -1 };
+	enum err e = thread_start(&thread, str_from_c(host), port, diag);
+	const char *error;
+	int n_ready;
+
+	if (e != OK)
+		return e;
+	do {
+		int64_t left_ms = (deadline_ns - clock_mono_ns()) / NS_PER_MS;
+
+		left_ms = MAX(left_ms, 0);
+		n_ready = poll(&(struct pollfd){ .fd = thread.fd, .events = POLLIN }, 1,
+		    (int)MIN(left_ms, INT_MAX));
+	} while (n_ready < 0 && errno == EINTR);
+	error = n_ready > 0 ? thread_finish(&thread, ret) : "name resolution timed out";
+	thread_release(&thread);
+	return error == NULL ? OK : err_set(diag, ERR_NOTFOUND, "%s", error);
+}
+
+static void
+on_result(uv_poll_t *handle, int status, int events)
+{
+	struct net_lookup *lookup = handle->data;
+	struct net_addresses found;
+	const char *error = thread_finish(&lookup->thread, &found);
 
 	UNUSED(status);
 	UNUSED(events);
-	if (recv(lookup->fd, &result, sizeof(result), 0) != sizeof(result))
-		result.status = EAI_FAIL;
-	if (result.status == 0)
-		lookup->fn((struct sockaddr *)&result.address, NULL, lookup->data);
-	else
-		lookup->fn(NULL, gai_strerror(result.status), lookup->data);
+	lookup->fn(error != NULL ? NULL :
+	    (struct sockaddr *)&found.items[rng_os_u64() % found.n], error, lookup->data);
 	net_lookup_cancel(lookup);
 }
 
@@ -78,27 +153,16 @@ enum err
 net_lookup_start(uv_loop_t *loop, const struct net_address *address, net_lookup_fn *fn,
     void *data, struct net_lookup **ret_lookup, struct diag *diag)
 {
+	struct str host = str_from(address->text, strcspn(address->text, ":"));
+	struct lookup_thread thread = { .fd = -1 };
+	enum err e = thread_start(&thread, host, host.p + host.len + 1, diag);
 	struct net_lookup *lookup;
-	pthread_t thread;
-	int fds[2];
 
-	if (atomic_load(&n_threads) >= NET_LOOKUPS_MAX)
-		return err_set(diag, ERR_LIMIT, "%d DNS lookups are still unanswered",
-		    NET_LOOKUPS_MAX);
-	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0)
-		return err_errno(diag, "socketpair");
-	atomic_fetch_add(&n_threads, 1);
-	if (send(fds[0], address->text, sizeof(address->text), 0) < 0 ||
-	    pthread_create(&thread, NULL, run_lookup, (void *)(intptr_t)fds[1]) != 0) {
-		atomic_fetch_sub(&n_threads, 1);
-		close(fds[0]);
-		close(fds[1]);
-		return err_set(diag, ERR_IO, "cannot start a thread");
-	}
-	MUST(pthread_detach(thread) == 0);
+	if (e != OK)
+		return e;
 	lookup = mem_alloc(sizeof(*lookup));
-	*lookup = (struct net_lookup){ .fd = fds[0], .fn = fn, .data = data };
-	MUST(uv_poll_init(loop, &lookup->poll, lookup->fd) == 0);
+	*lookup = (struct net_lookup){ .thread = thread, .fn = fn, .data = data };
+	MUST(uv_poll_init(loop, &lookup->poll, thread.fd) == 0);
 	lookup->poll.data = lookup;
 	MUST(uv_poll_start(&lookup->poll, UV_READABLE, on_result) == 0);
 	*ret_lookup = lookup;
@@ -110,7 +174,7 @@ on_closed(uv_handle_t *handle)
 {
 	struct net_lookup *lookup = handle->data;
 
-	close(lookup->fd);
+	thread_release(&lookup->thread);
 	mem_free(lookup);
 }
 

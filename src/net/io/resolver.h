@@ -1,14 +1,28 @@
 /* Asynchronous DNS resolution for outbound connections.
  *
  * uv_getaddrinfo() is unsuitable: it runs on the pool that writes the Raft log, and
- * a lookup in progress delays shutdown. Each lookup here has a detached thread. */
+ * a lookup in progress delays shutdown. Each lookup here has its own thread. */
 #pragma once
 
 #include <uv.h>
 
 #include "net/io/address.h"
 
-enum { NET_LOOKUPS_MAX = 64 }; /* per process, including canceled ones that still run */
+enum {
+	NET_LOOKUPS_MAX = 64, /* per process, including canceled ones that still run */
+	NET_ADDRESSES_MAX = 32, /* per name: more than an IPv4 and IPv6 address per member */
+};
+
+struct net_addresses {
+	struct sockaddr_storage items[NET_ADDRESSES_MAX];
+	size_t n; /* at least 1 */
+};
+
+/* Resolves a host for a program without an event loop, and blocks at most until
+ * `deadline_ns` on the monotonic clock. Returns ERR_NOTFOUND if the lookup fails or
+ * times out, or an error of net_lookup_start(). */
+MUST_CHECK enum err net_resolve(const char *host, const char *port, int64_t deadline_ns,
+    struct net_addresses *ret, struct diag *diag);
 
 struct net_lookup;
 

@@ -41,7 +41,7 @@ prometheus-servers:
 {{- define "regent.controllerFiles" -}}
 regentd.yaml: |
   {{- mergeOverwrite (include "regent.controllerConfig" . | fromYaml) .Values.controller.config | toYaml | nindent 2 }}
-{{ (.Files.Glob "files/*.sh").AsConfig }}
+{{ (.Files.Glob "files/start.sh").AsConfig }}
 {{- end }}
 
 {{- /* Takes (list ROOT MEMBER_ID). */}}
@@ -108,7 +108,8 @@ container:
   {{- include "regent.probes" . | nindent 2 }}
   lifecycle:
     preStop:
-      exec: {command: [sh, /etc/regent/pre-stop.sh, "{{ $wait }}"]}
+      # The script is inline, because an upgrade replaces the ConfigMap before the pod.
+      exec: {command: [sh, -c, {{ .Files.Get "files/pre-stop.sh" | toJson }}, pre-stop.sh, "{{ $wait }}"]}
   volumeMounts:
   - {name: state, mountPath: /var/lib/regentd}
   - {name: config, mountPath: /etc/regent, readOnly: true}

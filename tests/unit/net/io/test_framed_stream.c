@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "net/io/resolver.h"
 #include "net/net.h"
 
 enum { FRAME_MAX = 1 << 20 };
@@ -373,6 +374,8 @@ names_are_resolved_without_blocking_the_loop(void **state)
 	dial(&address, &limits, &canceled);
 	net_stream_close(canceled.stream);
 	run_until(&canceled.n_closed, 1);
+	assert_int_equal(net_resolve("known.example", "1", clock_mono_ns() + 5 * NS_PER_MS,
+	    &(struct net_addresses){ .n = 0 }, NULL), ERR_NOTFOUND);
 	atomic_store(&dns_hangs, false);
 	run_until(&client.n_opened, 1);
 	net_stream_close(client.stream);
