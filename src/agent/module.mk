@@ -51,6 +51,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/push_api.c \
 	src/agent/ingest/push_api.h \
 	src/agent/kubernetes/autoscalers.c \
+	src/agent/kubernetes/create_failures.c \
 	src/agent/kubernetes/internal.h \
 	src/agent/kubernetes/kubernetes.c \
 	src/agent/kubernetes/kubernetes.h \

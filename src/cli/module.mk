@@ -164,7 +164,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
-	install kubernetes logging metric-sources monitoring multi-region \
+	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-migration

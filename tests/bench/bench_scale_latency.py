@@ -2,56 +2,62 @@
 
     bench_scale_latency.py ROUNDS
 
-It runs three controllers, an agent with the built-in Kubernetes actuator, and the fake API
-server from tests/peers. The interval starts at the override's commit timestamp and ends
-when the PATCH of /scale arrives. Prints scale.p50 and scale.p99 in milliseconds.
+It runs three controllers, an agent with the built-in Kubernetes actuator, and a real API
+server. The interval starts at the override's commit timestamp and ends when a watch
+reports the new size. Prints scale.p50 and scale.p99 in milliseconds.
 """
+import contextlib
+import http.client
 import json
 import os
+import queue
 import sys
+import threading
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", folder)
-                for folder in ("system", "peers")]
-from fake_apiserver import ApiServer  # noqa: E402
-from fleet import Fleet, wait_until, write  # noqa: E402
+sys.path.insert(0, os.path.join(HERE, "..", "kubernetes"))
+from control_plane import ControlPlane  # noqa: E402
+from fleet import Fleet  # noqa: E402
 
-KEY, WORKLOAD = "eu/shop/deployment/web", ("shop", "deployments", "web")
+KEY = "eu/shop/deployment/web"
 
 
-def measure(fleet, server, rounds):
+def measure(fleet, plane, rounds):
     """Returns the sorted latencies in milliseconds."""
-    latencies = []
+    def watch():
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            for _, deployment in plane.watch("/apis/apps/v1/deployments"):
+                changes.put((deployment["spec"]["replicas"], time.time_ns()))
+    latencies, changes = [], queue.Queue()
     leader = fleet.leader()
+    threading.Thread(target=watch, daemon=True).start()
     for size in [1 + i % 2 for i in range(rounds + 1)]:
-        patched = []
-        server.before_patch = lambda at=patched: at.append(time.time_ns())
         leader.regent_json("target", "set", KEY, str(size))
-        wait_until(lambda at=patched: at, 30, "the deployment is patched")
+        replicas = None
+        while replicas != size:
+            replicas, changed_ns = changes.get(timeout=60)
         row = leader.regent_json("target", "show", KEY)
-        latencies.append((patched[0] - row["override"]["time"]) / 1e6)
+        latencies.append((changed_ns - row["override"]["time"]) / 1e6)
     return sorted(latencies[1:])  # The first round includes connection setup.
 
 
 def main():
     fleet = Fleet(3)
-    server = ApiServer(fleet.home, "secret")
+    plane = ControlPlane(os.path.join(fleet.home, "kubernetes"))
     try:
+        plane.start(controllers=None)
+        plane.deployment(plane.namespace("shop"), "web", 5)
         fleet.start()
-        server.sizes[WORKLOAD] = 5
-        fleet.agent("n1", "eu", "--kubernetes", "--kubernetes-url", server.url,
-                    "--kubernetes-token-file",
-                    write(fleet.home, "token", "secret\n"),
-                    "--kubernetes-ca-file", server.ca, hook=())
+        fleet.agent("n1", "eu", *plane.agent_flags(), hook=())
         fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps(
             {"min": 0, "max": 9, "replicas": 5, "actuator": {"agent": "n1"}}))
-        latencies = measure(fleet, server, int(sys.argv[1]))
+        latencies = measure(fleet, plane, int(sys.argv[1]))
         for percent in (50, 99):
             print(f"scale.p{percent} "
                   f"{latencies[(len(latencies) - 1) * percent // 100]:.3f}")
     finally:
-        server.close()
+        plane.close()
         fleet.close()
 
 

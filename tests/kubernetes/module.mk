@@ -1,5 +1,7 @@
 # tests/kubernetes: tests against a real control plane (control_plane.py).
 kubernetes_tests = \
+	tests/kubernetes/test_end_to_end.py \
+	tests/kubernetes/test_workloads.py \
 	tests/kubernetes/test_chart.py
 kubernetes_tests += tests/kubernetes/test_import.py
 kubernetes_tests += tests/kubernetes/test_client.py

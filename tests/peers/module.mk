@@ -1,7 +1,6 @@
 # tests/peers: interoperability tests with real third-party programs. contrib/peers
 # installs the programs, and peers.py locates them.
 peers_tests = \
-	tests/peers/test_real_apiserver.py \
 	tests/peers/test_opa_python_client.py \
 	tests/peers/test_lsp_client.py \
 	tests/peers/test_envoy.py \
@@ -12,28 +11,22 @@ peers_tests = \
 	tests/peers/test_opa_java_client.py \
 	tests/peers/test_opa_javascript_sdk.py \
 	tests/peers/test_keda.py \
-	tests/peers/test_kubernetes_actuator.py \
 	tests/peers/test_oidc.py \
 	tests/peers/test_opa_bundle_download.py \
 	tests/peers/test_opa_sidecar.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_dashboard.py \
-	tests/peers/test_rego_cpp.py \
-	tests/peers/test_end_to_end.py
+	tests/peers/test_rego_cpp.py
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
-	tests/peers/fake_apiserver.py \
 	tests/peers/browser.py \
 	tests/peers/Client.java \
 	tests/peers/client.js \
 	tests/peers/oidc_provider.mjs \
 	tests/peers/opa_servers.py \
 	tests/peers/fake_dashboard_api.py \
-	tests/peers/fake_hpa_apiserver.py \
-	tests/peers/real_apiserver.py \
 	tests/peers/autoscaler_helpers.py \
 	tests/peers/go/keda/go.mod tests/peers/go/keda/go.sum \
-	tests/peers/go/keda/main.go tests/peers/go/kubernetes/go.mod \
-	tests/peers/go/kubernetes/go.sum tests/peers/go/kubernetes/main.go \
+	tests/peers/go/keda/main.go \
 	tests/peers/go/rest/go.mod tests/peers/go/rest/go.sum \
 	tests/peers/go/rest/main.go

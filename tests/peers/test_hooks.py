@@ -1,7 +1,8 @@
 """Tests the scale and observe hooks in contrib/integrations/hooks.
 
-curl and kubectl are real. Docker and systemd are rarely available, so scripts imitate the
-recorded behavior of Docker 20.10, Compose 1.29 and systemd 252.
+curl is real, and tests/kubernetes covers the kubectl hook. Docker and systemd are rarely
+available, so scripts imitate the recorded behavior of Docker 20.10, Compose 1.29 and
+systemd 252.
 """
 import json
 import os
@@ -9,12 +10,10 @@ import shutil
 import subprocess
 
 import pytest
-from fake_apiserver import ApiServer
 from fleet import HttpServer, wait_until, write
-from peers import TOP, installed
+from peers import TOP
 
 KEY = "eu/shop/deployment/web"
-WEB = ("shop", "deployments", "web")
 # A reason that imitates the other JSON fields, to catch naive parsing.
 REASON = '"desired":99, "target":"eu/shop/deployment/other"'
 
@@ -76,22 +75,6 @@ def assert_observe_fails(hook, **kwargs):
     """Asserts that `observe` fails instead of reporting zero replicas."""
     with pytest.raises(subprocess.CalledProcessError):
         run(hook, "observe", **kwargs)
-
-
-def test_kubectl_hook_scales_and_observes(tmp_path):
-    installed("kubectl")
-    server = ApiServer(str(tmp_path), "secret")
-    server.sizes[WEB] = 4
-    args = [f"--server={server.url}", "--token=secret",
-            f"--certificate-authority={server.ca}",
-            f"--cache-dir={tmp_path}/cache"]
-    try:
-        assert_scales("kubectl", *args)
-        del server.sizes[WEB]
-        with pytest.raises(subprocess.CalledProcessError):
-            run("kubectl", "observe", *args)
-    finally:
-        server.close()
 
 
 def test_compose_hook_scales_and_observes(tmp_path):

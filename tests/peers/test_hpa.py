@@ -1,17 +1,14 @@
 """Tests the external metrics API for the Kubernetes HorizontalPodAutoscaler (HPA).
 
-Most tests replay requests recorded from Kubernetes 1.37 and interpret the response as the
-HPA controller does. `contrib/peers hpa` builds the real controller for the last test.
+The tests replay requests recorded from Kubernetes 1.37 and interpret the response as the
+HPA controller does. tests/kubernetes/test_workloads.py runs the real controller.
 """
 import math
 import os
 import ssl
-import subprocess
 import urllib.parse
 
 from fleet import OK, free_port, run_regent, wait_until
-from fake_hpa_apiserver import FakeHpaApiServer
-from peers import peer
 from autoscaler_helpers import KEY, activate_policy, manifest, send
 
 HPA = manifest("hpa")
@@ -108,24 +105,3 @@ def test_front_proxy_authenticates_by_certificate(make_fleet, tmp_path):
     status, body = send(port, f"GET /apis/{api} "
                         "HTTP/1.1\r\nHost: 10.1.2.3\r\n\r\n", tls_as(front))
     assert body["groupVersion"] == api
-
-
-def test_real_hpa_controller_follows_target(dev):
-    program = peer("hpa")
-    dev.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-    dev.regent_json("target", "set", KEY, "12")
-    server = FakeHpaApiServer(HPA, dev.any().http)
-    try:
-        with subprocess.Popen([program, server.url],
-                              stderr=subprocess.DEVNULL) as controller:
-            try:
-                wait_until(lambda: server.size == 12, 120, "the HPA scales to 12 replicas")
-                dev.regent_json("target", "delete", KEY)
-                wait_until(lambda: b"region eu has no target" in server.status, 120,
-                           "the HPA status shows the error")
-                assert b"FailedGetExternalMetric" in server.status
-                assert server.size == 12
-            finally:
-                controller.kill()
-    finally:
-        server.close()

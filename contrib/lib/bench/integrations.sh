@@ -188,7 +188,9 @@ sys.exit(b"true" not in response)' "$@"
 }
 
 integrations_scale() {
-	builddir=$build python3 "$top/tests/bench/bench_scale_latency.py" 100 >scale.out ||
+	PEERS=$peers "$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
+	PEERS=$peers builddir=$build python3 "$top/tests/bench/bench_scale_latency.py" \
+		100 >scale.out ||
 		fail "bench_scale_latency.py failed"
 	row integrations scale.p50 "$(median scale.out scale.p50)" ms
 	row integrations scale.p99 "$(median scale.out scale.p99)" ms '<=' 200

@@ -31,6 +31,7 @@ struct workload_entry {
 	bool parked; /* Zero replicas are Regent's doing. */
 	bool dirty; /* `public` must be computed again. */
 	bool polled; /* It depends on state that has no change notification. */
+	int64_t stalled_ns; /* Since when a StatefulSet should create a pod; monotonic, or 0. */
 
 	struct resource_watch *watch; /* NULL until the kind is resolved. */
 	char *reference; /* Set with `watch`. */
@@ -51,6 +52,11 @@ struct workload_entry {
 	struct api_failure write_failure;
 };
 
+struct create_failures {
+	struct k8s_informer *informer; /* NULL until it is needed. */
+	struct map events; /* By NAMESPACE/NAME. */
+};
+
 struct workloads_subscriber {
 	workloads_fn *fn;
 	void *owner;
@@ -62,6 +68,7 @@ struct workloads {
 	struct map by_reference; /* Reference to the first of its entries. */
 	struct map watches; /* ID to struct resource_watch. */
 	struct autoscalers *autoscalers;
+	struct create_failures create_failures;
 	VEC(struct workloads_subscriber) subscribers;
 	struct net_timer *flush_timer, *poll_timer;
 };
@@ -111,6 +118,14 @@ MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid,
 
 /* Cancels the entry's requests without callbacks, and frees their state. */
 void scale_fini(struct workload_entry *entry);
+
+/* -- create_failures.c ---------------------------------------------------- */
+
+/* Returns why the StatefulSet `uid` last failed to create a pod, or NULL. */
+const char *create_failures_find(struct workloads *workloads, const char *uid);
+
+/* Stops the informer and frees the Events. */
+void create_failures_fini(struct create_failures *failures);
 
 /* -- autoscalers.c -------------------------------------------------------- */
 

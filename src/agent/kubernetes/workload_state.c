@@ -12,6 +12,8 @@
 #define SCALARS(X) X(observed) X(requested) X(existing) X(ready) X(updated) X(follows) \
 	X(yielded) X(writable)
 
+enum { STALL_S = 3 }; /* An Event outlives its cause, so it counts only during a stall. */
+
 struct evaluation {
 	struct workload_entry *entry;
 	struct workload state; /* Borrows its strings. */
@@ -145,12 +147,32 @@ check_ownership(struct evaluation *ev)
 		report(ev, api_reason(entry->write_failure.e), "%s", entry->write_failure.message);
 }
 
+/* Returns why the workload's controller cannot create or delete pods, or NULL. */
+static const char *
+replica_failure(struct evaluation *ev, const struct workload_object *object)
+{
+	struct workload_entry *entry = ev->entry;
+	const struct workload *state = &ev->state;
+
+	if (object->replica_failure != NULL || strcmp(state->kind, "StatefulSet") != 0 ||
+	    state->existing >= state->requested || state->ready < state->existing) {
+		entry->stalled_ns = 0;
+		return object->replica_failure;
+	}
+	entry->polled = true;
+	if (entry->stalled_ns == 0)
+		entry->stalled_ns = clock_mono_ns();
+	return clock_mono_ns() - entry->stalled_ns < STALL_S * NS_PER_S ? NULL :
+	    create_failures_find(entry->workloads, state->uid);
+}
+
 static void
 check_progress(struct evaluation *ev, const struct workload_object *object)
 {
-	if (object->replica_failure != NULL)
-		report(ev, "ReplicaFailure", "cannot create or delete pods: %s",
-		    object->replica_failure);
+	const char *failure = replica_failure(ev, object);
+
+	if (failure != NULL)
+		report(ev, "ReplicaFailure", "cannot create or delete pods: %s", failure);
 	if (ev->pods.unschedulable != 0)
 		report(ev, "Unschedulable", "cannot schedule %" PRId64 " of %" PRId64
 		    " pods: %.600s", ev->pods.unschedulable, ev->pods.total,

@@ -152,6 +152,7 @@ void
 workloads_free(struct workloads *workloads)
 {
 	autoscalers_free(workloads->autoscalers);
+	create_failures_fini(&workloads->create_failures);
 	net_timer_free(workloads->flush_timer);
 	net_timer_free(workloads->poll_timer);
 	map_fini(&workloads->entries);

@@ -35,6 +35,8 @@ subjects:
 # Other autoscalers on the same workloads.
 - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
 - {apiGroups: [keda.sh], resources: [scaledobjects], verbs: [list, watch]}
+# Why a StatefulSet cannot create pods.
+- {apiGroups: [""], resources: [events], verbs: [list, watch]}
 # Metrics. In the custom and external APIs, each metric is a resource.
 - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
 - {apiGroups: [metrics.k8s.io], resources: [pods], verbs: [list]}

@@ -2,8 +2,7 @@
 recovery.
 
 Neither the service nor its clients know about Regent. Envoy checks requests and reports
-outcomes, and the agent scales the deployment. The API server is the fake one unless the
-real one is built.
+outcomes, and the agent scales the deployment.
 """
 import contextlib
 import json
@@ -13,11 +12,12 @@ import pytest
 from conftest import running_fleet
 from fleet import (POLICIES, FAST_ELECTION, SLOW, HttpServer, free_port, http_get,
                    is_sanitized, make_bundle, wait_until, write)
-from real_apiserver import ADMIN, api_server
 from peers import Envoy
 
+pytestmark = pytest.mark.skipif(is_sanitized(),
+                                reason="too slow under a sanitizer; each part has its own tests")
+
 CIRCUIT, TARGET = "eu/shop/circuit/payments", "eu/shop/deployment/payments"
-WORKLOAD = ("shop", "deployments", "payments")
 MIN_REPLICAS, MAX_REPLICAS = 1, 4
 
 # The request rate per replica is so low that any machine can cause a spike. Short
@@ -39,8 +39,9 @@ CIRCUIT_SPEC = {
 class Shop:
     """The Envoy and the agent around the service."""
 
-    def __init__(self, fleet, folder, service, server):
-        self.fleet, self.server, self.port = fleet, server, free_port()
+    def __init__(self, fleet, folder, service, plane):
+        self.fleet, self.plane, self.port = fleet, plane, free_port()
+        self.deployment = plane.deployment(plane.namespace("shop"), "payments", MIN_REPLICAS)
         grpc_port = free_port()
         self.envoy = Envoy(folder, "envoy.yaml", {
             "10000": self.port, "8080": service.port, "7421": grpc_port,
@@ -53,10 +54,7 @@ class Shop:
             "interval_s": 1, "rules": [counted]}]}}))
         self.agent = fleet.agent(
             "n1", "eu", "--config", config,
-            "--grpc-address", f"127.0.0.1:{grpc_port}",
-            "--kubernetes", "--kubernetes-url", server.url,
-            "--kubernetes-token-file", write(folder, "token", ADMIN),
-            "--kubernetes-ca-file", server.ca, hook=())
+            "--grpc-address", f"127.0.0.1:{grpc_port}", *plane.agent_flags(), hook=())
 
     def call(self, count=20):
         """Sends `count` requests through Envoy and returns their (status, text) pairs."""
@@ -66,7 +64,7 @@ class Shop:
         return self.fleet.regent("explain", "target", TARGET).out
 
     def replicas(self):
-        return self.server.reconcile(WORKLOAD)
+        return self.plane.replicas(self.deployment)
 
 
 @pytest.fixture
@@ -76,22 +74,18 @@ def service():
 
 
 @pytest.fixture
-def shop(tmp_path, service):
-    if is_sanitized():
-        pytest.skip("too slow under a sanitizer; each part has its own tests")
+def shop(tmp_path, service, plane):
     folder = str(tmp_path)
     bundle = make_bundle(os.path.join(folder, "eu"), data=TRACKED,
                          manifest=MANIFEST)
     with open(os.path.join(POLICIES, "tracking", "tracking.rego"),
               encoding="utf-8") as file:
         write(bundle, "tracking/tracking.rego", file.read())
-    with contextlib.closing(api_server(folder)) as server, \
-            running_fleet(0, "--scaling-interval", "1000", *FAST_ELECTION) as fleet:
-        server.create_workload(WORKLOAD, MIN_REPLICAS)
+    with running_fleet(0, "--scaling-interval", "1000", *FAST_ELECTION) as fleet:
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
         fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=json.dumps(CIRCUIT_SPEC))
         fleet.regent_json("target", "put", TARGET, "-", stdin=json.dumps(TARGET_SPEC))
-        setup = Shop(fleet, folder, service, server)
+        setup = Shop(fleet, folder, service, plane)
         try:
             setup.envoy.start()
             setup.envoy.wait()
