@@ -227,6 +227,7 @@ struct scale_input {
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
 	uint32_t ready; /* Ready replicas; the other observed ones are starting. */
+	bool delegated; /* An HPA applies the decisions, within its tolerance. */
 	bool observe; /* Another autoscaler acts, so Regent waits for nothing. */
 	uint32_t min, max; /* Bounds from the target's spec. */
 	/* Describes an operator's override for the trace (user and reason), or NULL. */

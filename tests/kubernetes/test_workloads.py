@@ -222,6 +222,7 @@ def test_migration_from_hpa_keeps_the_live_size(plane, fleet, namespace, target)
     plane.delete(hpa)
     web.wait_applied(5)
     assert generation(plane, path) == 2
+    assert fleet.regent_json("replay", "--exact")["differ"] == 0
 
 
 def test_leaving_observe_mode_keeps_the_live_size(plane, namespace, target):
@@ -278,11 +279,14 @@ def test_rollout_with_a_ready_surge_pod_is_not_stuck(plane, fleet, namespace, ta
     assert fleet.leader().metric(f'regent_target_stuck{{target="{web.key}"}}') == 0
 
 
-def documented(title, folder):
-    """Returns an example of the manual as an object."""
+def documented_target(folder):
     with open(f"{SOURCE}/src/docs/guides/kubernetes-workloads.md", encoding="utf-8") as file:
-        text = re.search(f"### {title}\n.*?```yaml\n(.*?)```", file.read(), re.S)[1]
-    result = run_regent("eval", "--input", write(folder, "example.yaml", text), "input")
+        text = re.search("### The target\n.*?```yaml\n(.*?)```", file.read(), re.S)[1]
+    return read_yaml(write(folder, "target.yaml", text))
+
+
+def read_yaml(path):
+    result = run_regent("eval", "--input", path, "input")
     return result.json()["result"][0]["expressions"][0]["value"]
 
 
@@ -313,7 +317,8 @@ def external_metrics(plane, fleet):
 
 @pytest.mark.usefixtures("external_metrics")
 def test_hpa_follows_the_documented_cpu_target(plane, fleet, namespace, target, tmp_path):
-    spec, manifest = documented("The target", tmp_path), documented("The HPA", tmp_path)
+    spec = documented_target(tmp_path)
+    manifest = read_yaml(f"{SOURCE}/contrib/examples/kubernetes/hpa.yaml")
     manifest["metadata"]["namespace"] = namespace
     path = plane.deployment(namespace, "checkout", 3)
     plane.set_metrics(namespace, cpu={"checkout": 4.1}, window_s=0)

@@ -135,6 +135,8 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 			wire_u64(arena, target->kube.takeover),
 		    .yielded = target->kube.workload != NULL && target->kube.workload->yielded ?
 			value_bool(true) : VALUE_UNDEF,
+		    .delegated = target->kube.workload != NULL && target->kube.workload->follows ?
+			value_bool(true) : VALUE_UNDEF,
 		    .rolling = target->kube.rolling ? value_bool(true) : VALUE_UNDEF,
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),

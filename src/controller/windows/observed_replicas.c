@@ -66,6 +66,7 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		observed->ready = report.ready;
 		observed->takeover = MIN(report.takeover, (uint64_t)INT64_MAX);
 		observed->yielded = report.yielded;
+		observed->delegated = report.delegated;
 		observed->rolling = report.rolling;
 		observed->revision = report.revision;
 		observed->at_ns = wall_ns;
@@ -104,7 +105,7 @@ observed_replicas_get(const struct map *map, struct str key)
 		.requested = (uint32_t)MIN(observed->requested, UINT32_MAX),
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
-		.takeover = observed->takeover,
+		.takeover = observed->takeover, .delegated = observed->delegated,
 		.yielded = observed->yielded, .rolling = observed->rolling,
 		.at_ns = observed->at_ns, .since_ns = observed->since_ns };
 }

@@ -18,7 +18,7 @@ struct observed_replicas {
 	uint64_t replicas, revision;
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t takeover; /* these are as in struct pipeline_observed */
-	bool yielded, rolling;
+	bool yielded, delegated, rolling;
 	uint64_t token; /* lease token; 0 if the target names its agent */
 	int64_t at_ns; /* time of the last report */
 	int64_t since_ns; /* time of the last change; 0 if there was none */

@@ -204,6 +204,7 @@ struct pipeline_observed { /* The actuator's latest report. */
 	/* Changes whenever the actuator gains control of the workload; 0 = none. */
 	uint64_t takeover;
 	bool yielded; /* The actuator leaves the size to someone else. */
+	bool delegated; /* An HPA applies the decisions. */
 	bool rolling; /* A rolling update explains `replicas`. */
 	struct own_size *own_size; /* It affects only the result's sample; may be NULL. */
 };

@@ -20,6 +20,7 @@ enum {
 	OBSERVED_TAKEOVER, /* The parts from here on are omitted if all are 0. */
 	OBSERVED_YIELDED,
 	OBSERVED_ROLLING,
+	OBSERVED_DELEGATED,
 	OBSERVED_PARTS,
 };
 
@@ -43,8 +44,9 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	parts[OBSERVED_TAKEOVER] = value_int((int64_t)observed->takeover);
 	parts[OBSERVED_YIELDED] = value_int(observed->yielded);
 	parts[OBSERVED_ROLLING] = value_int(observed->rolling);
+	parts[OBSERVED_DELEGATED] = value_int(observed->delegated);
 	return value_array(parts, observed->takeover != 0 || observed->yielded ||
-	    observed->rolling ? OBSERVED_PARTS : OBSERVED_TAKEOVER);
+	    observed->rolling || observed->delegated ? OBSERVED_PARTS : OBSERVED_TAKEOVER);
 }
 
 static struct value
@@ -294,6 +296,7 @@ decode_observed(struct value parts)
 		.replicas = (uint32_t)get_element(parts, OBSERVED, UINT32_MAX),
 		.takeover = (uint64_t)get_element(parts, OBSERVED_TAKEOVER, INT64_MAX),
 		.yielded = get_element(parts, OBSERVED_YIELDED, 1) != 0,
+		.delegated = get_element(parts, OBSERVED_DELEGATED, 1) != 0,
 		.rolling = get_element(parts, OBSERVED_ROLLING, 1) != 0,
 		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),

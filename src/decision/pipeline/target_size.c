@@ -41,6 +41,7 @@ target_read_observation(struct target_ctx *d,
 	in->observe |= d->yielded;
 	if (!in->observed_known)
 		return;
+	in->delegated = observed->delegated;
 	d->rolling = observed->rolling;
 	in->ready_known = observed->ready_known;
 	in->ready = in->ready_known ? observed->ready : 0;

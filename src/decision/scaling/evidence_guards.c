@@ -163,6 +163,18 @@ is_unmeasured(const struct scale_input *in)
 	    S_TO_NS(in->settings->short_window_s) * 3 / 5;
 }
 
+/* Returns true if the HPA that applies the decisions ignores the remaining
+ * difference. Waiting for it would block the next step. */
+static bool
+is_within_hpa_tolerance(const struct scale_input *in)
+{
+	enum { TOLERANCE_PERCENT = 10 };
+	uint64_t distance = MAX(in->observed, in->desired) - MIN(in->observed, in->desired);
+
+	return in->delegated && in->observed == in->requested &&
+	    distance * 100 <= (uint64_t)in->observed * TOLERANCE_PERCENT;
+}
+
 void
 guard_in_progress(struct guard_ctx *g)
 {
@@ -171,7 +183,7 @@ guard_in_progress(struct guard_ctx *g)
 
 	if (!in->observed_known)
 		return;
-	if (in->observe || in->observed == in->desired) {
+	if (in->observe || in->observed == in->desired || is_within_hpa_tolerance(in)) {
 		m->progress_ns = 0;
 		m->progress = 0;
 		if (in->proposal.outcome == POLICY_DEFINED &&

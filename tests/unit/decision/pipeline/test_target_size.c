@@ -82,6 +82,57 @@ late_observation_is_adopted(void **state)
 }
 
 static void
+takeover_restarts_stabilization_at_the_live_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 3", "{}", ROW("3", "\"min\": 2", DECIDED));
+	observe(&w, 9, 9, 9);
+	w.observed.yielded = true;
+	assert_int_equal(run(&w, 40, 100), 3);
+	assert_false(w.result.stuck);
+	observe(&w, 9, 9, 9);
+	w.observed.takeover = 7;
+	assert_int_equal(run(&w, 25, 100), 9);
+	assert_true(run(&w, 15, 100) < 9);
+	fixture_fini(&w);
+}
+
+static void
+leaving_observe_mode_adopts_the_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 3", "{}",
+	    ROW("3", "\"mode\": \"observe\"", DECIDED));
+	observe(&w, 9, 9, 9);
+	assert_int_equal(run(&w, 40, 100), 3);
+	set_field(&w, "spec", "{\"max\": 50}");
+	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
+	assert_int_equal(run(&w, 5, 100), 9);
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	fixture_fini(&w);
+}
+
+static void
+tolerance_of_a_following_hpa_is_not_stuck(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("18", "\"min\": 2", DECIDED));
+	for (uint32_t size = 20; size <= 21; size++) {
+		observe(&w, size, size, size);
+		w.observed.delegated = true;
+		run(&w, 20, -1);
+		assert_int_equal(w.result.stuck, size == 21);
+	}
+	fixture_fini(&w);
+}
+
+static void
 observation_takes_precedence_over_replicas(void **state)
 {
 	struct fixture w;
@@ -295,6 +346,9 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(late_observation_is_adopted),
+		cmocka_unit_test(takeover_restarts_stabilization_at_the_live_size),
+		cmocka_unit_test(leaving_observe_mode_adopts_the_size),
+		cmocka_unit_test(tolerance_of_a_following_hpa_is_not_stuck),
 		cmocka_unit_test(observation_takes_precedence_over_replicas),
 		cmocka_unit_test(replicas_can_be_added_later),
 		cmocka_unit_test(first_proposal_is_not_limited_by_the_placeholder),
