@@ -377,7 +377,7 @@ def test_agent_only_release_syncs_its_region(upgraded, plane):
 def test_policy_bundle_is_read_from_a_config_map(upgraded, plane):
     source = {"namespace": "regent", "name": "policies"}
     plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
-                  "data": {"authz.rego": "package authz\n\nallow := true\n"}})
+                  "data": {"circuits.rego": "package circuit_breaker\n\nopen := false\n"}})
     path = plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "PolicyBundle",
                          "metadata": {"name": "default"}, "spec": {"configMap": source}})
     upgraded.wait(lambda: plane.get(path).get("status", {}).get("version"), "the bundle")

@@ -10,17 +10,17 @@ deadline=$((now + $1))
 healthy_since=$now
 quorum_at=$now
 while [ "$now" -lt "$deadline" ]; do
-	if regent cluster status --timeout 2s; then
+	if regent cluster status --timeout 5s; then
 		[ $((now - healthy_since)) -lt $((5 * (MEMBER_ID - 1))) ] || break
 		quorum_at=$now
 	else
 		healthy_since=$(date +%s)
-		if regent status --timeout 2s; then
+		if regent status --timeout 5s; then
 			quorum_at=$now
 		fi
 	fi
 	# Waiting protects nothing without a quorum, or once the Service is uninstalled.
-	[ $((now - quorum_at)) -lt 15 ] && getent hosts "$SERVICE" || break
+	[ $((now - quorum_at)) -lt 30 ] && getent hosts "$SERVICE" || break
 	sleep 1
 	now=$(date +%s)
 done >/dev/null 2>&1
