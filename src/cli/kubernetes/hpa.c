@@ -19,12 +19,17 @@ enum {
 static struct value
 selector_read(struct source_field field)
 {
+	struct source_field expressions = source_get(field, "matchExpressions");
 	struct value selector = VALUE_UNDEF;
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 
 	source_use(source_get(field, "matchLabels"));
-	source_use(source_get(field, "matchExpressions"));
+	for (uint32_t i = 0, n = source_count(expressions); i < n; i++) {
+		source_use(source_get(source_at(expressions, i), "key"));
+		source_use(source_get(source_at(expressions, i), "operator"));
+		source_use(source_get(source_at(expressions, i), "values"));
+	}
 	if (kube_selector_format(field.value, &text, &diag) != OK)
 		source_reject(field, "%s", diag.text);
 	else if (text.len != 0)
