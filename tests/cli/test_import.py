@@ -62,8 +62,8 @@ def cron(start, end):
 def recommendation(spec, replicas, **metrics):
     state = {"spec": spec, "metrics": metrics, "current_replicas": replicas,
              "ready_replicas": replicas}
-    return json.loads(regent("eval", "-I", "-f", "raw", "data.regent.scaling.desired_replicas",
-                             stdin=json.dumps(state)).stdout)
+    return json.loads(regent("eval", "-I", "-f", "raw", "-d", TOP / "policies/scaling/scaling.rego",
+                             "data.scaling.desired_replicas", stdin=json.dumps(state)).stdout)
 
 
 def test_chart_has_the_generated_crds():
@@ -116,18 +116,20 @@ def test_scaled_object():
     assert spec["metrics"] == [
         {"name": "age", "value": 0.5, "activation": 0.1, "if_empty": 0,
          "query": manifest("keda.yaml")["spec"]["triggers"][0]["metadata"]["query"].strip()},
-        {"name": "rabbitmq", "per_replica": 40},
+        {"name": "rabbitmq", "per_replica": 40, "activation": 0},
         {"resource": "cpu", "container": "app", "average": 0.25},
-        {"name": "postgresql", "per_replica": 9}]
+        {"name": "postgresql", "per_replica": 9, "activation": 0}]
     assert spec["settings"] == {
         **HPA_DEFAULTS, "zero": "allowed", "fallback_replicas": 3, "fallback_s": 60,
-        "down_select": "disabled", "up_tolerance": 5,
+        "down_select": "disabled", "up_tolerance": 5, "zero_cooldown_s": 90,
         "schedule": [{"zone": "Asia/Tokyo", "days": ["fri"], "from": "22:00", "to": "06:15", "min": 8}]}
 
 
-def test_activation_threshold_wakes_the_workload():
+def test_activation_threshold_decides_between_zero_and_one():
     spec = target_spec(scaled_object(CPU, trigger("redis", listName="a", activationListLength="3")))
     assert [recommendation(spec, 0, redis=n) for n in (3, 4)] == [0, 1]
+    spec = target_spec(scaled_object(CPU, trigger("redis", listName="a")))
+    assert [recommendation(spec, 1, cpu_avg=0.1, redis=n) for n in (0, 1)] == [0, 1]
     assert target_spec(scaled_object(CPU))["min"] == 1
 
 

@@ -5,9 +5,10 @@ import os
 import pytest
 import yaml
 from control_plane import HERE
+from fleet import program, wait_until
 
 CONTROLLERS = None
-REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
+REGENT = program("regent")
 MANIFESTS = os.path.join(HERE, "..", "fuzz", "corpus", "import")
 SCALED_OBJECT_CRD = """
 apiVersion: apiextensions.k8s.io/v1
@@ -27,7 +28,9 @@ spec:
 def crds(plane):
     text = plane.run(REGENT, "crds").stdout + "---" + SCALED_OBJECT_CRD
     plane.kubectl("apply", "-f", "-", stdin=text)
-    plane.kubectl("wait", "--for=condition=Established", "--timeout=120s", "-f", "-", stdin=text)
+    names = {crd["metadata"]["name"] for crd in yaml.safe_load_all(text)}
+    wait_until(lambda: names <= set(plane.run("kubectl", "api-resources", "-o", "name",
+                                              check=False).stdout.split()), 120, "discovery")
 
 
 def imported(plane, *args, stdin=""):
@@ -65,8 +68,8 @@ def test_api_server_stores_the_output_unchanged(plane, namespace):
 def test_controller_accepts_the_targets(plane, dev, tmp_path):
     (tmp_path / "all.yaml").write_text(
         plane.run(REGENT, "import", "-f", MANIFESTS, "-o", "targets").stdout)
-    dev.cli("apply", "-f", str(tmp_path))
-    assert "default/default/deployment/mailer" in str(dev.cli("target", "list"))
+    dev.regent("apply", "-f", str(tmp_path))
+    assert "default/default/deployment/mailer" in str(dev.regent_json("target", "list"))
 
 
 @pytest.mark.parametrize("spec, error", [

@@ -23,7 +23,7 @@ const struct source_advice translation_advice[] = {
 	{ "spec.pollingInterval|spec.triggers*.useCachedMetrics",
 	    "not needed; Regent reads the metrics of all targets at one interval" },
 	{ "spec.initialCooldownPeriod",
-	    "no equivalent; settings.scale_down_stabilization_s delays every scale-in" },
+	    "no equivalent; settings.zero_cooldown_s delays every step to 0 replicas" },
 	{ "spec.advanced.restoreToOriginalReplicaCount",
 	    "deleting a target leaves the workload at its size; turn this off before you "
 	    "delete the ScaledObject, or KEDA resizes the workload" },
@@ -36,7 +36,7 @@ const struct source_advice translation_advice[] = {
 	    TRIGGER "tls|" TRIGGER "enableTLS|" TRIGGER "unsafeSsl|" TRIGGER "identityOwner|"
 	    TRIGGER "username|" TRIGGER "password",
 	    "credentials are not imported; give a broker's to its exporter, and those of "
-	    "Prometheus to the agent (--prometheus-headers, --prometheus-pki)" },
+	    "Prometheus to the controllers (--prometheus-headers, --prometheus-pki)" },
 	{ TRIGGER "host*|" TRIGGER "port*|" TRIGGER "address*|" TRIGGER "bootstrapServers|"
 	    TRIGGER "*Endpoint|" TRIGGER "adminURL|" TRIGGER "awsRegion|" TRIGGER "protocol|"
 	    TRIGGER "namespace|" TRIGGER "connection*|" TRIGGER "sentinel*",

@@ -2,14 +2,12 @@
  * circuit specs are reduced to the structural schemas that Kubernetes requires, and
  * merged with crd_parts.yaml. All input is compiled in, and therefore trusted. */
 #include "api/row/metric_entry.h"
-#include "api/wire/wire.h"
 #include "cli/core/command.h"
+#include "cli/kubernetes/object_literal.h"
 #include "cli/kubernetes/yaml_output.h"
 #include "cli/manual/topics.h"
 #include "kubernetes/resources/convert.h"
 #include "value/yaml/yaml.h"
-
-#define OBJECT(...) wire_object(arena, (struct wire_field[]){ __VA_ARGS__, { 0 } })
 
 /* How the names of an object's fields are converted. */
 enum naming { NAMING_TOP_LEVEL, NAMING_NESTED, NAMING_VERBATIM };
@@ -45,7 +43,7 @@ mode_schema(struct arena *arena, struct value schema)
 
 	for (uint32_t i = 0; i < modes.len; i++)
 		items[i] = wire_get(custom_resource_from_spec(arena,
-		    OBJECT({ "mode", modes.items[i] })), "mode");
+		    OBJECT(arena, { "mode", modes.items[i] })), "mode");
 	return with(arena, schema, "enum", value_array(items, modes.len));
 }
 
@@ -66,7 +64,7 @@ metric_field_list(struct arena *arena, unsigned role, unsigned sources, bool cel
 	return cel ? arena_printf(arena, "[%s].filter(x, x).size()", list) : list;
 }
 
-#define RULE(rule, ...) OBJECT({ "rule", value_string_c(rule) }, \
+#define RULE(rule, ...) OBJECT(arena, { "rule", value_string_c(rule) }, \
 	{ "message", value_string_c(arena_printf(arena, __VA_ARGS__)) })
 
 /* Returns the rule that ties a field of a metric to the sources that allow it. */
@@ -145,7 +143,7 @@ structural_constraints(struct arena *arena, struct value schema)
 	if (value_defined(wire_get(schema, "enum")))
 		result = with(arena, result, "type", value_string_c("string"));
 	if (value_defined(above))
-		result = value_merge(arena, result, OBJECT({ "minimum", above },
+		result = value_merge(arena, result, OBJECT(arena, { "minimum", above },
 		    { "exclusiveMinimum", value_bool(true) }));
 	if (value_defined(wire_get(schema, "default"))) {
 		buf_add_str(&text, wire_str_or(schema, "description", STR("")));
@@ -171,7 +169,7 @@ structural(struct arena *arena, struct value schema, enum naming naming)
 
 	/* Kubernetes has no union types. The controllers validate such a field. */
 	if (type.tag != VALUE_STRING)
-		return OBJECT({ "description", wire_get(result, "description") },
+		return OBJECT(arena, { "description", wire_get(result, "description") },
 		    { any_value, value_bool(true) });
 	for (uint32_t i = 0; i < required.len; i++)
 		names[i] = field_name(arena, required.items[i], naming);
@@ -196,38 +194,38 @@ resource_schema(struct arena *arena, struct value parts)
 	struct value object = value_string_c("object"), spec = wire_get(parts, "spec");
 	struct value generated = spec_schema(arena,
 	    wire_str_or(parts, "generated", STR("")), true);
-	struct value status = OBJECT({ "type", object },
+	struct value status = OBJECT(arena, { "type", object },
 	    { "description", value_string_c("state that the agent last observed") },
 	    { "properties", wire_get(parts, "status") });
 
 	if (value_defined(generated))
 		spec = value_merge(arena, spec, structural(arena, generated,
 		    NAMING_TOP_LEVEL));
-	return OBJECT({ "type", object },
+	return OBJECT(arena, { "type", object },
 	    { "description", wire_get(parts, "description") },
 	    { "required", list_of(arena, value_string_c("spec")) },
-	    { "properties", OBJECT({ "spec", spec }, { "status", status }) });
+	    { "properties", OBJECT(arena, { "spec", spec }, { "status", status }) });
 }
 
 static struct value
 definition(struct arena *arena, struct value parts)
 {
 	struct str plural = value_str(wire_get(wire_get(parts, "names"), "plural"));
-	struct value version = OBJECT({ "name", value_string_c(CUSTOM_RESOURCE_VERSION) },
+	struct value version = OBJECT(arena, { "name", value_string_c(CUSTOM_RESOURCE_VERSION) },
 	    { "served", value_bool(true) }, { "storage", value_bool(true) },
-	    { "subresources", OBJECT({ "status", value_object_from(NULL, 0) }) },
+	    { "subresources", OBJECT(arena, { "status", value_object_from(NULL, 0) }) },
 	    { "additionalPrinterColumns", wire_get(parts, "columns") },
-	    { "schema", OBJECT({ "openAPIV3Schema", resource_schema(arena, parts) }) });
+	    { "schema", OBJECT(arena, { "openAPIV3Schema", resource_schema(arena, parts) }) });
 	/* Deleting a definition would delete all of its resources. */
-	struct value annotations = OBJECT({ "helm.sh/resource-policy",
+	struct value annotations = OBJECT(arena, { "helm.sh/resource-policy",
 	    value_string_c("keep") });
 
-	return OBJECT({ "apiVersion", value_string_c("apiextensions.k8s.io/v1") },
+	return OBJECT(arena, { "apiVersion", value_string_c("apiextensions.k8s.io/v1") },
 	    { "kind", value_string_c("CustomResourceDefinition") },
-	    { "metadata", OBJECT({ "annotations", annotations },
+	    { "metadata", OBJECT(arena, { "annotations", annotations },
 		{ "name", value_string_c(arena_printf(arena,
 		    STR_FMT "." CUSTOM_RESOURCE_GROUP, STR_ARG(plural))) }) },
-	    { "spec", OBJECT({ "group", value_string_c(CUSTOM_RESOURCE_GROUP) },
+	    { "spec", OBJECT(arena, { "group", value_string_c(CUSTOM_RESOURCE_GROUP) },
 		{ "scope", wire_get(parts, "scope") },
 		{ "names", wire_get(parts, "names") },
 		{ "versions", list_of(arena, version) }) });

@@ -183,7 +183,6 @@ static struct rate_limit
 policies_read(const struct direction *d, struct source_field policies, bool select_min)
 {
 	struct rate_limit limit = { 0 };
-	bool exact = true;
 
 	for (uint32_t i = 0; i < policies.value.len; i++) {
 		struct source_field policy = source_at(policies, i);
@@ -198,15 +197,18 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 		if (!source_matches("Pods|Percent", type) || value == 0 || period_s == 0)
 			source_reject(policy, "expected the type Pods or Percent, and a value "
 			    "and period above 0");
-		exact = exact && (i == 0 || period_s == limit.period_s);
 		*amount = combine(*amount, value, select_min);
 		limit.period_s = combine(limit.period_s, period_s, d->up);
 	}
-	if (!exact)
-		source_remark(policies, "periodSeconds differ, but Regent has one period per "
-		    "direction; with %lld s it scales %s than the HPA; review "
-		    "settings.%s_period_s", (long long)limit.period_s,
-		    d->up ? "out no slower" : "in no faster", d->name);
+	for (uint32_t i = 0; i < policies.value.len; i++) {
+		struct source_field period = source_get(source_at(policies, i), "periodSeconds");
+
+		if (!value_eq(period.value, value_int(limit.period_s)))
+			source_note(period, "Regent has one period per direction; with %lld s it "
+			    "scales %s than the HPA; review settings.%s_period_s",
+			    (long long)limit.period_s, d->up ? "out no slower" : "in no faster",
+			    d->name);
+	}
 	return limit;
 }
 

@@ -12,6 +12,7 @@ enum {
 	DEFAULT_MAX_REPLICAS = 100,
 	DEFAULT_POLLING_S = 30,
 	DEFAULT_COOLDOWN_S = 300,
+	COOLDOWN_MAX_S = 604800,
 	FALLBACK_MIN_S = 10,
 	FALLBACK_MAX_S = 86400,
 };
@@ -66,15 +67,16 @@ server_translate(struct translation *t, struct source_field address)
 	uint8_t digest[SHA256_SIZE];
 
 	if (!t->name_servers) {
-		source_note(address, "the query runs on the agent's default Prometheus server; "
-		    "point --prometheus at %s", text);
+		source_note(address, "the query runs on the controllers' default server; point "
+		    "--prometheus-url (Helm: prometheus.url) at %s", text);
 		return VALUE_UNDEF;
 	}
 	sha256_bytes(location.p, location.len, digest);
 	name = arena_printf(t->arena, "%.*s-%02x%02x", (int)MIN(strcspn(text, ".:/"), 32u),
 	    translation_slug(t->arena, text), digest[0], digest[1]);
-	source_note(address, "the input uses several Prometheus servers; give the agent "
-	    "--prometheus %s=URL for %s, or remove `server` to use the default one", name, text);
+	source_note(address, "the input uses several servers; add %s as \"%s\" to "
+	    "--prometheus-servers (Helm: prometheus.servers), or remove `server` to use the "
+	    "default one", text, name);
 	return value_string_c(name);
 }
 
@@ -197,17 +199,40 @@ formula_translate(struct translation *t, struct source_field modifiers)
 static void
 cooldown_translate(struct translation *t, struct source_field cooldown, int64_t min)
 {
-	int64_t cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, INT32_MAX);
-	int64_t window_s = wire_i64_or(wire_get(t->spec, "settings"),
+	int64_t cooldown_s, window_s = wire_i64_or(wire_get(t->spec, "settings"),
 	    "scale_down_stabilization_s", 0);
 
-	if (min != 0 && source_has(cooldown))
-		source_note(cooldown, "not needed; it delays only the step to 0 replicas, "
-		    "which this target never takes");
-	else if (min == 0 && cooldown_s != window_s)
-		source_note(cooldown, "the step to 0 replicas waits %lld s like any scale-in, "
-		    "instead of %lld s; change settings.scale_down_stabilization_s if needed",
-		    (long long)window_s, (long long)cooldown_s);
+	if (min != 0) {
+		if (source_has(cooldown))
+			source_note(cooldown, "not needed; it delays only the step to 0 "
+			    "replicas, which this target never takes");
+		return;
+	}
+	cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, COOLDOWN_MAX_S);
+	translation_set(t, "settings/zero_cooldown_s", value_int(cooldown_s));
+	if (cooldown_s < window_s && t->metrics.n != 0)
+		source_note(cooldown, "the step to 0 replicas also waits %lld s like any "
+		    "scale-in; lower settings.scale_down_stabilization_s to stop sooner",
+		    (long long)window_s);
+}
+
+/* KEDA scales to zero whatever the CPU and memory use. The default policy does that only
+ * if another metric states an activation threshold. */
+static void
+activations_complete(struct translation *t, struct source_field minimum)
+{
+	struct value *metrics = t->metrics.items;
+	size_t resources = 0;
+
+	for (size_t i = 0; i < t->metrics.n; i++)
+		resources += value_defined(wire_get(metrics[i], "resource"));
+	if (resources != 0 && resources == t->metrics.n)
+		source_note(minimum, "any CPU or memory use keeps one replica outside the "
+		    "schedule; remove those metrics to scale to 0");
+	for (size_t i = 0; resources != 0 && i < t->metrics.n; i++)
+		if (value_defined(wire_get(metrics[i], "name")))
+			metrics[i] = value_merge(t->arena, metrics[i],
+			    OBJECT(t->arena, { "activation", value_int(0) }));
 }
 
 static void
@@ -228,6 +253,8 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 		    "cannot start a workload; add another metric to scale to 0");
 		min = 1;
 	}
+	if (min == 0)
+		activations_complete(t, minimum);
 	translation_set_bounds(t, min, source_integer(source_get(spec, "maxReplicaCount"),
 	    DEFAULT_MAX_REPLICAS, TRANSLATION_REPLICAS_MAX));
 	cooldown_translate(t, source_get(spec, "cooldownPeriod"), min);

@@ -194,7 +194,7 @@ keda_broker_translate(const char *type, struct source_field metadata,
 
 	if (broker == NULL)
 		return false;
-	source_remark(draft->origin, "needs a source: the agent's Prometheus server must scrape "
+	source_remark(draft->origin, "needs a source: Regent's Prometheus server must scrape "
 	    "%s; until the query has a result, this target will not scale in", broker->exporter);
 	if (broker->caveat != NULL)
 		source_remark(draft->origin, "%s", broker->caveat);

@@ -153,7 +153,8 @@ periods_find(const struct cron *start, const struct cron *end, struct periods *p
 		active[m % WEEK_MINUTES] = state;
 		state = cron_fires(end, m) || (state && !cron_fires(start, m));
 	}
-	while (first < WEEK_MINUTES && active[first])
+	/* Start at a boundary, so that a run across the end of the week stays whole. */
+	while (first < WEEK_MINUTES && active[WEEK_MINUTES - 1] && active[first])
 		first++;
 	for (unsigned m = first; m < first + WEEK_MINUTES; m++) {
 		unsigned begin = m;

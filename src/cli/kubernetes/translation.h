@@ -2,13 +2,10 @@
  * Problems become notes of the reader. The object is imported unless one is an error. */
 #pragma once
 
-#include "api/wire/wire.h"
+#include "cli/kubernetes/object_literal.h"
 #include "cli/kubernetes/source_field.h"
 
 enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in storage/state/spec.def */
-
-/* Builds an object from { "name", value } pairs. Undefined values are omitted. */
-#define OBJECT(arena, ...) wire_object(arena, (struct wire_field[]){ __VA_ARGS__, { 0 } })
 
 struct translation {
 	struct arena *arena;

@@ -572,6 +572,11 @@ spec:
                     type: string
                     description: 'whether an idle target may scale to zero; default "never"'
                     enum: [never, allowed]
+                  zero_cooldown_s:
+                    type: integer
+                    description: 'time for which an idle target keeps its last replica (s); default 0'
+                    maximum: 604800
+                    minimum: 0
               slo:
                 type: object
                 description: 'latency objective: {p99_latency: 500ms, budget: 1%}; the budget is the share of minutes that may violate it'
