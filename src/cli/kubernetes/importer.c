@@ -11,6 +11,7 @@
 
 enum {
 	LIST_DEPTH_MAX = 8,
+	LABEL_KEY_MAX = 317, /* a DNS prefix, a slash and a name */
 	OBJECT_BYTES_MAX = 4 << 20, /* in memory; Kubernetes stores at most 1.5 MiB */
 };
 
@@ -115,6 +116,16 @@ importer_add(struct importer *importer, struct str text, struct diag *diag)
 
 /* Translation */
 
+static bool
+label_is_copied(struct arena *arena, struct value_pair label)
+{
+	const char *key = arena_strndup(arena, label.key.text, label.key.len);
+
+	return label.val.tag == VALUE_STRING && label.key.len <= LABEL_KEY_MAX &&
+	    strlen(key) == label.key.len && !source_matches("*[!-_./A-Za-z0-9]*", key) &&
+	    !source_matches(OWNERSHIP_LABELS, key);
+}
+
 static void
 metadata_read(const struct importer *importer, struct item *item)
 {
@@ -135,9 +146,7 @@ metadata_read(const struct importer *importer, struct item *item)
 	for (uint32_t i = 0; labels.value.tag == VALUE_OBJECT && i < labels.value.len; i++) {
 		struct value_pair label = labels.value.pairs[i];
 
-		if (label.val.tag != VALUE_STRING || label.key.len > SOURCE_PATH_MAX ||
-		    source_matches(OWNERSHIP_LABELS,
-			arena_strndup(arena, label.key.text, label.key.len)))
+		if (!label_is_copied(arena, label))
 			continue;
 		source_use(source_at(labels, i));
 		avec_push(arena, &copied, label);
