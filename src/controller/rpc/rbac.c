@@ -302,7 +302,9 @@ protect_short_names(struct request *request, struct diag *diag)
 	struct state_key key;
 	enum err e = state_key_parse(request->routing.key, &key, diag);
 
-	if (e == OK && state_access_role(request->access, key.region, STR("")) < (int)ROW_AUTHOR)
+	/* An agent writes a custom resource on behalf of its namespace. */
+	if (e == OK && (value_defined(value_get(request->args, value_string_c("managed_by"))) ||
+	    state_access_role(request->access, key.region, STR("")) < (int)ROW_AUTHOR))
 		request->args = value_object_with(request->arena, request->args,
 		    value_string_c("yield_name"), value_bool(true));
 	return e;

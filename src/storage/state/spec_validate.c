@@ -60,7 +60,8 @@ key_parse(struct str text, bool star, struct state_key *ret_key,
 
 	if (text.len >= STATE_KEY_TEXT_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "a key of %zu bytes is too long", text.len);
+		    "a key of %zu bytes is too long: each of its parts has at most %d",
+		    text.len, NAME_ID_BYTES);
 	for (int i = 0; i < 4; i++) {
 		const char *slash = text.len == 0 ? NULL :
 		    memchr(text.p, '/', text.len);

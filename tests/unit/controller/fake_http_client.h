@@ -39,6 +39,27 @@ http_call(struct http_client *client, const struct http_call_options *ask,
 	return OK;
 }
 
+/* No credential files exist. */
+enum err
+http_bearer(const char *path, struct buf *header, struct diag *diag)
+{
+	UNUSED(header);
+	return err_set(diag, ERR_NOTFOUND, "%s", path);
+}
+
+void
+http_trust_find(struct http_trust *trust, const char *folder)
+{
+	UNUSED(trust);
+	UNUSED(folder);
+}
+
+void
+http_trust_fini(struct http_trust *trust)
+{
+	UNUSED(trust);
+}
+
 void
 http_call_cancel(struct http_call *call)
 {
