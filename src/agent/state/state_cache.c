@@ -742,7 +742,7 @@ state_cache_set_namespace(struct state_cache *cache, const char *name)
 {
 	cache->default_namespace = str_from_c(name == NULL ? "" : name);
 	index_clear(cache);
-	index_rebuild(cache);
+	cache->index_stale = true;
 }
 
 bool
