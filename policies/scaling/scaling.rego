@@ -11,8 +11,16 @@
 # Other policies can import these rules as data.regent.scaling.
 package scaling
 
-# A deviation from a target value within this fraction changes nothing.
+# A deviation from a target value within these fractions changes nothing.
 tolerance := 0.1
+
+up_tolerance := input.spec.up_tolerance / 100 if input.spec.up_tolerance
+
+else := tolerance
+
+down_tolerance := input.spec.down_tolerance / 100 if input.spec.down_tolerance
+
+else := tolerance
 
 # These two apply until the forecaster has learned the capacity of a replica.
 fallback_cpu := 0.7
@@ -97,24 +105,52 @@ else := metric(name) / (1 - rejected) if rejected < 1
 # Rounds up, ignoring the excess of binary fractions.
 round_up(x) := ceil(x - 0.000001)
 
-within_tolerance(ratio) if abs(ratio - 1) <= tolerance + 0.000001
+within_tolerance(ratio) if {
+	ratio - 1 <= up_tolerance + 0.000001
+	1 - ratio <= down_tolerance + 0.000001
+}
 
 # The formula of the HPA
 
 entries[name] := entry if {
 	some entry in input.spec.metrics
+	not supplies_calls(entry)
 	name := entry_metric(entry)
 }
 
-entry_metric(entry) := concat("", [entry.resource, "_avg"]) if entry.resource
+# A scrape without a target value only provides the calls for self-tuning.
+supplies_calls(entry) if {
+	entry.scrape
+	not entry.per_replica
+	not entry.average
+}
 
-else := entry.name
+entry_metric(entry) := entry.name if entry.name
 
-tracked[name] := track(entry, offered(name)) if some name, entry in entries
+else := concat(".", [resource_metric(entry), entry.container]) if entry.container
+
+else := resource_metric(entry)
+
+resource_metric(entry) := concat("", [entry.resource, "_usage"]) if entry.average
+
+else := concat("", [entry.resource, "_avg"])
+
+tracked[name] := replicas_for(name, entry, offered(name)) if some name, entry in entries
+
+# For a metric from Kubernetes, Regent has applied the formula to the individual pods.
+# That result does not include rejected calls.
+replicas_for(name, entry, value) := track(entry, value) if not input.hpa_replicas[name]
+
+else := max([input.hpa_replicas[name], track(entry, value)]) if {
+	rejected > 0
+	name in {"cpu_avg", "request_rate"}
+} else := input.hpa_replicas[name]
 
 track(entry, value) := for_total(value / entry.per_replica) if entry.per_replica
 
 else := for_ratio(value / entry.value) if entry.value
+
+else := for_ratio(value / entry.average) if entry.average
 
 else := for_ratio((value * 100) / entry.utilization)
 
@@ -176,7 +212,7 @@ inactive if {
 
 self_tuning if input.spec.slo
 
-self_tuning if not input.spec.metrics[0]
+self_tuning if count(entries) == 0
 
 uses_fallback if {
 	not input.forecast.replicas
@@ -228,7 +264,9 @@ else := round(x * 1000) / 1000
 
 percent(ratio) := round(ratio * 1000) / 10
 
-describe(name, entry) := sprintf("%s is %v%% with a target of %v%%", [entry.resource, percent(metric(name)), rounded(entry.utilization)]) if entry.resource
+describe(name, entry) := sprintf("%s is %v%% with a target of %v%%", [replace(name, "_avg", ""), percent(metric(name)), rounded(entry.utilization)]) if entry.utilization
+
+else := sprintf("%s is %v per pod with a target of %v", [name, rounded(metric(name)), entry.average]) if entry.average
 
 else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metric(name)), entry.per_replica]) if entry.per_replica
 

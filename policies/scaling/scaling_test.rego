@@ -24,6 +24,28 @@ test_utilization_follows_the_hpa_formula if {
 	desired({"metrics": [{"resource": "memory", "utilization": 50}]}, {"memory_avg": 0.75, "cpu_avg": 1}, {}) == 15
 }
 
+test_average_and_container_entries_have_their_own_metrics if {
+	desired({"metrics": [{"resource": "cpu", "average": 0.5}]}, {"cpu_usage": 1, "cpu_avg": 0}, {}) == 20
+	desired({"metrics": [object.union(cpu, {"container": "app"})]}, {"cpu_avg.app": 0.35, "cpu_avg": 1}, {}) == 5
+	reasons({"metrics": [{"name": "jobs", "average": 4}]}, {"jobs": 6}, {}) == {"jobs is 6 per pod with a target of 4"}
+}
+
+test_each_direction_has_its_tolerance if {
+	every usage, replicas in {0.42: 6, 0.49: 10, 0.7: 10, 0.71: 11} {
+		desired({"metrics": [cpu], "up_tolerance": 0, "down_tolerance": 30}, {"cpu_avg": usage}, {}) == replicas
+	}
+}
+
+test_result_for_the_pods_applies_unless_rejected_calls_need_more if {
+	pods := {"hpa_replicas": {"cpu_avg": 12}}
+	desired({"metrics": [cpu]}, {"cpu_avg": 1.4}, pods) == 12
+	desired({"metrics": [cpu]}, {"cpu_avg": 0.84, "rejected_rate": 0.5}, pods) == 24
+}
+
+test_scrape_without_a_target_value_is_self_tuning if {
+	desired({"metrics": [{"name": "request_rate", "scrape": {}}]}, {"request_rate": 410}, forecast) == 7
+}
+
 test_per_replica_divides_the_total if {
 	every depth, replicas in {0: 0, 250: 3, 900: 10, 1100: 10, 1101: 12, 1e12: 100000} {
 		desired({"metrics": [queue]}, {"queue_depth": depth}, {"ready_replicas": 2}) == replicas

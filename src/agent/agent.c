@@ -10,6 +10,7 @@
 #include "agent/envoy/envoy.h"
 #include "agent/ingest/ingest.h"
 #include "agent/kubernetes/kubernetes.h"
+#include "agent/pod_metrics/pod_metrics.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
 #include "regent/version.h"
@@ -30,6 +31,7 @@ struct agent {
 	struct agent_state *state;
 	struct breakers *breakers;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
+	struct pod_metrics *pod_metrics; /* NULL without Kubernetes. */
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
 	struct agent_api *api;
@@ -98,6 +100,7 @@ static void
 on_poll(void *data)
 {
 	struct agent *agent = data;
+	struct arena *arena = arena_new();
 
 	agent_sync_poll(agent->sync);
 	agent_state_poll(agent->state);
@@ -105,6 +108,8 @@ on_poll(void *data)
 	envoy_poll(agent->envoy);
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, false);
+	agent_sync_report_samples(agent->sync, pod_metrics_collect(agent->pod_metrics, arena));
+	arena_free(arena);
 	local_breaker_tick(agent->breakers, clock_wall_ns());
 	agent_state_checkpoint(agent->state);
 }
@@ -149,6 +154,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		e = agent_kubernetes_open(runtime, &agent->kubernetes, diag);
 	if (e != OK)
 		return e;
+	agent->pod_metrics = pod_metrics_new(runtime, agent->state, agent->kubernetes);
 	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes);
 	e = agent_ingest_open(runtime, agent->state, agent->breakers,
 	    agent->actuator, &agent->ingest, diag);
@@ -187,6 +193,7 @@ agent_close(struct agent *agent)
 	agent_api_close(agent->api);
 	agent_ingest_close(agent->ingest);
 	actuator_close(agent->actuator);
+	pod_metrics_free(agent->pod_metrics);
 	agent_kubernetes_close(agent->kubernetes);
 	breakers_close(agent->breakers);
 	agent_state_close(agent->state);

@@ -64,6 +64,15 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/workload_state.c \
 	src/agent/kubernetes/workloads.c \
 	src/agent/kubernetes/workloads.h \
+	src/agent/pod_metrics/internal.h \
+	src/agent/pod_metrics/metrics_api.c \
+	src/agent/pod_metrics/pod_metrics.c \
+	src/agent/pod_metrics/pod_metrics.h \
+	src/agent/pod_metrics/pod_sample.c \
+	src/agent/pod_metrics/pod_sample.h \
+	src/agent/pod_metrics/pod_scraper.c \
+	src/agent/pod_metrics/series_totals.c \
+	src/agent/pod_metrics/series_totals.h \
 	src/agent/runtime/runtime.c \
 	src/agent/runtime/runtime.h \
 	src/agent/server/grpc.c \

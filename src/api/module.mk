@@ -83,5 +83,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/wire/field.c \
 	src/api/wire/nested_map.def \
 	src/api/wire/message.def \
+	src/api/wire/sample.h \
 	src/api/wire/wire.c \
 	src/api/wire/wire.h

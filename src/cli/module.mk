@@ -168,7 +168,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
-guide_topics += kubernetes-migration
+guide_topics += kubernetes-metrics kubernetes-migration
 reference_topics = api circuit commands configuration deprecated errors feed hook \
 	input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)

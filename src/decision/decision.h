@@ -199,10 +199,11 @@ struct decision_evidence {
 	bool p99_overflows; /* The p99 latency is only a lower bound. */
 	double coverage;
 	unsigned agents_now;
-	unsigned failed_queries; /* Prometheus queries without a result. */
+	unsigned failed_queries; /* Queries and samples without a result. */
 	/* Describes the expected metrics that are stale or missing, or NULL. */
 	const char *missing_metrics;
 	unsigned n_missing_metrics;
+	bool has_unmeasured_pods; /* cpu_avg counts new pods as idle. */
 	bool cpu_corrected; /* cpu_avg was converted to the current size. */
 	bool queried; /* Some query has a result, which both windows share. */
 	/* Compares reported and imputed metrics if agents are missing;

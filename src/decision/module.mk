@@ -43,6 +43,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/record_replay.c \
 	src/decision/pipeline/rollout_rules.c \
 	src/decision/pipeline/scale_in_freeze.c \
+	src/decision/pipeline/samples.c \
 	src/decision/pipeline/shadow.c \
 	src/decision/pipeline/signals.c \
 	src/decision/pipeline/metric_delay.c \
@@ -59,6 +60,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \
 	src/decision/scaling/guard.def \
+	src/decision/scaling/hpa_formula.c \
+	src/decision/scaling/hpa_formula.h \
 	src/decision/scaling/limit_guards.c \
 	src/decision/scaling/no_help_guard.c \
 	src/decision/scaling/readiness_guards.c \

@@ -1,9 +1,41 @@
-/* Fuzzes the readers for target keys, workloads, Scale objects and autoscalers. */
+/* Fuzzes the readers for target keys, workloads, Scale objects, autoscalers, quantities,
+ * selectors and pod metrics. */
 #include <stdlib.h>
 
 #include "agent/kubernetes/objects.h"
+#include "agent/pod_metrics/pod_sample.h"
+#include "agent/pod_metrics/series_totals.h"
+#include "kubernetes/resources/quantity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* The halves of the text are two scrapes of the metric "m". */
+static void
+read_scrapes(struct str text)
+{
+	struct series_totals totals[2] = { { 0 } };
+	struct update_builder builder;
+
+	for (size_t i = 0; text.len != 0 && i < 2; i++)
+		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2), text.len / 2),
+		    "m", &(struct kube_selector){ 0 }, &totals[i], NULL));
+	series_totals_latency(&totals[0], &totals[1], &builder);
+	series_totals_fini(&totals[0]);
+	series_totals_fini(&totals[1]);
+}
+
+static void
+read_usage(struct arena *arena, struct value object)
+{
+	const struct pod *pod = &(struct pod){ .name = "p", .phase = POD_RUNNING };
+	struct map readings = { 0 };
+	struct wire_sample sample;
+
+	pod_readings_add_usage(&readings, arena, object);
+	IGNORE_RESULT(pod_sample_build(&(struct pod_list){ &pod, 1 }, &readings,
+	    &(struct resource_query){ POD_MEMORY, "" }, 0, &sample, NULL));
+	map_fini(&readings);
+}
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -12,11 +44,18 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct arena *arena = arena_new();
 	struct workload_object object = { 0 };
 	struct workload_key key;
+	struct kube_selector selector;
 	struct value v;
+	double amount;
 
+	read_scrapes(text);
+	kube_quantity_parse_milli(value_string(text), &amount);
+	if (kube_selector_parse(arena, text, &selector, NULL) == OK)
+		kube_selector_matches(&selector, VALUE_NIL);
 	if (workload_key_parse(text, &key, NULL) == OK && str_find(key.name, STR("/"), 0) >= 0)
 		abort();
 	if (value_from_json(arena, text, NULL, &v, NULL) == OK) {
+		read_usage(arena, v);
 		workload_object_read(&object, v);
 		IGNORE_RESULT(workload_object_read_scale(&object, v));
 		if (object.uid == NULL || object.selector == NULL)

@@ -64,10 +64,10 @@ class ApiClient:
         path += f"/{manifest['kind'].lower()}s"
         return f"{path}/{self.call('POST', path, manifest)['metadata']['name']}"
 
-    def watch(self, path):
-        """Yields (event type, object), starting with the existing objects."""
+    def watch(self, path, version="0"):
+        """Yields (event type, object), after `version` or starting with the existing objects."""
         connection = self.connect(None)
-        connection.request("GET", f"{path}?watch=true&resourceVersion=0", None,
+        connection.request("GET", f"{path}?watch=true&resourceVersion={version}", None,
                            {"Authorization": f"Bearer {self.token}"})
         response = connection.getresponse()
         for line in response if response.status == 200 else ():

@@ -6,6 +6,7 @@ kubernetes_tests = \
 kubernetes_tests += tests/kubernetes/test_import.py
 kubernetes_tests += tests/kubernetes/test_client.py
 kubernetes_tests += tests/kubernetes/test_report.py
+kubernetes_tests += tests/kubernetes/test_metrics.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \
@@ -13,6 +14,7 @@ EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/conftest.py \
 	tests/kubernetes/control_plane.py \
 	tests/kubernetes/fake_node.py \
+	tests/kubernetes/hpa_states.py \
 	tests/kubernetes/kubelet_api.py \
 	tests/kubernetes/linux_namespace.py \
 	tests/kubernetes/pod_runner.py

@@ -52,7 +52,7 @@ FOLDER_ORDER = {
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
                   "evaluator handlers dashboard server .",
-    "agent": "config runtime state breaker kubernetes actuator ingest api envoy "
+    "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync server .",
     "cli": "core manual client rego backtest report admin kubernetes tui .",
 }
@@ -74,7 +74,7 @@ PUBLIC_HEADERS = {
             "opa/bundle/roots.h", "opa/decision_log/logger.h",
             "opa/decision_log/config_keys.def", "opa/server/opa.h", "opa/envoy/envoy.h"],
     "metrics": ["metrics/window/window.h", "metrics/window/metric_buckets.h",
-                "metrics/collect/collect.h",
+                "metrics/collect/collect.h", "metrics/collect/mapping_match.h",
                 "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",

@@ -98,8 +98,9 @@ enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
 	buf_fini(&bytes);
 }
 
-void
-reporter_send_wake(struct agent_sync *sync, struct value keys)
+/* Sends a report that has no buckets. */
+static void
+send_extra(struct agent_sync *sync, struct value wake, struct value samples)
 {
 	struct arena *arena = arena_new();
 
@@ -109,10 +110,24 @@ reporter_send_wake(struct agent_sync *sync, struct value keys)
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .seq = wire_u64(arena, sync->reporter->seq++),
 	    .time = value_int(clock_wall_ns()),
-	    .buckets = value_array(NULL, 0), .wake = keys), false);
+	    .buckets = value_array(NULL, 0), .wake = wake, .samples = samples), false);
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
+}
+
+void
+reporter_send_wake(struct agent_sync *sync, struct value keys)
+{
+	send_extra(sync, keys, VALUE_UNDEF);
+}
+
+/* Samples have their own report, because older controllers reject the field. */
+void
+agent_sync_report_samples(struct agent_sync *sync, struct value samples)
+{
+	if (value_defined(samples))
+		send_extra(sync, VALUE_UNDEF, samples);
 }
 
 /* Returns the names of the limits that the agent exceeds, or undefined. */

@@ -33,6 +33,10 @@ void agent_sync_poll(struct agent_sync *sync);
  * `last`, also flushes the current second and marks the report as the final one. */
 void agent_sync_report(struct agent_sync *sync, bool last);
 
+/* Sends the result of pod_metrics_collect(), unless it is undefined. Call it after
+ * agent_sync_report(), since controllers take samples only for observed targets. */
+void agent_sync_report_samples(struct agent_sync *sync, struct value samples);
+
 /* Returns true while a connected controller has yet to acknowledge a report. */
 bool agent_sync_is_reporting(const struct agent_sync *sync);
 

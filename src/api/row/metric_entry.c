@@ -50,6 +50,13 @@ metric_entry_read(struct value from, struct metric_entry *ret)
 #undef READ
 }
 
+bool
+metric_entry_has_target(const struct metric_entry *entry)
+{
+	return value_defined(entry->utilization) || value_defined(entry->average) ||
+	    value_defined(entry->per_replica) || value_defined(entry->value);
+}
+
 struct str
 metric_entry_name(struct arena *arena, const struct metric_entry *entry)
 {
@@ -164,6 +171,8 @@ check_combination(struct value entry, const char *at, struct diag *diag)
 	const struct metric_field *source = source_field(entry);
 	unsigned from = source == NULL ? 1u << METRIC_FROM_AGENTS : source->sources;
 	const char *subject = source == NULL ? "a named metric" : source->name;
+	bool scrapes_calls = from == 1u << METRIC_FROM_SCRAPE &&
+	    str_eq_c(wire_str_or(entry, "name", STR("")), "request_rate");
 	struct buf targets = { 0 };
 	unsigned n_allowed = 0, n_given = 0;
 	enum err e = OK;
@@ -184,7 +193,9 @@ check_combination(struct value entry, const char *at, struct diag *diag)
 			n_given += given;
 		}
 	}
-	if (e == OK && n_given != 1)
+	if (e == OK && scrapes_calls && value_defined(wire_get(entry, "average")))
+		e = err_set(diag, ERR_INVAL, "%s: request_rate is a total; use per_replica", at);
+	if (e == OK && n_given != 1 && !scrapes_calls)
 		e = err_set(diag, ERR_INVAL, "%s: %s takes %s%s", at, subject,
 		    n_allowed > 1 ? "either " : "", buf_cstr(&targets));
 	buf_fini(&targets);

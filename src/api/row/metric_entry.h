@@ -58,6 +58,9 @@ struct metric_entry {
 /* Parses an entry without validating it. The result borrows from `entry`. */
 void metric_entry_read(struct value entry, struct metric_entry *ret);
 
+/* Returns false for an entry without a target value, which only scrapes calls. */
+bool metric_entry_has_target(const struct metric_entry *entry);
+
 /* Validates an entry. Returns ERR_INVAL with a message that starts with `at`. */
 MUST_CHECK enum err metric_entry_check(struct value entry, const char *at,
     struct diag *diag);

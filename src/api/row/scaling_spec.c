@@ -95,7 +95,8 @@ scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec)
 		struct metric_entry metric;
 
 		metric_entry_read(spec->metrics.items[i], &metric);
-		if (metric.name.len != 0 && !metric_name_is_builtin(metric.name) &&
+		if (metric.from == METRIC_FROM_AGENTS && metric.name.len != 0 &&
+		    !metric_name_is_builtin(metric.name) &&
 		    !has_name(queries, metric.name) &&
 		    !has_name(gauges, metric.name))
 			gauges = with_name(arena, gauges, metric.name,

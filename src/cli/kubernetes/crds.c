@@ -94,7 +94,8 @@ metrics_schema(struct arena *arena, struct value schema)
 	avec_push(arena, &rules, RULE(arena_printf(arena, "%s <= 1",
 	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, true)), "specify at most one of: %s",
 	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, false)));
-	avec_push(arena, &rules, RULE(arena_printf(arena, "%s == 1",
+	avec_push(arena, &rules, RULE(arena_printf(arena, "%s == 1 || "
+	    "has(self.scrape) && has(self.name) && self.name == \"request_rate\"",
 	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, true)), "specify exactly one of: %s",
 	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, false)));
 	for (const struct metric_field *f = metric_fields; f->name != NULL; f++)

@@ -165,6 +165,9 @@ add_metric_form(unsigned source_bit, struct buf *out)
 	for (f = metric_fields; f->name != NULL; f++)
 		if ((f->sources & source_bit) != 0 && f->role == METRIC_ROLE_TARGET)
 			buf_printf(out, "%s{\"required\": [\"%s\"]}", separator(out), f->name);
+	if (source_bit == 1u << METRIC_FROM_SCRAPE) /* It may only supply the calls. */
+		buf_add_c(out, ", {\"allOf\": [{\"properties\": {\"name\": {\"enum\": "
+		    "[\"request_rate\"]}}}], \"not\": {\"required\": [\"per_replica\"]}}");
 	buf_add_c(out, "], \"not\": {\"anyOf\": [");
 	for (f = metric_fields; f->name != NULL; f++)
 		if (f->sources != 0 && (f->sources & source_bit) == 0)

@@ -184,6 +184,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	}
 	record_limits(server, report.region, msg.limits);
 	wake_targets(server, peer, &report, msg.wake);
+	windows_set_samples(server->windows, agent, msg.samples, clock_wall_ns());
 	/* A pure heartbeat has nothing for the windows. */
 	if (report.n_buckets == 0 && !report.bye &&
 	    !value_defined(msg.observed) && !value_defined(msg.hooks) &&

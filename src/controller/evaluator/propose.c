@@ -298,6 +298,9 @@ propose_checkpoint(struct tick_job *job)
 		targets[i] = (struct checkpoint_target){ outcome->key,
 			&outcome->observed,
 			value_get(job->queried, value_string(outcome->key)) };
+		if (value_defined(outcome->result.sampled))
+			targets[i].queried = value_object_with(arena, targets[i].queried,
+			    value_string_c(PIPELINE_SAMPLED), outcome->result.sampled);
 	}
 	rows = checkpointer_build_rows(&job->evaluator->checkpointer,
 	    job->tick_ns, regions, job->usage.n, targets, job->outcomes.n,

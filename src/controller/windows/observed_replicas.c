@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "api/wire/wire.h"
+#include "api/wire/sample.h"
 
 enum { VERIFIED_TTL_S = 10 }; /* how long an actuator check is cached */
 
@@ -74,6 +74,26 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 }
 
 void
+observed_replicas_set_samples(struct map *map, struct str agent, struct value samples,
+    int64_t wall_ns)
+{
+	for (uint32_t i = 0; samples.tag == VALUE_OBJECT && i < samples.len; i++) {
+		struct value key = samples.pairs[i].key;
+		struct observed_replicas *observed = key.tag != VALUE_STRING ? NULL :
+		    map_get(map, value_str(key));
+
+		if (observed == NULL || !str_eq_c(agent, observed->agent) ||
+		    wall_ns - observed->at_ns > SAMPLE_STALE_S * NS_PER_S)
+			continue;
+		buf_clear(&observed->samples);
+		value_to_msgpack(samples.pairs[i].val, &observed->samples);
+		observed->samples_ns = wall_ns;
+		if (observed->samples.len > SAMPLES_BYTES_MAX || value_depth(samples.pairs[i].val) > 2)
+			buf_fini(&observed->samples);
+	}
+}
+
+void
 observed_replicas_expire(struct map *map, int64_t wall_ns)
 {
 	int64_t old_ns = wall_ns - OBSERVED_TTL_S * NS_PER_S;
@@ -85,6 +105,7 @@ observed_replicas_expire(struct map *map, int64_t wall_ns)
 		if (observed->at_ns >= old_ns)
 			continue;
 		IGNORE_RESULT(map_delete(map, e->key));
+		buf_fini(&observed->samples);
 		mem_free(observed->key);
 		mem_free(observed);
 	}
@@ -107,5 +128,6 @@ observed_replicas_get(const struct map *map, struct str key)
 		.ready = (uint32_t)MIN(observed->ready, replicas),
 		.takeover = observed->takeover, .delegated = observed->delegated,
 		.yielded = observed->yielded, .rolling = observed->rolling,
+		.samples = buf_str(&observed->samples), .samples_ns = observed->samples_ns,
 		.at_ns = observed->at_ns, .since_ns = observed->since_ns };
 }

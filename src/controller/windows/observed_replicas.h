@@ -22,6 +22,8 @@ struct observed_replicas {
 	uint64_t token; /* lease token; 0 if the target names its agent */
 	int64_t at_ns; /* time of the last report */
 	int64_t since_ns; /* time of the last change; 0 if there was none */
+	struct buf samples; /* as in struct pipeline_observed */
+	int64_t samples_ns;
 };
 
 /* Returns true if `agent` is the actuator of the target under the lease
@@ -34,6 +36,11 @@ typedef bool observed_is_actuator_fn(void *arg, struct str key,
 void observed_replicas_update(struct map *map, struct str agent,
     struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
     void *arg);
+
+/* Records the `samples` of an agent's report, for the targets whose replicas that agent
+ * currently reports. Ignores those of a target beyond SAMPLES_BYTES_MAX. */
+void observed_replicas_set_samples(struct map *map, struct str agent, struct value samples,
+    int64_t wall_ns);
 
 /* Removes the targets that have not been reported for OBSERVED_TTL_S. */
 void observed_replicas_expire(struct map *map, int64_t wall_ns);

@@ -85,6 +85,13 @@ windows_update_observed(struct windows *windows, struct str agent,
 	    is_actuator, arg);
 }
 
+void
+windows_set_samples(struct windows *windows, struct str agent, struct value samples,
+    int64_t wall_ns)
+{
+	observed_replicas_set_samples(&windows->observed, agent, samples, wall_ns);
+}
+
 struct pipeline_observed
 windows_get_observed(const struct windows *windows, struct str key)
 {

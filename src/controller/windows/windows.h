@@ -46,11 +46,15 @@ void windows_update_observed(struct windows *windows, struct str agent,
     struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
     void *arg);
 
+/* Calls observed_replicas_set_samples() on the windows' map. Needs the mutex. */
+void windows_set_samples(struct windows *windows, struct str agent, struct value samples,
+    int64_t wall_ns);
+
 /* Returns the forecasters, which may be accessed only with the mutex held. */
 struct forecasters *windows_forecasters(struct windows *windows);
 
 /* Returns the replica count that the target's actuator last reported, and the
- * target's forecaster, which is valid only until the mutex is released. Needs
+ * target's forecaster and samples, which are valid only until the mutex is released. Needs
  * the mutex. */
 struct pipeline_observed windows_get_observed(const struct windows *windows,
     struct str key);

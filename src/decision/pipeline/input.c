@@ -127,18 +127,28 @@ circuits_value(const struct object *object)
 	return value_object_from(pairs, n);
 }
 
+/* The default is omitted, so that the inputs of earlier decisions replay unchanged. */
+static struct value
+tolerance_value(int64_t percent)
+{
+	return percent == 10 ? VALUE_UNDEF : value_int(percent);
+}
+
 struct value
-spec_value(struct arena *arena, const struct row_target_spec *spec)
+spec_value(struct arena *arena, const struct row_target_spec *spec,
+    const struct scale_settings *settings)
 {
 	double latency_ms, budget;
 
-	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
+	return OBJECT(arena, { "down_tolerance", tolerance_value(settings->down_tolerance) },
+	    { "max", value_int(clamp_replicas(spec->max)) },
 	    { "metrics", spec->metrics },
 	    { "min", value_int(clamp_replicas(spec->min)) },
 	    { "parameters", spec->parameters },
 	    { "slo", !scaling_spec_slo(spec, &latency_ms, &budget) ? VALUE_UNDEF :
 	    OBJECT(arena, { "budget", metric_round(arena, budget) },
-	    { "p99_latency_ms", metric_round(arena, latency_ms) }) });
+	    { "p99_latency_ms", metric_round(arena, latency_ms) }) },
+	    { "up_tolerance", tolerance_value(settings->up_tolerance) });
 }
 
 struct value
@@ -223,7 +233,7 @@ input_target(struct object *object, const struct target_windows *windows,
 	    { "requested_replicas", in->requested_known ?
 	    value_int(in->requested) : VALUE_UNDEF },
 	    { "service", row_text(object->service) },
-	    { "spec", spec_value(arena, &object->target->spec) },
+	    { "spec", spec_value(arena, &object->target->spec, in->settings) },
 	    { "time", time_value(arena, object->tick->tick_ns) },
 	    { "window", window_value(arena, &windows->long_window, short_window) });
 }

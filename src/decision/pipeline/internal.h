@@ -178,6 +178,17 @@ bool evaluate_client_settings(struct object *object, struct value input,
 struct target_windows {
 	struct window_stats long_window, short_window;
 };
+struct target_sample { /* A metric from Kubernetes. */
+	struct str name;
+	enum metric_from source;
+	bool expected; /* The spec names it. */
+	bool is_mean; /* It is an average over pods. */
+	struct value value; /* Null if it is missing. */
+	const char *error; /* Why it is missing, or NULL. */
+	int64_t age_s; /* Negative if unknown. */
+	bool has_replicas;
+	uint32_t replicas; /* The result of the HPA's formula. */
+};
 struct target_ctx { /* The context of one target at one tick. */
 	struct object object;
 	struct scale_settings settings;
@@ -197,7 +208,9 @@ struct target_ctx { /* The context of one target at one tick. */
 	const char *anomaly, *candidate_divergence;
 	struct value baseline;
 	bool has_query_error;
-	struct value queried; /* Query results by name, or undefined. */
+	struct value queried; /* Query results and samples by name, or undefined. */
+	VEC(struct target_sample) samples;
+	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
@@ -255,6 +268,17 @@ void target_size_propose(struct target_ctx *target);
 /* Makes the count usable if the decision gave it a basis. */
 void target_size_end(struct target_ctx *target,
     const struct scale_decision *decision);
+
+/* Samples from Kubernetes (samples.c) */
+
+/* Decodes pipeline_observed.samples into `arena`. Returns undefined if there are none. */
+struct value samples_decode(struct arena *arena, struct str bytes);
+/* Reads the samples, and adds them to the query results and the evidence. */
+void target_read_samples(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Returns `input` with `hpa_replicas`. `means_only` keeps only the counts that would be
+ * the same at any size of the target. */
+struct value target_with_hpa_replicas(const struct target_ctx *target, struct value input,
+    bool means_only);
 
 /* Missing and late metrics (metric_status.c, metric_delay.c) */
 
@@ -351,7 +375,8 @@ uint64_t circuit_agent_streak(struct circuit_ctx *d, struct str agent);
 struct value history_value(struct arena *arena,
     const struct scale_memory *memory);
 /* Returns input.spec, which borrows from `spec`. */
-struct value spec_value(struct arena *arena, const struct row_target_spec *spec);
+struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
+    const struct scale_settings *settings);
 /* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
 /* Returns the state that agents enforce; for a per-zone circuit, the worst one. */

@@ -5,13 +5,14 @@
  * missing_metric_s. The guard state records which built-in metrics were
  * reported, so a restart or a leader change does not forget them. That record
  * changes only when a metric appears or disappears. */
+#include "api/wire/sample.h"
 #include "decision/pipeline/internal.h"
 
 enum {
 	/* A level such as CPU stays valid for at least this long. Counts do
 	 * not, because each unreported second lowers their rate. */
 	LEVEL_VALID_S = 15,
-	STATUS_MAX = 7 + 2 * SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
+	STATUS_MAX = 7 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 
 enum metric_state { STATE_FRESH, STATE_STALE, STATE_MISSING };
@@ -20,17 +21,16 @@ static const char *const state_names[] = { "fresh", "stale", "missing" };
 static const struct builtin {
 	const char *name;
 	enum metric_measure measure;
-	const char *resource; /* Its name in the spec's `metrics`, or NULL. */
 	bool needs_calls; /* It has no value while the target is idle. */
 	bool primary; /* It represents its measure. */
 } builtins[] = {
-	{ "cpu_avg", MEASURE_CPU, "cpu", false, true },
-	{ "error_rate", MEASURE_CALLS, NULL, true, false },
-	{ "memory_avg", MEASURE_MEMORY, "memory", false, true },
-	{ "p99_latency_ms", MEASURE_LATENCY, NULL, true, true },
-	{ "rejected_rate", MEASURE_CALLS, NULL, true, false },
-	{ "request_rate", MEASURE_CALLS, NULL, false, true },
-	{ "slow_rate", MEASURE_CALLS, NULL, true, false },
+	{ "cpu_avg", MEASURE_CPU, false, true },
+	{ "error_rate", MEASURE_CALLS, true, false },
+	{ "memory_avg", MEASURE_MEMORY, false, true },
+	{ "p99_latency_ms", MEASURE_LATENCY, true, true },
+	{ "rejected_rate", MEASURE_CALLS, true, false },
+	{ "request_rate", MEASURE_CALLS, false, true },
+	{ "slow_rate", MEASURE_CALLS, true, false },
 };
 
 struct status {
@@ -38,6 +38,7 @@ struct status {
 	int64_t age_s; /* Negative if unknown. */
 	unsigned sources; /* Bit mask of metric_source values. */
 	struct str error; /* Why it is missing, if that is known. */
+	const char *api; /* The source of a sample, or NULL. */
 };
 
 struct survey {
@@ -46,6 +47,7 @@ struct survey {
 	struct window_freshness freshness;
 	bool idle; /* The request rate is known to be zero. */
 	bool at_zero; /* No replica exists that could report. */
+	bool may_use_resources; /* The spec does not list all that the policy needs. */
 	bool has_fresh; /* Some metric is fresh. */
 	struct value_pair *pairs; /* The members of input.metric_status. */
 	size_t n;
@@ -70,9 +72,11 @@ static void
 add_status(struct survey *s, struct str name, struct status status, bool expected)
 {
 	struct arena *arena = s->d->object.arena;
-	struct value source = sources_value(arena, status.sources);
+	struct value source = status.api != NULL ? value_string_c(status.api) :
+	    sources_value(arena, status.sources);
 
-	if ((status.state == STATE_MISSING && !expected) || s->n == STATUS_MAX)
+	if ((status.state == STATE_MISSING && !expected && status.api == NULL) ||
+	    s->n == STATUS_MAX)
 		return;
 	s->pairs[s->n++] = (struct value_pair){ value_string(name), OBJECT(arena,
 	    { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
@@ -137,22 +141,16 @@ is_excused(const struct survey *s, const struct builtin *builtin)
 }
 
 static bool
-is_text(struct value v, const char *text)
-{
-	return text != NULL && v.tag == VALUE_STRING && str_eq_c(value_str(v), text);
-}
-
-static bool
 is_in_spec(const struct survey *s, const struct builtin *builtin)
 {
 	struct value list = s->d->object.target->spec.metrics;
+	struct metric_entry entry;
 
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
-		if (is_text(value_get(list.items[i], value_string_c("name")),
-			builtin->name) ||
-		    is_text(value_get(list.items[i], value_string_c("resource")),
-			builtin->resource))
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
+		metric_entry_read(list.items[i], &entry);
+		if (str_eq_c(metric_entry_name(s->d->object.arena, &entry), builtin->name))
 			return true;
+	}
 	return false;
 }
 
@@ -193,7 +191,7 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 		status.state = STATE_FRESH;
 	if (builtin->primary && (queried || s->at_zero))
 		*last_s = 0;
-	if (queried)
+	if (queried || has_member(s->d->sampled, name))
 		return;
 	if (!is_excused(s, builtin))
 		expected = builtin->primary &&
@@ -241,6 +239,34 @@ add_queries(struct survey *s)
 }
 
 static void
+add_samples(struct survey *s)
+{
+	static const char *const apis[METRIC_FROM__COUNT] = {
+		[METRIC_FROM_RESOURCE] = "metrics.k8s.io",
+		[METRIC_FROM_PODS] = "custom.metrics.k8s.io",
+		[METRIC_FROM_OBJECT] = "custom.metrics.k8s.io",
+		[METRIC_FROM_EXTERNAL] = "external.metrics.k8s.io",
+		[METRIC_FROM_SCRAPE] = "scrape",
+	};
+
+	for (size_t i = 0; i < s->d->samples.n; i++) {
+		const struct target_sample *sample = &s->d->samples.items[i];
+		const struct builtin *builtin = find_builtin(sample->name);
+		bool present = value_is_number(sample->value), expected = sample->expected;
+		struct status status = { !present ? STATE_MISSING :
+			sample->age_s > SAMPLE_STALE_S ? STATE_STALE : STATE_FRESH,
+			present ? sample->age_s : -1, .api = apis[sample->source],
+			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
+
+		/* A policy may depend on CPU or memory that the spec does not name. */
+		if (!expected && builtin != NULL && s->may_use_resources)
+			expected = was_reported(s, builtin->measure, &status);
+		s->d->has_query_error |= expected && sample->error != NULL;
+		add_status(s, sample->name, status, expected);
+	}
+}
+
+static void
 add_gauges(struct survey *s)
 {
 	const struct object *object = &s->d->object;
@@ -250,7 +276,7 @@ add_gauges(struct survey *s)
 		struct str name = value_str(gauges.pairs[i].key);
 		struct metric_freshness sample = { .sample_s = 0 };
 
-		if (has_member(s->queries, name))
+		if (has_member(s->d->queried, name))
 			continue;
 		for (size_t k = 0; k < s->freshness.n_gauges; k++)
 			if (str_eq(name, s->freshness.gauge_names[k]))
@@ -284,6 +310,8 @@ target_add_metric_status(struct target_ctx *d)
 		.metrics = value_get(d->input, value_string_c("metrics")),
 		.queries = object->queries,
 		.at_zero = d->in.observed_known && d->in.observed == 0,
+		.may_use_resources = object->target->spec.metrics.len == 0 ||
+		    value_defined(object->target->spec.slo),
 		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
 
 	window_store_freshness(object->tick->windows,
@@ -293,6 +321,7 @@ target_add_metric_status(struct target_ctx *d)
 	add_queries(&s);
 	add_gauges(&s);
 	add_builtins(&s, true);
+	add_samples(&s);
 	add_builtins(&s, false); /* Their expiry depends on the other metrics. */
 	if (s.unusable.len != 0)
 		d->in.evidence.missing_metrics = one_line(arena, buf_str(&s.unusable));

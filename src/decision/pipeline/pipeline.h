@@ -136,6 +136,8 @@ pipeline_scaling_policy(const struct pipeline_active *active);
 /* The name of the metric, or query, that gives calls per second. */
 #define PIPELINE_RATE "request_rate"
 #define PIPELINE_RATE_BEFORE PIPELINE_RATE " a minute before"
+/* In a backtest's query results, the recorded values of the target's samples. */
+#define PIPELINE_SAMPLED "latest samples"
 
 /* The inputs that all objects of a region share at one tick. Create it with
  * pipeline_tick_init(). All pointers are borrowed. */
@@ -201,6 +203,10 @@ struct pipeline_observed { /* The actuator's latest report. */
 	/* An agent has reported a request that the windows do not show yet. The
 	 * evaluation only takes the target from zero replicas. */
 	bool woken;
+	/* The latest samples from Kubernetes by name, in MessagePack, and when the
+	 * controller received them. They are borrowed like the forecaster. */
+	struct str samples;
+	int64_t samples_ns;
 	/* Changes whenever the actuator gains control of the workload; 0 = none. */
 	uint64_t takeover;
 	bool yielded; /* The actuator leaves the size to someone else. */
@@ -301,6 +307,7 @@ struct pipeline_result {
 	double agreement; /* Fraction of the time in agreement with it. */
 	struct observe_sample sample;
 	struct value input; /* A target's policy input; otherwise undefined. */
+	struct value sampled; /* Values of the samples by name, or undefined. */
 	const char *const *trace; /* A target's trace, also if no decision is recorded. */
 	size_t n_trace;
 	enum row_state state; /* For circuits. */

@@ -466,10 +466,15 @@ is_self_tuning(const struct object *object)
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
+	struct metric_entry entry;
 
-	return (metrics.tag != VALUE_ARRAY || metrics.len == 0) &&
-	    (value_defined(value_get(object->spec, value_string_c("slo"))) ||
-		policy == NULL || !policy->has_scaling || policy->has_self_tuning);
+	for (uint32_t i = 0; metrics.tag == VALUE_ARRAY && i < metrics.len; i++) {
+		metric_entry_read(metrics.items[i], &entry);
+		if (metric_entry_has_target(&entry))
+			return false;
+	}
+	return value_defined(value_get(object->spec, value_string_c("slo"))) ||
+	    policy == NULL || !policy->has_scaling || policy->has_self_tuning;
 }
 
 void

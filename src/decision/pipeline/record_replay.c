@@ -63,6 +63,9 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 				 VALUE_UNDEF,
 	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
 	    .queried = target ? object_query_results(object) : VALUE_UNDEF,
+	    .samples = target ? samples_decode(object->arena, observed->samples) : VALUE_UNDEF,
+	    .samples_time = target && observed->samples.len != 0 ?
+		value_int(observed->samples_ns) : VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
 	    .forecast = value_get(input, value_string_c("forecast")),
@@ -347,6 +350,7 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	struct row_recorded_inputs recording;
 	struct row_proposed_decision proposed;
 	struct window_store *windows;
+	struct buf samples = { 0 };
 
 	row_history_entry_read(from, &entry);
 	row_decision_read(entry.decision, &decision);
@@ -360,6 +364,10 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	tick = restore_tick(policy, &decision, &recording, windows, arena);
 	observed = decode_observed(recording.observed);
 	observed.woken = recording.woken;
+	if (value_defined(recording.samples))
+		value_to_msgpack(recording.samples, &samples);
+	observed.samples = buf_str(&samples);
+	observed.samples_ns = MAX(recording.samples_time, (int64_t)0);
 	if (str_eq_c(decision.kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
 		pipeline_circuit(&tick, entry.object_before, arena, &result);
 	else
@@ -372,5 +380,6 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 		    "metrics: %s is not in the recording",
 		    window_store_replay_miss(windows));
 	window_store_free(windows);
+	buf_fini(&samples);
 	return OK;
 }

@@ -307,6 +307,8 @@ propose(void *ctx, const struct scale_variant *variant)
 	if (value_defined(metrics))
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), metrics);
+	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
+		input = target_with_hpa_replicas(d, input, true);
 	if (variant->n_zeroed != 0)
 		input = target_zero_signals(d, input, variant->n_zeroed);
 	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
@@ -432,7 +434,9 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	/* The input contains the observed count, never the desired one.
 	 * Otherwise a policy that adds one replica would add one at every tick. */
 	d->queried = target_compensate_delay(d, d->queried);
+	target_read_samples(d, observed);
 	d->input = input_target(object, d->windows, d->queried, d->memory, in);
+	d->input = target_with_hpa_replicas(d, d->input, false);
 	target_add_metric_status(d);
 	rescale_input(d, observed->measured);
 	target_add_forecast(d, observed->forecaster);
@@ -665,6 +669,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 		ret->sample = target_observe_sample(&d, decision.desired, observed->own_size);
 	ret->capped = windows.long_window.capped != NULL;
 	ret->input = d.input;
+	ret->sampled = d.sampled;
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
 	object_fini(&d.object);

@@ -85,6 +85,7 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	result->anomaly = copy_text(result->anomaly, arena);
 	result->candidate_divergence = copy_text(result->candidate_divergence,
 	    arena);
+	result->sampled = value_copy(arena, result->sampled);
 	result->row = value_copy(arena, result->row);
 	result->explanation = value_copy(arena, result->explanation);
 	row_input_read(result->input, &input);

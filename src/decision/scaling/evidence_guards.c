@@ -64,6 +64,8 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	*ret_no_data = false;
 	if (e->missing_metrics != NULL)
 		return e->missing_metrics;
+	if (e->has_unmeasured_pods)
+		return "the CPU usage of new pods is not measured yet";
 	if (e->samples < (uint64_t)s->min_samples)
 		return arena_printf(g->arena, "%llu samples, %lld required",
 		    (unsigned long long)e->samples, (long long)s->min_samples);

@@ -264,7 +264,7 @@ spec:
                   - message: 'specify at most one of: resource, query, pods, object, external, scrape'
                     rule: '[has(self.resource), has(self.query), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() <= 1'
                   - message: 'specify exactly one of: utilization, average, perReplica, value'
-                    rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value)].filter(x, x).size() == 1'
+                    rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value)].filter(x, x).size() == 1 || has(self.scrape) && has(self.name) && self.name == "request_rate"'
                   - message: 'container is only valid with: resource'
                     rule: '!has(self.container) || [has(self.resource)].filter(x, x).size() > 0'
                   - message: 'server is only valid with: query'

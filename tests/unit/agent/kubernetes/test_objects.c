@@ -1,4 +1,4 @@
-/* Tests the readers for target keys, workloads and other autoscalers. */
+/* Tests the readers for target keys, Kubernetes objects and scraped metrics. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,6 +7,8 @@
 #include <cmocka.h>
 
 #include "agent/kubernetes/objects.h"
+#include "agent/pod_metrics/series_totals.h"
+#include "kubernetes/resources/quantity.h"
 
 /* Parses JSON that is written with single quotes. */
 static struct value
@@ -88,10 +90,87 @@ autoscaler_that_reads_regent_follows(void **state)
 	arena_free(arena);
 }
 
+static void
+quantities_round_up_to_thousandths(void **state)
+{
+	struct arena *arena = arena_new();
+	struct value cases = parse(arena, "{'250m': 250, '2.007': 2007, '1000001n': 2, '.5k': 500000, "
+	    "'1.5Ki': 1536000, '12e-1': 1200, '1E3': 1000000, '1E': 1e21, '-1u': -1, '0': 0, "
+	    "'': null, 'Mi': null, '1K': null, '1.2.3': null, '1e': null, '9Ei': null, ' 1': null}");
+
+	UNUSED(state);
+	for (uint32_t i = 0; i < cases.len; i++) {
+		double milli = 0;
+
+		if (kube_quantity_parse_milli(cases.pairs[i].key, &milli) !=
+		    value_is_number(cases.pairs[i].val) || milli != value_to_double(cases.pairs[i].val))
+			fail_msg(STR_FMT " gives %g", STR_ARG(value_str(cases.pairs[i].key)), milli);
+	}
+	arena_free(arena);
+}
+
+static void
+selectors_match_and_format(void **state)
+{
+	struct arena *arena = arena_new();
+	struct value labels = parse(arena, "{'a': 'x', 'b': ''}");
+	struct value cases = parse(arena, "{'': true, ' a == x , b=': true, 'a=x,c': false, "
+	    "'a!=x': false, 'c!=x,!d': true, 'a in (y, x)': true, 'a notin (x)': false, "
+	    "'a=x,': null, 'a in x': null, '!a=x': null, 'a x': null, '=x': null}");
+	struct kube_selector selector;
+	struct buf text = { 0 };
+
+	UNUSED(state);
+	for (uint32_t i = 0; i < cases.len; i++)
+		if (!value_eq(cases.pairs[i].val, kube_selector_parse(arena,
+		    value_str(cases.pairs[i].key), &selector, NULL) != OK ? VALUE_NIL :
+		    value_bool(kube_selector_matches(&selector, labels))))
+			fail_msg(STR_FMT, STR_ARG(value_str(cases.pairs[i].key)));
+	assert_int_equal(kube_selector_format(parse(arena, "{'matchLabels': {'a': 'x,b'}}"), &text,
+	    NULL), ERR_INVAL);
+	assert_int_equal(kube_selector_format(parse(arena, "{'matchLabels': {'a': 'x'}, "
+	    "'matchExpressions': [{'key': 'b', 'operator': 'NotIn', 'values': ['y', 'z']}, "
+	    "{'key': 'c', 'operator': 'DoesNotExist'}]}"), &text, NULL), OK);
+	assert_string_equal(buf_cstr(&text), "a=x,b notin (y,z),!c");
+	buf_fini(&text);
+	arena_free(arena);
+}
+
+static void
+scraped_series_are_summed_by_type(void **state)
+{
+	static const struct {
+		const char *metric, *text;
+		bool cumulative;
+		int value, errors;
+	} cases[] = {
+		{ "m", "m{a=\"1\"} 2\nm{a=\"2\"} 3\nm_max 9\nm{a=\"3\"} NaN\n", false, 5, 0 },
+		{ "m_total", "m_total{status=\"5xx\"} 2\nm_total{status=\"404\"} 3\n", true, 5, 2 },
+		{ "m", "# TYPE m counter\nm{grpc_code=\"Internal\"} 2\n", true, 2, 2 },
+		{ "m", "# TYPE m summary\nm{quantile=\"0.5\"} 9\nm_sum 9\nm_count 4\n", true, 4, 0 },
+		{ "m_count", "# TYPE m histogram\nm_bucket{le=\"1\"} 3\nm_count 4\n", true, 4, 0 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct series_totals totals = { 0 };
+
+		assert_int_equal(series_totals_parse(str_from_c(cases[i].text), cases[i].metric,
+		    &(struct kube_selector){ 0 }, &totals, NULL), OK);
+		if (totals.cumulative != cases[i].cumulative || totals.value != cases[i].value ||
+		    totals.errors != cases[i].errors)
+			fail_msg("%s", cases[i].text);
+		series_totals_fini(&totals);
+	}
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(quantities_round_up_to_thousandths),
+		cmocka_unit_test(selectors_match_and_format),
+		cmocka_unit_test(scraped_series_are_summed_by_type),
 		cmocka_unit_test(key_must_name_a_kubernetes_object),
 		cmocka_unit_test(only_active_conditions_are_problems),
 		cmocka_unit_test(autoscaler_that_reads_regent_follows),

@@ -32,6 +32,7 @@ teardown(void **state)
 	for (size_t i = 0; (e = map_next(&w->map, &i)) != NULL;) {
 		struct observed_replicas *observed = e->data;
 
+		buf_fini(&observed->samples);
 		mem_free(observed->key);
 		mem_free(observed);
 	}
@@ -79,6 +80,21 @@ malformed_entries_are_ignored(void **state)
 	update(w, "n1", json(w->arena, "{\"key\":\"a\"}"), T(1));
 	update(w, "n1", VALUE_UNDEF, T(1));
 	assert_int_equal(w->map.n, 0);
+}
+
+static void
+only_the_current_actuator_may_send_samples(void **state)
+{
+	struct env *w = *state;
+	struct value samples = json(w->arena, "{\"eu/shop/deployment/pay\": {\"cpu_avg\": {}}}");
+
+	observed_replicas_set_samples(&w->map, STR("n1"), samples, T(1));
+	report(w, 1, "\"replicas\":4");
+	observed_replicas_set_samples(&w->map, STR("n2"), samples, T(1));
+	observed_replicas_set_samples(&w->map, STR("n1"), samples, T(60));
+	assert_int_equal(observed_replicas_get(&w->map, PAY).samples.len, 0);
+	observed_replicas_set_samples(&w->map, STR("n1"), samples, T(2));
+	assert_int_not_equal(observed_replicas_get(&w->map, PAY).samples.len, 0);
 }
 
 static void
@@ -195,6 +211,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_ENV(malformed_entries_are_ignored),
 		WITH_ENV(latest_report_wins),
+		WITH_ENV(only_the_current_actuator_may_send_samples),
 		WITH_ENV(change_time_is_set_from_the_first_change),
 		WITH_ENV(old_lease_token_is_ignored),
 		WITH_ENV(only_the_actuator_is_trusted),

@@ -411,6 +411,113 @@ unrelated_query_does_not_delay_agent_metrics(void **state)
 	fixture_fini(&w);
 }
 
+/* Samples from Kubernetes */
+
+#define TRACKS(entry, settings) \
+	", \"metrics\": [" entry "], \"settings\": {\"scale_down_stabilization_s\": 0" settings "}"
+#define CPU_50 "{\"resource\": \"cpu\", \"utilization\": 50}"
+/* A CPU sample of pods that request one core each. */
+#define USAGE(milli, pods, more) \
+	"{\"cpu_avg\": {\"source\": 1, \"sum\": " #milli ", \"pods\": " #pods \
+	", \"requests\": " #pods "000" more "}}"
+
+/* Decides for a target whose ready replicas have just changed. */
+static uint32_t
+decide_sampled(struct fixture *w, uint32_t size, uint32_t ready, const char *samples)
+{
+	struct buf bytes = { 0 };
+
+	value_to_msgpack(fixture_json(w, samples), &bytes);
+	w->observed = (struct pipeline_observed){ .known = true, .replicas = size,
+		.requested_known = true, .requested = size, .ready_known = true, .ready = ready,
+		.at_ns = w->tick.tick_ns, .since_ns = w->tick.tick_ns,
+		.samples = buf_str(&bytes), .samples_ns = w->tick.tick_ns,
+		.forecaster = w->observed.forecaster };
+	fixture_target(w);
+	buf_fini(&bytes);
+	return w->result.desired;
+}
+
+static void
+samples_scale_out_at_every_tick_without_overshoot(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("4", TRACKS(CPU_50, "")));
+	assert_int_equal(decide_sampled(&w, 4, 4, USAGE(4000, 4, "")), 8);
+	assert_int_equal(decide_sampled(&w, 8, 4, USAGE(8000, 4, "")), 16);
+	assert_int_equal(decide_sampled(&w, 16, 16, USAGE(8000, 4, "")), 16);
+	assert_int_equal(decide_sampled(&w, 16, 16, USAGE(10000, 4, "")), 20);
+	/* The old pods have shed load to new ones, which are not measured yet. */
+	assert_int_equal(decide_sampled(&w, 20, 20, USAGE(1600, 4, "")), 20);
+	assert_int_equal(decide_sampled(&w, 20, 20, USAGE(8000, 20, "")), 16);
+	fixture_fini(&w);
+}
+
+static void
+own_policy_gets_the_measured_load_per_ready_replica(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "ratio := input.metrics.cpu_avg / 0.5", NOW(""), ROW("4", ""));
+	assert_int_equal(decide_sampled(&w, 4, 4, USAGE(8000, 4, "")), 16);
+	decide_sampled(&w, 16, 16, USAGE(8000, 4, ""));
+	assert_int_equal(w.result.proposed, 16);
+	assert_status(&w, "cpu_avg",
+	    "{'age_s':0,'measured':2,'source':'metrics.k8s.io','state':'fresh'}");
+	fixture_fini(&w);
+}
+
+static void
+samples_follow_the_hpa_unless_data_is_missing(void **state)
+{
+#define LAG TRACKS("{\"name\": \"lag\", \"external\": {\"metric\": \"m\"}, \"value\": 1}", "")
+	static const struct {
+		const char *row, *samples;
+		uint32_t desired;
+	} cases[] = {
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(13999, 25, ""), 25 }, /* Truncated. */
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(14000, 25, ""), 29 }, /* In binary64. */
+		{ ROW("25", TRACKS(CPU_50, ", \"up_tolerance\": 1")), USAGE(12750, 25, ""), 26 },
+		{ ROW("25", TRACKS(CPU_50, ", \"down_tolerance\": 70")), USAGE(5000, 25, ""), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 35"), 10 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 36"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 36"), 50 },
+		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 61"), 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": {\"source\": 1, \"sum\": -1}}", 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": 0.1, \"memory_avg\": []}", 25 },
+		{ ROW("25", LAG), "{\"lag\": {\"source\": 5, \"sum\": 2000, \"pods\": 25}}", 50 },
+		{ ROW("25", LAG), "{\"lag\": {\"source\": 5, \"sum\": 2000}}", 25 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		fixture_init(&w, NULL, NULL, cases[i].row);
+		if (decide_sampled(&w, 25, 25, cases[i].samples) != cases[i].desired)
+			fail_msg("case %zu: %u replicas", i, w.result.desired);
+		fixture_fini(&w);
+	}
+}
+
+static void
+backtest_converts_recorded_samples_to_its_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("8", TRACKS("{\"resource\": \"cpu\", \"average\": 1}", "")));
+	w.tick.queried = fixture_json(&w,
+	    "{\"" KEY "\": {\"" PIPELINE_SAMPLED "\": {\"cpu_usage\": 3}}}");
+	pipeline_target(&w.tick, w.row, &(struct pipeline_observed){ .known = true, .replicas = 8,
+	    .measured = 4, .at_ns = w.tick.tick_ns }, w.arena, &w.result);
+	assert_int_equal(w.result.proposed, 12);
+	fixture_fini(&w);
+}
+
 int
 main(void)
 {
@@ -428,6 +535,10 @@ main(void)
 		cmocka_unit_test(delay_is_taken_from_offset_or_setting),
 		cmocka_unit_test(default_policy_does_not_overshoot_on_late_cpu),
 		cmocka_unit_test(rate_query_is_not_delayed),
+		cmocka_unit_test(samples_scale_out_at_every_tick_without_overshoot),
+		cmocka_unit_test(own_policy_gets_the_measured_load_per_ready_replica),
+		cmocka_unit_test(samples_follow_the_hpa_unless_data_is_missing),
+		cmocka_unit_test(backtest_converts_recorded_samples_to_its_size),
 		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),
 	};
 

@@ -1,0 +1,112 @@
+/* The targets, sources and polls of the pod metrics. */
+#pragma once
+
+#include <sys/queue.h>
+
+#include "agent/kubernetes/workloads.h"
+#include "agent/pod_metrics/pod_metrics.h"
+#include "agent/pod_metrics/pod_sample.h"
+#include "api/row/metric_entry.h"
+#include "kubernetes/client/client.h"
+
+enum { POLL_TIMEOUT_MS = 10000 };
+
+/* A periodic read: of the resource usage in a namespace, or of one other source. */
+struct poll {
+	struct pod_metrics *metrics;
+	enum metric_from from;
+	enum { POLL_IDLE, POLL_QUEUED, POLL_RUNNING } state;
+	TAILQ_ENTRY(poll) link;
+	int64_t due_ns, started_ns; /* Monotonic. */
+	size_t cost; /* Pods or requests of the last run. */
+	/* These exist while it runs. */
+	struct arena *arena;
+	struct map readings;
+	struct k8s_call *call;
+};
+
+/* One metric of a target. Its strings are owned, and never NULL. */
+struct source {
+	struct poll poll; /* A resource uses that of its namespace instead. */
+	struct polled_target *target;
+	char *name;
+	bool in_spec, has_target;
+	bool needs_pods; /* It is per pod, or is multiplied by the ready pods. */
+	char *container, *metric, *selector, *api_version, *kind, *object, *path;
+	struct resource_query query;
+	unsigned port;
+	struct pod_scraper *scraper; /* NULL before the first scrape. */
+
+	int64_t read_ns; /* Monotonic; 0 before the first result. */
+	struct wire_sample sample;
+	char *error; /* NULL if `sample` is valid. */
+};
+
+struct polled_namespace {
+	struct poll poll;
+	char *name;
+	LIST_HEAD(, polled_target) targets;
+};
+
+struct polled_target {
+	char *key;
+	struct polled_namespace *namespace;
+	LIST_ENTRY(polled_target) link;
+	TAILQ_ENTRY(polled_target) unsent_link;
+	bool unsent;
+	uint64_t spec_hash;
+	size_t n_sources;
+	struct source sources[];
+};
+
+/* The polls of one kind of source. A slow kind does not delay the others. */
+struct poll_queue {
+	TAILQ_HEAD(, poll) waiting;
+	unsigned running;
+	size_t cost; /* Of all its polls. */
+	bool starting; /* Prevents recursion when a poll ends at once. */
+};
+
+struct pod_metrics {
+	const struct agent_runtime *runtime;
+	struct agent_state *state;
+	struct agent_kubernetes *kubernetes;
+	struct http_client *http; /* For scrapes; it has no credentials. */
+	struct net_timer *timer;
+	struct map targets, namespaces;
+	TAILQ_HEAD(, polled_target) unsent;
+	struct poll_queue queues[METRIC_FROM__COUNT];
+};
+
+/* Scheduling and results (pod_metrics.c) */
+
+/* Ends a run that had `cost`, and schedules the next. With ERR_BUSY, which means that
+ * a cache is still loading, that is in a second. */
+void poll_finish(struct poll *poll, enum err e, size_t cost);
+
+/* Stores a sample, or for any `e` but OK and ERR_BUSY the error in `diag`. */
+void source_set(struct source *source, enum err e, const struct wire_sample *sample,
+    const struct diag *diag);
+
+/* Lists the target's pods, like pod_cache_select(). */
+MUST_CHECK enum err polled_target_pods(const struct polled_target *target, struct arena *arena,
+    struct pod_list *ret, struct diag *diag);
+
+/* The metrics APIs (metrics_api.c). Each function leads to one poll_finish(). */
+
+/* Starts to read the resource usage of a namespace. */
+void resource_poll_start(struct poll *poll);
+
+/* Starts to read a source from the custom or external metrics API. */
+void adapter_poll_start(struct poll *poll);
+
+/* Scraping (pod_scraper.c) */
+
+/* Starts to scrape the pods of a source, and leads to one poll_finish(). */
+void scrape_poll_start(struct poll *poll);
+
+/* Counts one second of calls, if the source is the request rate. Accepts NULL. */
+void pod_scraper_count_calls(struct pod_scraper *scraper);
+
+/* Cancels the scrapes and frees the scraper. Accepts NULL. */
+void pod_scraper_free(struct pod_scraper *scraper);

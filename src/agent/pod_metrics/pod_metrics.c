@@ -1,0 +1,406 @@
+/* Follows the agent's targets, and schedules the polls of their sources in one FIFO
+ * queue per kind.
+ *
+ * Polls fall on the same wall-clock grid as the controllers' ticks, which are evaluated
+ * two seconds late. A tick therefore sees a sample that was read just before it. */
+#include "agent/pod_metrics/internal.h"
+#include "net/http/client.h"
+
+enum {
+	INTERVAL_S = 5,
+	INTERVAL_MAX_S = 15, /* The HPA's sync period. */
+	REPORT_BYTES = 256 << 10,
+};
+
+static const struct {
+	void (*start)(struct poll *poll);
+	unsigned concurrency;
+	size_t cost_per_s; /* Polling slows down to stay below this rate. */
+	const char *failure;
+} kinds[METRIC_FROM__COUNT] = {
+	[METRIC_FROM_RESOURCE] = { resource_poll_start, 2, 1000, "FailedGetResourceMetric" },
+	[METRIC_FROM_PODS] = { adapter_poll_start, 2, 10, "FailedGetPodsMetric" },
+	[METRIC_FROM_OBJECT] = { adapter_poll_start, 2, 10, "FailedGetObjectMetric" },
+	[METRIC_FROM_EXTERNAL] = { adapter_poll_start, 3, 10, "FailedGetExternalMetric" },
+	[METRIC_FROM_SCRAPE] = { scrape_poll_start, 8, 200, "FailedScrape" },
+};
+
+/* Polls */
+
+static void
+queue_run(struct pod_metrics *metrics, enum metric_from from)
+{
+	struct poll_queue *queue = &metrics->queues[from];
+	struct poll *poll;
+
+	if (queue->starting)
+		return;
+	queue->starting = true;
+	while (queue->running < kinds[from].concurrency &&
+	    (poll = TAILQ_FIRST(&queue->waiting)) != NULL) {
+		TAILQ_REMOVE(&queue->waiting, poll, link);
+		queue->running++;
+		poll->state = POLL_RUNNING;
+		poll->started_ns = clock_mono_ns();
+		poll->arena = arena_new();
+		kinds[from].start(poll);
+	}
+	queue->starting = false;
+}
+
+static void
+poll_enqueue_if_due(struct poll *poll, int64_t now_ns)
+{
+	if (poll->state != POLL_IDLE || now_ns < poll->due_ns)
+		return;
+	poll->state = POLL_QUEUED;
+	TAILQ_INSERT_TAIL(&poll->metrics->queues[poll->from].waiting, poll, link);
+}
+
+static void
+poll_reset(struct poll *poll)
+{
+	struct poll_queue *queue = &poll->metrics->queues[poll->from];
+
+	if (poll->state == POLL_QUEUED)
+		TAILQ_REMOVE(&queue->waiting, poll, link);
+	queue->running -= poll->state == POLL_RUNNING;
+	queue->cost -= poll->cost;
+	k8s_call_cancel(poll->call);
+	map_fini(&poll->readings);
+	arena_free(poll->arena);
+	*poll = (struct poll){ poll->metrics, poll->from };
+}
+
+static int64_t
+interval_ns(const struct pod_metrics *metrics, enum metric_from from)
+{
+	uint64_t step_s = MIN(MAX(metrics->runtime->config->observe_ms / 1000, 1), INTERVAL_S);
+	uint64_t steps = 1 + metrics->queues[from].cost / (kinds[from].cost_per_s * step_s);
+
+	return (int64_t)MIN(steps * step_s, INTERVAL_MAX_S) * NS_PER_S;
+}
+
+void
+poll_finish(struct poll *poll, enum err e, size_t cost)
+{
+	int64_t now_ns = clock_mono_ns(), period_ns;
+	/* A source that fails slowly must leave its slot to the others most of the time. */
+	int64_t pause_ns = e == OK ? 0 : 3 * MIN(now_ns - poll->started_ns,
+	    POLL_TIMEOUT_MS * NS_PER_MS);
+
+	poll->call = NULL;
+	poll_reset(poll);
+	poll->cost = cost;
+	poll->metrics->queues[poll->from].cost += cost;
+	period_ns = e == ERR_BUSY ? NS_PER_S : interval_ns(poll->metrics, poll->from);
+	poll->due_ns = now_ns + pause_ns + period_ns - (clock_wall_ns() + pause_ns) % period_ns;
+	queue_run(poll->metrics, poll->from);
+}
+
+/* Sources */
+
+static char *
+text_copy(struct str text)
+{
+	return mem_memdup0(text.len == 0 ? "" : text.p, text.len);
+}
+
+static void
+source_add(struct polled_target *target, struct arena *arena, const struct metric_entry *entry,
+    bool in_spec)
+{
+	struct str name = metric_entry_name(arena, entry);
+	struct source *source = &target->sources[target->n_sources];
+
+	for (size_t i = 0; i < target->n_sources; i++)
+		if (str_eq_c(name, target->sources[i].name))
+			return;
+	target->n_sources++;
+	*source = (struct source){ .poll = { target->namespace->poll.metrics, entry->from },
+		.target = target, .name = text_copy(name), .in_spec = in_spec,
+		.has_target = metric_entry_has_target(entry),
+		.needs_pods = entry->from == METRIC_FROM_SCRAPE ||
+		    !value_defined(entry->per_replica),
+		.container = text_copy(entry->container),
+		.metric = text_copy(k8s_string(entry->source, "metric")),
+		.selector = text_copy(k8s_string(entry->source, "selector")),
+		.api_version = text_copy(wire_str_or(entry->source, "api_version", STR("v1"))),
+		.kind = text_copy(k8s_string(entry->source, "kind")),
+		.object = text_copy(k8s_string(entry->source, "name")),
+		.path = text_copy(wire_str_or(entry->source, "path", STR("/metrics"))),
+		.port = (unsigned)k8s_u64(entry->source, "port") };
+	source->query = (struct resource_query){
+		str_eq_c(entry->resource, "cpu") ? POD_CPU : POD_MEMORY, source->container,
+		.needs_requests = !value_defined(entry->average) };
+}
+
+static void
+source_fini(struct source *source)
+{
+	char *texts[] = { source->name, source->container, source->metric, source->selector,
+		source->api_version, source->kind, source->object, source->path, source->error };
+
+	pod_scraper_free(source->scraper);
+	poll_reset(&source->poll);
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+		mem_free(texts[i]);
+}
+
+void
+source_set(struct source *source, enum err e, const struct wire_sample *sample,
+    const struct diag *diag)
+{
+	struct polled_target *target = source->target;
+
+	if (e == ERR_BUSY)
+		return;
+	mem_free(source->error);
+	source->error = NULL;
+	source->sample = e == OK ? *sample : (struct wire_sample){ 0 };
+	source->read_ns = clock_mono_ns();
+	if (e != OK) {
+		source->error = mem_memdup0(diag->text, strnlen(diag->text, SAMPLE_ERROR_MAX));
+		utf8_sanitize(source->error);
+	}
+	if (!target->unsent)
+		TAILQ_INSERT_TAIL(&source->poll.metrics->unsent, target, unsent_link);
+	target->unsent = true;
+}
+
+/* Targets */
+
+static const struct workload *
+workload_get(const struct pod_metrics *metrics, struct str key)
+{
+	return workloads_get(agent_kubernetes_workloads(metrics->kubernetes), key);
+}
+
+enum err
+polled_target_pods(const struct polled_target *target, struct arena *arena,
+    struct pod_list *ret, struct diag *diag)
+{
+	const struct pod_metrics *metrics = target->namespace->poll.metrics;
+	const struct workload *workload = workload_get(metrics, str_from_c(target->key));
+
+	if (workload == NULL || !workload->observed)
+		return err_set(diag, ERR_NOTFOUND, "the workload cannot be read");
+	return pod_cache_select(agent_kubernetes_pods(metrics->kubernetes), arena,
+	    workload->namespace, workload->selector, ret, diag);
+}
+
+/* Returns the `metrics` of a target's spec as an array. */
+static struct value
+spec_metrics(const struct pod_metrics *metrics, struct str key)
+{
+	struct value list = state_cache_target(agent_state_cache(metrics->state), key)->spec.metrics;
+
+	return list.tag == VALUE_ARRAY ? list : value_array(NULL, 0);
+}
+
+static struct polled_namespace *
+namespace_get(struct pod_metrics *metrics, const char *name)
+{
+	struct polled_namespace *namespace = map_get(&metrics->namespaces, str_from_c(name));
+
+	if (namespace == NULL) {
+		namespace = mem_zalloc(sizeof(*namespace));
+		namespace->poll = (struct poll){ metrics, METRIC_FROM_RESOURCE };
+		namespace->name = mem_strdup(name);
+		map_put(&metrics->namespaces, str_from_c(namespace->name), namespace);
+	}
+	return namespace;
+}
+
+/* Every target gets cpu_avg and memory_avg, since any policy may read them. */
+static void
+target_add(struct pod_metrics *metrics, const struct workload *workload)
+{
+	struct value list = spec_metrics(metrics, str_from_c(workload->key));
+	struct polled_target *target = mem_zalloc(sizeof(*target) +
+	    (list.len + POD_RESOURCES) * sizeof(*target->sources));
+	struct arena *arena = arena_new();
+	struct metric_entry entry;
+
+	target->key = mem_strdup(workload->key);
+	target->spec_hash = value_hash(list);
+	target->namespace = namespace_get(metrics, workload->namespace);
+	LIST_INSERT_HEAD(&target->namespace->targets, target, link);
+	map_put(&metrics->targets, str_from_c(target->key), target);
+	for (uint32_t i = 0; i < list.len; i++) {
+		metric_entry_read(list.items[i], &entry);
+		if (kinds[entry.from].start != NULL)
+			source_add(target, arena, &entry, true);
+	}
+	for (unsigned i = 0; i < POD_RESOURCES; i++)
+		source_add(target, arena, &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
+		    .resource = str_from_c(pod_resource_name(i)) }, false);
+	arena_free(arena);
+}
+
+static void
+target_remove(struct pod_metrics *metrics, struct polled_target *target)
+{
+	struct polled_namespace *namespace = target->namespace;
+
+	for (size_t i = 0; i < target->n_sources; i++)
+		source_fini(&target->sources[i]);
+	if (target->unsent)
+		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
+	LIST_REMOVE(target, link);
+	map_delete(&metrics->targets, str_from_c(target->key));
+	mem_free(target->key);
+	mem_free(target);
+	if (!LIST_EMPTY(&namespace->targets))
+		return;
+	poll_reset(&namespace->poll);
+	map_delete(&metrics->namespaces, str_from_c(namespace->name));
+	mem_free(namespace->name);
+	mem_free(namespace);
+}
+
+static void
+targets_sync(struct pod_metrics *metrics)
+{
+	const struct workloads *workloads = agent_kubernetes_workloads(metrics->kubernetes);
+	const struct workload *workload;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
+		struct polled_target *target = entry->data;
+
+		workload = workloads_get(workloads, entry->key);
+		if (workload == NULL || !workload->observed ||
+		    target->spec_hash != value_hash(spec_metrics(metrics, entry->key)))
+			target_remove(metrics, target);
+	}
+	for (size_t i = 0; (workload = workloads_next(workloads, &i)) != NULL;)
+		if (workload->observed && !map_has(&metrics->targets, str_from_c(workload->key)))
+			target_add(metrics, workload);
+}
+
+/* Runs just after the start of each second. */
+static void
+on_timer(void *data)
+{
+	enum { MARGIN_MS = 50 };
+	struct pod_metrics *metrics = data;
+	int64_t now_ns = clock_mono_ns();
+	struct map_entry *entry;
+
+	targets_sync(metrics);
+	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
+		struct polled_target *target = entry->data;
+
+		poll_enqueue_if_due(&target->namespace->poll, now_ns);
+		for (size_t k = 0; k < target->n_sources; k++) {
+			pod_scraper_count_calls(target->sources[k].scraper);
+			if (target->sources[k].poll.from != METRIC_FROM_RESOURCE)
+				poll_enqueue_if_due(&target->sources[k].poll, now_ns);
+		}
+	}
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		queue_run(metrics, from);
+	uv_update_time(metrics->runtime->loop);
+	net_timer_start(metrics->timer,
+	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
+}
+
+struct pod_metrics *
+pod_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
+    struct agent_kubernetes *kubernetes)
+{
+	struct pod_metrics *metrics;
+
+	if (kubernetes == NULL)
+		return NULL;
+	metrics = mem_alloc(sizeof(*metrics));
+	*metrics = (struct pod_metrics){ runtime, state, kubernetes,
+		.http = http_client_new(runtime->loop),
+		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
+	TAILQ_INIT(&metrics->unsent);
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		TAILQ_INIT(&metrics->queues[from].waiting);
+	net_timer_start(metrics->timer, 0, 0);
+	return metrics;
+}
+
+void
+pod_metrics_free(struct pod_metrics *metrics)
+{
+	struct map_entry *entry;
+
+	if (metrics == NULL)
+		return;
+	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;)
+		target_remove(metrics, entry->data);
+	map_fini(&metrics->targets);
+	map_fini(&metrics->namespaces);
+	http_client_free(metrics->http);
+	net_timer_free(metrics->timer);
+	mem_free(metrics);
+}
+
+/* Results */
+
+const char *
+pod_metrics_error(const struct pod_metrics *metrics, struct str key, const char **ret_reason)
+{
+	const struct polled_target *target = metrics == NULL ? NULL :
+	    map_get(&metrics->targets, key);
+	const struct workload *workload = target == NULL ? NULL : workload_get(metrics, key);
+
+	for (size_t i = 0; workload != NULL && i < target->n_sources; i++) {
+		const struct source *source = &target->sources[i];
+		enum metric_from from = source->poll.from;
+
+		if (source->in_spec && source->error != NULL && (workload->requested != 0 ||
+		    from == METRIC_FROM_OBJECT || from == METRIC_FROM_EXTERNAL)) {
+			*ret_reason = kinds[from].failure;
+			return source->error;
+		}
+	}
+	return NULL;
+}
+
+static struct value
+sample_encode(const struct source *source, struct arena *arena)
+{
+#define AMOUNT(name, ...) \
+	{ #name, source->sample.name == 0 ? VALUE_UNDEF : wire_u64(arena, source->sample.name) },
+	return wire_object(arena, (struct wire_field[]){ SAMPLE_AMOUNTS(AMOUNT)
+	    { "source", value_int(source->poll.from) },
+	    { "age_s", value_int((clock_mono_ns() - source->read_ns) / NS_PER_S) },
+	    { "error", wire_text_c(source->error) }, { NULL } });
+#undef AMOUNT
+}
+
+struct value
+pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena)
+{
+	VEC(struct value_pair) pairs = { 0 };
+	struct polled_target *target;
+	struct buf bytes = { 0 };
+
+	while (metrics != NULL && bytes.len < REPORT_BYTES &&
+	    (target = TAILQ_FIRST(&metrics->unsent)) != NULL) {
+		struct value_pair pair = { value_string_c(target->key), value_object_from(NULL, 0) };
+
+		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
+		target->unsent = false;
+		for (size_t i = 0; i < target->n_sources; i++) {
+			const struct source *source = &target->sources[i];
+			/* An entry without a target value only counts calls. */
+			bool wanted = source->has_target || !source->in_spec || source->error != NULL;
+
+			if (source->read_ns != 0 && wanted)
+				pair.val = value_object_with(arena, pair.val,
+				    value_string_c(source->name), sample_encode(source, arena));
+		}
+		avec_push(arena, &pairs, pair);
+		value_to_msgpack(pair.key, &bytes);
+		value_to_msgpack(pair.val, &bytes);
+	}
+	buf_fini(&bytes);
+	return pairs.n == 0 ? VALUE_UNDEF : value_object_from(pairs.items, pairs.n);
+}

@@ -1,0 +1,30 @@
+/* Reads the metrics of this agent's Kubernetes targets: from the resource, custom and
+ * external metrics APIs, and by scraping their pods.
+ *
+ * Those sources have averaged their values already, so the controllers get the latest
+ * sample of each metric rather than a window. A sample includes the pods that it
+ * describes (api/wire/sample.h). Call all functions on the event loop thread. */
+#pragma once
+
+#include "agent/kubernetes/kubernetes.h"
+#include "agent/state/agent_state.h"
+
+struct pod_metrics;
+
+/* Starts polling. Returns NULL if `kubernetes` is NULL, which the other functions
+ * accept. The arguments must outlive the result. */
+struct pod_metrics *pod_metrics_new(const struct agent_runtime *runtime,
+    struct agent_state *state, struct agent_kubernetes *kubernetes);
+
+/* Cancels all requests and frees the component. */
+void pod_metrics_free(struct pod_metrics *metrics);
+
+/* Returns why a metric that the target's spec names cannot be read, or NULL. Then sets
+ * `*ret_reason` to the reason that an HPA's condition would have, such as
+ * FailedGetResourceMetric. Both are valid until control returns to the event loop. */
+const char *pod_metrics_error(const struct pod_metrics *metrics, struct str key,
+    const char **ret_reason);
+
+/* Returns the samples of the targets that have new ones, as {key: {name: sample}} in
+ * `arena`, or undefined. What exceeds the size of one report waits for the next call. */
+struct value pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena);

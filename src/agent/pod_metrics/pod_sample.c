@@ -1,0 +1,186 @@
+/* Classification of pods as measured, unready or missing, by the rules of the HPA. */
+#include "agent/pod_metrics/pod_sample.h"
+
+#include "kubernetes/client/client.h"
+#include "kubernetes/resources/quantity.h"
+
+enum { /* The defaults of kube-controller-manager's flags of the same names. */
+	CPU_INITIALIZATION_PERIOD_MS = 300000,
+	INITIAL_READINESS_DELAY_MS = 30000,
+};
+
+void
+sample_amount_add(uint64_t *sum, double amount)
+{
+	*sum = (uint64_t)MIN((double)*sum + amount, 0x1p62);
+}
+
+static const char *
+text_copy(struct arena *arena, struct str text)
+{
+	return arena_strndup(arena, text.p, text.len);
+}
+
+static struct pod_reading *
+reading_add(struct map *readings, struct arena *arena, struct str pod)
+{
+	struct pod_reading *reading = arena_zalloc(arena, sizeof(*reading));
+
+	map_put(readings, str_from_c(text_copy(arena, pod)), reading);
+	return reading;
+}
+
+void
+pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod, double value)
+{
+	reading_add(readings, arena, pod)->value = value;
+}
+
+void
+pod_readings_add_usage(struct map *readings, struct arena *arena, struct value object)
+{
+	struct pod_reading *reading = reading_add(readings, arena,
+	    k8s_string(object, "metadata.name"));
+	struct value containers = k8s_array(object, "containers");
+	int64_t ns;
+
+	if (clock_parse_rfc3339(k8s_string(object, "timestamp"), &ns))
+		reading->window_start_ms = ns / NS_PER_MS;
+	if (clock_parse_duration(text_copy(arena, k8s_string(object, "window")), &ns))
+		reading->window_start_ms -= ns / NS_PER_MS;
+	for (uint32_t i = 0; i < containers.len; i++) {
+		struct value amounts = k8s_field(containers.items[i], "usage");
+		struct container_usage usage = {
+			text_copy(arena, k8s_string(containers.items[i], "name")) };
+
+		for (unsigned k = 0; k < POD_RESOURCES; k++)
+			if (!kube_quantity_parse_milli(k8s_field(amounts, pod_resource_name(k)),
+			    &usage.amounts[k]))
+				usage.amounts[k] = -1;
+		avec_push(arena, &reading->containers, usage);
+	}
+}
+
+static bool
+is_selected(const struct resource_query *query, const char *container)
+{
+	return query->container[0] == '\0' || strcmp(query->container, container) == 0;
+}
+
+/* Finds a pod's usage, which is negative if that of any container is unknown. */
+static enum err
+usage_get(const struct pod *pod, const struct pod_reading *reading,
+    const struct resource_query *query, double *ret, struct diag *diag)
+{
+	bool found = false, complete = true;
+	double sum = 0;
+
+	for (size_t i = 0; i < reading->containers.n; i++) {
+		const struct container_usage *usage = &reading->containers.items[i];
+
+		if (!is_selected(query, usage->name))
+			continue;
+		found = true;
+		complete &= usage->amounts[query->resource] >= 0;
+		sum += usage->amounts[query->resource];
+	}
+	if (!found && query->container[0] != '\0')
+		return err_set(diag, ERR_NOTFOUND, "the metrics of pod %s have no container %s",
+		    pod->name, query->container);
+	*ret = found && complete ? sum : -1;
+	return OK;
+}
+
+static enum err
+request_get(const struct pod *pod, const struct resource_query *query, double *ret,
+    struct diag *diag)
+{
+	const char *resource = pod_resource_name(query->resource);
+
+	if (query->container[0] == '\0' && pod->requests[query->resource] >= 0) {
+		*ret = pod->requests[query->resource];
+		return OK;
+	}
+	for (uint32_t i = 0; i < pod->n_containers; i++) {
+		const struct pod_container *container = &pod->containers[i];
+
+		if (is_selected(query, container->name) && container->requests[query->resource] < 0)
+			return err_set(diag, ERR_NOTFOUND, "missing request for %s in container %s "
+			    "of pod %s; set resources.requests.%s, or use an `average` target",
+			    resource, container->name, pod->name, resource);
+		if (strcmp(query->container, container->name) == 0) {
+			*ret = container->requests[query->resource];
+			return OK;
+		}
+	}
+	return err_set(diag, ERR_NOTFOUND, "pod %s has no container %s", pod->name,
+	    query->container);
+}
+
+/* Returns true if the pod's CPU usage may include its startup. An older pod that was
+ * once ready counts even while it is not, since an overload may be the cause. */
+static bool
+is_starting(const struct pod *pod, const struct pod_reading *reading, int64_t now_ms)
+{
+	bool young = now_ms - pod->start_ms < CPU_INITIALIZATION_PERIOD_MS;
+
+	if (pod->start_ms == 0 || pod->readiness == POD_READY_ABSENT)
+		return true;
+	if (pod->readiness == POD_READY_FALSE)
+		return young || pod->ready_change_ms - pod->start_ms < INITIAL_READINESS_DELAY_MS;
+	return young && reading->window_start_ms < pod->ready_change_ms;
+}
+
+static enum err
+pod_add(struct wire_sample *sample, const struct pod *pod, const struct pod_reading *reading,
+    const struct resource_query *query, int64_t now_ms, struct diag *diag)
+{
+	double value = reading == NULL ? -1 : reading->value, request = 0;
+	enum err e = OK;
+
+	if (query != NULL && reading != NULL)
+		e = usage_get(pod, reading, query, &value, diag);
+	if (e == OK && query != NULL && query->needs_requests)
+		e = request_get(pod, query, &request, diag);
+	if (e != OK || pod->terminating || pod->phase == POD_FAILED)
+		return e;
+	if (pod->phase == POD_PENDING || (value >= 0 && query != NULL &&
+	    query->resource == POD_CPU && is_starting(pod, reading, now_ms))) {
+		sample->unready++;
+		sample_amount_add(&sample->unready_requests, request);
+	} else if (value >= 0) {
+		sample->pods++;
+		sample_amount_add(&sample->requests, request);
+		sample_amount_add(&sample->sum, value);
+	} else {
+		sample->missing++;
+		sample_amount_add(&sample->missing_requests, request);
+	}
+	return OK;
+}
+
+enum err
+pod_sample_build(const struct pod_list *pods, const struct map *readings,
+    const struct resource_query *query, int64_t now_ms, struct wire_sample *ret,
+    struct diag *diag)
+{
+	struct wire_sample sample = { 0 };
+
+	for (size_t i = 0; i < pods->n; i++) {
+		enum err e = pod_add(&sample, pods->items[i],
+		    map_get(readings, str_from_c(pods->items[i]->name)), query, now_ms, diag);
+
+		if (e != OK)
+			return e;
+	}
+	if (sample.pods == 0)
+		return err_set(diag, ERR_NOTFOUND, "%s",
+		    sample.missing != 0 ? "no value was returned for any running pod" :
+		    sample.unready != 0 ? "all pods are Pending or still starting" :
+		    "the workload has no running pods");
+	if (query != NULL && query->needs_requests && sample.requests == 0)
+		return err_set(diag, ERR_NOTFOUND, "the pods request no %s; raise the request, "
+		    "or use an `average` target", pod_resource_name(query->resource));
+	*ret = sample;
+	return OK;
+}

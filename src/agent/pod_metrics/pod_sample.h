@@ -1,0 +1,41 @@
+/* Combines the values of a workload's pods into one sample, and sets aside the pods
+ * that the HPA sets aside. The functions do no I/O and read no clock. */
+#pragma once
+
+#include "agent/kubernetes/pods.h"
+#include "api/wire/sample.h"
+
+struct container_usage {
+	const char *name;
+	double amounts[POD_RESOURCES]; /* thousandths; -1 if not reported */
+};
+
+/* What a metrics API or a scrape says about one pod. */
+struct pod_reading {
+	double value; /* of a metric that is not a resource, in thousandths */
+	int64_t window_start_ms; /* Unix time at which the averaging of usage began */
+	VEC(struct container_usage) containers;
+};
+
+/* The resource that a sample describes. */
+struct resource_query {
+	enum pod_resource resource;
+	const char *container; /* "" for the whole pod */
+	bool needs_requests;
+};
+
+/* Adds a PodMetrics object to `readings`, which maps pod names to readings in `arena`. */
+void pod_readings_add_usage(struct map *readings, struct arena *arena, struct value object);
+
+/* Adds a plain value in thousandths, like pod_readings_add_usage(). */
+void pod_readings_add_value(struct map *readings, struct arena *arena, struct str pod,
+    double value);
+
+/* Builds the sample of a resource, or of plain values if `query` is NULL. Returns
+ * ERR_NOTFOUND if no pod was measured, or if a container or a request is missing. */
+MUST_CHECK enum err pod_sample_build(const struct pod_list *pods, const struct map *readings,
+    const struct resource_query *query, int64_t now_ms, struct wire_sample *ret,
+    struct diag *diag);
+
+/* Adds an amount that is not negative to a sum of a sample, which saturates. */
+void sample_amount_add(uint64_t *sum, double amount);

@@ -1,0 +1,365 @@
+/* Scrapes one metric from each pod of a workload, a few pods at a time.
+ *
+ * A spec chooses only the port and the path. The address is always that of a running
+ * pod of the workload, so a tenant cannot direct the agent anywhere else. */
+#include <arpa/inet.h>
+#include <math.h>
+
+#include "agent/pod_metrics/internal.h"
+#include "agent/pod_metrics/series_totals.h"
+#include "decision/pipeline/pipeline.h"
+#include "net/http/client.h"
+
+enum {
+	SCRAPE_PODS_MAX = 2000, /* Per workload. */
+	SCRAPE_CONCURRENCY = 4, /* Per source. */
+	SCRAPE_TIMEOUT_MS = 2000,
+	SCRAPE_BYTES_MAX = 2 << 20,
+};
+
+struct scraped_pod {
+	struct pod_scraper *scraper;
+	char *uid;
+	const char *name, *url; /* In the arena of the current round. */
+	bool selected, ready;
+	struct http_call *call;
+	struct series_totals last;
+	int64_t last_ns; /* Monotonic; 0 without a baseline. */
+	struct counter_trend trend;
+};
+
+struct call_rates {
+	double calls, errors; /* Per second. */
+};
+
+struct scrape_round {
+	VEC(struct scraped_pod *) waiting;
+	unsigned running, n_baselines;
+	unsigned n_failed; /* Ready pods that did not respond. */
+	struct call_rates rates;
+	const char *error; /* That of the first pod by name, so that it is stable. */
+};
+
+struct pod_scraper {
+	struct source *source;
+	struct kube_selector selector; /* In the arena of the current round. */
+	struct map pods; /* By uid. */
+	struct scrape_round round;
+	struct call_rates rates, remainder; /* Of the last round, and not yet counted. */
+	int64_t rates_ns; /* Monotonic; 0 if the rates are unknown. */
+};
+
+/* Calls */
+
+static bool
+counts_calls(const struct pod_scraper *scraper)
+{
+	return strcmp(scraper->source->name, PIPELINE_RATE) == 0;
+}
+
+/* Adds calls, or latencies, to the target's metric buckets. */
+static void
+update_emit(struct pod_scraper *scraper, const struct metric_update *update)
+{
+	const struct agent_state *state = scraper->source->poll.metrics->state;
+	struct buckets *buckets = agent_state_buckets(state);
+	struct str key = str_from_c(scraper->source->target->key);
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct arena *arena = arena_new();
+	struct diag diag;
+
+	key = pipeline_metric_key(arena, key,
+	    state_cache_target(agent_state_cache(state), key)->spec.service);
+	if (update->counts_calls)
+		buckets_mark_counted(buckets, key, true, now_s);
+	if (update->overflow_index != 0)
+		buckets_mark_overflow(buckets, key, update->overflow_index, now_s);
+	if (!buckets_add_sums(buckets, key, &update->sums, update->latency, update->n_latency,
+	    now_s))
+		source_set(scraper->source, err_set(&diag, ERR_LIMIT, "an agent counts calls for "
+		    "at most %d targets and circuits", BUCKETS_KEYS_MAX), NULL, &diag);
+	buckets_set_source(buckets, key, update->counts_calls ? MEASURE_CALLS : MEASURE_LATENCY,
+	    METRIC_SOURCE_SCRAPE);
+	arena_free(arena);
+}
+
+/* Adds a second at `rate` to `*remainder`, and takes up to `max` whole calls from it. */
+static uint64_t
+calls_take(double *remainder, double rate, uint64_t max)
+{
+	double calls = MIN(*remainder + rate, (double)OUTCOME_COUNT_MAX);
+	uint64_t n = MIN((uint64_t)calls, max);
+
+	*remainder = calls - (double)n;
+	return n;
+}
+
+void
+pod_scraper_count_calls(struct pod_scraper *scraper)
+{
+	struct metric_update update = { .counts_calls = true };
+
+	if (scraper == NULL || !counts_calls(scraper) || scraper->rates_ns == 0 ||
+	    clock_mono_ns() - scraper->rates_ns > SAMPLE_STALE_S * NS_PER_S)
+		return;
+	update.sums.requests = calls_take(&scraper->remainder.calls, scraper->rates.calls,
+	    UINT64_MAX);
+	update.sums.errors = calls_take(&scraper->remainder.errors, scraper->rates.errors,
+	    update.sums.requests);
+	update_emit(scraper, &update);
+}
+
+/* One pod */
+
+static void
+pod_fail(struct scraped_pod *pod, enum err e, const char *cause)
+{
+	struct scrape_round *round = &pod->scraper->round;
+	const char *error = arena_printf(pod->scraper->source->poll.arena,
+	    "cannot scrape pod %s: %s", pod->name, cause);
+
+	round->n_failed += pod->ready && e != ERR_NOTFOUND;
+	if (round->error == NULL || strcmp(error, round->error) < 0)
+		round->error = error;
+}
+
+/* Computes the rates since the last scrape. After a decrease, which is a restart or a
+ * lost series, the totals are only a new baseline. */
+static bool
+pod_rates(struct scraped_pod *pod, const struct series_totals *totals, struct call_rates *ret)
+{
+	double elapsed_s = (double)(clock_mono_ns() - pod->last_ns + 1) / NS_PER_S;
+	double increase = totals->value - pod->last.value;
+
+	if (pod->last_ns == 0 || elapsed_s > SAMPLE_EXPIRED_S)
+		return false;
+	pod->trend.was_reset |= increase < 0;
+	if (increase < 0 || !counter_trend_accept(&pod->trend, increase, elapsed_s, false))
+		return false;
+	*ret = (struct call_rates){ increase / elapsed_s,
+		MIN(MAX(totals->errors - pod->last.errors, 0), increase) / elapsed_s };
+	return true;
+}
+
+static void
+pod_record(struct scraped_pod *pod, struct series_totals *totals)
+{
+	struct pod_scraper *scraper = pod->scraper;
+	struct poll *poll = &scraper->source->poll;
+	struct call_rates rates = { totals->value, totals->errors };
+	struct update_builder builder;
+
+	if (totals->cumulative && !pod_rates(pod, totals, &rates)) {
+		scraper->round.n_baselines += pod->last_ns == 0;
+	} else {
+		pod_readings_add_value(&poll->readings, poll->arena, str_from_c(pod->name),
+		    ceil(rates.calls * 1000));
+		scraper->round.rates.calls += rates.calls;
+		scraper->round.rates.errors += rates.errors;
+		if (counts_calls(scraper) && series_totals_latency(&pod->last, totals, &builder)) {
+			builder.update.counts_calls = false;
+			update_emit(scraper, &builder.update);
+		}
+	}
+	series_totals_fini(&pod->last);
+	pod->last = *totals;
+	pod->last_ns = clock_mono_ns();
+}
+
+static void round_continue(struct pod_scraper *scraper);
+
+static void
+on_reply(void *owner, const struct http_reply *reply)
+{
+	struct scraped_pod *pod = owner;
+	struct pod_scraper *scraper = pod->scraper;
+	struct series_totals totals = { 0 };
+	struct diag diag = { 0 };
+	enum err e;
+
+	pod->call = NULL;
+	scraper->round.running--;
+	/* libcurl's messages have durations, which would change the status at each scrape. */
+	if (reply->e == ERR_LIMIT)
+		e = err_set(&diag, ERR_IO, "the response exceeds %d MiB", SCRAPE_BYTES_MAX >> 20);
+	else if (reply->e != OK)
+		e = err_set(&diag, ERR_IO, "GET %s %s; check the port and the network policies",
+		    pod->url, reply->e == ERR_TIMEOUT ? "timed out" : "got no HTTP response");
+	else if (reply->status != 200)
+		e = err_set(&diag, ERR_IO, "GET %s returned status %u", pod->url, reply->status);
+	else
+		e = series_totals_parse(reply->body, scraper->source->metric, &scraper->selector,
+		    &totals, &diag);
+	if (e == OK)
+		pod_record(pod, &totals);
+	else
+		pod_fail(pod, e, diag.text);
+	round_continue(scraper);
+}
+
+/* Returns why the pod's address may belong to something else, or NULL. Loopback
+ * addresses occur only in test clusters, whose API server is local too. */
+static const char *
+address_problem(const struct pod *pod, bool local_cluster)
+{
+	struct in6_addr v6;
+	uint8_t v4[4];
+	bool valid = false;
+
+	if (pod->host_network)
+		return "it uses the host network, where the port may belong to the node";
+	if (inet_pton(AF_INET, pod->ip, v4) == 1)
+		valid = v4[0] != 0 && (v4[0] != 127 || local_cluster) &&
+		    !(v4[0] == 169 && v4[1] == 254);
+	else if (inet_pton(AF_INET6, pod->ip, &v6) == 1)
+		valid = v6.s6_addr[0] != 0 && !IN6_IS_ADDR_LINKLOCAL(&v6);
+	return valid ? NULL : "its address is missing, loopback or link-local";
+}
+
+static void
+pod_select(struct pod_scraper *scraper, const struct pod *cached, bool local_cluster)
+{
+	const struct source *source = scraper->source;
+	struct scraped_pod *pod = map_get(&scraper->pods, str_from_c(cached->uid));
+	const char *problem = address_problem(cached, local_cluster);
+	bool v6 = strchr(cached->ip, ':') != NULL;
+
+	if (pod == NULL) {
+		pod = mem_alloc(sizeof(*pod));
+		*pod = (struct scraped_pod){ scraper, mem_strdup(cached->uid) };
+		map_put(&scraper->pods, str_from_c(pod->uid), pod);
+	} else if (pod->selected) {
+		return;
+	}
+	pod->selected = true;
+	pod->ready = cached->readiness == POD_READY_TRUE;
+	pod->name = arena_strdup(source->poll.arena, cached->name);
+	/* The slash ends the authority, whatever the path is. */
+	pod->url = arena_printf(source->poll.arena, "http://%s%s%s:%u/%s", v6 ? "[" : "",
+	    cached->ip, v6 ? "]" : "", source->port, source->path + (source->path[0] == '/'));
+	if (problem != NULL)
+		pod_fail(pod, ERR_DENIED, problem);
+	else
+		avec_push(source->poll.arena, &scraper->round.waiting, pod);
+}
+
+/* Frees the pods that were not selected since the last call. */
+static void
+pods_sweep(struct pod_scraper *scraper)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&scraper->pods, &i)) != NULL;) {
+		struct scraped_pod *pod = entry->data;
+
+		if (pod->selected) {
+			pod->selected = false;
+			continue;
+		}
+		if (pod->call != NULL)
+			http_call_cancel(pod->call);
+		map_delete(&scraper->pods, entry->key);
+		series_totals_fini(&pod->last);
+		mem_free(pod->uid);
+		mem_free(pod);
+	}
+}
+
+/* Rounds */
+
+static void
+round_finish(struct pod_scraper *scraper, enum err e, struct diag *diag)
+{
+	const struct scrape_round *round = &scraper->round;
+	struct poll *poll = &scraper->source->poll;
+	struct wire_sample sample = { 0 };
+	struct pod_list pods;
+
+	if (e == OK && poll->readings.n == 0 && round->n_baselines != 0)
+		e = ERR_BUSY;
+	else if (e == OK && poll->readings.n == 0 && round->error != NULL)
+		e = err_set(diag, ERR_IO, "%s", round->error);
+	if (e == OK)
+		e = polled_target_pods(scraper->source->target, poll->arena, &pods, diag);
+	if (e == OK)
+		e = pod_sample_build(&pods, &poll->readings, NULL, 0, &sample, diag);
+	scraper->rates_ns = e == OK ? clock_mono_ns() : 0;
+	if (e == OK) {
+		/* A ready pod that does not respond still gets its share of the calls. */
+		double factor = 1 + round->n_failed / (double)poll->readings.n;
+
+		scraper->rates = (struct call_rates){ round->rates.calls * factor,
+			round->rates.errors * factor };
+	}
+	source_set(scraper->source, e, &sample, diag);
+	poll_finish(poll, e, scraper->pods.n);
+}
+
+static void
+round_continue(struct pod_scraper *scraper)
+{
+	static const char *const headers[] = { "Accept: text/plain;version=0.0.4,*/*;q=0.1", NULL };
+	const struct poll *poll = &scraper->source->poll;
+	struct scrape_round *round = &scraper->round;
+	struct diag diag = { 0 };
+
+	while (round->running < SCRAPE_CONCURRENCY && round->waiting.n != 0) {
+		struct scraped_pod *pod = vec_pop(&round->waiting);
+
+		if (clock_mono_ns() - poll->started_ns > POLL_TIMEOUT_MS * NS_PER_MS)
+			pod_fail(pod, ERR_TIMEOUT, "the workload's pods respond too slowly or not "
+			    "at all; check the network policies");
+		else if (http_call(poll->metrics->http, &(struct http_call_options){
+		    .url = pod->url, .headers = headers, .reply_max = SCRAPE_BYTES_MAX,
+		    .timeout_ms = SCRAPE_TIMEOUT_MS, .fn = on_reply, .owner = pod }, &pod->call,
+		    &diag) != OK)
+			pod_fail(pod, diag.code, diag.text);
+		else
+			round->running++;
+	}
+	if (round->running == 0)
+		round_finish(scraper, OK, &diag);
+}
+
+void
+scrape_poll_start(struct poll *poll)
+{
+	struct source *source = CONTAINER_OF(poll, struct source, poll);
+	bool local_cluster = http_url_is_local(poll->metrics->runtime->config->kubernetes_url);
+	struct pod_scraper *scraper;
+	struct pod_list pods = { 0 };
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (source->scraper == NULL)
+		source->scraper = mem_zalloc(sizeof(*source->scraper));
+	scraper = source->scraper;
+	scraper->source = source;
+	scraper->round = (struct scrape_round){ 0 };
+	e = kube_selector_parse(poll->arena, str_from_c(source->selector), &scraper->selector,
+	    &diag);
+	if (e == OK)
+		e = polled_target_pods(source->target, poll->arena, &pods, &diag);
+	if (e == OK && pods.n > SCRAPE_PODS_MAX)
+		e = err_set(&diag, ERR_LIMIT, "cannot scrape more than %d pods of a workload; "
+		    "use a Prometheus query", SCRAPE_PODS_MAX);
+	if (e != OK) {
+		round_finish(scraper, e, &diag);
+		return;
+	}
+	for (size_t i = 0; i < pods.n; i++)
+		if (pods.items[i]->phase == POD_RUNNING && !pods.items[i]->terminating)
+			pod_select(scraper, pods.items[i], local_cluster);
+	pods_sweep(scraper);
+	round_continue(scraper);
+}
+
+void
+pod_scraper_free(struct pod_scraper *scraper)
+{
+	if (scraper == NULL)
+		return;
+	pods_sweep(scraper);
+	map_fini(&scraper->pods);
+	mem_free(scraper);
+}

@@ -1,0 +1,29 @@
+/* Sums the series of one metric in a pod's Prometheus text. Only the sums are kept
+ * between scrapes, so memory does not grow with a pod's cardinality. */
+#pragma once
+
+#include "kubernetes/resources/selector.h"
+#include "metrics/collect/mapping_match.h"
+
+enum { TOTALS_BUCKETS_MAX = 128 };
+
+struct series_totals { /* Zero-initialize it. */
+	bool cumulative; /* It is a counter, or the count of a histogram or summary. */
+	double value;
+	double errors; /* The part of `value` whose labels show a server error. */
+	double sum, unit_factor; /* A histogram's sum, and its unit in seconds. */
+	VEC(struct bucket) buckets; /* By ascending bound. */
+};
+
+/* Sums the series of `metric` that match `selector`. Returns ERR_NOTFOUND if there is
+ * none, and ERR_LIMIT beyond TOTALS_BUCKETS_MAX. No error quotes `text`. */
+MUST_CHECK enum err series_totals_parse(struct str text, const char *metric,
+    const struct kube_selector *selector, struct series_totals *ret, struct diag *diag);
+
+/* Frees the buckets. */
+void series_totals_fini(struct series_totals *totals);
+
+/* Builds the latencies of the calls between two scrapes. Returns false unless both
+ * have consistent buckets with the same bounds. */
+bool series_totals_latency(const struct series_totals *before, struct series_totals *now,
+    struct update_builder *ret);

@@ -1,0 +1,31 @@
+/* The latest sample of a metric from Kubernetes, as an element of a report's `samples`.
+ *
+ * A sample has sums and the pods behind them rather than an average, so it is never
+ * combined with a pod count from another moment. Amounts are whole thousandths, as in
+ * the HPA. */
+#pragma once
+
+#include "api/wire/wire.h"
+
+enum {
+	SAMPLE_ERROR_MAX = 400, /* bytes */
+	SAMPLES_BYTES_MAX = 16 << 10, /* all samples of a target, encoded */
+	SAMPLE_STALE_S = 35, /* An older sample allows no scale-in. */
+	SAMPLE_EXPIRED_S = 60, /* An older sample is not used. */
+};
+
+#define SAMPLE_AMOUNTS(FIELD) \
+	FIELD(sum, U64, OPTIONAL, "total of the measured pods, or the only value") \
+	FIELD(pods, U64, OPTIONAL, "measured pods; for a single value, the ready pods") \
+	FIELD(unready, U64, OPTIONAL, "pods that are Pending or still starting") \
+	FIELD(missing, U64, OPTIONAL, "other pods that have no value") \
+	FIELD(requests, U64, OPTIONAL, "resource requests of the measured pods") \
+	FIELD(unready_requests, U64, OPTIONAL, "those of the unready pods") \
+	FIELD(missing_requests, U64, OPTIONAL, "those of the pods without a value")
+
+#define SAMPLE_FIELDS(FIELD) \
+	SAMPLE_AMOUNTS(FIELD) \
+	FIELD(source, U64, OPTIONAL, "an enum metric_from") \
+	FIELD(age_s, U64, OPTIONAL, "time since the agent read it") \
+	FIELD(error, STR, OPTIONAL, "why there is no value")
+WIRE_STRUCT(wire_sample, SAMPLE_FIELDS)
