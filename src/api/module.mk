@@ -38,6 +38,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/last_actuation.def \
 	src/api/row/last_decision.def \
 	src/api/row/lease.def \
+	src/api/row/manager.def \
 	src/api/row/manifest.def \
 	src/api/row/metric_fields.def \
 	src/api/row/metrics.def \

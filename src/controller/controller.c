@@ -385,7 +385,8 @@ start_operator_services(struct controller *c, struct diag *diag)
 
 	c->rt.oidc = oidc_start(rt);
 	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
-	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles);
+	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles,
+	    evaluator_status_cache(c->evaluator));
 	c->dashboard = dashboard_new(rt, c->replica, c->rpc,
 	    evaluator_status_cache(c->evaluator), c->registry);
 	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment,

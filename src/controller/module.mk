@@ -88,6 +88,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/internal.h \
 	src/controller/handlers/membership.c \
 	src/controller/handlers/regions.c \
+	src/controller/handlers/resources.c \
 	src/controller/handlers/revocations.c \
 	src/controller/handlers/roles.c \
 	src/controller/handlers/rollout.c \

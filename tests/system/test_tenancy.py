@@ -47,6 +47,7 @@ READS = {
     **dict.fromkeys((
         "target list", "circuit list", "agent list", "role list", "key list", "data list",
         "bundle list", "bundle pull list", "audit list", "decisions"), [{}, {"limit": 1}]),
+    "resource status": [{}],
     "board files": [{"version": 1}],
     "board history": [{}, {"begin": 1}],
     "board objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],

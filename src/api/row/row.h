@@ -104,6 +104,7 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 #define ROW_KINDS(K) \
 	K(change, "latest change by a user") \
 	K(last_decision, "latest decision about an object") \
+	K(manager, "custom resource that owns an object") \
 	K(override, "operator override") \
 	K(actuator, "selector of the agent that scales a target") \
 	K(group, "membership of a target in a group") \

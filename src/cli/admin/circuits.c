@@ -66,7 +66,7 @@ RESOURCE_COMMAND(circuit_put, "circuit put", "KEY FILE", 2,
 RESOURCE_COMMAND(circuit_list, "circuit list", "", 0, "List circuits", resource_list_table);
 RESOURCE_COMMAND(circuit_show, "circuit show", "KEY", 1, "Show a circuit", resource_read_table);
 RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
-    resource_change_table);
+    resource_delete_table);
 RESOURCE_COMMAND(circuit_force, "circuit force", "KEY open|closed", 2,
     "Override a circuit to be open or closed", resource_override_table);
 RESOURCE_COMMAND(circuit_release, "circuit release", "KEY", 1,

@@ -17,6 +17,10 @@
 		    NULL \
 	}
 
+#define OPTION_FORCE \
+	{ "force", 0, OPTION_FLAG, AT(force), NULL, \
+		"Proceed even if a Kubernetes custom resource manages the object", NULL }
+
 const struct resource_options resource_defaults = { .override_ns = -1,
 	.if_revision = UINT64_MAX, .confirm = { .change = UINT64_MAX },
 	.every_ns = 60 * NS_PER_S };
@@ -38,7 +42,10 @@ const struct option resource_scoped_change_table[] = { CLIENT_OPTIONS, OPTION_RE
 
 const struct option resource_put_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	OPTION_NEW_REGION(AT(new_region)), { 0 } };
+	OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE, { 0 } };
+
+const struct option resource_delete_table[] = { CLIENT_OPTIONS,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_FORCE, { 0 } };
 
 const struct option resource_override_table[] = { CLIENT_OPTIONS, OPTION_FOR,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
@@ -61,6 +68,8 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	if (options->space != NULL)
 		fields[n++] = (struct wire_field){ "namespace",
 			value_string_c(options->space) };
+	if (options->force)
+		fields[n++] = (struct wire_field){ "force", value_bool(true) };
 	if (options->new_region)
 		fields[n++] = (struct wire_field){ "new_region",
 			value_bool(true) };

@@ -18,7 +18,7 @@ struct resource_options {
 	uint64_t version, limit;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */
-	bool no_activate, new_region;
+	bool no_activate, new_region, force;
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool stop;
 	struct signing_options signing; /* for bundle push and signing keys */
@@ -56,6 +56,7 @@ extern const struct option resource_scoped_list_table[];
 extern const struct option resource_change_table[];
 extern const struct option resource_scoped_change_table[];
 extern const struct option resource_put_table[];
+extern const struct option resource_delete_table[];
 extern const struct option resource_override_table[];
 
 /* Defines command_<ident>, which takes `n` arguments and calls run_<ident>. */

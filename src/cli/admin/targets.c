@@ -106,7 +106,7 @@ RESOURCE_COMMAND(target_put, "target put", "KEY FILE", 2,
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
-    resource_change_table);
+    resource_delete_table);
 RESOURCE_COMMAND(target_pause, "target pause", "KEY", 1,
     "Override a target to keep its current replica count", resource_override_table);
 RESOURCE_COMMAND(target_set, "target set", "KEY N", 2,

@@ -1,5 +1,5 @@
 /* Handles agent requests (register, catch up, fetch, lease, certificate
- * renewal) and publishes a heartbeat every second.
+ * renewal, admin commands) and publishes a heartbeat every second.
  *
  * A PUB socket drops messages silently. Each publication therefore names the
  * previous revision and the heartbeat names the latest, so an agent can detect
@@ -12,10 +12,12 @@
 #include "controller/agents/cert_issuer.h"
 #include "controller/agents/gc.h"
 #include "controller/agents/server_internal.h"
+#include "controller/rpc/http_bridge.h"
 
 enum {
 	HEARTBEAT_INTERVAL_MS = 1000,
 	PART_BYTES = 256 << 10, /* per response of a catch-up or download */
+	BUNDLE_WAIT_MS = 120000, /* for the validation of a bundle from an agent */
 	LEASE_WAIT_MS = 1500, /* for the leader to answer a lease request */
 };
 
@@ -346,6 +348,36 @@ handle_lease(struct agent_request *call)
 	request_start(request, &message);
 }
 
+static void
+on_command_response(struct request *request, enum err code, const char *text,
+    struct value result, uint64_t revision, bool more)
+{
+	UNUSED(revision);
+	MUST(!more); /* No agent is authorized for a watch. */
+	respond(request->owner, WIRE_COMMAND_RESULT, WIRE_FIELDS(command_result,
+	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
+	    .result = result), STR(""));
+	request_free(request);
+}
+
+/* Runs an admin command, which the dispatcher authorizes like that of a user. */
+static void
+handle_command(struct agent_request *call)
+{
+	struct request *request = request_new(call->server->rpc);
+	struct wire_message message = call->message; /* It has the fields of a request. */
+	struct rpc_principal principal;
+
+	principal_from_agent(call->agent, &principal);
+	request_set_principal(request, &principal);
+	request->owner = call;
+	request->respond = on_command_response;
+	if (message.body.len != 0)
+		message.fields = value_object_with(call->arena, message.fields,
+		    value_string_c("timeout_ms"), value_int(BUNDLE_WAIT_MS));
+	request_start(request, &message);
+}
+
 /* Authorizes a download: the blob must be a bundle or document of the agent's
  * region or of "*". The latest result is cached for the next chunks. */
 static enum err
@@ -499,6 +531,7 @@ static const struct {
 	{ WIRE_FETCH, handle_fetch },
 	{ WIRE_LEASE, handle_lease },
 	{ WIRE_CERTIFY, handle_renew_certificate },
+	{ WIRE_COMMAND, handle_command },
 	{ WIRE_ACK, handle_ack },
 	{ WIRE_BYE, handle_goodbye },
 };

@@ -12,6 +12,8 @@
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
 
+enum { SIGNALS_DETAIL_MAX = 512 }; /* bytes */
+
 struct status_cache {
 	struct map objects, groups; /* the values own the keys */
 	struct map names; /* interned metric names */
@@ -137,6 +139,7 @@ object_drop(struct status_cache *cache, struct status_object *object)
 	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
 	for (size_t i = 0; i < ARRAY_LEN(object->series); i++)
 		mem_free(object->series[i].points);
+	mem_free(object->signals_detail);
 	vec_fini(&object->steps);
 	mem_free(object->key);
 	mem_free(object);
@@ -386,6 +389,29 @@ target_alert(const struct pipeline_result *result, bool has_problem)
 	return result->anomaly != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
 }
 
+/* Records whether the policy had its input. A more severe alert would hide that. */
+static void
+set_signals(struct status_object *object, const struct pipeline_result *result)
+{
+	const char *detail = result->evidence.missing_metrics;
+
+	if (result->failure != PIPELINE_OK && result->failure != PIPELINE_UNDEFINED) {
+		object->signals = "PolicyFailed";
+		detail = result->text;
+	} else if (detail != NULL || result->evidence.failed_queries != 0) {
+		object->signals = result->evidence.warm ? "MissingMetrics" : NULL;
+		detail = detail != NULL ? detail : "a Prometheus query has no result";
+	} else {
+		object->signals = "Available";
+	}
+	mem_free(object->signals_detail);
+	object->signals_detail = NULL;
+	if (detail != NULL) {
+		object->signals_detail = mem_memdup0(detail, strnlen(detail, SIGNALS_DETAIL_MAX));
+		utf8_sanitize(object->signals_detail);
+	}
+}
+
 /* Adds a step for an override that began and ended between two ticks, so that
  * the change is not attributed to a guard of this tick. */
 static void
@@ -428,6 +454,7 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 	IGNORE_RESULT(snprintf(object->detail, sizeof(object->detail), STR_FMT,
 	    STR_ARG(detail)));
 	utf8_sanitize(object->detail);
+	set_signals(object, result);
 	add_override_step(object, tick_s, result);
 	step_add(object,
 	    &(struct status_step){ .tick_s = tick_s,

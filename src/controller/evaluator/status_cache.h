@@ -70,6 +70,8 @@ struct status_object {
 	enum status_alert alert; /* as of that tick */
 	int64_t since_s; /* when the alert began; 0 if before the first tick */
 	char detail[160]; /* details of the alert */
+	const char *signals; /* as in wire_target_health; static, or NULL */
+	char *signals_detail; /* NULL if they are available */
 	bool overridden;
 	VEC(struct status_step) steps; /* oldest first */
 	/* the metrics, followed by the forecast */

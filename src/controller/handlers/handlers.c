@@ -14,6 +14,7 @@ static const struct rpc_command *const tables[] = {
 	history_commands,
 	membership_commands,
 	region_commands,
+	resource_commands,
 	revocation_commands,
 	role_commands,
 	rollout_commands,
@@ -27,7 +28,8 @@ struct handlers *
 handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
     struct windows *windows, struct prometheus *prometheus,
     const struct agent_registry *registry, const struct lease_service *leases,
-    const struct enrollment *enrollment, struct bundle_service *bundles)
+    const struct enrollment *enrollment, struct bundle_service *bundles,
+    struct status_cache *status_cache)
 {
 	struct handlers *handlers = mem_alloc(sizeof(*handlers));
 	const struct replica_subscriber subscriber = {
@@ -41,6 +43,7 @@ handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
 		.registry = registry,
 		.leases = leases,
 		.enrollment = enrollment,
+		.status_cache = status_cache,
 		.bundles = bundles };
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
 		rpc_register(rpc, tables[i], handlers);

@@ -14,6 +14,7 @@ struct handlers {
 	const struct lease_service *leases;
 	const struct enrollment *enrollment;
 	struct bundle_service *bundles;
+	struct status_cache *status_cache;
 	struct backup *backups; /* being downloaded */
 	struct net_timer *intent_timer; /* completes interrupted revocations */
 	unsigned n_revoking; /* revocations of members that are in flight */
@@ -30,6 +31,7 @@ extern const struct rpc_command explain_commands[];
 extern const struct rpc_command history_commands[];
 extern const struct rpc_command membership_commands[];
 extern const struct rpc_command region_commands[];
+extern const struct rpc_command resource_commands[];
 extern const struct rpc_command revocation_commands[];
 extern const struct rpc_command role_commands[];
 extern const struct rpc_command rollout_commands[];

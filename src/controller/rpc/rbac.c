@@ -3,7 +3,8 @@
  * On the Unix socket, peer credentials identify a local user, named with the
  * member ID as in "root@1". Over TLS, the certificate gives the name, as in
  * "ann". Certificate names cannot contain '@', so the two kinds cannot collide.
- * An OIDC token gives a name with the prefix "oidc:", and groups.
+ * An OIDC token gives a name with the prefix "oidc:", and groups. An agent
+ * is "agent:REGION/ID", and gets its role from --resource-agents.
  *
  * The role is checked on the member that runs the command, so writes are
  * authorized on the leader. Root and regentd's own user bypass RBAC on the Unix
@@ -14,6 +15,12 @@
 #include <pwd.h>
 #include <stdio.h>
 #include <unistd.h>
+
+#include "base/region_key.h"
+#include "controller/rpc/internal.h"
+#include "storage/state/args.h"
+
+#define AGENT_PREFIX "agent:"
 
 enum { USER_BYTES = 4096 }; /* buffer size for getpwuid_r() */
 
@@ -47,6 +54,16 @@ principal_from_user(const struct http_user *user, struct rpc_principal *ret)
 	*ret = (struct rpc_principal){ .expires_ns = user->expires_ns };
 	memcpy(ret->name, user->name, sizeof(ret->name));
 	memcpy(ret->groups, user->groups, sizeof(ret->groups));
+}
+
+void
+principal_from_agent(struct str agent, struct rpc_principal *ret)
+{
+	*ret = (struct rpc_principal){ .owner = false };
+	/* A truncated name could be that of another agent. */
+	if (snprintf(ret->name, sizeof(ret->name), AGENT_PREFIX STR_FMT, STR_ARG(agent)) >=
+	    (int)sizeof(ret->name))
+		ret->name[strlen(AGENT_PREFIX)] = '\0';
 }
 
 bool
@@ -212,6 +229,52 @@ require_object(struct request *request, struct str key, struct diag *diag)
 	    scope.space, diag);
 }
 
+/* Makes an agent in resource-agents an author of its region, for these commands only. */
+static enum err
+load_agent_access(struct request *request, struct str agent,
+    const struct row_manager *manager, struct diag *diag)
+{
+	static const char *const commands[] = { "target put", "target delete", "circuit put",
+		"circuit delete", "bundle push", "bundle pull", "bundle pull stop",
+		"resource status" };
+	struct state_access *access = arena_zalloc(request->access_arena, sizeof(*access));
+	bool allowed = false;
+
+	request->access = access;
+	if (!controller_config_has_resource_agent(request->rpc->rt->config, agent))
+		return err_set(diag, ERR_DENIED, "agent " STR_FMT " may not sync custom "
+		    "resources: add it to --resource-agents on all controllers", STR_ARG(agent));
+	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+		allowed |= strcmp(request->command->name, commands[i]) == 0;
+	if (!allowed)
+		return err_set(diag, ERR_DENIED, "agents may not run %s", request->command->name);
+	if (request->command->scope == SCOPE_KEY &&
+	    !str_eq(manager->agent, region_key_name(agent)))
+		return err_set(diag, ERR_DENIED, "managed_by must name agent " STR_FMT,
+		    STR_ARG(agent));
+	avec_push(request->access_arena, &access->grants,
+	    ((struct row_grant){ .region = region_key_region(agent), .role = ROW_AUTHOR }));
+	return OK;
+}
+
+static enum err
+load_access(struct request *request, struct diag *diag)
+{
+	const char *name = request->caller->name;
+	struct row_manager manager;
+	struct args_common args;
+
+	args_common_read(request->args, &args);
+	row_manager_read(args.managed_by, &manager);
+	arena_free(request->access_arena);
+	request->access_arena = arena_new();
+	if (str_starts_with(str_from_c(name), STR(AGENT_PREFIX)))
+		return load_agent_access(request, str_from_c(name + strlen(AGENT_PREFIX)),
+		    &manager, diag);
+	request->access = rbac_load(request->replica, request->caller, request->access_arena);
+	return !manager.known ? OK : err_set(diag, ERR_DENIED, "only agents may set managed_by");
+}
+
 enum err
 rbac_authorize(struct request *request, struct diag *diag)
 {
@@ -220,10 +283,8 @@ rbac_authorize(struct request *request, struct diag *diag)
 	if (!request->rbac_enforced)
 		return OK;
 	MUST(request->caller != NULL);
-	arena_free(request->access_arena);
-	request->access_arena = arena_new();
-	request->access = rbac_load(request->replica, request->caller,
-	    request->access_arena);
+	if (load_access(request, diag) != OK)
+		return ERR_DENIED;
 	switch (request->command->scope) {
 	case SCOPE_ALL_REGIONS:
 		break;

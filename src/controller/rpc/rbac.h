@@ -24,6 +24,9 @@ MUST_CHECK enum err principal_from_stream(const struct runtime *rt,
 /* Identifies the user of a verified OIDC token. */
 void principal_from_user(const struct http_user *user, struct rpc_principal *ret);
 
+/* Identifies an authenticated agent by its key, REGION/ID. */
+void principal_from_agent(struct str agent, struct rpc_principal *ret);
+
 /* Returns true if the principal came from a token that has expired since. */
 bool principal_has_expired(const struct rpc_principal *principal);
 

@@ -150,7 +150,8 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (has_kubernetes_spec(c))
+	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
+	    (common.key.p != NULL && value_defined(common.force)))
 		return STATE_ENTRY_KUBERNETES;
 	if (common.space.p != NULL || common.regional)
 		return STATE_ENTRY_SECURITY;
@@ -679,6 +680,20 @@ check_texts(const struct args_common *common, struct diag *diag)
 	return OK;
 }
 
+/* Bounds `managed_by`, which is stored but does not count toward the region's quota. */
+static enum err
+check_manager(struct value managed_by, struct diag *diag)
+{
+	struct row_manager manager;
+
+	row_manager_read(managed_by, &manager);
+	if (!value_defined(managed_by) || (managed_by.len == 4 && manager.generation != 0 &&
+	    manager.resource.len != 0 && manager.resource.len <= STATE_NOTE_MAX / 2 &&
+	    name_is_valid(NAME_ID, manager.uid) && name_is_valid(NAME_ID, manager.agent)))
+		return OK;
+	return err_set(diag, ERR_INVAL, "managed_by: expected resource, uid, generation and agent");
+}
+
 static enum err
 check_command(const struct state_command *c, struct diag *diag)
 {
@@ -701,6 +716,8 @@ check_command(const struct state_command *c, struct diag *diag)
 		return e;
 	args_common_read(c->args, &common);
 	e = check_texts(&common, diag);
+	if (e == OK)
+		e = check_manager(common.managed_by, diag);
 	return e == OK ? check_semantics(c, &common, diag) : e;
 }
 

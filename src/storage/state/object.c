@@ -113,12 +113,47 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 	return e;
 }
 
+/* Gets the object of a put or delete command. Only its own agent may change an object
+ * that a custom resource owns. An agent may adopt any other object, but not delete it. */
 static enum err
-object_delete(struct apply *a, struct str key, enum row_object kind,
+object_get_owned(struct apply *a, const struct state_command *c, enum row_object kind,
+    struct object *ret)
+{
+	struct args_put_target args; /* The other commands have a subset of these. */
+	const struct row_manager *owner = kind == ROW_TARGET ? &ret->target.managed_by :
+	    &ret->circuit.managed_by;
+	struct row_manager caller;
+	enum err e;
+
+	args_put_target_read(c->args, &args);
+	row_manager_read(args.managed_by, &caller);
+	e = object_get(a, args.key, kind, ret);
+	if (e != OK || !value_defined(ret->row) || (args.force && !caller.known))
+		return e;
+	if (owner->known && !str_eq(owner->agent, caller.agent))
+		return err_set(a->diag, ERR_REFUSED, STR_FMT " is managed by " STR_FMT
+		    " through agent " STR_FMT ": change that resource, or use put or delete "
+		    "with --force if it is no longer synced", STR_ARG(args.key),
+		    STR_ARG(owner->resource), STR_ARG(owner->agent));
+	if (caller.known && !owner->known && !value_defined(args.spec))
+		return err_set(a->diag, ERR_REFUSED, STR_FMT " is not managed by a custom "
+		    "resource", STR_ARG(args.key));
+	return OK;
+}
+
+/* Returns the value with which ROW_REWRITE() sets or removes the owner. */
+static struct value
+manager_or_none(struct value managed_by)
+{
+	return value_defined(managed_by) ? managed_by : VALUE_NIL;
+}
+
+static enum err
+object_delete(struct apply *a, const struct state_command *c, enum row_object kind,
     struct value *ret)
 {
 	struct object o;
-	enum err e = object_get(a, key, kind, &o);
+	enum err e = object_get_owned(a, c, kind, &o);
 
 	if (e != OK)
 		return e;
@@ -272,7 +307,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 
 	args_put_target_read(c->args, &args);
 	row_target_spec_read(args.spec, &spec);
-	e = object_get(a, args.key, ROW_TARGET, &o);
+	e = object_get_owned(a, c, ROW_TARGET, &o);
 	if (e == OK && !value_defined(o.row))
 		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX,
 		    "targets");
@@ -287,6 +322,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	reassigned = actuator_changed(&o.target, &spec);
 	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
+	    .managed_by = manager_or_none(args.managed_by),
 	    .spec = args.spec, .desired = desired,
 	    .override = override_for_spec(a, &o.target, &spec, desired),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
@@ -306,10 +342,7 @@ enum err
 apply_delete_target(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_delete_target args;
-
-	args_delete_target_read(c->args, &args);
-	return object_delete(a, args.key, ROW_TARGET, ret);
+	return object_delete(a, c, ROW_TARGET, ret);
 }
 
 /* The override takes effect immediately rather than at the next tick. */
@@ -406,7 +439,7 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 
 	args_put_circuit_read(c->args, &args);
 	row_circuit_spec_read(args.spec, &spec);
-	e = object_get(a, args.key, ROW_CIRCUIT, &o);
+	e = object_get_owned(a, c, ROW_CIRCUIT, &o);
 	if (e == OK && !value_defined(o.row))
 		e = quota_check_insert(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX,
 		    "circuits");
@@ -419,6 +452,7 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 	if (!value_defined(o.row))
 		o.row = new_circuit(a, 0);
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
+	    .managed_by = manager_or_none(args.managed_by),
 	    .spec = args.spec,
 	    .instances = spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 	    .zones = spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
@@ -432,10 +466,7 @@ enum err
 apply_delete_circuit(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_delete_circuit args;
-
-	args_delete_circuit_read(c->args, &args);
-	return object_delete(a, args.key, ROW_CIRCUIT, ret);
+	return object_delete(a, c, ROW_CIRCUIT, ret);
 }
 
 enum err
@@ -522,6 +553,7 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 		    .fence = revision);
 	}
 	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
+	    .managed_by = manager_or_none(saved.managed_by.raw),
 	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 	    .desired = wire_u64(a->arena, saved.override.unbounded ? saved.desired :
 		clamp(keep_count ? current->desired : saved.desired, &saved.spec)),
@@ -544,6 +576,7 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	if (!value_defined(o->row))
 		o->row = new_circuit(a, a->revision);
 	return object_put(a, o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o->row, circuit,
+	    .managed_by = manager_or_none(saved.managed_by.raw),
 	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,

@@ -513,10 +513,10 @@ member_open_with_commands(void **state)
 	leases = keep_alive(lease_service_start(&m.rt, &m.replica, m.rpc,
 	    m.registry));
 	lease_service_stop(leases);
+	m.seen = keep_alive(status_cache_new());
 	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows,
 	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
-	    m.bundles));
-	m.seen = keep_alive(status_cache_new());
+	    m.bundles, m.seen));
 	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
 	    m.registry));
 	return 0;

@@ -12,6 +12,9 @@
  * A command of a user who is subject to RBAC is refused when there is no space.
  * Other commands must not fail, and replace their own account's oldest records.
  *
+ * Changes from custom resources have one account per namespace, which replaces its
+ * oldest records too. They are refused only when their whole region is full.
+ *
  * The first command with a retention period enables these rules. Before that,
  * the log keeps the newest STATE_AUDIT_MAX records. */
 #include "base/region_key.h"
@@ -39,6 +42,7 @@ struct account {
 	struct str region; /* that the record belongs to */
 	struct str name; /* REGION/USER, REGION/:EVENT or :denied/USER */
 	uint64_t weight;
+	bool is_namespace; /* The name is REGION/:resources/NAMESPACE. */
 };
 
 /* Rows */
@@ -192,6 +196,12 @@ account_of(struct apply *a, const struct state_command *c)
 		holder = common.event.len != 0 ? common.event :
 		    str_from_c(state_command_name(c->kind));
 	}
+	if (value_defined(common.managed_by)) {
+		account.is_namespace = true;
+		account.weight = WEIGHT_AUTOMATIC;
+		holder = str_from_c(arena_printf(a->arena, "resources/" STR_FMT,
+		    STR_ARG(state_path_scope(common.key).space)));
+	}
 	account.name = str_from_c(arena_printf(a->arena, STR_FMT "/%s" STR_FMT,
 	    STR_ARG(group), account.weight == WEIGHT_AUTOMATIC ? ":" : "",
 	    STR_ARG(holder)));
@@ -341,7 +351,9 @@ check_space(struct apply *a, const struct totals *totals,
 		e = usage_get(a, region_key_region(account.name), &region);
 	if (e != OK)
 		return e;
-	reserve = own < ACCOUNT_MIN_BYTES || (command_frees_space(c->kind) &&
+	/* An agent can invent namespaces, so they have no guaranteed minimum. */
+	reserve = (own < ACCOUNT_MIN_BYTES && !account.is_namespace) ||
+	    (command_frees_space(c->kind) &&
 	    region * 100 < (available + totals->bytes) * RESERVE_PERCENT);
 	/* A user who fills the pool through many regions must remain revocable. */
 	if (c->kind != STATE_REVOKE && c->kind != STATE_PUT_REVOCATION)
@@ -459,7 +471,7 @@ append_by_age(struct apply *a, struct totals *totals,
 	struct row_audit row;
 	/* A command in an older format does not show whether RBAC applied. */
 	enum err e = delete_oldest(a, totals, &account,
-	    !c->rbac_enforced && c->audit_retention_s != 0);
+	    (!c->rbac_enforced || account.is_namespace) && c->audit_retention_s != 0);
 
 	if (e == OK)
 		e = delete_oldest(a, totals, NULL, false);

@@ -8,7 +8,8 @@ static const struct role_commands {
 	const char *commands[40];
 } required_roles[] = {
 	{ ROW_VIEWER, { "status", "cluster status", "member status",
-	    "bundle list", "bundle show", "bundle pull list", "target list",
+	    "bundle list", "bundle show", "bundle pull list", "resource status",
+	    "target list",
 	    "target show", "target find",
 	    "circuit list", "circuit show", "data list", "data show",
 	    "decisions", "audit list", "explain", "agent list",
