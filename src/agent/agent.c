@@ -10,6 +10,7 @@
 #include "agent/envoy/envoy.h"
 #include "agent/ingest/ingest.h"
 #include "agent/kubernetes/kubernetes.h"
+#include "agent/operator/operator.h"
 #include "agent/pod_metrics/pod_metrics.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
@@ -37,6 +38,7 @@ struct agent {
 	struct agent_api *api;
 	struct envoy *envoy;
 	struct agent_sync *sync;
+	struct kube_operator *operator; /* NULL without kubernetes-resources. */
 	struct agent_listeners *listeners; /* NULL once shutdown has begun. */
 
 	struct daemon_credentials *cert_watcher; /* NULL without credentials. */
@@ -167,6 +169,8 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	    agent->ingest, agent->api);
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers,
 	    agent->actuator, on_state_changed, agent);
+	agent->operator = operator_new(runtime, agent->state, agent->kubernetes,
+	    agent->pod_metrics, agent->actuator, agent->sync);
 	e = agent_listeners_open(runtime, agent->state, agent->breakers,
 	    agent->ingest, agent->api, agent->envoy, agent->sync,
 	    &agent->listeners, diag);
@@ -188,6 +192,7 @@ agent_close(struct agent *agent)
 	net_timer_free(agent->refresh_timer);
 	daemon_credentials_free(agent->cert_watcher);
 	agent_listeners_close(agent->listeners);
+	operator_free(agent->operator);
 	agent_sync_close(agent->sync);
 	envoy_free(agent->envoy);
 	agent_api_close(agent->api);

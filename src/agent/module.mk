@@ -64,6 +64,16 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/workload_state.c \
 	src/agent/kubernetes/workloads.c \
 	src/agent/kubernetes/workloads.h \
+	src/agent/operator/claims.c \
+	src/agent/operator/fair_queue.c \
+	src/agent/operator/fair_queue.h \
+	src/agent/operator/internal.h \
+	src/agent/operator/operator.c \
+	src/agent/operator/operator.h \
+	src/agent/operator/policy_bundle.c \
+	src/agent/operator/resources.c \
+	src/agent/operator/status.c \
+	src/agent/operator/status_writer.c \
 	src/agent/pod_metrics/internal.h \
 	src/agent/pod_metrics/metrics_api.c \
 	src/agent/pod_metrics/pod_metrics.c \
@@ -91,6 +101,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/state_file.c \
 	src/agent/state/state_file.h \
 	src/agent/sync/check_in.c \
+	src/agent/sync/commands.c \
 	src/agent/sync/enrollment.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \

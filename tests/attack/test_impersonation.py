@@ -17,6 +17,7 @@ from agent_client import REQUEST_ID, Client, Stream, frame, tls_context, upgrade
 from fleet import OK, FAST_ELECTION, wait_until
 
 WEB = "eu/shop/deployment/web"
+SPEC = {"min": 1, "max": 3}
 
 
 def target(fleet, actuator=None):
@@ -273,3 +274,49 @@ def test_agent_survives_huge_reason_from_controller(make_fleet):
         assert "circuits" in agent.get("/v1/circuits")
     finally:
         fake.close()
+
+
+# -- Agents that sync custom resources ----------------------------------------
+
+
+def owner(agent):
+    return {"resource": "ScalingTarget shop/web", "uid": "u", "generation": 1, "agent": agent}
+
+
+def test_resource_agent_writes_only_its_own_objects(make_fleet):
+    fleet = make_fleet(2, *FAST_ELECTION, "--resource-agents", "eu/a,eu/b", validity="1d")
+    follower = fleet.controllers[3 - fleet.leader().id]
+    folders = {name: fleet.issue(f"agent/eu/{name}") for name in "abc"}
+
+    def run(agent, cmd, claimed=None, **args):
+        return raw_request(folders[agent], follower, "command", agent=claimed or agent, cmd=cmd,
+                           region="eu", args=args, client=str(time.time_ns()), seq=1)[0]["code"]
+
+    def put(agent, key=WEB, **args):
+        return run(agent, "target put", **{"key": key, "spec": SPEC, "new_region": True,
+                                           "managed_by": owner(agent), **args})
+    assert put("a") == run("a", "resource status", region="eu") == "OK"
+    assert put("c") == put("c", claimed="a") == run("c", "resource status", region="eu") == "DENIED"
+    assert put("a", "us/shop/deployment/web") == put("b", managed_by=owner("a")) == "DENIED"
+    assert run("a", "target delete", key=WEB, force=True) == "DENIED"
+    for cmd, region in [("bundle push", "*"), ("bundle pull", "us"), ("resource status", "us"),
+                        ("bundle delete", "eu"), ("key delete", "eu"), ("role grant", "eu"),
+                        ("data put", "eu"), ("watch", "eu"), ("backup", "eu")]:
+        assert run("a", cmd, region=region) == "DENIED", cmd
+    assert put("b") == put("b", force=True) == "REFUSED"
+    assert put("a", managed_by={**owner("a"), "padding": "x"}) == "INVAL"
+    fleet.regent_json("target", "put", WEB, "-", "--force", stdin=json.dumps(SPEC))
+    assert run("a", "target delete", key=WEB, managed_by=owner("a")) == "REFUSED"
+
+
+def test_churn_of_a_namespace_replaces_only_its_own_audit_records(make_fleet):
+    fleet = make_fleet(1, *FAST_ELECTION, "--resource-agents", "eu/a", "--db-max-size", "16")
+    changes = 300
+    with Client(fleet.any().agent_port, "/rpc") as client:
+        for space in ["quiet"] + ["noisy"] * changes:
+            assert client.request("command", agent="a", region="eu", cmd="target put", args={
+                "key": f"eu/{space}/deployment/web", "spec": SPEC, "note": "x" * 1000,
+                "managed_by": owner("a")})[0]["code"] == "OK"
+    accounts = [row["account"] for row in fleet.regent_json("audit", "list", "--limit", "1000")]
+    assert "eu/:resources/quiet" in accounts
+    assert 0 < accounts.count("eu/:resources/noisy") < changes

@@ -4,6 +4,7 @@ kubernetes_tests = \
 	tests/kubernetes/test_workloads.py \
 	tests/kubernetes/test_chart.py
 kubernetes_tests += tests/kubernetes/test_import.py
+kubernetes_tests += tests/kubernetes/test_custom_resources.py
 kubernetes_tests += tests/kubernetes/test_client.py
 kubernetes_tests += tests/kubernetes/test_report.py
 kubernetes_tests += tests/kubernetes/test_metrics.py

@@ -53,7 +53,7 @@ FOLDER_ORDER = {
     "controller": "config runtime replica rpc windows agents bundles rollout "
                   "evaluator handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
-             "sync server .",
+             "sync operator server .",
     "cli": "core manual client rego backtest report admin kubernetes tui .",
 }
 

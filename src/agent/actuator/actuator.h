@@ -52,6 +52,19 @@ struct actuator *actuator_open(const struct agent_runtime *runtime,
  * finish; if the process exits first, the next start repeats it. Accepts NULL. */
 void actuator_close(struct actuator *actuator);
 
+/* Callbacks around each write to a Kubernetes workload. */
+struct actuator_supervisor {
+	/* Returns false to prevent the write until the next observation or decision. */
+	bool (*may_scale)(void *arg, struct str key);
+	/* Receives the result. `error` is NULL on success. */
+	void (*on_scaled)(void *arg, struct str key, uint64_t from, uint64_t to,
+	    const char *error);
+	void *arg;
+};
+
+/* Sets the supervisor. A zeroed one removes it. */
+void actuator_set_supervisor(struct actuator *actuator, struct actuator_supervisor supervisor);
+
 /* Reconciles all assigned targets. Call after each change of the state cache. */
 void actuator_refresh(struct actuator *actuator);
 

@@ -24,6 +24,7 @@ struct kubernetes_target {
 	int64_t updated_ns; /* When that count last changed (monotonic). */
 	uint64_t reason_hash, message_hash, autoscaler_hash; /* To detect changes. */
 	hook_fn *on_scaled;
+	uint64_t scaled_from; /* The requested count when the write started. */
 };
 
 /* A target assigned to this agent. It outlives the actuator while a command runs. */
@@ -102,6 +103,7 @@ struct actuator {
 
 	struct map targets; /* Key to struct managed_target. */
 	struct workloads *workloads; /* NULL without Kubernetes. */
+	struct actuator_supervisor supervisor;
 	struct net_timer *observe_timer;
 	struct run_queue scale_queue, observe_queue;
 	uint64_t round; /* Calls of actuator_collect_observations(). */

@@ -137,11 +137,21 @@ kubernetes_backend_on_change(void *owner, const struct workload *workload)
 	kubernetes_backend_observe(target);
 }
 
+void
+actuator_set_supervisor(struct actuator *actuator, struct actuator_supervisor supervisor)
+{
+	actuator->supervisor = supervisor;
+}
+
 bool
 kubernetes_backend_may_scale(const struct managed_target *target)
 {
+	const struct actuator_supervisor *supervisor = &target->actuator->supervisor;
 	const struct kubernetes_target *kube = &target->kube;
 
+	if (supervisor->may_scale != NULL &&
+	    !supervisor->may_scale(supervisor->arg, str_from_c(target->key)))
+		return false;
 	/* The count of `target set` does not depend on an earlier size. */
 	return kube->workload->writable &&
 	    (kube->takeover == kube->decided_takeover || target->override_revision != 0);
@@ -151,7 +161,11 @@ static void
 on_scaled(void *owner, enum err e, const char *error)
 {
 	struct managed_target *target = owner;
+	const struct actuator_supervisor *supervisor = &target->actuator->supervisor;
 
+	if (supervisor->on_scaled != NULL && e != ERR_CANCELLED)
+		supervisor->on_scaled(supervisor->arg, str_from_c(target->key),
+		    target->kube.scaled_from, target->running.desired, e == OK ? NULL : error);
 	target->kube.on_scaled(target, &(struct hook_result){ .e = e,
 	    .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
 }
@@ -161,6 +175,7 @@ kubernetes_backend_scale(struct managed_target *target, const struct hook_config
     struct diag *diag)
 {
 	target->kube.on_scaled = run->fn;
+	target->kube.scaled_from = target->kube.workload->requested;
 	return workloads_scale(target->actuator->workloads, str_from_c(target->key),
 	    &(struct workload_write){ .replicas = target->latest.desired,
 		.until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,

@@ -18,6 +18,9 @@ struct agent_sync {
 	struct reporter *reporter;
 	struct waker *waker;
 	struct check_in *check_in;
+	struct command_client *commands; /* NULL until the first command. */
+	int64_t command_seq;
+	const char *followed; /* The address of the subscription's controller. */
 	int64_t next_renewal_check_ns; /* Monotonic. */
 };
 
@@ -42,6 +45,11 @@ void check_in_on_snapshot(struct agent_sync *sync);
 
 /* Returns the IDs of the cluster's members, valid until the loop runs again. */
 struct value check_in_members(const struct agent_sync *sync);
+
+/* -- commands.c ----------------------------------------------------------- */
+
+/* Sends pending and future commands to this controller. Borrows `address`. */
+void commands_dial(struct agent_sync *sync, const char *address);
 
 /* -- enrollment.c --------------------------------------------------------- */
 

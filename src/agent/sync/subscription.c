@@ -720,6 +720,7 @@ subscription_redial(struct agent_sync *sync)
 
 	sp_client_dial(sub->feed, address);
 	sp_client_dial(sub->rpc, address);
+	commands_dial(sync, address);
 }
 
 static void

@@ -46,6 +46,19 @@ void agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *ar
 /* Returns true if the state cache has caught up with the current controller. */
 bool agent_sync_is_current(const struct agent_sync *sync);
 
+/* Receives the outcome of a command. The arguments are valid during the call. */
+typedef void agent_command_fn(void *arg, enum err e, const char *text, struct value result);
+
+/* Sends an admin command, which is repeated until a controller responds and is applied at
+ * most once. Returns ERR_BUSY if SP_REQUESTS_MAX are pending, or ERR_LIMIT if it is too
+ * large; `fn` is then not called. */
+MUST_CHECK enum err agent_sync_command(struct agent_sync *sync, const char *cmd,
+    struct value args, struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
+
+/* Drops the pending commands without their callbacks. Their sender must call this before
+ * agent_sync_close(). */
+void agent_sync_cancel_commands(struct agent_sync *sync);
+
 /* Returns the "feed" object of /health, allocated in `arena`. */
 struct value agent_sync_status(const struct agent_sync *sync, struct arena *arena);
 

@@ -32,7 +32,6 @@ proposal_admit(const struct replica *replica, struct region_quota *quota,
     struct quota_reservation *reservation, struct diag *diag)
 {
 	uint64_t capacity = replica_quota(replica);
-	struct args_common args;
 	struct state_view *view;
 	enum err e;
 
@@ -43,11 +42,6 @@ proposal_admit(const struct replica *replica, struct region_quota *quota,
 	    !replica_members_support(replica, STATE_ENTRY_KUBERNETES))
 		return err_set(diag, ERR_REFUSED, "a member runs an older version that does "
 		    "not support this request: upgrade all controllers first");
-	args_common_read(command->args, &args);
-	if ((value_defined(args.managed_by) || (args.key.p != NULL && value_defined(args.force))) &&
-	    !replica_members_support(replica, STATE_ENTRY_KUBERNETES))
-		return err_set(diag, ERR_VERSION, "a member runs an older version that does "
-		    "not support custom resources: upgrade it first");
 	e = replica_open_view(replica, &view, diag);
 	if (e != OK)
 		return e;

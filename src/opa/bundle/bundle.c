@@ -435,6 +435,30 @@ add_file(struct bundle_files *files, const char *path, struct buf *content,
 	return e;
 }
 
+enum err
+bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
+    struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct bundle_files files = { .arena = arena, .all = true };
+	struct buf content = { 0 };
+	size_t before = out->len;
+	enum err e = OK;
+
+	for (size_t i = 0; i < n && e == OK; i++) {
+		buf_add_str(&content, list[i].text);
+		e = add_file(&files, list[i].file, &content, diag);
+	}
+	if (e == OK)
+		e = bundle_pack(&files, out, diag);
+	if (e != OK)
+		out->len = before;
+	buf_fini(&content);
+	bundle_files_fini(&files);
+	arena_free(arena);
+	return e;
+}
+
 /* Adds the files in the order in which the signature lists them. */
 static MUST_CHECK enum err
 add_parts(const struct bundle_parts *parts, struct bundle_files *files,

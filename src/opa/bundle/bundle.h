@@ -125,6 +125,11 @@ MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch,
 MUST_CHECK enum err bundle_pack_path(const char *path,
     const struct bundle_options *options, struct buf *out, struct diag *diag);
 
+/* Appends a reproducible .tar.gz of exactly these files, without parsing them.
+ * Returns ERR_REFUSED for an unsafe path, or ERR_LIMIT; `out` is then unchanged. */
+MUST_CHECK enum err bundle_pack_files(const struct rego_source *list, size_t n,
+    struct buf *out, struct diag *diag);
+
 /* The subdirectories assigned to bundles that are being merged. */
 struct bundle_prefixes {
 	VEC(const char *) list; /* Pairs of path and prefix. */

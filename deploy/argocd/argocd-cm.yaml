@@ -1,0 +1,35 @@
+# Argo CD health checks for Regent's custom resources. Add them with:
+#
+#     kubectl -n argocd patch configmap argocd-cm --patch-file deploy/argocd/argocd-cm.yaml
+data:
+  resource.customizations.health.regent.example_ScalingTarget: &health |
+    local status = obj.status or {}
+    local conditions = {}
+    for _, condition in ipairs(status.conditions or {}) do
+      conditions[condition.type] = condition
+    end
+    if conditions.Ready == nil or status.observedGeneration ~= obj.metadata.generation then
+      return {status = "Progressing", message = "Waiting for Regent to sync the spec"}
+    end
+    -- A target that only observes cannot harm its application.
+    if obj.spec.mode == "Observe" then
+      conditions.SignalsAvailable = nil
+    end
+
+    -- The first rule that matches decides.
+    local rules = {
+      {type = "Ready", reason = "RollingOut", health = "Progressing"},
+      {type = "Ready", status = "False", health = "Degraded"},
+      {type = "Ready", status = "Unknown", health = "Degraded"},
+      {type = "Paused", status = "True", health = "Suspended"},
+      {type = "SignalsAvailable", status = "False", health = "Degraded"},
+    }
+    for _, rule in ipairs(rules) do
+      local condition = conditions[rule.type]
+      if condition and (condition.status == rule.status or condition.reason == rule.reason) then
+        return {status = rule.health, message = condition.message}
+      end
+    end
+    return {status = "Healthy", message = status.reason or conditions.Ready.message}
+  resource.customizations.health.regent.example_Circuit: *health
+  resource.customizations.health.regent.example_PolicyBundle: *health

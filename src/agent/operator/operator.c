@@ -1,0 +1,206 @@
+/* The operator's control loop, its poll of the leader, and its hooks into the actuator. */
+#include "agent/operator/internal.h"
+
+enum {
+	PASS_MS = 1000,
+	POLL_TARGETS_PER_S = 500, /* A large region is polled less often. */
+	POLL_REFUSED_S = 5,
+};
+
+bool
+operator_may_write(const struct kube_operator *op)
+{
+	return op->authorized && agent_sync_is_current(op->sync) &&
+	    connectivity_has_leader(op->connectivity) && connectivity_owns_id(op->connectivity);
+}
+
+static struct resource *
+find_target(const struct kube_operator *op, struct str key)
+{
+	const struct row_manager *manager = claim_manager(&op->types[KIND_TARGET], key);
+	struct resource *r = manager == NULL ? NULL : map_get(&op->resources, manager->resource);
+
+	return r != NULL && resource_owns_row(r) ? r : NULL;
+}
+
+/* -- The poll --------------------------------------------------------------- */
+
+/* Sets the cause of the condition Limited. Guards that only delay a change are left out,
+ * because they come and go with every fluctuation of the load. */
+static void
+set_limit(struct resource *r, const struct wire_target_health *health)
+{
+	static const char *const guards[][3] = {
+		{ "group", "GroupBudget", "the target has used its share of its group's maximum" },
+		{ "no_help", "NoHelp", "more replicas did not improve the metric" },
+		{ "freeze", "CircuitOpen", "an open circuit blocks scale-in" },
+	};
+	const struct row_target *row = state_cache_target(r->type->op->cache, health->key);
+
+	cause_clear(&r->limit);
+	if (row->desired == row->spec.max && health->proposed > row->spec.max)
+		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than maxReplicas");
+	for (size_t i = 0; i < ARRAY_LEN(guards); i++)
+		if (str_eq_c(health->guard, guards[i][0]))
+			cause_set(&r->limit, guards[i][1], "%s", guards[i][2]);
+}
+
+static void
+store_health(struct kube_operator *op, struct value item)
+{
+	static const char *const reasons[] = { "Available", "MissingMetrics", "PolicyFailed" };
+	struct wire_target_health health;
+	const char *error, *hpa_reason;
+	struct resource *r;
+
+	wire_target_health_read(item, &health);
+	r = health.key.len == 0 ? NULL : find_target(op, health.key);
+	error = r == NULL ? NULL : pod_metrics_error(op->pod_metrics, health.key, &hpa_reason);
+	if (error != NULL && !str_eq_c(health.signals, "PolicyFailed")) {
+		health.signals = STR("MissingMetrics");
+		health.detail = str_from_c(error);
+	}
+	/* A tick on windows that are still filling says nothing about the load. */
+	for (size_t i = 0; r != NULL && i < ARRAY_LEN(reasons); i++) {
+		if (!str_eq_c(health.signals, reasons[i]))
+			continue;
+		cause_set(&r->signals, reasons[i], STR_FMT,
+		    STR_ARG(health.detail.p == NULL ? STR("") : health.detail));
+		set_limit(r, &health);
+	}
+}
+
+static void poll_leader(struct kube_operator *op, struct str cursor);
+
+static void
+on_polled(void *arg, enum err e, const char *text, struct value result)
+{
+	struct kube_operator *op = arg;
+	struct wire_resource_status state;
+
+	op->polling = false;
+	op->poll_due_ns = clock_mono_ns() +
+	    (int64_t)op->claims.n * NS_PER_S / POLL_TARGETS_PER_S;
+	/* An older controller does not know the request. Other errors are transient. */
+	if (e == ERR_DENIED || e == ERR_INVAL || e == ERR_VERSION) {
+		op->authorized = false;
+		op->poll_due_ns += POLL_REFUSED_S * NS_PER_S;
+		cause_set(&op->refusal, e == ERR_DENIED ? "Forbidden" : "SyncFailed", "%s%s",
+		    text, e == ERR_DENIED ? "" : ": upgrade the controllers");
+		log_warn_ratelimited(&op->command_warning,
+		    "cannot sync custom resources: error=%s", op->refusal.message);
+	}
+	if (e != OK)
+		return;
+	op->authorized = true;
+	cause_clear(&op->refusal);
+	wire_resource_status_read(result, &state);
+	for (uint32_t i = 0; state.targets.tag == VALUE_ARRAY && i < state.targets.len; i++)
+		store_health(op, state.targets.items[i]);
+	policy_bundle_reconcile(op, &state);
+	if (state.next.len != 0)
+		poll_leader(op, state.next);
+}
+
+static void
+poll_leader(struct kube_operator *op, struct str cursor)
+{
+	struct arena *arena = arena_new();
+
+	op->bundle.poll_is_stale = false;
+	op->polling = agent_sync_command(op->sync, "resource status", OBJECT(arena,
+	    { "region", value_string_c(op->config->region) }, { "cursor", row_text(cursor) }),
+	    STR(""), on_polled, op, NULL) == OK;
+	arena_free(arena);
+}
+
+/* -- The actuator ----------------------------------------------------------- */
+
+static bool
+may_scale(void *arg, struct str key)
+{
+	return claims_allow_scaling(arg, key);
+}
+
+static void
+on_scaled(void *arg, struct str key, uint64_t from, uint64_t to, const char *error)
+{
+	struct kube_operator *op = arg;
+	const struct row_target *row = state_cache_target(op->cache, key);
+	struct resource *r = find_target(op, key);
+	struct buf message = { 0 };
+
+	if (r == NULL)
+		return;
+	cause_clear(&r->scale_failure);
+	if (error != NULL)
+		cause_set(&r->scale_failure, "FailedScale", "%s", error);
+	if (error != NULL || from == to)
+		return;
+	r->scaled_ns = clock_wall_ns();
+	buf_printf(&message, "scaled from %llu to %llu: %s" STR_FMT, (unsigned long long)from,
+	    (unsigned long long)to, row->override.known ? "set by " : "",
+	    STR_ARG(row->override.known ? row->override.user :
+	    row->changed.revision > row->decided.revision ? STR("the spec changed") : row->reason));
+	status_writer_add_event(r, false, to > from ? STR("ScaledUp") : STR("ScaledDown"),
+	    buf_str(&message));
+	buf_fini(&message);
+}
+
+/* -- Lifecycle -------------------------------------------------------------- */
+
+static void
+run_pass(void *data)
+{
+	struct kube_operator *op = data;
+
+	/* The election needs the rows, which show the incumbents. */
+	if (op->needs_election && agent_sync_is_current(op->sync))
+		resources_elect(op);
+	if (!op->polling && clock_mono_ns() >= op->poll_due_ns)
+		poll_leader(op, STR(""));
+	claims_reconcile(op);
+	status_writer_run(op);
+}
+
+struct kube_operator *
+operator_new(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct agent_kubernetes *kubernetes, const struct pod_metrics *pod_metrics,
+    struct actuator *actuator, struct agent_sync *sync)
+{
+	struct kube_operator *op;
+
+	if (!runtime->config->kubernetes_resources)
+		return NULL;
+	op = mem_alloc(sizeof(*op));
+	*op = (struct kube_operator){ .config = runtime->config, .cache = agent_state_cache(state),
+		.connectivity = agent_state_connectivity(state),
+		.client = agent_kubernetes_client(kubernetes),
+		.workloads = agent_kubernetes_workloads(kubernetes), .actuator = actuator,
+		.pod_metrics = pod_metrics, .sync = sync, .next_event = runtime->epoch,
+		.command_warning.log = daemon_log_warning,
+		.write_warning.log = daemon_log_warning };
+	fair_queue_init(&op->commands);
+	fair_queue_init(&op->writes);
+	resources_open(op, agent_kubernetes_namespaces(kubernetes));
+	actuator_set_supervisor(actuator, (struct actuator_supervisor){ may_scale, on_scaled, op });
+	op->timer = net_timer_new(runtime->loop, run_pass, op);
+	net_timer_start(op->timer, 0, PASS_MS);
+	return op;
+}
+
+void
+operator_free(struct kube_operator *op)
+{
+	if (op == NULL)
+		return;
+	net_timer_free(op->timer);
+	agent_sync_cancel_commands(op->sync);
+	actuator_set_supervisor(op->actuator, (struct actuator_supervisor){ 0 });
+	resources_close(op);
+	claims_close(op);
+	fair_queue_fini(&op->commands);
+	fair_queue_fini(&op->writes);
+	cause_clear(&op->refusal);
+	mem_free(op);
+}

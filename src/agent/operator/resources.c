@@ -1,0 +1,376 @@
+/* The cache of custom resources, and the election of one resource per key. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "agent/operator/internal.h"
+
+enum {
+	BACKOFF_SHIFT_MAX = 7, /* The longest delay is 128 s. */
+	TRANSIENT_FAILURES = 3, /* Fewer in a row do not appear in the status. */
+};
+
+void
+cause_clear(struct cause *cause)
+{
+	mem_free(cause->message);
+	*cause = (struct cause){ 0 };
+}
+
+void
+cause_set(struct cause *cause, const char *reason, const char *fmt, ...)
+{
+	char text[RESOURCE_MESSAGE_MAX];
+	va_list ap;
+
+	va_start(ap, fmt);
+	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
+	va_end(ap);
+	utf8_sanitize(text);
+	mem_free(cause->message);
+	*cause = (struct cause){ reason, mem_memdup0(text, strlen(text)) };
+}
+
+void
+retry_schedule(struct retry *retry, bool failed)
+{
+	retry->failures = failed ? MIN(retry->failures + 1, (unsigned)BACKOFF_SHIFT_MAX) : 0;
+	retry->due_ns = clock_mono_ns() + (NS_PER_S << retry->failures);
+}
+
+bool
+retry_is_due(const struct retry *retry)
+{
+	return clock_mono_ns() >= retry->due_ns;
+}
+
+void
+stored_json_set(char **json, struct value v, size_t max)
+{
+	struct buf text = { 0 };
+
+	if (value_defined(v))
+		value_to_json(v, JSON_COMPACT, &text);
+	mem_free(*json);
+	*json = text.len == 0 || text.len > max ? NULL : mem_memdup0(text.data, text.len);
+	buf_fini(&text);
+}
+
+struct value
+stored_json_get(struct arena *arena, const char *json)
+{
+	struct value v;
+
+	return json != NULL && value_from_json(arena, str_from_c(arena_strdup(arena, json)), NULL,
+	    &v, NULL) == OK ? v : VALUE_UNDEF;
+}
+
+void
+resource_set_result(struct resource *r, enum err e, const char *text, const char *invalid)
+{
+	const char *reason = invalid;
+
+	retry_schedule(&r->sync_retry, e != OK);
+	switch (e) {
+	case OK:
+		cause_clear(&r->rejected);
+		return;
+	case ERR_INVAL: case ERR_SYNTAX: case ERR_CORRUPT: case ERR_EVAL:
+		break;
+	case ERR_REFUSED:
+		reason = r->type->kind == KIND_BUNDLE ? invalid : "Conflict";
+		break;
+	case ERR_LIMIT:
+		reason = "LimitExceeded";
+		break;
+	case ERR_DENIED:
+		reason = "Forbidden";
+		break;
+	default:
+		if (r->sync_retry.failures < TRANSIENT_FAILURES || r->rejected.reason != NULL)
+			return;
+		reason = "SyncFailed";
+	}
+	cause_set(&r->rejected, reason, "%s", text);
+}
+
+/* -- Informers -------------------------------------------------------------- */
+
+static char *
+copy_string(struct value object, const char *path)
+{
+	struct str text = k8s_string(object, path);
+
+	return mem_memdup0(text.p, text.len);
+}
+
+static struct resource *
+resource_new(struct resource_type *type, struct str id, struct value object)
+{
+	struct resource *r = mem_zalloc(sizeof(*r));
+
+	r->type = type;
+	r->id = mem_memdup0(id.p, id.len);
+	r->namespace = copy_string(object, "metadata.namespace");
+	r->name = copy_string(object, "metadata.name");
+	r->uid = copy_string(object, "metadata.uid");
+	IGNORE_RESULT(clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"),
+	    &r->created_ns));
+	IGNORE_RESULT(map_put(&type->op->resources, str_from_c(r->id), r));
+	return r;
+}
+
+/* Gives up the resource's key until the next election. */
+static void
+resource_release(struct resource *r, bool deleted)
+{
+	struct kube_operator *op = r->type->op;
+	struct claim *claim = r->key == NULL ? NULL : map_get(&op->claims, str_from_c(r->key));
+
+	if (claim != NULL && (claim->owner == r || resource_owns_row(r)))
+		claim->deleted = deleted;
+	if (claim != NULL && claim->owner == r) {
+		claim->owner = NULL;
+		claim->is_put = false;
+	}
+	if (op->bundle.owner == r) {
+		policy_bundle_set_owner(op, NULL);
+		op->bundle.deleted = deleted;
+	}
+	op->needs_election = true;
+}
+
+static void
+resource_free(struct resource *r)
+{
+	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->signals,
+		&r->limit, &r->scale_failure };
+	char *strings[] = { r->id, r->namespace, r->name, r->uid, r->key, r->spec, r->status };
+
+	resource_release(r, true);
+	status_writer_remove(r);
+	IGNORE_RESULT(map_delete(&r->type->op->resources, str_from_c(r->id)));
+	for (size_t i = 0; i < ARRAY_LEN(causes); i++)
+		cause_clear(causes[i]);
+	for (size_t i = 0; i < ARRAY_LEN(strings); i++)
+		mem_free(strings[i]);
+	mem_free(r);
+}
+
+static void
+resource_set_spec(struct resource *r, struct value object, struct arena *arena)
+{
+	const struct agent_config *config = r->type->op->config;
+	struct value spec = k8s_field(object, "spec");
+	struct str key = str_from_c(config->region);
+	struct row_target_spec target;
+	struct diag diag = { 0 };
+
+	resource_release(r, false);
+	cause_clear(&r->invalid);
+	cause_clear(&r->rejected);
+	r->sync_retry = (struct retry){ 0 };
+	if (r->type->kind != KIND_BUNDLE && custom_resource_to_spec(arena,
+	    r->type->kind == KIND_TARGET ? CUSTOM_RESOURCE_TARGET : CUSTOM_RESOURCE_CIRCUIT,
+	    object, key, str_from_c(config->id), &key, &spec, &diag) != OK) {
+		cause_set(&r->invalid, "InvalidSpec", "%s", diag.text);
+		return;
+	}
+	mem_free(r->key);
+	r->key = mem_memdup0(key.p, key.len);
+	row_target_spec_read(spec, &target);
+	r->passive = target.mode == ROW_OBSERVE || scaling_spec_is_suspended(&target);
+	stored_json_set(&r->spec, spec, RESOURCE_SPEC_MAX);
+	if (r->spec == NULL)
+		cause_set(&r->invalid, "InvalidSpec", "spec: missing, or larger than %d bytes",
+		    RESOURCE_SPEC_MAX);
+}
+
+static struct str
+resource_id(struct arena *arena, const struct resource_type *type, struct str key)
+{
+	return str_from_c(arena_printf(arena, "%s " STR_FMT, type->name, STR_ARG(key)));
+}
+
+static void
+on_upsert(void *owner, struct str key, struct value object)
+{
+	struct resource_type *type = owner;
+	struct arena *arena = arena_new();
+	struct str id = resource_id(arena, type, key);
+	struct resource *r = map_get(&type->op->resources, id);
+	uint64_t generation = MAX(k8s_u64(object, "metadata.generation"), UINT64_C(1));
+
+	if (r == NULL)
+		r = resource_new(type, id, object);
+	if (generation != r->generation)
+		resource_set_spec(r, object, arena);
+	r->generation = generation;
+	r->compared = 0;
+	stored_json_set(&r->status, k8s_field(object, "status"), RESOURCE_STATUS_MAX);
+	arena_free(arena);
+}
+
+static void
+on_deleted(void *owner, struct str key)
+{
+	struct resource_type *type = owner;
+	struct arena *arena = arena_new();
+	struct resource *r = map_get(&type->op->resources, resource_id(arena, type, key));
+
+	if (r != NULL)
+		resource_free(r);
+	arena_free(arena);
+}
+
+static void
+on_synced(void *owner, const char *namespace)
+{
+	struct resource_type *type = owner;
+
+	UNUSED(namespace);
+	type->op->needs_election = true;
+}
+
+static void
+on_error(void *owner, const char *namespace, enum err e, const char *message)
+{
+	struct resource_type *type = owner;
+
+	UNUSED(namespace);
+	log_warn_ratelimited(&type->warning, "cannot watch custom resources: kind=%s error=%s",
+	    type->name, e != ERR_NOTFOUND ? message :
+	    "the CRD is missing; install it with `regent crds | kubectl apply -f -`");
+}
+
+void
+resources_open(struct kube_operator *op, const char *namespaces)
+{
+	static const char *const names[KIND__COUNT][2] = {
+		[KIND_TARGET] = { "ScalingTarget", "scalingtargets" },
+		[KIND_CIRCUIT] = { "Circuit", "circuits" },
+		[KIND_BUNDLE] = { "PolicyBundle", "policybundles" },
+	};
+
+	for (enum resource_kind kind = 0; kind < KIND__COUNT; kind++) {
+		struct resource_type *type = &op->types[kind];
+
+		*type = (struct resource_type){ .op = op, .kind = kind, .name = names[kind][0],
+			.plural = names[kind][1], .warning.log = daemon_log_warning };
+		type->informer = k8s_informer_new(op->client, &(struct k8s_informer_config){
+		    .api_version = CUSTOM_RESOURCE_API_VERSION, .resource = type->plural,
+		    .namespaces = kind == KIND_BUNDLE ? NULL : namespaces, .upsert = on_upsert,
+		    .deleted = on_deleted, .synced = on_synced, .error = on_error, .owner = type });
+	}
+}
+
+void
+resources_close(struct kube_operator *op)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; i < KIND__COUNT; i++)
+		k8s_informer_free(op->types[i].informer);
+	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;)
+		resource_free(entry->data);
+	map_fini(&op->resources);
+}
+
+/* -- Election --------------------------------------------------------------- */
+
+struct candidate {
+	struct resource *resource;
+	bool incumbent;
+	size_t arrival;
+};
+
+static int
+compare_scopes(const struct resource *x, const struct resource *y)
+{
+	return x->type != y->type ? (int)x->type->kind - (int)y->type->kind :
+	    strcmp(x->namespace, y->namespace);
+}
+
+/* Creation times have whole seconds, so the incumbent wins a tie. */
+static int
+compare_candidates(const void *a, const void *b)
+{
+	const struct candidate *x = a, *y = b;
+	int order = compare_scopes(x->resource, y->resource);
+
+	if (order != 0)
+		return order;
+	if (x->resource->created_ns != y->resource->created_ns)
+		return x->resource->created_ns < y->resource->created_ns ? -1 : 1;
+	if (x->incumbent != y->incumbent)
+		return x->incumbent ? -1 : 1;
+	return (x->arrival > y->arrival) - (x->arrival < y->arrival);
+}
+
+static bool
+is_incumbent(const struct resource *r, struct arena *arena)
+{
+	return r->elected || resource_owns_row(r) || (r->type->kind == KIND_BUNDLE &&
+	    k8s_u64(stored_json_get(arena, r->status), "version") != 0);
+}
+
+/* Elects `r` unless `winners`, which are those of its kind and namespace, exclude it. */
+static void
+elect(struct resource *r, struct map *winners)
+{
+	struct kube_operator *op = r->type->op;
+	const struct resource *older = map_get(winners, str_from_c(r->key));
+	struct claim *claim;
+
+	cause_clear(&r->excluded);
+	if (older != NULL)
+		cause_set(&r->excluded, "Conflict", "%s is older and manages the same %s: delete "
+		    "one of the two", older->id,
+		    r->type->kind == KIND_BUNDLE ? "region's bundle" : "workload");
+	else if (winners->n >= op->config->resources_per_namespace)
+		cause_set(&r->excluded, "LimitExceeded", "namespace %s already has %zu %s: delete "
+		    "some, or raise the agent's --kubernetes-resource-limit", r->namespace,
+		    winners->n, r->type->plural);
+	r->elected = r->excluded.reason == NULL;
+	if (!r->elected) {
+		resource_release(r, false);
+		return;
+	}
+	IGNORE_RESULT(map_put(winners, str_from_c(r->key), r));
+	if (r->type->kind == KIND_BUNDLE) {
+		policy_bundle_set_owner(op, r);
+		return;
+	}
+	claim = claim_get(r->type, str_from_c(r->key));
+	claim->is_put &= claim->owner == r;
+	claim->owner = r;
+	claim->deleted = false;
+}
+
+void
+resources_elect(struct kube_operator *op)
+{
+	struct arena *arena = arena_new();
+	struct candidate *all = arena_array(arena, op->resources.n + 1, sizeof(*all));
+	struct map winners = { 0 };
+	struct map_entry *entry;
+	size_t n = 0;
+
+	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
+		struct resource *r = entry->data;
+
+		/* An incomplete list may lack the older of two resources. */
+		if (r->key != NULL && (r->elected ||
+		    k8s_informer_status(r->type->informer, str_from_c(r->namespace), NULL) == OK))
+			all[n++] = (struct candidate){ r, is_incumbent(r, arena), i };
+	}
+	qsort(all, n, sizeof(*all), compare_candidates);
+	for (size_t i = 0; i < n; i++) {
+		elect(all[i].resource, &winners);
+		if (i + 1 == n || compare_scopes(all[i].resource, all[i + 1].resource) != 0) {
+			map_fini(&winners);
+			winners = (struct map){ 0 };
+		}
+	}
+	op->needs_election = false;
+	arena_free(arena);
+}
