@@ -2,11 +2,11 @@
 
 Usage: kubernetes_scale.py [WORKLOADS]
 
-Each Deployment has one ready pod at twice its CPU target, so that scaling it needs the whole
-path from the metrics API to /scale. No controller manager runs. Prints `NAME VALUE` lines.
+Each Deployment has a ScalingTarget, and one ready pod at twice its CPU target, so that
+scaling it needs the whole path from the metrics API to /scale. No controller manager runs.
+Prints `NAME VALUE` lines.
 """
 import concurrent.futures
-import json
 import os
 import re
 import sys
@@ -17,17 +17,17 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 
 from api_client import timestamp  # noqa: E402
 from control_plane import ControlPlane  # noqa: E402
-from fleet import OK, Fleet, run_regent, write  # noqa: E402
+from fleet import SOURCE, Fleet  # noqa: E402
 
 PER_NAMESPACE = 100
 IDLE_S = 60
+SETTLED_S = 20
 SCALE_TIMEOUT_S = 600
-SPEC = {"min": 1, "max": 2, "metrics": [{"resource": "cpu", "utilization": 50}],
-        "actuator": {"agent": "scaler"}}
+SPEC = {"minReplicas": 1, "maxReplicas": 2, "metrics": [{"resource": "cpu", "utilization": 50}]}
 
 
 def create_namespace(plane, count):
-    """Creates `count` workloads in a new namespace, and returns their keys."""
+    """Creates `count` workloads in a new namespace."""
     namespace, names = plane.namespace(), [f"app-{i}" for i in range(count)]
     for name in names:
         path = plane.deployment(namespace, name, 1)
@@ -40,8 +40,10 @@ def create_namespace(plane, count):
         plane.patch(f"{pod}/status", {"status": {
             "phase": "Running", "startTime": timestamp(3600), "conditions": [
                 {"type": "Ready", "status": "True", "lastTransitionTime": timestamp(3000)}]}})
+        plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget",
+                      "metadata": {"namespace": namespace, "name": name},
+                      "spec": {"scaleTargetRef": {"name": name}, **SPEC}})
     plane.set_metrics(namespace, cpu=dict.fromkeys(names, 1))
-    return [f"eu/{namespace}/deployment/{name}" for name in names]
 
 
 def count_requests_by_flow_schema(plane, namespace):
@@ -95,26 +97,38 @@ def mark_ready(plane, deployment):
                                               "updatedReplicas": 2, "observedGeneration": 2}})
 
 
+def wait_settled(plane):
+    """Waits for the backlog of status writes and Events, or until the time is up."""
+    end = time.monotonic() + SCALE_TIMEOUT_S
+    while time.monotonic() < end:
+        before = read_counters(plane, {})["requests"]
+        time.sleep(SETTLED_S)
+        requests = read_counters(plane, {})["requests"] - before
+        if requests <= SETTLED_S:
+            return
+        print(f"{requests:.0f} requests in {SETTLED_S} s", file=sys.stderr)
+
+
 def measure(plane, fleet, pool, count):
     sizes = [min(PER_NAMESPACE, count - i) for i in range(0, count, PER_NAMESPACE)]
-    keys = sum(pool.map(lambda size: create_namespace(plane, size), sizes), [])
+    plane.kubectl("create", "-f", f"{SOURCE}/deploy/helm/regent/files/crds.yaml")
+    plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    list(pool.map(lambda size: create_namespace(plane, size), sizes))
     namespace = plane.namespace()
     token, _ = plane.service_account(
         namespace, [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}])
     count_requests_by_flow_schema(plane, namespace)
     processes = {"controller": fleet.start().any(),
                  "agent": fleet.agent("scaler", "eu", *plane.agent_flags(token),
-                                      "--observe-interval", "5000", hook=())}
-    manifest = write(fleet.home, "targets.json", json.dumps({"targets": dict.fromkeys(keys, SPEC)}))
+                                      "--kubernetes-resources", "--observe-interval", "5000",
+                                      hook=())}
     start = time.monotonic()
-    result = run_regent("apply", "-f", manifest, "--socket", fleet.any().socket, seconds=900)
-    assert result.code == OK, result
-    yield "apply_s", time.monotonic() - start
     scaled, deployments = wait_scaled(plane, count)
     yield "scaled", scaled
     yield "scale_s", time.monotonic() - start
     list(pool.map(lambda deployment: mark_ready(plane, deployment), deployments))
-    time.sleep(10)
+    wait_settled(plane)
+    yield "settled_s", time.monotonic() - start
     before = read_counters(plane, processes)
     time.sleep(IDLE_S)
     for name, value in read_counters(plane, processes).items():
@@ -127,7 +141,8 @@ def measure(plane, fleet, pool, count):
 def main(count="2000"):
     with tempfile.TemporaryDirectory(prefix="regent-kubernetes-") as folder, \
             concurrent.futures.ThreadPoolExecutor(4) as pool:
-        plane, fleet = ControlPlane(folder), Fleet(1, "--db-max-size", "1024", validity="1d")
+        plane = ControlPlane(folder)
+        fleet = Fleet(1, "--resource-agents", "eu/scaler", "--db-max-size", "1024", validity="1d")
         try:
             for name, value in measure(plane.start(controllers=""), fleet, pool, int(count)):
                 print(name, round(value, 3), flush=True)
