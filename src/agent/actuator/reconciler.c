@@ -298,13 +298,24 @@ start_run(struct managed_target *target)
 	target->overlapped = true;
 }
 
+/* Returns true if the row has changed, and actuator_refresh() is still to come. */
+static bool
+awaits_refresh(const struct managed_target *target)
+{
+	const struct row_target *row = state_cache_target(target->actuator->cache,
+	    str_from_c(target->key));
+
+	return !row->known || row->revision != target->latest.revision;
+}
+
 void
 reconciler_run(struct managed_target *target)
 {
 	struct run_queue *queue = &target->actuator->scale_queue;
 
 	adopt_applied(target);
-	if (!may_run(target) || !needs_run(target) || !run_queue_enter(queue, target))
+	if (!may_run(target) || !needs_run(target) || awaits_refresh(target) ||
+	    !run_queue_enter(queue, target))
 		return;
 	start_run(target);
 	if (!target->scaling)

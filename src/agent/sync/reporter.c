@@ -100,7 +100,8 @@ enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
 
 /* Sends a report that has no buckets. */
 static void
-send_extra(struct agent_sync *sync, struct value wake, struct value samples)
+send_extra(struct agent_sync *sync, struct value wake, struct value samples,
+    struct value limits)
 {
 	struct arena *arena = arena_new();
 
@@ -110,7 +111,8 @@ send_extra(struct agent_sync *sync, struct value wake, struct value samples)
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .seq = wire_u64(arena, sync->reporter->seq++),
 	    .time = value_int(clock_wall_ns()),
-	    .buckets = value_array(NULL, 0), .wake = wake, .samples = samples), false);
+	    .buckets = value_array(NULL, 0), .wake = wake, .samples = samples,
+	    .limits = limits), false);
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
@@ -119,7 +121,7 @@ send_extra(struct agent_sync *sync, struct value wake, struct value samples)
 void
 reporter_send_wake(struct agent_sync *sync, struct value keys)
 {
-	send_extra(sync, keys, VALUE_UNDEF);
+	send_extra(sync, keys, VALUE_UNDEF, VALUE_UNDEF);
 }
 
 /* Samples have their own report, because older controllers reject the field. */
@@ -127,12 +129,12 @@ void
 agent_sync_report_samples(struct agent_sync *sync, struct value samples)
 {
 	if (value_defined(samples))
-		send_extra(sync, VALUE_UNDEF, samples);
+		send_extra(sync, VALUE_UNDEF, samples, VALUE_UNDEF);
 }
 
-/* Returns the names of the limits that the agent exceeds, or undefined. */
-static struct value
-exceeded_limits(struct agent_sync *sync, struct arena *arena)
+/* Reports the limits that the agent exceeds. Older controllers reject that field too. */
+static void
+report_limits(struct agent_sync *sync, struct arena *arena)
 {
 	const struct {
 		const char *name;
@@ -153,7 +155,8 @@ exceeded_limits(struct agent_sync *sync, struct arena *arena)
 		sync->reporter->next_warning_ns = clock_mono_ns() + WARNING_INTERVAL_S * NS_PER_S;
 		log_warn("agent exceeds a limit, see regent status: limit=%s", limits[i].name);
 	}
-	return names.n == 0 ? VALUE_UNDEF : value_array(names.items, names.n);
+	if (names.n != 0)
+		send_extra(sync, VALUE_UNDEF, VALUE_UNDEF, value_array(names.items, names.n));
 }
 
 /* Encodes one report and queues it for all controllers. */
@@ -174,7 +177,6 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
 	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks,
 	    .local_breakers = local_breakers,
-	    .limits = exceeded_limits(sync, arena),
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;
@@ -216,6 +218,7 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	size_t i;
 
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
+	report_limits(sync, arena);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
 		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF,
 		    false);
