@@ -173,7 +173,8 @@ custom_request(const struct source *source, struct k8s_request *request, struct 
 		request->resource = "pods";
 		request->name = "*";
 		request->label_selector = workload->selector;
-	} else if (strcmp(source->kind, "Namespace") == 0 && strcmp(source->api_version, "v1") == 0) {
+	} else if (strcmp(source->kind, "Namespace") == 0 &&
+	    strcmp(source->api_version, "v1") == 0) {
 		/* As in the HPA, this is the target's namespace, whichever one is named. */
 		request->resource = "metrics";
 		request->name = source->metric;

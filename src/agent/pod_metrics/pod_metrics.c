@@ -193,7 +193,8 @@ polled_target_pods(const struct polled_target *target, struct arena *arena,
 static struct value
 spec_metrics(const struct pod_metrics *metrics, struct str key)
 {
-	struct value list = state_cache_target(agent_state_cache(metrics->state), key)->spec.metrics;
+	struct value list =
+	    state_cache_target(agent_state_cache(metrics->state), key)->spec.metrics;
 
 	return list.tag == VALUE_ARRAY ? list : value_array(NULL, 0);
 }
@@ -384,14 +385,16 @@ pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena)
 
 	while (metrics != NULL && bytes.len < REPORT_BYTES &&
 	    (target = TAILQ_FIRST(&metrics->unsent)) != NULL) {
-		struct value_pair pair = { value_string_c(target->key), value_object_from(NULL, 0) };
+		struct value_pair pair = { value_string_c(target->key),
+			value_object_from(NULL, 0) };
 
 		TAILQ_REMOVE(&metrics->unsent, target, unsent_link);
 		target->unsent = false;
 		for (size_t i = 0; i < target->n_sources; i++) {
 			const struct source *source = &target->sources[i];
 			/* An entry without a target value only counts calls. */
-			bool wanted = source->has_target || !source->in_spec || source->error != NULL;
+			bool wanted = source->has_target || !source->in_spec ||
+			    source->error != NULL;
 
 			if (source->read_ns != 0 && wanted)
 				pair.val = value_object_with(arena, pair.val,

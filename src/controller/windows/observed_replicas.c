@@ -88,7 +88,8 @@ observed_replicas_set_samples(struct map *map, struct str agent, struct value sa
 		buf_clear(&observed->samples);
 		value_to_msgpack(samples.pairs[i].val, &observed->samples);
 		observed->samples_ns = wall_ns;
-		if (observed->samples.len > SAMPLES_BYTES_MAX || value_depth(samples.pairs[i].val) > 2)
+		if (observed->samples.len > SAMPLES_BYTES_MAX ||
+		    value_depth(samples.pairs[i].val) > 2)
 			buf_fini(&observed->samples);
 	}
 }

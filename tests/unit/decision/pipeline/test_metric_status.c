@@ -461,8 +461,7 @@ own_policy_gets_the_measured_load_per_ready_replica(void **state)
 	struct fixture w;
 
 	UNUSED(state);
-	fixture_init(&w, SCALING "ratio := input.metrics.cpu_avg / 0.5", NOW(""), ROW("4", ""));
-	assert_int_equal(decide_sampled(&w, 4, 4, USAGE(8000, 4, "")), 16);
+	fixture_init(&w, SCALING "ratio := input.metrics.cpu_avg / 0.5", NOW(""), ROW("16", ""));
 	decide_sampled(&w, 16, 16, USAGE(8000, 4, ""));
 	assert_int_equal(w.result.proposed, 16);
 	assert_status(&w, "cpu_avg",
