@@ -89,6 +89,7 @@ def test_report_beside_the_hpa(plane, namespace, fleet):
             "name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}])
         fleet.regent_json("target", "put", f"eu/{namespace}/deployment/{name}", "-",
                           stdin=json.dumps({"min": 4, "max": 8, "mode": "observe",
+                                            "settings": {"scale_down_stabilization_s": 0},
                                             "actuator": {"agent": "n1"}, **goal}))
 
     def savings():
@@ -107,5 +108,4 @@ def test_report_beside_the_hpa(plane, namespace, fleet):
     for path in paths:
         plane.wait_ready_replicas(path, 8)
     wait_until(has_settled, 120, describe)
-    print(describe())
     assert fleet.regent_json("report", "tuning")["targets"][0]["goal"] == "cpu"

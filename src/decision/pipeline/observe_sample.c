@@ -28,7 +28,9 @@ read_metric(struct target_ctx *d, struct str name, struct observe_sample *s)
 
 	row_input_read(input->window.recent, &recent);
 	value = get_number(recent.metrics, name);
-	if (value >= 0 && get_number(d->queried, name) < 0)
+	/* A query may be late, but CPU from Kubernetes is converted to the current size. */
+	if (value >= 0 && (get_number(d->queried, name) < 0 ||
+	    (str_eq_c(name, "cpu_avg") && get_number(d->sampled, name) >= 0)))
 		return value;
 	s->window_s = d->settings.window_s;
 	return get_number(input->metrics, name);
