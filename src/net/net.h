@@ -26,4 +26,5 @@
 #include "net/sp/client.h"
 #include "net/sp/server.h"
 #include "net/io/framed_stream.h"
+#include "net/io/resolver.h"
 #include "net/io/worker_pool.h"

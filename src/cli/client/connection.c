@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "net/io/resolver.h"
+#include "net/net.h"
 
 extern char **environ;
 

@@ -15,7 +15,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "net/io/resolver.h"
 #include "net/net.h"
 
 enum { FRAME_MAX = 1 << 20 };
