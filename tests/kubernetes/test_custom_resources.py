@@ -23,7 +23,10 @@ RULES = [{"apiGroups": groups, "resources": resources, "verbs": verbs.split()}
              ([""], ["configmaps", "pods"], "list watch"),
              (["apps", "autoscaling", "metrics.k8s.io", "external.metrics.k8s.io"], ["*"],
               "get list watch patch")]]
-POLICY = "package scaling\ndesired_replicas := input.spec.parameters.size + %d\n"
+# The proposal, and so the reason, differs at every tick, as with a real metric.
+POLICY = """package scaling
+desired_replicas := input.spec.parameters.size + time.clock(time.now_ns())[2] + %d
+"""
 
 
 class Cluster:
