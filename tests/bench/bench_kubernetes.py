@@ -2,12 +2,15 @@
 
 Each scenario runs on three kinds of Deployments at 70% CPU: with an HPA, with the same HPA
 imported into Regent (which keeps its rate limits), and with a plain target. All programs have
-their default settings. Both autoscalers work on a timer, so the load of the COPIES changes at
-different phases. The output is one `NAME VALUE` line per figure.
+the defaults of their Kubernetes installation. Both autoscalers work on a timer, so the load of
+the COPIES changes at different phases.
+
+The output is one `NAME VALUE` line per figure.
 """
 import concurrent.futures
 import json
 import os
+import re
 import statistics
 import sys
 import tempfile
@@ -16,7 +19,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "kubernetes"))
 
 from control_plane import ControlPlane  # noqa: E402
-from fleet import Fleet, program  # noqa: E402
+from fleet import SOURCE, Fleet, program  # noqa: E402
 
 SCALERS = ["hpa", "imported", "regent"]
 COPIES, PHASES_S = 7, 30  # 30 s is a multiple of both evaluation intervals.
@@ -90,8 +93,10 @@ def compare(plane, fleet):
 
 
 def main():
+    with open(f"{SOURCE}/deploy/helm/regent/values.yaml", encoding="utf-8") as file:
+        interval = re.search(r"scaling-interval: (\w+)", file.read())[1]
     with tempfile.TemporaryDirectory(prefix="regent-kubernetes-") as folder:
-        plane, fleet = ControlPlane(folder), Fleet(0)
+        plane, fleet = ControlPlane(folder), Fleet(0, "--scaling-interval", interval)
         try:
             compare(plane.start(), fleet.start())
         finally:

@@ -136,3 +136,29 @@ def test_kinds_installed_later_are_found_and_may_be_ambiguous(rig):
     put_targets(rig, 3, "pool/web")
     wait_explained(rig, "pool/web", "is ambiguous")
     assert rig.plane.replicas(first) == 1
+
+
+def test_deep_and_large_objects_do_not_block_a_list(rig):
+    rig.plane.create({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "blobs.large.example"},
+        "spec": {"group": "large.example", "scope": "Namespaced",
+                 "names": {"kind": "Blob", "plural": "blobs"},
+                 "versions": [{"name": "v1", "served": True, "storage": True,
+                               "subresources": {"scale": {"specReplicasPath": ".spec.replicas",
+                                                          "statusReplicasPath": ".status.replicas"}},
+                               "schema": {"openAPIV3Schema": {
+                                   "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    blobs = f"/apis/large.example/v1/namespaces/{rig.namespace}/blobs"
+    wait_until(lambda: rig.plane.request("GET", blobs)[0] == 200, 60, "the CRD is served")
+
+    def blob(name, data):
+        return {"apiVersion": "large.example/v1", "kind": "Blob", "spec": {"replicas": 1},
+                "metadata": {"namespace": rig.namespace, "name": name}, "data": data}
+    rig.plane.kubectl("create", "--raw", blobs, "-f", "-", stdin=json.dumps(
+        blob("deep", ['"]', "NESTED"])).replace('"NESTED"', "[" * 1100 + "]" * 1100))
+    for i in range(50):  # Together they exceed the 64 MiB of one page.
+        rig.plane.create(blob(f"large-{i}", "x" * 1400000))
+    path = rig.plane.create(blob("small", ""))
+    put_targets(rig, 2, "blob/small")
+    wait_size(rig, path, 2)

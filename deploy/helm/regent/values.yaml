@@ -51,7 +51,9 @@ controller:
   # sync custom resources.
   remoteRegions: []
   # Further keys of regentd's configuration file.
-  config: {}
+  config:
+    # Divides the 15 s period of imported rate limits. With 10s, each step would take 20 s.
+    scaling-interval: 5s
   resources:
     requests: {cpu: 250m, memory: 256Mi}
   # agent, nodeAgents and certificates accept the remaining keys too.

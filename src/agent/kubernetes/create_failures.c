@@ -46,7 +46,7 @@ on_upsert(void *owner, struct str key, struct value event)
 }
 
 const char *
-create_failures_find(struct workloads *workloads, const char *uid)
+create_failures_find(struct workloads *workloads, const char *namespace, const char *uid)
 {
 	struct create_failures *failures = &workloads->create_failures;
 	const struct create_failure *newest = NULL;
@@ -63,6 +63,7 @@ create_failures_find(struct workloads *workloads, const char *uid)
 		const struct create_failure *failure = e->data;
 
 		if (strcmp(failure->uid, uid) == 0 &&
+		    str_eq_c(str_from(failure->key, strcspn(failure->key, "/")), namespace) &&
 		    (newest == NULL || strcmp(failure->time, newest->time) > 0))
 			newest = failure;
 	}

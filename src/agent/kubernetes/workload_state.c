@@ -163,7 +163,7 @@ replica_failure(struct evaluation *ev, const struct workload_object *object)
 	if (entry->stalled_ns == 0)
 		entry->stalled_ns = clock_mono_ns();
 	return clock_mono_ns() - entry->stalled_ns < STALL_S * NS_PER_S ? NULL :
-	    create_failures_find(entry->workloads, state->uid);
+	    create_failures_find(entry->workloads, state->namespace, state->uid);
 }
 
 static void

@@ -90,7 +90,8 @@ claims_allow_scaling(struct kube_operator *op, struct str key)
 	r = find_author(op, manager, key);
 	if (r != NULL)
 		return !r->passive || resource_is_synced(r) || r->invalid.reason != NULL ||
-		    r->rejected.reason != NULL;
+		    (r->rejected.reason != NULL &&
+		    strcmp(r->rejected.reason, "SyncFailed") != 0);
 	/* A list that fails does not show that the resource is gone. */
 	return list != OK && list != ERR_BUSY && (claim == NULL || !claim->deleted);
 }

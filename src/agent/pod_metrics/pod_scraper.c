@@ -151,6 +151,7 @@ pod_record(struct scraped_pod *pod, struct series_totals *totals)
 
 	if (totals->cumulative && !pod_rates(pod, totals, &rates)) {
 		scraper->round.n_baselines += pod->last_ns == 0;
+		scraper->round.n_failed += pod->ready;
 	} else {
 		pod_readings_add_value(&poll->readings, poll->arena, str_from_c(pod->name),
 		    ceil(rates.calls * 1000));

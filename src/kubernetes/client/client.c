@@ -302,6 +302,23 @@ handle_response(struct k8s_call *call, const struct http_reply *reply)
 	arena_free(arena);
 }
 
+/* Lowers the page size of a list until the largest objects fit. Returns false if
+ * it is already that low. */
+static bool
+shrink_pages(struct k8s_call *call)
+{
+	char limit[sizeof("?limit=000")];
+	char *query = strchr(buf_cstr(&call->url), '?');
+
+	static_assert(K8S_PAGE_ITEMS >= 100 && K8S_PAGE_ITEMS <= 999, "is replaced in place");
+	IGNORE_RESULT(snprintf(limit, sizeof(limit), "?limit=%03d",
+	    K8S_PAGE_MAX / K8S_OBJECT_MAX));
+	if (memcmp(query, limit, sizeof(limit) - 1) == 0)
+		return false;
+	memcpy(query, limit, sizeof(limit) - 1);
+	return true;
+}
+
 static void
 on_reply(void *owner, const struct http_reply *reply)
 {
@@ -312,6 +329,8 @@ on_reply(void *owner, const struct http_reply *reply)
 	call_count(call, reply->status);
 	if (reply->e == OK)
 		handle_response(call, reply);
+	else if (reply->e == ERR_LIMIT && call->verb == K8S_LIST && shrink_pages(call))
+		call_move(call, &call->queue->waiting);
 	else
 		call_fail(call, reply->status, reply->e, reply->text);
 	call_release(call);

@@ -60,6 +60,32 @@ k8s_array(struct value object, const char *path)
 	return v.tag == VALUE_ARRAY ? v : value_array(NULL, 0);
 }
 
+/* Returns JSON in which collections deeper than K8S_DEPTH_MAX are null. */
+static struct str
+prune_deep_collections(struct arena *arena, struct str text)
+{
+	struct buf out = { 0 };
+	bool in_string = false, escaped = false;
+	size_t depth = 0;
+	struct str pruned;
+
+	for (size_t i = 0; i < text.len; i++) {
+		char c = text.p[i];
+
+		if (!in_string && (c == '[' || c == '{') && depth++ == K8S_DEPTH_MAX)
+			buf_add_c(&out, "null");
+		if (depth <= K8S_DEPTH_MAX)
+			buf_add_byte(&out, c);
+		if (!in_string && (c == ']' || c == '}') && depth > 0)
+			depth--;
+		in_string ^= c == '"' && !escaped;
+		escaped = in_string && !escaped && c == '\\';
+	}
+	pruned = str_from_c(arena_printf(arena, "%s", buf_cstr(&out)));
+	buf_fini(&out);
+	return pruned;
+}
+
 enum err
 k8s_object_parse(struct arena *arena, struct str text, struct value *ret,
     struct diag *diag)
@@ -69,6 +95,11 @@ k8s_object_parse(struct arena *arena, struct str text, struct value *ret,
 	struct value v;
 	enum err e = value_from_json(arena, text, &limits, &v, diag);
 
+	/* The server accepts 10,000 levels, and one object must not fail a whole list.
+	 * A pruned spec is still too deep to be valid, so its status has an error. */
+	if (e == ERR_LIMIT && text.len <= K8S_PAGE_MAX)
+		e = value_from_json(arena, prune_deep_collections(arena, text), &limits,
+		    &v, diag);
 	if (e == OK && v.tag != VALUE_OBJECT)
 		e = err_set(diag, ERR_SYNTAX, "expected an object, got %s",
 		    value_type_name(v));
