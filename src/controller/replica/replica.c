@@ -126,17 +126,26 @@ replica_restart(struct replica *replica)
 	    FLUSH_MS, 0);
 }
 
-/* Shuts down after this member was removed from the cluster. */
+static void
+shut_down(void *data)
+{
+	UNUSED(data);
+	IGNORE_RESULT(kill(getpid(), SIGTERM));
+}
+
+/* Shuts down after this member was removed from the cluster. A follower's refusal can
+ * arrive before the leader's response to a forwarded `cluster remove`, hence the delay. */
 static void
 on_removed(const char *reason, void *data)
 {
+	enum { RESPONSE_WAIT_MS = 2000 };
 	const struct replica *replica = data;
 
 	log_error("removed from the cluster, shutting down; run `regentd join` "
 	    "to reuse the directory: reason=%s path=%s", reason,
 	    replica->rt->config->data_dir);
-	/* graceful, so that waiting clients get a response */
-	IGNORE_RESULT(kill(getpid(), SIGTERM));
+	net_timer_start(net_timer_new(replica->rt->loop, shut_down, NULL),
+	    RESPONSE_WAIT_MS, 0);
 }
 
 static void
