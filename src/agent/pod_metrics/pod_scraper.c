@@ -35,7 +35,7 @@ struct call_rates {
 struct scrape_round {
 	VEC(struct scraped_pod *) waiting;
 	unsigned running, n_baselines;
-	unsigned n_failed; /* Ready pods that did not respond. */
+	unsigned n_failed; /* Ready pods without a reading. */
 	struct call_rates rates;
 	const char *error; /* That of the first pod by name, so that it is stable. */
 };
