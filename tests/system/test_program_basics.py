@@ -29,7 +29,7 @@ def commands():
               encoding="utf-8") as file:
         names = re.findall(r"^X\((\w+)\)", file.read(), re.M)
     assert "bundle_push" in names
-    hyphenated = "default policy|find definition|signing key|transfer leader"
+    hyphenated = "default policy|dial stdio|find definition|signing key|transfer leader"
     return [re.sub(hyphenated, lambda match: match[0].replace(" ", "-"), name.replace("_", " "))
             for name in names]
 
