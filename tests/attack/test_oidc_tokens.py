@@ -147,6 +147,8 @@ def test_group_role_survives_forwarding_and_is_audited(fleet, provider):
 
 def test_http_results_follow_the_groups_of_each_token(fleet, provider):
     admin, author = provider.token(groups="admins"), provider.token()
+    wait_until(lambda: "us/shop" in fetch(fleet, admin, "/v1/regent/objects")[1], 40,
+               "the other region is evaluated")
     for token, sees_us in ((admin, True), (author, False)):
         text = wait_until(lambda t=token: "eu/shop" in (
             body := fetch(fleet, t, "/v1/regent/objects")[1]) and body, 40, "the target")
