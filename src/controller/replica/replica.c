@@ -27,7 +27,8 @@ struct replica {
 	struct region_quota quota;
 	int64_t ahead_ns; /* cluster time minus this host's clock */
 	/* The event loop's copy of the position in the state. */
-	uint64_t applied_revision, timeline;
+	struct replica_position applied;
+	uint64_t timeline;
 
 	/* The hash and last index of the state when it was opened or replaced. */
 	uint64_t digest, digest_index;
@@ -36,9 +37,9 @@ struct replica {
 	uint64_t audit_term, audit_ms;
 };
 
-/* A caller that waits for a revision to be applied. */
+/* A caller that waits for a position to be applied. */
 struct waiter {
-	uint64_t revision;
+	struct replica_position position;
 	net_fn *fn;
 	void *data;
 	struct net_timer *timer;
@@ -83,7 +84,7 @@ replica_wake(struct replica *replica)
 	while (waiter != NULL) {
 		struct waiter *next = waiter->next;
 
-		if (waiter->revision <= replica->applied_revision)
+		if (replica_position_reached(replica->applied, waiter->position))
 			waiter_end(waiter);
 		waiter = next;
 	}
@@ -260,7 +261,8 @@ load_deny_list(void *data)
 		return;
 	e = state_view_open(replica->state, &view, &diag);
 	if (e == ERR_BUSY) { /* This revision never comes, so the wait times out. */
-		replica_wait(replica, UINT64_MAX, RETRY_MS, load_deny_list, replica);
+		replica_wait(replica, (struct replica_position){ .revision = UINT64_MAX },
+		    RETRY_MS, load_deny_list, replica);
 		return;
 	}
 	if (e != OK)
@@ -309,7 +311,7 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
 	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
 	    (double)term);
 	if (results != NULL && !results->skipped) {
-		replica->applied_revision = results->revision;
+		replica->applied = (struct replica_position){ results->revision, index };
 		replica->timeline = results->timeline;
 		metric_set(replica->rt->metrics, METRIC_REVISION, NULL, NULL,
 		    (double)results->revision);
@@ -377,7 +379,7 @@ reload_position(struct replica *replica, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	replica->applied_revision = status.revision;
+	replica->applied = (struct replica_position){ status.revision, status.index };
 	replica->timeline = status.timeline;
 	replica->digest = status.digest;
 	replica->digest_index = status.index;
@@ -730,17 +732,17 @@ replica_members_support(const struct replica *replica, unsigned format)
 /* Waiting and accessors */
 
 void
-replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,
+replica_wait(struct replica *replica, struct replica_position position, unsigned timeout_ms,
     net_fn *fn, void *data)
 {
 	struct waiter *waiter;
 
-	if (replica->applied_revision >= revision) {
+	if (replica_position_reached(replica->applied, position)) {
 		fn(data);
 		return;
 	}
 	waiter = mem_zalloc(sizeof(*waiter));
-	*waiter = (struct waiter){ .revision = revision,
+	*waiter = (struct waiter){ .position = position,
 		.fn = fn,
 		.data = data,
 		.next = replica->waiters,
@@ -778,7 +780,13 @@ replica_open_view(const struct replica *replica, struct state_view **ret,
 uint64_t
 replica_revision(const struct replica *replica)
 {
-	return replica->applied_revision;
+	return replica->applied.revision;
+}
+
+struct replica_position
+replica_applied(const struct replica *replica)
+{
+	return replica->applied;
 }
 
 uint64_t

@@ -75,9 +75,25 @@ MUST_CHECK enum err replica_submit(struct replica *replica,
     const struct state_command *command, replica_done_fn *done, void *data,
     struct diag *diag);
 
-/* Calls `fn` once `revision` is applied here, possibly at once, or after
+/* A position in the log. An entry that only adds to the history keeps the revision, so a
+ * linearizable read needs the index too. A field of 0 is always reached. */
+struct replica_position {
+	uint64_t revision, index;
+};
+
+/* Returns true if `applied` is at or after `position`. */
+static inline bool
+replica_position_reached(struct replica_position applied, struct replica_position position)
+{
+	return applied.revision >= position.revision && applied.index >= position.index;
+}
+
+/* Returns the position of the last applied command. */
+struct replica_position replica_applied(const struct replica *replica);
+
+/* Calls `fn` once `position` is applied here, possibly at once, or after
  * `timeout_ms`. */
-void replica_wait(struct replica *replica, uint64_t revision,
+void replica_wait(struct replica *replica, struct replica_position position,
     unsigned timeout_ms, net_fn *fn, void *data);
 
 /* Opens a read snapshot of the applied state, which the caller closes with

@@ -273,7 +273,7 @@ on_forward_response(enum err e, const unsigned char *bytes, size_t len, void *da
 		request->note = arena_strndup(request->arena, msg.text.p,
 		    msg.text.len);
 	/* Wait for the revision, so that the client can read its own write here. */
-	replica_wait(request->replica, f->revision,
+	replica_wait(request->replica, (struct replica_position){ .revision = f->revision },
 	    request_remaining_ms(request), on_forwarded_applied, f);
 }
 

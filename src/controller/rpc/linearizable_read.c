@@ -1,8 +1,8 @@
 /* Linearizable reads on any member with the ReadIndex protocol (Ongaro's Raft
  * thesis, section 6.4).
  *
- * The leader confirms its leadership with a quorum and returns its revision.
- * The member waits until it has applied that revision. A read index is valid
+ * The leader confirms its leadership with a quorum and returns its position.
+ * The member waits until it has applied that position. A read index is valid
  * only for reads that began before it was requested, so one request is in
  * flight and later reads are batched into the next.
  *
@@ -95,7 +95,7 @@ on_revision_applied(void *data)
 {
 	struct request *request = data;
 
-	if (replica_revision(request->replica) >= request->revision)
+	if (replica_position_reached(replica_applied(request->replica), request->read_index))
 		request_run_read(request);
 	else
 		read_fail(request, ERR_TIMEOUT, "this member did not catch up "
@@ -118,19 +118,19 @@ static void batch_send(struct rpc *rpc);
 
 /* Completes the batch in flight with the leader's result, and sends the next one. */
 static void
-batch_complete(struct rpc *rpc, enum err e, uint64_t revision)
+batch_complete(struct rpc *rpc, enum err e, struct replica_position position)
 {
 	struct request *request = rpc->reads.in_flight, *next;
 
 	rpc->reads.in_flight = NULL;
 	for (; request != NULL; request = next) {
 		next = request->next;
-		request->revision = revision;
+		request->read_index = position;
 		if (e == OK && request->command->route == ROUTE_LEADER_CHECK)
 			/* a status reports the lag and does not wait */
 			request_run_read(request);
 		else if (e == OK)
-			replica_wait(rpc->replica, revision,
+			replica_wait(rpc->replica, position,
 			    request_remaining_ms(request), on_revision_applied,
 			    request);
 		else
@@ -146,6 +146,7 @@ on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 	struct arena *arena = arena_new();
 	struct wire_forwarded msg = { .revision = 0 };
 	struct wire_message message;
+	uint64_t index = 0;
 
 	if (e == OK)
 		e = wire_decode(arena, str_from((const char *)bytes, len),
@@ -153,8 +154,10 @@ on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 	if (e == OK && message.type == WIRE_FORWARDED)
 		wire_forwarded_read(message.fields, &msg);
 	e = str_eq_c(msg.code, "OK") ? OK : ERR_NOLEADER;
+	/* An older leader sends only the revision. */
+	IGNORE_RESULT(value_to_u64(msg.result, &index));
 	arena_free(arena);
-	batch_complete(rpc, e, msg.revision);
+	batch_complete(rpc, e, (struct replica_position){ msg.revision, index });
 }
 
 /* Requests a read index for the waiting reads, unless a request is in flight. */
@@ -182,7 +185,7 @@ batch_send(struct rpc *rpc)
 		    rpc);
 	buf_fini(&bytes);
 	if (e != OK)
-		batch_complete(rpc, e, 0);
+		batch_complete(rpc, e, (struct replica_position){ 0 });
 }
 
 void
@@ -210,10 +213,10 @@ static void
 on_peer_read_confirmed(enum err e, void *data)
 {
 	struct request *request = data;
+	struct replica_position applied = replica_applied(request->replica);
 
 	if (e == OK)
-		request_done(request, VALUE_UNDEF,
-		    replica_revision(request->replica));
+		request_done(request, wire_u64(request->arena, applied.index), applied.revision);
 	else
 		request_fail(request, e, "%s", err_text(e));
 }

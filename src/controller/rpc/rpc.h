@@ -125,7 +125,7 @@ struct request {
 	bool rate_checked; /* it has been counted against the write rate limit */
 	bool read_ready; /* the consistency check is complete */
 	bool leader_unconfirmed; /* ROUTE_LEADER_CHECK found no leader */
-	uint64_t revision; /* that must be applied before the read runs */
+	struct replica_position read_index; /* must be applied before the read runs */
 	uint64_t member; /* that the request was proxied to, or 0 */
 	struct request *next; /* in a ReadIndex batch */
 	struct value stale_ms; /* age of a stale read, or undefined */

@@ -6,7 +6,7 @@
 
 struct replica {
 	struct state *state;
-	uint64_t revision;
+	uint64_t revision, index;
 	struct history_writer *history;
 	struct replica_subscriber peers; /* the subscriber for peer requests */
 };
@@ -30,6 +30,12 @@ uint64_t
 replica_revision(const struct replica *replica)
 {
 	return replica->revision;
+}
+
+struct replica_position
+replica_applied(const struct replica *replica)
+{
+	return (struct replica_position){ replica->revision, replica->index };
 }
 
 uint64_t

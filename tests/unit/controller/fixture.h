@@ -73,7 +73,7 @@ static struct member {
 	struct str sent; /* the last request to a peer */
 	cluster_response_fn *sent_done;
 	void *sent_data;
-	uint64_t waits_for; /* the revision in replica_wait(), or 0 */
+	struct replica_position waits_for; /* of replica_wait() */
 	net_fn *waits_fn;
 	void *waits_data;
 	struct cluster_peer changed; /* the pending membership change */
@@ -265,15 +265,15 @@ replica_members_support(const struct replica *replica, unsigned format)
 }
 
 void
-replica_wait(struct replica *replica, uint64_t revision, unsigned timeout_ms,
+replica_wait(struct replica *replica, struct replica_position position, unsigned timeout_ms,
     net_fn *fn, void *data)
 {
 	UNUSED(timeout_ms);
-	if (replica->revision >= revision) {
+	if (replica_position_reached(replica_applied(replica), position)) {
 		fn(data);
 		return;
 	}
-	m.waits_for = revision;
+	m.waits_for = position;
 	m.waits_fn = fn;
 	m.waits_data = data;
 }
@@ -343,7 +343,8 @@ net_timer_free(struct net_timer *timer)
 static inline void
 catch_up(void)
 {
-	m.replica.revision = m.waits_for;
+	m.replica.revision = m.waits_for.revision;
+	m.replica.index = m.waits_for.index;
 	m.waits_fn(m.waits_data);
 }
 

@@ -109,10 +109,24 @@ follower_read_waits_for_the_read_index(void **state)
 	assert_text(sent.fields, "cmd", "read");
 	leader_responds("OK", NULL, 88);
 	assert_int_equal(m.response.n, 0);
-	assert_int_equal(m.waits_for, 88);
+	assert_int_equal(m.waits_for.revision, 88);
 	catch_up();
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.text.len, 0);
+}
+
+/* Entries that only add to the history keep the revision. */
+static void
+follower_read_waits_for_history_entries(void **state)
+{
+	UNUSED(state);
+	become_follower();
+	send_command("{\"cmd\":\"look\"}", STR(""));
+	leader_responds("OK", NULL, m.replica.revision);
+	assert_int_equal(m.response.n, 0);
+	assert_int_equal(m.waits_for.index, 6);
+	catch_up();
+	expect_outcome(OK, NULL);
 }
 
 /* Reads that arrive during a ReadIndex request share the next one, and never
@@ -123,6 +137,7 @@ reads_are_batched(void **state)
 	UNUSED(state);
 	become_follower();
 	m.replica.revision = 88;
+	m.replica.index = 6;
 	send_command("{\"cmd\":\"look\"}", STR(""));
 	assert_true(m.sent.len != 0);
 	m.sent = STR("");
@@ -215,7 +230,7 @@ follower_responds_after_applying_the_write(void **state)
 	send_command(CHANGE, STR(""));
 	leader_responds("OK", NULL, 88);
 	assert_int_equal(m.response.n, 0);
-	assert_int_equal(m.waits_for, 88);
+	assert_int_equal(m.waits_for.revision, 88);
 	catch_up();
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.revision, 88);
@@ -519,6 +534,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WITH(local_command_runs_on_a_follower),
 		WITH(follower_read_waits_for_the_read_index),
+		WITH(follower_read_waits_for_history_entries),
 		WITH(reads_are_batched),
 		WITH(partitioned_member_serves_only_stale_reads),
 		WITH(only_the_first_page_asks_the_leader),
