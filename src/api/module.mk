@@ -10,6 +10,9 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/blob.def \
 	src/api/row/breaker_state.def \
 	src/api/row/bundle_settings.def \
+	src/api/row/call_settings.c \
+	src/api/row/call_settings.def \
+	src/api/row/call_settings.h \
 	src/api/row/last_change.def \
 	src/api/row/change_event.def \
 	src/api/row/checkpoint.def \

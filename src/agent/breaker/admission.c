@@ -546,15 +546,6 @@ apply_local_breaker(struct admission_result *result,
 	}
 }
 
-/* Returns the settings for callers. An empty object in the row means that they
- * were removed. */
-static struct value
-caller_settings(const struct row_circuit *row)
-{
-	return row->settings.tag == VALUE_OBJECT && row->settings.len != 0 ?
-	    row->settings : VALUE_UNDEF;
-}
-
 struct admission_result
 admission_peek(const struct breakers *breakers, struct str key,
     const struct row_circuit *row, int64_t now_ns)
@@ -564,7 +555,7 @@ admission_peek(const struct breakers *breakers, struct str key,
 		.state = breaker_effective(mode, row->state),
 		.allow = true, .reason = "",
 		.generation = row->generation,
-		.settings = caller_settings(row) };
+		.settings = row->settings };
 	struct local_breaker_state local = local_breaker_get(breakers, key);
 
 	if (mode == BREAKER_FORCED_CLOSED) {

@@ -45,7 +45,7 @@ struct admission_result {
 	const char *reason; /* "" if the result needs no explanation. */
 	uint64_t generation;
 	int64_t retry_after_ms; /* 0 if unknown. */
-	/* The policy's settings for callers, or undefined. Like `key`, they are
+	/* The normalized call settings, or undefined. Like `key`, they are
 	 * valid until the state cache changes. */
 	struct value settings;
 	bool counted; /* The call is accounted for elsewhere, or is not made. */

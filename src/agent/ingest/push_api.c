@@ -17,6 +17,9 @@
 	FIELD(error, MAYBE, OPTIONAL, "the call failed") \
 	FIELD(duration_ms, ANY, OPTIONAL, "duration of the call") \
 	FIELD(count, U64, NO_DEFAULT, "number of identical calls") \
+	FIELD(retry, BOOL, OPTIONAL, "the attempt was not the first of its request") \
+	FIELD(attempts, U64, NO_DEFAULT, "attempts per call; all but the last failed") \
+	FIELD(overload, BOOL, OPTIONAL, "the service asked for less load") \
 	FIELD(slow, BOOL, OPTIONAL, "the caller considers the call slow") \
 	FIELD(rejected, BOOL, OPTIONAL, "a breaker rejected the call") \
 	FIELD(health, BOOL, OPTIONAL, "the call was a health check") \
@@ -115,6 +118,17 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
 	outcome->health = decoded->health;
 	outcome->neutral = decoded->neutral;
 	outcome->error = error.tag == VALUE_TRUE || ok.tag == VALUE_FALSE;
+	outcome->retry = decoded->retry;
+	outcome->overload = decoded->overload;
+	if (decoded->overload && !outcome->error)
+		return err_set(diag, ERR_INVAL,
+		    "field \"overload\" marks a failure and requires \"ok\": false");
+	if (decoded->attempts != UINT64_MAX) {
+		if (decoded->attempts < 1 || decoded->attempts > OUTCOME_ATTEMPTS_MAX)
+			return err_set(diag, ERR_INVAL,
+			    "field \"attempts\" must be from 1 to %d", OUTCOME_ATTEMPTS_MAX);
+		outcome->attempts = (uint32_t)decoded->attempts;
+	}
 	if (value_is_bool(ok) && value_is_bool(error))
 		return err_set(diag, ERR_INVAL,
 		    "fields \"ok\" and \"error\" exclude each other");

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/state/state_file.h"
+#include "api/row/call_settings.h"
 #include "base/name_validation.h"
 #include "metrics/window/window.h"
 #include "api/wire/wire.h"
@@ -153,6 +154,19 @@ zone_view(const struct state_cache *cache, struct str kind, struct value row,
 	    value_get(circuit.zones, value_string_c(cache->zone)), arena);
 }
 
+/* Replaces the policy's call settings in the decoded row by those that callers get. */
+static void
+merge_call_settings(struct row *row)
+{
+	struct diag diag = { 0 };
+
+	row->circuit->settings = call_settings_merge(row->arena, row->circuit->spec.raw,
+	    row->circuit->settings, &diag);
+	if (diag.code != OK && row->parent_id_len == 0)
+		log_warn("cannot deliver a call setting: circuit=%s error=%s",
+		    row->id + strlen("circuit "), diag.text);
+}
+
 /* Sets and decodes the row's view. */
 static void
 row_set_view(struct row *row, struct value view)
@@ -165,6 +179,7 @@ row_set_view(struct row *row, struct value view)
 	if (str_starts_with(id, STR("circuit "))) {
 		row->circuit = arena_zalloc(row->arena, sizeof(*row->circuit));
 		row_circuit_read(view, row->circuit);
+		merge_call_settings(row);
 	} else if (str_starts_with(id, STR("target "))) {
 		row->target = arena_zalloc(row->arena, sizeof(*row->target));
 		row_target_read(view, row->target);

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "cli/manual/topics.h"
+#include "api/row/call_settings.h"
 #include "api/row/metric_entry.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */
@@ -17,7 +18,7 @@ static_assert(SPEC_QUERY_MAX == 4096 && SPEC_TEXT_MAX == 1024 &&
 
 enum type {
 	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, GROUP, MAP,
-	METRICS, SLO, PARAMETERS, BOOL
+	METRICS, SLO, PARAMETERS, BOOL, CALL
 };
 
 /* Schema text for each field type: the part before the upper limit, the keyword of
@@ -186,6 +187,45 @@ add_metric_items(struct buf *out)
 	buf_add_c(out, "]}");
 }
 
+/* Call settings */
+
+static void
+add_call_field(const struct call_field *f, struct buf *out)
+{
+	static const char *const call_types[] = {
+		[CALL_FIELD_INTEGER] = "\"number\"", /* Fractions are rounded. */
+		[CALL_FIELD_NUMBER] = "\"number\"",
+		[CALL_FIELD_FLAG] = "\"boolean\"",
+		[CALL_FIELD_CONDITIONS] = "\"array\"",
+		[CALL_FIELD_MAP] = "\"object\"",
+		[CALL_FIELD_GROUP] = "[\"number\", \"object\"]",
+	};
+	const struct call_field *number = f->type == CALL_FIELD_GROUP ? f + 1 : f;
+
+	buf_printf(out, "\"%s\": {\"description\": \"%s\", \"type\": %s", f->name,
+	    f->description, call_types[f->type]);
+	if (number->type == CALL_FIELD_INTEGER || number->type == CALL_FIELD_NUMBER)
+		buf_printf(out, ", \"minimum\": %.0f, \"maximum\": %.0f", number->min,
+		    number->max);
+	if (f->type == CALL_FIELD_CONDITIONS) {
+		buf_add_c(out, ", \"items\": {\"type\": \"string\", \"enum\": [");
+		for (const char *const *name = retry_condition_names; *name != NULL; name++)
+			buf_printf(out, "%s\"%s\"", separator(out), *name);
+		buf_add_c(out, "]}");
+	}
+	if (f->type == CALL_FIELD_GROUP) {
+		if (number->fallback < 0)
+			buf_printf(out, ", \"required\": [\"%s\"]", number->name);
+		buf_add_c(out, ", \"additionalProperties\": false, \"properties\": {");
+		for (f++; f->group[0] != '\0'; f++) {
+			buf_add_c(out, separator(out));
+			add_call_field(f, out);
+		}
+		buf_add_c(out, "}");
+	}
+	buf_add_c(out, "}");
+}
+
 /* Specs */
 
 static void
@@ -194,6 +234,12 @@ add_field(struct arena *arena, const struct field *field, bool with_settings,
 {
 	bool circuit = strcmp(field->kind, "CIRCUIT") == 0;
 
+	if (field->type == CALL) {
+		for (const struct call_field *f = call_fields; f->name != NULL; f++)
+			if (strcmp(f->path, field->name) == 0)
+				add_call_field(f, out);
+		return;
+	}
 	buf_printf(out, "\"%s\": {\"description\": ", field->name);
 	value_to_json(value_string_c(field->description), JSON_COMPACT, out);
 	buf_printf(out, ", %s", types[field->type].text);

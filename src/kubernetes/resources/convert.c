@@ -43,7 +43,7 @@ bool
 custom_resource_field_is_verbatim(struct str field)
 {
 	static const char *const fields[] = { "settings", "parameters", "labels",
-		"queries", "gauges" };
+		"queries", "gauges", "custom" };
 
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
 		if (str_eq_c(field, fields[i]))

@@ -23,6 +23,7 @@ enum {
 	BUCKETS_MANY_KEYS = 400, /* With more keys, all expire after BUCKETS_IDLE_S. */
 	BUCKETS_CLOCK_STEP_S = 3, /* A larger backward jump is treated as a clock step. */
 	OUTCOME_COUNT_MAX = 1000000, /* Calls that one outcome may represent. */
+	OUTCOME_ATTEMPTS_MAX = 100,
 	/* Divisor for the fair share of a nearly full bucket; equals the push
 	 * API's rate limit. */
 	BUCKETS_SHARE_DIVISOR = 50000,
@@ -35,6 +36,10 @@ struct outcome {
 	bool neutral; /* The call was abandoned or never made, and is not counted. */
 	double duration_ms; /* Negative if unknown. */
 	uint32_t count; /* Number of calls. */
+	bool retry; /* The attempt was not the first of its request. */
+	bool overload; /* The service asked for less load, as with 429. Implies `error`. */
+	/* Attempts per call, if only the last one is reported; the others failed. 0 means 1. */
+	uint32_t attempts;
 	/* The remaining fields apply only to circuits. */
 	uint64_t generation; /* The generation that admitted the calls; 0 if unknown. */
 	/* That generation is outdated, so the result does not reflect the

@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "api/row/call_settings.h"
 #include "api/row/scaling_spec.h"
 #include "base/resource_limits.h"
 #include "storage/state/args.h"
@@ -130,6 +131,15 @@ has_regional_agent(const struct state_command *c)
 }
 
 static bool
+has_call_settings(const struct state_command *c)
+{
+	struct args_put_circuit put;
+
+	args_put_circuit_read(c->args, &put);
+	return c->kind == STATE_PUT_CIRCUIT && call_settings_in_spec(put.spec);
+}
+
+static bool
 has_kubernetes_spec(const struct state_command *c)
 {
 	struct args_put_target put; /* A circuit has the same arguments. */
@@ -150,6 +160,8 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
+	if (has_call_settings(c))
+		return STATE_ENTRY_CALL_POLICY;
 	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
 	    (common.key.p != NULL && value_defined(common.force)))
 		return STATE_ENTRY_KUBERNETES;

@@ -2,6 +2,7 @@
  * (spec.def). */
 #include <stdio.h>
 
+#include "api/row/call_settings.h"
 #include "api/row/scaling_spec.h"
 #include "storage/state/internal.h"
 
@@ -136,6 +137,7 @@ enum spec_type {
 	SPEC_METRICS,
 	SPEC_SLO,
 	SPEC_PARAMETERS,
+	SPEC_CALL,
 };
 
 static const struct spec_row {
@@ -178,8 +180,9 @@ unknown_field(enum spec_kind kind, struct str name, struct diag *diag)
 
 	for (size_t i = 0; i < ARRAY_LEN(spec_rows); i++) {
 		struct str known = str_from_c(spec_rows[i].name);
-		unsigned d = str_starts_with(name, known) ? NEAR_MAX :
-		    str_distance(name, known);
+		unsigned d = str_starts_with(name, known) ||
+		    (spec_rows[i].type == SPEC_CALL && str_starts_with(known, name)) ?
+		    NEAR_MAX : str_distance(name, known);
 
 		if (spec_rows[i].kind == kind && d < best) {
 			best = d;
@@ -375,6 +378,8 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 	case SPEC_MAP:
 		return v.tag == VALUE_OBJECT ? OK : err_set(diag, ERR_INVAL,
 		    "%s: expected a map, got %s", row->name, value_type_name(v));
+	case SPEC_CALL:
+		return call_settings_check_field("", value_string_c(row->name), v, NULL, diag);
 	case SPEC_METRICS:
 	case SPEC_SLO:
 	case SPEC_PARAMETERS: /* scaling_spec_check() validates the contents. */
