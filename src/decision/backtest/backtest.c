@@ -477,8 +477,9 @@ slot_begin(struct backtest *c, const struct block_span *span)
 	if (c->metrics_end_s == 0) {
 		/* Coverage starts with the first block. */
 		window_store_tick(c->windows, span->start_s);
-		while (c->next_s < end_s)
-			c->next_s += c->options.period_s;
+		if (c->next_s < end_s)
+			c->next_s += ((end_s - c->next_s - 1) / c->options.period_s + 1) *
+			    c->options.period_s;
 	} else if (gap_s > c->coverage.gap_s &&
 	    span->start_s > c->options.from_s) {
 		c->coverage.gap_s = gap_s;

@@ -59,6 +59,14 @@ limit_effective_s(const struct breaker_ctx *m)
 	return m->breaker->limit_changed_ns / NS_PER_S + PROPAGATION_S;
 }
 
+/* Returns how many of the known seconds lie after `from_s`. A stored time can be
+ * anywhere after a clock jump, so no loop may use one directly. */
+static int
+seconds_since(const struct breaker_ctx *m, int64_t from_s)
+{
+	return (int)MIN(MAX(tick_s(m) - from_s, 0), (int64_t)WINDOW_EXACT_S);
+}
+
 static const struct breaker_flows *
 flows(struct breaker_ctx *m)
 {
@@ -445,9 +453,7 @@ static void
 reopen_overloaded(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
-	int64_t duration_s = tick_s(m) - b->since_ns / NS_PER_S;
-	double done = peak_goodput(m,
-	    (int)MIN(duration_s, (int64_t)WINDOW_EXACT_S));
+	double done = peak_goodput(m, seconds_since(m, b->since_ns / NS_PER_S));
 
 	b->next_limit = rounded(MAX(MIN(0.85 * done, 0.95 * b->limit),
 	    b->limit / 2));
@@ -472,7 +478,7 @@ limit_tick(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 	int64_t now = tick_s(m), duration_s = now - b->limit_changed_ns / NS_PER_S;
-	int max_s = (int)MIN(MAX(now - limit_effective_s(m), 0), 30);
+	int max_s = MIN(seconds_since(m, limit_effective_s(m)), 30);
 	struct metric_flow f = sum_recent(m, flows(m)->current, MIN(max_s, 2),
 	    max_s, MIN_CALLS, NULL), backlog;
 	bool fails = more_fail(m, f);
@@ -510,9 +516,9 @@ limit_tick(struct breaker_ctx *m)
 static bool
 fewer_fail(struct breaker_ctx *m)
 {
-	for (int64_t from = tick_s(m) - 1; from >= limit_effective_s(m); from--)
+	for (int n = seconds_since(m, limit_effective_s(m)); n > 0; n--)
 		if (log_likelihood_ratio(m,
-			sum(m, flows(m)->current, from, tick_s(m))) < -4)
+			sum(m, flows(m)->current, tick_s(m) - n, tick_s(m))) < -4)
 			return true;
 	return false;
 }

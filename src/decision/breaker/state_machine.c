@@ -175,7 +175,7 @@ static void
 trip(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
-	int64_t decay = (m->input->tick_ns - b->since_ns) /
+	int64_t decay = MAX(m->input->tick_ns - b->since_ns, 0) /
 	    (m->input->settings->decay_s * NS_PER_S);
 
 	b->level = decay >= (int64_t)b->level ? 0 : b->level - (unsigned)decay;

@@ -473,6 +473,31 @@ a_stray_agent_without_calls_ends_a_trial(void **state)
 	bench_free(loop.b);
 }
 
+/* A loop over the seconds since such a time would run for hours. */
+static void
+distant_stored_times_take_bounded_work(void **state)
+{
+	static const int64_t times[] = { 0, S(4000000000), S(6200000000), INT64_MAX };
+
+	UNUSED(state);
+	for (unsigned i = 0; i < 16 * (BREAKER_INEFFECTIVE + 1); i++) {
+		struct loop loop = loop_new();
+		struct breaker *b = &loop.b->breaker;
+
+		loop.b->input.tick_ns = times[1];
+		loop.deaf = true;
+		loop.fails = 0.7;
+		pass_all(&loop, 10);
+		memcpy(loop.b->flows.current, loop.b->flows.all, sizeof(loop.b->flows.all));
+		*b = (struct breaker){ .state = ROW_HALF_OPEN, .stage = i / 16,
+			.share = 50, .limit = 150, .failures_before = 0.7,
+			.since_ns = times[i % 4], .limit_changed_ns = times[i / 4 % 4] };
+		tick(loop.b);
+		assert_true(b->share >= 0 && b->share <= 100);
+		bench_free(loop.b);
+	}
+}
+
 /* Share set by the policy */
 
 static void
@@ -603,6 +628,7 @@ main(void)
 		cmocka_unit_test(trial_waits_for_backlog_to_drain),
 		cmocka_unit_test(share_adjusts_to_demand),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
+		cmocka_unit_test(distant_stored_times_take_bounded_work),
 		cmocka_unit_test(policy_can_set_the_share),
 		cmocka_unit_test(random_histories_recover),
 		cmocka_unit_test(
