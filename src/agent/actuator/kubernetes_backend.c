@@ -15,7 +15,7 @@ enum { /* An ID fits the 53 bits that every JSON reader preserves. */
 	NONCE_BITS = 20,
 };
 
-/* Returns a nonzero number for the object, and for who applies its decisions. */
+/* Returns a nonzero hash of the object and the autoscaler that applies its decisions. */
 static uint64_t
 workload_identity(const struct workload *workload)
 {

@@ -64,14 +64,6 @@ workload_reference(struct str api_version, struct str kind, struct str namespace
 	return buf_take(&text);
 }
 
-static char *
-copy_string(struct value object, const char *path)
-{
-	struct str text = k8s_string(object, path);
-
-	return mem_memdup0(text.p, text.len);
-}
-
 /* Returns a copy of the message of the condition with the given `field` and status, or
  * NULL if there is none. */
 static char *
@@ -104,7 +96,7 @@ static void
 read_common(struct workload_object *object, struct value from)
 {
 	workload_object_fini(object);
-	object->uid = copy_string(from, "metadata.uid");
+	object->uid = k8s_strdup(from, "metadata.uid");
 	object->requested = k8s_u64(from, "spec.replicas");
 	object->existing = k8s_u64(from, "status.replicas");
 }
@@ -132,7 +124,7 @@ workload_object_read_scale(struct workload_object *object, struct value from)
 	if (!str_eq_c(k8s_string(from, "kind"), "Scale"))
 		return false;
 	read_common(object, from);
-	object->selector = copy_string(from, "status.selector");
+	object->selector = k8s_strdup(from, "status.selector");
 	return true;
 }
 

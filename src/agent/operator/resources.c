@@ -95,14 +95,6 @@ resource_set_result(struct resource *r, enum err e, const char *text, const char
 
 /* -- Informers -------------------------------------------------------------- */
 
-static char *
-copy_string(struct value object, const char *path)
-{
-	struct str text = k8s_string(object, path);
-
-	return mem_memdup0(text.p, text.len);
-}
-
 static struct resource *
 resource_new(struct resource_type *type, struct str id, struct value object)
 {
@@ -110,9 +102,9 @@ resource_new(struct resource_type *type, struct str id, struct value object)
 
 	r->type = type;
 	r->id = mem_memdup0(id.p, id.len);
-	r->namespace = copy_string(object, "metadata.namespace");
-	r->name = copy_string(object, "metadata.name");
-	r->uid = copy_string(object, "metadata.uid");
+	r->namespace = k8s_strdup(object, "metadata.namespace");
+	r->name = k8s_strdup(object, "metadata.name");
+	r->uid = k8s_strdup(object, "metadata.uid");
 	IGNORE_RESULT(clock_parse_rfc3339(k8s_string(object, "metadata.creationTimestamp"),
 	    &r->created_ns));
 	IGNORE_RESULT(map_put(&type->op->resources, str_from_c(r->id), r));

@@ -10,7 +10,7 @@ struct container_usage {
 	double amounts[POD_RESOURCES]; /* thousandths; -1 if not reported */
 };
 
-/* What a metrics API or a scrape says about one pod. */
+/* One pod's values from a metrics API or a scrape. */
 struct pod_reading {
 	double value; /* of a metric that is not a resource, in thousandths */
 	int64_t window_start_ms; /* Unix time at which the averaging of usage began */

@@ -1,4 +1,4 @@
-/* What `regent import` says about the fields that it does not translate. */
+/* Advice for the fields that `regent import` does not translate. */
 #include "cli/kubernetes/translation.h"
 
 #define TRIGGER "spec.triggers*.metadata."

@@ -125,6 +125,8 @@ void k8s_call_cancel(struct k8s_call *call);
 struct value k8s_field(struct value object, const char *path);
 /* Returns the string at `path`, or "". It is not NUL-terminated. */
 struct str k8s_string(struct value object, const char *path);
+/* Returns a NUL-terminated copy of k8s_string(), which the caller frees. */
+char *k8s_strdup(struct value object, const char *path);
 /* Returns the non-negative integer at `path`, or 0, which the API omits. */
 uint64_t k8s_u64(struct value object, const char *path);
 /* Returns the array at `path`, or an empty array. */

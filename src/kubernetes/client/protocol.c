@@ -44,6 +44,14 @@ k8s_string(struct value object, const char *path)
 	return v.tag == VALUE_STRING && v.len > 0 ? value_str(v) : STR("");
 }
 
+char *
+k8s_strdup(struct value object, const char *path)
+{
+	struct str text = k8s_string(object, path);
+
+	return mem_memdup0(text.p, text.len);
+}
+
 uint64_t
 k8s_u64(struct value object, const char *path)
 {
