@@ -4,6 +4,8 @@
  * The agent starts from the state on its disk and needs no controller to do so. */
 #include "agent/agent.h"
 
+#include <sys/resource.h>
+
 #include "agent/actuator/actuator.h"
 #include "agent/api/api.h"
 #include "agent/breaker/breakers.h"
@@ -23,6 +25,7 @@ enum {
 	CLOSE_ITERATIONS = 4, /* Loop iterations that free closed handles. */
 	REFRESH_PAUSE_FACTOR = 10, /* Multiple of the CPU time of the last refresh. */
 	REFRESH_PAUSE_MAX_MS = 200,
+	OPEN_FILES = 32768, /* Enough for the listeners' connection limits. */
 	PROGRESS_MS = 500, /* Interval of agent_progress_fn. */
 };
 
@@ -133,6 +136,18 @@ open_otlp_exporter(struct agent *agent, struct diag *diag)
 	return e;
 }
 
+/* The usual soft limit of 1,024 would allow only 68 watches. */
+static void
+raise_open_file_limit(void)
+{
+	struct rlimit files;
+
+	if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= OPEN_FILES)
+		return;
+	files.rlim_cur = MIN(files.rlim_max, (rlim_t)OPEN_FILES);
+	IGNORE_RESULT(setrlimit(RLIMIT_NOFILE, &files));
+}
+
 /* Constructs all components. The caller must call agent_close() even after a failure. */
 static enum err
 agent_open(struct agent *agent, const struct agent_config *config,
@@ -141,6 +156,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	const struct agent_runtime *runtime;
 	enum err e;
 
+	raise_open_file_limit();
 	MUST(uv_loop_init(&agent->loop) == 0);
 	e = agent_runtime_open(&agent->loop, config, &agent->runtime, diag);
 	if (e != OK)

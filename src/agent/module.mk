@@ -50,6 +50,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/ingest/internal.h \
 	src/agent/ingest/push_api.c \
 	src/agent/ingest/push_api.h \
+	src/agent/ingest/source_sums.c \
+	src/agent/ingest/source_sums.h \
 	src/agent/kubernetes/autoscalers.c \
 	src/agent/kubernetes/create_failures.c \
 	src/agent/kubernetes/internal.h \
@@ -90,6 +92,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/server/internal.h \
 	src/agent/server/listeners.c \
 	src/agent/server/listeners.h \
+	src/agent/server/watch.c \
+	src/agent/server/watch.h \
 	src/agent/state/agent_state.c \
 	src/agent/state/agent_state.h \
 	src/agent/state/bundle_cache.c \

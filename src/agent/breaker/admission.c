@@ -301,6 +301,27 @@ acquire_permit(struct breakers *breakers, struct str key,
 	return true;
 }
 
+bool
+admission_has_permit(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns)
+{
+	struct allotment allotment = get_allotment(breakers, key, row);
+	const struct permit_pool *pool;
+	struct permit_pool copy = { 0 };
+
+	if (!allotment.limited || allotment.share != 0)
+		return false;
+	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
+	if (pool != NULL && pool->generation == allotment.generation)
+		copy = *pool;
+	/* Expired permits return, and reserved ones can be reclaimed. */
+	copy.used = copy.settled;
+	for (size_t i = 0; i < PERMITS_MAX; i++)
+		copy.used += copy.deadlines[i] > now_ns;
+	return available_permits(breakers, &copy, &allotment) != 0 ||
+	    lend_permit(breakers, key, &copy, &allotment, now_ns) != NULL;
+}
+
 uint32_t
 admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
     int64_t now_ns)
@@ -636,6 +657,13 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 	return true;
 }
 
+void
+admission_record_started(struct breakers *breakers, struct str key, uint64_t generation,
+    uint32_t n)
+{
+	inflight_begin(breakers, key, INFLIGHT_API, generation, circuit_tick(clock_mono_ns()), n);
+}
+
 /* Tracks an admitted call as in flight. Counts a denied call as demand on the
  * service's targets, and on the circuit unless no outcomes are reported for it. */
 static void
@@ -651,8 +679,7 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 	if (!result->allow)
 		rejected_demand_add(breakers, result->key, 1);
 	if (result->allow)
-		inflight_begin(breakers, result->key, INFLIGHT_API,
-		    result->generation, circuit_tick(clock_mono_ns()), 1);
+		admission_record_started(breakers, result->key, result->generation, 1);
 	else if (inflight_callers_report(breakers, result->key) &&
 	    !buckets_add_outcome(breakers->buckets, result->key, &denial,
 		clock_wall_ns() / NS_PER_S))

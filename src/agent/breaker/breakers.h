@@ -67,6 +67,15 @@ struct admission_result admission_peek(const struct breakers *breakers,
 void admission_record(struct breakers *breakers, struct arena *arena,
     const struct admission_result *result);
 
+/* Tracks `n` calls that a client admitted itself, like calls that passed a check. They
+ * hold no permits. */
+void admission_record_started(struct breakers *breakers, struct str key,
+    uint64_t generation, uint32_t n);
+
+/* Returns true if a check would now acquire a permit. Has no side effects. */
+bool admission_has_permit(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns);
+
 /* Records `count` outcomes of `generation` and returns how many of the controllers'
  * permits they settle. Sets `*ret_stale` if the generation is no longer current. */
 uint32_t admission_settle(struct breakers *breakers, struct str key,

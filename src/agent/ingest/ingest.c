@@ -35,6 +35,7 @@ agent_ingest_close(struct agent_ingest *ingest)
 	if (ingest == NULL)
 		return;
 	agent_ingest_stop(ingest);
+	source_sums_fini(&ingest->in_flight);
 	mem_free(ingest);
 }
 

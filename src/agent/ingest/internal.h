@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/ingest/push_api.h"
+#include "agent/ingest/source_sums.h"
 
 /* Fixed-window rate limiter for pushed outcomes and signals. */
 struct rate_limiter {
@@ -17,6 +18,7 @@ struct agent_ingest {
 	struct actuator *actuator;
 
 	struct rate_limiter limiter;
+	struct source_sums in_flight; /* Requests in progress, by target and process. */
 	struct collector_set *collectors;
 };
 

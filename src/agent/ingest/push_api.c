@@ -13,6 +13,7 @@
 	FIELD(circuit, STR, OPTIONAL, "circuit that guarded the call") \
 	FIELD(instance, STR, OPTIONAL, "instance of the service that was called") \
 	FIELD(target, STR, OPTIONAL, "target that served the call") \
+	FIELD(started, BOOL, OPTIONAL, "the client admitted the call itself") \
 	FIELD(ok, MAYBE, OPTIONAL, "the call succeeded") \
 	FIELD(error, MAYBE, OPTIONAL, "the call failed") \
 	FIELD(duration_ms, ANY, OPTIONAL, "duration of the call") \
@@ -36,6 +37,8 @@ const size_t push_api_outcome_n_fields = ARRAY_LEN(push_api_outcome_fields);
 	FIELD(replicas, U64, NO_DEFAULT, "running replicas") \
 	FIELD(requested, U64, NO_DEFAULT, "replicas that the platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "ready replicas") \
+	FIELD(source, STR, OPTIONAL, "ID of the reporting process") \
+	FIELD(in_flight, ANY, OPTIONAL, "requests in progress in that process") \
 	FIELD(gauges, MAP, OPTIONAL, "map of gauge names to numbers")
 WIRE_STRUCT(signal_body, SIGNAL_FIELDS)
 const struct wire_spec push_api_signal_fields[] = { SIGNAL_FIELDS(WIRE_SPEC) };
@@ -112,6 +115,8 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
     struct diag *diag)
 {
 	struct value ok = decoded->ok, error = decoded->error;
+	bool has_ended = value_is_bool(ok) || value_is_bool(error) ||
+	    decoded->rejected || decoded->health || decoded->neutral;
 
 	outcome->slow = decoded->slow;
 	outcome->rejected = decoded->rejected;
@@ -132,8 +137,10 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
 	if (value_is_bool(ok) && value_is_bool(error))
 		return err_set(diag, ERR_INVAL,
 		    "fields \"ok\" and \"error\" exclude each other");
-	if (!value_is_bool(ok) && !value_is_bool(error) && !outcome->rejected &&
-	    !outcome->health && !outcome->neutral)
+	if (decoded->started && (has_ended || decoded->circuit.len == 0))
+		return err_set(diag, ERR_INVAL, "field \"started\" requires "
+		    "\"circuit\" and excludes a result");
+	if (!decoded->started && !has_ended)
 		return err_set(diag, ERR_INVAL,
 		    "field \"ok\" or \"error\" is missing");
 	return OK;
@@ -166,6 +173,7 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	    row_enum_name(ROW_ENUM_object, (int)posted.object), diag);
 	if (e != OK)
 		return e;
+	posted.started = decoded.started;
 	posted.instance = decoded.instance;
 	if (posted.instance.len != 0 && posted.object == ROW_TARGET)
 		return err_set(diag, ERR_INVAL,
@@ -220,7 +228,7 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 
 /* The reason for dropping a valid item with a known name. */
 static const char limit_reason[] = "the agent has reached its limit of circuits "
-    "and targets, or of calls in this second";
+    "and targets, of gauges or sources, or of calls in this second";
 
 struct push_counts {
 	uint64_t accepted, stale, dropped;
@@ -313,6 +321,11 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		count_unknown(counts, posted->name);
 		return;
 	}
+	if (posted->started) {
+		admission_record_started(ingest->breakers, key, posted->generation, outcome.count);
+		counts->accepted++;
+		return;
+	}
 	if (target == NULL)
 		settle(ingest, key, posted, now_ns, &outcome);
 	else
@@ -389,8 +402,8 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
 /* -- Signals ---------------------------------------------------------------- */
 
 struct gauges {
-	struct str target;
-	double cpu, memory;
+	struct str target, source;
+	double cpu, memory, in_flight; /* Negative if absent. */
 	bool has_replicas;
 	uint64_t requested, replicas, ready;
 	struct metric_gauge named[METRIC_GAUGES_MAX];
@@ -442,10 +455,17 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 		e = get_number(decoded.memory, "memory", METRIC_GAUGE_MAX,
 		    &g.memory, diag);
 	if (e == OK)
+		e = get_number(decoded.in_flight, "in_flight", METRIC_GAUGE_MAX,
+		    &g.in_flight, diag);
+	if (e == OK)
 		e = parse_named(decoded.gauges, &g, diag);
 	if (e != OK)
 		return e;
 	g.target = decoded.target;
+	g.source = decoded.source;
+	if ((g.in_flight >= 0) != (g.source.len != 0) || g.source.len > SOURCE_SUMS_NAME_MAX)
+		return err_set(diag, ERR_INVAL, "fields \"in_flight\" and \"source\" (1 to %d "
+		    "bytes) require each other", SOURCE_SUMS_NAME_MAX);
 	g.has_replicas = decoded.replicas != UINT64_MAX;
 	g.replicas = g.has_replicas ? decoded.replicas : 0;
 	g.requested = decoded.requested;
@@ -462,9 +482,9 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	    g.requested > ACTUATOR_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "field \"requested\" requires "
 		    "\"replicas\" and must be from 0 to %d", ACTUATOR_REPLICAS_MAX);
-	if (g.cpu < 0 && g.memory < 0 && !g.has_replicas && g.n_named == 0)
+	if (g.cpu < 0 && g.memory < 0 && g.in_flight < 0 && !g.has_replicas && g.n_named == 0)
 		return err_set(diag, ERR_INVAL, "one of \"cpu\", \"memory\", "
-		    "\"replicas\" and \"gauges\" is required");
+		    "\"in_flight\", \"replicas\" and \"gauges\" is required");
 	*ret = g;
 	return OK;
 }
@@ -487,6 +507,27 @@ unknown_names(struct arena *arena, const struct row_target *row,
 			names[n++] = value_string(gauges->named[i].name);
 	return n == 0 || row->spec.service.len != 0 ?
 	    VALUE_UNDEF : value_array(names, n);
+}
+
+/* Records a process's heartbeat under `key`. Returns false at a limit. */
+static bool
+count_in_flight(struct agent_ingest *ingest, struct arena *arena, struct str key,
+    const struct row_target *row, const struct gauges *gauges, int64_t now_s)
+{
+	/* The process reports every request, so silence means a rate of zero. */
+	static const struct outcome no_calls = { .neutral = true, .duration_ms = -1 };
+	struct metric_gauge sum = { STR("in_flight"), 0 };
+
+	if (!buckets_add_outcome(ingest->buckets, key, &no_calls, now_s))
+		return false;
+	buckets_set_source(ingest->buckets, key, MEASURE_CALLS, METRIC_SOURCE_PUSH);
+	/* Middleware always sends the gauge, which must not displace declared ones. */
+	if (row->spec.service.len == 0 &&
+	    !value_defined(wire_get(scaling_spec_gauges(arena, &row->spec), "in_flight")))
+		return true;
+	buckets_set_source(ingest->buckets, key, MEASURE_GAUGE, METRIC_SOURCE_PUSH);
+	return source_sums_set(&ingest->in_flight, key, gauges->source, gauges->in_flight,
+	    now_s, &sum.value) && buckets_set_gauges(ingest->buckets, key, &sum, 1, now_s);
 }
 
 struct ignored_parts { /* The parts of a signal that were ignored. */
@@ -516,7 +557,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	    !actuator_record_replicas(ingest->actuator, key, gauges->requested,
 		gauges->replicas, gauges->ready)) {
 		ret->reason = "only the target's actuator accepts a replica count";
-		if (!has_utilization && gauges->n_named == 0)
+		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
 	key = push_api_target_key(arena, key, row);
@@ -526,6 +567,8 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	if (counted && has_utilization)
 		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu,
 		    gauges->memory, now_ns / NS_PER_S);
+	if (counted && gauges->in_flight >= 0)
+		counted = count_in_flight(ingest, arena, key, row, gauges, now_ns / NS_PER_S);
 	for (unsigned i = MEASURE_CPU; i <= MEASURE_GAUGE; i++)
 		if (i == MEASURE_GAUGE ? gauges->n_named != 0 :
 		    (i == MEASURE_CPU ? gauges->cpu : gauges->memory) >= 0)

@@ -6,8 +6,9 @@
 
 enum {
 	PUSH_API_OUTCOMES_MAX = 10000, /* Outcomes per request. */
-	PUSH_API_PER_S_MAX = 50000, /* Outcomes and signals per second. */
-	PUSH_API_SMALL_BATCH = 10, /* Requests up to this size are rejected last. */
+	/* Outcomes and signals per second: four small batches from each of 1,000 clients. */
+	PUSH_API_PER_S_MAX = 250000,
+	PUSH_API_SMALL_BATCH = 60, /* Requests up to this size are rejected last. */
 	PUSH_API_DEPTH_MAX = 8, /* JSON nesting depth. */
 	PUSH_API_UNKNOWN_MAX = 10, /* Unknown names listed in a response. */
 };
@@ -23,6 +24,7 @@ struct reported_outcome {
 	enum row_object object; /* Circuit or target. */
 	struct str name, instance; /* `name` is a key or a unique key suffix. */
 	struct outcome outcome;
+	bool started; /* The calls have only begun, and the client admitted them itself. */
 	bool has_generation;
 	uint64_t generation; /* The generation that admitted or denied the calls. */
 };

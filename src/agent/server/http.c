@@ -114,6 +114,16 @@ serve_circuits(void *owner, const struct http_request *request,
 	arena_free(arena);
 }
 
+static void
+serve_watch(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	struct agent_listeners *listeners = owner;
+
+	circuit_watches_serve(listeners->watches, request, response);
+	agent_response_count(listeners->runtime->metrics, response);
+}
+
 /* -- Metric ingestion ------------------------------------------------------- */
 
 typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena,
@@ -297,6 +307,8 @@ static const struct http_route serve_routes[] = {
 	    "Check whether a call may proceed, acquiring a permit if needed. "
 	    "?key= names the caller, ?instance= the instance; ?look only "
 	    "reads the state." },
+	{ "GET", "/v1/watch", HTTP_VIEWER, serve_watch,
+	    "Stream the state of ?circuits=NAME,NAME as lines of JSON." },
 	{ "POST", "/v1/outcomes", HTTP_CALLER, serve_outcomes,
 	    "Report call outcomes (schema/outcomes.json)." },
 	{ "POST", "/v1/signals", HTTP_CALLER, serve_signals,
@@ -353,6 +365,7 @@ listen_at(struct agent_listeners *listeners, const char *address,
 	const struct http_config config = {
 		.listener = agent_auth_config(listeners, address),
 		.metrics = listeners->runtime->metrics,
+		.streams_max = WATCH_STREAMS_MAX,
 		.routes = serve_routes,
 		.n_routes = ARRAY_LEN(serve_routes),
 	};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/server/listeners.h"
+#include "agent/server/watch.h"
 #include "net/grpc/grpc.h"
 
 struct agent_listeners {
@@ -14,6 +15,7 @@ struct agent_listeners {
 	struct agent_api *api;
 	struct envoy *envoy;
 	const struct agent_sync *sync;
+	struct circuit_watches *watches;
 
 	/* Each server is NULL if its address is not configured. */
 	struct http_server *http, *http_unix;

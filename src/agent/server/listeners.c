@@ -20,6 +20,7 @@ agent_listeners_open(const struct agent_runtime *runtime,
 	listeners->api = api;
 	listeners->envoy = envoy;
 	listeners->sync = sync;
+	listeners->watches = circuit_watches_new(runtime->loop, listeners->cache, breakers);
 	e = agent_http_listen(listeners, diag);
 	if (e == OK)
 		e = agent_grpc_listen(listeners, diag);
@@ -35,6 +36,7 @@ agent_listeners_close(struct agent_listeners *listeners)
 {
 	if (listeners == NULL)
 		return;
+	circuit_watches_free(listeners->watches);
 	http_server_free(listeners->http);
 	http_server_free(listeners->http_unix);
 	grpc_server_free(listeners->grpc);

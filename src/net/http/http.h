@@ -22,7 +22,8 @@ enum {
 	HTTP_CONNECTIONS_MAX = 256,
 	HTTP_IDLE_S = 30, /* from a response to the end of the next request */
 	HTTP_PATH_MAX = 1024,
-	HTTP_STREAMS_MAX = 16, /* streaming responses per server */
+	HTTP_STREAMS_MAX = 16, /* default for streaming responses per server */
+	HTTP_CONNECTIONS_PER_STREAM = 3, /* leaves room for other requests */
 	HTTP_STREAM_BYTES = 1 << 20, /* backlog of a slow stream reader */
 	HTTP_STREAMS_RETRY_S = 10, /* Retry-After when the stream quota is used up */
 	HTTP_COMPRESS_MIN = 1 << 10, /* smallest body worth compressing */
@@ -114,6 +115,8 @@ struct http_stream *http_stream(const struct http_request *request,
 /* Queues more data. Returns false if the client has disconnected or is
  * HTTP_STREAM_BYTES behind; the caller must then end the stream. */
 bool http_stream_send(struct http_stream *stream, struct str bytes);
+/* Returns true if the client is connected and earlier data is still queued. */
+bool http_stream_is_behind(const struct http_stream *stream);
 /* Ends and releases the stream. Call this exactly once, even if the server is
  * gone. Accepts NULL. */
 void http_stream_end(struct http_stream *stream);
@@ -135,6 +138,7 @@ struct http_config {
 	 * role, or NULL. */
 	const struct pki_proxy *proxy;
 	size_t body_max; /* request body limit; 0 for HTTP_BODY_MAX */
+	unsigned streams_max; /* also raises the connection limit; 0 for HTTP_STREAMS_MAX */
 	struct metrics *metrics; /* records request latency; may be NULL */
 	const struct http_route *routes;
 	size_t n_routes;

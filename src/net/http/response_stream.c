@@ -8,6 +8,7 @@
 
 #include <microhttpd.h>
 
+#include "base/resource_limits.h"
 #include "net/http/connection_tracker.h"
 
 struct http_stream {
@@ -68,7 +69,8 @@ stream_new(struct streams *streams, struct MHD_Connection *connection,
 	struct http_stream *stream;
 	struct quota_holder *holder;
 
-	streams_sweep(streams);
+	if (streams->quota.n >= streams->quota.max * LIMIT_CLIENT_SHARE / 100)
+		streams_sweep(streams);
 	holder = quota_acquire(&streams->quota, principal);
 	if (holder == NULL)
 		return NULL;
@@ -164,6 +166,12 @@ http_stream_send(struct http_stream *stream, struct str bytes)
 	stream_wake(stream);
 	stream->streams->run(stream->streams->server);
 	return true;
+}
+
+bool
+http_stream_is_behind(const struct http_stream *stream)
+{
+	return stream->streams != NULL && !stream->ended && stream->bytes.len != 0;
 }
 
 void

@@ -557,9 +557,9 @@ http_stream(const struct http_request *request, struct http_response *response)
 	    pending->connection, &principal);
 	if (pending->stream == NULL) {
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    "event stream quota exceeded: at most %d in total, and "
+		    "event stream quota exceeded: at most %u in total, and "
 		    "%d%% of them per client",
-		    HTTP_STREAMS_MAX, LIMIT_CLIENT_SHARE);
+		    pending->server->streams.quota.max, LIMIT_CLIENT_SHARE);
 		response->retry_after_s = HTTP_STREAMS_RETRY_S;
 	}
 	return pending->stream;
@@ -674,16 +674,17 @@ body_drop(struct http_server *server, struct request_state *pending)
 }
 
 /* Buffers a body chunk. Large bodies share a limit, so that unfinished uploads
- * cannot block small requests. */
+ * cannot block small requests. With many connections, fewer bodies count as small. */
 static void
 body_add(struct http_server *server, struct request_state *pending,
     const char *data, size_t len)
 {
 	size_t all = pending->body.len + len;
+	size_t small = BODY_SHORT / (1 + (server->conns.n - 1) / HTTP_CONNECTIONS_MAX);
 
 	if (all > body_max(server))
 		pending->too_large = true;
-	else if (all > BODY_SHORT && server->body_bytes + len >
+	else if (all > small && server->body_bytes + len >
 	    MAX((size_t)BODIES_MAX, 2 * body_max(server)))
 		pending->over_budget = true;
 	if (pending->too_large || pending->over_budget) {
@@ -886,8 +887,11 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->streams.quota = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
 		.warning = { .log = config->listener.on_overload } };
-	server->conns.max = net_connection_limit(HTTP_CONNECTIONS_MAX,
-	    FD_LIMIT_PERCENT);
+	server->conns.max = net_connection_limit(MAX((unsigned)HTTP_CONNECTIONS_MAX,
+	    config->streams_max * HTTP_CONNECTIONS_PER_STREAM), FD_LIMIT_PERCENT);
+	if (config->streams_max != 0)
+		server->streams.quota.max = MIN(config->streams_max,
+		    server->conns.max / HTTP_CONNECTIONS_PER_STREAM);
 	server->conns.limit_warning.log = config->listener.on_overload;
 	e = http_listener_open(&server->listener, &config->listener, &fd, diag);
 	if (server->listener.remote)

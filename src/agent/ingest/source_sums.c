@@ -1,0 +1,84 @@
+/* Running sums over expiring sources. A sweep once per second removes the silent
+ * sources and recomputes the sums, so that rounding errors do not accumulate. */
+#include "agent/ingest/source_sums.h"
+
+#include <stdlib.h>
+
+struct source_value {
+	double value;
+	int64_t seen_s;
+	char name[];
+};
+
+struct source_group {
+	struct map sources; /* Name to struct source_value. */
+	double sum;
+	char key[];
+};
+
+static void
+sweep(struct source_sums *sums, int64_t now_s, bool all)
+{
+	struct map_entry *g, *s;
+
+	for (size_t i = 0; (g = map_next(&sums->groups, &i)) != NULL;) {
+		struct source_group *group = g->data;
+
+		group->sum = 0;
+		for (size_t k = 0; (s = map_next(&group->sources, &k)) != NULL;) {
+			struct source_value *source = s->data;
+
+			if (!all && llabs(now_s - source->seen_s) <= SOURCE_SUMS_TTL_S) {
+				group->sum += source->value;
+				continue;
+			}
+			IGNORE_RESULT(map_delete(&group->sources, s->key));
+			mem_free(source);
+			sums->n_sources--;
+		}
+		if (group->sources.n != 0)
+			continue;
+		IGNORE_RESULT(map_delete(&sums->groups, g->key));
+		map_fini(&group->sources);
+		mem_free(group);
+	}
+	sums->swept_s = now_s;
+}
+
+bool
+source_sums_set(struct source_sums *sums, struct str key, struct str source, double value,
+    int64_t now_s, double *ret_sum)
+{
+	struct source_group *group;
+	struct source_value *entry;
+
+	if (sums->swept_s != now_s)
+		sweep(sums, now_s, false);
+	group = map_get(&sums->groups, key);
+	if (group == NULL) {
+		group = mem_zalloc(sizeof(*group) + key.len);
+		memcpy(group->key, key.p, key.len);
+		IGNORE_RESULT(map_put(&sums->groups, str_from(group->key, key.len), group));
+	}
+	entry = map_get(&group->sources, source);
+	if (entry == NULL) {
+		if (sums->n_sources == SOURCE_SUMS_MAX)
+			return false;
+		entry = mem_zalloc(sizeof(*entry) + source.len);
+		memcpy(entry->name, source.p, source.len);
+		IGNORE_RESULT(map_put(&group->sources, str_from(entry->name, source.len), entry));
+		sums->n_sources++;
+	}
+	group->sum = MAX(group->sum - entry->value, 0.0) + value;
+	entry->value = value;
+	entry->seen_s = now_s;
+	*ret_sum = group->sum;
+	return true;
+}
+
+void
+source_sums_fini(struct source_sums *sums)
+{
+	sweep(sums, 0, true);
+	map_fini(&sums->groups);
+}

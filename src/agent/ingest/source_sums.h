@@ -1,0 +1,25 @@
+/* Sums a gauge over the processes that report it, such as the workers of a server.
+ * A source counts until it has been silent for SOURCE_SUMS_TTL_S. Not thread-safe. */
+#pragma once
+
+#include "base/base.h"
+
+enum {
+	SOURCE_SUMS_MAX = 16384, /* Live sources of all keys. */
+	SOURCE_SUMS_NAME_MAX = 128,
+	SOURCE_SUMS_TTL_S = 3,
+};
+
+struct source_sums { /* A zeroed struct is empty. */
+	struct map groups; /* Key to struct source_group. */
+	size_t n_sources;
+	int64_t swept_s;
+};
+
+/* Replaces the value of `source` and stores the sum for `key` in `*ret_sum`. Returns
+ * false if the source is new and there are too many. */
+bool source_sums_set(struct source_sums *sums, struct str key, struct str source,
+    double value, int64_t now_s, double *ret_sum);
+
+/* Frees all sources. */
+void source_sums_fini(struct source_sums *sums);

@@ -1,0 +1,307 @@
+/* Streams circuit snapshots as newline-delimited JSON.
+ *
+ * A controller, an outcome, a check or the clock can change what a circuit admits.
+ * Instead of relying on each of them to notify, the watched circuits are compared with
+ * their last status whenever the event loop is about to sleep. Streams share one entry
+ * per name, and scans are paced by their cost. */
+#include "agent/server/watch.h"
+
+#include "base/name_validation.h"
+
+enum {
+	HEARTBEAT_MS = 800, /* With SCAN_IDLE_MS, this stays below the promised second. */
+	SCAN_IDLE_MS = 100, /* Finds the changes that only the clock causes. */
+	SCAN_PAUSE_MIN_MS = 2,
+	SCAN_PAUSE_FACTOR = 20, /* Multiple of the CPU time of the last scan. */
+};
+
+struct watched_circuit {
+	char *name;
+	unsigned n_watches;
+	struct buf status; /* JSON without the countdown, which is not a change. */
+	int64_t retry_after_ms;
+	uint64_t changed_at; /* The set's version at the last change. */
+};
+
+struct watch {
+	struct http_stream *stream;
+	VEC(struct watched_circuit *) circuits;
+	uint64_t version; /* The set's version at the last comparison. */
+	int64_t sent_ns; /* Monotonic. */
+};
+
+struct circuit_watches {
+	struct state_cache *cache;
+	struct breakers *breakers;
+	struct map circuits; /* Name to struct watched_circuit. */
+	VEC(struct watch) streams;
+	uint64_t version; /* Counts the changes of all circuits. */
+	uv_prepare_t before_sleep;
+	struct net_timer *wakeup;
+	int64_t next_scan_ns; /* Monotonic. */
+	struct buf scratch;
+};
+
+static struct value
+status_value(struct arena *arena, const struct admission_result *result, bool probe)
+{
+	return wire_object(arena, (struct wire_field[]){
+	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
+	    { "generation", wire_u64(arena, result->generation) },
+	    { "admit", result->allow ? value_int(100) :
+		metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
+	    { "probe", value_bool(probe) },
+	    { "reason", value_string_c(result->reason) },
+	    { "settings", result->settings },
+	    { NULL, VALUE_UNDEF } });
+}
+
+/* Updates the circuit's status, which is empty if the circuit is unknown. */
+static void
+circuit_refresh(struct circuit_watches *watches, struct arena *arena,
+    struct watched_circuit *circuit)
+{
+	int64_t now_ns = clock_wall_ns();
+	struct str key;
+	const struct row_circuit *row =
+	    state_cache_find_circuit(watches->cache, str_from_c(circuit->name), &key);
+
+	buf_clear(&watches->scratch);
+	if (row->known) {
+		struct admission_result result =
+		    admission_peek(watches->breakers, key, row, now_ns);
+		bool probe = result.limited &&
+		    admission_has_permit(watches->breakers, key, row, now_ns);
+
+		value_to_json(status_value(arena, &result, probe), JSON_COMPACT,
+		    &watches->scratch);
+		circuit->retry_after_ms = result.retry_after_ms;
+	}
+	if (str_eq(buf_str(&watches->scratch), buf_str(&circuit->status)))
+		return;
+	buf_clear(&circuit->status);
+	buf_add_str(&circuit->status, buf_str(&watches->scratch));
+	circuit->changed_at = ++watches->version;
+}
+
+static struct watched_circuit *
+circuit_acquire(struct circuit_watches *watches, struct str name)
+{
+	struct watched_circuit *circuit = map_get(&watches->circuits, name);
+
+	if (circuit == NULL) {
+		circuit = mem_zalloc(sizeof(*circuit));
+		circuit->name = mem_memdup0(name.p, name.len);
+		IGNORE_RESULT(map_put(&watches->circuits, str_from_c(circuit->name), circuit));
+	}
+	circuit->n_watches++;
+	return circuit;
+}
+
+static void
+watch_fini(struct circuit_watches *watches, struct watch *watch)
+{
+	for (size_t i = 0; i < watch->circuits.n; i++) {
+		struct watched_circuit *circuit = watch->circuits.items[i];
+
+		if (--circuit->n_watches != 0)
+			continue;
+		IGNORE_RESULT(map_delete(&watches->circuits, str_from_c(circuit->name)));
+		buf_fini(&circuit->status);
+		mem_free(circuit->name);
+		mem_free(circuit);
+	}
+	vec_fini(&watch->circuits);
+	http_stream_end(watch->stream);
+}
+
+static void
+watch_write_snapshot(const struct watch *watch, struct buf *out)
+{
+	buf_add_c(out, "{\"circuits\":{");
+	for (size_t i = 0; i < watch->circuits.n; i++) {
+		const struct watched_circuit *circuit = watch->circuits.items[i];
+
+		if (i != 0)
+			buf_add_byte(out, ',');
+		value_to_json(value_string_c(circuit->name), JSON_COMPACT, out);
+		if (circuit->status.len == 0) {
+			buf_add_c(out, ":null");
+			continue;
+		}
+		buf_printf(out, ":{\"retry_after_ms\":%lld,", (long long)circuit->retry_after_ms);
+		buf_add(out, circuit->status.data + 1, circuit->status.len - 1);
+	}
+	buf_add_c(out, "}}\n");
+}
+
+/* Sends a snapshot if one is due. Returns false if the client is gone or too slow. */
+static bool
+watch_update(struct circuit_watches *watches, struct watch *watch, int64_t now_ns)
+{
+	bool due = now_ns - watch->sent_ns >= HEARTBEAT_MS * NS_PER_MS;
+
+	if (watch->version != watches->version)
+		for (size_t i = 0; i < watch->circuits.n && !due; i++)
+			due = watch->circuits.items[i]->changed_at > watch->version;
+	/* A snapshot replaces all earlier ones, so none is queued behind another. The
+	 * server's write deadline drops a client that has stopped reading. */
+	if (due && http_stream_is_behind(watch->stream))
+		return true;
+	watch->version = watches->version;
+	if (!due)
+		return true;
+	watch->sent_ns = now_ns;
+	buf_clear(&watches->scratch);
+	watch_write_snapshot(watch, &watches->scratch);
+	return http_stream_send(watch->stream, buf_str(&watches->scratch));
+}
+
+static void
+scan(struct circuit_watches *watches, int64_t now_ns)
+{
+	struct arena *arena = arena_new();
+	struct map_entry *e;
+	size_t i = 0, n = 0;
+
+	while ((e = map_next(&watches->circuits, &i)) != NULL)
+		circuit_refresh(watches, arena, e->data);
+	arena_free(arena);
+	for (i = 0; i < watches->streams.n; i++) {
+		struct watch watch = watches->streams.items[i];
+
+		if (watch_update(watches, &watch, now_ns))
+			watches->streams.items[n++] = watch;
+		else
+			watch_fini(watches, &watch);
+	}
+	watches->streams.n = n;
+}
+
+static void
+on_before_sleep(uv_prepare_t *handle)
+{
+	struct circuit_watches *watches = handle->data;
+	int64_t now_ns = clock_mono_ns(), cpu_ns;
+
+	if (now_ns < watches->next_scan_ns) {
+		net_timer_start(watches->wakeup,
+		    (uint64_t)((watches->next_scan_ns - now_ns) / NS_PER_MS + 1), 0);
+		return;
+	}
+	cpu_ns = clock_thread_ns();
+	scan(watches, now_ns);
+	cpu_ns = clock_thread_ns() - cpu_ns;
+	watches->next_scan_ns = clock_mono_ns() + MIN(SCAN_IDLE_MS * NS_PER_MS,
+	    SCAN_PAUSE_MIN_MS * NS_PER_MS + SCAN_PAUSE_FACTOR * cpu_ns);
+	if (watches->streams.n == 0)
+		IGNORE_RESULT(uv_prepare_stop(handle));
+	else
+		net_timer_start(watches->wakeup, SCAN_IDLE_MS, 0);
+}
+
+/* Waking the loop is enough, because it scans before it sleeps again. */
+static void
+on_wakeup(void *data)
+{
+	UNUSED(data);
+}
+
+enum err
+circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX], size_t *ret_n,
+    struct diag *diag)
+{
+	size_t n = 0;
+
+	for (size_t at = 0, count = 0; at <= list.len; count++) {
+		ptrdiff_t comma = str_find(list, STR(","), at);
+		struct str name = str_from(list.p + at, (comma < 0 ? list.len : (size_t)comma) - at);
+		size_t i = 0;
+
+		if (count == WATCH_NAMES_MAX)
+			return err_set(diag, ERR_LIMIT, "parameter \"circuits\" has more than "
+			    "%d names", WATCH_NAMES_MAX);
+		if (!name_is_valid(NAME_TEXT, name))
+			return err_set(diag, ERR_INVAL, "name %zu in parameter \"circuits\" is "
+			    "empty, too long or not printable: use ?circuits=NAME,NAME", count + 1);
+		while (i < n && !str_eq(names[i], name))
+			i++;
+		if (i == n)
+			names[n++] = name;
+		at += name.len + 1;
+	}
+	*ret_n = n;
+	return OK;
+}
+
+void
+circuit_watches_serve(struct circuit_watches *watches, const struct http_request *request,
+    struct http_response *response)
+{
+	const char *list = http_query(request, "circuits");
+	struct watch watch = { .sent_ns = clock_mono_ns() };
+	struct str names[WATCH_NAMES_MAX];
+	struct diag diag = { 0 };
+	struct arena *arena;
+	size_t n = 0, total = watches->circuits.n;
+
+	if (circuit_watch_parse(str_from_c(list == NULL ? "" : list), names, &n, &diag) != OK) {
+		http_fail(response, 400, "%s", diag.text);
+		return;
+	}
+	for (size_t i = 0; i < n; i++)
+		total += !map_has(&watches->circuits, names[i]);
+	if (total > WATCH_CIRCUITS_MAX) {
+		http_fail(response, 503, "an agent serves watches for at most %d different "
+		    "names: use more agents", WATCH_CIRCUITS_MAX);
+		response->retry_after_s = HTTP_STREAMS_RETRY_S;
+		return;
+	}
+	watch.stream = http_stream(request, response);
+	if (watch.stream == NULL)
+		return;
+	arena = arena_new();
+	for (size_t i = 0; i < n; i++) {
+		struct watched_circuit *circuit = circuit_acquire(watches, names[i]);
+
+		circuit_refresh(watches, arena, circuit);
+		vec_push(&watch.circuits, circuit);
+	}
+	arena_free(arena);
+	watch.version = watches->version;
+	response->content_type = "application/x-ndjson";
+	watch_write_snapshot(&watch, &response->body);
+	vec_push(&watches->streams, watch);
+	IGNORE_RESULT(uv_prepare_start(&watches->before_sleep, on_before_sleep));
+}
+
+struct circuit_watches *
+circuit_watches_new(uv_loop_t *loop, struct state_cache *cache, struct breakers *breakers)
+{
+	struct circuit_watches *watches = mem_zalloc(sizeof(*watches));
+
+	watches->cache = cache;
+	watches->breakers = breakers;
+	watches->wakeup = net_timer_new(loop, on_wakeup, NULL);
+	MUST(uv_prepare_init(loop, &watches->before_sleep) == 0);
+	watches->before_sleep.data = watches;
+	return watches;
+}
+
+static void
+on_closed(uv_handle_t *handle)
+{
+	mem_free(handle->data);
+}
+
+void
+circuit_watches_free(struct circuit_watches *watches)
+{
+	for (size_t i = 0; i < watches->streams.n; i++)
+		watch_fini(watches, &watches->streams.items[i]);
+	vec_fini(&watches->streams);
+	map_fini(&watches->circuits);
+	buf_fini(&watches->scratch);
+	net_timer_free(watches->wakeup);
+	uv_close((uv_handle_t *)&watches->before_sleep, on_closed);
+}
