@@ -91,13 +91,22 @@ refresh_targets(void *data)
 }
 
 static void
+publish_circuits(void *data)
+{
+	struct agent *agent = data;
+
+	shm_publisher_refresh(agent->breakers);
+	envoy_refresh(agent->envoy);
+}
+
+static void
 on_state_changed(void *data)
 {
 	struct agent *agent = data;
 
 	refresh_targets(agent);
-	shm_publisher_refresh(agent->breakers);
-	envoy_refresh(agent->envoy);
+	local_trip_refresh(agent->breakers, clock_wall_ns());
+	publish_circuits(agent);
 	bundle_cache_refresh(agent_state_bundles(agent->state));
 }
 
@@ -194,6 +203,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		e = open_otlp_exporter(agent, diag);
 	if (e != OK)
 		return e;
+	local_trip_watch(agent->breakers, publish_circuits, agent);
 	agent->refresh_timer = net_timer_new(&agent->loop, refresh_targets, agent);
 	agent->poll_timer = net_timer_new(&agent->loop, on_poll, agent);
 	net_timer_start(agent->poll_timer, 0, POLL_MS);

@@ -29,6 +29,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/internal.h \
 	src/agent/breaker/local_breaker.c \
 	src/agent/breaker/local_policy.c \
+	src/agent/breaker/local_trip.c \
 	src/agent/breaker/mode.c \
 	src/agent/breaker/rejected_demand.c \
 	src/agent/breaker/shm_publisher.c \

@@ -468,6 +468,8 @@ struct breaker {
 	unsigned step; /* PROBES: the ramp step, or 0. */
 	uint64_t rate_before; /* Calls per 1,000 s before the circuit opened. */
 	int64_t down_ns; /* OPEN and PROBES: start of the outage. */
+	int64_t scheduled_ns; /* OPEN: when agents were given turns to probe, or 0. */
+	int64_t recovered_ns; /* When such a probe last closed the circuit, or 0. */
 	enum breaker_stage stage;
 	/* Load-shedding state. Rates are calls per second and ratios are 0 to
 	 * 1. All are rounded to thousandths, so that they survive encoding
@@ -535,6 +537,8 @@ struct breaker_input {
 	struct decision_evidence evidence; /* For the window; samples are calls. */
 	uint64_t bad; /* Failed or slow calls in the window. */
 	uint64_t consecutive_failures; /* Consecutive failed calls. */
+	size_t tripped_agents; /* Agents that have stopped calling (breaker/trip.h). */
+	uint64_t tripped_failures; /* The sum of their consecutive failures. */
 	unsigned expected_agents; /* Agents that are expected to report this circuit. */
 	bool local; /* Each agent runs its own breaker; nothing is decided here. */
 	bool per_instance; /* Covers one instance; callers have alternatives. */
@@ -557,7 +561,7 @@ struct breaker_input {
 	bool demand;
 	uint64_t rate; /* Calls per 1,000 s in the window. */
 	/* Returns each agent's recent admitted and rejected calls, sorted by
-	 * name, and the seconds that they cover. Called only during the ramp. */
+	 * name, and the seconds that they cover. Called for the ramp and for trips. */
 	size_t (*demands)(void *ctx, const struct window_share **ret_shares,
 	    unsigned *ret_seconds);
 	/* Returns the agents that can receive permits, those with demand first.

@@ -96,6 +96,18 @@ void breaker_open(struct breaker_ctx *m, const char *reason);
  * the fleet's total. Sets *ret_reason to a description of the vote. */
 bool quorum_agrees(struct breaker_ctx *m, const char **ret_reason);
 
+/* Returns how many agents must agree if `n_calling` agents make calls. */
+size_t quorum_required(const struct breaker_ctx *m, size_t n_calling);
+
+/* Opens a closed circuit, after reducing the backoff for the time that it was closed. */
+void breaker_trip(struct breaker_ctx *m, const char *reason);
+
+/* Opens the circuit and returns true if a quorum of agents has tripped. */
+bool outage_begin(struct breaker_ctx *m);
+
+/* Advances an open circuit whose agents take turns to probe. */
+void outage_tick(struct breaker_ctx *m);
+
 /* Enters the half-open state with a new generation of probe permits. */
 void probe_begin(struct breaker_ctx *m, const char *reason);
 

@@ -10,10 +10,13 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/pipeline_builtin.c \
 	src/decision/backtest/pipeline_builtin.h \
 	src/decision/breaker/half_open.c \
+	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \
 	src/decision/breaker/probe_tally.c \
 	src/decision/breaker/quorum.c \
 	src/decision/breaker/state_machine.c \
+	src/decision/breaker/trip.c \
+	src/decision/breaker/trip.h \
 	src/decision/breaker/load_shedding.c \
 	src/decision/decision.h \
 	src/decision/forecast/capacity.c \

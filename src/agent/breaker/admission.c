@@ -127,7 +127,8 @@ get_allotment(const struct breakers *breakers, struct str key,
 
 	/* An open circuit may have probes too. */
 	allotment.limited = !mode_is_shadow(row) && (row->state ==
-	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN));
+	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN &&
+	    !local_trip_has_schedule(breakers, key)));
 
 	if (local.state == ROW_HALF_OPEN) {
 		permits = local.permits;
@@ -583,6 +584,8 @@ admission_peek(const struct breakers *breakers, struct str key,
 		result.reason = "forced closed";
 	} else if (mode == BREAKER_FORCED_OPEN) {
 		deny_until(&result, "forced open", row->override.until, now_ns);
+	} else if (local_trip_has_schedule(breakers, key)) {
+		result.state = ROW_CLOSED; /* The local breaker decides. */
 	} else if (row->state != ROW_CLOSED) {
 		if (mode_is_expired(breakers, row, now_ns)) {
 			result.state = ROW_CLOSED;
@@ -606,6 +609,9 @@ admission_peek(const struct breakers *breakers, struct str key,
 	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_SHADOW) &&
 	    local.state != ROW_CLOSED)
 		apply_local_breaker(&result, &local, now_ns);
+	if (mode == BREAKER_AUTO && local.state == ROW_OPEN &&
+	    local_trip_has_schedule(breakers, key))
+		result.reason = "the circuit is open";
 	/* A half-open circuit with a share of 100% denies nothing. */
 	if (result.share == CIRCUIT_ALL) {
 		result.allow = true;

@@ -15,6 +15,7 @@ breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
 	breakers->connectivity = agent_state_connectivity(state);
 	breakers->buckets = agent_state_buckets(state);
 	local_breaker_init(breakers);
+	local_trip_init(breakers);
 	e = shm_publisher_open(breakers, diag);
 	if (e == OK)
 		*ret = breakers;
@@ -33,6 +34,7 @@ breakers_close(struct breakers *breakers)
 	inflight_fini(breakers);
 	rejected_demand_clear(breakers);
 	local_breaker_fini(breakers);
+	local_trip_fini(breakers);
 	mem_free(breakers);
 }
 
@@ -52,6 +54,7 @@ breakers_flush(struct breakers *breakers)
 	/* The next report covers the second that has just ended. */
 	last_s = clock_wall_ns() / NS_PER_S - 1;
 	admission_report_probes(breakers, last_s);
+	local_trip_flush(breakers, clock_wall_ns(), last_s);
 	inflight_poll(breakers, clock_mono_ns(), last_s);
 	rejected_demand_flush(breakers, last_s);
 }

@@ -3,8 +3,8 @@
  *
  * The controllers compute each circuit's state. This component applies that state to
  * single calls (admission.c), detects calls that hang (inflight.c), runs a local
- * breaker where no controller decides (local_breaker.c), and serves libregent through
- * shared memory (shm_publisher.c).
+ * breaker where no controller decides (local_breaker.c) or has decided yet
+ * (local_trip.c), and serves libregent through shared memory (shm_publisher.c).
  *
  * A generation numbers a circuit's states, so that an outcome can be matched with the
  * state that admitted the call. A permit allows one probe of a half-open circuit.
@@ -134,6 +134,7 @@ struct local_breaker_state {
 	bool by_policy; /* The policy opened it, not the fallback thresholds. */
 	int64_t since_ns; /* Time of the last transition. */
 	uint64_t opens;
+	const char *trip_reason; /* The evidence of a fast trip, or NULL. */
 	/* The {metrics, window, time} that opened it; valid until the next tick. */
 	struct value frozen;
 };
@@ -158,6 +159,25 @@ struct value local_breaker_status(const struct breakers *breakers,
 /* Returns up to 32 local breakers that are not closed, for the next report. Returns
  * undefined if there are none and the previous call found none either. */
 struct value local_breaker_report(struct breakers *breakers, struct arena *arena);
+
+/* -- Fast trip ------------------------------------------------------------ */
+
+/* Adds an outcome to the current batch, within which the order means nothing. */
+void local_trip_add_outcome(struct breakers *breakers, struct str key,
+    const struct outcome *outcome, int64_t now_ns);
+
+/* Ends the batch, and opens or closes the local breakers of its circuits. */
+void local_trip_commit(struct breakers *breakers, int64_t now_ns);
+
+/* Adds a collector's counts. They may arrive separately, so a second is one batch. */
+void local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
+    uint64_t failed, int64_t now_ns);
+
+/* Applies the cached rows and the time. Call after each change of the state cache. */
+void local_trip_refresh(struct breakers *breakers, int64_t now_ns);
+
+/* Registers the one callback that runs, from the event loop, after transitions. */
+void local_trip_watch(struct breakers *breakers, net_fn *fn, void *data);
 
 /* -- Shared memory -------------------------------------------------------- */
 

@@ -4,6 +4,10 @@
 
 #include "agent/breaker/breakers.h"
 
+/* First generation of local probes. It is above any controller generation, and
+ * still exact as a JSON double. */
+#define LOCAL_GENERATION (UINT64_C(1) << 52)
+
 enum inflight_source {
 	INFLIGHT_SHM, /* libregent reports the start of each call. */
 	INFLIGHT_API, /* The agent admitted a call, which may never be made. */
@@ -28,6 +32,13 @@ struct breakers {
 	struct local_policy *local_policy;
 	uint64_t local_report_seq, last_query_id;
 	bool local_reported; /* The last report listed a local breaker. */
+
+	struct map trips; /* Circuit key to struct local_trip. */
+	VEC(struct local_trip *) uncommitted_trips; /* Those in the current batch. */
+	struct net_timer *trip_timer; /* Fires after a transition, and when a probe is due. */
+	bool trips_changed; /* `on_trip` is due. */
+	net_fn *on_trip;
+	void *on_trip_data;
 
 	struct shm_publisher *shm; /* NULL if shared memory is disabled. */
 	/* Reclaims a permit that is reserved for a ring but unused, and returns false
@@ -128,6 +139,27 @@ void local_breaker_fini(struct breakers *breakers);
 /* Counts probe results if the breaker is still half-open in `generation`. */
 void local_breaker_add_probes(struct breakers *breakers, struct str key,
     uint64_t generation, uint64_t ok, uint64_t failed);
+
+/* Returns true if the breaker is open or half-open because of its metric window. */
+bool local_breaker_is_limiting(const struct breakers *breakers, struct str key);
+
+/* -- local_trip.c --------------------------------------------------------- */
+
+/* Creates the timer. */
+void local_trip_init(struct breakers *breakers);
+
+/* Frees the timer and the state of all circuits. */
+void local_trip_fini(struct breakers *breakers);
+
+/* Applies the collectors' counts and changed settings, and reports tripped circuits in the
+ * bucket of `report_s`. Call once per second. */
+void local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s);
+
+/* Returns the state of the circuit's fast trip. */
+struct local_breaker_state local_trip_get(const struct breakers *breakers, struct str key);
+
+/* Returns true during a confirmed outage, when the trip's state replaces the row's. */
+bool local_trip_has_schedule(const struct breakers *breakers, struct str key);
 
 /* -- admission.c ---------------------------------------------------------- */
 

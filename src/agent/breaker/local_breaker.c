@@ -30,11 +30,8 @@ enum {
 	LOCAL_REPORTED_MAX = 32, /* Circuits per report. */
 	LOCAL_IDLE_S = 600, /* A closed breaker without calls is evicted after this time. */
 };
-/* First generation of local probes. It is above any controller generation, and
- * still exact as a JSON double. */
-#define LOCAL_GENERATION (UINT64_C(1) << 52)
 
-enum verdict_origin { ORIGIN_NONE, ORIGIN_POLICY, ORIGIN_THRESHOLDS };
+enum verdict_origin { ORIGIN_NONE, ORIGIN_POLICY, ORIGIN_THRESHOLDS, ORIGIN_TRIP };
 
 struct local_breaker { /* The breaker of one circuit. */
 	char *key;
@@ -356,7 +353,10 @@ local_step(struct breakers *breakers, struct local_breaker *local,
 		local->level--;
 		local->decayed_ns = now_ns;
 	}
-	if (can_query)
+	/* The failures of an outage must not open the breaker after the recovery. */
+	if (local_trip_get(breakers, str_from_c(local->key)).state != ROW_CLOSED)
+		local->since_ns = now_ns;
+	else if (can_query)
 		evaluate_closed(breakers, local, row, now_ns);
 }
 
@@ -458,7 +458,7 @@ static struct value
 status_value(struct arena *arena, const struct local_breaker *local)
 {
 	static const char *const names[] = { "nothing", "policy",
-		"thresholds" };
+		"thresholds", "trip_failures" };
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_enum_value(ROW_ENUM_state, (int)local->state) },
@@ -471,6 +471,18 @@ status_value(struct arena *arena, const struct local_breaker *local)
 	    { NULL, VALUE_UNDEF } });
 }
 
+/* Returns the status of a fast trip, or undefined if the circuit has not tripped. */
+static struct value
+trip_status(const struct breakers *breakers, struct arena *arena, struct str key)
+{
+	struct local_breaker_state trip = local_trip_get(breakers, key);
+
+	return trip.state == ROW_CLOSED ? VALUE_UNDEF : status_value(arena,
+	    &(struct local_breaker){ .state = trip.state, .origin = ORIGIN_TRIP,
+		.reason = arena_strdup(arena, trip.trip_reason), .opens = trip.opens,
+		.until_ns = trip.until_ns });
+}
+
 struct value
 local_breaker_status(const struct breakers *breakers, struct arena *arena,
     struct str key)
@@ -480,7 +492,10 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena,
 	bool decides = local != NULL ?
 	    local->active :
 	    has_agent_scope(state_cache_circuit(breakers->cache, key));
+	struct value trip = trip_status(breakers, arena, key);
 
+	if (value_defined(trip))
+		return trip;
 	return !decides ? VALUE_UNDEF : status_value(arena, local != NULL ?
 	    local : &none);
 }
@@ -503,8 +518,29 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 			    status_value(arena, local), value_string_c("key"),
 			    value_string_c(arena_strdup(arena, local->key)));
 	}
+	for (i = 0; n < LOCAL_REPORTED_MAX && (e = map_next(&breakers->trips, &i)) != NULL;) {
+		struct value trip = trip_status(breakers, arena, e->key);
+
+		/* A confirmed outage would list every agent. */
+		if (value_defined(trip) && !local_trip_has_schedule(breakers, e->key))
+			list[n++] = value_object_with(arena, trip, value_string_c("key"),
+			    value_string_c(arena_strndup(arena, e->key.p, e->key.len)));
+	}
 	breakers->local_reported = n != 0;
 	return n == 0 && !before ? VALUE_UNDEF : value_array(list, n);
+}
+
+static bool
+is_limiting(const struct breakers *breakers, const struct local_breaker *local)
+{
+	return local != NULL && local->state != ROW_CLOSED &&
+	    (local->agent_scope || is_fallback_active(breakers));
+}
+
+bool
+local_breaker_is_limiting(const struct breakers *breakers, struct str key)
+{
+	return is_limiting(breakers, map_get(&breakers->local_breakers, key));
 }
 
 struct local_breaker_state
@@ -514,9 +550,8 @@ local_breaker_get(const struct breakers *breakers, struct str key)
 	const struct local_breaker *local = map_get(&breakers->local_breakers,
 	    at < 0 ? key : str_from(key.p, (size_t)at));
 
-	if (local == NULL || local->state == ROW_CLOSED ||
-	    !(local->agent_scope || is_fallback_active(breakers)))
-		return (struct local_breaker_state){ .state = ROW_CLOSED };
+	if (!is_limiting(breakers, local))
+		return local_trip_get(breakers, key);
 	return (struct local_breaker_state){ .state = local->state,
 		.until_ns = local->until_ns,
 		.by_policy = local->origin == ORIGIN_POLICY,

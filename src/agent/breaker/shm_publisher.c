@@ -316,6 +316,7 @@ on_end(struct ring *ring, const struct circuit_record *record,
 	    record->tick, record->count, has_result && !record->failed, mono_ns);
 	outcome->slow |= has_result && outcome->duration_ms * NS_PER_MS >=
 	    (double)inflight_slow_ns(breakers, location->name);
+	local_trip_add_outcome(breakers, location->name, outcome, ring->now_ns);
 	if (outcome->stale)
 		return;
 	if (record->probe)
@@ -418,6 +419,7 @@ shm_publisher_drain(struct breakers *breakers)
 
 	for (i = 0; breakers->shm != NULL && i < breakers->shm->n_rings; i++)
 		ring_drain(breakers->shm->rings[i], now_ns);
+	local_trip_commit(breakers, now_ns);
 }
 
 static void

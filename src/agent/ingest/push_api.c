@@ -290,6 +290,7 @@ settle(struct agent_ingest *ingest, struct str key,
 			rejected_demand_add(ingest->breakers, key, outcome->count);
 		return;
 	}
+	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	outcome->hung = inflight_end_by_duration(ingest->breakers, key,
 	    &outcome->generation, outcome->count, has_result && !outcome->error,
 	    duration_ns, clock_mono_ns());
@@ -355,6 +356,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 		return e;
 	for (size_t i = 0; i < n; i++)
 		count_outcome(ingest, arena, &outcomes[i], now_ns, counts);
+	local_trip_commit(ingest->breakers, now_ns);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)counts->accepted);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL,

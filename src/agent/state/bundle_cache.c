@@ -607,6 +607,12 @@ bundle_cache_refresh(struct bundle_cache *cache)
 	advance(cache);
 }
 
+bool
+bundle_cache_is_expected(const struct bundle_cache *cache)
+{
+	return cache->wanted[0] != '\0';
+}
+
 struct value
 bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {

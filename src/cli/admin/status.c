@@ -144,7 +144,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 		show_table_text(status->active, columns, out);
 	else
 		buf_add_c(out, "No bundle is active: the built-in policy scales "
-		    "targets, and circuits stay closed.\n");
+		    "targets and opens circuits.\n");
 	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT,
 	    status->id, STR_ARG(status->version));
 	if (value_defined(status->certificate_until)) {

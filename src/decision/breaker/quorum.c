@@ -77,6 +77,14 @@ holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 	return false;
 }
 
+size_t
+quorum_required(const struct breaker_ctx *m, size_t n_calling)
+{
+	size_t share = (n_calling * (size_t)m->input->settings->quorum_percent + 99) / 100;
+
+	return MIN(MAX(share, (size_t)2), MAX((size_t)m->input->expected_agents, n_calling));
+}
+
 bool
 quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 {
@@ -88,8 +96,7 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required;
 
 	n_expected = MAX((size_t)in->expected_agents, n);
-	required = MAX((n * (size_t)s->quorum_percent + 99) / 100, (size_t)2);
-	required = MIN(required, n_expected);
+	required = quorum_required(m, n);
 	for (size_t i = 0;
 	     i < n && (n_agreeing < required || agreed_calls < volume); i++) {
 		if (!in->agrees(in->ctx, voters[i].share))

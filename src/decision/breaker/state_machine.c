@@ -4,6 +4,8 @@
  *   from              condition                      to
  *   CLOSED            most calls get no response     OPEN
  *   CLOSED            some calls fail                HALF_OPEN trial
+ *   CLOSED            a quorum of agents tripped     OPEN outage (outage.c)
+ *   OPEN outage       a call succeeds                CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
  *   HALF_OPEN probes  probes fail                    OPEN
  *   HALF_OPEN probes  probes succeed                 HALF_OPEN limit
@@ -95,6 +97,7 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 		b->n_decreases = MIN(b->n_decreases + 1, 1000);
 	}
 	b->opens++;
+	b->scheduled_ns = 0;
 	b->step = 0;
 	b->stage = BREAKER_PROBES;
 	b->share = 0;
@@ -124,6 +127,7 @@ breaker_close(struct breaker_ctx *m, const char *reason)
 	b->share = 0;
 	b->step = 0;
 	b->rate_before = 0;
+	b->scheduled_ns = 0;
 	b->since_ns = m->input->tick_ns;
 	b->open_until_ns = 0;
 	b->carried = 0;
@@ -171,8 +175,8 @@ policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict,
 	return m->ret->outcome == POLICY_DEFINED && verdict->open;
 }
 
-static void
-trip(struct breaker_ctx *m, const char *reason)
+void
+breaker_trip(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
 	int64_t decay = MAX(m->input->tick_ns - b->since_ns, 0) /
@@ -220,7 +224,7 @@ closed_tick(struct breaker_ctx *m)
 	else if (action == THROTTLE_TRIAL)
 		throttle_start_trial(m, reason);
 	else
-		trip(m, reason);
+		breaker_trip(m, reason);
 }
 
 /* Running one tick */
@@ -261,10 +265,14 @@ state_tick(struct breaker_ctx *m)
 
 	if (b->forced_closed_ns != 0)
 		on_override_end(m);
+	else if (outage_begin(m))
+		return;
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
 	else if (b->mode == BREAKER_SHADOW)
 		shadow_tick(m);
+	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
+		outage_tick(m);
 	else if (b->state == ROW_HALF_OPEN && b->stage != BREAKER_PROBES)
 		throttle_tick(m);
 	else

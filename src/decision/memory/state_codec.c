@@ -423,6 +423,8 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	X("better", n_increases, 1000) \
 	X("down", down_ns, INT64_MAX) \
 	X("level", level, BREAKER_LEVEL_MAX) \
+	X("recovered", recovered_ns, INT64_MAX) \
+	X("scheduled", scheduled_ns, INT64_MAX) \
 	X("stage", stage, BREAKER_INEFFECTIVE) \
 	X("step", step, UINT32_MAX) \
 	X("trials", trials, 1000) \

@@ -105,6 +105,8 @@ agrees(void *ctx, const struct window_share *share)
 	agent_stats.sums.rejected = share->rejected;
 	if (share->agent.len != 0)
 		streak = circuit_agent_streak(d, share->agent);
+	else if (d->in.tripped_agents != 0 && share->errors == share->requests)
+		streak = share->errors;
 	return evaluate_circuit_policy(&scratch,
 		   input_circuit(&scratch, &agent_stats, streak, &d->breaker),
 		   &verdict) == POLICY_DEFINED &&
@@ -275,6 +277,7 @@ init_breaker_input(struct circuit_ctx *d)
 	if (d->breaker.state == ROW_CLOSED && !d->in.local)
 		circuit_read_streak(d);
 	d->in.consecutive_failures = d->streak;
+	circuit_read_trips(d);
 	d->in.bad = d->stats.sums.errors + d->stats.sums.slow;
 	if (d->breaker.state == ROW_HALF_OPEN) {
 		probes_read(d);
@@ -631,7 +634,8 @@ build_reason(const struct breaker_set *set, const struct circuit_ctx *primary)
 		    "outlier not ejected: max_ejection_percent "
 		    "is reached");
 	if (object->tick->active.policy == NULL)
-		return "no policy is active";
+		return object->tick->active.version == 0 ?
+		    "the built-in policy controls the circuit" : "no policy is active";
 	if (object->version == UINT64_MAX)
 		return "the policy now controls the circuit";
 	return object->version == object->tick->active.version ?
@@ -810,6 +814,7 @@ decide_breaker(struct circuit_ctx *d)
 		return;
 	d->removed = d->object.instance.len != 0;
 	d->breaker.state = ROW_CLOSED;
+	d->breaker.scheduled_ns = 0;
 	d->breaker.since_ns = d->object.tick->tick_ns;
 	d->decision = (struct breaker_decision){ .changed = true, .limited_by = "",
 		.reason = d->object.instance.len != 0 ?

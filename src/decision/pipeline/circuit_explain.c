@@ -176,6 +176,10 @@ circuit_explain(const struct circuit_ctx *d)
 		    "not an outlier");
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
+	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
+		buf_printf(&text, "no call succeeds; the agents send one probe every %.3g s, "
+		    "and the first success closes the circuit",
+		    (double)d->settings.open_ms / 1000);
 	else if (d->previous.state == ROW_OPEN)
 		explain_open(d, &text);
 	else

@@ -2,6 +2,8 @@
  * consecutive failures. */
 #include "decision/pipeline/internal.h"
 
+#include "decision/breaker/trip.h"
+
 enum {
 	HIST_SPAN_S = 10, /* Time span of one latency histogram. */
 	DISCONNECTED_MAX = 64, /* Disconnected agents that are still in the windows. */
@@ -85,4 +87,22 @@ circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 		if (str_eq(d->streaks[i].agent, agent))
 			return d->streaks[i].n;
 	return 0;
+}
+
+void
+circuit_read_trips(struct circuit_ctx *d)
+{
+	int64_t at_s = object_tick_s(&d->object);
+	size_t max = circuit_agents_max(d);
+	struct window_probes *trips;
+
+	/* If callers ignore a trip, their calls provide the usual evidence. */
+	if (d->stats.sums.errors == 0 || d->stats.sums.rejected == 0 ||
+	    d->settings.trip_failures == 0 || d->object.circuit->spec.each.len != 0)
+		return;
+	trips = arena_array(d->object.arena, max, sizeof(*trips));
+	d->in.tripped_agents = window_store_probes(d->object.tick->windows, d->metric_key,
+	    TRIP_GENERATION, at_s - 1, at_s, trips, max);
+	for (size_t i = 0; i < d->in.tripped_agents; i++)
+		d->in.tripped_failures += trips[i].failed;
 }

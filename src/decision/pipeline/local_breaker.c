@@ -2,6 +2,8 @@
  * document and policy rules as a controller, on that agent's calls only. */
 #include "decision/pipeline/internal.h"
 
+enum { TRIP_FUEL = 20000 }; /* Steps per query, or about a millisecond. */
+
 /* Computes scaling or breaker settings for an object outside a tick. */
 static void
 compute_settings(const struct pipeline_policy *policy, struct str key,
@@ -94,4 +96,30 @@ pipeline_local_evaluate(const struct pipeline_tick *tick,
 	local->failure = object.failure;
 	local->text = object.text;
 	object_fini(&object);
+}
+
+bool
+pipeline_local_allows_trip(const struct pipeline_policy *policy,
+    struct pipeline_local *local, const struct breaker_settings *settings,
+    int64_t now_ns, struct arena *arena)
+{
+	const struct pipeline_active active = { .policy = policy };
+	const struct window_stats stats = { .known = true, .coverage = 1,
+		.window_s = (unsigned)settings->window_s,
+		.known_s = (unsigned)settings->window_s,
+		.agents_active = 1, .agents_expected = 1,
+		.sums = { .requests = local->errors, .errors = local->errors } };
+	struct pipeline_tick tick = pipeline_tick_init(NULL, now_ns, NS_PER_S, &active);
+	struct row_circuit row;
+	struct object object;
+
+	tick.fuel = TRIP_FUEL;
+	build_row(local, &row);
+	if (!object_init_circuit(&object, &tick, &row, arena))
+		return false;
+	object.zone = local->zone;
+	local->input = input_circuit(&object, &stats, local->errors, &local->breaker);
+	object_fini(&object);
+	pipeline_local_evaluate(&tick, local, arena);
+	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
 }

@@ -448,6 +448,12 @@ void pipeline_local_read(const struct pipeline_tick *tick,
  * may run on another thread. */
 void pipeline_local_evaluate(const struct pipeline_tick *tick,
     struct pipeline_local *local, struct arena *arena);
+/* Returns true if `policy` (NULL for the built-in one) rejects all calls, given a window
+ * of `local->errors` calls that all failed. Sets the input and the verdict in `local`.
+ * The evaluation has so little fuel that it may run on an event loop. */
+bool pipeline_local_allows_trip(const struct pipeline_policy *policy,
+    struct pipeline_local *local, const struct breaker_settings *settings,
+    int64_t now_ns, struct arena *arena);
 
 /* Policy tests */
 

@@ -365,6 +365,22 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	return POLICY_FAILED;
 }
 
+/* The built-in circuit policy, which has the thresholds of the policy library. */
+static enum policy_outcome
+evaluate_default(struct object *object, struct value input, bool *ret_open)
+{
+	struct row_input parsed;
+	struct row_metrics metrics;
+
+	row_input_read(input, &parsed);
+	row_metrics_read(parsed.metrics, &metrics);
+	if (!value_is_number(metrics.error_rate))
+		return undefined_verdict(object);
+	*ret_open = value_to_double(metrics.error_rate) >= 0.1 ||
+	    (value_is_number(metrics.slow_rate) && value_to_double(metrics.slow_rate) >= 0.5);
+	return POLICY_DEFINED;
+}
+
 enum policy_outcome
 evaluate_circuit_policy(struct object *object, struct value input,
     struct breaker_verdict *ret)
@@ -373,6 +389,8 @@ evaluate_circuit_policy(struct object *object, struct value input,
 	struct value v = VALUE_UNDEF;
 
 	*ret = (struct breaker_verdict){ .open = false };
+	if (policy == NULL ? object->tick->active.version == 0 : !policy->has_circuits)
+		return evaluate_default(object, input, &ret->open);
 	if (policy != NULL && policy->has_admit_rule &&
 	    !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;

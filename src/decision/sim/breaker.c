@@ -8,6 +8,7 @@
 #include "decision/sim/internal.h"
 
 #include "api/shm/shm.h"
+#include "decision/breaker/trip.h"
 
 enum {
 	UPDATES_MAX = 4, /* Exceeds the updates that can be in flight. */
@@ -22,6 +23,7 @@ struct verdict {
 	uint64_t generation;
 	uint64_t share; /* Admitted share; 0 = only probes. */
 	const uint32_t *permits; /* Per agent; NULL = none. */
+	const struct trip_schedule *schedules; /* Per agent; NULL = no confirmed outage. */
 };
 
 struct update { /* One published decision. */
@@ -39,7 +41,15 @@ struct agent_breaker { /* One agent's state for an instance or the service. */
 	struct probe_tally tally;
 };
 
+struct agent_trip { /* One agent's fast trip, as in src/agent/breaker/local_trip.c. */
+	struct trip trip;
+	int64_t probed_ns; /* Start of the half-open state whose probe was admitted. */
+	int64_t evaluate_ms; /* The policy is not evaluated before this time. */
+};
+
 struct regent {
+	struct breaker_settings settings;
+	struct agent_trip *trips; /* Per agent. */
 	struct sim_ctx *loop;
 	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
@@ -60,6 +70,7 @@ verdict_read(const struct regent *r, struct arena *arena, struct value row)
 	struct value agents;
 	struct verdict ret;
 	uint32_t *each;
+	struct trip_schedule *schedules;
 	char name[SIM_NAME_SIZE];
 
 	row_breaker_state_read(row, &state);
@@ -78,6 +89,12 @@ verdict_read(const struct regent *r, struct arena *arena, struct value row)
 
 		each[i] = v.tag == VALUE_INT ? (uint32_t)v.i : 0;
 	}
+	if (state.state != ROW_OPEN)
+		return ret;
+	ret.schedules = schedules = arena_array(arena, n, sizeof(*schedules));
+	for (size_t i = 0; i < n; i++)
+		schedules[i] = trip_schedule_read(state.state, state.since, state.open_until,
+		    &state.permits, str_from_c(agent_name(name, i)));
 	return ret;
 }
 
@@ -128,6 +145,7 @@ apply_settings(struct regent *r)
 	r->is_shadow = row.spec.mode == ROW_SHADOW;
 	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
 	    &settings);
+	r->settings = settings;
 	if (settings.slow_ms != 0)
 		r->loop->slow_ms = settings.slow_ms;
 }
@@ -141,6 +159,7 @@ regent_begin(struct sim_ctx *loop)
 	    n * (n_instances + 1) * sizeof(r->agents[0]));
 
 	r->loop = loop;
+	r->trips = mem_calloc(n, sizeof(*r->trips));
 	r->n_instances = n_instances;
 	sim_object_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"version\": 0}", n_instances);
@@ -161,6 +180,7 @@ regent_end(void *rule)
 	for (size_t i = 0; i < UPDATES_MAX; i++)
 		arena_free(r->updates[i].arena);
 	sim_object_fini(&r->object);
+	mem_free(r->trips);
 	mem_free(r);
 }
 
@@ -204,6 +224,63 @@ get_agent_breaker(struct regent *r, const struct verdict *verdict,
 	return agent;
 }
 
+static int64_t
+wall_ns(int64_t sim_ms)
+{
+	return SIM_BEGIN_S * NS_PER_S + sim_ms * NS_PER_MS;
+}
+
+/* Advances an agent's fast trip, and returns true if it decides instead of `verdict`. */
+static bool
+advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
+{
+	const struct trip_schedule none = { 0 };
+	struct trip *trip = &r->trips[agent].trip;
+	bool enabled = !r->is_shadow && r->n_instances == 0 &&
+	    (verdict->state == ROW_CLOSED || verdict->schedules != NULL);
+
+	if (!enabled || (verdict->state == ROW_CLOSED && trip->schedule.since_ns != 0))
+		trip_close(trip, wall_ns(r->loop->now_ms));
+	trip_advance(trip, &r->settings,
+	    verdict->schedules != NULL ? &verdict->schedules[agent] : &none,
+	    wall_ns(r->loop->now_ms));
+	return enabled;
+}
+
+static bool
+passes_trip(struct agent_trip *agent)
+{
+	if (agent->trip.state != ROW_HALF_OPEN || agent->probed_ns == agent->trip.since_ns)
+		return agent->trip.state == ROW_CLOSED;
+	agent->probed_ns = agent->trip.since_ns;
+	return true;
+}
+
+static void
+record_trip(struct regent *r, const struct verdict *verdict, const struct call *call,
+    bool ok)
+{
+	struct agent_trip *agent = &r->trips[call->agent];
+	bool enabled = advance_trip(r, verdict, call->agent);
+	int64_t now_ns = wall_ns(r->loop->now_ms);
+	struct row_circuit row;
+	struct arena *arena;
+
+	if ((!ok && wall_ns(call->admitted_ms) < agent->trip.since_ns) ||
+	    !trip_record(&agent->trip, &r->settings, ok, !ok, now_ns) || !enabled ||
+	    r->loop->now_ms < agent->evaluate_ms)
+		return;
+	arena = arena_new();
+	row_circuit_read(r->object.row, &row);
+	if (pipeline_local_allows_trip(r->loop->options->policy, &(struct pipeline_local){
+	    .key = row.key, .spec = row.spec.raw, .errors = agent->trip.run },
+	    &r->settings, now_ns, arena))
+		trip_open(&agent->trip, &r->settings, now_ns);
+	else
+		agent->evaluate_ms = r->loop->now_ms + TRIP_POLICY_PAUSE_MS;
+	arena_free(arena);
+}
+
 static bool
 passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 {
@@ -211,6 +288,8 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	struct str caller = { (const char *)&call->session,
 		sizeof(call->session) };
 
+	if (advance_trip(r, verdict, call->agent))
+		return passes_trip(&r->trips[call->agent]);
 	if (verdict->state == ROW_CLOSED || r->is_shadow)
 		return true;
 	if (verdict->share != 0)
@@ -274,6 +353,7 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	struct agent_breaker *agent;
 
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
+	record_trip(r, verdict, call, ok);
 	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_shadow)
 		return;
 	/* A slow probe that succeeds counts as a success. */
@@ -293,8 +373,12 @@ send_reports(struct regent *r, int64_t start_s)
 		struct agent_breaker *agent = &r->agents[i];
 		struct report_series to = reporter_series(r->object.reporter,
 		    i / each, i % each);
+		const struct trip *trip = &r->trips[i / each].trip;
 		uint64_t ok, failed;
 
+		if (trip->state != ROW_CLOSED && trip->schedule.since_ns == 0)
+			buckets_add_probes(to.buckets, to.key, TRIP_GENERATION, 0, trip->run,
+			    start_s);
 		if (probe_tally_take(&agent->tally, agent->results_max, &ok, &failed))
 			buckets_add_probes(to.buckets, to.key, agent->generation, ok,
 			    failed, start_s);

@@ -686,6 +686,10 @@ spec:
                 description: 'agents allowed to report metrics (default: all in the region)'
                 items: {type: string}
                 maxItems: 256
+              custom:
+                type: object
+                description: 'application-defined values, which Regent passes on unchanged'
+                x-kubernetes-preserve-unknown-fields: true
               each:
                 type: string
                 description: 'also keep one breaker per called instance (outlier detection)'
@@ -695,6 +699,11 @@ spec:
                 description: labels passed to the policy
                 additionalProperties: {type: string}
                 maxProperties: 64
+              maxConcurrency:
+                type: number
+                description: 'calls in flight per client process or proxy; the excess is rejected'
+                maximum: 1000000
+                minimum: 1
               maxOpenMs:
                 type: integer
                 description: maximum open duration in ms
@@ -715,6 +724,12 @@ spec:
                 description: number of half-open probes for the whole fleet
                 maximum: 100000
                 minimum: 1
+              retries:
+                description: 'retry policy, or only the maximum number of retries'
+                x-kubernetes-preserve-unknown-fields: true
+              retryBudget:
+                description: 'limit on the retries of each client over 10 s, or only its ratio'
+                x-kubernetes-preserve-unknown-fields: true
               scope:
                 type: string
                 description: which callers are blocked when the circuit opens
@@ -818,11 +833,21 @@ spec:
                     description: 'successful probes required to close; at most permits (calls); default 5'
                     maximum: 100000
                     minimum: 1
+                  trip_failures:
+                    type: integer
+                    description: 'fewest consecutive failures at which an agent stops calling at once; 0 = never (calls); default 5'
+                    maximum: 1000000
+                    minimum: 0
                   window_s:
                     type: integer
                     description: 'length of the window of calls that the policy sees (s); default 30'
                     maximum: 3600
                     minimum: 10
+              timeoutMs:
+                type: number
+                description: 'timeout of a whole call in ms, including retries and backoff'
+                maximum: 86400000
+                minimum: 1
               windowS:
                 type: integer
                 description: length of the metric window in seconds

@@ -1,0 +1,162 @@
+/* The fleet's response to agents that have tripped (trip.h). They make no more calls, so
+ * a quorum of them replaces `min_volume` as evidence.
+ *
+ * The circuit then stays open for the whole outage, and publishes a round-robin schedule:
+ * one permit for each of a few agents, which repeats every `over_ms`. Probes therefore do
+ * not wait for the controllers. The first successful call closes the circuit.
+ *
+ * Admitting all calls at once would bring an overloaded dependency down again. If load
+ * may be the cause, the circuit opens in the ordinary way and recovers under a limit. */
+#include <math.h>
+
+#include "decision/internal.h"
+
+enum {
+	CONFIRM_S = 5, /* How long after leaving the closed state trips still arrive. */
+	RELAPSE_S = 30, /* An outage this soon after a recovery is attributed to load. */
+	REASSIGN_S = 60, /* Lifetime of a schedule, in case its agents have their own fault. */
+	SURGE_S = 2, /* Window for the current demand. */
+	GOODPUT_MIN = 5, /* Calls per second too few to indicate capacity. */
+};
+
+/* Sums the calls of the last `seconds`. */
+static struct metric_flow
+recent_calls(struct breaker_ctx *m, int64_t seconds)
+{
+	struct metric_flow sum = { 0 };
+
+	if (m->flows == NULL)
+		m->flows = m->input->flows(m->input->ctx);
+	for (int64_t s = MAX(WINDOW_EXACT_S - seconds, 0); s < WINDOW_EXACT_S; s++) {
+		sum.admitted += m->flows->all[s].admitted;
+		sum.rejected += m->flows->all[s].rejected;
+		sum.succeeded += m->flows->all[s].succeeded;
+	}
+	return sum;
+}
+
+static int64_t
+seconds_since(const struct breaker_ctx *m, int64_t at_ns)
+{
+	return (m->input->tick_ns - at_ns) / NS_PER_S;
+}
+
+/* Returns true after a relapse, or if the rejected demand significantly exceeds the best
+ * second of goodput. Admitted calls are left out: some are counted only when they end. */
+static bool
+may_be_overloaded(struct breaker_ctx *m)
+{
+	double demand = MAX((double)recent_calls(m, 1).rejected,
+	    (double)recent_calls(m, SURGE_S).rejected / SURGE_S), peak = 0;
+
+	for (size_t s = 0; s < WINDOW_EXACT_S; s++)
+		peak = MAX(peak, (double)m->flows->all[s].succeeded);
+	return (m->breaker->recovered_ns != 0 &&
+	    seconds_since(m, m->breaker->recovered_ns) < RELAPSE_S) ||
+	    (peak >= GOODPUT_MIN && demand > 1.2 * peak + 2 * sqrt(peak));
+}
+
+/* Returns the evidence if a quorum of the calling agents has tripped, and they outnumber
+ * the agents without any failure. Otherwise returns NULL. */
+static const char *
+confirm_trips(struct breaker_ctx *m)
+{
+	const struct breaker_input *in = m->input;
+	const struct window_share *shares;
+	unsigned seconds;
+	size_t n = in->demands(in->ctx, &shares, &seconds), calling = 0, healthy = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		calling += shares[i].requests + shares[i].rejected != 0;
+		healthy += shares[i].requests != 0 && shares[i].errors + shares[i].slow == 0;
+	}
+	calling = MAX(calling, in->tripped_agents);
+	if (in->tripped_agents < quorum_required(m, calling) || in->tripped_agents <= healthy ||
+	    in->evidence.coverage * 100 < (double)in->settings->min_coverage ||
+	    recent_calls(m, 1).succeeded != 0 ||
+	    !in->agrees(in->ctx, &(struct window_share){ .requests = in->tripped_failures,
+		.errors = in->tripped_failures }))
+		return NULL;
+	return arena_printf(m->arena, "consecutive failures %llu >= %lld per agent "
+	    "(error rate 100%% in the last %llu calls, %zu of %zu agents)",
+	    (unsigned long long)(in->tripped_failures / in->tripped_agents),
+	    (long long)in->settings->trip_failures, (unsigned long long)in->tripped_failures,
+	    in->tripped_agents, calling);
+}
+
+/* Publishes a schedule for up to `permits` agents, preferring those with demand. */
+static void
+assign_turns(struct breaker_ctx *m, const char *reason)
+{
+	const struct breaker_input *in = m->input;
+	const struct breaker_settings *s = in->settings;
+	struct breaker *b = m->breaker;
+	const struct str *agents;
+	size_t n_first = 0, n_agents = in->agents(in->ctx, &agents, &n_first);
+	size_t n = MIN(n_first != 0 ? n_first : n_agents, (size_t)s->permits);
+
+	if (n == 0)
+		return;
+	m->ret->n_permits = breaker_assign_permits(m->arena, in->key, ++b->generation,
+	    (uint32_t)n, agents, n_agents, n_first, &m->ret->permits);
+	m->ret->over_ms = s->open_ms * (int64_t)n;
+	b->scheduled_ns = in->tick_ns;
+	b->open_until_ns = in->tick_ns + s->open_ms * NS_PER_MS;
+	m->ret->changed = true;
+	m->ret->reason = arena_printf(m->arena, "%s; one probe every %.3g s", reason,
+	    (double)s->open_ms / 1000);
+	TRACE(m, "open (%zu agents probe in turn, generation %llu)", n,
+	    (unsigned long long)b->generation);
+}
+
+bool
+outage_begin(struct breaker_ctx *m)
+{
+	const struct breaker_settings *s = m->input->settings;
+	struct breaker *b = m->breaker;
+	const char *reason;
+	bool take_turns;
+
+	if (m->input->tripped_agents == 0 || b->mode != BREAKER_AUTO || b->scheduled_ns != 0 ||
+	    (b->state != ROW_CLOSED && seconds_since(m, b->since_ns) > CONFIRM_S))
+		return false;
+	/* `ramp_s` and `max_open_ms` prescribe a different recovery. */
+	take_turns = s->ramp_s < 0 && s->max_open_ms == 0 && !may_be_overloaded(m);
+	reason = take_turns || b->state == ROW_CLOSED ? confirm_trips(m) : NULL;
+	if (reason == NULL)
+		return false;
+	if (b->state == ROW_CLOSED) {
+		m->failure_ratio = 1;
+		throttle_record_goodput(m);
+		breaker_trip(m, reason);
+	} else if (b->state == ROW_HALF_OPEN) {
+		breaker_open(m, reason);
+	}
+	if (take_turns) {
+		b->since_ns = m->input->tick_ns;
+		assign_turns(m, reason);
+	}
+	return true;
+}
+
+void
+outage_tick(struct breaker_ctx *m)
+{
+	struct breaker *b = m->breaker;
+	int64_t open_s = m->input->settings->open_ms / 1000;
+	int64_t age_s = seconds_since(m, b->scheduled_ns), overdue_s = 2 * open_s + CONFIRM_S;
+	uint64_t succeeded = recent_calls(m, seconds_since(m, b->since_ns)).succeeded;
+	struct metric_flow calls = recent_calls(m, overdue_s);
+
+	if (succeeded != 0) {
+		b->recovered_ns = m->input->tick_ns;
+		b->level -= b->level != 0;
+		breaker_close(m, arena_printf(m->arena, "successful calls %llu >= 1 "
+		    "(after an outage of %lld s)", (unsigned long long)succeeded,
+		    (long long)seconds_since(m, b->since_ns)));
+	} else if (calls.rejected != 0 && age_s >= overdue_s &&
+	    (calls.admitted == 0 || age_s >= REASSIGN_S)) {
+		assign_turns(m, arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",
+		    (long long)seconds_since(m, b->since_ns)));
+	}
+}

@@ -1,0 +1,59 @@
+/* The fast trip: the rule by which one agent stops calling a dead dependency before the
+ * controllers have decided. It has no I/O, so that agents and the simulator share it.
+ *
+ *   CLOSED --improbable run of failures--> OPEN --timer--> HALF_OPEN (one probe)
+ *   HALF_OPEN --the probe fails--> OPEN         any state --a call succeeds--> CLOSED
+ *
+ * Once the controllers confirm the outage (outage.c), the agents take turns to probe. */
+#pragma once
+
+#include "api/row/row.h"
+#include "decision/decision.h"
+
+/* A tripped agent reports its run of failures every second, as failed probes of this
+ * generation. No circuit ever reaches it. */
+#define TRIP_GENERATION (METRIC_INSTANCE_GEN_MIN - 1)
+
+enum { TRIP_POLICY_PAUSE_MS = 100 }; /* Between evaluations of a policy that refuses. */
+
+struct trip_schedule { /* One agent's turns to probe during a confirmed outage. */
+	int64_t since_ns; /* Start of the outage; 0 if there is none. */
+	int64_t first_ns; /* The first turn; 0 if only other agents probe. */
+	int64_t cycle_ns; /* Time between turns; 0 if no other agent probes. */
+};
+
+struct trip { /* All zeros is a closed breaker without history. */
+	enum row_state state;
+	int64_t since_ns; /* Time of the last transition. */
+	int64_t until_ns; /* OPEN: when to probe, unless the schedule decides. */
+	int64_t succeeded_ns; /* Time of the last successful call. */
+	uint64_t run; /* Consecutive failures. */
+	unsigned failed_probes;
+	double short_rate, long_rate; /* Moving averages of the error rate before the run. */
+	struct trip_schedule schedule;
+};
+
+/* Returns the schedule of `agent`, given the fields of a breaker's row. */
+struct trip_schedule trip_schedule_read(enum row_state state, int64_t since_ns,
+    int64_t open_until_ns, const struct row_permits *permits, struct str agent);
+
+/* Returns the consecutive failures that trip the breaker, or UINT64_MAX if it is off. */
+uint64_t trip_threshold(const struct trip *trip, const struct breaker_settings *settings);
+
+/* Records calls that ended in unknown order. Returns true if the breaker is closed and
+ * has reached its threshold; call trip_open() if the policy agrees. */
+bool trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t ok,
+    uint64_t failed, int64_t now_ns);
+
+/* Opens a closed breaker. */
+void trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
+
+/* Closes the breaker and ends the run of failures. */
+void trip_close(struct trip *trip, int64_t now_ns);
+
+/* Applies the current schedule, and makes the breaker half-open if a probe is due. */
+void trip_advance(struct trip *trip, const struct breaker_settings *settings,
+    const struct trip_schedule *schedule, int64_t now_ns);
+
+/* Returns when an open breaker admits its next probe, or INT64_MAX if it has no turn. */
+int64_t trip_next_probe_ns(const struct trip *trip);
