@@ -1,0 +1,276 @@
+// Package regent guards calls with the circuits of a local Regent agent, and reports a server's
+// load to it.
+//
+// The agent decides when a circuit opens. This package watches the agent's state, enforces the
+// circuit's timeout, retries, retry budget and concurrency limit, and reports outcomes in batches.
+// A call through a closed circuit does no I/O of its own. Without an agent, all calls are allowed.
+package regent
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	defaultURL       = "http://127.0.0.1:7420"
+	maxCircuits      = 256 // The agent's limit for one watch.
+	maxConnections   = 16
+	maxResponseBytes = 16 << 20
+	maxErrorBytes    = 512
+	warningInterval  = time.Minute
+)
+
+// Config configures a Client. The zero value is valid.
+type Config struct {
+	// URL is the agent's address. The default is $REGENT_AGENT_URL, or http://127.0.0.1:7420.
+	URL string
+	// Token is a bearer token for the agent. The default is $REGENT_AGENT_TOKEN.
+	Token string
+	// TLS configures connections to an https URL.
+	TLS *tls.Config
+	// Logf receives warnings. The default is log.Printf.
+	Logf func(format string, args ...any)
+}
+
+// A Client is a connection to an agent. It is safe for concurrent use. Most programs need only
+// the package's functions, which use the Default client.
+type Client struct {
+	config    Config
+	transport *http.Transport
+	ctx       context.Context // Ends at Close.
+	cancel    context.CancelFunc
+	workers   sync.WaitGroup
+	added     signal // The watch lacks a circuit.
+	urgent    signal // An outcome should not wait for the next batch.
+	dropped   atomic.Int64
+
+	mu       sync.RWMutex
+	circuits map[string]*Circuit
+	targets  map[string]*target
+	warned   map[string]time.Time
+}
+
+// New returns a Client that connects in the background. The caller must close it.
+func New(config Config) *Client {
+	if config.URL == "" {
+		config.URL = os.Getenv("REGENT_AGENT_URL")
+	}
+	if config.URL == "" {
+		config.URL = defaultURL
+	}
+	config.URL = strings.TrimRight(config.URL, "/")
+	if config.Token == "" {
+		config.Token = os.Getenv("REGENT_AGENT_TOKEN")
+	}
+	if config.Logf == nil {
+		config.Logf = log.Printf
+	}
+	c := &Client{
+		config: config,
+		// Unlike http.DefaultTransport, this ignores proxy variables. It closes idle connections
+		// before the agent does, because a report that loses that race is not sent again.
+		transport: &http.Transport{
+			TLSClientConfig:     config.TLS,
+			MaxConnsPerHost:     maxConnections,
+			MaxIdleConnsPerHost: maxConnections,
+			IdleConnTimeout:     3 * time.Second,
+		},
+		added:    make(signal, 1),
+		urgent:   make(signal, 1),
+		circuits: map[string]*Circuit{},
+		targets:  map[string]*target{},
+		warned:   map[string]time.Time{},
+	}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	for _, loop := range []func(){c.watchLoop, c.reportLoop, c.signalLoop} {
+		c.workers.Add(1)
+		go func(loop func()) {
+			defer c.workers.Done()
+			loop()
+		}(loop)
+	}
+	return c
+}
+
+var (
+	defaultOnce   sync.Once
+	defaultClient *Client
+)
+
+// Default returns the process's shared Client, which the environment configures.
+func Default() *Client {
+	defaultOnce.Do(func() { defaultClient = New(Config{}) })
+	return defaultClient
+}
+
+// For returns the Default client's circuit of the given name.
+func For(name string) *Circuit { return Default().Circuit(name) }
+
+// Close closes the Default client. Call it before the program exits.
+func Close() { Default().Close() }
+
+// Close sends the remaining outcomes and disconnects. Later calls are allowed and not reported.
+func (c *Client) Close() {
+	c.cancel()
+	c.workers.Wait()
+	c.transport.CloseIdleConnections()
+}
+
+// Circuit returns the circuit of the given name, such as "payments" or "payments@i-7". A client
+// watches at most 256 circuits. Further ones allow all calls, and cause a warning.
+func (c *Client) Circuit(name string) *Circuit {
+	c.mu.RLock()
+	circuit := c.circuits[name]
+	c.mu.RUnlock()
+	if circuit != nil {
+		return circuit
+	}
+	circuit, err := c.addCircuit(name)
+	if err != nil {
+		c.warn("cannot watch a circuit, so its calls are allowed: circuit=%q error=%v", name, err)
+		circuit.update(nil)
+	}
+	return circuit
+}
+
+// addCircuit returns a usable circuit even with an error.
+func (c *Client) addCircuit(name string) (*Circuit, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if circuit := c.circuits[name]; circuit != nil {
+		return circuit, nil
+	}
+	circuit := newCircuit(c, name)
+	if err := validateName(name); err != nil {
+		return circuit, err
+	}
+	if len(c.circuits) == maxCircuits {
+		return circuit, fmt.Errorf("the limit of %d circuits is reached", maxCircuits)
+	}
+	c.circuits[name] = circuit
+	c.added.notify()
+	return circuit, nil
+}
+
+// validateName keeps a name that the agent would refuse out of the requests that all names share.
+func validateName(name string) error {
+	if !validName.MatchString(name) {
+		return fmt.Errorf("a name must match %s", validName)
+	}
+	return nil
+}
+
+var validName = regexp.MustCompile(`^[^[:cntrl:],@]{1,255}(@[^[:cntrl:],@]{1,63})?$`)
+
+// Dropped returns the number of reports that were lost, because a buffer was full or the agent
+// did not accept them.
+func (c *Client) Dropped() int64 { return c.dropped.Load() }
+
+// warn logs each kind of message at most once per warningInterval.
+func (c *Client) warn(format string, args ...any) {
+	c.mu.Lock()
+	due := time.Since(c.warned[format]) >= warningInterval
+	if due {
+		c.warned[format] = time.Now()
+	}
+	c.mu.Unlock()
+	if due {
+		c.config.Logf("regent: "+format, args...)
+	}
+}
+
+// open sends a GET request, or a POST request if there is a body, and returns the response body.
+func (c *Client) open(ctx context.Context, path string, body any) (io.ReadCloser, error) {
+	method, encoded := http.MethodGet, new(bytes.Buffer)
+	if body != nil {
+		method = http.MethodPost
+		if err := json.NewEncoder(encoded).Encode(body); err != nil {
+			return nil, err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.config.URL+path, encoded)
+	if err != nil {
+		return nil, err
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.config.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.config.Token)
+	}
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes))
+		return nil, fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(text))
+	}
+	return resp.Body, nil
+}
+
+// request is like open, but decodes the response into result, unless that is nil.
+func (c *Client) request(ctx context.Context, timeout time.Duration, path string, body, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stream, err := c.open(ctx, path, body)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	text, err := io.ReadAll(io.LimitReader(stream, maxResponseBytes))
+	if err != nil || result == nil {
+		return err
+	}
+	return json.Unmarshal(text, result)
+}
+
+// snapshot returns the values of one of the client's maps.
+func snapshot[T any](c *Client, m map[string]T) []T {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	values := make([]T, 0, len(m))
+	for _, value := range m {
+		values = append(values, value)
+	}
+	return values
+}
+
+// A signal wakes one goroutine. Notifications coalesce.
+type signal chan struct{}
+
+func (s signal) notify() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits for d, and returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+var epoch = time.Now()
+
+// monotonic reads one clock, whereas time.Now reads two.
+func monotonic() time.Duration { return time.Since(epoch) }

@@ -1,0 +1,180 @@
+package regent
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const signalInterval = time.Second
+
+// Middleware is Client.Middleware of the Default client.
+func Middleware(target string, next http.Handler) http.Handler {
+	return Default().Middleware(target, next)
+}
+
+// Middleware reports the rate, errors, latency and in-flight requests of next as the metrics of an
+// autoscaling target. A 5xx status or a panic is an error. A request ends when its connection is
+// hijacked, so that the lifetime of a WebSocket does not count as latency.
+func (c *Client) Middleware(name string, next http.Handler) http.Handler {
+	if err := validateName(name); err != nil {
+		c.warn("cannot report a target: target=%q error=%v", name, err)
+		return next
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.targets[name]
+	if t == nil {
+		t = &target{name: name, inFlight: gauge{since: monotonic()}}
+		c.targets[name] = t
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		r := &recorder{ResponseWriter: w, target: t, start: monotonic()}
+		t.inFlight.add(1, r.start)
+		outcome := Failure // This remains if next panics.
+		defer func() { r.finish(outcome) }()
+		next.ServeHTTP(r.withInterfaces(), req)
+		if r.status < 500 {
+			outcome = Success
+		}
+	})
+}
+
+type target struct {
+	name     string
+	reports  buffer
+	inFlight gauge
+}
+
+func (c *Client) signalLoop() {
+	source := strconv.FormatUint(random(), 16)
+	for sleep(c.ctx, signalInterval) {
+		for _, t := range snapshot(c, c.targets) {
+			average := t.inFlight.takeAverage(monotonic())
+			body := map[string]any{"target": t.name, "source": source, "in_flight": average}
+			err := c.request(c.ctx, reportTimeout, "/v1/signals", body, nil)
+			if err != nil && c.ctx.Err() == nil {
+				c.warn("cannot report in-flight requests: target=%q error=%v", t.name, err)
+			}
+		}
+	}
+}
+
+// A gauge computes a time-weighted average.
+type gauge struct {
+	mu              sync.Mutex
+	value, integral float64
+	since, updated  time.Duration
+}
+
+func (g *gauge) advance(now time.Duration) {
+	if now > g.updated {
+		g.integral += g.value * float64(now-g.updated)
+		g.updated = now
+	}
+}
+
+func (g *gauge) add(delta float64, now time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.advance(now)
+	g.value += delta
+}
+
+// takeAverage returns the average since its last call.
+func (g *gauge) takeAverage(now time.Duration) float64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.advance(now)
+	if g.updated <= g.since {
+		return g.value
+	}
+	average := g.integral / float64(g.updated-g.since)
+	g.integral, g.since = 0, g.updated
+	return average
+}
+
+// A recorder observes one response.
+type recorder struct {
+	http.ResponseWriter
+	target *target
+	start  time.Duration
+	status int
+	once   sync.Once
+}
+
+func (r *recorder) finish(outcome Outcome) {
+	r.once.Do(func() {
+		now := monotonic()
+		r.target.inFlight.add(-1, now)
+		r.target.reports.addOutcome(noGeneration, outcome, now-r.start, false)
+	})
+}
+
+// setStatus keeps the first status that is not informational, as net/http does.
+func (r *recorder) setStatus(status int) {
+	if r.status < 200 {
+		r.status = status
+	}
+}
+
+func (r *recorder) WriteHeader(status int) {
+	r.setStatus(status)
+	r.ResponseWriter.WriteHeader(status)
+}
+
+func (r *recorder) Write(p []byte) (int, error) {
+	r.setStatus(http.StatusOK)
+	return r.ResponseWriter.Write(p)
+}
+
+// ReadFrom keeps sendfile available.
+func (r *recorder) ReadFrom(source io.Reader) (int64, error) {
+	n, err := io.Copy(r.ResponseWriter, source)
+	if n > 0 {
+		r.setStatus(http.StatusOK)
+	}
+	return n, err
+}
+
+// Unwrap supports http.ResponseController.
+func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+
+// withInterfaces returns a writer that is a Flusher or a Hijacker only if the original is one.
+func (r *recorder) withInterfaces() http.ResponseWriter {
+	_, canFlush := r.ResponseWriter.(http.Flusher)
+	_, canHijack := r.ResponseWriter.(http.Hijacker)
+	switch {
+	case canFlush && canHijack:
+		return struct {
+			flusher
+			http.Hijacker
+		}{flusher{r}, hijacker{r}}
+	case canFlush:
+		return flusher{r}
+	case canHijack:
+		return hijacker{r}
+	}
+	return r
+}
+
+type flusher struct{ *recorder }
+
+func (f flusher) Flush() {
+	f.setStatus(http.StatusOK)
+	f.ResponseWriter.(http.Flusher).Flush()
+}
+
+type hijacker struct{ *recorder }
+
+func (h hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffered, err := h.ResponseWriter.(http.Hijacker).Hijack()
+	if err == nil {
+		h.finish(Success)
+	}
+	return conn, buffered, err
+}

@@ -1,0 +1,205 @@
+package regent
+
+import (
+	"context"
+	"math"
+	"sort"
+	"sync"
+	"time"
+)
+
+const (
+	reportInterval = 250 * time.Millisecond
+	minReportGap   = 25 * time.Millisecond
+	reportTimeout  = 5 * time.Second
+	maxGroups      = 2048 // Per buffer.
+
+	// These keep a request within the agent's limits.
+	maxItems    = 1000
+	maxCount    = 1_000_000
+	maxDuration = 24 * time.Hour
+)
+
+// kind is the type of a report. The agent expects them in this order.
+type kind uint8
+
+const (
+	kindStarted kind = iota
+	kindSuccess
+	kindNeutral
+	kindFailure
+	kindOverload
+	kindRejected
+	kinds
+)
+
+// A group identifies reports that are sent as one item.
+type group struct {
+	generation int64
+	bucket     uint16
+	kind       kind
+	retry      bool
+}
+
+type tally struct {
+	group
+	count   int64
+	totalMS float64
+}
+
+// A buffer aggregates the reports of one circuit or target.
+type buffer struct {
+	mu      sync.Mutex
+	tallies map[group]*tally
+	recent  [kinds]*tally // Saves most map lookups.
+	dropped int64
+}
+
+func (b *buffer) addStarted(generation int64) {
+	b.add(group{generation: generation, kind: kindStarted}, 0)
+}
+
+func (b *buffer) addRejected() { b.add(group{generation: noGeneration, kind: kindRejected}, 0) }
+
+func (b *buffer) addOutcome(generation int64, outcome Outcome, duration time.Duration, retry bool) {
+	if duration < 0 {
+		duration = 0
+	} else if duration > maxDuration {
+		duration = maxDuration
+	}
+	// The exponent and five bits of the mantissa give buckets that are at most 3.2% wide.
+	bucket := uint16(math.Float32bits(float32(duration.Microseconds())) >> 18)
+	g := group{generation: generation, bucket: bucket, kind: kindFailure, retry: retry}
+	switch outcome {
+	case Success:
+		g.kind = kindSuccess
+	case Neutral:
+		g.kind, g.retry = kindNeutral, false
+	case Overload:
+		g.kind = kindOverload
+	}
+	b.add(g, float64(duration)/1e6)
+}
+
+func (b *buffer) add(g group, ms float64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.recent[g.kind]
+	if t == nil || t.group != g {
+		if t = b.tallies[g]; t == nil {
+			if len(b.tallies) == maxGroups {
+				b.dropped++
+				return
+			}
+			if b.tallies == nil {
+				b.tallies = map[group]*tally{}
+			}
+			t = &tally{group: g}
+			b.tallies[g] = t
+		}
+		b.recent[g.kind] = t
+	}
+	t.count++
+	t.totalMS += ms
+}
+
+// An item is an element of POST /v1/outcomes.
+type item struct {
+	kind       kind
+	Circuit    string   `json:"circuit,omitempty"`
+	Target     string   `json:"target,omitempty"`
+	Count      int64    `json:"count"`
+	Generation *int64   `json:"generation,omitempty"`
+	OK         *bool    `json:"ok,omitempty"`
+	DurationMS *float64 `json:"duration_ms,omitempty"`
+	Started    bool     `json:"started,omitempty"`
+	Neutral    bool     `json:"neutral,omitempty"`
+	Overload   bool     `json:"overload,omitempty"`
+	Rejected   bool     `json:"rejected,omitempty"`
+	Retry      bool     `json:"retry,omitempty"`
+}
+
+// fill completes an item that has only its circuit or target.
+func (t *tally) fill(it item) item {
+	it.kind, it.Count, it.Retry = t.kind, t.count, t.retry
+	it.Started, it.Rejected = t.kind == kindStarted, t.kind == kindRejected
+	it.Neutral, it.Overload = t.kind == kindNeutral, t.kind == kindOverload
+	if t.generation != noGeneration {
+		it.Generation = &t.generation
+	}
+	if !it.Started && !it.Rejected {
+		mean, ok := t.totalMS/float64(t.count), t.kind == kindSuccess
+		it.DurationMS = &mean
+		if !it.Neutral {
+			it.OK = &ok
+		}
+	}
+	return it
+}
+
+// drain empties a buffer and appends its reports to items.
+func (c *Client) drain(items []item, b *buffer, subject item) []item {
+	b.mu.Lock()
+	tallies, dropped := b.tallies, b.dropped
+	b.tallies, b.recent, b.dropped = nil, [kinds]*tally{}, 0
+	b.mu.Unlock()
+	if dropped > 0 {
+		c.warn("outcome buffer is full: dropped_total=%d", c.dropped.Add(dropped))
+	}
+	for _, t := range tallies {
+		it := t.fill(subject)
+		for ; it.Count > maxCount; it.Count -= maxCount {
+			items = append(items, it)
+			items[len(items)-1].Count = maxCount
+		}
+		items = append(items, it)
+	}
+	return items
+}
+
+func (c *Client) reportLoop() {
+	ticker := time.NewTicker(reportInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-c.urgent:
+		case <-c.ctx.Done():
+		}
+		closed := c.ctx.Err() != nil
+		if c.flush() {
+			sleep(c.ctx, minReportGap)
+		}
+		if closed {
+			return
+		}
+	}
+}
+
+// flush sends all reports, and returns false if there were none. It never repeats a request,
+// because the agent might count it twice.
+func (c *Client) flush() bool {
+	var items []item
+	for _, circuit := range snapshot(c, c.circuits) {
+		items = c.drain(items, &circuit.reports, item{Circuit: circuit.name})
+	}
+	for _, target := range snapshot(c, c.targets) {
+		items = c.drain(items, &target.reports, item{Target: target.name})
+	}
+	sort.Slice(items, func(i, j int) bool { return items[i].kind < items[j].kind })
+	for i := 0; i < len(items); i += maxItems {
+		batch := items[i:]
+		if len(batch) > maxItems {
+			batch = batch[:maxItems]
+		}
+		body := map[string]any{"outcomes": batch}
+		if err := c.request(context.Background(), reportTimeout, "/v1/outcomes", body, nil); err != nil {
+			for _, it := range items[i:] {
+				c.dropped.Add(it.Count)
+			}
+			c.warn("cannot report outcomes: dropped_total=%d error=%v", c.Dropped(), err)
+			break
+		}
+	}
+	return len(items) > 0
+}

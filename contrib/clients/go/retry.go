@@ -1,0 +1,99 @@
+package regent
+
+import (
+	"context"
+	"hash/maphash"
+	"math"
+	"sync"
+	"time"
+)
+
+const (
+	budgetWindow  = 10 * time.Second
+	budgetSlots   = 40
+	maxRetryAfter = 10 * time.Second
+)
+
+// awaitRetry decides whether to repeat a failed attempt, the nth from 0, and waits for the backoff.
+func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, result Result, n int) (permit, bool) {
+	r := s.Retries
+	if r == nil || s.RetryBudget == nil || n >= r.Max || !r.covers(result) ||
+		ctx.Err() != nil || ctx.Value(noRetriesKey) != nil {
+		return permit{}, false
+	}
+	delay := result.RetryAfter + backoff(r.Backoff.Duration(), r.MaxBackoff.Duration(), n)
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= delay {
+		return permit{}, false
+	}
+	if c.status.Load().Admit < admitAll || !c.budget.addRetry(s.RetryBudget, monotonic()) ||
+		!sleep(ctx, delay) {
+		return permit{}, false
+	}
+	now := c.status.Load()
+	return permit{generation: now.Generation}, now.Admit >= admitAll
+}
+
+func (r *Retries) covers(result Result) bool {
+	if result.Final || result.RetryAfter > maxRetryAfter ||
+		result.NonIdempotent && !r.NonIdempotent && result.Outcome != ConnectFailure {
+		return false
+	}
+	for _, condition := range r.On {
+		if condition == result.Outcome || condition == ServerError && result.Outcome == GatewayError {
+			return true
+		}
+	}
+	return false
+}
+
+// backoff returns the nth delay, from 0, of an exponential backoff with full jitter.
+func backoff(base, limit time.Duration, n int) time.Duration {
+	ceiling := math.Min(math.Ldexp(float64(base), n), float64(limit))
+	return time.Duration(ceiling * float64(random()) / math.MaxUint64)
+}
+
+// random avoids math/rand, which gives all processes the same sequence before Go 1.20.
+func random() uint64 { return new(maphash.Hash).Sum64() }
+
+// retryWindow counts calls and retries in a sliding window.
+type retryWindow struct {
+	mu    sync.Mutex
+	slots [budgetSlots]retrySlot
+}
+
+type retrySlot struct{ tick, calls, retries int64 }
+
+func (w *retryWindow) slot(now time.Duration) *retrySlot {
+	tick := int64(now / (budgetWindow / budgetSlots))
+	slot := &w.slots[tick%budgetSlots]
+	if slot.tick < tick {
+		*slot = retrySlot{tick: tick}
+	}
+	return slot
+}
+
+func (w *retryWindow) addCall(now time.Duration) {
+	w.mu.Lock()
+	w.slot(now).calls++
+	w.mu.Unlock()
+}
+
+// addRetry counts a retry and returns true if the budget allows one.
+func (w *retryWindow) addRetry(budget *RetryBudget, now time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	current := w.slot(now)
+	var calls, retries int64
+	for _, slot := range w.slots {
+		if current.tick-slot.tick < budgetSlots {
+			calls += slot.calls
+			retries += slot.retries
+		}
+	}
+	allowed := math.Max(budget.Ratio*float64(calls), budget.MinPerSecond*budgetWindow.Seconds())
+	if float64(retries+1) > allowed {
+		return false
+	}
+	current.retries++
+	return true
+}
