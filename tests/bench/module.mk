@@ -135,3 +135,6 @@ EXTRA_DIST += tests/bench/kubernetes_scale.py tests/bench/bench_kubernetes.py
 tests_bench_generate_history_SOURCES = tests/bench/generate_history.c
 tests_bench_generate_history_LDADD = $(STORAGE_LIBS) \
 	$(METRICS_LIBS)
+
+EXTRA_DIST += tests/bench/bench_breakers.py tests/bench/go/caller/main.go \
+	tests/bench/go/dependency/main.go tests/bench/node/caller.js

@@ -51,4 +51,7 @@ require (
 	golang.org/x/text v0.44.0 // indirect
 	google.golang.org/genproto/googleapis/api v0.0.0-20260928230214-8a89bd6388cc // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
+	regent.example/regent v0.0.0
 )
+
+replace regent.example/regent => ../../../contrib/clients/go

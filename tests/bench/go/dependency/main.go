@@ -1,0 +1,91 @@
+// Command dependency is the faulty service of bench_breakers.py. It prints its port, and then the
+// time of each request in seconds since the start of the fault. It exits at the end of its input.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"time"
+)
+
+const (
+	healthyLatency = 20 * time.Millisecond
+	slowLatency    = 4 * time.Second
+	errorRate      = 0.4
+	serviceTime    = 100 * time.Millisecond // of a worker
+	maxQueue       = 1 << 20                // More than a run sends.
+)
+
+type job struct {
+	queued time.Time
+	done   chan struct{}
+}
+
+// work serves the queue in order, whether or not the caller still waits. It sleeps until absolute
+// times, so that late wakeups on a busy machine do not lower the capacity.
+func work(queue <-chan job) {
+	var free time.Time
+	for job := range queue {
+		if job.queued.After(free) {
+			free = job.queued
+		}
+		free = free.Add(serviceTime)
+		time.Sleep(time.Until(free))
+		close(job.done)
+	}
+}
+
+func main() {
+	fault := flag.String("fault", "", "hang, down, errors, slow or overload")
+	start := flag.Float64("start", 0, "Unix time at which the fault starts")
+	duration := flag.Float64("duration", 0, "length of the fault in seconds")
+	capacity := flag.Float64("capacity", 50, "requests per second, for overload")
+	flag.Parse()
+	queue := make(chan job, maxQueue)
+	for range int(*capacity * serviceTime.Seconds()) {
+		go work(queue)
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(listener.Addr().(*net.TCPAddr).Port)
+	// With HTTP/1.1, every timeout would cost a new connection, and an overload most of the CPU.
+	server := http.Server{Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxQueue}}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		now := float64(time.Now().UnixMicro())/1e6 - *start
+		fmt.Printf("%.3f\n", now)
+		switch {
+		case *fault == "overload":
+			done := make(chan struct{})
+			queue <- job{time.Now(), done}
+			select {
+			case <-done:
+			case <-req.Context().Done():
+			}
+		case now < 0 || now >= *duration:
+			time.Sleep(healthyLatency)
+		case *fault == "hang":
+			<-req.Context().Done()
+		case *fault == "down":
+			w.WriteHeader(http.StatusServiceUnavailable)
+		case *fault == "slow":
+			time.Sleep(slowLatency)
+		case *fault == "errors":
+			time.Sleep(healthyLatency)
+			// The plan supplies the random number, so that all contenders have the same luck.
+			if draw, _ := strconv.ParseFloat(req.URL.RawQuery, 64); draw < errorRate {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		}
+	})
+	go server.Serve(listener)
+	io.Copy(io.Discard, os.Stdin)
+}
