@@ -450,7 +450,8 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
 
 def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
     put_circuit(fleet, "c1", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_ms": 60000, "settings": {"jitter": 0}}))
+        "service": "pay", "scope": "agent", "open_ms": 60000,
+        "settings": {"jitter": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c1-{n}", "c1") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -480,7 +481,8 @@ def test_policy_opens_local_breaker(fleet):
         manifest={"metadata": {"regent": {"circuit": "strict"}}})
     fleet.regent_json("bundle", "push", folder, "--region", "c2")
     put_circuit(fleet, "c2", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_ms": 60000, "settings": {"jitter": 0}}))
+        "service": "pay", "scope": "agent", "open_ms": 60000,
+        "settings": {"jitter": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c2-{n}", "c2") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -511,6 +513,40 @@ def test_policy_opens_local_breaker(fleet):
     text = wait_until(explanation, 30, "explain shows the local breaker")
     assert "scope: agent" in text
     assert "decided by policy" in text and "c2-2" not in text
+
+
+def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
+    """The region has no bundle, and the calls stay far below `min_volume`."""
+    key = circuit_key("c3")
+    put_circuit(fleet, "c3", spec=json.dumps({
+        "service": "pay", "open_ms": 1000, "min_volume": 1000000}))
+    first, second, idle = agents = [fleet.agent(f"c3-{n}", "c3") for n in (1, 2, 3)]
+    for agent in agents:
+        wait_allow(agent, True)
+
+    def call(agent, ok):
+        response = agent.circuit("pay")
+        if response["allow"]:
+            assert agent.outcomes({"circuit": "pay", "ok": ok,
+                                   "generation": response["generation"]})
+        return response["allow"]
+
+    def explain_after_calls(first_ok, second_ok):
+        call(first, first_ok)
+        call(second, second_ok)
+        return fleet.leader().regent("explain", "circuit", key).out
+
+    assert all(call(first, False) for _ in range(5))
+    assert first.peek("pay")["state"] != "closed"
+    wait_until(lambda: "closed -> open: consecutive failures 5 >= 5" in first.log_text(), 30,
+               "the agent logs the evidence")
+    wait_until(lambda: "trip_failures: consecutive failures 5 >= 5" in
+               explain_after_calls(False, True), 60, "explain shows the local breaker")
+    wait_until(lambda: "one probe every 1 s" in explain_after_calls(False, False) and
+               idle.peek("pay")["state"] != "closed", 60, "the fleet confirms the outage")
+    wait_until(lambda: explain_after_calls(True, True) and
+               all(agent.peek("pay")["state"] == "closed" for agent in agents), 90,
+               "a probe closes the circuit")
 
 
 def test_agent_without_cached_state_waits_unhealthy(make_fleet):

@@ -309,7 +309,7 @@ def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
     busy = Circuit(fleet, "i1", min_volume=100, open_ms=60000)
     for name in ("idle", "few"):
         put(fleet, "circuit", f"i1/shop/circuit/{name}", service=name,
-            window_s=10, min_volume=100)
+            window_s=10, min_volume=100, settings={"trip_failures": 0})
     for agent in busy.agents:
         wait_until(lambda a=agent: a.circuit("few").get("allow"), 30,
                    "the agent is in sync")
@@ -359,7 +359,8 @@ def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     text = fleet.leader().regent("explain", "circuit", circuit.key).out
     assert "zone a: open since " in text, text
     # Per-zone state is dropped when the scope is no longer zone.
-    put(fleet, "circuit", circuit.key, service="pay", window_s=10)
+    put(fleet, "circuit", circuit.key, service="pay", window_s=10,
+        settings={"trip_failures": 0})
     for agent in bad:
         wait_until(lambda a=agent: a.circuit("pay")["allow"], 30, "the agents allow calls")
 
@@ -458,7 +459,7 @@ def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
     circuit = Circuit(fleet, "h1", min_volume=50, open_ms=1000,
                       max_open_ms=2000, permits=permits,
                       settings={"successes": 4, "probe_ms": 60000,
-                                "jitter": 0})
+                                "jitter": 0, "trip_failures": 0})
     # The circuit is open for only a second, so poll the counter instead of the state.
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the circuit opens")

@@ -108,7 +108,7 @@ def fail_until_open(agent, circuit):
 def test_circuit_opens_on_failures_and_closes_after_probes(fleet, agent):
     """Covers the whole cycle: closed, open, half-open with permits in shared memory, closed."""
     denied = fail_until_open(agent, "payments")
-    assert re.search("the circuit is open|only probes", denied.stderr), denied
+    assert re.search("is open|only probes", denied.stderr), denied
     exit_codes = set()
 
     def closed():
@@ -166,7 +166,9 @@ def test_first_call_creates_per_instance_circuit(fleet, agent):
 def test_policy_admits_admin_through_open_circuit(fleet, agent):
     fleet.regent_json("circuit", "put", "eu/shop/circuit/mail", "-",
                       stdin=SPEC.replace("payments", "mail")
-                      .replace("open_ms: 1000", "open_ms: 300000"))
+                      .replace("open_ms: 1000", "open_ms: 300000") +
+                      # After a fast trip, the admin's successful call would close it.
+                      "settings: {trip_failures: 0}\n")
     wait_until(lambda: agent.circuit("mail"), 30, "the agent knows the circuit")
     fail_until_open(agent, "mail")
 

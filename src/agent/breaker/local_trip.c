@@ -286,7 +286,9 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 		}
 		read_settings(breakers, local, row);
 		local_commit(breakers, local, &local->collected, now_ns);
-		if (local->trip.state == ROW_CLOSED || row->state != ROW_CLOSED)
+		/* Without calls to use as probes, the run of failures becomes outdated. */
+		if (local->trip.state == ROW_CLOSED || row->state != ROW_CLOSED ||
+		    now_ns > local_trip_get(breakers, e->key).until_ns)
 			continue;
 		buckets_add_probes(breakers->buckets, e->key, TRIP_GENERATION, 0,
 		    MIN(local->trip.run, (uint64_t)OUTCOME_COUNT_MAX), report_s);

@@ -135,6 +135,15 @@ count_instances(const struct sim_ctx *loop)
 	    METRIC_ZONES_MAX) : 0;
 }
 
+/* A simulation of scaling alone must not be affected by the built-in circuit policy. */
+static bool
+has_circuit(const struct sim_ctx *loop)
+{
+	return loop->options->policy == NULL ||
+	    pipeline_policy_has_circuits(loop->options->policy) ||
+	    value_defined(loop->scenario->circuit) || value_defined(loop->options->circuit);
+}
+
 static void
 apply_settings(struct regent *r)
 {
@@ -142,7 +151,7 @@ apply_settings(struct regent *r)
 	struct row_circuit row;
 
 	row_circuit_read(r->object.row, &row);
-	r->is_shadow = row.spec.mode == ROW_SHADOW;
+	r->is_shadow = row.spec.mode == ROW_SHADOW || !has_circuit(r->loop);
 	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
 	    &settings);
 	r->settings = settings;
@@ -447,7 +456,7 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 		    "instances must be at most %d", SERIES_MAX);
 	if (at_s > 0)
 		send_reports(r, SIM_BEGIN_S + at_s - 1);
-	if (at_s <= PIPELINE_LATE_S)
+	if (at_s <= PIPELINE_LATE_S || !has_circuit(r->loop))
 		return OK;
 	if (!sim_object_begin_tick(&r->object, at_s))
 		return OK;

@@ -1,7 +1,9 @@
-/* Tests the local breaker as the fallback while no controller is reachable. */
+/* Tests the local breaker as the fallback without controllers, and the fast trip. */
 #include "unit/agent/fixture.h"
 
 #include <unistd.h>
+
+#include "decision/breaker/trip.h"
 
 #define KEY "eu/shop/circuit/payments"
 #define NOW_S INT64_C(1900000000)
@@ -218,6 +220,173 @@ unexpired_controller_state_takes_precedence(void **state)
 	fixture_stop(&fixture);
 }
 
+/* -- Fast trip -------------------------------------------------------------- */
+
+/* Reports one batch of outcomes, with the failures first. */
+static void
+report(struct fixture *fixture, uint32_t ok, uint32_t failed, int64_t at_s)
+{
+	local_trip_add_outcome(fixture->breakers, STR(KEY),
+	    &(struct outcome){ .error = true, .count = failed }, at_s * NS_PER_S);
+	local_trip_add_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = ok },
+	    at_s * NS_PER_S);
+	local_trip_commit(fixture->breakers, at_s * NS_PER_S);
+}
+
+static void
+set_row(struct fixture *fixture, uint64_t revision, const char *fields)
+{
+	/* Of two equal keys, the later one applies. */
+	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\","
+	    "\"mode\":\"auto\",\"generation\":3,\"spec\":{},%s}}]", fields));
+}
+
+static void
+run_of_failures_trips_without_controllers(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	report(&fixture, 0, 4, NOW_S);
+	assert_true(check(&fixture, NOW_S).allow);
+	report(&fixture, 0, 1, NOW_S);
+	for (int64_t at_s = NOW_S + 4; at_s <= NOW_S + 40; at_s += 4) {
+		local_trip_refresh(fixture.breakers, (at_s - 1) * NS_PER_S);
+		assert_int_equal(check(&fixture, at_s - 1).retry_after_ms, 1000);
+		local_trip_refresh(fixture.breakers, at_s * NS_PER_S);
+		assert_true(check(&fixture, at_s).allow);
+		assert_false(check(&fixture, at_s).allow);
+		report(&fixture, at_s == NOW_S + 40, at_s != NOW_S + 40, at_s);
+	}
+	assert_int_equal(check(&fixture, NOW_S + 40).state, ROW_CLOSED);
+	report(&fixture, 1, 500, NOW_S + 41); /* A batch with a success is no run. */
+	assert_true(check(&fixture, NOW_S + 41).allow);
+	fixture_stop(&fixture);
+}
+
+static void
+collector_counts_trip_after_a_second(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	local_trip_add_counts(fixture.breakers, STR(KEY), 9, 0, clock_wall_ns());
+	local_trip_add_counts(fixture.breakers, STR(KEY), 0, 9, clock_wall_ns());
+	breakers_flush(fixture.breakers);
+	assert_int_equal(check(&fixture, NOW_S).state, ROW_OPEN);
+	fixture_stop(&fixture);
+}
+
+static void
+trip_yields_to_the_operator_and_the_controllers(void **state)
+{
+	static const char *const rows[] = {
+		"\"mode\":\"forced_closed\"",
+		"\"spec\":{\"mode\":\"shadow\"}",
+		"\"spec\":{\"each\":\"instance\"}",
+		"\"spec\":{\"settings\":{\"trip_failures\":0}}",
+		("\"state\":\"half_open\",\"since\":1900000000000000000,"
+		    "\"permits\":{\"share\":100}"),
+	};
+	struct fixture fixture;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		begin(&fixture, "hold", "auto");
+		set_row(&fixture, 5, rows[i]);
+		report(&fixture, 0, 1000, NOW_S);
+		assert_int_equal(local_breaker_get(fixture.breakers, STR(KEY)).state, ROW_CLOSED);
+		fixture_stop(&fixture);
+	}
+}
+
+static void
+agent_probes_in_its_turn_and_recovers_before_the_fleet(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	fixture.config.disconnect_grace_ms = 60000;
+	set_row(&fixture, 5, arena_printf(fixture.arena, "\"state\":\"open\","
+	    "\"since\":1900000000000000000,\"open_until\":1900000005000000000,"
+	    "\"permits\":{\"over_ms\":10000,\"agents\":{\"0\":1,\"%s\":1}}", fixture.config.id));
+	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
+	report(&fixture, 0, 1, NOW_S);
+	for (int64_t s = 1; s <= 30; s++) {
+		local_trip_refresh(fixture.breakers, (NOW_S + s) * NS_PER_S);
+		assert_int_equal(check(&fixture, NOW_S + s).allow, s % 10 == 0);
+		report(&fixture, s == 30, s == 10 || s == 20, NOW_S + s);
+	}
+	local_trip_refresh(fixture.breakers, (NOW_S + 31) * NS_PER_S);
+	assert_int_equal(check(&fixture, NOW_S + 31).state, ROW_CLOSED);
+	fixture_stop(&fixture);
+}
+
+static void
+trip_needs_a_policy_that_rejects_all_calls(void **state)
+{
+	static const struct {
+		const char *rule;
+		bool trips;
+	} cases[] = {
+		{ "open := input.metrics.error_rate > 0.9", true },
+		{ "open := input.metrics.consecutive_failures >= 5", true },
+		{ "open := input.metrics.consecutive_failures >= 6", false },
+		{ "open := false", false },
+		{ "open := \"yes\"", false },
+		{ "admit := 0.4", false },
+		{ "unrelated := 1", true }, /* The built-in policy applies. */
+	};
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct rego_source source = { .file = "p.rego", .version = REGO_V1,
+			.text = str_from_c(arena_printf(arena, "package p\n%s", cases[i].rule)) };
+		const struct bundle bundle = { .sources = &source, .n_sources = 1, .n_policies = 1,
+			.data = value_object_from(NULL, 0), .scaling = "data.s",
+			.circuit = "data.p" };
+		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data, .errors = 5 };
+		struct rego_errors errors = { .arena = arena };
+		struct pipeline_policy *policy;
+		struct breaker_settings settings;
+
+		assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, NULL), OK);
+		pipeline_breaker_settings(policy, query.key, query.spec, &settings);
+		assert_int_equal(pipeline_local_allows_trip(policy, &query, &settings,
+		    NOW_S * NS_PER_S, arena), cases[i].trips);
+		pipeline_policy_free(policy);
+	}
+	arena_free(arena);
+}
+
+static void
+random_failures_rarely_trip(void **state)
+{
+	const struct breaker_settings settings = { .trip_failures = 5 };
+	unsigned trips = 0;
+
+	UNUSED(state);
+	/* Each run is ten minutes at 10 calls/s. A fixed threshold trips 37 times in each. */
+	for (uint64_t run = 0; run < 100; run++) {
+		struct trip trip = { 0 };
+
+		for (uint64_t i = 0; i < 6000; i++) {
+			bool failed = rng_mix(run * 6000 + i) % 100 < 40;
+
+			if (trip_record(&trip, &settings, !failed, failed, 0)) {
+				trip_open(&trip, &settings, 0);
+				trips++;
+			}
+		}
+	}
+	assert_in_range(trips, 0, 10);
+}
+
 int
 main(void)
 {
@@ -231,6 +400,12 @@ main(void)
 		cmocka_unit_test(failures_below_threshold_keep_breaker_closed),
 		cmocka_unit_test(breaker_is_inactive_in_other_modes),
 		cmocka_unit_test(reconnect_resets_breaker),
+		cmocka_unit_test(run_of_failures_trips_without_controllers),
+		cmocka_unit_test(collector_counts_trip_after_a_second),
+		cmocka_unit_test(trip_yields_to_the_operator_and_the_controllers),
+		cmocka_unit_test(agent_probes_in_its_turn_and_recovers_before_the_fleet),
+		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
+		cmocka_unit_test(random_failures_rarely_trip),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -171,6 +171,74 @@ circuit_protects_a_failed_service_and_recovers(void **state)
 	arena_free(arena);
 }
 
+/* Runs a scenario under the built-in circuit policy. */
+static struct sim_run_result
+run_default(uint64_t seed, const char *text)
+{
+	struct arena *arena = arena_new();
+	struct sim_scenario s = scenario_of(arena, arena_printf(arena, "circuit: {}, %s", text));
+	struct sim_run_result result = run_of(&s, (struct sim_run_options){ .seed = seed,
+		.policy = pipeline_default_policy(), .breaker = sim_breaker_find("regent") });
+
+	arena_free(arena);
+	return result;
+}
+
+static void
+one_agent_handles_a_hang_like_a_library(void **state)
+{
+	const char *text = "length_s: 220, to_s: 180, agents: 1, load: 10, "
+	    "events: [{from_s: 60, to_s: 180, hangs: true}]";
+
+	UNUSED(state);
+	for (uint64_t seed = 1; seed <= 3; seed++) {
+		struct sim_run_result r = run_default(seed, text);
+
+		assert_in_range(r.sent * 1200, 20, 45);
+		assert_in_range(r.recovery_s, 0, 6);
+		assert_int_equal(r.opened, 1);
+	}
+}
+
+static void
+fleet_sends_one_probe_at_a_time(void **state)
+{
+	const char *text = "length_s: 220, to_s: 180, agents: 20, load: 40, "
+	    "events: [{from_s: 60, to_s: 180, refuses: true}]";
+
+	UNUSED(state);
+	for (uint64_t seed = 1; seed <= 3; seed++) {
+		struct sim_run_result r = run_default(seed, text);
+
+		assert_in_range(r.sent * 4800, 20, 135);
+		assert_in_range(r.recovery_s, 0, 11);
+		assert_int_equal(r.opened, 1);
+	}
+}
+
+static void
+one_faulty_agent_neither_opens_nor_holds_the_circuit(void **state)
+{
+	struct sim_run_result r = run_default(1, "length_s: 200, from_s: 150, "
+	    "to_s: 200, agents: 4, load: 40, events: [{from_s: 40, fails: 1, agent: 1}, "
+	    "{from_s: 100, to_s: 130, refuses: true}]");
+
+	UNUSED(state);
+	assert_int_equal(r.opened, 1);
+	assert_true(r.good > 0.7 && r.sent < 0.8);
+}
+
+static void
+relapse_recovers_under_a_limit(void **state)
+{
+	/* The demand does not rise, so only the relapse shows that load is the cause. */
+	struct sim_run_result r = run_default(1, "length_s: 240, from_s: 150, "
+	    "to_s: 240, possible: 105, events: [{from_s: 60, capacity: 0.3}]");
+
+	UNUSED(state);
+	assert_in_range(r.good * 100, 25, 105);
+}
+
 static void
 run_longer_than_a_day_counts_every_second(void **state)
 {
@@ -197,6 +265,10 @@ main(void)
 		cmocka_unit_test(a_seed_gives_the_same_calls_everywhere),
 		cmocka_unit_test(all_breakers_see_the_same_calls),
 		cmocka_unit_test(clients_retry_rejected_calls),
+		cmocka_unit_test(one_agent_handles_a_hang_like_a_library),
+		cmocka_unit_test(fleet_sends_one_probe_at_a_time),
+		cmocka_unit_test(one_faulty_agent_neither_opens_nor_holds_the_circuit),
+		cmocka_unit_test(relapse_recovers_under_a_limit),
 		cmocka_unit_test(
 		    result_reports_recovery_time),
 		cmocka_unit_test(events_cannot_make_endless_calls),
