@@ -83,6 +83,7 @@ include src/agent/module.mk
 
 # The system tests start first, because they take the longest and mostly wait.
 include tests/system/module.mk
+include tests/clients/module.mk
 include tests/attack/module.mk
 include tests/peers/module.mk
 include tests/kubernetes/module.mk

@@ -1,8 +1,9 @@
-/* Fuzzes the agent's push API for outcomes and signals. Accepted input must
- * produce buckets that the controller can parse. */
+/* Fuzzes the agent's push API for outcomes and signals, and the names of a watch.
+ * Accepted input must produce buckets that the controller can parse. */
 #include <stdlib.h>
 
 #include "agent/ingest/push_api.h"
+#include "agent/server/watch.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -41,8 +42,12 @@ post_body(struct agent_ingest *ingest, const struct agent_state *state,
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
+	struct str names[WATCH_NAMES_MAX];
 	struct value v;
+	size_t n;
 
+	if (circuit_watch_parse(body, names, &n, NULL) == OK)
+		must(n >= 1 && n <= WATCH_NAMES_MAX);
 	must(value_from_json(arena, str_from_c(rows), NULL, &v, &diag) == OK);
 	must(state_cache_apply_catch_up(agent_state_cache(state), STR("c0ffee"),
 		 1, 2, true, v, &diag) == STATE_CACHE_APPLIED);

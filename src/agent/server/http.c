@@ -238,6 +238,17 @@ serve_metrics(void *owner, const struct http_request *request,
 	metrics_render(listeners->runtime->metrics, &response->body);
 }
 
+static void
+serve_openapi(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	struct agent_listeners *listeners = owner;
+
+	UNUSED(request);
+	buf_add_c(&response->body, agent_openapi_text);
+	agent_response_count(listeners->runtime->metrics, response);
+}
+
 /* Handles /health. With ?live the status is always 200, because a restart would
  * not supply a missing state. */
 static void
@@ -323,6 +334,8 @@ static const struct http_route serve_routes[] = {
 	OPA_ROUTES(HTTP_VIEWER, serve_opa),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,
 	    "Return the agent's metrics as OpenMetrics." },
+	{ "GET", "/openapi.json", HTTP_VIEWER, serve_openapi,
+	    "Return the OpenAPI document of these routes." },
 	{ "GET", "/health", HTTP_ANONYMOUS, serve_health,
 	    "Return 200 once the agent has a state to enforce." },
 };

@@ -328,6 +328,55 @@ rate_limit_rejects_excess(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+started_calls_do_not_touch_permits(void **state)
+{
+	struct admission_result result;
+	const struct row_circuit *row;
+	struct fixture fixture;
+	int64_t now_ns = 100 * NS_PER_S;
+
+	UNUSED(state);
+	begin(&fixture);
+	admission_on_synced(fixture.breakers);
+	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
+	    "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":4,"
+	    "\"permits\":{\"agents\":{\"a1\":1}}}}]");
+	row = state_cache_circuit(fixture.cache, STR(KEY));
+	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), now_ns, &result));
+	assert_true(result.allow);
+	post(&fixture, ONE("\"started\":true,\"generation\":4"));
+	assert_false(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	/* The permit is still outstanding, so it can be released. */
+	post(&fixture, ONE("\"neutral\":true,\"generation\":4"));
+	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	fixture_stop(&fixture);
+}
+
+static void
+sources_are_summed_until_they_expire(void **state)
+{
+	static const struct {
+		const char *key, *source;
+		int value, now_s, sum;
+	} steps[] = { { "a", "p", 1, 10, 1 }, { "a", "q", 2, 10, 3 }, { "b", "p", 9, 10, 9 },
+		{ "a", "p", 4, 13, 6 }, { "a", "p", 5, 14, 5 }, { "a", "q", 1, 2, 1 } };
+	struct source_sums sums = { 0 };
+	double sum = 0;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		assert_true(source_sums_set(&sums, str_from_c(steps[i].key),
+		    str_from_c(steps[i].source), steps[i].value, steps[i].now_s, &sum));
+		assert_int_equal((int)sum, steps[i].sum);
+	}
+	for (int i = 0; i <= SOURCE_SUMS_MAX; i++)
+		assert_int_equal(source_sums_set(&sums, STR("a"),
+		    str_from((const char *)&i, sizeof(i)), 1, 20, &sum), i < SOURCE_SUMS_MAX);
+	source_sums_fini(&sums);
+}
+
 /* -- JSON schemas ----------------------------------------------------------- */
 
 static struct value
@@ -451,6 +500,8 @@ main(void)
 		    invalid_body_names_field_and_counts_nothing),
 		cmocka_unit_test(gauges_are_checked_and_counted),
 		cmocka_unit_test(undeclared_gauges_are_listed),
+		cmocka_unit_test(started_calls_do_not_touch_permits),
+		cmocka_unit_test(sources_are_summed_until_they_expire),
 		cmocka_unit_test(rate_limit_rejects_excess),
 		cmocka_unit_test(schemas_match_field_tables),
 		cmocka_unit_test(rejections_count_once_for_the_targets_of_the_service),

@@ -1,0 +1,171 @@
+"""Builds and controls the drivers of the client libraries, and serves their calls.
+
+`drivers/LANGUAGE/build OUT` creates the program OUT/driver, and `drivers/LANGUAGE/unit OUT`
+runs the library's own tests. Both exit with 77 if the toolchain is missing.
+
+A driver answers each line of JSON with one line, and exits normally at the end of its input.
+
+  op     arguments                             response
+  state  circuit                               state (or "unknown"), settings
+  call   circuit, url, via, method, count,     results: a status code, "open", "limit",
+         concurrency, metadata, key            "timeout" or "error" for each call
+  fork   as for call, but in a forked child    results, or unsupported
+  serve  target                                port of /?status=N&sleep_ms=N, with middleware
+
+`via` is "http" for the library's HTTP integration, or "function" for a wrapped function that
+fails unless the status is below 400.
+"""
+import contextlib
+import fcntl
+import hashlib
+import http.server
+import json
+import os
+import pathlib
+import select
+import subprocess
+import threading
+import time
+
+import pytest
+from fleet import BUILD, SLOW, SOURCE, Process, wait_until
+
+LANGUAGES = ("c", "go", "java", "node", "python")
+PEERS = os.path.abspath(os.environ.get("PEERS") or os.path.join(SOURCE, "build", "peers"))
+EXIT_SKIP = 77
+
+
+def run_script(language, name, out):
+    """Runs a driver's `build` or `unit` script, or skips the test."""
+    os.makedirs(out, exist_ok=True)
+    done = subprocess.run([f"{SOURCE}/tests/clients/drivers/{language}/{name}", out],
+                          env={**os.environ, "PEERS": PEERS, "builddir": BUILD}, text=True,
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, check=False)
+    if done.returncode == EXIT_SKIP:
+        pytest.skip(f"the {language} toolchain is incomplete: {done.stdout.strip()}")
+    assert done.returncode == 0, done.stdout
+
+
+def build_driver(language):
+    """Returns the path of a driver. Only the one in C depends on the build directory, so the
+    others are kept among the peers until their sources change.
+    """
+    if language == "c":
+        run_script(language, "build", f"{BUILD}/tests/cache/driver")
+        return f"{BUILD}/tests/cache/driver/driver"
+    digest = hashlib.sha256(pathlib.Path(SOURCE, "contrib/peers").read_bytes())
+    for folder in ("contrib/clients", "tests/clients/drivers"):
+        for path in sorted(pathlib.Path(SOURCE, folder, language).rglob("*")):
+            digest.update(bytes(path) + (path.read_bytes() if path.is_file() else b""))
+    out = pathlib.Path(PEERS, "drivers", hashlib.sha256(SOURCE.encode()).hexdigest()[:8], language)
+    out.parent.mkdir(parents=True, exist_ok=True)
+    with open(out.with_suffix(".stamp"), "a+", encoding="ascii") as stamp:
+        fcntl.flock(stamp, fcntl.LOCK_EX)
+        stamp.seek(0)
+        if stamp.read() != digest.hexdigest():
+            stamp.truncate(0)
+            run_script(language, "build", str(out))
+            stamp.write(digest.hexdigest())
+    return str(out / "driver")
+
+
+class Driver(Process):
+    """A running driver. As a context manager, it checks for a clean exit."""
+
+    def __init__(self, path, log, env):
+        super().__init__("driver", [path], log)
+        with open(log, "wb") as stderr:
+            self.process = subprocess.Popen(
+                self.argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr,
+                env={**os.environ, **env}, text=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        try:
+            self.process.communicate(timeout=60 * SLOW)
+            assert self.process.returncode == 0
+        finally:
+            self.kill()
+            print(self.log_text()[-4000:])
+        self.assert_no_crash()
+
+    def request(self, op, **fields):
+        print(json.dumps({"op": op, **fields}), file=self.process.stdin, flush=True)
+        assert select.select([self.process.stdout], [], [], 90 * SLOW)[0], f"{op} hangs"
+        line = self.process.stdout.readline()
+        assert line, self.log_text()
+        return json.loads(line)
+
+    def call(self, circuit, url, op="call", **fields):
+        defaults = {"via": "http", "method": "GET", "count": 1, "concurrency": 1}
+        return self.request(op, circuit=circuit, url=url, **{**defaults, **fields})["results"]
+
+    def wait_state(self, circuit, state):
+        wait_until(lambda: self.request("state", circuit=circuit)["state"] == state, 60,
+                   f"the client sees {circuit} as {state}")
+
+
+class Dependency(http.server.ThreadingHTTPServer):
+    """The service that the drivers call.
+
+    A URL lists the responses to successive requests, and the last one repeats. Each is a
+    status, "STATUS+RETRY_AFTER", "reset", or "hang", which responds once `release` is set.
+    """
+    request_queue_size = 128
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), DependencyHandler)
+        self.arrivals = {}  # URL to the monotonic times of its requests.
+        self.release = threading.Event()
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def url(self, *responses):
+        url = f"http://127.0.0.1:{self.server_port}/{len(self.arrivals)}/" + \
+            "/".join(map(str, responses))
+        self.arrivals[url] = []
+        return url
+
+    def attempts(self, url):
+        return len(self.arrivals[url])
+
+    def server_close(self):
+        self.release.set()
+        self.shutdown()
+        super().server_close()
+
+
+class DependencyHandler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        arrivals = self.server.arrivals[f"http://127.0.0.1:{self.server.server_port}{self.path}"]
+        arrivals.append(time.monotonic())
+        status, _, retry_after = self.path.split("/")[2:][:len(arrivals)][-1].partition("+")
+        if status == "reset":
+            # Some HTTP libraries repeat a request by themselves if they received nothing.
+            self.wfile.write(b"broken\r\n\r\n")
+            return
+        if status == "hang":
+            self.server.release.wait()
+            status = 200
+        with contextlib.suppress(OSError):
+            self.send_response(int(status))
+            if retry_after:
+                self.send_header("Retry-After", retry_after)
+            self.send_header("Content-Length", "0")
+            self.send_header("Connection", "close")
+            self.end_headers()
+
+    do_POST = do_PUT = do_PATCH = do_GET
+
+    def log_message(self, *args):
+        pass
+
+
+def policy_metrics(fleet, kind, key):
+    """Returns input.metrics and input.window of a target's or a circuit's policy."""
+    result = fleet.regent("explain", kind, key, "--json")
+    document = result.code == 0 and result.json().get("input") or {}
+    return {**document.get("metrics", {}), **document.get("window", {})}

@@ -1,0 +1,9 @@
+# tests/clients: the conformance suite of the client libraries, their own unit tests,
+# and the agent's side of their protocol.
+clients_tests = \
+	tests/clients/test_conformance.py \
+	tests/clients/test_packages.py \
+	tests/clients/test_protocol.py
+TESTS += $(clients_tests)
+EXTRA_DIST += $(clients_tests) tests/clients/conftest.py tests/clients/harness.py \
+	tests/clients/drivers

@@ -1,0 +1,383 @@
+"""Runs the same tests on every client library, against a real controller and agent.
+
+Select one library with -k, for example `-k java`. A client fails open if its agent stalls,
+so expectations that depend on the agent are awaited instead of asserted once.
+"""
+import concurrent.futures
+import contextlib
+import itertools
+import json
+import os
+import signal
+import time
+
+import pytest
+from fleet import free_port, http_get, wait_until, write
+from harness import LANGUAGES, Dependency, Driver, build_driver, policy_metrics
+
+POLICY = """package circuit_breaker
+
+open := input.metrics.error_rate > 0.5
+
+admit := 0.5 if input.labels.share
+
+allow if input.request.metadata.role == "admin"
+"""
+NO_BUDGET = {"ratio": 1, "min_per_second": 1000}
+ACCEPTED = 'regent_agent_outcomes_total{result="accepted"}'
+numbers = itertools.count()
+
+
+class Node:
+    """An agent, and a driver for one language that uses it."""
+
+    def __init__(self, fleet, language):
+        self.fleet, self.language, self.path = fleet, language, build_driver(language)
+        self.agent = fleet.agent(language, "eu", "--socket", f"{fleet.home}/{language}.sock",
+                                 "--policy-timeout", "1s")
+        self.client = self.start_client()
+
+    def start_client(self, **env):
+        return Driver(self.path, f"{self.fleet.home}/driver-{next(numbers)}.log", {
+            "REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}",
+            "REGENT_CIRCUIT_DIR": self.agent.shm_dir, **env})
+
+    def put(self, name, **spec):
+        self.fleet.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
+                               stdin=json.dumps({"service": name, "window_s": 120, **spec}))
+
+    def force(self, name, state):
+        self.fleet.regent_json("circuit", "force", f"eu/shop/circuit/{name}", state)
+        wait_until(lambda: self.agent.peek(name).get("reason") == f"forced {state}", 60,
+                   "the agent has the override")
+
+    def circuit(self, forced="closed", **spec):
+        """Creates a circuit, and returns its name once the client knows it."""
+        name = f"{self.language}-{next(numbers)}"
+        self.put(name, **spec)
+        if forced:
+            self.force(name, forced)
+        self.client.wait_state(name, forced or "closed")
+        return name
+
+    def wait_results(self, expected, *args, **fields):
+        seen = []
+
+        def matches():
+            seen[:] = self.client.call(*args, **fields)
+            return seen == expected
+        wait_until(matches, 60, lambda: f"{expected} instead of {seen}")
+
+    def metrics(self, name):
+        return policy_metrics(self.fleet, "circuit", f"eu/shop/circuit/{name}")
+
+    def checks(self, name):
+        """Returns how many calls the agent has decided."""
+        return sum(float(line.split()[-1])
+                   for line in http_get(self.agent.http, "/metrics", seconds=60)[1].splitlines()
+                   if "checks_total" in line and f'/{name}"' in line)
+
+    @contextlib.contextmanager
+    def agent_stopped(self):
+        self.agent.send(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.agent.send(signal.SIGCONT)
+
+
+@pytest.fixture(scope="module")
+def fleet(secure, tmp_path_factory):
+    bundle = str(tmp_path_factory.mktemp("bundle"))
+    write(bundle, "circuit.rego", POLICY)
+    secure.regent_json("bundle", "push", bundle, "--region", "eu")
+    return secure
+
+
+@pytest.fixture(scope="module", params=LANGUAGES)
+def node(fleet, request):
+    instance = Node(fleet, request.param)
+    with instance.client:
+        yield instance
+    assert instance.agent.metric('regent_agent_outcomes_total{result="refused"}') == 0
+    instance.agent.stop()
+
+
+@pytest.fixture
+def service():
+    with Dependency() as server:
+        yield server
+
+
+# -- Admission ---------------------------------------------------------------------------------
+
+def test_closed_circuit_needs_no_check_and_outcomes_are_batched(node, service):
+    name, responses = node.circuit(forced=None), 'regent_http_requests_total{code="200"}'
+    start, before = time.monotonic(), wait_until(lambda: node.agent.metric(responses), 60, "metrics")
+    for fields in ({}, {"via": "function"}, {"key": "ann"}, {"metadata": {"role": "admin"}}):
+        assert node.client.call(name, service.url(200), count=25, **fields) == [200] * 25
+    assert node.agent.metric(responses) - before <= 5 + 6 * (time.monotonic() - start)
+    assert node.checks(name) == 0
+    wait_until(lambda: node.metrics(name).get("samples") == 100, 60, lambda: node.metrics(name))
+
+
+@pytest.mark.parametrize("via", ["http", "function"])
+def test_open_circuit_rejects_without_any_request(node, service, via):
+    name = node.circuit("open")
+    wait_until(lambda: node.client.call(name, url := service.url(200), via=via, count=5) ==
+               ["open"] * 5 and service.attempts(url) == 0, 60, "calls are rejected")
+    assert node.checks(name) == 0
+
+
+def test_circuit_opens_probes_and_closes(node, service):
+    name = node.circuit(None, min_volume=10, open_ms=1000, settings={"strategy": "threshold"})
+    node.wait_results(["open"] * 5, name, service.url(500), count=5)
+    wait_until(lambda: node.client.call(name, service.url(200), count=5) == [200] * 5 and
+               node.agent.peek(name).get("state") == "closed", 90, "probes close the circuit")
+
+
+def test_admin_passes_an_open_circuit(node, service):
+    name = node.circuit(None, min_volume=10, open_ms=300000)
+    node.wait_results(["open"] * 5, name, service.url(500), count=5)
+    node.wait_results([500] * 5, name, service.url(500), count=5, metadata={"role": "admin"})
+    node.wait_results(["open"] * 5, name, service.url(500), count=5, metadata={"role": "user"})
+
+
+def test_share_is_admitted_and_keys_are_sticky(node, service):
+    name, url = node.circuit(None, min_volume=10, labels={"share": "half"}), service.url(200)
+    wait_until(lambda: node.client.call(name, url, count=2) and
+               node.agent.peek(name).get("share") == 50, 60, lambda: node.agent.peek(name))
+    wait_until(lambda: 18 <= node.client.call(name, url, count=40).count(200) <= 22, 60,
+               "half of the calls pass")
+    keys = {node.agent.circuit(f"{name}?key=user-{i}").get("allow"): f"user-{i}"
+            for i in range(40)}
+    node.wait_results([200] * 8, name, url, count=8, key=keys[True])
+    node.wait_results(["open"] * 8, name, url, count=8, key=keys[False])
+
+
+def test_unknown_circuit_allows_calls_until_it_is_created(node, service):
+    name = f"{node.language}-late"
+    assert node.client.call(name, service.url(200), count=3) == [200] * 3
+    assert node.client.request("state", circuit=name)["state"] == "unknown"
+    node.put(name)
+    node.force(name, "open")
+    node.wait_results(["open"], name, service.url(200))
+
+
+# -- Call settings -----------------------------------------------------------------------------
+
+@pytest.mark.parametrize("via", ["http", "function"])
+def test_timeout_ends_a_hanging_call(node, service, via):
+    name = node.circuit(timeout_ms=100)
+    assert node.client.call(name, service.url("hang"), via=via) == ["timeout"]
+
+
+def test_settings_change_while_running(node):
+    name = node.circuit(timeout_ms=100)
+    node.put(name, max_concurrency=7)
+    wait_until(lambda: node.client.request("state", circuit=name)["settings"] ==
+               {"max_concurrency": 7}, 60, "the new settings arrive")
+
+
+# Retry options, and for each call: driver arguments, responses, result, attempts.
+RETRY_CASES = {
+    "default": ({}, [
+        ({}, [502, 504, 200], 200, 3),
+        ({}, [503], 503, 3),
+        ({}, ["reset", 200], 200, 2),
+        ({}, ["reset"], "error", 3),
+        ({}, [500], 500, 1),
+        ({}, [404], 404, 1),
+        ({}, [429], 429, 1),
+        ({}, ["503+0"], 503, 1),
+        ({"method": "PUT"}, [503, 200], 200, 2),
+        ({"method": "POST"}, [503], 503, 1),
+        ({"method": "POST"}, ["reset"], "error", 1),
+        ({"method": "PATCH"}, [503], 503, 1),
+        ({"via": "function"}, [500, 200], 200, 2),
+        ({"via": "function"}, [500], "error", 3)]),
+    "5xx": ({"on": ["5xx"]}, [
+        ({}, [500, 503, 200], 200, 3),
+        ({}, ["reset"], "error", 1)]),
+    "overload": ({"on": ["overload"]}, [
+        ({}, [429, "503+0", 200], 200, 3),
+        ({}, ["429+3600"], 429, 1),
+        ({}, [503], 503, 1)]),
+    "non_idempotent": ({"non_idempotent": True}, [({"method": "POST"}, [503, 200], 200, 2)]),
+}
+
+
+@pytest.mark.parametrize("case", RETRY_CASES)
+def test_retry_conditions(node, service, case):
+    options, calls = RETRY_CASES[case]
+    name = node.circuit(retries={"max": 2, "backoff_ms": 1, **options}, retry_budget=NO_BUDGET)
+    for fields, responses, result, attempts in calls:
+        url = service.url(*responses)
+        assert (node.client.call(name, url, **fields), service.attempts(url)) == \
+            ([result], attempts), (fields, responses)
+
+
+def test_attempt_that_times_out_is_retried(node, service):
+    name = node.circuit(retries={"max": 2, "per_try_timeout_ms": 300}, retry_budget=NO_BUDGET)
+    wait_until(lambda: node.client.call(name, service.url("hang", 200)) == [200], 60, "a retry")
+
+
+def test_retry_waits_for_retry_after(node, service):
+    name, url = node.circuit(retries={"max": 1, "on": ["overload"]}), service.url("429+1", 200)
+    assert node.client.call(name, url) == [200]
+    first, second = service.arrivals[url]
+    assert second - first >= 0.95
+
+
+def test_retry_budget_limits_attempts_per_request(node, service):
+    name = node.circuit(retries=3, retry_budget=0.1)
+
+    def is_within_budget():
+        url, start = service.url(503), time.monotonic()
+        assert node.client.call(name, url, count=200, concurrency=4) == [503] * 200
+        if time.monotonic() - start > 20:
+            return False  # At such a low rate, min_per_second applies instead of the ratio.
+        print(f"{node.language}: {service.attempts(url) / 200} attempts per request")
+        assert 1.05 <= service.attempts(url) / 200 <= 1.15
+        return True
+    wait_until(is_within_budget, 90, "a run without a stall")
+
+
+def test_policy_sees_attempts_and_overload(node, service):
+    names = retried, refused, overloaded = [
+        node.circuit(retries={"max": 2, "backoff_ms": 1}, retry_budget=NO_BUDGET)
+        for _ in range(3)]
+    closed_port = f"http://127.0.0.1:{free_port()}/"
+
+    def is_near(name, **expected):
+        metrics = node.metrics(name)
+        return all(abs(metrics.get(key, -1) - value) < 0.05 for key, value in expected.items())
+
+    def is_visible():
+        assert node.client.call(retried, service.url(503, 503, 200)) == [200]
+        # Nothing was sent, so even a POST is retried.
+        assert node.client.call(refused, closed_port, method="POST") == ["error"]
+        assert node.client.call(overloaded, service.url(429, 404), count=2) == [429, 404]
+        time.sleep(0.3)
+        return is_near(retried, error_rate=2 / 3, retry_rate=2 / 3) and \
+            is_near(refused, error_rate=1, retry_rate=2 / 3) and \
+            is_near(overloaded, error_rate=0.5, overload_rate=0.5)
+    wait_until(is_visible, 60, lambda: [node.metrics(name) for name in names])
+
+
+def test_calls_above_max_concurrency_are_rejected(node, service):
+    name, url = node.circuit(max_concurrency=3), service.url("hang")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        results = pool.submit(node.client.call, name, url, count=4, concurrency=4)
+        try:
+            wait_until(lambda: node.metrics(name).get("rejected_rate"), 60,
+                       lambda: node.metrics(name))
+        finally:
+            service.release.set()
+    assert sorted(results.result(), key=str) == [200] * 3 + ["limit"]
+    assert node.client.call(name, url, count=3, concurrency=3) == [200] * 3
+
+
+# -- Life cycle --------------------------------------------------------------------------------
+
+def test_absent_agent_allows_calls(node, service, tmp_path):
+    with node.start_client(REGENT_AGENT_URL=f"http://127.0.0.1:{free_port()}",
+                           REGENT_CIRCUIT_DIR=str(tmp_path)) as client:
+        assert client.call("payments", service.url(500), count=30) == [500] * 30
+
+
+def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
+    name, timed = node.circuit("open"), node.circuit(timeout_ms=100)
+    with node.agent_stopped():
+        node.wait_results([200], name, service.url(200))
+        assert node.client.call(name, service.url(500), count=100) == [500] * 100
+        assert node.client.call(timed, service.url("hang")) == ["timeout"]
+    node.wait_results(["open"], name, service.url(200))
+
+
+def test_client_survives_agent_restart(node, service):
+    name = node.circuit()
+    node.agent.kill()
+    try:
+        assert node.client.call(name, service.url(200), count=5) == [200] * 5
+    finally:
+        node.agent.start()
+    node.force(name, "open")
+    node.wait_results(["open"], name, service.url(200))
+    wait_until(lambda: node.client.call(name, service.url(200)) and node.agent.metric(ACCEPTED),
+               60, "outcomes arrive again")
+
+
+def test_backlog_does_not_grow_with_the_calls(node, service):
+    name, before = node.circuit("open"), node.agent.metric(ACCEPTED)
+    with node.agent_stopped():
+        node.client.call(name, service.url(200), via="function", count=2000)
+    wait_until(lambda: node.client.call(name, service.url(200)) and
+               node.metrics(name).get("rejected_rate"), 60, "rejections are reported")
+    # This counts items, except for libregent, whose ring has a fixed size.
+    assert node.language == "c" or node.agent.metric(ACCEPTED) - before < 1000
+
+
+def test_outcomes_are_flushed_at_exit(node, service):
+    name = node.circuit()
+    with node.start_client() as client:
+        client.wait_state(name, "closed")
+        client.call(name, service.url(200), count=3)
+    wait_until(lambda: node.metrics(name).get("samples") == 3, 60, lambda: node.metrics(name))
+
+
+def test_forked_child_reports_only_its_own_calls(node, service):
+    if node.language not in ("c", "python"):
+        pytest.skip("not applicable: the runtime cannot fork")
+    name, url = node.circuit(), service.url(200)
+    for op, count in (("call", 2), ("fork", 10), ("call", 1)):
+        assert node.client.call(name, url, op, count=count) == [200] * count
+    wait_until(lambda: node.metrics(name).get("samples") == 13, 60, lambda: node.metrics(name))
+    node.force(name, "open")
+    wait_until(lambda: "open" in node.client.call(name, url, "fork", count=50), 60,
+               "the child sees the state")
+
+
+def test_remote_agent_with_tls_and_token(node, service, tmp_path):
+    """The Helm chart's node agents are configured like this."""
+    if node.language == "c":
+        pytest.skip("not applicable: libregent uses shared memory")
+    name, port, token = node.circuit("open"), free_port(), os.urandom(16).hex()
+    os.chmod(tokens := write(tmp_path, "tokens", f"caller {token}\n"), 0o600)
+    pki = node.fleet.issue(f"agent/eu/{name}", host="localhost")
+    agent = node.fleet.agent(name, "eu", "--pki-dir", pki, "--http-tokens", tokens,
+                             "--http-address", f"0.0.0.0:{port}")
+    env = {"REGENT_AGENT_URL": f"https://localhost:{port}", "REGENT_AGENT_TOKEN": token,
+           "REGENT_AGENT_CA_FILE": f"{pki}/ca.pem"}
+    other = node.fleet.issue(f"agent/eu/{name}", authority="other")
+    with node.start_client(**env) as client, \
+            node.start_client(**{**env, "REGENT_AGENT_TOKEN": "x" * 32}) as unauthorized, \
+            node.start_client(**{**env, "REGENT_AGENT_CA_FILE": f"{other}/ca.pem"}) as untrusting:
+        def is_reported():
+            assert unauthorized.call(name, service.url(200)) == [200]
+            assert untrusting.call(name, service.url(200)) == [200]
+            return client.call(name, service.url(200)) == ["open"] and \
+                node.metrics(name).get("rejected_rate")
+        wait_until(is_reported, 60, client.log_text)
+    agent.stop()
+
+
+def test_middleware_feeds_the_scaling_policy(node):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent has no middleware")
+    key = f"eu/shop/deployment/{node.language}"
+    node.fleet.regent_json("target", "put", key, "-", stdin=json.dumps(
+        {"min": 1, "max": 9, "replicas": 1, "metrics": [{"name": "in_flight", "per_replica": 5}]}))
+    port = node.client.request("serve", target=node.language)["port"]
+
+    def metrics():
+        return policy_metrics(node.fleet, "target", key)
+
+    def is_measured():
+        for status in (200, 500):
+            assert http_get(port, f"/?status={status}&sleep_ms=100", seconds=60)[0] == status
+        seen = metrics()
+        return seen.get("request_rate") and 0.3 < seen.get("error_rate", 0) < 0.7 and \
+            seen.get("p99_latency_ms", 0) > 90 and 0 < seen.get("in_flight", 0) < 1.1
+    wait_until(lambda: metrics().get("request_rate") == 0, 60, metrics)
+    wait_until(is_measured, 60, metrics)

@@ -1,0 +1,11 @@
+"""Runs each client library's own tests, which use the real frameworks and check its package."""
+import pytest
+from fleet import is_sanitized
+from harness import LANGUAGES, run_script
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_unit_tests_pass(language, tmp_path):
+    if is_sanitized():
+        pytest.skip("a sanitizer does not affect these tests")
+    run_script(language, "unit", str(tmp_path))
