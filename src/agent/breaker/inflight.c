@@ -107,6 +107,7 @@ get_tracker(struct breakers *breakers, struct str key, enum inflight_source sour
 		return tracker;
 	tracker = mem_zalloc(sizeof(*tracker));
 	tracker->key = mem_memdup0(key.p, key.len);
+	tracker->probe_generation = UINT64_MAX; /* A new circuit is closed in generation 0. */
 	IGNORE_RESULT(map_put(&breakers->trackers[source],
 	    str_from(tracker->key, key.len), tracker));
 	return tracker;
