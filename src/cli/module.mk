@@ -169,8 +169,8 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration
-reference_topics = api circuit commands configuration custom-resources deprecated errors feed hook \
-	input limits manifest metrics scenarios settings sources target
+reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
+	errors feed hook input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/docs/concepts.md src/docs/glossary.md \

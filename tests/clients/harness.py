@@ -167,5 +167,6 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
 def policy_metrics(fleet, kind, key):
     """Returns input.metrics and input.window of a target's or a circuit's policy."""
     result = fleet.regent("explain", kind, key, "--json")
-    document = result.code == 0 and result.json().get("input") or {}
+    explained = result.json() if result.code == 0 else {}
+    document = (explained.get("now") or {}).get("input") or {}
     return {**document.get("metrics", {}), **document.get("window", {})}

@@ -72,7 +72,8 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
 
 
 def test_started_calls_that_hang_open_the_circuit(dev, agent):
-    put_circuit(dev, "hung", min_volume=10, open_ms=1000, settings={"slow_ms": 500})
+    put_circuit(dev, "hung", min_volume=10, open_ms=1000,
+                settings={"slow_ms": 500})
     item = {"circuit": "hung", "count": 50, "generation": agent.peek("hung")["generation"]}
     assert agent.outcomes({**item, "started": True}, {**item, "ok": True, "duration_ms": 1})
     wait_until(lambda: agent.outcomes({**item, "started": True, "count": 5}) and

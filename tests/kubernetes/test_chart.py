@@ -333,6 +333,15 @@ def test_service_monitors_can_scrape(upgraded, plane):
         assert pod.https_get(port, "/metrics")[0] == 401
 
 
+def test_applications_can_reach_a_node_agent(upgraded):
+    """Uses the host name and the Secrets that the manual names for client libraries."""
+    context = ssl.create_default_context(cadata=upgraded.secret("regent-node-issuer", "ca.crt"))
+    headers = {"Authorization": "Bearer " + upgraded.secret("regent-tokens-node-agent", "caller")}
+    # Only the role `caller` gets as far as the lookup of the circuit.
+    assert upgraded.pod("regent-node-agent").https_get(
+        7420, "/v1/circuits/none", context, "regent-node-agent.regent", headers)[0] == 404
+
+
 def test_istio_routes_to_a_listener(upgraded, plane):
     sidecar, = specs(parse(plane.kubectl("kustomize", f"{SOURCE}/deploy/istio")), "Sidecar").values()
     pod, (ingress,) = upgraded.pod("regent-node-agent"), sidecar["ingress"]

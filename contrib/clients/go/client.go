@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -38,7 +39,8 @@ type Config struct {
 	URL string
 	// Token is a bearer token for the agent. The default is $REGENT_AGENT_TOKEN.
 	Token string
-	// TLS configures connections to an https URL.
+	// TLS configures connections to an https URL. The default trusts the PEM certificates in the
+	// file $REGENT_AGENT_CA_FILE, or else those of the system.
 	TLS *tls.Config
 	// Logf receives warnings. The default is log.Printf.
 	Logf func(format string, args ...any)
@@ -76,6 +78,14 @@ func New(config Config) *Client {
 	}
 	if config.Logf == nil {
 		config.Logf = log.Printf
+	}
+	if path := os.Getenv("REGENT_AGENT_CA_FILE"); config.TLS == nil && path != "" {
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		if pem, err := os.ReadFile(path); err != nil {
+			config.Logf("regent: cannot read REGENT_AGENT_CA_FILE: %v", err)
+		} else if !config.TLS.RootCAs.AppendCertsFromPEM(pem) {
+			config.Logf("regent: REGENT_AGENT_CA_FILE has no certificate: %s", path)
+		}
 	}
 	c := &Client{
 		config: config,
