@@ -45,11 +45,11 @@ func (c *Circuit) WithClassifier(classify func(error) Outcome) *Circuit {
 // receives. A panic counts as a failure and propagates.
 func (c *Circuit) Do(ctx context.Context, fn func(context.Context) error) error {
 	var last error
-	held, err := c.run(ctx, func(ctx context.Context) Result {
+	held, err := c.run(ctx, func(ctx context.Context) attemptResult {
 		if last = fn(ctx); last != nil {
-			return Result{Outcome: c.classify(last)}
+			return attemptResult{Outcome: c.classify(last)}
 		}
-		return Result{Outcome: Success}
+		return attemptResult{Outcome: Success}
 	})
 	if err != nil {
 		return err
@@ -68,21 +68,12 @@ func Call[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, e
 	return value, err
 }
 
-// A Result describes an attempt to Run.
-type Result struct {
+// An attemptResult has what decides about a retry.
+type attemptResult struct {
 	Outcome       Outcome
 	RetryAfter    time.Duration // The least delay before a retry.
 	NonIdempotent bool          // A retry needs ConnectFailure or Retries.NonIdempotent.
 	Final         bool          // The attempt cannot be repeated.
-}
-
-// Run is like Do, for adapters to other protocols. It returns an error only if it made no attempt.
-func (c *Circuit) Run(ctx context.Context, attempt func(context.Context) Result) error {
-	held, err := c.run(ctx, attempt)
-	if err == nil {
-		held.release()
-	}
-	return err
 }
 
 // Allow admits an operation of unbounded length, such as a stream. No settings apply, and the
@@ -125,7 +116,7 @@ func (r *resources) releaseAttempt() {
 }
 
 // run makes the attempts of one call. Unless it fails, the caller must release the resources.
-func (c *Circuit) run(ctx context.Context, fn func(context.Context) Result) (resources, error) {
+func (c *Circuit) run(ctx context.Context, fn func(context.Context) attemptResult) (resources, error) {
 	// The dependency is not to blame for a deadline that passed before the call.
 	if err := ctx.Err(); err != nil {
 		return resources{}, err
@@ -179,8 +170,8 @@ func (c *Circuit) rejectExcess(s *status) error {
 	return &RejectedError{Circuit: c.name, Reason: reason, Err: ErrConcurrencyLimit}
 }
 
-func (c *Circuit) attempt(ctx context.Context, fn func(context.Context) Result, p permit,
-	start time.Duration, retry bool) (result Result) {
+func (c *Circuit) attempt(ctx context.Context, fn func(context.Context) attemptResult, p permit,
+	start time.Duration, retry bool) (result attemptResult) {
 	c.reportStart(p)
 	result.Outcome = Failure // This remains if fn panics.
 	defer func() { c.reportEnd(p, result.Outcome, monotonic()-start, retry) }()

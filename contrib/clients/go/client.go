@@ -17,16 +17,17 @@ import (
 	"log"
 	"net/http"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 )
 
 const (
 	defaultURL       = "http://127.0.0.1:7420"
 	maxCircuits      = 256 // The agent's limit for one watch.
+	maxNameBytes     = 512
 	maxConnections   = 16
 	maxResponseBytes = 16 << 20
 	maxErrorBytes    = 512
@@ -176,13 +177,12 @@ func (c *Client) addCircuit(name string) (*Circuit, error) {
 
 // validateName keeps a name that the agent would refuse out of the requests that all names share.
 func validateName(name string) error {
-	if !validName.MatchString(name) {
-		return fmt.Errorf("a name must match %s", validName)
+	invalid := func(r rune) bool { return r == ',' || r == unicode.ReplacementChar || !unicode.IsPrint(r) }
+	if name == "" || len(name) > maxNameBytes || strings.IndexFunc(name, invalid) >= 0 {
+		return fmt.Errorf("a name needs 1 to %d bytes of printable text without commas", maxNameBytes)
 	}
 	return nil
 }
-
-var validName = regexp.MustCompile(`^[^[:cntrl:],@]{1,255}(@[^[:cntrl:],@]{1,63})?$`)
 
 // Dropped returns the number of reports that were lost, because a buffer was full or the agent
 // did not accept them.

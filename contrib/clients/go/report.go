@@ -193,12 +193,19 @@ func (c *Client) flush() bool {
 			batch = batch[:maxItems]
 		}
 		body := map[string]any{"outcomes": batch}
-		if err := c.request(context.Background(), reportTimeout, "/v1/outcomes", body, nil); err != nil {
+		var result struct {
+			Dropped int64
+			Why     string // Absent if only names are unknown, which is logged elsewhere.
+		}
+		if err := c.request(context.Background(), reportTimeout, "/v1/outcomes", body, &result); err != nil {
 			for _, it := range items[i:] {
 				c.dropped.Add(it.Count)
 			}
 			c.warn("cannot report outcomes: dropped_total=%d error=%v", c.Dropped(), err)
 			break
+		}
+		if result.Why != "" {
+			c.warn("the agent dropped outcomes: dropped_total=%d error=%s", c.dropped.Add(result.Dropped), result.Why)
 		}
 	}
 	return len(items) > 0

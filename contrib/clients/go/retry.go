@@ -15,7 +15,7 @@ const (
 )
 
 // awaitRetry decides whether to repeat a failed attempt, the nth from 0, and waits for the backoff.
-func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, result Result, n int) (permit, bool) {
+func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, result attemptResult, n int) (permit, bool) {
 	r := s.Retries
 	if r == nil || s.RetryBudget == nil || n >= r.Max || !r.covers(result) ||
 		ctx.Err() != nil || ctx.Value(noRetriesKey) != nil {
@@ -33,7 +33,7 @@ func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, result Result, n 
 	return permit{generation: now.Generation}, now.Admit >= admitAll
 }
 
-func (r *Retries) covers(result Result) bool {
+func (r *Retries) covers(result attemptResult) bool {
 	if result.Final || result.RetryAfter > maxRetryAfter ||
 		result.NonIdempotent && !r.NonIdempotent && result.Outcome != ConnectFailure {
 		return false

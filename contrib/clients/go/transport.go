@@ -39,12 +39,12 @@ func (t *transport) CloseIdleConnections() {
 
 func (t *transport) RoundTrip(req *http.Request) (resp *http.Response, err error) {
 	hasBody, sent := req.Body != nil && req.Body != http.NoBody, false
-	held, rejection := t.circuit.run(req.Context(), func(ctx context.Context) Result {
+	held, rejection := t.circuit.run(req.Context(), func(ctx context.Context) attemptResult {
 		attempt := req.WithContext(ctx)
 		if sent && hasBody {
 			var bodyErr error
 			if attempt.Body, bodyErr = req.GetBody(); bodyErr != nil {
-				return Result{Outcome: Neutral}
+				return attemptResult{Outcome: Neutral}
 			}
 		}
 		if resp != nil && resp.Body != nil {
@@ -80,23 +80,23 @@ func isIdempotent(req *http.Request) bool {
 	return req.Header.Get("Idempotency-Key") != ""
 }
 
-func classifyResponse(resp *http.Response, err error) Result {
+func classifyResponse(resp *http.Response, err error) attemptResult {
 	if err != nil {
 		var op *net.OpError
 		if errors.As(err, &op) && (op.Op == "dial" || op.Op == "proxyconnect") {
-			return Result{Outcome: ConnectFailure}
+			return attemptResult{Outcome: ConnectFailure}
 		}
-		return Result{Outcome: classifyError(err)}
+		return attemptResult{Outcome: classifyError(err)}
 	}
 	switch code, after := resp.StatusCode, resp.Header.Get("Retry-After"); {
 	case code == http.StatusTooManyRequests, code >= 500 && after != "":
-		return Result{Outcome: Overload, RetryAfter: parseRetryAfter(after)}
+		return attemptResult{Outcome: Overload, RetryAfter: parseRetryAfter(after)}
 	case code >= 502 && code <= 504:
-		return Result{Outcome: GatewayError}
+		return attemptResult{Outcome: GatewayError}
 	case code >= 500:
-		return Result{Outcome: ServerError}
+		return attemptResult{Outcome: ServerError}
 	}
-	return Result{Outcome: Success}
+	return attemptResult{Outcome: Success}
 }
 
 // parseRetryAfter accepts seconds or a date, and returns 0 for anything else.

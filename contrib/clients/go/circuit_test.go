@@ -1,0 +1,159 @@
+package regent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"regent.example/regent/internal/agenttest"
+)
+
+var background = context.Background()
+
+func succeed(context.Context) error { return nil }
+func fail(context.Context) error    { return io.EOF }
+
+func equal[T comparable](t *testing.T, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func is(t *testing.T, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// start returns a circuit, and checks its reports and its slots when the test ends.
+func start(t *testing.T, status, reports string) *Circuit {
+	agent := agenttest.Start(t, status)
+	c := New(Config{URL: agent.URL, Logf: t.Logf}).Circuit("payments")
+	t.Cleanup(func() {
+		c.client.Close()
+		agent.Expect(t, reports)
+		equal(t, c.inFlight.Load(), 0)
+	})
+	c.Ready(background)
+	return c
+}
+
+func TestConcurrentCallsAreAllReported(t *testing.T) {
+	c := start(t, agenttest.WithRetries("5xx"), "failed:800 ok:800 started:1600")
+	var callers sync.WaitGroup
+	for i := 0; i < 8; i++ {
+		callers.Add(1)
+		go func(i int) {
+			defer callers.Done()
+			c.client.Circuit(fmt.Sprint(i)).Ready(background)
+			for n := 0; n < 100; n++ {
+				is(t, c.Do(background, succeed), nil)
+				is(t, c.Do(background, fail), io.EOF)
+			}
+		}(i)
+	}
+	callers.Wait()
+}
+
+func TestRejectionHasDetailsAlsoIfTheCheckFails(t *testing.T) {
+	c := start(t, agenttest.Open, "rejected:1")
+	err := c.Do(WithMetadata(background, map[string]any{"role": "admin"}), succeed)
+	equal(t, *err.(*RejectedError) == RejectedError{"payments", "errors", 3 * time.Second, ErrOpen}, true)
+}
+
+func TestAdmissionIsEvenlySpaced(t *testing.T) {
+	c := start(t, `{"state":"half_open","admit":25}`, "ok:3 rejected:9 started:3")
+	for i := 1; i <= 12; i++ {
+		equal(t, c.Do(background, succeed) == nil, i%4 == 0)
+	}
+}
+
+func TestCallReturnsTheLastResult(t *testing.T) {
+	c, n := start(t, agenttest.WithRetries("error"), "failed:3 retry:2 started:3"), 0
+	value, err := Call(background, c, func(context.Context) (int, error) { n++; return n, io.EOF })
+	equal(t, value, 3)
+	is(t, err, io.EOF)
+}
+
+func TestOptOutAndClassifierPreventRetries(t *testing.T) {
+	c := start(t, agenttest.WithRetries("error"), "failed:1 ok:1 started:2")
+	is(t, c.WithClassifier(func(error) Outcome { return Success }).Do(background, fail), io.EOF)
+	is(t, c.Do(WithoutRetries(background), fail), io.EOF)
+}
+
+func TestCancellationIsNeutral(t *testing.T) {
+	c := start(t, agenttest.WithRetries("error"), "neutral:1 started:1")
+	ctx, cancel := context.WithCancel(background)
+	is(t, c.Do(ctx, func(context.Context) error { cancel(); return io.EOF }), io.EOF)
+	is(t, c.Do(ctx, succeed), context.Canceled)
+}
+
+func TestPanicIsAFailureAndPropagates(t *testing.T) {
+	c := start(t, agenttest.WithRetries("error"), "failed:1 started:1")
+	defer func() { equal(t, fmt.Sprint(recover()), "bug") }()
+	c.Do(background, func(context.Context) error { panic("bug") })
+}
+
+func TestUnwatchableCircuitsAllowCalls(t *testing.T) {
+	c := start(t, agenttest.Open, "").client
+	for _, name := range []string{"", "a,b", "a\n", "\xff", strings.Repeat("a", 5000)} {
+		is(t, c.Circuit(name).Do(background, succeed), nil)
+	}
+	equal(t, len(c.circuits), 1)
+	for i := 0; i < 2*maxCircuits; i++ {
+		c.Circuit(fmt.Sprint(i))
+	}
+	equal(t, len(c.circuits), maxCircuits)
+}
+
+func TestRetryBudgetSlides(t *testing.T) {
+	var w retryWindow
+	spend := func(now time.Duration, calls int) (retries int) {
+		for ; calls > 0; calls-- {
+			w.addCall(now)
+		}
+		for w.addRetry(&RetryBudget{Ratio: 0.1, MinPerSecond: 0.5}, now) {
+			retries++
+		}
+		return retries
+	}
+	equal(t, spend(0, 1), 5)
+	equal(t, spend(time.Second, 199), 15)
+	equal(t, spend(9*time.Second, 1), 0)
+	equal(t, spend(12*time.Second, 1), 5)
+}
+
+func TestFullBufferCountsDrops(t *testing.T) {
+	c := start(t, agenttest.Closed, "").client
+	var b buffer
+	for i := int64(0); i < maxGroups+3; i++ {
+		b.addStarted(i)
+	}
+	b.recent[kindStarted].count = maxCount + 1
+	equal(t, len(c.drain(nil, &b, item{})), maxGroups+1)
+	equal(t, c.Dropped(), 3)
+}
+
+func FuzzWatchLine(f *testing.F) {
+	for _, status := range []string{"null", agenttest.Open, agenttest.WithRetries("error")} {
+		f.Add(`{"circuits":{"payments":`+status+`}}`, "Fri, 31 Dec 9999 23:59:59 GMT")
+	}
+	client := New(Config{URL: "invalid:", Logf: func(string, ...any) {}})
+	defer client.Close()
+	f.Fuzz(func(t *testing.T, line, retryAfter string) {
+		c := newCircuit(client, "payments")
+		client.applyLine([]*Circuit{c}, []byte(line))
+		ctx, cancel := context.WithTimeout(background, time.Millisecond)
+		defer cancel()
+		c.Do(ctx, fail)
+		equal(t, c.inFlight.Load(), 0)
+		equal(t, parseRetryAfter(retryAfter) >= 0, true)
+	})
+}

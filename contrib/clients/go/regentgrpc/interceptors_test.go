@@ -1,0 +1,105 @@
+package regentgrpc
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	pb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+	"regent.example/regent"
+	"regent.example/regent/internal/agenttest"
+)
+
+// service responds with a fixed code, or hangs for DeadlineExceeded.
+type service struct {
+	pb.UnimplementedHealthServer
+	code codes.Code
+}
+
+func (s service) Check(ctx context.Context, _ *pb.HealthCheckRequest) (*pb.HealthCheckResponse, error) {
+	if s.code == codes.DeadlineExceeded {
+		<-ctx.Done()
+	}
+	return &pb.HealthCheckResponse{}, status.Error(s.code, "")
+}
+
+func (s service) Watch(_ *pb.HealthCheckRequest, stream pb.Health_WatchServer) error {
+	if s.code == codes.OK {
+		stream.Send(&pb.HealthCheckResponse{})
+		<-stream.Context().Done()
+	}
+	return status.Error(s.code, "")
+}
+
+func unary(ctx context.Context, client pb.HealthClient) error {
+	_, err := client.Check(ctx, &pb.HealthCheckRequest{})
+	return err
+}
+
+func streaming(ctx context.Context, client pb.HealthClient) error {
+	stream, err := client.Watch(ctx, &pb.HealthCheckRequest{})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return err
+}
+
+func connect(t *testing.T, circuit *regent.Circuit, code codes.Code) pb.HealthClient {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	pb.RegisterHealthServer(server, service{code: code})
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	conn, err := grpc.NewClient(listener.Addr().String(), grpc.WithNoProxy(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithUnaryInterceptor(UnaryClientInterceptor(circuit)),
+		grpc.WithStreamInterceptor(StreamClientInterceptor(circuit)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	circuit.Ready(t.Context())
+	return pb.NewHealthClient(conn)
+}
+
+func TestInterceptors(t *testing.T) {
+	retries, timeout := agenttest.WithRetries("gateway_error"), agenttest.WithSettings(`"timeout_ms":1`)
+	for name, test := range map[string]struct {
+		call    func(context.Context, pb.HealthClient) error
+		status  string
+		code    codes.Code
+		reports string
+	}{
+		"success":                 {unary, retries, codes.OK, "ok:1 started:1"},
+		"not found is a success":  {unary, retries, codes.NotFound, "ok:1 started:1"},
+		"unavailable is retried":  {unary, retries, codes.Unavailable, "failed:3 retry:2 started:3"},
+		"internal is not retried": {unary, retries, codes.Internal, "failed:1 started:1"},
+		"overload":                {unary, retries, codes.ResourceExhausted, "failed:1 overload:1 started:1"},
+		"timeout":                 {unary, timeout, codes.DeadlineExceeded, "failed:1 started:1"},
+		"open":                    {unary, agenttest.Open, codes.Unavailable, "rejected:1"},
+		"stream without end":      {streaming, timeout, codes.OK, "ok:1 started:1"},
+		"stream is not retried":   {streaming, retries, codes.Unavailable, "failed:1 started:1"},
+		"stream canceled":         {streaming, retries, codes.Canceled, "neutral:1 started:1"},
+		"stream rejected":         {streaming, agenttest.Open, codes.Unavailable, "rejected:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			agent := agenttest.Start(t, test.status)
+			client := regent.New(regent.Config{URL: agent.URL})
+			defer client.Close()
+			err := test.call(t.Context(), connect(t, client.Circuit("payments"), test.code))
+			if status.Code(err) != test.code || errors.Is(err, regent.ErrOpen) != (test.status == agenttest.Open) {
+				t.Errorf("got %v, want %v", err, test.code)
+			}
+			client.Close()
+			agent.Expect(t, test.reports)
+		})
+	}
+}
