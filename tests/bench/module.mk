@@ -137,4 +137,5 @@ tests_bench_generate_history_LDADD = $(STORAGE_LIBS) \
 	$(METRICS_LIBS)
 
 EXTRA_DIST += tests/bench/bench_breakers.py tests/bench/go/caller/main.go \
-	tests/bench/go/dependency/main.go tests/bench/node/caller.js
+	tests/bench/go/dependency/main.go tests/bench/node/caller.js \
+	tests/bench/bench_clients.py tests/bench/go/overhead/main.go
