@@ -215,7 +215,8 @@ circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX], size_t *
 
 	for (size_t at = 0, count = 0; at <= list.len; count++) {
 		ptrdiff_t comma = str_find(list, STR(","), at);
-		struct str name = str_from(list.p + at, (comma < 0 ? list.len : (size_t)comma) - at);
+		size_t end = comma < 0 ? list.len : (size_t)comma;
+		struct str name = str_from(list.p + at, end - at);
 		size_t i = 0;
 
 		if (count == WATCH_NAMES_MAX)
