@@ -166,6 +166,7 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
 
 def policy_metrics(fleet, kind, key):
     """Returns input.metrics and input.window of a target's or a circuit's policy."""
+    time.sleep(0.1)  # Callers poll, and each read starts a process.
     result = fleet.regent("explain", kind, key, "--json")
     explained = result.json() if result.code == 0 else {}
     document = (explained.get("now") or {}).get("input") or {}
