@@ -54,9 +54,9 @@ def build_driver(language):
     if language == "c":
         run_script(language, "build", f"{BUILD}/tests/cache/driver")
         return f"{BUILD}/tests/cache/driver/driver"
-    digest = hashlib.sha256(pathlib.Path(SOURCE, "contrib/peers").read_bytes())
-    for folder in ("contrib/clients", "tests/clients/drivers"):
-        for path in sorted(pathlib.Path(SOURCE, folder, language).rglob("*")):
+    digest = hashlib.sha256(PEERS.encode())
+    for pattern in ("contrib/peers", "contrib/clients/**/*", "tests/clients/drivers/**/*"):
+        for path in sorted(pathlib.Path(SOURCE).glob(pattern)):
             digest.update(bytes(path) + (path.read_bytes() if path.is_file() else b""))
     out = pathlib.Path(PEERS, "drivers", hashlib.sha256(SOURCE.encode()).hexdigest()[:8], language)
     out.parent.mkdir(parents=True, exist_ok=True)
