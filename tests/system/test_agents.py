@@ -521,8 +521,7 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     put_circuit(fleet, "c3", spec=json.dumps({
         "service": "pay", "open_ms": 1000, "min_volume": 1000000}))
     first, second, idle = agents = [fleet.agent(f"c3-{n}", "c3") for n in (1, 2, 3)]
-    for agent in agents:
-        wait_allow(agent, True)
+    wait_until(lambda: all(agent.peek("pay") for agent in agents), 30, "the agents are in sync")
 
     def call(agent, ok):
         response = agent.circuit("pay")
@@ -531,20 +530,22 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
                                    "generation": response["generation"]})
         return response["allow"]
 
-    def explain_after_calls(first_ok, second_ok):
-        call(first, first_ok)
-        call(second, second_ok)
+    def explain_after_calls(ok):
+        for agent in (first, second) * 3:
+            call(agent, ok)
         return fleet.leader().regent("explain", "circuit", key).out
 
     assert all(call(first, False) for _ in range(5))
     assert first.peek("pay")["state"] != "closed"
     wait_until(lambda: "closed -> open: consecutive failures 5 >= 5" in first.log_text(), 30,
                "the agent logs the evidence")
+    # No call has been rejected yet, so the controllers have no reason to act.
     wait_until(lambda: "trip_failures: consecutive failures 5 >= 5" in
-               explain_after_calls(False, True), 60, "explain shows the local breaker")
-    wait_until(lambda: "one probe every 1 s" in explain_after_calls(False, False) and
+               fleet.leader().regent("explain", "circuit", key).out, 60,
+               "explain shows the local breaker")
+    wait_until(lambda: "one probe at a time" in explain_after_calls(False) and
                idle.peek("pay")["state"] != "closed", 60, "the fleet confirms the outage")
-    wait_until(lambda: explain_after_calls(True, True) and
+    wait_until(lambda: explain_after_calls(True) and
                all(agent.peek("pay")["state"] == "closed" for agent in agents), 90,
                "a probe closes the circuit")
 

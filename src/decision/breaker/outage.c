@@ -15,6 +15,9 @@ enum {
 	CONFIRM_S = 5, /* How long after leaving the closed state trips still arrive. */
 	RELAPSE_S = 30, /* An outage this soon after a recovery is attributed to load. */
 	REASSIGN_S = 60, /* Lifetime of a schedule, in case its agents have their own fault. */
+	/* Time between the turns of several agents, relative to `open_ms`. It is shorter,
+	 * because a success takes seconds to reach the others. */
+	TURN_PERCENT = 70,
 	SURGE_S = 2, /* Window for the current demand. */
 	GOODPUT_MIN = 5, /* Calls per second too few to indicate capacity. */
 };
@@ -94,17 +97,18 @@ assign_turns(struct breaker_ctx *m, const char *reason)
 	const struct str *agents;
 	size_t n_first = 0, n_agents = in->agents(in->ctx, &agents, &n_first);
 	size_t n = MIN(n_first != 0 ? n_first : n_agents, (size_t)s->permits);
+	int64_t turn_ms = n > 1 ? s->open_ms * TURN_PERCENT / 100 : s->open_ms;
 
 	if (n == 0)
 		return;
 	m->ret->n_permits = breaker_assign_permits(m->arena, in->key, ++b->generation,
 	    (uint32_t)n, agents, n_agents, n_first, &m->ret->permits);
-	m->ret->over_ms = s->open_ms * (int64_t)n;
+	m->ret->over_ms = turn_ms * (int64_t)n;
 	b->scheduled_ns = in->tick_ns;
-	b->open_until_ns = in->tick_ns + s->open_ms * NS_PER_MS;
+	b->open_until_ns = in->tick_ns + turn_ms * NS_PER_MS;
 	m->ret->changed = true;
 	m->ret->reason = arena_printf(m->arena, "%s; one probe every %.3g s", reason,
-	    (double)s->open_ms / 1000);
+	    (double)turn_ms / 1000);
 	TRACE(m, "open (%zu agents probe in turn, generation %llu)", n,
 	    (unsigned long long)b->generation);
 }
@@ -155,7 +159,7 @@ outage_tick(struct breaker_ctx *m)
 		    "(after an outage of %lld s)", (unsigned long long)succeeded,
 		    (long long)seconds_since(m, b->since_ns)));
 	} else if (calls.rejected != 0 && age_s >= overdue_s &&
-	    (calls.admitted == 0 || age_s >= REASSIGN_S)) {
+	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
 		assign_turns(m, arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",
 		    (long long)seconds_since(m, b->since_ns)));
 	}

@@ -35,7 +35,8 @@ trip_threshold(const struct trip *trip, const struct breaker_settings *settings)
 	double rate = MIN(MAX(trip->short_rate, trip->long_rate), RATE_MAX);
 	uint64_t least = (uint64_t)MAX(settings->trip_failures, settings->consecutive_failures);
 
-	if (settings->trip_failures == 0)
+	/* A trip ends by admitting all calls at once, which a ramp forbids. */
+	if (settings->trip_failures == 0 || settings->ramp_s > 0)
 		return UINT64_MAX;
 	if (rate <= RUN_PROBABILITY)
 		return least;
@@ -128,6 +129,9 @@ trip_advance(struct trip *trip, const struct breaker_settings *settings,
 	if (schedule->since_ns != trip->schedule.since_ns && trip->state == ROW_CLOSED &&
 	    trip->succeeded_ns < schedule->since_ns)
 		trip_open(trip, settings, now_ns);
+	/* A new schedule has no missed turns, or all its agents would probe at once. */
+	if (trip->state == ROW_OPEN && schedule->first_ns != trip->schedule.first_ns)
+		trip->since_ns = now_ns;
 	trip->schedule = *schedule;
 	/* Keep a backward clock step from prolonging the state. */
 	trip->since_ns = MIN(trip->since_ns, now_ns);

@@ -177,9 +177,8 @@ circuit_explain(const struct circuit_ctx *d)
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
 	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
-		buf_printf(&text, "no call succeeds; the agents send one probe every %.3g s, "
-		    "and the first success closes the circuit",
-		    (double)d->settings.open_ms / 1000);
+		buf_add_c(&text, "no call succeeds; the agents send one probe at a time, "
+		    "and the first success closes the circuit");
 	else if (d->previous.state == ROW_OPEN)
 		explain_open(d, &text);
 	else

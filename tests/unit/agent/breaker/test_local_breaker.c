@@ -288,6 +288,7 @@ trip_yields_to_the_operator_and_the_controllers(void **state)
 		"\"spec\":{\"mode\":\"shadow\"}",
 		"\"spec\":{\"each\":\"instance\"}",
 		"\"spec\":{\"settings\":{\"trip_failures\":0}}",
+		"\"spec\":{\"settings\":{\"ramp_s\":5}}",
 		("\"state\":\"half_open\",\"since\":1900000000000000000,"
 		    "\"permits\":{\"share\":100}"),
 	};
@@ -365,6 +366,22 @@ trip_needs_a_policy_that_rejects_all_calls(void **state)
 }
 
 static void
+new_schedule_has_no_missed_turns(void **state)
+{
+	const struct breaker_settings settings = { .open_ms = 5000 };
+	struct trip_schedule schedule = { .since_ns = NS_PER_S, .cycle_ns = 35 * NS_PER_S };
+	struct trip trip = { 0 };
+
+	UNUSED(state);
+	trip_advance(&trip, &settings, &schedule, 3 * NS_PER_S);
+	assert_int_equal(trip_next_probe_ns(&trip), INT64_MAX);
+	schedule.first_ns = 70 * NS_PER_S;
+	trip_advance(&trip, &settings, &schedule, 63 * NS_PER_S);
+	assert_int_equal(trip.state, ROW_OPEN);
+	assert_int_equal(trip_next_probe_ns(&trip), schedule.first_ns);
+}
+
+static void
 random_failures_rarely_trip(void **state)
 {
 	const struct breaker_settings settings = { .trip_failures = 5 };
@@ -405,6 +422,7 @@ main(void)
 		cmocka_unit_test(trip_yields_to_the_operator_and_the_controllers),
 		cmocka_unit_test(agent_probes_in_its_turn_and_recovers_before_the_fleet),
 		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
+		cmocka_unit_test(new_schedule_has_no_missed_turns),
 		cmocka_unit_test(random_failures_rarely_trip),
 	};
 

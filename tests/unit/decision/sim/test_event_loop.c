@@ -210,7 +210,7 @@ fleet_sends_one_probe_at_a_time(void **state)
 	for (uint64_t seed = 1; seed <= 3; seed++) {
 		struct sim_run_result r = run_default(seed, text);
 
-		assert_in_range(r.sent * 4800, 20, 135);
+		assert_in_range(r.sent * 4800, 20, 140);
 		assert_in_range(r.recovery_s, 0, 11);
 		assert_int_equal(r.opened, 1);
 	}
