@@ -45,7 +45,8 @@ def test_scaling_and_circuits_work_over_mtls(fleet, tmp_path):
     fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region",
                       "eu")
     target(fleet)
-    fleet.regent_json("circuit", "put", PAY, "-", stdin="service: payments\n")
+    fleet.regent_json("circuit", "put", PAY, "-",
+                      stdin="service: payments\nsettings: {trip_failures: 0}\n")
     agent = fleet.agent("n1", "eu")
     wait_in_sync(agent)
     wait_until(lambda: sizes(agent) == [2], 30, "the hook runs")

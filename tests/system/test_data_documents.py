@@ -298,7 +298,7 @@ allow if input.request.role in data.external.trusted
 """
 CIRCUIT = "a1/shop/circuit/mail"
 LONG_OPEN_SPEC = ("service: mail\nwindow_s: 10\nmin_volume: 20\nopen_ms: 600000\n"
-                  "max_open_ms: 600000\n")
+                  "max_open_ms: 600000\nsettings: {trip_failures: 0}\n")
 
 
 def allows(agent, role):
