@@ -148,7 +148,7 @@ def test_open_circuit_rejects_without_any_request(node, service, via):
 
 
 def test_circuit_opens_probes_and_closes(node, service):
-    name = node.circuit(None, min_volume=10, open_ms=1000, strategy="threshold")
+    name = node.circuit(None, min_volume=10, open_ms=1000)
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
     wait_until(lambda: node.client.call(name, service.url(200), count=5) == [200] * 5 and
                node.agent.peek(name).get("state") == "closed", 90, "probes close the circuit")

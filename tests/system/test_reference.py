@@ -98,7 +98,7 @@ def test_every_page_is_listed_and_rendered_in_every_form():
 
 
 @pytest.mark.parametrize("words,title", [
-    ("access", "RBAC"), ("applications", "Client library"), ("cluster", "High availability"),
+    ("access", "RBAC"), ("applications", "Client libraries"), ("cluster", "High availability"),
     ("operating", "Inspecting decisions"), ("RBAC", "RBAC"),
     ("high availability", "High availability"),
 ])
