@@ -478,6 +478,7 @@ struct breaker {
 	double limit; /* Admitted rate. */
 	double next_limit; /* Limit to use after a successful trial or probes. */
 	double peak_goodput; /* Highest observed goodput. */
+	double latency_s; /* LIMIT: duration of a call without a queue; 0 = unknown. */
 	double failures_before; /* Failure ratio before shedding began. */
 	double failure_floor; /* Failure ratio that shedding does not reduce. */
 	int64_t next_trial_ns; /* No trial starts before this time at that ratio. */

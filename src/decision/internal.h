@@ -145,6 +145,9 @@ void throttle_apply_policy_share(struct breaker_ctx *m, double share,
 
 /* Advances a half-open circuit that is shedding load. */
 void throttle_tick(struct breaker_ctx *m);
+/* Closes an open or probing circuit if the calls that seemed to hang succeed
+ * after all. Returns true if it did. */
+bool throttle_close_if_only_slow(struct breaker_ctx *m);
 
 /* Hashing */
 

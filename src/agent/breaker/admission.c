@@ -667,7 +667,10 @@ void
 admission_record_started(struct breakers *breakers, struct str key, uint64_t generation,
     uint32_t n)
 {
-	inflight_begin(breakers, key, INFLIGHT_API, generation, circuit_tick(clock_mono_ns()), n);
+	unsigned tick = circuit_tick(clock_mono_ns());
+
+	inflight_begin(breakers, key, INFLIGHT_API, generation, tick, n);
+	inflight_count_admitted(breakers, key, generation, tick, n, clock_wall_ns() / NS_PER_S);
 }
 
 /* Tracks an admitted call as in flight. Counts a denied call as demand on the

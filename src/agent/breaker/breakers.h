@@ -119,6 +119,11 @@ uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key,
     uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
     int64_t now_ns);
 
+/* Ends the calls of a caller's outcome in the same way, and sets its `generation`,
+ * `hung` and `admitted`. */
+void inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
+    bool succeeded, int64_t duration_ns, int64_t now_ns);
+
 /* Returns the circuit's slow_ms setting in nanoseconds, or INT64_MAX if it is unset. */
 int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
 

@@ -15,7 +15,9 @@
  * instead of counting as hung. A late outcome corrects the statistics.
  *
  * The time limit is the circuit's `slow_ms`. Without that setting it is twice
- * the longest recent successful call, and at least SLOW_MIN_MS. */
+ * the longest recent successful call, and at least SLOW_MIN_MS. A call that
+ * succeeds after it counted as hung raises the limit only briefly: that suffices
+ * if the service stays slow, and a single stall does not hide the next one. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -34,6 +36,8 @@ enum {
 	    8, /* Down-weights unreported calls in a cohort that has hung calls. */
 	MAXIMUM_PERIOD_S =
 	    300, /* The duration maxima cover this period and the previous one. */
+	LATE_SUCCESS_S = 10, /* A hung call's success applies this much longer than it took. */
+	RELIABLE_DIVISOR = 100, /* Reliable callers lose at most one outcome in this many. */
 	TRACKER_IDLE_S = 600,
 };
 
@@ -44,6 +48,7 @@ struct cohort {
 	uint32_t began, ended;
 	uint32_t hung; /* Open calls that were counted as slow. */
 	uint32_t unreported; /* Open calls that were counted as unreported. */
+	uint32_t admitted; /* Open API calls that were counted as admitted. */
 	bool classified;
 };
 
@@ -55,11 +60,13 @@ struct call_tracker { /* The in-flight calls of one circuit. */
 	 * limit, and those counted as hung. */
 	uint64_t recent, open, hung;
 	bool has_outcomes; /* A caller has reported an outcome. */
+	bool collected; /* A collector counts the calls, including their admission. */
 	uint64_t probe_generation; /* The newest generation that admitted only probes. */
 	bool probe_succeeded; /* One of those probes succeeded. */
 	/* Longest successful call in this period and the previous one. */
 	int64_t longest_ns[2];
 	int64_t worst_ns[2]; /* Longest reported call with any result, per period. */
+	int64_t late_ns, late_until_ns; /* Longest hung call that succeeded, and its expiry. */
 	int64_t longest_since_s, used_s;
 	int64_t slow_ms; /* The circuit's setting, or 0. */
 };
@@ -126,6 +133,20 @@ inflight_begin(struct breakers *breakers, struct str key,
 }
 
 void
+inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t generation,
+    unsigned tick, uint32_t n, int64_t now_s)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	struct cohort *cohort = tracker == NULL ? NULL : find_cohort(tracker, generation, tick);
+
+	if (cohort == NULL || tracker->collected || tracker->samples < SAMPLES_MIN ||
+	    tracker->unreported * RELIABLE_DIVISOR > tracker->samples)
+		return;
+	cohort->admitted += n;
+	buckets_add_admitted(breakers->buckets, key, generation, n, now_s);
+}
+
+void
 inflight_mark_probing(struct breakers *breakers, struct str key,
     uint64_t generation)
 {
@@ -142,7 +163,7 @@ static uint32_t
 cohort_end(struct call_tracker *tracker, struct cohort *cohort, uint32_t n)
 {
 	uint32_t hung = MIN(n, cohort->hung);
-	uint32_t unreported = MIN(n - hung, cohort->unreported);
+	uint32_t unreported = MIN(n, cohort->unreported);
 
 	cohort->ended += n;
 	cohort->hung -= hung;
@@ -152,9 +173,16 @@ cohort_end(struct call_tracker *tracker, struct cohort *cohort, uint32_t n)
 }
 
 static void
-remember_longest(struct call_tracker *tracker, int64_t duration_ns)
+remember_success(struct call_tracker *tracker, int64_t duration_ns, bool hung,
+    int64_t now_ns)
 {
-	tracker->longest_ns[0] = MAX(tracker->longest_ns[0], duration_ns);
+	if (!hung) {
+		tracker->longest_ns[0] = MAX(tracker->longest_ns[0], duration_ns);
+	} else if (duration_ns >= tracker->late_ns) {
+		tracker->late_ns = MIN(duration_ns,
+		    CIRCUIT_TICKS_MAX * CIRCUIT_TICK_MS * NS_PER_MS);
+		tracker->late_until_ns = now_ns + tracker->late_ns + LATE_SUCCESS_S * NS_PER_S;
+	}
 }
 
 uint32_t
@@ -171,9 +199,9 @@ inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
 		return 0;
 	cohort = get_cohort(tracker, generation, tick);
 	hung = cohort == NULL ? 0 : cohort_end(tracker, cohort, n);
-	if (succeeded && hung == 0)
-		remember_longest(tracker, circuit_ticks_since(tick, now_ns) *
-		    CIRCUIT_TICK_MS * NS_PER_MS);
+	if (succeeded)
+		remember_success(tracker, circuit_ticks_since(tick, now_ns) *
+		    CIRCUIT_TICK_MS * NS_PER_MS, hung != 0, now_ns);
 	return hung;
 }
 
@@ -185,39 +213,77 @@ cohort_open_calls(const struct cohort *cohort, uint64_t generation)
 	    cohort->generation == generation) ? cohort->began - cohort->ended : 0;
 }
 
-uint32_t
-inflight_end_by_duration(struct breakers *breakers, struct str key,
-    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
-    int64_t now_ns)
+/* The order in which an outcome is matched with cohorts. Taking the oldest first
+ * would let each outcome stand in for a lost one, so that the losses add up and
+ * all seem to hang when the traffic pauses. */
+enum match { MATCH_SAME_AGE, MATCH_NEXT_OLDER, MATCH_NEXT_YOUNGER, MATCH__COUNT };
+
+struct matched {
+	uint32_t hung;
+	uint32_t admitted; /* Other calls that were counted as admitted. */
+};
+
+static struct matched
+match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
+    bool succeeded, int64_t duration_ns, int64_t now_ns)
 {
-	struct call_tracker *tracker =
-	    map_get(&breakers->trackers[INFLIGHT_API], key);
 	int64_t age = MAX(duration_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
 	uint64_t wanted = *generation;
-	uint32_t hung = 0;
+	struct matched ret = { 0 };
 
-	if (tracker == NULL)
-		return 0;
 	tracker->worst_ns[0] = MAX(tracker->worst_ns[0], duration_ns);
-	/* First match the cohorts whose age fits the duration, then the oldest ones. */
-	for (int any = duration_ns < 0; any < 2; any++)
+	for (enum match match = duration_ns < 0 ? MATCH_NEXT_OLDER : MATCH_SAME_AGE;
+	     match < MATCH__COUNT; match++)
 		for (size_t i = 0; i < tracker->cohorts.n && n > 0; i++) {
-			struct cohort *cohort = &tracker->cohorts.items[i];
+			struct cohort *cohort = &tracker->cohorts.items[
+			    match == MATCH_NEXT_OLDER ? tracker->cohorts.n - 1 - i : i];
 			uint32_t open = MIN(cohort_open_calls(cohort, wanted), n);
+			uint32_t admitted = MIN(open, cohort->admitted);
+			int64_t older = (int64_t)circuit_ticks_since(cohort->tick, now_ns) - age;
 
-			if (open == 0 || (!any && llabs(age - (int64_t)
-			    circuit_ticks_since(cohort->tick, now_ns)) > 1))
+			if (open == 0 || (match == MATCH_SAME_AGE && llabs(older) > 1) ||
+			    (match == MATCH_NEXT_OLDER && older < 0))
 				continue;
-			hung += cohort_end(tracker, cohort, open);
+			ret.hung += cohort_end(tracker, cohort, open);
+			ret.admitted += admitted;
+			cohort->admitted -= admitted;
 			tracker->has_outcomes = true;
 			tracker->probe_succeeded |= succeeded &&
 			    cohort->generation == tracker->probe_generation;
 			*generation = cohort->generation;
 			n -= open;
 		}
-	if (succeeded && hung == 0)
-		remember_longest(tracker, duration_ns);
-	return hung;
+	if (succeeded)
+		remember_success(tracker, duration_ns, ret.hung != 0, now_ns);
+	return ret;
+}
+
+uint32_t
+inflight_end_by_duration(struct breakers *breakers, struct str key,
+    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
+    int64_t now_ns)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+
+	if (tracker == NULL)
+		return 0;
+	tracker->collected = true;
+	return match_calls(tracker, generation, n, succeeded, duration_ns, now_ns).hung;
+}
+
+void
+inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
+    bool succeeded, int64_t duration_ns, int64_t now_ns)
+{
+	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	struct matched matched;
+
+	if (tracker == NULL)
+		return;
+	matched = match_calls(tracker, &outcome->generation, outcome->count, succeeded,
+	    duration_ns, now_ns);
+	outcome->hung = matched.hung;
+	outcome->admitted = matched.admitted;
 }
 
 bool
@@ -256,6 +322,7 @@ time_limit_ns(const struct breakers *breakers, struct str key)
 			continue;
 		if (tracker->slow_ms != 0)
 			return tracker->slow_ms * NS_PER_MS;
+		longest = MAX(longest, tracker->late_ns);
 		longest = MAX(longest,
 		    MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
 	}
@@ -289,9 +356,8 @@ excess_open_calls(const struct call_tracker *tracker)
 	    0;
 }
 
-/* Classifies a cohort's open calls as hung or unreported, and returns the
- * number of hung ones. */
-static uint32_t
+/* Classifies a cohort's open calls as hung or unreported. */
+static void
 cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
 {
 	uint32_t open = cohort->began > cohort->ended ? cohort->began -
@@ -324,7 +390,25 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
 		tracker->samples /= 2;
 		tracker->unreported /= 2;
 	}
-	return hung;
+}
+
+/* Counts a classified cohort's hung calls. Its other open API calls are given
+ * up, so that lost outcomes do not look like a queue. */
+static void
+count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool shm,
+    int64_t now_s)
+{
+	uint32_t counted = shm ? cohort->hung : MIN(cohort->hung, cohort->admitted);
+
+	if (counted != 0)
+		buckets_add_hung(buckets, key, cohort->generation, counted, true, now_s);
+	if (cohort->hung > counted)
+		buckets_add_hung(buckets, key, cohort->generation, cohort->hung - counted,
+		    false, now_s);
+	if (cohort->admitted > counted)
+		buckets_add_abandoned(buckets, key, cohort->generation,
+		    cohort->admitted - counted, now_s);
+	cohort->admitted = 0;
 }
 
 static void
@@ -340,14 +424,11 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 		struct cohort *cohort = &tracker->cohorts.items[i];
 		unsigned since = circuit_ticks_since(cohort->tick, now_ns);
 		bool expired = since >= CIRCUIT_TICKS_MAX - 10;
-		uint32_t hung;
 
 		if (!cohort->classified && (expired || (int64_t)since *
 		    CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
-			hung = cohort_classify(tracker, cohort);
-			if (hung != 0)
-				buckets_add_hung(breakers->buckets, key,
-				    cohort->generation, hung, shm, now_s);
+			cohort_classify(tracker, cohort);
+			count_hung(breakers->buckets, key, cohort, shm, now_s);
 		}
 		if (expired && cohort->began > cohort->ended &&
 		    (shm || cohort->hung != 0))
@@ -406,6 +487,8 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 				tracker->worst_ns[0] = 0;
 				tracker->longest_since_s = now_ns / NS_PER_S;
 			}
+			if (now_ns >= tracker->late_until_ns)
+				tracker->late_ns = 0;
 			refresh_settings(breakers, tracker, row);
 			detect_hung_calls(breakers, tracker, source, now_ns, now_s);
 		}

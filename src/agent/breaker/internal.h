@@ -70,6 +70,11 @@ enum breaker_mode mode_effective(const struct breakers *breakers,
 void inflight_begin(struct breakers *breakers, struct str key,
     enum inflight_source source, uint64_t generation, unsigned tick, uint32_t n);
 
+/* Counts `n` tracked API calls as admitted now, which lets the controller see a queue
+ * grow. Unless the callers report reliably, calls count only when they end. */
+void inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t generation,
+    unsigned tick, uint32_t n, int64_t now_s);
+
 /* Records that the calls of `generation` admitted through the API are probes. */
 void inflight_mark_probing(struct breakers *breakers, struct str key,
     uint64_t generation);

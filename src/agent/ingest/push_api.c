@@ -291,8 +291,7 @@ settle(struct agent_ingest *ingest, struct str key,
 		return;
 	}
 	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
-	outcome->hung = inflight_end_by_duration(ingest->breakers, key,
-	    &outcome->generation, outcome->count, has_result && !outcome->error,
+	inflight_end_outcome(ingest->breakers, key, outcome, has_result && !outcome->error,
 	    duration_ns, clock_mono_ns());
 	outcome->slow |= has_result &&
 	    duration_ns >= inflight_slow_ns(ingest->breakers, key);

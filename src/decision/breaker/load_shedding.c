@@ -4,7 +4,7 @@
  *
  * - Trial: half of the current goodput is admitted. A sequential probability
  *   ratio test (Wald 1945) decides between the earlier failure ratio and a
- *   quarter of it. Two successes suffice after a total outage, and thirty if
+ *   quarter of it. Three successes suffice after a total outage, and sixty if
  *   one call in seven failed.
  * - Ineffective: the failure ratio did not drop, so all calls are admitted. If
  *   at least half fail, the circuit stays half-open, and rejects nothing until
@@ -14,7 +14,10 @@
  *   their calls. Demand varies and rejected clients retry, so the share is
  *   adjusted to keep the admitted rate at the limit. Goodput indicates capacity
  *   only if demand exceeded it; otherwise the limit doubles while calls
- *   succeed.
+ *   succeed. A growing number of calls in flight shows a queue before calls
+ *   time out; the limit then drops to drain it, and rests just below capacity.
+ * - Late calls without errors may still succeed, so they open the circuit only
+ *   if no answer follows. It closes again if their answers arrive after all.
  *
  * Rejected designs: multiplying the limit by the current admitted rate (false
  * alarms drive it to zero); steps above 5% near capacity (overload shows after
@@ -41,6 +44,9 @@ enum {
 	DRAIN_MAX_S = 60, /* Longest wait for a backlog to drain. */
 	TRIAL_BACKOFF_S = 600, /* Delay before the next trial; doubles each time. */
 	TRIAL_BACKOFF_DOUBLINGS = 6,
+	ANSWER_WAIT_S = 6, /* Time for which late calls may be slow rather than hung. */
+	SLOW_MEMORY_S = 30, /* The same, after slow calls were answered. */
+	HOLD_S = 20, /* Time at a measured capacity before more is tried. */
 	PEAK_UNKNOWN = 1000000000, /* Calls per second; stands for "unknown". */
 };
 
@@ -97,6 +103,13 @@ sum(const struct breaker_ctx *m, const struct metric_flow *seconds, int64_t from
 	return ret;
 }
 
+/* Sums the last `seconds` over all generations. */
+static struct metric_flow
+sum_last(struct breaker_ctx *m, int seconds)
+{
+	return sum(m, flows(m)->all, tick_s(m) - seconds, tick_s(m));
+}
+
 static double
 count(struct metric_flow f)
 {
@@ -127,15 +140,23 @@ almost_all_fail(struct metric_flow f)
 	return count(f) >= MIN_CALLS && (double)f.succeeded < count(f) / 20;
 }
 
-/* Returns true if the failure ratio is significantly above the level at which
- * shedding was ineffective. */
+/* Returns true if the failure ratio exceeds the level at which shedding was
+ * ineffective, by at least `sigmas` standard errors. */
 static bool
-more_fail(const struct breaker_ctx *m, struct metric_flow f)
+more_fail(const struct breaker_ctx *m, struct metric_flow f, double sigmas)
 {
 	double share = failure_ratio(f), base = m->breaker->failure_floor;
 
 	return count(f) >= MIN_CALLS && share >= base + 0.1 &&
-	    share - 2 * sqrt(share * (1 - share) / count(f)) > base;
+	    share - sigmas * sqrt(share * (1 - share) / count(f)) > base;
+}
+
+/* Returns true if the failures justify a trial before the next one is due. The
+ * margin is wide because the last trial saw few calls, and every tick asks. */
+static bool
+is_worse(const struct breaker_ctx *m, struct metric_flow now, struct metric_flow window)
+{
+	return more_fail(m, now, 2) && more_fail(m, window, 7);
 }
 
 /* Sums the most recent seconds, from `min_s` up to `max_s` of them, until they
@@ -170,17 +191,64 @@ demand(struct breaker_ctx *m)
 	return MAX((double)(f.admitted + f.rejected) / (double)(now - from), 0.1);
 }
 
-/* Returns the responses per second in the best four-second span of the last
- * `seconds`. */
+/* Returns the responses per second in the best `span_s` of the last `seconds`. */
 static double
-peak_goodput(struct breaker_ctx *m, int seconds)
+peak_goodput(struct breaker_ctx *m, int seconds, int span_s)
 {
 	int64_t now = tick_s(m);
 	uint64_t peak = 0;
 
-	for (int64_t s = now - seconds + 4; s <= now; s++)
-		peak = MAX(peak, sum(m, flows(m)->all, s - 4, s).succeeded);
-	return (double)peak / 4;
+	for (int64_t s = now - seconds + span_s; s <= now; s++)
+		peak = MAX(peak, sum(m, flows(m)->all, s - span_s, s).succeeded);
+	return (double)peak / span_s;
+}
+
+/* Returns true if calls are late, and few end without success. */
+static bool
+is_only_late(struct metric_flow f)
+{
+	return (double)f.ended - (double)f.succeeded < (double)f.late / 10;
+}
+
+/* Returns true if the late calls may still succeed. Until its first answer, a
+ * dependency that became slow looks like one that hangs. */
+static bool
+expects_answers(struct breaker_ctx *m)
+{
+	struct metric_flow recent = sum_last(m, ANSWER_WAIT_S);
+	struct metric_flow all = sum_last(m, SLOW_MEMORY_S);
+
+	return is_only_late(recent) && (all.late - recent.late <= recent.late / 10 ||
+	    all.succeeded > all.good + all.late / 20);
+}
+
+/* Returns true if almost no call of `f` got a response, or will get one. */
+static bool
+is_down(struct breaker_ctx *m, struct metric_flow f)
+{
+	return almost_all_fail(f) && !expects_answers(m);
+}
+
+bool
+throttle_close_if_only_slow(struct breaker_ctx *m)
+{
+	int64_t now = tick_s(m);
+	struct metric_flow f;
+	uint64_t late = 0;
+
+	if (m->input->settings->ramp_s >= 0 || m->input->per_instance ||
+	    m->breaker->failures_before <= 0 || !m->input->evidence.warm)
+		return false;
+	f = sum_last(m, 2);
+	if (f.succeeded <= f.good || f.succeeded < f.ended - f.ended / 10)
+		return false;
+	/* An overloaded dependency answers at a lower rate than it was called. */
+	for (int64_t s = now - SLOW_MEMORY_S; s <= now; s++)
+		late = MAX(late, sum(m, flows(m)->all, s - 4, s).late);
+	if (3 * f.succeeded < late)
+		return false;
+	breaker_close(m, "calls are slow, but succeed");
+	return true;
 }
 
 /* Returns the log-likelihood ratio of the sequential test. Positive values
@@ -275,12 +343,27 @@ caused_by_failures(struct breaker_ctx *m)
 	return in->bad != 0 && !in->agrees(in->ctx, &none);
 }
 
+/* Returns true if calls are still as late as in `window`, and their answers show
+ * a goodput. They do not at first, nor in the gap that rejected calls leave. */
+static bool
+is_steadily_slow(struct breaker_ctx *m, struct metric_flow window)
+{
+	struct metric_flow last = sum_last(m, BREAKER_SUDDEN_S);
+
+	if (seconds_since(m, m->breaker->since_ns / NS_PER_S) < SLOW_MEMORY_S &&
+	    sum_last(m, SLOW_MEMORY_S).rejected != 0)
+		return false;
+	return last.succeeded > MAX(last.good, sum_last(m, BREAKER_SUDDEN_S - 1).succeeded) &&
+	    failure_ratio(sum_last(m, 1)) >= failure_ratio(window) / 2;
+}
+
 enum throttle_action
 throttle_choose(struct breaker_ctx *m, bool sudden)
 {
 	const struct breaker *b = m->breaker;
 	int64_t at = tick_s(m);
 	struct metric_flow now, last, all;
+	bool slow, few, down, outage;
 
 	if (!caused_by_failures(m))
 		return THROTTLE_OPEN;
@@ -289,25 +372,37 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
 	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s,
 	    (int64_t)WINDOW_EXACT_S), at);
-	if (b->failure_floor > 0 && now.succeeded != 0 && !almost_all_fail(now) &&
-	    !almost_all_fail(last) && (!more_fail(m, now) || !more_fail(m, all)))
+	slow = expects_answers(m);
+	/* A few calls often fail far more than the average by chance. */
+	few = count(last) < 3 * MIN_CALLS;
+	down = now.succeeded == 0 || almost_all_fail(now) || (!few && almost_all_fail(last));
+	if (b->failure_floor > 0 && (slow || !down) && !is_worse(m, now, all))
 		return THROTTLE_INEFFECTIVE;
-	m->failure_ratio = rounded(majority_fails(last, 0) ?
+	outage = majority_fails(last, few ? 2 : 0);
+	m->failure_ratio = rounded(outage ?
 		MAX(failure_ratio(now), failure_ratio(last)) :
 		failure_ratio(now));
-	if (majority_fails(now, 0) || majority_fails(last, 0) || count(now) < MIN_CALLS)
+	if (slow)
+		return is_steadily_slow(m, all) ? THROTTLE_TRIAL : THROTTLE_WAIT;
+	/* The calls of a killed client never end either, but no more follow. */
+	if (is_only_late(all) && last.late <= last.good && last.failed == 0)
+		return THROTTLE_WAIT;
+	if (majority_fails(now, 0) || outage ||
+	    almost_all_fail(sum_last(m, 1)) || count(now) < MIN_CALLS)
 		return THROTTLE_OPEN;
 	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
 							     THROTTLE_TRIAL;
 }
 
 /* Starts a trial at half of the current goodput. A lower rate would give the
- * same result more slowly. */
+ * same result more slowly. While calls are only slow, every rejection loses an
+ * answer, so the trial sheds just enough to drain a queue. */
 static void
 begin_trial(struct breaker_ctx *m, double goodput, const char *reason)
 {
 	double demand_rate = demand(m);
-	double limit = MAX(goodput / 2, min_probe_rate(demand_rate));
+	double limit = MAX(goodput * (expects_answers(m) ? 0.8 : 0.5),
+	    min_probe_rate(demand_rate));
 
 	start_generation(m, BREAKER_TRIAL, limit, 100 * limit / demand_rate,
 	    arena_printf(m->arena, "%s; %.3g%% of calls fail: shedding load to "
@@ -330,10 +425,15 @@ throttle_record_goodput(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 	double calls = (double)m->input->rate / 1000;
-	double goodput = peak_goodput(m, WINDOW_EXACT_S);
+	double goodput = peak_goodput(m, WINDOW_EXACT_S, 4);
 
 	b->rate_before = m->input->rate;
 	b->failures_before = m->failure_ratio;
+	/* A surge fills the queue at once, so the dependency shows its capacity
+	 * only for a second or two. The best single second may be a burst. */
+	if (demand(m) >= 2 * goodput)
+		goodput = MAX(goodput, MIN(peak_goodput(m, 10, 1),
+		    MAX(1.5 * peak_goodput(m, 10, 2), peak_goodput(m, 1, 1))));
 	/* Goodput during a continuous failure does not indicate capacity. */
 	if (goodput < calls / 4)
 		goodput = calls;
@@ -353,6 +453,40 @@ throttle_start_trial(struct breaker_ctx *m, const char *reason)
 
 /* Rate limit */
 
+/* Returns the duration of a call without a queue. It is the lowest mean of recent
+ * generations by Little's law, and rises slowly in case the dependency changed. */
+static double
+base_latency_s(struct breaker_ctx *m)
+{
+	double in_flight = 0, call_seconds = 0, ended = 0, known = m->breaker->latency_s;
+
+	for (size_t s = 0; s < WINDOW_EXACT_S; s++) {
+		const struct metric_flow *f = &flows(m)->current[s];
+
+		in_flight = MAX(in_flight + (double)f->admitted - (double)f->ended, 0);
+		call_seconds += in_flight;
+		ended += (double)f->ended;
+	}
+	if (ended == 0)
+		return known > 0 ? known : in_flight > 0 ? SLOW_MEMORY_S : 0;
+	return MIN(MAX(call_seconds / ended, 0.001),
+	    MIN(known > 0 ? 1.1 * known + 0.01 : SLOW_MEMORY_S, SLOW_MEMORY_S));
+}
+
+/* Returns the rate that the current share admits. It differs from the limit if
+ * rejected callers retry. A small sample is weighted toward the limit, and large
+ * differences are left to adjust_share(). */
+static double
+admitted_rate(struct breaker_ctx *m)
+{
+	const struct breaker *b = m->breaker;
+	int seconds = seconds_since(m, b->share_changed_ns / NS_PER_S + PROPAGATION_S);
+	double prior = 5 * MIN_CALLS, ratio = ((double)sum_last(m, seconds).admitted + prior) /
+	    (b->limit * seconds + prior);
+
+	return b->limit * MIN(MAX(ratio, 0.9), 1.1);
+}
+
 static void
 set_limit(struct breaker_ctx *m, double limit, const char *reason)
 {
@@ -361,9 +495,10 @@ set_limit(struct breaker_ctx *m, double limit, const char *reason)
 
 	limit = MAX(limit, min_probe_rate(demand_rate));
 	if (b->state == ROW_HALF_OPEN && b->stage == BREAKER_LIMIT)
-		share = b->share * limit / b->limit;
+		share = b->share * limit / admitted_rate(m);
 	else
 		share = 100 * limit / demand_rate;
+	b->latency_s = b->stage == BREAKER_LIMIT ? rounded(base_latency_s(m)) : 0;
 	if (b->stage != BREAKER_LIMIT)
 		b->backlog_since_ns = m->input->tick_ns + PROPAGATION_S * NS_PER_S;
 	start_generation(m, BREAKER_LIMIT, limit, share,
@@ -374,14 +509,16 @@ void
 throttle_limit(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
+	int64_t reduced_ns = b->stage == BREAKER_TRIAL ? b->limit_changed_ns : b->down_ns;
 
 	/* No goodput was recorded, so use the traffic before the circuit opened. */
 	if (b->next_limit <= 0)
 		b->next_limit = rounded((double)b->rate_before / 1000);
+	/* The full load went on for some seconds after the decision to reduce it. */
+	b->next_limit = rounded(MAX(b->next_limit, 0.95 * peak_goodput(m,
+	    seconds_since(m, reduced_ns / NS_PER_S), 2)));
 	b->peak_goodput = MAX(b->peak_goodput, b->next_limit);
-	/* Near the peak goodput, hold the limit for 10 s before raising it. */
-	b->grow_ns = m->input->tick_ns +
-	    (b->next_limit < 0.9 * b->peak_goodput ? 0 : 10) * NS_PER_S;
+	b->grow_ns = m->input->tick_ns;
 	set_limit(m, b->next_limit, reason);
 }
 
@@ -409,18 +546,19 @@ adjust_share(struct breaker_ctx *m)
 	return true;
 }
 
-/* Lowers the limit, which exceeds the dependency's capacity. */
+/* Lowers the limit, which exceeds the dependency's capacity, far enough for the
+ * queue to drain. The dependency is saturated, so its goodput is its capacity. */
 static void
-decrease_limit(struct breaker_ctx *m, bool fails)
+decrease_limit(struct breaker_ctx *m, bool fails, bool queued)
 {
 	struct breaker *b = m->breaker;
 
-	b->peak_goodput = rounded(peak_goodput(m, 30));
+	b->peak_goodput = rounded(MAX(peak_goodput(m, 8, 4), b->limit / 2));
 	b->n_increases = 0;
 	b->n_decreases += fails;
-	b->grow_ns = m->input->tick_ns + (fails ? 8 : 30) * NS_PER_S;
-	b->backlog_since_ns = m->input->tick_ns + (PROPAGATION_S + 4) * NS_PER_S;
-	set_limit(m, (fails ? 0.85 : 0.95) * b->peak_goodput,
+	b->grow_ns = m->input->tick_ns + (queued ? 0 : HOLD_S) * NS_PER_S;
+	b->backlog_since_ns = m->input->tick_ns + (PROPAGATION_S + 2) * NS_PER_S;
+	set_limit(m, (queued || b->n_decreases > 1 ? 0.88 : 0.97) * b->peak_goodput,
 	    fails ? "calls fail" : "calls are queuing up");
 }
 
@@ -429,13 +567,15 @@ increase_limit(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 	double step = 0.04 * (double)(1 << MIN(MAX((int)b->n_increases - 2, 0), 4));
-	double next = b->limit + MAX(b->limit * MIN(step, 0.5), 2);
+	double next = b->limit + MAX(b->limit, MIN_CALLS) * MIN(step, 0.5);
 
-	b->n_decreases = 0;
-	if (b->limit < 0.9 * b->peak_goodput)
-		next = MIN(2 * b->limit + MIN_RATE, 0.95 * b->peak_goodput);
-	else
+	if (b->limit >= 0.9 * b->peak_goodput) {
 		b->n_increases = MIN(b->n_increases + 1, 100);
+	} else {
+		next = MIN(2 * b->limit + MIN_RATE, 0.97 * b->peak_goodput);
+		if (next >= 0.9 * b->peak_goodput)
+			b->grow_ns = m->input->tick_ns + HOLD_S * NS_PER_S;
+	}
 	set_limit(m, next, "calls succeed");
 }
 
@@ -453,12 +593,14 @@ static void
 reopen_overloaded(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
-	double done = peak_goodput(m, seconds_since(m, b->since_ns / NS_PER_S));
+	double done = peak_goodput(m, seconds_since(m, b->since_ns / NS_PER_S), 4);
 
 	b->next_limit = rounded(MAX(MIN(0.85 * done, 0.95 * b->limit),
 	    b->limit / 2));
 	if (b->peak_goodput >= PEAK_UNKNOWN)
 		b->peak_goodput = b->limit;
+	else
+		b->peak_goodput = rounded(MAX(done, b->limit / 2));
 	reopen(m, f, "most calls fail");
 }
 
@@ -473,41 +615,63 @@ is_limit_unused(const struct breaker_ctx *m, struct metric_flow f)
 	    (double)f.rejected / calls <= (1 - m->breaker->share / 100) / 2;
 }
 
+/* Returns the growth of the calls in flight since `from_s`, as a multiple of what
+ * chance explains. A higher rate puts more calls in flight without any queue. */
+static double
+queue_growth(struct breaker_ctx *m, int64_t from_s, double latency_s)
+{
+	int span_s = (int)latency_s + 1;
+	struct metric_flow f = sum(m, flows(m)->all, from_s, tick_s(m));
+	double limit = m->breaker->limit;
+	double added_rate = ((double)sum_last(m, span_s).admitted -
+	    (double)sum(m, flows(m)->all, from_s - span_s, from_s).admitted) / span_s;
+
+	return ((double)f.admitted - (double)f.ended - MAX(added_rate, 0) * latency_s) /
+	    MAX(MAX(0.2 * limit, 5), sqrt(limit * MAX(2.5, 16 * latency_s)));
+}
+
 static void
 limit_tick(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
-	int64_t now = tick_s(m), duration_s = now - b->limit_changed_ns / NS_PER_S;
-	int max_s = MIN(seconds_since(m, limit_effective_s(m)), 30);
-	struct metric_flow f = sum_recent(m, flows(m)->current, MIN(max_s, 2),
-	    max_s, MIN_CALLS, NULL), backlog;
-	bool fails = more_fail(m, f);
+	int64_t now = tick_s(m), from_s = MAX(now - 15, b->backlog_since_ns / NS_PER_S);
+	int age_s = MIN(seconds_since(m, limit_effective_s(m)), 30);
+	double latency_s = base_latency_s(m), growth = queue_growth(m, from_s, latency_s);
+	struct metric_flow f = sum_recent(m, flows(m)->current, MIN(age_s, 2),
+	    age_s, MIN_CALLS, NULL), backlog;
+	struct metric_flow all = sum_last(m,
+	    seconds_since(m, b->since_ns / NS_PER_S + PROPAGATION_S));
+	bool fails = more_fail(m, f, 2);
+	/* Calls have failed alike at every rate, so load may not be the cause. */
+	bool steady = failure_ratio(all) >= MAX(0.6 * failure_ratio(f), 0.15) &&
+	    (double)f.succeeded >= count(f) / 5;
 
-	if (fails && majority_fails(f, 0)) {
+	if (fails && !steady && majority_fails(f, 0) && !expects_answers(m)) {
 		reopen_overloaded(m, f);
 		return;
 	}
-	if (fails && b->n_decreases > 1) {
+	if (fails && f.ended != 0 && (steady || b->n_decreases > 1)) {
 		b->failures_before = rounded(failure_ratio(f));
-		b->next_limit = b->limit;
+		b->next_limit = rounded(MAX(0.95 * peak_goodput(m, 8, 2), b->limit / 2));
 		begin_trial_now(m, "calls still fail");
 		return;
 	}
-	/* Let the backlog drain first. */
-	if (duration_s <
-	    (b->n_increases != 0 ? PROPAGATION_S + 3 : PROPAGATION_S + 4))
+	backlog = sum(m, flows(m)->all, from_s, now);
+	if (growth > 1) {
+		decrease_limit(m, fails, true);
 		return;
-	backlog = sum(m, flows(m)->all,
-	    MAX(now - 15, b->backlog_since_ns / NS_PER_S), now);
-	if (fails ||
-	    (double)backlog.admitted - (double)backlog.ended >
-		MAX(10,
-		    0.02 *
-			(double)sum(m, flows(m)->all, now - 4, now).admitted))
-		decrease_limit(m, fails);
+	}
+	if (now - limit_effective_s(m) <
+	    MIN((int)latency_s, ANSWER_WAIT_S) + (b->n_increases != 0 ? 3 : 4))
+		return;
+	if (!fails && failure_ratio(f) < b->failure_floor + 0.1)
+		b->n_decreases = 0;
+	if (fails)
+		decrease_limit(m, true, f.late > f.failed);
 	else if (b->share >= 100 || is_limit_unused(m, backlog))
 		breaker_close(m, "all calls fit");
-	else if (!adjust_share(m) && m->input->tick_ns >= b->grow_ns)
+	else if (!adjust_share(m) && m->input->tick_ns >= b->grow_ns &&
+	    (b->limit < 0.9 * b->peak_goodput || growth < 0.5))
 		increase_limit(m);
 }
 
@@ -518,7 +682,7 @@ fewer_fail(struct breaker_ctx *m)
 {
 	for (int n = seconds_since(m, limit_effective_s(m)); n > 0; n--)
 		if (log_likelihood_ratio(m,
-			sum(m, flows(m)->current, tick_s(m) - n, tick_s(m))) < -4)
+			sum(m, flows(m)->current, tick_s(m) - n, tick_s(m))) < -8)
 			return true;
 	return false;
 }
@@ -530,6 +694,8 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
 	int64_t duration_s = TRIAL_BACKOFF_S;
+	struct metric_flow all = b->stage != BREAKER_TRIAL ? f :
+	    sum_last(m, seconds_since(m, b->limit_changed_ns / NS_PER_S));
 	const char *reason;
 
 	/* After a long healthy period this is a new incident. */
@@ -537,9 +703,8 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 		b->trials = 0;
 	duration_s <<= MIN(b->trials, (unsigned)TRIAL_BACKOFF_DOUBLINGS);
 	b->trials++;
-	b->failure_floor = rounded(count(f) < MIN_CALLS ?
-		b->failures_before :
-		MAX(b->failures_before, failure_ratio(f)));
+	/* The ratio before the trial may include calls from before the fault. */
+	b->failure_floor = rounded(MAX(b->failures_before, failure_ratio(all)));
 	b->next_trial_ns = m->input->tick_ns + duration_s * NS_PER_S;
 	reason = arena_printf(m->arena, "rejecting calls does not help: %.3g%% "
 	    "fail with %s, %.3g%% with all; next trial in %lld min",
@@ -559,7 +724,9 @@ end_trial(struct breaker_ctx *m, struct metric_flow f)
 {
 	struct breaker *b = m->breaker;
 
-	if (count(f) < MIN_CALLS && log_likelihood_ratio(m, f) < 4)
+	if (log_likelihood_ratio(m, f) < -4)
+		throttle_limit(m, "fewer calls fail");
+	else if (count(f) < MIN_CALLS && log_likelihood_ratio(m, f) <= 0)
 		breaker_close(m, "too few calls for a conclusion");
 	/* An improvement is more likely than not. Recording the trial as
 	 * ineffective would wrongly suppress the next one. */
@@ -592,9 +759,9 @@ throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed)
 	if (b->failures_before <= 0 || (double)ok < count(f) / 10)
 		return false;
 	/* If earlier rounds failed completely, the outage may be ending, which
-	 * a trial shows. */
+	 * a trial shows. After an overload, the probes may have met a queue. */
 	if (b->n_decreases == 0 && log_likelihood_ratio(m, f) >= 4 &&
-	    !is_draining(m))
+	    b->peak_goodput >= PEAK_UNKNOWN && !is_draining(m))
 		mark_ineffective(m, f);
 	else
 		begin_trial(m, (double)ok / count(f) * MAX(b->next_limit,
@@ -609,8 +776,12 @@ trial_tick(struct breaker_ctx *m)
 	int64_t now = tick_s(m), duration_s = now - b->limit_changed_ns / NS_PER_S;
 	struct metric_flow f = sum_recent(m, flows(m)->current, 1, 5, MIN_CALLS,
 	    NULL);
+	struct metric_flow all = sum_last(m, seconds_since(m, b->limit_changed_ns / NS_PER_S));
+	/* The trial began in the first seconds of an outage. */
+	bool collapsed = b->failures_before < 0.5 && count(f) >= MIN_CALLS &&
+	    (double)f.succeeded < count(f) / 6 && !expects_answers(m);
 
-	if (almost_all_fail(f) || (b->failures_before < 0.5 && majority_fails(f, 2))) {
+	if (collapsed || is_down(m, f) || (f.succeeded == 0 && is_down(m, all))) {
 		reopen(m, f, "most calls now fail");
 		return;
 	}
@@ -642,12 +813,12 @@ ineffective_tick(struct breaker_ctx *m)
 	bool trial_due = m->input->tick_ns >= b->next_trial_ns;
 
 	m->ret->limited_by = "no_help";
-	if (almost_all_fail(now)) {
+	if (is_down(m, now)) {
 		m->ret->limited_by = "";
 		reopen(m, now, "almost all calls now fail");
 	} else if (count(now) >= MIN_CALLS && !majority_fails(now, -2)) {
 		breaker_close(m, "most calls succeed");
-	} else if (trial_due || (more_fail(m, now) && more_fail(m, all))) {
+	} else if (trial_due || is_worse(m, now, all)) {
 		m->ret->limited_by = "";
 		b->failures_before = rounded(failure_ratio(now));
 		b->failure_floor = trial_due ? 0 : b->failure_floor;

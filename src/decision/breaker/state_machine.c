@@ -275,7 +275,7 @@ state_tick(struct breaker_ctx *m)
 		outage_tick(m);
 	else if (b->state == ROW_HALF_OPEN && b->stage != BREAKER_PROBES)
 		throttle_tick(m);
-	else
+	else if (!throttle_close_if_only_slow(m))
 		probe_tick(m);
 }
 

@@ -438,6 +438,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 #define BREAKER_RATES(X) \
 	X("share", share) \
 	X("limit", limit) \
+	X("latency", latency_s) \
 	X("next", next_limit) \
 	X("top", peak_goodput) \
 	X("was", failures_before) \

@@ -201,7 +201,8 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 	uint64_t count = outcome->count;
 	uint64_t uncounted = count - MIN(count, (uint64_t)outcome->hung);
 	struct metric_flow flow = {
-		.admitted = outcome->admission_counted ? 0 : uncounted,
+		.admitted = outcome->admission_counted ? 0 :
+		    uncounted - MIN(uncounted, (uint64_t)outcome->admitted),
 		.ended = count
 	};
 

@@ -47,6 +47,7 @@ struct outcome {
 	bool stale;
 	bool admission_counted; /* buckets_add_admitted() has already counted the calls. */
 	uint32_t hung; /* Calls that buckets_add_hung() has already counted. */
+	uint32_t admitted; /* How many others were already counted as admitted. */
 };
 
 struct buckets;

@@ -263,13 +263,14 @@ static uint64_t
 api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n,
     uint32_t succeeded)
 {
+	struct outcome outcome = { .count = succeeded, .generation = generation };
+
 	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_API, generation,
 	    circuit_tick(S(s)), n);
 	if (succeeded != 0)
-		assert_int_equal(inflight_end_by_duration(fixture->breakers,
-				     STR(KEY), &generation, succeeded, true,
-				     NS_PER_S / 10, S(s)),
-		    0);
+		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true,
+		    NS_PER_S / 10, S(s));
+	assert_int_equal(outcome.hung, 0);
 	return close_second(fixture, s).slow;
 }
 
@@ -299,6 +300,71 @@ new_poller_is_not_hung(void **state)
 	}
 }
 
+/* A collector gives no durations, and loses one count in twenty. */
+static void
+lost_outcomes_do_not_hang_when_traffic_pauses(void **state)
+{
+	struct fixture fixture;
+	uint64_t generation = 0, slow = 0;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (int64_t s = BEGIN_S; s < BEGIN_S + 80; s++) {
+		if (s < BEGIN_S + 60) {
+			inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
+			    circuit_tick(S(s)), 20);
+			IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
+			    &generation, 19, false, -1, S(s)));
+		}
+		slow += close_second(&fixture, s).slow;
+	}
+	assert_in_range(slow, 0, 5);
+	fixture_stop(&fixture);
+}
+
+static void
+limit_adapts_when_calls_become_slow(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (int64_t s = BEGIN_S - 20; s < BEGIN_S + 90; s++) {
+		uint64_t slow;
+
+		calls(&fixture, s, 10, s < BEGIN_S ? 10 : 0);
+		if (s >= BEGIN_S + 8)
+			IGNORE_RESULT(inflight_end(fixture.breakers, STR(KEY), 3,
+			    circuit_tick(S(s - 8)), 10, true, S(s)));
+		slow = close_second(&fixture, s).slow;
+		assert_true(slow == 0 || s < BEGIN_S + 8);
+	}
+	fixture_stop(&fixture);
+}
+
+/* Of ten calls, six end within the second and the others in the next one. */
+static void
+api_calls_count_as_admitted_when_they_start(void **state)
+{
+	struct fixture fixture;
+	int64_t s = BEGIN_S;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (; s < BEGIN_S + 10; s++)
+		api_calls(&fixture, s, 3, 10, 10);
+	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, circuit_tick(S(s)), 10);
+	inflight_count_admitted(fixture.breakers, STR(KEY), 3, circuit_tick(S(s)), 10, s);
+	for (int i = 0; i < 2; i++) {
+		struct outcome outcome = { .count = i == 0 ? 6 : 4 };
+
+		inflight_end_outcome(fixture.breakers, STR(KEY), &outcome, true, S(i), S(s + i));
+		assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &outcome, s + i));
+		assert_int_equal(close_second(&fixture, s + i).flow.admitted, i == 0 ? 10 : 0);
+	}
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -312,6 +378,9 @@ main(void)
 		cmocka_unit_test(limit_adapts_to_long_calls),
 		cmocka_unit_test(api_calls_are_matched_by_duration),
 		cmocka_unit_test(new_poller_is_not_hung),
+		cmocka_unit_test(lost_outcomes_do_not_hang_when_traffic_pauses),
+		cmocka_unit_test(limit_adapts_when_calls_become_slow),
+		cmocka_unit_test(api_calls_count_as_admitted_when_they_start),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

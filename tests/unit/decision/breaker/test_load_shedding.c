@@ -498,6 +498,21 @@ distant_stored_times_take_bounded_work(void **state)
 	}
 }
 
+/* A killed client's calls become late, and then the circuit is idle. */
+static void
+one_burst_of_late_calls_changes_nothing(void **state)
+{
+	struct loop loop = loop_new();
+
+	UNUSED(state);
+	loop.wanted = 0;
+	pass_all(&loop, 40);
+	loop.b->flows.all[WINDOW_EXACT_S - 1].late = 500;
+	pass_all(&loop, 60);
+	assert_int_equal(loop.decisions, 0);
+	bench_free(loop.b);
+}
+
 /* Share set by the policy */
 
 static void
@@ -629,6 +644,7 @@ main(void)
 		cmocka_unit_test(share_adjusts_to_demand),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
 		cmocka_unit_test(distant_stored_times_take_bounded_work),
+		cmocka_unit_test(one_burst_of_late_calls_changes_nothing),
 		cmocka_unit_test(policy_can_set_the_share),
 		cmocka_unit_test(random_histories_recover),
 		cmocka_unit_test(

@@ -240,6 +240,42 @@ relapse_recovers_under_a_limit(void **state)
 }
 
 static void
+circuit_serves_what_a_degraded_service_can(void **state)
+{
+	static const struct {
+		const char *scenario;
+		double good; /* At least. */
+	} cases[] = {
+		{ "load: 30, possible: 18, events: [{from_s: 60, fails: 0.4}]", 0.94 },
+		{ "load: 30, timeout_s: 30, events: [{from_s: 60, slower_s: 4}]", 0.95 },
+		{ "load: 30, timeout_s: 30, events: [{from_s: 60, slower_s: 15}]", 0.9 },
+		/* Overload, first with an unbounded queue, then with fast rejections. */
+		{ "load: 25, possible: 50, tries: 3, slow_s: 5, queue_s: 600, "
+		  "events: [{from_s: 60, load: 6}]", 0.85 },
+		{ "load: 25, possible: 50, tries: 3, queue_s: 0.1, "
+		  "events: [{from_s: 60, load: 6}]", 0.85 },
+		/* The many calls in flight at a slow service are not a queue. */
+		{ "load: 35, timeout_s: 4, slow_s: 5, events: [{slower_s: 1.5}, "
+		  "{from_s: 20, to_s: 70, capacity: 0.25}]", 0.75 },
+	};
+	struct arena *arena = arena_new();
+	struct pipeline_policy *policy = policy_of(arena);
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct sim_scenario s = scenario_of(arena, arena_printf(arena, "length_s: 380, "
+		    "to_s: 360, agents: 1, instances: 1, nameless: true, %s", cases[i].scenario));
+		double good = run_of(&s, (struct sim_run_options){ .policy = policy,
+		    .breaker = sim_breaker_find("regent") }).good;
+
+		if (good < cases[i].good)
+			fail_msg("%s: %.3f < %.3f", cases[i].scenario, good, cases[i].good);
+	}
+	pipeline_policy_free(policy);
+	arena_free(arena);
+}
+
+static void
 run_longer_than_a_day_counts_every_second(void **state)
 {
 	struct arena *arena = arena_new();
@@ -271,6 +307,7 @@ main(void)
 		cmocka_unit_test(relapse_recovers_under_a_limit),
 		cmocka_unit_test(
 		    result_reports_recovery_time),
+		cmocka_unit_test(circuit_serves_what_a_degraded_service_can),
 		cmocka_unit_test(events_cannot_make_endless_calls),
 		cmocka_unit_test(
 		    circuit_protects_a_failed_service_and_recovers),
