@@ -1,8 +1,50 @@
-# Benchmark group `live`, which autoscales real processes behind HAProxy through a load
-# ramp (tests/bench/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
+# Benchmark group `live`, whose three parts run real processes in real time.
+group_live() {
+	group_live_scaling
+	group_live_breakers
+	group_live_clients
+}
+
+# live_rows SCRIPT ARGUMENT...: runs a script of tests/bench that prints the arguments of
+# `row`, with ROUNDS rounds (default: 5).
+live_rows() {
+	local name=$1 fields
+	log "running $name; its log is $build/$name.log"
+	builddir=$build python3 "$top/tests/bench/$name.py" --rounds "${ROUNDS:-5}" "${@:2}" \
+		>"$name.out" 2>"$name.log" || fail "$name failed: $(tail -n 5 "$name.log")"
+	while read -r -a fields; do
+		row live "${fields[@]}"
+	done <"$name.out"
+}
+
+# Compares circuit breakers in concurrent runs, for about 12 minutes. BREAKER_FLAGS is
+# passed on, as in BREAKER_FLAGS='--scenario hang --duration 30'.
+group_live_breakers() {
+	prepare regent regentd regent-agent
+	prepare_go caller
+	prepare_go dependency
+	# shellcheck disable=SC2086 # BREAKER_FLAGS is a list of words.
+	live_rows bench_breakers --no-compile --timeline 5 ${BREAKER_FLAGS:-}
+}
+
+# Measures the retry budget of the client libraries and of Envoy, and the overhead of the
+# libraries. CLIENT_FLAGS is passed on, as in CLIENT_FLAGS='--languages go'.
+group_live_clients() {
+	local PATH=$PATH
+	prepare regent regentd regent-agent libregent.la
+	find_go
+	PATH=$(cd "$top/tests/bench/go" && "${GO[@]}" env GOROOT)/bin:$PATH
+	"$top/contrib/peers" envoy python_client node_client java_client ||
+		fail "cannot install the peers"
+	# shellcheck disable=SC2086 # CLIENT_FLAGS is a list of words.
+	live_rows bench_clients ${CLIENT_FLAGS:-}
+}
+
+# Autoscales real processes behind HAProxy through a load ramp
+# (tests/bench/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
 # wait, and take about 12 minutes. LIVE_FLAGS is passed on, as in
 # LIVE_FLAGS='--bundle DIR' to measure another policy than the built-in one.
-group_live() {
+group_live_scaling() {
 	local peers=${PEERS:-$top/build/peers} vegeta run pid
 	peers=$(realpath -m "$peers")
 	PATH=$PATH:/usr/sbin
