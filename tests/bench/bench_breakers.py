@@ -6,10 +6,11 @@
 
 All scenarios, rounds and contenders run at once. Each contender has its own caller and dependency,
 and each run its own region of one controller. Regent has its default settings and the library's
-policy. The libraries have their defaults, except for a reset timeout of 5 s.
+policy. The libraries have their defaults, except for a reset timeout of 5 s. Five rounds
+need about one idle core.
 
-The load is open-loop. The contenders of a run get the same plan as JSON on standard input, and
-print `PLANNED START END ok|failed|rejected` per call, in seconds since the start of the fault. The
+The load is open-loop. Each caller prints `ready`, reads the run's plan as JSON, and prints
+`PLANNED START END ok|failed|rejected` per call, in seconds since the start of the fault. The
 clients of one caller share nothing but the process.
 
 Prints `NAME VALUE UNIT [OPERATOR THRESHOLD]` with the median of the rounds, and the worst round
@@ -35,14 +36,15 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "system"))
 
 import fleet as harness  # noqa: E402
-from fleet import SOURCE, Fleet, make_bundle, wait_until, write  # noqa: E402
+from fleet import SOURCE, Fleet, make_bundle, wait_until  # noqa: E402
 
 LIBRARIES = ("gobreaker", "opossum")
 CONTENDERS = ("regent", *LIBRARIES, "none")
 RESET_S = 5
 PAUSE_S = 0.1  # between the tries of a call
 CAPACITY = 50  # requests/s of the overloaded dependency
-AFTER_S = 30  # of load after a repair
+AFTER_S = 30  # of load after a repair, and so the most that last_rejection can show
+MAX_LAG_MS = 100  # If calls start later than this, the machine is too busy for valid results.
 
 # The rates are requests/s per client, before and from the start of the fault.
 Scenario = collections.namedtuple(
@@ -88,6 +90,16 @@ def read_lines(path):
         return file.read().splitlines()
 
 
+def spawn(stack, argv, output):
+    """Starts a process that ends with `stack`. Returns it and the first line of its output."""
+    with open(output, "wb") as file:
+        process = stack.enter_context(subprocess.Popen(
+            argv, stdin=subprocess.PIPE, stdout=file, text=True,
+            env=os.environ | {"GOMAXPROCS": "1"}))
+    stack.callback(process.kill)
+    return process, wait_until(lambda: read_lines(output), 60, f"{argv} starts")[0]
+
+
 class Run:
     """One round of one scenario, for all contenders."""
 
@@ -126,34 +138,32 @@ class Run:
     def path(self, contender, suffix):
         return os.path.join(self.fleet.home, f"{self.region}.{contender}.{suffix}")
 
-    def start_load(self, stack, commands):
-        def spawn(argv, stdin, output):
-            with open(output, "wb") as file:
-                process = stack.enter_context(subprocess.Popen(
-                    argv, stdin=stdin, stdout=file, env=os.environ | {"GOMAXPROCS": "1"}))
-            stack.callback(process.kill)
-            return process
-
-        self.start = time.time() + self.options.warm_up + self.random.uniform(5, 10)
+    def start_callers(self, stack, commands):
         for contender in self.options.contenders:
-            log = self.path(contender, "arrivals")
-            spawn([*commands["dependency"], f"-fault={self.name}", f"-start={self.start}",
-                   f"-duration={self.seconds}", f"-capacity={CAPACITY}"], subprocess.PIPE, log)
-            port = wait_until(lambda log=log: read_lines(log), 30, "the dependency listens")[0]
-            plan = write(self.fleet.home, self.path(contender, "plan"), json.dumps({
+            self.callers[contender], _ = spawn(stack, commands[contender],
+                                               self.path(contender, "calls"))
+
+    def start_load(self, stack, commands, longest):
+        self.start = time.time() + self.options.warm_up + self.random.uniform(3, 8)
+        if self.name == "overload":
+            # It needs the most CPU time, so it overlaps as few other scenarios as possible.
+            self.start += longest - self.end
+        for contender, caller in self.callers.items():
+            _, port = spawn(stack, [*commands["dependency"], f"-fault={self.name}",
+                                    f"-start={self.start}", f"-duration={self.seconds}",
+                                    f"-capacity={CAPACITY}"], self.path(contender, "arrivals"))
+            caller.stdin.write(json.dumps({
                 "contender": contender, "url": f"http://127.0.0.1:{port}/", "start": self.start,
                 "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents],
                 "clients": self.scenario.clients, "timeout": self.scenario.timeout_s,
                 "tries": self.scenario.tries, "pause": PAUSE_S, "reset": RESET_S,
                 "calls": self.plan}))
-            with open(plan, "rb") as file:
-                self.callers[contender] = spawn(commands[contender], file,
-                                                self.path(contender, "calls"))
+            caller.stdin.close()
 
     def finish(self):
         for contender, caller in self.callers.items():
             status = caller.wait(max(self.start + self.end - time.time(), 0) + 60)
-            rows = [line.split() for line in read_lines(self.path(contender, "calls"))]
+            rows = [line.split() for line in read_lines(self.path(contender, "calls"))[1:]]
             assert status == 0 and len(rows) == len(self.plan), f"{self.region}: {contender} failed"
             self.calls[contender] = [Call(*map(float, row[:3]), row[3]) for row in rows]
             self.arrivals[contender] = [
@@ -218,7 +228,7 @@ def print_results(name, runs):
                 best = min if operator == "<=" else max
                 print_row(row, [r["regent"][measure] / max(best(r[o][measure] for o in others), 1e-9)
                                 for r in results], "x", operator, THRESHOLDS[row])
-    print_row(f"{name}.load_lag_p99", [run.lag_ms() for run in runs], "ms", "<=")
+    print_row(f"{name}.load_lag_p99", [run.lag_ms() for run in runs], "ms", "<=", MAX_LAG_MS)
 
 
 def prepare_commands(options):
@@ -231,7 +241,7 @@ def prepare_commands(options):
         subprocess.run([os.path.join(SOURCE, "contrib", "peers"), "opossum"], check=True)
         peers = os.environ.get("PEERS", os.path.join(SOURCE, "build", "peers"))
         modules = max(glob.glob(os.path.join(peers, "opossum-*", "node_modules")))
-        commands["opossum"] = ["env", f"NODE_PATH={modules}", "node",
+        commands["opossum"] = ["env", f"NODE_PATH={modules}", "node", "--single-threaded",
                                os.path.join(HERE, "node", "caller.js")]
     return commands | {"dependency": [harness.program("peer_dependency")]}
 
@@ -271,7 +281,9 @@ def main():
             for run in runs:
                 run.start_agents(bundle)
         for run in runs:
-            run.start_load(stack, commands)
+            run.start_callers(stack, commands)
+        for run in runs:
+            run.start_load(stack, commands, max(other.end for other in runs))
         for run in sorted(runs, key=lambda run: run.start + run.end):
             run.finish()
             if options.timeline:

@@ -5,6 +5,8 @@ const http2 = require("node:http2");
 const { setTimeout: sleep } = require("node:timers/promises");
 const CircuitBreaker = require("opossum");
 
+Error.stackTraceLimit = 0; // Each rejection creates an error.
+fs.writeSync(1, "ready\n");
 const plan = JSON.parse(fs.readFileSync(0, "utf8"));
 const now = () => (performance.timeOrigin + performance.now()) / 1000 - plan.start;
 
@@ -23,7 +25,10 @@ function newClient() {
       else reject(new Error(`status ${headers[":status"]}`));
     });
   });
-  return new CircuitBreaker(get, { resetTimeout: plan.reset * 1000 });
+  // Percentiles and snapshots cost CPU time, and do not affect the breaker's decisions.
+  return new CircuitBreaker(get, {
+    resetTimeout: plan.reset * 1000, rollingPercentilesEnabled: false, enableSnapshots: false,
+  });
 }
 
 async function call(breaker, { at, draw }) {

@@ -85,6 +85,7 @@ func result(err error) string {
 }
 
 func main() {
+	fmt.Println("ready")
 	var p plan
 	if err := json.NewDecoder(os.Stdin).Decode(&p); err != nil {
 		log.Fatal(err)
