@@ -23,7 +23,8 @@ scenarios:
 """
 SCALING = """\
 package scaling
-desired_replicas := ceil(input.metrics.request_rate / 15)
+offered := input.metrics.request_rate / (1 - object.get(input.metrics, "rejected_rate", 0))
+desired_replicas := ceil(offered / 15)
 reasons contains "high call volume"
 """
 CIRCUIT = """\
