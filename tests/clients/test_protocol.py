@@ -26,6 +26,7 @@ def put_circuit(dev, name, **spec):
 @pytest.fixture(scope="module")
 def agent(dev, tmp_path_factory):
     bundle = str(tmp_path_factory.mktemp("bundle"))
+    write(bundle, "c.rego", "package circuit_breaker\nopen := false\n")
     write(bundle, "s.rego", "package system\nmain := 1\nhealth.live := true\n")
     write(bundle, "f.rego", "package f\ninclude if input.t.x == 1\n")
     dev.regent_json("bundle", "push", bundle, "--region", "eu")
