@@ -1,0 +1,117 @@
+package regent;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicLong;
+
+/** The thread that sends outcomes: each at most once, so that no call is counted twice. */
+final class Reporter {
+  private static final long FLUSH_INTERVAL_NS = MILLISECONDS.toNanos(250);
+  private static final long FLUSH_GAP_NS = MILLISECONDS.toNanos(25);
+  private static final long SIGNAL_INTERVAL_NS = SECONDS.toNanos(1);
+  private static final long WARNING_INTERVAL_NS = SECONDS.toNanos(60);
+  private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(2);
+  private static final int BATCH_ITEMS_MAX = 2000;
+
+  final List<Counters> sources = new CopyOnWriteArrayList<>();
+  final AtomicLong dropped = new AtomicLong();
+  private final Agent agent;
+  private final String id = UUID.randomUUID().toString();
+  private final Semaphore urgent = new Semaphore(0);
+  private final Thread thread = Threads.daemon("regent-reporter", this::run);
+  private long nextWarning = System.nanoTime();
+
+  Reporter(Agent agent) {
+    this.agent = agent;
+    thread.start();
+  }
+
+  /** Flushes as soon as the gap between two requests allows. */
+  void expedite() {
+    if (urgent.availablePermits() == 0) {
+      urgent.release();
+    }
+  }
+
+  void close() {
+    thread.interrupt();
+    flush();
+  }
+
+  synchronized void flush() {
+    var items = new ArrayList<Map<String, Object>>();
+    for (Counters counters : sources) {
+      drop(counters.drain(items), "the buffer is full");
+    }
+    try {
+      while (!items.isEmpty()) {
+        var batch = items.subList(0, Math.min(items.size(), BATCH_ITEMS_MAX));
+        Map<String, Object> result = post("/v1/outcomes", Map.of("outcomes", batch));
+        drop((long) Json.number(result, "dropped", 0), result);
+        batch.clear();
+      }
+    } catch (RuntimeException error) {
+      items.removeIf(item -> item.containsKey("started"));
+      drop(items.stream().mapToLong(item -> (Long) item.get("count")).sum(), Threads.unwrap(error));
+    }
+  }
+
+  private void signal() {
+    try {
+      for (Counters source : sources) {
+        if (source instanceof Target) {
+          double average = ((Target) source).average();
+          post("/v1/signals", Map.of("target", source.name, "source", id, "in_flight", average));
+        }
+      }
+    } catch (RuntimeException error) {
+      warn("cannot report in-flight requests to the Regent agent: error=" + Threads.unwrap(error));
+    }
+  }
+
+  private Map<String, Object> post(String path, Object body) {
+    return agent.request(path, Json.write(body), REPORT_TIMEOUT).join();
+  }
+
+  private void drop(long count, Object cause) {
+    if (count > 0) {
+      warn("cannot report outcomes to the Regent agent: dropped=" + dropped.addAndGet(count)
+          + " error=" + cause);
+    }
+  }
+
+  private synchronized void warn(String message) {
+    if (System.nanoTime() - nextWarning >= 0) {
+      nextWarning = System.nanoTime() + WARNING_INTERVAL_NS;
+      Agent.warn(message);
+    }
+  }
+
+  private void run() {
+    long nextSignal = System.nanoTime() + SIGNAL_INTERVAL_NS;
+    try {
+      while (true) {
+        long wait = Math.min(FLUSH_INTERVAL_NS - FLUSH_GAP_NS, nextSignal - System.nanoTime());
+        urgent.tryAcquire(wait, NANOSECONDS);
+        urgent.drainPermits();
+        flush();
+        if (System.nanoTime() - nextSignal >= 0) {
+          nextSignal = System.nanoTime() + SIGNAL_INTERVAL_NS;
+          signal();
+        }
+        NANOSECONDS.sleep(FLUSH_GAP_NS);
+      }
+    } catch (InterruptedException closed) {
+      // close() sends what is left.
+    }
+  }
+}

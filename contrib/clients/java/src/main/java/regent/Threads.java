@@ -1,0 +1,90 @@
+package regent;
+
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.function.Supplier;
+
+/** The daemon threads that all clients share. They end when idle. */
+final class Threads {
+  private static final int WORKERS_MAX = 1024;
+  private static final int IDLE_S = 30;
+  private static final ScheduledThreadPoolExecutor TIMER =
+      new ScheduledThreadPoolExecutor(1, task -> daemon("regent-timer", task));
+  private static final Executor CALLBACKS = pool("regent-callback");
+
+  static {
+    TIMER.setRemoveOnCancelPolicy(true);
+    TIMER.setKeepAliveTime(IDLE_S, SECONDS);
+    TIMER.allowCoreThreadTimeOut(true);
+  }
+
+  private Threads() {}
+
+  /** Returns a thread that inherits no thread locals, because it serves many callers. */
+  static Thread daemon(String name, Runnable task) {
+    var thread = new Thread(null, task, name, 0, false);
+    thread.setDaemon(true);
+    return thread;
+  }
+
+  /** Returns a bounded pool without a queue. */
+  static Executor pool(String name) {
+    return new ThreadPoolExecutor(
+        0, WORKERS_MAX, IDLE_S, SECONDS, new SynchronousQueue<>(), task -> daemon(name, task));
+  }
+
+  /** Runs a task after a delay. A task that blocks does not delay the others. */
+  static Future<?> schedule(long delayNanos, Runnable task) {
+    return TIMER.schedule(() -> {
+      try {
+        CALLBACKS.execute(task);
+      } catch (RejectedExecutionException full) {
+        task.run();
+      }
+    }, delayNanos, NANOSECONDS);
+  }
+
+  /** Fails a future that is not complete after a delay. */
+  static void expire(CompletableFuture<?> future, long delayNanos, Supplier<Throwable> error) {
+    Future<?> timer = schedule(delayNanos, () -> future.completeExceptionally(error.get()));
+    future.whenComplete((value, failure) -> timer.cancel(false));
+  }
+
+  /** Completes {@code to} like {@code from}, and cancels {@code from} if {@code to} fails first. */
+  static <T> void link(CompletableFuture<T> from, CompletableFuture<T> to) {
+    from.whenComplete((value, error) -> complete(to, value, unwrap(error)));
+    cancelOnFailure(to, from);
+  }
+
+  static void cancelOnFailure(CompletableFuture<?> owner, Future<?> work) {
+    owner.whenComplete((value, error) -> {
+      if (error != null) {
+        work.cancel(true);
+      }
+    });
+  }
+
+  static <T> boolean complete(CompletableFuture<T> future, T value, Throwable error) {
+    return error == null ? future.complete(value) : future.completeExceptionally(error);
+  }
+
+  static Throwable unwrap(Throwable error) {
+    boolean wrapped = error instanceof CompletionException && error.getCause() != null;
+    return wrapped ? error.getCause() : error;
+  }
+
+  /** Throws what another thread caught, whose type the compiler cannot know. */
+  @SuppressWarnings("unchecked")
+  static <E extends Throwable> RuntimeException rethrow(Throwable error) throws E {
+    throw (E) error;
+  }
+}

@@ -1,0 +1,77 @@
+'use strict';
+// The stream of circuit states from the agent.
+
+const { BODY_LENGTH_MAX, warn } = require('./agent');
+
+const SILENCE_MS = 5000;
+const RECONNECT_MIN_MS = 50;
+const RECONNECT_MAX_MS = 1000;
+
+class Watch {
+  #agent;
+  #admissions = [];
+  #connection = null;
+  #timer;
+  #backoffMs = RECONNECT_MIN_MS;
+  #closed = false;
+
+  constructor(agent) {
+    this.#agent = agent;
+  }
+
+  /** Reconnects with one more circuit. The known states stay in force meanwhile. */
+  add(admission) {
+    this.#admissions.push(admission);
+    this.#reopen(0);
+  }
+
+  close() {
+    this.#closed = true;
+    this.#failOpen();
+  }
+
+  #reopen(delayMs) {
+    this.#connection?.abort();
+    clearTimeout(this.#timer);
+    if (this.#closed) return;
+    this.#timer = setTimeout(() => {
+      this.#connection = new AbortController();
+      const { signal } = this.#connection;
+      this.#stream(signal).catch((error) => signal.aborted || this.#fail(error.message));
+    }, delayMs).unref();
+  }
+
+  #fail(cause) {
+    if (this.#backoffMs === RECONNECT_MIN_MS) {
+      warn(`cannot watch the agent, allowing all calls: ${cause}`);
+    }
+    this.#failOpen();
+  }
+
+  #failOpen() {
+    for (const admission of this.#admissions) admission.disconnect();
+    this.#reopen(this.#backoffMs * (1 + Math.random()) / 2);
+    this.#backoffMs = Math.min(this.#backoffMs * 2, RECONNECT_MAX_MS);
+  }
+
+  async #stream(signal) {
+    this.#timer = setTimeout(() => this.#fail('the agent is silent'), SILENCE_MS).unref();
+    const names = this.#admissions.map(({ name }) => encodeURIComponent(name));
+    const path = `/v1/watch?circuits=${names.join(',')}`;
+    let partial = '';
+    for await (const chunk of await this.#agent.send(path, { signal, background: true })) {
+      if (signal.aborted) return;
+      const lines = (partial + chunk).split('\n');
+      partial = lines.pop();
+      if (partial.length > BODY_LENGTH_MAX) throw new Error('a line is too long');
+      if (lines.length === 0) continue;
+      const { circuits } = JSON.parse(lines.at(-1)); // Each line is a full snapshot.
+      for (const admission of this.#admissions) admission.update(circuits[admission.name]);
+      this.#backoffMs = RECONNECT_MIN_MS;
+      this.#timer.refresh();
+    }
+    throw new Error('the agent closed the connection');
+  }
+}
+
+module.exports = { Watch };

@@ -1,0 +1,141 @@
+'use strict';
+// Sets states and reads counts directly. The conformance suite covers the agent's protocol.
+
+const assert = require('node:assert/strict');
+const { execFile } = require('node:child_process');
+const { once } = require('node:events');
+const path = require('node:path');
+const { test } = require('node:test');
+const { promisify } = require('node:util');
+const express = require('express');
+const regent = require('regent-client');
+
+const internal = (name) => require(path.join(require.resolve('regent-client'), '../lib', name));
+const { Admission } = internal('admission');
+const { Circuit } = internal('circuit');
+const { Counters, Outcome } = internal('reporter');
+const { RetryBudget } = internal('retry');
+
+const RETRIES = {
+  max_concurrency: 1,
+  retries: { max: 2, backoff_ms: 1, max_backoff_ms: 1, on: ['error', '5xx'] },
+  retry_budget: { ratio: 1, min_per_second: 100 },
+};
+const never = () => new Promise(() => {});
+const count = (items, field, value) =>
+  items.reduce((n, item) => n + (item[field] === value ? item.count : 0), 0);
+
+function setUp(state, request) {
+  const admission = new Admission('payments', { request }, { expedite() {} });
+  admission.update(state);
+  const drain = (field, value = true) => {
+    const items = [];
+    admission.counters.drain(items);
+    return count(items, field, value);
+  };
+  return { circuit: new Circuit(admission), admission, drain };
+}
+
+async function serve(t, handler) {
+  const server = express().set('env', 'test').use(handler).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+test('import and require yield the same exports', async () => {
+  const imported = await import('regent-client');
+  for (const name of Object.keys(regent)) assert.equal(imported[name], regent[name]);
+});
+
+test('wrap passes this and arguments, and retries unless excluded', async () => {
+  const { circuit, drain } = setUp({ settings: RETRIES });
+  assert.equal(await circuit.wrap(String.prototype.repeat).call('a', 2), 'aa');
+  for (const [options, failures] of [[{}, 3], [{ retry: false }, 1], [{ isFailure() {} }, 0]]) {
+    await assert.rejects(circuit.wrap(JSON.parse, () => options)('{'), SyntaxError);
+    assert.equal(drain('ok', false), failures);
+  }
+});
+
+test('an abort is neutral unless it is a timeout, and frees the slot', async () => {
+  const { circuit, drain } = setUp({ settings: RETRIES });
+  for (const [name, ...outcome] of [['AbortError', 'neutral'], ['TimeoutError', 'ok', false]]) {
+    const controller = new AbortController();
+    const call = circuit.call(never, { signal: controller.signal });
+    await assert.rejects(circuit.call(never), regent.ConcurrencyLimitError);
+    controller.abort(new DOMException('', name));
+    await assert.rejects(call, { name });
+    assert.equal(drain(...outcome), 1);
+  }
+});
+
+test('one probe is requested at a time, and none after a denial', async () => {
+  const state = { admit: 0, probe: true };
+  let checks = 0;
+  const { circuit, admission } = setUp(state, async () => ({ allow: ++checks > 1 }));
+  const rejects = () => assert.rejects(circuit.call(() => 1), regent.CircuitOpenError);
+  await Promise.all([rejects(), rejects()]).then(rejects);
+  admission.update(state);
+  assert.equal(await circuit.call(() => checks), 2);
+});
+
+test('fetch repeats only bodies that can be replayed', async (t) => {
+  const url = await serve(t, (request, response) => request.pipe(response.status(503)));
+  const { circuit, drain } = setUp({ settings: RETRIES });
+  const init = { method: 'POST', headers: { 'Idempotency-Key': '1' }, body: 'body' };
+  const stream = { ...init, body: new Blob(['body']).stream(), duplex: 'half' };
+  for (const [attempts, ...args] of [[3, url, init], [1, url, stream], [1, new Request(url, init)]]) {
+    assert.equal(await (await circuit.fetch(...args)).text(), 'body');
+    assert.equal(drain('ok', false), attempts);
+  }
+});
+
+test('the deadline and the signal also end a response body', async (t) => {
+  const url = await serve(t, (request, response) => response.write('.'));
+  const controller = new AbortController();
+  const text = (await setUp({}).circuit.fetch(url, { signal: controller.signal })).text();
+  controller.abort();
+  await assert.rejects(text);
+  const { circuit } = setUp({ settings: { timeout_ms: 100 } });
+  await assert.rejects(circuit.fetch(url).then((response) => response.text()));
+});
+
+test('Express turns a rejection into a 503, which the middleware reports', async (t) => {
+  const items = [];
+  const agent = await serve(t, [express.json(), (request, response) => {
+    items.push(...request.body.outcomes ?? []);
+    response.json({});
+  }]);
+  const client = new regent.Client({ url: agent });
+  const url = await serve(t, [client.middleware('web'), setUp({ admit: 0 }).circuit.wrap(never)]);
+  while (items.length === 0) {
+    assert.equal((await fetch(url)).status, 503);
+    await client.flush();
+  }
+  await client.close();
+  assert.equal(items[0].ok, false);
+});
+
+test('a hanging agent does not keep the process alive', async (t) => {
+  const script = `const regent = require('regent-client');
+    regent.middleware('web');
+    regent.circuit('payments').wrap(() => 1)();`;
+  const env = { ...process.env, REGENT_AGENT_URL: await serve(t, never) };
+  await promisify(execFile)(process.execPath, ['-e', script], { env, timeout: 120_000 });
+});
+
+test('the budget forgets old requests', () => {
+  const budget = new RetryBudget();
+  const settings = { ratio: 1, min_per_second: 0 };
+  budget.deposit(0);
+  budget.deposit(0);
+  assert.ok(budget.withdraw(9000, settings) && !budget.withdraw(11_000, settings));
+});
+
+test('the buffer is bounded', () => {
+  const counters = new Counters({});
+  const items = [];
+  for (let i = 0; i < 2050; i++) counters.record(Outcome.OK, i, false, 100);
+  assert.equal(counters.drain(items), 2);
+  assert.ok(Math.abs(items[0].duration_ms - 100) < 2.5);
+});

@@ -1,0 +1,30 @@
+"""Circuit breaking, timeouts, retry budgets and request metrics through a Regent agent."""
+import importlib
+from typing import TYPE_CHECKING
+
+from ._admission import request_context
+from ._call import remaining
+from ._circuit import Circuit, circuit
+from ._client import Client, default_client
+from ._errors import CallTimeoutError, CircuitOpenError, ConcurrencyLimitError, RejectedError
+from ._middleware import ASGIMiddleware, WSGIMiddleware
+
+__all__ = [
+    "ASGIMiddleware", "CallTimeoutError", "Circuit", "CircuitOpenError", "Client",
+    "ConcurrencyLimitError", "RejectedError", "WSGIMiddleware", "circuit", "default_client",
+    "remaining", "request_context",
+]
+
+# These are imported on first use, because requests and httpx are optional.
+_OPTIONAL = {"CircuitAdapter": "._requests", "CircuitTransport": "._httpx",
+             "AsyncCircuitTransport": "._httpx"}
+
+if TYPE_CHECKING:
+    from ._httpx import AsyncCircuitTransport as AsyncCircuitTransport
+    from ._httpx import CircuitTransport as CircuitTransport
+    from ._requests import CircuitAdapter as CircuitAdapter
+else:
+    def __getattr__(name):
+        if name not in _OPTIONAL:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(importlib.import_module(_OPTIONAL[name], __name__), name)

@@ -1,0 +1,171 @@
+"""Aggregation of outcomes, and the thread that sends them in batches."""
+import math
+import os
+import threading
+from time import monotonic, sleep
+from typing import Any
+
+from ._agent import ERRORS, Agent, log
+
+FLUSH_INTERVAL_S = 0.25
+FLUSH_GAP_S = 0.025
+SIGNAL_INTERVAL_S = 1
+REPORT_TIMEOUT_S = 2
+WARNING_INTERVAL_S = 60
+ENTRIES_MAX = 2048  # Distinct outcomes per circuit or target between two flushes.
+BATCH_ITEMS_MAX = 2000
+ITEM_COUNT_MAX = 1_000_000
+DURATION_MIN_S = 1e-5
+DURATION_MAX_MS = 86_400_000
+BUCKETS_PER_DOUBLING = 16  # Each is 4.4% wide.
+
+FIELDS = {"ok": {"ok": True}, "failed": {"ok": False}, "neutral": {"neutral": True},
+          "overload": {"ok": False, "overload": True}}
+
+
+class Counters:
+    """The calls of one circuit or target in this process. Hold `lock` to change them."""
+
+    def __init__(self, kind: str, name: str) -> None:
+        self.subject = {kind: name}
+        self.lock = threading.RLock()  # A finalizer or signal handler may end a call.
+        self.in_flight = self.rejected = self.dropped = 0
+        self.started: dict[int | None, int] = {}
+        self._ended: dict[tuple[str, int | None, bool, int], int] = {}
+
+    def record(self, outcome: str, generation: int | None, retry: bool, seconds: float) -> None:
+        """Counts an attempt. `outcome` is a key of FIELDS."""
+        bucket = 0
+        if seconds > DURATION_MIN_S:
+            bucket = round(math.log2(seconds / DURATION_MIN_S) * BUCKETS_PER_DOUBLING)
+        key = (outcome, generation, retry, bucket)
+        try:
+            self._ended[key] += 1
+        except KeyError:
+            if len(self._ended) < ENTRIES_MAX:
+                self._ended[key] = 1
+            else:
+                self.dropped += 1
+
+    def drain(self) -> tuple[list[dict[str, Any]], int]:
+        """Resets the counts. Returns them as items, and the number of dropped outcomes."""
+        with self.lock:
+            started, ended, self.started, self._ended = self.started, self._ended, {}, {}
+            rejected, dropped, self.rejected, self.dropped = self.rejected, self.dropped, 0, 0
+        items: list[dict[str, Any]] = []
+
+        def add(count: int, generation: int | None, **fields: object) -> None:
+            if generation is not None:
+                fields["generation"] = generation
+            for left in range(count, 0, -ITEM_COUNT_MAX):
+                items.append({**self.subject, **fields, "count": min(left, ITEM_COUNT_MAX)})
+
+        for generation, count in started.items():
+            add(count, generation, started=True)
+        for (outcome, generation, retry, bucket), count in ended.items():
+            duration_ms = 1000 * DURATION_MIN_S * 2 ** (bucket / BUCKETS_PER_DOUBLING)
+            add(count, generation, duration_ms=min(round(duration_ms, 4), DURATION_MAX_MS),
+                **FIELDS[outcome], **({"retry": True} if retry else {}))
+        add(rejected, None, rejected=True)
+        return items, dropped
+
+
+class Target(Counters):
+    """The requests that a server handles, and the time average of those in flight."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__("target", name)
+        self._since = self._changed = monotonic()
+        self._integral = 0.0
+
+    def begin(self) -> float:
+        """Counts a request as in flight, and returns the start time for end()."""
+        with self.lock:
+            return self._advance(1)
+
+    def end(self, start: float, ok: bool) -> None:
+        with self.lock:
+            self.record("ok" if ok else "failed", None, False, self._advance(-1) - start)
+
+    def average(self) -> float:
+        """Returns the mean number of requests in flight since the previous call."""
+        with self.lock:
+            now = self._advance(0)
+            mean = self._integral / (now - self._since) if now > self._since else self.in_flight
+            self._since, self._integral = now, 0.0
+            return mean
+
+    def _advance(self, change: int) -> float:
+        now = monotonic()
+        self._integral += self.in_flight * (now - self._changed)
+        self._changed = now
+        self.in_flight += change
+        return now
+
+
+class Reporter:
+    """Sends each count at most once, so that the agent never counts a call twice."""
+
+    def __init__(self, agent: Agent) -> None:
+        self.sources: list[Counters] = []
+        self.urgent = threading.Event()
+        self.dropped = 0
+        self._agent = agent
+        self._id = os.urandom(8).hex()
+        self._flush_lock = threading.RLock()
+        self._closed = False
+        self._next_warning = 0.0
+        threading.Thread(target=self._run, name="regent-reporter", daemon=True).start()
+
+    def close(self) -> None:
+        self._closed = True
+        self.flush()
+
+    def flush(self) -> None:
+        with self._flush_lock:
+            items = []
+            for counters in self.sources:
+                drained, dropped = counters.drain()
+                items += drained
+                self._drop(dropped, "the buffer is full")
+            while items:
+                try:
+                    result = self._agent.request(
+                        "/v1/outcomes", {"outcomes": items[:BATCH_ITEMS_MAX]}, REPORT_TIMEOUT_S)
+                    self._drop(result.get("dropped", 0), result)
+                except ERRORS as error:
+                    self._drop(sum(i["count"] for i in items if "started" not in i), error)
+                    return
+                del items[:BATCH_ITEMS_MAX]
+
+    def _drop(self, count: int, cause: object) -> None:
+        self.dropped += count
+        if count:
+            self._warn(f"cannot report outcomes to the Regent agent: dropped={self.dropped}", cause)
+
+    def _warn(self, message: str, cause: object) -> None:
+        if monotonic() >= self._next_warning:
+            self._next_warning = monotonic() + WARNING_INTERVAL_S
+            log.warning("%s error=%s", message, cause)
+
+    def _signal(self) -> None:
+        try:
+            for target in self.sources:
+                if isinstance(target, Target):
+                    body = {**target.subject, "source": self._id, "in_flight": target.average()}
+                    self._agent.request("/v1/signals", body, REPORT_TIMEOUT_S)
+        except ERRORS as error:
+            self._warn("cannot report in-flight requests to the Regent agent:", error)
+
+    def _run(self) -> None:
+        next_signal = monotonic() + SIGNAL_INTERVAL_S
+        while True:
+            self.urgent.wait(min(FLUSH_INTERVAL_S - FLUSH_GAP_S, next_signal - monotonic()))
+            self.urgent.clear()
+            if self._closed:
+                return
+            self.flush()
+            if monotonic() >= next_signal:
+                next_signal = monotonic() + SIGNAL_INTERVAL_S
+                self._signal()
+            sleep(FLUSH_GAP_S)

@@ -1,0 +1,85 @@
+"""The thread that streams circuit states from the agent."""
+import json
+import os
+import random
+import socket
+import threading
+from contextlib import closing, suppress
+from urllib.parse import quote
+
+from ._admission import Admission
+from ._agent import BODY_BYTES_MAX, ERRORS, Agent, log
+
+SILENCE_S = 5
+RECONNECT_MIN_S = 0.05
+RECONNECT_MAX_S = 1.0
+
+
+class Watch:
+    """Keeps `circuits` up to date over one connection."""
+
+    def __init__(self, agent: Agent, circuits: dict[str, Admission]) -> None:
+        self._agent = agent
+        self._circuits = circuits
+        self._socket: socket.socket | None = None
+        self._reopen = threading.Event()
+        self._closed = False
+        self._backoff = RECONNECT_MIN_S
+        threading.Thread(target=self._run, name="regent-watch", daemon=True).start()
+
+    def reopen(self) -> None:
+        """Reconnects with the current names. The known states stay in force meanwhile."""
+        stream = self._socket
+        self._reopen.set()
+        if stream:
+            with suppress(OSError):
+                # SSLSocket's own method would discard the TLS state under the other thread.
+                socket.socket.shutdown(stream, socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        self._closed = True
+        self.reopen()
+
+    def abandon(self) -> None:
+        """Closes a child's copy of the socket without ending the parent's stream."""
+        if self._socket:
+            with suppress(OSError):
+                os.close(self._socket.detach())
+
+    def _run(self) -> None:
+        while not self._closed:
+            if not self._circuits:
+                self._reopen.wait()
+            self._reopen.clear()
+            try:
+                self._stream()
+            except ERRORS as error:
+                if self._reopen.is_set():
+                    continue
+                if self._backoff == RECONNECT_MIN_S:
+                    log.warning("cannot watch the Regent agent, allowing all calls: %s", error)
+                self._fail_open()
+                self._reopen.wait(self._backoff * random.uniform(0.5, 1))
+                self._backoff = min(self._backoff * 2, RECONNECT_MAX_S)
+        self._fail_open()
+
+    def _fail_open(self) -> None:
+        for admission in self._circuits.copy().values():
+            admission.disconnect()
+
+    def _stream(self) -> None:
+        if self._closed:
+            return
+        with closing(self._agent.connect(SILENCE_S)) as connection:
+            self._socket = connection.sock
+            circuits = self._circuits.copy()
+            names = ",".join(quote(name, safe="") for name in circuits)
+            with self._agent.send(connection, f"/v1/watch?circuits={names}") as response:
+                while not self._reopen.is_set():
+                    line = response.readline(BODY_BYTES_MAX)
+                    if not line:
+                        raise OSError("the agent closed the connection")
+                    states = json.loads(line)["circuits"]
+                    for name, admission in circuits.items():
+                        admission.update(states.get(name))
+                    self._backoff = RECONNECT_MIN_S

@@ -1,0 +1,212 @@
+"""Sets states and reads counts directly. The conformance suite covers the agent's protocol."""
+import asyncio
+import contextlib
+import http.server
+import json
+import multiprocessing
+import pickle
+import queue
+import threading
+import time
+
+import flask
+import httpx
+import pytest
+import regent
+import requests
+from regent._reporter import ENTRIES_MAX, Counters
+from regent._retry import RetryBudget, parse_retry_after
+from starlette.applications import Starlette
+from starlette.responses import Response
+from starlette.routing import Route
+
+RETRIES = {"max_concurrency": 1, "retry_budget": {"ratio": 1, "min_per_second": 100},
+           "retries": {"max": 2, "backoff_ms": 1, "max_backoff_ms": 1, "non_idempotent": False,
+                       "on": ["connect_failure", "error", "5xx"]}}
+REFUSED = "http://127.0.0.1:1"
+reports = queue.Queue()
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.path == "/v1/outcomes":
+            reports.put(json.loads(body)["outcomes"])
+        with contextlib.suppress(OSError):
+            if self.path == "/hang":
+                self.rfile.read()
+            self.send_response(503 if self.path == "/503" else 200)
+            self.end_headers()
+            self.wfile.write(body)
+            while self.path == "/drip":
+                self.wfile.write(b".")
+                time.sleep(0.01)
+
+
+@pytest.fixture(scope="module")
+def url():
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.server_port}"
+
+
+@pytest.fixture
+def client(monkeypatch):
+    """Installs a default client whose threads do nothing."""
+    monkeypatch.setattr("regent._watch.Watch._run", lambda self: None)
+    monkeypatch.setattr("regent._reporter.Reporter._run", lambda self: None)
+    with contextlib.closing(regent.Client(REFUSED)) as instance:
+        monkeypatch.setattr("regent._client._default", instance)
+        yield instance
+
+
+@pytest.fixture
+def admission(client):
+    return client._admission("payments")
+
+
+def drain(counters, **fields):
+    assert counters.in_flight == 0
+    return sum(item["count"] for item in counters.drain()[0] if fields.items() <= item.items())
+
+
+def post_requests(url, content=b"", headers=None):
+    with requests.Session() as session:
+        session.trust_env = False
+        session.mount("http://", regent.CircuitAdapter("payments"))
+        return session.post(url, data=content, headers=headers)
+
+
+def post_httpx(url, **options):
+    with httpx.Client(transport=regent.CircuitTransport("payments"), timeout=None) as session:
+        return session.post(url, **options)
+
+
+def post_httpx_async(url, **options):
+    async def main():
+        transport = regent.AsyncCircuitTransport("payments")
+        async with httpx.AsyncClient(transport=transport, timeout=None) as session:
+            return await session.post(url, **options)
+    return asyncio.run(main())
+
+
+@pytest.mark.parametrize("post, transport_error, timeout_error", [
+    (post_requests, requests.ConnectionError, requests.Timeout),
+    (post_httpx, httpx.TransportError, httpx.TimeoutException),
+    (post_httpx_async, httpx.TransportError, httpx.TimeoutException)])
+def test_http_library_retries_times_out_and_rejects(admission, url, post, transport_error,
+                                                    timeout_error):
+    admission.update({"settings": RETRIES})
+    for headers, attempts in (({}, 1), ({"idempotency-key": "1"}, 3)):
+        assert post(url + "/503", content=b"body", headers=headers).text == "body"
+        assert drain(admission.counters, ok=False) == attempts
+    pytest.raises(transport_error, post, REFUSED)
+    assert drain(admission.counters, retry=True) == 2
+
+    admission.update({"settings": {"timeout_ms": 600_000}})
+    assert post(url, content=b"body").text == "body"
+    admission.update({"settings": {"timeout_ms": 100}})
+    for path in ("/hang", "/drip"):
+        pytest.raises(timeout_error, post, url + path)
+
+    admission.update({"admit": 0, "probe": True, "retry_after_ms": 3000})
+    error = pytest.raises(transport_error, post, url).value
+    assert isinstance(error, regent.CircuitOpenError)
+    assert pickle.loads(pickle.dumps(error)).retry_after == 3
+
+
+@pytest.mark.parametrize("post", [post_requests, post_httpx])
+def test_streamed_body_is_sent_once(admission, post):
+    admission.update({"settings": RETRIES})
+    pytest.raises((OSError, httpx.ConnectError), post, REFUSED, content=iter([b"body"]))
+    assert drain(admission.counters, started=True) == 1
+
+
+@pytest.mark.parametrize("options, failures", [
+    ({}, 3), ({"retry": False}, 1), ({"is_failure": lambda error: False}, 0)])
+def test_function_is_retried_unless_excluded(admission, options, failures):
+    @regent.circuit("payments", **options)
+    async def fail():
+        raise ValueError
+
+    admission.update({"settings": RETRIES})
+    pytest.raises(ValueError, regent.circuit("payments", **options)(int), "ten")
+    pytest.raises(ValueError, asyncio.run, fail())
+    assert drain(admission.counters, ok=False) == 2 * failures
+
+
+def test_late_result_is_returned_but_counts_as_a_failure(admission):
+    admission.update({"settings": {"timeout_ms": 10}})
+    assert regent.circuit("payments").call(lambda: time.sleep(regent.remaining() + 0.01) or 7) == 7
+    assert drain(admission.counters, ok=False) == 1
+    assert regent.remaining() is None
+
+
+@pytest.mark.parametrize("state, neutral", [({}, 1), ({"admit": 0, "probe": True}, 0)])
+def test_cancellation_releases_everything_and_checks_do_not_block(admission, state, neutral):
+    async def main():
+        task = asyncio.create_task(regent.circuit("payments").call_async(asyncio.Event().wait))
+        await asyncio.sleep(0)
+        task.cancel()
+        await asyncio.wait([task])
+        answered.set()
+
+    answered = threading.Event()
+    admission.ask = lambda check: answered.wait()
+    admission.update(state)
+    asyncio.run(main())
+    assert drain(admission.counters, neutral=True) == neutral and not admission.probing
+
+
+def test_multiprocessing_child_gets_new_locks_and_flushes(client, url):
+    with contextlib.closing(regent.Client(url)) as own:
+        function = regent.circuit("payments", client=own)(lambda: 1)
+        function()
+        child = multiprocessing.get_context("fork").Process(target=function, daemon=True)
+        counters = own._admission("payments").counters
+        counters.lock = threading.Lock()
+        with counters.lock:
+            child.start()
+        assert [item["count"] for item in reports.get(timeout=120)] == [1, 1]
+
+
+def test_wsgi_request_lasts_until_its_body_ends(client):
+    app = flask.Flask(__name__)
+    app.get("/<int:status>")(lambda status: (iter(["a", "b"]), status))
+    app.wsgi_app = regent.WSGIMiddleware(app.wsgi_app, "web")
+    for status in (404, 500):
+        with app.test_client().get(f"/{status}"):
+            assert client._target("web").in_flight == 1
+        assert drain(client._target("web"), ok=status < 500) == 1
+
+
+@pytest.mark.parametrize("status, ok", [("404", True), ("503", False), ("exception", False)])
+def test_asgi_request_is_counted_once(client, status, ok):
+    async def respond(request):
+        return Response(status_code=int(status))
+
+    app = Starlette(routes=[Route("/", respond)])
+    app.add_middleware(regent.ASGIMiddleware, target="web")
+    transport = httpx.ASGITransport(app, raise_app_exceptions=False)
+    asyncio.run(httpx.AsyncClient(transport=transport).get("http://web/"))
+    assert drain(client._target("web"), ok=ok) == 1
+
+
+def test_budget_forgets_old_requests():
+    budget = RetryBudget()
+    budget.deposit(0)
+    budget.deposit(0)
+    assert budget.withdraw(9, 1, 0) and not budget.withdraw(11, 1, 0)
+
+
+def test_retry_after_may_be_a_date_or_invalid():
+    assert parse_retry_after("Fri, 01 Jan 2100 00:00:00 GMT") > 10
+    assert [parse_retry_after(text) for text in ("2", "-1", "nan", "²", "")] == [2, 0, 0, 0, 0]
+
+
+def test_buffer_is_bounded():
+    counters = Counters("circuit", "payments")
+    for generation in range(ENTRIES_MAX + 2):
+        counters.record("ok", generation, False, 0.1)
+    items, dropped = counters.drain()
+    assert dropped == 2 and items[0]["duration_ms"] == pytest.approx(100, rel=0.025)
