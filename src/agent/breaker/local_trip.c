@@ -12,6 +12,7 @@
 
 enum {
 	TIMING_SLACK_MS = 100, /* A caller may start timing before its check. */
+	SUPERSEDED_S = 3, /* How long a trip is still reported after the circuit opens. */
 	REASON_MAX = 128,
 };
 
@@ -27,6 +28,7 @@ struct local_trip {
 	struct call_counts batch; /* Outcomes since the last commit. */
 	struct call_counts collected; /* A collector's counts in this second. */
 	uint64_t generation, opens;
+	uint64_t superseded_run; /* The run of a trip that the circuit's own state ended. */
 	int64_t refused_ns; /* When the policy last refused to open. */
 	struct arena *arena; /* Backs `frozen`; NULL before the first evaluation. */
 	struct value frozen;
@@ -102,6 +104,8 @@ local_advance(struct breakers *breakers, struct local_trip *local,
 	enum row_state from = local->trip.state;
 
 	local->enabled = is_enabled(breakers, local, row, now_ns);
+	if (local->enabled || from != ROW_CLOSED)
+		local->superseded_run = local->enabled ? 0 : local->trip.run;
 	if (local->enabled && !mode_is_expired(breakers, row, now_ns))
 		schedule = get_schedule(breakers, row);
 	if (!local->enabled || (row->state == ROW_CLOSED && local->trip.schedule.since_ns != 0))
@@ -268,6 +272,22 @@ local_trip_refresh(struct breakers *breakers, int64_t now_ns)
 		    (uint64_t)((next_ns - now_ns) / NS_PER_MS + 1), 0);
 }
 
+/* Returns the run of failures that the controllers should know of, or 0. */
+static uint64_t
+reported_run(const struct breakers *breakers, const struct local_trip *local,
+    const struct row_circuit *row, int64_t now_ns)
+{
+	/* The circuit may open on its error rate before the trip has been reported. */
+	if (row->state == ROW_OPEN && !local->enabled &&
+	    now_ns - local->trip.since_ns < SUPERSEDED_S * NS_PER_S)
+		return local->superseded_run;
+	/* Without calls to use as probes, the run becomes outdated. */
+	if (local->trip.state == ROW_CLOSED || row->state != ROW_CLOSED ||
+	    now_ns > local_trip_get(breakers, str_from_c(local->key)).until_ns)
+		return 0;
+	return local->trip.run;
+}
+
 void
 local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 {
@@ -278,6 +298,7 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 	while ((e = map_next(&breakers->trips, &i)) != NULL) {
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 		struct local_trip *local = e->data;
+		uint64_t run;
 
 		if (!row->known) {
 			IGNORE_RESULT(map_delete(&breakers->trips, e->key));
@@ -286,12 +307,10 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 		}
 		read_settings(breakers, local, row);
 		local_commit(breakers, local, &local->collected, now_ns);
-		/* Without calls to use as probes, the run of failures becomes outdated. */
-		if (local->trip.state == ROW_CLOSED || row->state != ROW_CLOSED ||
-		    now_ns > local_trip_get(breakers, e->key).until_ns)
-			continue;
-		buckets_add_probes(breakers->buckets, e->key, TRIP_GENERATION, 0,
-		    MIN(local->trip.run, (uint64_t)OUTCOME_COUNT_MAX), report_s);
+		run = MIN(reported_run(breakers, local, row, now_ns), (uint64_t)OUTCOME_COUNT_MAX);
+		if (run != 0)
+			buckets_add_probes(breakers->buckets, e->key, TRIP_GENERATION, 0, run,
+			    report_s);
 	}
 	local_trip_refresh(breakers, now_ns);
 }

@@ -17,7 +17,7 @@ enum {
 	REASSIGN_S = 60, /* Lifetime of a schedule, in case its agents have their own fault. */
 	/* Time between the turns of several agents, relative to `open_ms`. It is shorter,
 	 * because a success takes seconds to reach the others. */
-	TURN_PERCENT = 70,
+	TURN_PERCENT = 80,
 	SURGE_S = 2, /* Window for the current demand. */
 	GOODPUT_MIN = 5, /* Calls per second too few to indicate capacity. */
 };

@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "agent/breaker/internal.h"
 #include "decision/breaker/trip.h"
 
 #define KEY "eu/shop/circuit/payments"
@@ -328,6 +329,25 @@ agent_probes_in_its_turn_and_recovers_before_the_fleet(void **state)
 }
 
 static void
+trip_is_reported_after_the_circuit_has_opened(void **state)
+{
+	struct fixture fixture;
+	struct value buckets;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	report(&fixture, 0, 7, NOW_S);
+	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000");
+	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
+	assert_int_equal(local_breaker_get(fixture.breakers, STR(KEY)).state, ROW_CLOSED);
+	local_trip_flush(fixture.breakers, 0, NOW_S);
+	buckets = buckets_flush(fixture.breakers->buckets, fixture.arena, NOW_S + 1);
+	assert_int_equal(buckets.len, 1);
+	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0), 7);
+	fixture_stop(&fixture);
+}
+
+static void
 trip_needs_a_policy_that_rejects_all_calls(void **state)
 {
 	static const struct {
@@ -421,6 +441,7 @@ main(void)
 		cmocka_unit_test(collector_counts_trip_after_a_second),
 		cmocka_unit_test(trip_yields_to_the_operator_and_the_controllers),
 		cmocka_unit_test(agent_probes_in_its_turn_and_recovers_before_the_fleet),
+		cmocka_unit_test(trip_is_reported_after_the_circuit_has_opened),
 		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
 		cmocka_unit_test(new_schedule_has_no_missed_turns),
 		cmocka_unit_test(random_failures_rarely_trip),
