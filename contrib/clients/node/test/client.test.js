@@ -38,7 +38,10 @@ function setUp(state, request) {
 
 async function serve(t, handler) {
   const server = express().set('env', 'test').use(handler).listen(0, '127.0.0.1');
-  t.after(() => server.close().closeAllConnections());
+  t.after(() => {
+    server.close();
+    server.closeAllConnections();
+  });
   await once(server, 'listening');
   return `http://127.0.0.1:${server.address().port}`;
 }
