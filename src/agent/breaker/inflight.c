@@ -37,7 +37,7 @@ enum {
 	MAXIMUM_PERIOD_S =
 	    300, /* The duration maxima cover this period and the previous one. */
 	LATE_SUCCESS_S = 10, /* A hung call's success applies this much longer than it took. */
-	RELIABLE_DIVISOR = 100, /* Reliable callers lose at most one outcome in this many. */
+	RELIABLE_DIVISOR = 500, /* Reliable callers lose at most one outcome in this many. */
 	TRACKER_IDLE_S = 600,
 };
 
@@ -238,7 +238,7 @@ match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
 			struct cohort *cohort = &tracker->cohorts.items[
 			    match == MATCH_NEXT_OLDER ? tracker->cohorts.n - 1 - i : i];
 			uint32_t open = MIN(cohort_open_calls(cohort, wanted), n);
-			uint32_t admitted = MIN(open, cohort->admitted);
+			uint32_t admitted = MIN(open - MIN(open, cohort->hung), cohort->admitted);
 			int64_t older = (int64_t)circuit_ticks_since(cohort->tick, now_ns) - age;
 
 			if (open == 0 || (match == MATCH_SAME_AGE && llabs(older) > 1) ||
@@ -392,8 +392,7 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
 	}
 }
 
-/* Counts a classified cohort's hung calls. Its other open API calls are given
- * up, so that lost outcomes do not look like a queue. */
+/* Counts a classified cohort's hung calls. Only some may have counted as admitted. */
 static void
 count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool shm,
     int64_t now_s)
@@ -405,10 +404,7 @@ count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool 
 	if (cohort->hung > counted)
 		buckets_add_hung(buckets, key, cohort->generation, cohort->hung - counted,
 		    false, now_s);
-	if (cohort->admitted > counted)
-		buckets_add_abandoned(buckets, key, cohort->generation,
-		    cohort->admitted - counted, now_s);
-	cohort->admitted = 0;
+	cohort->admitted -= MIN(counted, cohort->admitted);
 }
 
 static void

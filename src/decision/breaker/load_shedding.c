@@ -235,12 +235,18 @@ throttle_close_if_only_slow(struct breaker_ctx *m)
 	int64_t now = tick_s(m);
 	struct metric_flow f;
 	uint64_t late = 0;
+	bool overdue;
 
 	if (m->input->settings->ramp_s >= 0 || m->input->per_instance ||
 	    m->breaker->failures_before <= 0 || !m->input->evidence.warm)
 		return false;
 	f = sum_last(m, 2);
-	if (f.succeeded <= f.good || f.succeeded < f.ended - f.ended / 10)
+	/* A probe can outlast its round without ever counting as late. */
+	overdue = f.succeeded != 0 && m->breaker->n_decreases != 0 &&
+	    (m->breaker->state == ROW_OPEN ||
+		sum(m, flows(m)->current, now - 2, now).succeeded == 0) &&
+	    m->input->probes_ok == 0 && sum_last(m, SLOW_MEMORY_S).failed == 0;
+	if ((f.succeeded <= f.good && !overdue) || f.succeeded < f.ended - f.ended / 10)
 		return false;
 	/* An overloaded dependency answers at a lower rate than it was called. */
 	for (int64_t s = now - SLOW_MEMORY_S; s <= now; s++)
@@ -552,13 +558,16 @@ static void
 decrease_limit(struct breaker_ctx *m, bool fails, bool queued)
 {
 	struct breaker *b = m->breaker;
+	double goodput = MAX(peak_goodput(m, 8, 4), b->limit / 2);
 
-	b->peak_goodput = rounded(MAX(peak_goodput(m, 8, 4), b->limit / 2));
+	/* A brief stall also builds a queue, and must not erase a known capacity. */
+	b->peak_goodput = rounded(fails ? goodput : MAX(goodput,
+	    peak_goodput(m, seconds_since(m, b->since_ns / NS_PER_S), 6)));
 	b->n_increases = 0;
 	b->n_decreases += fails;
 	b->grow_ns = m->input->tick_ns + (queued ? 0 : HOLD_S) * NS_PER_S;
 	b->backlog_since_ns = m->input->tick_ns + (PROPAGATION_S + 2) * NS_PER_S;
-	set_limit(m, (queued || b->n_decreases > 1 ? 0.88 : 0.97) * b->peak_goodput,
+	set_limit(m, (queued || b->n_decreases > 1 ? 0.88 : 0.97) * goodput,
 	    fails ? "calls fail" : "calls are queuing up");
 }
 

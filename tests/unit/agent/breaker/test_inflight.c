@@ -362,6 +362,14 @@ api_calls_count_as_admitted_when_they_start(void **state)
 		assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &outcome, s + i));
 		assert_int_equal(close_second(&fixture, s + i).flow.admitted, i == 0 ? 10 : 0);
 	}
+	/* Overdue calls must not end: the controller would take that for timeouts. */
+	for (s += 2; s < BEGIN_S + 30; s++) {
+		unsigned tick = circuit_tick(S(s));
+
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, tick, 50);
+		inflight_count_admitted(fixture.breakers, STR(KEY), 3, tick, 50, s);
+		assert_int_equal(close_second(&fixture, s).flow.ended, 0);
+	}
 	fixture_stop(&fixture);
 }
 

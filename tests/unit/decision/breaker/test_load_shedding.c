@@ -513,6 +513,24 @@ one_burst_of_late_calls_changes_nothing(void **state)
 	bench_free(loop.b);
 }
 
+static void
+probe_that_succeeds_after_its_round_closes(void **state)
+{
+	struct loop loop = loop_new();
+	struct bench *b = loop.b;
+
+	UNUSED(state);
+	b->breaker = (struct breaker){ .state = ROW_OPEN, .failures_before = 1,
+		.n_decreases = 1, .open_until_ns = b->input.tick_ns + S(5) };
+	tick(b);
+	assert_int_equal(b->breaker.state, ROW_OPEN);
+	b->flows.all[WINDOW_EXACT_S - 1] = (struct metric_flow){ .good = 5, .succeeded = 5,
+		.ended = 5 };
+	tick(b);
+	assert_int_equal(b->breaker.state, ROW_CLOSED);
+	bench_free(b);
+}
+
 /* Share set by the policy */
 
 static void
@@ -645,6 +663,7 @@ main(void)
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
 		cmocka_unit_test(distant_stored_times_take_bounded_work),
 		cmocka_unit_test(one_burst_of_late_calls_changes_nothing),
+		cmocka_unit_test(probe_that_succeeds_after_its_round_closes),
 		cmocka_unit_test(policy_can_set_the_share),
 		cmocka_unit_test(random_histories_recover),
 		cmocka_unit_test(
