@@ -592,7 +592,7 @@ increase_limit(struct breaker_ctx *m)
 static void
 reopen(struct breaker_ctx *m, struct metric_flow f, const char *reason)
 {
-	m->breaker->failures_before = rounded(failure_ratio(f));
+	m->breaker->failures_before = count(f) > 0 ? rounded(failure_ratio(f)) : 1;
 	breaker_open(m, reason);
 }
 

@@ -214,6 +214,8 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 		    &flow.good) = uncounted;
 	}
 	flow_add(slot, outcome->generation, &flow);
+	/* The sums cannot describe calls that were partly counted earlier. */
+	slot->has_flows |= outcome->hung != 0 || outcome->admitted != 0;
 }
 
 void
@@ -602,9 +604,8 @@ encode_flows(struct arena *arena, struct bucket *slot,
 	flows[slot->n_flows].flow = flow_clamp(slot->others);
 	bucket->flows = flows;
 	bucket->n_flows = slot->n_flows +
-	    (slot->others.admitted + slot->others.rejected +
-		    slot->others.ended !=
-		0);
+	    (slot->others.admitted + slot->others.rejected + slot->others.late +
+		slot->others.ended != 0);
 }
 
 /* Removes the first `separator` and the rest from `*name`, and returns that rest. */

@@ -373,6 +373,22 @@ api_calls_count_as_admitted_when_they_start(void **state)
 	fixture_stop(&fixture);
 }
 
+/* A circuit that has never left the closed state has generation 0. */
+static void
+late_calls_and_answers_are_reported_without_generation(void **state)
+{
+	const struct outcome answers = { .count = 7, .hung = 7 };
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	buckets_add_hung(fixture.buckets, STR(KEY), 0, 7, true, BEGIN_S);
+	assert_int_equal(close_second(&fixture, BEGIN_S).flow.late, 7);
+	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &answers, BEGIN_S + 1));
+	assert_int_equal(close_second(&fixture, BEGIN_S + 1).flow.succeeded, 7);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -386,6 +402,7 @@ main(void)
 		cmocka_unit_test(limit_adapts_to_long_calls),
 		cmocka_unit_test(api_calls_are_matched_by_duration),
 		cmocka_unit_test(new_poller_is_not_hung),
+		cmocka_unit_test(late_calls_and_answers_are_reported_without_generation),
 		cmocka_unit_test(lost_outcomes_do_not_hang_when_traffic_pauses),
 		cmocka_unit_test(limit_adapts_when_calls_become_slow),
 		cmocka_unit_test(api_calls_count_as_admitted_when_they_start),
