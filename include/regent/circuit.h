@@ -64,7 +64,9 @@ enum regent_call {
 	REGENT_CALL_REJECTED = 4, /* Rejected by the caller; not a failure. */
 	REGENT_CALL_HEALTH = 8, /* A health check; counted separately. */
 	/* Canceled or never sent, so it is neither a success nor a failure. */
-	REGENT_CALL_NEUTRAL = 16
+	REGENT_CALL_NEUTRAL = 16,
+	REGENT_CALL_RETRY = 32, /* Not the first attempt of its request. */
+	REGENT_CALL_OVERLOAD = 64 /* Failed with a request for less load, such as 429. */
 };
 
 struct regent_circuit_decision {
@@ -87,9 +89,50 @@ struct regent_circuit_status {
 	int64_t retry_after_ms;
 	bool agent_alive; /* The agent's heartbeat is current. */
 	char name[REGENT_CIRCUIT_NAME_MAX + 1]; /* The full key. */
-	/* Settings that the policy passes to applications: JSON, or "". */
+	/* The call settings, including `custom`: JSON, or "". */
 	char settings[REGENT_CIRCUIT_SETTINGS_MAX + 1];
 };
+
+/* The result of an attempt, or of regent_circuit_call(). */
+enum regent_result {
+	REGENT_RESULT_OK = 0, /* Includes the caller's own mistakes, such as 404. */
+	REGENT_RESULT_CONNECT_FAILURE = 1, /* Nothing was sent. */
+	REGENT_RESULT_ERROR = 2, /* A reset, or any failure without a value of its own. */
+	REGENT_RESULT_TIMEOUT = 4, /* The attempt reached its deadline. */
+	REGENT_RESULT_GATEWAY_ERROR = 8, /* 502, 503 or 504. */
+	REGENT_RESULT_5XX = 16, /* Any other 5xx status. */
+	REGENT_RESULT_OVERLOAD = 32, /* 429, or a 5xx status with Retry-After. */
+	REGENT_RESULT_CANCELED = 256, /* Neither a success nor a failure. */
+	REGENT_RESULT_OPEN = 512, /* Not attempted: the circuit denied the call. */
+	REGENT_RESULT_LIMIT = 1024 /* Not attempted: max_concurrency is reached. */
+};
+
+/* A circuit's call settings; see regent-retries(7). A timeout or limit of 0 is off. */
+struct regent_call_settings {
+	uint32_t timeout_ms, max_concurrency;
+	uint32_t max_retries, backoff_ms, max_backoff_ms, per_try_timeout_ms;
+	uint32_t retry_on; /* A combination of enum regent_result failures. */
+	bool retry_non_idempotent;
+	double budget_ratio, budget_min_per_second;
+};
+
+/* Options of one call. Zero selects the defaults. */
+struct regent_call_options {
+	const char *caller; /* As in regent_circuit_check_for(); unused with `request`. */
+	size_t caller_len;
+	const char *request; /* A C string for regent_circuit_check_request(), or NULL. */
+	bool non_idempotent; /* Retry only connection failures, unless the settings differ. */
+	bool no_retry;
+};
+
+struct regent_attempt {
+	unsigned number; /* 1 for the first attempt. */
+	int64_t deadline_ns; /* On CLOCK_MONOTONIC; INT64_MAX if there is none. */
+	uint32_t retry_after_ms; /* The callback may set the service's Retry-After. */
+};
+
+/* Makes one attempt. It must give up at the deadline, and must not throw or longjmp. */
+typedef enum regent_result regent_attempt_fn(void *arg, struct regent_attempt *attempt);
 
 /* Opens a circuit by its key or by a unique suffix after a '/', such as
  * "payments" for "eu/shop/circuit/payments". `dir` is the agent's --shm-dir, or
@@ -131,6 +174,18 @@ bool regent_circuit_report(struct regent_circuit *circuit,
  * makes system calls and blocks for up to that long. */
 bool regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
     size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision);
+
+/* Checks the circuit, calls `fn` and reports the outcome, with retries as the call
+ * settings allow. It sleeps between attempts. Returns the last attempt's result, or
+ * REGENT_RESULT_OPEN or REGENT_RESULT_LIMIT with the reason in `decision`. `options`
+ * may be NULL. Threads that share a handle share its budget and concurrency limit. */
+enum regent_result regent_circuit_call(struct regent_circuit *circuit,
+    const struct regent_call_options *options, regent_attempt_fn *fn, void *arg,
+    struct regent_circuit_decision *decision);
+
+/* Reads the call settings. Without an agent, they are the last known ones. */
+void regent_circuit_get_settings(struct regent_circuit *circuit,
+    struct regent_call_settings *ret);
 
 /* Reads the circuit's status without consuming a probe permit. */
 void regent_circuit_get_status(struct regent_circuit *circuit,

@@ -48,9 +48,9 @@ open if {
 
 # Client settings, delivered through the agents. Retries make things worse while a
 # requirement is degraded.
-settings := {"retries": 0, "degraded": sort(blocking)} if {
+settings := {"retries": 0, "custom": {"degraded": sort(blocking)}} if {
 	count(blocking) > 0
-} else := {"retries": 2, "degraded": []}
+} else := {"retries": 2, "custom": {"degraded": []}}
 
 default allow := false
 

@@ -37,7 +37,7 @@ test_trips_at_the_threshold_without_degraded_services if {
 test_degraded_requirement_halves_the_threshold if {
 	results := run(["payments"], [0.04, 0.06])
 	["closed", "half_open"] == [result.state | some result in results]
-	results[1].settings == {"retries": 0, "degraded": ["payments"]}
+	results[1].settings == {"retries": 0, "custom": {"degraded": ["payments"]}}
 }
 
 test_degraded_optional_dependency_doubles_the_threshold if {

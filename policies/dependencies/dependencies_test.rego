@@ -73,7 +73,7 @@ test_degraded_requirement_disables_retries if {
 	s := dependencies.settings with input as {"service": "checkout"}
 		with data.depends as services
 		with data.external as {"services": {"degraded": ["payments"]}}
-	s == {"retries": 0, "degraded": ["payments"]}
+	s == {"retries": 0, "custom": {"degraded": ["payments"]}}
 	t := dependencies.settings with input as {"service": "checkout"}
 		with data.depends as services
 		with data.external as {}

@@ -168,7 +168,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
-guide_topics += kubernetes-metrics kubernetes-migration
+guide_topics += kubernetes-metrics kubernetes-migration retries
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
 	errors feed hook input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)

@@ -28,6 +28,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/internal.h \
 	src/decision/memory/state_codec.c \
 	src/decision/pipeline/anomaly.c \
+	src/decision/pipeline/call_settings_check.c \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
 	src/decision/pipeline/circuit_window.c \

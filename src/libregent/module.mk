@@ -1,8 +1,10 @@
 # The public C library. It exports only the symbols in libregent.map.
 lib_LTLIBRARIES += libregent.la
 libregent_la_SOURCES = \
+	src/api/row/call_settings.c \
 	src/api/shm/layout.c \
 	src/api/shm/sampling.c \
+	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
 	src/libregent/circuit/policy_check.c \
@@ -39,7 +41,7 @@ EXTRA_DIST += src/libregent/regent.pc.in
 # One manual page per header, linked under the name of each function.
 dist_man_MANS += src/libregent/regent_circuit.3 src/libregent/regent_rego.3
 circuit_links = regent_circuit_check_request.3 regent_circuit_check.3 \
-	regent_circuit_check_for.3 \
+	regent_circuit_check_for.3 regent_circuit_call.3 regent_circuit_get_settings.3 \
 	regent_circuit_close.3 regent_circuit_dropped.3 \
 	regent_circuit_get_status.3 regent_circuit_open.3 regent_circuit_report.3
 rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.3 \
@@ -78,6 +80,7 @@ $(rego_links):
 # Tests link the circuit client statically to reach its internal functions.
 noinst_LTLIBRARIES += src/libregent/libcircuit.la
 src_libregent_libcircuit_la_SOURCES = \
+	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
 	src/libregent/circuit/policy_check.c \

@@ -368,6 +368,13 @@ rego_policy_rule(const struct rego_policy *policy, size_t i)
 	return policy->rules[i];
 }
 
+const struct ast_rule *
+rego_policy_rule_ast(const struct rego_policy *policy, size_t i)
+{
+	assert(i < policy->compiled->n_rules);
+	return policy->compiled->rules[i];
+}
+
 struct rego_filter_info
 rego_policy_filter(const struct rego_policy *policy, const char *path,
     struct arena *arena)

@@ -108,6 +108,8 @@ size_t rego_policy_n_rules(const struct rego_policy *policy);
 /* Describes rule `i`. The strings belong to the policy. */
 struct rego_rule_info rego_policy_rule(const struct rego_policy *policy,
     size_t i);
+/* Returns the compiled syntax tree of rule `i`, which the policy owns. */
+const struct ast_rule *rego_policy_rule_ast(const struct rego_policy *policy, size_t i);
 /* The data filtering annotations of a rule: the refs that are unknown, and the
  * rule that masks columns (NULL if there is none). */
 struct rego_filter_info {

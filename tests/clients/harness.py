@@ -48,12 +48,11 @@ def run_script(language, name, out):
 
 
 def build_driver(language):
-    """Returns the path of a driver. Only the one in C depends on the build directory, so the
+    """Returns the path of a driver. `make check` builds the one in C, and the
     others are kept among the peers until their sources change.
     """
     if language == "c":
-        run_script(language, "build", f"{BUILD}/tests/cache/driver")
-        return f"{BUILD}/tests/cache/driver/driver"
+        return f"{BUILD}/tests/clients/libregent_driver"
     digest = hashlib.sha256(PEERS.encode())
     for pattern in ("contrib/peers", "contrib/clients/**/*", "tests/clients/drivers/**/*"):
         for path in sorted(pathlib.Path(SOURCE).glob(pattern)):

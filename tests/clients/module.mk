@@ -7,3 +7,6 @@ clients_tests = \
 TESTS += $(clients_tests)
 EXTRA_DIST += $(clients_tests) tests/clients/conftest.py tests/clients/harness.py \
 	tests/clients/drivers
+
+check_PROGRAMS += tests/clients/libregent_driver
+tests_clients_libregent_driver_LDADD = $(CIRCUIT_LIBS)

@@ -4,7 +4,8 @@ from fleet import is_sanitized
 from harness import LANGUAGES, run_script
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
+# The tests of libregent are in tests/unit.
+@pytest.mark.parametrize("language", [name for name in LANGUAGES if name != "c"])
 def test_unit_tests_pass(language, tmp_path):
     if is_sanitized():
         pytest.skip("a sanitizer does not affect these tests")

@@ -3,7 +3,7 @@
  * parser's cache of object shapes. */
 #include <assert.h>
 
-#include "value/value.h"
+#include "api/row/call_settings.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -21,6 +21,18 @@ check_reparse(struct arena *arena, struct str text, struct value v,
 	assert(strcmp(again.text, diag->text) == 0);
 }
 
+/* Whatever was written, normalized call settings are valid and a fixed point. */
+static void
+check_call_settings(struct arena *arena, struct value v)
+{
+	struct diag diag = { 0 };
+	struct value normalized = call_settings_merge(arena, v, v, &diag);
+	struct call_settings settings;
+
+	MUST(call_settings_parse(normalized, &settings, NULL) == OK);
+	assert(value_eq(normalized, call_settings_value(arena, &settings)));
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -35,6 +47,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	check_reparse(arena, text, v, &diag);
 	check_reparse(arena, text, v, &diag);
 	if (e == OK) {
+		check_call_settings(arena, v);
 		value_to_json(v, JSON_COMPACT, &first);
 		e = value_from_json(arena, buf_str(&first), NULL, &w, &diag);
 		assert(e == OK);

@@ -6,6 +6,7 @@ system_tests = \
 	tests/system/test_tenancy.py \
 	tests/system/test_lease.py \
 	tests/system/test_agents.py \
+	tests/system/test_call_settings.py \
 	tests/system/test_cluster.py \
 	tests/system/test_disaster_recovery.py \
 	tests/system/test_membership.py \

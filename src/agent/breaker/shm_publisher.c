@@ -337,6 +337,7 @@ on_record(void *owner, const struct circuit_record *record)
 		.slow = record->slow, .rejected = record->rejected ||
 		    record->denied,
 		.health = record->health, .neutral = record->neutral,
+		.retry = record->retry, .overload = record->overload,
 		.count = record->count, .admission_counted = !record->denied,
 		.duration_ms = record->latency < 0 ? -1 :
 		    hist_middle((unsigned)record->latency) / 1000 };

@@ -193,6 +193,12 @@ enum ring_kind {
 	RING_NEUTRAL,
 	RING_HEALTH,
 	RING_BEGAN, /* admitted */
+	RING_OVERLOAD,
+	RING_RETRY_OK, /* in the order of RING_OK and the following kinds */
+	RING_RETRY_FAILED,
+	RING_RETRY_SLOW,
+	RING_RETRY_FAILED_SLOW,
+	RING_RETRY_OVERLOAD,
 	RING__KINDS
 };
 

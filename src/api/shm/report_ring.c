@@ -38,14 +38,19 @@ record_read(uint64_t word, struct circuit_record *ret)
 	    ((1 << KIND_BITS) - 1);
 	unsigned latency = (unsigned)(key >>
 	    (TICKET_BITS + TICK_BITS + KIND_BITS));
+	bool retry = kind >= RING_RETRY_OK;
+	bool overload = kind == RING_OVERLOAD || kind == RING_RETRY_OVERLOAD;
+	unsigned result = overload ? RING_FAILED : retry ? kind - RING_RETRY_OK : kind;
 
 	*ret = (struct circuit_record){
 		.slot = (unsigned)key & (CIRCUIT_SLOTS - 1),
 		.stamp = (unsigned)(key >> 12) & (CIRCUIT_STAMPS - 1),
 		.tick = (unsigned)(key >> TICKET_BITS) & (CIRCUIT_TICKS - 1),
 		.probe = (key & TICKET_PROBE) != 0,
-		.failed = kind == RING_FAILED || kind == RING_FAILED_SLOW,
-		.slow = kind == RING_SLOW || kind == RING_FAILED_SLOW,
+		.failed = result == RING_FAILED || result == RING_FAILED_SLOW,
+		.slow = result == RING_SLOW || result == RING_FAILED_SLOW,
+		.retry = retry,
+		.overload = overload,
 		.denied = kind == RING_DENIED,
 		.rejected = kind == RING_REJECTED,
 		.neutral = kind == RING_NEUTRAL,

@@ -126,7 +126,7 @@ struct circuit_record {
 	unsigned slot; /* below CIRCUIT_SLOTS_MAX */
 	unsigned stamp;
 	unsigned tick; /* circuit_tick() at the start of the calls */
-	bool probe, failed, slow, health;
+	bool probe, failed, slow, health, retry, overload;
 	bool began; /* admitted; the outcome is not yet known */
 	bool denied; /* denied by the circuit */
 	bool rejected; /* admitted, then rejected by the caller */

@@ -1,5 +1,6 @@
 /* Formats `regent explain` output: overrides, the current evaluation, the last
  * decision with its rule results and guard trace, and the actuator status. */
+#include "api/row/call_settings.h"
 #include "cli/admin/explain.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -557,6 +558,29 @@ explain_anomalies(const struct row_target *target, struct buf *out)
 	}
 }
 
+/* Appends the call settings that agents deliver. */
+static void
+explain_call_settings(const struct row_circuit *circuit, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct value settings = call_settings_merge(arena, circuit->spec.raw,
+	    circuit->settings, NULL);
+	struct row_status status;
+
+	row_status_read(circuit->status, &status);
+	if (value_defined(settings)) {
+		buf_add_c(out, "call settings: ");
+		value_to_json(settings, JSON_COMPACT, out);
+		buf_add_byte(out, '\n');
+	}
+	if (status.settings_error.len != 0) {
+		buf_add_c(out, "invalid call settings, keeping the last valid ones: ");
+		show_text(value_string(status.settings_error), out);
+		buf_add_byte(out, '\n');
+	}
+	arena_free(arena);
+}
+
 static void
 explain_object(const struct explanation *result, struct buf *out)
 {
@@ -567,6 +591,7 @@ explain_object(const struct explanation *result, struct buf *out)
 	row_target_read(result->object, &target);
 	explain_anomalies(&target, out);
 	explain_lease(&target, out);
+	explain_call_settings(&circuit, out);
 	explain_sub_breakers(circuit.zones, "zone", out);
 	explain_sub_breakers(circuit.instances, "instance", out);
 	if (circuit.spec.mode == ROW_SHADOW)

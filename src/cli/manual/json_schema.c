@@ -198,7 +198,7 @@ add_call_field(const struct call_field *f, struct buf *out)
 		[CALL_FIELD_FLAG] = "\"boolean\"",
 		[CALL_FIELD_CONDITIONS] = "\"array\"",
 		[CALL_FIELD_MAP] = "\"object\"",
-		[CALL_FIELD_GROUP] = "[\"number\", \"object\"]",
+		[CALL_FIELD_GROUP] = "[\"object\", \"number\"]",
 	};
 	const struct call_field *number = f->type == CALL_FIELD_GROUP ? f + 1 : f;
 
@@ -207,8 +207,17 @@ add_call_field(const struct call_field *f, struct buf *out)
 	if (number->type == CALL_FIELD_INTEGER || number->type == CALL_FIELD_NUMBER)
 		buf_printf(out, ", \"minimum\": %.0f, \"maximum\": %.0f", number->min,
 		    number->max);
+	if (f->type == CALL_FIELD_FLAG)
+		buf_printf(out, ", \"default\": %s", f->fallback != 0 ? "true" : "false");
+	else if (f->group[0] != '\0' && f->type != CALL_FIELD_CONDITIONS && f->fallback >= 0)
+		buf_printf(out, ", \"default\": %g", f->fallback);
 	if (f->type == CALL_FIELD_CONDITIONS) {
-		buf_add_c(out, ", \"items\": {\"type\": \"string\", \"enum\": [");
+		buf_add_c(out, ", \"default\": [");
+		for (unsigned i = 0; retry_condition_names[i] != NULL; i++)
+			if (((unsigned)f->fallback >> i & 1) != 0)
+				buf_printf(out, "%s\"%s\"", separator(out),
+				    retry_condition_names[i]);
+		buf_add_c(out, "], \"items\": {\"type\": \"string\", \"enum\": [");
 		for (const char *const *name = retry_condition_names; *name != NULL; name++)
 			buf_printf(out, "%s\"%s\"", separator(out), *name);
 		buf_add_c(out, "]}");

@@ -8,7 +8,7 @@
 /* -- Schemas -------------------------------------------------------------- */
 
 #define KEYWORDS(FIELD) \
-	FIELD(type, STR, OPTIONAL, "JSON type") \
+	FIELD(type, ANY, OPTIONAL, "JSON type") \
 	FIELD(description, STR, OPTIONAL, "documentation") \
 	FIELD##_AS(choices, "enum", LIST, OPTIONAL, "allowed values") \
 	FIELD##_AS(fallback, "default", ANY, OPTIONAL, "default value") \
@@ -58,11 +58,13 @@ add_type(const struct keywords *keywords, struct buf *out)
 	} types[] = { { "string", "string" }, { "integer", "integer" },
 		{ "number", "number" }, { "boolean", "boolean" },
 		{ "array", "list" }, { "object", "map" } };
+	struct value names = keywords->type.tag == VALUE_STRING ?
+	    value_array(&keywords->type, 1) : keywords->type;
 
-	for (size_t i = 0; i < ARRAY_LEN(types); i++)
-		if (str_eq_c(keywords->type, types[i].type) &&
-		    !value_defined(keywords->choices))
-			buf_add_c(out, types[i].text);
+	for (uint32_t k = 0; k < names.len && !value_defined(keywords->choices); k++)
+		for (size_t i = 0; i < ARRAY_LEN(types); i++)
+			if (str_eq_c(value_str(names.items[k]), types[i].type))
+				buf_printf(out, "%s%s", k == 0 ? "" : " or ", types[i].text);
 	for (uint32_t i = 0; value_defined(keywords->choices) && i < keywords->choices.len;
 	     i++) {
 		buf_add_c(out, i == 0 ? "" :

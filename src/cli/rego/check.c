@@ -1,5 +1,6 @@
 /* regent check: parses, compiles and type-checks Rego files, like `opa check`. */
 #include "cli/rego/input_schemas.h"
+#include "decision/pipeline/pipeline.h"
 
 struct check_options {
 	struct policy_options policy;
@@ -57,6 +58,29 @@ check_v0(struct arena *arena, const struct policy_paths *paths,
 	    load.sources.n, paths->capabilities, errors);
 }
 
+/* Checks the bundles' entry points, and the call settings of policies for Regent. */
+static enum err
+check_entry_points(struct rego_policy *policy, const struct policy_bundles *bundles,
+    const struct rego_options *opts, struct rego_errors *errors)
+{
+	const char *circuit = "data.circuit_breaker";
+	struct diag diag = { 0 };
+
+	for (size_t i = 0; i < bundles->list.n; i++) {
+		if (bundle_check_entries(&bundles->list.items[i], policy, &diag) != OK) {
+			rego_error_add(errors, REGO_OK, NULL, "%s: %s", diag.file, diag.text);
+			return ERR_REFUSED;
+		}
+		if (rego_policy_has_path(policy, bundles->list.items[i].circuit))
+			circuit = bundles->list.items[i].circuit;
+	}
+	if (opts->n_inputs == 0 ||
+	    pipeline_check_call_settings(policy, circuit, opts->data, &diag) == OK)
+		return OK;
+	rego_error_add(errors, REGO_OK, NULL, "%s:%u: %s", diag.file, diag.row, diag.text);
+	return ERR_REFUSED;
+}
+
 static enum exit_code
 check_run(const struct call *call)
 {
@@ -106,12 +130,8 @@ check_run(const struct call *call)
 	if (e == OK)
 		e = rego_compile(load.sources.items, load.sources.n, &opts,
 		    &policy, &errors);
-	for (size_t i = 0; i < bundles.list.n && e == OK; i++) {
-		e = bundle_check_entries(&bundles.list.items[i], policy, &diag);
-		if (e != OK)
-			rego_error_add(&errors, REGO_OK, NULL, "%s: %s",
-			    diag.file, diag.text);
-	}
+	if (e == OK)
+		e = check_entry_points(policy, &bundles, &opts, &errors);
 	rego_policy_unref(policy);
 	if (e == OK)
 		return EXIT_OK;

@@ -138,12 +138,17 @@ evaluate_circuit(const struct dry_run_ctx *ctx, struct pipeline_tick *tick,
 	struct breaker_settings settings;
 	struct pipeline_local local = { .key = key };
 	struct row_circuit circuit;
+	const char *error;
 
 	UNUSED(ctx);
 	row_circuit_read(row, &circuit);
 	local.spec = circuit.spec.raw;
 	pipeline_breaker_settings(tick->active.policy, key, local.spec, &settings);
 	pipeline_local_read(tick, &local, &settings, arena);
+	error = pipeline_local_settings_error(tick, &local, arena);
+	if (error != NULL)
+		return (struct eval_result){ PIPELINE_UNUSABLE,
+			arena_printf(arena, "invalid settings: %s", error) };
 	pipeline_local_evaluate(tick, &local, arena);
 	return (struct eval_result){ local.failure,
 		local.failure != PIPELINE_OK ? local.text :

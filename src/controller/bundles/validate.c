@@ -160,7 +160,8 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 		return false;
 	}
 	if (pipeline_check_rules(policy, bundle->scaling, bundle->circuit,
-	    &diag) == OK)
+	    &diag) == OK &&
+	    pipeline_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
 		return true;
 	validation_fail_diag(validation, &diag);
 	return false;

@@ -168,6 +168,15 @@ add_object_alert(struct alert_list *alerts, const struct status_object *object)
 	read_object_row(ctx, object, &target, &circuit);
 	if (object->kind == ROW_TARGET) {
 		describe_target(ctx, object, &target, &alert);
+	} else if (object->alert == STATUS_BAD_SETTINGS) {
+		struct row_status status;
+
+		row_status_read(circuit.status, &status);
+		alert.title = arena_printf(ctx->arena, "The call settings of %s are invalid",
+		    short_name(alert.key));
+		alert.text = arena_printf(ctx->arena, "The last valid ones apply. " STR_FMT,
+		    STR_ARG(status.settings_error));
+		alert.command = arena_printf(ctx->arena, "regent explain circuit %s", object->key);
 	} else {
 		if (alert.since_s == 0)
 			alert.since_s = circuit.since / NS_PER_S;

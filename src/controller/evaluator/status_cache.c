@@ -31,6 +31,7 @@ static const struct {
 	[STATUS_ANOMALY] = { 1, "anomaly" },
 	[STATUS_NO_HELP] = { 1, "no help" },
 	[STATUS_BUDGET_UNMET] = { 1, "over budget" },
+	[STATUS_BAD_SETTINGS] = { 1, "bad settings" },
 	[STATUS_NO_RESULT] = { 1, "no result" },
 	[STATUS_MISSING_METRICS] = { 1, "no metrics" },
 	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
@@ -487,7 +488,8 @@ status_cache_update_circuit(struct status_cache *cache, struct str key,
 	    result->mode == BREAKER_FORCED_CLOSED;
 
 	set_alert(cache, object,
-	    state == ROW_CLOSED || overridden ? STATUS_HEALTHY : STATUS_OPEN,
+	    state != ROW_CLOSED && !overridden ? STATUS_OPEN :
+	    result->settings_error != NULL ? STATUS_BAD_SETTINGS : STATUS_HEALTHY,
 	    tick_s);
 	step_add(object,
 	    &(struct status_step){

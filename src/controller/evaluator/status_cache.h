@@ -27,6 +27,7 @@ enum status_alert {
 	STATUS_ANOMALY, /* far from the baseline of the last days */
 	STATUS_NO_HELP, /* scale-out stopped, because it did not help */
 	STATUS_BUDGET_UNMET, /* more headroom cannot meet the SLO */
+	STATUS_BAD_SETTINGS, /* the policy's call settings are invalid */
 	STATUS_NO_RESULT, /* the policy or a query has no result */
 	STATUS_MISSING_METRICS, /* an expected metric is missing or stale */
 	STATUS_LOW_COVERAGE, /* too few agents report */

@@ -16,6 +16,7 @@ struct gauge_object {
 	uint64_t last_tick; /* number of the last tick that visited it */
 	double last[GAUGES_MAX]; /* NAN if not exported */
 	char guard[24];
+	bool settings_invalid; /* and logged */
 	int state, computed_state, mode; /* -1 if not exported */
 };
 
@@ -36,9 +37,9 @@ static const enum metric_id ids[2][GAUGES_MAX] = {
 	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT,
 	    METRIC_MISSING_METRICS, METRIC_REQUESTED },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
-	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE },
+	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID },
 };
-static const size_t n_ids[2] = { 13, 5 };
+static const size_t n_ids[2] = { 13, 6 };
 
 static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 	[ROW_CIRCUIT] = "circuit" };
@@ -172,8 +173,13 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		half_open ? (double)result->permits : NAN,
 		half_open ? (double)result->permits_used : NAN,
 		result->capped ? 1 : NAN,
-		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN };
+		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN,
+		result->settings_error != NULL ? 1 : NAN };
 
+	if (result->settings_error != NULL && !object->settings_invalid)
+		log_warn("invalid call settings, keeping the last valid ones: circuit=%s error=%s",
+		    object->key, result->settings_error);
+	object->settings_invalid = result->settings_error != NULL;
 	export_values(gauges, ROW_CIRCUIT, object, now);
 	export_state(gauges, object, (int)breaker_effective(result->mode,
 	    result->state), (int)result->state, (int)result->mode);

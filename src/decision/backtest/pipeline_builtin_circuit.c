@@ -89,9 +89,9 @@ share_read(struct circuit_tick *t, struct value name, struct value counts,
     struct window_share *ret)
 {
 	static const char *const names[] = { "requests", "errors", "slow",
-		"rejected", NULL };
+		"rejected", "retries", "overloads", NULL };
 	uint64_t *const to[] = { &ret->requests, &ret->errors, &ret->slow,
-		&ret->rejected };
+		&ret->rejected, &ret->retries, &ret->overloads };
 	const char *where;
 	enum err e;
 
@@ -132,6 +132,8 @@ agents_read(struct circuit_tick *t, struct value agents)
 		t->sum.errors += share->errors;
 		t->sum.slow += share->slow;
 		t->sum.rejected += share->rejected;
+		t->sum.retries += share->retries;
+		t->sum.overloads += share->overloads;
 	}
 	return e;
 }
@@ -179,7 +181,9 @@ build_metrics(struct circuit_tick *t, const struct window_share *share)
 	stats.sums.errors = share->errors;
 	stats.sums.slow = share->slow;
 	stats.sums.rejected = share->rejected;
-	metrics = window_stats_to_value(arena, &stats);
+	stats.sums.retries = share->retries;
+	stats.sums.overloads = share->overloads;
+	metrics = input_circuit_metrics(arena, &stats);
 	return share->requests == 0 ? metrics : value_object_with(arena,
 	    metrics, value_string_c("consecutive_failures"),
 	    value_number_from_u64(arena, share->errors == share->requests ?
@@ -326,13 +330,14 @@ static struct value
 without_failures(struct circuit_tick *t)
 {
 	static const char *const names[] = { "consecutive_failures",
-		"error_rate", "slow_rate" };
+		"error_rate", "slow_rate", "retry_rate", "overload_rate" };
 	struct value metrics = t->metrics.raw;
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		metrics = value_object_with(t->s->arena, metrics,
 		    value_string_c(names[i]), value_int(0));
-	return metrics;
+	return value_object_with(t->s->arena, metrics, value_string_c("attempts_per_request"),
+	    value_int(1));
 }
 
 static bool
@@ -439,12 +444,10 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	bool failed = strcmp(decision->limited_by, "failed") == 0;
 	bool half_open = b->state == ROW_HALF_OPEN;
 	struct value settings = VALUE_UNDEF;
+	const char *error = evaluate_call_settings(&t->object, t->input, &settings);
 
 	for (size_t i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
-	if (decision->changed)
-		IGNORE_RESULT(!evaluate_client_settings(&t->object, t->input,
-		    &settings));
 	return OBJECT(arena,
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)b->state) },
@@ -458,8 +461,9 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	    value_number_from_u64(arena, t->s->permits) : VALUE_UNDEF },
 	    { "share", half_open && t->s->share != 0 ?
 	    value_number_from_double(arena, t->s->share) : VALUE_UNDEF },
-	    { "settings", value_defined(settings) ? value_copy(arena,
+	    { "settings", decision->changed && value_defined(settings) ? value_copy(arena,
 	    settings) : VALUE_UNDEF },
+	    { "settings_error", text_or_none(t, error == NULL ? "" : error) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
 

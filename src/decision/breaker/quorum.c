@@ -65,11 +65,15 @@ holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 		rest.errors += share->errors;
 		rest.slow += share->slow;
 		rest.rejected += share->rejected;
+		rest.retries += share->retries;
+		rest.overloads += share->overloads;
 	}
 	rest.requests -= voters[worst].share->requests;
 	rest.errors -= voters[worst].share->errors;
 	rest.slow -= voters[worst].share->slow;
 	rest.rejected -= voters[worst].share->rejected;
+	rest.retries -= voters[worst].share->retries;
+	rest.overloads -= voters[worst].share->overloads;
 	if (in->agrees(in->ctx, &rest))
 		return true;
 	TRACE(m, "quorum depends on agent " STR_FMT,

@@ -103,6 +103,8 @@ agrees(void *ctx, const struct window_share *share)
 	agent_stats.sums.errors = share->errors;
 	agent_stats.sums.slow = share->slow;
 	agent_stats.sums.rejected = share->rejected;
+	agent_stats.sums.retries = share->retries;
+	agent_stats.sums.overloads = share->overloads;
 	if (share->agent.len != 0)
 		streak = circuit_agent_streak(d, share->agent);
 	else if (d->in.tripped_agents != 0 && share->errors == share->requests)
@@ -476,7 +478,7 @@ build_zones_input(struct breaker_set *set)
 			value_string(set->items[i].zone), OBJECT(arena,
 			{ "state", row_enum_value(ROW_ENUM_state,
 			(int)set->items[i].breaker.state) },
-			{ "metrics", window_stats_to_value(arena,
+			{ "metrics", input_circuit_metrics(arena,
 			&set->items[i].stats) }) };
 	zones = value_object_from(pairs, set->n - 1);
 	for (size_t i = 0; i < set->n; i++)
@@ -696,10 +698,10 @@ settings_due(const struct circuit_ctx *main_ctx)
 static struct value
 settings_value(struct circuit_ctx *main_ctx, struct value input)
 {
-	struct value before = main_ctx->object.circuit->settings, now;
+	struct value before = main_ctx->object.circuit->settings, now = VALUE_UNDEF;
 
-	if (main_ctx->object.tick->active.policy == NULL ||
-	    !evaluate_client_settings(&main_ctx->object, input, &now))
+	main_ctx->settings_error = evaluate_call_settings(&main_ctx->object, input, &now);
+	if (main_ctx->object.tick->active.policy == NULL || main_ctx->settings_error != NULL)
 		return VALUE_UNDEF;
 	if (!value_defined(now) && value_defined(before) &&
 	    main_ctx->object.version != main_ctx->object.tick->active.version)
@@ -748,6 +750,11 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 	if (!*ret_memory_only || settings_due(&set->items[0]))
 		settings = settings_value(&set->items[0],
 		    build_policy_input(&set->items[0]));
+	else if (previous.settings_error.len != 0)
+		set->items[0].settings_error = one_line(object->arena, previous.settings_error);
+	if (set->items[0].settings_error != NULL)
+		status = ROW_REWRITE(object->arena, status, status,
+		    .settings_error = value_string_c(set->items[0].settings_error));
 	*ret_memory_only = *ret_memory_only && !value_defined(settings);
 	if (*ret_memory_only && value_eq(memory, memory_value(set, true)) &&
 	    (value_eq(status, before) ||
@@ -859,6 +866,7 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 
 	ret->text = primary->object.text;
 	ret->row = build_row(set, primary, &ret->memory_only);
+	ret->settings_error = set->items[0].settings_error;
 	ret->evidence = primary->in.evidence;
 	ret->state = worst_state(set);
 	ret->mode = set->items[0].breaker.mode;

@@ -19,6 +19,10 @@ explain_calls(const struct circuit_ctx *d, struct buf *out)
 		buf_printf(out, ", %.3g%% failed, %.3g%% slow",
 		    percent(sums->errors, sums->requests),
 		    percent(sums->slow, sums->requests));
+	if (sums->retries != 0)
+		buf_printf(out, ", %.3g%% retries", percent(sums->retries, sums->requests));
+	if (sums->overloads != 0)
+		buf_printf(out, ", %.3g%% overloaded", percent(sums->overloads, sums->requests));
 }
 
 /* Describes which requirement of has_evidence() is not met. */

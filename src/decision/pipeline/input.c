@@ -241,12 +241,28 @@ input_target(struct object *object, const struct target_windows *windows,
 /* Circuits */
 
 struct value
+input_circuit_metrics(struct arena *arena, const struct window_stats *stats)
+{
+	struct value metrics = window_stats_to_value(arena, stats);
+	double calls = (double)stats->sums.requests;
+	double retries = MIN((double)stats->sums.retries, calls);
+	double overloads = MIN((double)stats->sums.overloads, calls);
+
+	if (stats->sums.requests == 0)
+		return metrics;
+	return value_merge(arena, metrics, OBJECT(arena,
+	    { "attempts_per_request", metric_round(arena, calls / MAX(calls - retries, 1.0)) },
+	    { "overload_rate", metric_round(arena, overloads / calls) },
+	    { "retry_rate", metric_round(arena, retries / calls) }));
+}
+
+struct value
 input_circuit(struct object *object, const struct window_stats *stats,
     uint64_t consecutive_failures, const struct breaker *breaker)
 {
 	struct arena *arena = object->arena;
 	struct str service = object->service;
-	struct value metrics = window_stats_to_value(arena, stats);
+	struct value metrics = input_circuit_metrics(arena, stats);
 	struct value circuit = OBJECT(arena,
 	    { "state", row_enum_value(ROW_ENUM_state, (int)breaker->state) },
 	    { "since", time_value(arena, breaker->since_ns) },

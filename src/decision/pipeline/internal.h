@@ -168,9 +168,9 @@ const char *evaluate_reasons(struct object *object, struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
 enum policy_outcome evaluate_circuit_policy(struct object *object,
     struct value input, struct breaker_verdict *ret);
-/* Evaluates the client settings into *ret, which is undefined if the policy
- * sets none. Returns false on failure. */
-bool evaluate_client_settings(struct object *object, struct value input,
+/* Evaluates the call settings into *ret, which is undefined if the policy has none.
+ * Returns NULL, or why they are unusable. That is not a failure of the breaker. */
+const char *evaluate_call_settings(const struct object *object, struct value input,
     struct value *ret);
 
 /* Targets (target.c) */
@@ -316,6 +316,7 @@ struct circuit_ctx {
 	unsigned window_s; /* Length of the window in `stats`. */
 	/* The metrics of the last evaluation: `stats`, or the last few seconds. */
 	const struct window_stats *evaluated;
+	const char *settings_error; /* As in struct pipeline_result. */
 	uint64_t streak; /* Consecutive failures. */
 	struct window_streak *streaks; /* Consecutive failures per agent, loaded on first use. */
 	size_t n_streaks;
@@ -416,3 +417,5 @@ struct value input_target(struct object *object,
 struct value input_circuit(struct object *object,
     const struct window_stats *stats, uint64_t consecutive_failures,
     const struct breaker *breaker);
+/* Builds a circuit's input.metrics, except for consecutive_failures. */
+struct value input_circuit_metrics(struct arena *arena, const struct window_stats *stats);

@@ -123,3 +123,20 @@ pipeline_local_allows_trip(const struct pipeline_policy *policy,
 	pipeline_local_evaluate(&tick, local, arena);
 	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
 }
+
+const char *
+pipeline_local_settings_error(const struct pipeline_tick *tick,
+    const struct pipeline_local *local, struct arena *arena)
+{
+	struct row_circuit row;
+	struct object object;
+	struct value settings;
+	const char *error;
+
+	build_row(local, &row);
+	if (!object_init_circuit(&object, tick, &row, arena))
+		return NULL;
+	error = evaluate_call_settings(&object, local->input, &settings);
+	object_fini(&object);
+	return error;
+}

@@ -135,6 +135,8 @@ outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
 		out.errors += part.sums.errors;
 		out.slow += part.sums.slow;
 		out.rejected += part.sums.rejected;
+		out.retries += part.sums.retries;
+		out.overloads += part.sums.overloads;
 	}
 	more = known == 0 ? 1 : MAX((double)sums->requests / (double)known,
 	    1.0);
@@ -144,6 +146,8 @@ outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
 	LESS(errors);
 	LESS(slow);
 	LESS(rejected);
+	LESS(retries);
+	LESS(overloads);
 #undef LESS
 }
 

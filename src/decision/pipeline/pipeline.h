@@ -24,7 +24,7 @@
  *   E.allow     false opens, as does undefined with E.deny true; used
  *               only without a rule E.decision or E.open
  *
- * E.settings is an object that agents receive unchanged. It is evaluated at
+ * E.settings holds call settings (api/row/call_settings.h). It is evaluated at
  * each change and every ten seconds, and does not outlive its bundle version.
  * An undefined, failed or invalid result keeps the current state and is
  * reported. input.current_replicas is absent until replicas are observed.
@@ -82,6 +82,10 @@ void pipeline_policy_free(struct pipeline_policy *policy);
  * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
 MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego,
     const char *scaling, const char *circuit, struct diag *diag);
+/* Checks the names and constants in all branches of the rule `settings` of the package
+ * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
+MUST_CHECK enum err pipeline_check_call_settings(const struct rego_policy *rego,
+    const char *circuit, struct value data, struct diag *diag);
 /* Returns the compiled modules, which the policy owns. */
 struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
 
@@ -319,6 +323,8 @@ struct pipeline_result {
 	const char *limited_by;
 	/* Describes shedding that was found ineffective at this tick, or NULL. */
 	const char *shedding_ineffective;
+	/* Why the policy's call settings are not delivered, or NULL. */
+	const char *settings_error;
 	/* With `explain`, for a circuit: {state: the effective state, why: one
 	 * line per zone, input: the policy's current input}. Otherwise
 	 * undefined. */
@@ -444,6 +450,9 @@ bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
 void pipeline_local_read(const struct pipeline_tick *tick,
     struct pipeline_local *local, const struct breaker_settings *settings,
     struct arena *arena);
+/* Returns why the policy's call settings for that input are invalid, or NULL. */
+const char *pipeline_local_settings_error(const struct pipeline_tick *tick,
+    const struct pipeline_local *local, struct arena *arena);
 /* Evaluates the policy on that input. It does not use the window store, so it
  * may run on another thread. */
 void pipeline_local_evaluate(const struct pipeline_tick *tick,

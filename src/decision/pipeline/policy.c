@@ -238,7 +238,8 @@ check_rules(struct rego_policy *rego, const char *entry,
 		buf_clear(&path);
 		buf_printf(&path, "%s.%s", entry, rules[i].rule);
 		if (rego_policy_has_path(rego, buf_cstr(&path))) {
-			decides |= rules[i].type != NOTE;
+			/* Call settings have an effect of their own. */
+			decides |= rules[i].type != NOTE || i == QUERY_SETTINGS;
 			e = check_rule(rego, buf_cstr(&path), rules[i].type,
 			    diag);
 		} else if (rules[i].type != NOTE) {

@@ -5,6 +5,8 @@
 
 #include <math.h>
 
+#include "api/row/call_settings.h"
+
 /* Running one query */
 
 /* Uses FNV-1a, which is identical on every host, unlike hash_bytes(). */
@@ -398,16 +400,43 @@ evaluate_circuit_policy(struct object *object, struct value input,
 	    evaluate_open(object, input, &ret->open);
 }
 
-bool
-evaluate_client_settings(struct object *object, struct value input,
+/* Prefixes `text` with the location of the first `settings` rule. */
+static const char *
+locate_settings_error(const struct object *object, const char *text)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+
+	for (size_t i = 0; policy->circuit != NULL && i < rego_policy_n_rules(policy->rego); i++) {
+		struct rego_rule_info rule = rego_policy_rule(policy->rego, i);
+		const struct ast_term *name =
+		    rego_policy_rule_ast(policy->rego, i)->head.ref->list.items[0];
+
+		if (strcmp(rule.package, policy->circuit) == 0 && name->kind == TERM_VAR &&
+		    str_eq_c(name->var, "settings"))
+			return arena_printf(object->arena, "%s:%u: %s", rule.file, rule.row, text);
+	}
+	return text;
+}
+
+const char *
+evaluate_call_settings(const struct object *object, struct value input,
     struct value *ret)
 {
-	struct value v;
+	struct object scratch = *object;
+	struct call_settings settings;
+	struct diag cause = { 0 };
+	struct value v = VALUE_UNDEF;
 
-	if (!run_query(object, QUERY_SETTINGS, input, &v) ||
-	    (value_defined(v) && v.tag != VALUE_OBJECT))
-		return false;
+	scratch.failure = PIPELINE_OK;
+	if (object->tick->active.policy != NULL &&
+	    !run_query(&scratch, QUERY_SETTINGS, input, &v))
+		return scratch.text;
+	if (call_settings_parse(v, &settings, &cause) != OK) {
+		utf8_sanitize(cause.text);
+		return one_line(object->arena,
+		    str_from_c(locate_settings_error(object, cause.text)));
+	}
 	*ret = !value_defined(v) ? v : value_to_json_value(object->arena,
 	    value_copy(object->arena, v));
-	return true;
+	return NULL;
 }

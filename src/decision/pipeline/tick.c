@@ -77,6 +77,7 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 		trace[i] = copy_text(result->trace[i], arena);
 	result->trace = trace;
 	result->text = copy_text(result->text, arena);
+	result->settings_error = copy_text(result->settings_error, arena);
 	result->shedding_ineffective = copy_text(result->shedding_ineffective,
 	    arena);
 	result->evidence.missing_metrics = copy_text(

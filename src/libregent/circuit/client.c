@@ -283,8 +283,8 @@ public_state(const struct circuit_slot_status *mark)
 	}
 }
 
-static void
-deny(struct regent_circuit_decision *decision, const char *reason)
+void
+client_deny(struct regent_circuit_decision *decision, const char *reason)
 {
 	decision->allow = false;
 	IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s",
@@ -298,16 +298,16 @@ check_not_closed(struct regent_circuit *circuit, unsigned at,
     struct regent_circuit_decision *decision)
 {
 	if (decision->mode == REGENT_CIRCUIT_FORCED_OPEN) {
-		deny(decision, "forced open");
+		client_deny(decision, "forced open");
 	} else if (slot->numbers[CIRCUIT_SHARE] != 0) {
 		if (!is_in_share(circuit, at, slot, caller))
-			deny(decision, CIRCUIT_SHARE_REASON);
+			client_deny(decision, CIRCUIT_SHARE_REASON);
 	} else if (slot->numbers[CIRCUIT_PERMITS] != 0 &&
 	    claim_permit(circuit, at, slot->mark.stamp)) {
 		decision->probe = true;
 		decision->ticket |= TICKET_PROBE;
 	} else {
-		deny(decision, decision->state == REGENT_CIRCUIT_OPEN ?
+		client_deny(decision, decision->state == REGENT_CIRCUIT_OPEN ?
 		    "the circuit is open" : "only probes are let through");
 	}
 }
@@ -339,6 +339,17 @@ client_check(struct regent_circuit *circuit, struct str caller,
 	if (!decision->allow)
 		decision->retry_after_ms = retry_ms(&slot, now_ns);
 	return decision->allow;
+}
+
+bool
+client_admits_all(struct regent_circuit *circuit)
+{
+	struct client_slot slot;
+	unsigned at;
+
+	return !client_read_slot(circuit, &at, &slot, NULL) ||
+	    slot.mark.state == CIRCUIT_CLOSED || slot.numbers[CIRCUIT_SHARE] == CIRCUIT_ALL ||
+	    has_expired(circuit, &slot, client_now_ns());
 }
 
 void
@@ -413,7 +424,10 @@ outcome_kind(unsigned call)
 		return RING_REJECTED;
 	if ((call & REGENT_CALL_HEALTH) != 0)
 		return RING_HEALTH;
-	return (enum ring_kind)(call & (REGENT_CALL_FAILED | REGENT_CALL_SLOW));
+	if ((call & REGENT_CALL_OVERLOAD) != 0)
+		return (call & REGENT_CALL_RETRY) != 0 ? RING_RETRY_OVERLOAD : RING_OVERLOAD;
+	return (enum ring_kind)(((call & REGENT_CALL_RETRY) != 0 ? RING_RETRY_OK : RING_OK) +
+	    (call & (REGENT_CALL_FAILED | REGENT_CALL_SLOW)));
 }
 
 CLIENT_EXPORT bool

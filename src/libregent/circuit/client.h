@@ -1,6 +1,6 @@
 /* Internals of the shared-memory circuit breaker client. It is linked into
- * applications, so it uses only the memory and string helpers of base. All
- * functions except client_map() and client_unmap() are thread-safe. */
+ * applications, so it neither logs nor starts threads. All client_ functions
+ * except client_map() and client_unmap() are thread-safe. */
 #pragma once
 
 #include <sys/types.h>
@@ -14,11 +14,35 @@
 enum {
 	CLIENT_REFRESH_MS = 1000, /* Interval between checks for new files. */
 	CLIENT_IDLE_MAX = 8, /* Pooled idle connections. */
+	BUDGET_WINDOW_S = 10,
 };
 
 struct client_file { /* The mapped file; zero if none. */
 	dev_t dev;
 	ino_t ino;
+};
+
+struct retry_budget {
+	int64_t now_s;
+	struct budget_second {
+		uint32_t requests, retries;
+	} seconds[BUDGET_WINDOW_S + 1]; /* A ring, with the current second. */
+};
+
+/* Counts a request. */
+void retry_budget_deposit(struct retry_budget *budget, int64_t now_ns);
+
+/* Counts a retry and returns true if the budget allows one. */
+bool retry_budget_withdraw(struct retry_budget *budget,
+    const struct regent_call_settings *settings, int64_t now_ns);
+
+struct client_calls { /* The state of regent_circuit_call(), under its lock. */
+	unsigned fork_depth; /* Of the process to which the counts belong. */
+	uint32_t in_flight;
+	struct retry_budget budget;
+	struct regent_call_settings settings;
+	uint64_t slot_word; /* When the settings were read. */
+	int64_t settings_until_ns;
 };
 
 struct regent_circuit {
@@ -36,6 +60,7 @@ struct regent_circuit {
 	char *dir, *name;
 	_Atomic int idle[CLIENT_IDLE_MAX]; /* Descriptor + 1; 0 if empty. */
 	_Atomic pid_t idle_owner; /* The process that owns the connections. */
+	struct client_calls calls;
 };
 
 /* Returns the coarse monotonic clock, which is cheap but a few milliseconds late. */
@@ -70,6 +95,12 @@ void client_announce(struct regent_circuit *circuit);
 /* Counts the admission or rejection in `decision`. */
 void client_count_decision(struct regent_circuit *circuit,
     struct regent_circuit_decision *decision);
+
+/* Returns true if the circuit rejects no calls. Consumes no permit. */
+bool client_admits_all(struct regent_circuit *circuit);
+
+/* Turns `decision` into a denial. */
+void client_deny(struct regent_circuit_decision *decision, const char *reason);
 
 /* Performs a full check without counting it. `caller` may be empty. */
 bool client_check(struct regent_circuit *circuit, struct str caller,

@@ -35,6 +35,9 @@ enum sum {
 	SUM_MEMORY,
 	SUM_MEMORY_N,
 	SUM_BUCKETS, /* Number of buckets added. */
+	SUM__COMMON, /* The rings of targets omit the remaining sums. */
+	SUM_RETRIES = SUM__COMMON,
+	SUM_OVERLOADS,
 	SUM__COUNT,
 };
 struct sums {
@@ -61,6 +64,9 @@ enum share {
 	SHARE_CPU,
 	SHARE_MEMORY,
 	SHARE_LATENCY, /* Number of latency samples. */
+	SHARE__COMMON, /* The rings of targets omit the remaining counts. */
+	SHARE_RETRIES = SHARE__COMMON,
+	SHARE_OVERLOADS,
 	SHARE__COUNT,
 };
 struct shares {
@@ -299,19 +305,28 @@ unsigned series_retention(const struct series *series);
 /* Returns the sums over the steps [from, to). */
 struct sums series_sums(const struct prefix *ring, int64_t from, int64_t to);
 
+/* Returns the bytes of one step in the rings of the series' partitions. */
+static inline size_t
+series_shares_size(const struct series *series)
+{
+	return (series->is_circuit ? SHARE__COUNT : SHARE__COMMON) * sizeof(uint32_t);
+}
+
 /* Returns an agent's counts over the steps [from, to). */
 static inline struct shares
 part_shares(const struct prefix *ring, int64_t from, int64_t to)
 {
 	struct shares shares = { 0 };
-	const struct shares *last, *before;
+	const uint32_t *last, *before;
 
 	if (from >= to || ring->items == NULL)
 		return shares;
 	last = prefix_sums(ring, to - 1);
 	before = prefix_sums(ring, from - 1);
-	for (size_t i = 0; i < SHARE__COUNT; i++)
-		shares.v[i] = last->v[i] - before->v[i];
+	for (size_t i = 0; i < SHARE__COMMON; i++)
+		shares.v[i] = last[i] - before[i];
+	for (size_t i = SHARE__COMMON; ring->size == sizeof(shares) && i < SHARE__COUNT; i++)
+		shares.v[i] = last[i] - before[i];
 	return shares;
 }
 /* Spreads recent intervals evenly over seconds that have no data. */

@@ -42,7 +42,7 @@ struct series {
 	int64_t used_s; /* Time of the last outcome or gauge. */
 	int64_t closed_s; /* Buckets before this second have been flushed. */
 	/* Excess over the requests, carried to the next second. */
-	uint64_t carried_errors, carried_slow;
+	uint64_t carried_errors, carried_slow, carried_retries, carried_overloads;
 	bool has_outcomes; /* Calls are reported one by one, so silence means idle. */
 	int64_t counted_s; /* When a collector last counted calls; 0 if never. */
 	double pause_s; /* Decaying maximum of the time between its counts. */
@@ -316,6 +316,19 @@ has_room(const struct metric_sums *sums, uint64_t n)
 	    n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
 }
 
+/* Counts the failed attempts that preceded those of `outcome`. */
+static void
+add_earlier_attempts(struct bucket *slot, const struct outcome *outcome, uint64_t n)
+{
+	flow_add(slot, outcome->generation,
+	    &(struct metric_flow){ .admitted = n, .failed = n, .ended = n });
+	if (outcome->stale)
+		return;
+	slot->sums.requests += n;
+	slot->sums.errors += n;
+	slot->sums.retries += outcome->retry ? n : n - outcome->count;
+}
+
 bool
 buckets_add_outcome(struct buckets *set, struct str key,
     const struct outcome *outcome, int64_t now_s)
@@ -323,13 +336,18 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	struct series *series = get_series(set, key, now_s);
 	struct bucket *slot = measured_bucket(series, now_s);
 	uint32_t uncounted = outcome->count - MIN(outcome->count, outcome->hung);
+	uint64_t earlier = 0;
 	struct metric_sums *sums;
 
 	if (slot == NULL)
 		return false;
 	sums = &slot->sums;
-	if (!has_room(sums, outcome->count))
+	if (series->is_circuit && outcome->attempts > 1 && !outcome->health)
+		earlier = (uint64_t)outcome->count * (outcome->attempts - 1);
+	if (!has_room(sums, outcome->count + earlier))
 		return false;
+	if (earlier != 0)
+		add_earlier_attempts(slot, outcome, earlier);
 	add_outcome(slot, outcome);
 	series->has_outcomes = true;
 	if (outcome->neutral || outcome->stale)
@@ -347,6 +365,10 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	sums->requests += uncounted;
 	if (outcome->error)
 		sums->errors += outcome->count;
+	if (outcome->retry || earlier != 0)
+		sums->retries += outcome->count;
+	if (outcome->overload)
+		sums->overloads += outcome->count;
 	if (outcome->slow)
 		sums->slow += uncounted;
 	if (outcome->duration_ms >= 0)
@@ -644,6 +666,8 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	    &series->carried_errors);
 	carry_excess(bucket.sums.requests, &bucket.sums.slow,
 	    &series->carried_slow);
+	carry_excess(bucket.sums.requests, &bucket.sums.retries, &series->carried_retries);
+	carry_excess(bucket.sums.requests, &bucket.sums.overloads, &series->carried_overloads);
 	for (unsigned i = left == 0 ? 0 : slot->latency->from; left != 0; i++) {
 		uint64_t count = slot->latency->counts[i];
 

@@ -245,6 +245,8 @@ cap_calls(struct sums *sums, const struct weights *weights, bool aligned)
 		{ SUM_ERRORS, SHARE_ERRORS },
 		{ SUM_SLOW, SHARE_SLOW },
 		{ SUM_REJECTED, SHARE_REJECTED },
+		{ SUM_RETRIES, SHARE_RETRIES },
+		{ SUM_OVERLOADS, SHARE_OVERLOADS },
 	};
 	uint64_t own = estimate_own(weights, SHARE_REQUESTS,
 	    weights->max[SHARE_REQUESTS], sums->v[SUM_REQUESTS], 1, aligned);
@@ -521,7 +523,8 @@ share_read(const struct part *part, struct str name, const struct span *span)
 #define BOTH(i) ((uint64_t)intervals.v[i] + seconds.v[i])
 	return (struct window_share){ .agent = name,
 		.requests = BOTH(SHARE_REQUESTS), .errors = BOTH(SHARE_ERRORS),
-		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED) };
+		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED),
+		.retries = BOTH(SHARE_RETRIES), .overloads = BOTH(SHARE_OVERLOADS) };
 #undef BOTH
 }
 

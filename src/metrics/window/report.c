@@ -16,6 +16,8 @@ static const struct {
 	{ "slow", offsetof(struct metric_sums, slow) },
 	{ "rejected", offsetof(struct metric_sums, rejected) },
 	{ "health", offsetof(struct metric_sums, health) },
+	{ "retries", offsetof(struct metric_sums, retries) },
+	{ "overloads", offsetof(struct metric_sums, overloads) },
 };
 
 static uint64_t *
@@ -53,6 +55,10 @@ parse_counters(struct value bucket, struct metric_sums *sums, struct diag *diag)
 		return bad_field(diag, "errors", "exceeds requests");
 	if (sums->slow > sums->requests)
 		return bad_field(diag, "slow", "exceeds requests");
+	if (sums->retries > sums->requests)
+		return bad_field(diag, "retries", "exceeds requests");
+	if (sums->overloads > sums->requests)
+		return bad_field(diag, "overloads", "exceeds requests");
 	return OK;
 }
 
@@ -551,6 +557,8 @@ window_discount_worst(struct window_stats *stats, uint64_t calls)
 
 	sums->errors -= MIN(sums->errors, calls);
 	sums->slow -= MIN(sums->slow, calls);
+	sums->retries -= MIN(sums->retries, calls);
+	sums->overloads -= MIN(sums->overloads, calls);
 	if (latency->total == 0)
 		return; /* The counts may be uninitialized. */
 	for (unsigned i = HIST_BUCKETS; i-- > 0 && rest > 0;) {

@@ -28,6 +28,8 @@ sums_from(const struct metric_sums *s)
 		[SUM_MEMORY] = to_fixed_point(s->memory_sum),
 		[SUM_MEMORY_N] = s->memory_n,
 		[SUM_BUCKETS] = 1,
+		[SUM_RETRIES] = s->retries,
+		[SUM_OVERLOADS] = s->overloads,
 	} };
 }
 
@@ -44,6 +46,8 @@ sums_public(const struct sums *s)
 		.cpu_n = s->v[SUM_CPU_N],
 		.memory_sum = (double)s->v[SUM_MEMORY] / GAUGE_STEPS,
 		.memory_n = s->v[SUM_MEMORY_N],
+		.retries = s->v[SUM_RETRIES],
+		.overloads = s->v[SUM_OVERLOADS],
 	};
 }
 
@@ -60,15 +64,15 @@ struct sums
 series_sums(const struct prefix *ring, int64_t from, int64_t to)
 {
 	struct sums sums = { 0 };
-	const struct sums *last, *before;
+	const uint64_t *last, *before;
 	size_t i;
 
 	if (from >= to)
 		return sums;
 	last = prefix_sums(ring, to - 1);
 	before = prefix_sums(ring, from - 1);
-	for (i = 0; i < SUM__COUNT; i++)
-		sums.v[i] = last->v[i] - before->v[i];
+	for (i = 0; i < ring->size / sizeof(*last); i++)
+		sums.v[i] = last[i] - before[i];
 	return sums;
 }
 
@@ -79,8 +83,12 @@ ring_add(struct prefix *ring, int64_t step, const struct sums *sums)
 	prefix_advance(ring, step);
 	if (!prefix_has(ring, step))
 		return;
-	for (; step <= ring->head; step++)
-		sums_add(prefix_at(ring, step), sums);
+	for (; step <= ring->head; step++) {
+		uint64_t *at = prefix_at(ring, step);
+
+		for (size_t i = 0; i < ring->size / sizeof(*at); i++)
+			at[i] += sums->v[i];
+	}
 }
 
 /* -- Partitions -- */
@@ -110,6 +118,8 @@ shares_from(const struct metric_bucket *bucket)
 		[SHARE_CPU] = share_of_gauge(s->cpu_sum),
 		[SHARE_MEMORY] = share_of_gauge(s->memory_sum),
 		[SHARE_LATENCY] = SHARE(latencies),
+		[SHARE_RETRIES] = SHARE(s->retries),
+		[SHARE_OVERLOADS] = SHARE(s->overloads),
 	} };
 #undef SHARE
 }
@@ -131,10 +141,10 @@ ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 		shares.v[i] = MIN(shares.v[i],
 		    SHARE_STEP_MAX - MIN(old.v[i], SHARE_STEP_MAX));
 	for (s = step; s <= ring->head; s++) {
-		struct shares *at = prefix_at(ring, s);
+		uint32_t *at = prefix_at(ring, s);
 
-		for (i = 0; i < SHARE__COUNT; i++)
-			at->v[i] += shares.v[i];
+		for (i = 0; i < ring->size / sizeof(*at); i++)
+			at[i] += shares.v[i];
 	}
 }
 
@@ -168,7 +178,7 @@ series_part(struct series *series, struct agent *agent)
 		return part;
 	part = mem_zalloc(sizeof(*part));
 	part->agent = agent;
-	prefix_init(&part->intervals, series->intervals.cap, sizeof(struct shares));
+	prefix_init(&part->intervals, series->intervals.cap, series_shares_size(series));
 	if (series->is_circuit)
 		prefix_init(&part->seconds, RING_SECONDS,
 		    sizeof(struct shares));
@@ -189,6 +199,12 @@ part_free(struct part *part)
 
 /* -- Series -- */
 
+static size_t
+sums_size(const struct series *series)
+{
+	return (series->is_circuit ? SUM__COUNT : SUM__COMMON) * sizeof(uint64_t);
+}
+
 struct series *
 series_new(struct str key)
 {
@@ -196,8 +212,8 @@ series_new(struct str key)
 
 	series->key = mem_memdup0(key.p, key.len);
 	series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
-	prefix_init(&series->seconds, RING_SECONDS, sizeof(struct sums));
-	prefix_init(&series->intervals, RING_INTERVALS_MIN, sizeof(struct sums));
+	prefix_init(&series->seconds, RING_SECONDS, sums_size(series));
+	prefix_init(&series->intervals, RING_INTERVALS_MIN, sums_size(series));
 	series->latency = mem_calloc(RING_INTERVALS_MIN, sizeof(*series->latency));
 	return series;
 }
@@ -249,8 +265,8 @@ series_clear_data(struct series *series)
 	latency_free(series);
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);
-	prefix_init(&series->seconds, RING_SECONDS, sizeof(struct sums));
-	prefix_init(&series->intervals, cap, sizeof(struct sums));
+	prefix_init(&series->seconds, RING_SECONDS, sums_size(series));
+	prefix_init(&series->intervals, cap, sums_size(series));
 	mem_free(series->flows);
 	series->flows = NULL;
 	mem_free(series->samples);
@@ -556,10 +572,10 @@ part_set_interval(struct part *part, int64_t step, const struct shares *shares)
 		return;
 	old = part_shares(&part->intervals, step, step + 1);
 	for (s = step; s <= part->intervals.head; s++) {
-		struct shares *at = prefix_at(&part->intervals, s);
+		uint32_t *at = prefix_at(&part->intervals, s);
 
-		for (i = 0; i < SHARE__COUNT; i++)
-			at->v[i] += MIN(shares->v[i], SHARE_STEP_MAX) -
+		for (i = 0; i < part->intervals.size / sizeof(*at); i++)
+			at[i] += MIN(shares->v[i], SHARE_STEP_MAX) -
 			    old.v[i];
 	}
 }

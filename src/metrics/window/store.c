@@ -161,7 +161,7 @@ static size_t
 part_bytes(const struct series *series)
 {
 	size_t bytes = sizeof(struct part) +
-	    (series->intervals.cap + 1) * sizeof(struct shares) +
+	    (series->intervals.cap + 1) * series_shares_size(series) +
 	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
 
 	return !series->is_circuit ? bytes : bytes + RING_SECONDS *

@@ -67,6 +67,7 @@ struct metric_sums {
 	uint64_t health; /* Health checks; not counted elsewhere. */
 	double cpu_sum, memory_sum; /* Utilization, as a fraction of the limit. */
 	uint64_t cpu_n, memory_n;
+	uint64_t retries, overloads; /* Subsets of requests; circuits only. */
 };
 
 /* A custom gauge, such as a queue depth. A negative value means unknown, which
@@ -184,7 +185,7 @@ struct metric_report {
  *   {agent, region, zone, epoch, seq, time, bye,
  *    buckets: [{key, instance, endpoint, start, requests, errors, slow,
  *      passive, calls, lost_s, overflow,
- *      rejected, health, hist: [index, count, ...], cpu, memory,
+ *      rejected, health, retries, overloads, hist: [index, count, ...], cpu, memory,
  *      sources: [calls, latency, cpu, memory, gauges],
  *      gauges: {name: number}, probe_generation, probes_ok, probes_failed,
  *      flows: [[generation, admitted, rejected, good, failed, late,
@@ -393,7 +394,7 @@ bool window_is_complete(const struct window_stats *stats);
 /* One agent's counts in a circuit's window. */
 struct window_share {
 	struct str agent;
-	uint64_t requests, errors, slow, rejected;
+	uint64_t requests, errors, slow, rejected, retries, overloads;
 };
 /* Lists up to `max` agents that completed or rejected calls of a circuit,
  * sorted by name, and returns their number. Returns 0 for a key without

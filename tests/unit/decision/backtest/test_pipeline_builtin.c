@@ -188,7 +188,7 @@ invalid_step_fails_with_its_position(void **state)
 
 #define BREAKER_POLICY "package circuit_breaker\n" \
 	"open := input.metrics.error_rate > 0.1\n" \
-	"settings := {\"limit\": 0.1}\n" \
+	"settings := {\"retries\": 1}\n" \
 	"other.decision := \"open_circuit\"\n" \
 	"part.admit := 0.3 if input.metrics.error_rate > 0.1\n" \
 	"text.open := \"wide\"\n" \
@@ -217,7 +217,7 @@ static const struct {
 	{ MACHINE("", "a", RATES("[0, 0.6]", "")),
 	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\"the "
 	    "only agent reports failures; open for 2.0 "
-	    "s\",\"settings\":{\"limit\":0.1},\"state\":\"open\",\"trace\":[\"policy "
+	    "s\",\"settings\":{\"retries\":1},\"state\":\"open\",\"trace\":[\"policy "
 	    "open (1000 calls)\",\"quorum 1 of 1 (a single agent is its own "
 	    "quorum)\",\"open (for 2.0 s, opening 1)\"]}]" },
 	/* Probes close the circuit; probes outside a generation are ignored. */

@@ -46,7 +46,7 @@ failures_open_and_record_the_input(void **state)
 	int i;
 
 	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS "settings := {\"retries\": {1}}", ROW);
+	circuit_fixture(&w, BY_ERRORS "settings := {\"custom\": {\"a\": {1}}}", ROW);
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
@@ -60,7 +60,8 @@ failures_open_and_record_the_input(void **state)
 	assert_true(value_to_double(fixture_get(frozen, "error_rate")) >= 0.1);
 	assert_string_equal(fixture_text(&w, fixture_get(row, "input"), "service"),
 	    "pay");
-	assert_int_equal(fixture_get(fixture_get(w.row, "settings"), "retries").tag,
+	assert_int_equal(fixture_get(fixture_get(fixture_get(w.row, "settings"), "custom"),
+	    "a").tag,
 	    VALUE_ARRAY);
 	assert_int_equal(fixture_get(row, "trace").len, 3);
 	fixture_fini(&w);
@@ -856,10 +857,33 @@ calls_serve_as_probes_without_admission_checks(void **state)
 	fixture_fini(&w);
 }
 
+static void
+retry_storm_opens_despite_invalid_settings(void **state)
+{
+	static const char *const agents[] = { "a0", "a1", "a2" };
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, CIRCUIT "settings := {\"retries\": -1}\nopen if {\n"
+	    "input.metrics.retry_rate > 0.5; input.metrics.overload_rate > 0.5 }", ROW);
+	for (int i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++) {
+		for (size_t k = 0; k < ARRAY_LEN(agents); k++)
+			fixture_report(&w, agents[k], &(struct metric_bucket){
+			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
+			    .sums = { .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
+		fixture_circuit(&w);
+		assert_non_null(w.result.settings_error);
+	}
+	assert_string_not_equal(state_of(&w), "closed");
+	assert_int_equal(w.result.failure, PIPELINE_OK);
+	fixture_fini(&w);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(retry_storm_opens_despite_invalid_settings),
 		cmocka_unit_test(an_idle_service_never_opens),
 		cmocka_unit_test(too_few_calls_do_not_open),
 		cmocka_unit_test(

@@ -7,7 +7,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/row/call_settings.h"
 #include "api/shm/layout.h"
+#include "libregent/circuit/client.h"
 #include "libregent/circuit/response_parser.h"
 
 /* Reference implementation of the buckets in metrics/window/hist.h. */
@@ -183,10 +185,62 @@ a_long_reason_is_cut_between_characters(void **state)
 	buf_fini(&text);
 }
 
+static void
+retry_budget_has_a_minimum_and_expires(void **state)
+{
+	const struct regent_call_settings s = { .budget_ratio = 0.1, .budget_min_per_second = 0.5 };
+	static const struct {
+		int at_s, requests, retries;
+	} steps[] = { { 100, 1, 5 }, { 105, 199, 15 }, { 110, 0, 0 }, { 116, 0, 5 } };
+	struct retry_budget budget = { 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		int64_t now_ns = steps[i].at_s * NS_PER_S;
+
+		for (int k = 0; k < steps[i].requests; k++)
+			retry_budget_deposit(&budget, now_ns);
+		for (int k = 0; k < steps[i].retries; k++)
+			assert_true(retry_budget_withdraw(&budget, &s, now_ns));
+		assert_false(retry_budget_withdraw(&budget, &s, now_ns));
+	}
+}
+
+static void
+largest_settings_fit_into_shared_memory(void **state)
+{
+	struct arena *arena = arena_new();
+	const struct call_settings largest = { 86400000,
+		{ true, 10, 3600000, 3600000, 86400000, ~0u, false },
+		{ true, 0.123456, 99999.123456 }, 1000000,
+		value_nest(arena, STR("a"), value_string_c(arena_printf(arena, "%*s",
+		    CALL_CUSTOM_BYTES_MAX - (int)strlen("{\"a\":\"\"}"), ""))) };
+	struct regent_call_settings settings;
+	struct regent_circuit *circuit;
+	struct buf json = { 0 };
+	struct shm_env env;
+
+	UNUSED(state);
+	value_to_json(call_settings_value(arena, &largest), JSON_COMPACT, &json);
+	shm_env_init(&env, "");
+	env.entry.settings = buf_str(&json);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	circuit = shm_env_open(&env, "payments");
+	regent_circuit_get_settings(circuit, &settings);
+	assert_int_equal(settings.max_retries, 10);
+	assert_int_equal(settings.timeout_ms, largest.timeout_ms);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+	buf_fini(&json);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(largest_settings_fit_into_shared_memory),
+		cmocka_unit_test(retry_budget_has_a_minimum_and_expires),
 		cmocka_unit_test(latencies_have_the_buckets_of_histograms),
 		cmocka_unit_test(handle_works_after_fork),
 		cmocka_unit_test(errno_is_preserved),

@@ -42,6 +42,7 @@ report_second(struct window_store *store, int64_t s)
 				.requests = 1000 + mixed % 50,
 				.errors = mixed % 7, .slow = mixed % 5,
 				.rejected = mixed % 3, .health = 1,
+				.retries = mixed % 11, .overloads = mixed % 2,
 				.cpu_sum = (double)(mixed % 100) / 64,
 				.cpu_n = 1 } } };
 
@@ -147,6 +148,9 @@ blocks_round_trip(void **state)
 	for (i = 0; i < 5; i++) {
 		assert_int_equal(before[i].requests, after[i].requests);
 		assert_int_equal(before[i].errors, after[i].errors);
+		assert_int_not_equal(after[i].retries, 0);
+		assert_int_equal(before[i].retries, after[i].retries);
+		assert_int_equal(before[i].overloads, after[i].overloads);
 	}
 	window_store_free(store);
 	window_store_free(restored);
