@@ -199,6 +199,7 @@ invalid_step_fails_with_its_position(void **state)
 	"\"since\": \"1970-01-01T00:00:00Z\", \"state\": \"closed\"}, " \
 	"\"metrics\": {\"error_rate\": 0.25, \"slow_rate\": 0.5, " \
 	"\"rejected_rate\": 0, \"request_rate\": 10, " \
+	"\"retry_rate\": 0, \"overload_rate\": 0, \"attempts_per_request\": 1, " \
 	"\"consecutive_failures\": 0}, \"window\": {\"coverage\": 1, " \
 	"\"samples\": 200, \"seconds\": 20}}\n"
 /* A series of one-second ticks with the error rates `rates` and extra fields. */
