@@ -24,7 +24,13 @@ open if {
 
 default allow := false
 
-allow if not failing
+# A circuit can also trip below these limits, for example by its `error_percent`.
+tripped if input.circuit.state != "closed"
+
+allow if {
+	not failing
+	not tripped
+}
 
 # Administrators may call the service in order to repair it.
 allow if input.request.metadata.role == "admin"
@@ -36,4 +42,5 @@ reason := "error_rate_too_high" if {
 	too_many_errors
 } else := "too_slow" if {
 	deny
+	too_slow
 }

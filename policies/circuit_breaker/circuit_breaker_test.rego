@@ -50,3 +50,7 @@ test_admins_always_pass if {
 	not circuit_breaker.deny with input as call({"error_rate": 0.5}, "admin") with data.thresholds as {}
 	not circuit_breaker.reason with input as call({"error_rate": 0.5}, "admin") with data.thresholds as {}
 }
+
+test_circuit_that_tripped_below_the_limits_denies if {
+	circuit_breaker.deny with input as {"metrics": {"error_rate": 0}, "circuit": {"state": "open"}}
+}

@@ -36,6 +36,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/role_binding.def \
 	src/api/row/group.def \
 	src/api/row/history_entry.def \
+	src/api/row/incident.def \
 	src/api/row/input.def \
 	src/api/row/signing_key.def \
 	src/api/row/last_actuation.def \

@@ -80,6 +80,7 @@ struct breaker_settings {
 };
 
 /* Values of the enumerated settings, in the order of settings.def. */
+enum { BREAKER_ADAPTIVE, BREAKER_THRESHOLD };
 enum { SCALE_ZERO_NEVER, SCALE_ZERO_ALLOWED };
 enum { SCALE_PREFER_AVAILABILITY, SCALE_PREFER_COST };
 /* Values of the `windows` setting: which decisions consult the short window.
@@ -553,6 +554,9 @@ struct breaker_input {
 	 * are called only after an "open" verdict, and use the same window. */
 	size_t (*voters)(void *ctx, const struct window_share **ret_shares);
 	bool (*agrees)(void *ctx, const struct window_share *share);
+	/* Returns the metric, value and threshold behind the last verdict, and
+	 * the sample size followed by `detail`. Called only for transitions. */
+	const char *(*cause)(void *ctx, const char *detail);
 	/* Called only if calls fail or are being shed. */
 	const struct breaker_flows *(*flows)(void *ctx);
 	void *ctx;

@@ -31,6 +31,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/call_settings_check.c \
 	src/decision/pipeline/circuit.c \
 	src/decision/pipeline/circuit_explain.c \
+	src/decision/pipeline/circuit_incident.c \
 	src/decision/pipeline/circuit_window.c \
 	src/decision/pipeline/default_policy.c \
 	src/decision/pipeline/forecast_input.c \

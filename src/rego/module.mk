@@ -131,6 +131,7 @@ src_rego_librego_la_SOURCES = \
 	src/rego/compile/var_set.h \
 	src/rego/compile/with_modifiers.c \
 	src/rego/explain/body.c \
+	src/rego/explain/comparisons.c \
 	src/rego/explain/explain.c \
 	src/rego/explain/explain.h \
 	src/rego/explain/internal.h \

@@ -951,6 +951,14 @@ rego_explain(const struct rego_query *query, const struct rego_eval *eval,
 	explain_query(&query->policy->plan, &query->compiled, eval, out);
 }
 
+size_t
+rego_explain_comparisons(const struct rego_query *query, const struct rego_eval *eval,
+    struct rego_comparison *ret, size_t max)
+{
+	query = without_trace(query);
+	return explain_comparisons(&query->policy->plan, &query->compiled, eval, ret, max);
+}
+
 bool
 rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out)

@@ -223,6 +223,11 @@ MUST_CHECK enum err rego_eval_value(const struct rego_query *query,
 void rego_explain(const struct rego_query *query, const struct rego_eval *eval,
     struct buf *out);
 
+/* Finds up to `max` comparisons that decide the value of the rule that the query
+ * names, and returns their number. Its evaluations share the limits of `eval`. */
+size_t rego_explain_comparisons(const struct rego_query *query, const struct rego_eval *eval,
+    struct rego_comparison *ret, size_t max);
+
 /* Appends a hint and returns true if an undefined query reads a missing input
  * field and the input has a field with a similar name. */
 bool rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,

@@ -73,12 +73,6 @@ tests:
       - {series: 'regent_target_desired_replicas{target="a"}', values: "3x30"}
       - {series: 'regent_target_desired_replicas{target="b"}', values: "3x30"}
       - {series: 'regent_target_observed_replicas{target="b"}', values: "3x30"}
-      - series: 'regent_circuit_state{circuit="p",regent_circuit_state="open"}'
-        values: "0x5 1x5 0x5"
-      - series: 'regent_circuit_state{circuit="s",regent_circuit_state="open"}'
-        values: "0x300"
-      - series: 'regent_circuit_computed_state{circuit="s",regent_circuit_computed_state="open"}'
-        values: "1x300"
       - series: 'regent_circuit_mode{circuit="s",regent_circuit_mode="shadow"}'
         values: "1x300"
       - series: 'regent_circuit_shedding_ineffective{circuit="q"}'
@@ -140,16 +134,6 @@ tests:
           - exp_labels: {severity: warning, target: a}
             exp_annotations:
               summary: "No agent reports the replicas of a."
-      - {eval_time: 4m, alertname: RegentCircuitOpen, exp_alerts: []}
-      - eval_time: 9m
-        alertname: RegentCircuitOpen
-        exp_alerts:
-          - exp_labels:
-              {severity: critical, circuit: p, regent_circuit_state: open}
-            exp_annotations:
-              summary: "Circuit p is open."
-              action: "Run regent explain circuit p."
-      - {eval_time: 14m, alertname: RegentCircuitOpen, exp_alerts: []}
       - {eval_time: 290m, alertname: RegentCircuitOverridden, exp_alerts: []}
       - {eval_time: 5m, alertname: RegentCircuitSheddingIneffective, exp_alerts: []}
       - eval_time: 9m
@@ -163,9 +147,9 @@ tests:
       - eval_time: 5m
         alertname: RegentLocalCircuitOpen
         exp_alerts:
-          - exp_labels: {severity: warning, circuit: p, instance: n1}
+          - exp_labels: {severity: warning, circuit: p}
             exp_annotations:
-              summary: "Agent n1 opened its local breaker for circuit p."
+              summary: "The local breaker for circuit p opened on 1 of its agents."
               action: "Run regent explain circuit p."
       - {eval_time: 20m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 20m
@@ -210,3 +194,31 @@ tests:
             exp_annotations:
               summary: "The bundle of eu cannot be fetched or is rejected; the last good version stays active."
               action: "Run regent bundle source list."
+  # p is down from minute 2 to 22, with failed probes, local reactions and a new leader.
+  # f has many short incidents.
+  - interval: 1m
+    input_series:
+      - {series: 'regent_circuit_incident_duration_seconds{circuit="p",instance="1"}', values: "_x2 0+60x7 stale"}
+      - {series: 'regent_circuit_incident_duration_seconds{circuit="p",instance="2"}', values: "_x11 540+60x10 stale"}
+      - {series: 'regent_circuit_state{circuit="p",regent_circuit_state="half_open"}', values: "0x4 1x16 0x9"}
+      - {series: 'regent_circuit_incidents_total{circuit="p",instance="1"}', values: "0 0 1x7 stale"}
+      - {series: 'regent_circuit_opens_total{circuit="p",instance="1"}', values: "0 0+9x8 stale"}
+      - {series: 'regent_agent_local_opens_total{circuit="p",instance="a"}', values: "0 0+1x20 20x20"}
+      - {series: 'regent_circuit_incident_duration_seconds{circuit="f",instance="1"}', values: "20x30"}
+      - {series: 'regent_circuit_incidents_total{circuit="f",instance="1"}', values: "0+1x30"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: RegentCircuitOpen, exp_alerts: []}
+      - {eval_time: 25m, alertname: RegentCircuitOpen, exp_alerts: []}
+      - eval_time: 10m
+        alertname: RegentCircuitFlapping
+        exp_alerts:
+          - exp_labels: {severity: warning, circuit: f}
+            exp_annotations:
+              summary: "Circuit f closed and tripped again more than 5 times in an hour."
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{circuit="p",alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="RegentCircuitOpen"}', value: 1}]
+      - expr: sum(count_over_time(ALERTS{circuit="p",alertstate="firing"}[18m30s:1m]))
+        eval_time: 21m
+        exp_samples: [{labels: "{}", value: 19}]

@@ -111,6 +111,7 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 	K(allowance, "limit that a group puts on a target") \
 	K(lease, "actuation lease of a target") \
 	K(last_actuation, "latest scaling action") \
+	K(incident, "period in which a circuit is not closed") \
 	K(permits, "probe permits of a half-open circuit") \
 	K(breaker_state, "circuit breaker state") \
 	K(target_spec, "target spec") \

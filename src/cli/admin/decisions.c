@@ -9,7 +9,7 @@ struct decisions_options {
 	struct client_options client;
 	const char *region, *target;
 	uint64_t limit;
-	bool follow;
+	bool follow, all;
 };
 
 #define AT(field) offsetof(struct decisions_options, field)
@@ -28,6 +28,8 @@ static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
 	    "Select only this target or circuit", NULL },
 	OPTION_LIMIT,
+	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
+	    "List every round of probes, as --json does", NULL },
 	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL,
 	    "Stream new decisions as they are made", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
@@ -62,17 +64,20 @@ read_newest(const struct call *call, const char *cmd, struct value *ret)
 }
 
 static void
-show_decisions(const struct client_options *options, struct value rows,
+show_decisions(const struct decisions_options *options, struct value rows,
     bool newest_first)
 {
+	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 	uint32_t i;
 
+	if (!options->all && !options->client.json)
+		rows = decisions_fold_probes(arena, rows, newest_first);
 	for (i = 0; i < rows.len; i++) {
 		struct value row =
 		    rows.items[newest_first ? rows.len - 1 - i : i];
 
-		if (options->json) {
+		if (options->client.json) {
 			output_to_json("", row, JSON_COMPACT, &out);
 			buf_add_byte(&out, '\n');
 		} else {
@@ -81,6 +86,7 @@ show_decisions(const struct client_options *options, struct value rows,
 	}
 	command_print(&out);
 	buf_fini(&out);
+	arena_free(arena);
 }
 
 static enum exit_code
@@ -107,7 +113,7 @@ follow_decisions(const struct call *call)
 		client_set_arena(client, arena);
 		code = client_wait_response(client, !first, &response);
 		if (code == EXIT_OK)
-			show_decisions(&options->client, response.result, first);
+			show_decisions(options, response.result, first);
 		first = false;
 		arena_free(arena);
 	}
@@ -161,7 +167,7 @@ run_decisions(const struct call *call)
 		return follow_decisions(call);
 	code = read_newest(call, "decisions", &rows);
 	if (code == EXIT_OK)
-		show_decisions(&options->client, rows, true);
+		show_decisions(options, rows, true);
 	return code;
 }
 

@@ -105,6 +105,36 @@ decision_after(struct value row)
 	return decision_result(&decision);
 }
 
+struct value
+decisions_fold_probes(struct arena *arena, struct value rows, bool newest_first)
+{
+	struct value *kept = arena_array(arena, rows.len, sizeof(*kept));
+	struct map probing = { 0 }; /* Circuits whose next decision is about probes. */
+	uint32_t n = 0;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_decision decision;
+		struct row_status status;
+
+		row_decision_read(rows.items[newest_first ? i : rows.len - 1 - i], &decision);
+		row_status_read(decision.status, &status);
+		if (!status.probing)
+			IGNORE_RESULT(map_delete(&probing, decision.key));
+		else if (map_put(&probing, decision.key, kept) != NULL)
+			continue;
+		kept[newest_first ? n : rows.len - 1 - n] = decision.raw;
+		n++;
+	}
+	map_fini(&probing);
+	return n == rows.len ? rows : value_array(newest_first ? kept : kept + rows.len - n, n);
+}
+
+static bool
+reason_names_states(struct value reason)
+{
+	return reason.tag == VALUE_STRING && str_find(value_str(reason), STR(" -> "), 0) >= 0;
+}
+
 void
 decision_line(struct value row, struct buf *out)
 {
@@ -120,13 +150,15 @@ decision_line(struct value row, struct buf *out)
 	buf_printf(out, "%s  ", time);
 	show_text(decision.key, out);
 	buf_add_c(out, "  ");
-	show_text(decision.before, out);
-	/* Some decisions contain neither a replica count nor a state. */
-	if (value_defined(after)) {
-		buf_add_c(out, " -> ");
-		show_text(after, out);
+	if (!value_defined(decision.circuit) || !reason_names_states(decision.reason)) {
+		show_text(decision.before, out);
+		/* Some decisions contain neither a replica count nor a state. */
+		if (value_defined(after)) {
+			buf_add_c(out, " -> ");
+			show_text(after, out);
+		}
+		buf_add_c(out, "  ");
 	}
-	buf_add_c(out, "  ");
 	show_text(decision.reason, out);
 	if (status.candidate_divergence.len != 0) {
 		buf_add_c(out, "; ");

@@ -11,5 +11,8 @@ void decision_line(struct value row, struct buf *out);
 /* Returns a decision's new replica count or effective circuit state, or
  * VALUE_UNDEF if it has neither. */
 struct value decision_after(struct value row);
+/* Returns `rows` with only the last of each circuit's consecutive decisions about
+ * probes. Its reason counts the failed rounds. */
+struct value decisions_fold_probes(struct arena *arena, struct value rows, bool newest_first);
 /* Appends the response to an `explain` request as text. */
 void explain_write(struct value result, struct buf *out);

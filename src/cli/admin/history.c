@@ -30,7 +30,7 @@ static const struct option history_table[] = {
 	    outputs },
 	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
 	    "Include decisions that changed neither the replica count nor the "
-	    "state", NULL },
+	    "state, and every round of probes", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -92,9 +92,12 @@ is_change(struct value row)
 {
 	struct value after = decision_after(row);
 	struct row_decision decision;
+	struct row_sub_breakers parts;
 
 	row_decision_read(row, &decision);
-	return value_defined(after) && !value_eq(after, decision.before);
+	row_sub_breakers_read(decision.circuit, &parts);
+	return value_defined(parts.zones) || value_defined(parts.instances) ||
+	    (value_defined(after) && !value_eq(after, decision.before));
 }
 
 /* -- Output formats ------------------------------------------------------- */
@@ -208,6 +211,8 @@ write_rows(const struct call *call, struct value rows, bool circuit,
 						      target_columns;
 	uint32_t n = 0;
 
+	if (!options->all && output == OUTPUT_TABLE)
+		rows = decisions_fold_probes(call->arena, rows, false);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		/* Charts also use the decisions that changed nothing. */
 		if (!options->all && output != OUTPUT_SVG &&

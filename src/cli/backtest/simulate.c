@@ -216,10 +216,14 @@ write_decisions(const struct sim_run *f, struct buf *out)
 		listed++;
 		buf_printf(out, "  %" PRId64 ":%02d:%02d  %s ", d->at_s / 3600,
 		    (int)(d->at_s / 60 % 60), (int)(d->at_s % 60), d->object);
-		show_text(d->previous, out);
-		buf_add_c(out, " -> ");
-		show_text(d->current, out);
-		buf_printf(out, ": " STR_FMT "\n", STR_ARG(d->reason));
+		/* A circuit's reason names the states itself. */
+		if (d->current.tag != VALUE_STRING || str_find(d->reason, STR(" -> "), 0) < 0) {
+			show_text(d->previous, out);
+			buf_add_c(out, " -> ");
+			show_text(d->current, out);
+			buf_add_c(out, ": ");
+		}
+		buf_printf(out, STR_FMT "\n", STR_ARG(d->reason));
 	}
 	if (listed < f->log.decisions.n)
 		buf_printf(out, "  and %zu more; see -o json\n",

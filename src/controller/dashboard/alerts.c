@@ -178,11 +178,17 @@ add_object_alert(struct alert_list *alerts, const struct status_object *object)
 		    STR_ARG(status.settings_error));
 		alert.command = arena_printf(ctx->arena, "regent explain circuit %s", object->key);
 	} else {
+		struct row_status status;
+
+		/* The alert stays the same across probes and changes of leader. */
+		row_status_read(circuit.status, &status);
+		if (status.incident.known && status.incident.end == 0)
+			alert.since_s = status.incident.start / NS_PER_S;
 		if (alert.since_s == 0)
 			alert.since_s = circuit.since / NS_PER_S;
 		alert.title = arena_printf(ctx->arena, "Calls to %s are %s "
 		    "in " STR_FMT, short_name(alert.key),
-		    vec_last(&object->steps).state == ROW_OPEN ? "blocked" :
+		    vec_last(&object->steps).state == ROW_OPEN || status.probing ? "blocked" :
 			"partly blocked",
 		    STR_ARG(object->group->region));
 		alert.text = circuit.reason.len == 0 ? "" : arena_strndup(

@@ -101,6 +101,19 @@ audit_ineffective_shedding(struct tick_job *job, const struct tick_outcome *outc
 }
 
 static void
+log_transition(const struct tick_outcome *outcome)
+{
+	static const enum log_level levels[] = { [TRANSITION_REPEATED] = LOG_DEBUG,
+		[TRANSITION_PROGRESS] = LOG_INFO, [TRANSITION_TRIP] = LOG_WARN };
+	struct row_proposed_decision decision;
+
+	row_proposed_decision_read(outcome->result.row, &decision);
+	log_line(levels[outcome->result.transition],
+	    "circuit changed: circuit=" STR_FMT " reason=" STR_FMT, STR_ARG(outcome->key),
+	    STR_ARG(decision.reason));
+}
+
+static void
 job_free(void *data)
 {
 	struct tick_job *job = data;
@@ -139,10 +152,16 @@ tick_job_finish(struct tick_job *job)
 {
 	if (job->proposing != 0)
 		return;
-	for (size_t i = 0; job->committed && i < job->outcomes.n; i++)
-		if (job->outcomes.items[i].result.shedding_ineffective != NULL &&
-		    !map_has(&job->stale, job->outcomes.items[i].key))
-			audit_ineffective_shedding(job, &job->outcomes.items[i]);
+	for (size_t i = 0; job->committed && i < job->outcomes.n; i++) {
+		const struct tick_outcome *outcome = &job->outcomes.items[i];
+
+		if (job->kind != TICK_CIRCUITS || map_has(&job->stale, outcome->key))
+			continue;
+		if (outcome->result.transition != TRANSITION_NONE)
+			log_transition(outcome);
+		if (outcome->result.shedding_ineffective != NULL)
+			audit_ineffective_shedding(job, outcome);
+	}
 	scheduler_end(&job->evaluator->scheduler);
 	evaluator_hurry(job->evaluator);
 	job_log(job);

@@ -37,9 +37,10 @@ static const enum metric_id ids[2][GAUGES_MAX] = {
 	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT,
 	    METRIC_MISSING_METRICS, METRIC_REQUESTED },
 	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
-	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID },
+	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID,
+	    METRIC_INCIDENT_DURATION },
 };
-static const size_t n_ids[2] = { 13, 6 };
+static const size_t n_ids[2] = { 13, 7 };
 
 static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 	[ROW_CIRCUIT] = "circuit" };
@@ -174,8 +175,13 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		half_open ? (double)result->permits_used : NAN,
 		result->capped ? 1 : NAN,
 		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN,
-		result->settings_error != NULL ? 1 : NAN };
+		result->settings_error != NULL ? 1 : NAN,
+		result->in_incident ? (double)(result->incident_ns / NS_PER_S) : NAN };
+	bool began = result->in_incident && result->incident_ns == 0;
 
+	/* Starting at 0 lets increase() see the first incident. */
+	if (began || object->state < 0)
+		metric_add(gauges->metrics, METRIC_INCIDENTS, object->key, NULL, began);
 	if (result->settings_error != NULL && !object->settings_invalid)
 		log_warn("invalid call settings, keeping the last valid ones: circuit=%s error=%s",
 		    object->key, result->settings_error);
@@ -219,6 +225,7 @@ object_drop(struct tick_metrics *gauges, enum row_object kind,
 	export_guard(gauges, object, "");
 	if (kind == ROW_CIRCUIT) {
 		export_state(gauges, object, -1, -1, -1);
+		metric_remove(gauges->metrics, METRIC_INCIDENTS, object->key, NULL);
 		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS,
 		    object->key, NULL);
 	}

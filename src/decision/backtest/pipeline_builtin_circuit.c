@@ -340,6 +340,14 @@ without_failures(struct circuit_tick *t)
 	    value_int(1));
 }
 
+static const char *
+describe_cause(void *ctx, const char *detail)
+{
+	struct circuit_tick *t = ctx;
+
+	return evaluate_circuit_cause(&t->object, t->input, detail);
+}
+
 static bool
 agrees(void *ctx, const struct window_share *share)
 {
@@ -416,6 +424,7 @@ init_breaker_input(struct circuit_tick *t)
 	in->flows = flows;
 	in->voters = voters;
 	in->agrees = agrees;
+	in->cause = describe_cause;
 	in->agents = agents;
 	in->demands = demands;
 	in->ctx = t;

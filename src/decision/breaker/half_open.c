@@ -42,6 +42,22 @@ probe_begin(struct breaker_ctx *m, const char *reason)
 	    (unsigned long long)b->generation);
 }
 
+/* Compares the outcomes of this generation, and `carried` earlier successes, with
+ * `probe_failures`. */
+static const char *
+describe_outcomes(const struct breaker_ctx *m, uint64_t carried)
+{
+	const struct breaker_input *in = m->input;
+	uint64_t total = in->probes_ok + carried + in->probes_failed;
+	double percent = 100 * (double)in->probes_failed / (double)MAX(total, 1);
+	int limit = (int)in->settings->probe_failures;
+	bool ramp = m->breaker->step != 0;
+
+	return arena_printf(m->arena, "%sfailure rate %.3g%% %s %d%% (%llu %s)",
+	    ramp ? "" : "probe ", percent, percent > limit ? ">" : "<=", limit,
+	    (unsigned long long)total, ramp ? "calls during the ramp" : "probes");
+}
+
 /* Ramp */
 
 /* Percent per step; then the circuit closes. */
@@ -109,11 +125,11 @@ ramp_tick(struct breaker_ctx *m)
 		    (unsigned long long)in->probes_ok,
 		    (unsigned long long)in->probes_failed);
 	if (failing && (expired || total >= (uint64_t)s->successes))
-		breaker_open(m, "calls failed during the ramp");
+		breaker_open(m, describe_outcomes(m, 0));
 	else if (expired && b->step < ARRAY_LEN(ramp_shares) && s->ramp_s > 0)
-		start_ramp_step(m, b->step + 1, "calls succeed");
+		start_ramp_step(m, b->step + 1, describe_outcomes(m, 0));
 	else if (expired)
-		breaker_close(m, "calls succeed");
+		breaker_close(m, describe_outcomes(m, 0));
 }
 
 /* Probes */
@@ -128,7 +144,7 @@ probes_failed(struct breaker_ctx *m)
 	if (in->settings->ramp_s >= 0 ||
 	    !throttle_on_probe_failure(m, in->probes_ok + m->breaker->carried,
 		in->probes_failed))
-		breaker_open(m, "probes failed");
+		breaker_open(m, describe_outcomes(m, 0));
 }
 
 static void
@@ -141,7 +157,8 @@ on_probe_deadline(struct breaker_ctx *m, bool failing)
 		/* There is no evidence of failure, so the backoff must not grow. */
 		if (in->settings->max_open_ms != 0 && b->level > 0)
 			b->level--;
-		breaker_open(m, "no probe completed");
+		breaker_open(m, arena_printf(m->arena, "no probe completed within %g s",
+		    (double)in->settings->probe_ms / 1000));
 	} else if (failing) {
 		probes_failed(m);
 	} else {
@@ -179,9 +196,7 @@ half_open_tick(struct breaker_ctx *m)
 	}
 	if (total != 0 && !failing &&
 	    (ok + b->carried >= needed || total >= permits)) {
-		const char *reason = arena_printf(m->arena,
-		    "%llu probes succeeded",
-		    (unsigned long long)(ok + b->carried));
+		const char *reason = describe_outcomes(m, b->carried);
 
 		if (s->ramp_s > 0)
 			start_ramp_step(m, 1, reason);
@@ -204,5 +219,6 @@ probe_tick(struct breaker_ctx *m)
 	if (m->breaker->state == ROW_HALF_OPEN)
 		half_open_tick(m);
 	else if (m->input->tick_ns >= m->breaker->open_until_ns)
-		probe_begin(m, "the open period ended");
+		probe_begin(m, arena_printf(m->arena, "the open period of %.1f s ended",
+		    ((double)m->breaker->open_until_ns - (double)m->breaker->since_ns) / 1e9));
 }

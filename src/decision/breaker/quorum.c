@@ -97,12 +97,11 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	uint64_t volume = MIN((uint64_t)MIN(s->quorum_volume, s->min_volume),
 	    in->evidence.samples), agreed_calls = 0;
 	struct voter *voters;
-	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required;
+	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required, i;
 
 	n_expected = MAX((size_t)in->expected_agents, n);
 	required = quorum_required(m, n);
-	for (size_t i = 0;
-	     i < n && (n_agreeing < required || agreed_calls < volume); i++) {
+	for (i = 0; i < n && (n_agreeing < required || agreed_calls < volume); i++) {
 		if (!in->agrees(in->ctx, voters[i].share))
 			continue;
 		n_agreeing++;
@@ -113,8 +112,13 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	else
 		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with "
 		    "%llu calls)", n_agreeing, n, required, (unsigned long long)volume);
-	*ret_reason = n_expected == 1 ? "the only agent reports failures" :
-	    arena_printf(m->arena, "%zu agents report failures", n_agreeing);
-	return n != 0 && n_agreeing >= required && agreed_calls >= volume &&
-	    holds_without_worst(m, voters, n);
+	if (n == 0 || n_agreeing < required || agreed_calls < volume ||
+	    !holds_without_worst(m, voters, n))
+		return false;
+	/* The remaining votes are needed only for the reason. */
+	for (; i < n; i++)
+		n_agreeing += in->agrees(in->ctx, voters[i].share);
+	*ret_reason = in->cause(in->ctx, arena_printf(m->arena, ", %zu of %zu %sagents",
+	    n_agreeing, n, n == BREAKER_VOTERS_MAX ? "sampled " : ""));
+	return true;
 }

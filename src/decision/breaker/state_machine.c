@@ -16,6 +16,9 @@
  *
  *   (*) If at least half fail, it stays half-open and admits all calls.
  *
+ * With `strategy: threshold` there is no trial or limit: the policy's verdict
+ * opens the circuit, and successful probes close it.
+ *
  * The policy is evaluated only while the circuit is closed and there is
  * evidence. Missing evidence never changes the state. In the half-open state
  * only calls of the current generation count. */
@@ -166,7 +169,7 @@ policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict,
 	*ret_sudden = false;
 	m->ret->outcome = in->evaluate(in->ctx, false, verdict);
 	if (m->ret->outcome == POLICY_DEFINED && !verdict->open && in->bad != 0 &&
-	    throttle_is_sudden_outage(m)) {
+	    in->settings->strategy == BREAKER_ADAPTIVE && throttle_is_sudden_outage(m)) {
 		*ret_sudden = true;
 		m->ret->outcome = in->evaluate(in->ctx, true, verdict);
 	}
@@ -210,7 +213,7 @@ closed_tick(struct breaker_ctx *m)
 	TRACE(m, "policy open (%llu calls)",
 	    (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
-	if (!verdict.has_admit && !in->per_instance)
+	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == BREAKER_ADAPTIVE)
 		action = throttle_choose(m, sudden);
 	if (action == THROTTLE_INEFFECTIVE || action == THROTTLE_WAIT)
 		return;
@@ -242,7 +245,7 @@ shadow_tick(struct breaker_ctx *m)
 	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm &&
 	    e->samples != 0 && !policy_wants_open(m, &verdict, &sudden) &&
 	    m->ret->outcome == POLICY_DEFINED)
-		breaker_close(m, "calls succeed again");
+		breaker_close(m, m->input->cause(m->input->ctx, ""));
 }
 
 /* Handles the end of a forced-closed override. The earlier state is not
@@ -261,8 +264,11 @@ on_override_end(struct breaker_ctx *m)
 static void
 state_tick(struct breaker_ctx *m)
 {
-	const struct breaker *b = m->breaker;
+	bool adaptive = m->input->settings->strategy == BREAKER_ADAPTIVE;
+	struct breaker *b = m->breaker;
 
+	if (!adaptive)
+		b->failure_floor = 0;
 	if (b->forced_closed_ns != 0)
 		on_override_end(m);
 	else if (outage_begin(m))
@@ -273,9 +279,11 @@ state_tick(struct breaker_ctx *m)
 		shadow_tick(m);
 	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
 		outage_tick(m);
+	else if (!adaptive && b->stage != BREAKER_PROBES)
+		breaker_open(m, "the strategy changed to threshold during load shedding");
 	else if (b->state == ROW_HALF_OPEN && b->stage != BREAKER_PROBES)
 		throttle_tick(m);
-	else if (!throttle_close_if_only_slow(m))
+	else if (!adaptive || !throttle_close_if_only_slow(m))
 		probe_tick(m);
 }
 

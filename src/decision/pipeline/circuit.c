@@ -38,6 +38,15 @@ evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 	    input_circuit(&d->object, d->evaluated, d->streak, &d->breaker), ret);
 }
 
+static const char *
+describe_cause(void *ctx, const char *detail)
+{
+	struct circuit_ctx *d = ctx;
+
+	return evaluate_circuit_cause(&d->object,
+	    input_circuit(&d->object, d->evaluated, d->streak, &d->breaker), detail);
+}
+
 static size_t
 voters(void *ctx, const struct window_share **ret_shares)
 {
@@ -267,6 +276,7 @@ init_breaker_input(struct circuit_ctx *d)
 	d->in.key = d->metric_key;
 	d->in.tick_ns = d->object.tick->tick_ns;
 	d->in.evaluate = evaluate_policy;
+	d->in.cause = describe_cause;
 	d->in.flows = flows;
 	d->in.voters = voters;
 	d->in.agrees = agrees;
@@ -395,14 +405,6 @@ with_sub_breakers(const struct breaker_set *set, struct value object,
 {
 	return value_object_with(set->items[0].object.arena, object,
 	    value_string_c(set->by_instance ? "instances" : "zones"), parts);
-}
-
-static const char *
-prefix_scope(const struct circuit_ctx *d, const char *text)
-{
-	return d->zone.len == 0 ? text : arena_printf(d->object.arena,
-	    "%s " STR_FMT ": %s", d->object.instance.len != 0 ? "instance" :
-	    "zone", STR_ARG(d->zone), text);
 }
 
 static void
@@ -572,29 +574,12 @@ trace_value(const struct breaker_set *set)
 		const struct circuit_ctx *d = &set->items[i];
 
 		for (size_t j = 0; j < d->decision.n_trace; j++)
-			lines[k++] = prefix_scope(d, d->decision.trace[j]);
+			lines[k++] = circuit_scoped_text(d, d->decision.trace[j]);
 	}
 	return texts_value(arena, lines, n);
 }
 
 /* The decision row */
-
-static const char *
-changes_text(const struct breaker_set *set)
-{
-	struct arena *arena = set->items[0].object.arena;
-	struct buf text = { 0 };
-	const char *line;
-
-	for (size_t i = 0; i < set->n; i++)
-		if (set->items[i].decision.changed)
-			buf_printf(&text, "%s%s", text.len == 0 ? "" : "; ",
-			    prefix_scope(&set->items[i],
-			    set->items[i].decision.reason));
-	line = one_line(arena, buf_str(&text));
-	buf_fini(&text);
-	return line;
-}
 
 /* Returns true if an operator ended an override or shadow mode since the
  * effective state was last recorded. The effective state of a shadow circuit is
@@ -611,14 +596,10 @@ override_was_removed(const struct object *object)
 	    !str_eq_c(recorded_value.state, "closed"));
 }
 
+/* Describes an override that began or ended since the last decision, or returns NULL. */
 static const char *
-build_reason(const struct breaker_set *set, const struct circuit_ctx *primary)
+override_note(const struct object *object)
 {
-	const struct object *object = &primary->object;
-
-	if (primary->decision.changed)
-		return arena_printf(object->arena, "%s%s", primary->breaker.mode ==
-		    BREAKER_SHADOW ? "shadow mode: " : "", changes_text(set));
 	if (object->override_ended != NULL)
 		return object->override_ended;
 	if (object_has_new_override(object))
@@ -626,15 +607,30 @@ build_reason(const struct breaker_set *set, const struct circuit_ctx *primary)
 	if (override_was_removed(object))
 		return arena_printf(object->arena, "override removed by " STR_FMT,
 		    STR_ARG(object->changed->user));
+	return NULL;
+}
+
+/* Returns the reason for a decision, apart from changes of breakers, or NULL. */
+static const char *
+build_note(const struct circuit_ctx *primary)
+{
+	const struct object *object = &primary->object;
+	const char *note = override_note(object);
+
+	if (note != NULL || primary->decision.changed)
+		return note;
 	if (strcmp(primary->decision.limited_by, "failed") == 0)
-		return prefix_scope(primary, object->text);
+		return circuit_scoped_text(primary, object->text);
 	if (strcmp(primary->decision.limited_by, "quorum") == 0)
-		return prefix_scope(primary,
+		return circuit_scoped_text(primary,
 		    "the policy would open the circuit, but too few agents agree");
 	if (strcmp(primary->decision.limited_by, "max_open") == 0)
-		return prefix_scope(primary,
+		return circuit_scoped_text(primary,
 		    "outlier not ejected: max_ejection_percent "
 		    "is reached");
+	if (object->error_percent != 0 && object->version == UINT64_MAX)
+		return arena_printf(object->arena, "the circuit trips above an error rate of %d%%",
+		    (int)object->error_percent);
 	if (object->tick->active.policy == NULL)
 		return object->tick->active.version == 0 ?
 		    "the built-in policy controls the circuit" : "no policy is active";
@@ -663,7 +659,8 @@ choose_limit_reason(const struct breaker_set *set,
 /* Builds the status. It includes the effective state if that differs from the
  * breaker's state, or did until now. */
 static struct value
-status_value(const struct circuit_ctx *primary, const char *limited_by)
+status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
+    const char *limited_by, bool probing)
 {
 	enum breaker_mode mode = primary->breaker.mode;
 	bool overridden = mode != BREAKER_AUTO ||
@@ -675,7 +672,9 @@ status_value(const struct circuit_ctx *primary, const char *limited_by)
 	return ROW_WRITE(primary->object.arena, status,
 	    .limited_by = row_text(str_from_c(limited_by)),
 	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_ENUM_state,
-		(int)breaker_effective(mode, primary->breaker.state)),
+		(int)set->effective),
+	    .incident = set->incident.known ? set->incident.raw : VALUE_UNDEF,
+	    .probing = probing ? value_bool(true) : VALUE_UNDEF,
 	    .failure = !failed ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(primary->object.failure)));
 }
@@ -740,7 +739,6 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 
 	row_status_read(before, &previous);
 	limited_by = choose_limit_reason(set, primary, previous.limited_by);
-	status = status_value(primary, limited_by);
 	recorded_value = limited_by[0] == '\0' ||
 	    str_eq_c(previous.limited_by, limited_by);
 	*ret_memory_only = !primary->decision.changed && recorded_value &&
@@ -756,6 +754,8 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 		status = ROW_REWRITE(object->arena, status, status,
 		    .settings_error = value_string_c(set->items[0].settings_error));
 	*ret_memory_only = *ret_memory_only && !value_defined(settings);
+	status = status_value(set, primary, limited_by, *ret_memory_only ? previous.probing :
+	    circuit_only_probes(set) && override_note(object) == NULL);
 	if (*ret_memory_only && value_eq(memory, memory_value(set, true)) &&
 	    (value_eq(status, before) ||
 	    (!value_defined(before) && status.len == 0)))
@@ -766,7 +766,7 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 	return object_row(object, false,
 	    &(const struct row_proposed_decision_values){
 		.circuit = circuit_value(set, settings),
-		.reason = value_string_c(build_reason(set, primary)),
+		.reason = value_string_c(circuit_reason(set, build_note(primary))),
 		.trace = trace_value(set),
 		.input = primary->decision.changed ?
 		    recordable_input(build_policy_input(primary)) :
@@ -864,12 +864,18 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 {
 	struct circuit_ctx *primary = find_primary(set);
 
+	ret->state = worst_state(set);
+	ret->mode = set->items[0].breaker.mode;
+	incident_update(set, primary, breaker_effective(ret->mode, ret->state));
 	ret->text = primary->object.text;
 	ret->row = build_row(set, primary, &ret->memory_only);
 	ret->settings_error = set->items[0].settings_error;
 	ret->evidence = primary->in.evidence;
-	ret->state = worst_state(set);
-	ret->mode = set->items[0].breaker.mode;
+	ret->transition = circuit_transition(set);
+	if (ret->transition != TRANSITION_TRIP && override_note(&primary->object) != NULL)
+		ret->transition = TRANSITION_PROGRESS;
+	ret->in_incident = set->effective != ROW_CLOSED;
+	ret->incident_ns = primary->object.tick->tick_ns - MAX(set->incident.start, 0);
 	ret->limited_by = primary->decision.limited_by;
 	for (size_t i = 0; i < set->n; i++) {
 		const struct circuit_ctx *d = &set->items[i];
@@ -883,7 +889,7 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 			    d->in.probes_failed;
 		}
 		if (d->decision.shedding_ineffective)
-			ret->shedding_ineffective = prefix_scope(d,
+			ret->shedding_ineffective = circuit_scoped_text(d,
 			    d->decision.reason);
 		ret->opened |= d->breaker.opens != d->previous.opens;
 		ret->capped |= d->stats.capped != NULL;
@@ -897,7 +903,7 @@ build_explanation(struct breaker_set *set)
 	const char **lines = arena_array(arena, set->n, sizeof(*lines));
 
 	for (size_t i = 0; i < set->n; i++)
-		lines[i] = prefix_scope(&set->items[i],
+		lines[i] = circuit_scoped_text(&set->items[i],
 		    circuit_explain(&set->items[i]));
 	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state,
 	    (int)circuit_effective_state(&set->row)) },

@@ -95,7 +95,12 @@ struct object {
 	struct value zones;
 	struct str instance; /* Empty for the whole service. */
 	struct setting_layer *spec_layer; /* Settings from the spec. */
+	/* Set by object_breaker_settings(): the threshold that replaces the
+	 * policy's verdict, or 0; and whether a verdict cannot be a share. */
+	int64_t error_percent;
+	bool all_or_none;
 	/* Outcome of the last evaluation. */
+	enum query query;
 	enum pipeline_failure failure;
 	const char *text;
 };
@@ -168,6 +173,10 @@ const char *evaluate_reasons(struct object *object, struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
 enum policy_outcome evaluate_circuit_policy(struct object *object,
     struct value input, struct breaker_verdict *ret);
+/* Describes what decides the verdict for `input`, such as "error rate 97% > 10%
+ * (120 calls in 30 s)". `detail` is added inside the parentheses. */
+const char *evaluate_circuit_cause(const struct object *object, struct value input,
+    const char *detail);
 /* Evaluates the call settings into *ret, which is undefined if the policy has none.
  * Returns NULL, or why they are unusable. That is not a failure of the breaker. */
 const char *evaluate_call_settings(const struct object *object, struct value input,
@@ -335,7 +344,25 @@ struct breaker_set { /* All breakers of one circuit; the first is the main one. 
 	struct circuit_ctx *items;
 	size_t n;
 	bool by_zone, by_instance;
+	/* Set by incident_update(). */
+	struct row_incident incident;
+	enum row_state effective;
 };
+
+/* Transitions and incidents (circuit_incident.c), after the breakers have decided */
+
+/* Begins, continues or ends the incident. Callers now see the state `effective`. */
+void incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
+    enum row_state effective);
+/* Returns the decision's reason: `note` unless it is NULL, each breaker's change,
+ * and a summary of the incident. */
+const char *circuit_reason(const struct breaker_set *set, const char *note);
+/* Returns `text`, preceded by the breaker's zone or instance. */
+const char *circuit_scoped_text(const struct circuit_ctx *d, const char *text);
+/* Returns true if rounds of probes began or failed, and no breaker did anything else. */
+bool circuit_only_probes(const struct breaker_set *set);
+/* Returns the most significant transition of any breaker. */
+enum pipeline_transition circuit_transition(const struct breaker_set *set);
 
 /* Outlier detection (outlier.c) */
 

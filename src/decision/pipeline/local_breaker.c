@@ -79,6 +79,7 @@ pipeline_local_evaluate(const struct pipeline_tick *tick,
     struct pipeline_local *local, struct arena *arena)
 {
 	struct breaker_verdict verdict;
+	struct breaker_settings settings;
 	struct row_circuit row;
 	struct object object;
 
@@ -89,10 +90,12 @@ pipeline_local_evaluate(const struct pipeline_tick *tick,
 	build_row(local, &row);
 	if (!object_init_circuit(&object, tick, &row, arena))
 		return;
+	object_breaker_settings(&object, &settings);
 	local->outcome = evaluate_circuit_policy(&object, local->input, &verdict);
 	/* A local breaker admits all calls or none. */
 	local->open = verdict.open && (!verdict.has_admit || verdict.admit < 0.5);
 	local->admit = verdict.has_admit ? verdict.admit : !verdict.open;
+	local->cause = local->open ? evaluate_circuit_cause(&object, local->input, "") : "";
 	local->failure = object.failure;
 	local->text = object.text;
 	object_fini(&object);

@@ -318,6 +318,14 @@ struct pipeline_result {
 	enum breaker_mode mode;
 	uint64_t permits, permits_used; /* While half-open. */
 	bool opened; /* The circuit opened at this tick. */
+	enum pipeline_transition {
+		TRANSITION_NONE,
+		TRANSITION_REPEATED, /* One more round of probes in the same outage. */
+		TRANSITION_PROGRESS,
+		TRANSITION_TRIP, /* A breaker left the closed state. */
+	} transition;
+	bool in_incident;
+	int64_t incident_ns; /* Its duration; 0 at the tick that begins it. */
 	/* Why the circuit did not open: "evidence", "quorum", "failed",
 	 * "no_help" or "". */
 	const char *limited_by;
@@ -433,6 +441,7 @@ struct pipeline_local {
 	enum policy_outcome outcome;
 	bool open; /* Valid with POLICY_DEFINED. */
 	double admit; /* The share of calls that the policy admits. */
+	const char *cause; /* With `open`: the metric, its value and the threshold. */
 	enum pipeline_failure failure;
 	const char *text; /* Describes the failure, or "". */
 };

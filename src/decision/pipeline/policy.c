@@ -498,6 +498,8 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 void
 object_breaker_settings(struct object *object, struct breaker_settings *ret)
 {
+	enum { DEFAULT_ERROR_PERCENT = 10 };
+	const struct pipeline_active *active = &object->tick->active;
 	const struct setting_layer *layers[SETTING_LAYERS];
 	size_t i;
 
@@ -506,4 +508,12 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 	for (i = 0; i < SETTING_LAYERS; i++)
 		breaker_settings_apply(ret, layers[i]);
 	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
+	object->error_percent = ret->error_percent;
+	object->all_or_none = ret->strategy == BREAKER_THRESHOLD;
+	if (ret->strategy != BREAKER_THRESHOLD)
+		return;
+	ret->ramp_s = MAX(ret->ramp_s, 0);
+	if (ret->error_percent == 0 &&
+	    (active->policy == NULL ? active->version == 0 : !active->policy->has_circuits))
+		object->error_percent = ret->error_percent = DEFAULT_ERROR_PERCENT;
 }

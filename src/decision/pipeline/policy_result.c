@@ -38,6 +38,20 @@ record_failure(struct object *object, enum err e, const struct rego_errors *erro
 	buf_fini(&text);
 }
 
+static struct rego_eval
+eval_options(const struct object *object, const struct pipeline_policy *policy,
+    struct value input)
+{
+	const struct pipeline_tick *tick = object->tick;
+
+	return (struct rego_eval){ .input = input, .data = policy->data,
+		.precomputed = policy->precomputed, .now_ns = tick->tick_ns,
+		.seed = pipeline_seed(object->key, tick->tick_ns),
+		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : PIPELINE_FUEL,
+		    .memory = PIPELINE_MEMORY_MAX },
+		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+}
+
 /* Evaluates one query. The result may be undefined, and is valid until the next
  * query. Returns false after recording a failure. */
 static bool
@@ -45,13 +59,7 @@ run_query(struct object *object, enum query query, struct value input,
     struct value *ret)
 {
 	const struct pipeline_tick *tick = object->tick;
-	struct rego_eval eval = { .input = input,
-		.now_ns = tick->tick_ns,
-		.seed = pipeline_seed(object->key, tick->tick_ns),
-		.limits = { .fuel = tick->fuel != 0 ? tick->fuel :
-		    PIPELINE_FUEL,
-		    .memory = PIPELINE_MEMORY_MAX },
-		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+	struct rego_eval eval;
 	const struct pipeline_policy *policy = object->target != NULL ?
 	    pipeline_scaling_policy(&tick->active) : tick->active.policy;
 	struct rego_errors errors = { .arena = object->scratch };
@@ -63,8 +71,8 @@ run_query(struct object *object, enum query query, struct value input,
 		    "no bundle is active in the region");
 		return false;
 	}
-	eval.data = policy->data;
-	eval.precomputed = policy->precomputed;
+	eval = eval_options(object, policy, input);
+	object->query = query;
 	arena_reset(object->scratch);
 	e = rego_eval_value(policy->queries[query], &eval, object->scratch,
 	    ret, &errors);
@@ -358,8 +366,8 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	if (!value_is_number(v))
 		return unusable(object, "admit", v);
 	ret->admit = value_to_double(v);
-	ret->has_admit = true;
-	ret->open = ret->admit < 1;
+	ret->has_admit = !object->all_or_none;
+	ret->open = ret->admit < (object->all_or_none ? 0.5 : 1);
 	if (ret->admit >= 0 && ret->admit <= 1)
 		return POLICY_DEFINED;
 	object_fail(object, PIPELINE_UNUSABLE,
@@ -367,19 +375,38 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	return POLICY_FAILED;
 }
 
-/* The built-in circuit policy, which has the thresholds of the policy library. */
-static enum policy_outcome
-evaluate_default(struct object *object, struct value input, bool *ret_open)
+/* Returns true if a rule of the bundle gives the verdict. */
+static bool
+uses_rego(const struct object *object)
 {
+	const struct pipeline_active *active = &object->tick->active;
+
+	return object->error_percent == 0 &&
+	    (active->policy == NULL ? active->version != 0 : active->policy->has_circuits);
+}
+
+/* The built-in circuit policy: `error_percent`, or else the thresholds of the policy
+ * library. It always sets the deciding comparison. */
+static enum policy_outcome
+evaluate_default(struct object *object, struct value input, bool *ret_open,
+    struct rego_comparison *cause)
+{
+	bool custom = object->error_percent != 0;
 	struct row_input parsed;
 	struct row_metrics metrics;
 
 	row_input_read(input, &parsed);
 	row_metrics_read(parsed.metrics, &metrics);
+	*cause = (struct rego_comparison){ STR("error_rate"), 0,
+		custom ? (double)object->error_percent / 100 : 0.1 };
 	if (!value_is_number(metrics.error_rate))
 		return undefined_verdict(object);
-	*ret_open = value_to_double(metrics.error_rate) >= 0.1 ||
-	    (value_is_number(metrics.slow_rate) && value_to_double(metrics.slow_rate) >= 0.5);
+	cause->value = value_to_double(metrics.error_rate);
+	if (!custom && cause->value < cause->threshold && value_is_number(metrics.slow_rate) &&
+	    value_to_double(metrics.slow_rate) >= 0.5)
+		*cause = (struct rego_comparison){ STR("slow_rate"),
+			value_to_double(metrics.slow_rate), 0.5 };
+	*ret_open = custom ? cause->value > cause->threshold : cause->value >= cause->threshold;
 	return POLICY_DEFINED;
 }
 
@@ -389,15 +416,77 @@ evaluate_circuit_policy(struct object *object, struct value input,
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
+	struct rego_comparison cause;
 
 	*ret = (struct breaker_verdict){ .open = false };
-	if (policy == NULL ? object->tick->active.version == 0 : !policy->has_circuits)
-		return evaluate_default(object, input, &ret->open);
+	if (!uses_rego(object))
+		return evaluate_default(object, input, &ret->open, &cause);
 	if (policy != NULL && policy->has_admit_rule &&
 	    !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
 	    evaluate_open(object, input, &ret->open);
+}
+
+/* Appends the relation that holds between the numbers, so that a failed or negated
+ * condition also reads as a true statement. */
+static void
+add_comparison(const struct rego_comparison *c, struct buf *out)
+{
+	bool is_field = str_find(c->name, STR("."), 0) < 0;
+	bool is_ratio = str_eq_c(c->name, "error_rate") || str_eq_c(c->name, "slow_rate") ||
+	    str_eq_c(c->name, "overload_rate") || str_eq_c(c->name, "coverage");
+	bool is_ms = is_field && str_ends_with(c->name, STR("_ms"));
+	const char *unit = is_ratio ? "%" : is_ms ? " ms" : "";
+	double scale = is_ratio ? 100 : 1, value = c->value * scale;
+	double threshold = c->threshold * scale;
+	int digits = fabs(value) < 999 ? 3 : 7;
+
+	/* Rounding must not make the value look equal to the threshold. */
+	if (fabs(value - threshold) < 0.01 * fabs(value))
+		digits = 7;
+	else if (digits == 7)
+		value = round(value);
+	for (size_t i = 0; i < c->name.len - (is_ms ? 3 : 0); i++)
+		buf_add_byte(out, is_field && c->name.p[i] == '_' ? ' ' : c->name.p[i]);
+	buf_printf(out, " %.*g%s %s %.7g%s", digits, value, unit,
+	    c->value > c->threshold ? ">" : c->value < c->threshold ? "<" : "=", threshold, unit);
+}
+
+const char *
+evaluate_circuit_cause(const struct object *object, struct value input, const char *detail)
+{
+	enum { COMPARISONS_MAX = 3 };
+	struct rego_comparison found[COMPARISONS_MAX];
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	size_t n = !uses_rego(object);
+	struct object scratch = *object;
+	struct breaker_verdict verdict;
+	struct row_input parsed;
+	struct buf text = { 0 };
+	const char *line;
+
+	IGNORE_RESULT(evaluate_default(&scratch, input, &verdict.open, &found[0]));
+	/* The last rule that an evaluation reads gives the verdict. */
+	if (n == 0 && evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED) {
+		struct rego_eval eval = eval_options(object, policy, input);
+
+		n = rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
+		    COMPARISONS_MAX);
+	}
+	if (n == 0)
+		buf_printf(&text, "policy verdict at %s rate %.3g%%",
+		    str_eq_c(found[0].name, "slow_rate") ? "slow" : "error", 100 * found[0].value);
+	for (size_t i = 0; i < n; i++) {
+		buf_add_c(&text, i == 0 ? "" : " and ");
+		add_comparison(&found[i], &text);
+	}
+	row_input_read(input, &parsed);
+	buf_printf(&text, " (%llu calls in %llu s%s)", (unsigned long long)parsed.window.samples,
+	    (unsigned long long)parsed.window.seconds, detail);
+	line = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return line;
 }
 
 /* Prefixes `text` with the location of the first `settings` rule. */

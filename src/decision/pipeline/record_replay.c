@@ -197,7 +197,7 @@ count_value(struct arena *arena, uint64_t n)
 }
 
 /* Removes the shadow version's flag, whose inputs are not recorded, the text of
- * the anomaly, and the basis of the count, which older versions do not store. */
+ * the anomaly, and the derived fields that older versions do not store. */
 static struct value
 comparable_status(struct arena *arena, struct value status)
 {
@@ -207,7 +207,8 @@ comparable_status(struct arena *arena, struct value status)
 		return status;
 	row_status_read(status, &row);
 	return ROW_REWRITE(arena, status, status, .candidate_divergence = VALUE_NIL,
-	    .size = VALUE_NIL, .override_time = VALUE_NIL,
+	    .size = VALUE_NIL, .override_time = VALUE_NIL, .incident = VALUE_NIL,
+	    .probing = VALUE_NIL,
 	    .anomaly = row.anomaly.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 

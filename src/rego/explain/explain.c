@@ -5,9 +5,8 @@
 
 /* Single rules */
 
-/* Returns the context of a rule's body, with the requested arguments and key bound. */
-static struct context
-rule_context(struct explainer *ex, const struct context *outer,
+struct context
+explain_rule_context(struct explainer *ex, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
 	struct context context = *outer;
@@ -64,7 +63,7 @@ static bool
 explain_rule(struct explainer *ex, unsigned indent, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
-	struct context context = rule_context(ex, outer, rule, subject);
+	struct context context = explain_rule_context(ex, outer, rule, subject);
 	struct prefix none = { &context, &rule->body, 0 };
 	size_t n;
 
@@ -96,7 +95,7 @@ chain_holds(struct explainer *ex, const struct context *outer,
     const struct ast_rule *rule, const struct subject *subject)
 {
 	for (; rule != NULL; rule = rule->else_rule) {
-		struct context context = rule_context(ex, outer, rule, subject);
+		struct context context = explain_rule_context(ex, outer, rule, subject);
 		struct prefix prefix = { &context, &rule->body, rule->body.n };
 
 		if (subquery_holds(ex, &prefix))
@@ -452,17 +451,23 @@ explain_query_body(struct explainer *ex, const struct compiled_query *query)
 	}
 }
 
+bool
+explain_begin(struct explainer *ex, const struct compiled_query *query, struct subject *ret)
+{
+	ex->eval.print = NULL;
+	ex->eval.trace = NULL;
+	if (ex->eval.limits.fuel == 0)
+		ex->eval.limits.fuel = REGO_FUEL_DEFAULT;
+	return query_subject(ex, query, ret);
+}
+
 static void
 explain(struct explainer *ex, const struct compiled_query *query)
 {
 	struct subject subject = { 0 };
 	struct context context = { 0 };
 
-	ex->eval.print = NULL;
-	ex->eval.trace = NULL;
-	if (ex->eval.limits.fuel == 0)
-		ex->eval.limits.fuel = REGO_FUEL_DEFAULT;
-	if (query_subject(ex, query, &subject))
+	if (explain_begin(ex, query, &subject))
 		explain_node(ex, 0, &context, &subject);
 	else
 		explain_query_body(ex, query);

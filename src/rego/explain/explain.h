@@ -29,6 +29,10 @@ enum {
 void explain_query(const struct plan *plan, const struct compiled_query *query,
     const struct rego_eval *eval, struct buf *out);
 
+/* Implements rego_explain_comparisons(). */
+size_t explain_comparisons(const struct plan *plan, const struct compiled_query *query,
+    const struct rego_eval *eval, struct rego_comparison *ret, size_t max);
+
 /* Appends a hint and returns true if the query reads a missing input field and
  * the input has a field with a similar name. */
 bool explain_near_miss(const struct plan *plan, const struct compiled_query *query,

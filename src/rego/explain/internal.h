@@ -135,6 +135,12 @@ struct subject {
 	struct value key; /* For a partial rule; otherwise VALUE_UNDEF. */
 };
 
+/* Prepares `ex` for subqueries. Returns true and the subject if the query is a single ref. */
+bool explain_begin(struct explainer *ex, const struct compiled_query *query, struct subject *ret);
+/* Returns the context of a rule's body, with the requested arguments and key bound. */
+struct context explain_rule_context(struct explainer *ex, const struct context *outer,
+    const struct ast_rule *rule, const struct subject *subject);
+
 /* Explains a node. The context may contain only `with` modifiers. */
 void explain_node(struct explainer *ex, unsigned indent, const struct context *context,
     const struct subject *subject);

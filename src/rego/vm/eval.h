@@ -85,3 +85,9 @@ struct rego_eval {
 	 * reported. */
 	const struct rego_precomputed *precomputed;
 };
+
+/* A comparison of two numbers that contributed to a result. */
+struct rego_comparison {
+	struct str name; /* Field name or source text of `value`; borrowed from the policy. */
+	double value, threshold;
+};

@@ -131,12 +131,14 @@ has_regional_agent(const struct state_command *c)
 }
 
 static bool
-has_call_settings(const struct state_command *c)
+has_call_policy(const struct state_command *c)
 {
 	struct args_put_circuit put;
 
 	args_put_circuit_read(c->args, &put);
-	return c->kind == STATE_PUT_CIRCUIT && call_settings_in_spec(put.spec);
+	return c->kind == STATE_PUT_CIRCUIT && (call_settings_in_spec(put.spec) ||
+	    value_object_find(put.spec, "strategy") != NULL ||
+	    value_object_find(put.spec, "error_percent") != NULL);
 }
 
 static bool
@@ -160,7 +162,7 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (has_call_settings(c))
+	if (has_call_policy(c))
 		return STATE_ENTRY_CALL_POLICY;
 	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
 	    (common.key.p != NULL && value_defined(common.force)))

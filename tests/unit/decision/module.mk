@@ -7,6 +7,7 @@ decision_tests = \
 	tests/unit/decision/memory/test_state_codec \
 	tests/unit/decision/pipeline/test_anomaly \
 	tests/unit/decision/pipeline/test_circuit \
+	tests/unit/decision/pipeline/test_circuit_incident \
 	tests/unit/decision/pipeline/test_group_budget \
 	tests/unit/decision/pipeline/test_guards \
 	tests/unit/decision/pipeline/test_bad_inputs \
@@ -54,6 +55,7 @@ tests_unit_decision_breaker_test_load_shedding_LDADD = $(DECISION_LIBS) $(TEST_L
 tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_pipeline_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

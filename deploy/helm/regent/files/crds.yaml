@@ -694,6 +694,11 @@ spec:
                 type: string
                 description: 'also keep one breaker per called instance (outlier detection)'
                 enum: [instance]
+              errorPercent:
+                type: integer
+                description: "error rate above which the circuit trips, instead of the policy's rule"
+                maximum: 99
+                minimum: 1
               labels:
                 type: object
                 description: labels passed to the policy
@@ -748,6 +753,11 @@ spec:
                     description: 'time in the closed state that undoes one doubling (s); default 60'
                     maximum: 86400
                     minimum: 1
+                  error_percent:
+                    type: integer
+                    description: "error rate above which the circuit trips, instead of the policy's rule; 0 = unset (%); default 0"
+                    maximum: 99
+                    minimum: 0
                   jitter:
                     type: integer
                     description: 'random variation of the open duration (%); default 10'
@@ -828,6 +838,10 @@ spec:
                     description: 'duration above which a call is slow, also while in flight; 0 = twice the slowest recent success, at least 5 s (ms); default 0'
                     maximum: 100000
                     minimum: 0
+                  strategy:
+                    type: string
+                    description: 'adaptive rejects calls only as far as that helps; threshold opens, waits, probes and closes; default "adaptive"'
+                    enum: [adaptive, threshold]
                   successes:
                     type: integer
                     description: 'successful probes required to close; at most permits (calls); default 5'
@@ -843,6 +857,10 @@ spec:
                     description: 'length of the window of calls that the policy sees (s); default 30'
                     maximum: 3600
                     minimum: 10
+              strategy:
+                type: string
+                description: 'adaptive rejects calls only as far as that helps; threshold opens, waits, probes and closes'
+                enum: [adaptive, threshold]
               timeoutMs:
                 type: number
                 description: 'timeout of a whole call in ms, including retries and backoff'

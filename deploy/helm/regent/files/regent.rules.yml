@@ -193,27 +193,29 @@ groups:
           summary: "Fewer than half of the agents of {{ $labels.target }} report."
   - name: regent-circuits
     rules:
-      # An open circuit is half-open every few seconds, to send probes.
+      # An incident includes the half-open periods. The range and the aggregation keep
+      # it one alert when another controller becomes the leader.
       - alert: RegentCircuitOpen
-        expr: max_over_time(regent_circuit_state{regent_circuit_state="open"}[2m]) == 1 unless ignoring (regent_circuit_state) regent_circuit_state{regent_circuit_state="closed"} == 1
-        for: 1m
+        expr: max without (instance, pod) (max_over_time(regent_circuit_incident_duration_seconds[2m])) >= 60
         labels: {severity: critical}
         annotations:
-          summary: "Circuit {{ $labels.circuit }} is open."
+          summary: "Circuit {{ $labels.circuit }} is open or half-open."
           action: "Run regent explain circuit {{ $labels.circuit }}."
+      # Agents react before the controllers do; that is part of the same incident.
       - alert: RegentLocalCircuitOpen
-        expr: increase(regent_agent_local_opens_total[10m]) > 0
+        expr: count by (circuit) (increase(regent_agent_local_opens_total[10m]) > 0) unless on (circuit) max_over_time(regent_circuit_incident_duration_seconds[12m])
+        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Agent {{ $labels.instance }} opened its local breaker for circuit {{ $labels.circuit }}."
+          summary: "The local breaker for circuit {{ $labels.circuit }} opened on {{ $value }} of its agents."
           action: "Run regent explain circuit {{ $labels.circuit }}."
       - alert: RegentCircuitFlapping
-        expr: increase(regent_circuit_opens_total[1h]) > 5
+        expr: sum without (instance, pod) (increase(regent_circuit_incidents_total[1h])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Circuit {{ $labels.circuit }} opened {{ $value | humanize }} times in an hour."
+          summary: "Circuit {{ $labels.circuit }} closed and tripped again more than 5 times in an hour."
       - alert: RegentCircuitSheddingIneffective
-        expr: regent_circuit_shedding_ineffective == 1
+        expr: regent_circuit_shedding_ineffective == 1 unless on (circuit) regent_circuit_incident_duration_seconds
         for: 1m
         labels: {severity: warning}
         annotations:

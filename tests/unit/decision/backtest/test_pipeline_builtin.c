@@ -216,8 +216,8 @@ static const struct {
 } machines[] = {
 	{ "regent.pipeline({\"kind\": \"circuit\"}, [])", "[]" },
 	{ MACHINE("", "a", RATES("[0, 0.6]", "")),
-	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\"the "
-	    "only agent reports failures; open for 2.0 "
+	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\""
+	    "error rate 60% > 10% (1000 calls in 30 s, 1 of 1 agents); open for 2.0 "
 	    "s\",\"settings\":{\"retries\":1},\"state\":\"open\",\"trace\":[\"policy "
 	    "open (1000 calls)\",\"quorum 1 of 1 (a single agent is its own "
 	    "quorum)\",\"open (for 2.0 s, opening 1)\"]}]" },
@@ -261,7 +261,8 @@ static const struct {
 	    "\\\"wide\\\"\"]]" },
 	/* Ineffective shedding, and a share set by the policy. */
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
-	    "20)]", "")), "[\"the only agent reports failures; 20.2% of calls "
+	    "20)]", "")), "[\"error rate 20% > 10% (1000 calls in 30 s, 1 of 1 agents)"
+	    "; 20.2% of calls "
 	    "fail: shedding load to test whether that helps\",\"rejecting "
 	    "calls does not help: 16.7% fail with 40.2% of the calls, 20.2% "
 	    "with all; next trial in 10 min\"]" },

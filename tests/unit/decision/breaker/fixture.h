@@ -68,6 +68,13 @@ voters(void *ctx, const struct window_share **ret_shares)
 
 /* The policy opens at 50% errors, or at `rest_percent` for the fleet without
  * its worst agent. */
+static inline const char *
+cause(void *ctx, const char *detail)
+{
+	UNUSED(ctx);
+	return detail;
+}
+
 static inline bool
 agrees(void *ctx, const struct window_share *share)
 {
@@ -135,6 +142,7 @@ bench_new(size_t n, size_t sick)
 		.key = KEY, .tick_ns = S(START_S + 1000), .evidence = {
 		.warm = true, .samples = 1000, .coverage = 1,
 		.agents_now = 3 }, .evaluate = fake_evaluate,
+		.cause = cause,
 		.flows = flows, .voters = voters, .agrees = agrees, .agents = agents,
 		.demands = demands, .rate = 300000,
 		.ctx = b };

@@ -45,7 +45,7 @@ calls_come_back_in_steps(void **state)
 			tick(b);
 	}
 	assert_int_equal(b->breaker.state, ROW_CLOSED);
-	assert_string_equal(b->decision.reason, "calls succeed");
+	assert_non_null(strstr(b->decision.reason, "<= 30%"));
 	bench_free(b);
 }
 

@@ -98,8 +98,7 @@ single_agent_is_its_own_quorum(void **state)
 	b->input.expected_agents = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
 	assert_true(trace_has(b, "a single agent is its own quorum"));
-	assert_non_null(strstr(b->decision.reason, "the only agent reports "
-	    "failures"));
+	assert_non_null(strstr(b->decision.reason, "1 of 1 agents"));
 	bench_free(b);
 }
 
@@ -267,7 +266,7 @@ good_probes_close_it(void **state)
 	b->input.probes_ok = 5;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->breaker.since_ns, b->input.tick_ns);
-	assert_string_equal(b->decision.reason, "5 probes succeeded");
+	assert_non_null(strstr(b->decision.reason, "<= 30% ("));
 	bench_free(b);
 }
 

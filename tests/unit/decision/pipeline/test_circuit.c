@@ -716,7 +716,7 @@ explanation_describes_each_state(void **state)
 	expect_why(&w, "the policy keeps the circuit closed; 900 calls in 30 "
 	    "s, 0%");
 	open_it(&w, 3);
-	expect_why(&w, "agents report failures; open for ");
+	expect_why(&w, "agents); open for ");
 	second(&w, 3, 10, 5);
 	expect_why(&w, "next probes at 2023-");
 	fixture_fini(&w);
@@ -767,7 +767,7 @@ removed_override_is_recorded(void **state)
 	    "\"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
 	assert_string_equal(fixture_text(&w, w.result.row, "reason"),
-	    "override removed by ann");
+	    "open -> closed: override removed by ann");
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
 	assert_false(w.result.memory_only);

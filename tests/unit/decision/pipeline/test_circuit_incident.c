@@ -1,0 +1,205 @@
+/* Tests of the threshold strategy, the reasons for transitions, and incidents. */
+#include "circuit_fixture.h"
+
+#define ROW_WITH(fields) \
+	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", \"mode\": \"auto\"," \
+	" \"since\": 1600000000000000000, \"generation\": 0, \"spec\": {" fields "}}"
+#define THRESHOLD "\"strategy\": \"threshold\""
+
+static void
+assert_reason(struct fixture *w, const char *part)
+{
+	const char *reason = fixture_text(w, w->row, "reason");
+
+	if (strstr(reason, part) == NULL)
+		fail_msg("\"%s\" lacks \"%s\"", reason, part);
+}
+
+static bool
+is_in(struct fixture *w, const char *state)
+{
+	return strcmp(state_of(w), state) == 0;
+}
+
+static void
+fail_until_tripped(struct fixture *w, uint64_t percent)
+{
+	for (int i = 0; i < 60 && is_in(w, "closed"); i++)
+		second(w, 3, 100, percent);
+}
+
+static struct row_incident
+incident_of(struct fixture *w)
+{
+	struct row_status status;
+
+	row_status_read(fixture_get(w->row, "status"), &status);
+	return status.incident;
+}
+
+static void
+set_field(struct fixture *w, const char *name, const char *json)
+{
+	w->row = value_object_with(w->arena, w->row, value_string_c(name), fixture_json(w, json));
+}
+
+static void
+reason_names_the_deciding_comparison(void **state)
+{
+#define RATE "input.metrics.error_rate"
+	static const struct {
+		const char *policy, *cause; /* NULL is the error rate against 10%. */
+	} cases[] = {
+		{ "open := " RATE " > 0.1", NULL },
+		{ "open if 0.1 <= " RATE, NULL },
+		{ "open if not " RATE " < 0.1", NULL },
+		{ "open if { m := input.metrics; r := m.error_rate; bad := r > 0.1; bad }", NULL },
+		{ "allow if " RATE " < 0.1\nallow if input.role == \"a\"\ndeny if not allow", NULL },
+		{ "default allow := false\nallow if " RATE " < 0.1", NULL },
+		{ "decision := \"allow\" if " RATE " < 0.1\nelse := \"deny\"", NULL },
+		{ "over(limit, v) if limit < v\nopen if over(0.1, " RATE ")", NULL },
+		{ "bad contains 1 if " RATE " > 0.1\nopen := count(bad) > 0", NULL },
+		{ "limit := 0.1 if input.window.seconds > 1\nopen if " RATE " > limit", NULL },
+		{ "open if input.metrics.slow_rate > 0.5\nopen if " RATE " > 0.1", NULL },
+		{ "admit := 0.2 if " RATE " > 0.1", NULL },
+		{ "open if " RATE " >= 0.97", "error rate 97% = 97%" },
+		{ "open if " RATE " * 100 > 10", RATE " * 100 97 > 10" },
+		{ "open if { " RATE " > 0.1; input.metrics.request_rate > 5 }",
+		    "error rate 97% > 10% and request rate 20 > 5" },
+		{ "open if input.name == \"payments\"\nopen if " RATE " > 0.99",
+		    "policy verdict at error rate 97%" },
+	};
+	struct arena *arena = arena_new();
+	struct fixture w;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		circuit_fixture(&w, arena_printf(arena, CIRCUIT "%s", cases[i].policy),
+		    ROW_WITH(THRESHOLD));
+		fail_until_tripped(&w, 97);
+		assert_reason(&w, arena_printf(arena, "closed -> open: %s (",
+		    cases[i].cause == NULL ? "error rate 97% > 10%" : cases[i].cause));
+		assert_reason(&w, " calls in 30 s, 3 of 3 agents)");
+		fixture_fini(&w);
+	}
+	arena_free(arena);
+}
+
+static void
+threshold_comes_from_spec_then_policy_then_default(void **state)
+{
+	static const struct {
+		const char *policy, *row;
+		uint64_t percent;
+		const char *state;
+	} cases[] = {
+		{ NULL, ROW_WITH(THRESHOLD), 10, "closed" },
+		{ NULL, ROW_WITH(THRESHOLD), 11, "open" },
+		{ "package other", ROW_WITH("\"settings\": {" THRESHOLD "}"), 11, "open" },
+		{ CIRCUIT "open := false", ROW_WITH(THRESHOLD), 40, "closed" },
+		{ BY_ERRORS, ROW_WITH(THRESHOLD ", \"error_percent\": 50"), 40, "closed" },
+		{ BY_ERRORS, ROW_WITH(THRESHOLD ", \"error_percent\": 2"), 3, "open" },
+		{ NULL, ROW_WITH("\"error_percent\": 20"), 100, "open" },
+	};
+	struct fixture w;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		circuit_fixture(&w, cases[i].policy, cases[i].row);
+		fail_until_tripped(&w, cases[i].percent);
+		assert_string_equal(state_of(&w), cases[i].state);
+		fixture_fini(&w);
+	}
+}
+
+static void
+threshold_outage_is_one_incident_and_never_sheds(void **state)
+{
+	struct row_incident incident;
+	unsigned logged = 0;
+	struct fixture w;
+	int64_t start;
+
+	UNUSED(state);
+	circuit_fixture(&w, BY_ERRORS, ROW_WITH(THRESHOLD));
+	fail_until_tripped(&w, 40);
+	assert_int_equal(w.result.transition, TRANSITION_TRIP);
+	start = fixture_int(w.row, "since");
+	for (int i = 0; i < 200 || !is_in(&w, "open"); i++) {
+		assert_true(i < 300);
+		probing_second(&w, 3, is_in(&w, "half_open"), is_in(&w, "half_open"));
+		assert_false(value_defined(fixture_get(fixture_get(w.row, "permits"), "share")));
+		assert_int_equal(w.result.incident_ns, (i + 1) * NS_PER_S);
+		assert_reason(&w, "error rate 40% > 10%");
+		logged += w.result.transition > TRANSITION_REPEATED;
+	}
+	assert_in_range(logged, 4, 7);
+	for (int i = 0; i < 30 && !is_in(&w, "closed"); i++)
+		probing_second(&w, 3, is_in(&w, "half_open"), 0);
+	assert_reason(&w, "half_open -> closed: ");
+	assert_reason(&w, "the outage lasted 3 min");
+	second(&w, 3, 100, 0);
+	incident = incident_of(&w);
+	assert_int_equal(incident.start, start);
+	assert_int_equal(incident.end, fixture_int(w.row, "since"));
+	assert_int_equal(incident.failed_rounds, fixture_int(w.row, "opens") - 1);
+	fail_until_tripped(&w, 40);
+	assert_true(incident_of(&w).start > incident.end);
+	assert_int_equal(incident_of(&w).end, 0);
+	fixture_fini(&w);
+}
+
+static void
+switch_to_threshold_ends_shedding(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, CIRCUIT "admit := 0.3", ROW_WITH(""));
+	fail_until_tripped(&w, 40);
+	assert_string_equal(state_of(&w), "half_open");
+	set_field(&w, "spec", "{" THRESHOLD "}");
+	second(&w, 3, 100, 40);
+	assert_string_equal(state_of(&w), "open");
+	fixture_fini(&w);
+}
+
+static void
+override_ends_an_incident_and_shadow_has_none(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD));
+	fail_until_tripped(&w, 40);
+	set_field(&w, "mode", "\"forced_closed\"");
+	set_field(&w, "forced", "{\"by\": \"ann\"}");
+	set_field(&w, "changed", "{\"revision\": 9}");
+	second(&w, 3, 100, 40);
+	assert_reason(&w, "open -> closed: forced closed by ann; the outage lasted 1 s");
+	assert_int_equal(w.result.transition, TRANSITION_PROGRESS);
+	fixture_fini(&w);
+
+	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD ", \"mode\": \"shadow\""));
+	fail_until_tripped(&w, 40);
+	assert_false(incident_of(&w).known);
+	for (int i = 0; i < 60 && !is_in(&w, "closed"); i++)
+		second(&w, 3, 100, 0);
+	assert_reason(&w, "shadow mode: open -> closed: error rate ");
+	assert_reason(&w, "the outage lasted ");
+	fixture_fini(&w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(reason_names_the_deciding_comparison),
+		cmocka_unit_test(threshold_comes_from_spec_then_policy_then_default),
+		cmocka_unit_test(threshold_outage_is_one_incident_and_never_sheds),
+		cmocka_unit_test(switch_to_threshold_ends_shedding),
+		cmocka_unit_test(override_ends_an_incident_and_shadow_has_none),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
