@@ -25,7 +25,10 @@
  * metric window is kept. */
 #include "agent/breaker/internal.h"
 
+#include <stdio.h>
+
 enum {
+	RATE_TEXT_MAX = 128,
 	LOCAL_LEVEL_MAX = 16, /* Doublings of the open time. */
 	LOCAL_REPORTED_MAX = 32, /* Circuits per report. */
 	LOCAL_IDLE_S = 600, /* A closed breaker without calls is evicted after this time. */
@@ -41,6 +44,7 @@ struct local_breaker { /* The breaker of one circuit. */
 	enum row_state state;
 	int64_t until_ns; /* End of the open time, or the probe deadline. */
 	int64_t since_ns; /* Only calls after this time count; 0 counts all. */
+	int64_t outage_ns; /* When the breaker last left the closed state. */
 	int64_t changed_ns; /* Time of the last transition. */
 	struct arena *arena; /* Backs `frozen`; NULL before the first opening. */
 	struct value frozen;
@@ -154,10 +158,26 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
 
 /* -- State transitions ------------------------------------------------------ */
 
+static const char *
+describe_rate(char text[RATE_TEXT_MAX], const char *name, uint64_t failed, uint64_t total,
+    int64_t threshold)
+{
+	double percent = 100 * (double)failed / (double)MAX(total, 1), limit = (double)threshold;
+
+	IGNORE_RESULT(snprintf(text, RATE_TEXT_MAX, "%s rate %.3g%% %s %.3g%% (%llu calls)", name,
+	    percent, percent > limit ? ">" : percent < limit ? "<" : "=", limit,
+	    (unsigned long long)total));
+	return text;
+}
+
 static void
 enter_open(struct breakers *breakers, struct local_breaker *local, int64_t now_ns,
     const char *reason)
 {
+	bool first = local->state == ROW_CLOSED;
+
+	if (first)
+		local->outage_ns = now_ns;
 	local->state = ROW_OPEN;
 	local->changed_ns = now_ns;
 	local->opens++;
@@ -167,9 +187,10 @@ enter_open(struct breakers *breakers, struct local_breaker *local, int64_t now_n
 	metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key,
 	    NULL, 1);
 	local->query_id = 0;
-	log_warn("local breaker opened: circuit=%s duration=%lldms reason=%s",
+	log_line(first ? LOG_WARN : LOG_DEBUG,
+	    "local breaker opened: circuit=%s duration=%lldms reason=%s -> open: %s",
 	    local->key, (long long)((local->until_ns - now_ns) / NS_PER_MS),
-	    reason);
+	    first ? "closed" : "half_open", reason);
 }
 
 static void
@@ -181,18 +202,19 @@ enter_half_open(struct local_breaker *local, int64_t now_ns)
 	    LOCAL_GENERATION + (uint64_t)(now_ns / NS_PER_MS));
 	local->probes_ok = local->probes_failed = 0;
 	local->until_ns = now_ns + local->settings.probe_ms * NS_PER_MS;
-	log_info("local breaker is half-open: circuit=%s", local->key);
+	log_debug("local breaker is half-open: circuit=%s", local->key);
 }
 
 static void
-enter_closed(struct local_breaker *local, int64_t now_ns)
+enter_closed(struct local_breaker *local, int64_t now_ns, const char *reason)
 {
 	local->state = ROW_CLOSED;
 	local->until_ns = 0;
 	local->since_ns = now_ns;
 	local->decayed_ns = now_ns;
-	log_info("local breaker closed after successful probes: circuit=%s",
-	    local->key);
+	log_info("local breaker closed: circuit=%s reason=half_open -> closed: %s; "
+	    "the outage lasted %lld s", local->key, reason,
+	    (long long)(MAX(now_ns - local->outage_ns, 0) / NS_PER_S));
 }
 
 static uint64_t
@@ -211,14 +233,16 @@ evaluate_probes(struct breakers *breakers, struct local_breaker *local,
 	uint64_t permits = local_permits(local);
 	uint64_t total = local->probes_ok + local->probes_failed;
 	uint64_t needed = MIN((uint64_t)s->successes, permits);
+	char text[RATE_TEXT_MAX];
 
+	describe_rate(text, "probe failure", local->probes_failed, total, s->probe_failures);
 	local->until_ns = now_ns + s->probe_ms * NS_PER_MS;
 	/* Reopen if the limit is exceeded even if all remaining probes succeed. */
 	if (local->probes_failed * 100 >
 	    (uint64_t)s->probe_failures * MAX(permits, total))
-		enter_open(breakers, local, now_ns, "probes failed");
+		enter_open(breakers, local, now_ns, text);
 	else if (local->probes_ok >= needed || total >= permits)
-		enter_closed(local, now_ns);
+		enter_closed(local, now_ns, text);
 }
 
 /* -- Evaluation while closed ------------------------------------------------ */
@@ -267,11 +291,14 @@ static void
 evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
     const struct pipeline_local *query, const char *reason, int64_t now_ns)
 {
+	char text[RATE_TEXT_MAX];
+
 	set_origin(local, ORIGIN_THRESHOLDS, reason);
 	if (query->requests >= (uint64_t)local->settings.local_volume &&
 	    exceeds_failure_threshold(local, query)) {
 		save_input(local, query);
-		enter_open(breakers, local, now_ns, "calls failed");
+		enter_open(breakers, local, now_ns, describe_rate(text, "error", query->errors,
+		    query->requests, local->settings.local_failures));
 	}
 }
 
@@ -296,8 +323,7 @@ on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
 	    (uint64_t)local->settings.min_volume ||
 	    exceeds_failure_threshold(local, query))) {
 		save_input(local, query);
-		enter_open(breakers, local, now_ns,
-		    "policy verdict");
+		enter_open(breakers, local, now_ns, query->cause);
 	}
 }
 
@@ -314,7 +340,7 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 		query.zone = str_from_c(zone);
 	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s,
 	    &query);
-	if (!local_policy_is_available(breakers, &reason)) {
+	if (s->error_percent == 0 && !local_policy_is_available(breakers, &reason)) {
 		if (query.requests != 0)
 			metric_add(breakers->runtime->metrics,
 			    METRIC_LOCAL_VERDICTS, "no_policy", NULL, 1);

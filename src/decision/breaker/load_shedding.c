@@ -123,6 +123,16 @@ failure_ratio(struct metric_flow f)
 	return count(f) > 0 ? (double)(f.failed + f.late) / count(f) : 0;
 }
 
+/* Compares the success rate of `f` with a threshold in percent. */
+static const char *
+describe_successes(const struct breaker_ctx *m, struct metric_flow f, double threshold)
+{
+	double percent = MIN(100 * (double)f.succeeded / MAX(count(f), 1), 100);
+
+	return arena_printf(m->arena, "success rate %.3g%% %s %.3g%% (%.0f calls)", percent,
+	    percent > threshold ? ">" : "<=", threshold, count(f));
+}
+
 /* Returns true if at most half of the calls got a response, by a margin of
  * `sigmas` standard deviations. Slow calls count as responses, which opening
  * the circuit would lose. */
@@ -253,7 +263,9 @@ throttle_close_if_only_slow(struct breaker_ctx *m)
 		late = MAX(late, sum(m, flows(m)->all, s - 4, s).late);
 	if (3 * f.succeeded < late)
 		return false;
-	breaker_close(m, "calls are slow, but succeed");
+	breaker_close(m, arena_printf(m->arena, "calls are slow, but succeed: "
+	    "answers %llu >= a third of %llu late calls",
+	    (unsigned long long)f.succeeded, (unsigned long long)late));
 	return true;
 }
 
@@ -610,7 +622,7 @@ reopen_overloaded(struct breaker_ctx *m, struct metric_flow f)
 		b->peak_goodput = b->limit;
 	else
 		b->peak_goodput = rounded(MAX(done, b->limit / 2));
-	reopen(m, f, "most calls fail");
+	reopen(m, f, describe_successes(m, f, 50));
 }
 
 /* Returns true if most calls are admitted regardless of the share: callers
@@ -637,6 +649,17 @@ queue_growth(struct breaker_ctx *m, int64_t from_s, double latency_s)
 
 	return ((double)f.admitted - (double)f.ended - MAX(added_rate, 0) * latency_s) /
 	    MAX(MAX(0.2 * limit, 5), sqrt(limit * MAX(2.5, 16 * latency_s)));
+}
+
+static const char *
+describe_fit(const struct breaker_ctx *m, struct metric_flow f)
+{
+	if (m->breaker->share >= 100)
+		return arena_printf(m->arena, "all calls fit: admitted share 100%% >= 100%% "
+		    "(limit %.0f calls/s)", m->breaker->limit);
+	return arena_printf(m->arena, "all calls fit: rejected share %.3g%% <= %.3g%%",
+	    100 * (double)f.rejected / (double)(f.admitted + f.rejected),
+	    (100 - m->breaker->share) / 2);
 }
 
 static void
@@ -678,7 +701,7 @@ limit_tick(struct breaker_ctx *m)
 	if (fails)
 		decrease_limit(m, true, f.late > f.failed);
 	else if (b->share >= 100 || is_limit_unused(m, backlog))
-		breaker_close(m, "all calls fit");
+		breaker_close(m, describe_fit(m, backlog));
 	else if (!adjust_share(m) && m->input->tick_ns >= b->grow_ns &&
 	    (b->limit < 0.9 * b->peak_goodput || growth < 0.5))
 		increase_limit(m);
@@ -736,7 +759,8 @@ end_trial(struct breaker_ctx *m, struct metric_flow f)
 	if (log_likelihood_ratio(m, f) < -4)
 		throttle_limit(m, "fewer calls fail");
 	else if (count(f) < MIN_CALLS && log_likelihood_ratio(m, f) <= 0)
-		breaker_close(m, "too few calls for a conclusion");
+		breaker_close(m, arena_printf(m->arena, "too few calls for a conclusion: %.0f < %d",
+		    count(f), MIN_CALLS));
 	/* An improvement is more likely than not. Recording the trial as
 	 * ineffective would wrongly suppress the next one. */
 	else if (log_likelihood_ratio(m, f) < 0 && !majority_fails(f, 0))
@@ -791,7 +815,7 @@ trial_tick(struct breaker_ctx *m)
 	    (double)f.succeeded < count(f) / 6 && !expects_answers(m);
 
 	if (collapsed || is_down(m, f) || (f.succeeded == 0 && is_down(m, all))) {
-		reopen(m, f, "most calls now fail");
+		reopen(m, f, describe_successes(m, f, collapsed ? 100.0 / 6 : 5));
 		return;
 	}
 	if (fewer_fail(m)) {
@@ -824,9 +848,9 @@ ineffective_tick(struct breaker_ctx *m)
 	m->ret->limited_by = "no_help";
 	if (is_down(m, now)) {
 		m->ret->limited_by = "";
-		reopen(m, now, "almost all calls now fail");
+		reopen(m, now, describe_successes(m, now, 5));
 	} else if (count(now) >= MIN_CALLS && !majority_fails(now, -2)) {
-		breaker_close(m, "most calls succeed");
+		breaker_close(m, describe_successes(m, now, 50));
 	} else if (trial_due || is_worse(m, now, all)) {
 		m->ret->limited_by = "";
 		b->failures_before = rounded(failure_ratio(now));
@@ -864,11 +888,11 @@ policy_share_tick(struct breaker_ctx *m)
 	if (m->ret->outcome != POLICY_DEFINED)
 		return;
 	if (!verdict.open) {
-		breaker_close(m, "the policy admits all calls");
+		breaker_close(m, in->cause(in->ctx, ""));
 		return;
 	}
 	if (!verdict.has_admit) {
-		breaker_open(m, "the policy admits no calls");
+		breaker_open(m, in->cause(in->ctx, ""));
 		return;
 	}
 	demand_rate = demand(m);

@@ -155,9 +155,8 @@ outage_tick(struct breaker_ctx *m)
 	if (succeeded != 0) {
 		b->recovered_ns = m->input->tick_ns;
 		b->level -= b->level != 0;
-		breaker_close(m, arena_printf(m->arena, "successful calls %llu >= 1 "
-		    "(after an outage of %lld s)", (unsigned long long)succeeded,
-		    (long long)seconds_since(m, b->since_ns)));
+		breaker_close(m, arena_printf(m->arena, "successful calls %llu >= 1",
+		    (unsigned long long)succeeded));
 	} else if (calls.rejected != 0 && age_s >= overdue_s &&
 	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
 		assign_turns(m, arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",

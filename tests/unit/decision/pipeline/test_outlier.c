@@ -192,7 +192,7 @@ uncalled_instance_is_removed(void **state)
 	gone = INSTANCES;
 	assert_in_range(i, WINDOW_EXPECTED_S - 60, WINDOW_EXPECTED_S + 60);
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "instance i-3: half_open -> closed: the instance is no longer called"));
+	    "instance i-3: open -> closed: the instance is no longer called"));
 	called(&w, (const uint64_t[INSTANCES]){ 0 });
 	assert_false(value_defined(fixture_get(fixture_get(w.row, "memory"),
 	    "instances")));
