@@ -76,6 +76,15 @@ def test_without_a_leader_nothing_is_decided(folder):
     assert 200 <= first["at_s"] < 220
 
 
+def test_threshold_strategy_never_sheds(folder):
+    (folder / "grows" / "data.json").write_text(
+        json.dumps({"regent": {"circuits": {"*": {"strategy": "threshold"}}}}))
+    decisions = [d for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
+                 if d["object"] == "circuit"]
+    assert {d["is"] for d in decisions if d["was"] == "closed"} == {"open"}
+    assert all("probe" in d["reason"] for d in decisions if d["was"] != "closed")
+
+
 def test_results_depend_only_on_the_seed(folder):
     assert results(folder) == results(folder, "--seed", "1")
     assert results(folder) != results(folder, "--seed", "2")

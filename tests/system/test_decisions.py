@@ -330,12 +330,12 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
     circuit = Circuit(fleet, "th1", strategy="threshold", error_percent=20, min_volume=20,
                       open_ms=100, max_open_ms=100, settings={"trip_failures": 0})
     cause = r"closed -> open: error rate [\d.]+% > 20% \(\d+ calls in \d+ s, \d of \d agents\)"
-    with Traffic(circuit.agents, [BAD, BAD, BAD, GOOD]):
+    with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row().get("status", {}).get("incident", {})
                    .get("failed_rounds", 0) >= 2, 90, "two rounds of probes fail")
     for command in (("decisions", "--target"), ("history", "circuit")):
-        short = fleet.regent(*command, circuit.key).stdout
-        full = fleet.regent(*command, circuit.key, "--all").stdout
+        short = fleet.regent(*command, circuit.key).out
+        full = fleet.regent(*command, circuit.key, "--all").out
         assert re.search(cause, short) and "failed probe rounds" in short
         assert short.count("\n") < full.count("\n")
     assert any(f"circuit={circuit.key}" in c.log_text() for c in fleet.controllers.values())
@@ -344,7 +344,7 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
 def test_threshold_with_agent_scope_needs_no_policy(fleet):
     circuit = Circuit(fleet, "th2", zones=("",), strategy="threshold", scope="agent", min_volume=20,
                       settings={"trip_failures": 0})
-    with Traffic(circuit.agents, [BAD] + [GOOD] * 3):
+    with Traffic(circuit.agents, [BAD, dict(GOOD, count=30)]):
         wait_until(lambda: re.search(r"closed -> open: error rate [\d.]+% > 10%",
                                      circuit.agents[0].log_text()), 60, "the local breaker opens")
 
