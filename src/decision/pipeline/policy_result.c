@@ -435,7 +435,8 @@ add_comparison(const struct rego_comparison *c, struct buf *out)
 {
 	bool is_field = str_find(c->name, STR("."), 0) < 0;
 	bool is_ratio = str_eq_c(c->name, "error_rate") || str_eq_c(c->name, "slow_rate") ||
-	    str_eq_c(c->name, "overload_rate") || str_eq_c(c->name, "coverage");
+	    str_eq_c(c->name, "overload_rate") || str_eq_c(c->name, "retry_rate") ||
+	    str_eq_c(c->name, "coverage");
 	bool is_ms = is_field && str_ends_with(c->name, STR("_ms"));
 	const char *unit = is_ratio ? "%" : is_ms ? " ms" : "";
 	double scale = is_ratio ? 100 : 1, value = c->value * scale;
