@@ -42,7 +42,12 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/envoy/ext_authz.c \
 	src/agent/envoy/ext_authz.h \
 	src/agent/envoy/ext_authz_policy.c \
+	src/agent/envoy/http_proxies.c \
+	src/agent/envoy/http_proxies.h \
 	src/agent/envoy/internal.h \
+	src/agent/envoy/proxy_settings.c \
+	src/agent/envoy/retry_budget.c \
+	src/agent/envoy/retry_budget.h \
 	src/agent/envoy/rtds.c \
 	src/agent/envoy/rtds.h \
 	src/agent/ingest/collectors.c \

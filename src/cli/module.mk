@@ -79,6 +79,7 @@ regent_SOURCES = \
 	src/cli/core/version.c \
 	src/cli/help.c \
 	src/cli/help.h \
+	src/cli/integrate/integrate.c \
 	src/cli/kubernetes/crds.c \
 	src/cli/kubernetes/import.c \
 	src/cli/kubernetes/pki_sync.c \
@@ -168,7 +169,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
-guide_topics += kubernetes-metrics kubernetes-migration retries
+guide_topics += kubernetes-metrics kubernetes-migration proxies retries
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
 	errors feed hook input limits manifest metrics scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
@@ -177,7 +178,9 @@ manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	$(guide_topics:%=src/docs/guides/%.md) \
 	$(reference_topics:%=src/docs/reference/%.md) \
 	src/cli/manual/manual.css src/cli/manual/manual.js
-EXTRA_DIST += $(manual_files) src/cli/kubernetes/crd_parts.yaml
+proxy_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in \
+	src/cli/integrate/nginx.conf.in
+EXTRA_DIST += $(manual_files) $(proxy_templates) src/cli/kubernetes/crd_parts.yaml
 
 # The manual shows the agent's schemas even in a build without the agent.
 agent_schemadir = $(pkgdatadir)/schema
@@ -186,7 +189,7 @@ dist_agent_schema_DATA = \
 	src/agent/ingest/schema/signals.json
 
 # Embeds the manual and the schemas in the program, as C string literals.
-src/cli/texts.c: $(manual_files) $(dist_pipeline_schema_DATA) \
+src/cli/texts.c: $(manual_files) $(proxy_templates) $(dist_pipeline_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/kubernetes/crd_parts.yaml src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
 	    echo '#include "cli/manual/topics.h"'; \

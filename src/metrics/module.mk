@@ -3,7 +3,6 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/resource_usage.c \
 	src/metrics/collect/collect.h \
 	src/metrics/collect/counter_reset.h \
-	src/metrics/collect/datagram.c \
 	src/metrics/collect/decompress.c \
 	src/metrics/collect/decompress.h \
 	src/metrics/collect/endpoint_id.c \

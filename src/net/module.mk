@@ -37,6 +37,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/address.h \
 	src/net/io/conn_limit.c \
 	src/net/io/conn_limit.h \
+	src/net/io/datagram.c \
+	src/net/io/datagram.h \
 	src/net/io/internal.h \
 	src/net/io/listener.c \
 	src/net/io/framed_stream.c \

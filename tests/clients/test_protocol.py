@@ -154,6 +154,8 @@ EXCHANGES = [
     ("reportSignals", "/v1/signals", {"target": "web", "in_flight": 1}, 400),
     ("remoteWrite", "/api/v1/write", None, 404),
     ("exportMetrics", "/v1/metrics", {}, 404),
+    ("nginxCheck", "/v1/proxy/nginx?circuit=none", None, 204),
+    ("haproxyCheck", "/v1/proxy/haproxy?circuit=none", None, 204),
     ("authorize", "/v1/authz", None, 200),
     ("authorizePath", "/v1/authz/a/b", None, 200),
     ("getIndex", "/", None, 200),

@@ -1,8 +1,9 @@
-/* Fuzzes the decoder for Envoy access log entries, and checks that decoded
- * outcomes are in range. */
+/* Fuzzes the decoders for the access logs of Envoy, nginx and HAProxy, and checks that
+ * decoded outcomes are in range. */
 #include <stdlib.h>
 
 #include "agent/envoy/access_log.h"
+#include "agent/envoy/http_proxies.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -16,14 +17,18 @@ must(bool condition)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct access_log_entry entry;
+	struct access_log_entry entry = { 0 };
+	struct reported_outcome report;
 	const struct outcome *outcome = &entry.outcome;
 
-	if (!access_log_decode_entry(str_from((const char *)data, size), &entry))
+	if (proxy_log_parse(str_from((const char *)data, size), &report))
+		outcome = &report.outcome;
+	else if (!access_log_decode_entry(str_from((const char *)data, size), &entry))
 		return 0;
 	must(outcome->error + outcome->rejected + outcome->neutral <= 1);
 	must(outcome->duration_ms == -1 || (outcome->duration_ms >= 0 &&
 	    outcome->duration_ms <= OUTCOME_DURATION_MAX_MS));
+	must(outcome->attempts <= OUTCOME_ATTEMPTS_MAX && (outcome->error || !outcome->overload));
 	must(entry.checked_circuit.len <= size && entry.tag.len <= size);
 	return 0;
 }

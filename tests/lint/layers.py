@@ -54,7 +54,7 @@ FOLDER_ORDER = {
                   "evaluator handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
-    "cli": "core manual client rego backtest report admin kubernetes tui .",
+    "cli": "core manual client rego backtest report admin kubernetes integrate tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of
@@ -67,7 +67,7 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h",
-            "net/http/header_file.h", "net/io/conn_limit.h",
+            "net/http/header_file.h", "net/io/conn_limit.h", "net/io/datagram.h",
             "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h",
              "rego/syntax/parse.h"],

@@ -6,6 +6,7 @@ peers_tests = \
 	tests/peers/test_envoy.py \
 	tests/peers/test_envoy_runtime.py \
 	tests/peers/test_opa_go_client.py \
+	tests/peers/test_proxies.py \
 	tests/peers/test_hooks.py \
 	tests/peers/test_hpa.py \
 	tests/peers/test_opa_java_client.py \
@@ -20,6 +21,7 @@ peers_tests = \
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/browser.py \
+	tests/peers/proxy_helpers.py \
 	tests/peers/Client.java \
 	tests/peers/client.js \
 	tests/peers/oidc_provider.mjs \

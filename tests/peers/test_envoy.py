@@ -148,6 +148,8 @@ class Envoy(peers.Envoy):
         super().__init__(
             folder, f"envoy{variant}.yaml",
             {"10000": self.by_grpc, "8080": service, "7421": grpc_port,
+             # Without a circuit on the route, authz-routes select one.
+             **({} if variant else {'{circuit: "payments"}': "{}"}),
              "0.5s" if variant else "0.2s": f"{10 * SLOW}s"},
             static_resources={"listeners": listeners, "clusters": clusters})
 

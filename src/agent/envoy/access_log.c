@@ -11,7 +11,8 @@
  *       time_to_last_upstream_rx_byte = 10; string upstream_cluster = 15;
  *       ResponseFlags response_flags = 16; Metadata metadata = 17;
  *       map custom_tags = 22; Duration duration = 23;
- *       bool intermediate_log_entry = 26; }
+ *       uint32 upstream_request_attempt_count = 24;
+ *       bool intermediate_log_entry = 27; }
  *   HTTPRequestProperties { string authority = 3; string path = 5; }
  *   HTTPResponseProperties { UInt32Value response_code = 1;
  *       map response_headers = 4, response_trailers = 5; }
@@ -48,6 +49,8 @@ struct response_info {
 	uint64_t flags;
 	uint64_t code; /* HTTP status; 0 if no response was sent. */
 	uint64_t grpc_status;
+	uint32_t attempts;
+	bool has_retry_after;
 	double first_tx_ms, first_rx_ms, last_rx_ms, total_ms; /* Each is -1 if absent. */
 };
 
@@ -90,7 +93,7 @@ read_filter_metadata(struct str message, struct access_log_entry *ret)
 	struct proto in = proto_from(message), value;
 	struct proto_field f, v;
 	struct str name, bytes, circuit = STR("");
-	double generation = -1;
+	double generation = -1, granted = 0;
 
 	while (proto_next(&in, &f)) {
 		if (f.tag != PROTO_BYTES(1) ||
@@ -103,11 +106,15 @@ read_filter_metadata(struct str message, struct access_log_entry *ret)
 			circuit = v.bytes;
 		if (v.tag == PROTO_DOUBLE(2) && str_eq_c(name, "generation"))
 			generation = proto_double(&v);
+		if (v.tag == PROTO_DOUBLE(2) && str_eq_c(name, "granted_retries"))
+			granted = proto_double(&v);
 	}
 	if (circuit.len != 0 && generation >= 0 &&
 	    generation < (double)INT64_MAX) {
 		ret->checked_circuit = circuit;
 		ret->generation = (uint64_t)generation;
+		if (granted > 0 && granted <= OUTCOME_ATTEMPTS_MAX)
+			ret->granted_retries = (uint32_t)granted;
 	}
 	return !in.malformed;
 }
@@ -151,7 +158,9 @@ read_common(struct str message, struct access_log_entry *ret,
 			valid = read_metadata(f.bytes, ret);
 		else if (f.tag == PROTO_BYTES(23))
 			valid = read_duration(f.bytes, &info->total_ms);
-		else if (f.tag == PROTO_NUMBER(26))
+		else if (f.tag == PROTO_NUMBER(24))
+			info->attempts = (uint32_t)MIN(f.n, (uint64_t)OUTCOME_ATTEMPTS_MAX);
+		else if (f.tag == PROTO_NUMBER(27))
 			ret->complete = f.n == 0;
 		if (f.tag != PROTO_BYTES(22))
 			continue;
@@ -211,39 +220,52 @@ read_response(struct str message, struct response_info *info)
 		valid = proto_pair(f.bytes, &name, &value);
 		if (str_eq_c(name, "grpc-status"))
 			info->grpc_status = read_status(value);
+		info->has_retry_after |= str_eq_c(name, "retry-after");
 	}
 	return valid && !in.malformed;
 }
 
 /* Returns the upstream's latency, or the total duration if the upstream did not
- * finish. */
+ * finish or the request was retried. */
 static double
 upstream_duration_ms(const struct response_info *info)
 {
-	if (info->last_rx_ms < 0)
+	if (info->last_rx_ms < 0 || info->attempts > 1)
 		return info->total_ms;
 	return MAX(info->last_rx_ms - MAX(info->first_tx_ms, 0.0), 0.0);
+}
+
+void
+proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *outcome)
+{
+	outcome->overload |= status == 429 || (status >= 500 && has_retry_after);
+	outcome->error |= outcome->overload || status >= 500;
 }
 
 static struct outcome
 classify(const struct access_log_entry *entry, const struct response_info *info)
 {
-	struct outcome outcome = { .count = 1,
+	struct outcome outcome = { .count = 1, .attempts = info->attempts,
 		.duration_ms = upstream_duration_ms(info) };
 	uint64_t flags = info->flags;
 
 	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
 	    ((flags & FLAG(UPSTREAM_OVERFLOW)) != 0 && (flags & failures) == 0 &&
-	    info->first_rx_ms < 0))
+	    info->first_rx_ms < 0 && info->attempts <= 1))
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
 	else if (entry->cluster.len == 0 || info->code == 0)
 		outcome.neutral = true; /* The proxy responded itself, or the client left. */
 	else
-		outcome.error = info->code >= 500 ||
-		    (server_statuses & FLAG(info->grpc_status % 64)) != 0;
+		outcome.error = (server_statuses & FLAG(info->grpc_status % 64)) != 0;
+	if (outcome.rejected || outcome.neutral)
+		return outcome;
+	outcome.overload = info->grpc_status == GRPC_RESOURCE_EXHAUSTED;
+	/* Envoy's own responses can have Retry-After too. */
+	proxy_classify_status(info->code, info->has_retry_after && info->first_rx_ms >= 0,
+	    &outcome);
 	return outcome;
 }
 
@@ -290,6 +312,23 @@ entry_circuit(const struct envoy *envoy, struct arena *arena,
 	    entry->cluster);
 }
 
+/* Settles the retries of a checked request, or warns about the settings that an
+ * unchecked one did not get. */
+static void
+account_settings(struct envoy *envoy, struct str key, const struct access_log_entry *entry)
+{
+	if (entry->checked_circuit.len != 0) {
+		retry_budget_settle(&proxy_circuit_get(envoy, key)->budget, entry->granted_retries,
+		    MAX(entry->outcome.attempts, 1U) - 1, clock_mono_ns() / NS_PER_S);
+	} else if (rtds_is_shedding(envoy)) {
+		struct admission_result state = admission_peek(envoy->breakers, key,
+		    state_cache_circuit(envoy->cache, key), clock_wall_ns());
+		struct call_settings settings = proxy_settings_read(&state);
+
+		proxy_settings_warn(envoy, PROXY_ENVOY_RUNTIME, key, &settings);
+	}
+}
+
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
 entry_to_outcome(struct envoy *envoy, struct arena *arena,
@@ -301,6 +340,7 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena,
 	if (!entry->complete || name.len == 0 || entry->denied ||
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
+	account_settings(envoy, key, entry);
 	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT, .name = name,
 		.outcome = entry->outcome,
 		.has_generation = entry->checked_circuit.len != 0,
@@ -330,8 +370,15 @@ ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
 		if (!access_log_decode_entry(f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "invalid access log "
 			    "entry");
-		if (entry_to_outcome(envoy, arena, &entry, &outcome))
+		if (!entry_to_outcome(envoy, arena, &entry, &outcome))
+			continue;
+		avec_push(arena, &outcomes, outcome);
+		/* If Envoy rejected a call that the agent had admitted, the first outcome
+		 * only ends that call. A second one counts the rejection. */
+		if (outcome.outcome.rejected && outcome.has_generation) {
+			outcome.has_generation = false;
 			avec_push(arena, &outcomes, outcome);
+		}
 	}
 	if (in.malformed)
 		return err_set(diag, ERR_SYNTAX, "truncated access log message");

@@ -12,6 +12,7 @@ struct access_log_entry {
 	/* The circuit and generation from the ext_authz check, if there was one. */
 	struct str checked_circuit;
 	uint64_t generation;
+	uint32_t granted_retries;
 	struct str tag; /* The custom tag "circuit". */
 	struct str host, path; /* As the client sent them. */
 	struct str cluster; /* The upstream cluster, or "". */

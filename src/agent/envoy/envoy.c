@@ -36,6 +36,8 @@ envoy_free(struct envoy *envoy)
 	for (size_t i = 0; (e = map_next(&envoy->unknown_circuits, &i)) != NULL;)
 		mem_free(e->data);
 	map_fini(&envoy->unknown_circuits);
+	proxy_circuits_prune(envoy, true);
+	map_fini(&envoy->circuits);
 	mem_free(envoy);
 }
 
@@ -48,5 +50,6 @@ envoy_refresh(struct envoy *envoy)
 void
 envoy_poll(struct envoy *envoy)
 {
+	proxy_circuits_prune(envoy, false);
 	rtds_poll(envoy);
 }

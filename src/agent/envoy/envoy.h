@@ -1,8 +1,9 @@
 /* Envoy integration, which applies circuits and policies to unmodified applications.
  *
  * The component implements three Envoy services: external authorization (ext_authz.h),
- * the access log service (access_log.h) and runtime discovery (rtds.h). A circuit that
- * the agent does not know never blocks traffic. Call on the event loop thread. */
+ * the access log service (access_log.h) and runtime discovery (rtds.h). It also serves
+ * nginx and HAProxy (http_proxies.h). A circuit that the agent does not know never blocks
+ * traffic. Call on the event loop thread. */
 #pragma once
 
 #include "agent/api/api.h"

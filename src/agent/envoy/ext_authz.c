@@ -84,9 +84,8 @@ ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
 
 /* -- Circuit check ---------------------------------------------------------- */
 
-/* Logs each unknown circuit name once. */
-static void
-log_unknown(struct envoy *envoy, struct str name)
+void
+proxy_log_unknown(struct envoy *envoy, struct str name)
 {
 	struct map *unknown = &envoy->unknown_circuits;
 	char *copy;
@@ -110,27 +109,24 @@ add_header(struct arena *arena, struct opa_authz_result *ruling, const char *nam
 	avec_push(arena, &ruling->lists[OPA_HEADERS], header);
 }
 
-/* Translates the policy's settings for callers into Envoy's request headers. */
-static void
-add_settings(struct arena *arena, struct value settings,
-    struct opa_authz_result *ruling)
+bool
+proxy_admit(struct envoy *envoy, struct arena *arena, struct str name, struct str caller,
+    struct admission_result *ret)
 {
-	static const struct {
-		const char *name, *header;
-	} rows[] = {
-		{ "timeout_ms", "x-envoy-upstream-rq-timeout-ms" },
-		{ "retries", "x-envoy-max-retries" },
-	};
-	int64_t n;
-
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const struct value *v = value_object_find(settings,
-		    rows[i].name);
-
-		if (v != NULL && value_to_int64(*v, &n) && n >= 0)
-			add_header(arena, ruling, rows[i].header,
-			    arena_printf(arena, "%lld", (long long)n));
+	if (name.len != 0 && admission_check(envoy->breakers, name, caller, clock_wall_ns(), ret)) {
+		admission_record(envoy->breakers, arena, ret);
+		return true;
 	}
+	metric_add(envoy->runtime->metrics, METRIC_CHECKS, "", "unknown", 1);
+	if (name.len != 0)
+		proxy_log_unknown(envoy, name);
+	return false;
+}
+
+uint64_t
+proxy_retry_after_s(const struct admission_result *admission)
+{
+	return (uint64_t)MAX((admission->retry_after_ms + 999) / 1000, 1);
 }
 
 static struct str
@@ -153,7 +149,6 @@ deny(struct arena *arena, const struct admission_result *admission,
     struct opa_authz_result *ruling)
 {
 	struct str name = admission->key;
-	int64_t wait_s = MAX((admission->retry_after_ms + 999) / 1000, 1);
 
 	for (size_t i = name.len; i > 0; i--)
 		if (name.p[i - 1] == '/') {
@@ -163,10 +158,8 @@ deny(struct arena *arena, const struct admission_result *admission,
 	*ruling = (struct opa_authz_result){ .denied = true,
 		.status = CIRCUIT_DENIED_STATUS };
 	add_header(arena, ruling, "content-type", "application/json");
-	/* An override may have no end time. */
-	if (admission->retry_after_ms != 0 || admission->state != ROW_OPEN)
-		add_header(arena, ruling, "retry-after", arena_printf(arena,
-		    "%lld", (long long)wait_s));
+	proxy_header_add(arena, &ruling->lists[OPA_HEADERS], "retry-after",
+	    proxy_retry_after_s(admission));
 	ruling->body = encode_json(arena, wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(name) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
@@ -181,30 +174,27 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 	struct str name = request->circuit.len != 0 ? request->circuit :
 	    ext_authz_match_route(envoy, arena, request->host, request->path);
 	struct value policy_metadata = ruling->metadata, metadata;
+	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF };
 	struct admission_result admission;
 
 	if (ruling->denied)
 		return; /* A request that the policy denied must not consume a permit. */
-	if (name.len == 0 || !admission_check(envoy->breakers, name, request->key,
-	    clock_wall_ns(), &admission)) {
-		metric_add(envoy->runtime->metrics, METRIC_CHECKS, "",
-		    "unknown", 1);
-		if (name.len != 0)
-			log_unknown(envoy, name);
+	if (!proxy_admit(envoy, arena, name, request->key, &admission))
 		return;
-	}
-	admission_record(envoy->breakers, arena, &admission);
+	if (admission.allow)
+		grant = proxy_settings_apply(envoy, arena, &admission, request,
+		    &ruling->lists[OPA_HEADERS]);
+	else
+		deny(arena, &admission, ruling);
 	/* The access log returns the circuit and generation to access_log.c. */
 	metadata = wire_object(arena, (struct wire_field[]){
 	    { "circuit", value_string(admission.key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission.state) },
 	    { "generation", wire_u64(arena, admission.generation) },
+	    { "granted_retries", grant.retries },
+	    { "retry_after_max_s", grant.retry_after_max_s },
 	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) },
 	    { NULL, VALUE_UNDEF } });
-	if (admission.allow)
-		add_settings(arena, admission.settings, ruling);
-	else
-		deny(arena, &admission, ruling);
 	ruling->metadata = policy_metadata.tag == VALUE_OBJECT ?
 	    value_merge(arena, policy_metadata, metadata) :
 	    metadata;

@@ -4,6 +4,7 @@
 #include "agent/api/response.h"
 #include "agent/envoy/access_log.h"
 #include "agent/envoy/ext_authz.h"
+#include "agent/envoy/retry_budget.h"
 #include "agent/envoy/rtds.h"
 #include "agent/ingest/push_api.h"
 
@@ -15,6 +16,7 @@ struct envoy {
 	struct agent_ingest *ingest;
 	struct agent_api *api;
 
+	struct map circuits; /* Key to struct proxy_circuit; owns them. */
 	struct map unknown_circuits; /* Names already logged; owns them. */
 	struct net_pool *authz_pool; /* NULL until a worker is first needed. */
 	struct arena *spare_arena; /* Kept for the next request; may be NULL. */
@@ -64,6 +66,72 @@ bool authz_eval_start(struct authz_eval *eval, int64_t deadline_ns);
 /* Returns the circuit that authz-routes assigns to a request, or "" if there is none. */
 struct str ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
     struct str authority, struct str target);
+
+enum { ENVOY_DEFAULT_BACKOFF_MS = 25 };
+
+enum proxy_kind {
+	PROXY_ENVOY,
+	PROXY_ENVOY_AUTHZ, /* Only ext_authz, as under Istio. */
+	PROXY_ENVOY_RUNTIME, /* Only RTDS. */
+	PROXY_NGINX,
+	PROXY_HAPROXY,
+	PROXY__COUNT
+};
+
+/* The state of a circuit that proxies use. Its instances share it. */
+struct proxy_circuit {
+	struct retry_budget budget;
+	unsigned warned[PROXY__COUNT]; /* Bits of the settings that were logged. */
+	char key[];
+};
+
+/* Fields for Envoy's dynamic metadata. Each is a number or undefined. */
+struct retry_grant {
+	struct value retries; /* Comes back in the access log. */
+	struct value retry_after_max_s; /* Set if overload may be retried. */
+};
+
+/* Returns the state of a known circuit, creating it on first use. */
+struct proxy_circuit *proxy_circuit_get(struct envoy *envoy, struct str key);
+
+/* Frees the state of all circuits, or only of deleted ones. */
+void proxy_circuits_prune(struct envoy *envoy, bool all);
+
+/* Checks and counts one request. Returns false for an unknown circuit or an empty name. */
+bool proxy_admit(struct envoy *envoy, struct arena *arena, struct str name, struct str caller,
+    struct admission_result *ret);
+
+/* Logs each unknown circuit name once. */
+void proxy_log_unknown(struct envoy *envoy, struct str name);
+
+/* Returns Retry-After for a rejection, which is 1 if its end is unknown. */
+uint64_t proxy_retry_after_s(const struct admission_result *admission);
+
+/* Marks an outcome as failed or overloaded if the service's HTTP status says so. */
+void proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *outcome);
+
+/* Appends a header with a numeric value. Borrows `name`. */
+void proxy_header_add(struct arena *arena, struct opa_fields *headers, const char *name,
+    uint64_t value);
+
+/* Returns the parsed call settings of a result. */
+struct call_settings proxy_settings_read(const struct admission_result *admission);
+
+/* Logs the settings that `proxy` cannot enforce, each once per circuit. */
+void proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
+    const struct call_settings *settings);
+
+/* Adds Envoy's timeout and retry headers for an admitted request, and charges the
+ * circuit's retry budget. */
+struct retry_grant proxy_settings_apply(struct envoy *envoy, struct arena *arena,
+    const struct admission_result *admission, const struct opa_envoy_route *request,
+    struct opa_fields *headers);
+
+/* Returns true if no Envoy has used a runtime layer, although it has had time to connect. */
+bool rtds_is_unused(const struct envoy *envoy);
+
+/* Returns true if a file or a proxy consumes the layer that rejects requests. */
+bool rtds_is_shedding(const struct envoy *envoy);
 
 /* Builds the runtime layer and writes envoy-runtime-file. */
 void rtds_open(struct envoy *envoy);

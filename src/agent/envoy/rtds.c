@@ -2,11 +2,13 @@
  * or a file.
  *
  * For a circuit that denies calls, the layer holds the percentage that Envoy
- * rejects with 503. If the policy's settings disable retries, it holds that
- * limit too:
+ * rejects with 503. It also holds the limits from the call settings:
  *
  *   upstream.maintenance_mode.CLUSTER: 100
- *   circuit_breakers.CLUSTER.default.max_retries: 0
+ *   circuit_breakers.CLUSTER.default.max_requests: 50
+ *
+ * The layer named "limits/CLUSTER" is for an Envoy that also uses ext_authz. It holds
+ * only that cluster's limits and backoff, so that requests are not shed twice.
  *
  * Each update carries the whole layer, and an absent key means no limit. Over
  * gRPC the layer has a TTL, so that no open circuit outlives the agent. Envoy
@@ -24,14 +26,17 @@
 
 #define TYPE "type.googleapis.com/envoy.service."
 #define FILE_LAYER "regent" /* Name of the layer in the file. */
+#define LIMITS_PREFIX "limits/"
 
-/* The field of the policy's caller settings that RTDS supports. */
-#define SETTINGS(FIELD) FIELD(retries, U64, NO_DEFAULT, "maximum number of retries")
-WIRE_STRUCT(caller_settings, SETTINGS)
+/* A layer's entries in both encodings. */
+struct layer {
+	struct buf json, proto;
+};
 
 struct watcher {
 	struct grpc_call *call;
 	struct str name; /* Name of the requested layer. */
+	uint64_t sent_hash; /* Of the last layer sent, and also its version. */
 	bool nack_logged; /* The proxy's last NACK was logged. */
 	struct watcher *next, **link;
 };
@@ -39,7 +44,9 @@ struct watcher {
 struct rtds {
 	struct watcher *watchers;
 	size_t n_watchers;
-	struct buf json, proto; /* The layer's entries in both encodings. */
+	size_t n_shedding; /* Watchers of `layer`. */
+	int64_t unused_ns; /* Monotonic time from which rtds_is_unused() holds. */
+	struct layer layer;
 	uint64_t version;
 	bool write_failed; /* The last file write failed. */
 };
@@ -47,7 +54,7 @@ struct rtds {
 /* -- Layer ------------------------------------------------------------------ */
 
 static void
-add_entry(struct rtds *rtds, const char *prefix, struct str cluster,
+add_entry(struct layer *layer, const char *prefix, struct str cluster,
     const char *suffix, unsigned n)
 {
 	struct buf name = { 0 };
@@ -56,19 +63,19 @@ add_entry(struct rtds *rtds, const char *prefix, struct str cluster,
 	uint64_t bits;
 
 	buf_printf(&name, "%s" STR_FMT "%s", prefix, STR_ARG(cluster), suffix);
-	if (rtds->json.len != 0)
-		buf_add_byte(&rtds->json, ',');
+	if (layer->json.len != 0)
+		buf_add_byte(&layer->json, ',');
 	value_to_json(value_string(buf_str(&name)), JSON_COMPACT,
-	    &rtds->json);
-	buf_printf(&rtds->json, ":%u", n);
-	pair = proto_begin(&rtds->proto, 1);
-	proto_add_bytes(&rtds->proto, 1, buf_str(&name));
-	value = proto_begin(&rtds->proto, 2);
+	    &layer->json);
+	buf_printf(&layer->json, ":%u", n);
+	pair = proto_begin(&layer->proto, 1);
+	proto_add_bytes(&layer->proto, 1, buf_str(&name));
+	value = proto_begin(&layer->proto, 2);
 	memcpy(&bits, &number, sizeof(bits));
-	proto_add_number(&rtds->proto, PROTO_DOUBLE(2));
-	proto_add_fixed64(&rtds->proto, bits);
-	proto_end(&rtds->proto, value);
-	proto_end(&rtds->proto, pair);
+	proto_add_number(&layer->proto, PROTO_DOUBLE(2));
+	proto_add_fixed64(&layer->proto, bits);
+	proto_end(&layer->proto, value);
+	proto_end(&layer->proto, pair);
 	buf_fini(&name);
 }
 
@@ -91,21 +98,69 @@ rejected_percent(const struct envoy *envoy,
 }
 
 static void
+add_limits(struct layer *layer, struct str cluster, const struct call_settings *settings)
+{
+	enum { ENVOY_DEFAULT_LIMIT = 1024 };
+	unsigned n = settings->max_concurrency;
+
+	if (n != 0)
+		add_entry(layer, "circuit_breakers.", cluster, ".default.max_requests", n);
+	/* Requests above the connection limit would wait instead of being rejected. */
+	if (n >= ENVOY_DEFAULT_LIMIT) {
+		add_entry(layer, "circuit_breakers.", cluster, ".default.max_connections", 2 * n);
+		add_entry(layer, "circuit_breakers.", cluster, ".default.max_pending_requests", n);
+	}
+	if (settings->retries.is_set && settings->retries.max == 0)
+		add_entry(layer, "circuit_breakers.", cluster, ".default.max_retries", 0);
+}
+
+static bool
+is_limits_layer(struct str name)
+{
+	return str_starts_with(name, STR(LIMITS_PREFIX));
+}
+
+static void
+build_limits_layer(struct envoy *envoy, struct str name, struct layer *layer)
+{
+	size_t skip = strlen(LIMITS_PREFIX);
+	struct str cluster = str_from(name.p + skip, name.len - skip), key;
+	const struct row_circuit *row = state_cache_find_circuit(envoy->cache,
+	    agent_cluster_circuit(envoy->runtime->config, cluster), &key);
+	struct admission_result admission;
+	struct call_settings settings;
+	uint32_t limit;
+
+	if (!row->known)
+		return;
+	admission = admission_peek(envoy->breakers, key, row, clock_wall_ns());
+	settings = proxy_settings_read(&admission);
+	add_limits(layer, cluster, &settings);
+	if (settings.retries.max == 0)
+		return;
+	/* This bounds the concurrent retries that were granted before an outage began. */
+	limit = retry_budget_limit(&proxy_circuit_get(envoy, key)->budget, &settings,
+	    clock_mono_ns() / NS_PER_S);
+	add_entry(layer, "circuit_breakers.", cluster, ".default.max_retries",
+	    admission.allow ? MAX(limit, 1U) : 0);
+	if (settings.retries.backoff_ms != ENVOY_DEFAULT_BACKOFF_MS)
+		add_entry(layer, "upstream.base_retry_backoff_ms", STR(""), "",
+		    MAX(settings.retries.backoff_ms, 1U));
+}
+
+static void
 add_cluster(struct envoy *envoy, struct str cluster, struct str key,
     const struct row_circuit *row)
 {
 	struct admission_result admission = admission_peek(envoy->breakers, key,
 	    row, clock_wall_ns());
 	unsigned percent = rejected_percent(envoy, &admission, row);
-	struct caller_settings settings;
+	struct call_settings settings = proxy_settings_read(&admission);
 
 	if (percent != 0)
-		add_entry(envoy->rtds, "upstream.maintenance_mode.", cluster, "",
+		add_entry(&envoy->rtds->layer, "upstream.maintenance_mode.", cluster, "",
 		    percent);
-	caller_settings_read(admission.settings, &settings);
-	if (settings.retries == 0)
-		add_entry(envoy->rtds, "circuit_breakers.", cluster,
-		    ".default.max_retries", 0);
+	add_limits(&envoy->rtds->layer, cluster, &settings);
 }
 
 /* Adds all clusters. A cluster belongs to the circuit that envoy-clusters
@@ -152,11 +207,17 @@ has_file(const struct envoy *envoy)
 	return path != NULL && path[0] != '\0';
 }
 
-/* Returns true if a file or a proxy consumes the layer. */
-static bool
-has_consumer(const struct envoy *envoy)
+bool
+rtds_is_shedding(const struct envoy *envoy)
 {
-	return has_file(envoy) || envoy->rtds->n_watchers != 0;
+	return envoy->rtds != NULL && (has_file(envoy) || envoy->rtds->n_shedding != 0);
+}
+
+bool
+rtds_is_unused(const struct envoy *envoy)
+{
+	return envoy->rtds != NULL && !has_file(envoy) &&
+	    clock_mono_ns() >= envoy->rtds->unused_ns;
 }
 
 /* Rebuilds the layer and returns true if it changed. */
@@ -164,13 +225,13 @@ static bool
 rebuild_layer(struct envoy *envoy)
 {
 	struct rtds *rtds = envoy->rtds;
-	struct buf before = rtds->json;
+	struct buf before = rtds->layer.json;
 	bool changed;
 
-	rtds->json = (struct buf){ 0 };
-	buf_clear(&rtds->proto);
+	rtds->layer.json = (struct buf){ 0 };
+	buf_clear(&rtds->layer.proto);
 	add_all_clusters(envoy);
-	changed = !str_eq(buf_str(&before), buf_str(&rtds->json));
+	changed = !str_eq(buf_str(&before), buf_str(&rtds->layer.json));
 	rtds->version += changed;
 	buf_fini(&before);
 	return changed;
@@ -190,7 +251,7 @@ begin_any(struct buf *out, unsigned field, const char *type, size_t *ret_inner)
 }
 
 static void
-encode_resource(const struct rtds *rtds, struct str version, struct str name,
+encode_resource(const struct layer *entries, struct str version, struct str name,
     struct buf *out)
 {
 	size_t any, inner, ttl, layer;
@@ -199,7 +260,7 @@ encode_resource(const struct rtds *rtds, struct str version, struct str name,
 	any = begin_any(out, 2, TYPE "runtime.v3.Runtime", &inner);
 	proto_add_bytes(out, 1, name);
 	layer = proto_begin(out, 2);
-	buf_add_str(out, buf_str(&rtds->proto));
+	buf_add_str(out, buf_str(&entries->proto));
 	proto_end(out, layer);
 	proto_end(out, inner);
 	proto_end(out, any);
@@ -212,32 +273,45 @@ encode_resource(const struct rtds *rtds, struct str version, struct str name,
 /* Sends the whole layer. An xDS heartbeat without the resource does not renew
  * the TTL in Envoy. */
 static void
-send_layer(const struct rtds *rtds, const struct watcher *watcher)
+send_layer(struct envoy *envoy, struct watcher *watcher, bool only_if_changed)
 {
+	const struct layer *layer = &envoy->rtds->layer;
+	struct layer limits = { 0 };
 	struct buf out = { 0 }, text = { 0 };
 	struct str version;
 	size_t any, inner;
+	uint64_t hash;
 
-	buf_printf(&text, "%llu", (unsigned long long)rtds->version);
+	if (is_limits_layer(watcher->name)) {
+		build_limits_layer(envoy, watcher->name, &limits);
+		layer = &limits;
+	}
+	hash = hash_bytes(buf_str(&layer->json).p, layer->json.len);
+	buf_printf(&text, "%llu", (unsigned long long)hash);
 	version = buf_str(&text);
 	proto_add_bytes(&out, 1, version);
 	any = begin_any(&out, 2, TYPE "discovery.v3.Resource", &inner);
-	encode_resource(rtds, version, watcher->name, &out);
+	encode_resource(layer, version, watcher->name, &out);
 	proto_end(&out, inner);
 	proto_end(&out, any);
 	proto_add_bytes(&out, 4, STR(TYPE "runtime.v3.Runtime"));
 	proto_add_bytes(&out, 5, version);
 	/* The server disconnects a proxy that does not read. */
-	IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
+	if (!only_if_changed || hash != watcher->sent_hash) {
+		watcher->sent_hash = hash;
+		IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
+	}
+	buf_fini(&limits.json);
+	buf_fini(&limits.proto);
 	buf_fini(&out);
 	buf_fini(&text);
 }
 
 static void
-broadcast_layer(const struct rtds *rtds)
+broadcast_layers(struct envoy *envoy, bool only_if_changed)
 {
-	for (const struct watcher *w = rtds->watchers; w != NULL; w = w->next)
-		send_layer(rtds, w);
+	for (struct watcher *w = envoy->rtds->watchers; w != NULL; w = w->next)
+		send_layer(envoy, w, only_if_changed);
 }
 
 bool
@@ -287,7 +361,7 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 		    "subscribed proxies is reached", RTDS_WATCHERS_MAX);
 		return;
 	}
-	if (!has_consumer(envoy))
+	if (!rtds_is_shedding(envoy))
 		IGNORE_RESULT(rebuild_layer(envoy));
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
@@ -297,8 +371,10 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 		watcher->next->link = &watcher->next;
 	rtds->watchers = watcher;
 	rtds->n_watchers++;
+	rtds->n_shedding += !is_limits_layer(name);
+	rtds->unused_ns = INT64_MAX;
 	call->data = watcher;
-	send_layer(rtds, watcher);
+	send_layer(envoy, watcher, false);
 }
 
 void
@@ -312,6 +388,7 @@ rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call)
 	if (watcher->next != NULL)
 		watcher->next->link = watcher->link;
 	envoy->rtds->n_watchers--;
+	envoy->rtds->n_shedding -= !is_limits_layer(watcher->name);
 	mem_free((char *)watcher->name.p);
 	mem_free(watcher);
 	call->data = NULL;
@@ -335,7 +412,7 @@ write_file(const struct envoy *envoy)
 	buf_printf(&text, "{\"version_info\":\"%llu\",\"resources\":[{\"@type\":"
 	    "\"" TYPE "runtime.v3.Runtime\",\"name\":\"" FILE_LAYER "\","
 	    "\"layer\":{", (unsigned long long)rtds->version);
-	buf_add_str(&text, buf_str(&rtds->json));
+	buf_add_str(&text, buf_str(&rtds->layer.json));
 	buf_add_c(&text, "}}]}\n");
 	failed = file_write_public(path, text.data, text.len, &diag) != OK;
 	if (failed && !rtds->write_failed)
@@ -350,26 +427,26 @@ write_file(const struct envoy *envoy)
 void
 rtds_refresh(struct envoy *envoy)
 {
-	if (envoy->rtds == NULL || !has_consumer(envoy) || !rebuild_layer(envoy))
+	if (envoy->rtds == NULL)
 		return;
-	broadcast_layer(envoy->rtds);
-	write_file(envoy);
+	if (rtds_is_shedding(envoy) && rebuild_layer(envoy))
+		write_file(envoy);
+	broadcast_layers(envoy, true);
 }
 
 void
 rtds_poll(struct envoy *envoy)
 {
-	if (!has_consumer(envoy))
-		return;
-	if (rebuild_layer(envoy) || envoy->rtds->write_failed)
+	if (rtds_is_shedding(envoy) && (rebuild_layer(envoy) || envoy->rtds->write_failed))
 		write_file(envoy);
-	broadcast_layer(envoy->rtds);
+	broadcast_layers(envoy, false);
 }
 
 void
 rtds_open(struct envoy *envoy)
 {
 	envoy->rtds = mem_zalloc(sizeof(*envoy->rtds));
+	envoy->rtds->unused_ns = clock_mono_ns() + RTDS_TTL_S * NS_PER_S;
 	/* Start from the clock, so that no version of an earlier process is reused. */
 	envoy->rtds->version = (uint64_t)clock_wall_ns();
 	IGNORE_RESULT(rebuild_layer(envoy));
@@ -383,11 +460,11 @@ rtds_close(struct envoy *envoy)
 
 	if (rtds == NULL)
 		return;
-	buf_clear(&rtds->json);
+	buf_clear(&rtds->layer.json);
 	rtds->version++;
 	write_file(envoy);
-	buf_fini(&rtds->json);
-	buf_fini(&rtds->proto);
+	buf_fini(&rtds->layer.json);
+	buf_fini(&rtds->layer.proto);
 	mem_free(rtds);
 	envoy->rtds = NULL;
 }

@@ -8,7 +8,7 @@
 
 enum {
 	RTDS_WATCHERS_MAX = 256, /* Concurrent proxies. */
-	RTDS_NAME_MAX = 256, /* Bytes of a layer name. */
+	RTDS_NAME_MAX = 512, /* Bytes of a layer name. */
 	/* Envoy drops the layer and fails open after this time. The agent resends it
 	 * every second. */
 	RTDS_TTL_S = 5,

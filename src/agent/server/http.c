@@ -11,6 +11,7 @@
 #include "agent/server/internal.h"
 #include "agent/api/response.h"
 #include "agent/envoy/ext_authz.h"
+#include "agent/envoy/http_proxies.h"
 #include "agent/ingest/push_api.h"
 #include "metrics/collect/collect.h"
 
@@ -296,6 +297,24 @@ serve_ext_authz(void *owner, const struct http_request *request,
 }
 
 static void
+serve_nginx(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	struct agent_listeners *listeners = owner;
+
+	proxy_handle_nginx(listeners->envoy, request, response);
+}
+
+static void
+serve_haproxy(void *owner, const struct http_request *request,
+    struct http_response *response)
+{
+	struct agent_listeners *listeners = owner;
+
+	proxy_handle_haproxy(listeners->envoy, request, response);
+}
+
+static void
 serve_opa(void *owner, const struct http_request *request,
     struct http_response *response)
 {
@@ -331,6 +350,10 @@ static const struct http_route serve_routes[] = {
 	{ "*", "/v1/authz", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	{ "*", "/v1/authz/", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
 	{ "*", "/v1/authz/*", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
+	{ "GET", "/v1/proxy/nginx", HTTP_CALLER, serve_nginx,
+	    "Check one request against ?circuit= for nginx (see regent integrate)." },
+	{ "GET", "/v1/proxy/haproxy", HTTP_CALLER, serve_haproxy,
+	    "Return the state of ?circuit= for HAProxy (see regent integrate)." },
 	OPA_ROUTES(HTTP_VIEWER, serve_opa),
 	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,
 	    "Return the agent's metrics as OpenMetrics." },
@@ -386,6 +409,23 @@ listen_at(struct agent_listeners *listeners, const char *address,
 	return http_server_new(listeners->runtime->loop, &config, ret, diag);
 }
 
+/* Receives the access logs of nginx and HAProxy on the UDP port of http-address. A
+ * datagram carries no credentials, so the address must be loopback. */
+static void
+listen_for_proxy_logs(struct agent_listeners *listeners)
+{
+	const char *text = listeners->runtime->config->http_address;
+	struct net_address address;
+	struct diag diag = { 0 };
+
+	if (net_address_parse(text, &address, NULL) != OK || net_address_is_unix(&address) ||
+	    !net_address_is_local(&address))
+		return;
+	if (datagram_open(listeners->runtime->loop, text, false, proxy_log_handle,
+	    listeners->envoy, &listeners->proxy_log, &diag) != OK)
+		log_warn("cannot receive outcomes from nginx and HAProxy: error=%s", diag.text);
+}
+
 enum err
 agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 {
@@ -395,6 +435,8 @@ agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 		e = listen_at(listeners,
 		    listeners->runtime->config->http_address, &listeners->http,
 		    diag);
+	if (e == OK)
+		listen_for_proxy_logs(listeners);
 	if (e == OK && listeners->runtime->config->socket[0] != '\0') {
 		buf_printf(&listeners->unix_address, "unix:%s",
 		    listeners->runtime->config->socket);

@@ -4,6 +4,7 @@
 #include "agent/server/listeners.h"
 #include "agent/server/watch.h"
 #include "net/grpc/grpc.h"
+#include "net/io/datagram.h"
 
 struct agent_listeners {
 	const struct agent_runtime *runtime;
@@ -20,6 +21,7 @@ struct agent_listeners {
 	/* Each server is NULL if its address is not configured. */
 	struct http_server *http, *http_unix;
 	struct grpc_server *grpc;
+	struct datagram_listener *proxy_log;
 	struct buf unix_address; /* Borrowed by `http_unix`. */
 };
 

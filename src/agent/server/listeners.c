@@ -40,6 +40,7 @@ agent_listeners_close(struct agent_listeners *listeners)
 	http_server_free(listeners->http);
 	http_server_free(listeners->http_unix);
 	grpc_server_free(listeners->grpc);
+	datagram_close(listeners->proxy_log);
 	buf_fini(&listeners->unix_address);
 	mem_free(listeners);
 }

@@ -5,6 +5,7 @@
 #include "metrics/collect/otlp.h"
 #include "metrics/collect/remote_write.h"
 #include "metrics/collect/statsd.h"
+#include "net/io/datagram.h"
 #include "api/wire/wire.h"
 
 enum {
@@ -18,7 +19,7 @@ struct collector_set {
 	struct arena *arena; /* Holds the parsed configuration. */
 	struct mapping_rules rules; /* The statsd rules. */
 	struct statsd *statsd;
-	struct listener *udp, *local;
+	struct datagram_listener *udp, *local;
 	struct scrapes *scrapes;
 	struct groups *groups;
 	struct remote *remote;
@@ -162,11 +163,11 @@ open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
 	sources->statsd = statsd_new(&sources->rules,
 	    sink_for(sources, METRIC_SOURCE_STATSD));
 	if (address.len != 0)
-		e = listener_open(loop,
+		e = datagram_open(loop,
 		    arena_strndup(sources->arena, address.p, address.len),
 		    insecure, on_packet, sources, &sources->udp, diag);
 	if (e == OK && path.len != 0)
-		e = listener_open(loop, arena_printf(sources->arena,
+		e = datagram_open(loop, arena_printf(sources->arena,
 		    "unix:" STR_FMT, STR_ARG(path)), insecure, on_packet,
 		    sources, &sources->local, diag);
 	return e;
@@ -245,8 +246,8 @@ collector_set_close(struct collector_set *sources)
 	if (sources == NULL)
 		return;
 	net_timer_free(sources->timer);
-	listener_close(sources->udp);
-	listener_close(sources->local);
+	datagram_close(sources->udp);
+	datagram_close(sources->local);
 	scrapes_close(sources->scrapes);
 	groups_close(sources->groups);
 	remote_write_close(sources->remote);
@@ -310,5 +311,5 @@ collector_set_remote_write(struct collector_set *sources, struct str body,
 unsigned
 collector_set_statsd_port(const struct collector_set *sources)
 {
-	return sources->udp == NULL ? 0 : listener_port(sources->udp);
+	return sources->udp == NULL ? 0 : datagram_port(sources->udp);
 }

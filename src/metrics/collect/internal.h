@@ -16,23 +16,6 @@ collector_count(const struct collector_sink *owner, const char *source,
 	owner->count(owner->arg, source, outcome, 1);
 }
 
-/* -- Datagram listener (datagram.c) -- */
-
-struct listener;
-typedef void listener_fn(void *owner, struct str packet);
-
-/* Listens on `address`, a UDP HOST:PORT or "unix:PATH", and calls `fn` for each
- * datagram. Returns ERR_DENIED for a non-local address without `insecure`. */
-MUST_CHECK enum err listener_open(uv_loop_t *loop, const char *address,
-    bool insecure, listener_fn *fn, void *owner, struct listener **ret,
-    struct diag *diag);
-
-/* Closes the listener asynchronously. Accepts NULL. */
-void listener_close(struct listener *listener);
-
-/* Returns the bound UDP port, or 0 for a Unix socket. */
-unsigned listener_port(const struct listener *listener);
-
 /* -- Rate smoothing (rate_smoothing.c) -- */
 
 struct rule_match;

@@ -9,7 +9,6 @@
 #include "metrics/collect/mapping.h"
 
 enum {
-	STATSD_PACKET_MAX = 65536, /* Bytes. */
 	STATSD_LINES_MAX = 5000, /* Per packet. */
 	STATSD_VALUES_MAX = 200, /* Per line. */
 	STATSD_TAGS_MAX = 32, /* Per line. */

@@ -4,7 +4,7 @@
  *   CheckRequest { AttributeContext attributes = 1; }
  *   AttributeContext { Request request = 4; map context_extensions = 10; }
  *   Request { HttpRequest http = 2; }
- *   HttpRequest { string path = 4; string host = 5; }
+ *   HttpRequest { string method = 2; map headers = 3; string path = 4; string host = 5; }
  *
  * A request holds all of the client's headers, including secrets, so this file
  * logs none of it. */
@@ -23,9 +23,15 @@ read_http(struct str message, struct opa_envoy_route *ret)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
+	struct str name, value;
 
 	while (proto_next(&in, &f))
-		if (f.tag == PROTO_BYTES(4))
+		if (f.tag == PROTO_BYTES(2))
+			ret->method = f.bytes;
+		else if (f.tag == PROTO_BYTES(3) && proto_pair(f.bytes, &name, &value))
+			ret->has_idempotency_key |= value.len != 0 &&
+			    str_eq_c(name, "idempotency-key");
+		else if (f.tag == PROTO_BYTES(4))
 			ret->path = f.bytes;
 		else if (f.tag == PROTO_BYTES(5))
 			ret->host = f.bytes;

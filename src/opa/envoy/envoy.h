@@ -20,6 +20,8 @@ struct opa_envoy_route {
 	struct str circuit; /* Named by the proxy; "" selects authz-routes. */
 	struct str key; /* Identifies the caller for sticky sampling; may be "". */
 	struct str host, path; /* As the client sent them, with port and query. */
+	struct str method;
+	bool has_idempotency_key;
 };
 
 struct opa_envoy_path {

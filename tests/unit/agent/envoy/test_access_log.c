@@ -1,5 +1,7 @@
-/* Tests how Envoy access log entries are classified and attributed to circuits. */
+/* Tests how proxy access log entries are classified and attributed to circuits. */
 #include "agent/envoy/access_log.h"
+#include "agent/envoy/http_proxies.h"
+#include "agent/envoy/retry_budget.h"
 #include "base/protobuf.h"
 #include "unit/agent/fixture.h"
 
@@ -135,6 +137,7 @@ only_upstream_failures_are_errors(void **state)
 		{ { .cluster = "a", .code = 404, .ended_ms = 5 }, "good" },
 		{ { .cluster = "a", .code = 503, .ended_ms = 5 }, "error" },
 		{ { .cluster = "a", .code = 504, .flag = TIMED_OUT }, "error" },
+		{ { .cluster = "a", .code = 429, .ended_ms = 5 }, "error" },
 		{ { .code = 503, .flag = 2 }, "error" },
 		{ { .cluster = "a",
 		      .code = 200,
@@ -312,12 +315,74 @@ entry_is_attributed_to_its_circuit(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+nginx_and_haproxy_lines_are_classified(void **state)
+{
+	static const struct {
+		const char *line, *expected;
+		unsigned attempts;
+		double ms;
+	} rows[] = {
+		{ "<190>x regent: nginx|a|3|403|1|403|0.020", "good", 1, 20 },
+		{ "regent: nginx|a|3|200|0|502, 200|0.001, 1.250", "good", 2, 1251 },
+		{ "regent: nginx|a|3|502|0|502|0.000", "error", 1, 0 },
+		{ "regent: nginx|a|3|503|1|503|0.000", "overload", 1, 0 },
+		{ "regent: nginx|a|3|499|0|-|1.000", "neutral", 1, 1000 },
+		{ "regent: nginx|a|3|503|0|-|-", "neutral", 1, -1 },
+		{ "regent: haproxy|a|3|200|-|--|5|90|+2|probe\n", "good", 3, 5 },
+		{ "regent: haproxy|a|3|429|-|--|5|6|0|-\n", "overload", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|SD|5|6|0|-\n", "error", 1, 5 },
+		{ "regent: haproxy|a|3|503|-|CC|-1|6|0|-\n", "neutral", 1, 6 },
+		{ "regent: haproxy|a|3|503|-|LR|-1|0|0|open\n", "rejected", 0, -1 },
+	};
+	struct reported_outcome report;
+	const struct outcome *o = &report.outcome;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
+		assert_string_equal(o->overload ? "overload" : o->error ? "error" : o->rejected ?
+		    "rejected" : o->neutral ? "neutral" : "good", rows[i].expected);
+		assert_int_equal(o->attempts, rows[i].attempts);
+		assert_true(o->duration_ms == rows[i].ms);
+		assert_int_equal(report.generation, o->rejected ? 0 : 3);
+	}
+	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &report));
+	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &report));
+}
+
+static void
+reported_retries_spend_the_budget(void **state)
+{
+	const struct call_settings settings = { .retry_budget = { true, 0.1, 0.5 } };
+	struct retry_budget budget = { 0 };
+	unsigned total = 0;
+
+	UNUSED(state);
+	/* While no retries are used, concurrent requests do not compete for them. */
+	for (unsigned i = 0; i < 100; i++)
+		assert_int_equal(retry_budget_grant(&budget, &settings, 3, 1), 3);
+	/* Those grants are never reported, and have expired when the outage begins. */
+	for (unsigned i = 0; i < 3000; i++) {
+		uint32_t n = retry_budget_grant(&budget, &settings, 3, 11 + i / 100);
+
+		retry_budget_settle(&budget, n, n, 11 + i / 100);
+		total += n;
+	}
+	assert_in_range(total, 295, 305);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 3);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 2);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 0);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_upstream_failures_are_errors),
 		cmocka_unit_test(duration_excludes_client_time),
+		cmocka_unit_test(nginx_and_haproxy_lines_are_classified),
+		cmocka_unit_test(reported_retries_spend_the_budget),
 		cmocka_unit_test(recorded_envoy_entries_decode),
 		cmocka_unit_test(
 		    entry_is_attributed_to_its_circuit),

@@ -1,4 +1,4 @@
-/* Datagram listener for a UDP port or a Unix socket, used by statsd.
+/* Datagram listener for a UDP port or a Unix socket.
  *
  * libuv has no Unix datagram sockets, so both kinds are plain descriptors that
  * the loop polls. Reads are batched so that a flooding sender cannot starve the
@@ -8,30 +8,29 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "net/net.h"
-#include "metrics/collect/internal.h"
-#include "metrics/collect/statsd.h"
+#include "net/io/datagram.h"
 
 enum {
+	PACKET_MAX = 65536, /* Bytes. */
 	LISTEN_BATCH = 64, /* Datagrams per loop iteration. */
 	LISTEN_BUFFER = 4 << 20, /* Requested receive buffer, in bytes. */
 	LISTEN_MODE = 0666, /* The directory's permissions control access. */
 };
 
-struct listener {
-	listener_fn *fn;
+struct datagram_listener {
+	datagram_fn *fn;
 	void *owner;
 	uv_poll_t poll;
 	int fd;
 	unsigned port;
 	char *path; /* Unlinked on close; NULL for UDP. */
-	char packet[STATSD_PACKET_MAX];
+	char packet[PACKET_MAX];
 };
 
 static void
 listener_readable(uv_poll_t *poll, int status, int events)
 {
-	struct listener *listener = poll->data;
+	struct datagram_listener *listener = poll->data;
 	unsigned i;
 
 	UNUSED(status);
@@ -48,7 +47,7 @@ listener_readable(uv_poll_t *poll, int status, int events)
 }
 
 static enum err
-listener_bind(struct listener *listener, const struct net_address *address,
+listener_bind(struct datagram_listener *listener, const struct net_address *address,
     struct diag *diag)
 {
 	const struct sockaddr *sockaddr = (const void *)&address->sockaddr;
@@ -88,7 +87,7 @@ listener_bind(struct listener *listener, const struct net_address *address,
 static void
 listener_closed(uv_handle_t *handle)
 {
-	struct listener *listener = handle->data;
+	struct datagram_listener *listener = handle->data;
 
 	close(listener->fd);
 	if (listener->path != NULL)
@@ -98,10 +97,10 @@ listener_closed(uv_handle_t *handle)
 }
 
 enum err
-listener_open(uv_loop_t *loop, const char *text, bool insecure, listener_fn *fn,
-    void *owner, struct listener **ret, struct diag *diag)
+datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
+    void *owner, struct datagram_listener **ret, struct diag *diag)
 {
-	struct listener *listener;
+	struct datagram_listener *listener;
 	struct net_address address;
 	enum err e = net_address_parse(text, &address, diag);
 
@@ -130,14 +129,14 @@ listener_open(uv_loop_t *loop, const char *text, bool insecure, listener_fn *fn,
 }
 
 void
-listener_close(struct listener *listener)
+datagram_close(struct datagram_listener *listener)
 {
 	if (listener != NULL)
 		uv_close((uv_handle_t *)&listener->poll, listener_closed);
 }
 
 unsigned
-listener_port(const struct listener *listener)
+datagram_port(const struct datagram_listener *listener)
 {
 	return listener->port;
 }

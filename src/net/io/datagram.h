@@ -1,0 +1,21 @@
+/* Datagram listener for a UDP port or a Unix socket. Call on the event loop thread. */
+#pragma once
+
+#include <uv.h>
+
+#include "net/io/address.h"
+
+struct datagram_listener;
+typedef void datagram_fn(void *owner, struct str packet);
+
+/* Listens on `address`, a UDP HOST:PORT or "unix:PATH", and calls `fn` for each
+ * datagram. Returns ERR_DENIED for a non-local address without `insecure`. */
+MUST_CHECK enum err datagram_open(uv_loop_t *loop, const char *address,
+    bool insecure, datagram_fn *fn, void *owner, struct datagram_listener **ret,
+    struct diag *diag);
+
+/* Closes the listener asynchronously. Accepts NULL. */
+void datagram_close(struct datagram_listener *listener);
+
+/* Returns the bound UDP port, or 0 for a Unix socket. */
+unsigned datagram_port(const struct datagram_listener *listener);
