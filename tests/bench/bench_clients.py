@@ -3,6 +3,7 @@
 
   attempts  attempts per request while all calls fail and the circuit is held closed, with
             `retries: 3` and `retry_budget: 0.1`, as the dependency counts them
+  envoy     the attempts behind Envoy, and with its own static budget (bench_envoy_retries.py)
   overhead  time per call through a closed circuit, beside the language's usual breaker library;
             and once with a timeout, retries and a concurrency limit, which the library lacks
 
@@ -68,6 +69,16 @@ def measure_attempts(fleet, agent, options):
         print_attempts(language, [future.result() for future in futures])
 
 
+def measure_envoy(_fleet, _agent, options):
+    script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "bench_envoy_retries.py")
+    runs = [dict(line.split() for line in
+                 subprocess.check_output([sys.executable, script], text=True).splitlines())
+            for _ in range(options.rounds)]
+    print_attempts("envoy", [float(run["attempts_per_request"]) for run in runs])
+    print_row("attempts.envoy_static_budget", [float(run["envoy_static_budget"]) for run in runs],
+              "/request", "<=")
+
+
 def print_attempts(name, values):
     print_row(f"attempts.{name}.upper", values, "/request", "<=", MAX_ATTEMPTS)
     print_row(f"attempts.{name}.lower", values, "/request", ">=", MIN_ATTEMPTS)
@@ -99,7 +110,7 @@ def measure_overhead(fleet, agent, options):
                               [run["regent"] / run[name] for run in runs], "x", "<=", threshold)
 
 
-PARTS = {"attempts": measure_attempts, "overhead": measure_overhead}
+PARTS = {"attempts": measure_attempts, "envoy": measure_envoy, "overhead": measure_overhead}
 
 
 def main():
