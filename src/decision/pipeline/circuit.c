@@ -674,6 +674,8 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
 	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_ENUM_state,
 		(int)set->effective),
 	    .incident = set->incident.known ? set->incident.raw : VALUE_UNDEF,
+	    .settings_error = set->items[0].settings_error == NULL ? VALUE_UNDEF :
+		value_string_c(set->items[0].settings_error),
 	    .probing = probing ? value_bool(true) : VALUE_UNDEF,
 	    .failure = !failed ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(primary->object.failure)));
@@ -750,9 +752,6 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 		    build_policy_input(&set->items[0]));
 	else if (previous.settings_error.len != 0)
 		set->items[0].settings_error = one_line(object->arena, previous.settings_error);
-	if (set->items[0].settings_error != NULL)
-		status = ROW_REWRITE(object->arena, status, status,
-		    .settings_error = value_string_c(set->items[0].settings_error));
 	*ret_memory_only = *ret_memory_only && !value_defined(settings);
 	status = status_value(set, primary, limited_by, *ret_memory_only ? previous.probing :
 	    circuit_only_probes(set) && override_note(object) == NULL);
