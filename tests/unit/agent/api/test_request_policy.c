@@ -323,6 +323,19 @@ publish_rows(struct test_case *test, const char *rows)
 	    arena_printf(fixture->arena, "[%s]", rows));
 }
 
+/* Repeats a check until its response contains `text`. */
+static void
+post_until(struct test_case *test, const char *request, const char *text)
+{
+	int64_t deadline_ns = clock_mono_ns() + FIXTURE_WAIT_MS * NS_PER_MS;
+
+	do {
+		fixture_run_for(&test->fixture, 20);
+		post(test, "payments", request);
+	} while (strstr(test->body, text) == NULL && clock_mono_ns() < deadline_ns);
+	assert_body_contains(test, text);
+}
+
 static void
 policy_follows_document_changes(void **state)
 {
@@ -344,17 +357,13 @@ policy_follows_document_changes(void **state)
 	publish_rows(&test, data_row(&test, "text", "\"closed for repairs, "
 	    "which take so long that this text comes in several pieces: "
 	    "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\""));
-	fixture_run_for(&test.fixture, 500);
-	post(&test, "payments", "{\"request\":{\"role\":\"guest\"}}");
-	assert_body_contains(&test, "closed for repairs");
+	post_until(&test, "{\"request\":{\"role\":\"guest\"}}", "closed for repairs");
 	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
 	assert_body_contains(&test, "\"allow\":true");
 	/* Delete the first document. */
 	publish_rows(&test, "{\"kind\":\"data\",\"key\":\"roles/trusted\","
 	    "\"value\":null}");
-	fixture_run_for(&test.fixture, 500);
-	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
-	assert_body_contains(&test, "\"allow\":false");
+	post_until(&test, "{\"request\":{\"role\":\"batch\"}}", "\"allow\":false");
 	end(&test);
 }
 
