@@ -185,7 +185,7 @@ def symbols_are_those_of_the_headers(prefix):
         path = os.path.join(prefix.path, "include", "regent", name)
         with open(path, encoding="utf-8") as file:
             text = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.S)
-        declared |= set(re.findall(r"\b(regent_\w+)\(", text))
+        declared |= set(re.findall(r"\b(regent_\w+)\(", re.sub(r"typedef[^;]*;", "", text)))
     shown = run_ok("nm", "-D", "--defined-only",
                  os.path.join(prefix.path, "lib", "libregent.so"))
     names = {line.split()[-1] for line in shown.splitlines()}
