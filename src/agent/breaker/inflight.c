@@ -8,7 +8,8 @@
  * unreported calls is learned while the service is healthy, and only an excess
  * above three standard deviations of the binomial distribution counts as hung.
  * Detection is off for a circuit with few samples or with more than half of its
- * calls unreported.
+ * calls unreported. Learning pauses at the start of a total hang, which would
+ * otherwise outweigh a short history before the circuit can open.
  *
  * New clients may have appeared while a circuit was open. If a probe succeeds,
  * the unreported probes of its generation therefore update the learned share
@@ -38,6 +39,7 @@ enum {
 	    300, /* The duration maxima cover this period and the previous one. */
 	LATE_SUCCESS_S = 10, /* A hung call's success applies this much longer than it took. */
 	RELIABLE_DIVISOR = 500, /* Reliable callers lose at most one outcome in this many. */
+	LEARNING_PAUSE_S = 15, /* Exceeds the controllers' wait for late answers. */
 	TRACKER_IDLE_S = 600,
 };
 
@@ -67,6 +69,7 @@ struct call_tracker { /* The in-flight calls of one circuit. */
 	int64_t longest_ns[2];
 	int64_t worst_ns[2]; /* Longest reported call with any result, per period. */
 	int64_t late_ns, late_until_ns; /* Longest hung call that succeeded, and its expiry. */
+	int64_t pause_until_ns; /* End of the learning pause; 0 once a call ends. */
 	int64_t longest_since_s, used_s;
 	int64_t slow_ms; /* The circuit's setting, or 0. */
 };
@@ -165,6 +168,7 @@ cohort_end(struct call_tracker *tracker, struct cohort *cohort, uint32_t n)
 	uint32_t hung = MIN(n, cohort->hung);
 	uint32_t unreported = MIN(n, cohort->unreported);
 
+	tracker->pause_until_ns = 0;
 	cohort->ended += n;
 	cohort->hung -= hung;
 	cohort->unreported -= unreported;
@@ -292,6 +296,10 @@ inflight_callers_report(const struct breakers *breakers, struct str key)
 	const struct call_tracker *tracker =
 	    map_get(&breakers->trackers[INFLIGHT_API], key);
 
+	/* In an outage, an agent gets a turn to probe only if it reports demand. Its callers
+	 * have no outcomes until then, so only known pollers are left out. */
+	if (local_trip_has_schedule(breakers, key))
+		return tracker == NULL || tracker->has_outcomes || tracker->samples < SAMPLES_MIN;
 	return tracker != NULL && tracker->has_outcomes &&
 	    (tracker->samples < SAMPLES_MIN ||
 		2 * tracker->unreported <= tracker->samples);
@@ -356,9 +364,19 @@ excess_open_calls(const struct call_tracker *tracker)
 	    0;
 }
 
+/* Returns true if no call of a later cohort has ended. */
+static bool
+is_silent_after(const struct call_tracker *tracker, const struct cohort *cohort)
+{
+	while (++cohort < tracker->cohorts.items + tracker->cohorts.n)
+		if (cohort->ended != 0)
+			return false;
+	return true;
+}
+
 /* Classifies a cohort's open calls as hung or unreported. */
 static void
-cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
+cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now_ns)
 {
 	uint32_t open = cohort->began > cohort->ended ? cohort->began -
 	    cohort->ended : 0;
@@ -383,6 +401,10 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort)
 	cohort->classified = true;
 	cohort->hung = hung;
 	unreported = hung == 0 ? open : open / HUNG_COHORT_DIVISOR;
+	if (hung != 0 && tracker->pause_until_ns == 0 && is_silent_after(tracker, cohort))
+		tracker->pause_until_ns = now_ns + LEARNING_PAUSE_S * NS_PER_S;
+	if (now_ns < tracker->pause_until_ns && !from_pollers)
+		unreported = 0;
 	cohort->unreported = unreported;
 	tracker->samples += unreported;
 	tracker->unreported += unreported;
@@ -423,7 +445,7 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 
 		if (!cohort->classified && (expired || (int64_t)since *
 		    CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
-			cohort_classify(tracker, cohort);
+			cohort_classify(tracker, cohort, now_ns);
 			count_hung(breakers->buckets, key, cohort, shm, now_s);
 		}
 		if (expired && cohort->began > cohort->ended &&

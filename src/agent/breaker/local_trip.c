@@ -207,12 +207,15 @@ local_trip_add_outcome(struct breakers *breakers, struct str key,
 {
 	struct local_trip *local;
 
-	/* A dependency that asks for less load is not dead, and needs a limit instead. */
 	if (outcome->rejected || outcome->health || outcome->neutral || outcome->count == 0 ||
-	    outcome->overload || (outcome->error && outcome->stale))
+	    (outcome->error && outcome->stale))
 		return;
 	local = get_local(breakers, key, now_ns);
 	if (local == NULL)
+		return;
+	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
+	 * has used up the only permit, however, so it must fail for another one to follow. */
+	if (outcome->overload && local->trip.state != ROW_HALF_OPEN)
 		return;
 	/* A call that began before the probe or the recovery is no evidence against it. */
 	if (outcome->error && local->trip.since_ns != 0 &&

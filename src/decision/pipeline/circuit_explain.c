@@ -94,6 +94,9 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 	else if (strcmp(decision->limited_by, "quorum") == 0)
 		buf_add_c(out, "the policy would open the circuit, but too few "
 		    "agents agree");
+	else if (decision->n_trace != 0 && strncmp(decision->trace[0], "policy open", 11) == 0)
+		buf_add_c(out, "the policy would open the circuit, but late calls may still "
+		    "succeed or the failures are subsiding");
 	else
 		buf_add_c(out, "the policy keeps the circuit closed");
 	buf_add_c(out, "; ");

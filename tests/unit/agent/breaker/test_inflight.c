@@ -389,6 +389,22 @@ late_calls_and_answers_are_reported_without_generation(void **state)
 	fixture_stop(&fixture);
 }
 
+/* Callers that never report again are still learned in the end. */
+static void
+total_hang_outlasts_a_short_history(void **state)
+{
+	struct fixture fixture;
+	uint64_t slow = 0;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	api_calls(&fixture, BEGIN_S, 3, 50, 50);
+	for (int64_t s = 1; s <= 60; s++)
+		slow += api_calls(&fixture, BEGIN_S + s, 3, 200, 0);
+	assert_in_range(slow, 12 * 200, 20 * 200);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -406,6 +422,7 @@ main(void)
 		cmocka_unit_test(lost_outcomes_do_not_hang_when_traffic_pauses),
 		cmocka_unit_test(limit_adapts_when_calls_become_slow),
 		cmocka_unit_test(api_calls_count_as_admitted_when_they_start),
+		cmocka_unit_test(total_hang_outlasts_a_short_history),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -424,6 +424,57 @@ random_failures_rarely_trip(void **state)
 	assert_in_range(trips, 0, 10);
 }
 
+static void
+probing_continues_after_an_overloaded_or_lost_probe(void **state)
+{
+	struct outcome outcome = { .error = true, .overload = true, .count = 1 };
+	int64_t probe_ns = (NOW_S + 4) * NS_PER_S;
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	report(&fixture, 0, 5, NOW_S);
+	local_trip_refresh(fixture.breakers, probe_ns);
+	outcome.generation = check(&fixture, NOW_S + 4).generation;
+	IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), outcome.generation, 1, true,
+	    probe_ns, &outcome.stale));
+	local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, probe_ns);
+	local_trip_commit(fixture.breakers, probe_ns);
+	assert_false(check(&fixture, NOW_S + 5).allow);
+	for (int64_t at_s = NOW_S + 8; at_s < NOW_S + 60; at_s += 20) {
+		local_trip_refresh(fixture.breakers, at_s * NS_PER_S);
+		assert_true(check(&fixture, at_s).allow);
+	}
+	fixture_stop(&fixture);
+}
+
+/* Its demand makes the controllers reassign the turns. Without them, it probes by itself. */
+static void
+new_agent_without_a_turn_is_not_stuck(void **state)
+{
+	struct fixture fixture;
+	struct admission_result result;
+	struct value buckets;
+	uint64_t rejected = 0;
+
+	UNUSED(state);
+	begin(&fixture, "hold", "auto");
+	fixture.config.disconnect_grace_ms = 60000;
+	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000,"
+	    "\"permits\":{\"over_ms\":5000,\"agents\":{\"gone\":1}}");
+	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
+	result = check(&fixture, NOW_S);
+	assert_false(result.allow);
+	admission_record(fixture.breakers, fixture.arena, &result);
+	buckets = buckets_flush(fixture.buckets, fixture.arena, clock_wall_ns() / NS_PER_S + 1);
+	for (size_t i = 0; i < buckets.len; i++)
+		rejected += wire_u64_or(buckets.items[i], "rejected", 0);
+	assert_int_equal(rejected, 1);
+	local_trip_refresh(fixture.breakers, (NOW_S + 61) * NS_PER_S);
+	assert_true(check(&fixture, NOW_S + 61).allow);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -445,6 +496,8 @@ main(void)
 		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
 		cmocka_unit_test(new_schedule_has_no_missed_turns),
 		cmocka_unit_test(random_failures_rarely_trip),
+		cmocka_unit_test(probing_continues_after_an_overloaded_or_lost_probe),
+		cmocka_unit_test(new_agent_without_a_turn_is_not_stuck),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

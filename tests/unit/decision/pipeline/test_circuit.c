@@ -873,9 +873,34 @@ retry_storm_opens_despite_invalid_settings(void **state)
 			    .sums = { .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
 		fixture_circuit(&w);
 		assert_non_null(w.result.settings_error);
+		assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"),
+		    "settings_error"), w.result.settings_error);
 	}
 	assert_string_not_equal(state_of(&w), "closed");
 	assert_int_equal(w.result.failure, PIPELINE_OK);
+	fixture_fini(&w);
+}
+
+static void
+hang_opens_after_an_explained_wait(void **state)
+{
+	const struct generation_flow hung = { .flow = { .admitted = 200, .late = 200 } };
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, CIRCUIT "open := input.metrics.slow_rate >= 0.5", ROW);
+	w.tick.explain = true;
+	for (int i = 0; i < 50; i++)
+		second(&w, 1, 1, 0);
+	for (int i = 0; i < 8; i++) {
+		fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
+		    .start_s = fixture_now(&w) - 1, .sums = { .requests = 200, .slow = 200 },
+		    .flows = &hung, .n_flows = 1 });
+		fixture_circuit(&w);
+		if (i < 6)
+			expect_why(&w, "the policy would open the circuit, but");
+	}
+	assert_string_equal(state_of(&w), "open");
 	fixture_fini(&w);
 }
 
@@ -925,6 +950,7 @@ main(void)
 		cmocka_unit_test(
 		    override_expires_at_first_tick_after_its_end),
 		cmocka_unit_test(removed_override_is_recorded),
+		cmocka_unit_test(hang_opens_after_an_explained_wait),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,8 @@
 /* Tests of the threshold strategy, the reasons for transitions, and incidents. */
 #include "circuit_fixture.h"
 
+#include "decision/breaker/trip.h"
+
 #define ROW_WITH(fields) \
 	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", \"mode\": \"auto\"," \
 	" \"since\": 1600000000000000000, \"generation\": 0, \"spec\": {" fields "}}"
@@ -190,6 +192,56 @@ override_ends_an_incident_and_shadow_has_none(void **state)
 	fixture_fini(&w);
 }
 
+/* Opens a circuit through the trip of its only agent, a0. */
+static void
+trip_it(struct fixture *w, const char *row)
+{
+	circuit_fixture(w, BY_ERRORS, row);
+	for (int i = 0; i < 40; i++)
+		second(w, 1, 10, 0);
+	fixture_report(w, "a0", &(struct metric_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(w) - 1, .sums = { .requests = 5, .errors = 5, .rejected = 5 },
+	    .probe_generation = TRIP_GENERATION, .probes_failed = 5 });
+	fixture_circuit(w);
+	assert_string_equal(state_of(w), "open");
+}
+
+static void
+threshold_strategy_probes_in_rounds_after_a_trip(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
+	    "\"mode\": \"auto\", \"spec\": {\"strategy\": \"threshold\"}}");
+	assert_int_equal(permits_of(&w, "a0"), 0);
+	half_open_it(&w, 1);
+	for (int i = 0; i < 5; i++) {
+		assert_string_equal(state_of(&w), "half_open");
+		probing_second(&w, 1, 1, 0);
+	}
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+static void
+turn_of_a_departed_agent_is_reassigned(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
+	    "\"mode\": \"auto\", \"spec\": {}}");
+	assert_int_equal(permits_of(&w, "a0"), 1);
+	for (int i = 0; i < 20; i++) {
+		fixture_report(&w, "new", &(struct metric_bucket){ .key = STR(KEY),
+		    .start_s = fixture_now(&w) - 1, .sums = { .rejected = 10 } });
+		fixture_circuit(&w);
+	}
+	assert_int_equal(permits_of(&w, "new"), 1);
+	fixture_fini(&w);
+}
+
 int
 main(void)
 {
@@ -199,6 +251,8 @@ main(void)
 		cmocka_unit_test(threshold_outage_is_one_incident_and_never_sheds),
 		cmocka_unit_test(switch_to_threshold_ends_shedding),
 		cmocka_unit_test(override_ends_an_incident_and_shadow_has_none),
+		cmocka_unit_test(threshold_strategy_probes_in_rounds_after_a_trip),
+		cmocka_unit_test(turn_of_a_departed_agent_is_reassigned),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
