@@ -69,6 +69,8 @@ on_transition(struct breakers *breakers, struct local_trip *local, enum row_stat
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key, NULL, 1);
 		log_warn("local breaker opened: circuit=%s reason=closed -> open: %s",
 		    local->key, reason);
+	} else if (to == ROW_CLOSED && !local->enabled) {
+		log_info("local breaker superseded: circuit=%s reason=%s", local->key, reason);
 	} else if (to == ROW_CLOSED) {
 		log_info("local breaker closed: circuit=%s reason=%s -> closed: %s", local->key,
 		    row_enum_name(ROW_ENUM_state, (int)from), reason);
@@ -112,7 +114,7 @@ local_advance(struct breakers *breakers, struct local_trip *local,
 		trip_close(&local->trip, now_ns);
 	trip_advance(&local->trip, &local->settings, &schedule, now_ns);
 	on_transition(breakers, local, from, from == ROW_CLOSED ?
-	    "the controllers confirmed an outage" : "the circuit's own state applies");
+	    "the controllers confirmed an outage" : "the state from the controllers applies");
 }
 
 static void

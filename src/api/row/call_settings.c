@@ -55,7 +55,7 @@ find_field(const char *group, struct value key, struct diag *diag)
 		return NULL;
 	}
 	while (name.len > NAME_SHOWN_MAX ||
-	    (name.len < key.len && (name.p[name.len] & 0xc0) == 0x80))
+	    (name.len != 0 && name.len < key.len && (name.p[name.len] & 0xc0) == 0x80))
 		name.len--;
 	for (const struct call_field *f = call_fields; f->name != NULL; f++) {
 		unsigned distance = str_distance(name, str_from_c(f->name));
@@ -77,8 +77,8 @@ static enum err
 wrong_type(const struct call_field *f, const char *expected, struct value v,
     struct diag *diag)
 {
-	return err_set(diag, ERR_INVAL, "%s: expected %s, got %s", f->path, expected,
-	    value_type_name(v));
+	return err_set(diag, ERR_INVAL, "%s: expected %s, got %s (%s)", f->path, expected,
+	    value_type_name(v), f->description);
 }
 
 static void
