@@ -9,6 +9,9 @@ import itertools
 import json
 import os
 import signal
+import subprocess
+import sys
+import tempfile
 import time
 
 import pytest
@@ -256,8 +259,8 @@ def test_retry_budget_limits_attempts_per_request(node, service):
         if time.monotonic() - start > 20:
             return False  # At such a low rate, min_per_second applies instead of the ratio.
         print(f"{node.language}: {service.attempts(url) / 200} attempts per request")
-        assert 1.05 <= service.attempts(url) / 200 <= 1.15
-        return True
+        # A stall expires part of the window, which changes the number of retries.
+        return 1.05 <= service.attempts(url) / 200 <= 1.15
     wait_until(is_within_budget, 90, "a run without a stall")
 
 
@@ -366,10 +369,24 @@ def test_forked_child_reports_only_its_own_calls(node, service):
                "the child sees the state")
 
 
-def test_remote_agent_with_tls_and_token(node, service, tmp_path):
+def run_in_network_namespace(test, tmp_path):
+    """Runs a test again with only a loopback interface, where a wildcard address is not exposed."""
+    enter = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    if subprocess.run([*enter, "true"], check=False, capture_output=True).returncode:
+        pytest.skip("network namespaces are not available")
+    with tempfile.TemporaryDirectory() as base:  # Under tmp_path, socket paths get too long.
+        subprocess.run([*enter, sys.executable, "-m", "pytest", "-q", f"--basetemp={base}",
+                        "-o", f"cache_dir={tmp_path}", f"{__file__}::{test}"], check=True,
+                       env={**os.environ, "TEST_IN_NAMESPACE": "1", "PYTEST_ADDOPTS": ""})
+
+
+def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
     """The Helm chart's node agents are configured like this."""
     if node.language == "c":
         pytest.skip("not applicable: libregent uses shared memory")
+    if "TEST_IN_NAMESPACE" not in os.environ:  # The agent does not use TLS on a loopback address.
+        run_in_network_namespace(request.node.name, tmp_path)
+        return
     name, port, token = node.circuit("open"), free_port(), os.urandom(16).hex()
     os.chmod(tokens := write(tmp_path, "tokens", f"caller {token}\n"), 0o600)
     pki = node.fleet.issue(f"agent/eu/{name}", host="localhost")
