@@ -15,6 +15,9 @@ import (
 
 var background = context.Background()
 
+// A stalled machine must not look like an absent agent.
+func init() { watchTimeout, reportTimeout = time.Minute, time.Minute }
+
 func succeed(context.Context) error { return nil }
 func fail(context.Context) error    { return io.EOF }
 

@@ -11,7 +11,6 @@ import (
 const (
 	reportInterval = 250 * time.Millisecond
 	minReportGap   = 25 * time.Millisecond
-	reportTimeout  = 5 * time.Second
 	maxGroups      = 2048 // Per buffer.
 
 	// These keep a request within the agent's limits.
@@ -19,6 +18,8 @@ const (
 	maxCount    = 1_000_000
 	maxDuration = 24 * time.Hour
 )
+
+var reportTimeout = 5 * time.Second // Tests raise it.
 
 // kind is the type of a report. The agent expects them in this order.
 type kind uint8

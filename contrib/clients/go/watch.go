@@ -12,10 +12,12 @@ import (
 )
 
 const (
-	watchTimeout      = 5 * time.Second // The agent sends a line every second.
 	reconnectDelay    = 100 * time.Millisecond
 	maxReconnectDelay = time.Second
 )
+
+// The agent sends a line every second. Tests raise the timeout.
+var watchTimeout = 5 * time.Second
 
 var (
 	errCircuitAdded = errors.New("a circuit was added")

@@ -25,11 +25,11 @@ function failure({ status, headers }) {
   return { condition: status >= 502 && status <= 504 ? 'gateway_error' : '5xx' };
 }
 
-function condition(error) {
+function condition(error, mayHaveBeenSent) {
   // A host with several addresses yields an AggregateError.
   const { syscall, code } = error.cause?.errors?.[0] ?? error.cause ?? {};
   if (syscall === 'connect' || syscall === 'getaddrinfo' || code === 'UND_ERR_CONNECT_TIMEOUT') {
-    return 'connect_failure';
+    return mayHaveBeenSent ? 'error' : 'connect_failure';
   }
   return TIMEOUT_CODES.has(code) ? 'timeout' : 'error';
 }
@@ -62,12 +62,14 @@ async function fetchThrough(admission, input, init, { metadata, key, retry = tru
   const first = new Request(input, init);
   const replayable = !(init?.body ?? input.body)?.[Symbol.asyncIterator];
   const idempotent = IDEMPOTENT_METHODS.has(first.method) || first.headers.has('idempotency-key');
+  // A connection can fail after a redirect, when the first server has processed the request.
+  const mayHaveBeenSent = !idempotent && first.redirect === 'follow';
   let sent = 0;
   return run(
     admission,
     (attempt) => send(sent++ ? new Request(input, init) : first, init?.dispatcher, attempt),
     { metadata, key, retry: retry && replayable, signal: first.signal },
-    { failure, condition, discard, idempotent },
+    { failure, condition: (error) => condition(error, mayHaveBeenSent), discard, idempotent },
   );
 }
 

@@ -93,6 +93,18 @@ test('fetch repeats only bodies that can be replayed', async (t) => {
   }
 });
 
+test('a POST is not repeated if the target of its redirect is down', async (t) => {
+  let posts = 0;
+  const url = await serve(t, (request, response) => {
+    posts++;
+    response.redirect(303, 'http://127.0.0.1:4/');
+  });
+  const retries = { ...RETRIES.retries, on: ['connect_failure', 'error'] };
+  const { circuit } = setUp({ settings: { ...RETRIES, retries } });
+  await assert.rejects(circuit.fetch(url, { method: 'POST' }), (e) => e.cause.syscall === 'connect');
+  assert.equal(posts, 1);
+});
+
 test('the deadline and the signal also end a response body', async (t) => {
   const url = await serve(t, (request, response) => response.write('.'));
   const controller = new AbortController();

@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from urllib.parse import quote
 
 from ._admission import Admission
-from ._agent import BODY_BYTES_MAX, ERRORS, Agent, log
+from ._agent import BODY_BYTES_MAX, Agent, log
 
 SILENCE_S = 5
 RECONNECT_MIN_S = 0.05
@@ -53,7 +53,7 @@ class Watch:
             self._reopen.clear()
             try:
                 self._stream()
-            except ERRORS as error:
+            except Exception as error:  # If this thread ended, an open circuit would stay open.
                 if self._reopen.is_set():
                     continue
                 if self._backoff == RECONNECT_MIN_S:

@@ -14,7 +14,9 @@ async function statusOf(response) {
 
 function callOnce({ circuit: name, url, via, method, metadata, key }) {
   const circuit = regent.circuit(name);
-  if (via !== 'function') return circuit.fetch(url, { method }, { metadata, key }).then(statusOf);
+  if (via !== 'function') {
+    return circuit.fetch(url, { method, redirect: 'manual' }, { metadata, key }).then(statusOf);
+  }
   return circuit.call(async ({ signal }) => {
     const status = await fetch(url, { method, signal }).then(statusOf);
     if (status >= 400) throw new Error(`HTTP ${status}`);

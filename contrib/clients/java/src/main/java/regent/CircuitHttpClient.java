@@ -70,7 +70,10 @@ final class CircuitHttpClient extends HttpClient {
 
       @Override
       Failure classify(HttpAttempt<T> attempt, Throwable error) {
-        return error == null ? attempt.failure : Failure.of(error);
+        Failure failure = error == null ? attempt.failure : Failure.of(error);
+        // A connection can fail after a redirect, when the first server has processed the request.
+        boolean mayHaveBeenSent = !idempotent && delegate.followRedirects() != Redirect.NEVER;
+        return failure == Failure.CONNECT && mayHaveBeenSent ? Failure.ERROR : failure;
       }
 
       @Override
