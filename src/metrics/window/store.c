@@ -101,6 +101,8 @@ window_store_get_agent(struct window_store *store, struct str name)
 
 	if (agent != NULL || store->agents.n >= WINDOW_AGENTS_MAX)
 		return agent;
+	if (region_key_name(name).len == 0) /* A block cannot store an empty name. */
+		return NULL;
 	region = reserve_agent(store, region_key_region(name));
 	if (region == NULL)
 		return NULL;
