@@ -105,8 +105,13 @@ static void
 ring_offer(struct ring *ring, const struct circuit_slot_info *location)
 {
 	struct breakers *breakers = ring->breakers;
+	const struct row_circuit *row = state_cache_circuit(breakers->cache, location->name);
 
 	if (observe_permits(ring, location) != 0)
+		return;
+	/* The table can lag behind a transition. A permit under its old stamp would be lost. */
+	if (admission_peek(breakers, location->name, row, ring->now_ns).generation !=
+	    location->generation)
 		return;
 	if (admission_reserve(breakers, location->name, 1, ring->now_ns) != 0 ||
 	    reclaim_from_rings(breakers->shm, location, ring))

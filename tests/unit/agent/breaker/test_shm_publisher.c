@@ -385,6 +385,30 @@ unused_reservations_are_reclaimed(void **state)
 	end(&app);
 }
 
+/* A denial is drained after the breaker became half-open, but before the table shows it. */
+static void
+local_probe_survives_a_lagging_table(void **state)
+{
+	struct regent_circuit_decision answer;
+	struct application app;
+
+	UNUSED(state);
+	begin(&app);
+	for (int i = 0; i < 5; i++) {
+		answer = check(&app);
+		report(&app, &answer, REGENT_CALL_FAILED);
+	}
+	shm_publisher_drain(app.fixture.breakers);
+	shm_publisher_refresh(app.fixture.breakers);
+	assert_false(check(&app).allow);
+	local_trip_refresh(app.fixture.breakers, clock_wall_ns() + 6 * NS_PER_S);
+	shm_publisher_drain(app.fixture.breakers);
+	shm_publisher_refresh(app.fixture.breakers);
+	assert_true(check(&app).allow);
+	assert_false(check(&app).allow);
+	end(&app);
+}
+
 static void
 probe_results_are_reported_separately(void **state)
 {
@@ -560,6 +584,7 @@ main(void)
 		    idle_ring_gets_permits_on_demand),
 		cmocka_unit_test(
 		    unused_reservations_are_reclaimed),
+		cmocka_unit_test(local_probe_survives_a_lagging_table),
 		cmocka_unit_test(probe_results_are_reported_separately),
 		cmocka_unit_test(rejected_probe_releases_permit),
 		cmocka_unit_test(unreported_probe_permit_expires),
