@@ -17,7 +17,7 @@ type Settings struct {
 	Custom         map[string]any `json:"custom,omitempty"`          // Defined by the application.
 }
 
-// Retries says when and how often a failed attempt is repeated.
+// Retries defines when and how often a failed attempt is repeated.
 type Retries struct {
 	Max           int          `json:"max"`
 	Backoff       Milliseconds `json:"backoff_ms"`

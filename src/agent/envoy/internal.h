@@ -107,7 +107,7 @@ void proxy_log_unknown(struct envoy *envoy, struct str name);
 /* Returns Retry-After for a rejection, which is 1 if its end is unknown. */
 uint64_t proxy_retry_after_s(const struct admission_result *admission);
 
-/* Marks an outcome as failed or overloaded if the service's HTTP status says so. */
+/* Sets the outcome's failure and overload flags from the service's HTTP status. */
 void proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *outcome);
 
 /* Appends a header with a numeric value. Borrows `name`. */

@@ -20,7 +20,7 @@ class Failure(NamedTuple):
 
 
 class Classifier:
-    """Tells a call which results are failures, what it may repeat, and what to raise."""
+    """Defines the failures, retry rules and exceptions of one kind of call."""
 
     open_error = CircuitOpenError
     limit_error = ConcurrencyLimitError
