@@ -56,6 +56,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/command_result.def \
 	src/api/row/rollout.def \
 	src/api/row/rollout_comparison.def \
+	src/api/row/rollout_outcome.def \
+	src/api/row/call_outcomes.def \
 	src/api/row/rollout_rules.def \
 	src/api/row/rollout_step.def \
 	src/api/row/row.h \

@@ -59,12 +59,16 @@
 	X(STEP_SHADOW, "shadow") X(STEP_CANARY, "canary") X(STEP_ALL, "all")
 #define ROW_PHASES(X) /* rollout phases */ \
 	X(IN_PROGRESS, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
+#define ROW_VERDICTS(X) /* of a rollout step, in order of severity */ \
+	X(VERDICT_PENDING, "pending") X(VERDICT_PASSED, "passed") \
+	X(VERDICT_INCONCLUSIVE, "inconclusive") X(VERDICT_FAILED, "failed")
 
 /* Calls W(name, LIST) for every enumeration. */
 #define ROW_ENUMS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
-	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES)
+	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES) \
+	W(verdict, ROW_VERDICTS)
 
 #define ROW_IDENT(ident, text) ROW_##ident,
 #define ROW_DEFINE_ENUM(list, LIST) enum row_##list{ LIST(ROW_IDENT) };
@@ -132,6 +136,8 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 	K(test_step, "one tick of a scenario") \
 	K(version, "bundle version") \
 	K(rollout_rules, "rollout rules of a region") \
+	K(call_outcomes, "outcomes of the calls in a period") \
+	K(rollout_outcome, "outcomes before and during a rollout step") \
 	K(divergence, "object on which a candidate diverged") \
 	K(rollout_comparison, "comparison of candidate and active version") \
 	K(rollout_step, "completed rollout step") \
