@@ -113,7 +113,7 @@ def test_one_user_cannot_evict_sessions_of_others(fleet):
     bob = [Session(port, fleet.issue("operator/bob"))
            for _ in range(SESSIONS + 5)]
     assert ann.is_open()
-    assert "admin session limit reached" in fleet.any().log_text()
+    fleet.any().wait_log("admin session limit reached")
     for session in [ann, *bob]:
         session.socket.close()
 

@@ -165,14 +165,15 @@ def test_observations_with_huge_keys_are_not_kept(dev):
     assert dev.any().resident_mib() - before < 60 or is_sanitized()
 
 
-def test_agent_id_with_nul_is_not_counted(dev):
-    before = dev.any().status()["signals"]["agents"]
-    with Client(dev.any().agent_port, "/report") as client:
-        for name in (b"a\0x", b"a\0y"):
+def test_agent_id_with_nul_is_not_counted(make_fleet):
+    # The count is updated once a second, so the agents of other tests would disturb it.
+    controller = make_fleet(0).any()
+    with Client(controller.agent_port, "/report") as client:
+        for name in (b"a\0x", b"a\0y", "valid"):
             assert client.exchange(wire.message(
                 "report", agent=name, region="eu", epoch=1, seq=1, time=time.time_ns(),
                 buckets=[{"key": CIRCUIT, "start": int(time.time()) - 1, "requests": 10}]))
-    assert dev.any().status()["signals"]["agents"] <= before
+    assert wait_until(lambda: controller.status()["signals"]["agents"], 30, "an agent") == 1
 
 
 def test_slow_compiling_bundle_is_rejected(dev, tmp_path):

@@ -310,7 +310,7 @@ def test_bad_discovery_is_ignored_and_jwks_url_replaces_it(make_fleet, provider,
         dev.entry, token = dev.any(), provider.token(iss=issuer.url, sub="1", teams="a")
         dev.regent_json("role", "grant", "group:a", "viewer")
         wait_until(lambda: '"oidc:1"' in fetch(dev, token)[1], 20, "the user")
-        assert "cannot discover" in dev.entry.log_text()
+        dev.entry.wait_log("cannot discover")
 
 
 @pytest.mark.parametrize("flags, key", [

@@ -229,6 +229,15 @@ class Process:
         with open(self.log, encoding="utf-8", errors="replace") as file:
             return file.read()
 
+    def wait_log(self, text):
+        """Waits for `text` in the log, which may be written after the event is visible."""
+        wait_until(lambda: text in self.log_text(), 30, f"{self.name} logs {text!r}")
+
+    def wait_metric(self, line, holds):
+        """Waits until holds(value). Many metrics are updated only once a second."""
+        wait_until(lambda: holds(self.metric(line)), 30,
+                   lambda: f"{line} changes from {self.metric(line)}")
+
     def metric(self, line):
         """Returns the value of one sample in /metrics, or 0 if it is absent."""
         _, text = http_get(self.http, "/metrics")

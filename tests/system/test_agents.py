@@ -151,7 +151,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
         row["agent"] == "a41-1" and row["heard"].get("twin")
         for row in fleet.leader().regent_json("agent", "list")), 30,
                "agent list shows the duplicate ID")
-    assert fleet.leader().metric('regent_agent_duplicate_id{region="a41",agent="a41-1"}') == 1
+    fleet.leader().wait_metric('regent_agent_duplicate_id{region="a41",agent="a41-1"}', bool)
     put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "a41-1"})
     wait_until(lambda: 4 in hook_sizes(first) + hook_sizes(duplicate), 30,
                "the hook sets the next size")

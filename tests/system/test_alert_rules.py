@@ -131,4 +131,5 @@ def test_followers_export_no_target_metrics(make_fleet):
     line = f'regent_target_desired_replicas{{target="{key}"}}'
     leader = fleet.leader()
     wait_until(lambda: leader.metric(line) == 3, 30, "the leader exports the target")
-    assert all(c.metric(line) == 0 for c in fleet.followers())
+    wait_until(lambda: all(c.metric(line) == 0 for c in fleet.followers()), 30,
+               "no follower exports it")

@@ -122,7 +122,7 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
                    "the source reports an error")
         wait_until(lambda: poll_count(fleet, "p3", "failed") >= 2, 30,
                    "a second poll fails")
-        assert "kind=bundle key=p3 " in fleet.any().log_text()
+        fleet.any().wait_log("kind=bundle key=p3 ")
         assert fleet.any().log_text().count("kind=bundle key=p3 ") == 1
         assert fleet.regent_json("status")["pulls_failed"][0]["region"] == "p3"
         server.status = 500

@@ -316,7 +316,7 @@ def test_follower_behind_compacted_log_gets_snapshot(make_fleet):
             break
     offline.start()
     fleet.wait_converged(60)
-    assert "installed snapshot" in offline.log_text()
+    offline.wait_log("installed snapshot")
     # The member votes again: the cluster needs it for a quorum.
     next(c for c in fleet.controllers.values()
          if c not in (offline, leader)).stop()

@@ -365,4 +365,4 @@ def test_oversized_documents_disable_agent_policy(tmp_path):
         assert not allows(agent, "batch")
         fleet.regent_json("data", "delete", "big/3")
         wait_until(lambda: allows(agent, "batch"), 60, "the agent enables the policy again")
-        assert agent.metric("regent_agent_policy_refused") == 0
+        agent.wait_metric("regent_agent_policy_refused", lambda n: n == 0)

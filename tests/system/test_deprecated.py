@@ -68,7 +68,7 @@ def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
             spec = {**bounds, "settings": {name: value}}
             result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
             assert result.code == OK, result
-        assert f"name={old} replacement={new}" in fleet.any().log_text()
+        fleet.any().wait_log(f"name={old} replacement={new}")
         spec = {**bounds, "settings": {old: value, new: value}}
         result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
         assert result.code == REFUSED and "set only one" in result.err, result

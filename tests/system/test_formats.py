@@ -45,7 +45,7 @@ def test_state_is_rebuilt_from_the_snapshot_and_log_of_either_libraft(make_fleet
     fleet = make_fleet(1)
     start_from(fleet, os.path.join(SOURCE, "tests", "data", f"0.1.0-libraft-{libraft}.zip"),
                skipped="state/")
-    assert "installed snapshot" in fleet.any().log_text()
+    fleet.any().wait_log("installed snapshot")
     # The documents are in the snapshot, a closed segment and an open segment.
     for name, document in ("calendar", [1, 2]), ("closed", 1), ("open", 2):
         assert fleet.regent_json("data", "show", name)["document"] == document
@@ -67,4 +67,4 @@ def test_who_reads_a_newer_format_is_named(make_fleet):
     write(controller.folder, "version", "9.8.7\n")
     controller.start(wait=False)
     wait_until(lambda: not controller.is_running(), 20, "the controller exits")
-    assert "use regentd 9.8.7" in controller.log_text()
+    controller.wait_log("use regentd 9.8.7")

@@ -79,7 +79,7 @@ def test_untrusted_peer_is_rejected(fleet):
     with socket.create_connection(("127.0.0.1", port), 20 * SLOW) as sock:
         sock.sendall(wire.peer_frame(1, b""))  # The plaintext peer protocol.
         assert sock.recv(1000)[:1] in (b"", b"\x15")  # A TLS alert.
-    assert "rejected a peer connection" in fleet.any().log_text()
+    fleet.any().wait_log("rejected a peer connection")
 
 
 def test_operator_certificate_cannot_send_raft_messages(fleet):

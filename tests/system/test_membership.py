@@ -70,7 +70,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     # The leader removes itself: it transfers leadership and then exits.
     one.regent_json("cluster", "remove", "1")
     wait_until(lambda: not one.is_running(), 30, "the removed member exits")
-    assert "removed from the cluster" in one.log_text()
+    one.wait_log("removed from the cluster")
     completed = subprocess.run(one.argv, capture_output=True, text=True,
                                timeout=60)
     assert completed.returncode == 3 and "was removed" in completed.stderr, completed

@@ -113,7 +113,7 @@ def test_windows_survive_controller_kill(make_fleet, tmp_path):
     status = controller.status()
     assert status["signals"]["known_s"] >= before - 5, status
     assert status["signals"]["keys"] == 1
-    assert " keys=1" in controller.log_text()
+    controller.wait_log(" keys=1")
     push_sized_by_samples(fleet, str(tmp_path), 150)
     wait_until(lambda: fleet.regent_json("target", "show", KEY)["desired"] == 7, 30,
                "the window has the reports from before the kill")
@@ -129,7 +129,7 @@ def test_member_without_metric_blocks_backfills_from_peer(make_fleet):
     shutil.rmtree(follower.folder + "/slots")
     follower.start()
     wait_until(lambda: has_coverage(follower, 55), 60, "the window is backfilled")
-    assert "backfilled metric windows" in follower.log_text()
+    follower.wait_log("backfilled metric windows")
     # The coverage exceeds the member's uptime.
     status = follower.status()
     assert status["signals"]["known_s"] > status["uptime_s"] + 10, status
@@ -156,7 +156,7 @@ def test_agent_clock_skew_is_reported(dev):
                    "regent_agents_skewed is 1")
         listed = run_regent("agent", "list", "--socket", controller.socket)
         assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
-    assert "skew_s=40 direction=ahead" in controller.log_text()
+    controller.wait_log("skew_s=40 direction=ahead")
 
 
 def test_report_from_unauthorized_agent_is_rejected(dev):
@@ -214,8 +214,7 @@ def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
     assert decision["input"]["metrics"]["depth"] == 42
     assert decision["proposed"] == 5
     for agent in fleet.agents.values():
-        assert agent.metric('regent_agent_source_samples_total{'
-                            'source="statsd",result="used"}') > 0
+        agent.wait_metric('regent_agent_source_samples_total{source="statsd",result="used"}', bool)
 
 
 def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
@@ -256,7 +255,7 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
         wait_for(0.15, "raw 2", "freshness 6 (request_rate from scrape is missing)")
         status = fleet.regent("status").out
         assert status.startswith("Degraded") and "request_rate from scrape" in status
-        assert fleet.leader().metric(gauge) >= 1
+        fleet.leader().wait_metric(gauge, bool)
         exporter.status = 200
         wait_for(0.15, "6 -> 2")
     finally:

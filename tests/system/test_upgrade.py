@@ -77,7 +77,7 @@ def test_who_was_away_when_something_new_was_asked_for_says_so(fleet):
     assert fleet.any().regent(*PULL).code == OK
     one.start(wait=False)
     wait_until(lambda: not one.is_running(), 20, "the old member exits")
-    assert "a newer version wrote it" in one.log_text()
+    one.wait_log("a newer version wrote it")
     one.argv[0] = program(NEXT)
     one.start()
     fleet.wait_converged()
