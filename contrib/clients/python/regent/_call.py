@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from math import inf
 from time import monotonic, sleep
+from types import CoroutineType
 from typing import Any, TypeVar
 
 from ._admission import CHECK_TIMEOUT_S, Admission, Check
@@ -178,6 +179,9 @@ def run(admission: Admission, classifier: Classifier, function: Callable[..., T]
             finally:
                 if token:
                     _deadline.reset(token)
+            if isinstance(result, CoroutineType):
+                result.close()
+                raise TypeError("the function returned a coroutine: use call_async()")
             failure = classifier.result(result)
             if not failure:
                 call.end("ok")

@@ -210,3 +210,8 @@ def test_buffer_is_bounded():
         counters.record("ok", generation, False, 0.1)
     items, dropped = counters.drain()
     assert dropped == 2 and items[0]["duration_ms"] == pytest.approx(100, rel=0.025)
+
+
+def test_call_refuses_a_coroutine(client):
+    with pytest.raises(TypeError, match="call_async"):
+        regent.circuit("payments").call(lambda: asyncio.sleep(0))
