@@ -80,6 +80,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/blob.c \
 	src/storage/state/bundle.c \
 	src/storage/state/bundle_source.c \
+	src/storage/state/capacity.c \
 	src/storage/state/change_feed.c \
 	src/storage/state/clock_rewind.c \
 	src/storage/state/command.c \

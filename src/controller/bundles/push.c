@@ -173,6 +173,9 @@ push_find_rules(struct push *push)
 		validation_fail_diag(&push->validation, &diag);
 	else if (push->in_steps && !value_defined(push->release))
 		push->release = value_object_from(NULL, 0);
+	if (value_defined(push->args.release))
+		push->release = !value_defined(push->release) ? push->args.release :
+		    value_merge(request->arena, push->release, push->args.release);
 }
 
 /* Runs the dry run in at most half of the client's remaining time. */
@@ -333,11 +336,16 @@ on_committed(enum err e, const struct state_result *result, void *data)
 }
 
 static void
-propose(struct push *push, const struct state_command *command)
+propose(struct push *push, struct state_command *command)
 {
 	struct request *request = push->request;
 	struct diag diag = { 0 };
 
+	if (value_defined(push->release) &&
+	    replica_members_support(request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
+		command->args = value_merge(request->arena, command->args,
+		    wire_object(request->arena, ARGS_FIELDS(start_rollout,
+			.judged = value_bool(true), .approve = wire_text(push->args.approve))));
 	if (signature_confirm(request->replica, request->routing.region,
 		&push->proof, &diag) != OK ||
 	    replica_submit(request->replica, command, on_committed, push, &diag) != OK)

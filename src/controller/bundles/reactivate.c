@@ -52,6 +52,29 @@ resolve_rollback(struct reactivation *r, struct state_view *view,
 	return OK;
 }
 
+static bool
+is_abort(const struct reactivation *r)
+{
+	struct args_turn_rollout args;
+
+	args_turn_rollout_read(r->args, &args);
+	return str_eq_c(args.to, row_enum_name(ROW_ENUM_phase, ROW_STOPPED));
+}
+
+/* An abort during the watch reactivates the baseline. */
+static enum err
+resolve_baseline(struct reactivation *r, struct state_view *view,
+    const struct row_active *active)
+{
+	struct row_version version;
+	enum err e = state_rollback_version(view, active, active->rollout.baseline,
+	    r->request->arena, &version, &r->diag);
+
+	if (e == OK)
+		r->sha256 = version.sha256;
+	return e;
+}
+
 /* Finds the bundle whose signature must be verified, if any. */
 static enum err
 resolve(struct reactivation *r, struct state_view *view)
@@ -79,6 +102,9 @@ resolve(struct reactivation *r, struct state_view *view)
 	row_active_read(row, &active);
 	if (r->kind == STATE_ROLLBACK)
 		return e == OK ? resolve_rollback(r, view, &active, verify) : e;
+	if (is_abort(r))
+		return state_rollout_is_watching(&active.rollout) ?
+		    resolve_baseline(r, view, &active) : OK;
 	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 :
 	    active.rollout.sha256;
 	return e == ERR_NOTFOUND ? OK : e;
@@ -106,6 +132,10 @@ finish(void *data)
 	if (r->e == OK && r->sha256.len != 0)
 		r->e = signature_confirm(r->request->replica,
 		    r->request->routing.region, &r->proof, &r->diag);
+	if (r->kind == STATE_ROLLBACK &&
+	    replica_members_support(r->request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
+		r->args = value_object_with(r->request->arena, r->args,
+		    value_string_c("restore"), value_bool(true));
 	if (r->e == OK)
 		request_propose(r->request, r->kind, r->args);
 	else

@@ -22,8 +22,8 @@ struct bundle_service *bundle_service_new(const struct runtime *rt,
 void bundle_start_rollout(struct bundle_service *service,
     struct request *request);
 
-/* Proposes STATE_ROLLBACK, STATE_DELETE_BUNDLE or a STATE_TURN_ROLLOUT that
- * resumes a rollout, if the stored version that it puts in control is allowed in
+/* Proposes STATE_ROLLBACK, STATE_DELETE_BUNDLE or a command that resumes
+ * or aborts a rollout, if the stored version that it puts in control is allowed in
  * the region, and responds. `args` must live as long as the request. */
 void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
@@ -43,6 +43,8 @@ void bundle_note_source(struct request *request);
 	    "tolerated change, in percent") \
 	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
 	    "allow an unknown region") \
+	FIELD(release, MAP, OPTIONAL, "overrides of the rollout rules") \
+	FIELD(approve, STR, OPTIONAL, "reason for approving a large change") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
 	FIELD(from, STR, OPTIONAL, "origin of the content")

@@ -1,9 +1,10 @@
-/* Admin commands that start, list, pause, resume and abort rollouts. */
+/* Admin commands that start, list, pause, resume, approve, promote and abort rollouts. */
 #include "controller/handlers/internal.h"
 #include "controller/rpc/typo_check.h"
 
 #define ROLLOUT_ARGS(FIELD) \
 	FIELD(next, BOOL, OPTIONAL, "advance to the next step") \
+	FIELD(version, ANY, OPTIONAL, "candidate to approve or promote") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
 RPC_ARGS(rollout_args, ROLLOUT_ARGS)
@@ -81,7 +82,7 @@ set_phase(struct request *request, enum row_phase to, bool next)
 	    .to = row_enum_value(ROW_ENUM_phase, (int)to), .next = value_bool(next),
 	    .if_revision = args.if_revision, .note = wire_text(args.note)));
 
-	if (to == ROW_IN_PROGRESS)
+	if (to != ROW_WAITING)
 		bundle_reactivate(get_handlers(request)->bundles, request,
 		    STATE_TURN_ROLLOUT, turn);
 	else
@@ -106,6 +107,41 @@ run_rollout_abort(struct request *request)
 	set_phase(request, ROW_STOPPED, false);
 }
 
+static void
+overrule(struct request *request, enum state_command_kind kind)
+{
+	const struct rollout_args args = get_rollout_args(request);
+
+	bundle_reactivate(get_handlers(request)->bundles, request, kind,
+	    wire_object(request->arena, ARGS_FIELDS(approve_rollout,
+		.region = wire_text(request->routing.region), .version = args.version,
+		.if_revision = args.if_revision, .note = wire_text(args.note))));
+}
+
+static void
+approve(struct request *request)
+{
+	overrule(request, STATE_APPROVE_ROLLOUT);
+}
+
+static void
+run_rollout_approve(struct request *request)
+{
+	require_member_support(request, STATE_APPROVE_ROLLOUT, approve);
+}
+
+static void
+promote(struct request *request)
+{
+	overrule(request, STATE_PROMOTE_ROLLOUT);
+}
+
+static void
+run_rollout_promote(struct request *request)
+{
+	require_member_support(request, STATE_PROMOTE_ROLLOUT, promote);
+}
+
 const struct rpc_command rollout_commands[] = {
 	{ "rollout start", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_rollout_start, push_args_specs },
@@ -115,6 +151,10 @@ const struct rpc_command rollout_commands[] = {
 	    run_rollout_pause, rollout_args_specs },
 	{ "rollout resume", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_rollout_resume, rollout_args_specs },
+	{ "rollout approve", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_rollout_approve, rollout_args_specs },
+	{ "rollout promote", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_rollout_promote, rollout_args_specs },
 	{ "rollout abort", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_rollout_abort, rollout_args_specs },
 	{ NULL },

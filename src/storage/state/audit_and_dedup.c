@@ -322,7 +322,7 @@ audit_args(struct apply *a, const struct state_command *c,
 {
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
-		"spec" };
+		"verdict", "approve", "spec" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;

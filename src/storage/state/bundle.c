@@ -132,7 +132,7 @@ activate_version(struct apply *a, const struct row_version *version,
 	    .rollback_stack = rollback ?
 		stack_after_rollback(a->arena, old, version->version) :
 		stack_after_activate(a->arena, old, version->version),
-	    .previous = wire_u64(a->arena, old->version));
+	    .staging = old->staging, .previous = wire_u64(a->arena, old->version));
 	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
 	if (e != OK)
 		return e;
@@ -174,6 +174,8 @@ apply_activate(struct apply *a, const struct state_command *c,
 		e = active_get_own(a, args.region, &old);
 	if (e != OK)
 		return e;
+	if (value_defined(args.staging))
+		old.staging = args.staging;
 	if (old.version == version.version) {
 		*ret = ROW_WRITE(a->arena, result,
 		    .region = value_string(args.region),
@@ -286,7 +288,21 @@ apply_rollback(struct apply *a, const struct state_command *c,
 	    explicit_rollback_version(a, args.region, &old, args.version, &version);
 	if (e != OK)
 		return e;
-	return activate_version(a, &version, &old, true, args.note, ret);
+	if (state_rollout_is_watching(&old.rollout) &&
+	    version.version == old.rollout.baseline)
+		return stop_rollout(a, &old, args.note, ret);
+	if (old.rollout.verdict == ROW_VERDICT_FAILED &&
+	    version.version == old.rollout.version)
+		return err_set(a->diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
+		    "/%llu: it failed its rollout; choose another with --version",
+		    STR_ARG(args.region), (unsigned long long)version.version);
+	e = activate_version(a, &version, &old, true, args.note, ret);
+	if (e != OK || !args.restore)
+		return e;
+	return capacity_restore(a, &(struct undone_change){ args.region,
+	    old.rollout.phase == ROW_DONE ? old.rollout.activation : old.activation,
+	    old.sha256, arena_printf(a->arena, "version %llu was rolled back",
+		(unsigned long long)old.version) }, NULL);
 }
 
 /* Versions */
@@ -418,10 +434,11 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	e = blob_ref(a, args.sha256, args.size);
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .version = wire_u64(a->arena, version.version));
+	if (value_defined(args.staging))
+		old.staging = args.staging;
 	if (e == OK && args.activate && value_defined(args.rules) &&
 	    old.known)
-		e = begin_rollout(a, &version, &old, args.rules, args.note,
-		    ret);
+		e = begin_rollout(a, &version, &old, c, ret);
 	else if (e == OK && args.activate)
 		e = activate_version(a, &version, &old, false, args.note, ret);
 	if (e == OK)

@@ -202,7 +202,7 @@ change_value(struct store_txn *txn, struct str region,
 		e = active_get(txn, region, arena, &row, diag);
 		if (e == OK)
 			row = ROW_REWRITE(arena, row, active,
-			    .rollout = VALUE_NIL);
+			    .rollout = VALUE_NIL, .staging = VALUE_NIL);
 		key = value_string(region);
 	} else if (str_eq_c(str_from_c(change->kind), "data")) {
 		e = data_public(txn, region, change->key, arena, &row, diag);

@@ -89,6 +89,8 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_START_ROLLOUT] = STATE_ENTRY_ROLLOUT,
 	[STATE_TURN_ROLLOUT] = STATE_ENTRY_ROLLOUT,
 	[STATE_NOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT,
+	[STATE_APPROVE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
+	[STATE_PROMOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
 };
 
 enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
@@ -162,6 +164,8 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
+	if (rollout_has_verdict_args(c))
+		return STATE_ENTRY_ROLLOUT_VERDICTS;
 	if (has_call_policy(c))
 		return STATE_ENTRY_CALL_POLICY;
 	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
@@ -617,7 +621,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_STOP_BUNDLE: case STATE_NOTE_BUNDLE:
 	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
 		return state_name_check(common->region, "region", true, diag);
-	case STATE_DELETE_REGION:
+	case STATE_DELETE_REGION: case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT:
 	case STATE_START_ROLLOUT: /* rollouts are per region */
 		return state_name_check(common->region, "region", false, diag);
 	case STATE_DELETE_AGENT:
@@ -730,6 +734,8 @@ check_command(const struct state_command *c, struct diag *diag)
 		return e;
 	args_common_read(c->args, &common);
 	e = check_texts(&common, diag);
+	if (e == OK)
+		e = rollout_check_args(c, diag);
 	if (e == OK)
 		e = check_manager(common.managed_by, diag);
 	return e == OK ? check_semantics(c, &common, diag) : e;

@@ -60,6 +60,11 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 		    ": stop it with `regent rollout "
 		    "abort`",
 		    (unsigned long long)args->version, STR_ARG(args->region));
+	if (state_rollout_is_watching(&active.rollout) &&
+	    active.rollout.baseline == args->version)
+		return err_set(a->diag, ERR_REFUSED, "region " STR_FMT " returns to version "
+		    "%llu if the active one regresses: wait until the watch ends",
+		    STR_ARG(args->region), (unsigned long long)args->version);
 	for (size_t i = 0; i < *n; i++) {
 		if (versions[i].version != args->version)
 			continue;

@@ -187,11 +187,27 @@ MUST_CHECK enum err version_get(struct apply *a, struct str region,
 MUST_CHECK enum err activate_version(struct apply *a,
     const struct row_version *version, const struct row_active *old, bool rollback,
     struct str note, struct value *ret);
-/* Starts a rollout of `version` under the rules in `release`. */
+/* Starts a rollout of `version`. `c` is a put_bundle or start_rollout command. */
 MUST_CHECK enum err begin_rollout(struct apply *a,
     const struct row_version *version, const struct row_active *old,
-    struct value release, struct str note, struct value *ret);
-/* Aborts the rollout, so that the active version controls all objects. */
+    const struct state_command *c, struct value *ret);
+/* Returns true if a bundle or rollout command needs STATE_ENTRY_ROLLOUT_VERDICTS. */
+bool rollout_has_verdict_args(const struct state_command *c);
+/* Validates the arguments that need that format. */
+MUST_CHECK enum err rollout_check_args(const struct state_command *c, struct diag *diag);
+/* A change that is being undone. */
+struct undone_change {
+	struct str region; /* or "*" */
+	uint64_t revision; /* at which it was made */
+	struct str sha256; /* only this bundle's decisions count; empty for any */
+	const char *reason; /* for the decision history; part of the state hash */
+};
+/* Makes the next tick return the targets that have shrunk since the change to their
+ * earlier size. Stores some of these sizes by key, or null, in `ret_sizes` unless
+ * that is NULL. It writes, and returns only fatal errors. */
+MUST_CHECK enum err capacity_restore(struct apply *a,
+    const struct undone_change *change, struct value *ret_sizes);
+/* Aborts the rollout, or rolls a watched version back. */
 MUST_CHECK enum err stop_rollout(struct apply *a,
     const struct row_active *active, struct str reason, struct value *ret);
 /* Gets the region's bundle source. Returns ERR_CONFLICT unless it was set at
@@ -247,6 +263,7 @@ command_fn apply_put_data, apply_delete_data, apply_pull_data;
 command_fn apply_note_pull;
 command_fn apply_pull_bundle, apply_stop_bundle, apply_note_bundle;
 command_fn apply_start_rollout, apply_turn_rollout, apply_note_rollout;
+command_fn apply_approve_rollout;
 command_fn apply_decide, apply_register_agent;
 command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
 command_fn apply_lease_target, apply_done_target;

@@ -5,9 +5,64 @@
  * rollback ends it. The leader compares the two versions at each tick and
  * commits its results and phase changes, so that a new leader can continue. Its
  * commands name the rollout and step, so a concurrent user action wins. After a
- * failed step, only a user who gives a note can advance the rollout. */
+ * failed step, only a user who gives a note can advance the rollout.
+ *
+ * A promoted version is watched for a while, and a failure then reactivates the
+ * baseline. Verdicts, the watch and the restoring of capacity apply only to a
+ * rollout that has a baseline, which older log entries do not record. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
+
+enum { WATCH_S_MAX = 30 * 24 * 3600 };
+
+/* Arguments */
+
+bool
+rollout_has_verdict_args(const struct state_command *c)
+{
+	struct args_start_rollout start; /* also reads put_bundle and activate */
+	struct args_turn_rollout turn; /* also reads note_rollout */
+	struct args_rollback rollback;
+
+	switch (c->kind) {
+	case STATE_PUT_BUNDLE: case STATE_ACTIVATE: case STATE_START_ROLLOUT:
+		args_start_rollout_read(c->args, &start);
+		return start.judged || start.approve.p != NULL || start.text.p != NULL ||
+		    value_defined(start.staging);
+	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
+		args_turn_rollout_read(c->args, &turn);
+		return turn.verdict.p != NULL || value_defined(turn.canary);
+	case STATE_ROLLBACK:
+		args_rollback_read(c->args, &rollback);
+		return rollback.restore;
+	default:
+		return false;
+	}
+}
+
+enum err
+rollout_check_args(const struct state_command *c, struct diag *diag)
+{
+	struct args_start_rollout start;
+	struct args_turn_rollout turn;
+	int verdict;
+
+	if (!rollout_has_verdict_args(c))
+		return OK;
+	args_start_rollout_read(c->args, &start);
+	args_turn_rollout_read(c->args, &turn);
+	if (start.approve.len > STATE_NOTE_MAX)
+		return err_set(diag, ERR_LIMIT, "approve: at most %d bytes are allowed",
+		    STATE_NOTE_MAX);
+	if (turn.verdict.p != NULL && !row_enum_parse(ROW_ENUM_verdict, turn.verdict, &verdict))
+		return err_set(diag, ERR_INVAL,
+		    "verdict: expected pending, passed, inconclusive or failed");
+	for (uint32_t i = 0; turn.canary.tag == VALUE_ARRAY && i < turn.canary.len; i++)
+		if (i == STATE_CANARY_MAX || turn.canary.items[i].tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "canary: expected at most %d keys", STATE_CANARY_MAX);
+	return OK;
+}
 
 /* Canary selection */
 
@@ -25,6 +80,12 @@ state_rollout_in_progress(const struct row_rollout *rollout)
 {
 	return rollout->known &&
 	    (rollout->phase == ROW_IN_PROGRESS || rollout->phase == ROW_WAITING);
+}
+
+bool
+state_rollout_is_watching(const struct row_rollout *rollout)
+{
+	return rollout->watch_until != 0;
 }
 
 /* Returns true if `names` lists the object, by its key without the region or by
@@ -85,6 +146,12 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 		return has_labels(release->canary_labels, row);
 	if (release->canary.tag == VALUE_ARRAY)
 		return false;
+	if (rollout->canary.tag == VALUE_ARRAY) {
+		for (uint32_t i = 0; i < rollout->canary.len; i++)
+			if (value_eq(rollout->canary.items[i], value_string(key)))
+				return true;
+		return false;
+	}
 	position = state_canary_position(key);
 	return position * 100 < release->canary_percent * STATE_CANARY_POSITIONS ||
 	    position + 1 == rollout->comparison.first;
@@ -92,15 +159,76 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 
 /* Steps */
 
+static bool
+is_judged(const struct row_rollout *rollout)
+{
+	return rollout->baseline != 0;
+}
+
+static struct value
+verdict_value(const struct row_rollout *rollout, enum row_verdict verdict)
+{
+	return is_judged(rollout) ? row_enum_value(ROW_ENUM_verdict, (int)verdict) :
+	    VALUE_UNDEF;
+}
+
+/* Changes fields of a decoded rollout, without storing it. */
+#define ROLLOUT_UPDATE(a, row, ...) \
+	row_rollout_read(ROW_REWRITE((a)->arena, (row)->raw, rollout, __VA_ARGS__), row)
+
+static enum err
+active_put(struct apply *a, const struct row_active *active, struct value rollout)
+{
+	struct store_key key = key_from_text(active->region);
+
+	return row_put(a->txn, STORE_ACTIVE, &key, ROW_REWRITE(a->arena, active->raw,
+	    active, .rollout = rollout, .staging = active->staging), a->diag);
+}
+
+/* Stores the rollout. Evidence that does not fit must not prevent a rollback, so
+ * it gives way, the oldest first. */
 static enum err
 rollout_put(struct apply *a, const struct row_active *active,
     struct value rollout)
 {
-	struct store_key key = key_from_text(active->region);
+	struct value omitted;
+	struct row_rollout row;
+	enum err e = active_put(a, active, rollout);
 
-	return row_put(a->txn, STORE_ACTIVE, &key,
-	    ROW_REWRITE(a->arena, active->raw, active, .rollout = rollout),
-	    a->diag);
+	row_rollout_read(rollout, &row);
+	if (e != ERR_LIMIT || !is_judged(&row))
+		return e;
+	omitted = ROW_WRITE(a->arena, rollout_comparison,
+	    .summary = value_string_c("the evidence was too large to keep"));
+	for (uint32_t i = 0; e == ERR_LIMIT && row.completed_steps.tag == VALUE_ARRAY &&
+	    i < row.completed_steps.len; i++) {
+		struct value *steps = arena_memdup(a->arena, row.completed_steps.items,
+		    row.completed_steps.len * sizeof(*steps));
+
+		steps[i] = ROW_REWRITE(a->arena, steps[i], rollout_step, .comparison = omitted);
+		ROLLOUT_UPDATE(a, &row,
+		    .completed_steps = value_array(steps, row.completed_steps.len));
+		e = active_put(a, active, row.raw);
+	}
+	return e != ERR_LIMIT ? e : active_put(a, active, ROW_REWRITE(a->arena, row.raw,
+	    rollout, .comparison = omitted, .canary = VALUE_NIL, .restored = VALUE_NIL));
+}
+
+/* Restores the capacity that the candidate removed, if it controls any object. */
+static enum err
+withdraw_candidate(struct apply *a, struct str region, struct row_rollout *rollout)
+{
+	struct value sizes = VALUE_UNDEF;
+	enum err e;
+
+	if (!is_judged(rollout) || !(state_rollout_is_watching(rollout) ||
+	    (state_rollout_in_progress(rollout) && rollout->step == ROW_STEP_CANARY)))
+		return OK;
+	e = capacity_restore(a, &(struct undone_change){ region, rollout->activation,
+	    rollout->sha256, arena_printf(a->arena, "version %llu was rolled back",
+		(unsigned long long)rollout->version) }, &sizes);
+	ROLLOUT_UPDATE(a, rollout, .restored = sizes);
+	return e;
 }
 
 /* Returns the first step at or after `step` that the rules enable. */
@@ -127,6 +255,11 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	enum err e;
 
 	row_rollout_read(rollout, &row);
+	if (is_judged(&row))
+		rollout = ROW_REWRITE(a->arena, rollout, rollout,
+		    .verdict = verdict_value(&row, ROW_VERDICT_PASSED),
+		    .watch_until = row.rules.watch_s == 0 ? VALUE_NIL : value_int(a->time +
+			(int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
 	e = version_get(a, old->region, row.version, &version);
 	if (e == OK)
 		e = activate_version(a, &version, old, false, row.note, ret);
@@ -155,6 +288,7 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 		.since = value_int(current->since), .until = value_int(a->time),
 		.comparison = current->comparison.raw,
 		.reason = row_text(current->reason),
+		.verdict = verdict_value(current, current->verdict),
 		.user = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.note = row_text(note)));
 	return value_array(steps.items, steps.n);
@@ -173,7 +307,8 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
 	    .step = row_enum_value(ROW_ENUM_step, (int)step),
 	    .phase = row_enum_value(ROW_ENUM_phase, ROW_IN_PROGRESS),
-	    .reason = VALUE_NIL, .aborted = VALUE_NIL,
+	    .reason = VALUE_NIL, .aborted = VALUE_NIL, .restored = VALUE_NIL,
+	    .verdict = verdict_value(&current, ROW_VERDICT_PENDING),
 	    .since = value_int(a->time),
 	    .comparison = ROW_WRITE(a->arena, rollout_comparison,
 		.first = wire_u64(a->arena, current.comparison.first)));
@@ -188,22 +323,39 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	return e;
 }
 
+/* Records the current step as completed, and enters `step`. */
+static enum err
+advance(struct apply *a, const struct row_active *active, enum row_step step,
+    struct str note, struct value *ret)
+{
+	return enter_step(a, active, ROW_REWRITE(a->arena, active->rollout.raw, rollout,
+	    .completed_steps = completed_steps(a, &active->rollout, note)), step, ret);
+}
+
 enum err
 begin_rollout(struct apply *a, const struct row_version *version,
-    const struct row_active *old, struct value release, struct str note,
-    struct value *ret)
+    const struct row_active *old, const struct state_command *c, struct value *ret)
 {
 	struct value revision = wire_u64(a->arena, a->revision);
+	struct row_rollout replaced = old->rollout;
+	struct args_start_rollout args; /* put_bundle has the same names */
+	enum err e;
 
-	return enter_step(a, old,
+	args_start_rollout_read(c->args, &args);
+	e = enter_step(a, old,
 	    ROW_WRITE(a->arena, rollout,
 		.version = wire_u64(a->arena, version->version),
 		.sha256 = value_string(version->sha256),
-		.size = wire_u64(a->arena, version->size), .rules = release,
+		.size = wire_u64(a->arena, version->size), .rules = args.rules,
+		.baseline = args.judged ? wire_u64(a->arena, old->version) : VALUE_UNDEF,
+		.approved_by = args.approve.len == 0 ? VALUE_UNDEF : value_string(a->principal),
+		.approval = row_text(args.approve),
 		.activation = revision, .revision = revision,
 		.user = value_string(a->principal), .time = value_int(a->time),
-		.note = wire_text(note)),
+		.note = wire_text(args.note)),
 	    ROW_STEP_REPLAY, ret);
+	return e == OK && state_rollout_in_progress(&replaced) ?
+	    withdraw_candidate(a, old->region, &replaced) : e;
 }
 
 /* Command handlers */
@@ -233,7 +385,9 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu is active in region " STR_FMT " already",
 		    (unsigned long long)args.version, STR_ARG(args.region));
-	return begin_rollout(a, &version, &old, args.rules, args.note, ret);
+	if (value_defined(args.staging))
+		old.staging = args.staging;
+	return begin_rollout(a, &version, &old, c, ret);
 }
 
 /* Sets the rollout's phase and its reason. */
@@ -256,6 +410,37 @@ set_phase(struct apply *a, const struct row_active *active, enum row_phase to,
 	return e;
 }
 
+/* Takes control from the candidate. A watched version gives way to its baseline,
+ * which pruning keeps because it is on top of the rollback stack. */
+static enum err
+halt(struct apply *a, const struct row_active *old, struct str reason, struct value *ret)
+{
+	struct row_rollout rollout = old->rollout;
+	bool watching = state_rollout_is_watching(&rollout);
+	struct row_active active = *old;
+	struct row_version baseline;
+	struct value unused;
+	enum err e = OK;
+
+	if (watching) {
+		e = version_get(a, old->region, rollout.baseline, &baseline);
+		if (e == OK)
+			e = activate_version(a, &baseline, old, true, reason, ret);
+		if (e == OK)
+			e = active_get_own(a, old->region, &active);
+	}
+	if (e == OK)
+		e = withdraw_candidate(a, old->region, &rollout);
+	if (e != OK)
+		return e;
+	if (watching)
+		ROLLOUT_UPDATE(a, &rollout, .watch_until = VALUE_NIL,
+		    .rolled_back = value_bool(true),
+		    .verdict = verdict_value(&rollout, ROW_VERDICT_FAILED));
+	active.rollout = rollout;
+	return set_phase(a, &active, ROW_STOPPED, reason, watching ? &unused : ret);
+}
+
 /* Keeps the reason of an earlier automatic stop. The text is stored in the
  * replicated state. */
 enum err
@@ -271,7 +456,36 @@ stop_rollout(struct apply *a, const struct row_active *active, struct str note,
 
 	aborted.rollout.raw = ROW_REWRITE(a->arena, current->raw, rollout,
 	    .aborted = value_bool(true));
-	return set_phase(a, &aborted, ROW_STOPPED, str_from_c(reason), ret);
+	return halt(a, &aborted, str_from_c(reason), ret);
+}
+
+/* Checks that the leader's command refers to the step that is being analyzed. */
+static bool
+is_current_step(const struct row_rollout *current, uint64_t activation, struct str step)
+{
+	return (state_rollout_in_progress(current) || state_rollout_is_watching(current)) &&
+	    current->activation == activation &&
+	    str_eq_c(step, row_enum_name(ROW_ENUM_step, (int)current->step));
+}
+
+static bool
+is_inconclusive(const struct row_rollout *rollout)
+{
+	return rollout->phase == ROW_WAITING && rollout->verdict == ROW_VERDICT_INCONCLUSIVE;
+}
+
+/* Checks that the region has a rollout with steps left. */
+static enum err
+check_unfinished(struct apply *a, struct str region, const struct row_rollout *current)
+{
+	if (!current->known || current->phase == ROW_DONE)
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "no rollout is in progress in region " STR_FMT, STR_ARG(region));
+	if (current->rolled_back)
+		return err_set(a->diag, ERR_REFUSED, "version %llu was rolled back: " STR_FMT
+		    "; use `regent rollout start` to try it again",
+		    (unsigned long long)current->version, STR_ARG(current->reason));
+	return OK;
 }
 
 /* Checks that the phase transition is allowed. */
@@ -280,19 +494,22 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
     const struct row_rollout *current, enum row_phase to)
 {
 	bool leader = args->activation != UINT64_MAX;
+	enum err e;
 
-	if (leader &&
-	    (current->activation != args->activation ||
-		!str_eq_c(args->step,
-		    row_enum_name(ROW_ENUM_step, (int)current->step)) ||
-		!state_rollout_in_progress(current) ||
-		(args->next && current->phase != ROW_IN_PROGRESS)))
+	/* Late evidence may advance an inconclusive step, but not a paused one. */
+	if (leader && (!is_current_step(current, args->activation, args->step) ||
+	    (args->next && current->phase == ROW_WAITING && !is_inconclusive(current))))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
-	if (!current->known || current->phase == ROW_DONE)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "no rollout is in progress in region " STR_FMT,
-		    STR_ARG(args->region));
+	if (state_rollout_is_watching(current) && (leader || to == ROW_STOPPED))
+		return OK;
+	if (current->rolled_back && to == ROW_STOPPED && !current->aborted)
+		return OK;
+	if (is_inconclusive(current) && !leader && to == ROW_WAITING)
+		return OK;
+	e = check_unfinished(a, args->region, current);
+	if (e != OK)
+		return e;
 	if (args->next && !leader && args->note.len == 0)
 		return err_set(a->diag, ERR_INVAL,
 		    "a note is required to advance to the next step");
@@ -313,6 +530,38 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 	    row_enum_name(ROW_ENUM_phase, (int)to));
 }
 
+/* Carries out a transition that has been checked. */
+static enum err
+turn(struct apply *a, const struct args_turn_rollout *args, struct row_active *active,
+    enum row_phase to, struct value *ret)
+{
+	struct row_rollout *current = &active->rollout;
+	int verdict = args->next || to == ROW_STOPPED ? (int)current->verdict :
+	    ROW_VERDICT_PENDING;
+
+	if (args->verdict.p != NULL) {
+		IGNORE_RESULT(row_enum_parse(ROW_ENUM_verdict, args->verdict, &verdict));
+		if (!is_judged(current))
+			ROLLOUT_UPDATE(a, current, .baseline = wire_u64(a->arena, active->version));
+		if (args->next)
+			ROLLOUT_UPDATE(a, current,
+			    .reason = args->text.len == 0 ? VALUE_NIL : value_string(args->text));
+	}
+	ROLLOUT_UPDATE(a, current, .canary = args->canary,
+	    .verdict = verdict_value(current, (enum row_verdict)verdict));
+	if (to == ROW_STOPPED && args->text.len == 0)
+		return stop_rollout(a, active, args->note, ret);
+	if (to == ROW_STOPPED || str_eq_c(args->verdict, "failed"))
+		return halt(a, active, args->text, ret);
+	if (state_rollout_is_watching(current)) {
+		ROLLOUT_UPDATE(a, current, .watch_until = VALUE_NIL);
+		return set_phase(a, active, ROW_DONE, args->text, ret);
+	}
+	if (args->next)
+		return advance(a, active, (enum row_step)(current->step + 1), args->note, ret);
+	return set_phase(a, active, to, args->text, ret);
+}
+
 enum err
 apply_turn_rollout(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -325,24 +574,52 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 	args_turn_rollout_read(c->args, &args);
 	e = active_get_own(a, args.region, &active);
 	if (e == OK &&
-	    (!row_enum_parse(ROW_ENUM_phase, args.to, &to) || to == ROW_DONE ||
+	    (!row_enum_parse(ROW_ENUM_phase, args.to, &to) ||
+		(to == ROW_DONE && !state_rollout_is_watching(&active.rollout)) ||
 		(args.next && to != ROW_IN_PROGRESS)))
 		e = err_set(a->diag, ERR_INVAL,
 		    "the phase must be going, waiting or stopped");
 	if (e == OK)
 		e = check_transition(a, &args, &active.rollout,
 		    (enum row_phase)to);
+	return e == OK ? turn(a, &args, &active, (enum row_phase)to, ret) : e;
+}
+
+/* Also applies promote_rollout, which has the same arguments. */
+enum err
+apply_approve_rollout(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct args_approve_rollout args;
+	struct row_version version;
+	struct row_active active;
+	struct row_rollout *current = &active.rollout;
+	enum err e;
+
+	args_approve_rollout_read(c->args, &args);
+	if (args.note.len == 0)
+		return err_set(a->diag, ERR_INVAL, "a reason is required");
+	e = active_get_own(a, args.region, &active);
+	if (e == OK)
+		e = check_unfinished(a, args.region, current);
+	if (e == OK && args.version != 0 && args.version != current->version)
+		e = err_set(a->diag, ERR_CONFLICT, "region " STR_FMT " is rolling out "
+		    "version %llu, not %llu", STR_ARG(args.region),
+		    (unsigned long long)current->version, (unsigned long long)args.version);
+	if (e == OK)
+		e = version_get(a, args.region, current->version, &version);
 	if (e != OK)
 		return e;
-	if (args.next)
-		return enter_step(a, &active,
-		    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-			.completed_steps = completed_steps(a, &active.rollout,
-			    args.note)),
-		    (enum row_step)(active.rollout.step + 1), ret);
-	if (to == ROW_STOPPED && args.text.len == 0)
-		return stop_rollout(a, &active, args.note, ret);
-	return set_phase(a, &active, (enum row_phase)to, args.text, ret);
+	ROLLOUT_UPDATE(a, current, .baseline = wire_u64(a->arena, active.version),
+	    .approved_by = value_string(a->principal), .approval = value_string(args.note));
+	if (c->kind == STATE_PROMOTE_ROLLOUT)
+		return advance(a, &active, ROW_STEP_ALL, args.note, ret);
+	if (is_inconclusive(current))
+		return advance(a, &active, (enum row_step)(current->step + 1), args.note, ret);
+	if (current->phase != ROW_STOPPED)
+		return set_phase(a, &active, ROW_IN_PROGRESS, STR(""), ret);
+	/* The step is repeated. A new activation discards the leader's old evidence. */
+	ROLLOUT_UPDATE(a, current, .activation = wire_u64(a->arena, a->revision));
+	return enter_step(a, &active, current->raw, current->step, ret);
 }
 
 /* Like a quiet decision, this changes no revision. */
@@ -359,13 +636,10 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 	e = active_get_own(a, args.region, &active);
 	if (e != OK)
 		return e;
-	if (!state_rollout_in_progress(&active.rollout) ||
-	    active.rollout.activation != args.activation ||
-	    !str_eq_c(args.step,
-		row_enum_name(ROW_ENUM_step, (int)active.rollout.step)))
+	if (!is_current_step(&active.rollout, args.activation, args.step))
 		return err_set(a->diag, ERR_CONFLICT,
 		    "the rollout has changed in the meantime");
 	return rollout_put(a, &active,
 	    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-		.comparison = args.comparison));
+		.comparison = args.comparison, .canary = args.canary));
 }

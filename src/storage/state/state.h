@@ -192,6 +192,9 @@ bool state_rollout_controls(const struct row_rollout *rollout, struct str key,
     struct value row);
 /* Returns true if the rollout is running or waiting. */
 bool state_rollout_in_progress(const struct row_rollout *rollout);
+/* Returns true if the version was promoted, and a regression still rolls it back. */
+bool state_rollout_is_watching(const struct row_rollout *rollout);
+enum { STATE_CANARY_MAX = 256 }; /* keys in the `canary` argument */
 
 /* Returns true if the agent's region, labels and declared targets qualify it
  * for the target's lease. */
