@@ -6,9 +6,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/backtest.h \
 	src/decision/backtest/change_log.c \
 	src/decision/backtest/change_log.h \
-	src/decision/backtest/pipeline_builtin_circuit.c \
 	src/decision/backtest/pipeline_builtin.c \
-	src/decision/backtest/pipeline_builtin.h \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \
@@ -49,6 +47,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/rollout_rules.c \
 	src/decision/pipeline/scale_in_freeze.c \
 	src/decision/pipeline/samples.c \
+	src/decision/pipeline/series.c \
+	src/decision/pipeline/series.h \
+	src/decision/pipeline/series_circuit.c \
 	src/decision/pipeline/shadow.c \
 	src/decision/pipeline/signals.c \
 	src/decision/pipeline/metric_delay.c \
@@ -61,6 +62,11 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/report/report.h \
 	src/decision/report/rollup.c \
 	src/decision/report/summary.c \
+	src/decision/rollout/stress.c \
+	src/decision/rollout/stress.h \
+	src/decision/rollout/stress_circuit.c \
+	src/decision/rollout/stress_internal.h \
+	src/decision/rollout/stress_target.c \
 	src/decision/scaling/hourly_baseline.c \
 	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \

@@ -47,7 +47,7 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": "settings scaling breaker memory forecast pipeline report backtest sim",
+    "decision": "settings scaling breaker memory forecast pipeline rollout report backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
@@ -81,7 +81,7 @@ PUBLIC_HEADERS = {
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h",
-                 "decision/breaker/trip.h"],
+                 "decision/breaker/trip.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def",
                 "storage/state/region_quota.h", "storage/history/history.h"],

@@ -1,11 +1,10 @@
-/* The `regent.pipeline` builtin for circuits: runs the breaker state machine
- * and its quorum on the inputs of a Rego test.
+/* Runs the breaker state machine and its quorum over a series of given inputs.
  *
  * With {"agents": {NAME: {requests, errors, slow, rejected}}}, each agent votes
  * on its own calls. Without it, a single agent made all calls. */
 #include <math.h>
 
-#include "decision/backtest/pipeline_builtin.h"
+#include "decision/pipeline/series.h"
 
 /* The context of one tick. */
 struct circuit_tick {
@@ -53,7 +52,7 @@ count_read(struct circuit_tick *t, struct value from, const char *where,
 	    !value_to_int64(v, &n) || n < 0 ||
 	    (uint64_t)n > METRIC_COUNT_MAX))
 		return series_fail(t->s, t->i, arena_printf(
-		    t->s->call->arena, "%s.%s: expected a count from 0 to 10^9",
+		    t->s->arena, "%s.%s: expected a count from 0 to 10^9",
 		    where, name));
 	*ret = (uint64_t)n;
 	return OK;
@@ -66,7 +65,7 @@ keys_check(struct circuit_tick *t, struct value object, const char *where,
 {
 	if (object.tag != VALUE_OBJECT)
 		return series_fail(t->s, t->i, arena_printf(
-		    t->s->call->arena, "%s: expected an object", where));
+		    t->s->arena, "%s: expected an object", where));
 	for (uint32_t i = 0; i < object.len; i++) {
 		struct value key = object.pairs[i].key;
 		const char *const *name = names;
@@ -76,9 +75,9 @@ keys_check(struct circuit_tick *t, struct value object, const char *where,
 			name++;
 		if (*name == NULL)
 			return series_fail(t->s, t->i, arena_printf(
-			    t->s->call->arena, "%s: unknown key \"%s\"",
+			    t->s->arena, "%s: unknown key \"%s\"",
 			    where, key.tag != VALUE_STRING ? "?" :
-			    arena_strndup(t->s->call->arena, key.text,
+			    arena_strndup(t->s->arena, key.text,
 			    key.len)));
 	}
 	return OK;
@@ -98,14 +97,14 @@ share_read(struct circuit_tick *t, struct value name, struct value counts,
 	if (name.tag != VALUE_STRING)
 		return series_fail(t->s, t->i, ".agents: keys must be agent names");
 	ret->agent = value_str(name);
-	where = arena_printf(t->s->call->arena, ".agents[\"" STR_FMT "\"]",
+	where = arena_printf(t->s->arena, ".agents[\"" STR_FMT "\"]",
 	    STR_ARG(ret->agent));
 	e = keys_check(t, counts, where, names);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
 		e = count_read(t, counts, where, names[i], to[i]);
 	if (e == OK && (ret->errors > ret->requests ||
 	    ret->slow > ret->requests))
-		e = series_fail(t->s, t->i, arena_printf(t->s->call->arena,
+		e = series_fail(t->s, t->i, arena_printf(t->s->arena,
 		    "%s: errors or slow calls exceed requests", where));
 	return e;
 }
@@ -345,7 +344,7 @@ describe_cause(void *ctx, const char *detail)
 {
 	struct circuit_tick *t = ctx;
 
-	return evaluate_circuit_cause(&t->object, t->input, detail);
+	return t->s->results == NULL ? "" : evaluate_circuit_cause(&t->object, t->input, detail);
 }
 
 static bool
@@ -440,14 +439,14 @@ static struct value
 text_or_none(struct circuit_tick *t, const char *text)
 {
 	return text[0] == '\0' ? VALUE_UNDEF :
-	    value_string_c(arena_strdup(t->s->call->arena, text));
+	    value_string_c(arena_strdup(t->s->results, text));
 }
 
 static struct value
 build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 {
 	const struct breaker *b = &t->s->breaker;
-	struct arena *arena = t->s->call->arena;
+	struct arena *arena = t->s->results;
 	const char **trace = arena_array(arena, decision->n_trace,
 	    sizeof(*trace));
 	bool failed = strcmp(decision->limited_by, "failed") == 0;
@@ -524,7 +523,8 @@ series_circuit_tick(struct series *s, uint32_t i,
 			s->share = decision.share;
 		if (s->breaker.generation != before)
 			generation_begin(s, &decision);
-		*ret = build_result(&t, &decision);
+		if (s->results != NULL)
+			*ret = build_result(&t, &decision);
 	}
 	object_fini(&t.object);
 	return e;

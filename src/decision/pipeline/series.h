@@ -1,11 +1,12 @@
-/* State of one call of the `regent.pipeline` builtin, which runs a series of
- * ticks for a target or a circuit in a Rego test. */
+/* A series of ticks for one target or circuit, on given inputs instead of metric windows.
+ * The `regent.pipeline` builtin and the stress tests of rollouts use it. */
 #pragma once
 
 #include "decision/pipeline/internal.h"
 
 #define SERIES_BAD_KEY "%s.key: expected REGION/NAMESPACE/KIND/NAME"
 enum {
+	SERIES_FUEL = 1000, /* Fuel charged per tick, besides the policy's own. */
 	SERIES_SAMPLES = 1000, /* Default if an input has no sample count. */
 	SERIES_AGENTS_MAX = 1000, /* Per tick. */
 	SERIES_RATES_MAX = 60, /* Request rates kept from the last minute. */
@@ -17,8 +18,8 @@ struct series_rate { /* The request rate in one tick's input. */
 };
 
 struct series {
-	const struct rego_host_call *call;
-	struct pipeline_policy policy;
+	struct arena *results; /* Owns the results of ticks; with NULL, none is built. */
+	struct pipeline_policy policy; /* Of a Rego test; `tick` points to it. */
 	bool owns_queries; /* The queries of `policy` must be freed. */
 	struct pipeline_tick tick;
 	enum row_object kind;
@@ -27,7 +28,7 @@ struct series {
 	struct row_circuit circuit;
 	/* State of a target. */
 	struct scale_memory memory;
-	uint32_t desired;
+	uint32_t proposed, desired;
 	bool converging; /* At the previous tick. */
 	int64_t since_ns; /* When the observed count was reached; 0 = long ago. */
 	struct series_rate rates[SERIES_RATES_MAX]; /* Oldest first. */
@@ -50,12 +51,16 @@ series_fail(const struct series *s, uint32_t i, const char *problem)
 	return err_set(s->diag, ERR_INVAL, "series[%u]%s", i, problem);
 }
 
+/* Runs tick `i` on `entry`, a step as described for pipeline_tester, and stores its result
+ * in *ret. Returns ERR_INVAL for a malformed step. */
+MUST_CHECK enum err series_tick(struct series *s, uint32_t i, struct value entry,
+    struct value *ret);
+
 /* Circuits */
 
 /* Initializes a closed circuit. Returns ERR_INVAL if its scope is "agent". */
 MUST_CHECK enum err series_circuit_begin(struct series *s);
 
-/* Runs tick `i` and stores its result, in the call's arena, in *ret. Returns
- * ERR_INVAL for a malformed step. */
+/* Implements series_tick() for a circuit. */
 MUST_CHECK enum err series_circuit_tick(struct series *s, uint32_t i,
     const struct row_test_step *step, struct value *ret);

@@ -1,0 +1,614 @@
+/* Stress tests of a target: a closed loop in which each version's replica count determines
+ * the metrics that it sees next. New replicas serve from the next tick.
+ *
+ * The model scales the live metrics. Totals and the forecast follow the load, and averages
+ * follow the load per replica. Latency grows as in an M/M/1 queue, and the calls beyond
+ * full utilization fail. The model need not be accurate, because a version is compared
+ * only with the other one. */
+#include <math.h>
+
+#include "decision/rollout/stress_internal.h"
+
+enum {
+	SLOT_S = PIPELINE_SCALE_S, /* The resolution of a run. */
+	MINUTE = 60 / SLOT_S,
+	SLOTS_MAX = 50 * MINUTE,
+	PEAK = 4, /* Multiple of the live load. */
+	PEAK_MAX = 64, /* For a target with so much headroom that PEAK changes nothing. */
+	QUEUE_WAIT_MS = 5000, /* The latency that a full queue adds. */
+};
+#define TROUGH 0.25
+#define NOMINAL_UTILIZATION 0.6
+
+enum harm { TOO_FEW, SATURATED, TOO_MANY, NO_SCALE_IN, HARMS };
+
+struct scenario {
+	const char *name;
+	const char *condition; /* For the summary; NULL describes the load. */
+	int minutes, trough_minutes; /* Of the stress, and of the low load after it. */
+	bool has_peak;
+	double errors, latency_ms; /* Added by a dependency, at any size. */
+	bool opens_circuit; /* The first circuit that the target depends on is open. */
+};
+
+static const struct scenario scenarios[] = {
+	{ "peak and trough", NULL, 10, 40, .has_peak = true },
+	{ "slow dependency", "while a dependency is slow and fails", 12, .errors = 0.2,
+	    .latency_ms = 3000 },
+	{ "open circuit", "while a dependency's circuit is open", 5, .opens_circuit = true },
+};
+static const struct scenario other_hours = { "other hours", NULL, 30, .has_peak = true };
+
+/* The outputs of the model. Each metric is a multiple of one of them. */
+enum signal { CONSTANT, LOAD, PER_REPLICA, CPU, LATENCY, ERRORS, SLOW, BACKLOG, SIGNALS };
+
+struct metric_model {
+	struct value name;
+	enum signal signal;
+	double factor;
+};
+
+struct model {
+	struct stress *stress;
+	struct scale_settings settings[STRESS_VERSIONS]; /* Without valid lists. */
+	struct value input; /* The part of the live input that stays the same. */
+	struct value forecast, hpa_replicas;
+	VEC(struct metric_model) metrics;
+	uint32_t replicas;
+	bool has_cpu; /* `utilization` was measured. */
+	double rate, utilization, latency_ms, errors, peak;
+};
+
+struct run {
+	const struct scenario *scenario;
+	enum stress_version version;
+	int64_t start_s;
+	double severity; /* Multiplies the load, the latency and the errors. */
+	uint32_t replicas[SLOTS_MAX];
+	uint32_t first_proposal; /* At the live load. */
+	bool responds; /* The proposal changed during the run. */
+};
+
+/* Deriving the model from the live input */
+
+static void
+set_metric(struct model *m, struct str name, enum signal signal, double factor)
+{
+	struct metric_model metric = { value_string(name), signal, factor };
+
+	for (size_t i = 0; i < m->metrics.n; i++)
+		if (value_eq(m->metrics.items[i].name, metric.name)) {
+			m->metrics.items[i] = metric;
+			return;
+		}
+	avec_push(m->stress->arena, &m->metrics, metric);
+}
+
+static bool
+is_idle(struct value live)
+{
+	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++)
+		if (!metric_name_is_builtin(value_str(live.pairs[i].key)) &&
+		    value_is_number(live.pairs[i].val) && value_to_double(live.pairs[i].val) > 0)
+			return false;
+	return stress_number(live, PIPELINE_RATE, stress_number(live, "cpu_avg", 0)) == 0;
+}
+
+/* A gauge that the spec does not describe counts as a total, or as a backlog if it is zero
+ * although there is load. */
+static void
+add_gauges(struct model *m, struct value live, bool idle)
+{
+	struct arena *arena = m->stress->arena;
+	const struct row_target_spec *spec = &m->stress->series.target.spec;
+	const struct value sources[] = { live, idle ? spec->gauges : VALUE_UNDEF,
+		idle ? spec->queries : VALUE_UNDEF };
+
+	for (size_t k = 0; k < ARRAY_LEN(sources); k++)
+		for (uint32_t i = 0; sources[k].tag == VALUE_OBJECT && i < sources[k].len; i++) {
+			struct str name = value_str(sources[k].pairs[i].key);
+			double now = stress_number(live, arena_strndup(arena, name.p, name.len), 0);
+
+			if (metric_name_is_builtin(name))
+				continue;
+			set_metric(m, name, now > 0 || idle ? LOAD : BACKLOG,
+			    now > 0 ? now : (double)STRESS_NOMINAL_RATE * m->replicas);
+		}
+}
+
+/* A metric of the spec starts from its target value if it has no live one. */
+static void
+add_spec_metrics(struct model *m, struct value live, bool idle)
+{
+	struct arena *arena = m->stress->arena;
+	struct value list = m->stress->series.target.spec.metrics;
+
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
+		struct value raw = list.items[i];
+		struct metric_entry entry;
+		struct str name;
+		double now, goal = stress_number(raw, "per_replica", 0) * m->replicas +
+		    stress_number(raw, "average", 0) + stress_number(raw, "value", 0) +
+		    stress_number(raw, "utilization", 0) / 100;
+
+		metric_entry_read(raw, &entry);
+		name = metric_entry_name(arena, &entry);
+		now = idle ? 0 : stress_number(live, arena_strndup(arena, name.p, name.len), 0);
+		/* CPU saturates, unless the spec expects more than the pods request. */
+		if (goal == 0 || (str_eq_c(name, "cpu_avg") && now > 0 && goal < 0.9) ||
+		    (str_eq_c(name, "p99_latency_ms") && now > 0))
+			continue;
+		set_metric(m, name, value_defined(entry.per_replica) ? LOAD : PER_REPLICA,
+		    now > 0 ? now : goal);
+	}
+}
+
+static void
+add_builtin_metrics(struct model *m, struct value live, bool idle)
+{
+	double cpu = idle ? NOMINAL_UTILIZATION : stress_number(live, "cpu_avg", 0);
+	double errors = stress_number(live, "error_rate", 0);
+
+	m->rate = idle ? (double)STRESS_NOMINAL_RATE * m->replicas :
+	    stress_number(live, PIPELINE_RATE, 0);
+	m->has_cpu = !idle && cpu > 0 && cpu < 0.9;
+	m->utilization = cpu > 0 ? MIN(cpu, 0.9) : NOMINAL_UTILIZATION;
+	/* The scenarios start from a healthy service, also during an incident. */
+	m->errors = MIN(errors, 0.002);
+	m->latency_ms = stress_number(errors > 0.05 ? VALUE_UNDEF : live, "p99_latency_ms",
+	    STRESS_NOMINAL_LATENCY_MS);
+
+	const struct {
+		const char *name;
+		enum signal signal;
+		double factor;
+	} builtins[] = {
+		{ "cpu_avg", CPU, cpu / m->utilization },
+		{ "error_rate", ERRORS, 1 },
+		{ "memory_avg", CONSTANT, stress_number(live, "memory_avg", 0.3) },
+		{ "p99_latency_ms", LATENCY, 1 },
+		{ "rejected_rate", CONSTANT, 0 },
+		{ PIPELINE_RATE, LOAD, m->rate },
+		{ "slow_rate", SLOW, 1 },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(builtins); i++)
+		if (idle || value_defined(wire_get(live, builtins[i].name)))
+			set_metric(m, str_from_c(builtins[i].name), builtins[i].signal,
+			    builtins[i].factor);
+}
+
+static void
+model_init(struct model *m, struct stress *s)
+{
+	const struct row_target *target = &s->series.target;
+	struct value input = s->subject->input, live = wire_get(input, "metrics");
+	struct value empty = value_object_from(NULL, 0);
+	uint64_t replicas = (uint64_t)stress_number(input, "current_replicas",
+	    clamp_replicas(target->desired));
+	bool idle = is_idle(live);
+
+	*m = (struct model){ .stress = s, .peak = PEAK,
+		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
+		.forecast = wire_get(input, "forecast"),
+		.hpa_replicas = idle ? VALUE_UNDEF : wire_get(input, "hpa_replicas") };
+	pipeline_scale_settings(s->subject->active.policy, target->key, target->spec.raw,
+	    &m->settings[STRESS_ACTIVE]);
+	pipeline_scale_settings(s->subject->candidate.policy, target->key, target->spec.raw,
+	    &m->settings[STRESS_CANDIDATE]);
+	m->input = OBJECT(s->arena,
+	    { "labels", target->spec.labels.tag == VALUE_OBJECT ? target->spec.labels : empty },
+	    { "metric_status", wire_get(input, "metric_status") },
+	    { "service", row_text(target->spec.service) });
+	add_builtin_metrics(m, live, idle);
+	add_gauges(m, live, idle);
+	add_spec_metrics(m, live, idle);
+	if (idle) {
+		struct value rate = metric_round(s->arena, m->rate);
+
+		m->forecast = OBJECT(s->arena, { "expected", rate }, { "load", rate },
+		    { "per_replica", value_int(STRESS_NOMINAL_RATE) }, { "provide", rate },
+		    { "replicas", value_int(m->replicas) });
+	}
+}
+
+/* The model */
+
+static int
+count_slots(const struct scenario *scenario)
+{
+	return (scenario->minutes + scenario->trough_minutes) * MINUTE;
+}
+
+/* Returns the load as a multiple of the live one. A peak builds up within a minute. */
+static double
+load_at(const struct model *m, const struct scenario *scenario, int slot)
+{
+	if (slot >= scenario->minutes * MINUTE)
+		return TROUGH;
+	return scenario->has_peak ? 1 + (m->peak - 1) * MIN(slot, MINUTE) / MINUTE : 1;
+}
+
+static void
+compute_signals(const struct model *m, double load, double severity, uint32_t replicas,
+    double ret[SIGNALS])
+{
+	double per_replica = load * severity * m->replicas / MAX(replicas, 1);
+	double busy = m->utilization * per_replica;
+	double queued = MIN(MAX(busy - 0.8, 0) / 0.3, 1);
+
+	ret[CONSTANT] = 1;
+	ret[LOAD] = load * severity;
+	ret[PER_REPLICA] = per_replica;
+	ret[CPU] = MIN(busy, 1);
+	ret[LATENCY] = severity * (m->latency_ms * (1 - m->utilization) / (1 - MIN(busy, 0.9)) +
+	    MIN(MAX(busy - 0.9, 0) * 2, 1) * QUEUE_WAIT_MS);
+	ret[ERRORS] = MAX(m->errors * severity, 1 - 1 / MAX(busy, 1));
+	ret[SLOW] = queued * queued;
+	ret[BACKLOG] = MAX(busy - 0.9, 0) * 10;
+}
+
+/* Averages the signals over the window that ends with `slot`. Slot 0 also stands for the
+ * time before the run. */
+static void
+average_signals(double (*signals)[SIGNALS], int slot, int64_t window_s, double ret[SIGNALS])
+{
+	double length = MAX((double)window_s / SLOT_S, 1), left = length;
+
+	memset(ret, 0, SIGNALS * sizeof(*ret));
+	for (; left > 0; slot--) {
+		double weight = slot == 0 ? left : MIN(left, 1);
+
+		for (int i = 0; i < SIGNALS; i++)
+			ret[i] += signals[slot][i] * weight / length;
+		left -= weight;
+	}
+}
+
+/* Building the policy's input */
+
+static struct value
+metrics_value(const struct model *m, const double signals[SIGNALS])
+{
+	struct arena *arena = m->stress->step_arena;
+	struct value_pair *pairs = arena_array(arena, m->metrics.n, sizeof(*pairs));
+
+	for (size_t i = 0; i < m->metrics.n; i++) {
+		const struct metric_model *metric = &m->metrics.items[i];
+
+		pairs[i] = (struct value_pair){ metric->name,
+			metric_round(arena, metric->factor * signals[metric->signal]) };
+	}
+	return value_object_from(pairs, m->metrics.n);
+}
+
+static struct value
+count_value(double replicas)
+{
+	return value_int((int64_t)ceil(MIN(replicas, SCALE_REPLICAS_MAX) - 1e-6));
+}
+
+static struct value
+forecast_value(const struct model *m, double load)
+{
+	struct arena *arena = m->stress->step_arena;
+	struct value live = m->forecast;
+	double replicas = stress_number(live, "replicas", -1);
+
+	if (live.tag != VALUE_OBJECT)
+		return VALUE_UNDEF;
+	return input_with_defaults(arena, OBJECT(arena,
+	    { "expected", metric_round(arena, stress_number(live, "expected", 0) * load) },
+	    { "load", metric_round(arena, stress_number(live, "load", 0) * load) },
+	    { "provide", metric_round(arena, stress_number(live, "provide", 0) * load) },
+	    { "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }), live);
+}
+
+static struct value
+hpa_replicas_value(const struct model *m, const struct scale_settings *settings, double load)
+{
+	struct value live = m->hpa_replicas, ret = live;
+	double now = m->stress->series.desired;
+
+	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++) {
+		double needed = value_to_double(live.pairs[i].val) * load;
+		int64_t tolerance = needed > now ? settings->up_tolerance :
+		    settings->down_tolerance;
+
+		ret = value_object_with(m->stress->step_arena, ret, live.pairs[i].key,
+		    count_value(fabs(needed - now) * 100 > now * (double)tolerance ? needed : now));
+	}
+	return ret;
+}
+
+static struct value
+circuits_value(const struct model *m, bool first_is_open)
+{
+	struct arena *arena = m->stress->step_arena;
+	struct value live = wire_get(m->stress->subject->input, "circuits");
+	struct value ret = value_object_from(NULL, 0);
+
+	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++)
+		ret = value_object_with(arena, ret, live.pairs[i].key, OBJECT(arena,
+		    { "state", value_string_c(first_is_open && i == 0 ? "open" : "closed") }));
+	return ret;
+}
+
+static struct value
+build_step(const struct model *m, enum stress_version version, double (*signals)[SIGNALS],
+    int slot, bool circuit_is_open)
+{
+	const struct scale_settings *settings = &m->settings[version];
+	struct arena *arena = m->stress->step_arena;
+	struct value replicas = value_int(MIN(m->stress->series.desired, SCALE_REPLICAS_MAX - 1));
+	double whole[SIGNALS], recent[SIGNALS], calls;
+	struct value window;
+
+	average_signals(signals, slot, settings->window_s, whole);
+	average_signals(signals, slot, settings->short_window_s, recent);
+	calls = MIN(m->rate * whole[LOAD] * (double)settings->window_s, UINT32_MAX);
+	window = OBJECT(arena, { "coverage", value_int(1) },
+	    { "samples", value_int(m->rate > 0 ? (int64_t)calls : SERIES_SAMPLES) },
+	    { "seconds", value_int(settings->window_s) },
+	    { "short", OBJECT(arena, { "metrics", metrics_value(m, recent) },
+		{ "seconds", value_int(settings->short_window_s) }) });
+	return OBJECT(arena, { "input", input_with_defaults(arena, OBJECT(arena,
+	    { "circuits", circuits_value(m, circuit_is_open) },
+	    { "current_replicas", replicas }, { "existing_replicas", replicas },
+	    { "forecast", forecast_value(m, recent[LOAD]) },
+	    { "hpa_replicas", hpa_replicas_value(m, settings, signals[slot][LOAD]) },
+	    { "metrics", metrics_value(m, whole) },
+	    { "ready_replicas", value_defined(wire_get(m->stress->subject->input,
+		"ready_replicas")) ? replicas : VALUE_UNDEF },
+	    { "requested_replicas", replicas }, { "window", window }), m->input) });
+}
+
+/* Running a scenario */
+
+/* Returns the slots until the next tick. Ticks become rare while nothing changes, unless
+ * a guard counts them or releases replicas bit by bit. */
+static int
+next_interval(const struct series *series, int steady_slots)
+{
+	if (strcmp(series->memory.cause, "consecutive_ticks") == 0 ||
+	    strcmp(series->memory.cause, "rates") == 0)
+		return 1;
+	return MIN(1 + steady_slots / 3, 3 * MINUTE);
+}
+
+static void
+run_scenario(struct model *m, struct run *run)
+{
+	const struct scenario *scenario = run->scenario;
+	struct series *series = &m->stress->series;
+	double signals[SLOTS_MAX][SIGNALS];
+	int next = 0, changed = 0;
+
+	stress_restart(m->stress, run->version);
+	series->desired = m->replicas;
+	for (int slot = 0; slot < count_slots(scenario); slot++) {
+		double *now = signals[slot];
+		uint32_t before = series->desired;
+
+		compute_signals(m, load_at(m, scenario, slot), run->severity, before, now);
+		if (slot > 0 && scenario->errors > 0) {
+			now[ERRORS] = MAX(now[ERRORS], scenario->errors * run->severity);
+			now[SLOW] = MAX(now[SLOW], 0.5 * run->severity);
+			now[LATENCY] += scenario->latency_ms * run->severity;
+		}
+		if (slot > 0 && now[LOAD] != signals[slot - 1][LOAD])
+			next = changed = slot;
+		if (slot == next) {
+			if (!stress_tick(m->stress, run->start_s + slot * SLOT_S, build_step(m,
+			    run->version, signals, slot, slot > 0 && scenario->opens_circuit)))
+				return;
+			if (slot == 0)
+				run->first_proposal = series->proposed;
+			run->responds |= series->proposed != run->first_proposal;
+			changed = series->desired != before ? slot : changed;
+			next = slot + next_interval(series, slot - changed);
+		}
+		run->replicas[slot] = series->desired;
+	}
+}
+
+/* Comparing the versions */
+
+static double
+utilization_at(const struct model *m, const struct run *run, int slot)
+{
+	return m->utilization * m->replicas * load_at(m, run->scenario, slot) * run->severity /
+	    MAX(run->replicas[slot], 1);
+}
+
+/* A count between the active version's and one in proportion to the load is never worse.
+ * `least` is the share of the lower of those that the candidate must have. */
+static bool
+is_worse_at(const struct model *m, enum harm harm, const struct run *active,
+    const struct run *candidate, int slot, double least)
+{
+	const struct scenario *scenario = active->scenario;
+	double load = load_at(m, scenario, slot), n = candidate->replicas[slot];
+	double reference = active->replicas[slot];
+	double low = scenario->opens_circuit ? reference : MIN(reference, m->replicas * load);
+	double high = MAX(reference, m->replicas * load);
+	int peak_end = scenario->minutes * MINUTE - 1;
+
+	if (harm == SATURATED)
+		return m->has_cpu && load > 1 &&
+		    candidate->first_proposal >= active->first_proposal &&
+		    utilization_at(m, candidate, slot) > 0.98 &&
+		    utilization_at(m, active, slot) < 0.95;
+	/* Not growing at all is worse even if the bounds leave little room. */
+	if (harm == TOO_FEW && load > 1)
+		return n < least * low || (n <= MIN(m->replicas, candidate->first_proposal) &&
+		    low >= MAX(m->replicas, active->first_proposal) + 2);
+	if (harm == TOO_FEW)
+		return n < least * low && low - n >= 2;
+	if (harm == TOO_MANY)
+		return load >= 1 && n > (scenario->has_peak ? 1.6 : 3) * high && n - high > 2;
+	if (load >= 1)
+		return false;
+	/* An active version that scales in slowly is still better than one that never does. */
+	if (n >= candidate->replicas[peak_end] && reference + 2 <= active->replicas[peak_end])
+		return n >= m->replicas && n >= (reference + 2) * candidate->severity;
+	return n > 1.5 * high && n - high > MAX(m->replicas / 2.0, 2);
+}
+
+/* Returns the slot by which the candidate has been worse for too long, or -1. A collapse
+ * under load counts at once, because the model's replicas return faster than real ones. */
+static int
+find_harm(const struct model *m, enum harm harm, const struct run *active,
+    const struct run *candidate, double least)
+{
+	int left = (harm == NO_SCALE_IN ? 20 : 3) * MINUTE;
+
+	for (int slot = 1; slot < count_slots(active->scenario); slot++) {
+		bool collapses = harm == TOO_FEW && load_at(m, active->scenario, slot) > 1 &&
+		    2 * candidate->replicas[slot] < candidate->replicas[slot - 1];
+
+		if (is_worse_at(m, harm, active, candidate, slot, least) &&
+		    (collapses || left-- == 0))
+			return slot;
+	}
+	return -1;
+}
+
+static void
+report_harm(struct model *m, const struct run *active, const struct run *candidate, int slot)
+{
+	const struct scenario *scenario = active->scenario;
+	struct stress *s = m->stress;
+	bool in_trough = slot >= scenario->minutes * MINUTE;
+	uint32_t n = candidate->replicas[slot];
+
+	stress_end(s, ROW_VERDICT_FAILED, "%s%s, the active version has %u replica%s after %d "
+	    "min and the candidate %s %u",
+	    scenario == &other_hours ? stress_hour_text(s, active->start_s) : "",
+	    scenario->condition != NULL ? scenario->condition :
+	    in_trough ? "when a peak falls to a quarter of the load" :
+	    arena_printf(s->arena, "at %.0f times the load", m->peak),
+	    active->replicas[slot], active->replicas[slot] == 1 ? "" : "s",
+	    slot / MINUTE - (in_trough ? scenario->minutes : 0),
+	    n == m->replicas ? "stays at" : "has", n);
+}
+
+/* Runs the candidate through the scenario that `active` has finished. */
+static void
+compare_with(struct model *m, const struct run *active)
+{
+	struct run candidate = { .scenario = active->scenario, .version = STRESS_CANDIDATE,
+		.start_s = active->start_s, .severity = 1 };
+	double least;
+
+	run_scenario(m, &candidate);
+	m->stress->result->differs |=
+	    memcmp(active->replicas, candidate.replicas, sizeof(active->replicas)) != 0;
+	/* A difference that shows today is left to the live comparison and the canary. */
+	if (!active->responds && !candidate.responds && active->scenario != &other_hours)
+		return;
+	least = candidate.first_proposal < active->first_proposal ? 0.6 : 0.75;
+	for (enum harm harm = 0; harm < HARMS && stress_is_running(m->stress); harm++) {
+		int slot = find_harm(m, harm, active, &candidate, least);
+		struct run favored = candidate, reference = *active;
+
+		if (slot < 0)
+			continue;
+		favored.severity = harm <= SATURATED ? STRESS_MARGIN : 1 / STRESS_MARGIN;
+		run_scenario(m, &favored);
+		if (harm == SATURATED) { /* Utilization is comparable only at equal load. */
+			reference.severity = favored.severity;
+			run_scenario(m, &reference);
+		}
+		if (find_harm(m, harm, &reference, &favored, least) >= 0)
+			report_harm(m, active, &candidate, slot);
+	}
+}
+
+static void
+test_scenario(struct model *m, const struct scenario *scenario, int64_t start_s)
+{
+	struct run active = { .scenario = scenario, .start_s = start_s, .severity = 1 };
+
+	m->stress->scenario = scenario->name;
+	run_scenario(m, &active);
+	while (scenario == &scenarios[0] && m->peak < PEAK_MAX &&
+	    m->replicas < m->stress->series.target.spec.max &&
+	    active.replicas[scenario->minutes * MINUTE - 1] <= m->replicas) {
+		m->peak *= PEAK;
+		run_scenario(m, &active);
+	}
+	if (active.replicas[scenario->minutes * MINUTE - 1] <= m->replicas &&
+	    scenario == &scenarios[0] && m->peak != PEAK) {
+		m->peak = PEAK; /* No load makes the active version grow. */
+		run_scenario(m, &active);
+	}
+	compare_with(m, &active);
+}
+
+/* Other hours */
+
+/* Returns a digest of a version's first response to the peak at `at_s`. */
+static uint64_t
+probe_time(struct model *m, enum stress_version version, int64_t at_s)
+{
+	struct series *series = &m->stress->series;
+	double signals[1][SIGNALS];
+
+	stress_restart(m->stress, version);
+	series->desired = m->replicas;
+	compute_signals(m, m->peak, 1, m->replicas, signals[0]);
+	stress_tick(m->stress, at_s, build_step(m, version, signals, 0, false));
+	return (uint64_t)series->proposed << 32 | series->desired;
+}
+
+static bool
+active_responds_alike_nearby(struct model *m, int hour, uint64_t response)
+{
+	for (int near = hour - STRESS_HOUR_MARGIN; near <= hour + STRESS_HOUR_MARGIN; near++)
+		if (probe_time(m, STRESS_ACTIVE, stress_hour_s(m->stress, near)) == response)
+			return true;
+	return false;
+}
+
+/* Single ticks find the hours at which the versions respond in a new way. */
+static void
+test_other_hours(struct model *m, int64_t now_s)
+{
+	struct stress *s = m->stress;
+	uint64_t seen[STRESS_HOURS / STRESS_HOUR_STRIDE + 2][STRESS_VERSIONS];
+	size_t n = 0;
+
+	s->scenario = other_hours.name;
+	for (int hour = 0; hour <= STRESS_HOURS && stress_is_running(s);
+	    hour += STRESS_HOUR_STRIDE) {
+		int64_t at_s = hour == 0 ? now_s : stress_hour_s(s, hour);
+		uint64_t active = probe_time(m, STRESS_ACTIVE, at_s);
+		uint64_t candidate = probe_time(m, STRESS_CANDIDATE, at_s);
+		bool is_new = active != candidate;
+
+		s->result->differs |= is_new;
+		for (size_t i = 0; i < n; i++)
+			is_new &= seen[i][STRESS_ACTIVE] != active ||
+			    seen[i][STRESS_CANDIDATE] != candidate;
+		if (!is_new || (hour != 0 && active_responds_alike_nearby(m, hour, candidate)))
+			continue;
+		seen[n][STRESS_ACTIVE] = active;
+		seen[n++][STRESS_CANDIDATE] = candidate;
+		if (hour != 0)
+			test_scenario(m, &other_hours, at_s);
+	}
+}
+
+void
+stress_target(struct stress *s)
+{
+	int64_t now_s = s->subject->tick->tick_ns / NS_PER_S;
+	struct model m;
+
+	model_init(&m, s);
+	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
+		if (!scenarios[i].opens_circuit || s->series.target.spec.depends_on.len != 0)
+			test_scenario(&m, &scenarios[i], now_s);
+	test_other_hours(&m, now_s);
+}

@@ -1,0 +1,340 @@
+/* Stress tests of changed versions of the shipped policies and of small custom ones. */
+#include "../pipeline/fixture.h"
+
+#include <stdlib.h>
+
+#include "base/file.h"
+#include "decision/rollout/stress.h"
+
+#define TARGETS(settings) "{\"regent\": {\"targets\": {\"*\": {" settings "}}}}"
+#define CIRCUITS(settings) "{\"regent\": {\"circuits\": {\"*\": {" settings "}}}}"
+#define CALLS "\"request_rate\": 300, \"error_rate\": 0.001, \"slow_rate\": 0, " \
+	"\"rejected_rate\": 0, \"p99_latency_ms\": 120"
+#define LIVE "\"metrics\": {\"cpu_avg\": 0.65, " CALLS "}"
+#define PEAK "peak and trough"
+#define HOUR "time.clock(time.now_ns())[0]"
+
+struct setup {
+	enum row_object kind;
+	const char *package; /* The entry point. */
+	const char *files[3]; /* In policies/. */
+	const char *rules; /* Of a custom policy. */
+	const char *data, *spec, *input;
+};
+
+struct change {
+	const char *scenario; /* In which it fails; "" if it passes. */
+	const char *from, *to; /* A replacement in the sources. */
+	const char *data; /* Merged into the data. */
+	const char *summary;
+	uint64_t fuel;
+};
+
+static const char *
+or_empty(const char *text)
+{
+	return text != NULL ? text : "";
+}
+
+static const char *
+read_source(struct fixture *w, const char *name)
+{
+	const char *top = getenv("srcdir"), *text;
+	struct diag diag = { 0 };
+	struct buf file = { 0 };
+
+	assert_int_equal(file_read(arena_printf(w->arena, "%s/policies/%s.rego",
+	    top != NULL ? top : ".", name), 1 << 20, &file, &diag), OK);
+	text = arena_strdup(w->arena, buf_cstr(&file));
+	buf_fini(&file);
+	return text;
+}
+
+static struct pipeline_policy *
+compile(struct fixture *w, const struct setup *setup, const struct change *change)
+{
+	const char *entry = arena_printf(w->arena, "data.%s", setup->package);
+	struct rego_source sources[ARRAY_LEN(setup->files)];
+	struct bundle bundle = { .sources = sources,
+		.scaling = setup->kind == ROW_TARGET ? entry : "data.none",
+		.circuit = setup->kind == ROW_CIRCUIT ? entry : "data.none",
+		.data = value_merge(w->arena, fixture_json(w, change->data ? change->data : "{}"),
+		    fixture_json(w, setup->data ? setup->data : "{}")) };
+	struct rego_errors errors = { .arena = w->arena };
+	struct pipeline_policy *policy = NULL;
+	struct diag diag = { 0 };
+	bool replaced = change->from == NULL;
+
+	for (size_t i = 0; i < ARRAY_LEN(sources) && (i == 0 || setup->files[i] != NULL); i++) {
+		const char *text = setup->rules == NULL ? read_source(w, setup->files[i]) :
+		    arena_printf(w->arena, "package %s\n%s\n", setup->package, setup->rules);
+		const char *at = replaced ? NULL : strstr(text, change->from);
+
+		if (at != NULL)
+			text = arena_printf(w->arena, "%.*s%s%s", (int)(at - text), text,
+			    change->to, at + strlen(change->from));
+		replaced |= at != NULL;
+		sources[i] = (struct rego_source){ .file = arena_printf(w->arena, "%zu.rego", i),
+			.text = str_from_c(text), .version = REGO_V1 };
+		bundle.n_sources = bundle.n_policies = i + 1;
+	}
+	assert_true(replaced);
+	if (pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
+		fail_msg("%s", errors.list.n != 0 ? errors.list.items[0].text : diag.text);
+	return policy;
+}
+
+static void
+begin(struct fixture *w, const struct setup *setup)
+{
+	fixture_init(w, NULL, NULL, "{}");
+	w->row = fixture_json(w, setup->kind == ROW_CIRCUIT ?
+	    "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {}}" :
+	    arena_printf(w->arena, "{\"key\": \"eu/shop/deployment/web\", \"desired\": 6, "
+		"\"spec\": {\"min\": 1, \"max\": 200%s}}", or_empty(setup->spec)));
+	w->policy = compile(w, setup, &(struct change){ .scenario = "" });
+}
+
+static struct stress_result
+run(struct fixture *w, const struct setup *setup, const struct change *change)
+{
+	struct pipeline_policy *candidate = compile(w, setup, change);
+	struct stress_result result;
+
+	stress_test(&(struct stress_subject){ .tick = &w->tick, .kind = setup->kind,
+	    .active = { .policy = w->policy, .version = 1, .activation = 1 },
+	    .candidate = { .policy = candidate, .version = 2, .activation = 2 }, .row = w->row,
+	    .fuel = change->fuel, .input = setup->input == NULL ? VALUE_UNDEF :
+		fixture_json(w, arena_printf(w->arena, "{%s}", setup->input)) },
+	    w->arena, &result);
+	pipeline_policy_free(candidate);
+	return result;
+}
+
+static void
+check(const struct setup *setup, const struct change *changes, size_t n)
+{
+	struct stress_result result;
+	struct fixture w;
+	size_t n_wrong = 0;
+
+	begin(&w, setup);
+	result = run(&w, setup, &(struct change){ .scenario = "" });
+	assert_string_equal(result.summary, "");
+	assert_false(result.differs);
+	assert_true(result.fuel < STRESS_FUEL / 10);
+	for (const struct change *c = changes; c < changes + n; c++) {
+		result = run(&w, setup, c);
+		if (strcmp(result.scenario, c->scenario) == 0 &&
+		    result.verdict != ROW_VERDICT_INCONCLUSIVE &&
+		    (c->summary == NULL || strcmp(c->summary, result.summary) == 0))
+			continue;
+		print_error("%s%s: expected \"%s\", got \"%s\" %s\n", or_empty(c->to),
+		    or_empty(c->data), c->scenario, result.scenario, result.summary);
+		n_wrong++;
+	}
+	fixture_fini(&w);
+	assert_int_equal(n_wrong, 0);
+}
+#define CHECK(setup, ...) \
+	check(setup, (const struct change[]){ __VA_ARGS__ }, \
+	    ARRAY_LEN(((const struct change[]){ __VA_ARGS__ })))
+
+static void
+guard_settings_fail_only_if_they_prevent_scaling(void **state)
+{
+	const struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" }, .input = LIVE,
+		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
+
+	UNUSED(state);
+	CHECK(&setup, { PEAK, .data = TARGETS("\"max\": 8") },
+	    { PEAK, .data = TARGETS("\"up_select\": \"disabled\""), .summary = "web: at 4 times "
+		"the load, the active version has 24 replicas after 3 min and the "
+		"candidate stays at 6" },
+	    { PEAK, .data = TARGETS("\"up_tolerance\": 1000") },
+	    { PEAK, .data = TARGETS("\"window_s\": 3600, \"windows\": \"off\"") },
+	    { PEAK, .data = TARGETS("\"scale_up_stabilization_s\": 600") },
+	    { PEAK, .data = TARGETS("\"up_replicas\": 1, \"up_period_s\": 100") },
+	    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
+	    { PEAK, .data = TARGETS("\"down_tolerance\": 100") },
+	    { PEAK, .data = TARGETS("\"scale_down_stabilization_s\": 3000") },
+	    { "", .data = TARGETS("\"max\": 30, \"min\": 3") },
+	    { "", .data = TARGETS("\"scale_down_stabilization_s\": 600, \"down_percent\": 10") },
+	    { "", .data = TARGETS("\"scale_up_stabilization_s\": 30, \"window_s\": 120") });
+}
+
+static void
+forecast_follows_the_load_also_for_an_idle_target(void **state)
+{
+	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
+		.input = LIVE ", \"forecast\": {\"load\": 300, \"replicas\": 6}" };
+
+	UNUSED(state);
+	for (int i = 0; i < 2; i++, setup.input = NULL)
+		CHECK(&setup, { PEAK, "self_tuning if count(entries) == 0", .to = "" },
+		    { PEAK, "]), 100000])", .to = "]), 10])" },
+		    { "", "fallback_cpu := 0.7", .to = "fallback_cpu := 0.8" });
+}
+
+static void
+tracking_passes_with_small_changes(void **state)
+{
+	const struct setup setup = { ROW_TARGET, "tracking", { "tracking/tracking" },
+		.data = "{\"tracked\": {\"*\": {\"cpu\": 0.6}}}", .input = LIVE };
+
+	UNUSED(state);
+	CHECK(&setup, { PEAK, "\"high\": 1.2", .to = "\"high\": 12" },
+	    { PEAK, "\"low\": 0.9", .to = "\"low\": 0.09" },
+	    { PEAK, "\"low\": 0.9", "\"low\": 9",
+		.data = TARGETS("\"scale_in_check\": \"off\"") },
+	    { PEAK, .data = "{\"tracked\": {\"*\": {\"cpu\": 6}}}" },
+	    { PEAK, "needed > now", .to = "needed < now" },
+	    { PEAK, ":= ceil(needed) if", .to = ":= ceil(needed * 10) if" },
+	    { "", "\"high\": 1.2", .to = "\"high\": 1.44" },
+	    { "", "\"low\": 0.9", .to = "\"low\": 0.72" },
+	    { "", .data = "{\"tracked\": {\"*\": {\"cpu\": 0.72}}}" },
+	    { "", .data = "{\"tracked\": {\"*\": {\"cpu\": 0.48}}}" });
+}
+
+static void
+latency_and_gauges_respond_to_the_load(void **state)
+{
+	const struct setup steps = { ROW_TARGET, "step_scaling",
+		{ "examples/step_scaling/step_scaling", "lib/thresholds" },
+		.data = "{\"thresholds\": {\"max_replicas\": 100}}", .input = LIVE };
+	const struct setup queue = { ROW_TARGET, "queue_depth", { "queue_depth/queue_depth" },
+		.input = "\"metrics\": {\"queue_depth\": 0, \"queue_in_rate\": 5.5}" };
+
+	UNUSED(state);
+	CHECK(&steps, { PEAK, "replicas + 1", .to = "replicas + 0" },
+	    { PEAK, "\"low_latency_ms\": 400", .to = "\"low_latency_ms\": 4" },
+	    { PEAK, "\"latency_ms\": 1000", .to = "\"latency_ms\": 10000" },
+	    { "slow dependency", .data = TARGETS("\"no_help\": \"off\"") },
+	    { "", "\"latency_ms\": 1000", .to = "\"latency_ms\": 1200" },
+	    { "", "\"low_cpu\": 0.3", .to = "\"low_cpu\": 0.24" });
+	CHECK(&queue, { PEAK, "\tn <= now\n", .to = "\tn >= now\n" },
+	    { "", "\"rate\": 1,", .to = "\"rate\": 1.2," });
+}
+
+static void
+constants_and_close_thresholds_pass(void **state)
+{
+	struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6", .input = LIVE };
+
+	UNUSED(state);
+	CHECK(&setup, { "", "6", .to = "4" }, { "", "6", .to = "12" },
+	    { "", "6", .to = "ceil(input.metrics.request_rate / 50)" },
+	    { PEAK, "6", .to = "6 if input.metrics.request_rate < 600\nelse := 1" },
+	    { "other hours", "6", .to = "1 if " HOUR " == 3\nelse := 6" },
+	    { "other hours", "6",
+		.to = "1 if time.weekday(time.now_ns()) == \"Sunday\"\nelse := 6" });
+	setup.rules = "desired_replicas := 20 if input.metrics.request_rate > 1100\nelse := 6";
+	CHECK(&setup, { "", "1100", .to = "1320" }, { PEAK, "1100", .to = "11000" });
+	setup.data = TARGETS("\"max\": 8");
+	CHECK(&setup, { PEAK, "1100", .to = "11000" });
+	setup.data = NULL;
+	setup.input = "\"metrics\": {\"request_rate\": 30}";
+	CHECK(&setup, { PEAK, "1100", .to = "11000" });
+	setup.rules = "desired_replicas := 20 if " HOUR " in numbers.range(8, 17)\nelse := 6";
+	CHECK(&setup, { "", "(8", .to = "(9" }, { "other hours", "(8", .to = "(17" });
+}
+
+static void
+circuits_must_open_stay_closed_and_recover(void **state)
+{
+	struct setup setup = { ROW_CIRCUIT, "circuit_breaker",
+		.files = { "circuit_breaker/circuit_breaker", "lib/thresholds" } };
+
+	UNUSED(state);
+	for (int i = 0; i < 2; i++, setup.data = CIRCUITS("\"strategy\": \"threshold\""))
+		CHECK(&setup, { "major failure", "rate\": 0.1", .to = "rate\": 1" },
+		    { "background errors", "rate\": 0.1", .to = "rate\": 0.01" },
+		    { "slow dependency", "failing if too_slow", .to = "" },
+		    { "healthy peak", "if too_slow", .to = "if input.metrics.request_rate > 50" },
+		    { "other hours", "default allow",
+			.to = "failing if " HOUR " == 3\ndefault allow" },
+		    { "failure at trough", .data = CIRCUITS("\"min_volume\": 1000") },
+		    { "missing agents", .data = CIRCUITS("\"min_coverage\": 100") },
+		    { "partition", .data = CIRCUITS("\"quorum_percent\": 100") },
+		    { "slow dependency", .data = CIRCUITS("\"slow_ms\": 50000") },
+		    { "major failure", .data = CIRCUITS("\"window_s\": 300") },
+		    { "recovery", .data = CIRCUITS("\"open_ms\": 50000") },
+		    { "recovery", .data = CIRCUITS("\"ramp_s\": 50") },
+		    { "", "rate\": 0.1", .to = "rate\": 0.12" },
+		    { "", "rate\": 0.1", .to = "rate\": 0.05" },
+		    { "", .data = CIRCUITS("\"open_ms\": 10000, \"min_volume\": 200") });
+	setup.data = "{\"thresholds\": {\"circuit_error_rate\": 0.28}}";
+	CHECK(&setup, { "", .data = "{\"thresholds\": {\"circuit_error_rate\": 0.33}}" });
+}
+
+static void
+circuit_starts_from_its_live_rate(void **state)
+{
+	const struct setup setup = { ROW_CIRCUIT, "p",
+		.rules = "open := input.metrics.error_rate > 0.1" };
+	const struct change change = { .data = CIRCUITS("\"min_volume\": 1000") };
+	struct fixture w;
+
+	UNUSED(state);
+	begin(&w, &setup);
+	assert_int_equal(run(&w, &setup, &change).verdict, ROW_VERDICT_FAILED);
+	fixture_calls(&w, "a", "eu/shop/circuit/pay", 40, 1000, 0);
+	assert_int_equal(run(&w, &setup, &change).verdict, ROW_VERDICT_PASSED);
+	fixture_fini(&w);
+}
+
+static void
+running_out_of_fuel_is_inconclusive(void **state)
+{
+	const struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6" };
+	struct stress_result result;
+	struct fixture w;
+
+	UNUSED(state);
+	begin(&w, &setup);
+	result = run(&w, &setup, &(struct change){ .fuel = 100000 });
+	assert_int_equal(result.verdict, ROW_VERDICT_INCONCLUSIVE);
+	assert_true(result.fuel < 110000);
+	fixture_fini(&w);
+}
+
+static void
+findings_are_bounded_and_keep_the_most_severe(void **state)
+{
+	struct arena *arena = arena_new();
+	struct stress_result result = { ROW_VERDICT_INCONCLUSIVE, .scenario = "", .summary = "" };
+	struct value findings = VALUE_UNDEF;
+	struct str summary;
+
+	UNUSED(state);
+	assert_int_equal(stress_findings_verdict(findings, &summary), ROW_VERDICT_PASSED);
+	for (int i = 0; i < 4 * STRESS_FINDINGS_MAX; i++) {
+		result.key = str_from_c(arena_printf(arena, "%d", i / 2));
+		findings = stress_findings_add(arena, findings, &result);
+		assert_int_equal(findings.len, MIN(i / 2 + 1, STRESS_FINDINGS_MAX));
+	}
+	result.verdict = ROW_VERDICT_FAILED;
+	result.summary = "worse";
+	findings = stress_findings_add(arena, findings, &result);
+	assert_int_equal(stress_findings_verdict(findings, &summary), ROW_VERDICT_FAILED);
+	assert_true(str_eq_c(summary, "worse"));
+	arena_free(arena);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(guard_settings_fail_only_if_they_prevent_scaling),
+		cmocka_unit_test(forecast_follows_the_load_also_for_an_idle_target),
+		cmocka_unit_test(tracking_passes_with_small_changes),
+		cmocka_unit_test(latency_and_gauges_respond_to_the_load),
+		cmocka_unit_test(constants_and_close_thresholds_pass),
+		cmocka_unit_test(circuits_must_open_stay_closed_and_recover),
+		cmocka_unit_test(circuit_starts_from_its_live_rate),
+		cmocka_unit_test(running_out_of_fuel_is_inconclusive),
+		cmocka_unit_test(findings_are_bounded_and_keep_the_most_severe),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
