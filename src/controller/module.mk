@@ -36,6 +36,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/service.h \
 	src/controller/bundles/signature.c \
 	src/controller/bundles/signature.h \
+	src/controller/bundles/staging.c \
+	src/controller/bundles/staging.h \
 	src/controller/bundles/validate.c \
 	src/controller/bundles/validate.h \
 	src/controller/config/config.c \

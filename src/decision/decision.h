@@ -236,6 +236,12 @@ struct scale_input {
 	const char *override;
 	uint32_t override_replicas;
 	bool override_unbounded; /* The override may be outside `min` and `max`. */
+	/* The size before a change that was just rolled back; 0 replicas if none. */
+	struct {
+		uint32_t replicas;
+		uint64_t revision; /* Of the rollback. Later activations ignore it. */
+		struct str reason;
+	} restore;
 	double rate_activation; /* Requests per second that need no replica. */
 	/* Describes the group that limits the count to `allowance`, or NULL. */
 	const char *group;

@@ -1,9 +1,24 @@
 /* Fuzzes backup verification. The input is used as a whole file, and as the
  * rows of a file with a valid header and digest, so that the row parser is
- * reached. It is also verified as an exported audit record. */
+ * reached. It is also verified as an exported audit record, and as the arguments
+ * of each state machine command. */
 #include "storage/state/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+encode_commands(struct value args)
+{
+	for (int kind = 0; args.tag == VALUE_OBJECT && kind < STATE__COMMAND_COUNT; kind++) {
+		const struct state_command command = { .kind = (enum state_command_kind)kind,
+			.args = args };
+		struct buf bytes = { 0 };
+		struct diag diag = { 0 };
+
+		IGNORE_RESULT(state_command_encode(&command, &bytes, &diag));
+		buf_fini(&bytes);
+	}
+}
 
 static void
 verify_audit_record(struct str text)
@@ -13,8 +28,10 @@ verify_audit_record(struct str text)
 	struct diag diag = { 0 };
 	struct value record;
 
-	if (value_from_json(arena, text, NULL, &record, &diag) == OK)
+	if (value_from_json(arena, text, NULL, &record, &diag) == OK) {
 		IGNORE_RESULT(state_audit_chain_add(&chain, record, &diag));
+		encode_commands(record);
+	}
 	arena_free(arena);
 }
 

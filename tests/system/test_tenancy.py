@@ -69,6 +69,8 @@ OBJECT_WRITES = {
 }
 ROLE_WRITES = {"role grant": {"who": "friend", "role": "admin"}, "role revoke": {"who": "owner"}}
 REGION_WRITES = {
+    **dict.fromkeys(("rollout approve", "rollout promote"), {"note": "intended"}),
+    "region set": {"mode": "bundle"},
     **dict.fromkeys(("bundle push", "bundle dry-run", "bundle rollback", "bundle pull stop",
                      "rollout pause", "rollout resume", "rollout abort", "region delete"), {}),
     **dict.fromkeys(("bundle activate", "bundle delete", "rollout start"), {"version": 1}),

@@ -11,6 +11,7 @@
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/bundles/signature.h"
+#include "controller/bundles/staging.h"
 #include "controller/bundles/validate.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
@@ -33,7 +34,9 @@ struct push {
 	struct value queried; /* latest Prometheus results */
 	struct value findings; /* result of the dry run, or undefined */
 	bool in_steps; /* roll out in steps even without rollout rules */
-	struct value release; /* rollout rules; undefined activates at once */
+	struct staging_plan plan;
+	char baseline_sha256[SHA256_HEX_SIZE];
+	struct state_command command; /* the last one to be proposed */
 };
 
 static void
@@ -114,68 +117,23 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 	state_view_close(view);
 }
 
-static enum err
-read_rules(struct state_view *view, const struct row_active *active,
-    struct arena *arena, struct value *ret, struct diag *diag)
-{
-	struct buf archive = { 0 };
-	struct bundle bundle;
-	struct row_bundle_settings regent;
-	struct row_data data;
-	uint64_t size;
-	enum err e = state_bundle_read(view, active->sha256, 0, STATE_BUNDLE_MAX,
-	    &archive, &size, diag);
-
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
-	if (e == OK) {
-		row_data_read(bundle.data, &data);
-		row_bundle_settings_read(data.regent, &regent);
-		*ret = value_copy(arena, regent.rollout_rules);
-	}
-	buf_fini(&archive);
-	return e;
-}
-
-/* Reads the rollout rules (data.regent.release) of the active bundle. They are
- * undefined if it has none, or if the region has no object to compare versions
- * on. */
-static enum err
-find_rules(const struct replica *replica, struct str region,
-    struct arena *arena, struct value *ret, struct diag *diag)
-{
-	struct value row = VALUE_UNDEF;
-	struct state_view *view;
-	struct row_active active;
-	enum err e = replica_open_view(replica, &view, diag);
-
-	if (e != OK)
-		return e;
-	*ret = VALUE_UNDEF;
-	e = state_get(view, STATE_TABLE_ACTIVE, region, arena, &row, diag);
-	row_active_read(row, &active);
-	if (e == OK && !str_eq_c(region, "*") &&
-	    region_has_object(view, arena, region))
-		e = read_rules(view, &active, arena, ret, diag);
-	state_view_close(view);
-	return e == ERR_NOTFOUND ? OK : e;
-}
-
 /* Determines whether the bundle is activated at once or rolled out. */
 static void
-push_find_rules(struct push *push)
+push_plan(struct push *push, const struct bundle *bundle)
 {
-	struct request *request = push->request;
+	const struct staging_request request = { .request = push->request,
+		.args = &push->args, .bundle = bundle, .sha256 = push->sha256,
+		.in_steps = push->in_steps, .polled = push->source_revision != 0 };
+	struct state_view *view;
 	struct diag diag = { 0 };
+	enum err e = replica_open_view(push->request->replica, &view, &diag);
 
-	if (find_rules(request->replica, request->routing.region,
-		request->arena, &push->release, &diag) != OK)
+	if (e == OK) {
+		e = staging_plan_make(view, &request, &push->plan, &diag);
+		state_view_close(view);
+	}
+	if (e != OK)
 		validation_fail_diag(&push->validation, &diag);
-	else if (push->in_steps && !value_defined(push->release))
-		push->release = value_object_from(NULL, 0);
-	if (value_defined(push->args.release))
-		push->release = !value_defined(push->release) ? push->args.release :
-		    value_merge(request->arena, push->release, push->args.release);
 }
 
 /* Runs the dry run in at most half of the client's remaining time. */
@@ -232,7 +190,7 @@ validate_job(void *data)
 			add_notes(push, arena, &bundle);
 		if (push->validation.code == OK &&
 		    push->args.activate.tag != VALUE_FALSE) {
-			push_find_rules(push);
+			push_plan(push, &bundle);
 			run_dry_run(push, &bundle);
 		}
 	}
@@ -274,15 +232,15 @@ dry_run_version_job(void *data)
 			    version.region, version.sha256, &push->proof, &diag);
 		state_view_close(view);
 	}
-	if (e == OK && bundle_read_archive(arena, buf_str(&archive), &bundle,
-	    NULL) == OK) {
+	if (e == OK)
+		e = bundle_read_archive(arena, buf_str(&archive), &bundle, &diag);
+	if (e == OK) {
 		sha256_hex(archive.data, archive.len, push->sha256);
 		run_dry_run(push, &bundle);
-	}
-	if (e == OK)
-		push_find_rules(push);
-	else
+		push_plan(push, &bundle);
+	} else {
 		validation_fail(&push->validation, e, "%s", diag.text);
+	}
 	buf_fini(&archive);
 	arena_free(arena);
 }
@@ -335,21 +293,91 @@ on_committed(enum err e, const struct state_result *result, void *data)
 		    result->revision);
 }
 
+/* Adds the arguments that members older than STATE_ENTRY_ROLLOUT_VERDICTS lack. */
+static struct value
+with_staging_args(const struct push *push, struct value args)
+{
+	struct arena *arena = push->request->arena;
+
+	return value_merge(arena, args, wire_object(arena, ARGS_FIELDS(start_rollout,
+	    .judged = value_defined(push->plan.rules) ? value_bool(true) : VALUE_UNDEF,
+	    .approve = row_text(push->args.approve), .staging = push->plan.kept,
+	    .text = wire_text_c(push->plan.audit))));
+}
+
 static void
-propose(struct push *push, struct state_command *command)
+submit(struct push *push, const struct state_command *command, replica_done_fn *done)
 {
 	struct request *request = push->request;
 	struct diag diag = { 0 };
 
-	if (value_defined(push->release) &&
-	    replica_members_support(request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
-		command->args = value_merge(request->arena, command->args,
-		    wire_object(request->arena, ARGS_FIELDS(start_rollout,
-			.judged = value_bool(true), .approve = wire_text(push->args.approve))));
 	if (signature_confirm(request->replica, request->routing.region,
 		&push->proof, &diag) != OK ||
-	    replica_submit(request->replica, command, on_committed, push, &diag) != OK)
+	    replica_submit(request->replica, command, done, push, &diag) != OK)
 		request_fail_diag(request, &diag);
+}
+
+static void
+on_baseline_active(enum err e, const struct state_result *result, void *data)
+{
+	struct push *push = data;
+
+	if (e != OK || result->code != OK) {
+		fail_proposal(push, e, result);
+		return;
+	}
+	request_add_note(push->request, "the region had no bundle of its own, so a copy of "
+	    "%s is now active as the baseline", push->plan.baseline_from);
+	push->command.args = value_object_with(push->request->arena, push->command.args,
+	    value_string_c("if_revision"), wire_u64(push->request->arena, result->revision));
+	submit(push, &push->command, on_committed);
+}
+
+static void
+on_baseline_uploaded(enum err e, const struct state_result *result, void *data)
+{
+	struct push *push = data;
+	struct request *request = push->request;
+	const struct state_command command = {
+		.kind = STATE_PUT_BUNDLE,
+		.args = wire_object(request->arena, ARGS_FIELDS(put_bundle,
+		    .region = value_string(request->routing.region),
+		    .sha256 = value_string_c(push->baseline_sha256),
+		    .size = wire_u64(request->arena, push->plan.baseline.len),
+		    .from = value_string_c(push->plan.baseline_from),
+		    .if_revision = value_defined(push->args.if_revision) ?
+			push->args.if_revision : value_int(0),
+		    .activate = value_bool(true))),
+		.principal = request->principal,
+		.rbac_enforced = request->rbac_enforced,
+	};
+
+	if (e != OK || result->code != OK)
+		fail_proposal(push, e, result);
+	else
+		submit(push, &command, on_baseline_active);
+}
+
+/* Proposes the command, after the baseline if the plan has one. */
+static void
+propose(struct push *push, const struct state_command *command)
+{
+	struct request *request = push->request;
+	struct str baseline = push->plan.baseline;
+
+	push->command = *command;
+	/* In a mixed cluster an approval is refused rather than dropped. */
+	if (push->args.approve.len != 0 ||
+	    replica_members_support(request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
+		push->command.args = with_staging_args(push, command->args);
+	if (baseline.len == 0) {
+		submit(push, &push->command, on_committed);
+		return;
+	}
+	sha256_hex(baseline.p, baseline.len, push->baseline_sha256);
+	blob_upload_start(request->replica, request->arena, request->principal,
+	    &(struct blob_range){ push->baseline_sha256, baseline, 0, request->routing.region },
+	    on_baseline_uploaded, push);
 }
 
 static void
@@ -379,7 +407,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .note = wire_text(push->args.note),
 	    .from = wire_text(push->args.from),
 	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE),
-	    .rules = push->release,
+	    .rules = push->plan.rules,
 	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
 	propose(push, &command);
@@ -408,7 +436,7 @@ finish_early(struct push *push)
 {
 	struct request *request = push->request;
 
-	if (push->validation.code == OK && value_defined(push->release) &&
+	if (push->validation.code == OK && value_defined(push->plan.rules) &&
 	    !replica_members_support(request->replica, STATE_ENTRY_ROLLOUT))
 		validation_fail(&push->validation, ERR_REFUSED,
 		    "a member runs an older "
@@ -440,13 +468,13 @@ on_version_checked(void *data)
 {
 	struct push *push = data;
 	struct request *request = push->request;
-	bool in_steps = value_defined(push->release);
+	bool in_steps = value_defined(push->plan.rules);
 	struct state_command command = {
 		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE,
 		.args = wire_object(request->arena, ARGS_FIELDS(start_rollout,
 		    .region = wire_text(request->routing.region),
 		    .version = wire_u64(request->arena, push->args.version),
-		    .rules = push->release,
+		    .rules = push->plan.rules,
 		    .if_revision = push->args.if_revision,
 		    .note = wire_text(push->args.note))),
 		.principal = request->principal,
@@ -470,9 +498,11 @@ push_start(struct bundle_service *service, struct request *request,
 	push->service = service;
 	push->request = request;
 	push->args = get_push_args(request);
+	if (run == validate_job)
+		push->args.version = 0; /* The state machine numbers a new version. */
 	push->source_revision = source_revision;
 	push->bytes = request->body;
-	push->findings = push->release = VALUE_UNDEF;
+	push->findings = push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &push->queried));
@@ -554,6 +584,10 @@ bundle_push(struct bundle_service *service, struct request *request,
 	if (e == OK && request->body.len > STATE_BUNDLE_MAX)
 		e = err_set(&diag, ERR_LIMIT, "the bundle is larger than %d bytes",
 		    STATE_BUNDLE_MAX);
+	if (e == OK && get_push_args(request).activate.tag == VALUE_FALSE &&
+	    value_defined(get_push_args(request).release))
+		e = err_set(&diag, ERR_INVAL, "--no-activate starts no rollout: give the "
+		    "durations to `regent rollout start`");
 	if (e == OK)
 		e = typo_check_region(request, region, &diag);
 	if (e != OK) {

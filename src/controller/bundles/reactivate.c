@@ -3,12 +3,14 @@
  * region's bundles, after which the default bundle applies. */
 #include "controller/bundles/internal.h"
 #include "controller/bundles/signature.h"
+#include "controller/bundles/staging.h"
 
 struct reactivation {
 	struct request *request;
 	enum state_command_kind kind;
 	struct value args;
 	struct str owner, sha256; /* of the bundle to verify; empty if there is none */
+	bool deletes_active;
 	struct signature_proof proof;
 	enum err e;
 	struct diag diag;
@@ -87,6 +89,7 @@ resolve(struct reactivation *r, struct state_view *view)
 	enum err e;
 
 	args_rollback_read(r->args, &args);
+	r->deletes_active = r->kind == STATE_DELETE_BUNDLE && args.version == 0;
 	if (!verify && (r->kind != STATE_ROLLBACK || args.version == 0))
 		return OK;
 	/* A retry must get its original result, although the state has moved on. */
@@ -119,8 +122,12 @@ verify_job(void *data)
 	r->e = replica_open_view(r->request->replica, &view, &r->diag);
 	if (r->e != OK)
 		return;
-	r->e = signature_check_stored(view, r->request->routing.region, r->owner,
-	    r->sha256, &r->proof, &r->diag);
+	if (r->deletes_active)
+		r->e = staging_check_delete(view, r->request->routing.region,
+		    r->request->arena, &r->diag);
+	if (r->e == OK && r->sha256.len != 0)
+		r->e = signature_check_stored(view, r->request->routing.region, r->owner,
+		    r->sha256, &r->proof, &r->diag);
 	state_view_close(view);
 }
 
@@ -157,7 +164,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 	if (r->e == OK)
 		r->e = resolve(r, view);
 	state_view_close(view);
-	if (r->e != OK || r->sha256.len == 0)
+	if (r->e != OK || (r->sha256.len == 0 && !r->deletes_active))
 		finish(r);
 	else if (net_pool_submit_for(service->rt->background_pool,
 	    request->routing.region, verify_job, finish, r) != OK)

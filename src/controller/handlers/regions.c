@@ -1,5 +1,8 @@
-/* Admin commands that list and delete regions. */
+/* Admin commands that list, configure and delete regions. */
+#include "controller/bundles/staging.h"
 #include "controller/handlers/internal.h"
+#include "controller/rpc/typo_check.h"
+#include "decision/pipeline/pipeline.h"
 
 static void
 run_region_list(struct request *request)
@@ -16,18 +19,45 @@ run_region_list(struct request *request)
 	if (e == OK)
 		rows = arena_array(arena, names.len, sizeof(*rows));
 	for (uint32_t i = 0; e == OK && i < names.len; i++) {
+		struct value rules = VALUE_UNDEF;
 		uint64_t revision = 0;
 
 		e = state_stream_revision(view, value_str(names.items[i]),
 		    &revision, &diag);
+		if (e == OK)
+			e = staging_setting(view, value_str(names.items[i]), arena, &rules, &diag);
 		rows[i] = wire_object(arena, (struct wire_field[]){
 		    { "region", names.items[i] },
 		    { "revision", wire_u64(arena, revision) },
+		    { "staging", value_string_c(rules.tag == VALUE_OBJECT ? "on" :
+			value_defined(rules) ? "off" : "bundle") },
+		    { "release", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF },
 		    { NULL, VALUE_UNDEF } });
 	}
 	state_view_close(view);
 	respond_with(request, e,
 	    e == OK ? value_array(rows, names.len) : VALUE_UNDEF, &diag);
+}
+
+static void
+set_region(struct request *request)
+{
+	struct args_set_region args;
+	struct diag diag = { 0 };
+
+	args_set_region_read(request->args, &args);
+	if (request_require(args.region, "region", &diag) != OK ||
+	    rollout_rules_validate(args.rules, &diag) != OK ||
+	    typo_check_region(request, args.region, &diag) != OK)
+		request_fail_diag(request, &diag);
+	else
+		propose_args(request, STATE_SET_REGION);
+}
+
+static void
+run_region_set(struct request *request)
+{
+	require_member_support(request, STATE_SET_REGION, set_region);
 }
 
 static void
@@ -39,6 +69,8 @@ run_region_delete(struct request *request)
 const struct rpc_command region_commands[] = {
 	{ "region list", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
 	    run_region_list, NULL },
+	{ "region set", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	    run_region_set, create_args_specs },
 	{ "region delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
 	    run_region_delete, NULL },
 	{ NULL },

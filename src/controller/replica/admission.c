@@ -39,7 +39,7 @@ proposal_admit(const struct replica *replica, struct region_quota *quota,
 	if (command->kind == STATE_DECIDE || !cluster_is_leader(replica_cluster(replica)))
 		return OK;
 	if (state_command_format(command) >= STATE_ENTRY_KUBERNETES &&
-	    !replica_members_support(replica, STATE_ENTRY_KUBERNETES))
+	    !replica_members_support(replica, state_command_format(command)))
 		return err_set(diag, ERR_REFUSED, "a member runs an older version that does "
 		    "not support this request: upgrade all controllers first");
 	e = replica_open_view(replica, &view, diag);

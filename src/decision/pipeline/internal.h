@@ -137,8 +137,6 @@ MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy,
     struct diag *diag);
 /* Returns the field name in `table` with the smallest edit distance to `key`. */
 const char *key_nearest(const struct row_table *table, struct str key);
-/* Validates data.regent.release. Returns ERR_INVAL with the offending key. */
-MUST_CHECK enum err rollout_rules_validate(struct value release, struct diag *diag);
 
 /* Frees the policy's setting layers. */
 void policy_free_settings(struct pipeline_policy *policy);

@@ -454,6 +454,8 @@ void pipeline_scale_settings(const struct pipeline_policy *policy,
     struct str key, struct value spec, struct scale_settings *ret);
 /* Returns true if the policy has any rule for circuits. */
 bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
+/* Validates data.regent.release. Returns ERR_INVAL with the offending key. */
+MUST_CHECK enum err rollout_rules_validate(struct value release, struct diag *diag);
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
 void pipeline_local_read(const struct pipeline_tick *tick,

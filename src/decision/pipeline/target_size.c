@@ -6,6 +6,8 @@
  * Until then it is published only if an operator or the policy asks for it. */
 #include "decision/pipeline/internal.h"
 
+#include "api/wire/wire.h"
+
 static uint32_t
 within_bounds(const struct scale_input *in, uint64_t n)
 {
@@ -54,6 +56,42 @@ target_read_observation(struct target_ctx *d,
 		in->observed = MAX(MIN(in->observed, in->requested), in->ready);
 }
 
+/* What a rollback leaves in a target's row (storage/state/capacity.c). */
+#define RESTORE(FIELD) \
+	FIELD(replicas, U64, REQUIRED, "size before the change") \
+	FIELD(revision, U64, REQUIRED, "revision of the rollback") \
+	FIELD(time, I64, REQUIRED, "time of the rollback, in ns") \
+	FIELD(reason, STR, REQUIRED, "what was rolled back")
+WIRE_STRUCT(restore, RESTORE)
+
+enum {
+	RESTORE_TICKS = 3, /* The size is a floor for this long. */
+	RESTORE_DELAY_S_MAX = 3600, /* Longest wait for the first decision. */
+};
+
+/* A later change by a user, such as an override, cancels the restore. */
+static void
+read_restore(struct target_ctx *d)
+{
+	const struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+	struct restore restore;
+	int64_t valid_ns = RESTORE_DELAY_S_MAX * NS_PER_S;
+
+	if (!value_defined(object->target->restore))
+		return;
+	restore_read(object->target->restore, &restore);
+	if (object->changed->revision > restore.revision || restore.time > in->tick_ns + valid_ns)
+		return;
+	if (object->decided->revision > restore.revision)
+		valid_ns = RESTORE_TICKS * in->period_ns;
+	if (restore.time < in->tick_ns - valid_ns)
+		return;
+	in->restore.replicas = clamp_replicas(restore.replicas);
+	in->restore.revision = restore.revision;
+	in->restore.reason = restore.reason;
+}
+
 void
 target_size_begin(struct target_ctx *d, int64_t reported_ns)
 {
@@ -61,6 +99,7 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	const struct scale_input *in = &d->in;
 	uint32_t stored = in->desired;
 
+	read_restore(d);
 	d->size = row_target_size(object->target);
 	if (d->takeover != 0 && d->takeover != d->before.takeover) {
 		d->memory->used = false; /* The stabilization window starts again. */

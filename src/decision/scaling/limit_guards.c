@@ -459,6 +459,21 @@ guard_schedule(struct guard_ctx *g)
 	    floor->version == NULL ? "" : floor->version);
 }
 
+/* The size also counts as a recommendation, so the stabilization window keeps it. */
+void
+guard_restore(struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+
+	if (in->activation > in->restore.revision)
+		return;
+	g->memory->last = MAX(g->memory->last, in->restore.replicas);
+	if (g->n >= in->restore.replicas)
+		return;
+	g->n = in->restore.replicas;
+	g->reason = arena_printf(g->arena, STR_FMT, STR_ARG(in->restore.reason));
+}
+
 /* Bounds, freeze and override */
 
 /* The spec's bounds always hold; settings can only narrow them. */

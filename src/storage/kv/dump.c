@@ -101,13 +101,19 @@ store_dump(struct store_txn *txn, struct buf *out, struct diag *diag)
 {
 	unsigned char digest[SHA256_SIZE];
 	size_t begin = out->len;
+	int n_tables = DUMP_TABLES;
+	uint64_t rows;
 	enum err e = OK;
 
+	/* Unused new tables are left out, so that older members can load the dump. */
+	while (n_tables > STORE_AUDIT_INDEX &&
+	    store_count(txn, (enum store_table)n_tables, &rows, diag) == OK && rows == 0)
+		n_tables--;
 	buf_reserve(out, txn->stamp.bytes + DUMP_HEADER + SHA256_SIZE);
 	buf_add_str(out, DUMP_MAGIC);
 	stamp_encode(&txn->stamp, out);
-	buf_add_u32(out, DUMP_TABLES);
-	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++)
+	buf_add_u32(out, (uint32_t)n_tables);
+	for (int i = STORE_META + 1; e == OK && i <= n_tables; i++)
 		e = dump_table(txn, (enum store_table)i, out, diag);
 	if (e != OK) {
 		out->len = begin;

@@ -51,6 +51,7 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_PUT_TOKEN] = apply_put_token,
 	[STATE_USE_TOKEN] = apply_use_token,
 	[STATE_DELETE_AGENT] = apply_delete_agent,
+	[STATE_SET_REGION] = apply_set_region,
 	[STATE_DELETE_REGION] = apply_delete_region,
 	[STATE_DELETE_BUNDLE] = apply_delete_bundle,
 	[STATE_AUDIT] = apply_audit,

@@ -323,10 +323,14 @@ audit_args(struct apply *a, const struct state_command *c,
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
 		"verdict", "approve", "spec" };
+	static const char *const staging[] = { "mode", "release" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;
 
+	if (c->kind == STATE_SET_REGION)
+		return wire_select_fields(a->arena, c->args, staging,
+		    spec_fits(c->args) ? 2 : 1);
 	if (common->user.p != NULL)
 		return wire_select_fields(a->arena, c->args, granted,
 		    ARRAY_LEN(granted));

@@ -14,7 +14,7 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
-	STORE_PULL, STORE_REVOCATION,
+	STORE_PULL, STORE_REVOCATION, STORE_REGION,
 };
 
 struct writer {
@@ -482,6 +482,7 @@ static const struct {
 	    NULL },
 	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation",
 	    verify_revocation, NULL },
+	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
 	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
 };
 

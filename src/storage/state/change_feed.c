@@ -172,7 +172,7 @@ public_value(struct arena *arena, struct value row)
 
 	row_target_read(row, &object);
 	if (value_defined(value_get(row, value_string_c("desired"))))
-		row = ROW_REWRITE(arena, row, target,
+		row = ROW_REWRITE(arena, row, target, .restore = VALUE_NIL,
 		    .size = row_size_value(row_target_size(&object)),
 		    .takeover = value_get(object.status, value_string_c("takeover")));
 	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,

@@ -89,6 +89,7 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_START_ROLLOUT] = STATE_ENTRY_ROLLOUT,
 	[STATE_TURN_ROLLOUT] = STATE_ENTRY_ROLLOUT,
 	[STATE_NOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT,
+	[STATE_SET_REGION] = STATE_ENTRY_ROLLOUT_VERDICTS,
 	[STATE_APPROVE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
 	[STATE_PROMOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
 };
@@ -622,7 +623,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
 		return state_name_check(common->region, "region", true, diag);
 	case STATE_DELETE_REGION: case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT:
-	case STATE_START_ROLLOUT: /* rollouts are per region */
+	case STATE_SET_REGION: case STATE_START_ROLLOUT: /* rollouts are per region */
 		return state_name_check(common->region, "region", false, diag);
 	case STATE_DELETE_AGENT:
 		return state_name_check(common->agent, "agent id", false, diag);

@@ -201,6 +201,7 @@ apply_delete_region(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_delete_region args;
+	struct store_key key;
 	enum err e;
 
 	args_delete_region_read(c->args, &args);
@@ -214,5 +215,7 @@ apply_delete_region(struct apply *a, const struct state_command *c,
 		return e;
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region));
-	return OK;
+	key = key_from_text(args.region);
+	e = store_delete(a->txn, STORE_REGION, &key, a->diag);
+	return e == ERR_NOTFOUND ? OK : e;
 }

@@ -203,8 +203,8 @@ struct undone_change {
 	const char *reason; /* for the decision history; part of the state hash */
 };
 /* Makes the next tick return the targets that have shrunk since the change to their
- * earlier size. Stores some of these sizes by key, or null, in `ret_sizes` unless
- * that is NULL. It writes, and returns only fatal errors. */
+ * earlier size, and probe the open circuits. Stores some of the sizes by key, or null,
+ * in `ret_sizes` unless that is NULL. It writes, and returns only fatal errors. */
 MUST_CHECK enum err capacity_restore(struct apply *a,
     const struct undone_change *change, struct value *ret_sizes);
 /* Aborts the rollout, or rolls a watched version back. */
@@ -263,7 +263,7 @@ command_fn apply_put_data, apply_delete_data, apply_pull_data;
 command_fn apply_note_pull;
 command_fn apply_pull_bundle, apply_stop_bundle, apply_note_bundle;
 command_fn apply_start_rollout, apply_turn_rollout, apply_note_rollout;
-command_fn apply_approve_rollout;
+command_fn apply_approve_rollout, apply_set_region;
 command_fn apply_decide, apply_register_agent;
 command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
 command_fn apply_lease_target, apply_done_target;
@@ -329,7 +329,7 @@ MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
 
 /* Backups */
 
-enum { BACKUP_TABLES = 12 };
+enum { BACKUP_TABLES = 13 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
 
 struct backup_row {

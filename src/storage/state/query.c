@@ -20,6 +20,7 @@ static const struct {
 	[STATE_TABLE_KEY] = { STORE_KEY, "key", true },
 	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
 	[STATE_TABLE_REVOCATION] = { STORE_REVOCATION, "revocation of", true },
+	[STATE_TABLE_REGION] = { STORE_REGION, "setting of region", true },
 	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
 	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
 };
@@ -81,6 +82,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_ACTIVE:
 	case STATE_TABLE_AGENT:
 	case STATE_TABLE_TOKEN:
+	case STATE_TABLE_REGION:
 	case STATE_TABLE_PULL:
 		*ret = key_from_text(text);
 		return OK;

@@ -501,7 +501,7 @@ replace(struct restore *r)
 	} old[] = {
 		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
-		{ STORE_GRANT, NULL }, { STORE_KEY, NULL },
+		{ STORE_GRANT, NULL }, { STORE_KEY, NULL }, { STORE_REGION, NULL },
 		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },
 		{ STORE_FORECAST, NULL },
 	};

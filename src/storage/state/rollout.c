@@ -643,3 +643,38 @@ apply_note_rollout(struct apply *a, const struct state_command *c,
 	    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
 		.comparison = args.comparison, .canary = args.canary));
 }
+
+/* Any setting also discards the rules that the region kept from earlier bundles. */
+enum err
+apply_set_region(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct value staging = value_bool(false);
+	struct args_set_region args;
+	struct row_active active;
+	struct store_key key;
+	enum err e;
+
+	args_set_region_read(c->args, &args);
+	if (str_eq_c(args.mode, "on"))
+		staging = args.rules.tag == VALUE_OBJECT ? args.rules : value_object_from(NULL, 0);
+	else if (!str_eq_c(args.mode, "off") && !str_eq_c(args.mode, "bundle"))
+		return err_set(a->diag, ERR_INVAL, "staging: expected on, off or bundle");
+	else if (value_defined(args.rules))
+		return err_set(a->diag, ERR_INVAL, "rollout rules need --staging on");
+	e = active_get_own(a, args.region, &active);
+	if (e == OK)
+		e = stream_ensure(a, args.region);
+	active.staging = VALUE_NIL;
+	if (e == OK && active.known)
+		e = active_put(a, &active, VALUE_UNDEF);
+	if (e != OK)
+		return e;
+	key = key_from_text(args.region);
+	a->changed = true;
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
+	    .revision = wire_u64(a->arena, a->revision));
+	e = str_eq_c(args.mode, "bundle") ? store_delete(a->txn, STORE_REGION, &key, a->diag) :
+	    row_put(a->txn, STORE_REGION, &key, ROW_WRITE(a->arena, active,
+		.region = value_string(args.region), .staging = staging), a->diag);
+	return e == ERR_NOTFOUND ? OK : e;
+}

@@ -383,6 +383,7 @@ enum state_table {
 	STATE_TABLE_KEY, /* by "region/name" */
 	STATE_TABLE_TOKEN, /* by the key of its agent */
 	STATE_TABLE_REVOCATION, /* by subject */
+	STATE_TABLE_REGION, /* by region; active rows with only `staging`: rules, or false */
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
 };

@@ -134,7 +134,7 @@ old_format_dump_is_restored(void **state)
 	UNUSED(state);
 	fill(one, 9, 30, 'a');
 	dump_of(one, &dump);
-	for (int i = STORE__COUNT - 1; i > STORE_DATA; i--)
+	for (int i = STORE_AUDIT_INDEX; i > STORE_DATA; i--)
 		dump.len -= 1 + strlen(store_table_name((enum store_table)i)) +
 		    8;
 	put_number(&dump, STAMP, 4, 1);

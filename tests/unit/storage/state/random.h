@@ -118,12 +118,27 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	static const char *const courses[] = { "going", "waiting", "stopped" };
 	struct value active = row_of(f, STATE_TABLE_ACTIVE, region);
 	struct value rollout = wire_get(active, "rollout");
+	const char *own = region[0] == '*' ? "eu" : region;
+	struct row_rollout row;
+	size_t to = rng_below(rng, 3);
 
+	row_rollout_read(rollout, &row);
+	if (kind == STATE_SET_REGION)
+		return json(f, "{\"region\":\"%s\",\"mode\":\"%s\"}", own,
+		    (const char *[]){ "on", "off", "bundle" }[to]);
+	if (kind == STATE_APPROVE_ROLLOUT || kind == STATE_PROMOTE_ROLLOUT)
+		return json(f, "{\"region\":\"%s\",\"note\":\"n\"}", own);
+	if (kind == STATE_TURN_ROLLOUT && rng_below(rng, 2))
+		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,\"text\":\"t\","
+		    "\"activation\":%llu,\"step\":\"%s\",\"verdict\":\"%s\"}", region,
+		    courses[to], to == 0 ? "true" : "false", (unsigned long long)row.activation,
+		    row_enum_name(ROW_ENUM_step, (int)row.step),
+		    row_enum_name(ROW_ENUM_verdict, ROW_VERDICT_PASSED + (int)to));
 	if (kind == STATE_START_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"version\":%d,"
-		    "\"release\":{\"shadow_s\":%d,\"canary_percent\":50}}",
-		    region[0] == '*' ? "eu" : region,
-		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2));
+		    "\"release\":{\"shadow_s\":%d,\"canary_percent\":50}%s}", own,
+		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
+		    to == 0 ? "" : ",\"judged\":true,\"staging\":{}");
 	if (kind == STATE_TURN_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,"
 		    "\"note\":\"n\"}", region, courses[rng_below(rng, 3)],
@@ -219,7 +234,8 @@ random_activation(struct fixture *f, struct rng *rng,
     enum state_command_kind kind, const char *region)
 {
 	if (kind == STATE_ROLLBACK)
-		return json(f, "{\"region\":\"%s\"}", region);
+		return json(f, "{\"region\":\"%s\"%s}", region,
+		    rng_below(rng, 2) ? ",\"restore\":true" : "");
 	return json(f, "{\"region\":\"%s\",\"version\":%d}", region,
 	    1 + (int)rng_below(rng, 5));
 }
@@ -325,6 +341,7 @@ random_command(struct fixture *f, struct rng *rng)
 		args = random_pull(f, rng, kind, region);
 		break;
 	case STATE_START_ROLLOUT: case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
+	case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT: case STATE_SET_REGION:
 		args = random_rollout(f, rng, kind, region);
 		break;
 	case STATE_DECIDE:
@@ -332,8 +349,7 @@ random_command(struct fixture *f, struct rng *rng)
 	case STATE_REGISTER_AGENT:
 		args = random_agent(f, rng);
 		break;
-	case STATE_LEASE_TARGET:
-	case STATE_DONE_TARGET:
+	case STATE_LEASE_TARGET: case STATE_DONE_TARGET:
 		args = random_lease(f, rng, kind, target);
 		break;
 	case STATE_DELETE_AGENT: case STATE_DELETE_REGION:

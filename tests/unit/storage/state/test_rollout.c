@@ -338,6 +338,168 @@ push_with_rules_starts_rollout(void **state)
 	assert_false(active(f).rollout.known);
 }
 
+#define PASSED "\"to\":\"going\",\"next\":true,\"verdict\":\"passed\""
+#define FAILED "\"to\":\"stopped\",\"verdict\":\"failed\",\"text\":\"errors\""
+#define INCONCLUSIVE "\"to\":\"waiting\",\"verdict\":\"inconclusive\",\"text\":\"idle\""
+
+/* Brings version 2 to a canary step on WEB, which it shrinks from 9 to 4. */
+static void
+begin_canary(struct fixture *f)
+{
+	for (int i = 0; i < 2; i++)
+		does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"%s\",\"spec\":"
+		    "{\"min\":1,\"max\":20,\"replicas\":9}}", i == 0 ? WEB : API));
+	begin_test_rollout(f, "{" NO_REPLAY "}");
+	assert_int_equal(leader_set_phase(f, "shadow", PASSED ",\"canary\":[\"" WEB "\"]"), OK);
+	assert_true(decision_applies(f, WEB, 2, active(f).rollout.activation));
+	assert_false(decision_applies(f, API, 2, active(f).rollout.activation));
+}
+
+static uint64_t
+restored_size(struct fixture *f, const char *key)
+{
+	return wire_u64_or(wire_get(row_of(f, STATE_TABLE_TARGET, key), "restore"), "replicas", 0);
+}
+
+static enum err
+overrule(struct fixture *f, enum state_command_kind kind, int version)
+{
+	return apply(f, kind, json(f, "{\"region\":\"eu\",\"version\":%d,\"note\":\"sale\"}",
+	    version))->code;
+}
+
+static void
+failed_canary_restores_only_its_targets(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_canary(f);
+	assert_true(decision_applies(f, API, 1, active(f).activation));
+	assert_int_equal(leader_set_phase(f, "canary", FAILED), OK);
+	assert_int_equal(restored_size(f, WEB), 9);
+	assert_int_equal(restored_size(f, API), 0);
+	assert_int_equal(wire_u64_or(active(f).rollout.restored, WEB, 0), 9);
+}
+
+static void
+restore_respects_an_override(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_canary(f);
+	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" WEB "\",\"replicas\":2}"));
+	assert_int_equal(leader_set_phase(f, "canary", FAILED), OK);
+	assert_int_equal(restored_size(f, WEB), 0);
+}
+
+static void
+failed_watch_reactivates_the_baseline(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_canary(f);
+	assert_int_equal(leader_set_phase(f, "canary", PASSED), OK);
+	assert_true(decision_applies(f, API, 2, active(f).activation));
+	for (int i = 0; i < STATE_VERSIONS_MAX + 2; i++)
+		push(f, "eu", 'c', false);
+	assert_int_equal(overrule(f, STATE_DELETE_BUNDLE, 1), ERR_REFUSED);
+	assert_int_equal(leader_set_phase(f, "all", FAILED), OK);
+	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
+	assert_true(active(f).rollout.rolled_back);
+	assert_int_equal(restored_size(f, WEB), 9);
+	assert_int_equal(restored_size(f, API), 9);
+	assert_int_equal(leader_set_phase(f, "all", FAILED), ERR_CONFLICT);
+	assert_int_equal(overrule(f, STATE_PROMOTE_ROLLOUT, 2), ERR_REFUSED);
+	/* An abort only acknowledges the rollback. */
+	assert_false(active(f).rollout.aborted);
+	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, OK);
+	assert_true(active(f).rollout.aborted);
+	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
+}
+
+static void
+passed_watch_ends(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_canary(f);
+	assert_int_equal(overrule(f, STATE_PROMOTE_ROLLOUT, 2), OK);
+	assert_int_equal(leader_set_phase(f, "all", PASSED), OK);
+	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
+	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_NOTFOUND);
+}
+
+static void
+approval_repeats_a_failed_step_and_skips_an_inconclusive_one(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_canary(f);
+	assert_int_equal(leader_set_phase(f, "canary", FAILED), OK);
+	assert_int_equal(overrule(f, STATE_APPROVE_ROLLOUT, 1), ERR_CONFLICT);
+	assert_int_equal(overrule(f, STATE_APPROVE_ROLLOUT, 2), OK);
+	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
+	assert_int_equal(leader_set_phase(f, "canary", INCONCLUSIVE), OK);
+	assert_int_equal(overrule(f, STATE_APPROVE_ROLLOUT, 2), OK);
+	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
+}
+
+static void
+old_entries_neither_watch_nor_restore(void **state)
+{
+	struct fixture *f = *state;
+
+	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" WEB "\",\"spec\":"
+	    "{\"min\":1,\"max\":20,\"replicas\":9}}"));
+	begin_test_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0}");
+	assert_int_equal(leader_set_phase(f, "canary", "\"to\":\"going\",\"next\":true"), OK);
+	assert_int_equal(active(f).rollout.watch_until, 0);
+	assert_false(value_defined(wire_get(active(f).rollout.raw, "verdict")));
+	assert_true(decision_applies(f, WEB, 2, active(f).activation));
+	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
+	assert_int_equal(restored_size(f, WEB), 0);
+}
+
+static void
+large_evidence_does_not_block_a_rollback(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_test_rollout(f, "{}");
+	for (int i = ROW_STEP_REPLAY; i <= ROW_STEP_ALL; i++) {
+		const char *step = row_enum_name(ROW_ENUM_step, i);
+		struct value args = json(f, "{\"region\":\"eu\",\"activation\":%llu,"
+		    "\"step\":\"%s\"}", (unsigned long long)active(f).rollout.activation, step);
+
+		does(f, STATE_NOTE_ROLLOUT, value_object_with(f->arena, args,
+		    value_string_c("compared"), ROW_WRITE(f->arena, rollout_comparison,
+			.summary = value_string_c(arena_printf(f->arena, "%23000d", i)))));
+		assert_int_equal(leader_set_phase(f, step,
+		    i == ROW_STEP_ALL ? FAILED : PASSED), OK);
+	}
+	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
+}
+
+static void
+rollback_ends_the_open_period(void **state)
+{
+	struct fixture *f = *state;
+	const char *key = "eu/shop/circuit/db";
+	int64_t later = f->now + 3600 * NS_PER_S;
+
+	does(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\"%s\",\"spec\":{}}", key));
+	push(f, "eu", 'a', true);
+	push(f, "eu", 'b', true);
+	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"circuit\",\"key\":\"%s\","
+	    "\"revision\":%llu,\"activation\":%llu,\"version\":2,\"tick\":%lld,"
+	    "\"circuit\":{\"state\":\"open\",\"open_until\":%lld}}]}", key,
+	    (unsigned long long)number_of(f, STATE_TABLE_CIRCUIT, key, "revision"),
+	    (unsigned long long)active(f).activation, (long long)f->now, (long long)later));
+	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
+	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\",\"restore\":true}"));
+	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);
+}
+
 int
 main(void)
 {
@@ -353,6 +515,14 @@ main(void)
 		T(pause_keeps_step),
 		T(comparison_is_saved_with_its_step),
 		T(push_with_rules_starts_rollout),
+		T(failed_canary_restores_only_its_targets),
+		T(restore_respects_an_override),
+		T(failed_watch_reactivates_the_baseline),
+		T(passed_watch_ends),
+		T(approval_repeats_a_failed_step_and_skips_an_inconclusive_one),
+		T(old_entries_neither_watch_nor_restore),
+		T(large_evidence_does_not_block_a_rollback),
+		T(rollback_ends_the_open_period),
 	};
 #undef T
 

@@ -1,0 +1,122 @@
+"""Tests a region's staging setting, the attempts to get around it, and the capacity that a
+rollback restores. Each test has its own region.
+"""
+import json
+
+import pytest
+from conftest import running_fleet
+from fleet import OK, REFUSED, wait_until, write
+
+RULES = {"replay_s": 0, "shadow_s": 3600}
+
+
+@pytest.fixture(scope="module")
+def fleet():
+    with running_fleet(1, "--scaling-interval", "1000") as started:
+        yield started
+
+
+class Region:
+    """A region with one target of 12 replicas."""
+
+    def __init__(self, fleet, folder, name):
+        self.fleet, self.folder, self.name = fleet, str(folder), name
+        self.key = f"{name}/shop/deployment/web"
+        fleet.regent_json("target", "put", self.key, "-", "--create-region",
+                          stdin="min: 1\nmax: 20\nreplicas: 12\n")
+
+    def run(self, *args, code=OK):
+        result = self.fleet.any().regent(*args, "--region", self.name)
+        assert result.code == code, result
+        return result
+
+    def push(self, *flags, code=OK, **settings):
+        """Pushes a policy that never adds replicas. Without metrics, it removes none."""
+        write(self.folder, "scaling.rego", "package scaling\ndesired_replicas := 1\n")
+        write(self.folder, "data.json", json.dumps({"regent": settings}))
+        return self.run("bundle", "push", self.folder, *flags, code=code)
+
+    def set(self, *flags):
+        self.fleet.regent_json("region", "set", self.name, "--staging", *flags)
+
+    def promote(self):
+        self.run("rollout", "promote", "--reason", "intended")
+
+    def rollout(self):
+        return self.fleet.regent_json("rollout", "status", "--region", self.name)[0]
+
+    def wait_for(self, replicas):
+        wait_until(lambda: self.fleet.regent_json("target", "show", self.key)["desired"] ==
+                   replicas, 60, f"the target has {replicas} replicas")
+
+
+def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
+    region = Region(fleet, tmp_path, "kept")
+    region.push()
+    region.push(release=RULES)
+    region.run("bundle", "rollback")
+    weak = {"replay_s": 0, "shadow_s": 0, "canary_s": 0, "least_percent": 0}
+    for settings in ({}, {"release": weak}, {}):
+        assert "stay in force" in region.push(**settings).err
+        rollout = region.rollout()
+        assert rollout["step"] == "shadow" and 0 not in (
+            rollout["release"].get("canary_s"), rollout["release"].get("least_percent"))
+        region.promote()
+    assert "ends the watch of version 5" in region.run("bundle", "activate", "--version", "1").err
+    assert region.rollout()["active"] == 5
+    assert "ends the watch of version 5" in json.dumps(fleet.regent_json("audit", "list"))
+    region.push("--canary", "0s", code=REFUSED)
+    assert "requires staging" in region.run("bundle", "delete", code=REFUSED).err
+    region.set("bundle")
+    assert "activation" in region.push("-o", "json").out
+
+
+@pytest.mark.parametrize("name, baseline", [("first", "built-in policy"),
+                                            ("follower", "default bundle")])
+def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path, name, baseline):
+    region = Region(fleet, tmp_path, name)
+    region.set("on", "--replay", "0s", "--shadow", "1h")
+    assert "weakens" in region.push("--shadow", "1m", code=REFUSED).err
+    push_default = ("bundle", "push", region.folder, "--region", "*")
+    assert "requires staging" in fleet.any().regent(*push_default).err
+    if name == "follower":
+        fleet.regent_json(*push_default, "--approve", "intended")
+    assert baseline in region.push("--shadow", "2h").err
+    rollout = region.rollout()
+    assert (rollout["active"], rollout["version"], rollout["release"]["shadow_s"]) == (1, 2, 7200)
+
+
+@pytest.mark.parametrize("name, undo", [("plain", "bundle rollback"), ("watched", "rollout abort")])
+def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
+    region = Region(fleet, tmp_path, name)
+    region.push()
+    if name == "watched":
+        region.set("on", "--replay", "0s")
+    region.push(targets={"*": {"max": 2}})
+    if name == "watched":
+        region.promote()
+    region.wait_for(2)
+    region.run(*undo.split())
+    region.wait_for(12)
+    wait_until(lambda: "restore 12 (version 2 was rolled back)" in
+               fleet.any().regent("history", "target", region.key, "-o", "json").out, 60,
+               "the history says why")
+    assert fleet.regent_json("replay", "--exact")["differ"] == 0
+
+
+def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):
+    def setting():
+        return next((row["staging"], row.get("release"))
+                    for row in fleet.regent_json("region", "list") if row["region"] == "empty")
+
+    command = ("region", "set", "empty", "--create-region", "--staging")
+    assert fleet.any().regent(*command, "on", "-f", "-", stdin="shadows: 1").code == REFUSED
+    fleet.regent_json(*command, "on", "-f", "-", "--watch", "1m", stdin="min_calls: 7")
+    assert '"min_calls": 7' in json.dumps(fleet.regent_json("audit", "list"))
+    backup = str(tmp_path / "backup")
+    fleet.regent_json("backup", backup)
+    fleet.regent_json("region", "delete", "empty")
+    Region(fleet, tmp_path, "empty")
+    assert setting() == ("bundle", None)
+    fleet.regent_json("restore", backup, "--yes")
+    assert setting() == ("on", {"min_calls": 7, "watch_s": 60})
