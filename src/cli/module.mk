@@ -171,7 +171,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration proxies retries
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
-	errors feed hook input limits manifest metrics scenarios settings sources target
+	errors feed hook input limits manifest metrics rollout-analysis scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/docs/concepts.md src/docs/glossary.md \
