@@ -26,6 +26,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/server_internal.h \
 	src/controller/bundles/documents.c \
 	src/controller/bundles/dry_run.c \
+	src/controller/bundles/dry_run_findings.c \
+	src/controller/bundles/dry_run_findings.h \
 	src/controller/bundles/dry_run.h \
 	src/controller/bundles/internal.h \
 	src/controller/bundles/poller.c \

@@ -86,6 +86,8 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/command.c \
 	src/storage/state/command.def \
 	src/storage/state/data.c \
+	src/storage/state/data_history.c \
+	src/storage/state/data_history.h \
 	src/storage/state/decisions.c \
 	src/storage/state/delete.c \
 	src/storage/state/internal.h \

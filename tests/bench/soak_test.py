@@ -183,7 +183,7 @@ class SoakTest:
         self.run_command("bundle", "push", folder, "--region", "eu", "--note", note, "--yes")
 
     def capacity(self, calls):
-        self.run_command("data", "put", "capacity", "-", "--region", "eu",
+        self.run_command("data", "put", "capacity", "-", "--region", "eu", "--approve", "soak",
                          stdin=json.dumps({"calls": calls}))
 
     def begin(self):

@@ -83,7 +83,7 @@ PUBLIC_HEADERS = {
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h",
                  "decision/breaker/trip.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
-                "storage/state/args.h", "storage/state/spec.def",
+                "storage/state/args.h", "storage/state/spec.def", "storage/state/data_history.h",
                 "storage/state/region_quota.h", "storage/history/history.h"],
 }
 

@@ -92,7 +92,7 @@ def test_regional_document_overrides_global_one(fleet, tmp_path):
                "d2 uses the global document")
     wait_until(lambda: desired(fleet, "d3/shop/deployment/web") == 9, 30,
                "d3 uses its own document")
-    fleet.regent_json("data", "delete", "sizes")
+    fleet.regent_json("data", "delete", "sizes", "--approve", "cleanup")
 
 
 def rest(fleet, path, method="GET", body=None):

@@ -52,7 +52,8 @@ READS = {
     "board history": [{}, {"begin": 1}],
     "board objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],
     "bundle show": [{}, {"version": 1}],
-    "data show": [{"path": "shop/doc"}],
+    "data show": [{"path": "shop/doc"}, {"path": "shop/doc", "version": 1}],
+    "data history": [{"path": "shop/doc"}],
     "explain": [{}, {"at": 2**32}],
     "history": [{"whole": True, "minutes": True}],
     "history named": [{"version": 1}, {"digest": DIGEST}],
@@ -74,7 +75,8 @@ REGION_WRITES = {
     **dict.fromkeys(("bundle push", "bundle dry-run", "bundle rollback", "bundle pull stop",
                      "rollout pause", "rollout resume", "rollout abort", "region delete"), {}),
     **dict.fromkeys(("bundle activate", "bundle delete", "rollout start"), {"version": 1}),
-    **dict.fromkeys(("data put", "data delete"), {"path": "shop/doc"}),
+    **dict.fromkeys(("data put", "data delete", "data dry-run", "data rollback", "data approve",
+                     "data reject"), {"path": "shop/doc"}),
     "bundle pull": PULL,
     "data pull": {"path": "shop/doc", **PULL},
     "key put": {"name": "ci", "alg": "RS256", "pem": PEM},
@@ -426,7 +428,8 @@ def test_client_id_of_another_user_returns_no_cached_result(fleet, attacker):
 
 def test_writes_change_nothing_foreign(attacker):
     bundle = archive(POLICY)
-    bodies = {"bundle push": bundle, "bundle dry-run": bundle, "data put": b"1"}
+    bodies = {"bundle push": bundle, "bundle dry-run": bundle, "data put": b"1",
+              "data dry-run": b"1"}
     for cmd, extra in WRITES.items():
         for args in selectors(attacker, cmd):
             allowed = may_write(attacker, cmd, args)

@@ -21,6 +21,7 @@ print_dry_run(struct value value)
 		{ "OBJECT", "key", false },
 		{ "CURRENT", "now", false },
 		{ "CANDIDATE", "then", false },
+		{ "FINDING", "finding", false },
 		{ NULL, NULL, false },
 	};
 	struct buf out = { 0 };
@@ -39,6 +40,8 @@ print_dry_run(struct value value)
 		    "%" PRIu64 " targets and circuits evaluated, %" PRIu64
 		    " skipped at the time limit\n",
 		    result.evaluated, result.skipped);
+	if (result.reason.len != 0)
+		buf_printf(&out, "Dry run verdict: " STR_FMT "\n", STR_ARG(result.verdict));
 	if (result.error.len != 0)
 		buf_printf(&out, "Dry run skipped: " STR_FMT "\n",
 		    STR_ARG(result.error));

@@ -2,17 +2,18 @@
  * data.external. */
 #include <stdio.h>
 
-#include "cli/client/client.h"
+#include "cli/admin/confirm.h"
 
 enum { DOCUMENT_BYTES_MAX = 1 << 20 };
 
 struct data_options {
 	struct client_options client;
-	const char *region, *note;
-	uint64_t limit;
+	struct confirm_options confirm;
+	const char *region, *note, *approve;
+	uint64_t limit, version;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t every_ns;
-	bool new_region;
+	bool new_region, purge;
 };
 
 #define AT(field) offsetof(struct data_options, field)
@@ -23,17 +24,38 @@ struct data_options {
 #define OPTION_NOTE \
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
 	    "Record a reason in the audit log", NULL }
+#define OPTION_VERSION(help) { "version", 0, OPTION_NUMBER, AT(version), "N", help, NULL }
+#define CHANGE_OPTIONS \
+	CLIENT_OPTIONS, OPTION_REGION, OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, \
+	CONFIRM_OPTIONS(struct data_options, confirm), \
+	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL, \
+	    "Show the effect on decisions, and change nothing", NULL }, \
+	{ "approve", 0, OPTION_TEXT, AT(approve), "REASON", \
+	    "Apply the change even if it would be held", NULL }
 
 static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N",
 	    "Show at most N rows (default all)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
-static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option history_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	CLIENT_OPTION_STALE, { 0 } };
-static const struct option note_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_VERSION("Show this version (default: the active one)"), CLIENT_OPTION_STALE, { 0 } };
+static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_VERSION("Return to this version (default: the previous one)"),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
-static const struct option put_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+static const struct option approve_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_VERSION("Fail unless this version is the held one"),
+	OPTION_IF_REVISION(AT(if_revision)),
+	{ "reason", 0, OPTION_TEXT, AT(note), "TEXT",
+	    "Record why the change is intended (required)", NULL }, { 0 } };
+static const struct option reject_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_VERSION("Fail unless this version is the held one"),
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+static const struct option delete_table[] = { CHANGE_OPTIONS,
+	{ "purge", 0, OPTION_FLAG, AT(purge), NULL,
+	    "Also remove all versions, which cannot be undone", NULL }, { 0 } };
+static const struct option put_table[] = { CHANGE_OPTIONS,
 	OPTION_NEW_REGION(AT(new_region)), { 0 } };
 static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)),
@@ -45,6 +67,7 @@ static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct data_options defaults = {
 	.every_ns = 300 * NS_PER_S,
 	.if_revision = UINT64_MAX,
+	.confirm.change = UINT64_MAX,
 };
 
 /* Returns the request arguments from the flags and PATH, merged with `extra`. */
@@ -55,6 +78,10 @@ request_args(const struct call *call, struct value extra)
 	struct value args = wire_object(call->arena, (struct wire_field[]){
 	    { "region", wire_text_c(options->region) },
 	    { "note", wire_text_c(options->note) },
+	    { "approve", wire_text_c(options->approve) },
+	    { "purge", options->purge ? value_bool(true) : VALUE_UNDEF },
+	    { "version", options->version == 0 ? VALUE_UNDEF :
+		wire_u64(call->arena, options->version) },
 	    { "new_region", options->new_region ? value_bool(true) :
 		VALUE_UNDEF },
 	    { "if_revision", options->if_revision == UINT64_MAX ? VALUE_UNDEF :
@@ -78,6 +105,20 @@ call_and_print(const struct call *call, const char *cmd, struct value extra,
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;
+}
+
+/* Sends a put or deletion. The hold takes the place of a prompt. */
+static enum exit_code
+call_change(const struct call *call, const char *cmd, struct value extra, struct str body)
+{
+	const struct data_options *options = call->options;
+	struct confirm_options confirm = options->confirm;
+
+	if (options->approve != NULL && options->approve[0] == '\0')
+		return command_usage(call->command, "--approve needs a reason");
+	confirm.yes = true;
+	return confirm_and_call(&confirm, &options->client, call->arena,
+	    confirm.dry_run ? "data dry-run" : cmd, request_args(call, extra), body);
 }
 
 /* Detects a Rego reference given as PATH. It would be stored as a single path
@@ -110,7 +151,7 @@ run_data_put(const struct call *call)
 	code = client_read_file(call->arena, file, DOCUMENT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
 		return code;
-	return call_and_print(call, "data put", wire_object(call->arena,
+	return call_change(call, "data put", wire_object(call->arena,
 	    (struct wire_field[]){
 		{ "from", value_string_c(is_stdin ? "(standard input)" :
 		    file) },
@@ -140,7 +181,57 @@ run_data_show(const struct call *call)
 static enum exit_code
 run_data_delete(const struct call *call)
 {
-	return call_and_print(call, "data delete", VALUE_UNDEF, STR(""));
+	const struct data_options *options = call->options;
+
+	return call_change(call, "data delete", wire_object(call->arena, (struct wire_field[]){
+	    { "deletion", options->confirm.dry_run ? value_bool(true) : VALUE_UNDEF },
+	    { NULL, VALUE_UNDEF } }), STR(""));
+}
+
+static enum exit_code
+run_data_rollback(const struct call *call)
+{
+	return call_and_print(call, "data rollback", VALUE_UNDEF, STR(""));
+}
+
+static enum exit_code
+run_data_approve(const struct call *call)
+{
+	const struct data_options *options = call->options;
+
+	if (options->note == NULL || options->note[0] == '\0')
+		return command_usage(call->command, "--reason is required");
+	return call_and_print(call, "data approve", VALUE_UNDEF, STR(""));
+}
+
+static enum exit_code
+run_data_reject(const struct call *call)
+{
+	return call_and_print(call, "data reject", VALUE_UNDEF, STR(""));
+}
+
+static enum exit_code
+run_data_history(const struct call *call)
+{
+	static const struct show_column columns[] = {
+		{ "VERSION", "version", false },
+		{ "STATUS", "status", false },
+		{ "CHANGE", "change", false },
+		{ "BYTES", "size", false },
+		{ "USER", "by", false },
+		{ "TIME", "time", true },
+		{ "NOTE", "note", false },
+		{ "APPROVAL", "approval", false },
+		{ NULL, NULL, false },
+	};
+	const struct data_options *options = call->options;
+	struct value rows;
+	enum exit_code code = client_call(&options->client, call->arena, "data history",
+	    request_args(call, VALUE_UNDEF), STR(""), &rows);
+
+	if (code == EXIT_OK)
+		show_rows(&options->client, rows, columns);
+	return code;
 }
 
 static enum exit_code
@@ -149,6 +240,8 @@ run_data_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
 		{ "PATH", "path", false },
+		{ "VERSION", "version", false },
+		{ "HELD", "held.version", false },
 		{ "REVISION", "revision", false },
 		{ "BYTES", "size", false },
 		{ "USER", "by", false },
@@ -177,7 +270,11 @@ run_data_list(const struct call *call)
 	"a shared one at the same path. The tests of the active bundles run " \
 	"against a document before it is stored. If a test fails or the " \
 	"document conflicts with a rule, the document is rejected and the " \
-	"previous one is kept."
+	"previous one is kept. " ABOUT_HOLD
+#define ABOUT_HOLD \
+	"A dry run compares the decisions before and after the change. A change that would " \
+	"collapse a target, open a circuit or break an evaluation is held, even with --yes: " \
+	"it is stored without effect until data approve, and the command fails."
 
 #define DATA(ident, words, arguments_, n, summary_, about_, table) \
 	const struct command command_##ident = { \
@@ -206,4 +303,16 @@ DATA(data_list, "data list", "", 0, "List data documents", NULL, list_table);
 DATA(data_show, "data show", "PATH", 1, "Show a data document", NULL, show_table);
 DATA(data_delete, "data delete", "PATH", 1, "Delete a data document",
     "The path becomes undefined for policies. If a policy's result is then "
-    "undefined, the previous decision stays in effect.", note_table);
+    "undefined, the previous decision stays in effect. data rollback undoes a deletion. "
+    ABOUT_HOLD, delete_table);
+DATA(data_history, "data history", "PATH", 1, "List the versions of a data document", NULL,
+    history_table);
+DATA(data_rollback, "data rollback", "PATH", 1, "Return to an earlier version of a data document",
+    "A rollback takes effect at once, without tests or a dry run, and also undoes a deletion. "
+    "It restores the capacity that was removed since the last change. For a polled document, "
+    "it stays in force until the URL serves new content.", rollback_table);
+DATA(data_approve, "data approve", "PATH", 1, "Activate the held version of a data document",
+    "--version is required if another held version was dropped in the last day, unless you "
+    "submitted this one yourself.", approve_table);
+DATA(data_reject, "data reject", "PATH", 1, "Drop the held version of a data document",
+    "Polled content is not submitted again until it changes.", reject_table);

@@ -3,15 +3,31 @@
  *
  * A document is rejected, and the previous one kept, if it makes a test of an
  * active bundle fail or conflicts with its rules. A bundle's tests thus act as
- * the schema of its documents. Deletion is always allowed: the policy then sees
- * no data, and an undefined result keeps the last decision. */
+ * the schema of its documents. A put or deletion that does not pass the dry run is
+ * stored as a held version, which has no effect until it is approved. */
 #include <stdio.h>
 
+#include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/bundles/validate.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
 #include "rego/tool.h"
+
+#define DOCUMENT_ARGS(FIELD) \
+	FIELD(path, STR, OPTIONAL, "document path below data.external") \
+	FIELD(version, U64, OPTIONAL, "version to show") \
+	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
+	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD##_AS(stop_on_difference, "careful", BOOL, OPTIONAL, "stop if the dry run differs") \
+	FIELD##_AS(max_change_percent, "change", U64, NO_DEFAULT, "tolerated change, in percent") \
+	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
+	FIELD(deletion, BOOL, OPTIONAL, "the dry run is that of a deletion") \
+	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
+	FIELD(purge, BOOL, OPTIONAL, "a deletion also removes the versions") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
+	FIELD(from, STR, OPTIONAL, "origin of the content")
+RPC_ARGS(document_args, DOCUMENT_ARGS)
 
 struct submission {
 	struct bundle_service *service;
@@ -23,6 +39,9 @@ struct submission {
 	struct buf json; /* canonical form, as stored */
 	char sha256[SHA256_HEX_SIZE];
 	bool unchanged; /* equals the stored document */
+	struct document_args args; /* of the request, if there is one */
+	struct value queried; /* latest Prometheus results */
+	struct dry_run_result dry_run;
 };
 
 /* Validation, on a worker */
@@ -99,48 +118,14 @@ parse_document(struct submission *submission, struct value *ret)
 	return true;
 }
 
-/* Returns `object` with `value` set at `path`. */
-static struct value
-set_at_path(struct arena *arena, struct value object, struct str path,
-    struct value value)
-{
-	ptrdiff_t slash = str_find(path, STR("/"), 0);
-	struct str name = slash < 0 ? path : str_from(path.p, (size_t)slash);
-	struct value inner = value_get(object, value_string(name));
-
-	if (slash >= 0)
-		value = set_at_path(arena, inner.tag == VALUE_OBJECT ? inner :
-		    value_object_from(NULL, 0), str_from(path.p + slash + 1,
-		    path.len - (size_t)slash - 1), value);
-	return value_object_with(arena, object, value_string(name), value);
-}
-
 /* The validation of one document against all regions that would see it. */
 struct region_check {
 	struct submission *submission;
 	struct state_view *view; /* NULL while tests run */
 	struct arena *arena;
-	struct value value; /* the document */
+	struct data_change change;
 	VEC(const char *) done; /* pairs of bundle and data digests already validated */
 };
-
-/* Returns true if the region has its own document at the path, which shadows
- * this one. */
-static bool
-is_shadowed(struct region_check *check, struct str region)
-{
-	const struct document *d = &check->submission->document;
-	struct row_document regional;
-	struct value row = VALUE_UNDEF;
-	const char *key = arena_printf(check->arena, STR_FMT "/" STR_FMT,
-	    STR_ARG(region), STR_ARG(d->path));
-
-	if (str_eq(region, d->region) || state_get(check->view,
-	    STATE_TABLE_DATA, str_from_c(key), check->arena, &row, NULL) != OK)
-		return false;
-	row_document_read(row, &regional);
-	return regional.sha256.len != 0;
-}
 
 static bool
 mark_validated(struct region_check *check, struct str sha256, const char *digest)
@@ -155,46 +140,56 @@ mark_validated(struct region_check *check, struct str sha256, const char *digest
 	return false;
 }
 
+/* Runs the tests of one stored bundle. `label` describes it in an error. */
 static enum err
-validate_for_region(struct region_check *check, struct str region,
-    struct diag *diag)
+validate_with_bundle(struct region_check *check, struct str sha256, struct value external,
+    const char *label, struct diag *diag)
 {
 	struct submission *submission = check->submission;
-	char digest[SHA256_HEX_SIZE];
-	struct value row, external;
-	struct row_active active;
 	struct buf archive = { 0 };
 	uint64_t size;
-	enum err e;
-
-	if (is_shadowed(check, region))
-		return OK;
-	e = state_active(check->view, region, check->arena, &row, diag);
-	if (e != OK)
-		return e == ERR_NOTFOUND ? OK : e; /* no bundle is active */
-	e = state_external(check->view, region, check->arena, &external, digest,
+	enum err e = state_bundle_read(check->view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size,
 	    diag);
-	row_active_read(row, &active);
-	if (e != OK || mark_validated(check, active.sha256, digest))
-		return e;
-	e = state_bundle_read(check->view, active.sha256, 0, STATE_BUNDLE_MAX,
-	    &archive, &size, diag);
+
 	/* An open view can block the writes of all regions, and tests take long. */
 	state_view_close(check->view);
 	check->view = NULL;
 	if (e == OK)
-		validate_bundle(&submission->validation, buf_str(&archive),
-		    set_at_path(check->arena, external, submission->document.path,
-		    check->value));
+		validate_bundle(&submission->validation, buf_str(&archive), external);
 	buf_fini(&archive);
 	if (e != OK)
 		return e;
 	if (submission->validation.code != OK)
-		buf_printf(&submission->validation.error,
-		    "\n(bundle version %llu, active in "
-		    "region " STR_FMT ", with this document)",
-		    (unsigned long long)active.version, STR_ARG(region));
+		buf_printf(&submission->validation.error, "\n(%s, with this document)", label);
 	return replica_open_view(submission->service->replica, &check->view, diag);
+}
+
+static enum err
+validate_for_region(struct region_check *check, struct str region,
+    struct diag *diag)
+{
+	char digest[SHA256_HEX_SIZE];
+	struct value row, external;
+	struct row_active active;
+	enum err e = state_active(check->view, region, check->arena, &row, diag);
+
+	if (e == OK)
+		e = state_external_after(check->view, region, &check->change, check->arena,
+		    &external, diag);
+	if (e != OK)
+		return e == ERR_NOTFOUND ? OK : e; /* No bundle would see the document. */
+	e = state_external(check->view, region, check->arena, NULL, digest, diag);
+	row_active_read(row, &active);
+	if (e == OK && !mark_validated(check, active.sha256, digest))
+		e = validate_with_bundle(check, active.sha256, external, arena_printf(check->arena,
+		    "bundle version %llu, active in region " STR_FMT,
+		    (unsigned long long)active.version, STR_ARG(region)), diag);
+	if (e != OK || check->submission->validation.code != OK ||
+	    !state_rollout_in_progress(&active.rollout))
+		return e;
+	return validate_with_bundle(check, active.rollout.sha256, external,
+	    arena_printf(check->arena, "bundle version %llu, being rolled out in region " STR_FMT,
+	    (unsigned long long)active.rollout.version, STR_ARG(region)), diag);
 }
 
 static enum err
@@ -214,25 +209,55 @@ validate_for_regions(struct region_check *check, struct diag *diag)
 	return e;
 }
 
+static struct str
+document_key(struct arena *arena, struct str region, struct str path)
+{
+	return str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(region), STR_ARG(path)));
+}
+
+static void
+run_dry_run(struct submission *submission, const struct data_change *change, struct value row)
+{
+	const struct document *d = &submission->document;
+	struct data_history history;
+
+	data_history_read(row, &history);
+	submission->dry_run = dry_run(&(struct dry_run_options){ .service = submission->service,
+	    .region = d->region, .document = change, .peaks = history.peaks,
+	    .percent = submission->args.max_change_percent, .queried = submission->queried,
+	    .request = d->request }, submission->arena);
+	submission->unchanged = submission->dry_run.verdict == ROW_VERDICT_INCONCLUSIVE &&
+	    d->undecided != NULL && strcmp(d->undecided, submission->sha256) == 0;
+}
+
 static void
 validate_job(void *data)
 {
 	struct submission *submission = data;
-	struct region_check check = { .submission = submission };
+	const struct document *d = &submission->document;
+	struct region_check check = { .submission = submission,
+		.change = { d->region, d->path, VALUE_UNDEF } };
+	struct value history = VALUE_UNDEF;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (!parse_document(submission, &check.value) || submission->unchanged)
+	if (!d->deletion &&
+	    (!parse_document(submission, &check.change.value) || submission->unchanged))
 		return;
 	e = replica_open_view(submission->service->replica, &check.view, &diag);
 	if (e == OK) {
 		check.arena = arena_new();
-		e = validate_for_regions(&check, &diag);
+		IGNORE_RESULT(state_get(check.view, STATE_TABLE_DATA_HISTORY,
+		    document_key(check.arena, d->region, d->path), submission->arena, &history,
+		    NULL));
+		e = d->deletion ? OK : validate_for_regions(&check, &diag);
 		arena_free(check.arena);
 		state_view_close(check.view);
 	}
 	if (e != OK)
 		validation_fail(&submission->validation, e, "%s", diag.text);
+	if (submission->validation.code == OK)
+		run_dry_run(submission, &check.change, history);
 }
 
 /* Commit, on the event loop */
@@ -249,70 +274,138 @@ finish(struct submission *submission, enum err code, const char *text,
 }
 
 static void
-finish_with_result(struct submission *submission, enum err e,
-    const struct state_result *result)
+finish_with_findings(struct submission *submission, struct value result, uint64_t revision)
 {
-	if (e == OK && result->code == OK)
-		finish(submission, OK, "", result->value, result->revision);
-	else if (e == OK)
-		finish(submission, result->code, result->text, VALUE_UNDEF, 0);
-	else
-		finish(submission, e, err_text(e), VALUE_UNDEF, 0);
+	if (value_defined(submission->dry_run.findings))
+		result = value_object_with(submission->arena, result, value_string_c("trial"),
+		    submission->dry_run.findings);
+	finish(submission, OK, "", result, revision);
+}
+
+/* A hold is an error for a client, so that no script mistakes it for a success. */
+static void
+finish_held(struct submission *submission, const struct held_change *held)
+{
+	const struct document *d = &submission->document;
+	const char *args = arena_printf(submission->arena, STR_FMT " --region '" STR_FMT
+	    "' --version %llu", STR_ARG(d->path), STR_ARG(d->region),
+	    (unsigned long long)held->version);
+
+	log_warn("held document change: region=" STR_FMT " path=" STR_FMT " reason=" STR_FMT,
+	    STR_ARG(d->region), STR_ARG(d->path), STR_ARG(held->reason));
+	finish(submission, d->pull != 0 ? OK : ERR_REFUSED, arena_printf(submission->arena,
+	    "the change is held and has no effect yet: " STR_FMT "\n"
+	    "To apply it:  regent data approve %s --reason TEXT\n"
+	    "To drop it:   regent data reject %s", STR_ARG(held->reason), args, args),
+	    VALUE_UNDEF, 0);
 }
 
 static void
 on_committed(enum err e, const struct state_result *result, void *data)
 {
-	finish_with_result(data, e, result);
+	struct row_document row;
+	struct held_change held;
+
+	row_document_read(e == OK ? result->value : VALUE_UNDEF, &row);
+	held_change_read(row.held, &held);
+	if (e != OK)
+		finish(data, e, err_text(e), VALUE_UNDEF, 0);
+	else if (result->code != OK)
+		finish(data, result->code, result->text, VALUE_UNDEF, 0);
+	else if (held.version != 0)
+		finish_held(data, &held);
+	else
+		finish_with_findings(data, result->value, result->revision);
+}
+
+static bool
+must_hold(const struct submission *submission)
+{
+	return submission->dry_run.verdict != ROW_VERDICT_PASSED &&
+	    submission->args.approve.len == 0;
+}
+
+/* Builds a data_review. */
+static struct value
+review_value(const struct submission *submission)
+{
+	const struct dry_run_result *result = &submission->dry_run;
+
+	return wire_object(submission->arena, (struct wire_field[]){
+	    { "held", must_hold(submission) ? value_string(result->reason) : VALUE_UNDEF },
+	    { "inconclusive", result->verdict == ROW_VERDICT_INCONCLUSIVE ? value_bool(true) :
+		VALUE_UNDEF },
+	    { "approval", row_text(submission->args.approve) },
+	    { "peaks", result->verdict == ROW_VERDICT_PASSED ? result->peaks : VALUE_UNDEF },
+	    { "purge", submission->args.purge ? value_bool(true) : VALUE_UNDEF },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static void
+propose(struct submission *submission)
+{
+	const struct document *d = &submission->document;
+	struct replica *replica = submission->service->replica;
+	bool versioned = replica_members_support(replica, STATE_ENTRY_ROLLOUT_VERDICTS);
+	struct state_command command = { .kind = d->deletion ? STATE_DELETE_DATA : STATE_PUT_DATA,
+		.rbac_enforced = d->rbac_enforced,
+		.principal = d->principal, .client = d->client, .seq = d->seq };
+	struct diag diag = { 0 };
+	enum err e;
+
+	command.args = wire_object(submission->arena, ARGS_FIELDS(put_data,
+	    .region = value_string(d->region),
+	    .path = value_string(d->path),
+	    .sha256 = d->deletion ? VALUE_UNDEF : value_string_c(submission->sha256),
+	    .size = d->deletion ? VALUE_UNDEF : wire_u64(submission->arena, submission->json.len),
+	    .if_revision = d->if_revision,
+	    .note = d->note,
+	    .from = d->pull == 0 && !d->deletion ? value_string_c(d->from) : VALUE_UNDEF,
+	    .source_revision = d->pull == 0 ? VALUE_UNDEF : wire_u64(submission->arena, d->pull),
+	    .review = versioned ? review_value(submission) : VALUE_UNDEF));
+	/* Older members cannot hold a change, and a held deletion would not purge. */
+	if (must_hold(submission) && (!versioned || submission->args.purge))
+		e = err_set(&diag, ERR_REFUSED, "the change needs --approve REASON: " STR_FMT,
+		    STR_ARG(submission->dry_run.reason));
+	else
+		e = replica_submit(replica, &command, on_committed, submission, &diag);
+	if (e != OK)
+		finish(submission, e, diag.text, VALUE_UNDEF, 0);
 }
 
 static void
 on_uploaded(enum err e, const struct state_result *result, void *data)
 {
-	struct submission *submission = data;
-	const struct document *d = &submission->document;
-	struct state_command command = { .kind = STATE_PUT_DATA,
-		.rbac_enforced = d->rbac_enforced,
-		.principal = d->principal, .client = d->client, .seq = d->seq };
-	struct diag diag = { 0 };
-
-	if (e != OK || result->code != OK) {
-		finish_with_result(submission, e, result);
-		return;
-	}
-	command.args = wire_object(submission->arena, ARGS_FIELDS(put_data,
-	    .region = value_string(d->region),
-	    .path = value_string(d->path),
-	    .sha256 = value_string_c(submission->sha256),
-	    .size = wire_u64(submission->arena, submission->json.len),
-	    .if_revision = d->if_revision,
-	    .note = d->note,
-	    .from = d->pull == 0 ? value_string_c(d->from) : VALUE_UNDEF,
-	    .source_revision = d->pull == 0 ? VALUE_UNDEF :
-		wire_u64(submission->arena, d->pull)));
-	e = replica_submit(submission->service->replica, &command, on_committed,
-	    submission, &diag);
-	if (e != OK)
-		finish(submission, e, diag.text, VALUE_UNDEF, 0);
+	if (e != OK || result->code != OK)
+		on_committed(e, result, data);
+	else
+		propose(data);
 }
 
 static void
 on_validated(void *data)
 {
 	struct submission *submission = data;
+	const struct document *d = &submission->document;
 
 	if (submission->validation.code != OK)
 		finish(submission, submission->validation.code,
 		    buf_cstr(&submission->validation.error), VALUE_UNDEF, 0);
 	else if (submission->unchanged)
 		finish(submission, OK, "", VALUE_UNDEF, 0);
+	else if (submission->args.dry_run ||
+	    (submission->args.stop_on_difference && value_defined(submission->dry_run.findings)))
+		finish_with_findings(submission, wire_object(submission->arena,
+		    (struct wire_field[]){ { "valid", value_bool(true) },
+			{ "stored", value_bool(false) },
+			{ "sha256", row_text(str_from_c(submission->sha256)) },
+			{ NULL, VALUE_UNDEF } }), 0);
+	else if (d->deletion)
+		propose(submission);
 	else
-		blob_upload_start(submission->service->replica,
-		    submission->arena, submission->document.principal,
-		    &(struct blob_range){
-			submission->sha256, buf_str(&submission->json), 0,
-			submission->document.region },
-		    on_uploaded, submission);
+		blob_upload_start(submission->service->replica, submission->arena, d->principal,
+		    &(struct blob_range){ submission->sha256, buf_str(&submission->json), 0,
+			d->region }, on_uploaded, submission);
 }
 
 static struct str
@@ -347,6 +440,10 @@ document_submit(struct bundle_service *service, const struct document *document,
 	d->from = arena_strdup(arena, document->from);
 	if (document->sha256 != NULL)
 		d->sha256 = arena_strdup(arena, document->sha256);
+	if (document->undecided != NULL)
+		d->undecided = arena_strdup(arena, document->undecided);
+	document_args_read(d->request == NULL ? VALUE_UNDEF : d->request->args, &submission->args);
+	IGNORE_RESULT(prometheus_latest(service->prometheus, arena, &submission->queried));
 	if (net_pool_submit_for(service->rt->background_pool, d->region, validate_job,
 		on_validated, submission) == OK)
 		return OK;
@@ -357,15 +454,6 @@ document_submit(struct bundle_service *service, const struct document *document,
 }
 
 /* Commands */
-
-#define DOCUMENT_ARGS(FIELD) \
-	FIELD(path, STR, OPTIONAL, "document path below data.external") \
-	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
-	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
-	    "allow an unknown region") \
-	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
-	FIELD(from, STR, OPTIONAL, "origin of the content")
-RPC_ARGS(document_args, DOCUMENT_ARGS)
 
 static void
 on_submitted(enum err code, const char *text, struct value result,
@@ -386,9 +474,9 @@ region_or_default(const struct request *request)
 	    STR("*");
 }
 
-/* Handles "data put". The request body is the document. */
+/* Submits the request's body as the document, or a deletion. */
 static void
-run_data_put(struct request *request)
+submit_request(struct request *request, bool deletion)
 {
 	const struct document_args args = get_document_args(request);
 	struct str from = args.from.p != NULL ? args.from :
@@ -401,6 +489,8 @@ run_data_put(struct request *request)
 		.client = request->client,
 		.seq = request->seq,
 		.text = request->body,
+		.deletion = deletion,
+		.request = request,
 		.note = wire_text(args.note),
 		.if_revision = args.if_revision,
 		.from = arena_strndup(request->arena, from.p, from.len),
@@ -411,7 +501,7 @@ run_data_put(struct request *request)
 	e = state_name_check(document.region, "region", true, &diag);
 	if (e == OK)
 		e = state_path_check(document.path, &diag);
-	if (e == OK)
+	if (e == OK && !deletion)
 		e = typo_check_region(request, document.region, &diag);
 	if (e != OK)
 		request_fail_diag(request, &diag);
@@ -421,13 +511,102 @@ run_data_put(struct request *request)
 		    " is full: try again later", STR_ARG(document.region));
 }
 
+static void
+run_data_put(struct request *request)
+{
+	submit_request(request, false);
+}
+
+static void
+run_data_delete(struct request *request)
+{
+	submit_request(request, true);
+}
+
+/* A dry run is a separate command, because an older controller would ignore the argument. */
+static void
+run_data_dry_run(struct request *request)
+{
+	request->args = value_object_with(request->arena, request->args,
+	    value_string_c("dry_run"), value_bool(true));
+	submit_request(request, get_document_args(request).deletion);
+}
+
+/* Lists the document's versions, newest first. */
+static enum err
+list_versions(struct request *request, struct state_view *view, struct value *ret,
+    struct diag *diag)
+{
+	struct arena *arena = request->arena;
+	struct data_history history;
+	struct value row, *items;
+	enum err e = state_data_history(view, document_key(arena, region_or_default(request),
+	    get_document_args(request).path), arena, &row, diag);
+
+	if (e != OK)
+		return e;
+	data_history_read(row, &history);
+	items = arena_array(arena, history.versions.len, sizeof(*items));
+	for (uint32_t i = 0; i < history.versions.len; i++) {
+		struct data_version version;
+
+		row = history.versions.items[history.versions.len - 1 - i];
+		data_version_read(row, &version);
+		if (version.version == history.version)
+			row = value_object_with(arena, row, value_string_c("status"),
+			    value_string_c("active"));
+		items[i] = value_object_with(arena, row, value_string_c("change"), value_string_c(
+		    version.sha256.len == 0 ? "delete" : version.polled ? "poll" : "put"));
+	}
+	*ret = value_array(items, history.versions.len);
+	return OK;
+}
+
+static void
+run_data_history(struct request *request)
+{
+	struct state_view *view = request_view(request);
+	struct value versions = VALUE_UNDEF;
+	struct diag diag = { 0 };
+	enum err e;
+
+	if (view == NULL)
+		return;
+	e = list_versions(request, view, &versions, &diag);
+	state_view_close(view);
+	on_submitted(e, diag.text, versions, 0, request);
+}
+
+/* Gets the document's row, or the requested version. */
+static enum err
+get_shown(struct request *request, struct state_view *view, struct value *ret, struct diag *diag)
+{
+	const struct document_args args = get_document_args(request);
+	struct value versions;
+	enum err e;
+
+	if (args.version == 0)
+		return state_get(view, STATE_TABLE_DATA, document_key(request->arena,
+		    region_or_default(request), args.path), request->arena, ret, diag);
+	e = list_versions(request, view, &versions, diag);
+	for (uint32_t i = 0; e == OK && i < versions.len; i++) {
+		struct data_version version;
+
+		data_version_read(versions.items[i], &version);
+		if (version.version == args.version) {
+			*ret = versions.items[i];
+			return OK;
+		}
+	}
+	return e != OK ? e : err_set(diag, ERR_NOTFOUND, "document " STR_FMT " has no version "
+	    "%llu: see `regent data history`", STR_ARG(args.path),
+	    (unsigned long long)args.version);
+}
+
 /* Handles "data show": responds with the row and the document. */
 static void
 run_data_show(struct request *request)
 {
-	struct str region = region_or_default(request);
-	const char *key = arena_printf(request->arena, STR_FMT "/" STR_FMT,
-	    STR_ARG(region), STR_ARG(get_document_args(request).path));
 	struct row_document document;
 	struct value row = VALUE_UNDEF, value;
 	struct buf json = { 0 };
@@ -436,8 +615,7 @@ run_data_show(struct request *request)
 	enum err e = replica_open_view(request->replica, &view, &diag);
 
 	if (e == OK) {
-		e = state_get(view, STATE_TABLE_DATA, str_from_c(key),
-		    request->arena, &row, &diag);
+		e = get_shown(request, view, &row, &diag);
 		row_document_read(row, &document);
 		if (e == OK && document.sha256.len != 0)
 			e = state_data_read(view, row, &json, &diag);
@@ -458,6 +636,12 @@ run_data_show(struct request *request)
 const struct rpc_command document_commands[] = {
 	{ "data put", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_data_put, document_args_specs },
+	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_data_delete, document_args_specs },
+	{ "data dry-run", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_data_dry_run, document_args_specs },
+	{ "data history", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	    run_data_history, document_args_specs },
 	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_data_show, document_args_specs },
 	{ NULL },

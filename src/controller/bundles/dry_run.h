@@ -1,24 +1,35 @@
-/* Dry run of a candidate bundle against live input, before it is activated. */
+/* Dry run of a bundle or a document change against live input, before it takes effect. */
 #pragma once
 
-#include "controller/windows/windows.h"
+#include "controller/bundles/service.h"
 #include "opa/bundle/bundle.h"
+#include "storage/state/data_history.h"
 
 struct dry_run_options {
-	const struct runtime *rt;
-	const struct replica *replica;
-	struct windows *windows;
-	struct str region; /* that the bundle is for, or "*" */
+	const struct bundle_service *service;
+	struct str region; /* that the change is for, or "*" */
+	/* The change is either a bundle with the digest of its archive, or a document. */
 	const struct bundle *bundle;
-	const char *sha256; /* of the archive */
-	unsigned percent; /* report changes larger than this */
-	unsigned ms; /* time limit */
+	const char *sha256;
+	const struct data_change *document;
+	struct value peaks; /* from the document's previous dry run, or undefined */
+	uint64_t percent; /* report changes larger than this; UINT64_MAX = default */
+	struct request *request; /* gives the deadline and receives notes; may be NULL */
 	/* The latest Prometheus results, in the format of pipeline_tick.queried. */
 	struct value queried;
 };
 
-/* Compares the bundle with the active one for every affected target and
- * circuit. Returns a wire_dry_run object in `arena`, or undefined if there is
- * nothing to report. Blocks; call on a worker. */
-struct value bundle_dry_run(const struct dry_run_options *options,
-    struct arena *arena);
+struct dry_run_result {
+	/* Failed if the change would collapse a target, open a circuit or break an
+	 * evaluation. Inconclusive if that cannot be ruled out now. */
+	enum row_verdict verdict;
+	struct str reason; /* empty if it passed */
+	struct value findings; /* a wire_dry_run, or undefined if there is nothing to report */
+	/* The sizes that targets had before this and other recent changes shrank them, or
+	 * undefined. They expose a collapse in several steps. */
+	struct value peaks;
+};
+
+/* Compares the decisions before and after the change for every affected target and
+ * circuit. The result is allocated in `arena`. Blocks; call on a worker. */
+struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);

@@ -31,12 +31,16 @@ struct document {
 	struct value note; /* or undefined */
 	struct value if_revision; /* precondition, or undefined */
 	const char *from; /* origin, used in error messages */
-	const char *sha256; /* of the stored document, or NULL */
+	const char *sha256; /* of content that needs no commit, or NULL */
+	const char *undecided; /* digest of content that is held for lack of evidence, or NULL */
 	uint64_t pull; /* revision of the polled source, or 0 */
+	bool deletion; /* `text` is not used */
+	/* Supplies further options and the deadline until `done` is called; may be NULL. */
+	struct request *request;
 };
 
 /* Validates a document against every active bundle that would see it, and
- * commits it unless it is unchanged. Call on the leader. Copies `document`. If
- * the result is OK, `done` is called once; the only error is ERR_BUSY. */
+ * commits it as active or held, unless it is unchanged. Call on the leader. Copies
+ * `document`. If the result is OK, `done` is called once; the only error is ERR_BUSY. */
 MUST_CHECK enum err document_submit(struct bundle_service *service,
     const struct document *document, document_done_fn *done, void *data);

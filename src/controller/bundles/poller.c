@@ -11,6 +11,7 @@
 #include "controller/bundles/poller.h"
 
 #include "base/resource_limits.h"
+#include "storage/state/data_history.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -221,6 +222,8 @@ static void
 submit_document(struct source *source, const struct row_document *row)
 {
 	struct arena *arena = arena_new();
+	struct str fetched = data_fetched_sha256(row);
+	struct held_change held;
 	struct document document = {
 		.region = row->region,
 		.path = row->path,
@@ -228,10 +231,16 @@ submit_document(struct source *source, const struct row_document *row)
 		.text = buf_str(&source->body),
 		.note = VALUE_UNDEF,
 		.from = arena_strndup(arena, row->path.p, row->path.len),
-		.sha256 = arena_strndup(arena, row->sha256.p, row->sha256.len),
+		.sha256 = arena_strndup(arena, fetched.p, fetched.len),
 		.pull = source->revision,
 	};
 
+	/* Content that is held for lack of evidence is checked again at each poll. */
+	held_change_read(row->held, &held);
+	if (held.retry) {
+		document.undecided = document.sha256;
+		document.sha256 = NULL;
+	}
 	if (document_submit(source->poller->service, &document, on_submitted,
 		source) != OK)
 		on_submitted(ERR_BUSY, "the validation queue is full",
@@ -595,12 +604,36 @@ clear_verdicts(struct source_poller *poller)
 	}
 }
 
+/* Only the leader reports held changes, so that each raises one alert. */
+static void
+count_held_changes(const struct source_poller *poller, struct arena *arena)
+{
+	struct metrics *metrics = poller->rt->metrics;
+	struct value rows = value_array(NULL, 0);
+	struct state_view *view;
+
+	if (replica_open_view(poller->replica, &view, NULL) != OK)
+		return;
+	IGNORE_RESULT(state_held_changes(view, arena, &rows, NULL));
+	state_view_close(view);
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_document row;
+		const char *region;
+
+		row_document_read(rows.items[i], &row);
+		region = arena_strndup(arena, row.region.p, row.region.len);
+		metric_set(metrics, METRIC_CHANGES_HELD, region, NULL,
+		    metric_value(metrics, METRIC_CHANGES_HELD, region, NULL) + 1);
+	}
+}
+
 static void
 on_timer(void *data)
 {
 	struct source_poller *poller = data;
 	struct arena *arena;
 
+	metric_clear(poller->rt->metrics, METRIC_CHANGES_HELD);
 	if (!cluster_is_leader(replica_cluster(poller->replica)))
 		clear_verdicts(poller);
 	if (poller->rt->stopping ||
@@ -608,6 +641,7 @@ on_timer(void *data)
 		return;
 	arena = arena_new();
 	start_due(poller, arena);
+	count_held_changes(poller, arena);
 	arena_free(arena);
 }
 

@@ -5,6 +5,7 @@
  *
  * Activation includes a dry run on live input. Its findings are advisory,
  * unless the client set `careful`: then they are returned and nothing changes.
+ * No user sees the findings for a polled bundle, so a harmful one is held unless it is staged.
  * A rollback only has its signature verified (reactivate.c). */
 #include <stdio.h>
 
@@ -15,11 +16,6 @@
 #include "controller/bundles/validate.h"
 #include "controller/replica/blob_upload.h"
 #include "controller/rpc/typo_check.h"
-
-enum {
-	CHANGE_PERCENT = 50, /* default threshold of the dry run */
-	DRY_RUN_MS_MAX = 10000,
-};
 
 struct push {
 	struct bundle_service *service;
@@ -32,7 +28,7 @@ struct push {
 	struct validation validation;
 	struct value files; /* file names, for display */
 	struct value queried; /* latest Prometheus results */
-	struct value findings; /* result of the dry run, or undefined */
+	struct dry_run_result dry_run;
 	bool in_steps; /* roll out in steps even without rollout rules */
 	struct staging_plan plan;
 	char baseline_sha256[SHA256_HEX_SIZE];
@@ -136,28 +132,21 @@ push_plan(struct push *push, const struct bundle *bundle)
 		validation_fail_diag(&push->validation, &diag);
 }
 
-/* Runs the dry run in at most half of the client's remaining time. */
 static void
 run_dry_run(struct push *push, const struct bundle *bundle)
 {
 	struct request *request = push->request;
 	const struct dry_run_options options = {
-		.rt = push->service->rt,
-		.replica = request->replica,
-		.windows = push->service->windows,
+		.service = push->service,
 		.region = request->routing.region,
 		.bundle = bundle,
 		.sha256 = push->sha256,
-		.percent = push->args.max_change_percent == UINT64_MAX ?
-		    CHANGE_PERCENT :
-		    (unsigned)MIN(push->args.max_change_percent,
-			(uint64_t)INT32_MAX),
-		.ms = MIN((request_remaining_ms(request) + 1) / 2,
-		    (unsigned)DRY_RUN_MS_MAX),
+		.percent = push->args.max_change_percent,
+		.request = request,
 		.queried = push->queried,
 	};
 
-	push->findings = bundle_dry_run(&options, request->arena);
+	push->dry_run = dry_run(&options, request->arena);
 }
 
 static void
@@ -259,8 +248,8 @@ fail_proposal(struct push *push, enum err e, const struct state_result *result)
 static struct value
 with_findings(const struct push *push, struct value result)
 {
-	return !value_defined(push->findings) ? result : value_object_with(
-	    push->request->arena, result, value_string_c("trial"), push->findings);
+	return !value_defined(push->dry_run.findings) ? result : value_object_with(
+	    push->request->arena, result, value_string_c("trial"), push->dry_run.findings);
 }
 
 /* Responds with the findings and returns true if the client wants to confirm
@@ -268,11 +257,19 @@ with_findings(const struct push *push, struct value result)
 static bool
 needs_confirmation(const struct push *push)
 {
-	if (!push->args.stop_on_difference || !value_defined(push->findings))
+	if (!push->args.stop_on_difference || !value_defined(push->dry_run.findings))
 		return false;
 	request_done(push->request, with_findings(push,
 	    value_object_from(NULL, 0)), 0);
 	return true;
+}
+
+/* Returns true for a polled bundle that must not be activated at once. */
+static bool
+must_hold(const struct push *push)
+{
+	return push->source_revision != 0 && !value_defined(push->plan.rules) &&
+	    push->dry_run.verdict > ROW_VERDICT_PASSED;
 }
 
 static void
@@ -286,6 +283,10 @@ on_committed(enum err e, const struct state_result *result, void *data)
 		request_add_note(push->request, "version %llu is being rolled "
 		    "out in steps: see `regent rollout status`",
 		    (unsigned long long)done.version);
+	else if (done.activation != 0 && push->dry_run.verdict == ROW_VERDICT_FAILED)
+		request_add_note(push->request, "this version is active although its dry run "
+		    "failed: undo it with `regent bundle rollback`, and stage later ones with "
+		    "`regent region set REGION --staging on`");
 	if (e != OK || result->code != OK)
 		fail_proposal(push, e, result);
 	else
@@ -406,7 +407,9 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .if_revision = push->args.if_revision,
 	    .note = wire_text(push->args.note),
 	    .from = wire_text(push->args.from),
-	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE),
+	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
+	    .review = !must_hold(push) ? VALUE_UNDEF : wire_object(arena, (struct wire_field[]){
+		{ "held", value_string(push->dry_run.reason) }, { NULL, VALUE_UNDEF } }),
 	    .rules = push->plan.rules,
 	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
@@ -441,6 +444,10 @@ finish_early(struct push *push)
 		validation_fail(&push->validation, ERR_REFUSED,
 		    "a member runs an older "
 		    "version that does not support rollouts: upgrade it first");
+	/* The next poll tries again. */
+	if (must_hold(push) && push->dry_run.verdict == ROW_VERDICT_INCONCLUSIVE)
+		validation_fail(&push->validation, ERR_BUSY, STR_FMT,
+		    STR_ARG(push->dry_run.reason));
 	if (push->validation.code == OK)
 		return finish_dry_run(push) || needs_confirmation(push);
 	log_info("rejected bundle: user=" STR_FMT " error=%s",
@@ -502,7 +509,7 @@ push_start(struct bundle_service *service, struct request *request,
 		push->args.version = 0; /* The state machine numbers a new version. */
 	push->source_revision = source_revision;
 	push->bytes = request->body;
-	push->findings = push->plan.rules = VALUE_UNDEF;
+	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &push->queried));

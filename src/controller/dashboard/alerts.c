@@ -3,6 +3,7 @@
  * command to run next. */
 #include "controller/dashboard/internal.h"
 #include "controller/runtime/region_limits.h"
+#include "storage/state/data_history.h"
 
 enum { MEMBER_TIMEOUT_MS = 5000 }; /* silence until a member counts as down */
 enum { REGION_LIMIT_ALERT_S = 120 }; /* after the last dropped metric */
@@ -337,6 +338,39 @@ add_region_limit_alerts(struct alert_list *alerts, int severity)
 }
 
 static void
+add_held_changes(struct alert_list *alerts)
+{
+	struct arena *arena = alerts->ctx->arena;
+	struct value rows = value_array(NULL, 0);
+
+	IGNORE_RESULT(state_held_changes(alerts->ctx->filter.view, arena, &rows, NULL));
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct alert alert = { .severity = 1, .status = "stuck" };
+		struct row_document row;
+		struct held_change held;
+		unsigned long long version;
+
+		row_document_read(rows.items[i], &row);
+		held_change_read(row.held, &held);
+		if (!region_filter_allows(&alerts->ctx->filter, row.region))
+			continue;
+		version = held.version;
+		alert.since_s = held.time / NS_PER_S;
+		alert.title = arena_printf(arena, "Version %llu of %s" STR_FMT " in region "
+		    STR_FMT " is held", version, row.path.len == 0 ? "the bundle" : "document ",
+		    STR_ARG(row.path), STR_ARG(row.region));
+		alert.text = arena_strndup(arena, held.reason.p, held.reason.len);
+		alert.command = row.path.len == 0 ?
+		    arena_printf(arena, "regent bundle activate --region '" STR_FMT
+			"' --version %llu", STR_ARG(row.region), version) :
+		    arena_printf(arena, "regent data approve " STR_FMT " --region '" STR_FMT
+			"' --version %llu --reason TEXT", STR_ARG(row.path), STR_ARG(row.region),
+			version);
+		alert_add(alerts, &alert);
+	}
+}
+
+static void
 add_override_notice(struct alert_list *alerts, struct value row)
 {
 	struct arena *arena = alerts->ctx->arena;
@@ -467,6 +501,7 @@ collect_alerts(struct alert_list *alerts)
 	for (; i < n && status_alert_severity(list[i]->alert) == 0; i++)
 		add_object_alert(alerts, list[i]);
 	add_member_alerts(alerts);
+	add_held_changes(alerts);
 	add_region_limit_alerts(alerts, 1);
 	for_each_rollout(alerts, add_stopped_rollout);
 	for (; i < n; i++)

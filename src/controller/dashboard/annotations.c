@@ -20,6 +20,8 @@ static const struct {
 	{ STATE_ROLLBACK, "bundle", "rolled back to bundle" },
 	{ STATE_PUT_DATA, "data", "new document" },
 	{ STATE_DELETE_DATA, "data", "document deleted" },
+	{ STATE_APPROVE_DATA, "data", "document approved" },
+	{ STATE_ROLLBACK_DATA, "data", "document rolled back" },
 	{ STATE_PUT_TARGET, "operator", "put" },
 	{ STATE_DELETE_TARGET, "operator", "deleted" },
 	{ STATE_PIN_TARGET, "operator", "pinned" },

@@ -1,5 +1,5 @@
-/* Admin commands that list, delete and poll data documents. The bundle service
- * handles put and show. */
+/* Admin commands that list and poll data documents, and choose among their stored
+ * versions. The bundle service handles the commands that create or read a version. */
 #include "controller/handlers/internal.h"
 
 static void
@@ -9,9 +9,21 @@ run_data_list(struct request *request)
 }
 
 static void
-run_data_delete(struct request *request)
+run_data_rollback(struct request *request)
 {
-	propose_with_default_region(request, STATE_DELETE_DATA);
+	propose_with_default_region(request, STATE_ROLLBACK_DATA);
+}
+
+static void
+run_data_approve(struct request *request)
+{
+	propose_with_default_region(request, STATE_APPROVE_DATA);
+}
+
+static void
+run_data_reject(struct request *request)
+{
+	propose_with_default_region(request, STATE_REJECT_DATA);
 }
 
 static void
@@ -31,7 +43,8 @@ const struct rpc_command data_commands[] = {
 	    run_data_pull, create_args_specs },
 	{ "data list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_data_list, list_args_specs },
-	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_data_delete, NULL },
+	{ "data rollback", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_data_rollback, NULL },
+	{ "data approve", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_approve, NULL },
+	{ "data reject", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_reject, NULL },
 	{ NULL },
 };

@@ -7,6 +7,7 @@
 #include "controller/runtime/credentials.h"
 #include "net/pki/deny_list.h"
 #include "regent/version.h"
+#include "storage/state/data_history.h"
 
 enum { MEMBER_TIMEOUT_MS = 1500 }; /* must fit within the reserve of a ROUTE_LEADER_CHECK command */
 
@@ -162,7 +163,7 @@ static void
 run_status(struct request *request)
 {
 	struct state_list_query some = { .limit = OVERRIDES_LISTED_MAX };
-	struct value active = VALUE_UNDEF, status, failed, conflicts;
+	struct value active = VALUE_UNDEF, status, failed, conflicts, changes;
 	struct state_page overrides;
 	struct state_view *view;
 	struct diag diag = { 0 };
@@ -181,12 +182,17 @@ run_status(struct request *request)
 		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some,
 		    request->arena, &overrides, &diag);
 	if (e == OK)
+		e = state_held_changes(view, request->arena, &changes, &diag);
+	if (e == OK)
 		e = source_list_failures(request, view, &failed, &diag);
 	state_view_close(view);
 	if (e == OK) {
 		status = value_object_with(request->arena, status,
 		    value_string_c("active"),
 		    active);
+		if (changes.len != 0)
+			status = value_object_with(request->arena, status,
+			    value_string_c("changes_held"), changes);
 		if (failed.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("pulls_failed"), failed);

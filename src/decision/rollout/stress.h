@@ -20,6 +20,8 @@ struct stress_subject {
 	/* A target's whole pipeline_result.input at this tick, under either version.
 	 * Without it, the target gets a nominal load. Circuits do not need it. */
 	struct value input;
+	/* Only too few replicas, or opening a healthy circuit, count as worse. */
+	bool only_outages;
 	uint64_t fuel; /* The limit for this object; 0 = STRESS_FUEL. */
 };
 
@@ -28,6 +30,7 @@ struct stress_result {
 	 * tests ran out of fuel or were canceled. Otherwise passed. */
 	enum row_verdict verdict;
 	bool differs; /* The versions decided differently at least once. */
+	bool shrinks; /* The candidate proposed or had fewer replicas at least once. */
 	struct str key;
 	/* Unless passed: the scenario's name, and one line that starts with the
 	 * object's name. Otherwise both are "". */

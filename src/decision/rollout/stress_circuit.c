@@ -322,8 +322,9 @@ stress_circuit(struct stress *s)
 	model_init(&m, s);
 	for (int hour = 0; hour <= STRESS_HOURS; hour += STRESS_HOUR_STRIDE)
 		for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
-			if (hour == 0 || scenarios[i].at_other_hours)
+			if ((hour == 0 || scenarios[i].at_other_hours) &&
+			    (scenarios[i].is_healthy || !s->subject->only_outages))
 				test_scenario(&m, &scenarios[i], hour);
-	if (stress_is_running(s))
+	if (stress_is_running(s) && !s->subject->only_outages)
 		test_recovery(&m);
 }

@@ -504,6 +504,9 @@ compare_with(struct model *m, const struct run *active)
 	run_scenario(m, &candidate);
 	m->stress->result->differs |=
 	    memcmp(active->replicas, candidate.replicas, sizeof(active->replicas)) != 0;
+	m->stress->result->shrinks |= candidate.first_proposal < active->first_proposal;
+	for (int slot = 0; slot < count_slots(active->scenario); slot++)
+		m->stress->result->shrinks |= candidate.replicas[slot] < active->replicas[slot];
 	/* A difference that shows today is left to the live comparison and the canary. */
 	if (!active->responds && !candidate.responds && active->scenario != &other_hours)
 		return;
@@ -512,7 +515,7 @@ compare_with(struct model *m, const struct run *active)
 		int slot = find_harm(m, harm, active, &candidate, least);
 		struct run favored = candidate, reference = *active;
 
-		if (slot < 0)
+		if (slot < 0 || (m->stress->subject->only_outages && harm > SATURATED))
 			continue;
 		favored.severity = harm <= SATURATED ? STRESS_MARGIN : 1 / STRESS_MARGIN;
 		run_scenario(m, &favored);

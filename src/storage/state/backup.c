@@ -5,6 +5,7 @@
  *
  * Decisions, the audit log and the change feed are omitted, because they
  * describe this cluster's own history. The state contains no secrets. */
+#include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 
 enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
@@ -14,7 +15,7 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
-	STORE_PULL, STORE_REVOCATION, STORE_REGION,
+	STORE_PULL, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY,
 };
 
 struct writer {
@@ -342,6 +343,19 @@ verify_document(struct verifier *v, struct value value, struct store_key *ret)
 }
 
 static enum err
+verify_history(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct data_version versions[DATA_VERSIONS_MAX];
+	size_t n = data_versions_read(value, versions);
+	enum err e = verify_document(v, value, ret);
+
+	for (size_t i = 0; e == OK && i < n; i++)
+		if (versions[i].sha256.len != 0)
+			e = require_blob(v, versions[i].sha256, versions[i].size);
+	return e;
+}
+
+static enum err
 verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_grant row;
@@ -474,6 +488,7 @@ static const struct {
 	    NULL },
 	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document,
 	    NULL },
+	[STORE_DATA_HISTORY] = { DATA_HISTORIES_MAX, "document history", verify_history, NULL },
 	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", verify_grant, NULL },
 	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL },
 	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", verify_agent, NULL },

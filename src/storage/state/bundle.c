@@ -421,7 +421,8 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	if (e == OK)
 		e = stream_ensure(a, args.region);
 	if (e == OK && args.source_revision != UINT64_MAX)
-		e = bundle_source_mark_fetched(a, &pull, args.sha256);
+		e = bundle_source_mark_fetched(a, &pull, args.sha256,
+		    MAX(version.version, removed) + 1, args.review);
 	if (e != OK)
 		return e;
 	row = version_row(a, &args, MAX(version.version, removed) + 1);

@@ -5,6 +5,7 @@
  * activation or rollback therefore stays in effect until the URL serves a
  * different bundle, even across leader changes. */
 #include "storage/state/args.h"
+#include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 
 static enum err
@@ -52,10 +53,15 @@ bundle_source_get(struct apply *a, struct str region, uint64_t revision,
 
 enum err
 bundle_source_mark_fetched(struct apply *a, const struct row_document *pull,
-    struct str sha256)
+    struct str sha256, uint64_t version, struct value review)
 {
+	struct data_review result;
+
+	data_review_read(review, &result);
 	return source_put(a, pull->region, ROW_REWRITE(a->arena, pull->raw,
-	    document, .sha256 = value_string(sha256), .error = VALUE_NIL));
+	    document, .sha256 = value_string(sha256), .error = VALUE_NIL,
+	    .held = result.held.len == 0 ? VALUE_NIL :
+		held_change_value(a, version, result.held, false)));
 }
 
 enum err

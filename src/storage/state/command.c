@@ -81,6 +81,9 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_RESTORE] = STATE_ENTRY_RESTORE,
 	[STATE_PUT_REVOCATION] = STATE_ENTRY_SECURITY,
 	[STATE_DELETE_REVOCATION] = STATE_ENTRY_SECURITY,
+	[STATE_ROLLBACK_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
+	[STATE_APPROVE_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
+	[STATE_REJECT_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
 	[STATE_PUT_TOKEN] = STATE_ENTRY_TOKEN,
 	[STATE_USE_TOKEN] = STATE_ENTRY_TOKEN,
 	[STATE_PULL_BUNDLE] = STATE_ENTRY_PULL,
@@ -165,7 +168,7 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (rollout_has_verdict_args(c))
+	if (rollout_has_verdict_args(c) || value_defined(common.review))
 		return STATE_ENTRY_ROLLOUT_VERDICTS;
 	if (has_call_policy(c))
 		return STATE_ENTRY_CALL_POLICY;
@@ -652,8 +655,8 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	case STATE_PULL_DATA:
 	case STATE_PULL_BUNDLE:
 		return check_pull(c, diag);
-	case STATE_DELETE_DATA:
-	case STATE_NOTE_PULL:
+	case STATE_DELETE_DATA: case STATE_NOTE_PULL:
+	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
 		return check_document_path(common->region, common->path, diag);
 	case STATE_DECIDE:
 		return check_rows(c->args, diag);

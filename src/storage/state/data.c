@@ -10,6 +10,7 @@
  * carries the source's revision, so that results from a replaced source are
  * rejected. */
 #include "storage/state/args.h"
+#include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 
 /* The document that a command operates on. */
@@ -31,14 +32,16 @@ document_get(struct apply *a, struct str region, struct str path,
 	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row,
 	    a->diag);
 	row_document_read(ret->row, &ret->current);
+	ret->current.region = region;
+	ret->current.path = path;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-static enum err
-no_document(struct apply *a, const struct document *d)
+enum err
+data_not_found(struct apply *a, struct str region, struct str path)
 {
 	return err_set(a->diag, ERR_NOTFOUND, "there is no document " STR_FMT
-	    " of region " STR_FMT, STR_ARG(d->path), STR_ARG(d->region));
+	    " of region " STR_FMT, STR_ARG(path), STR_ARG(region));
 }
 
 /* Returns true if path `a` is a proper ancestor of path `b`. */
@@ -54,10 +57,9 @@ regions_overlap(struct str a, struct str b)
 	return str_eq(a, b) || str_eq_c(a, "*") || str_eq_c(b, "*");
 }
 
-/* Checks that a new document conflicts with no other path and is within limits.
- * Scans the table, which is small. */
-static enum err
-check_new_document(struct apply *a, struct str region, struct str path)
+/* Scans the table, which is small. */
+enum err
+data_check_new(struct apply *a, struct str region, struct str path)
 {
 	struct store_cursor *cursor;
 	struct str key, bytes;
@@ -118,11 +120,28 @@ document_put(struct apply *a, const struct document *d, struct value row,
 	return e;
 }
 
-/* Publishes a change of the document to agents. */
-static void
-document_changed(struct apply *a, const struct document *d)
+enum err
+data_replace(struct apply *a, const struct row_document *before,
+    const struct row_document *after)
 {
-	feed_record_change(a, d->region, "data", d->path);
+	const struct document d = { .region = before->region, .path = before->path,
+		.key = key_from_pair(before->region, before->path) };
+	struct value result;
+	enum err e = OK;
+
+	if (after->sha256.len != 0 || after->source.known || value_defined(after->held))
+		e = document_put(a, &d, after->raw, &result);
+	else if (before->known)
+		e = store_delete(a->txn, STORE_DATA, &d.key, a->diag);
+	a->changed |= e == OK;
+	if (e != OK || str_eq(before->sha256, after->sha256))
+		return e;
+	if (after->sha256.len != 0)
+		e = blob_ref(a, after->sha256, after->size);
+	if (e == OK && before->sha256.len != 0)
+		e = blob_unref(a, before->sha256);
+	feed_record_change(a, d.region, "data", d.path);
+	return e;
 }
 
 static enum err
@@ -145,8 +164,8 @@ apply_put_data(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_put_data args;
+	struct row_document after;
 	struct document d;
-	struct str old;
 	bool pulled;
 	enum err e;
 
@@ -156,30 +175,25 @@ apply_put_data(struct apply *a, const struct state_command *c,
 	if (e == OK && pulled && args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (e == OK && !value_defined(d.row))
-		e = check_new_document(a, d.region, d.path);
+		e = data_check_new(a, d.region, d.path);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
+	if (e == OK && value_defined(args.review))
+		return data_add_version(a, c, ret);
 	if (e == OK)
 		e = stream_ensure(a, d.region);
 	if (e != OK)
 		return e;
-	e = document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
+	row_document_read(ROW_REWRITE(a->arena, d.row, document,
 	    .sha256 = value_string(args.sha256),
 	    .size = wire_u64(a->arena, args.size),
 	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .note = text_or_none(args.note),
 	    .from = text_or_none(args.from),
 	    .source = pulled ? VALUE_UNDEF : VALUE_NIL,
-	    .error = VALUE_NIL), ret);
-	old = d.current.sha256;
-	if (e != OK || str_eq(old, args.sha256))
-		return e;
-	e = blob_ref(a, args.sha256, args.size);
-	if (e == OK && old.len != 0)
-		e = blob_unref(a, old);
-	if (e == OK)
-		document_changed(a, &d);
-	return e;
+	    .error = VALUE_NIL), &after);
+	*ret = document_result(a, &d);
+	return data_replace(a, &d.current, &after);
 }
 
 enum err
@@ -191,21 +205,15 @@ apply_delete_data(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_data_read(c->args, &args);
+	if (value_defined(args.review))
+		return data_add_version(a, c, ret);
 	e = document_get(a, args.region, args.path, &d);
 	if (e != OK)
 		return e;
 	if (!value_defined(d.row))
-		return no_document(a, &d);
-	e = store_delete(a->txn, STORE_DATA, &d.key, a->diag);
-	if (e == OK && d.current.sha256.len != 0)
-		e = blob_unref(a, d.current.sha256);
-	if (e != OK)
-		return e;
-	if (d.current.sha256.len != 0)
-		document_changed(a, &d);
-	a->changed = true;
+		return data_not_found(a, d.region, d.path);
 	*ret = document_result(a, &d);
-	return OK;
+	return data_replace(a, &d.current, &(struct row_document){ .sha256 = STR("") });
 }
 
 /* An existing document stays until the first fetch succeeds. */
@@ -221,7 +229,7 @@ apply_pull_data(struct apply *a, const struct state_command *c,
 	args_pull_data_read(c->args, &args);
 	e = document_get(a, args.region, args.path, &d);
 	if (e == OK && !value_defined(d.row))
-		e = check_new_document(a, d.region, d.path);
+		e = data_check_new(a, d.region, d.path);
 	if (e != OK)
 		return e;
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
@@ -248,7 +256,7 @@ apply_note_pull(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	if (!value_defined(d.row))
-		return no_document(a, &d);
+		return data_not_found(a, d.region, d.path);
 	if (args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (args.error.p != NULL)
@@ -408,4 +416,35 @@ state_external(struct state_view *view, struct str region, struct arena *arena,
 	if (ret_value != NULL)
 		*ret_value = all;
 	return OK;
+}
+
+enum err
+state_external_after(struct state_view *view, struct str region,
+    const struct data_change *change, struct arena *arena, struct value *ret, struct diag *diag)
+{
+	struct value all = value_object_from(NULL, 0), shared = VALUE_NIL;
+	struct row_document fallback;
+	struct documents rows;
+	enum err e = external_rows(view, region, arena, &rows, diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.n; i++) {
+		const struct row_document *d = &rows.items[i];
+
+		if (!str_eq(d->path, change->path))
+			e = external_add(view, d, arena, &all, diag);
+		else if (str_eq_c(change->region, "*") && !str_eq_c(d->region, "*"))
+			e = ERR_NOTFOUND;
+	}
+	/* Deleting a region's own document uncovers the global one. */
+	if (e == OK && value_defined(change->value))
+		all = value_merge(arena, all, value_nest(arena, change->path, change->value));
+	else if (e == OK && !str_eq_c(change->region, "*"))
+		e = data_public(view->txn, STR("*"), change->path, arena, &shared, diag);
+	row_document_read(shared, &fallback);
+	fallback.path = change->path;
+	if (e == OK && fallback.sha256.len != 0)
+		e = external_add(view, &fallback, arena, &all, diag);
+	if (e == OK)
+		*ret = all;
+	return e;
 }

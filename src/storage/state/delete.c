@@ -211,6 +211,8 @@ apply_delete_region(struct apply *a, const struct state_command *c,
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no region " STR_FMT
 		    ": see `regent region list`", STR_ARG(args.region));
+	if (e == OK)
+		e = data_history_trim(a, args.region, 0);
 	if (e != OK)
 		return e;
 	a->changed = true;

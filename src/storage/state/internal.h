@@ -214,9 +214,10 @@ MUST_CHECK enum err stop_rollout(struct apply *a,
  * `revision`. */
 MUST_CHECK enum err bundle_source_get(struct apply *a, struct str region,
     uint64_t revision, struct row_document *ret);
-/* Records the digest of the bundle fetched from the source, and clears its error. */
+/* Records the digest of the bundle fetched from the source, and clears its error.
+ * If `review` is defined, it marks `version` as held. */
 MUST_CHECK enum err bundle_source_mark_fetched(struct apply *a,
-    const struct row_document *pull, struct str sha256);
+    const struct row_document *pull, struct str sha256, uint64_t version, struct value review);
 /* Deletes the region's bundle source, if any. */
 MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
 /* Gets {sha256, size} of the document that a region sees at `path`, or null. */
@@ -260,7 +261,7 @@ command_fn apply_pin_target, apply_release_target;
 command_fn apply_put_circuit, apply_delete_circuit;
 command_fn apply_force_circuit, apply_release_circuit;
 command_fn apply_put_data, apply_delete_data, apply_pull_data;
-command_fn apply_note_pull;
+command_fn apply_note_pull, apply_rollback_data, apply_resolve_data;
 command_fn apply_pull_bundle, apply_stop_bundle, apply_note_bundle;
 command_fn apply_start_rollout, apply_turn_rollout, apply_note_rollout;
 command_fn apply_approve_rollout, apply_set_region;
@@ -284,6 +285,26 @@ MUST_CHECK enum err override_index_update(struct apply *a,
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
     struct arena *arena, struct value *ret, struct diag *diag);
+
+/* Documents */
+
+/* Returns ERR_NOTFOUND with a message about the document. */
+MUST_CHECK enum err data_not_found(struct apply *a, struct str region, struct str path);
+/* Checks that a new document conflicts with no other path and is within the limits. */
+MUST_CHECK enum err data_check_new(struct apply *a, struct str region, struct str path);
+/* Writes `after` at the region and path of `before`, and publishes new content. A row
+ * without content, source and held version is deleted. */
+MUST_CHECK enum err data_replace(struct apply *a, const struct row_document *before,
+    const struct row_document *after);
+/* Completes a put_data or delete_data that has a review. */
+command_fn data_add_version;
+/* Adds or drops the references of a history row to its blobs. */
+MUST_CHECK enum err data_history_ref(struct apply *a, struct value history, bool add);
+/* Keeps the histories of at most `keep` deleted documents of a region. */
+MUST_CHECK enum err data_history_trim(struct apply *a, struct str region, size_t keep);
+/* Builds a held_change (data_history.h) that starts at this entry. */
+struct value held_change_value(struct apply *a, uint64_t version, struct str reason,
+    bool retry);
 
 /* Revocations */
 
@@ -329,7 +350,7 @@ MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
 
 /* Backups */
 
-enum { BACKUP_TABLES = 13 };
+enum { BACKUP_TABLES = 14 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
 
 struct backup_row {

@@ -63,6 +63,9 @@ command_subject(struct apply *a, const struct state_command *c,
 	case STATE_PUT_DATA:
 	case STATE_DELETE_DATA:
 	case STATE_PULL_DATA:
+	case STATE_ROLLBACK_DATA:
+	case STATE_APPROVE_DATA:
+	case STATE_REJECT_DATA:
 		return pair_subject(a, STORE_DATA, common->region,
 		    common->path);
 	case STATE_GRANT:

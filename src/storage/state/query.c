@@ -14,6 +14,7 @@ static const struct {
 	[STATE_TABLE_ACTIVE] = { STORE_ACTIVE, "active bundle", false },
 	[STATE_TABLE_AGENT] = { STORE_AGENT, "agent", false },
 	[STATE_TABLE_DATA] = { STORE_DATA, "document", true },
+	[STATE_TABLE_DATA_HISTORY] = { STORE_DATA_HISTORY, "document", true },
 	[STATE_TABLE_OVERRIDE] = { STORE_OVERRIDE, "overridden object", true },
 	[STATE_TABLE_AUDIT] = { STORE_AUDIT, "audit row", false },
 	[STATE_TABLE_GRANT] = { STORE_GRANT, "role of", false },
@@ -45,6 +46,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 			*ret = key_from_object(&parts);
 		return e;
 	case STATE_TABLE_DATA:
+	case STATE_TABLE_DATA_HISTORY:
 	case STATE_TABLE_GRANT:
 	case STATE_TABLE_KEY:
 		slash = str_find(text, STR("/"), 0);

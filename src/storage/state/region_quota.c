@@ -7,6 +7,7 @@
 #include "base/fair_share.h"
 #include "base/region_key.h"
 #include "storage/state/args.h"
+#include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 
 enum { CHUNK_S = 10 }; /* longest time for one chunk of a running upload */
@@ -25,6 +26,7 @@ static const struct resource {
 	RESOURCE(PUT_CIRCUIT, CIRCUIT, true, STATE_CIRCUITS_MAX, "circuits"),
 	RESOURCE(PUT_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
 	RESOURCE(PULL_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
+	RESOURCE(ROLLBACK_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
 	RESOURCE(PUT_KEY, KEY, true, STATE_KEYS_MAX, "signing keys"),
 	RESOURCE(REGISTER_AGENT, AGENT, false, STATE_AGENTS_MAX, "agents"),
 	RESOURCE(PUT_TOKEN, TOKEN, false, STATE_TOKENS_MAX, "join tokens"),
@@ -46,12 +48,29 @@ struct usage {
 	uint64_t expired; /* join tokens of any region, which are evicted on demand */
 };
 
+/* Returns the size of a history's blobs, except the one that the document's row counts. */
+static uint64_t
+old_versions_size(struct value row, struct map *blobs)
+{
+	struct data_version versions[DATA_VERSIONS_MAX];
+	struct data_history history;
+	uint64_t bytes = 0;
+
+	data_history_read(row, &history);
+	for (size_t i = data_versions_read(row, versions); i-- > 0;)
+		if (versions[i].version != history.version && versions[i].sha256.len != 0 &&
+		    map_put(blobs, versions[i].sha256, blobs) == NULL)
+			bytes += versions[i].size;
+	return bytes;
+}
+
 /* Adds the region's rows in a table, and the blobs that they refer to, to `usage`. */
 static enum err
 add_usage(const struct check *c, enum store_table table, bool by_region, struct usage *usage)
 {
 	const struct store_key prefix = key_from_text(c->region);
-	bool has_blobs = table == STORE_DATA || table == STORE_VERSION;
+	bool has_blobs = table == STORE_DATA || table == STORE_VERSION ||
+	    table == STORE_DATA_HISTORY;
 	struct store_cursor *cursor = NULL;
 	struct map blobs = { 0 };
 	struct str key, bytes;
@@ -77,6 +96,8 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		}
 		if (row.size != 0 && map_put(&blobs, row.sha256, usage) == NULL)
 			usage->bytes += row.size;
+		if (table == STORE_DATA_HISTORY)
+			usage->bytes += old_versions_size(value, &blobs);
 	}
 	store_cursor_close(cursor);
 	map_fini(&blobs);
@@ -179,7 +200,7 @@ static enum err
 check_new_bytes(const struct check *c, uint64_t added)
 {
 	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT,
-		STORE_VERSION, STORE_DATA, STORE_KEY };
+		STORE_VERSION, STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
 	uint64_t total = store_stamp(c->view->txn)->bytes, share;
 	struct usage usage = prune_uploads(c);
 	enum err e = OK;
@@ -194,8 +215,9 @@ check_new_bytes(const struct check *c, uint64_t added)
 	if (e != OK || usage.bytes + added <= share)
 		return e;
 	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " would exceed its storage quota "
-	    "(%llu KiB used, quota %llu KiB): delete unused bundle versions, documents or "
-	    "objects", STR_ARG(c->region), (unsigned long long)usage.bytes >> 10,
+	    "(%llu KiB used, quota %llu KiB): delete unused bundle versions, objects or "
+	    "documents (with --purge)", STR_ARG(c->region),
+	    (unsigned long long)usage.bytes >> 10,
 	    (unsigned long long)share >> 10);
 }
 

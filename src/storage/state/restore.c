@@ -13,6 +13,7 @@
  * 5. The deny list is merged. With `check_revoked`, a role that this cluster has
  *    since revoked or lowered stays so, as an exception to rule 1. */
 #include "storage/state/args.h"
+#include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 
 enum { ANCESTORS_MAX = 16 /* ancestor cluster ids kept */ };
@@ -258,6 +259,21 @@ old_document(void *data, struct str key, struct str bytes, bool *ret_delete)
 	return OK;
 }
 
+static enum err
+old_history(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	struct restore *r = data;
+	struct data_version versions[DATA_VERSIONS_MAX];
+	struct value value = VALUE_UNDEF;
+	enum err e = row_decode(r->arena, bytes, &value, r->a->diag);
+
+	UNUSED(key);
+	*ret_delete = true;
+	for (size_t i = data_versions_read(value, versions); i-- > 0;)
+		track_blob(r, versions[i].sha256);
+	return e;
+}
+
 /* Selects the objects that are not in the backup, which were not rewritten at
  * the restore's revision. */
 static enum err
@@ -394,6 +410,9 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 		e = copy_row(r, row);
 		return e != OK || document.sha256.len == 0 ? e :
 		    blob_ref(r->a, document.sha256, document.size);
+	case STORE_DATA_HISTORY:
+		e = copy_row(r, row);
+		return e == OK ? data_history_ref(r->a, value, true) : e;
 	case STORE_GRANT:
 		return put_grant(r, row);
 	case STORE_REVOCATION:
@@ -500,6 +519,7 @@ replace(struct restore *r)
 		row_filter_fn *filter;
 	} old[] = {
 		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
+		{ STORE_DATA_HISTORY, old_history },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL }, { STORE_KEY, NULL }, { STORE_REGION, NULL },
 		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },

@@ -377,6 +377,7 @@ enum state_table {
 	STATE_TABLE_ACTIVE, /* by region */
 	STATE_TABLE_AGENT, /* by "region/id", or by id: ERR_CONFLICT if ambiguous */
 	STATE_TABLE_DATA, /* by "region/path" */
+	STATE_TABLE_DATA_HISTORY, /* by "region/path"; see data_history.h */
 	STATE_TABLE_OVERRIDE, /* by object key */
 	STATE_TABLE_AUDIT, /* by number */
 	STATE_TABLE_GRANT, /* by "user/region" */

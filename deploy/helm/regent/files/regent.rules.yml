@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "Document {{ $labels.document }} cannot be fetched; the last good version is used."
           action: "Run regent data list."
+      - alert: RegentChangeHeld
+        expr: max by (region) (regent_changes_held) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A document or polled bundle of region {{ $labels.region }} is held and waits for approval."
+          action: "Run regent status."
       - alert: RegentBundleStale
         expr: increase(regent_bundle_pulls_total{result="failed"}[30m]) > 0 unless on (region) increase(regent_bundle_pulls_total{result="ok"}[30m]) > 0
         for: 30m

@@ -130,6 +130,14 @@ unknown_region_is_rejected(void **state)
 
 /* Dry run */
 
+static struct value
+without_finding(struct value difference)
+{
+	static const char *const names[] = { "key", "now", "then" };
+
+	return wire_select_fields(m.f->arena, difference, names, ARRAY_LEN(names));
+}
+
 /* Checks the dry run's only difference. */
 static void
 expect_difference(const char *now, const char *then)
@@ -140,7 +148,7 @@ expect_difference(const char *now, const char *then)
 	    value_string_c("differs"));
 
 	assert_int_equal(differs.len, 1);
-	assert_true(value_eq(differs.items[0], json(m.f,
+	assert_true(value_eq(without_finding(differs.items[0]), json(m.f,
 	    "{\"key\":\"eu/shop/deployment/web\",\"now\":\"%s\","
 	    "\"then\":\"%s\"}", now, then)));
 }
@@ -282,7 +290,7 @@ dry_run_treats_circuits_as_closed(void **state)
 		assert_int_equal(value_defined(dry_run_field("differs")),
 		    rows[i].now != NULL);
 		if (rows[i].now != NULL)
-			assert_true(value_eq(dry_run_field("differs").items[0],
+			assert_true(value_eq(without_finding(dry_run_field("differs").items[0]),
 			    json(m.f, "{\"key\":\"eu/shop/circuit/pay\","
 			    "\"now\":\"%s\",\"then\":\"%s\"}", rows[i].now,
 			    rows[i].then)));

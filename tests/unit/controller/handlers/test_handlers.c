@@ -338,6 +338,7 @@ document_region_defaults_to_all(void **state)
 	puts_document(m.f, "*", "a", "{}");
 	puts_document(m.f, "eu", "a", "{}");
 	run_command("data delete", "\"path\":\"a\"");
+	run_jobs();
 	log_apply();
 	expect_outcome(OK, NULL);
 	run_command("data list", " ");

@@ -93,6 +93,11 @@ random_document(struct fixture *f, struct rng *rng,
 	else if (kind == STATE_NOTE_PULL)
 		more = arena_printf(f->arena, ",\"pull\":%d,\"error\":\"e\"",
 		    (int)rng_below(rng, 20));
+	else if (kind == STATE_APPROVE_DATA)
+		more = ",\"note\":\"n\"";
+	if ((kind == STATE_PUT_DATA || kind == STATE_DELETE_DATA) && rng_below(rng, 4) != 0)
+		more = arena_printf(f->arena, "%s,\"review\":{%s}", more,
+		    rng_below(rng, 2) ? "" : "\"held\":\"h\"");
 	return json(f, "{\"region\":\"%s\",\"path\":\"%s\"%s}", region,
 	    random_path(rng), more);
 }
@@ -331,8 +336,8 @@ random_command(struct fixture *f, struct rng *rng)
 	case STATE_RELEASE_CIRCUIT: case STATE_FORCE_CIRCUIT:
 		args = of_circuit(f, kind, circuit);
 		break;
-	case STATE_PUT_DATA:
-	case STATE_DELETE_DATA:
+	case STATE_PUT_DATA: case STATE_DELETE_DATA:
+	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
 	case STATE_PULL_DATA:
 	case STATE_NOTE_PULL:
 		args = random_document(f, rng, kind, region, hex);

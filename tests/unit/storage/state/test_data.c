@@ -1,6 +1,8 @@
 /* Tests external data documents: storage, merging and polled sources. */
 #include "common.h"
 
+#include "storage/state/data_history.h"
+
 static const char *
 external(struct fixture *f, const char *region, const char **ret_digest)
 {
@@ -169,12 +171,98 @@ document_count_is_limited(void **state)
 	puts_document(f, "*", "d7", "2");
 }
 
+/* Versions */
+
+static void
+put_version(struct fixture *f, const char *path, int content, bool held)
+{
+	assert_int_equal(put_document(f, "eu", path, arena_printf(f->arena, "%d", content),
+	    held ? ",\"review\":{\"held\":\"harm\"}" : ",\"review\":{}")->code, OK);
+}
+
+static enum err
+change(struct fixture *f, enum state_command_kind kind, const char *path, const char *more)
+{
+	return apply(f, kind, json(f, "{\"region\":\"eu\",\"path\":\"%s\"%s}", path, more))->code;
+}
+
+/* Counts the stored blobs among the contents 0 to 99. */
+static int
+count_blobs(struct fixture *f)
+{
+	struct state_view *view = view_of(f);
+	int n = 0;
+
+	for (int i = 0; i < 100; i++) {
+		const char *text = arena_printf(f->arena, "%d", i);
+		char hex[SHA256_HEX_SIZE];
+		uint64_t size;
+
+		sha256_hex(text, strlen(text), hex);
+		n += state_bundle_read(view, str_from_c(hex), 0, 0, NULL, &size, NULL) == OK;
+	}
+	state_view_close(view);
+	return n;
+}
+
+static void
+history_is_bounded_and_prefers_applied_versions(void **state)
+{
+	struct fixture *f = *state;
+
+	puts_document(f, "eu", "a", "1"); /* without a version */
+	for (int i = 2; i < 40; i++)
+		put_version(f, "a", i, i > 3);
+	assert_int_equal(count_blobs(f), DATA_VERSIONS_MAX);
+	assert_string_equal(external(f, "eu", NULL), "{\"a\":3}");
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ",\"version\":39"), ERR_REFUSED);
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
+	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), ERR_NOTFOUND);
+	assert_int_equal(change(f, STATE_DELETE_DATA, "a", ",\"review\":{\"purge\":true}"), OK);
+	assert_int_equal(count_blobs(f), 0);
+}
+
+static void
+deleted_documents_are_bounded_and_go_with_their_region(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i < 2 * DATA_DELETED_MAX; i++) {
+		const char *path = arena_printf(f->arena, "d%d", i);
+
+		put_version(f, path, i, false);
+		assert_int_equal(change(f, STATE_DELETE_DATA, path, ",\"review\":{}"), OK);
+	}
+	assert_int_equal(count_blobs(f), DATA_DELETED_MAX);
+	does(f, STATE_DELETE_REGION, json(f, "{\"region\":\"eu\"}"));
+	assert_int_equal(count_blobs(f), 0);
+}
+
+static void
+rollback_of_deletion_respects_nested_paths(void **state)
+{
+	struct fixture *f = *state;
+
+	put_version(f, "a", 1, false);
+	assert_int_equal(change(f, STATE_DELETE_DATA, "a", ",\"review\":{}"), OK);
+	put_version(f, "a/b", 2, true);
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), ERR_CONFLICT);
+	assert_int_equal(change(f, STATE_REJECT_DATA, "a/b", ""), OK);
+	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), OK);
+	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+}
+
 int
 main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		T(regional_document_shadows_global_one),
+		T(history_is_bounded_and_prefers_applied_versions),
+		T(deleted_documents_are_bounded_and_go_with_their_region),
+		T(rollback_of_deletion_respects_nested_paths),
 		T(replaced_document_frees_its_blob),
 		T(nested_paths_conflict),
 		T(invalid_document_is_refused_before_proposal),
