@@ -19,6 +19,7 @@ data:
     -- The first rule that matches decides.
     local rules = {
       {type = "Ready", reason = "RollingOut", health = "Progressing"},
+      {type = "Ready", reason = "RolloutInconclusive", health = "Suspended"},
       {type = "Ready", status = "False", health = "Degraded"},
       {type = "Ready", status = "Unknown", health = "Degraded"},
       {type = "Paused", status = "True", health = "Suspended"},

@@ -2,6 +2,8 @@ noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
 	src/api/deprecated_keys.c \
 	src/api/deprecated_keys.h \
+	src/api/rollout_state.c \
+	src/api/rollout_state.h \
 	src/api/row/active_bundle.def \
 	src/api/row/actuator.def \
 	src/api/row/agent.def \

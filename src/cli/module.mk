@@ -138,6 +138,14 @@ regent_SOURCES = \
 	src/cli/report/command.c \
 	src/cli/report/render.c \
 	src/cli/report/render.h \
+	src/cli/rollout/evidence.c \
+	src/cli/rollout/evidence.h \
+	src/cli/rollout/flags.c \
+	src/cli/rollout/flags.h \
+	src/cli/rollout/summary.c \
+	src/cli/rollout/summary.h \
+	src/cli/rollout/wait.c \
+	src/cli/rollout/wait.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \

@@ -224,6 +224,13 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     k8s.wait_pruned(key)
     k8s.wait(k8s.circuit(namespace, "new"))
     assert snapshot() == before
+
+    # The status follows a rollout of the same content.
+    k8s.fleet.regent_json("rollout", "start", str(version + 1), "--region", "k8s",
+                          "--replay", "0", "--shadow", "1h", "--watch", "0", "--approve", "test")
+    k8s.wait(path, "RollingOut", step="shadow", verdict="pending")
+    k8s.fleet.regent_json("rollout", "promote", "--region", "k8s", "--reason", "test")
+    k8s.wait(path, version=version + 1, verdict="passed")
     plane.delete(second)
     plane.delete(path)
 

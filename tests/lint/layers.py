@@ -54,7 +54,7 @@ FOLDER_ORDER = {
                   "evaluator handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
-    "cli": "core manual client rego backtest report admin kubernetes integrate tui .",
+    "cli": "core manual client rego backtest report rollout admin kubernetes integrate tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

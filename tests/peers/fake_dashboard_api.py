@@ -224,16 +224,17 @@ class FakeDashboardApi:
             return {"version": number, "time": since, "user": "ci", "note": note,
                     "tests": 64}
 
-        def divergence(key, at, current, candidate, times):
+        def divergence(key, at, summary, times):
             return {"key": key, "first": clock(at), "last": clock(at), "at": clock(at),
-                    "current": current, "candidate": candidate, "times": times}
+                    "summary": summary, "verdict": "passed", "times": times}
         periods = [[clock("00:00") + i * 1800, clock("00:30") + i * 1800, 180, 360,
                     *((300, 1800, 1260) if i in (2, 3, 4) else (0, 1800, 1800))]
                    for i in range(6)]
-        divergences = [divergence(PAYMENTS, "02:41", 1, 0, 1),
-                       divergence(CHECKOUT, "01:20", 7, 4, 540)]
+        divergences = [divergence(PAYMENTS, "02:41", "stays closed", 1),
+                       divergence(CHECKOUT, "01:20", "7 -> 4 replicas", 540)]
         return {"eu": {"active": 14, "since": clock("02:34"),
                        "rollout": {"version": 15, "step": "shadow", "phase": "going",
+                                   "state": "running",
                                    "release": {"shadow_s": 3600, "canary_s": 600},
                                    "compared": {"periods": periods, "divergences": divergences}},
                        "versions": [

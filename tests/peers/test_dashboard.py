@@ -12,7 +12,7 @@ import time
 import browser
 import pytest
 import fake_dashboard_api
-from fleet import FAST_ELECTION, is_sanitized, make_bundle, wait_until
+from fleet import FAST_ELECTION, is_sanitized, make_bundle, wait_until, write
 from fake_dashboard_api import CHECKOUT, NOW, PAYMENTS
 
 PICTURE = os.environ.get("PICTURE")
@@ -76,7 +76,7 @@ def backend(page, chromium):
 def test_page_is_small_cacheable_and_has_security_headers(dev, page):
     headers, body = page["/"]
     headers = dict(headers)
-    assert headers["Content-Encoding"] == "gzip" and len(body) < 27000
+    assert headers["Content-Encoding"] == "gzip" and len(body) < 29000
     assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
     assert "unsafe" not in headers["Content-Security-Policy"]
     assert headers["X-Content-Type-Options"] == "nosniff"
@@ -229,17 +229,24 @@ def test_html_in_api_text_is_escaped(backend, chromium):
     assert chromium.run("document.title").endswith("Regent")
 
 
+def evidence_rows(chromium):
+    """Returns the rows of a rollout's tables, as the CLI would print them without padding."""
+    rows = chromium.run("[...document.querySelectorAll('.evidence tr:has(td)')]"
+                        ".map(row => row.innerText)")
+    return [" ".join(text.replace("→", "->").split()) for text in rows]
+
+
 def test_shadow_rollout_shows_divergence(backend, chromium):
     backend.alerts.append({"severity": 2, "status": "shadow", "region": "eu",
                           "title": "Version 15 of eu runs in shadow"})
     backend.publish("now", backend.overview())
     chromium.wait_for_text("Version 15 of eu runs in shadow")
     chromium.click(".alerts a[href='#/policies/eu']")
-    chromium.wait_for_text("version 15 decided differently 900 of 2,160 times (41.7%)")
+    chromium.wait_for_text("running", ".rollout-steps [aria-current=step]")
     chromium.wait_for_text("01:00 to 02:30: fewer replicas. On average it proposed 7 in total, "
                            "against 10 by version 14 (30% fewer).", ".periods")
-    chromium.wait_for_text(f"{PAYMENTS}\t02:41\tdenies calls\tallows calls\t1", ".analysis table")
-    chromium.wait_for_text(f"{CHECKOUT}\t01:20\t7\t4\t540", ".analysis table")
+    assert evidence_rows(chromium) == [f"{PAYMENTS} passed 1 stays closed",
+                                       f"{CHECKOUT} passed 540 7 -> 4 replicas"]
     chromium.wait_for_text("From version 14 to 15")
     chromium.wait_for_text("it becomes a canary in 60 min")
     chromium.wait_for_text("regent rollout abort --region eu")
@@ -317,6 +324,26 @@ def test_action_requires_role_and_note(backend, chromium):
                     "note": "incident 42"}
 
 
+@pytest.mark.parametrize("role, offered", [("operator", ["abort"]),
+                                           ("author", ["approve", "promote", "abort"])])
+def test_rollout_actions_send_the_version_and_a_reason(backend, chromium, role, offered):
+    backend.static_responses["whoami"] = {"name": "ann", "can_write": True, "roles": {"eu": role}}
+    chromium.open(backend.url + "#/policies/eu")
+    chromium.wait_for_text("Abort …")
+    assert chromium.run("[...document.querySelectorAll('[data-act]')]"
+                        ".map(button => button.dataset.act)") == offered
+    for action in offered:
+        chromium.click(f"[data-act={action}]")
+        chromium.click("dialog .primary")  # The required reason is missing.
+        chromium.press("a sale")
+        chromium.wait("document.querySelector('[name=note]').value === 'a sale'")
+        chromium.click("dialog .primary")
+        chromium.wait("!document.querySelector('dialog[open]')")
+    assert [(path, body) for path, _, body in backend.posted] == [
+        (f"/v1/regent/actions/{action}", {"region": "eu", "version": 15, "note": "a sale"})
+        for action in offered]
+
+
 def report_outcomes(agents, rows, stopping):
     """Reports `rows` to every agent until `stopping` is set."""
     while not stopping.wait(.25):
@@ -382,6 +409,37 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     chromium.wait_for_text("limit 700 ms")
     chromium.wait_for_text("is above 700 ms", ".explanation")
     assert chromium.errors() == []
+
+
+def test_real_rollout_shows_the_same_evidence_as_the_cli(make_fleet, chromium, traffic, tmp_path):
+    fleet = make_fleet(1, "--scaling-interval", "1000", "--anonymous-data-api")
+
+    def push(replicas, *flags):
+        write(str(tmp_path), "s.rego", f"package scaling\ndesired_replicas := {replicas}")
+        fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu", *flags)
+
+    def has_evidence():
+        compared = fleet.regent_json("rollout", "status")[0]["compared"]
+        return compared.get("divergences") and \
+            compared.get("canary", {}).get("during", {}).get("calls")
+    push(4)
+    for name in ("cart", "search"):
+        fleet.regent_json("target", "put", f"eu/shop/deployment/{name}", "-",
+                          stdin="{min: 1, max: 9, replicas: 4}")
+    traffic([fleet.agent("node-1", "eu")],
+            [row("cart", 70, 33), row("cart", 1, 250, ok=False), row("search", 50, 12)])
+    push(5, "--replay", "0", "--shadow", "3s", "--canary", "1h", "--approve", "a sale")
+    wait_until(has_evidence, 90, "the canary has outcomes")
+    fleet.regent_json("rollout", "abort", "--region", "eu")  # This freezes the figures.
+    chromium.emulate()
+    chromium.open(f"http://127.0.0.1:{fleet.any().http}/#/policies/eu/2")
+    chromium.wait_for_text("stopped at canary")
+    lines = [" ".join(line.split()) for line in fleet.regent("rollout", "status").out.splitlines()
+             if line.startswith("    ") and not line.isupper()]
+    counts = [line for line in lines if line.startswith("Objects:")]
+    assert counts and all(line in chromium.text() for line in counts)
+    assert sorted(evidence_rows(chromium) + counts) == sorted(lines)
+    assert any(line.startswith("new version") and " ms" in line for line in lines), lines
 
 
 def test_lost_leader_and_lost_quorum_are_shown(make_fleet, chromium):

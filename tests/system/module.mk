@@ -34,6 +34,7 @@ system_tests = \
 	tests/system/test_revocation.py \
 	tests/system/test_rollout.py \
 	tests/system/test_staging.py \
+	tests/system/test_rollout_cli.py \
 	tests/system/test_dashboard_api.py \
 	tests/system/test_enrollment.py \
 	tests/system/test_promql_queries.py \

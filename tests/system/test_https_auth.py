@@ -4,6 +4,7 @@ certificate or bearer token, roles, handshake throttling and credential reload.
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -284,6 +285,12 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
     newest = [row for row in fleet.regent_json("audit", "list")
               if row.get("command") == "pin_target"][0]
     assert (newest["by"], newest["note"]) == ("dan", "a sale")
+    # An operator may abort a rollout, of which there is none, but not advance one.
+    for action, status in (("approve", 403), ("promote", 403), ("abort", 404)):
+        response = controller.request(
+            f"/v1/regent/actions/{action}", pki=dan, **same_origin,
+            body=json.dumps({"region": "eu", "version": 2, "note": "a sale"}))
+        assert response[0] == status and re.search("role author|no rollout", response[1]), response
 
 
 def test_loopback_data_api_requires_credentials(tmp_path):

@@ -83,8 +83,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     before = rollout(fleet)["active"]
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops")
     result = fleet.any().regent("rollout", "status")
-    assert "stopped at replay: the candidate proposes 120 replicas" in result.out, result
-    assert f"{KEYS[0]}: current {initial}, candidate 20" in result.out, result
+    assert "Replay   FAILED   the candidate proposes 120 replicas" in result.out, result
     assert "in eu has stopped" in fleet.any().regent("status").out
     response = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert response.code == REFUSED and "--force" in response.err, response
@@ -94,7 +93,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     # The candidate still diverges, so the next step stops it too.
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops again")
     result = fleet.any().regent("rollout", "status")
-    assert "stopped at shadow: the candidate proposes 120 replicas" in result.out, result
+    assert "Shadow   FAILED   the candidate proposes 120 replicas" in result.out, result
     assert "by root@1: a sale" in result.out, result
     assert desired(fleet) == [initial] * 6
     assert rollout(fleet)["active"] == before

@@ -222,3 +222,35 @@ tests:
       - expr: sum(count_over_time(ALERTS{circuit="p",alertstate="firing"}[18m30s:1m]))
         eval_time: 21m
         exp_samples: [{labels: "{}", value: 19}]
+
+  # Rollout alerts last through a leader change, and resolve after an abort.
+  - interval: 1m
+    input_series:
+      - {series: 'regent_rollout_needs_attention{region="eu",reason="failed"}', values: "1x3 stale 1 stale"}
+      - {series: 'regent_rollout_needs_attention{region="us",reason="inconclusive"}', values: "1x3 stale 1 stale"}
+      - {series: 'regent_rollout_needs_attention{region="ap",reason="rolled_back"}', values: "1x3 stale 1 stale"}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RegentRolloutFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, region: eu}
+            exp_annotations:
+              summary: "A policy rollout in eu failed and was stopped."
+              action: "Run regent rollout status. Push a corrected version, or approve or abort this one."
+      - {eval_time: 9m, alertname: RegentRolloutFailed, exp_alerts: []}
+      - eval_time: 4m
+        alertname: RegentRolloutInconclusive
+        exp_alerts:
+          - exp_labels: {severity: warning, region: us}
+            exp_annotations:
+              summary: "A policy rollout in us lacks evidence and needs a decision."
+              action: "Run regent rollout status, then regent rollout approve or abort."
+      - {eval_time: 9m, alertname: RegentRolloutInconclusive, exp_alerts: []}
+      - eval_time: 4m
+        alertname: RegentRolloutRolledBack
+        exp_alerts:
+          - exp_labels: {severity: warning, region: ap}
+            exp_annotations:
+              summary: "A promoted policy in ap caused a regression and was rolled back."
+              action: "Run regent rollout status, and check the affected services."
+      - {eval_time: 9m, alertname: RegentRolloutRolledBack, exp_alerts: []}

@@ -96,7 +96,7 @@ struct bundle_sync {
 
 	/* For the status. `state` has no reason while the result is pending. */
 	struct cause state;
-	const char *ready, *step; /* Static. */
+	const char *ready, *step, *verdict; /* Static. */
 	uint64_t version;
 	char digest[SHA256_HEX_SIZE];
 };

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "agent/operator/internal.h"
+#include "api/rollout_state.h"
 #include "base/jws.h"
 #include "opa/bundle/bundle.h"
 
@@ -181,8 +182,12 @@ describe_progress(const struct bundle_ctx *c, struct str sha256)
 {
 	const struct row_rollout *rollout = &c->active.rollout;
 	struct bundle_sync *b = &c->op->bundle;
+	enum rollout_state state = rollout_state_get(rollout);
+	struct str reason = rollout_state_reason(rollout);
 
 	cause_clear(&b->owner->rejected);
+	if (rollout->known && str_eq(rollout->sha256, sha256) && state != ROLLOUT_STATE_ABORTED)
+		b->verdict = row_enum_name(ROW_ENUM_verdict, (int)rollout->verdict);
 	if (str_eq(c->active.sha256, sha256)) {
 		b->ready = "True";
 		cause_set(&b->state, "Synced", "version %llu is active",
@@ -191,7 +196,13 @@ describe_progress(const struct bundle_ctx *c, struct str sha256)
 		cause_set(&b->state, "Superseded", "a user has replaced or rolled back this "
 		    "bundle: change its source, or run `regent bundle activate`");
 	} else if (rollout->phase == ROW_STOPPED) {
-		cause_set(&b->state, "RolloutStopped", STR_FMT, STR_ARG(rollout->reason));
+		cause_set(&b->state, state == ROLLOUT_STATE_ROLLED_BACK ? "RolledBack" :
+		    "RolloutStopped", STR_FMT, STR_ARG(reason));
+	} else if (state == ROLLOUT_STATE_INCONCLUSIVE) {
+		b->ready = "Unknown";
+		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
+		cause_set(&b->state, "RolloutInconclusive", STR_FMT ": run `regent rollout "
+		    "approve` or `regent rollout abort`", STR_ARG(reason));
 	} else {
 		b->ready = "Unknown";
 		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
@@ -265,7 +276,7 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 	row_version_read(state->pushed, &c.pushed);
 	cause_clear(&b->state);
 	b->ready = "False";
-	b->step = NULL;
+	b->step = b->verdict = NULL;
 	b->version = c.active.version;
 	IGNORE_RESULT(snprintf(b->digest, sizeof(b->digest), STR_FMT, STR_ARG(c.active.sha256)));
 	if (b->owner != NULL) {

@@ -258,7 +258,8 @@ bundle_fields(struct status_ctx *c)
 	if (c->n_conditions == 0)
 		add_notable(c, "Ready", b->ready, b->state.reason, b->state.message);
 	return OBJECT(c->arena, { "version", count_if(c, b->version != 0, b->version) },
-	    { "digest", row_text(str_from_c(b->digest)) }, { "step", wire_text_c(b->step) });
+	    { "digest", row_text(str_from_c(b->digest)) }, { "step", wire_text_c(b->step) },
+	    { "verdict", wire_text_c(b->verdict) });
 }
 
 /* -- The whole status ------------------------------------------------------- */

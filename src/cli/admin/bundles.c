@@ -16,6 +16,7 @@ static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	    "Store the bundle as a new version without activating it", NULL },
 	OPTION_NEW_REGION(AT(new_region)),
 	CONFIRM_OPTIONS(struct resource_options, confirm),
+	ROLLOUT_OPTIONS(struct resource_options, confirm.rollout),
 	SIGNING_ALG(struct resource_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
 
@@ -33,7 +34,8 @@ static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 
 static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
-	CONFIRM_OPTIONS(struct resource_options, confirm), { 0 } };
+	CONFIRM_OPTIONS(struct resource_options, confirm),
+	ROLLOUT_OPTIONS(struct resource_options, confirm.rollout), { 0 } };
 
 static const struct option one_version_table[] = { CLIENT_OPTIONS,
 	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
@@ -74,6 +76,9 @@ run_bundle_push(const struct call *call)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
+	if (options->no_activate && rollout_flags_given(&options->confirm.rollout))
+		return command_usage(call->command, "--no-activate starts no rollout; pass "
+		    "the rollout flags to `regent bundle activate` instead");
 	if (client.timeout_ns == 0)
 		client.timeout_ns = PUSH_TIMEOUT_S * NS_PER_S;
 	if (pack_bundle(call, path, &archive, &diag) != OK) {

@@ -13,6 +13,7 @@
 
 #include "base/resource_limits.h"
 #include "cli/rego/input_schemas.h"
+#include "cli/rollout/wait.h"
 
 static void
 print_dry_run(struct value value)
@@ -142,8 +143,10 @@ confirm_and_call(const struct confirm_options *confirm,
 	bool stop_on_warning = confirm->strict || interactive;
 	struct response response;
 	struct value result;
-	enum exit_code code;
+	enum exit_code code = rollout_flags_add_args(&confirm->rollout, arena, &args);
 
+	if (code != EXIT_OK)
+		return code;
 	if (confirm->change != UINT64_MAX)
 		args = value_object_with(arena, args, value_string_c("change"),
 		    wire_u64(arena, confirm->change));
@@ -162,6 +165,8 @@ confirm_and_call(const struct confirm_options *confirm,
 			code = client_call(options, arena, cmd, args, body,
 			    &result);
 	}
+	if (code == EXIT_OK && confirm->rollout.wait && !confirm->dry_run)
+		return rollout_wait(options, arena, result);
 	if (code == EXIT_OK)
 		show_value(options, options->json ? result :
 		    without_dry_run(arena, result));

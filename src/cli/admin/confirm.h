@@ -4,10 +4,12 @@
 #pragma once
 
 #include "cli/client/client.h"
+#include "cli/rollout/flags.h"
 
 struct confirm_options {
 	bool yes, strict, dry_run;
 	uint64_t change; /* UINT64_MAX if unset */
+	struct rollout_flags rollout;
 };
 
 /* Option table rows for the struct confirm_options `member` of `type`. */
@@ -42,7 +44,8 @@ confirm_input_fields(const struct confirm_options *confirm,
 
 /* Sends the request `cmd` and prints its result. Dry run warnings go to
  * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
- * warnings and --strict is set or the user declines. */
+ * warnings and --strict is set or the user declines. With --wait, returns the
+ * result of rollout_wait(). */
 MUST_CHECK enum exit_code confirm_and_call(const struct confirm_options *confirm,
     const struct client_options *options, struct arena *arena, const char *cmd,
     struct value args, struct str body);

@@ -1,14 +1,14 @@
-/* regent rollout: start, pause, resume, abort and inspect progressive rollouts
- * (replay, shadow, canary) of a bundle version. */
-#include <inttypes.h>
-
+/* regent rollout: start, inspect and control progressive rollouts (replay,
+ * shadow, canary) of a bundle version. */
 #include "cli/admin/confirm.h"
-#include "api/row/row.h"
+#include "cli/rollout/summary.h"
+#include "cli/rollout/wait.h"
 
 struct rollout_options {
 	struct client_options client;
 	const char *region, *note;
 	uint64_t if_revision; /* UINT64_MAX if unset */
+	uint64_t version; /* 0 if unset */
 	bool force;
 	struct confirm_options confirm;
 };
@@ -17,20 +17,29 @@ static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
 	.confirm = { .change = UINT64_MAX } };
 
 #define AT(field) offsetof(struct rollout_options, field)
-#define OPTIONS_CONTROL \
+#define OPTIONS_WRITE \
 	CLIENT_OPTIONS, \
-	    { "region", 'r', OPTION_TEXT, AT(region), "REGION", \
-		    "Select this region", NULL }, \
-	    OPTION_IF_REVISION(AT(if_revision)), \
-	{ \
-		"note", 'n', OPTION_TEXT, AT(note), "TEXT", \
-		    "Record a reason in the audit log", NULL \
-	}
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL }, \
+	OPTION_IF_REVISION(AT(if_revision))
+/* --note and --reason are synonyms. The help shows the one that has a text. */
+#define OPTIONS_NOTE(note_help, reason_help) \
+	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", note_help, NULL }, \
+	{ "reason", 0, OPTION_TEXT, AT(note), "TEXT", reason_help, NULL }
+#define OPTIONS_CONTROL OPTIONS_WRITE, OPTIONS_NOTE("Record a reason in the audit log", NULL)
+#define OPTION_VERSION \
+	{ "version", 'v', OPTION_ORDINAL, AT(version), "N", \
+	    "Fail unless this version is being rolled out", NULL }
+#define OPTION_WAIT ROLLOUT_OPTION_WAIT(struct rollout_options, confirm.rollout)
+#define OPTIONS_OVERRULE OPTIONS_WRITE, OPTION_VERSION, \
+	OPTIONS_NOTE(NULL, "Record this reason in the audit log (required)")
 
 static const struct option start_table[] = { OPTIONS_CONTROL,
-	CONFIRM_OPTIONS(struct rollout_options, confirm), { 0 } };
-static const struct option control_table[] = { OPTIONS_CONTROL, { 0 } };
-static const struct option resume_table[] = { OPTIONS_CONTROL,
+	CONFIRM_OPTIONS(struct rollout_options, confirm),
+	ROLLOUT_OPTIONS(struct rollout_options, confirm.rollout), { 0 } };
+static const struct option control_table[] = { OPTIONS_CONTROL, OPTION_VERSION, { 0 } };
+static const struct option approve_table[] = { OPTIONS_OVERRULE, OPTION_WAIT, { 0 } };
+static const struct option promote_table[] = { OPTIONS_OVERRULE, { 0 } };
+static const struct option resume_table[] = { OPTIONS_CONTROL, OPTION_VERSION, OPTION_WAIT,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
 	    "Advance to the next step regardless of the analysis (requires --note)",
 	    NULL },
@@ -38,7 +47,7 @@ static const struct option resume_table[] = { OPTIONS_CONTROL,
 static const struct option status_table[] = { CLIENT_OPTIONS,
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Limit to this region (default: all regions)", NULL },
-	CLIENT_OPTION_STALE, { 0 } };
+	OPTION_WAIT, CLIENT_OPTION_STALE, { 0 } };
 
 static struct value
 request_args(const struct call *call, uint64_t version)
@@ -76,7 +85,7 @@ run_start(const struct call *call)
 	    "rollout start", request_args(call, version), STR(""));
 }
 
-/* Runs pause, resume or abort. The request has the same name as the command. */
+/* Sends the request that has the same name as the command. */
 static enum exit_code
 run_control(const struct call *call)
 {
@@ -89,169 +98,75 @@ run_control(const struct call *call)
 	if (options->force && options->note == NULL)
 		return command_usage(call->command, "--force requires --note");
 	code = client_call(&options->client, call->arena, call->command->name,
-	    request_args(call, 0), STR(""), &result);
-	if (code == EXIT_OK)
-		show_value(&options->client, result);
-	return code;
+	    request_args(call, options->version), STR(""), &result);
+	if (code != EXIT_OK)
+		return code;
+	if (options->confirm.rollout.wait) /* A result that promotes has no step. */
+		return rollout_wait(&options->client, call->arena, value_object_with(call->arena,
+		    result, value_string_c("step"), row_enum_value(ROW_ENUM_step, ROW_STEP_ALL)));
+	show_value(&options->client, result);
+	return EXIT_OK;
 }
 
-/* -- Status --------------------------------------------------------------- */
+/* Runs approve or promote. */
+static enum exit_code
+run_overrule(const struct call *call)
+{
+	const struct rollout_options *options = call->options;
 
-#define REGION_STATUS(FIELD) \
-	FIELD(region, STR, REQUIRED, "region name") \
-	FIELD(active, U64, REQUIRED, "the region's active version")
-WIRE_STRUCT(region_status, REGION_STATUS)
-#define EXAMPLE(FIELD) \
-	FIELD(key, STR, REQUIRED, "targets only") \
-	FIELD##_AS(active, "now", ANY, REQUIRED, \
-	    "replicas from the active version") \
-	FIELD##_AS(candidate, "then", ANY, REQUIRED, \
-	    "replicas from the candidate, or its error")
-WIRE_STRUCT(example, EXAMPLE)
+	if (options->note == NULL || options->note[0] == '\0')
+		return command_usage(call->command, "--reason is required");
+	return run_control(call);
+}
 
 static void
-add_phase(const struct row_rollout *r, uint64_t active, struct buf *out)
+print_status(const struct client_options *client, struct arena *arena, struct value rows)
 {
-	const char *step = row_enum_name(ROW_ENUM_step, (int)r->step);
+	struct value *items = arena_array(arena, rows.len, sizeof(*items));
+	struct buf out = { 0 };
 
-	switch (r->phase) {
-	case ROW_DONE:
-		buf_add_c(out, "active since ");
-		show_time(value_int(r->since), out);
-		buf_add_byte(out, '\n');
-		return;
-	case ROW_STOPPED:
-		buf_printf(out, "stopped at %s: " STR_FMT, step,
-		    STR_ARG(r->reason));
-		break;
-	case ROW_IN_PROGRESS:
-	case ROW_WAITING:
-		buf_printf(out, "%s, %s", step,
-		    r->phase == ROW_IN_PROGRESS ? "in progress" : "paused");
-		if (r->step != ROW_STEP_REPLAY)
-			buf_printf(out, ", %" PRIu64 " of %" PRIu64 " s",
-			    r->comparison.seconds,
-			    r->step == ROW_STEP_SHADOW ? r->rules.shadow_s :
-							 r->rules.canary_s);
-		break;
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct rollout_view view;
+
+		rollout_view_read(rows.items[i], &view);
+		items[i] = rollout_for_display(arena, &view.row);
+		buf_add_c(&out, i == 0 ? "" : "\n");
+		rollout_write_status(arena, &view, &out);
 	}
-	buf_printf(out, "; version %" PRIu64 " is active\n", active);
-}
-
-static void
-add_comparison(const struct row_rollout_comparison *c, const char *indent,
-    struct buf *out)
-{
-	uint64_t ticks = MAX(c->ticks, (uint64_t)1);
-
-	if (c->targets != 0)
-		buf_printf(out,
-		    "%stargets: %.1f%% of decisions differ; candidate %" PRIu64
-		    " replicas, current %" PRIu64 "\n",
-		    indent, 100.0 * (double)c->differing / (double)c->targets,
-		    c->candidate / ticks, c->active / ticks);
-	if (c->circuits != 0)
-		buf_printf(out,
-		    "%scircuits: candidate opens %.1f%% that are currently "
-		    "closed\n", indent,
-		    100.0 * (double)c->opened / (double)c->circuits);
-	if (c->failed != 0)
-		buf_printf(out, "%sevaluation errors: %.1f%%\n", indent,
-		    100.0 * (double)c->failed /
-			(double)(c->targets + c->circuits));
-}
-
-static void
-add_examples(struct value examples, struct buf *out)
-{
-	for (uint32_t i = 0; examples.tag == VALUE_ARRAY && i < examples.len;
-	     i++) {
-		struct example example;
-
-		example_read(examples.items[i], &example);
-		buf_printf(out, "  " STR_FMT ": current ", STR_ARG(example.key));
-		show_text(example.active, out);
-		buf_add_c(out, ", candidate ");
-		show_text(example.candidate, out);
-		buf_add_byte(out, '\n');
-	}
-}
-
-static void
-add_event(const char *event, int64_t time, struct str by, struct str note,
-    struct buf *out)
-{
-	buf_printf(out, "  %s ", event);
-	show_time(value_int(time), out);
-	if (by.len != 0)
-		buf_printf(out, " by " STR_FMT, STR_ARG(by));
-	if (note.len != 0)
-		buf_printf(out, ": " STR_FMT, STR_ARG(note));
-	buf_add_byte(out, '\n');
-}
-
-/* Appends who started the rollout and the result of each step. */
-static void
-add_history(const struct row_rollout *r, struct buf *out)
-{
-	struct value steps = r->completed_steps;
-
-	add_event("started", r->time, r->user, r->note, out);
-	for (uint32_t i = 0; steps.tag == VALUE_ARRAY && i < steps.len; i++) {
-		struct row_rollout_step step;
-
-		row_rollout_step_read(steps.items[i], &step);
-		buf_printf(out, "  %s for %" PRIu64 " s",
-		    row_enum_name(ROW_ENUM_step, (int)step.step),
-		    step.comparison.seconds);
-		if (step.comparison.ticks == 0)
-			buf_add_c(out, ": no data to compare");
-		if (step.reason.len != 0)
-			buf_printf(out, " stopped: " STR_FMT,
-			    STR_ARG(step.reason));
-		buf_add_byte(out, '\n');
-		add_comparison(&step.comparison, "    ", out);
-		if (step.user.len != 0)
-			add_event("  advanced", step.until, step.user,
-			    step.note, out);
-	}
-	if (r->phase == ROW_STOPPED)
-		add_event("stopped", r->phase_changed, STR(""), STR(""), out);
+	if (rows.len == 0)
+		buf_add_c(&out, "no rollouts\n");
+	if (client->json)
+		show_value(client, value_array(items, rows.len));
+	else
+		command_print(&out);
+	buf_fini(&out);
 }
 
 static enum exit_code
 run_status(const struct call *call)
 {
 	const struct rollout_options *options = call->options;
+	bool wait = options->confirm.rollout.wait;
 	struct value rows;
-	struct buf out = { 0 };
-	enum exit_code code = client_call(&options->client, call->arena,
-	    "rollout list", request_args(call, 0), STR(""), &rows);
+	enum exit_code code;
 
+	if (wait && options->client.stale)
+		return command_usage(call->command, "--wait cannot be combined with --stale");
+	code = client_call(&options->client, call->arena, "rollout list",
+	    request_args(call, 0), STR(""), &rows);
 	if (code != EXIT_OK)
 		return code;
-	if (options->client.json) {
-		show_value(&options->client, rows);
+	if (!wait) {
+		print_status(&options->client, call->arena, rows);
 		return EXIT_OK;
 	}
-	for (uint32_t i = 0; i < rows.len; i++) {
-		struct row_rollout rollout;
-		struct region_status region;
-
-		row_rollout_read(rows.items[i], &rollout);
-		region_status_read(rows.items[i], &region);
-		buf_printf(&out, STR_FMT ": version %" PRIu64 ": ",
-		    STR_ARG(region.region), rollout.version);
-		add_phase(&rollout, region.active, &out);
-		add_comparison(&rollout.comparison, "  ", &out);
-		add_examples(rollout.comparison.examples, &out);
-		add_history(&rollout, &out);
-	}
 	if (rows.len == 0)
-		buf_add_c(&out, "no rollouts\n");
-	command_print(&out);
-	buf_fini(&out);
-	return EXIT_OK;
+		return client_error(EXIT_NOTFOUND,
+		    "there is no rollout to wait for; see `regent bundle list`");
+	if (rows.len > 1)
+		return command_usage(call->command,
+		    "several regions have rollouts, so --wait requires --region");
+	return rollout_wait(&options->client, call->arena, rows.items[0]);
 }
 
 /* -- Command definitions -------------------------------------------------- */
@@ -276,15 +191,24 @@ ROLLOUT(start, "VERSION", 1, "Roll out a bundle version progressively",
     "alongside the active one without acting on the results. In canary, the "
     "version controls a subset of the objects. It is then activated for the "
     "whole region. The rollout advances automatically, and stops and reverts "
-    "to the active version if the results diverge too much. See regent help "
-    "rollout for the settings. " CONFIRM_ABOUT,
+    "to the active version if its decisions differ too much or the canary's "
+    "outcomes get worse. See regent help rollout for the settings. " CONFIRM_ABOUT,
     start_table, run_start);
 ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL,
     status_table, run_status);
+ROLLOUT(approve, "", 0, "Approve an intended large change, or one that lacks evidence",
+    "The rollout resumes. The limits on differences and the stress tests no "
+    "longer stop it, and an inconclusive step advances. Worse error rates, "
+    "latency or rejections still roll the version back.",
+    approve_table, run_overrule);
+ROLLOUT(promote, "", 0, "Skip a rollout's remaining steps and activate its version",
+    "The version is still watched, and a regression rolls it back.",
+    promote_table, run_overrule);
 ROLLOUT(pause, "", 0, "Pause a rollout at its current step",
     "The analysis continues while the rollout is paused and can still stop it.",
     control_table, run_control);
 ROLLOUT(resume, "", 0, "Resume a paused rollout, or force it to the next step",
     NULL, resume_table, run_control);
-ROLLOUT(abort, "", 0, "Abort a rollout and revert to the active version", NULL,
+ROLLOUT(abort, "", 0, "Abort a rollout and revert to the active version",
+    "For a rollout that has failed or was rolled back, this dismisses the alert.",
     control_table, run_control);

@@ -34,6 +34,13 @@ struct client {
 };
 
 static const char *error_prefix; /* context name, or NULL */
+static struct buf *captured_errors; /* NULL prints them */
+
+void
+client_capture_errors(struct buf *out)
+{
+	captured_errors = out;
+}
 
 void
 client_set_error_prefix(const char *context)
@@ -54,7 +61,10 @@ client_error(enum exit_code code, const char *fmt, ...)
 	buf_vprintf(&out, fmt, ap);
 	va_end(ap);
 	buf_add_byte(&out, '\n');
-	command_print_error(&out);
+	if (captured_errors != NULL)
+		buf_add_str(captured_errors, buf_str(&out));
+	else
+		command_print_error(&out);
 	buf_fini(&out);
 	return code;
 }

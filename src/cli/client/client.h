@@ -84,6 +84,9 @@ bool client_is_all_contexts(const struct client_options *options);
 /* Prefixes subsequent error messages with a context name; NULL removes the
  * prefix. The string is borrowed. */
 void client_set_error_prefix(const char *context);
+/* Appends subsequent error messages to `out` instead of printing them, for a
+ * caller that retries. NULL prints them again. */
+void client_capture_errors(struct buf *out);
 /* Prints "regent: " and a message to standard error. Returns `code`. */
 enum exit_code client_error(enum exit_code code, const char *fmt, ...)
     PRINTF_LIKE(2, 3);

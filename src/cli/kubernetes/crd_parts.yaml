@@ -91,6 +91,7 @@
   description: A PolicyBundle supplies the Rego policies and data of this cluster's region.
   columns:
   - {name: Version, type: integer, jsonPath: .status.version}
+  - {name: Verdict, type: string, jsonPath: .status.verdict}
   - *ready
   - *age
   - *reason
@@ -115,3 +116,4 @@
     version: {type: integer, description: version of the bundle in Regent}
     digest: {type: string, description: digest of the bundle}
     step: {type: string, description: current step of the bundle's rollout}
+    verdict: {type: string, description: 'verdict of the rollout: pending, passed, inconclusive or failed'}

@@ -1,6 +1,7 @@
 /* Builds the dashboard alerts from tick results, cluster membership, rollouts
  * and operator overrides. Each alert has a severity, a description and a CLI
  * command to run next. */
+#include "api/rollout_state.h"
 #include "controller/dashboard/internal.h"
 #include "controller/runtime/region_limits.h"
 #include "storage/state/data_history.h"
@@ -416,7 +417,7 @@ add_rollout_notice(struct alert_list *alerts, const struct row_active *active)
 	const struct row_rollout *rollout = &active->rollout;
 	bool shadow = rollout->step == ROW_STEP_SHADOW;
 
-	if (!state_rollout_in_progress(rollout) ||
+	if (!state_rollout_in_progress(rollout) || rollout_needs_attention(rollout) ||
 	    rollout->step == ROW_STEP_REPLAY ||
 	    !region_filter_allows(&alerts->ctx->filter, active->region))
 		return;
@@ -438,15 +439,17 @@ add_rollout_notice(struct alert_list *alerts, const struct row_active *active)
 		    STR_ARG(active->region)) });
 }
 
-/* Adds an alert for a rollout that stopped automatically and awaits an operator. */
+/* Adds an alert for a rollout that failed, is inconclusive or was rolled back. */
 static void
-add_stopped_rollout(struct alert_list *alerts, const struct row_active *active)
+add_rollout_alert(struct alert_list *alerts, const struct row_active *active)
 {
 	struct arena *arena = alerts->ctx->arena;
 	const struct row_rollout *rollout = &active->rollout;
+	const char *event = rollout->rolled_back ? "was rolled back" :
+	    rollout->phase == ROW_STOPPED ? "has stopped" : "is inconclusive";
+	struct str reason = rollout_state_reason(rollout);
 
-	if (!rollout->known || rollout->phase != ROW_STOPPED ||
-	    rollout->aborted ||
+	if (!rollout_needs_attention(rollout) ||
 	    !region_filter_allows(&alerts->ctx->filter, active->region))
 		return;
 	alert_add(alerts,
@@ -455,12 +458,13 @@ add_stopped_rollout(struct alert_list *alerts, const struct row_active *active)
 		.region = active->region,
 		.since_s = rollout->phase_changed / NS_PER_S,
 		.title = arena_printf(arena,
-		    "The rollout of version %llu in " STR_FMT " has stopped",
+		    "The rollout of version %llu in " STR_FMT " %s",
 		    (unsigned long long)rollout->version,
-		    STR_ARG(active->region)),
-		.text = arena_printf(arena, "At %s: " STR_FMT,
-		    row_enum_name(ROW_ENUM_step, (int)rollout->step),
-		    STR_ARG(rollout->reason)),
+		    STR_ARG(active->region), event),
+		.text = rollout->rolled_back ?
+		    arena_printf(arena, "After promotion: " STR_FMT, STR_ARG(reason)) :
+		    arena_printf(arena, "At %s: " STR_FMT,
+			row_enum_name(ROW_ENUM_step, (int)rollout->step), STR_ARG(reason)),
 		.command = arena_printf(arena,
 		    "regent rollout status --region " STR_FMT,
 		    STR_ARG(active->region)) });
@@ -503,7 +507,7 @@ collect_alerts(struct alert_list *alerts)
 	add_member_alerts(alerts);
 	add_held_changes(alerts);
 	add_region_limit_alerts(alerts, 1);
-	for_each_rollout(alerts, add_stopped_rollout);
+	for_each_rollout(alerts, add_rollout_alert);
 	for (; i < n; i++)
 		add_object_alert(alerts, list[i]);
 	add_agent_alerts(alerts);

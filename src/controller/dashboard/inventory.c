@@ -1,4 +1,5 @@
 /* The dashboard's inventory views: bundle versions, bundle source files and agents. */
+#include "api/rollout_state.h"
 #include "controller/dashboard/internal.h"
 #include "opa/bundle/bundle.h"
 
@@ -50,7 +51,7 @@ region_value(struct arena *arena, const struct row_active *active,
 	    { "since", active->version == 0 ? VALUE_UNDEF :
 		value_int(active->time / NS_PER_S) },
 	    { "versions", value_array(list, n) },
-	    { "rollout", active->rollout.raw },
+	    { "rollout", rollout_for_display(arena, &active->rollout) },
 	    { NULL, VALUE_UNDEF } });
 }
 

@@ -428,6 +428,9 @@ static const struct {
 	{ "pause", "target pause" },
 	{ "resume", "target resume" },
 	{ "rollback", "bundle rollback" },
+	{ "approve", "rollout approve" },
+	{ "promote", "rollout promote" },
+	{ "abort", "rollout abort" },
 };
 
 /* Returns true if the request comes from the dashboard itself and not from

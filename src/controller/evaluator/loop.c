@@ -43,6 +43,22 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 }
 
 static void
+export_rollouts(struct evaluator *evaluator)
+{
+	struct state_view *view;
+	struct arena *arena;
+	struct value rows;
+
+	if (replica_open_view(evaluator->replica, &view, NULL) != OK)
+		return;
+	arena = arena_new();
+	if (state_list(view, STATE_TABLE_ACTIVE, NULL, arena, &rows, NULL) == OK)
+		tick_metrics_rollouts(evaluator->gauges, arena, rows);
+	state_view_close(view);
+	arena_free(arena);
+}
+
+static void
 job_done(void *data)
 {
 	struct tick_job *job = data;
@@ -82,6 +98,8 @@ job_done(void *data)
 			    job->usage.items[i].version,
 			    job->usage.items[i].ns);
 		tick_metrics_sweep(evaluator->gauges, kind, job->number);
+		if (kind == ROW_TARGET)
+			export_rollouts(evaluator);
 		status_cache_sweep(evaluator->status_cache, kind,
 		    job->tick_ns / NS_PER_S);
 		tick_job_propose(job);

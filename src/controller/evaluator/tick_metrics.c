@@ -9,6 +9,8 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "api/rollout_state.h"
+
 enum { GAUGES_MAX = 13 };
 
 struct gauge_object {
@@ -212,6 +214,21 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 	    (double)spent_ns / (double)NS_PER_S);
 }
 
+void
+tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct value rows)
+{
+	metric_clear(gauges->metrics, METRIC_ROLLOUT_ATTENTION);
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_active active;
+
+		row_active_read(rows.items[i], &active);
+		if (rollout_needs_attention(&active.rollout))
+			metric_set(gauges->metrics, METRIC_ROLLOUT_ATTENTION,
+			    arena_strndup(arena, active.region.p, active.region.len),
+			    rollout_state_name(rollout_state_get(&active.rollout)), 1);
+	}
+}
+
 /* Removing series */
 
 static void
@@ -285,4 +302,5 @@ tick_metrics_clear(struct tick_metrics *gauges)
 {
 	tick_metrics_sweep(gauges, ROW_TARGET, 0);
 	tick_metrics_sweep(gauges, ROW_CIRCUIT, 0);
+	metric_clear(gauges->metrics, METRIC_ROLLOUT_ATTENTION);
 }

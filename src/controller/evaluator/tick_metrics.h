@@ -29,3 +29,6 @@ void tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct
 void tick_metrics_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick);
 /* Removes all series. Call when the leadership changes. */
 void tick_metrics_clear(struct tick_metrics *gauges);
+/* Exports the rollouts that need attention, given all rows of the active table. Uses `arena`
+ * for temporary values. */
+void tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct value rows);

@@ -4,7 +4,7 @@
 
 #define ROLLOUT_ARGS(FIELD) \
 	FIELD(next, BOOL, OPTIONAL, "advance to the next step") \
-	FIELD(version, ANY, OPTIONAL, "candidate to approve or promote") \
+	FIELD(version, ANY, OPTIONAL, "required candidate version") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
 RPC_ARGS(rollout_args, ROLLOUT_ARGS)
@@ -78,7 +78,7 @@ set_phase(struct request *request, enum row_phase to, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
 	struct value turn = wire_object(request->arena, ARGS_FIELDS(turn_rollout,
-	    .region = wire_text(request->routing.region),
+	    .region = wire_text(request->routing.region), .version = args.version,
 	    .to = row_enum_value(ROW_ENUM_phase, (int)to), .next = value_bool(next),
 	    .if_revision = args.if_revision, .note = wire_text(args.note)));
 

@@ -31,7 +31,7 @@ rollout_has_verdict_args(const struct state_command *c)
 		    value_defined(start.staging);
 	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
 		args_turn_rollout_read(c->args, &turn);
-		return turn.verdict.p != NULL || value_defined(turn.canary);
+		return turn.verdict.p != NULL || value_defined(turn.canary) || turn.version != 0;
 	case STATE_ROLLBACK:
 		args_rollback_read(c->args, &rollback);
 		return rollback.restore;
@@ -488,6 +488,18 @@ check_unfinished(struct apply *a, struct str region, const struct row_rollout *c
 	return OK;
 }
 
+/* Checks that the candidate is the version that the user saw. 0 matches any. */
+static enum err
+check_version(struct apply *a, struct str region, const struct row_rollout *current,
+    uint64_t version)
+{
+	if (version == 0 || !current->known || version == current->version)
+		return OK;
+	return err_set(a->diag, ERR_CONFLICT, "region " STR_FMT " is rolling out version %llu, "
+	    "not %llu", STR_ARG(region), (unsigned long long)current->version,
+	    (unsigned long long)version);
+}
+
 /* Checks that the phase transition is allowed. */
 static enum err
 check_transition(struct apply *a, const struct args_turn_rollout *args,
@@ -580,6 +592,8 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 		e = err_set(a->diag, ERR_INVAL,
 		    "the phase must be going, waiting or stopped");
 	if (e == OK)
+		e = check_version(a, args.region, &active.rollout, args.version);
+	if (e == OK)
 		e = check_transition(a, &args, &active.rollout,
 		    (enum row_phase)to);
 	return e == OK ? turn(a, &args, &active, (enum row_phase)to, ret) : e;
@@ -601,10 +615,8 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 	e = active_get_own(a, args.region, &active);
 	if (e == OK)
 		e = check_unfinished(a, args.region, current);
-	if (e == OK && args.version != 0 && args.version != current->version)
-		e = err_set(a->diag, ERR_CONFLICT, "region " STR_FMT " is rolling out "
-		    "version %llu, not %llu", STR_ARG(args.region),
-		    (unsigned long long)current->version, (unsigned long long)args.version);
+	if (e == OK)
+		e = check_version(a, args.region, current, args.version);
 	if (e == OK)
 		e = version_get(a, args.region, current->version, &version);
 	if (e != OK)

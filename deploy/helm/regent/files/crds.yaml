@@ -935,6 +935,7 @@ spec:
   - name: v1alpha1
     additionalPrinterColumns:
     - {name: Version, type: integer, jsonPath: '.status.version'}
+    - {name: Verdict, type: string, jsonPath: '.status.verdict'}
     - name: Ready
       type: string
       jsonPath: '.status.conditions[?(@.type=="Ready")].status'
@@ -1014,6 +1015,9 @@ spec:
                 format: int64
               reason: {type: string, description: explanation of the current state}
               step: {type: string, description: "current step of the bundle's rollout"}
+              verdict:
+                type: string
+                description: 'verdict of the rollout: pending, passed, inconclusive or failed'
               version: {type: integer, description: version of the bundle in Regent}
         required: [spec]
     served: true

@@ -158,6 +158,25 @@ groups:
         annotations:
           summary: "Two processes use the agent ID {{ $labels.agent }}; one of them does not scale its targets."
           action: "Give each agent a unique --id."
+      # Only the leader exports this metric. The range bridges a leader change.
+      - alert: RegentRolloutFailed
+        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="failed"}[2m])) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "A policy rollout in {{ $labels.region }} failed and was stopped."
+          action: "Run regent rollout status. Push a corrected version, or approve or abort this one."
+      - alert: RegentRolloutInconclusive
+        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="inconclusive"}[2m])) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "A policy rollout in {{ $labels.region }} lacks evidence and needs a decision."
+          action: "Run regent rollout status, then regent rollout approve or abort."
+      - alert: RegentRolloutRolledBack
+        expr: max by (region) (max_over_time(regent_rollout_needs_attention{reason="rolled_back"}[2m])) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "A promoted policy in {{ $labels.region }} caused a regression and was rolled back."
+          action: "Run regent rollout status, and check the affected services."
       - alert: RegentTargetUnobserved
         expr: regent_target_desired_replicas unless on (target) regent_target_observed_replicas
         for: 10m

@@ -1,7 +1,8 @@
-/* Operator actions (overrides and rollback), and their confirmation dialog. */
+/* Operator actions (overrides, rollback and rollout decisions), and their confirmation dialog. */
 
-const canOperate = (region, namespace = '') => user.can_write && [region, '*', `${region}/${namespace}`, `*/${namespace}`]
-	.some(scope => ['operator', 'author', 'admin'].includes(user.roles[scope]));
+const ROLES = ['viewer', 'operator', 'author', 'admin'];
+const canOperate = (region, namespace = '', role = 'operator') => user.can_write && [region, '*', `${region}/${namespace}`, `*/${namespace}`]
+	.some(scope => ROLES.indexOf(user.roles[scope]) >= ROLES.indexOf(role));
 
 /* The form fields of each action, in addition to the note. */
 const actions = {
@@ -10,10 +11,15 @@ const actions = {
 	resume: { text: 'Resume …', title: 'Remove the override of $', fields: [] },
 	force: { text: 'Force …', title: 'Force $', fields: ['state', 'for_s'] },
 	release: { text: 'Release …', title: 'Remove the override of $', fields: [] },
-	rollback: { text: 'Roll back …', title: 'Roll back the bundle of $', fields: [] },
+	rollback: { text: 'Roll back …', title: 'Roll back the bundle of $', fields: [], on: 'region' },
+	approve: { text: 'Approve …', title: 'Approve the rollout in $', fields: ['version'], on: 'region', role: 'author',
+		help: 'Large differences and missing evidence no longer stop it. Worse outcomes still do.' },
+	promote: { text: 'Promote …', title: 'Promote the rollout in $', fields: ['version'], on: 'region', role: 'author',
+		help: 'The version skips the remaining steps and becomes active in the whole region.' },
+	abort: { text: 'Abort …', title: 'Abort the rollout in $', fields: ['version'], on: 'region' },
 };
-const actionButton = (action, subject, size) =>
-	html`<button data-act="${action}" data-on="${subject}" data-size="${size}">${actions[action].text}</button>`;
+const actionButton = (action, subject, value) =>
+	html`<button data-act="${action}" data-on="${subject}" data-value="${value}">${actions[action].text}</button>`;
 
 /* Renders the CLI command, and buttons if the user has the required role. */
 function renderActions({ circuit, region }, key, size, overridden) {
@@ -26,27 +32,29 @@ function renderActions({ circuit, region }, key, size, overridden) {
 const DURATIONS = { 900: '15 min', 3600: '1 h', 7200: '2 h', 28800: '8 h', 86400: '24 h' };
 const fields = {
 	replicas: size => html`<label>Replicas<input name="replicas" type="number" min="0" value="${size}" required></label>`,
+	version: version => html`<label>Version<input name="version" value="${version}" readonly></label>`,
 	state: () => html`<label>State<select name="state"><option>open<option>closed</select></label>`,
 	for_s: () => html`<label>Duration<select name="for_s">${Object.entries(DURATIONS).map(([s, text]) =>
 		html`<option value="${s}" ${s === '3600' && 'selected'}>${text}`)}</select></label>`,
 };
 
-function openActionDialog({ act: action, on: subject, size }) {
-	const box = $('#action-dialog'), { title, fields: names } = actions[action];
+function openActionDialog({ act: action, on: subject, value }) {
+	const box = $('#action-dialog'), { title, help, fields: names } = actions[action];
 	box.replaceChildren();
-	render(box, html`<form><h2 id="action-title">${title.replace('$', () => subject.split('/').at(-1))}</h2>${names.map(f => fields[f](size))}
+	render(box, html`<form><h2 id="action-title">${title.replace('$', () => subject.split('/').at(-1))}</h2>
+${help && html`<p class="dim">${help}</p>`}${names.map(f => fields[f](value))}
 <label>Reason (recorded in the audit log)<input name="note" required maxlength="200" autocomplete="off"></label>
 <p class="critical" role="alert"></p><div class="commands"><button type="button" data-close="1">Cancel</button>
 <button class="primary">Confirm</button></div></form>`);
 	$('form', box).onsubmit = e => { e.preventDefault(); submitAction(box, action, subject); };
 	box.showModal();
-	$('input', box).focus();
+	$('input:not([readonly])', box).focus();
 }
 
 async function submitAction(box, action, subject) {
-	const body = { [action === 'rollback' ? 'region' : 'key']: subject }, go = $('.primary', box);
+	const body = { [actions[action].on ?? 'key']: subject }, go = $('.primary', box);
 	for (const [name, value] of new FormData($('form', box)))
-		body[name] = /^(replicas|for_s)$/.test(name) ? +value : value;
+		body[name] = /^(replicas|for_s|version)$/.test(name) ? +value : value;
 	go.disabled = true;
 	try {
 		await request('actions/' + action, { method: 'POST', headers: { 'Regent-Act': 1 }, body: JSON.stringify(body) });

@@ -33,7 +33,7 @@ async function loadPolicies(region, version, other) {
 	const all = await request('bundles'), names = Object.keys(all).sort(), name = region ?? names[0], r = all[name];
 	if (!r?.versions.length) return { names, region: name };
 	const numbered = n => r.versions.find(v => v.version === +n), before = v => r.versions.find(x => x.version < v.version);
-	const active = numbered(r.active), candidate = r.rollout?.phase !== 'done' && !r.rollout?.rolled_back && r.rollout?.version;
+	const active = numbered(r.active), candidate = r.rollout?.phase !== 'done' && !r.rollout?.aborted && r.rollout?.version;
 	const shown = numbered(version) ?? numbered(candidate) ?? active ?? r.versions[0];
 	const base = numbered(other) ?? (shown === active || !active ? before(shown) : active) ?? shown;
 	const pair = [base, shown].sort((a, b) => a.version - b.version);

@@ -1,22 +1,54 @@
-/* Rollout analysis on the policies page: when and where the candidate version diverged from the active one. */
+/* A rollout on the policies page: its steps, their evidence, and the buttons that decide it. The controller computes the evidence, and this
+ * file rounds it as src/cli/rollout/evidence.c does. */
+
+const STEP_TITLES = { replay: 'Replay', shadow: 'Shadow', canary: 'Canary', all: 'Watch' };
+const verdictTag = verdict => html`<span class="tag ${{ passed: 'observed', failed: 'critical', inconclusive: 'warn', running: 'policy' }[verdict] ?? 'dim'}">${verdict ?? '-'}</span>`;
+const stepLength = (rules, step) => rules?.[step === 'all' ? 'watch_s' : step + '_s'];
 
 function isInProgress(rollout) { return rollout?.phase === 'going' || rollout?.phase === 'waiting'; }
 
-/* Renders the rollout's status for the page header. */
-function viewRollout(region, rollout) {
-	if (!rollout || rollout.phase === 'done') return null;
-	const activity = { replay: 'is being backtested on recent history', shadow: 'is running in shadow: it is evaluated, but its results are not applied',
-		canary: 'is running as a canary on a subset of the objects' }[rollout.step];
-	return isInProgress(rollout) ? html`<p>Version ${rollout.version} ${activity}. ${describeNextStep(rollout)}</p>
-<div class="commands">${commandButton(`regent rollout abort --region ${region}`)}<span class="dim">aborts the rollout</span></div>` :
-		html`<p>Version ${rollout.version} stopped at ${rollout.step}: ${rollout.reason}.</p>`;
+/* Returns the completed steps and the current one, each with the `status` to show. */
+function listSteps(rollout) {
+	const { passed = [], state, watch_until, compared } = rollout;
+	const status = { promoted: watch_until ? 'running' : compared?.seconds ? 'passed' : '', rolled_back: 'failed' }[state] ?? state;
+	return [...passed.map(s => ({ ...s, status: (s.verdict ?? 'pending') === 'pending' ? 'ended' : s.verdict, advancedBy: s.user })),
+		{ ...rollout, status }].filter(s => s.status);
 }
 
-function describeNextStep({ step, phase, release: rules, compared }) {
-	if (phase === 'waiting') return 'The rollout is paused until an operator resumes it.';
-	const left = rules?.[step + '_s'] - (compared?.seconds ?? 0);
-	return step === 'replay' || isNaN(left) ? '' :
-		`Unless a rollout rule stops it, it becomes ${step === 'shadow' && rules.canary_s !== 0 ? 'a canary' : 'active'} in ${formatDuration(left)}.`;
+function renderSteps(rollout) {
+	const steps = listSteps(rollout), names = Object.keys(STEP_TITLES);
+	return html`<ol class="rollout-steps">${names.map((name, i) => html`<li aria-current="${name === rollout.step ? 'step' : 'false'}"><b>${STEP_TITLES[name]}</b>
+${verdictTag(steps.findLast(s => s.step === name)?.status ?? (i <= names.indexOf(rollout.step) || stepLength(rollout.release, name) === 0 ? 'skipped' : 'not started'))}`)}</ol>`;
+}
+
+function describeRollout(rollout) {
+	const { step, state, watch_until } = rollout, reason = rollout.reason ?? rollout.compared?.waiting_for;
+	const activity = { replay: 'is being backtested on recent history', shadow: 'is running in shadow: it is evaluated, but its results are not applied',
+		canary: 'is running as a canary on a subset of the objects' }[step];
+	if (state === 'promoted') return `was promoted.${watch_until ? ` A regression rolls it back until ${formatTime(watch_until / 1e9)}.` : ''}`;
+	return { running: `${activity}. ${describeNextStep(rollout)}`, paused: `${activity}. The rollout is paused until an operator resumes it.`,
+		inconclusive: `lacks evidence and needs your decision: ${reason}.` }[state] ??
+		`${step === 'all' ? 'was rolled back after promotion' : 'stopped at ' + step}: ${reason}.`;
+}
+
+function describeNextStep({ step, release: rules, compared }) {
+	const left = stepLength(rules, step) - (compared?.seconds ?? 0);
+	return step !== 'replay' && left > 0 ?
+		`If this step passes, it becomes ${step === 'shadow' && rules.canary_s !== 0 ? 'a canary' : 'active'} in ${formatDuration(left)}.` : '';
+}
+
+/* Renders the rollout's status for the page header. The buttons carry the version, so they cannot act on a newer rollout. */
+function viewRollout(region, rollout) {
+	if (!rollout) return null;
+	const { version, approved_by, release } = rollout, restored = Object.entries(rollout.restored ?? {});
+	const canary = release?.canary ?? (release?.canary_labels ? [JSON.stringify(release.canary_labels)] : rollout.canary ?? []);
+	const shorten = list => list.slice(0, 10).join(', ') + (list.length > 10 ? ` and ${list.length - 10} more` : '');
+	const names = rollout.rolled_back ? ['abort'] : approved_by ? ['promote', 'abort'] : ['approve', 'promote', 'abort'];
+	return html`<p><b>Version ${version}</b> ${describeRollout(rollout)}</p>${renderSteps(rollout)}
+${approved_by && html`<p>Approved by ${approved_by}: ${rollout.approval}</p>`}${canary.length > 0 && html`<p>Canary objects: ${shorten(canary)}</p>`}
+${restored.length > 0 && html`<p>Restored ${shorten(restored.map(([key, n]) => `${key} to ${pluralize(n, 'replica')}`))}.</p>`}
+${rollout.phase !== 'done' && !rollout.aborted && html`<div class="commands">${names.map(name => canOperate(region, '', actions[name].role) ?
+		actionButton(name, region, version) : commandButton(`regent rollout ${name} --region ${region} --version ${version}${name === 'abort' ? '' : ' --reason TEXT'}`))}</div>`}`;
 }
 
 function rolloutTag(rollout, version) {
@@ -56,29 +88,34 @@ ${hours.map(t => html`<text class="${t > from && 'anchor-middle'}" x="${x(t)}" y
 <span><svg><path class="proposed" d="M0 6H22"/></svg>version ${version}</span></div>`;
 }
 
-function divergenceTable(divergences, version, activeVersion) {
-	const formatValue = (key, n) => parseKey(key).circuit ? n ? 'denies calls' : 'allows calls' : n;
-	return html`<div class="scroll"><table class="table"><tr><th>largest divergences<th>peak at<th class="num">version ${activeVersion}
-<th class="num">version ${version}<th class="num">times</tr>${divergences.map(m => html`<tr>
-<td><a href="#/${m.key}@${formatDate(m.at)}T${formatClock(m.at, true)}Z">${m.key}</a><td>${formatTime(m.at)}<td class="num">${formatValue(m.key, m.current)}
-<td class="num">${formatValue(m.key, m.candidate)}<td class="num" title="${formatTime(m.first)} to ${formatTime(m.last)}">${m.times.toLocaleString('en')}`)}</table></div>`;
+const evidenceTable = (heads, rows) => rows?.length > 0 && html`<div class="scroll"><table class="table evidence"><tr>${heads.map(h => html`<th>${h}`)}</tr>
+${rows.map(cells => html`<tr>${cells.map(cell => html`<td>${cell ?? '-'}`)}</tr>`)}</table></div>`;
+const objectLink = ({ key, at }) => html`<a href="#/${key}${at > 0 && `@${formatDate(at)}T${formatClock(at, true)}Z`}">${key}</a>`;
+const formatFigure = (v, unit = '', scale = 1, divisor = 1) => v == null ? '-' : Math.round(v * scale) / divisor + unit;
+const OUTCOME_FIGURES = [['calls'], ['error_rate', '%', 1000, 10], ['rejected_rate', '%', 1000, 10], ['p50_latency_ms', ' ms'], ['p99_latency_ms', ' ms']];
+
+function outcomeRow([title, { verdict, before, during }]) {
+	return [title, verdictTag(verdict), ...OUTCOME_FIGURES.map(([name, ...format]) =>
+		[before, during].map(period => formatFigure(period?.[name], ...format)).join(' → ').replace('- → -', '-'))];
 }
 
-/* Renders the result of one rollout step. A backtest has only totals. */
-function renderStepResult({ step, compared: comparison = {} }, version, activeVersion) {
-	const periods = (comparison.periods ?? []).map(([from, to, ticks, targets, differ, current, candidate]) => ({ from, to, ticks, targets, differ, current, candidate }));
-	const [differ, nDecisions] = ['differ', 'targets'].map(field => periods.length ? total(periods, field) : comparison[field] ?? 0);
-	const lead = { replay: `In a backtest over ${formatDuration(comparison.seconds)},`, shadow: 'In shadow', canary: 'As a canary' }[step];
-	return nDecisions > 0 && html`<section class="analysis"><h2>${lead}${periods.length > 0 && ` since ${formatTime(periods[0].from)},`} version ${version}
-decided differently ${differ.toLocaleString('en')} of ${pluralize(nDecisions, 'time')} (${+(100 * differ / nDecisions).toFixed(1)}%)</h2>
-${periods.length ? [renderPeriods(periods, activeVersion), comparisonChart(periods, version, activeVersion)] :
-		comparison.ticks > 0 && html`<p>It proposed ${pluralize(Math.round((comparison.candidate ?? 0) / comparison.ticks), 'replica')} in total, against ${Math.round((comparison.current ?? 0) / comparison.ticks)} by version ${activeVersion}.</p>`}
-${comparison.divergences?.length > 0 && divergenceTable(comparison.divergences, version, activeVersion)}</section>`;
+/* Renders the verdict and the evidence of one rollout step. */
+function renderStepResult({ step, status, reason, advancedBy, note, compared: c = {} }, version, baseline) {
+	const periods = (c.periods ?? []).map(([from, to, ticks, targets, differ, current, candidate]) => ({ from, to, ticks, targets, differ, current, candidate }));
+	const outcomes = [['new version', c.canary], ['other objects', c.control], ...(c.outcomes ?? []).map(o => [objectLink(o), o])].filter(o => o[1]);
+	return html`<section class="analysis"><h2>${STEP_TITLES[step]} ${verdictTag(status)}</h2><p>${reason ?? c.summary}</p>
+${c.waiting_for && !reason && html`<p class="warn">Missing evidence: ${c.waiting_for}</p>`}${advancedBy && html`<p>Advanced by ${advancedBy}: ${note}</p>`}
+${c.objects > 0 && html`<p class="dim">Objects: ${c.objects} compared, ${c.with_traffic ?? 0} with traffic, ${c.changed ?? 0} treated differently</p>`}
+${evidenceTable(['replay', 'current', 'candidate'], Object.entries(c.replay ?? {}).map(([name, s]) => [name, ...[s.now, s.then].map(v => formatFigure(v, '', 100, 100))]))}
+${evidenceTable(['differences', 'verdict', 'ticks', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.times, d.summary]))}
+${evidenceTable(['stress tests', 'verdict', 'scenario', 'result'], c.stress?.map(s => [objectLink(s), verdictTag(s.verdict), s.scenario, s.summary]))}
+${evidenceTable(['outcomes', 'verdict', 'calls', 'errors', 'rejected', 'p50', 'p99'], outcomes.map(outcomeRow))}
+${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(periods, version, baseline)]}</section>`;
 }
 
 /* Renders the results of all rollout steps, newest first. */
 function viewAnalysis(region, { rollout, active }, shown) {
-	if (rollout?.version !== shown.version || rollout.phase === 'done') return null;
-	return html`${[...rollout.passed ?? [], rollout].reverse().map(step => renderStepResult(step, rollout.version, active))}
+	if (rollout?.version !== shown.version) return null;
+	return html`${listSteps(rollout).reverse().map(step => renderStepResult(step, rollout.version, rollout.baseline ?? active))}
 <div class="commands analysis">${commandButton(`regent rollout status --region ${region}`)}</div>`;
 }

@@ -528,6 +528,12 @@ bundles_are_listed_by_region(void **state)
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\"}"));
 	expect_json(run_command("board now", "{}"), "needs", "[]");
+	does(m.f, STATE_PROMOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"note\":\"urgent\"}"));
+	does(m.f, STATE_TURN_ROLLOUT,
+	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"calls fail\"}"));
+	v = run_command("board now", "{}");
+	expect_text(v, "needs/0/title", "The rollout of version 1 in eu was rolled back");
+	expect_text(v, "needs/0/text", "After promotion: calls fail");
 	m.rbac_enforced = true;
 	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));

@@ -281,6 +281,36 @@ region_series_last_while_it_has_objects(void **state)
 	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
 }
 
+static void
+rollout_needs_attention_until_it_is_aborted(void **state)
+{
+	static const char *const cases[][2] = {
+		{ "\"stopped\"", "failed" },
+		{ "\"stopped\",\"taken_back\":true", NULL },
+		{ "\"waiting\",\"verdict\":\"inconclusive\"", "inconclusive" },
+		{ "\"waiting\"", NULL },
+		{ "\"stopped\",\"rolled_back\":true", "rolled_back" },
+	};
+	struct arena *arena = arena_new();
+	struct env *w = *state;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const char *reason = cases[i][1], *text = arena_printf(arena,
+		    "[{\"region\":\"eu\",\"rollout\":{\"course\":%s}}]", cases[i][0]);
+		struct value rows;
+
+		assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &rows, NULL), OK);
+		tick_metrics_rollouts(w->gauges, arena, rows);
+		if (reason == NULL)
+			assert_false(has_series(w, METRIC_ROLLOUT_ATTENTION, "eu"));
+		else
+			assert_true(gauge_value(w, METRIC_ROLLOUT_ATTENTION, "eu", reason) == 1);
+	}
+	tick_metrics_clear(w->gauges);
+	assert_false(has_series(w, METRIC_ROLLOUT_ATTENTION, "eu"));
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -296,6 +326,7 @@ main(void)
 		T(sweep_removes_unvisited_objects),
 		T(deposed_leader_exports_nothing),
 		T(region_series_last_while_it_has_objects),
+		T(rollout_needs_attention_until_it_is_aborted),
 #undef T
 	};
 

@@ -1,0 +1,40 @@
+/* Converts the staging flags to request arguments. */
+#include "cli/rollout/flags.h"
+
+bool
+rollout_flags_given(const struct rollout_flags *flags)
+{
+	return flags->replay != NULL || flags->shadow != NULL || flags->canary != NULL ||
+	    flags->watch != NULL || flags->approve != NULL || flags->wait;
+}
+
+enum exit_code
+rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena,
+    struct value *args)
+{
+	const struct {
+		const char *name, *text;
+	} durations[] = { { "replay", flags->replay }, { "shadow", flags->shadow },
+		{ "canary", flags->canary }, { "watch", flags->watch } };
+	struct value rules = value_object_from(NULL, 0);
+
+	for (size_t i = 0; i < ARRAY_LEN(durations); i++) {
+		const char *name = durations[i].name, *text = durations[i].text;
+		int64_t ns = 0;
+
+		if (text == NULL)
+			continue;
+		if (strcmp(text, "0") != 0 &&
+		    (!clock_parse_duration(text, &ns) || ns < 0 || ns % NS_PER_S != 0))
+			return client_error(EXIT_USAGE, "--%s must be a duration in whole seconds, "
+			    "such as 90s, 5m or 1d, not %s", name, text);
+		rules = value_object_with(arena, rules,
+		    value_string_c(arena_printf(arena, "%s_s", name)), value_int(ns / NS_PER_S));
+	}
+	if (flags->approve != NULL && flags->approve[0] == '\0')
+		return client_error(EXIT_USAGE, "--approve requires a reason");
+	*args = value_merge(arena, *args, wire_object(arena, (struct wire_field[]){
+	    { "release", rules.len == 0 ? VALUE_UNDEF : rules },
+	    { "approve", wire_text_c(flags->approve) }, { NULL, VALUE_UNDEF } }));
+	return EXIT_OK;
+}
