@@ -12,7 +12,7 @@ RULES = {"replay_s": 0, "shadow_s": 3600}
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(1, "--scaling-interval", "1000") as started:
+    with running_fleet(0, "--scaling-interval", "1000") as started:
         yield started
 
 
@@ -102,6 +102,23 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
                fleet.any().regent("history", "target", region.key, "-o", "json").out, 60,
                "the history says why")
     assert fleet.regent_json("replay", "--exact")["differ"] == 0
+
+
+def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
+    Region(fleet, tmp_path, "origin").push(targets={"*": {"max": 19}})
+    region = Region(fleet, tmp_path, "polled")
+    region.push(release=RULES)
+    poll = ("bundle", "source", "set", f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
+            "--every", "5s")
+    region.run(*poll)
+    wait_until(lambda: fleet.regent_json("rollout", "status", "--region", "polled"), 60,
+               "the rollout starts")
+    region.promote()
+    region.run("bundle", "rollback")
+    region.run(*poll)  # This makes the source forget what it has fetched.
+    wait_until(lambda: "rolled back as version 2" in
+               region.run("bundle", "source", "list", "-o", "json").out, 60, "the poll is refused")
+    assert region.rollout()["active"] == 1
 
 
 def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):

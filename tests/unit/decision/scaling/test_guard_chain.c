@@ -236,6 +236,30 @@ another_policy_starts_without_recommendations(void **state)
 	bench_fini(&b);
 }
 
+static void
+restore_passes_rate_limits_and_is_stabilized(void **state)
+{
+	struct bench b;
+
+	UNUSED(state);
+	bench_init(&b, 2);
+	b.settings.scale_down_stabilization_s = 300;
+	b.settings.up_replicas = 1;
+	b.settings.up_percent = 0;
+	b.input.max = 10;
+	b.input.restore.replicas = 12;
+	b.input.restore.reason = STR("rolled back");
+	b.input.activation = 7; /* This is later than the rollback. */
+	assert_int_equal(propose_count(&b, 2), 2);
+	b.input.restore.revision = 7;
+	assert_int_equal(propose_count(&b, 3), 10);
+	b.input.restore.replicas = 0;
+	assert_int_equal(propose_count(&b, 3), 10);
+	b.input.tick_ns += 300 * NS_PER_S;
+	assert_int_equal(propose_count(&b, 3), 3);
+	bench_fini(&b);
+}
+
 /* Rate limits and cooldown */
 
 static void
@@ -712,6 +736,7 @@ main(void)
 		cmocka_unit_test(long_windows_are_never_too_short),
 		cmocka_unit_test(a_new_target_loses_nothing_at_its_first_tick),
 		cmocka_unit_test(another_policy_starts_without_recommendations),
+		cmocka_unit_test(restore_passes_rate_limits_and_is_stabilized),
 		cmocka_unit_test(rates_are_budgets_over_past_events),
 		cmocka_unit_test(percentage_limit_allows_one_from_zero),
 		cmocka_unit_test(by_default_four_or_twice_as_many_are_added),
