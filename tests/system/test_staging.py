@@ -68,7 +68,7 @@ def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
     region.push("--canary", "0s", code=REFUSED)
     assert "requires staging" in region.run("bundle", "delete", code=REFUSED).err
     region.set("bundle")
-    assert "activation" in region.push("-o", "json").out
+    assert "activation" in region.push("--json").out
 
 
 @pytest.mark.parametrize("name, baseline", [("first", "built-in policy"),
@@ -117,7 +117,7 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
     region.run("bundle", "rollback")
     region.run(*poll)  # This makes the source forget what it has fetched.
     wait_until(lambda: "rolled back as version 2" in
-               region.run("bundle", "source", "list", "-o", "json").out, 60, "the poll is refused")
+               region.run("bundle", "source", "list", "--json").out, 60, "the poll is refused")
     assert region.rollout()["active"] == 1
 
 

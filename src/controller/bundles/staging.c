@@ -194,7 +194,7 @@ apply_overrides(const struct staging *s, const struct staging_request *r,
 		return OK;
 	}
 	plan->rules = !value_defined(overrides) ? s->rules :
-	    value_merge(r->request->arena, s->rules, overrides);
+	    value_merge(r->request->arena, overrides, s->rules);
 	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++) {
 		const struct rule *rule = &protected_rules[i];
 		unsigned long long from = rule_get(rule, s->rules);
