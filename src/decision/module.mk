@@ -62,6 +62,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/report/report.h \
 	src/decision/report/rollup.c \
 	src/decision/report/summary.c \
+	src/decision/rollout/outcomes.c \
+	src/decision/rollout/outcomes.h \
+	src/decision/rollout/outcomes_internal.h \
+	src/decision/rollout/outcomes_report.c \
 	src/decision/rollout/stress.c \
 	src/decision/rollout/stress.h \
 	src/decision/rollout/stress_circuit.c \
