@@ -97,6 +97,7 @@ def test_failed_rollout_alerts_until_it_is_aborted(region):
     result = region.run(*region.push(40), *ENDLESS, "--wait")
     assert result.code == ROLLOUT_FAILED and "Shadow   FAILED" in result.out, result
     assert f"regent rollout approve --region {region.name}" in result.out
+    assert "--shadow 3600s" in result.out, "the suggested push is staged too"
     assert "\033" not in result.out and "\r" not in result.out
     result = region.run("rollout", "status", "--wait", "--json")
     assert (result.code, result.json()["state"]) == (ROLLOUT_FAILED, "failed"), result

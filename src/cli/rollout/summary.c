@@ -141,6 +141,7 @@ static void
 conclude_stopped(const struct rollout_view *view, struct buf *out)
 {
 	const struct row_rollout *r = &view->row;
+	struct buf flags = { 0 };
 
 	if (r->step >= ROW_STEP_CANARY)
 		buf_printf(out, "Rolled back to version %" PRIu64 ".", view->active);
@@ -149,10 +150,16 @@ conclude_stopped(const struct rollout_view *view, struct buf *out)
 		    " stays active.", r->version, view->active);
 	add_restored(r->restored, out);
 	buf_add_byte(out, '\n');
-	rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", " --wait", out);
+	/* Without the durations, a region that has no staging would activate it at once. */
+	buf_printf(&flags, " --shadow %" PRIu64 "s --canary %" PRIu64 "s --wait",
+	    r->rules.shadow_s, r->rules.canary_s);
+	rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", buf_cstr(&flags),
+	    out);
+	buf_fini(&flags);
 	if (r->aborted)
 		return;
-	if (!r->rolled_back && r->approved_by.len == 0)
+	/* A later step usually fails on its outcomes, which an approval does not overrule. */
+	if (r->step < ROW_STEP_CANARY && r->approved_by.len == 0)
 		rollout_write_hint(view, "If the change is intended:", "rollout approve",
 		    " --reason TEXT", out);
 	rollout_write_hint(view, "Dismiss the alert:", "rollout abort", "", out);

@@ -50,12 +50,12 @@ function viewPolicies({ names, region, r, active, shown, base, two: pair, files 
 <div class="commands">${back && !isInProgress(r.rollout) && html`${commandButton(`regent bundle rollback --region ${region}`)}${canOperate(region) && actionButton('rollback', region)}
 <span class="dim">reactivates the previous version</span>`}</div></section>
 <div class="toolbar">${names.map(k => html`<button data-href="#/policies/${k}" aria-pressed="${k === region}">${k}</button>`)}</div>
-<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
+${viewAnalysis(region, r, shown)}<div class="columns"><ol class="versions">${r.versions.map(v => html`<li class="${v === shown && 'selected'}">
 <button data-href="#/policies/${region}/${v.version}" aria-pressed="${v === shown}"><b>${v.version}</b>
 <span>${v.note || html`<span class="dim">no note</span>`}</span>${rolloutTag(r.rollout, v.version) || html`
 <span class="tag observed">${v === active && html`${icon('ok')}active`}</span>`}
 <small>${formatTime(v.time)} by ${v.user}</small></button></li>`)}</ol>
-<div>${viewAnalysis(region, r, shown)}<div class="toolbar spread"><h2>${a === b ? `Version ${b.version}` : `From version ${a.version} to ${b.version}`}</h2>
+<div><div class="toolbar spread"><h2>${a === b ? `Version ${b.version}` : `From version ${a.version} to ${b.version}`}</h2>
 ${rest.length > 0 && html`<label class="dim">compare ${shown.version} with
 <select data-compare="${region}/${shown.version}">${rest.map(v => html`<option ${v === base && 'selected'}>${v.version}`)}</select></label>`}
 ${shown !== active && commandButton(`regent bundle activate --region ${region} --version ${shown.version}`)}</div>
