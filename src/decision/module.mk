@@ -6,7 +6,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/backtest.h \
 	src/decision/backtest/change_log.c \
 	src/decision/backtest/change_log.h \
+	src/decision/backtest/internal.h \
 	src/decision/backtest/pipeline_builtin.c \
+	src/decision/backtest/verdict.c \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \

@@ -204,7 +204,8 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     output = fleet.any().regent("replay", "1", "--region", "eu", "--fail-if",
                                 "reversal > 5")
     assert output.code == 64 and "unknown name reversal" in output.err, output
-    assert fleet.any().regent("replay", "1", "--region", "eu").code == 0
+    unchanged = fleet.any().regent_json("replay", "1", "--region", "eu")
+    assert unchanged["was"] == unchanged["would_be"], unchanged
     pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu",
                                "--no-activate")
     output = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),

@@ -1,5 +1,5 @@
 /* regent bundle diff: prints a unified diff of two bundle versions and a
- * backtest of the second. */
+ * backtest of both. */
 #include <inttypes.h>
 
 #include "base/text_diff.h"
@@ -131,7 +131,7 @@ run_bundle_diff(const struct call *call)
 	write_all(call, before, from, after, to, &out);
 	if (out.len != 0 && !options->text)
 		replayed = replay_version(&options->client, call->arena,
-		    options->region, arena_printf(call->arena, "%" PRIu64, to),
+		    options->region, from, arena_printf(call->arena, "%" PRIu64, to),
 		    &backtest_text);
 	if (options->client.json)
 		show_value(&options->client,
@@ -150,9 +150,8 @@ run_bundle_diff(const struct call *call)
 	if (!options->client.json && backtest_text.len != 0) {
 		buf_printf(&out,
 		    "\nBacktest of version %" PRIu64
-		    " against the decisions of the last 24 "
-		    "h:\n\n",
-		    to);
+		    " against version %" PRIu64 " over the last 24 h:\n\n",
+		    to, from);
 		buf_add_str(&out, buf_str(&backtest_text));
 		command_print(&out);
 	}
@@ -170,7 +169,7 @@ const struct command command_bundle_diff = {
 	.about =
 	    "Prints a unified diff of the bundles' files. With one VERSION, "
 	    "compares it with the active version. If metrics are available, "
-	    "also backtests the second version against the last 24 hours.",
+	    "also backtests both versions on the last 24 hours.",
 	.options = diff_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct diff_options),

@@ -25,13 +25,14 @@ struct replay_job {
 	struct arena *arena;
 	const struct replay_options *options;
 	const char *source; /* bundle path or version */
+	uint64_t baseline_version; /* 0 = the active one */
 	/* The backtest only supplements another command, so it fails silently
 	 * and must be fast. */
 	bool best_effort;
 	struct client *client;
 	struct shard shards[SHARDS]; /* the first shard also replays the circuits */
 	size_t n_shards;
-	struct pipeline_policy *policy;
+	struct pipeline_policy *baseline, *policy;
 	unsigned width_s; /* resolution of the metric blocks */
 	int64_t from_s, to_s, progress_ns;
 	uint64_t rows;
@@ -187,18 +188,40 @@ read_metrics(struct replay_job *job)
 	return code;
 }
 
-/* -- Candidate policy ----------------------------------------------------- */
+/* -- Policies ------------------------------------------------------------- */
 
-/* Compiles the candidate policy with the region's latest recorded data.external. */
+/* Downloads the baseline's archive, which stays empty if no bundle is active. */
 static enum exit_code
-load_policy(struct replay_job *job)
+download_baseline(struct replay_job *job, struct str region, struct buf *ret)
+{
+	struct client_response response;
+	struct row_active active;
+	enum exit_code code;
+
+	if (job->baseline_version != 0)
+		return replay_download(job->client, job->arena, region, STR(""),
+		    job->baseline_version, ret, &job->diag);
+	code = client_send_request(job->client, "bundle show", wire_object(job->arena,
+	    (struct wire_field[]){ { "region", value_string(region) }, { NULL, VALUE_UNDEF } }),
+	    STR(""));
+	if (code == EXIT_OK)
+		code = client_receive_response(job->client, false, &response);
+	if (code != EXIT_OK || response.code == ERR_NOTFOUND || !is_page(job, &response, &code))
+		return code;
+	row_active_read(value_copy(job->arena, response.result), &active);
+	return replay_download(job->client, job->arena, region, active.sha256, 0, ret, &job->diag);
+}
+
+/* Compiles both policies with the region's latest recorded data.external. */
+static enum exit_code
+load_policies(struct replay_job *job)
 {
 	const char *path = job->source;
 	const struct bundle_options opts = { .unverified = true };
 	struct str region = str_from_c(job->options->region);
 	struct str external =
 	    str_from_c(backtest_external_digest(job->shards[0].candidate));
-	struct buf archive = { 0 }, documents = { 0 };
+	struct buf archive = { 0 }, baseline = { 0 }, documents = { 0 };
 	struct arena *arena = job->arena;
 	uint64_t version = client_parse_version(path); /* 0 for a path */
 	enum exit_code code = EXIT_OK;
@@ -215,6 +238,13 @@ load_policy(struct replay_job *job)
 	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
 		&job->policy, &job->diag) != OK)
 		code = EXIT_ERROR;
+	if (code == EXIT_OK)
+		code = download_baseline(job, region, &baseline);
+	if (code == EXIT_OK && baseline.len != 0 &&
+	    replay_compile(arena, buf_str(&baseline), buf_str(&documents),
+		&job->baseline, &job->diag) != OK)
+		code = EXIT_ERROR;
+	buf_fini(&baseline);
 	buf_fini(&archive);
 	buf_fini(&documents);
 	if (code != EXIT_OK && job->diag.code != OK)
@@ -305,11 +335,11 @@ run_backtest(struct replay_job *job)
 		return fail(job, EXIT_ERROR);
 	code = read_history(job);
 	if (code == EXIT_OK)
-		code = load_policy(job);
+		code = load_policies(job);
 	if (code != EXIT_OK)
 		return code;
 	for (size_t i = 0; i < job->n_shards; i++)
-		backtest_begin(job->shards[i].candidate, job->policy);
+		backtest_begin(job->shards[i].candidate, job->baseline, job->policy);
 	code = read_metrics(job);
 	print_progress(job, true);
 	if (code != EXIT_OK ||
@@ -341,6 +371,7 @@ job_fini(struct replay_job *job)
 {
 	for (size_t i = 0; i < job->n_shards; i++)
 		backtest_free(job->shards[i].candidate);
+	pipeline_policy_free(job->baseline);
 	pipeline_policy_free(job->policy);
 }
 
@@ -372,7 +403,10 @@ build_report(const struct replay_job *job)
 		.from_s = job->from_s,
 		.to_s = job->to_s };
 
-	report.baseline.circuits_opened = (double)report.known.opened;
+	report.actual.circuits_opened = (double)report.known.opened;
+	report.baseline.circuits_opened = replays_circuits(job) ?
+	    (double)report.known.baseline_opens :
+	    NAN;
 	report.candidate.circuits_opened = replays_circuits(job) ?
 	    (double)report.known.would_open :
 	    NAN;
@@ -381,7 +415,8 @@ build_report(const struct replay_job *job)
 		const struct backtest_target *target = &report.targets[i];
 
 #define X(name, help) \
-	report.baseline.name += target->recorded.stats.name; \
+	report.baseline.name += target->baseline.stats.name; \
+	report.actual.name += target->recorded.stats.name; \
 	report.candidate.name += target->candidate.stats.name;
 		BACKTEST_STATS(X)
 #undef X
@@ -449,7 +484,7 @@ replay_policy(const struct call *call)
 
 struct value
 replay_version(const struct client_options *client, struct arena *arena,
-    const char *region, const char *version, struct buf *text)
+    const char *region, uint64_t baseline, const char *version, struct buf *text)
 {
 	struct replay_options options = { .client = *client,
 		.region = region,
@@ -457,6 +492,7 @@ replay_version(const struct client_options *client, struct arena *arena,
 	struct replay_job job = { .arena = arena,
 		.options = &options,
 		.source = version,
+		.baseline_version = baseline,
 		.best_effort = true };
 	struct value result = VALUE_UNDEF;
 

@@ -51,11 +51,11 @@ void replay_show(const struct replay_options *options, struct value value);
  * recorded metrics. */
 enum exit_code replay_policy(const struct call *call);
 
-/* Backtests a stored bundle version against the last 24 hours. Appends the
+/* Backtests two stored bundle versions on the last 24 hours. Appends the
  * report to `text` and returns it as a value in `arena`. Returns VALUE_UNDEF if
  * the backtest cannot run. */
 struct value replay_version(const struct client_options *client,
-    struct arena *arena, const char *region, const char *version,
+    struct arena *arena, const char *region, uint64_t baseline, const char *version,
     struct buf *text);
 
 /* -- Reports -------------------------------------------------------------- */
@@ -75,7 +75,7 @@ struct replay_report {
 	const struct backtest_target *targets;
 	size_t n_targets;
 	struct backtest_coverage known;
-	struct replay_totals baseline, candidate;
+	struct replay_totals actual, baseline, candidate;
 	int64_t from_s, to_s; /* the requested period */
 	unsigned period_s;
 };

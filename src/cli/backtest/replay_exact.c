@@ -508,7 +508,8 @@ const struct command command_replay = {
 	.about =
 	    "Runs the policy over the recorded metrics, tick by tick, through "
 	    "the production pipeline with its own guard state and replica "
-	    "counts, and reports where, when and why the results differ. The "
+	    "counts, and reports where, when and why the results differ from "
+	    "those of the active version in the same model. The "
 	    "resolution is 10 seconds for periods of up to one day and one "
 	    "minute for longer periods.\nWith --exact, each recorded "
 	    "decision is re-evaluated locally from its original bundle, "

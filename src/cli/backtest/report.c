@@ -49,7 +49,7 @@ difference_value(struct arena *arena,
 		return VALUE_UNDEF;
 	return wire_object(arena,
 	    (struct wire_field[]){ { "time", value_int(difference->tick_ns) },
-		{ "was", value_int(difference->recorded) },
+		{ "was", value_int(difference->baseline) },
 		{ "would_be", value_int(difference->candidate) },
 		{ "reason", value_string_c(difference->reason) },
 		{ NULL, VALUE_UNDEF } });
@@ -60,7 +60,8 @@ target_value(struct arena *arena, const struct backtest_target *target)
 {
 	return wire_object(arena,
 	    (struct wire_field[]){ { "key", value_string(target->key) },
-		{ "was", figures_value(arena, &target->recorded.stats) },
+		{ "actual", figures_value(arena, &target->recorded.stats) },
+		{ "was", figures_value(arena, &target->baseline.stats) },
 		{ "would_be", figures_value(arena, &target->candidate.stats) },
 		{ "others", wire_u64(arena, target->n_divergences) },
 		{ "other_minutes",
@@ -106,6 +107,7 @@ replay_value(struct arena *arena, const struct replay_report *report)
 	return wire_object(arena,
 	    (struct wire_field[]){ { "policy", value_string_c(report->policy) },
 		{ "region", value_string_c(report->region) },
+		{ "actual", totals_value(arena, &report->actual) },
 		{ "was", totals_value(arena, &report->baseline) },
 		{ "would_be", totals_value(arena, &report->candidate) },
 		{ "signals", coverage_value(arena, report) },
@@ -157,7 +159,7 @@ table_row(struct arena *arena, const struct backtest_target *target,
 		{ "key",
 		    first ? value_string(target->key) : value_string_c("") },
 		{ "changes",
-		    first ? metric_round(arena, target->recorded.stats.changes) :
+		    first ? metric_round(arena, target->baseline.stats.changes) :
 			    value_string_c("") },
 		{ "others",
 		    first ? wire_u64(arena, target->n_divergences) :
@@ -175,7 +177,7 @@ write_targets(struct arena *arena, const struct replay_report *report,
 		{ "CHANGES", "changes", false },
 		{ "DIFFERENCES", "others", false },
 		{ "FIRST/LAST", "difference.time", true },
-		{ "ACTUAL", "difference.was", false },
+		{ "BASELINE", "difference.was", false },
 		{ "CANDIDATE", "difference.would_be", false },
 		{ "REASON", "difference.reason", false },
 		{ NULL, NULL, false },
@@ -205,14 +207,16 @@ write_totals(struct arena *arena, const struct replay_report *report,
 {
 	static const struct show_column columns[] = {
 		{ "TOTAL", "name", false },
-		{ "ACTUAL", "was", false },
+		{ "BASELINE", "was", false },
 		{ "CANDIDATE", "would_be", false },
+		{ "ACTUAL", "actual", false },
 		{ NULL, NULL, false },
 	};
 	struct value rows[] = {
 #define X(name, help) \
 	wire_object(arena, \
 	    (struct wire_field[]){ { "name", value_string_c(#name) }, \
+		{ "actual", total_value(arena, report->actual.name) }, \
 		{ "was", total_value(arena, report->baseline.name) }, \
 		{ "would_be", total_value(arena, report->candidate.name) }, \
 		{ NULL, VALUE_UNDEF } }),
@@ -265,7 +269,7 @@ write_chart(struct arena *arena, const struct replay_report *report,
     const struct backtest_target *target, struct buf *out)
 {
 	const struct chart chart = {
-		.lines = { { "actual", target->recorded.points },
+		.lines = { { "baseline", target->baseline.points },
 		    { "candidate", target->candidate.points } },
 		.n_lines = 2,
 		.n = BACKTEST_POINTS
@@ -274,8 +278,8 @@ write_chart(struct arena *arena, const struct replay_report *report,
 	chart_svg(arena_strndup(arena, target->key.p, target->key.len),
 	    show_time_string(arena, report->from_s * NS_PER_S),
 	    show_time_string(arena, report->to_s * NS_PER_S), &chart, 1, out);
-	buf_printf(out, "<p>%s: actual %u, candidate %u: ",
-	    show_time_string(arena, target->first.tick_ns), target->first.recorded,
+	buf_printf(out, "<p>%s: baseline %u, candidate %u: ",
+	    show_time_string(arena, target->first.tick_ns), target->first.baseline,
 	    target->first.candidate);
 	markup_escape(str_from_c(target->first.reason), MARKUP_HTML, out);
 	buf_add_c(out, "</p>\n");

@@ -299,6 +299,30 @@ read_version(struct history_job *job)
 	return e;
 }
 
+/* Reads the region's active bundle if it has this digest. It may be that of `*`, and no
+ * decision needs to refer to it. */
+static bool
+read_active(struct history_job *job, struct str digest)
+{
+	struct request *request = job->request;
+	struct value row = VALUE_UNDEF;
+	struct state_view *view;
+	struct row_active active;
+	bool found;
+
+	if (replica_open_view(request->replica, &view, NULL) != OK)
+		return false;
+	IGNORE_RESULT(state_active(view, request->routing.region, request->arena, &row, NULL));
+	row_active_read(row, &active);
+	found = digest.len != 0 && str_eq(active.sha256, digest) &&
+	    state_bundle_read(view, digest, 0, STATE_BUNDLE_MAX, &job->bytes, &job->size,
+		NULL) == OK;
+	state_view_close(view);
+	if (!found)
+		buf_clear(&job->bytes);
+	return found;
+}
+
 /* Reads a blob from the history, or from the state if the history does not have
  * it yet. */
 static enum err
@@ -307,6 +331,8 @@ read_blob(struct history_job *job, struct str digest)
 	char name[SHA256_HEX_SIZE];
 	enum err e;
 
+	if (read_active(job, digest))
+		return OK;
 	if (!is_referenced(history_writer_store(replica_history(job->request
 							       ->replica)),
 		job->request->routing.region, digest))

@@ -5,10 +5,8 @@
  * It runs in a low-priority sandbox process with a CPU limit, for one region at
  * a time, in turns. A new leader starts over.
  *
- * A small region is replayed completely at
- * 10-second resolution; a larger one only for its targets, by the minute, and
- * sampled if necessary. The result is judged like that of the later steps.
- * Without stored history, the step passes. */
+ * A small region is replayed completely at 10-second resolution; a larger one by
+ * the minute, and sampled if necessary. */
 #include "controller/rollout/backtest.h"
 
 #include <sys/time.h>
@@ -19,6 +17,7 @@
 #include "controller/windows/block_store.h"
 #include "daemon/sandbox.h"
 #include "decision/backtest/backtest.h"
+#include "storage/state/args.h"
 
 enum {
 	REPLAY_POLL_MS = 1000,
@@ -40,7 +39,7 @@ struct backtest_job {
 	struct backtest_options options;
 	struct history_reader *history; /* NULL if history is disabled */
 	const struct block_store *blocks;
-	struct row_rollout result; /* only `compared`, and the `reason` to stop */
+	struct row_rollout result; /* only `compared`, `verdict` and `reason` */
 };
 
 struct backtester {
@@ -139,50 +138,27 @@ replay_metrics(const struct backtest_job *job, struct backtest *candidate)
 	buf_fini(&records);
 }
 
-/* Returns the reason to stop the rollout, or NULL. With too few ticks for the
- * rules, any candidate failure stops it; without failures, it was the active
- * version that used up the time. */
-static const char *
-find_stop_reason(const struct backtest_job *job, const struct row_rollout *rollout)
-{
-	const struct row_rollout_comparison *sums = &rollout->comparison;
-
-	if (sums->ticks < ROLLOUT_TICKS_MIN && sums->failed != 0)
-		return arena_printf(job->arena,
-		    "it fails for %llu of %llu evaluations in which the active "
-		    "version succeeds",
-		    (unsigned long long)sums->failed,
-		    (unsigned long long)(sums->targets + sums->circuits));
-	return pipeline_check_rollout(job->current, rollout,
-	    job->options.to_s * NS_PER_S, job->arena);
-}
-
-/* Runs the backtest and writes the comparison and any stop reason as JSON. */
+/* Runs the backtest and writes its result as JSON. */
 static void
 sandbox_main(void *data, struct buf *out)
 {
 	const struct backtest_job *job = data;
-	struct row_rollout rollout = job->rollout;
 	struct arena *arena = job->arena;
 	struct backtest *candidate;
-	const char *reason;
+	struct backtest_verdict result;
 
 	if (backtest_new(&job->options, job->targets, &candidate,
 		NULL) != OK ||
 	    backtest_add_circuits(candidate, job->circuits, NULL) != OK)
 		return;
 	load_history(job, candidate);
-	backtest_begin(candidate, job->current);
-	backtest_set_shadow(candidate, job->candidate);
+	backtest_begin(candidate, job->current, job->candidate);
 	replay_metrics(job, candidate);
-	rollout.comparison = backtest_comparison(candidate, arena);
-	rollout.comparison.first = job->rollout.comparison.first;
-	reason = find_stop_reason(job, &rollout);
+	backtest_judge(candidate, &job->rollout, arena, &result);
 	value_to_json(ROW_WRITE(arena, rollout,
-			  .comparison = pipeline_comparison_value(arena,
-			      &rollout.comparison),
-			  .reason = reason == NULL ? VALUE_UNDEF :
-						     value_string_c(reason)),
+	    .comparison = pipeline_comparison_value(arena, &result.comparison),
+	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)result.verdict),
+	    .reason = wire_text_c(result.reason)),
 	    JSON_COMPACT, out);
 }
 
@@ -209,24 +185,33 @@ choose_resolution(struct backtest_job *job, int64_t now_s)
 	uint64_t tens = length_s / WINDOW_INTERVAL_S + 1;
 	uint64_t minutes = length_s / BLOCK_MINUTE_S + 1;
 	uint64_t n = job->targets.len + (uint64_t)job->circuits.len;
+	uint64_t max = MIN(REPLAY_DECISIONS_MAX / minutes + 1, (uint64_t)BACKTEST_TARGETS_MAX);
 
 	job->options = (struct backtest_options){ .from_s = now_s -
 		    (int64_t)length_s,
 		.to_s = now_s,
 		.period_s = WINDOW_INTERVAL_S,
+		.least_percent = job->rollout.rules.least_percent,
 		.should_continue = should_continue };
 	if (length_s <= BLOCK_FINE_RETENTION_S && n <= BACKTEST_TARGETS_MAX &&
 	    n * tens <= REPLAY_DECISIONS_MAX)
 		return;
 	job->options.period_s = BLOCK_MINUTE_S;
-	job->circuits = value_array(NULL, 0);
-	job->targets = sample_rows(job->arena, job->targets,
-	    MIN(REPLAY_DECISIONS_MAX / minutes + 1,
-		(uint64_t)BACKTEST_TARGETS_MAX));
+	job->options.sampled = n > max;
+	/* Each kind gets half of the sample, and what the other does not need. */
+	job->circuits = sample_rows(job->arena, job->circuits,
+	    max - MIN((uint64_t)job->targets.len, max / 2));
+	job->targets = sample_rows(job->arena, job->targets, max - job->circuits.len);
 }
 
-/* Compiles both versions with the current documents. A broken active version is
- * ignored. */
+static void
+set_result(struct backtest_job *job, enum row_verdict verdict, const char *reason)
+{
+	job->result.verdict = verdict;
+	job->result.reason = str_from_c(reason);
+}
+
+/* Compiles both versions with the current documents. */
 static enum err
 read_policies(struct backtest_job *job, struct state_view *view,
     const struct row_active *active, struct diag *diag)
@@ -240,14 +225,14 @@ read_policies(struct backtest_job *job, struct state_view *view,
 	enum err e = state_external(view, job->region, arena, &external,
 	    digest, diag);
 
-	if (e == OK)
-		IGNORE_RESULT(compile_active_bundle(view, active, external,
-		    &job->current, &errors, diag));
+	if (e == OK &&
+	    compile_active_bundle(view, active, external, &job->current, &errors, diag) != OK)
+		set_result(job, ROW_VERDICT_INCONCLUSIVE, "the active version does not compile");
 	errors.list.n = 0;
 	if (e == OK &&
 	    compile_active_bundle(view, &candidate_row, external,
 		&job->candidate, &errors, diag) != OK)
-		job->result.reason = str_from_c(arena_printf(job->arena,
+		set_result(job, ROW_VERDICT_FAILED, arena_printf(job->arena,
 		    "it does not compile: %s",
 		    errors.list.n != 0 ? errors.list.items[0].text :
 					 diag->text));
@@ -327,6 +312,21 @@ find_rollout(struct backtester *backtester)
 }
 
 static void
+check_signature(const struct replica *replica, struct backtest_job *job)
+{
+	const char *reason = "cannot read the signing keys";
+	struct state_view *view;
+
+	if (replica_open_view(replica, &view, NULL) == OK) {
+		reason = rollout_check_signature(view, job->region, &job->rollout,
+		    job->arena);
+		state_view_close(view);
+	}
+	if (reason != NULL)
+		set_result(job, ROW_VERDICT_FAILED, reason);
+}
+
+static void
 start_sandbox(void *data)
 {
 	static const struct sandbox_limits limits = { .wall_ms = REPLAY_MS,
@@ -341,6 +341,7 @@ start_sandbox(void *data)
 	if (job == NULL)
 		return;
 	if (job->result.reason.len != 0) {
+		check_signature(backtester->replica, backtester->job);
 		backtester->tries = SANDBOX_ATTEMPTS;
 		return;
 	}
@@ -354,21 +355,6 @@ start_sandbox(void *data)
 	if (!backtester->runs)
 		log_warn("cannot start backtest, will retry: error=%s",
 		    diag.text);
-}
-
-static void
-check_signature(const struct replica *replica, struct backtest_job *job)
-{
-	const char *reason = "cannot read the signing keys";
-	struct state_view *view;
-
-	if (replica_open_view(replica, &view, NULL) == OK) {
-		reason = rollout_check_signature(view, job->region, &job->rollout,
-		    job->arena);
-		state_view_close(view);
-	}
-	if (reason != NULL)
-		job->result.reason = str_from_c(reason);
 }
 
 /* Collects the result of a process that has exited or hangs. */
@@ -389,7 +375,7 @@ collect_result(void *data)
 			    &json_limits_default, &value, NULL));
 	row_rollout_read(value, &job->result);
 	if (!job->result.known)
-		job->result.reason = STR("the backtest exceeded its time or "
+		set_result(job, ROW_VERDICT_FAILED, "the backtest exceeded its time or "
 		    "memory limit");
 	check_signature(backtester->replica, job);
 	buf_fini(&output);
@@ -408,6 +394,22 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 	backtester->proposing--;
 }
 
+/* Adds the verdict to the arguments of turn_rollout. An inconclusive replay holds the
+ * rollout only if no later step can provide evidence. */
+static struct value
+with_verdict(const struct backtest_job *job, struct value args)
+{
+	const struct row_rollout *rollout = &job->rollout;
+	bool hold = job->result.verdict == ROW_VERDICT_INCONCLUSIVE &&
+	    rollout->rules.shadow_s + rollout->rules.canary_s == 0 && rollout->approved_by.len == 0;
+
+	return value_merge(job->arena, wire_object(job->arena, ARGS_FIELDS(turn_rollout,
+	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)job->result.verdict),
+	    .text = row_text(job->result.reason),
+	    .to = hold ? row_enum_value(ROW_ENUM_phase, ROW_WAITING) : VALUE_UNDEF,
+	    .next = hold ? value_bool(false) : VALUE_UNDEF)), args);
+}
+
 static void
 propose(struct backtester *backtester)
 {
@@ -419,10 +421,12 @@ propose(struct backtester *backtester)
 
 	rollout.comparison = job->result.comparison;
 	n = rollout_build_commands(job->region, &rollout,
-	    reason.len == 0 ?
+	    job->result.verdict != ROW_VERDICT_FAILED ?
 		NULL :
 		arena_strndup(job->arena, reason.p, reason.len),
 	    true, job->arena, commands);
+	if (replica_members_support(backtester->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
+		commands[n - 1].args = with_verdict(job, commands[n - 1].args);
 	for (size_t i = 0; i < n; i++) {
 		commands[i].principal = runtime_principal(backtester->rt,
 		    job->arena);

@@ -1,7 +1,6 @@
-/* Backtesting: replays recorded metrics through a candidate policy and compares
- * its decisions with the recorded ones. */
-#include "decision/backtest/backtest.h"
-#include "decision/backtest/change_log.h"
+/* Backtesting: replays recorded metrics through the same closed-loop model for a
+ * baseline and a candidate policy. */
+#include "decision/backtest/internal.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -9,32 +8,6 @@
 enum {
 	EXPIRE_INTERVAL_S =
 	    600 /* Interval for expiring old metric windows. */
-};
-
-struct circuit {
-	struct value raw,
-	    closed; /* The current row, and a copy in the closed state. */
-	bool tripped; /* The previous tick would have left the closed state. */
-};
-
-struct backtest {
-	struct backtest_options options;
-	struct arena *arena; /* Lives as long as the backtest. */
-	struct arena *tick_arena; /* Reset for each decision. */
-	struct backtest_target *targets;
-	size_t n_targets;
-	VEC(struct circuit) circuits;
-	struct map targets_by_key; /* Maps keys to entries of `targets`. */
-	struct change_log changes;
-	char external[SHA256_HEX_SIZE];
-	struct window_store *windows;
-	struct pipeline_tick tick;
-	struct pipeline_active shadow; /* The shadow; its policy may be NULL. */
-	struct row_rollout_comparison compared;
-	int64_t next_s; /* Time of the next tick. */
-	int64_t from_point, to_point; /* Timeline points that this tick covers. */
-	int64_t metrics_end_s; /* End of the newest metric block; 0 = none yet. */
-	struct backtest_coverage coverage;
 };
 
 /* History */
@@ -57,8 +30,7 @@ add_decision(struct backtest *c, const struct row_decision *decision,
 	struct backtest_target *target = map_get(&c->targets_by_key,
 	    decision->key);
 	struct change change = { .tick_s = decision->tick / NS_PER_S,
-		.kind = CHANGE_DECIDED,
-		.needed = parse_replicas(decision->proposed) };
+		.kind = CHANGE_DECIDED };
 	struct row_circuit circuit;
 
 	row_circuit_read(decision->circuit, &circuit);
@@ -180,9 +152,6 @@ apply_changes(struct backtest *c, int64_t tick_s)
 			set_query_result(target, change.queried);
 		} else {
 			target->recorded.replicas = change.number;
-			target->needed = change.needed == UINT32_MAX ?
-			    0 :
-			    change.needed;
 		}
 	}
 }
@@ -222,7 +191,7 @@ record_divergence(struct backtest_target *target, int64_t tick_ns,
 		buf_printf(&text, "%s%s", i == 0 ? "" : " → ",
 		    result->trace[i]);
 	*last = (struct backtest_divergence){ .tick_ns = tick_ns,
-		.recorded = target->recorded.replicas,
+		.baseline = target->baseline.replicas,
 		.candidate = target->candidate.replicas };
 	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s",
 	    buf_cstr(&text)));
@@ -237,19 +206,19 @@ record_divergence(struct backtest_target *target, int64_t tick_ns,
 /* Builds the target's row as the state machine would store it, with only the
  * fields that the pipeline reads. */
 static void
-commit(struct backtest_target *target, struct value status,
-    struct value memory, int64_t tick_ns)
+commit(const struct backtest_target *target, struct backtest_series *series,
+    struct value status, struct value memory, int64_t tick_ns)
 {
-	struct arena *arena = target->arenas[1];
+	struct arena *arena = series->arenas[1] != NULL ? series->arenas[1] : arena_new();
 
-	target->arenas[1] = target->arenas[0];
-	target->arenas[0] = arena;
+	series->arenas[1] = series->arenas[0];
+	series->arenas[0] = arena;
 	arena_reset(arena);
-	target->state = ROW_WRITE(arena, target,
+	series->state = ROW_WRITE(arena, target,
 	    .key = value_string(target->key), .revision = value_int(1),
 	    .version = value_int(1), .spec = target->row.spec.raw,
 	    .decided = value_object_from(NULL, 0),
-	    .desired = value_int(target->candidate.replicas),
+	    .desired = value_int(series->replicas),
 	    .tick = value_int(tick_ns), .status = value_copy(arena, status),
 	    .memory = value_copy(arena, memory));
 }
@@ -257,15 +226,16 @@ commit(struct backtest_target *target, struct value status,
 /* Returns the observation for a tick. In observe mode another autoscaler sets
  * the size, so the recorded size is used. */
 static struct pipeline_observed
-get_observation(const struct backtest_target *target, int64_t tick_ns)
+get_observation(const struct backtest_target *target, const struct backtest_series *series,
+    int64_t tick_ns)
 {
 	bool known = target->observed != UINT32_MAX;
 	bool external_scaler = target->row.spec.mode == ROW_OBSERVE;
 
 	return (struct pipeline_observed){ .known = known,
 		.at_ns = tick_ns,
-		.replicas = external_scaler ? target->observed :
-					      target->candidate.replicas,
+		.replicas = external_scaler ? target->observed : series->replicas,
+		.forecaster = series->forecaster,
 		.measured = external_scaler ? 0 :
 		    known		    ? target->observed :
 					      target->recorded.replicas };
@@ -276,86 +246,80 @@ get_observation(const struct backtest_target *target, int64_t tick_ns)
 static bool
 is_new_divergence(const struct backtest_target *target)
 {
-	const struct backtest_series *recorded = &target->recorded;
+	const struct backtest_series *baseline = &target->baseline;
 	const struct backtest_series *candidate = &target->candidate;
 
-	return recorded->replicas != candidate->replicas &&
-	    (recorded->previous == candidate->previous ||
-		recorded->replicas != recorded->previous ||
+	return baseline->replicas != candidate->replicas &&
+	    (baseline->previous == candidate->previous ||
+		baseline->replicas != baseline->previous ||
 		candidate->replicas != candidate->previous);
 }
 
-static void
-compare(struct backtest *c, struct backtest_target *target)
+/* Advances one version of a target by a tick. */
+static struct pipeline_version_result
+advance(struct backtest *c, const struct backtest_target *target,
+    struct backtest_series *series, const struct pipeline_policy *policy,
+    struct pipeline_result *ret)
 {
-	const struct pipeline_shadow *shadow = &target->shadow;
+	const struct row_target_spec *spec = &target->row.spec;
+	struct pipeline_observed observed;
+	struct row_proposed_decision proposed;
 
-	if (c->tick.shadow == NULL || !shadow->evaluated)
-		return;
-	pipeline_compare(&c->compared, &shadow->active_result,
-	    &shadow->candidate_result);
-	target->active_sum += shadow->active_result.proposed;
-	target->shadow_sum += shadow->candidate_result.proposed;
+	if (series->forecaster == NULL)
+		series->forecaster = forecaster_new();
+	observed = get_observation(target, series, c->tick.tick_ns);
+	c->tick.active.policy = policy;
+	pipeline_target(&c->tick, series->state, &observed, c->tick_arena, ret);
+	row_proposed_decision_read(ret->row, &proposed);
+	if (proposed.known && !proposed.memory_only)
+		series->replicas = ret->desired;
+	if (proposed.known)
+		commit(target, series, proposed.status, proposed.memory, c->tick.tick_ns);
+	return (struct pipeline_version_result){ .failure = ret->failure,
+		.proposed = (uint32_t)MIN(MAX((uint64_t)ret->proposed, spec->min), spec->max),
+		.desired = series->replicas };
 }
 
 static void
 decide(struct backtest *c, struct backtest_target *target)
 {
-	int64_t tick_ns = c->tick.tick_ns;
-	struct pipeline_observed observed = get_observation(target, tick_ns);
-	struct value_pair queried = { value_string(target->key),
-		target->queried };
+	struct value_pair queried = { value_string(target->key), target->queried };
+	struct pipeline_version_result baseline, candidate;
 	struct pipeline_result result;
-	struct row_proposed_decision proposed;
+	uint32_t needed;
 
-	c->tick.queried = value_defined(target->queried) ?
-	    value_object_from(&queried, 1) :
+	c->tick.queried = value_defined(target->queried) ? value_object_from(&queried, 1) :
 	    VALUE_UNDEF;
-	if (c->shadow.policy != NULL) {
-		c->tick.shadow = &target->shadow;
-		target->shadow.active = c->shadow;
-		target->shadow.evaluated = false;
-	}
-	if (target->forecaster == NULL)
-		target->forecaster = forecaster_new();
-	observed.forecaster = target->forecaster;
-	c->tick.learn = true;
 	arena_reset(c->tick_arena);
-	pipeline_target(&c->tick, target->state, &observed, c->tick_arena,
-	    &result);
-	compare(c, target);
-	row_proposed_decision_read(result.row, &proposed);
-	if (proposed.known && !proposed.memory_only)
-		target->candidate.replicas = result.desired;
-	if (proposed.known)
-		commit(target, proposed.status, proposed.memory, tick_ns);
+	baseline = advance(c, target, &target->baseline, c->baseline, &result);
+	candidate = advance(c, target, &target->candidate, c->candidate, &result);
+	backtest_compare_target(c, target, &baseline, &candidate);
+	c->has_metrics = c->has_metrics ||
+	    value_get(result.input, value_string_c("metrics")).len != 0;
 	if (is_new_divergence(target))
-		record_divergence(target, tick_ns, &result);
-	if (target->candidate.replicas != target->recorded.replicas)
+		record_divergence(target, c->tick.tick_ns, &result);
+	if (candidate.desired != baseline.desired)
 		target->divergent_minutes += c->options.period_s / 60.0;
-	series_add(&target->recorded, c, target->needed);
-	series_add(&target->candidate, c, target->needed);
+	needed = baseline.failure == PIPELINE_OK ? baseline.proposed : 0;
+	series_add(&target->recorded, c, needed);
+	series_add(&target->baseline, c, needed);
+	series_add(&target->candidate, c, needed);
 	c->tick.queried = VALUE_UNDEF; /* The results belong to this target only. */
 }
 
-/* Evaluates a circuit as if it were closed, and counts new openings. */
+/* Evaluates a circuit as if it were closed. */
 static void
-evaluate_circuit(struct backtest *c, struct circuit *circuit)
+evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 {
-	struct pipeline_tick shadow_tick = c->tick;
-	struct pipeline_result result, shadow_result;
-	bool was_tripped = circuit->tripped;
+	struct pipeline_result baseline, candidate;
 
 	arena_reset(c->tick_arena);
-	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &result);
-	if (c->shadow.policy != NULL) {
-		shadow_tick.active = c->shadow;
-		pipeline_circuit(&shadow_tick, circuit->closed, c->tick_arena,
-		    &shadow_result);
-		pipeline_compare_circuit(&c->compared, &result, &shadow_result);
-	}
-	circuit->tripped = result.state != ROW_CLOSED;
-	c->coverage.would_open += circuit->tripped && !was_tripped;
+	c->tick.active.policy = c->baseline;
+	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &baseline);
+	c->tick.active.policy = c->candidate;
+	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &candidate);
+	backtest_compare_circuit(c, circuit, &baseline, &candidate);
+	c->has_metrics |= baseline.evidence.samples != 0;
 }
 
 static void
@@ -364,12 +328,13 @@ watch(struct backtest *c, enum row_object kind, struct value row)
 	struct window_watch watch;
 
 	arena_reset(c->tick_arena);
-	if (pipeline_subscription(c->tick.active.policy, kind, row, c->tick_arena,
-		&watch))
+	if (pipeline_subscription(c->baseline, kind, row, c->tick_arena, &watch))
+		window_store_watch(c->windows, &watch);
+	if (pipeline_subscription(c->candidate, kind, row, c->tick_arena, &watch))
 		window_store_watch(c->windows, &watch);
 }
 
-/* Expires old metrics, and subscribes to those that the candidate's settings need. */
+/* Expires old metrics, and subscribes to those that either policy needs. */
 static void
 refresh_subscriptions(struct backtest *c, int64_t tick_s)
 {
@@ -394,7 +359,10 @@ begin(struct backtest *c, int64_t tick_s)
 		target->recorded.previous = target->recorded.replicas;
 		target->candidate.previous = target->candidate.replicas =
 		    target->recorded.replicas;
-		commit(target, VALUE_UNDEF, VALUE_UNDEF, 0);
+		target->baseline.previous = target->baseline.replicas =
+		    target->recorded.replicas;
+		commit(target, &target->baseline, VALUE_UNDEF, VALUE_UNDEF, 0);
+		commit(target, &target->candidate, VALUE_UNDEF, VALUE_UNDEF, 0);
 	}
 }
 
@@ -410,9 +378,10 @@ timeline_point(const struct backtest *c, int64_t tick_s)
 }
 
 static bool
-has_time(const struct backtest *c)
+has_time(struct backtest *c)
 {
-	return c->options.should_continue == NULL || c->options.should_continue();
+	c->timed_out |= c->options.should_continue != NULL && !c->options.should_continue();
+	return !c->timed_out;
 }
 
 /* Evaluates all objects for one tick. Returns false if the time limit was reached. */
@@ -542,16 +511,14 @@ target_init(struct backtest *c, struct backtest_target *target,
     struct value row)
 {
 	*target = (struct backtest_target){ .observed = UINT32_MAX,
-		.queried = VALUE_UNDEF,
-		.state = VALUE_UNDEF };
+		.queried = VALUE_UNDEF };
 	row_target_read(row, &target->row);
 	target->key = target->row.key;
 	target->recorded.replicas = (uint32_t)MIN(target->row.desired,
 	    (uint64_t)SCALE_REPLICAS_MAX);
 	target->recorded.points = points_new(c->arena);
 	target->candidate.points = points_new(c->arena);
-	for (size_t i = 0; i < ARRAY_LEN(target->arenas); i++)
-		target->arenas[i] = arena_new();
+	target->baseline.points = points_new(c->arena);
 	IGNORE_RESULT(map_put(&c->targets_by_key, target->key, target));
 }
 
@@ -594,7 +561,7 @@ backtest_add_circuits(struct backtest *c, struct value circuits,
 
 		row_circuit_read(circuits.items[i], &row);
 		avec_push(c->arena, &c->circuits,
-		    ((struct circuit){ .raw = row.raw,
+		    ((struct backtest_circuit){ .key = row.key, .raw = row.raw,
 			.closed = ROW_WRITE(c->arena, circuit,
 			    .key = value_string(row.key),
 			    .revision = value_int(1), .version = value_int(1),
@@ -604,62 +571,26 @@ backtest_add_circuits(struct backtest *c, struct value circuits,
 }
 
 void
-backtest_begin(struct backtest *c, const struct pipeline_policy *policy)
+backtest_begin(struct backtest *c, const struct pipeline_policy *baseline,
+    const struct pipeline_policy *candidate)
 {
+	c->baseline = baseline != NULL ? baseline : pipeline_default_policy();
+	c->candidate = candidate;
 	c->tick = pipeline_tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
-	    &(struct pipeline_active){ .policy = policy,
-		.version = 1,
+	    &(struct pipeline_active){ .version = 1,
 		.activation = 1,
 		.external = c->external });
+	c->tick.learn = true;
 	c->tick.scratch = arena_new();
 	refresh_subscriptions(c, c->options.from_s);
 }
 
-void
-backtest_set_shadow(struct backtest *c, const struct pipeline_policy *policy)
+static void
+series_fini(struct backtest_series *series)
 {
-	c->shadow = (struct pipeline_active){ .policy = policy,
-		.version = 2,
-		.activation = 2,
-		.external = c->external };
-}
-
-static uint64_t
-distance(const struct backtest_target *target)
-{
-	return MAX(target->active_sum, target->shadow_sum) -
-	    MIN(target->active_sum, target->shadow_sum);
-}
-
-struct row_rollout_comparison
-backtest_comparison(const struct backtest *c, struct arena *arena)
-{
-	const struct backtest_target *worst[ROLLOUT_EXAMPLES_MAX];
-	struct value *rows = arena_array(arena, ROLLOUT_EXAMPLES_MAX,
-	    sizeof(*rows));
-	struct row_rollout_comparison compared = c->compared;
-	uint64_t ticks = MAX(compared.ticks, (uint64_t)1);
-	size_t n = 0;
-
-	for (size_t i = 0; i < c->n_targets; i++) {
-		const struct backtest_target *target = &c->targets[i];
-		size_t at = n;
-
-		while (at > 0 && distance(worst[at - 1]) < distance(target))
-			at--;
-		if (at == ROLLOUT_EXAMPLES_MAX || distance(target) < ticks)
-			continue; /* The average difference is below one replica. */
-		n = MIN(n + 1, (size_t)ROLLOUT_EXAMPLES_MAX);
-		memmove(&worst[at + 1], &worst[at],
-		    (n - at - 1) * sizeof(worst[0]));
-		worst[at] = target;
-	}
-	for (size_t i = 0; i < n; i++)
-		rows[i] = pipeline_example(arena, worst[i]->key,
-		    value_int((int64_t)(worst[i]->active_sum / ticks)),
-		    value_int((int64_t)(worst[i]->shadow_sum / ticks)));
-	compared.examples = n == 0 ? VALUE_UNDEF : value_array(rows, n);
-	return compared;
+	for (size_t i = 0; i < ARRAY_LEN(series->arenas); i++)
+		arena_free(series->arenas[i]);
+	mem_free(series->forecaster);
 }
 
 void
@@ -668,10 +599,9 @@ backtest_free(struct backtest *c)
 	if (c == NULL)
 		return;
 	for (size_t i = 0; i < c->n_targets; i++) {
-		for (size_t k = 0; k < ARRAY_LEN(c->targets[i].arenas); k++)
-			arena_free(c->targets[i].arenas[k]);
+		series_fini(&c->targets[i].baseline);
+		series_fini(&c->targets[i].candidate);
 		arena_free(c->targets[i].query_arena);
-		mem_free(c->targets[i].forecaster);
 	}
 	map_fini(&c->targets_by_key);
 	change_log_fini(&c->changes);

@@ -1,18 +1,18 @@
-/* Backtesting: computes what a candidate policy would have decided for a
- * region.
+/* Backtesting: computes what a baseline and a candidate policy would have decided
+ * for a region.
  *
- * The candidate receives the recorded metrics, tick by tick, through the
- * production pipeline. It has its own guard state and its own replica counts,
- * and its decisions take effect immediately. Metrics that are inverse to the
- * size, such as CPU utilization, are rescaled to its counts. The calls are made
- * in this order:
+ * Both receive the recorded metrics, tick by tick, through the production
+ * pipeline. Each has its own guard state and replica counts, and its decisions
+ * take effect immediately. Metrics that are inverse to the size, such as CPU
+ * utilization, are rescaled to its counts. The model's errors are the same for
+ * both, so equal policies give equal results. The calls are made in this order:
  *
  *   backtest_new          current targets, with their bounds and settings
  *   backtest_add_history  history rows in time order
- *   backtest_begin        the candidate policy
- *   backtest_set_shadow   optionally, a second policy to compare with it
+ *   backtest_begin        the two policies
  *   backtest_add_metrics  metric blocks in time order; evaluates the ticks
  *   backtest_end
+ *   backtest_judge        for a rollout
  *
  * The module does no I/O, reads no clock and is not thread-safe. `regent
  * replay` and the leader's rollout analysis use it. */
@@ -33,7 +33,7 @@ enum {
 	X(replica_hours, "desired replicas multiplied by hours") \
 	X(changes, "changes of the replica count") \
 	X(reversals, "changes that reverse the previous direction") \
-	X(short_minutes, "minutes below the recorded policy's proposal")
+	X(short_minutes, "minutes below the baseline's proposal")
 
 struct backtest_stats {
 #define X(name, description) double name;
@@ -43,48 +43,51 @@ struct backtest_stats {
 
 struct backtest_divergence { /* A tick at which the two counts diverge. */
 	int64_t tick_ns; /* 0 = no divergence. */
-	uint32_t recorded, candidate;
+	uint32_t baseline, candidate;
 	char reason[BACKTEST_REASON_MAX]; /* The candidate's trace. */
 };
 
-struct backtest_series { /* The recorded or the candidate's replica count over time. */
+struct backtest_series { /* A recorded or modeled replica count over time. */
 	struct backtest_stats stats;
 	uint32_t replicas, previous; /* At this tick and at the previous one. */
 	int direction; /* Of the last change. */
 	double *points; /* BACKTEST_POINTS entries; NAN = unknown. */
+	/* The remaining fields are internal to the model. */
+	struct value state;
+	struct arena *arenas[2]; /* Own `state` alternately. */
+	struct forecaster *forecaster; /* NULL until first use. */
+	uint64_t proposed_sum; /* Over all ticks. */
+};
+
+struct backtest_shortage { /* An interval in which the candidate has far fewer replicas. */
+	int64_t from_s, seconds;
+	uint32_t baseline, candidate; /* At the largest difference. */
 };
 
 struct backtest_target {
 	struct str key;
-	struct backtest_series recorded, candidate;
-	uint64_t
-	    n_divergences; /* Number of divergences from the recorded count. */
+	struct backtest_series recorded, baseline, candidate;
+	uint64_t n_divergences; /* Of the candidate from the baseline. */
 	double divergent_minutes; /* Total time of divergence. */
 	struct backtest_divergence first, last;
 	/* The remaining fields are internal. */
 	struct row_target row;
 	bool
 	    decided; /* A recorded decision set the initial count. */
-	uint32_t needed; /* The recorded policy's last proposal. */
 	uint32_t observed; /* Observed replicas; UINT32_MAX = unknown. */
-	struct value queried, state;
+	struct value queried;
 	struct arena *query_arena; /* Owns `queried`; NULL until first use. */
-	struct pipeline_shadow shadow;
-	struct forecaster *forecaster; /* NULL until first use. */
-	/* Proposals of the two policies, summed over all ticks. */
-	uint64_t active_sum, shadow_sum;
-	struct arena *arenas[2]; /* Own `state` alternately. */
+	struct backtest_shortage shortage, longest_shortage;
 };
 
 /* Coverage of the recorded metrics, and circuit totals. */
-/* Returns the coverage of the replayed range. */
 struct backtest_coverage {
 	int64_t from_s, to_s; /* The replayed range; 0 = nothing. */
 	uint64_t covered_s; /* Seconds of that range with metrics. */
 	int64_t gap_s, gap_from_s; /* The longest gap. */
 	/* Recorded openings (including load shedding), and the openings that
-	 * the candidate would have decided from the calls admitted at the time. */
-	uint64_t opened, would_open;
+	 * each policy would have decided from the calls admitted at the time. */
+	uint64_t opened, baseline_opens, would_open;
 };
 
 struct backtest_options {
@@ -93,6 +96,15 @@ struct backtest_options {
 	/* Called before each tick and each decision. If it returns false,
 	 * evaluation stops. NULL means no time limit. */
 	bool (*should_continue)(void);
+	/* For backtest_judge(). */
+	uint64_t least_percent; /* From the rollout rules; 0 = no shortage counts. */
+	bool sampled; /* The region has more objects. */
+};
+
+struct backtest_verdict {
+	enum row_verdict verdict; /* Inconclusive without history. */
+	const char *reason; /* One line; NULL if it passed. */
+	struct row_rollout_comparison comparison;
 };
 
 struct backtest;
@@ -118,13 +130,9 @@ bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
 /* Returns the digest of the external documents at the last checkpoint, or "". */
 const char *backtest_external_digest(const struct backtest *backtest);
 
-/* Sets the candidate policy, which is borrowed. */
-void backtest_begin(struct backtest *backtest,
-    const struct pipeline_policy *policy);
-/* Sets a second, borrowed policy. It receives the same input at each tick, only
- * for comparison. */
-void backtest_set_shadow(struct backtest *backtest,
-    const struct pipeline_policy *policy);
+/* Sets the policies, which are borrowed. A NULL baseline is the built-in policy. */
+void backtest_begin(struct backtest *backtest, const struct pipeline_policy *baseline,
+    const struct pipeline_policy *candidate);
 /* Returns the comparison of the two policies, with the most divergent targets
  * as examples. Values are allocated in `arena`. */
 struct row_rollout_comparison backtest_comparison(const struct backtest *backtest,
@@ -136,6 +144,11 @@ MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest,
 
 /* Evaluates the remaining ticks. */
 void backtest_end(struct backtest *backtest);
+
+/* Judges a finished backtest by the rules of `rollout` and the baseline's `deny` rule.
+ * The result is allocated in `arena`. */
+void backtest_judge(const struct backtest *backtest, const struct row_rollout *rollout,
+    struct arena *arena, struct backtest_verdict *ret);
 
 /* Returns the results per target, which the backtest owns. */
 const struct backtest_target *

@@ -52,7 +52,6 @@ change_log_add(struct change_log *log, const struct change *change,
 	} else {
 		/* Adding 1 makes "unknown" a one-byte 0. */
 		proto_add_number(block, (uint32_t)(change->number + 1));
-		proto_add_number(block, (uint32_t)(change->needed + 1));
 	}
 	log->added_s = tick_s;
 	log->bytes += block->len - before;
@@ -113,7 +112,6 @@ read_next(struct change_log *log)
 		in.p += n;
 	} else {
 		next->number = (uint32_t)read_varint(&in) - 1;
-		next->needed = (uint32_t)read_varint(&in) - 1;
 	}
 	log->at = (size_t)((const char *)in.p - block->data);
 	return true;

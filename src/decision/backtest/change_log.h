@@ -15,8 +15,7 @@ struct change {
 		CHANGE_OBSERVED, /* The observed replicas changed. */
 		CHANGE_QUERIED, /* A Prometheus query result changed. */
 	} kind;
-	uint32_t number,
-	    needed; /* UINT32_MAX = unknown; `needed` is the proposal. */
+	uint32_t number; /* Replicas; UINT32_MAX = unknown. */
 	struct str queried; /* A MessagePack value. */
 };
 

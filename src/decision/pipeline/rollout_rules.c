@@ -282,7 +282,8 @@ pipeline_check_rollout(const struct pipeline_policy *policy,
 
 	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN)
 		return NULL;
-	reason = check_limits(&rollout->rules, &rollout->comparison, arena);
+	reason = rollout->approved_by.len != 0 ? NULL :
+	    check_limits(&rollout->rules, &rollout->comparison, arena);
 	return reason != NULL || policy == NULL || !policy->has_rollout_rules ?
 	    reason :
 	    check_deny_rule(policy, rollout, tick_ns, arena);

@@ -119,10 +119,13 @@ has_budget(void)
 /* Backtests `rules`. The recorded history scales out by one halfway through and
  * back in a minute later. */
 static struct backtest *
-replay(struct arena *arena, unsigned width_s, const char *rules)
+replay_both(struct arena *arena, unsigned width_s, const char *before, const char *rules,
+    const char *rollout_json, struct backtest_verdict *ret)
 {
 	const struct backtest_options options = { T0, T0 + LENGTH_S, width_s,
-		has_budget };
+		has_budget, 60, false };
+	struct pipeline_policy *baseline = compile(arena, before);
+	struct row_rollout rollout;
 	struct pipeline_policy *policy = compile(arena, rules);
 	struct value targets = json(arena,
 	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, "
@@ -159,14 +162,69 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 				 "\"spec\": {\"service\": \"pay\"}}]"),
 			     &diag),
 	    OK);
-	backtest_begin(candidate, policy);
+	backtest_begin(candidate, baseline, policy);
 	record(width_s, &slots);
 	if (backtest_add_metrics(candidate, buf_str(&slots), &diag) != OK)
 		fail_msg("%s", diag.text);
 	backtest_end(candidate);
 	buf_fini(&slots);
+	row_rollout_read(json(arena, rollout_json), &rollout);
+	backtest_judge(candidate, &rollout, arena, ret);
+	pipeline_policy_free(baseline);
 	pipeline_policy_free(policy);
 	return candidate;
+}
+
+#define SCALING "package scaling\ndesired_replicas := "
+#define OPENS "package circuit_breaker\ndefault open := false\nopen if "
+#define BETWEEN(from_s, to_s) "{ t := time.now_ns() / 1e9 - 1700000040; t >= " #from_s \
+	"; t < " #to_s " }"
+#define ON_ERRORS OPENS "input.metrics.error_rate > 0.5\n"
+#define PEAK SCALING "4 if " BETWEEN(800, 1020) " else := 2"
+#define RULES "\"release\": {}"
+
+static struct backtest *
+replay(struct arena *arena, unsigned width_s, const char *rules)
+{
+	struct backtest_verdict verdict;
+
+	return replay_both(arena, width_s, SCALING "4", rules, "{" RULES "}", &verdict);
+}
+
+static void
+worst_interval_decides_at_both_resolutions(void **state)
+{
+	static const struct {
+		const char *before, *after;
+		bool fails;
+		const char *text;
+	} cases[] = {
+		{ PEAK, SCALING "2", true, "web: 4 -> 2 replicas for " },
+		{ SCALING "6", SCALING "4", false, "replica-hours -3" },
+		{ ON_ERRORS, OPENS "false", true, "pay: would stay closed" },
+		{ ON_ERRORS, ON_ERRORS "open if " BETWEEN(1000, 1040), true, "pay: would open" },
+		{ ON_ERRORS, OPENS "input.metrics.error_rate > 0.55", false, "unchanged" },
+	};
+	struct arena *arena = arena_new();
+	struct backtest_verdict result;
+
+	UNUSED(state);
+	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
+		struct str text;
+
+		backtest_free(replay_both(arena, i % 2 ? BLOCK_MINUTE_S : WINDOW_INTERVAL_S,
+		    cases[i / 2].before, cases[i / 2].after, "{" RULES "}", &result));
+		text = result.reason != NULL ? str_from_c(result.reason) :
+		    value_str(result.comparison.summary);
+		if (str_find(text, str_from_c(cases[i / 2].text), 0) < 0)
+			fail_msg("case %zu: " STR_FMT, i, STR_ARG(text));
+		assert_int_equal(result.verdict,
+		    cases[i / 2].fails ? ROW_VERDICT_FAILED : ROW_VERDICT_PASSED);
+	}
+	backtest_free(replay_both(arena, WINDOW_INTERVAL_S, PEAK, SCALING "1",
+	    "{" RULES ", \"approved_by\": \"root\"}", &result));
+	assert_int_equal(result.verdict, ROW_VERDICT_PASSED);
+	arena_free(arena);
 }
 
 static void
@@ -193,10 +251,10 @@ divergence_is_reported_with_time_and_reason(void **state)
 		assert_int_equal(target->recorded.stats.changes, 2);
 		assert_int_equal(target->recorded.stats.reversals, 1);
 		assert_int_equal(target->candidate.stats.changes, 1);
-		assert_int_equal(target->first.recorded, REPLICAS);
+		assert_int_equal(target->first.baseline, REPLICAS);
 		assert_int_equal(target->first.candidate, 6);
 		assert_non_null(strstr(target->first.reason, "raw 6"));
-		assert_int_equal(target->n_divergences, 3);
+		assert_int_equal(target->n_divergences, 1);
 		assert_true(target->divergent_minutes >= 18);
 		for (size_t k = BACKTEST_POINTS / 10; k < BACKTEST_POINTS;
 		     k++)
@@ -224,25 +282,27 @@ load_is_rescaled_to_candidate_replicas(void **state)
 	arena_free(arena);
 }
 
+/* None of these policies made the recorded decisions. */
 static void
 equal_results_are_not_a_divergence(void **state)
 {
+	static const char *const policies[] = { PEAK, ON_ERRORS,
+		SCALING "1 + rand.intn(\"n\", 15)" };
 	struct arena *arena = arena_new();
-	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
-	    "package scaling\nimport rego.v1\n"
-	    "default desired_replicas := 4\n"
-	    "desired_replicas := 5 if {\n"
-	    "\ttime.now_ns() >= 1700000640000000000\n"
-	    "\ttime.now_ns() < 1700000700000000000\n}\n");
-	const struct backtest_target *target;
-	size_t n;
+	struct backtest_verdict result;
 
 	UNUSED(state);
-	target = backtest_get_targets(candidate, &n);
-	/* The results match until the guards delay the scale-in. */
-	assert_int_equal(target->first.tick_ns, (T0 + 660) * NS_PER_S);
-	assert_int_equal(target->candidate.replicas, REPLICAS);
-	backtest_free(candidate);
+	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
+		backtest_free(replay_both(arena, WINDOW_INTERVAL_S, policies[i], policies[i],
+		    "{" RULES "}", &result));
+		assert_int_equal(result.comparison.changed, 0);
+		assert_int_equal(result.comparison.replay.len, 5);
+		for (uint32_t k = 0; k < result.comparison.replay.len; k++) {
+			struct value pair = result.comparison.replay.pairs[k].val;
+
+			assert_true(value_eq(wire_get(pair, "now"), wire_get(pair, "then")));
+		}
+	}
 	arena_free(arena);
 }
 
@@ -378,18 +438,15 @@ active_policy_reproduces_its_history(void **state)
 	assert_int_equal(backtest_new(&options, rows, &live.recorder, &diag), OK);
 	for (int64_t s = T0; s < T0 + HOUR_S; s += WINDOW_INTERVAL_S)
 		live_ten(&live, s);
-	backtest_begin(live.recorder, policy);
+	backtest_begin(live.recorder, policy, policy);
 	assert_int_equal(backtest_add_metrics(live.recorder, buf_str(&live.slots),
 			     &diag),
 	    OK);
 	backtest_end(live.recorder);
 	target = backtest_get_targets(live.recorder, &n);
 	assert_true(target->recorded.stats.changes > 4);
-	if (target->n_divergences != 0)
-		fail_msg("at %lld s: recorded %u, replayed %u: %s",
-		    (long long)(target->first.tick_ns / NS_PER_S - T0),
-		    target->first.recorded, target->first.candidate,
-		    target->first.reason);
+	assert_memory_equal(target->baseline.points, target->recorded.points,
+	    BACKTEST_POINTS * sizeof(double));
 	buf_fini(&live.slots);
 	backtest_free(live.recorder);
 	pipeline_policy_free(policy);
@@ -460,6 +517,7 @@ main(void)
 		cmocka_unit_test(equal_results_are_not_a_divergence),
 		cmocka_unit_test(exhausted_budget_keeps_completed_ticks),
 		cmocka_unit_test(active_policy_reproduces_its_history),
+		cmocka_unit_test(worst_interval_decides_at_both_resolutions),
 		cmocka_unit_test(circuits_would_open_when_calls_fail),
 		cmocka_unit_test(conditions_are_evaluated_over_totals),
 	};

@@ -11,6 +11,7 @@ enum { PAST_S = 600, WAIT_MS = 60000 };
 
 static struct buf stored_blocks; /* the stored blocks */
 static struct backtester *backtester;
+static const char *rules; /* members of the rollout rules */
 
 /* The linker substitutes this for block_store_read() (see module.mk). */
 uint64_t __wrap_block_store_read(const struct block_store *blocks, unsigned width_s,
@@ -89,8 +90,8 @@ push_version(const char *replicas)
 	does(m.f, STATE_PUT_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
-		"\"activate\":true,\"release\":{}}",
-		hex, archive.len));
+		"\"activate\":true,\"release\":{%s}}",
+		hex, archive.len, rules));
 }
 
 static int
@@ -99,6 +100,7 @@ begin(void **state)
 	int rv = member_open(state);
 
 	life_s = 600;
+	rules = "";
 	start_windows();
 	put_target(m.f, WEB, 1, 40);
 	backtester = backtester_start(&m.rt, &m.replica, m.windows);
@@ -179,6 +181,7 @@ equivalent_version_advances_to_shadow(void **state)
 	row_rollout_step_read(going.completed_steps.items[0], &passed);
 	assert_true(passed.comparison.targets > 50);
 	assert_int_equal(passed.comparison.differing, 0);
+	assert_int_equal(passed.verdict, ROW_VERDICT_PASSED);
 }
 
 /* This happens when both versions are so slow that few ticks fit. */
@@ -229,6 +232,15 @@ backtest_without_history_advances(void **state)
 }
 
 static void
+backtest_without_history_waits_if_it_is_the_only_step(void **state)
+{
+	UNUSED(state);
+	rules = "\"shadow_s\":0,\"canary_s\":0";
+	assert_int_equal(backtest("1").phase, ROW_WAITING);
+	assert_int_equal(rollout().verdict, ROW_VERDICT_INCONCLUSIVE);
+}
+
+static void
 follower_runs_no_backtest(void **state)
 {
 	UNUSED(state);
@@ -251,6 +263,7 @@ main(void)
 		T(running_out_of_time_advances),
 		T(broken_active_version_does_not_block),
 		T(backtest_without_history_advances),
+		T(backtest_without_history_waits_if_it_is_the_only_step),
 		T(follower_runs_no_backtest),
 	};
 #undef T

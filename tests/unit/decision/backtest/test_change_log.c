@@ -36,7 +36,7 @@ changes_are_returned_in_time_order(void **state)
 	assert_false(change_log_next(&changes, INT64_MAX, &change));
 	add(&changes,
 	    &(struct change){
-		.tick_s = T0, .target = 7, .number = 3, .needed = UINT32_MAX });
+		.tick_s = T0, .target = 7, .number = UINT32_MAX });
 	add(&changes,
 	    &(struct change){ .tick_s = T0 + 60,
 		.kind = CHANGE_QUERIED,
@@ -50,7 +50,7 @@ changes_are_returned_in_time_order(void **state)
 	assert_false(change_log_next(&changes, T0 - 1, &change));
 	change = next(&changes, T0);
 	assert_true(change.kind == CHANGE_DECIDED && change.target == 7);
-	assert_true(change.number == 3 && change.needed == UINT32_MAX);
+	assert_true(change.number == UINT32_MAX);
 	assert_false(change_log_next(&changes, T0 + 59, &change));
 	change = next(&changes, T0 + 60);
 	assert_true(change.kind == CHANGE_QUERIED && change.target == 19999);
@@ -76,14 +76,13 @@ million_changes_use_few_bytes_each(void **state)
 		add(&changes,
 		    &(struct change){ .tick_s = T0 + i / TARGETS * 60,
 			.target = i % TARGETS,
-			.number = i % 100,
-			.needed = i % 90 });
+			.number = i % 100 });
 	assert_in_range(changes.bytes, N, 6 * N);
 	for (uint32_t i = 0; i < N; i++) {
 		struct change change = next(&changes, T0 + i / TARGETS * 60);
 
 		assert_true(change.target == i % TARGETS &&
-		    change.number == i % 100 && change.needed == i % 90);
+		    change.number == i % 100);
 	}
 	change_log_fini(&changes);
 }
