@@ -10,7 +10,7 @@ object_or_empty(struct value v)
 	return v.tag == VALUE_OBJECT ? v : value_object_from(NULL, 0);
 }
 
-/* The scenario's spec takes precedence over the spec in the options. */
+/* The spec in the options takes precedence over the scenario's. */
 static struct value
 build_spec(const struct sim_ctx *loop, enum row_object kind)
 {

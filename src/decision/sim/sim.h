@@ -153,8 +153,8 @@ struct sim_run_options {
 	uint64_t seed;
 	/* The policy of the breaker and autoscaler named `regent`. `key` is the
 	 * target's key (NULL = eu/loop/deployment/NAME); the circuit has the
-	 * same namespace and name. The specs may be undefined, and the
-	 * scenario's take precedence. */
+	 * same namespace and name. The specs may be undefined, and take
+	 * precedence over the scenario's. */
 	const struct pipeline_policy *policy;
 	const char *key;
 	struct value circuit, target;
