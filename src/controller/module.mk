@@ -118,8 +118,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/rollout/analysis.h \
 	src/controller/rollout/backtest.c \
 	src/controller/rollout/backtest.h \
-	src/controller/rollout/divergence.c \
-	src/controller/rollout/divergence.h \
 	src/controller/rpc/admin_server.c \
 	src/controller/rpc/admin_server.h \
 	src/controller/rpc/dispatch.c \

@@ -64,6 +64,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/report/report.h \
 	src/decision/report/rollup.c \
 	src/decision/report/summary.c \
+	src/decision/rollout/comparison.c \
+	src/decision/rollout/comparison.h \
+	src/decision/rollout/difference.c \
+	src/decision/rollout/difference.h \
 	src/decision/rollout/outcomes.c \
 	src/decision/rollout/outcomes.h \
 	src/decision/rollout/outcomes_internal.h \
@@ -73,6 +77,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/stress_circuit.c \
 	src/decision/rollout/stress_internal.h \
 	src/decision/rollout/stress_target.c \
+	src/decision/rollout/timeline.c \
+	src/decision/rollout/timeline.h \
 	src/decision/scaling/hourly_baseline.c \
 	src/decision/scaling/delay_guard.c \
 	src/decision/scaling/evidence_guards.c \

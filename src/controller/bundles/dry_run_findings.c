@@ -9,6 +9,7 @@
 
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
+#include "decision/rollout/difference.h"
 #include "decision/rollout/stress.h"
 
 enum {
@@ -28,18 +29,11 @@ enum {
 	FIELD(time, I64, REQUIRED, "when it began")
 WIRE_STRUCT(peak, PEAK)
 
-struct eval_result { /* of one side for one object */
-	enum pipeline_failure failure;
-	const char *text; /* the result or the error, for display */
-	double number; /* replicas, or the fraction of admitted calls */
-	bool blind; /* This member has no metrics for the object yet. */
-	struct value input; /* of a target */
-};
-
 struct finding {
 	const struct dry_run_object *object;
 	struct row_object_ref ref;
-	struct eval_result results[SIDES]; /* without inputs */
+	struct difference difference;
+	bool blind; /* This member has no metrics for the target yet. */
 	enum row_verdict verdict; /* pending if there is nothing to list */
 	const char *text; /* the reason for a verdict other than passed */
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
@@ -51,95 +45,58 @@ struct run {
 	struct arena *arena, *scratch;
 	struct finding *findings;
 	size_t n, evaluated, stressed;
+	struct row_rollout_rules rules; /* the defaults */
 };
 
 /* Evaluation */
 
-/* Returns the count at which the target settles once the guards' delays have passed. */
-static struct eval_result
-evaluate_target(const struct run *run, struct value row, struct str key)
+/* Evaluates a target before the change, and after it if there is a `shadow`. */
+static struct pipeline_result
+evaluate_target(const struct run *run, const struct finding *f, struct pipeline_shadow *shadow)
 {
 	struct pipeline_observed observed =
-	    windows_get_observed(run->options->service->windows, key);
-	struct scale_settings settings;
+	    windows_get_observed(run->options->service->windows, f->ref.key);
+	struct pipeline_tick tick = *run->tick;
 	struct pipeline_result result;
-	struct row_target target;
-	uint64_t n;
 
-	row_target_read(row, &target);
-	pipeline_target(run->tick, row, &observed, run->scratch, &result);
-	pipeline_scale_settings(run->tick->active.policy, key, target.spec.raw, &settings);
-	n = MAX(MIN(result.proposed, (uint32_t)settings.max), (uint32_t)settings.min);
-	n = MAX(MIN(n, target.spec.max), target.spec.min);
-	return (struct eval_result){ result.failure, result.failure != PIPELINE_OK ? result.text :
-	    arena_printf(run->scratch, "%u", (unsigned)n), (double)n,
-	    .blind = !result.evidence.warm && result.evidence.samples == 0, .input = result.input };
+	tick.active = f->object->versions[BEFORE];
+	tick.shadow = shadow;
+	pipeline_target(&tick, f->object->row, &observed, run->scratch, &result);
+	return result;
 }
 
-/* Evaluates a circuit as if it were closed, because otherwise the policy is not
- * consulted. */
-static struct eval_result
-evaluate_circuit(const struct pipeline_tick *tick, struct value row, struct str key,
-    struct arena *arena)
+/* A dry run sees one moment, so it assumes that the target has traffic and needs the
+ * replicas that it is heading for. */
+static void
+compare_target(const struct run *run, struct finding *f)
 {
-	struct breaker_settings settings;
-	struct pipeline_local local = { .key = key };
-	struct row_circuit circuit;
-	const char *error;
+	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] };
+	struct pipeline_result result = evaluate_target(run, f, &shadow);
 
-	row_circuit_read(row, &circuit);
-	local.spec = circuit.spec.raw;
-	pipeline_breaker_settings(tick->active.policy, key, local.spec, &settings);
-	pipeline_local_read(tick, &local, &settings, arena);
-	error = pipeline_local_settings_error(tick, &local, arena);
-	if (error != NULL)
-		return (struct eval_result){ PIPELINE_UNUSABLE,
-			arena_printf(arena, "invalid settings: %s", error) };
-	pipeline_local_evaluate(tick, &local, arena);
-	return (struct eval_result){ local.failure,
-		local.failure != PIPELINE_OK ? local.text :
-		local.admit >= 1 ? "closed" : local.admit <= 0 ? "open" :
-		arena_printf(arena, "%.3g%% admitted", 100 * local.admit),
-		local.admit };
-}
-
-static struct eval_result
-evaluate(const struct run *run, const struct finding *f, int side)
-{
-	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
-	run->tick->active = f->object->versions[side];
-	return f->object->kind == ROW_TARGET ? evaluate_target(run, f->object->row, f->ref.key) :
-	    evaluate_circuit(run->tick, f->object->row, f->ref.key, run->scratch);
+	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
+	    shadow.active_result.settled, &f->difference);
+	f->difference.has_traffic = true;
+	f->blind = !result.evidence.warm && result.evidence.samples == 0;
 }
 
 /* Judgment */
-
-static bool
-is_collapse(double before, double after)
-{
-	struct row_rollout_rules rules;
-
-	row_rollout_rules_read(VALUE_UNDEF, &rules);
-	return after * 100 < before * (double)rules.least_percent &&
-	    (before - after > 1 || after == 0);
-}
 
 /* Carries the target's earlier size over from recent changes, or starts from its current one. */
 static void
 track_peak(const struct run *run, struct finding *f)
 {
 	struct value peaks = run->options->peaks;
-	double before = f->results[BEFORE].number;
+	uint64_t before = f->difference.results[BEFORE];
 	int64_t now_ns = clock_wall_ns();
 
-	if (f->results[AFTER].number < before)
-		f->peak = (struct peak){ f->ref.key, (uint64_t)before, now_ns };
+	if (f->difference.results[AFTER] < before)
+		f->peak = (struct peak){ f->ref.key, before, now_ns };
 	for (uint32_t i = 0; peaks.tag == VALUE_ARRAY && i < peaks.len; i++) {
 		struct peak peak;
 
 		peak_read(peaks.items[i], &peak);
 		if (str_eq(peak.key, f->ref.key) && peak.time > now_ns - PEAK_S * NS_PER_S &&
-		    (double)peak.replicas > before)
+		    peak.replicas > before)
 			f->peak = peak;
 	}
 }
@@ -148,60 +105,69 @@ track_peak(const struct run *run, struct finding *f)
 static const char *
 find_harm(const struct run *run, const struct finding *f)
 {
-	const struct eval_result *before = &f->results[BEFORE], *after = &f->results[AFTER];
-	bool is_target = f->object->kind == ROW_TARGET;
+	static const enum difference_kind outages[] = { DIFFERENCE_FAILURE, DIFFERENCE_REJECTS,
+		DIFFERENCE_FEWER, DIFFERENCE_CALL_SETTING };
+	const struct difference *d = &f->difference;
+	uint32_t before = d->results[BEFORE], after = d->results[AFTER];
+	char text[DIFFERENCE_TEXT_MAX];
 
-	/* A circuit without a result stays closed. */
-	if (after->failure == PIPELINE_UNDEFINED ? before->failure == PIPELINE_OK && is_target :
-	    after->failure != PIPELINE_OK && after->failure != PIPELINE_NO_POLICY &&
-	    after->failure != before->failure)
-		return arena_printf(run->arena, "evaluation breaks: %s", after->text);
-	if (!is_target)
-		return after->failure == PIPELINE_OK && after->number < 1 &&
-		    (before->failure != PIPELINE_OK || before->number >= 1) ?
-		    "the circuit would open" : NULL;
-	if (is_collapse(before->number, after->number))
-		return arena_printf(run->arena, "%.0f -> %.0f replicas", before->number,
-		    after->number);
-	if (after->number < before->number && is_collapse((double)f->peak.replicas, after->number))
-		return arena_printf(run->arena, "%llu -> %.0f replicas with the other changes of "
-		    "the last %d min", (unsigned long long)f->peak.replicas, after->number,
-		    PEAK_S / 60);
-	return NULL;
+	for (size_t i = 0; i < ARRAY_LEN(outages); i++) {
+		/* No canary follows that could tell whether an opening helps. */
+		bool opens = outages[i] == DIFFERENCE_REJECTS && d->kind == ROW_CIRCUIT &&
+		    before == 0 && after != 0;
+
+		if (opens || difference_exceeds(d, outages[i], &run->rules)) {
+			difference_describe(d, outages[i], text);
+			return arena_strdup(run->arena, text);
+		}
+	}
+	if (after >= before || f->peak.replicas == before ||
+	    !difference_is_collapse(&run->rules, f->peak.replicas, after))
+		return NULL;
+	return arena_printf(run->arena, "%llu -> %u replicas with the other changes of the last "
+	    "%d min", (unsigned long long)f->peak.replicas, after, PEAK_S / 60);
+}
+
+/* Returns the replicas, or the percentage of admitted calls. */
+static double
+capacity(const struct difference *d, int side)
+{
+	return d->kind == ROW_TARGET ? d->results[side] : 100 - d->results[side];
 }
 
 static void
 compare_live(const struct run *run, struct finding *f)
 {
-	const struct eval_result *before = &f->results[BEFORE], *after = &f->results[AFTER];
+	struct difference *d = &f->difference;
 	uint64_t percent = run->options->percent;
 
-	for (int side = 0; side < SIDES; side++) {
-		f->results[side] = evaluate(run, f, side);
-		f->results[side].text = arena_strdup(run->arena, f->results[side].text);
-		f->results[side].input = VALUE_UNDEF;
-	}
-	if (f->object->kind == ROW_TARGET)
+	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
+	if (f->object->kind == ROW_TARGET) {
+		compare_target(run, f);
 		track_peak(run, f);
+	} else {
+		difference_of_circuit(run->tick, f->object->row, f->object->versions, true,
+		    run->scratch, d);
+	}
 	f->text = find_harm(run, f);
 	if (f->text != NULL)
 		f->verdict = ROW_VERDICT_FAILED;
-	else if (before->failure == PIPELINE_OK && (after->failure != PIPELINE_OK ||
-	    fabs(after->number - before->number) * 100 >
-	    before->number * (double)(percent == UINT64_MAX ? CHANGE_PERCENT : percent)))
+	else if (d->failures[BEFORE] == PIPELINE_OK && (d->failures[AFTER] != PIPELINE_OK ||
+	    fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
+	    capacity(d, BEFORE) * (double)(percent == UINT64_MAX ? CHANGE_PERCENT : percent)))
 		f->verdict = ROW_VERDICT_PASSED;
 }
 
 /* Makes the finding inconclusive if missing metrics could hide a collapse of the target. */
 static void
-require_metrics(struct finding *f)
+require_metrics(const struct run *run, struct finding *f)
 {
 	struct row_target target;
 
 	row_target_read(f->object->row, &target);
-	if (f->text != NULL || !f->results[BEFORE].blind ||
-	    f->results[BEFORE].number != f->results[AFTER].number ||
-	    !is_collapse((double)target.desired, (double)target.spec.min))
+	if (f->text != NULL || !f->blind ||
+	    f->difference.results[BEFORE] != f->difference.results[AFTER] ||
+	    !difference_is_collapse(&run->rules, target.desired, target.spec.min))
 		return;
 	f->verdict = ROW_VERDICT_INCONCLUSIVE;
 	f->text = "the change may remove replicas, and the leader has no metrics yet";
@@ -218,14 +184,16 @@ compare_under_stress(const struct run *run, struct finding *f)
 	/* A first bundle is meant to differ from the built-in policy. */
 	if (f->verdict == ROW_VERDICT_FAILED || subject.active.policy == NULL)
 		return;
-	subject.input = evaluate(run, f, BEFORE).input;
+	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
+	if (subject.kind == ROW_TARGET)
+		subject.input = evaluate_target(run, f, NULL).input;
 	stress_test(&subject, run->scratch, &result);
 	if (result.verdict == ROW_VERDICT_FAILED) {
 		f->verdict = result.verdict;
 		/* The summary starts with the object's name. */
 		f->text = arena_strdup(run->arena, strchr(result.summary, ' ') + 1);
 	} else if (result.shrinks || result.verdict != ROW_VERDICT_PASSED) {
-		require_metrics(f);
+		require_metrics(run, f);
 	}
 }
 
@@ -243,7 +211,7 @@ compare_severity(const void *left, const void *right)
 static double
 remaining_share(const struct finding *f)
 {
-	return f->peak.replicas == 0 ? 1 : f->results[AFTER].number / (double)f->peak.replicas;
+	return f->peak.replicas == 0 ? 1 : f->difference.results[AFTER] / (double)f->peak.replicas;
 }
 
 static int
@@ -291,6 +259,19 @@ build_reason(const struct run *run)
 	    "the dry run reached its time limit after %zu of %zu objects", run->evaluated, run->n);
 }
 
+static const char *
+result_text(struct arena *arena, const struct difference *d, int side)
+{
+	uint32_t n = d->results[side];
+
+	if (d->failures[side] != PIPELINE_OK)
+		return side == AFTER ? d->error : pipeline_failure_name(d->failures[side]);
+	if (d->kind == ROW_TARGET)
+		return arena_printf(arena, "%u", n);
+	return n == 0 ? "closed" : n == 100 ? "open" :
+	    arena_printf(arena, "%u%% admitted", 100 - n);
+}
+
 static struct value
 findings_value(const struct run *run)
 {
@@ -308,8 +289,8 @@ findings_value(const struct run *run)
 		if (listed < LISTED_MAX)
 			rows[listed++] = wire_object(arena, WIRE_FIELDS(dry_run_difference,
 			    .key = value_string(f->ref.key),
-			    .current = value_string_c(f->results[BEFORE].text),
-			    .candidate = value_string_c(f->results[AFTER].text),
+			    .current = value_string_c(result_text(arena, &f->difference, BEFORE)),
+			    .candidate = value_string_c(result_text(arena, &f->difference, AFTER)),
 			    .finding = wire_text_c(f->text)));
 	}
 	return wire_object(arena, WIRE_FIELDS(dry_run,
@@ -335,6 +316,7 @@ dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *ti
 	struct run run = { options, tick, arena_new(), arena_new(), .n = n };
 	int64_t cpu_ns = DRY_RUN_CPU_S * NS_PER_S;
 
+	row_rollout_rules_read(VALUE_UNDEF, &run.rules);
 	run.findings = arena_array(run.arena, n + 1, sizeof(*run.findings));
 	for (; run.evaluated < n && (run.evaluated < OBJECTS_MIN || has_time(cpu_ns, end_ns));
 	    run.evaluated++) {
@@ -353,6 +335,6 @@ dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *ti
 		arena_reset(run.scratch);
 	}
 	for (size_t i = run.stressed; i < run.evaluated; i++)
-		require_metrics(&run.findings[i]);
+		require_metrics(&run, &run.findings[i]);
 	return findings_value(&run);
 }

@@ -18,12 +18,12 @@ enum {
 };
 
 struct entry {
-	struct comparison comparison;
+	struct report_comparison comparison;
 	struct own_size own_size;
 	char key[];
 };
 
-static struct comparison *
+static struct report_comparison *
 get_comparison(struct rollup_recorder *recorder, struct str key)
 {
 	struct entry *entry = map_get(&recorder->targets, key);
@@ -32,7 +32,7 @@ get_comparison(struct rollup_recorder *recorder, struct str key)
 		entry = mem_zalloc(sizeof(*entry) + key.len + 1);
 		memcpy(entry->key, key.p, key.len);
 		entry->comparison.rollup.key = str_from(entry->key, key.len);
-		comparison_begin(&entry->comparison, recorder->from_s);
+		report_comparison_begin(&entry->comparison, recorder->from_s);
 		IGNORE_RESULT(map_put(&recorder->targets, entry->comparison.rollup.key, entry));
 	}
 	return &entry->comparison;
@@ -135,7 +135,7 @@ close_interval(struct rollup_recorder *recorder, struct tick_job *job, int64_t n
 	for (size_t i = 0; i < n;)
 		i += add_record(job, rollups + i, n - i);
 	for (size_t i = 0; (slot = map_next(&recorder->targets, &i)) != NULL;)
-		comparison_begin(&((struct entry *)slot->data)->comparison, next_s);
+		report_comparison_begin(&((struct entry *)slot->data)->comparison, next_s);
 	recorder->from_s = recorder->to_s = next_s;
 }
 
@@ -156,7 +156,7 @@ rollup_recorder_add(struct rollup_recorder *recorder, struct tick_job *job, int6
 
 		if (!outcome->result.sample.known)
 			continue;
-		comparison_add(get_comparison(recorder, outcome->key), &outcome->result.sample,
+		report_comparison_add(get_comparison(recorder, outcome->key), &outcome->result.sample,
 		    tick_s, period_s);
 		n_targets++;
 	}

@@ -6,21 +6,11 @@
 #include "controller/replica/eval_inputs.h"
 #include "storage/state/args.h"
 
-struct shadow_entry { /* of one target */
-	struct pipeline_shadow shadow;
-	char key[]; /* not NUL-terminated */
-};
-
 /* The candidate version */
 
 static void
 drop_policy(struct rollout *rollout)
 {
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(&rollout->shadows, &i)) != NULL;)
-		mem_free(entry->data);
-	map_fini(&rollout->shadows);
 	pipeline_policy_free(rollout->policy);
 	rollout->policy = NULL;
 	rollout->active = (struct pipeline_active){ .version = 0 };
@@ -30,7 +20,7 @@ void
 rollout_fini(struct rollout *rollout)
 {
 	drop_policy(rollout);
-	divergence_log_fini(&rollout->divergence);
+	comparison_free(rollout->comparison);
 	arena_free(rollout->arena);
 	*rollout = (struct rollout){ .arena = NULL };
 }
@@ -74,20 +64,15 @@ merge_row(struct rollout *rollout, const struct row_rollout *row)
 
 	arena_free(rollout->arena);
 	rollout->arena = arena_new();
-	rollout->examples.items = NULL;
-	rollout->examples.n = rollout->examples.cap = 0;
 	row_rollout_read(value_copy(rollout->arena, row->raw), &rollout->row);
 	state = *sums;
 	if (previous.activation != row->activation || previous.step != row->step ||
 	    previous.comparison.seconds < state.seconds) {
-		divergence_log_load(&rollout->divergence, &state);
+		comparison_free(rollout->comparison);
+		rollout->comparison = comparison_new(&state);
 		return;
 	}
-	*sums = previous.comparison;
-	sums->first = state.first;
-	sums->examples = state.examples;
-	sums->periods = state.periods;
-	sums->divergences = state.divergences;
+	sums->seconds = previous.comparison.seconds;
 }
 
 void
@@ -110,20 +95,6 @@ rollout_sync(struct rollout *rollout, struct state_view *view, const char *regio
 
 /* Comparing one object */
 
-static struct pipeline_shadow *
-get_shadow(struct rollout *rollout, struct str key)
-{
-	struct shadow_entry *entry = map_get(&rollout->shadows, key);
-
-	if (entry == NULL) {
-		entry = mem_zalloc(sizeof(*entry) + key.len);
-		memcpy(entry->key, key.p, key.len);
-		IGNORE_RESULT(map_put(&rollout->shadows,
-		    str_from(entry->key, key.len), entry));
-	}
-	return &entry->shadow;
-}
-
 void
 rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
     struct str key, struct pipeline_tick *tick)
@@ -135,81 +106,10 @@ rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
 		return;
 	place = state_canary_position(key) + 1;
 	rollout->first = rollout->first == 0 ? place : MIN(rollout->first, place);
-	rollout->canary = state_rollout_controls(&rollout->row, key, row);
-	rollout->canaries |= rollout->canary;
-	rollout->other = rollout->canary ? tick->active : rollout->active;
-	if (rollout->canary)
-		tick->active = rollout->active;
-	if (kind == ROW_CIRCUIT)
-		return;
-	tick->shadow = get_shadow(rollout, key);
-	tick->shadow->active = rollout->other;
-	tick->shadow->evaluated = false;
-}
-
-static void
-compare_target(struct rollout *rollout, struct value row,
-    const struct pipeline_shadow *shadow, uint64_t tick_s)
-{
-	const struct pipeline_version_result *current = rollout->canary ?
-	    &shadow->candidate_result :
-	    &shadow->active_result;
-	const struct pipeline_version_result *candidate = rollout->canary ?
-	    &shadow->active_result :
-	    &shadow->candidate_result;
-	struct row_object_ref ref;
-
-	pipeline_compare(&rollout->row.comparison, current, candidate);
-	row_object_ref_read(row, &ref);
-	if (current->failure == PIPELINE_OK &&
-	    candidate->failure == PIPELINE_OK)
-		divergence_log_record(&rollout->divergence, ROW_TARGET, ref.key,
-		    tick_s, current->proposed, candidate->proposed);
-	if (rollout->examples.n == ROLLOUT_EXAMPLES_MAX ||
-	    (current->failure == candidate->failure &&
-		current->proposed == candidate->proposed &&
-		current->desired == candidate->desired))
-		return;
-	avec_push(rollout->arena, &rollout->examples,
-	    pipeline_example(rollout->arena, ref.key, value_int(current->proposed),
-		candidate->failure == PIPELINE_OK ?
-		    value_int(candidate->proposed) :
-		    value_string_c(pipeline_failure_name(candidate->failure))));
-}
-
-/* Compares whether each version would open a closed circuit. The sums are
- * sampled every ROLLOUT_CIRCUITS_S. The divergence log also gets every tick at
- * which the circuit opens, which would bias the sums. */
-static void
-compare_circuit(struct rollout *rollout, struct value row,
-    const struct pipeline_result *deciding, const struct pipeline_tick *tick,
-    struct arena *arena)
-{
-	struct pipeline_tick other = *tick;
-	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
-	bool sampled = tick_s % ROLLOUT_CIRCUITS_S == 0;
-	struct pipeline_result shadow_result;
-	const struct pipeline_result *current = rollout->canary ?
-	    &shadow_result :
-	    deciding;
-	const struct pipeline_result *candidate = rollout->canary ?
-	    deciding :
-	    &shadow_result;
-	struct row_circuit circuit;
-
-	if (!sampled && deciding->state == ROW_CLOSED)
-		return;
-	row_circuit_read(row, &circuit);
-	if (circuit.state != ROW_CLOSED)
-		return;
-	other.active = rollout->other;
-	pipeline_circuit(&other, row, arena, &shadow_result);
-	if (sampled)
-		pipeline_compare_circuit(&rollout->row.comparison, current,
-		    candidate);
-	divergence_log_record(&rollout->divergence, ROW_CIRCUIT, circuit.key,
-	    tick_s, current->state != ROW_CLOSED,
-	    candidate->state != ROW_CLOSED);
+	rollout->subject = (struct comparison_subject){ kind, row, key, tick->active,
+		rollout->active, state_rollout_controls(&rollout->row, key, row) };
+	rollout->canaries |= rollout->subject.treated;
+	comparison_begin(rollout->comparison, &rollout->subject, tick);
 }
 
 void
@@ -217,16 +117,10 @@ rollout_compare(struct rollout *rollout, enum row_object kind, struct value row,
     const struct pipeline_result *result, struct pipeline_tick *tick,
     struct arena *arena)
 {
-	const struct pipeline_shadow *shadow = tick->shadow;
-
-	tick->shadow = NULL; /* a repeated evaluation uses only the deciding version */
-	if (rollout->arena == NULL)
-		return;
-	if (shadow != NULL && shadow->evaluated)
-		compare_target(rollout, row, shadow,
-		    (uint64_t)(tick->tick_ns / NS_PER_S));
-	else if (kind == ROW_CIRCUIT)
-		compare_circuit(rollout, row, result, tick, arena);
+	UNUSED(kind);
+	UNUSED(row);
+	if (rollout->arena != NULL)
+		comparison_observe(rollout->comparison, &rollout->subject, result, tick, arena);
 }
 
 /* Advancing the rollout */
@@ -300,20 +194,17 @@ rollout_evaluate(struct rollout *rollout, struct state_view *view,
 
 	if (rollout->arena == NULL)
 		return 0;
-	if (rollout->examples.n != 0)
-		sums->examples = value_array(rollout->examples.items,
-		    rollout->examples.n);
 	sums->first = rollout->first;
 	rollout->first = 0;
-	pipeline_compare_end(sums, tick->period_ns);
-	divergence_log_store(&rollout->divergence,
-	    (uint64_t)(tick->tick_ns / NS_PER_S), rollout->arena, sums);
+	sums->seconds += (uint64_t)(tick->period_ns / NS_PER_S);
+	if (comparison_judge(rollout->comparison, &rollout->row.rules, tick, arena, sums,
+		&reason) != ROW_VERDICT_FAILED)
+		reason = check_canary(rollout);
 	over = rollout->row.phase == ROW_IN_PROGRESS &&
 	    sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->seconds >= (rollout->row.step == ROW_STEP_SHADOW ?
 				     rollout->row.rules.shadow_s :
 				     rollout->row.rules.canary_s);
-	reason = check_canary(rollout);
 	if (reason == NULL)
 		reason = pipeline_check_rollout(policy, &rollout->row,
 		    tick->tick_ns, arena);

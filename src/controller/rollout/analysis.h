@@ -6,13 +6,11 @@
  * it. Only the guard state of the shadow version is lost then. */
 #pragma once
 
-#include "controller/rollout/divergence.h"
-#include "decision/pipeline/pipeline.h"
+#include "decision/rollout/comparison.h"
 #include "storage/state/state.h"
 
 enum {
 	ROLLOUT_COMMANDS_MAX = 2, /* commands per tick */
-	ROLLOUT_CIRCUITS_S = 10, /* interval between circuit comparisons */
 };
 
 struct rollout { /* of one region; zero-initialize */
@@ -23,14 +21,11 @@ struct rollout { /* of one region; zero-initialize */
 	    active; /* the candidate; has no policy if it does not compile */
 	struct pipeline_policy *policy; /* owns active.policy */
 	char external[SHA256_HEX_SIZE]; /* digest of the candidate's documents */
-	struct map shadows; /* target key -> state of the shadow evaluation */
-	struct pipeline_active other; /* the shadow version for the current object */
-	bool canary; /* the candidate decides for the current object */
+	struct comparison_subject subject;
 	bool canaries; /* it decided for any object since the last scaling tick */
 	unsigned n_ticks_without_canary; /* consecutive scaling ticks without a canary object */
 	uint64_t first; /* next value of row_rollout_comparison.first */
-	VEC(struct value) examples; /* from this tick; in `arena` */
-	struct divergence_log divergence; /* of the current step */
+	struct comparison *comparison;
 };
 
 /* Synchronizes with the rollout row and compiles the candidate if needed.

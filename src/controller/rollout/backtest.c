@@ -191,7 +191,7 @@ choose_resolution(struct backtest_job *job, int64_t now_s)
 		    (int64_t)length_s,
 		.to_s = now_s,
 		.period_s = WINDOW_INTERVAL_S,
-		.least_percent = job->rollout.rules.least_percent,
+		.rules = job->rollout.rules,
 		.should_continue = should_continue };
 	if (length_s <= BLOCK_FINE_RETENTION_S && n <= BACKTEST_TARGETS_MAX &&
 	    n * tens <= REPLAY_DECISIONS_MAX)

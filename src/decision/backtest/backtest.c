@@ -261,7 +261,6 @@ advance(struct backtest *c, const struct backtest_target *target,
     struct backtest_series *series, const struct pipeline_policy *policy,
     struct pipeline_result *ret)
 {
-	const struct row_target_spec *spec = &target->row.spec;
 	struct pipeline_observed observed;
 	struct row_proposed_decision proposed;
 
@@ -276,8 +275,7 @@ advance(struct backtest *c, const struct backtest_target *target,
 	if (proposed.known)
 		commit(target, series, proposed.status, proposed.memory, c->tick.tick_ns);
 	return (struct pipeline_version_result){ .failure = ret->failure,
-		.proposed = (uint32_t)MIN(MAX((uint64_t)ret->proposed, spec->min), spec->max),
-		.desired = series->replicas };
+		.text = ret->text, .desired = series->replicas, .settled = series->replicas };
 }
 
 static void
@@ -286,21 +284,29 @@ decide(struct backtest *c, struct backtest_target *target)
 	struct value_pair queried = { value_string(target->key), target->queried };
 	struct pipeline_version_result baseline, candidate;
 	struct pipeline_result result;
+	const struct row_target_spec *spec = &target->row.spec;
+	struct difference difference;
 	uint32_t needed;
 
 	c->tick.queried = value_defined(target->queried) ? value_object_from(&queried, 1) :
 	    VALUE_UNDEF;
 	arena_reset(c->tick_arena);
 	baseline = advance(c, target, &target->baseline, c->baseline, &result);
+	needed = baseline.failure != PIPELINE_OK ? 0 :
+	    (uint32_t)MIN(MAX((uint64_t)result.proposed, spec->min), spec->max);
 	candidate = advance(c, target, &target->candidate, c->candidate, &result);
-	backtest_compare_target(c, target, &baseline, &candidate);
+	difference_of_target(&baseline, &candidate, NULL, baseline.desired, &difference);
+	/* Replicas that only wait for a scale-in are not needed. Nor are more than really
+	 * ran: recorded latency does not fall when the model scales out. */
+	difference.needed = MIN(MIN(difference.needed, needed), target->observed);
+	difference.has_traffic = difference_has_traffic(result.input);
+	comparison_add(c->comparison, target->key, &difference);
 	c->has_metrics = c->has_metrics ||
 	    value_get(result.input, value_string_c("metrics")).len != 0;
 	if (is_new_divergence(target))
 		record_divergence(target, c->tick.tick_ns, &result);
 	if (candidate.desired != baseline.desired)
 		target->divergent_minutes += c->options.period_s / 60.0;
-	needed = baseline.failure == PIPELINE_OK ? baseline.proposed : 0;
 	series_add(&target->recorded, c, needed);
 	series_add(&target->baseline, c, needed);
 	series_add(&target->candidate, c, needed);
@@ -311,15 +317,19 @@ decide(struct backtest *c, struct backtest_target *target)
 static void
 evaluate_circuit(struct backtest *c, struct backtest_circuit *circuit)
 {
-	struct pipeline_result baseline, candidate;
+	struct pipeline_active versions[] = { c->tick.active, c->tick.active };
+	struct difference d;
 
+	versions[SIDE_BASELINE].policy = c->baseline;
+	versions[SIDE_CANDIDATE].policy = c->candidate;
 	arena_reset(c->tick_arena);
-	c->tick.active.policy = c->baseline;
-	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &baseline);
-	c->tick.active.policy = c->candidate;
-	pipeline_circuit(&c->tick, circuit->closed, c->tick_arena, &candidate);
-	backtest_compare_circuit(c, circuit, &baseline, &candidate);
-	c->has_metrics |= baseline.evidence.samples != 0;
+	difference_of_circuit(&c->tick, circuit->raw, versions, false, c->tick_arena, &d);
+	comparison_add(c->comparison, circuit->key, &d);
+	c->coverage.baseline_opens += d.results[SIDE_BASELINE] != 0 && !circuit->baseline_open;
+	c->coverage.would_open += d.results[SIDE_CANDIDATE] != 0 && !circuit->candidate_open;
+	circuit->baseline_open = d.results[SIDE_BASELINE] != 0;
+	circuit->candidate_open = d.results[SIDE_CANDIDATE] != 0;
+	c->has_metrics |= d.has_traffic;
 }
 
 static void
@@ -416,8 +426,8 @@ tick(struct backtest *c, int64_t tick_s)
 	c->tick.tick_ns = tick_s * NS_PER_S;
 	if (!decide_all(c))
 		return;
-	c->compared.ticks++;
-	c->compared.seconds += c->options.period_s;
+	comparison_end_tick(c->comparison, &c->options.rules, &c->tick);
+	c->seconds += c->options.period_s;
 	c->coverage.to_s = tick_s;
 	if (tick_s % EXPIRE_INTERVAL_S == 0)
 		refresh_subscriptions(c, tick_s);
@@ -536,6 +546,7 @@ backtest_new(const struct backtest_options *options, struct value targets,
 	c->options = *options;
 	c->arena = arena_new();
 	c->tick_arena = arena_new();
+	c->comparison = comparison_new(NULL);
 	c->windows = window_store_new();
 	window_store_restore_watched(c->windows);
 	c->next_s = options->from_s - options->from_s % options->period_s +
@@ -561,11 +572,7 @@ backtest_add_circuits(struct backtest *c, struct value circuits,
 
 		row_circuit_read(circuits.items[i], &row);
 		avec_push(c->arena, &c->circuits,
-		    ((struct backtest_circuit){ .key = row.key, .raw = row.raw,
-			.closed = ROW_WRITE(c->arena, circuit,
-			    .key = value_string(row.key),
-			    .revision = value_int(1), .version = value_int(1),
-			    .spec = row.spec.raw) }));
+		    ((struct backtest_circuit){ .key = row.key, .raw = row.raw }));
 	}
 	return OK;
 }
@@ -605,6 +612,7 @@ backtest_free(struct backtest *c)
 	}
 	map_fini(&c->targets_by_key);
 	change_log_fini(&c->changes);
+	comparison_free(c->comparison);
 	window_store_free(c->windows);
 	arena_free(c->tick.scratch);
 	arena_free(c->tick_arena);

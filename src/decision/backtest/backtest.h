@@ -56,12 +56,6 @@ struct backtest_series { /* A recorded or modeled replica count over time. */
 	struct value state;
 	struct arena *arenas[2]; /* Own `state` alternately. */
 	struct forecaster *forecaster; /* NULL until first use. */
-	uint64_t proposed_sum; /* Over all ticks. */
-};
-
-struct backtest_shortage { /* An interval in which the candidate has far fewer replicas. */
-	int64_t from_s, seconds;
-	uint32_t baseline, candidate; /* At the largest difference. */
 };
 
 struct backtest_target {
@@ -77,7 +71,6 @@ struct backtest_target {
 	uint32_t observed; /* Observed replicas; UINT32_MAX = unknown. */
 	struct value queried;
 	struct arena *query_arena; /* Owns `queried`; NULL until first use. */
-	struct backtest_shortage shortage, longest_shortage;
 };
 
 /* Coverage of the recorded metrics, and circuit totals. */
@@ -97,7 +90,7 @@ struct backtest_options {
 	 * evaluation stops. NULL means no time limit. */
 	bool (*should_continue)(void);
 	/* For backtest_judge(). */
-	uint64_t least_percent; /* From the rollout rules; 0 = no shortage counts. */
+	struct row_rollout_rules rules; /* Only the limits are used. */
 	bool sampled; /* The region has more objects. */
 };
 
@@ -133,10 +126,6 @@ const char *backtest_external_digest(const struct backtest *backtest);
 /* Sets the policies, which are borrowed. A NULL baseline is the built-in policy. */
 void backtest_begin(struct backtest *backtest, const struct pipeline_policy *baseline,
     const struct pipeline_policy *candidate);
-/* Returns the comparison of the two policies, with the most divergent targets
- * as examples. Values are allocated in `arena`. */
-struct row_rollout_comparison backtest_comparison(const struct backtest *backtest,
-    struct arena *arena);
 /* Ingests complete metric blocks and evaluates the ticks before them. Returns
  * ERR_CORRUPT for a truncated or unexpected block. */
 MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest,
@@ -145,7 +134,7 @@ MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest,
 /* Evaluates the remaining ticks. */
 void backtest_end(struct backtest *backtest);
 
-/* Judges a finished backtest by the rules of `rollout` and the baseline's `deny` rule.
+/* Judges a finished backtest by the limits in its options and the baseline's `deny` rule.
  * The result is allocated in `arena`. */
 void backtest_judge(const struct backtest *backtest, const struct row_rollout *rollout,
     struct arena *arena, struct backtest_verdict *ret);

@@ -239,8 +239,14 @@ const char *pipeline_failure_name(enum pipeline_failure failure);
 /* The result of one bundle version for a target, in a shadow evaluation. */
 struct pipeline_version_result {
 	enum pipeline_failure failure;
-	uint32_t proposed; /* The proposal, clamped to the target's bounds. */
+	const char *text; /* As in struct pipeline_result. */
 	uint32_t desired; /* The count after the guards. */
+	uint32_t settled; /* The count once their delays have passed. */
+};
+
+struct setting_difference { /* The first setting in which two versions differ. */
+	const char *name; /* Static; NULL if there is none. */
+	int64_t values[2]; /* Both 0 for a list. */
 };
 
 /* A candidate version that is evaluated on the same input as the active one.
@@ -252,6 +258,7 @@ struct pipeline_shadow {
 	struct scale_memory memory;
 	bool evaluated; /* The results below belong to this tick. */
 	struct pipeline_version_result active_result, candidate_result;
+	struct setting_difference setting;
 };
 
 /* A target's claim on the budget of its group (group_budget.h), in replicas. */
@@ -367,34 +374,34 @@ void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
  * admitted percentage while half-open. */
 struct value pipeline_circuit_for_display(struct arena *arena, struct value row);
 
-/* Rollout analysis (rollout_rules.c) */
+/* Rollout analysis (shadow.c, rollout_rules.c) */
 
-enum {
-	ROLLOUT_TICKS_MIN = 3, /* Minimum ticks for a verdict. */
-	ROLLOUT_TICKS_MAX = 60, /* Sums are halved here, so older ticks decay. */
-	ROLLOUT_EXAMPLES_MAX = 10,
+enum { ROLLOUT_TICKS_MIN = 3 }; /* Minimum ticks for a verdict. */
+
+struct pipeline_circuit_preview {
+	enum pipeline_failure failure; /* Of the verdict or of the call settings. */
+	const char *text;
+	double admit; /* The share of calls that the policy admits. */
+	bool opens; /* The breaker would reject calls, in any zone. */
+	bool nearly_opens; /* The policy would, with 30% more failed and slow calls. */
+	struct value call_settings; /* Normalized, with those of the spec. */
+	struct breaker_settings settings;
+	struct window_stats stats;
 };
 
-/* Adds one target's results under the active and the candidate version to `sums`. */
-void pipeline_compare(struct row_rollout_comparison *sums,
-    const struct pipeline_version_result *active,
-    const struct pipeline_version_result *candidate);
-/* Adds one closed circuit's results: whether each version would now reject any
- * calls. */
-void pipeline_compare_circuit(struct row_rollout_comparison *sums,
-    const struct pipeline_result *active, const struct pipeline_result *candidate);
-/* Ends a scaling tick of length `period_ns`. */
-void pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns);
-/* Builds one entry of row_rollout_comparison.examples in `arena`. */
-struct value pipeline_example(struct arena *arena, struct str key,
-    struct value active, struct value candidate);
+/* Evaluates a circuit as if it had always been closed. The result is allocated in `arena`. */
+void pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row,
+    struct arena *arena, struct pipeline_circuit_preview *ret);
+
+/* Returns the first setting that differs. */
+struct setting_difference pipeline_compare_breakers(const struct breaker_settings *a,
+    const struct breaker_settings *b);
 
 /* Encodes `sums` as a value in `arena`. */
 struct value pipeline_comparison_value(struct arena *arena,
     const struct row_rollout_comparison *sums);
-/* Returns why the rollout must stop, in `arena`, or NULL. It checks the
- * region's limits, then data.regent.release.deny of the active `policy`, which
- * may be NULL. */
+/* Returns why data.regent.release.deny of the active `policy`, which may be NULL, stops
+ * the rollout, in `arena`. Returns NULL if it does not. */
 const char *pipeline_check_rollout(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena);
 

@@ -1,9 +1,4 @@
-/* Rollout rules (data.regent.release): validates them, and decides whether a
- * rollout must stop.
- *
- * The active and the candidate version are evaluated on the same inputs
- * (shadow.c). The sums of their results are compared with the region's limits,
- * and passed to its `deny` rule. */
+/* Rollout rules (data.regent.release): validates them, and evaluates the `deny` rule. */
 #include "decision/pipeline/internal.h"
 
 enum {
@@ -93,76 +88,7 @@ rollout_rules_validate(struct value release, struct diag *diag)
 	return OK;
 }
 
-/* Accumulating the comparison */
-
-void
-pipeline_compare(struct row_rollout_comparison *sums,
-    const struct pipeline_version_result *active,
-    const struct pipeline_version_result *candidate)
-{
-	sums->targets++;
-	if (active->failure != PIPELINE_OK)
-		return; /* The candidate cannot be worse than a failure. */
-	if (candidate->failure != PIPELINE_OK) {
-		sums->failed++;
-		return;
-	}
-	sums->active += active->proposed;
-	sums->candidate += candidate->proposed;
-	sums->differing += active->desired != candidate->desired;
-	sums->halved += candidate->proposed < active->proposed &&
-	    2 * (uint64_t)candidate->proposed <= active->proposed;
-}
-
-static bool
-has_result(const struct pipeline_result *result)
-{
-	return result->failure == PIPELINE_OK ||
-	    result->failure == PIPELINE_NOT_EVALUATED;
-}
-
-void
-pipeline_compare_circuit(struct row_rollout_comparison *sums,
-    const struct pipeline_result *active, const struct pipeline_result *candidate)
-{
-	sums->circuits++;
-	if (!has_result(active))
-		return;
-	if (!has_result(candidate))
-		sums->failed++;
-	else
-		sums->opened += candidate->state != ROW_CLOSED &&
-		    active->state == ROW_CLOSED;
-}
-
-void
-pipeline_compare_end(struct row_rollout_comparison *sums, int64_t period_ns)
-{
-	uint64_t *const counts[] = { &sums->ticks, &sums->targets,
-		&sums->differing, &sums->halved, &sums->active, &sums->candidate,
-		&sums->circuits, &sums->opened, &sums->failed };
-
-	sums->seconds += (uint64_t)(period_ns / NS_PER_S);
-	sums->ticks++;
-	if (sums->ticks < ROLLOUT_TICKS_MAX)
-		return;
-	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
-		*counts[i] /= 2;
-}
-
-struct value
-pipeline_example(struct arena *arena, struct str key, struct value active,
-    struct value candidate)
-{
-	const struct value_pair pairs[] = {
-		{ value_string_c("key"), value_copy(arena, value_string(key)) },
-		{ value_string_c("now"), active },
-		{ value_string_c("then"), candidate }
-	};
-
-	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
-	    ARRAY_LEN(pairs));
-}
+/* The deny rule */
 
 struct value
 pipeline_comparison_value(struct arena *arena,
@@ -187,53 +113,6 @@ pipeline_comparison_value(struct arena *arena,
 			};
 	}
 	return value_object_from(pairs, n);
-}
-
-/* The verdict */
-
-static bool
-exceeds_percent(uint64_t part, uint64_t whole, uint64_t percent)
-{
-	return part * 100 > whole * percent;
-}
-
-/* Checks the sums against the region's limits. */
-static const char *
-check_limits(const struct row_rollout_rules *limits,
-    const struct row_rollout_comparison *sums, struct arena *arena)
-{
-	unsigned long long active = sums->active / sums->ticks;
-	unsigned long long candidate = sums->candidate / sums->ticks;
-
-	if (exceeds_percent(sums->failed, sums->targets + sums->circuits,
-		limits->failed_percent))
-		return arena_printf(arena,
-		    "the candidate fails in %.3g%% of evaluations where the "
-		    "active version succeeds",
-		    100.0 * (double)sums->failed /
-			(double)(sums->targets + sums->circuits));
-	/* A difference of one replica never stops a rollout. */
-	if (candidate + 1 < active &&
-	    !exceeds_percent(sums->candidate, sums->active, limits->least_percent))
-		return arena_printf(arena,
-		    "the candidate proposes %llu replicas and the active "
-		    "version %llu",
-		    candidate, active);
-	if (candidate > active + 1 &&
-	    exceeds_percent(sums->candidate, sums->active, limits->most_percent))
-		return arena_printf(arena,
-		    "the candidate proposes %llu replicas and the active "
-		    "version only %llu",
-		    candidate, active);
-	if (exceeds_percent(sums->halved, sums->targets, limits->halved_percent))
-		return arena_printf(arena,
-		    "the candidate would halve %.3g%% of the targets",
-		    100.0 * (double)sums->halved / (double)sums->targets);
-	if (exceeds_percent(sums->opened, sums->circuits, limits->opened_percent))
-		return arena_printf(arena,
-		    "the candidate would open %.3g%% of the closed circuits",
-		    100.0 * (double)sums->opened / (double)sums->circuits);
-	return NULL;
 }
 
 /* Evaluates the `deny` rule, whose input is the whole rollout. */
@@ -278,13 +157,8 @@ const char *
 pipeline_check_rollout(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
 {
-	const char *reason;
-
-	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN)
+	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN || policy == NULL ||
+	    !policy->has_rollout_rules)
 		return NULL;
-	reason = rollout->approved_by.len != 0 ? NULL :
-	    check_limits(&rollout->rules, &rollout->comparison, arena);
-	return reason != NULL || policy == NULL || !policy->has_rollout_rules ?
-	    reason :
-	    check_deny_rule(policy, rollout, tick_ns, arena);
+	return check_deny_rule(policy, rollout, tick_ns, arena);
 }

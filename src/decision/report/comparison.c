@@ -44,7 +44,7 @@ sizes_since(const struct size_log *log, int64_t since_s)
 
 /* Times one real scale-out at a time, and keeps a moving average. */
 static void
-measure_startup(struct comparison *c, const struct observe_sample *s, int64_t now_s)
+measure_startup(struct report_comparison *c, const struct observe_sample *s, int64_t now_s)
 {
 	int64_t *startup = &c->rollup.n[ROLLUP_STARTUP_S], elapsed;
 
@@ -67,7 +67,7 @@ struct workload {
 };
 
 static void
-model_workloads(const struct comparison *c, const struct observe_sample *s, int64_t now_s,
+model_workloads(const struct report_comparison *c, const struct observe_sample *s, int64_t now_s,
     struct workload *actual, struct workload *regent)
 {
 	int64_t measured = c->rollup.n[ROLLUP_STARTUP_S];
@@ -90,7 +90,7 @@ model_workloads(const struct comparison *c, const struct observe_sample *s, int6
  * it, the one closest to the last estimate is taken. Otherwise each step of the other
  * autoscaler would look like a change of the load. */
 static int64_t
-estimate_needed(struct comparison *c, const struct observe_sample *s, int64_t now_s)
+estimate_needed(struct report_comparison *c, const struct observe_sample *s, int64_t now_s)
 {
 	struct range ready = sizes_since(&c->ready, now_s - s->window_s);
 
@@ -102,7 +102,7 @@ estimate_needed(struct comparison *c, const struct observe_sample *s, int64_t no
 /* The sums */
 
 static void
-set_reason(struct comparison *c, const char *text)
+set_reason(struct report_comparison *c, const char *text)
 {
 	size_t len = MIN(strlen(text), sizeof(c->reason));
 
@@ -113,14 +113,14 @@ set_reason(struct comparison *c, const char *text)
 }
 
 void
-comparison_begin(struct comparison *c, int64_t from_s)
+report_comparison_begin(struct report_comparison *c, int64_t from_s)
 {
 	c->rollup = (struct rollup){ .from_s = from_s, .to_s = from_s, .key = c->rollup.key,
 		.reason = STR(""), .n[ROLLUP_STARTUP_S] = c->rollup.n[ROLLUP_STARTUP_S] };
 }
 
 static void
-record_sizes(struct comparison *c, const struct observe_sample *s, int64_t tick_s,
+record_sizes(struct report_comparison *c, const struct observe_sample *s, int64_t tick_s,
     int64_t period_s)
 {
 	if (c->sampled_s == 0 || tick_s <= c->sampled_s) {
@@ -139,7 +139,7 @@ record_sizes(struct comparison *c, const struct observe_sample *s, int64_t tick_
 }
 
 void
-comparison_add(struct comparison *c, const struct observe_sample *s, int64_t tick_s,
+report_comparison_add(struct report_comparison *c, const struct observe_sample *s, int64_t tick_s,
     int64_t period_s)
 {
 	int64_t *n = c->rollup.n, needed = -1;

@@ -67,7 +67,7 @@ struct size_log { /* The recent values of a replica count. */
 	} past[SIZE_LOG_MAX]; /* Oldest first. */
 };
 
-struct comparison { /* All zeros is a target without samples. */
+struct report_comparison { /* All zeros is a target without samples. */
 	struct rollup rollup; /* The open interval. */
 	char reason[ROLLUP_REASON_MAX];
 	int64_t sampled_s; /* The last covered tick; 0 = none. */
@@ -78,10 +78,10 @@ struct comparison { /* All zeros is a target without samples. */
 };
 
 /* Starts an empty interval at `from_s`. The key and the model are kept. */
-void comparison_begin(struct comparison *comparison, int64_t from_s);
+void report_comparison_begin(struct report_comparison *comparison, int64_t from_s);
 
 /* Adds the `period_s` seconds that end at `tick_s` to the open interval. */
-void comparison_add(struct comparison *comparison, const struct observe_sample *sample,
+void report_comparison_add(struct report_comparison *comparison, const struct observe_sample *sample,
     int64_t tick_s, int64_t period_s);
 
 /* Summarizing a period */

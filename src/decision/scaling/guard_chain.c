@@ -217,3 +217,29 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 	memory_end(memory, in, &d);
 	*ret = d;
 }
+
+/* A rate limit only delays a change, unless it allows none. */
+static void
+block_disabled_direction(struct guard_ctx *g)
+{
+	const struct scale_settings *s = g->input->settings;
+
+	if (g->n > g->input->desired ? s->up_select == SCALE_SELECT_DISABLED :
+	    s->down_select == SCALE_SELECT_DISABLED || s->down_replicas + s->down_percent == 0)
+		g->n = g->input->desired;
+}
+
+uint32_t
+scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
+{
+	static guard_function *const lasting[] = { guard_significance, guard_thresholds,
+		guard_conflict, guard_scale_in_check, block_disabled_direction, guard_zero,
+		guard_fallback, guard_schedule, guard_bounds };
+	struct scale_memory copy = *memory;
+	struct guard_ctx g = { .arena = arena, .input = in, .memory = &copy,
+		.n = in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas : in->desired };
+
+	for (size_t i = 0; i < ARRAY_LEN(lasting); i++)
+		lasting[i](&g);
+	return g.n;
+}

@@ -20,7 +20,6 @@ controller_tests = \
 	tests/unit/controller/handlers/test_handlers \
 	tests/unit/controller/replica/test_history_writer \
 	tests/unit/controller/rollout/test_backtest \
-	tests/unit/controller/rollout/test_divergence \
 	tests/unit/controller/rpc/test_dispatch \
 	tests/unit/controller/rpc/test_forwarding \
 	tests/unit/controller/rpc/test_rbac \
@@ -72,7 +71,6 @@ tests_unit_controller_replica_test_history_writer_LDADD = $(CONTROLLER_LIBS) $(T
 tests_unit_controller_rollout_test_backtest_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rollout_test_backtest_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=block_store_read,--wrap=getitimer
-tests_unit_controller_rollout_test_divergence_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_dispatch_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_forwarding_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_rbac_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

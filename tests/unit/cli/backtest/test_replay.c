@@ -122,8 +122,8 @@ static struct backtest *
 replay_both(struct arena *arena, unsigned width_s, const char *before, const char *rules,
     const char *rollout_json, struct backtest_verdict *ret)
 {
-	const struct backtest_options options = { T0, T0 + LENGTH_S, width_s,
-		has_budget, 60, false };
+	struct backtest_options options = { T0, T0 + LENGTH_S, width_s,
+		.should_continue = has_budget };
 	struct pipeline_policy *baseline = compile(arena, before);
 	struct row_rollout rollout;
 	struct pipeline_policy *policy = compile(arena, rules);
@@ -134,6 +134,8 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 	struct diag diag = { 0 };
 	struct buf slots = { 0 };
 
+	row_rollout_read(json(arena, rollout_json), &rollout);
+	options.rules = rollout.rules;
 	assert_int_equal(backtest_new(&options, targets, &candidate, &diag),
 	    OK);
 	assert_int_equal(
@@ -168,7 +170,6 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 		fail_msg("%s", diag.text);
 	backtest_end(candidate);
 	buf_fini(&slots);
-	row_rollout_read(json(arena, rollout_json), &rollout);
 	backtest_judge(candidate, &rollout, arena, ret);
 	pipeline_policy_free(baseline);
 	pipeline_policy_free(policy);
@@ -201,8 +202,9 @@ worst_interval_decides_at_both_resolutions(void **state)
 	} cases[] = {
 		{ PEAK, SCALING "2", true, "web: 4 -> 2 replicas for " },
 		{ SCALING "6", SCALING "4", false, "replica-hours -3" },
-		{ ON_ERRORS, OPENS "false", true, "pay: would stay closed" },
-		{ ON_ERRORS, ON_ERRORS "open if " BETWEEN(1000, 1040), true, "pay: would open" },
+		{ ON_ERRORS, OPENS "false", true, "pay: the circuit would stay closed" },
+		{ ON_ERRORS, ON_ERRORS "open if " BETWEEN(1000, 1040), true,
+		    "pay: the circuit would open" },
 		{ ON_ERRORS, OPENS "input.metrics.error_rate > 0.55", false, "unchanged" },
 	};
 	struct arena *arena = arena_new();
@@ -319,7 +321,6 @@ exhausted_budget_keeps_completed_ticks(void **state)
 	candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\ndesired_replicas := 6\n");
 	budget = UINT_MAX;
-	assert_int_equal(backtest_comparison(candidate, arena).ticks, 5);
 	assert_int_equal(backtest_get_coverage(candidate).to_s,
 	    backtest_get_coverage(candidate).from_s + 5 * WINDOW_INTERVAL_S);
 	backtest_free(candidate);

@@ -161,9 +161,9 @@ halving_version_is_stopped(void **state)
 	store_traffic(PAST_S);
 	stopped = backtest("input.metrics.request_rate / 2");
 	assert_int_equal(stopped.phase, ROW_STOPPED);
-	assert_true(str_starts_with(stopped.reason, STR("the candidate ")));
+	assert_true(str_find(stopped.reason, STR(" replicas for "), 0) > 0);
 	assert_in_range(stopped.comparison.seconds, PAST_S - 60, PAST_S);
-	assert_int_equal(stopped.comparison.examples.len, 1);
+	assert_int_equal(stopped.comparison.divergences.len, 1);
 	assert_int_equal(active(), 1);
 }
 

@@ -21,7 +21,7 @@ static void intercept(const struct pipeline_tick *tick, struct value row,
 static struct {
 	struct arena *arena;
 	struct report *report;
-	struct comparison comparison;
+	struct report_comparison comparison;
 	struct own_size own_size;
 	int64_t now_s;
 	struct value spec;
@@ -31,9 +31,9 @@ static void
 begin(int64_t from_s, int64_t to_s)
 {
 	t.report = report_new(&(struct report_query){ .from_s = from_s, .to_s = to_s });
-	t.comparison = (struct comparison){ .rollup.key = STR("eu/shop/deployment/web") };
+	t.comparison = (struct report_comparison){ .rollup.key = STR("eu/shop/deployment/web") };
 	t.now_s = 0;
-	comparison_begin(&t.comparison, 0);
+	report_comparison_begin(&t.comparison, 0);
 }
 
 /* Adds ticks of ten seconds, in intervals of a minute. */
@@ -43,12 +43,12 @@ add(int ticks, struct observe_sample sample)
 	while (ticks-- > 0) {
 		struct buf record = { 0 };
 
-		comparison_add(&t.comparison, &sample, t.now_s += 10, 10);
+		report_comparison_add(&t.comparison, &sample, t.now_s += 10, 10);
 		if (t.now_s % 60 != 0)
 			continue;
 		rollup_encode(&t.comparison.rollup, &record);
 		report_add(t.report, buf_str(&record));
-		comparison_begin(&t.comparison, t.now_s);
+		report_comparison_begin(&t.comparison, t.now_s);
 		buf_fini(&record);
 	}
 }
@@ -144,7 +144,7 @@ gaps_and_repeated_or_earlier_time_are_not_counted(void **state)
 	UNUSED(state);
 	begin(30, 3600);
 	add(12, sizes(10, 10, 4, 4));
-	comparison_begin(&t.comparison, t.now_s -= 30);
+	report_comparison_begin(&t.comparison, t.now_s -= 30);
 	add(9, sizes(10, 10, 4, 4));
 	add(12, (struct observe_sample){ .is_gap = true, .reason = "", .actual = 50 });
 	add(6, sizes(10, 10, 30, 4));
