@@ -5,8 +5,9 @@ enum rollout_state
 rollout_state_get(const struct row_rollout *rollout)
 {
 	switch (rollout->phase) {
-	case ROW_DONE:
-		return ROLLOUT_STATE_PROMOTED;
+	case ROW_DONE: /* A watch is inconclusive if it cannot roll back. */
+		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ?
+		    ROLLOUT_STATE_INCONCLUSIVE : ROLLOUT_STATE_PROMOTED;
 	case ROW_WAITING:
 		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ?
 		    ROLLOUT_STATE_INCONCLUSIVE : ROLLOUT_STATE_PAUSED;

@@ -114,8 +114,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/replica/peer_health.h \
 	src/controller/replica/replica.c \
 	src/controller/replica/replica.h \
-	src/controller/rollout/analysis.c \
-	src/controller/rollout/analysis.h \
+	src/controller/rollout/driver.c \
+	src/controller/rollout/driver.h \
 	src/controller/rollout/backtest.c \
 	src/controller/rollout/backtest.h \
 	src/controller/rpc/admin_server.c \

@@ -72,6 +72,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/outcomes.h \
 	src/decision/rollout/outcomes_internal.h \
 	src/decision/rollout/outcomes_report.c \
+	src/decision/rollout/analysis.c \
+	src/decision/rollout/analysis.h \
+	src/decision/rollout/canary.c \
+	src/decision/rollout/canary.h \
 	src/decision/rollout/stress.c \
 	src/decision/rollout/stress.h \
 	src/decision/rollout/stress_circuit.c \

@@ -33,6 +33,7 @@ system_tests = \
 	tests/system/test_report.py \
 	tests/system/test_revocation.py \
 	tests/system/test_rollout.py \
+	tests/system/test_rollout_verdicts.py \
 	tests/system/test_staging.py \
 	tests/system/test_rollout_cli.py \
 	tests/system/test_dashboard_api.py \

@@ -8,7 +8,7 @@
 #include "controller/evaluator/status_cache.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
-#include "controller/rollout/analysis.h"
+#include "controller/rollout/driver.h"
 #include "decision/pipeline/group_budget.h"
 
 /* The cached policy of a region. Only the tick's worker uses it. */
@@ -71,7 +71,6 @@ region_refresh(struct region *region, struct state_view *view)
 	IGNORE_RESULT(state_active(view, name, arena, &row, &diag));
 	row_active_read(row, &active);
 	e = state_external(view, name, arena, NULL, digest, &diag);
-	rollout_sync(&region->rollout, view, region->name, &active.rollout, digest);
 	if (e == OK && active.activation == region->active.activation &&
 	    strcmp(digest, region->external) == 0)
 		goto out;
@@ -95,6 +94,7 @@ region_refresh(struct region *region, struct state_view *view)
 		.version = active.version, .activation = active.activation,
 		.external = region->external };
 out:
+	rollout_sync(&region->rollout, view, &active, &region->active);
 	arena_free(arena);
 }
 
@@ -232,8 +232,9 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
-	if (rollout != NULL && job->woken.n == 0)
-		rollout_compare(rollout, kind, row, &outcome.result, tick, arena);
+	if (rollout != NULL && rollout->analysis != NULL && job->woken.n == 0)
+		rollout_analysis_compare(rollout->analysis, &outcome.result, tick, arena);
+	tick->shadow = NULL;
 	if (job->records_inputs && value_defined(outcome.result.row) &&
 	    !outcome.result.memory_only)
 		outcome.recorded_inputs = pipeline_record(tick,
@@ -331,7 +332,7 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view,
 		if (region->job != job->number)
 			region_refresh(region, view); /* the region has only circuits */
 		for (size_t n = rollout_evaluate(&region->rollout, view,
-				region->policy, tick, job->arena, commands),
+				tick, job->stores_verdicts, job->arena, commands),
 			    k = 0;
 		     k < n; k++)
 			avec_push(job->arena, &job->rollouts, commands[k]);

@@ -40,6 +40,7 @@ struct tick_job {
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
 	VEC(struct value) rollups; /* records of the targets in observe mode */
 	uint64_t term; /* 0 unless this member leads */
+	bool stores_verdicts; /* all members support those of rollouts */
 	bool stores_forecasts; /* all members support their checkpoints */
 	bool stores_rollups; /* all members support them */
 	/* If not empty, only these targets are evaluated, between two ticks. */

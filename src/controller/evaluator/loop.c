@@ -175,6 +175,8 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 		STATE_ENTRY_RECORDED_INPUTS);
 	job->baselines = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_BASELINE);
+	job->stores_verdicts = replica_members_support(evaluator->replica,
+	    STATE_ENTRY_ROLLOUT_VERDICTS);
 	job->stores_forecasts = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_FORECAST);
 	job->stores_rollups = replica_members_support(evaluator->replica,

@@ -13,11 +13,10 @@
 
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
-#include "controller/rollout/analysis.h"
+#include "controller/rollout/driver.h"
 #include "controller/windows/block_store.h"
 #include "daemon/sandbox.h"
 #include "decision/backtest/backtest.h"
-#include "storage/state/args.h"
 
 enum {
 	REPLAY_POLL_MS = 1000,
@@ -318,7 +317,7 @@ check_signature(const struct replica *replica, struct backtest_job *job)
 	struct state_view *view;
 
 	if (replica_open_view(replica, &view, NULL) == OK) {
-		reason = rollout_check_signature(view, job->region, &job->rollout,
+		reason = rollout_check_signature(view, job->region, job->rollout.sha256,
 		    job->arena);
 		state_view_close(view);
 	}
@@ -394,39 +393,18 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 	backtester->proposing--;
 }
 
-/* Adds the verdict to the arguments of turn_rollout. An inconclusive replay holds the
- * rollout only if no later step can provide evidence. */
-static struct value
-with_verdict(const struct backtest_job *job, struct value args)
-{
-	const struct row_rollout *rollout = &job->rollout;
-	bool hold = job->result.verdict == ROW_VERDICT_INCONCLUSIVE &&
-	    rollout->rules.shadow_s + rollout->rules.canary_s == 0 && rollout->approved_by.len == 0;
-
-	return value_merge(job->arena, wire_object(job->arena, ARGS_FIELDS(turn_rollout,
-	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)job->result.verdict),
-	    .text = row_text(job->result.reason),
-	    .to = hold ? row_enum_value(ROW_ENUM_phase, ROW_WAITING) : VALUE_UNDEF,
-	    .next = hold ? value_bool(false) : VALUE_UNDEF)), args);
-}
-
 static void
 propose(struct backtester *backtester)
 {
 	struct backtest_job *job = backtester->job;
-	struct row_rollout rollout = job->rollout;
-	struct str reason = job->result.reason;
+	const struct rollout_judgment judgment = { .verdict = job->result.verdict,
+		.reason = arena_printf(job->arena, STR_FMT, STR_ARG(job->result.reason)),
+		.comparison = pipeline_comparison_value(job->arena, &job->result.comparison) };
 	struct state_command commands[ROLLOUT_COMMANDS_MAX];
-	size_t n;
+	size_t n = rollout_build_commands(job->region, &job->rollout, &judgment,
+	    replica_members_support(backtester->replica, STATE_ENTRY_ROLLOUT_VERDICTS), job->arena,
+	    commands);
 
-	rollout.comparison = job->result.comparison;
-	n = rollout_build_commands(job->region, &rollout,
-	    job->result.verdict != ROW_VERDICT_FAILED ?
-		NULL :
-		arena_strndup(job->arena, reason.p, reason.len),
-	    true, job->arena, commands);
-	if (replica_members_support(backtester->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
-		commands[n - 1].args = with_verdict(job, commands[n - 1].args);
 	for (size_t i = 0; i < n; i++) {
 		commands[i].principal = runtime_principal(backtester->rt,
 		    job->arena);

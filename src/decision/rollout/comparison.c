@@ -16,6 +16,7 @@ enum {
 	INCIDENT_LATENCY_FACTOR = 2,
 	HALVED_REPLICAS_MIN = 3, /* `halved_percent` applies to a loss of at least so many. */
 };
+#define MAGNITUDE_MIN 0.01 /* Of a difference that is not numeric. */
 
 static const struct {
 	enum comparison_change change;
@@ -174,6 +175,13 @@ comparison_free(struct comparison *c)
 
 /* Observing objects */
 
+/* Returns the relative size of a difference, from 0 to 1. */
+static double
+magnitude(uint64_t a, uint64_t b)
+{
+	return fabs((double)a - (double)b) / ((double)MAX(a, b) + 1);
+}
+
 void
 comparison_add(struct comparison *c, struct str key, const struct difference *d)
 {
@@ -182,9 +190,18 @@ comparison_add(struct comparison *c, struct str key, const struct difference *d)
 	entry->latest = *d;
 	entry->latest_tick = c->sums.ticks + 1;
 	entry->status.has_traffic |= d->has_traffic;
-	for (enum difference_kind kind = 0; kind < DIFFERENCE_KINDS; kind++)
-		if (differs(d, kind))
-			entry->status.changes |= kinds[kind].change;
+	entry->status.changes_now = 0;
+	entry->status.magnitude = MAGNITUDE_MIN;
+	for (enum difference_kind kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+		if (!differs(d, kind))
+			continue;
+		entry->status.changes_now |= kinds[kind].change;
+		if (kind != DIFFERENCE_SETTING)
+			entry->status.magnitude = fmax(entry->status.magnitude, magnitude(
+			    (uint64_t)MAX(d->by_kind[kind].values[SIDE_BASELINE], 0),
+			    (uint64_t)MAX(d->by_kind[kind].values[SIDE_CANDIDATE], 0)));
+	}
+	entry->status.changes |= entry->status.changes_now;
 }
 
 void
@@ -273,13 +290,6 @@ comparison_observe(struct comparison *c, const struct comparison_subject *subjec
 }
 
 /* Ending a tick */
-
-/* Returns the relative size of a difference, from 0 to 1. */
-static double
-magnitude(uint64_t a, uint64_t b)
-{
-	return fabs((double)a - (double)b) / ((double)MAX(a, b) + 1);
-}
 
 /* Replaces the finding if the difference is of a more important kind, or larger. */
 static void

@@ -31,6 +31,8 @@ struct comparison_subject {
 struct comparison_status { /* Of one object. */
 	bool has_traffic; /* It had calls or other load in this step. */
 	unsigned changes; /* Bits of enum comparison_change, for the whole step. */
+	unsigned changes_now; /* The same for the latest comparison. */
+	double magnitude; /* The relative size of its largest difference: above 0, up to 1. */
 	/* It is treated, and has a size, state or call settings that the baseline would not
 	 * have given it. */
 	bool in_effect;

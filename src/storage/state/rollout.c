@@ -146,8 +146,9 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 		return has_labels(release->canary_labels, row);
 	if (release->canary.tag == VALUE_ARRAY)
 		return false;
-	if (rollout->canary.tag == VALUE_ARRAY) {
-		for (uint32_t i = 0; i < rollout->canary.len; i++)
+	if (rollout->canary.tag == VALUE_ARRAY || rollout->baseline != 0) {
+		for (uint32_t i = 0; rollout->canary.tag == VALUE_ARRAY && i < rollout->canary.len;
+		    i++)
 			if (value_eq(rollout->canary.items[i], value_string(key)))
 				return true;
 		return false;

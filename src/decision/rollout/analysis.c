@@ -1,0 +1,436 @@
+/* Runs the checks of a live rollout step. A failed check ends the step at once. Otherwise the
+ * step passes when its time is over and no evidence is missing. */
+#include "decision/rollout/analysis.h"
+
+#include "api/wire/wire.h"
+#include "decision/rollout/canary.h"
+#include "decision/rollout/comparison.h"
+#include "decision/rollout/outcomes.h"
+#include "decision/rollout/stress.h"
+
+enum {
+	/* A difference must be in effect for this long, or for half of a short step. */
+	EXPOSURE_S = 60,
+	SUSPECT_WAIT_S = 90, /* Even a short step leaves a check time to confirm a suspicion. */
+	CONTROL_SAMPLE_S = 5, /* For the outcomes of untreated circuits. */
+	FORGET_S = 120, /* An object that is not decided for this long was deleted. */
+	/* Limits for each tick, so that stress tests do not delay decisions. */
+	STRESS_TARGETS_MAX = 32,
+	STRESS_CIRCUITS_MAX = 8,
+	STRESS_TICK_FUEL = 20000000,
+};
+
+struct tracked_object {
+	struct rollout_object object;
+	int64_t seen_s, sampled_s;
+	enum { STRESS_NOT_RUN, STRESS_RUN_IDLE, STRESS_RUN } stress;
+	char key[];
+};
+
+struct rollout_analysis {
+	struct arena *arena; /* Holds `row` and `stress`. */
+	struct row_rollout row;
+	struct value stress; /* The findings of this step. */
+	struct comparison *comparison;
+	struct outcomes *outcomes;
+	struct map objects; /* Key -> struct tracked_object. */
+	struct comparison_subject subject; /* The object that is being decided. */
+	uint64_t seconds; /* Of the step, under all leaders. */
+	unsigned ticks; /* Of the step, in this analysis. */
+	int64_t judged_s;
+	unsigned tick_stressed;
+	uint64_t tick_fuel;
+};
+
+/* Life cycle */
+
+struct rollout_analysis *
+rollout_analysis_new(void)
+{
+	return mem_zalloc(sizeof(struct rollout_analysis));
+}
+
+static void
+forget_objects(struct rollout_analysis *a)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&a->objects, &i)) != NULL;)
+		mem_free(entry->data);
+	map_fini(&a->objects);
+	outcomes_free(a->outcomes);
+}
+
+void
+rollout_analysis_free(struct rollout_analysis *a)
+{
+	if (a == NULL)
+		return;
+	forget_objects(a);
+	comparison_free(a->comparison);
+	arena_free(a->arena);
+	mem_free(a);
+}
+
+static void
+start_step(struct rollout_analysis *a)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&a->objects, &i)) != NULL;)
+		((struct tracked_object *)entry->data)->object.step =
+		    (struct object_evidence){ .seconds = 0 };
+	comparison_free(a->comparison);
+	a->comparison = comparison_new(&a->row.comparison);
+	a->stress = a->row.comparison.stress;
+	a->seconds = a->row.comparison.seconds;
+	a->ticks = 0;
+}
+
+void
+rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
+    const struct pipeline_active *baseline, const struct pipeline_active *candidate)
+{
+	struct arena *previous = a->arena;
+	bool new_step = row->step != a->row.step;
+	bool restart = previous == NULL || row->activation != a->row.activation ||
+	    row->comparison.seconds > (new_step ? 0 : a->seconds);
+
+	a->arena = arena_new();
+	row_rollout_read(value_copy(a->arena, row->raw), &a->row);
+	a->stress = value_copy(a->arena, a->stress);
+	arena_free(previous);
+	a->subject.baseline = *baseline;
+	a->subject.candidate = *candidate;
+	a->tick_stressed = 0;
+	a->tick_fuel = 0;
+	if (restart) {
+		forget_objects(a);
+		a->outcomes = outcomes_new(a->row.comparison.checkpoint);
+	} else if (new_step) {
+		outcomes_next_step(a->outcomes);
+	}
+	if (restart || new_step)
+		start_step(a);
+}
+
+/* One object */
+
+static struct tracked_object *
+track(struct rollout_analysis *a, struct str key)
+{
+	struct tracked_object *tracked = map_get(&a->objects, key);
+
+	if (tracked == NULL) {
+		tracked = mem_zalloc(sizeof(*tracked) + key.len);
+		memcpy(tracked->key, key.p, key.len);
+		tracked->object.key = str_from(tracked->key, key.len);
+		IGNORE_RESULT(map_put(&a->objects, tracked->object.key, tracked));
+	}
+	return tracked;
+}
+
+void
+rollout_analysis_begin(struct rollout_analysis *a, const struct rollout_subject *subject,
+    struct pipeline_tick *tick)
+{
+	a->subject.kind = subject->kind;
+	a->subject.row = subject->row;
+	a->subject.key = subject->key;
+	a->subject.treated = subject->treated;
+	comparison_begin(a->comparison, &a->subject, tick);
+}
+
+static bool
+is_enforced(const struct comparison_subject *subject, const struct pipeline_result *result)
+{
+	struct row_target target;
+
+	if (subject->kind == ROW_CIRCUIT)
+		return result->mode == BREAKER_AUTO;
+	row_target_read(subject->row, &target);
+	return target.spec.mode == ROW_ENFORCE && !target.override.known;
+}
+
+/* Returns true while replicas that a decision removed still serve. */
+static bool
+is_shrinking(const struct pipeline_result *result)
+{
+	struct value running = wire_get(result->input, "current_replicas");
+
+	return value_is_number(running) && value_to_double(running) > result->desired;
+}
+
+static void
+add_evidence(struct object_evidence *step, const struct comparison_status *status,
+    const struct pipeline_result *result, uint64_t seconds)
+{
+	static const unsigned changes[EFFECT_KINDS] = { [EFFECT_FEWER] = CHANGE_FEWER,
+		[EFFECT_MORE] = CHANGE_MORE,
+		[EFFECT_CIRCUIT] = CHANGE_REJECTS | CHANGE_ADMITS | CHANGE_CALL_SETTINGS };
+	bool applied = status->in_effect && status->has_traffic && !is_shrinking(result);
+
+	step->seconds += seconds;
+	step->traffic_s += status->has_traffic ? seconds : 0;
+	for (size_t i = 0; i < EFFECT_KINDS; i++) {
+		if ((status->changes_now & changes[i]) == 0)
+			continue;
+		step->differed_s[i] += seconds;
+		step->applied_s[i] += applied ? seconds : 0;
+		step->magnitude += status->magnitude * (double)seconds;
+	}
+}
+
+/* The stress tests belong to the first live step. */
+static bool
+needs_stress_test(const struct rollout_analysis *a, const struct tracked_object *tracked)
+{
+	if (a->row.step != (a->row.rules.shadow_s != 0 ? ROW_STEP_SHADOW : ROW_STEP_CANARY))
+		return false;
+	return tracked->stress < (tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE);
+}
+
+static void
+run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, struct value input,
+    const struct pipeline_tick *tick, struct arena *arena)
+{
+	const struct stress_subject subject = { .tick = tick, .active = a->subject.baseline,
+		.candidate = a->subject.candidate, .kind = a->subject.kind, .row = a->subject.row,
+		.input = input };
+	struct stress_result result;
+
+	if (a->tick_fuel >= STRESS_TICK_FUEL || a->tick_stressed >=
+	    (subject.kind == ROW_TARGET ? STRESS_TARGETS_MAX : STRESS_CIRCUITS_MAX))
+		return;
+	stress_test(&subject, arena, &result);
+	a->tick_stressed++;
+	a->tick_fuel += result.fuel;
+	tracked->stress = tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE;
+	tracked->object.stress_differs = result.differs;
+	if (result.verdict != ROW_VERDICT_PASSED)
+		a->stress = value_copy(a->arena, stress_findings_add(arena, a->stress, &result));
+}
+
+void
+rollout_analysis_compare(struct rollout_analysis *a, const struct pipeline_result *result,
+    struct pipeline_tick *tick, struct arena *arena)
+{
+	const struct comparison_subject *subject = &a->subject;
+	struct comparison_status status = comparison_observe(a->comparison, subject, result, tick,
+	    arena);
+	struct tracked_object *tracked = track(a, subject->key);
+	struct rollout_object *object = &tracked->object;
+
+	tracked->seen_s = tick->tick_ns / NS_PER_S;
+	object->kind = subject->kind;
+	object->treated = subject->treated;
+	if (result->guard == NULL && subject->kind == ROW_TARGET)
+		return; /* It was not decided. */
+	object->enforced = is_enforced(subject, result);
+	status.in_effect &= object->enforced;
+	add_evidence(&object->step, &status, result, (uint64_t)(tick->period_ns / NS_PER_S));
+	if (needs_stress_test(a, tracked))
+		run_stress_test(a, tracked, result->input, tick, arena);
+	if (subject->kind == ROW_CIRCUIT && !status.in_effect &&
+	    tracked->seen_s / CONTROL_SAMPLE_S == tracked->sampled_s / CONTROL_SAMPLE_S)
+		return;
+	tracked->sampled_s = tracked->seen_s;
+	outcomes_observe(a->outcomes, tick, &(const struct outcomes_subject){ .kind = subject->kind,
+	    .row = subject->row, .treated = subject->treated, .differs = status.in_effect }, arena);
+}
+
+/* The verdict */
+
+struct findings { /* Of all checks at one tick. */
+	struct row_rollout row; /* With this tick's comparison. */
+	struct arena *arena;
+	struct rollout_objects objects;
+	size_t n_unstressed;
+	enum row_verdict decisions, stress; /* Passed if a user has overruled them. */
+	const char *decisions_text;
+	struct str stress_text;
+	struct outcomes_result outcomes;
+};
+
+static void
+list_objects(struct rollout_analysis *a, struct findings *f)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&a->objects, &i)) != NULL;) {
+		struct tracked_object *tracked = entry->data;
+
+		/* The previous tick is the reference, so that a stall forgets nothing. */
+		if (a->judged_s - tracked->seen_s > FORGET_S) {
+			IGNORE_RESULT(map_delete(&a->objects, entry->key));
+			mem_free(tracked);
+			continue;
+		}
+		f->n_unstressed += tracked->object.step.seconds != 0 && needs_stress_test(a, tracked);
+		avec_push(f->arena, &f->objects, &tracked->object);
+	}
+}
+
+/* A user who forced a version past its last step has accepted its differences too. */
+static bool
+is_approved(const struct row_rollout *row)
+{
+	struct value steps = row->completed_steps;
+	struct row_rollout_step last;
+
+	row_rollout_step_read(value_get(steps, value_int((int64_t)steps.len - 1)), &last);
+	return row->approved_by.len != 0 || (row->step == ROW_STEP_ALL && last.user.len != 0);
+}
+
+static const char *
+summary_text(const struct findings *f)
+{
+	const char *decisions = f->decisions == ROW_VERDICT_PENDING ? NULL : f->decisions_text;
+	const char *outcomes = !value_defined(f->outcomes.canary) ? NULL :
+	    !f->outcomes.has_calls ? "errors and latency were not measured" :
+	    f->outcomes.verdict != ROW_VERDICT_PENDING ? f->outcomes.reason : NULL;
+
+	if (decisions == NULL || outcomes == NULL || *outcomes == '\0')
+		return decisions != NULL ? decisions : outcomes;
+	return arena_printf(f->arena, "%s; %s", outcomes, decisions);
+}
+
+static void
+run_checks(struct rollout_analysis *a, const struct pipeline_tick *tick, struct findings *f)
+{
+	struct row_rollout_comparison *compared = &f->row.comparison;
+
+	compared->seconds = a->seconds;
+	f->decisions = comparison_judge(a->comparison, &f->row.rules, tick, f->arena, compared,
+	    &f->decisions_text);
+	f->stress = stress_findings_verdict(a->stress, &f->stress_text);
+	outcomes_judge(a->outcomes, f->row.rules.min_calls, f->arena, &f->outcomes);
+	compared->stress = a->stress;
+	compared->canary = f->outcomes.canary;
+	compared->control = f->outcomes.control;
+	compared->outcomes = f->outcomes.outcomes;
+	compared->summary = wire_text_c(summary_text(f));
+	compared->waiting_for = compared->checkpoint = VALUE_UNDEF;
+	if (is_approved(&f->row))
+		f->decisions = f->stress = ROW_VERDICT_PASSED;
+}
+
+/* Rego rules decide only on promotion. A rule such as a weekend freeze must not undo it. */
+static const char *
+find_failure(const struct rollout_analysis *a, const struct findings *f, int64_t tick_ns)
+{
+	if (f->outcomes.verdict == ROW_VERDICT_FAILED)
+		return f->outcomes.reason;
+	if (f->decisions == ROW_VERDICT_FAILED)
+		return f->decisions_text;
+	if (a->ticks < ROLLOUT_TICKS_MIN || f->row.step == ROW_STEP_ALL)
+		return NULL;
+	if (f->stress == ROW_VERDICT_FAILED)
+		return arena_printf(f->arena, STR_FMT " (stress test)", STR_ARG(f->stress_text));
+	return pipeline_check_rollout(a->subject.baseline.policy, &f->row, tick_ns, f->arena);
+}
+
+struct missing_evidence {
+	const char *text; /* Completes "waiting for"; NULL if nothing is missing. */
+	uint64_t wait_s; /* How long to extend the step for it. */
+	bool required; /* An approval does not replace it. */
+};
+
+static struct missing_evidence
+find_missing_evidence(const struct findings *f, uint64_t length_s)
+{
+	const struct row_rollout_rules *rules = &f->row.rules;
+	uint64_t wait_s = MIN(rules->wait_s, length_s);
+	bool in_canary = f->row.step == ROW_STEP_CANARY, expected = false;
+	const char *text;
+
+	if (f->outcomes.suspect || f->decisions == ROW_VERDICT_PENDING)
+		return (struct missing_evidence){ f->outcomes.suspect ? f->outcomes.reason :
+			f->decisions_text, MAX(wait_s, (uint64_t)SUSPECT_WAIT_S), true };
+	if (f->row.step == ROW_STEP_ALL)
+		return (struct missing_evidence){ .text = NULL };
+	if (f->n_unstressed != 0)
+		return (struct missing_evidence){ .wait_s = UINT32_MAX, .text = arena_printf(f->arena,
+			"the stress tests of %zu objects", f->n_unstressed) };
+	if (f->stress == ROW_VERDICT_INCONCLUSIVE)
+		return (struct missing_evidence){ .text = arena_printf(f->arena,
+			"a stress test of " STR_FMT, STR_ARG(f->stress_text)) };
+	text = canary_missing_traffic(&f->objects, in_canary, f->arena);
+	if (text == NULL && in_canary)
+		text = canary_missing_exposure(&f->objects, MIN((uint64_t)EXPOSURE_S,
+		    (length_s + 1) / 2), f->arena, &expected);
+	if (text == NULL && in_canary && f->outcomes.has_calls &&
+	    f->outcomes.verdict == ROW_VERDICT_PENDING)
+		text = f->outcomes.reason;
+	/* A scale-in may have to outlast its stabilization window, however short the step is. */
+	return (struct missing_evidence){ .text = text, .wait_s = expected ? rules->wait_s : wait_s };
+}
+
+/* Returns the verdict of a step in which no check has failed. */
+static enum row_verdict
+judge_evidence(const struct rollout_analysis *a, struct findings *f, const char **ret_reason)
+{
+	const struct row_rollout_rules *rules = &f->row.rules;
+	uint64_t length_s = f->row.step == ROW_STEP_SHADOW ? rules->shadow_s :
+	    f->row.step == ROW_STEP_CANARY ? rules->canary_s : rules->watch_s;
+	struct missing_evidence missing = find_missing_evidence(f, length_s);
+
+	if (a->ticks < ROLLOUT_TICKS_MIN)
+		return ROW_VERDICT_PENDING;
+	f->row.comparison.waiting_for = wire_text_c(missing.text);
+	if (a->seconds < length_s + (missing.text != NULL ? missing.wait_s : 0))
+		return ROW_VERDICT_PENDING;
+	if (missing.text == NULL || f->row.step == ROW_STEP_ALL)
+		return ROW_VERDICT_PASSED;
+	if (is_approved(&f->row) && !missing.required) {
+		f->row.comparison.summary = value_string_c(arena_printf(f->arena,
+		    "approved while waiting for %s", missing.text));
+		return ROW_VERDICT_PASSED;
+	}
+	*ret_reason = arena_printf(f->arena, "still waiting for %s", missing.text);
+	return ROW_VERDICT_INCONCLUSIVE;
+}
+
+/* Without a shadow step, the first ticks of the canary step stand in for it. */
+static bool
+may_choose_canary(const struct rollout_analysis *a, const struct findings *f,
+    enum row_verdict verdict)
+{
+	const struct row_rollout_rules *rules = &f->row.rules;
+
+	if (value_defined(rules->canary) || value_defined(rules->canary_labels) ||
+	    rules->canary_s == 0)
+		return false;
+	if (f->row.step == ROW_STEP_SHADOW)
+		return verdict == ROW_VERDICT_PASSED;
+	return f->row.step == ROW_STEP_CANARY && verdict != ROW_VERDICT_FAILED &&
+	    verdict != ROW_VERDICT_PASSED && a->ticks >= ROLLOUT_TICKS_MIN &&
+	    f->n_unstressed == 0 && f->decisions == ROW_VERDICT_PASSED && !f->outcomes.suspect;
+}
+
+void
+rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *tick,
+    struct arena *arena, struct rollout_judgment *ret)
+{
+	struct findings f = { .row = a->row, .arena = arena };
+
+	list_objects(a, &f);
+	a->judged_s = tick->tick_ns / NS_PER_S;
+	a->seconds += (uint64_t)(tick->period_ns / NS_PER_S);
+	a->ticks++;
+	run_checks(a, tick, &f);
+	*ret = (struct rollout_judgment){ .verdict = ROW_VERDICT_FAILED,
+		.reason = find_failure(a, &f, tick->tick_ns) };
+	if (ret->reason == NULL)
+		ret->verdict = judge_evidence(a, &f, &ret->reason);
+	if (may_choose_canary(a, &f, ret->verdict))
+		ret->canary = canary_choose(&f.objects, f.row.rules.canary_percent, arena);
+	if (ret->verdict == ROW_VERDICT_INCONCLUSIVE && value_defined(ret->canary)) {
+		ret->verdict = ROW_VERDICT_PENDING;
+		ret->reason = NULL;
+	}
+	if (ret->verdict == ROW_VERDICT_PENDING || ret->verdict == ROW_VERDICT_INCONCLUSIVE ||
+	    f.row.phase == ROW_WAITING)
+		f.row.comparison.checkpoint = f.outcomes.checkpoint;
+	ret->comparison = value_copy(arena, pipeline_comparison_value(arena, &f.row.comparison));
+}
