@@ -121,9 +121,11 @@ find_harm(const struct run *run, const struct finding *f)
 			return arena_strdup(run->arena, text);
 		}
 	}
-	if (after >= before || f->peak.replicas == before ||
-	    !difference_is_collapse(&run->rules, f->peak.replicas, after))
+	if (after >= before || !difference_is_collapse(&run->rules, f->peak.replicas, after))
 		return NULL;
+	/* This is a collapse from the size at which a failing policy left the target. */
+	if (f->peak.replicas == before)
+		return arena_printf(run->arena, "%u -> %u replicas", before, after);
 	return arena_printf(run->arena, "%llu -> %u replicas with the other changes of the last "
 	    "%d min", (unsigned long long)f->peak.replicas, after, PEAK_S / 60);
 }

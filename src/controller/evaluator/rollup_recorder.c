@@ -156,8 +156,8 @@ rollup_recorder_add(struct rollup_recorder *recorder, struct tick_job *job, int6
 
 		if (!outcome->result.sample.known)
 			continue;
-		report_comparison_add(get_comparison(recorder, outcome->key), &outcome->result.sample,
-		    tick_s, period_s);
+		report_comparison_add(get_comparison(recorder, outcome->key),
+		    &outcome->result.sample, tick_s, period_s);
 		n_targets++;
 	}
 	if (tick_s - recorder->from_s >= MIN(n_targets, (int64_t)INTERVAL_MAX_S))

@@ -81,8 +81,8 @@ struct report_comparison { /* All zeros is a target without samples. */
 void report_comparison_begin(struct report_comparison *comparison, int64_t from_s);
 
 /* Adds the `period_s` seconds that end at `tick_s` to the open interval. */
-void report_comparison_add(struct report_comparison *comparison, const struct observe_sample *sample,
-    int64_t tick_s, int64_t period_s);
+void report_comparison_add(struct report_comparison *comparison,
+    const struct observe_sample *sample, int64_t tick_s, int64_t period_s);
 
 /* Summarizing a period */
 
