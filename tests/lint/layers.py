@@ -79,7 +79,7 @@ PUBLIC_HEADERS = {
                 "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
                 "metrics/promql/promql.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
-                 "decision/rollout/difference.h",
+                 "decision/rollout/difference.h", "decision/rollout/analysis.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h",
                  "decision/breaker/trip.h", "decision/rollout/stress.h"],

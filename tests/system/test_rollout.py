@@ -46,17 +46,26 @@ def desired(fleet):
 
 
 def test_rollout_completes_despite_leader_kill(fleet):
+    agent = fleet.agent("n1", "eu", hook=())
+
+    def report(target):
+        return agent.outcomes({"target": target, "ok": True, "duration_ms": 20, "count": 20})
+
+    # Each step waits for traffic, which the test sends only when it is ready.
     assert push(fleet, 5)["step"] == "shadow"
     assert desired(fleet) == [4] * 6
-    wait_until(lambda: "Version 2 of eu" in http_get(fleet.any().http, "/v1/regent/overview")[1],
+    wait_until(lambda: "rollout status --region eu" in
+               http_get(fleet.any().http, "/v1/regent/overview")[1],
                30, "the dashboard shows the rollout")
-    wait_until(lambda: rollout(fleet)["step"] == "canary", 60, "the canary step starts")
-    wait_until(lambda: desired(fleet)[0] == 5, 60, "the canary target is scaled")
+    wait_until(lambda: report("t1") and rollout(fleet)["step"] == "canary", 60,
+               "the canary step starts")
+    wait_until(lambda: desired(fleet) == [5] + [4] * 5, 60, "the canary target is scaled")
     leader = fleet.leader()
     leader.kill()
     wait_until(lambda: fleet.find_leader() not in (None, leader), 30,
                "another member becomes leader")
-    wait_until(lambda: rollout(fleet)["course"] == "done", 60, "the rollout completes")
+    wait_until(lambda: report("t0") and rollout(fleet)["course"] == "done", 60,
+               "the rollout completes")
     wait_until(lambda: desired(fleet) == [5] * 6, 60, "all targets are scaled")
     # Both leaders recorded when and for which targets the candidate diverged.
     for comparison in (step["compared"] for step in rollout(fleet)["passed"]):
@@ -83,7 +92,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     before = rollout(fleet)["active"]
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops")
     result = fleet.any().regent("rollout", "status")
-    assert "Replay   FAILED   the candidate proposes 120 replicas" in result.out, result
+    assert "Replay   FAILED   t0: 5 -> 20 replicas" in result.out, result
     assert "in eu has stopped" in fleet.any().regent("status").out
     response = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert response.code == REFUSED and "--force" in response.err, response
@@ -93,7 +102,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     # The candidate still diverges, so the next step stops it too.
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops again")
     result = fleet.any().regent("rollout", "status")
-    assert "Shadow   FAILED   the candidate proposes 120 replicas" in result.out, result
+    assert "Shadow   FAILED   t0: 5 -> 20 replicas" in result.out, result
     assert "by root@1: a sale" in result.out, result
     assert desired(fleet) == [initial] * 6
     assert rollout(fleet)["active"] == before

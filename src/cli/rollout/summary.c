@@ -190,7 +190,8 @@ rollout_write_conclusion(const struct rollout_view *view, struct buf *out)
 		break;
 	case ROLLOUT_STATE_INCONCLUSIVE:
 		if (r->step == ROW_STEP_ALL) {
-			rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", "", out);
+			rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", "",
+			    out);
 			break;
 		}
 		buf_printf(out, "Version %" PRIu64 " waits for your decision%s. Version %" PRIu64

@@ -43,7 +43,8 @@ load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
 	pipeline_policy_free(rollout->policy);
 	rollout->policy = NULL;
 	if (e == OK)
-		e = compile_active_bundle(view, &bundle, external, &rollout->policy, &errors, &diag);
+		e = compile_active_bundle(view, &bundle, external, &rollout->policy, &errors,
+		    &diag);
 	if (e != OK)
 		log_error("cannot compile version for rollout: region=" STR_FMT
 		    " version=%llu error=%s", STR_ARG(region), (unsigned long long)number,

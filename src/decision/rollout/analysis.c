@@ -187,7 +187,8 @@ needs_stress_test(const struct rollout_analysis *a, const struct tracked_object 
 {
 	if (a->row.step != (a->row.rules.shadow_s != 0 ? ROW_STEP_SHADOW : ROW_STEP_CANARY))
 		return false;
-	return tracked->stress < (tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE);
+	return tracked->stress <
+	    (tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE);
 }
 
 static void
@@ -266,7 +267,8 @@ list_objects(struct rollout_analysis *a, struct findings *f)
 			mem_free(tracked);
 			continue;
 		}
-		f->n_unstressed += tracked->object.step.seconds != 0 && needs_stress_test(a, tracked);
+		f->n_unstressed += tracked->object.step.seconds != 0 &&
+		    needs_stress_test(a, tracked);
 		avec_push(f->arena, &f->objects, &tracked->object);
 	}
 }
@@ -350,8 +352,9 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 	if (f->row.step == ROW_STEP_ALL)
 		return (struct missing_evidence){ .text = NULL };
 	if (f->n_unstressed != 0)
-		return (struct missing_evidence){ .wait_s = UINT32_MAX, .text = arena_printf(f->arena,
-			"the stress tests of %zu objects", f->n_unstressed) };
+		return (struct missing_evidence){ .wait_s = UINT32_MAX,
+			.text = arena_printf(f->arena, "the stress tests of %zu objects",
+			    f->n_unstressed) };
 	if (f->stress == ROW_VERDICT_INCONCLUSIVE)
 		return (struct missing_evidence){ .text = arena_printf(f->arena,
 			"a stress test of " STR_FMT, STR_ARG(f->stress_text)) };
@@ -363,7 +366,8 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 	    f->outcomes.verdict == ROW_VERDICT_PENDING)
 		text = f->outcomes.reason;
 	/* A scale-in may have to outlast its stabilization window, however short the step is. */
-	return (struct missing_evidence){ .text = text, .wait_s = expected ? rules->wait_s : wait_s };
+	return (struct missing_evidence){ .text = text,
+		.wait_s = expected ? rules->wait_s : wait_s };
 }
 
 /* Returns the verdict of a step in which no check has failed. */

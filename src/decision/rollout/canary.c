@@ -148,7 +148,8 @@ canary_missing_traffic(const struct rollout_objects *objects, bool in_canary,
 	for (size_t i = 0; i < objects->n; i++) {
 		any |= has_traffic(objects->items[i]);
 		treated |= objects->items[i]->treated;
-		treated_with_traffic |= objects->items[i]->treated && has_traffic(objects->items[i]);
+		treated_with_traffic |= objects->items[i]->treated &&
+		    has_traffic(objects->items[i]);
 	}
 	if (!any)
 		return "traffic: no target or circuit reports any load";

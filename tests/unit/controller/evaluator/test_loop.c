@@ -425,7 +425,7 @@ candidate_windows_are_subscribed(void **state)
 }
 
 static void
-empty_canary_stops_the_rollout(void **state)
+empty_canary_holds_the_rollout(void **state)
 {
 	struct scenario p = { .seed = SEEDS + 1 };
 	struct rng rng;
@@ -433,10 +433,11 @@ empty_canary_stops_the_rollout(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 1);
 	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
-	    "{\"replay_s\":0,\"shadow_s\":0,\"canary\":[\"shop/deployment/none\"]}");
+	    "{\"replay_s\":0,\"shadow_s\":0,\"canary_s\":20,"
+	    "\"canary\":[\"shop/deployment/none\"]}");
 	for (int s = 0; s < 60; s++)
 		run_1_s(&p);
-	assert_int_equal(rollout().phase, ROW_STOPPED);
+	assert_int_equal(rollout().phase, ROW_WAITING);
 	assert_non_null(strstr(arena_strndup(m.f->arena, rollout().reason.p,
 				   rollout().reason.len),
 	    "no target or circuit"));
@@ -455,7 +456,7 @@ main(void)
 		cmocka_unit_test(
 		    equivalent_version_is_promoted),
 		cmocka_unit_test(candidate_windows_are_subscribed),
-		cmocka_unit_test(empty_canary_stops_the_rollout),
+		cmocka_unit_test(empty_canary_holds_the_rollout),
 	};
 
 	return cmocka_run_group_tests(tests, begin, member_close);

@@ -1,0 +1,124 @@
+/* Tests the choice of the canary, and the minimum of evidence. */
+#include "../pipeline/fixture.h"
+
+#include "decision/rollout/canary.h"
+
+enum { N_OBJECTS = 30, STEP_S = 100 };
+
+static struct arena *region_arena;
+static struct rollout_object all[N_OBJECTS];
+static struct rollout_objects objects;
+
+/* Creates busy targets that the candidate does not affect. */
+static int
+create_objects(void **state)
+{
+	UNUSED(state);
+	region_arena = arena_new();
+	objects = (struct rollout_objects){ .n = 0 };
+	for (int i = 0; i < N_OBJECTS; i++) {
+		all[i] = (struct rollout_object){ .kind = ROW_TARGET, .enforced = true,
+			.key = str_from_c(arena_printf(region_arena, "%02d", i)),
+			.step = { .seconds = STEP_S, .traffic_s = STEP_S } };
+		avec_push(region_arena, &objects, &all[i]);
+	}
+	return 0;
+}
+
+static int
+free_objects(void **state)
+{
+	UNUSED(state);
+	arena_free(region_arena);
+	return 0;
+}
+
+static void
+affect(int i, enum effect_kind kind, double magnitude)
+{
+	all[i].step.differed_s[kind] = STEP_S;
+	all[i].step.magnitude = magnitude;
+}
+
+/* Returns the new canary, or "" if it stays. */
+static const char *
+choose(void)
+{
+	struct value keys = canary_choose(&objects, 10, region_arena);
+	const char *text = "";
+
+	for (uint32_t i = 0; i < keys.len; i++)
+		text = arena_printf(region_arena, "%s " STR_FMT, text,
+		    STR_ARG(value_str(keys.items[i])));
+	return text;
+}
+
+static void
+most_affected_busy_objects_of_each_kind_are_chosen(void **state)
+{
+	UNUSED(state);
+	assert_string_equal(choose(), " 00");
+	for (int i = 10; i < 20; i++)
+		affect(i, EFFECT_FEWER, i);
+	all[19].step.traffic_s = 0;
+	all[18].enforced = false;
+	assert_string_equal(choose(), " 17 16 15");
+	affect(5, EFFECT_CIRCUIT, 1);
+	assert_string_equal(choose(), " 17 05 16");
+}
+
+static void
+canary_grows_only_for_a_new_kind_of_difference(void **state)
+{
+	UNUSED(state);
+	all[0].treated = true;
+	assert_string_equal(choose(), "");
+	affect(7, EFFECT_FEWER, 1);
+	assert_string_equal(choose(), " 00 07");
+	all[7].treated = true;
+	affect(8, EFFECT_FEWER, 2);
+	assert_string_equal(choose(), "");
+}
+
+static void
+affected_object_needs_traffic(void **state)
+{
+	UNUSED(state);
+	all[7].step.traffic_s = 0;
+	assert_null(canary_missing_traffic(&objects, false, region_arena));
+	all[7].stress_differs = true;
+	assert_non_null(strstr(canary_missing_traffic(&objects, false, region_arena), "to 07"));
+}
+
+static void
+lasting_difference_must_have_been_applied(void **state)
+{
+	bool expected;
+
+	UNUSED(state);
+	all[7].step.differed_s[EFFECT_FEWER] = 10;
+	assert_null(canary_missing_exposure(&objects, 60, region_arena, &expected));
+	affect(7, EFFECT_FEWER, 1);
+	all[0].step.applied_s[EFFECT_MORE] = STEP_S;
+	assert_non_null(canary_missing_exposure(&objects, 60, region_arena, &expected));
+	assert_false(expected);
+	all[7].treated = true;
+	all[7].step.applied_s[EFFECT_FEWER] = 59;
+	assert_non_null(canary_missing_exposure(&objects, 60, region_arena, &expected));
+	assert_true(expected);
+	assert_null(canary_missing_exposure(&objects, 59, region_arena, &expected));
+}
+
+int
+main(void)
+{
+#define CANARY_TEST(name) cmocka_unit_test_setup_teardown(name, create_objects, free_objects)
+	const struct CMUnitTest tests[] = {
+		CANARY_TEST(most_affected_busy_objects_of_each_kind_are_chosen),
+		CANARY_TEST(canary_grows_only_for_a_new_kind_of_difference),
+		CANARY_TEST(affected_object_needs_traffic),
+		CANARY_TEST(lasting_difference_must_have_been_applied),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
