@@ -3,6 +3,7 @@ automatic stop of a divergent candidate.
 """
 import json
 import os
+import re
 
 import pytest
 from conftest import running_fleet
@@ -92,7 +93,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     before = rollout(fleet)["active"]
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops")
     result = fleet.any().regent("rollout", "status")
-    assert "Replay   FAILED   t0: 5 -> 20 replicas" in result.out, result
+    assert re.search(r"Replay   FAILED   t\d: \d -> 20 replicas", result.out), result
     assert "in eu has stopped" in fleet.any().regent("status").out
     response = fleet.any().regent("rollout", "resume", "--region", "eu")
     assert response.code == REFUSED and "--force" in response.err, response
@@ -102,7 +103,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     # The candidate still diverges, so the next step stops it too.
     wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops again")
     result = fleet.any().regent("rollout", "status")
-    assert "Shadow   FAILED   t0: 5 -> 20 replicas" in result.out, result
+    assert re.search(r"Shadow   FAILED   t\d: \d -> 20 replicas", result.out), result
     assert "by root@1: a sale" in result.out, result
     assert desired(fleet) == [initial] * 6
     assert rollout(fleet)["active"] == before

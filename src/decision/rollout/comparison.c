@@ -239,6 +239,10 @@ observe_target(struct comparison *c, struct entry *entry, bool treated,
 	difference_of_target(results[treated], results[!treated], &setting, result->before, &d);
 	d.has_traffic = difference_has_traffic(result->input);
 	comparison_add(c, entry->key, &d);
+	/* The shadow starts from the actual size, where its guards may hold it for a while. */
+	if (results[0]->desired == results[0]->settled &&
+	    results[0]->settled != results[1]->settled)
+		return true;
 	return results[0]->desired != results[1]->desired &&
 	    (entry->status.changes & (CHANGE_FEWER | CHANGE_MORE)) != 0;
 }
