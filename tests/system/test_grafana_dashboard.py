@@ -95,6 +95,10 @@ def test_every_panel_query_returns_data(make_fleet, tmp_path):
                       stdin="min: 1\nmax: 5\nreplicas: 3\n")
     fleet.regent_json("circuit", "put", "b1/shop/circuit/pay", "-",
                       stdin="service: pay\nwindow_s: 10\nmin_volume: 10\n")
+    # The targets have no traffic, so this rollout needs attention.
+    write(str(tmp_path), "bundle/scaling.rego", POLICY.replace("9", "4"))
+    fleet.regent_json("bundle", "push", str(tmp_path / "bundle"), "--region", "b1",
+                      "--replay", "0", "--shadow", "1s")
     port = free_port()
     config = write(str(tmp_path), "prometheus.yml", json.dumps({
         "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},

@@ -70,11 +70,14 @@ def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
     work(fleet, "all-are-back")
 
 
-def test_who_was_away_when_something_new_was_asked_for_says_so(fleet):
+def test_old_member_exits_on_an_entry_of_a_newer_format(fleet):
     one, *others = fleet.controllers.values()
     install(fleet, NEXT, *others)
-    one.stop()
-    assert fleet.any().regent(*PULL).code == OK
+    for member in one, *others:  # A restart makes the others forget the old member's format.
+        member.stop()
+    for member in others:
+        member.start()
+    assert fleet.leader().regent(*PULL).code == OK
     one.start(wait=False)
     wait_until(lambda: not one.is_running(), 20, "the old member exits")
     one.wait_log("a newer version wrote it")

@@ -182,7 +182,8 @@ check_signatures(const struct row_active *active, struct state_view *view, struc
 	bool watching = state_rollout_is_watching(row);
 	const char *problem;
 
-	if (judgment->verdict != (watching ? ROW_VERDICT_FAILED : ROW_VERDICT_PASSED))
+	if (!changes_phase(row, judgment->verdict) ||
+	    (judgment->verdict == ROW_VERDICT_FAILED) != watching)
 		return;
 	problem = rollout_check_signature(view, active->region, !watching ? row->sha256 :
 	    get_version(view, active->region, row->baseline, arena).sha256, arena);
