@@ -139,3 +139,11 @@ tests_bench_generate_history_LDADD = $(STORAGE_LIBS) \
 EXTRA_DIST += tests/bench/bench_breakers.py tests/bench/go/caller/main.go \
 	tests/bench/go/dependency/main.go tests/bench/node/caller.js \
 	tests/bench/bench_clients.py tests/bench/go/overhead/main.go
+
+check_PROGRAMS += tests/bench/rollouts/player
+EXTRA_DIST += tests/bench/rollouts/bench_rollouts.py tests/bench/rollouts/mutants.py \
+	tests/bench/rollouts/regions.py tests/bench/rollouts/test_sample.py
+TESTS += tests/bench/rollouts/test_sample.py
+tests_bench_rollouts_player_SOURCES = tests/bench/rollouts/player.c \
+	tests/bench/rollouts/fleet.c tests/bench/rollouts/fleet.h
+tests_bench_rollouts_player_LDADD = $(DECISION_LIBS) $(STORAGE_LIBS) -lm

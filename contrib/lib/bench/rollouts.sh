@@ -1,0 +1,29 @@
+# Benchmark group `rollouts`: plays mutated policies through default rollouts on a simulated
+# fleet (tests/bench/rollouts/bench_rollouts.py). SEED selects the fleet and the versions.
+group_rollouts() {
+	local name unit operator threshold
+	prepare tests/bench/rollouts/player
+	python3 "$top/tests/bench/rollouts/bench_rollouts.py" tests/bench/rollouts/player \
+		--seed "${SEED:-2}" >rollouts.out || fail "the simulation failed"
+	while read -r name unit operator threshold; do
+		row rollouts "$name" "$(median rollouts.out "$name")" "$unit" \
+			${operator:+"$operator" "$threshold"}
+	done <<-END
+		harmful versions >= 200
+		harmful.caught % >= 98
+		harmless versions >= 200
+		harmless.failed % <= 2
+		harmless.promoted % >= 90
+		between versions
+		between.promoted %
+		default.harmed canaries
+		default.never canaries <= 0
+		default.median s
+		default.max s <= 60
+		approved.harmed canaries
+		approved.late canaries
+		approved.never canaries
+		approved.median s
+		approved.max s
+	END
+}
