@@ -297,8 +297,11 @@ classify_sample(const struct outcomes *o, struct outcome_object *object,
 static void
 update_exposure(struct outcome_object *object, const struct outcomes_subject *subject)
 {
-	object->treated = subject->treated;
-	if (subject->treated && subject->differs) {
+	bool caller = subject->kind == ROW_CIRCUIT && object->service_tested;
+
+	object->kind = subject->kind;
+	object->treated = subject->treated || caller;
+	if (caller || (subject->treated && subject->differs)) {
 		if (!object->tested) {
 			object->tested_s = object->sample_s;
 			EACH_FIGURE(f)
@@ -393,6 +396,25 @@ static struct str
 service_key(const struct outcome_object *object)
 {
 	return str_from((const char *)&object->service, sizeof(object->service));
+}
+
+/* An overloaded target may report only its CPU, or only the calls that reach it. The harm
+ * then shows in the circuits to its service, so they are tested with it. */
+static void
+mark_callers(struct outcomes *o)
+{
+	struct map tested = { 0 };
+
+	for (size_t i = 0; i < o->objects.n; i++)
+		if (o->objects.items[i]->tested && o->objects.items[i]->kind == ROW_TARGET)
+			IGNORE_RESULT(map_put(&tested, service_key(o->objects.items[i]), NULL));
+	for (size_t i = 0; i < o->objects.n; i++) {
+		struct outcome_object *object = o->objects.items[i];
+
+		if (object->sample_s != 0) /* A checkpoint does not name the service. */
+			object->service_tested = map_has(&tested, service_key(object));
+	}
+	map_fini(&tested);
 }
 
 /* Lists the controls that have calls. Harm to a tested object also shows in the other
@@ -554,6 +576,7 @@ outcomes_judge(struct outcomes *o, uint64_t min_calls, struct arena *arena,
 	/* A chart that starts at any one look reaches h with a probability of at most
 	 * exp(-h). Bonferroni's correction covers all looks, figures and objects. */
 	o->threshold = log(fmax(n_tested, 1) * LOOKS * FIGURE__COUNT / OUTCOMES_ALPHA);
+	mark_callers(o);
 	measure_controls(o, arena);
 	for (size_t i = 0; i < o->objects.n; i++)
 		judge_object(o, o->objects.items[i]);

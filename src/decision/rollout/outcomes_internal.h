@@ -36,6 +36,8 @@ struct outcome_object {
 	struct outcome_baseline before;
 	bool late; /* `before` was measured after the step began. */
 	double slo_ms; /* 0 = none. */
+	enum row_object kind;
+	bool service_tested; /* A target of its service is tested. */
 	bool treated;
 	bool tested; /* Otherwise it is a control. */
 	bool was_tested; /* At any time. */

@@ -263,6 +263,7 @@ restore_objects(struct outcomes *o, struct value saved, bool tested)
 			continue;
 		object = outcome_object_get(o, value_str(saved.pairs[i].key));
 		object->treated = object->tested = object->was_tested = tested;
+		object->service_tested = tested;
 		saved_numbers(object, numbers);
 		for (int k = 0; k < SAVED_NUMBERS; k++)
 			*numbers[k] = saved_number(value_get(saved.pairs[i].val, value_int(k)));

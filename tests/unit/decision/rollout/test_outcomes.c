@@ -25,6 +25,7 @@ struct scenario {
 	int differs_s, election_s;
 	double errors; /* In normal times. */
 	bool noisy, promoted, queried, circuits, no_shadow;
+	bool caller; /* The second object is a circuit to the first. */
 	const char *spec, *reason;
 };
 
@@ -99,8 +100,9 @@ tick(struct run *r, int t)
 	arena_reset(w->arena);
 	w->tick.tick_ns = (T0 + t) * NS_PER_S;
 	for (unsigned i = 0; i < N_OBJECTS; i++) {
+		bool caller = r->s.caller && i == 1, circuit = r->s.circuits || caller;
 		const char *key = arena_printf(w->arena, "eu/shop/%s/%s",
-		    r->s.circuits ? "circuit" : "deployment", names[i]);
+		    circuit ? "circuit" : "deployment", names[caller ? 0 : i]);
 		struct fault f = faults_at(r, i, t - r->s.tick_s);
 
 		if (r->s.queried)
@@ -111,7 +113,7 @@ tick(struct run *r, int t)
 			report(r, key, f, t);
 		if (t >= 0 || !r->s.no_shadow)
 			outcomes_observe(r->outcomes, &w->tick, &(struct outcomes_subject){
-			    .kind = r->s.circuits ? ROW_CIRCUIT : ROW_TARGET,
+			    .kind = circuit ? ROW_CIRCUIT : ROW_TARGET,
 			    .row = fixture_json(w, arena_printf(w->arena,
 				"{\"key\": \"%s\", \"spec\": {%s}}", key, r->s.spec ? r->s.spec : "")),
 			    .treated = t >= 0 && (i == 0 || r->s.promoted),
@@ -181,6 +183,8 @@ harm_fails_in_time(void **state)
 		    .reason = "cart: p99 250 ms -> 2.4 s; other objects unchanged"),
 		CASE("SLO", FAULT(CART, .slower = 2), .spec = "\"slo\": {\"p99_latency\": \"300ms\"}"),
 		CASE("rejections", FAULT(CART, .rejected = 0.2), .circuits = true),
+		CASE("callers", FAULT(SECOND, .errors = 0.15), .caller = true, .election_s = 30,
+		    .within_s = 60),
 		CASE("hanging", FAULT(CART, .hanging = true), .circuits = true),
 		CASE("late", FAULT(CART, .from_s = 1500, .errors = 0.06)),
 		CASE("flapping", FAULT(CART, .errors = 0.5, .flapping = true), .within_s = 100),
