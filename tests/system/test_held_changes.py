@@ -157,6 +157,13 @@ def test_document_is_checked_against_rollout_candidate(fleet, tmp_path):
     assert_held(region.put(2), "12 -> 2")
 
 
+def test_document_is_checked_against_baseline_of_watch(fleet, tmp_path):
+    region = Region(fleet, tmp_path, "watched")
+    assert region.push("desired_replicas := 12", "--shadow", "1h").code == OK
+    fleet.regent_json("rollout", "promote", "--region", "watched", "--reason", "the same size")
+    assert_held(region.put(2), "12 -> 2")
+
+
 def test_global_document_is_checked_where_it_is_visible(fleet, tmp_path):
     own = Region(fleet, tmp_path, "own")
     shared = Region(fleet, tmp_path, "shared", owner="*")

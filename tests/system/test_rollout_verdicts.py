@@ -57,6 +57,8 @@ CASES = {
 # Only web suffers, and it is not in the canary.
 LATE = Case({**SHORT, "canary": ["shop/deployment/cart"]}, {"scaling": SMALLER}, "rolled_back",
             "web: error rate", harm={"ok": False})
+GROWS = Case(SHORT, {"scaling": f"default {CONSTANT}\ndesired_replicas := data.external.size"},
+             "promoted")
 
 
 class Region:
@@ -122,7 +124,7 @@ def regions(tmp_path_factory):
 
     with running_fleet(0, "--scaling-interval", "1000") as fleet, contextlib.ExitStack() as stack:
         started = {name: Region(fleet, home, name, case)
-                   for name, case in {**CASES, "late": LATE}.items()}
+                   for name, case in {**CASES, "grows": GROWS, "late": LATE}.items()}
         for region in started.values():
             thread = threading.Thread(target=report, args=(region,))
             thread.start()
@@ -142,6 +144,18 @@ def test_verdict(regions, name):
     if name != "never-up":
         wait_until(lambda: region.size("web") == size and
                    (region.case.idle or region.size("cart") == size), 60, f"{size} replicas")
+
+
+def test_watch_keeps_added_capacity(regions):
+    region = regions["grows"]
+    region.wait_for_verdict()
+    region.fleet.regent_json("data", "put", "size", "-", "--region", "grows", "--approve", "a sale",
+                             "--timeout", "50s", stdin="40")
+
+    def verdicts():
+        return {row["verdict"] for row in region.status()["compared"].get("most", [])
+                if "-> 40" in row["summary"]}
+    assert wait_until(verdicts, 60, "the difference is listed") == {"passed"}
 
 
 def test_regression_after_promotion_is_rolled_back(regions):

@@ -179,6 +179,7 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 {
 	const struct dry_run_options *options = ctx->options;
 	struct value row = VALUE_UNDEF;
+	struct row_version baseline;
 	struct row_active active;
 	enum err e = state_active(view, region, ctx->arena, &row, diag);
 
@@ -190,9 +191,16 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 	    (str_eq_c(options->region, "*") && str_eq(active.region, region))))
 		return OK;
 	e = add_policy(ctx, view, region, &active, active.sha256, diag);
-	if (e == OK && options->document != NULL && state_rollout_in_progress(&active.rollout))
-		e = add_policy(ctx, view, region, &active, active.rollout.sha256, diag);
-	return e;
+	if (e != OK || options->document == NULL)
+		return e;
+	if (state_rollout_in_progress(&active.rollout))
+		return add_policy(ctx, view, region, &active, active.rollout.sha256, diag);
+	if (!state_rollout_is_watching(&active.rollout))
+		return OK;
+	/* The watch may reactivate the baseline at any moment. */
+	e = state_rollback_version(view, &active, active.rollout.baseline, ctx->arena, &baseline,
+	    diag);
+	return e == OK ? add_policy(ctx, view, region, &active, baseline.sha256, diag) : e;
 }
 
 static enum err

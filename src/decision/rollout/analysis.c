@@ -301,9 +301,13 @@ static void
 run_checks(struct rollout_analysis *a, const struct pipeline_tick *tick, struct findings *f)
 {
 	struct row_rollout_comparison *compared = &f->row.comparison;
+	struct row_rollout_rules limits = f->row.rules;
 
+	/* A rollback for having more replicas would itself collapse the target. */
+	if (f->row.step == ROW_STEP_ALL)
+		limits.most_percent = UINT32_MAX;
 	compared->seconds = a->seconds;
-	f->decisions = comparison_judge(a->comparison, &f->row.rules, tick, f->arena, compared,
+	f->decisions = comparison_judge(a->comparison, &limits, tick, f->arena, compared,
 	    &f->decisions_text);
 	f->stress = stress_findings_verdict(a->stress, &f->stress_text);
 	outcomes_judge(a->outcomes, f->row.rules.min_calls, f->arena, &f->outcomes);
