@@ -129,6 +129,37 @@ reason_value(struct arena *arena, const char *reason)
 	return row_text(str_from_c(text));
 }
 
+/* Shortens the lists of objects, and last drops the checkpoint, until the evidence fits into
+ * a command. With long keys, the progress and the canary would otherwise never be stored. */
+static struct value
+fit_comparison(struct arena *arena, const struct rollout_judgment *judgment)
+{
+	enum { OTHER_ARGS_BYTES = 256 };
+	struct row_rollout_comparison row;
+	struct value *lists[] = { &row.outcomes, &row.divergences, &row.checkpoint };
+	struct value comparison = judgment->comparison;
+	struct buf bytes = { 0 };
+
+	row_rollout_comparison_read(comparison, &row);
+	for (size_t i = 0; value_defined(comparison) && i < ARRAY_LEN(lists);) {
+		buf_clear(&bytes);
+		value_to_msgpack(comparison, &bytes);
+		if (value_defined(judgment->canary))
+			value_to_msgpack(judgment->canary, &bytes);
+		if (bytes.len + OTHER_ARGS_BYTES <= STATE_ARGS_MAX)
+			break;
+		if (lists[i]->tag != VALUE_ARRAY)
+			*lists[i++] = VALUE_UNDEF;
+		else if (lists[i]->len > 1)
+			*lists[i] = value_array(lists[i]->items, lists[i]->len / 2);
+		else
+			i++;
+		comparison = pipeline_comparison_value(arena, &row);
+	}
+	buf_fini(&bytes);
+	return comparison;
+}
+
 size_t
 rollout_build_commands(struct str region, const struct row_rollout *row,
     const struct rollout_judgment *judgment, bool with_verdicts, struct arena *arena,
@@ -142,7 +173,8 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 
 	ret[0] = (struct state_command){ .kind = STATE_NOTE_ROLLOUT,
 		.args = wire_object(arena, ARGS_FIELDS(note_rollout, .region = region_value,
-		    .activation = activation, .step = step, .comparison = judgment->comparison,
+		    .activation = activation, .step = step,
+		    .comparison = fit_comparison(arena, judgment),
 		    .canary = with_verdicts ? judgment->canary : VALUE_UNDEF)) };
 	if (!changes_phase(row, judgment->verdict))
 		return 1;

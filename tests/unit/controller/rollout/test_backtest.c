@@ -4,6 +4,7 @@
 
 #include "unit/controller/bundle_helpers.h"
 #include "controller/rollout/backtest.h"
+#include "controller/rollout/driver.h"
 #include "controller/windows/block_store.h"
 
 #define WEB "eu/shop/deployment/web"
@@ -251,6 +252,31 @@ follower_runs_no_backtest(void **state)
 	assert_int_equal(m.n_jobs, 0);
 }
 
+static void
+large_evidence_is_shortened_to_fit_a_command(void **state)
+{
+	struct state_command commands[ROLLOUT_COMMANDS_MAX];
+	struct rollout_judgment judgment = { .verdict = ROW_VERDICT_PENDING };
+	struct arena *arena = arena_new();
+	struct row_rollout_comparison stored;
+	struct args_note_rollout args;
+	struct value rows[10];
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+		rows[i] = value_string_c(arena_printf(arena, "%*s", STATE_ARGS_MAX / 10, ""));
+	judgment.comparison = ROW_WRITE(arena, rollout_comparison, .seconds = value_int(7),
+	    .outcomes = value_array(rows, ARRAY_LEN(rows)), .checkpoint = rows[0]);
+	assert_int_equal(rollout_build_commands(STR("eu"), &(struct row_rollout){ .known = true },
+	    &judgment, true, arena, commands), 1);
+	args_note_rollout_read(commands[0].args, &args);
+	row_rollout_comparison_read(args.comparison, &stored);
+	assert_int_equal(stored.seconds, 7);
+	assert_int_equal(stored.outcomes.len, 5);
+	assert_true(value_defined(stored.checkpoint));
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -265,6 +291,7 @@ main(void)
 		T(backtest_without_history_advances),
 		T(backtest_without_history_waits_if_it_is_the_only_step),
 		T(follower_runs_no_backtest),
+		T(large_evidence_is_shortened_to_fit_a_command),
 	};
 #undef T
 
