@@ -232,7 +232,8 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
-	if (rollout != NULL && rollout->analysis != NULL && job->woken.n == 0)
+	if (rollout != NULL && rollout->analysis != NULL && job->woken.n == 0 &&
+	    !rollout_analysis_has_counted(rollout->analysis, tick))
 		rollout_analysis_compare(rollout->analysis, &outcome.result, tick, arena);
 	tick->shadow = NULL;
 	if (job->records_inputs && value_defined(outcome.result.row) &&

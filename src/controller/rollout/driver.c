@@ -233,7 +233,7 @@ rollout_evaluate(struct rollout *rollout, struct state_view *view,
 {
 	struct rollout_judgment judgment;
 
-	if (rollout->analysis == NULL)
+	if (rollout->analysis == NULL || rollout_analysis_has_counted(rollout->analysis, tick))
 		return 0;
 	rollout_analysis_judge(rollout->analysis, tick, arena, &judgment);
 	check_signatures(&rollout->active, view, arena, &judgment);

@@ -38,6 +38,7 @@ struct rollout_analysis {
 	uint64_t seconds; /* Of the step, under all leaders. */
 	unsigned ticks; /* Of the step, in this analysis. */
 	int64_t judged_s;
+	uint64_t resumed_s; /* The previous leader's last tick. */
 	unsigned tick_stressed;
 	uint64_t tick_fuel;
 };
@@ -107,11 +108,21 @@ rollout_analysis_sync(struct rollout_analysis *a, const struct row_rollout *row,
 	if (restart) {
 		forget_objects(a);
 		a->outcomes = outcomes_new(a->row.comparison.checkpoint);
+		a->resumed_s = wire_u64_or(a->row.comparison.checkpoint, "tick_s", 0);
 	} else if (new_step) {
 		outcomes_next_step(a->outcomes);
 	}
 	if (restart || new_step)
 		start_step(a);
+}
+
+/* A tick that lies further back than any catch-up follows a clock step, and is new. */
+bool
+rollout_analysis_has_counted(const struct rollout_analysis *a, const struct pipeline_tick *tick)
+{
+	uint64_t tick_s = (uint64_t)(tick->tick_ns / NS_PER_S);
+
+	return tick_s <= a->resumed_s && a->resumed_s - tick_s <= PIPELINE_MISSED_S;
 }
 
 /* One object */
@@ -439,6 +450,8 @@ rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *t
 	}
 	if (ret->verdict == ROW_VERDICT_PENDING || ret->verdict == ROW_VERDICT_INCONCLUSIVE ||
 	    f.row.phase == ROW_WAITING)
-		f.row.comparison.checkpoint = f.outcomes.checkpoint;
+		f.row.comparison.checkpoint = value_object_with(arena,
+		    value_defined(f.outcomes.checkpoint) ? f.outcomes.checkpoint :
+		    value_object_from(NULL, 0), value_string_c("tick_s"), value_int(a->judged_s));
 	ret->comparison = value_copy(arena, pipeline_comparison_value(arena, &f.row.comparison));
 }

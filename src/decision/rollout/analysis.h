@@ -56,3 +56,8 @@ void rollout_analysis_compare(struct rollout_analysis *analysis,
 /* Judges the step so far. The result is allocated in `arena`. */
 void rollout_analysis_judge(struct rollout_analysis *analysis, const struct pipeline_tick *tick,
     struct arena *arena, struct rollout_judgment *ret);
+
+/* Returns true if the previous leader has judged this tick. A new leader repeats the ticks since
+ * the last stored decision, and must neither compare nor judge these again. */
+bool rollout_analysis_has_counted(const struct rollout_analysis *analysis,
+    const struct pipeline_tick *tick);

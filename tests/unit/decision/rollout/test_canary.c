@@ -1,6 +1,7 @@
 /* Tests the choice of the canary, and the minimum of evidence. */
 #include "../pipeline/fixture.h"
 
+#include "decision/rollout/analysis.h"
 #include "decision/rollout/canary.h"
 
 enum { N_OBJECTS = 30, STEP_S = 100 };
@@ -109,6 +110,30 @@ lasting_difference_must_have_been_applied(void **state)
 	assert_null(canary_missing_exposure(&objects, 59, region_arena, &expected));
 }
 
+static void
+new_leader_counts_no_tick_twice(void **state)
+{
+	struct rollout_analysis *first = rollout_analysis_new(), *second = rollout_analysis_new();
+	struct pipeline_tick tick = { .tick_ns = T0 * NS_PER_S, .period_ns = NS_PER_S };
+	struct rollout_judgment judgment;
+	struct row_rollout row;
+
+	(void)state;
+	row_rollout_read(ROW_WRITE(region_arena, rollout, .step = value_string_c("canary")), &row);
+	rollout_analysis_sync(first, &row, &tick.active, &tick.active);
+	rollout_analysis_judge(first, &tick, region_arena, &judgment);
+	row_rollout_read(ROW_REWRITE(region_arena, row.raw, rollout,
+	    .comparison = judgment.comparison), &row);
+	rollout_analysis_sync(second, &row, &tick.active, &tick.active);
+	assert_true(rollout_analysis_has_counted(second, &tick));
+	tick.tick_ns += NS_PER_S;
+	assert_false(rollout_analysis_has_counted(second, &tick));
+	tick.tick_ns -= 3600 * NS_PER_S;
+	assert_false(rollout_analysis_has_counted(second, &tick));
+	rollout_analysis_free(first);
+	rollout_analysis_free(second);
+}
+
 int
 main(void)
 {
@@ -118,6 +143,7 @@ main(void)
 		CANARY_TEST(canary_grows_only_for_a_new_kind_of_difference),
 		CANARY_TEST(affected_object_needs_traffic),
 		CANARY_TEST(lasting_difference_must_have_been_applied),
+		CANARY_TEST(new_leader_counts_no_tick_twice),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
