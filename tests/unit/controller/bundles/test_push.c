@@ -436,6 +436,24 @@ deposed_leader_forwards_the_push(void **state)
 	expect_outcome(ERR_REFUSED, NULL);
 }
 
+static void
+staged_push_waits_while_the_watch_suspects_harm(void **state)
+{
+	UNUSED(state);
+	put_target(m.f, "eu/shop/deployment/web", 1, 40);
+	push_replicas("4", "");
+	push_replicas("3", ",\"release\":{\"replay_s\":0,\"shadow_s\":0,\"canary_s\":0}");
+	does(m.f, STATE_NOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
+	    "\"step\":\"all\",\"compared\":{\"outcomes\":[{\"key\":\"web\","
+	    "\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",
+	    (unsigned long long)m.response.revision));
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"release\":{}}}",
+	    bundle_with_padding("3", 0));
+	run_jobs();
+	expect_outcome(ERR_REFUSED, "error_rate of web");
+	push_replicas("4", ",\"release\":{},\"approve\":\"the fix\"");
+}
+
 int
 main(void)
 {
@@ -464,6 +482,7 @@ main(void)
 		WITH_COMMANDS(leader_loss_during_upload_restarts_the_push),
 		WITH_COMMANDS(retry_after_timeout_creates_one_version),
 		WITH_COMMANDS(deposed_leader_forwards_the_push),
+		WITH_COMMANDS(staged_push_waits_while_the_watch_suspects_harm),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
