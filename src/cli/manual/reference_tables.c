@@ -345,7 +345,7 @@ add_compared(struct buf *out)
 
 	for (size_t i = 0; i < table->n_fields; i++)
 		add_entry(&(struct entry){ table->fields[i].name,
-		    table->fields[i].type == ROW_ANY ? "list" : "integer", "",
+		    table->fields[i].type == ROW_ANY ? "JSON" : "integer", "",
 		    table->fields[i].description }, out);
 }
 

@@ -279,7 +279,7 @@ plan_replacement(const struct row_rollout *old, const struct staging_request *r,
 	else if (state_rollout_in_progress(old))
 		plan->audit = arena_printf(r->request->arena,
 		    "this ends the rollout of version %llu", (unsigned long long)old->version);
-	if (plan->audit != NULL)
+	if (plan->audit != NULL && !r->args->dry_run)
 		request_add_note(r->request, "%s", plan->audit);
 	return OK;
 }

@@ -11,7 +11,7 @@
 enum {
 	/* A difference must be in effect for this long, or for half of a short step. */
 	EXPOSURE_S = 60,
-	SUSPECT_WAIT_S = 90, /* Even a short step leaves a check time to confirm a suspicion. */
+	SUSPECT_WAIT_S = 90, /* Time to confirm a suspicion, however late it arises. */
 	CONTROL_SAMPLE_S = 5, /* For the outcomes of untreated circuits. */
 	FORGET_S = 120, /* An object that is not decided for this long was deleted. */
 	/* Limits for each tick, so that stress tests do not delay decisions. */
@@ -36,6 +36,7 @@ struct rollout_analysis {
 	struct map objects; /* Key -> struct tracked_object. */
 	struct comparison_subject subject; /* The object that is being decided. */
 	uint64_t seconds; /* Of the step, under all leaders. */
+	uint64_t unsuspected_s; /* `seconds` when no check last had a suspicion. */
 	unsigned ticks; /* Of the step, in this analysis. */
 	int64_t judged_s;
 	uint64_t resumed_s; /* The previous leader's last tick. */
@@ -84,7 +85,7 @@ start_step(struct rollout_analysis *a)
 	comparison_free(a->comparison);
 	a->comparison = comparison_new(&a->row.comparison);
 	a->stress = a->row.comparison.stress;
-	a->seconds = a->row.comparison.seconds;
+	a->unsuspected_s = a->seconds = a->row.comparison.seconds;
 	a->ticks = 0;
 }
 
@@ -350,7 +351,7 @@ find_failure(const struct rollout_analysis *a, const struct findings *f, int64_t
 struct missing_evidence {
 	const char *text; /* Completes "waiting for"; NULL if nothing is missing. */
 	uint64_t wait_s; /* How long to extend the step for it. */
-	bool required; /* An approval does not replace it. */
+	bool suspect; /* A check may be about to fail, which no approval overrules. */
 };
 
 static struct missing_evidence
@@ -363,7 +364,7 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 
 	if (f->outcomes.suspect || f->decisions == ROW_VERDICT_PENDING)
 		return (struct missing_evidence){ f->outcomes.suspect ? f->outcomes.reason :
-			f->decisions_text, MAX(wait_s, (uint64_t)SUSPECT_WAIT_S), true };
+			f->decisions_text, wait_s, true };
 	if (f->row.step == ROW_STEP_ALL)
 		return (struct missing_evidence){ .text = NULL };
 	if (f->n_unstressed != 0)
@@ -378,16 +379,18 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 		text = canary_missing_exposure(&f->objects, MIN((uint64_t)EXPOSURE_S,
 		    (length_s + 1) / 2), f->arena, &expected);
 	if (text == NULL && in_canary && f->outcomes.has_calls &&
-	    f->outcomes.verdict == ROW_VERDICT_PENDING)
+	    f->outcomes.verdict == ROW_VERDICT_PENDING) {
 		text = f->outcomes.reason;
-	/* A scale-in may have to outlast its stabilization window, however short the step is. */
+		expected = f->outcomes.calls != 0;
+	}
+	/* Evidence that is on its way, such as a delayed scale-in, may outlast a short step. */
 	return (struct missing_evidence){ .text = text,
 		.wait_s = expected ? rules->wait_s : wait_s };
 }
 
 /* Returns the verdict of a step in which no check has failed. */
 static enum row_verdict
-judge_evidence(const struct rollout_analysis *a, struct findings *f, const char **ret_reason)
+judge_evidence(struct rollout_analysis *a, struct findings *f, const char **ret_reason)
 {
 	const struct row_rollout_rules *rules = &f->row.rules;
 	uint64_t length_s = f->row.step == ROW_STEP_SHADOW ? rules->shadow_s :
@@ -397,11 +400,15 @@ judge_evidence(const struct rollout_analysis *a, struct findings *f, const char 
 	if (a->ticks < ROLLOUT_TICKS_MIN)
 		return ROW_VERDICT_PENDING;
 	f->row.comparison.waiting_for = wire_text_c(missing.text);
+	if (!missing.suspect)
+		a->unsuspected_s = a->seconds;
+	else if (a->seconds < a->unsuspected_s + SUSPECT_WAIT_S)
+		return ROW_VERDICT_PENDING;
 	if (a->seconds < length_s + (missing.text != NULL ? missing.wait_s : 0))
 		return ROW_VERDICT_PENDING;
 	if (missing.text == NULL || f->row.step == ROW_STEP_ALL)
 		return ROW_VERDICT_PASSED;
-	if (is_approved(&f->row) && !missing.required) {
+	if (is_approved(&f->row) && !missing.suspect) {
 		f->row.comparison.summary = value_string_c(arena_printf(f->arena,
 		    "approved while waiting for %s", missing.text));
 		return ROW_VERDICT_PASSED;

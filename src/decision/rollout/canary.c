@@ -185,9 +185,11 @@ canary_missing_exposure(const struct rollout_objects *objects, uint64_t needed_s
 			continue;
 		*ret_expected = example->treated;
 		if (example->treated)
-			return arena_printf(arena, STR_FMT " to run with %s (%llu of %llu s)",
+			return arena_printf(arena, STR_FMT " to run with %s (%llu of %llu s%s)",
 			    STR_ARG(example->key), change_texts[change],
-			    (unsigned long long)applied_s, (unsigned long long)needed_s);
+			    (unsigned long long)applied_s, (unsigned long long)needed_s,
+			    applied_s == 0 && change == EFFECT_FEWER ?
+			    "; stabilization delays a scale-in" : "");
 		return arena_printf(arena, "a canary that gets %s, as " STR_FMT " would",
 		    change_texts[change], STR_ARG(example->key));
 	}

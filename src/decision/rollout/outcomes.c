@@ -311,6 +311,9 @@ update_exposure(struct outcome_object *object, const struct outcomes_subject *su
 			if (object->degraded)
 				object->inherited[FIGURE_REJECTED] = 1;
 		}
+		/* The time before the first different decision would dilute its effect. */
+		if (!object->was_tested)
+			object->during = (struct period){ .calls = 0 };
 		object->tested = object->was_tested = true;
 		object->differed_s = object->sample_s;
 	} else if (!subject->treated || (object->score[outcome_worst_figure(object)] == 0 &&

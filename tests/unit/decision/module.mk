@@ -24,6 +24,7 @@ decision_tests = \
 	tests/unit/decision/forecast/test_forecaster \
 	tests/unit/decision/scaling/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
+	tests/unit/decision/rollout/test_analysis \
 	tests/unit/decision/rollout/test_canary \
 	tests/unit/decision/rollout/test_outcomes \
 	tests/unit/decision/rollout/test_stress \
@@ -76,6 +77,7 @@ tests_unit_decision_pipeline_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_rollout_test_analysis_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_canary_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_outcomes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
