@@ -4,7 +4,7 @@ group_rollouts() {
 	local name unit operator threshold
 	prepare tests/bench/rollouts/player
 	python3 "$top/tests/bench/rollouts/bench_rollouts.py" tests/bench/rollouts/player \
-		--seed "${SEED:-2}" >rollouts.out || fail "the simulation failed"
+		--seed "${SEED:-3}" >rollouts.out || fail "the simulation failed"
 	while read -r name unit operator threshold; do
 		row rollouts "$name" "$(median rollouts.out "$name")" "$unit" \
 			${operator:+"$operator" "$threshold"}
@@ -14,6 +14,9 @@ group_rollouts() {
 		harmless versions >= 200
 		harmless.failed % <= 2
 		harmless.promoted % >= 90
+		benign_mistakes versions
+		benign_mistakes.failed %
+		benign_mistakes.promoted %
 		between versions
 		between.promoted %
 		default.harmed canaries
@@ -22,8 +25,8 @@ group_rollouts() {
 		default.max s <= 60
 		approved.harmed canaries
 		approved.late canaries
-		approved.never canaries
+		approved.never canaries <= 0
 		approved.median s
-		approved.max s
+		approved.max s <= 60
 	END
 }

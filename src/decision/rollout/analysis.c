@@ -373,7 +373,7 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 			    f->n_unstressed) };
 	if (f->stress == ROW_VERDICT_INCONCLUSIVE)
 		return (struct missing_evidence){ .text = arena_printf(f->arena,
-			"a stress test of " STR_FMT, STR_ARG(f->stress_text)) };
+			"a review of " STR_FMT, STR_ARG(f->stress_text)) };
 	text = canary_missing_traffic(&f->objects, in_canary, f->arena);
 	if (text == NULL && in_canary)
 		text = canary_missing_exposure(&f->objects, MIN((uint64_t)EXPOSURE_S,

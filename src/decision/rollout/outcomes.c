@@ -512,7 +512,7 @@ update_scores(const struct outcomes *o, struct outcome_object *object, double se
 	EACH_FIGURE(f) {
 		double step = sample_evidence(o, object, f) * weight / o->threshold;
 
-		object->score[f] = fmax(object->score[f] + fmax(fmin(step, limit), -limit / 2), 0);
+		object->score[f] = fmax(object->score[f] + fmax(fmin(step, limit), -limit / 3), 0);
 	}
 	if (object->score[outcome_worst_figure(object)] == 0)
 		object->excursion = (struct period){ .calls = 0 };

@@ -26,8 +26,8 @@ struct stress_subject {
 };
 
 struct stress_result {
-	/* Failed if the candidate is clearly worse in a scenario. Inconclusive if the
-	 * tests ran out of fuel or were canceled. Otherwise passed. */
+	/* Failed if the candidate is clearly worse in a scenario. Inconclusive if it makes a
+	 * trade-off, or if the tests ran out of fuel or were canceled. Otherwise passed. */
 	enum row_verdict verdict;
 	bool differs; /* The versions decided differently at least once. */
 	bool shrinks; /* The candidate proposed or had fewer replicas at least once. */

@@ -13,12 +13,18 @@ enum {
 	DEFAULT_SLOW_MS = 5000, /* What agents use at least if `slow_ms` is 0. */
 	HEALTHY_LATENCY_MAX_MS = 1000, /* A higher live p99 may be an incident. */
 	OUTAGE_OPENINGS = 3, /* The outage ends just after this opening: the worst moment. */
-	OUTAGE_TICKS_MAX = 30,
+	OUTAGE_TICKS_MAX = 40,
 	RECOVERY_TICKS_MAX = 300,
 	/* The candidate may take twice as long as the active version, plus this. */
 	DETECTION_SLACK_S = 30,
 	RECOVERY_SLACK_S = 20,
+	PROBE_DELAY_S = PIPELINE_LATE_S + 1, /* Until a tick sees the result of a new permit. */
+	OVERLOAD_S = 90,
+	PROBES_FACTOR = 5, /* By which the rate of probes may grow, even beyond PROBES_SHARE. */
+	TIMEOUT_FACTOR = 4, /* By which a timeout may grow, even beyond the slow-call limit. */
 };
+#define PROBES_SHARE 0.1 /* Of the live calls. */
+#define OVERLOAD_CAPACITY 0.5 /* The share of the calls that the dependency can serve. */
 
 struct scenario {
 	const char *name, *condition;
@@ -166,9 +172,11 @@ run_tick(struct model *m, const struct run *run, int64_t at_s, double filled)
 	    { "coverage", metric_round(arena, (1 - scenario->missing) * run->severity) },
 	    { "samples", value_int((int64_t)stats.sums.requests) },
 	    { "seconds", value_int(window_s) });
-	struct value probes = m->stress->series.breaker.stage != BREAKER_PROBES ? VALUE_UNDEF :
+	const struct breaker *breaker = &m->stress->series.breaker;
+	double reported = at_s - breaker->since_ns / NS_PER_S < PROBE_DELAY_S ? 0 : m->rate;
+	struct value probes = breaker->stage != BREAKER_PROBES ? VALUE_UNDEF :
 	    OBJECT(arena, { successes == 0 ? "failed" : "ok", value_int((int64_t)ceil(
-		MIN(m->rate, (double)m->stress->series.permits))) });
+		MIN(reported, (double)m->stress->series.permits))) });
 
 	return stress_tick(m->stress, at_s, OBJECT(arena, { "agents", agents },
 	    { "input", OBJECT(arena, { "metrics", metrics }, { "window", window }) },
@@ -314,6 +322,92 @@ test_recovery(struct model *m)
 		    s->series.breaker.state == ROW_CLOSED ? "" : "more than ", candidate_s);
 }
 
+/* Trade-offs, which a person must judge */
+
+/* Returns the share of the calls that succeed while the dependency is in congestion
+ * collapse: the more calls it gets beyond its capacity, the fewer it completes. */
+static double
+overload_goodput(struct model *m, enum stress_version version)
+{
+	struct scenario overload = { .load = 4 };
+	struct run run = { &overload, version, m->stress->subject->tick->tick_ns / NS_PER_S, 1 };
+	double good = 0;
+
+	stress_restart(m->stress, version);
+	for (int i = 0; i < OVERLOAD_S; i++) {
+		double admitted = 1 - rejected_share(&m->stress->series);
+
+		overload.errors = 1 - pow(OVERLOAD_CAPACITY / MAX(admitted, OVERLOAD_CAPACITY), 2);
+		good += admitted * (1 - overload.errors);
+		if (!run_tick(m, &run, run.start_s + i, 1))
+			break;
+	}
+	return good / OVERLOAD_S;
+}
+
+static void
+test_overload(struct model *m)
+{
+	double active, candidate;
+
+	m->stress->scenario = "overload";
+	active = overload_goodput(m, STRESS_ACTIVE);
+	candidate = overload_goodput(m, STRESS_CANDIDATE);
+	if (active > OVERLOAD_CAPACITY / 3 && candidate < active / 2)
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "at twice the dependency's "
+		    "capacity, %.0f%% of the calls succeed with the active version and %.0f%% with "
+		    "the candidate", 100 * active, 100 * candidate);
+}
+
+/* Returns the most probes per second that an open circuit may send. */
+static double
+probe_rate(const struct model *m, enum stress_version version)
+{
+	const struct breaker_settings *settings = &m->settings[version];
+
+	return 1000.0 * (double)settings->permits / (double)settings->open_ms;
+}
+
+static void
+test_probes(struct model *m)
+{
+	double active = probe_rate(m, STRESS_ACTIVE), candidate = probe_rate(m, STRESS_CANDIDATE);
+
+	m->stress->scenario = "probes";
+	if (candidate > PROBES_FACTOR * active && candidate > PROBES_SHARE * m->rate)
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "during an outage, the active "
+		    "version allows up to %.1f probes per second and the candidate %.1f", active,
+		    candidate);
+}
+
+/* Returns the timeout that a version sets now, or infinity. */
+static double
+timeout_ms(const struct stress *s, struct pipeline_active version)
+{
+	struct pipeline_tick tick = *s->subject->tick;
+	struct pipeline_circuit_preview preview;
+
+	tick.active = version;
+	pipeline_preview_circuit(&tick, s->subject->row, s->step_arena, &preview);
+	return stress_number(preview.call_settings, "timeout_ms", HUGE_VAL);
+}
+
+/* A timeout turns a stall into the failures that trip a breaker. No healthy canary shows
+ * that this protection is gone. */
+static void
+test_timeout(struct model *m)
+{
+	struct stress *s = m->stress;
+	double active = timeout_ms(s, s->subject->active);
+	double candidate = timeout_ms(s, s->subject->candidate);
+
+	s->scenario = "hanging calls";
+	if (candidate > TIMEOUT_FACTOR * active && candidate > slow_limit_ms(m, STRESS_ACTIVE))
+		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "when calls hang, the active version ends "
+		    "them after %g s and the candidate %s", active / 1000, isinf(candidate) ?
+		    "does not" : arena_printf(s->arena, "after %g s", candidate / 1000));
+}
+
 void
 stress_circuit(struct stress *s)
 {
@@ -325,6 +419,11 @@ stress_circuit(struct stress *s)
 			if ((hour == 0 || scenarios[i].at_other_hours) &&
 			    (scenarios[i].is_healthy || !s->subject->only_outages))
 				test_scenario(&m, &scenarios[i], hour);
-	if (stress_is_running(s) && !s->subject->only_outages)
-		test_recovery(&m);
+	if (!stress_is_running(s) || s->subject->only_outages)
+		return;
+	test_recovery(&m);
+	test_overload(&m);
+	test_probes(&m);
+	if (s->subject->tick->windows != NULL)
+		test_timeout(&m);
 }

@@ -57,6 +57,7 @@ struct model {
 	uint32_t replicas;
 	bool has_cpu; /* `utilization` was measured. */
 	double rate, utilization, latency_ms, errors, peak;
+	int rise_slots[STRESS_VERSIONS]; /* At the first scenario's peak. */
 };
 
 struct run {
@@ -493,6 +494,31 @@ report_harm(struct model *m, const struct run *active, const struct run *candida
 	    n == m->replicas ? "stays at" : "has", n);
 }
 
+/* Returns the slots that a run takes to double its size, or to finish a smaller scale-out. */
+static int
+count_rise_slots(const struct model *m, const struct run *run)
+{
+	uint32_t goal = MIN(2 * m->replicas, run->replicas[run->scenario->minutes * MINUTE - 1]);
+	int slot = 0;
+
+	while (run->replicas[slot] < goal)
+		slot++;
+	return slot;
+}
+
+/* Reacting later trades availability for stability, which a person must judge. */
+static void
+compare_reaction(struct model *m)
+{
+	int active = m->rise_slots[STRESS_ACTIVE], candidate = m->rise_slots[STRESS_CANDIDATE];
+
+	m->stress->scenario = "reaction time";
+	if (active > 0 && candidate > MAX(active + MINUTE, active * STRESS_MARGIN))
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "at %.0f times the load, the "
+		    "active version scales out within %d s and the candidate within %d s",
+		    m->peak, active * SLOT_S, candidate * SLOT_S);
+}
+
 /* Runs the candidate through the scenario that `active` has finished. */
 static void
 compare_with(struct model *m, const struct run *active)
@@ -502,6 +528,11 @@ compare_with(struct model *m, const struct run *active)
 	double least;
 
 	run_scenario(m, &candidate);
+	if (active->scenario == &scenarios[0] &&
+	    candidate.first_proposal >= active->first_proposal) {
+		m->rise_slots[STRESS_ACTIVE] = count_rise_slots(m, active);
+		m->rise_slots[STRESS_CANDIDATE] = count_rise_slots(m, &candidate);
+	}
 	m->stress->result->differs |=
 	    memcmp(active->replicas, candidate.replicas, sizeof(active->replicas)) != 0;
 	m->stress->result->shrinks |= candidate.first_proposal < active->first_proposal;
@@ -614,4 +645,6 @@ stress_target(struct stress *s)
 		if (!scenarios[i].opens_circuit || s->series.target.spec.depends_on.len != 0)
 			test_scenario(&m, &scenarios[i], now_s);
 	test_other_hours(&m, now_s);
+	if (!s->subject->only_outages)
+		compare_reaction(&m);
 }

@@ -36,8 +36,10 @@ CRITERIA = {
 # A canary is harmed once this many more of its calls are bad, for 30 s or until the rollback.
 CANARY_HARM, CANARY_HARM_SLOTS = 0.05, 3
 CONDITIONS = ("normal", "noisy", "incident elsewhere", "regional incident")
+# The other categories are mistakes, even if they happen to do this fleet no harm.
+INTENDED = ("refactoring", "small change")
 # To save time, only these shares of the most numerous versions are used.
-SHARES = {"refactoring": 0.5, "small change": 0.5, "no effect": 0.03}
+SHARES = {"small change": 0.75, "no effect": 0.03}
 
 log = functools.partial(print, file=sys.stderr)
 
@@ -244,7 +246,9 @@ def report(results):
     played = [result for result in results if "default" in result]
     harmful, between, harmless = ([result for result in played if result["class"] == name]
                                   for name in ("harmful", "between", "harmless"))
-    normal = [result for result in harmless if result["condition"] == "normal"]
+    intended = [result for result in harmless if result["category"] in INTENDED]
+    mistakes = [result for result in harmless if result["category"] not in INTENDED]
+    normal = [result for result in intended if result["condition"] == "normal"]
     caught = having(harmful, "stopped", "held")
     log_table("Versions that compile", results, lambda r: r["class"])
     log_table("By category", played, lambda r: f"{r['class']}: {r['category']}")
@@ -254,9 +258,12 @@ def report(results):
     log_versions("Harmless versions that failed", having(harmless, "stopped", "rolled back"))
     log_versions("Harmless versions that were held", having(harmless, "held"))
     return {"harmful": len(harmful), "harmful.caught": percent(caught, harmful),
-            "harmless": len(harmless),
-            "harmless.failed": percent(having(harmless, "stopped", "rolled back"), harmless),
+            "harmless": len(intended),
+            "harmless.failed": percent(having(intended, "stopped", "rolled back"), intended),
             "harmless.promoted": percent(having(normal, "promoted"), normal),
+            "benign_mistakes": len(mistakes),
+            "benign_mistakes.failed": percent(having(mistakes, "stopped", "rolled back"), mistakes),
+            "benign_mistakes.promoted": percent(having(mistakes, "promoted"), mistakes),
             "between": len(between), "between.promoted": percent(having(between, "promoted"), between),
             **rollback_figures(played, "default"), **rollback_figures(played, "approved")}
 

@@ -28,6 +28,7 @@ struct change {
 	const char *data; /* Merged into the data. */
 	const char *summary;
 	uint64_t fuel;
+	bool held; /* It is inconclusive instead of failed. */
 };
 
 static const char *
@@ -126,7 +127,7 @@ check(const struct setup *setup, const struct change *changes, size_t n)
 	for (const struct change *c = changes; c < changes + n; c++) {
 		result = run(&w, setup, c);
 		if (strcmp(result.scenario, c->scenario) == 0 &&
-		    result.verdict != ROW_VERDICT_INCONCLUSIVE &&
+		    (result.verdict == ROW_VERDICT_INCONCLUSIVE) == c->held &&
 		    (c->summary == NULL || strcmp(c->summary, result.summary) == 0))
 			continue;
 		print_error("%s%s: expected \"%s\", got \"%s\" %s\n", or_empty(c->to),
@@ -158,6 +159,7 @@ guard_settings_fail_only_if_they_prevent_scaling(void **state)
 	    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
 	    { PEAK, .data = TARGETS("\"down_tolerance\": 100") },
 	    { PEAK, .data = TARGETS("\"scale_down_stabilization_s\": 3000") },
+	    { "reaction time", .data = TARGETS("\"up_votes\": 10"), .held = true },
 	    { "", .data = TARGETS("\"max\": 30, \"min\": 3") },
 	    { "", .data = TARGETS("\"scale_down_stabilization_s\": 600, \"down_percent\": 10") },
 	    { "", .data = TARGETS("\"scale_up_stabilization_s\": 30, \"window_s\": 120") });
@@ -258,6 +260,8 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		    { "partition", .data = CIRCUITS("\"quorum_percent\": 100") },
 		    { "slow dependency", .data = CIRCUITS("\"slow_ms\": 50000") },
 		    { "major failure", .data = CIRCUITS("\"window_s\": 300") },
+		    { "recovery", .data = CIRCUITS("\"probe_ms\": 1000, "
+			"\"strategy\": \"threshold\"") },
 		    { "recovery", .data = CIRCUITS("\"open_ms\": 50000") },
 		    { "recovery", .data = CIRCUITS("\"ramp_s\": 50") },
 		    { "", "rate\": 0.1", .to = "rate\": 0.12" },
@@ -265,6 +269,19 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		    { "", .data = CIRCUITS("\"open_ms\": 10000, \"min_volume\": 200") });
 	setup.data = "{\"thresholds\": {\"circuit_error_rate\": 0.28}}";
 	CHECK(&setup, { "", .data = "{\"thresholds\": {\"circuit_error_rate\": 0.33}}" });
+}
+
+static void
+weaker_protection_of_a_dependency_needs_a_review(void **state)
+{
+	const struct setup setup = { ROW_CIRCUIT, "p",
+		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout_ms\": 2000}" };
+
+	UNUSED(state);
+	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
+	    { "probes", .data = CIRCUITS("\"permits\": 100"), .held = true },
+	    { "hanging calls", "2000", "20000", .held = true },
+	    { "hanging calls", "settings", "unused", .held = true }, { "", "2000", .to = "6000" });
 }
 
 static void
@@ -331,6 +348,7 @@ main(void)
 		cmocka_unit_test(latency_and_gauges_respond_to_the_load),
 		cmocka_unit_test(constants_and_close_thresholds_pass),
 		cmocka_unit_test(circuits_must_open_stay_closed_and_recover),
+		cmocka_unit_test(weaker_protection_of_a_dependency_needs_a_review),
 		cmocka_unit_test(circuit_starts_from_its_live_rate),
 		cmocka_unit_test(running_out_of_fuel_is_inconclusive),
 		cmocka_unit_test(findings_are_bounded_and_keep_the_most_severe),
