@@ -468,6 +468,7 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .failure = failure_value(&d->object),
 	    .size = row_size_value(d->size),
 	    .takeover = d->takeover != 0 ? value_int((int64_t)d->takeover) : VALUE_UNDEF,
+	    .query_error = d->has_query_error ? value_bool(true) : VALUE_UNDEF,
 	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
 	    .override_time = d->object.override != NULL ?
 		value_int(d->object.override->time) : VALUE_UNDEF,
@@ -561,6 +562,7 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 
 /* Builds the row. A decision is recorded if the count, the limiting guard, the
  * override or the version changed, or if the target became stuck or anomalous.
+ * So is the start or end of a query error, which the reason names.
  * Otherwise the row is quiet and only updates state, or is omitted. */
 static struct value
 build_row(struct target_ctx *d, const struct scale_decision *decision,
@@ -579,6 +581,7 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    strcmp(previous->cause, decision->cause) == 0 &&
 	    decision->stuck == d->before.stuck &&
+	    d->has_query_error == d->before.query_error &&
 	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;

@@ -643,6 +643,10 @@ missing_query_result_is_absent_not_zero(void **state)
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
 	assert_int_equal(w.result.evidence.failed_queries, 1);
+	/* An error that follows the first decision updates the reason. */
+	w.tick.queried = queried(&w, "\"refused\"");
+	fixture_target(&w);
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "refused"));
 	/* Scale-in is blocked even if the policy ignores the metric. */
 	fixture_fini(&w);
 	fixture_init(&w, SCALING "desired_replicas := 2", AT_ONCE, ASKING("6"));
