@@ -385,7 +385,7 @@ struct scale_decision {
  * are allocated in `arena`. */
 void scale_decide(struct arena *arena, const struct scale_input *input,
     struct scale_memory *memory, struct scale_decision *ret);
-/* Returns the count after only those guards whose effect does not pass with time. */
+/* Returns the count after the permanent guards, ignoring delays and rate limits. */
 uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
     const struct scale_memory *memory);
 

@@ -211,7 +211,7 @@ apply_overrides(const struct staging *s, const struct staging_request *r,
 	return OK;
 }
 
-/* A bundle of empty settings stands for the built-in policy. */
+/* The built-in policy is represented by a bundle with empty settings. */
 static enum err
 plan_baseline(struct state_view *view, struct arena *arena, struct staging_plan *plan,
     struct diag *diag)

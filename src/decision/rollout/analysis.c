@@ -183,7 +183,7 @@ add_evidence(struct object_evidence *step, const struct comparison_status *statu
 	bool applied = status->in_effect && status->has_traffic && !is_shrinking(result);
 
 	step->seconds += seconds;
-	step->traffic_s += status->has_traffic ? seconds : 0;
+	step->has_traffic |= status->has_traffic;
 	for (size_t i = 0; i < EFFECT_KINDS; i++) {
 		if ((status->changes_now & changes[i]) == 0)
 			continue;
@@ -200,7 +200,7 @@ needs_stress_test(const struct rollout_analysis *a, const struct tracked_object 
 	if (a->row.step != (a->row.rules.shadow_s != 0 ? ROW_STEP_SHADOW : ROW_STEP_CANARY))
 		return false;
 	return tracked->stress <
-	    (tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE);
+	    (tracked->object.step.has_traffic ? STRESS_RUN : STRESS_RUN_IDLE);
 }
 
 static void
@@ -218,7 +218,7 @@ run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, stru
 	stress_test(&subject, arena, &result);
 	a->tick_stressed++;
 	a->tick_fuel += result.fuel;
-	tracked->stress = tracked->object.step.traffic_s != 0 ? STRESS_RUN : STRESS_RUN_IDLE;
+	tracked->stress = tracked->object.step.has_traffic ? STRESS_RUN : STRESS_RUN_IDLE;
 	tracked->object.stress_differs = result.differs;
 	if (result.verdict != ROW_VERDICT_PASSED)
 		a->stress = value_copy(a->arena, stress_findings_add(arena, a->stress, &result));

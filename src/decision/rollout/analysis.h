@@ -22,8 +22,8 @@ struct rollout_subject {
 };
 
 struct rollout_judgment {
-	/* Passed ends the step or the watch, and failed ends the rollout. Inconclusive asks for
-	 * a person, while the analysis goes on. */
+	/* Passed ends the step or the watch, and failed ends the rollout. Inconclusive requires
+	 * approval, and the analysis continues. */
 	enum row_verdict verdict;
 	const char *reason; /* One line if failed or inconclusive, and otherwise NULL. */
 	struct value comparison; /* For row_rollout.comparison. */

@@ -15,7 +15,7 @@ static const char *const change_texts[EFFECT_KINDS] = {
 static bool
 has_traffic(const struct rollout_object *object)
 {
-	return object->step.traffic_s != 0;
+	return object->step.has_traffic;
 }
 
 /* Close thresholds make versions differ for a moment, which no canary could measure. */

@@ -8,7 +8,8 @@
 enum effect_kind { EFFECT_FEWER, EFFECT_MORE, EFFECT_CIRCUIT, EFFECT_KINDS };
 
 struct object_evidence { /* Of one object in one step. */
-	uint64_t seconds, traffic_s;
+	uint64_t seconds;
+	bool has_traffic;
 	uint64_t differed_s[EFFECT_KINDS];
 	uint64_t applied_s[EFFECT_KINDS]; /* In effect, while the object had traffic. */
 	double magnitude; /* The relative difference, summed over the seconds. */

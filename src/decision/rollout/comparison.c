@@ -14,7 +14,7 @@ enum {
 	HOLD_FRACTION = 4, /* An interval also suffices if it is this part of the step. */
 	INCIDENT_HOLD_S = 180,
 	INCIDENT_LATENCY_FACTOR = 2,
-	HALVED_REPLICAS_MIN = 3, /* `halved_percent` applies to a loss of at least so many. */
+	HALVED_REPLICAS_MIN = 3, /* Smallest loss to which `halved_percent` applies. */
 };
 #define MAGNITUDE_MIN 0.01 /* Of a difference that is not numeric. */
 

@@ -10,7 +10,7 @@
 enum {
 	HEALTHY_PERCENT = 2,
 	FAILING_PERCENT = 40,
-	EXTRA_REPLICAS = 2, /* So many more are never too many. */
+	EXTRA_REPLICAS = 2, /* An increase up to this size is within the limits. */
 	DRASTIC_FACTOR = 10,
 	NOMINAL_TIMEOUT_MS = 1000, /* Stands for no timeout if the latency is unknown. */
 };

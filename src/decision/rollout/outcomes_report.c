@@ -93,7 +93,7 @@ figure_text(struct arena *arena, const struct period *period, enum figure f)
 	return arena_printf(arena, "%g ms", value < 100 ? round(value) : round(value / 10) * 10);
 }
 
-/* Describes the figures whose bits are set in `mask`. The p99 stands for both latencies. */
+/* Describes the figures whose bits are set in `mask`. If p99 is set, p50 is omitted. */
 static const char *
 changes_text(struct arena *arena, const struct period *before, const struct period *during,
     unsigned mask)

@@ -322,7 +322,7 @@ test_recovery(struct model *m)
 		    s->series.breaker.state == ROW_CLOSED ? "" : "more than ", candidate_s);
 }
 
-/* Trade-offs, which a person must judge */
+/* Trade-offs that require approval */
 
 /* Returns the share of the calls that succeed while the dependency is in congestion
  * collapse: the more calls it gets beyond its capacity, the fewer it completes. */

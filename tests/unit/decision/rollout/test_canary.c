@@ -20,7 +20,7 @@ create_objects(void **state)
 	for (int i = 0; i < N_OBJECTS; i++) {
 		all[i] = (struct rollout_object){ .kind = ROW_TARGET, .enforced = true,
 			.key = str_from_c(arena_printf(region_arena, "%02d", i)),
-			.step = { .seconds = STEP_S, .traffic_s = STEP_S } };
+			.step = { .seconds = STEP_S, .has_traffic = true } };
 		avec_push(region_arena, &objects, &all[i]);
 	}
 	return 0;
@@ -61,7 +61,7 @@ most_affected_busy_objects_of_each_kind_are_chosen(void **state)
 	assert_string_equal(choose(), " 00");
 	for (int i = 10; i < 20; i++)
 		affect(i, EFFECT_FEWER, i);
-	all[19].step.traffic_s = 0;
+	all[19].step.has_traffic = false;
 	all[18].enforced = false;
 	assert_string_equal(choose(), " 17 16 15");
 	affect(5, EFFECT_CIRCUIT, 1);
@@ -85,7 +85,7 @@ static void
 affected_object_needs_traffic(void **state)
 {
 	UNUSED(state);
-	all[7].step.traffic_s = 0;
+	all[7].step.has_traffic = false;
 	assert_null(canary_missing_traffic(&objects, false, region_arena));
 	all[7].stress_differs = true;
 	assert_non_null(strstr(canary_missing_traffic(&objects, false, region_arena), "to 07"));
