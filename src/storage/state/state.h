@@ -51,6 +51,7 @@ enum {
 	STATE_ENTRY_KUBERNETES = 22, /* owners, and the Kubernetes fields of specs */
 	STATE_ENTRY_CALL_POLICY = 23, /* breaker strategies, timeouts and retries */
 	STATE_ENTRY_ROLLOUT_VERDICTS = 24, /* also staging settings and document versions */
+	STATE_ENTRY_NOTIFICATIONS = 25, /* also the histogram of a target */
 	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */
