@@ -73,6 +73,7 @@ struct controller {
 	struct source_poller *poller;
 	struct backtester *backtester;
 	struct evaluator *evaluator;
+	struct health *health;
 	struct handlers *handlers;
 	struct dashboard *dashboard;
 	struct decision_logger *decision_logger; /* NULL if the decision log is disabled */
@@ -254,6 +255,7 @@ on_leadership_transferred(void *data)
 
 	c->rt.stopping = true;
 	peer_health_stop(c->peer_health);
+	health_stop(c->health);
 	evaluator_stop(c->evaluator);
 	source_poller_stop(c->poller);
 	backtester_stop(c->backtester);
@@ -384,11 +386,14 @@ start_operator_services(struct controller *c, struct diag *diag)
 	enum err e;
 
 	c->rt.oidc = oidc_start(rt);
+	c->health = health_start(&(struct health_sources){ .rt = rt, .replica = c->replica,
+	    .prometheus = c->prometheus, .registry = c->registry, .leases = c->leases,
+	    .status_cache = evaluator_status_cache(c->evaluator) }, c->rpc);
 	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
 	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles,
 	    evaluator_status_cache(c->evaluator));
 	c->dashboard = dashboard_new(rt, c->replica, c->rpc,
-	    evaluator_status_cache(c->evaluator), c->registry);
+	    evaluator_status_cache(c->evaluator), c->registry, c->health);
 	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment,
 	    c->opa_api, &c->api, diag);
 	if (e != OK)

@@ -48,7 +48,6 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/config/prometheus_servers.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
-	src/controller/dashboard/alerts.c \
 	src/controller/dashboard/annotations.c \
 	src/controller/dashboard/assets.c \
 	src/controller/dashboard/dashboard.c \
@@ -69,6 +68,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/evaluator.h \
 	src/controller/evaluator/internal.h \
 	src/controller/evaluator/loop.c \
+	src/controller/evaluator/tick_facts.c \
+	src/controller/evaluator/tick_facts.h \
 	src/controller/evaluator/tick_metrics.c \
 	src/controller/evaluator/tick_metrics.h \
 	src/controller/evaluator/propose.c \
@@ -100,6 +101,13 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/status.c \
 	src/controller/handlers/targets.c \
 	src/controller/handlers/watch.c \
+	src/controller/health/agents.c \
+	src/controller/health/health.c \
+	src/controller/health/health.h \
+	src/controller/health/internal.h \
+	src/controller/health/members.c \
+	src/controller/health/objects.c \
+	src/controller/health/regions.c \
 	src/controller/replica/admission.c \
 	src/controller/replica/admission.h \
 	src/controller/replica/audit_export.c \

@@ -51,7 +51,7 @@ FOLDER_ORDER = {
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
-                  "evaluator handlers dashboard server .",
+                  "evaluator health handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
     "cli": "core manual client rego backtest report rollout admin kubernetes integrate tui .",

@@ -199,7 +199,7 @@ set -ex
 regentd --dev --admin-socket "$REGENT_SOCKET" --http-address 127.0.0.1:7413 \\
     --agent-address 127.0.0.1:7410 &
 trap 'kill $(jobs -p) || :; wait' EXIT
-until regent status; do sleep 0.1; done
+until regent cluster status; do sleep 0.1; done
 """
 
 

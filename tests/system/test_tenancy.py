@@ -43,6 +43,7 @@ READS = {
     **dict.fromkeys((
         "read", "status", "cluster status", "member status", "region list", "target show",
         "target find", "circuit show", "rollout list", "board now", "board alone",
+        "health", "health alone",
         "board agents", "board bundles", "history signals"), [{}]),
     **dict.fromkeys((
         "target list", "circuit list", "agent list", "role list", "key list", "data list",

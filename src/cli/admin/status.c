@@ -1,10 +1,10 @@
-/* regent status: prints a cluster health summary with alerts, overrides and
- * active bundles.
+/* regent status: prints the cluster's health, its problems, overrides and active bundles.
  *
- * Alerts come from the leader's dashboard overview. Overrides come from the
- * contacted member's state, so that they appear as soon as they are committed. */
+ * The problems come from the leader's health model, and the rest from the contacted
+ * member's state. */
 #include <inttypes.h>
 
+#include "api/problem.h"
 #include "cli/admin/explain.h"
 #include "cli/admin/resource.h"
 #include "cli/core/cluster_summary.h"
@@ -19,93 +19,50 @@ struct status_options {
 	FIELD(version, STR, REQUIRED, "its program version") \
 	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
 	FIELD(active, ANY, REQUIRED, "active bundles") \
-	FIELD(pulls_failed, ANY, OPTIONAL, "bundle and data sources that fail") \
 	FIELD##_AS(overrides, "held", ANY, REQUIRED, "objects with an override") \
 	FIELD##_AS(overrides_truncated, "held_more", BOOL, OPTIONAL, \
 	    "the list of overrides is truncated")
 WIRE_STRUCT(member_status, MEMBER_STATUS)
-#define OVERVIEW(FIELD) \
-	FIELD##_AS(alerts, "needs", ANY, REQUIRED, "alerts, most severe first") \
-	FIELD(more, U64, OPTIONAL, "alerts that are not listed") \
-	FIELD##_AS(healthy_since, "well_since", I64, OPTIONAL, \
-	    "Unix seconds; absent before the first tick") \
-	FIELD##_AS(members_down, "away", U64, OPTIONAL, "members that are down") \
-	FIELD(agents, U64, REQUIRED, "registered agents") \
-	FIELD(reporting, U64, REQUIRED, "agents that report")
-WIRE_STRUCT(overview, OVERVIEW)
-#define ALERT(FIELD) \
-	FIELD##_AS(severity, "level", U64, REQUIRED, "0 = critical, 1 = warning") \
-	FIELD(since, I64, OPTIONAL, "Unix seconds") \
-	FIELD(title, ANY, REQUIRED, "summary") \
-	FIELD(text, ANY, REQUIRED, "details") \
-	FIELD(cmd, ANY, REQUIRED, "suggested command")
-WIRE_STRUCT(alert, ALERT)
+#define REPORT(FIELD) \
+	FIELD(health, STR, REQUIRED, "healthy, degraded, critical or unknown") \
+	FIELD(problems, LIST, REQUIRED, "most severe first") \
+	FIELD(more, U64, OPTIONAL, "problems that are not listed") \
+	FIELD##_AS(healthy_since, "well_since", I64, OPTIONAL, "Unix seconds")
+WIRE_STRUCT(report, REPORT)
 #define OVERRIDDEN(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
 	FIELD##_AS(override, "pin", ANY, OPTIONAL, "targets only")
 WIRE_STRUCT(overridden, OVERRIDDEN)
 
-enum { SEVERITY_OVERRIDE = 2 }; /* severity of an operator override */
-
 static void
-add_line(const char *prefix, struct value text, struct buf *out)
+add_detail(struct str text, struct buf *out)
 {
-	if (text.tag != VALUE_STRING || value_str(text).len == 0)
-		return;
-	buf_add_c(out, prefix);
-	show_text(text, out);
+	buf_add_c(out, "    ");
+	show_text(value_string(text), out);
 	buf_add_byte(out, '\n');
 }
 
-/* Appends the alerts and returns their number. */
-static uint64_t
-add_alerts(const struct overview *overview, struct buf *out)
+static void
+add_problems(const struct report *report, struct buf *out)
 {
-	uint64_t n = overview->more;
+	for (uint32_t i = 0; i < report->problems.len; i++) {
+		struct wire_problem problem;
 
-	for (uint32_t i = 0; i < overview->alerts.len; i++) {
-		struct alert alert;
-
-		alert_read(overview->alerts.items[i], &alert);
-		if (alert.severity == SEVERITY_OVERRIDE)
-			continue;
-		n++;
-		buf_add_c(out, alert.severity == 0 ? "! " : "? ");
-		show_text(alert.title, out);
-		if (alert.since != 0) {
-			buf_add_c(out, ", since ");
-			show_time(value_int(alert.since * NS_PER_S), out);
-		}
+		wire_problem_read(report->problems.items[i], &problem);
+		if (str_eq_c(problem.type, problem_types[PROBLEM_OVERRIDE].name))
+			continue; /* add_overrides() has more detail. */
+		buf_add_c(out, str_eq_c(problem.severity, "critical") ? "! " :
+		    str_eq_c(problem.severity, "warning") ? "? " : "= ");
+		show_text(value_string(problem.summary), out);
+		buf_add_c(out, ", since ");
+		show_time(value_int(problem.since), out);
 		buf_add_byte(out, '\n');
-		add_line("    ", alert.text, out);
-		add_line("    ", alert.cmd, out);
+		add_detail(problem.cause, out);
+		add_detail(problem.remedy, out);
+		add_detail(problem.command, out);
 	}
-	if (overview->more != 0)
-		buf_printf(out, "and %" PRIu64 " more; see regent top\n",
-		    overview->more);
-	if (n == 0 && overview->members_down != 0) { /* down too briefly to raise an alert */
-		n++;
-		buf_add_c(out,
-		    "? A controller is unreachable\n    regent cluster status\n");
-	}
-	if (overview->reporting < overview->agents) {
-		n++;
-		buf_printf(out, "? %" PRIu64 " of %" PRIu64 " agents are not "
-		    "reporting\n    regent agent list\n",
-		    overview->agents - overview->reporting, overview->agents);
-	}
-	return n;
-}
-
-static uint64_t
-add_source_errors(struct value failed, struct buf *out)
-{
-	for (uint32_t i = 0; value_defined(failed) && i < failed.len; i++) {
-		buf_add_c(out, "? Cannot fetch source: ");
-		show_text(failed.items[i], out);
-		buf_add_c(out, "\n    regent bundle source list; regent data list\n");
-	}
-	return value_defined(failed) ? failed.len : 0;
+	if (report->more != 0)
+		buf_printf(out, "and %" PRIu64 " more; see regent top\n", report->more);
 }
 
 static void
@@ -154,70 +111,74 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
-/* Appends the overall status. A new leader has not evaluated anything yet, so
- * it reports unknown instead of healthy. */
 static void
-add_overall_status(const struct overview *overview, uint64_t n, bool has_bundle,
-    struct buf *out)
+print_text(const struct member_status *status, const struct report *report,
+    struct value response)
 {
-	if (n != 0) {
-		buf_add_c(out, "Degraded: ");
-	} else if (overview->healthy_since != 0) {
-		buf_add_c(out, "Healthy since ");
-		show_time(value_int(overview->healthy_since * NS_PER_S), out);
-		buf_add_c(out, ": ");
+	struct buf out = { 0 };
+
+	if (str_eq_c(report->health, "healthy")) {
+		buf_add_c(&out, "Healthy since ");
+		show_time(value_int(report->healthy_since * NS_PER_S), &out);
 	} else {
-		buf_add_c(out,
-		    has_bundle ? "Unknown (no evaluation yet): " : "Healthy: ");
+		buf_add_c(&out, str_eq_c(report->health, "critical") ? "Critical" :
+		    str_eq_c(report->health, "degraded") ? "Degraded" :
+		    "Unknown (no evaluation yet)");
 	}
+	buf_add_c(&out, ": ");
+	cluster_summary_write(response, &out);
+	buf_add_byte(&out, '\n');
+	add_problems(report, &out);
+	add_overrides(status, &out);
+	add_bundles_and_member(status, &out);
+	command_print(&out);
+	buf_fini(&out);
+}
+
+static struct value
+with_report(struct arena *arena, struct value status, const struct report *report)
+{
+	status = value_object_with(arena, status, value_string_c("health"),
+	    value_string(report->health));
+	status = value_object_with(arena, status, value_string_c("problems"), report->problems);
+	return value_object_with(arena, status, value_string_c("problems_omitted"),
+	    wire_u64(arena, report->more));
 }
 
 static enum exit_code
-fetch_overview(const struct call *call, bool has_leader, struct value *ret)
+fetch(const struct call *call, const char *command, struct value *ret)
 {
 	const struct status_options *options = call->options;
 
-	return client_call(&options->client, call->arena, has_leader ? "board now" :
-	    "board alone", value_object_from(NULL, 0), STR(""), ret);
+	return client_call(&options->client, call->arena, command, value_object_from(NULL, 0),
+	    STR(""), ret);
 }
 
 static enum exit_code
 run_status(const struct call *call)
 {
 	const struct status_options *options = call->options;
-	struct buf out = { 0 }, details = { 0 };
 	struct value result, response;
-	struct overview overview;
 	struct member_status status;
-	uint64_t n;
-	enum exit_code code = client_call(&options->client, call->arena,
-	    "status", value_object_from(NULL, 0), STR(""), &result);
+	struct report report;
+	enum exit_code code = fetch(call, "status", &result);
 
 	if (code != EXIT_OK)
 		return code;
 	member_status_read(result, &status);
-	code = status.leader == 0 ? EXIT_NOLEADER : EXIT_OK;
-	if (options->client.json) {
-		show_value(&options->client, result);
+	code = status.leader == 0 ? EXIT_NOLEADER : fetch(call, "health", &response);
+	if (code != EXIT_OK && fetch(call, "health alone", &response) != EXIT_OK)
 		return code;
+	report_read(response, &report);
+	if (options->client.json) {
+		show_value(&options->client, with_report(call->arena, result, &report));
+	} else {
+		print_text(&status, &report, response);
+		resource_warn_no_leader(&options->client, status.leader);
 	}
-	if ((status.leader == 0 ||
-		fetch_overview(call, true, &response) != EXIT_OK) &&
-	    fetch_overview(call, false, &response) != EXIT_OK)
+	if (code == EXIT_OK && (str_eq_c(report.health, "critical") ||
+	    str_eq_c(report.health, "degraded")))
 		return EXIT_FAILED;
-	overview_read(response, &overview);
-	n = add_alerts(&overview, &details) +
-	    add_source_errors(status.pulls_failed, &details);
-	add_overrides(&status, &details);
-	add_bundles_and_member(&status, &details);
-	add_overall_status(&overview, n, status.active.len != 0, &out);
-	cluster_summary_write(response, &out);
-	buf_add_byte(&out, '\n');
-	buf_add_str(&out, buf_str(&details));
-	command_print(&out);
-	buf_fini(&details);
-	buf_fini(&out);
-	resource_warn_no_leader(&options->client, status.leader);
 	return code;
 }
 

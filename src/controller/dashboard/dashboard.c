@@ -8,7 +8,7 @@ enum { DASHBOARD_REQUESTS_MAX = 64 }; /* in progress at a time */
 struct dashboard *
 dashboard_new(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct status_cache *status_cache,
-    const struct agent_registry *registry)
+    const struct agent_registry *registry, struct health *health)
 {
 	struct dashboard *dashboard = mem_alloc(sizeof(*dashboard));
 
@@ -16,6 +16,7 @@ dashboard_new(const struct runtime *rt, struct replica *replica,
 		.replica = replica,
 		.rpc = rpc,
 		.status_cache = status_cache,
+		.health = health,
 		.registry = registry };
 	dashboard->request_quota = (struct client_quota){
 		.resource = "dashboard request",

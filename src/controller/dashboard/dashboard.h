@@ -6,7 +6,7 @@
 #pragma once
 
 #include "controller/agents/registry.h"
-#include "controller/evaluator/status_cache.h"
+#include "controller/health/health.h"
 #include "controller/rpc/rpc.h"
 
 struct dashboard;
@@ -15,7 +15,7 @@ struct dashboard;
  * exits. */
 struct dashboard *dashboard_new(const struct runtime *rt,
     struct replica *replica, struct rpc *rpc, struct status_cache *status_cache,
-    const struct agent_registry *registry);
+    const struct agent_registry *registry, struct health *health);
 
 /* Ends all event streams. Call before the HTTP server is freed. */
 void dashboard_close(struct dashboard *dashboard);

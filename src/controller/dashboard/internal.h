@@ -20,6 +20,7 @@ struct dashboard {
 	struct rpc *rpc;
 	struct status_cache *status_cache;
 	const struct agent_registry *registry;
+	struct health *health;
 	struct response_cache *cache; /* NULL until the first request */
 	struct sse_hub *sse; /* NULL until the first event stream */
 	struct client_quota request_quota; /* API requests in progress */
@@ -53,7 +54,6 @@ struct response_ctx {
 	struct region_filter filter;
 	struct arena *arena; /* holds the response while it is cached */
 	int64_t now_s;
-	struct value overrides; /* rows of the overridden objects */
 	const struct history_steps *older; /* read from the history, or NULL */
 };
 
@@ -80,13 +80,6 @@ time_value(int64_t s)
 {
 	return s == 0 ? VALUE_UNDEF : value_int(s);
 }
-
-/* Returns up to DASHBOARD_ALERTS_MAX alerts, most severe first, and the number
- * of omitted ones in `*ret_omitted`. */
-struct value alerts_build(struct response_ctx *ctx, size_t *ret_omitted);
-
-/* Returns the number of other members that are unreachable now. */
-size_t count_unreachable_members(const struct cluster_status *status);
 
 /* Reads timeline annotations, newest first, from the audit rows numbered
  * `first` and later. Sets `*ret_next` to the number of the next audit row. */

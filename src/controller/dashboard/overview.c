@@ -5,50 +5,55 @@
 
 #include "controller/dashboard/internal.h"
 
+static struct value
+alert_value(const struct problem *problem, struct arena *arena)
+{
+	const struct problem_type_info *type = &problem_types[problem->type];
+
+	return value_copy(arena, wire_object(arena, (struct wire_field[]){
+	    { "type", value_string_c(type->name) },
+	    { "level", value_int(type->severity) },
+	    { "word", value_string_c(problem->label) },
+	    { "key", wire_text(problem->key) },
+	    /* The page links an alert with a region to that region's policies. */
+	    { "region", type->category == CATEGORY_ROLLOUT ? wire_text(problem->region) :
+		VALUE_UNDEF },
+	    { "since", time_value(problem->since_s) },
+	    { "until", time_value(problem->until_s) },
+	    { "title", value_string_c(problem->summary) },
+	    { "text", value_string_c(problem->cause) },
+	    { "remedy", value_string_c(problem->remedy) },
+	    { "cmd", value_string_c(problem->command) },
+	    { NULL, VALUE_UNDEF } }));
+}
+
 static enum err
 build_overview(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
+	const struct dashboard *dashboard = ctx->dashboard;
 	struct arena *arena = ctx->arena;
-	struct value alerts;
-	size_t omitted;
-	size_t known, reporting;
-	struct cluster_status status;
+	struct health_report report = health_report(dashboard->health, ctx->filter.access,
+	    DASHBOARD_ALERTS_MAX, arena);
+	struct value *alerts = arena_array(arena, report.n, sizeof(*alerts));
+	struct value annotations, summary;
 	uint64_t next;
-	struct value annotations;
 	enum err e = timeline_annotations_read(&ctx->filter, arena, 0, &annotations,
 	    &next, diag);
 
 	if (e != OK)
 		return e;
-	alerts = alerts_build(ctx, &omitted);
-	liveness_count(ctx->dashboard->registry, DASHBOARD_AGENT_TIMEOUT_MS,
-	    ctx->filter.access, &known, &reporting);
-	cluster_status(replica_cluster(ctx->dashboard->replica), &status);
-	*ret = wire_object(arena,
-	    (struct wire_field[]){ { "time", value_int(ctx->now_s) },
-		{ "members", value_int((int64_t)status.n_members) },
-		{ "away",
-		    value_int((int64_t)count_unreachable_members(&status)) },
-		{ "leader",
-		    wire_u64(arena,
-			cluster_leader(replica_cluster(ctx->dashboard
-							   ->replica))) },
-		{ "revision",
-		    wire_u64(arena,
-			replica_revision(ctx->dashboard->replica)) },
-		{ "agents", value_int((int64_t)known) },
-		{ "reporting", value_int((int64_t)reporting) },
-		{ "well_since",
-		    time_value(status_cache_healthy_since(
-			ctx->dashboard->status_cache)) },
-		{ "needs", alerts },
-		{ "more",
-		    omitted == 0 ? VALUE_UNDEF : value_int((int64_t)omitted) },
-		{ "marks", annotations },
-		{ "groups",
-		    status_cache_list_groups(ctx->dashboard->status_cache,
-			arena) },
-		{ NULL, VALUE_UNDEF } });
+	for (size_t i = 0; i < report.n; i++)
+		alerts[i] = alert_value(report.problems[i], arena);
+	*ret = wire_object(arena, (struct wire_field[]){
+	    { "time", value_int(ctx->now_s) },
+	    { "revision", wire_u64(arena, replica_revision(dashboard->replica)) },
+	    { "needs", value_array(alerts, report.n) },
+	    { "marks", annotations },
+	    { "groups", status_cache_list_groups(dashboard->status_cache, arena) },
+	    { NULL, VALUE_UNDEF } });
+	summary = health_summary(dashboard->health, &report, ctx->filter.access, arena);
+	for (uint32_t i = 0; i < summary.len; i++)
+		*ret = value_object_with(arena, *ret, summary.pairs[i].key, summary.pairs[i].val);
 	return OK;
 }
 

@@ -8,7 +8,6 @@
 enum {
 	CACHE_TTL_MS = 900,
 	CACHE_ENTRIES = 32,
-	OVERRIDES_MAX = 1000,
 };
 
 struct cache_entry { /* a cached response */
@@ -20,9 +19,6 @@ struct cache_entry { /* a cached response */
 
 struct response_cache {
 	struct cache_entry entries[CACHE_ENTRIES];
-	int64_t overrides_ns; /* when `overrides` was read */
-	struct arena *arena;
-	struct value overrides;
 };
 
 bool
@@ -64,7 +60,6 @@ response_cache_clear(struct dashboard *dashboard)
 		arena_free(cache->entries[i].arena);
 		mem_free(cache->entries[i].key);
 	}
-	arena_free(cache->arena);
 	mem_free(cache);
 	dashboard->cache = NULL;
 }
@@ -76,28 +71,6 @@ is_fresh(int64_t built_ns)
 	    clock_mono_ns() - built_ns < CACHE_TTL_MS * NS_PER_MS;
 }
 
-/* Reads the overrides from the state, because the status cache learns of them
- * only at the next tick. */
-static enum err
-refresh_overrides(struct dashboard *dashboard, struct state_view *view,
-    struct diag *diag)
-{
-	const struct state_list_query query = { .limit = OVERRIDES_MAX };
-	struct response_cache *cache = dashboard->cache;
-	enum err e;
-
-	if (is_fresh(cache->overrides_ns))
-		return OK;
-	arena_free(cache->arena);
-	cache->arena = arena_new();
-	cache->overrides = VALUE_UNDEF;
-	e = state_list(view, STATE_TABLE_OVERRIDE, &query, cache->arena,
-	    &cache->overrides, diag);
-	status_cache_set_overrides(dashboard->status_cache, cache->overrides);
-	cache->overrides_ns = e == OK ? clock_mono_ns() : 0;
-	return e;
-}
-
 static enum err
 rebuild(struct cache_entry *entry, struct response_ctx *ctx,
     response_build_fn *build, struct diag *diag)
@@ -107,16 +80,11 @@ rebuild(struct cache_entry *entry, struct response_ctx *ctx,
 	arena_free(entry->arena);
 	entry->arena = ctx->arena = arena_new();
 	entry->built_ns = 0;
-	e = refresh_overrides(ctx->dashboard, ctx->filter.view, diag);
-	ctx->overrides = ctx->dashboard->cache->overrides;
-	if (!cluster_is_leader(replica_cluster(ctx->dashboard->replica)))
-		status_cache_clear(
-		    ctx->dashboard
-			->status_cache); /* the data is from an earlier term */
+	/* The scan labels the objects in the status cache. */
+	IGNORE_RESULT(health_problems(ctx->dashboard->health).n);
 	status_cache_set_visibility(ctx->dashboard->status_cache,
 	    region_filter_allows, &ctx->filter);
-	if (e == OK)
-		e = build(ctx, &entry->value, diag);
+	e = build(ctx, &entry->value, diag);
 	if (e == OK)
 		entry->built_ns = clock_mono_ns();
 	return e;

@@ -233,7 +233,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		{ "circuit", value_bool(is_circuit) },
 		{ "needs",
 		    value_string_c(
-			status_alert_name(status_object_alert(object))) },
+			object->alert) },
 		{ "desired",
 		    is_circuit || step->size_unknown ? VALUE_UNDEF :
 			value_int(step->desired) },

@@ -37,8 +37,7 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		tick_metrics_target(evaluator->gauges, outcome->key, job->number,
 		    result, &outcome->observed);
 		status_cache_update_target(evaluator->status_cache,
-		    outcome->key, tick_s, result, &outcome->observed,
-		    actuation_status_has_problem(evaluator->registry, outcome->key));
+		    outcome->key, tick_s, result, &outcome->observed);
 	}
 }
 

@@ -1,4 +1,4 @@
-/* In-memory cache of tick results: alert state, step history and per-minute
+/* In-memory cache of tick results: latest facts, step history and per-minute
  * metric series in ring buffers, with search and cursor pagination. */
 #include "controller/evaluator/status_cache.h"
 
@@ -19,46 +19,8 @@ struct status_cache {
 	struct map names; /* interned metric names */
 	VEC(struct status_object *) sorted; /* by key */
 	bool unsorted; /* `sorted` must be rebuilt */
-	int64_t first_s; /* time of the first tick */
+	int64_t last_tick_s[2]; /* by kind; 0 before the first */
 };
-
-static const struct {
-	unsigned severity;
-	const char *name;
-} alerts[] = {
-	[STATUS_HEALTHY] = { 2, "" },
-	[STATUS_OVERRIDDEN] = { 2, "override" },
-	[STATUS_ANOMALY] = { 1, "anomaly" },
-	[STATUS_NO_HELP] = { 1, "no help" },
-	[STATUS_BUDGET_UNMET] = { 1, "over budget" },
-	[STATUS_BAD_SETTINGS] = { 1, "bad settings" },
-	[STATUS_NO_RESULT] = { 1, "no result" },
-	[STATUS_MISSING_METRICS] = { 1, "no metrics" },
-	[STATUS_LOW_COVERAGE] = { 1, "no metrics" },
-	[STATUS_WORKLOAD] = { 1, "workload" },
-	[STATUS_STUCK] = { 0, "stuck" },
-	[STATUS_OPEN] = { 0, "open" },
-};
-
-const char *
-status_alert_name(enum status_alert alert)
-{
-	return alerts[alert].name;
-}
-
-unsigned
-status_alert_severity(enum status_alert alert)
-{
-	return alerts[alert].severity;
-}
-
-enum status_alert
-status_object_alert(const struct status_object *object)
-{
-	return object->alert == STATUS_HEALTHY && object->overridden ?
-	    STATUS_OVERRIDDEN :
-	    object->alert;
-}
 
 /* Objects */
 
@@ -96,6 +58,7 @@ get_object(struct status_cache *cache, enum row_object kind, struct str key)
 	object = mem_zalloc(sizeof(*object));
 	object->key = mem_memdup0(key.p, key.len);
 	object->kind = kind;
+	object->alert = "";
 	object->group = get_group(cache, key);
 	*(kind == ROW_CIRCUIT ? &object->group->circuits :
 				&object->group->targets) += 1;
@@ -106,30 +69,11 @@ get_object(struct status_cache *cache, enum row_object kind, struct str key)
 }
 
 static void
-set_alert(struct status_cache *cache, struct status_object *object,
-    enum status_alert alert, int64_t tick_s)
-{
-	struct status_group *group = object->group;
-	uint32_t before = group->n_critical;
-
-	if (cache->first_s == 0)
-		cache->first_s = tick_s;
-	if (alert == object->alert)
-		return;
-	group->n_critical += (alerts[alert].severity == 0);
-	group->n_critical -= (alerts[object->alert].severity == 0);
-	if (before != 0 && group->n_critical == 0)
-		group->healthy_since_s = tick_s;
-	object->since_s = object->tick_s == 0 ? 0 : tick_s;
-	object->alert = alert;
-}
-
-static void
 object_drop(struct status_cache *cache, struct status_object *object)
 {
 	struct status_group *group = object->group;
 
-	set_alert(cache, object, STATUS_HEALTHY, object->tick_s);
+	tick_facts_fini(&object->facts);
 	*(object->kind == ROW_CIRCUIT ? &group->circuits :
 					&group->targets) -= 1;
 	if (group->targets + group->circuits == 0) {
@@ -152,9 +96,7 @@ status_cache_sweep(struct status_cache *cache, enum row_object kind, int64_t tic
 {
 	struct map_entry *entry;
 
-	/* A tick without any object also starts the healthy period. */
-	if (kind == ROW_TARGET && cache->first_s == 0)
-		cache->first_s = tick_s;
+	cache->last_tick_s[kind] = MAX(tick_s, (int64_t)0);
 	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
 		struct status_object *object = entry->data;
 
@@ -168,7 +110,6 @@ status_cache_clear(struct status_cache *cache)
 {
 	status_cache_sweep(cache, ROW_TARGET, -1);
 	status_cache_sweep(cache, ROW_CIRCUIT, -1);
-	cache->first_s = 0;
 }
 
 void
@@ -338,59 +279,7 @@ step_add(struct status_object *object, const struct status_step *now)
 	vec_push(&object->steps, *now);
 }
 
-/* Returns the limiting guard's reason: the parenthesized part of a trace line
- * such as "freshness 4 (no agent reports)". */
-static struct str
-guard_reason(const struct pipeline_result *result)
-{
-	struct str guard = str_from_c(result->guard);
-
-	for (size_t i = result->n_trace; i-- > 0;) {
-		struct str line = str_from_c(result->trace[i]);
-		ptrdiff_t begin = str_find(line, STR("("), 0);
-
-		if (begin > 0 && str_starts_with(line, guard) &&
-		    str_ends_with(line, STR(")")))
-			return str_from(line.p + begin + 1,
-			    line.len - (size_t)begin - 2);
-	}
-	return STR("");
-}
-
-/* Returns true if too few agents report. Cold windows and an idle target do not
- * count. */
-static bool
-has_low_coverage(const struct pipeline_result *result)
-{
-	return strcmp(result->guard, "freshness") == 0 &&
-	    result->evidence.warm &&
-	    str_find(guard_reason(result), STR("samples"), 0) < 0;
-}
-
-static enum status_alert
-target_alert(const struct pipeline_result *result, bool has_problem)
-{
-	if (result->stuck)
-		return STATUS_STUCK;
-	if (has_problem)
-		return STATUS_WORKLOAD;
-	/* A missing metric is the likely cause of an undefined result. */
-	if (result->evidence.warm && result->evidence.missing_metrics != NULL &&
-	    (result->failure == PIPELINE_OK || result->failure == PIPELINE_UNDEFINED))
-		return STATUS_MISSING_METRICS;
-	if (result->failure != PIPELINE_OK ||
-	    result->evidence.failed_queries != 0)
-		return STATUS_NO_RESULT;
-	if (result->guard != NULL && has_low_coverage(result))
-		return STATUS_LOW_COVERAGE;
-	if (result->guard != NULL && strcmp(result->guard, "no_help") == 0)
-		return STATUS_NO_HELP;
-	if (result->budget_unmet)
-		return STATUS_BUDGET_UNMET;
-	return result->anomaly != NULL ? STATUS_ANOMALY : STATUS_HEALTHY;
-}
-
-/* Records whether the policy had its input. A more severe alert would hide that. */
+/* Records whether the policy had its input. */
 static void
 set_signals(struct status_object *object, const struct pipeline_result *result)
 {
@@ -435,26 +324,12 @@ add_override_step(struct status_object *object, int64_t tick_s,
 void
 status_cache_update_target(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed, bool has_problem)
+    const struct pipeline_observed *observed)
 {
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
 	struct row_input input;
-	struct str detail;
 
-	set_alert(cache, object, target_alert(result, has_problem), tick_s);
-	if (object->alert == STATUS_LOW_COVERAGE)
-		detail = guard_reason(result);
-	else if (object->alert == STATUS_NO_HELP)
-		detail = guard_reason(result);
-	else if (object->alert == STATUS_MISSING_METRICS)
-		detail = str_from_c(result->evidence.missing_metrics);
-	else if (object->alert == STATUS_ANOMALY)
-		detail = str_from_c(result->anomaly);
-	else
-		detail = str_from_c(result->text == NULL ? "" : result->text);
-	IGNORE_RESULT(snprintf(object->detail, sizeof(object->detail), STR_FMT,
-	    STR_ARG(detail)));
-	utf8_sanitize(object->detail);
+	tick_facts_set_target(&object->facts, result);
 	set_signals(object, result);
 	add_override_step(object, tick_s, result);
 	step_add(object,
@@ -484,13 +359,8 @@ status_cache_update_circuit(struct status_cache *cache, struct str key,
 {
 	struct status_object *object = get_object(cache, ROW_CIRCUIT, key);
 	enum row_state state = breaker_effective(result->mode, result->state);
-	bool overridden = result->mode == BREAKER_FORCED_OPEN ||
-	    result->mode == BREAKER_FORCED_CLOSED;
 
-	set_alert(cache, object,
-	    state != ROW_CLOSED && !overridden ? STATUS_OPEN :
-	    result->settings_error != NULL ? STATUS_BAD_SETTINGS : STATUS_HEALTHY,
-	    tick_s);
+	tick_facts_set_circuit(&object->facts, result);
 	step_add(object,
 	    &(struct status_step){
 		.tick_s = tick_s, .guard = "", .state = state });
@@ -513,24 +383,6 @@ status_cache_update_circuit(struct status_cache *cache, struct str key,
 /* Queries */
 
 void
-status_cache_set_overrides(struct status_cache *cache, struct value rows)
-{
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;)
-		((struct status_object *)entry->data)->overridden = false;
-	for (uint32_t i = 0; rows.tag == VALUE_ARRAY && i < rows.len; i++) {
-		struct status_object *object;
-		struct row_object_ref ref;
-
-		row_object_ref_read(rows.items[i], &ref);
-		object = map_get(&cache->objects, ref.key);
-		if (object != NULL)
-			object->overridden = true;
-	}
-}
-
-void
 status_cache_set_visibility(struct status_cache *cache,
     bool (*is_visible)(void *ctx, struct str group), void *ctx)
 {
@@ -544,20 +396,9 @@ status_cache_set_visibility(struct status_cache *cache,
 }
 
 int64_t
-status_cache_healthy_since(const struct status_cache *cache)
+status_cache_last_tick(const struct status_cache *cache, enum row_object kind)
 {
-	int64_t since_s = cache->first_s;
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
-		const struct status_group *group = entry->data;
-
-		if (group->visible && group->n_critical != 0)
-			return 0;
-		if (group->visible)
-			since_s = MAX(since_s, group->healthy_since_s);
-	}
-	return since_s;
+	return cache->last_tick_s[kind];
 }
 
 struct status_object *
@@ -566,36 +407,12 @@ status_cache_find(const struct status_cache *cache, struct str key)
 	return map_get(&cache->objects, key);
 }
 
-static int
-by_severity(const void *a, const void *b)
+struct status_object *
+status_cache_next(const struct status_cache *cache, size_t *cursor)
 {
-	const struct status_object *x = *(const struct status_object *const *)a;
-	const struct status_object *y = *(const struct status_object *const *)b;
+	const struct map_entry *entry = map_next(&cache->objects, cursor);
 
-	if (x->alert != y->alert)
-		return x->alert > y->alert ? -1 : 1;
-	if (x->since_s != y->since_s)
-		return x->since_s < y->since_s ? -1 : 1;
-	return strcmp(x->key, y->key);
-}
-
-size_t
-status_cache_list_alerts(const struct status_cache *cache, struct arena *arena,
-    const struct status_object ***ret)
-{
-	VEC(const struct status_object *) list = { 0 };
-	struct map_entry *entry;
-
-	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
-		const struct status_object *object = entry->data;
-
-		if (object->alert != STATUS_HEALTHY && object->group->visible)
-			avec_push(arena, &list, object);
-	}
-	if (list.n > 1)
-		qsort(list.items, list.n, sizeof(*list.items), by_severity);
-	*ret = list.items;
-	return list.n;
+	return entry == NULL ? NULL : entry->data;
 }
 
 struct value
@@ -610,8 +427,7 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
 		const struct status_object *object = entry->data;
 
-		object->group->alerts += status_object_alert(object) !=
-		    STATUS_HEALTHY;
+		object->group->alerts += object->alert[0] != '\0';
 	}
 	for (size_t i = 0; (entry = map_next(&cache->groups, &i)) != NULL;) {
 		const struct status_group *group = entry->data;
@@ -672,7 +488,7 @@ matches(const struct status_object *object, const struct status_query *query,
 		return true;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
 	    row_enum_name(ROW_ENUM_object, (int)object->kind),
-	    status_alert_name(status_object_alert(object))));
+	    object->alert));
 	for (char *c = text; *c != '\0'; c++)
 		*c = (char)tolower((unsigned char)*c);
 	for (size_t i = 0; i < terms->n; i++)
@@ -724,7 +540,7 @@ status_cache_list_page(struct status_cache *cache, const struct status_query *qu
 			const struct status_object *object =
 			    cache->sorted.items[i];
 
-			if ((status_object_alert(object) != STATUS_HEALTHY) !=
+			if ((object->alert[0] != '\0') !=
 				(urgent != 0) ||
 			    (after.len != 0 &&
 				str_cmp(str_from_c(object->key), after) <= 0) ||
@@ -734,8 +550,7 @@ status_cache_list_page(struct status_cache *cache, const struct status_query *qu
 				object = vec_last(&list);
 				*ret_next = str_from_c(arena_printf(arena,
 				    "%s%s",
-				    status_object_alert(object) !=
-					    STATUS_HEALTHY ?
+				    object->alert[0] != '\0' ?
 					"!" :
 					"",
 				    object->key));

@@ -6,7 +6,7 @@
  * Call all functions on the event loop thread. */
 #pragma once
 
-#include "decision/pipeline/pipeline.h"
+#include "controller/evaluator/tick_facts.h"
 
 enum {
 	STATUS_POINT_S = 60, /* a point is the maximum over this many seconds */
@@ -20,33 +20,11 @@ enum {
 	STATUS_FILTER_MAX = 200, /* bytes of a filter */
 };
 
-/* The reason why an object needs attention, in ascending severity. */
-enum status_alert {
-	STATUS_HEALTHY,
-	STATUS_OVERRIDDEN, /* by an operator */
-	STATUS_ANOMALY, /* far from the baseline of the last days */
-	STATUS_NO_HELP, /* scale-out stopped, because it did not help */
-	STATUS_BUDGET_UNMET, /* more headroom cannot meet the SLO */
-	STATUS_BAD_SETTINGS, /* the policy's call settings are invalid */
-	STATUS_NO_RESULT, /* the policy or a query has no result */
-	STATUS_MISSING_METRICS, /* an expected metric is missing or stale */
-	STATUS_LOW_COVERAGE, /* too few agents report */
-	STATUS_WORKLOAD, /* the actuator reports a problem with the workload */
-	STATUS_STUCK, /* the desired replica count is not reached */
-	STATUS_OPEN, /* calls are denied */
-};
-/* Returns the name of an alert in the dashboard API; "" for a healthy object. */
-const char *status_alert_name(enum status_alert alert);
-/* Returns the severity: 0 is critical, 1 is a warning, 2 is intentional. */
-unsigned status_alert_severity(enum status_alert alert);
-
 struct status_group { /* REGION/NAMESPACE */
 	char *name;
 	struct str region;
 	bool visible; /* set by status_cache_set_visibility() */
 	uint32_t targets, circuits, alerts;
-	uint32_t n_critical; /* objects that are open or stuck */
-	int64_t healthy_since_s; /* when `n_critical` last dropped to 0; 0 if never above */
 };
 
 struct status_step { /* an object's state from one tick until the next step */
@@ -68,20 +46,15 @@ struct status_object {
 	enum row_object kind;
 	struct status_group *group;
 	int64_t tick_s; /* of the last tick */
-	enum status_alert alert; /* as of that tick */
-	int64_t since_s; /* when the alert began; 0 if before the first tick */
-	char detail[160]; /* details of the alert */
+	struct tick_facts facts; /* of that tick */
+	const char *alert; /* label of its worst problem, or ""; set by the health model */
 	const char *signals; /* as in wire_target_health; static, or NULL */
 	char *signals_detail; /* NULL if they are available */
-	bool overridden;
 	VEC(struct status_step) steps; /* oldest first */
 	/* the metrics, followed by the forecast */
 	struct status_series series[STATUS_SERIES_MAX + STATUS_FORECAST_SERIES];
 	bool forecasts_cpu; /* the forecast is in replicas of CPU, not requests/s */
 };
-
-/* Returns the object's alert, or STATUS_OVERRIDDEN if it is healthy and overridden. */
-enum status_alert status_object_alert(const struct status_object *object);
 
 struct status_cache;
 
@@ -93,10 +66,10 @@ void status_cache_free(struct status_cache *cache);
 
 /* Updates from ticks */
 
-/* Records the result of a target's tick, and whether its workload has a problem. */
+/* Records the result of a target's tick. */
 void status_cache_update_target(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed, bool has_problem);
+    const struct pipeline_observed *observed);
 /* Records the result of a circuit's tick. `sums` covers the preceding minute,
  * and may be NULL. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key,
@@ -112,23 +85,18 @@ void status_cache_clear(struct status_cache *cache);
 
 /* Queries */
 
-/* Marks the objects in the array `rows` as overridden, and all others as not. */
-void status_cache_set_overrides(struct status_cache *cache, struct value rows);
 /* Sets the groups (REGION/NAMESPACE) that the following queries may return. */
 void status_cache_set_visibility(struct status_cache *cache,
     bool (*is_visible)(void *ctx, struct str group), void *ctx);
 
-/* Returns the Unix time since which no visible object has been open or stuck,
- * or 0 if one is. */
-int64_t status_cache_healthy_since(const struct status_cache *cache);
+/* Returns the Unix time of the latest complete tick of `kind` in this term, or 0. */
+int64_t status_cache_last_tick(const struct status_cache *cache, enum row_object kind);
 
 /* Returns the object, whether visible or not, or NULL. */
 struct status_object *status_cache_find(const struct status_cache *cache,
     struct str key);
-/* Lists the visible objects with alerts in `arena`, most severe and oldest
- * first, and returns their number. An override alone is not an alert. */
-size_t status_cache_list_alerts(const struct status_cache *cache,
-    struct arena *arena, const struct status_object ***ret);
+/* Returns the next object, whether visible or not, or NULL. Start with `*cursor` 0. */
+struct status_object *status_cache_next(const struct status_cache *cache, size_t *cursor);
 /* Returns an array in `arena` with the object and alert counts of each visible
  * group. */
 struct value status_cache_list_groups(struct status_cache *cache,

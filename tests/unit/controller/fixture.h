@@ -54,6 +54,7 @@ static struct member {
 	struct bundle_service *bundles;
 	struct agent_registry *registry;
 	struct status_cache *seen;
+	struct health *health;
 	struct dashboard *dashboard;
 	void (*get_status)(struct cluster_status *ret); /* or NULL */
 	struct request *followed; /* the last call of request_follow() */
@@ -515,11 +516,15 @@ member_open_with_commands(void **state)
 	    m.registry));
 	lease_service_stop(leases);
 	m.seen = keep_alive(status_cache_new());
+	m.health = keep_alive(health_start(&(struct health_sources){ .rt = &m.rt,
+	    .replica = &m.replica, .prometheus = m.prometheus, .registry = m.registry,
+	    .leases = leases, .status_cache = m.seen }, m.rpc));
+	health_stop(m.health);
 	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows,
 	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
 	    m.bundles, m.seen));
 	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
-	    m.registry));
+	    m.registry, m.health));
 	return 0;
 }
 

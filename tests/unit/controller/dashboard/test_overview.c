@@ -41,7 +41,7 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
 
 	status_cache_update_target(m.seen, str_from_c(key), tick_s, &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 2 }, false);
+	    &(struct pipeline_observed){ .known = true, .replicas = 2 });
 }
 
 static void
@@ -194,7 +194,7 @@ unmet_budget_is_a_warning_while_it_lasts(void **state)
 	UNUSED(state);
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 9, .budget_unmet = true },
-	    &(struct pipeline_observed){ .known = false }, false);
+	    &(struct pipeline_observed){ .known = false });
 	now = run_command("board now", "{}");
 	expect_json(now, "needs/0/word", "\"over budget\"");
 	expect_json(now, "needs/0/level", "1");
@@ -213,7 +213,7 @@ unknown_size_has_no_desired_count(void **state)
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .before = 4, .desired = 4,
 		.size = ROW_SIZE_UNKNOWN },
-	    &(struct pipeline_observed){ .known = false }, false);
+	    &(struct pipeline_observed){ .known = false });
 	v = run_command("board objects", "{\"group\":\"eu/shop\"}");
 	expect_json(v, "objects/1/key", "\"" WEB "\"");
 	expect_json(v, "objects/1/desired", "");
@@ -230,7 +230,7 @@ anomaly_is_a_warning(void **state)
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 40,
 		.anomaly = "about 4 to 6 at this hour of the last 7 days" },
-	    &(struct pipeline_observed){ .known = false }, false);
+	    &(struct pipeline_observed){ .known = false });
 	now = run_command("board now", "{}");
 	expect_json(now, "needs/0/word", "\"anomaly\"");
 	expect_json(now, "needs/0/level", "1");

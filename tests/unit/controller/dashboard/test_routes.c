@@ -130,7 +130,7 @@ open_all(void **state)
 	    "\",\"spec\":{\"min\":2}}"));
 	status_cache_update_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
 	    &(struct pipeline_result){ .desired = 2, .input = VALUE_UNDEF },
-	    &(struct pipeline_observed){ .known = false }, false);
+	    &(struct pipeline_observed){ .known = false });
 	return rv;
 }
 

@@ -54,7 +54,8 @@ target(struct env *w, const char *key, int64_t after_s, uint32_t desired,
 
 	status_cache_update_target(w->cache, str_from_c(key), BEGIN_S + after_s,
 	    &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 3 }, false);
+	    &(struct pipeline_observed){ .known = true, .replicas = 3 });
+	status_cache_find(w->cache, str_from_c(key))->alert = stuck ? "stuck" : "";
 }
 
 static void
@@ -103,24 +104,6 @@ only_changes_add_steps(void **state)
 	    "[[0,7,4,3,\"rates\"],[10,7,5,3,\"rates\"]]");
 }
 
-static void
-missing_metric_raises_an_alert_once_the_windows_are_full(void **state)
-{
-	struct env *w = *state;
-	struct pipeline_result result = { .failure = PIPELINE_UNDEFINED, .guard = "",
-		.evidence.missing_metrics = "cpu_avg is missing" };
-	const struct pipeline_observed observed = { .known = false };
-
-	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result, &observed, false);
-	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert, STATUS_NO_RESULT);
-	result.evidence.warm = true;
-	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result, &observed, false);
-	assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
-	    STATUS_MISSING_METRICS);
-	assert_string_equal(status_cache_find(w->cache, STR(WEB))->detail,
-	    "cpu_avg is missing");
-}
-
 static struct value
 forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 {
@@ -130,7 +113,7 @@ forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 
 	pipeline_result_copy(&result, false, w->arena);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
-	    &(struct pipeline_observed){ .known = false }, false);
+	    &(struct pipeline_observed){ .known = false });
 	return status_object_forecast(status_cache_find(w->cache, STR(WEB)),
 	    &(struct status_span){ BEGIN_S, BEGIN_S + 180, 3 }, w->arena);
 }
@@ -160,11 +143,11 @@ override_between_ticks_adds_a_step(void **state)
 
 	target(w, WEB, 0, 4, false);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 6 }, false);
+	    &(struct pipeline_observed){ .known = true, .replicas = 6 });
 	result.desired = result.before = 5;
 	result.guard = "override"; /* this override is still in place */
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 20, &result,
-	    &(struct pipeline_observed){ .known = true, .replicas = 5 }, false);
+	    &(struct pipeline_observed){ .known = true, .replicas = 5 });
 	expect_json(w,
 	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
 		w->arena),
@@ -207,90 +190,6 @@ missing_points_are_null(void **state)
 }
 
 static void
-alerts_are_ordered_and_cleared(void **state)
-{
-	struct env *w = *state;
-	const struct status_object **list;
-
-	status_cache_set_visibility(w->cache, is_visible, NULL);
-	target(w, WEB, 0, 4, false);
-	circuit(w, 0, ROW_CLOSED);
-	assert_int_equal(status_cache_healthy_since(w->cache), BEGIN_S);
-	target(w, WEB, 10, 4, true);
-	circuit(w, 11, ROW_OPEN);
-	status_cache_set_visibility(w->cache, is_visible, NULL);
-	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 2);
-	assert_string_equal(list[0]->key, PAY);
-	assert_int_equal(list[0]->since_s, BEGIN_S + 11);
-	assert_string_equal(status_alert_name(list[1]->alert), "stuck");
-	assert_int_equal(status_cache_healthy_since(w->cache), 0);
-	/* Alerts in invisible regions do not affect the healthy time. */
-	status_cache_set_visibility(w->cache, is_visible, (char[]){ "far" });
-	assert_int_equal(status_cache_healthy_since(w->cache), BEGIN_S);
-	circuit(w, 12, ROW_CLOSED);
-	status_cache_set_visibility(w->cache, is_visible, NULL);
-	status_cache_sweep(w->cache, ROW_TARGET, BEGIN_S + 20); /* the target was deleted */
-	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 0);
-	assert_true(status_cache_healthy_since(w->cache) != 0);
-	status_cache_set_visibility(w->cache, is_visible, NULL);
-	expect_json(w, status_cache_list_groups(w->cache, w->arena),
-	    "[{\"circuits\":1,\"name\":"
-	    "\"eu/shop\",\"needs\":0,\"targets\":0}]");
-}
-
-/* Few samples mean an idle target, not missing agents. */
-static void
-idle_target_has_no_coverage_alert(void **state)
-{
-	static const struct {
-		const char *line;
-		bool warm;
-		enum status_alert alert;
-	} rows[] = {
-		{ "freshness 4 (no agent reports metrics)", true,
-		    STATUS_LOW_COVERAGE },
-		{ "freshness 4 (3 samples, 20 are enough)", true,
-		    STATUS_HEALTHY },
-		{ "freshness 4 (the metric windows are not full yet)", false,
-		    STATUS_HEALTHY },
-		{ "freshness 4 (", true, STATUS_LOW_COVERAGE },
-	};
-	struct env *w = *state;
-
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const struct pipeline_result result = { .guard = "freshness",
-			.trace = &rows[i].line, .n_trace = 1,
-			.evidence.warm = rows[i].warm, .input = VALUE_UNDEF };
-
-		status_cache_update_target(w->cache, STR(WEB),
-		    BEGIN_S + (int64_t)i, &result,
-		    &(struct pipeline_observed){ .known = false }, false);
-		assert_int_equal(status_cache_find(w->cache, STR(WEB))->alert,
-		    rows[i].alert);
-		if (i == 0)
-			assert_string_equal(status_cache_find(w->cache, STR(WEB))
-						->detail,
-			    "no agent reports metrics");
-	}
-}
-
-static void
-stopped_scale_out_is_an_alert(void **state)
-{
-	static const char *const line = "no_help 8 (CPU is at 20%)";
-	const struct pipeline_result result = { .guard = "no_help",
-		.trace = &line, .n_trace = 1, .input = VALUE_UNDEF };
-	const struct status_object *object;
-	struct env *w = *state;
-
-	status_cache_update_target(w->cache, STR(WEB), BEGIN_S, &result,
-	    &(struct pipeline_observed){ .known = false }, false);
-	object = status_cache_find(w->cache, STR(WEB));
-	assert_string_equal(status_alert_name(object->alert), "no help");
-	assert_string_equal(object->detail, "CPU is at 20%");
-}
-
-static void
 invisible_regions_are_filtered(void **state)
 {
 	struct env *w = *state;
@@ -302,8 +201,6 @@ invisible_regions_are_filtered(void **state)
 	target(w, WEB, 0, 4, true);
 	target(w, FAR, 0, 4, true);
 	status_cache_set_visibility(w->cache, is_visible, region);
-	assert_int_equal(status_cache_list_alerts(w->cache, w->arena, &list), 1);
-	assert_string_equal(list[0]->key, FAR);
 	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena,
 			     &list, &next),
 	    1);
@@ -332,7 +229,7 @@ pages_cover_all_objects(void **state)
 		    &list, &next);
 
 		for (size_t i = 0; i < n; i++)
-			assert_int_equal(list[i]->alert == STATUS_STUCK,
+			assert_int_equal(list[i]->facts.stuck,
 			    all + i < 10);
 		all += n;
 		pages++;
@@ -355,13 +252,9 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(only_changes_add_steps),
 		TEST(override_between_ticks_adds_a_step),
-		TEST(missing_metric_raises_an_alert_once_the_windows_are_full),
 		TEST(forecast_is_kept_until_its_signal_changes),
 		TEST(steps_are_bounded),
-		TEST(stopped_scale_out_is_an_alert),
 		TEST(missing_points_are_null),
-		TEST(alerts_are_ordered_and_cleared),
-		TEST(idle_target_has_no_coverage_alert),
 		TEST(invisible_regions_are_filtered),
 		TEST(pages_cover_all_objects),
 	};

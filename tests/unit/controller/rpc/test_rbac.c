@@ -15,6 +15,7 @@ static const struct role_commands {
 	    "decisions", "audit list", "explain", "agent list",
 	    "region list", "role list", "key list", "read", "watch",
 	    "history", "history named", "history signals", "report", "rollout list",
+	    "health", "health alone",
 	    "board now", "board alone", "board objects", "board history",
 	    "board agents", "board bundles", "board files", "pki revocations",
 	    "audit verify" } },

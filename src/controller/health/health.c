@@ -1,0 +1,445 @@
+/* Runs the health checks, and tracks their problems from scan to scan: identity,
+ * start time, hysteresis and order. */
+#include <stdlib.h>
+
+#include "controller/health/internal.h"
+
+enum {
+	SCAN_MS = 1000,
+	/* With more objects and problems than this, a scan is followed by a pause of
+	 * SCAN_PAUSE_FACTOR times its CPU time, in which readers get its result. */
+	SCAN_SMALL = 500,
+	SCAN_PAUSE_FACTOR = 30,
+	SCAN_PAUSE_MAX_MS = 4000,
+	SCOPES_MAX = 20000, /* regions and namespaces with their own recovery time */
+	REPORT_PROBLEMS_MAX = 500, /* listed in one response; the rest are counted */
+	PROBLEM_TEXT_MAX = 1024, /* bytes */
+};
+
+struct tracked {
+	struct problem problem;
+	int64_t first_ns, last_ns; /* the first and last scan that found it; monotonic */
+	bool listed;
+};
+
+struct snapshot { /* the result of one scan */
+	struct arena *arena;
+	struct map by_id; /* of struct tracked */
+	VEC(struct problem) listed;
+};
+
+struct health {
+	struct health_sources sources;
+	struct net_timer *timer;
+	struct snapshot current;
+	int64_t complete_since_s; /* 0 while the list is incomplete */
+	int64_t pause_until_ns; /* monotonic */
+	struct map unhealthy_at; /* scope -> int64_t Unix time of its latest problem */
+	struct arena *scopes; /* holds that map's entries */
+};
+
+static enum problem_severity
+get_severity(const struct problem *problem)
+{
+	return problem_types[problem->type].severity;
+}
+
+/* Returns REGION/NAMESPACE, REGION, or "" for a problem of the cluster. */
+static struct str
+get_scope(const struct problem *problem)
+{
+	struct state_key parts = state_path_scope(problem->key);
+
+	return problem->key.len == 0 ? problem->region :
+	    str_from(problem->key.p, parts.region.len + 1 + parts.space.len);
+}
+
+static bool
+scope_is_visible(struct str scope, const struct state_access *access)
+{
+	return scope.len == 0 || state_access_can_read(access, scope);
+}
+
+bool
+problem_is_visible(const struct problem *problem, const struct state_access *access)
+{
+	return scope_is_visible(get_scope(problem), access);
+}
+
+/* Tracking */
+
+static struct str
+copy_str(struct arena *arena, struct str text)
+{
+	return text.len == 0 ? STR("") : str_from(arena_strndup(arena, text.p, text.len), text.len);
+}
+
+/* A text can quote a peer, so its length and its encoding are not trusted. */
+static const char *
+copy_text(struct arena *arena, const char *text)
+{
+	char *copy = arena_strndup(arena, text, strnlen(text, PROBLEM_TEXT_MAX));
+
+	utf8_sanitize(copy);
+	return copy;
+}
+
+static void
+snapshot_add(struct snapshot *snapshot, const struct tracked *from)
+{
+	struct arena *arena = snapshot->arena;
+	struct tracked *tracked = arena_memdup(arena, from, sizeof(*from));
+	struct problem *p = &tracked->problem;
+
+	p->id = arena_strdup(arena, p->id);
+	p->key = copy_str(arena, p->key);
+	p->region = copy_str(arena, p->region);
+	p->agent = copy_str(arena, p->agent);
+	p->instance = copy_str(arena, p->instance);
+	p->summary = copy_text(arena, p->summary);
+	p->cause = copy_text(arena, p->cause);
+	p->remedy = copy_text(arena, p->remedy);
+	p->command = copy_text(arena, p->command);
+	IGNORE_RESULT(map_put(&snapshot->by_id, str_from_c(p->id), tracked));
+	if (tracked->listed)
+		avec_push(arena, &snapshot->listed, *p);
+}
+
+static void
+write_id(const struct problem *problem, struct buf *id)
+{
+	const struct str parts[] = { problem->key.len != 0 ? problem->key : problem->region,
+		problem->agent, problem->instance };
+
+	buf_clear(id);
+	buf_add_c(id, problem_types[problem->type].name);
+	if (problem->member != 0)
+		buf_printf(id, ":%llu", (unsigned long long)problem->member);
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+		if (parts[i].len == 0)
+			continue;
+		buf_add_byte(id, ':');
+		buf_add_str(id, parts[i]);
+	}
+}
+
+static void
+track_found(const struct health *health, const struct health_scan *scan, int64_t now_ns,
+    struct snapshot *next)
+{
+	struct buf id = { 0 };
+
+	for (size_t i = 0; i < scan->found.n; i++) {
+		struct tracked tracked = { scan->found.items[i], now_ns, now_ns, false };
+		struct problem *problem = &tracked.problem;
+		const struct tracked *old;
+
+		write_id(problem, &id);
+		if (map_has(&next->by_id, buf_str(&id)))
+			continue;
+		old = map_get(&health->current.by_id, buf_str(&id));
+		problem->id = buf_cstr(&id);
+		if (problem->key.len != 0)
+			problem->region = region_key_region(problem->key);
+		if (problem->label == NULL)
+			problem->label = problem_types[problem->type].label;
+		if (problem->since_s == 0)
+			problem->since_s = old != NULL ? old->problem.since_s : scan->now_s;
+		if (old != NULL)
+			tracked.first_ns = old->first_ns;
+		tracked.listed = (old != NULL && old->listed) ||
+		    now_ns - tracked.first_ns >= problem->delay_s * NS_PER_S;
+		snapshot_add(next, &tracked);
+	}
+	buf_fini(&id);
+}
+
+/* Keeps the problems that have ended less than their hold time ago. */
+static void
+track_held(const struct health *health, int64_t now_ns, struct snapshot *next)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&health->current.by_id, &i)) != NULL;) {
+		const struct tracked *old = entry->data;
+		struct str key = old->problem.key;
+
+		if (old->listed && now_ns - old->last_ns < old->problem.hold_s * NS_PER_S &&
+		    !map_has(&next->by_id, entry->key) &&
+		    (key.len == 0 || status_cache_find(health->sources.status_cache, key) != NULL))
+			snapshot_add(next, old);
+	}
+}
+
+static int
+by_severity(const void *a, const void *b)
+{
+	const struct problem *x = a, *y = b;
+
+	if (get_severity(x) != get_severity(y))
+		return get_severity(x) < get_severity(y) ? -1 : 1;
+	if (x->type != y->type)
+		return x->type < y->type ? -1 : 1;
+	return strcmp(x->id, y->id);
+}
+
+static void
+note_unhealthy(struct health *health, struct str scope, int64_t now_s)
+{
+	int64_t *at_s;
+
+	if (health->unhealthy_at.n >= SCOPES_MAX && !map_has(&health->unhealthy_at, scope))
+		scope = STR("");
+	at_s = map_get(&health->unhealthy_at, scope);
+	if (at_s == NULL) {
+		at_s = arena_alloc(health->scopes, sizeof(*at_s));
+		IGNORE_RESULT(map_put(&health->unhealthy_at, copy_str(health->scopes, scope),
+		    at_s));
+	}
+	*at_s = now_s;
+}
+
+/* Updates the metric, the recovery times and the labels in the list of objects. */
+static void
+publish(struct health *health, const struct health_scan *scan)
+{
+	struct status_cache *cache = health->sources.status_cache;
+	size_t counts[PROBLEM_TYPE_COUNT] = { 0 };
+	struct status_object *object;
+
+	for (size_t i = 0; (object = status_cache_next(cache, &i)) != NULL;)
+		object->alert = "";
+	for (size_t i = health->current.listed.n; i-- > 0;) {
+		const struct problem *problem = &health->current.listed.items[i];
+
+		counts[problem->type]++;
+		if (get_severity(problem) != SEVERITY_INFO)
+			note_unhealthy(health, get_scope(problem), scan->now_s);
+		object = status_cache_find(cache, problem->key);
+		if (object != NULL)
+			object->alert = problem->label;
+	}
+	for (size_t i = 0; i < PROBLEM_TYPE_COUNT; i++)
+		metric_set(health->sources.rt->metrics, METRIC_PROBLEMS, problem_types[i].name,
+		    problem_severity_names[problem_types[i].severity], (double)counts[i]);
+}
+
+/* Scanning */
+
+static bool
+is_evaluated(const struct health_scan *scan, enum row_object kind, enum state_table table)
+{
+	struct value rows;
+
+	return status_cache_last_tick(scan->sources->status_cache, kind) != 0 ||
+	    (state_list(scan->view, table, &(struct state_list_query){ .limit = 1 },
+		scan->arena, &rows, NULL) == OK && rows.len == 0);
+}
+
+static void
+run_checks(struct health *health, struct health_scan *scan)
+{
+	const struct cluster *cluster = replica_cluster(health->sources.replica);
+
+	cluster_status(cluster, &scan->cluster);
+	scan->is_leader = cluster_is_leader(cluster);
+	if (!scan->is_leader) /* The tick results are from an earlier term. */
+		status_cache_clear(health->sources.status_cache);
+	health_check_members(scan);
+	health_check_agents(scan);
+	health_check_regions(scan);
+	health_check_objects(scan);
+	if (!scan->is_leader || !is_evaluated(scan, ROW_TARGET, STATE_TABLE_TARGET) ||
+	    !is_evaluated(scan, ROW_CIRCUIT, STATE_TABLE_CIRCUIT))
+		health->complete_since_s = 0;
+	else if (health->complete_since_s == 0)
+		health->complete_since_s = scan->now_s;
+}
+
+static void
+scan_if_due(void *data)
+{
+	struct health *health = data;
+	struct health_scan scan = { .sources = &health->sources,
+		.now_s = clock_wall_ns() / NS_PER_S };
+	int64_t now_ns = clock_mono_ns(), cpu_ns = clock_thread_ns();
+	struct snapshot next = { 0 };
+
+	if (health->sources.rt->stopping || now_ns < health->pause_until_ns ||
+	    replica_open_view(health->sources.replica, &scan.view, NULL) != OK)
+		return;
+	scan.arena = arena_new();
+	next.arena = arena_new();
+	run_checks(health, &scan);
+	track_found(health, &scan, now_ns, &next);
+	track_held(health, now_ns, &next);
+	if (next.listed.n > 1)
+		qsort(next.listed.items, next.listed.n, sizeof(*next.listed.items), by_severity);
+	map_fini(&health->current.by_id);
+	arena_free(health->current.arena);
+	health->current = next;
+	publish(health, &scan);
+	state_view_close(scan.view);
+	arena_free(scan.arena);
+	if (scan.n_objects + scan.found.n > SCAN_SMALL)
+		health->pause_until_ns = now_ns + MIN(SCAN_PAUSE_MAX_MS * NS_PER_MS,
+		    SCAN_PAUSE_FACTOR * (clock_thread_ns() - cpu_ns));
+}
+
+struct problem_list
+health_problems(struct health *health)
+{
+	scan_if_due(health);
+	return (struct problem_list){ health->current.listed.items, health->current.listed.n,
+		health->complete_since_s != 0 };
+}
+
+bool
+health_is_found(const struct health *health, struct str id)
+{
+	return map_has(&health->current.by_id, id);
+}
+
+/* Reports */
+
+struct value
+problem_to_value(const struct problem *problem, struct arena *arena)
+{
+	return value_copy(arena, wire_object(arena, (struct wire_field[]){
+	    { "id", value_string_c(problem->id) },
+	    { "type", value_string_c(problem_types[problem->type].name) },
+	    { "severity", value_string_c(problem_severity_names[get_severity(problem)]) },
+	    { "key", wire_text(problem->key) },
+	    { "region", wire_text(problem->region) },
+	    { "member", problem->member == 0 ? VALUE_UNDEF : wire_u64(arena, problem->member) },
+	    { "agent", wire_text(problem->agent) },
+	    { "since", value_int(problem->since_s * NS_PER_S) },
+	    { "summary", value_string_c(problem->summary) },
+	    { "cause", value_string_c(problem->cause) },
+	    { "remedy", value_string_c(problem->remedy) },
+	    { "command", value_string_c(problem->command) },
+	    { NULL, VALUE_UNDEF } }));
+}
+
+static int64_t
+healthy_since(const struct health *health, const struct state_access *access)
+{
+	int64_t since_s = health->complete_since_s;
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&health->unhealthy_at, &i)) != NULL;)
+		if (scope_is_visible(entry->key, access))
+			since_s = MAX(since_s, *(const int64_t *)entry->data);
+	return since_s;
+}
+
+/* Returns the highest number of problems per type that fits in `limit`, so that one
+ * frequent type cannot push the others out of a truncated list. */
+static size_t
+limit_per_type(const size_t counts[PROBLEM_TYPE_COUNT], size_t limit)
+{
+	size_t each = 0;
+
+	for (size_t total = 0; each < limit; each++) {
+		for (size_t i = 0; i < PROBLEM_TYPE_COUNT; i++)
+			total += counts[i] > each;
+		if (total > limit)
+			break;
+	}
+	return each;
+}
+
+struct health_report
+health_report(struct health *health, const struct state_access *access, size_t limit,
+    struct arena *arena)
+{
+	struct problem_list all = health_problems(health);
+	struct health_report report = { .problems = arena_array(arena, MIN(limit, all.n),
+	    sizeof(*report.problems)) };
+	size_t counts[PROBLEM_TYPE_COUNT] = { 0 }, each;
+	enum problem_severity worst = SEVERITY_INFO;
+
+	for (size_t i = 0; i < all.n; i++)
+		counts[all.items[i].type] += problem_is_visible(&all.items[i], access);
+	each = limit_per_type(counts, limit);
+	memset(counts, 0, sizeof(counts));
+	for (const struct problem *p = all.items; all.n-- > 0; p++) {
+		if (!problem_is_visible(p, access))
+			continue;
+		worst = MIN(worst, get_severity(p));
+		if (counts[p->type]++ < each)
+			report.problems[report.n++] = p;
+		else
+			report.omitted++;
+	}
+	report.status = worst == SEVERITY_CRITICAL ? "critical" :
+	    worst == SEVERITY_WARNING ? "degraded" : all.complete ? "healthy" : "unknown";
+	if (worst == SEVERITY_INFO && all.complete)
+		report.healthy_since_s = healthy_since(health, access);
+	return report;
+}
+
+struct value
+health_summary(const struct health *health, const struct health_report *report,
+    const struct state_access *access, struct arena *arena)
+{
+	const struct cluster *cluster = replica_cluster(health->sources.replica);
+	struct cluster_status status;
+	size_t known, reporting;
+
+	liveness_count(health->sources.registry, HEALTH_AGENT_TIMEOUT_MS, access, &known,
+	    &reporting);
+	cluster_status(cluster, &status);
+	return wire_object(arena, (struct wire_field[]){
+	    { "health", value_string_c(report->status) },
+	    { "well_since", report->healthy_since_s == 0 ? VALUE_UNDEF :
+		value_int(report->healthy_since_s) },
+	    { "more", report->omitted == 0 ? VALUE_UNDEF : wire_u64(arena, report->omitted) },
+	    { "leader", wire_u64(arena, cluster_leader(cluster)) },
+	    { "members", wire_u64(arena, status.n_members) },
+	    { "away", wire_u64(arena, count_unreachable_members(&status)) },
+	    { "agents", wire_u64(arena, known) },
+	    { "reporting", wire_u64(arena, reporting) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static void
+run_health(struct request *request)
+{
+	struct arena *arena = request->arena;
+	struct health_report report = health_report(request->service, request->access,
+	    REPORT_PROBLEMS_MAX, arena);
+	struct value *items = arena_array(arena, report.n, sizeof(*items));
+
+	for (size_t i = 0; i < report.n; i++)
+		items[i] = problem_to_value(report.problems[i], arena);
+	request_done(request, value_object_with(arena,
+	    health_summary(request->service, &report, request->access, arena),
+	    value_string_c("problems"), value_array(items, report.n)), 0);
+}
+
+static const struct rpc_command health_commands[] = {
+	{ "health", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_health, NULL },
+	{ "health alone", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL, run_health, NULL },
+	{ NULL },
+};
+
+struct health *
+health_start(const struct health_sources *sources, struct rpc *rpc)
+{
+	struct health *health = mem_zalloc(sizeof(*health));
+
+	health->sources = *sources;
+	health->scopes = arena_new();
+	health->timer = net_timer_new(sources->rt->loop, scan_if_due, health);
+	net_timer_start(health->timer, SCAN_MS, SCAN_MS);
+	rpc_register(rpc, health_commands, health);
+	return health;
+}
+
+void
+health_stop(struct health *health)
+{
+	net_timer_free(health->timer);
+	health->timer = NULL;
+}

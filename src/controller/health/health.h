@@ -1,0 +1,95 @@
+/* The health model: the one list of current problems, which regent status, top,
+ * the dashboard, the metric regent_problems and notifications all read.
+ *
+ * A scan runs every check over what the lower components know. It is repeated
+ * every second, and for each reader if it is cheap. Only the leader has tick results,
+ * so the command "health" is forwarded to it; "health alone" is the fallback for
+ * a member without a leader. Call all functions on the event loop thread. */
+#pragma once
+
+#include "api/problem.h"
+#include "controller/agents/lease_service.h"
+#include "controller/agents/registry.h"
+#include "controller/evaluator/status_cache.h"
+#include "controller/rpc/rpc.h"
+#include "controller/windows/promql_queries.h"
+
+struct health;
+
+struct problem {
+	enum problem_type type;
+	const char *id; /* type and subject; the same on every leader */
+
+	/* The subject. Fields that do not apply are empty or 0. */
+	struct str key; /* of a target or circuit */
+	struct str region; /* also set with `key` and `agent`; "*" needs a global role */
+	struct str agent; /* its ID */
+	uint64_t member;
+	struct str instance; /* tells apart problems of one type and subject */
+
+	int64_t since_s; /* Unix time; defaults to the first scan that found it */
+	int64_t until_s; /* when an override ends, or 0 */
+	const char *label; /* static; defaults to that of the type */
+	const char *summary, *cause, *remedy, *command; /* never NULL */
+
+	/* Hysteresis, like `for` and `keep_firing_for` of a Prometheus rule. */
+	unsigned delay_s; /* it is listed once every scan has found it for this long */
+	unsigned hold_s; /* it stays listed this long after the last such scan */
+};
+
+struct problem_list {
+	const struct problem *items; /* most severe first */
+	size_t n;
+	/* This member leads and has evaluated every object. Until then, the absence
+	 * of a problem does not mean that it has ended. */
+	bool complete;
+};
+
+/* The components that the checks read. */
+struct health_sources {
+	const struct runtime *rt;
+	struct replica *replica;
+	struct prometheus *prometheus;
+	const struct agent_registry *registry;
+	const struct lease_service *leases;
+	struct status_cache *status_cache;
+};
+
+/* Starts the periodic scan and registers the commands. Copies `sources`. The
+ * model lives until the process exits. */
+struct health *health_start(const struct health_sources *sources, struct rpc *rpc);
+
+/* Stops the periodic scan. */
+void health_stop(struct health *health);
+
+/* Returns all current problems, of all regions. The list is valid until the next
+ * call of a health function, or until the caller returns to the event loop. */
+struct problem_list health_problems(struct health *health);
+
+/* Returns true if the problem with this ID has been found, even if its delay has
+ * not passed. A new leader must not take such a problem for resolved. Does not
+ * invalidate the list. */
+bool health_is_found(const struct health *health, struct str id);
+
+struct health_report { /* the part of the list that one user sees */
+	const char *status; /* healthy, degraded, critical or unknown */
+	int64_t healthy_since_s; /* Unix time; 0 unless healthy */
+	const struct problem **problems;
+	size_t n, omitted;
+};
+
+/* Returns up to `limit` of the problems that `access` may see, with some of every type.
+ * The array is in `arena`, and its problems are valid like those of health_problems(). */
+struct health_report health_report(struct health *health, const struct state_access *access,
+    size_t limit, struct arena *arena);
+
+/* Returns the report's status and the numbers of members and agents, as an object in
+ * `arena`. Does not invalidate the report. */
+struct value health_summary(const struct health *health, const struct health_report *report,
+    const struct state_access *access, struct arena *arena);
+
+/* Returns true if a user with `access` may see the problem. */
+bool problem_is_visible(const struct problem *problem, const struct state_access *access);
+
+/* Returns a copy of the problem in `arena`, with the fields of WIRE_PROBLEM. */
+struct value problem_to_value(const struct problem *problem, struct arena *arena);
