@@ -395,7 +395,7 @@ class Controller(Process):
         if not self.is_running():
             return {}
         result = self.regent("status", "--json", timeout=f"{2 * SLOW:.0f}s")
-        return result.json() if result.code in (OK, NOLEADER) else {}
+        return result.json() if result.out else {}  # Any problem makes the command fail.
 
 
 class Agent(Process):

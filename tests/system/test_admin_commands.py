@@ -273,7 +273,7 @@ def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
                           str(revision - 1))
     assert result.code == REFUSED, result
     assert f"is at revision {revision}, not" in result.err, result
-    since = fleet.regent_json("status")["revision"]
+    since = fleet.regent("status", "--json").json()["revision"]
     assert fleet.regent("target", "set", key, "2", "--if-revision",
                         str(revision)).code == OK
     watch = fleet.regent("watch", "--since", str(since), "--once", "--json")

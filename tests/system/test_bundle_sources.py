@@ -124,7 +124,7 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
                    "a second poll fails")
         fleet.any().wait_log("kind=bundle key=p3 ")
         assert fleet.any().log_text().count("kind=bundle key=p3 ") == 1
-        assert fleet.regent_json("status")["pulls_failed"][0]["region"] == "p3"
+        assert fleet.regent("status", "--json").json()["pulls_failed"][0]["region"] == "p3"
         server.status = 500
         wait_until(lambda: "HTTP status 500" in source_status(fleet, "p3")["error"]["text"],
                    30, "the error shows status 500")

@@ -21,7 +21,7 @@ def put_target(fleet, key):
 
 
 def find_override(fleet, key):
-    rows = fleet.regent_json("status")["held"]
+    rows = fleet.regent("status", "--json").json()["held"]
     return next((row for row in rows if row["key"] == key), None)
 
 

@@ -288,5 +288,5 @@ def test_status_shows_agents_that_refuse_or_follow_another_controller(fleet, mak
         ("--pki-dir", fleet.issue("agent/eu/wary"))).start()
     wait_until(lambda: all(f"eu/{name}" in fleet.regent("status").out for name in other.agents),
                60, "the status names both agents")
-    rows = fleet.regent_json("status")["agent_conflicts"]
+    rows = fleet.regent("status", "--json").json()["agent_conflicts"]
     assert {row["agent"] for row in rows} == {"stray", "wary"}
