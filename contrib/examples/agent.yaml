@@ -1,6 +1,7 @@
 # Configuration of regent-agent. Every key is also a flag (--KEY VALUE), which
 # overrides this file. Commented-out values are the defaults, or examples for
 # keys that have no default. Durations take a unit, such as 500ms or 30s.
+# Relative paths start at this file's directory. SIGHUP applies reloadable keys.
 
 # Set this agent's unique name.
 #id: node-1
@@ -20,7 +21,7 @@
 # Serve gRPC for proxies and OpenTelemetry on this address, such as 127.0.0.1:7421, with the same authentication as http-address. Empty disables it.
 #grpc-address:
 
-# Map proxied requests that name no circuit to one, as HOST/PREFIX=CIRCUIT. An empty HOST matches any host.
+# Map proxied requests that name no circuit to one, as HOST/PREFIX=CIRCUIT. An empty HOST matches any host. Reloadable.
 #authz-routes: [/pay=payments, shop.example/cart=cart]
 
 # Map Envoy clusters to circuits with a different name, as CLUSTER=CIRCUIT.
@@ -56,13 +57,13 @@
 # Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone.
 #labels: [zone=a, role=scaler]
 
-# Run this command to set a target's replica count.
+# Run this command to set a target's replica count. Reloadable.
 #scale-command: [/usr/local/bin/scale]
 
 # Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this directory.
 #scale-directory:
 
-# Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}.
+# Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}. Reloadable.
 #observe-command: [/usr/local/bin/count-replicas]
 
 # Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
@@ -86,10 +87,10 @@
 # Sync at most this many resources of each kind from one namespace.
 #kubernetes-resource-limit: 2000
 
-# Observe each target at this interval.
+# Observe each target at this interval. Reloadable.
 #observe-interval: 5s
 
-# Kill a scale or observe command after this long.
+# Kill a scale or observe command after this long. Reloadable.
 #hook-timeout: 30s
 
 # Fail over to the next controller after this long without a tick or without a leader.
@@ -98,13 +99,13 @@
 # Choose what circuits do while no controller is reachable: hold (keep the last state), closed (fail open) or local (use a local breaker).
 #on-disconnect: hold
 
-# Limit the policy evaluation for one request. After the timeout, the circuit's state decides.
+# Limit the policy evaluation for one request. After the timeout, the circuit's state decides. Reloadable.
 #policy-timeout: 1ms
 
-# Keep a circuit open for this long past its open time while no controller is reachable.
+# Keep a circuit open for this long past its open time while no controller is reachable. Reloadable.
 #disconnect-grace-period: 10s
 
-# Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources.
+# Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources. Reloadable.
 #sources:
 #  statsd:                       # counters, gauges, timers, with tags
 #    address: 127.0.0.1:8125     # UDP
@@ -165,16 +166,16 @@
 # Wait at most this long between uploads. Each delay is random.
 #decision-log-max-delay: 5s
 
-# Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics.
+# Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics. Reloadable.
 #otlp-url:
 
-# Export metrics at this interval.
+# Export metrics at this interval. Reloadable.
 #otlp-interval: 1m
 
-# Send the headers in this file, one Name: value per line, to the OTLP collector.
+# Send the headers in this file, one Name: value per line, to the OTLP collector. Reloadable.
 #otlp-headers:
 
-# Read the OTLP collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional.
+# Read the OTLP collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional. Reloadable.
 #otlp-pki:
 
 # Read this agent's certificate from this directory (see regent pki issue). Without one, controllers are not authenticated.
@@ -189,8 +190,8 @@
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false
 
-# Log to standard error as text (logfmt) or json.
+# Log to standard error as text (logfmt) or json. Reloadable.
 #log-format: text
 
-# Log debug messages.
+# Log debug messages. Reloadable.
 #verbose: false

@@ -4,8 +4,6 @@
  * The agent starts from the state on its disk and needs no controller to do so. */
 #include "agent/agent.h"
 
-#include <sys/resource.h>
-
 #include "agent/actuator/actuator.h"
 #include "agent/api/api.h"
 #include "agent/breaker/breakers.h"
@@ -14,8 +12,11 @@
 #include "agent/kubernetes/kubernetes.h"
 #include "agent/operator/operator.h"
 #include "agent/pod_metrics/pod_metrics.h"
+#include "agent/preflight.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
+#include "daemon/preflight.h"
+#include "net/io/fd_budget.h"
 #include "regent/version.h"
 
 enum {
@@ -44,6 +45,7 @@ struct agent {
 	struct kube_operator *operator; /* NULL without kubernetes-resources. */
 	struct agent_listeners *listeners; /* NULL once shutdown has begun. */
 
+	struct config_reloader *reloader; /* NULL in an embedded agent. */
 	struct daemon_credentials *cert_watcher; /* NULL without credentials. */
 	struct otlp_exporter *otlp_exporter; /* NULL if no collector is configured. */
 	struct net_timer *poll_timer, *stop_timer, *refresh_timer;
@@ -130,9 +132,9 @@ on_poll(void *data)
 
 /* The instance name includes the region, because an agent ID is unique only within it. */
 static enum err
-open_otlp_exporter(struct agent *agent, struct diag *diag)
+open_otlp_exporter(struct agent *agent, const struct agent_config *config,
+    struct otlp_exporter **ret, struct diag *diag)
 {
-	const struct agent_config *config = agent->runtime->config;
 	struct buf instance = { 0 };
 	enum err e;
 
@@ -140,21 +142,51 @@ open_otlp_exporter(struct agent *agent, struct diag *diag)
 	e = otlp_exporter_new(&agent->loop, &config->otlp,
 	    &(struct otlp_resource){ .service = "regent-agent",
 		.instance = buf_cstr(&instance) },
-	    agent->runtime->metrics, &agent->otlp_exporter, diag);
+	    agent->runtime->metrics, ret, diag);
 	buf_fini(&instance);
 	return e;
 }
 
-/* The usual soft limit of 1,024 would allow only 68 watches. */
-static void
-raise_open_file_limit(void)
+static enum err
+check_reload(void *config, struct diag *diag)
 {
-	struct rlimit files;
+	enum err e = agent_config_check(config, diag);
 
-	if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= OPEN_FILES)
-		return;
-	files.rlim_cur = MIN(files.rlim_max, (rlim_t)OPEN_FILES);
-	IGNORE_RESULT(setrlimit(RLIMIT_NOFILE, &files));
+	return e == OK ? agent_preflight(config, NULL, diag) : e;
+}
+
+static enum err
+apply_reload(void *data, const void *config, struct diag *diag)
+{
+	struct agent *agent = data;
+	const struct agent_config *next = config, *old = agent->runtime->config;
+	struct otlp_exporter *exporter = NULL;
+	enum err e = open_otlp_exporter(agent, next, &exporter, diag);
+
+	if (e == OK && memcmp(&next->sources, &old->sources, sizeof(old->sources)) != 0)
+		e = preflight_for_key("sources",
+		    agent_ingest_set_sources(agent->ingest, next->sources, diag), diag);
+	otlp_exporter_free(e == OK ? agent->otlp_exporter : exporter);
+	if (e != OK)
+		return e;
+	agent->otlp_exporter = exporter;
+	/* The registration tells the controllers whether this agent can scale. */
+	if ((next->scale_command.n == 0) != (old->scale_command.n == 0))
+		agent_sync_register_again(agent->sync);
+	actuator_set_observe_interval(agent->actuator, next->observe_ms);
+	net_timer_start(agent->refresh_timer, 0, 0);
+	daemon_configure_log(next->log_format, next->verbose);
+	return OK;
+}
+
+static void
+plan_descriptors(const struct agent_config *config)
+{
+	fd_budget_init(OPEN_FILES, (const unsigned[FD_CONSUMER__COUNT]){
+	    [FD_STREAMING_SERVER] = config->socket[0] != '\0' ? 2 : 1,
+	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
+	    [FD_HTTP_CLIENT] = config->kubernetes ? 3 : 1, /* Scrapes, the API server, pods. */
+	    [FD_HOOKS] = !config->kubernetes });
 }
 
 /* Constructs all components. The caller must call agent_close() even after a failure. */
@@ -165,7 +197,6 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	const struct agent_runtime *runtime;
 	enum err e;
 
-	raise_open_file_limit();
 	MUST(uv_loop_init(&agent->loop) == 0);
 	e = agent_runtime_open(&agent->loop, config, &agent->runtime, diag);
 	if (e != OK)
@@ -174,6 +205,9 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	if (runtime->pki != NULL)
 		agent->cert_watcher = daemon_credentials_new(&agent->loop,
 		    runtime->pki, on_certificate_loaded, agent);
+	else
+		log_info("running without credentials (--pki-dir), so "
+		    "controllers are not authenticated");
 	e = agent_state_open(runtime, &agent->state, diag);
 	if (e == OK)
 		e = breakers_open(runtime, agent->state, &agent->breakers, diag);
@@ -200,7 +234,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	    agent->ingest, agent->api, agent->envoy, agent->sync,
 	    &agent->listeners, diag);
 	if (e == OK)
-		e = open_otlp_exporter(agent, diag);
+		e = open_otlp_exporter(agent, config, &agent->otlp_exporter, diag);
 	if (e != OK)
 		return e;
 	local_trip_watch(agent->breakers, publish_circuits, agent);
@@ -264,6 +298,7 @@ on_stop_signal(void *data)
 	if (agent->stop_timer != NULL)
 		return;
 	log_info("stopping");
+	config_reloader_stop(agent->reloader);
 	net_timer_stop(agent->poll_timer);
 	agent_listeners_close(agent->listeners);
 	agent->listeners = NULL;
@@ -280,18 +315,24 @@ on_stop_signal(void *data)
 }
 
 enum err
-agent_run(const struct agent_config *config, struct diag *diag)
+agent_run(const struct agent_config *config, struct config_reloader *reloader,
+    struct diag *diag)
 {
+	static const struct config_reload_ops reload_ops = { check_reload, apply_reload };
 	/* The loop is never closed, because a scale command may still be running. */
 	static struct agent agent;
 	struct daemon_signals *signals;
-	enum err e = agent_open(&agent, config, diag);
+	enum err e;
 
+	plan_descriptors(config);
+	e = agent_open(&agent, config, diag);
 	if (e != OK) {
 		agent_close(&agent);
 		return e;
 	}
 	signals = daemon_signals_new(&agent.loop, on_stop_signal, &agent);
+	agent.reloader = reloader;
+	config_reloader_start(reloader, &agent.loop, agent.runtime->metrics, &reload_ops, &agent);
 	log_info("started regent-agent: version=%s agent=%s region=%s "
 	    "controllers=%zu address=%s socket=%s", REGENT_VERSION, config->id,
 	    config->region, agent.runtime->n_controllers, config->http_address,

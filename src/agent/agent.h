@@ -21,12 +21,13 @@
 #pragma once
 
 #include "agent/config/config.h"
+#include "daemon/reload.h"
 
 /* Runs an agent until the process receives a stop signal, then shuts it down
  * gracefully. Notifies the service manager once the agent is ready. Returns an error
  * only if the agent cannot start. `config` must stay valid until the process exits. */
 MUST_CHECK enum err agent_run(const struct agent_config *config,
-    struct diag *diag);
+    struct config_reloader *reloader, struct diag *diag);
 
 /* Receives the revision that the agent has applied, or 0 while it is catching up. */
 typedef void agent_progress_fn(void *arg, uint64_t revision);

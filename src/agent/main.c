@@ -10,7 +10,9 @@
 #include <unistd.h>
 
 #include "agent/agent.h"
+#include "agent/preflight.h"
 #include "agent/sync/sync.h"
+#include "base/log_output.h"
 #include "base/redact.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
@@ -35,13 +37,32 @@ print_error(const struct diag *diag, int status)
 	return status;
 }
 
+/* Implements --check. */
 static int
-run(const struct agent_config *config)
+run_check(const struct agent_config *config)
+{
+	struct buf summary = { 0 };
+	struct diag diag = { 0 };
+	int status = STATUS_OK;
+
+	if (agent_config_check(config, &diag) != OK)
+		status = print_error(&diag, STATUS_USAGE);
+	else if (agent_preflight(config, &summary, &diag) != OK)
+		status = print_error(&diag, STATUS_FAILED);
+	else
+		printf("Configuration is valid.%s\n", buf_cstr(&summary));
+	buf_fini(&summary);
+	return status;
+}
+
+static int
+run(const struct agent_config *config, struct config_reloader *reloader)
 {
 	struct diag diag = { 0 };
 
-	if (agent_run(config, &diag) != OK)
+	if (agent_run(config, reloader, &diag) != OK)
 		return print_error(&diag, STATUS_FAILED);
+	log_output_flush();
 	/* A thread that nng leaked (see net/sp/endpoint.h) must not block exit(). */
 	IGNORE_RESULT(signal(SIGALRM, exit_on_alarm));
 	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
@@ -53,11 +74,12 @@ main(int argc, char **argv)
 {
 	static struct agent_config config;
 	struct arena *arena = arena_new();
-	enum log_format format;
+	struct config_reloader *reloader = NULL;
 	const char *subcommand;
 	struct diag diag = { 0 };
 	int status;
 
+	config_reload_catch_signal();
 	file_open_standard();
 	argv = redact_arguments(arena, argc, argv);
 	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand,
@@ -68,6 +90,9 @@ main(int argc, char **argv)
 	case CONFIG_INVALID:
 		status = print_error(&diag, STATUS_USAGE);
 		goto out;
+	case CONFIG_CHECK:
+		status = run_check(&config);
+		goto out;
 	case CONFIG_OK:
 		break;
 	}
@@ -75,13 +100,15 @@ main(int argc, char **argv)
 		status = print_error(&diag, STATUS_USAGE);
 		goto out;
 	}
-	IGNORE_RESULT(log_format_parse(config.log_format, &format));
 	mem_tune_for_daemon();
-	log_init("regent-agent", format, config.verbose ? LOG_DEBUG : LOG_INFO);
+	daemon_configure_log(config.log_format, config.verbose);
+	log_output_start();
+	reloader = config_reloader_new(&agent_program, argc, argv, &config, sizeof(config));
 	status = agent_enroll(arena, &config, &diag) == OK ?
-	    run(&config) :
+	    run(&config, reloader) :
 	    print_error(&diag, STATUS_FAILED);
 out:
+	config_reloader_free(reloader);
 	arena_free(arena);
 	return status;
 }

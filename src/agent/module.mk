@@ -15,6 +15,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/run_queue.c \
 	src/agent/agent.c \
 	src/agent/agent.h \
+	src/agent/preflight.c \
+	src/agent/preflight.h \
 	src/agent/api/api.c \
 	src/agent/api/api.h \
 	src/agent/api/internal.h \

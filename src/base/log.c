@@ -2,17 +2,17 @@
  *
  * A call is first encoded as a record, `message: key=value ...`, in which quoted
  * tokens use JSON's string syntax. Both output formats copy those tokens. Each
- * line takes one write(2), so lines from different threads do not interleave. */
+ * line is output as a whole, so lines of different threads do not interleave. */
 #include "base/log.h"
 
 #include <assert.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/control_chars.h"
+#include "base/log_output.h"
 #include "base/redact.h"
 #include "base/utf8.h"
 
@@ -26,8 +26,8 @@ enum {
 
 static struct {
 	const char *program;
-	enum log_format format;
-	enum log_level level;
+	_Atomic enum log_format format;
+	_Atomic enum log_level level;
 } log_state = { "regent", LOG_TEXT, LOG_INFO };
 
 static const char *const level_names[] = {
@@ -41,6 +41,12 @@ void
 log_init(const char *program, enum log_format format, enum log_level level)
 {
 	log_state.program = program;
+	log_reconfigure(format, level);
+}
+
+void
+log_reconfigure(enum log_format format, enum log_level level)
+{
 	log_state.format = format;
 	log_state.level = level;
 }
@@ -61,6 +67,7 @@ log_format_parse(const char *name, enum log_format *ret_format)
 struct writer {
 	char *data;
 	size_t len, size;
+	bool json; /* Fixed for a line, because the format can change at any time. */
 };
 
 /* Appends `text` unless that would leave fewer than `reserve` bytes free. */
@@ -256,7 +263,7 @@ scan_token(const char *text, bool is_message)
 static bool
 append_field(struct writer *line, struct str key, struct str token)
 {
-	bool json = log_state.format == LOG_JSON;
+	bool json = line->json;
 	bool needs_quotes = token.p[0] != '"' &&
 	    (json || memchr(token.p, ' ', token.len) != NULL);
 	struct str quote = needs_quotes ? STR("\"") : STR("");
@@ -286,7 +293,7 @@ append_header(struct writer *line, enum log_level level)
 	    (unsigned)(ms % 1000)));
 	return append_field(line, STR("time"), str_from_c(time)) &&
 	    append_field(line, STR("level"), str_from_c(level_names[level])) &&
-	    (log_state.format != LOG_JSON || append_field(line, STR("program"),
+	    (!line->json || append_field(line, STR("program"),
 		str_from_c(log_state.program)));
 }
 
@@ -296,7 +303,7 @@ static bool
 write_record(enum log_level level, const char *record)
 {
 	char data[LINE_SIZE];
-	struct writer line = { data, 0, sizeof(data) };
+	struct writer line = { data, 0, sizeof(data), log_state.format == LOG_JSON };
 	size_t len = scan_token(record, true);
 
 	if (len == 0 || !utf8_valid(str_from_c(record)) ||
@@ -314,10 +321,10 @@ write_record(enum log_level level, const char *record)
 			return false;
 		record += prefix_len + len;
 	}
-	if (log_state.format == LOG_JSON)
+	if (line.json)
 		data[line.len++] = '}';
 	data[line.len++] = '\n';
-	IGNORE_RESULT(write(STDERR_FILENO, data, line.len));
+	log_output_write(level, data, line.len);
 	return true;
 }
 

@@ -30,6 +30,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/resource_limits.h \
 	src/base/log.c \
 	src/base/log.h \
+	src/base/log_output.c \
+	src/base/log_output.h \
 	src/base/macros.h \
 	src/base/hash_map.c \
 	src/base/hash_map.h \

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/log_output.h"
 #include "base/redact.h"
 #include "controller/agents/enrollment.h"
 #include "controller/agents/gc.h"
@@ -26,6 +27,7 @@
 #include "controller/dashboard/dashboard.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/handlers/handlers.h"
+#include "controller/preflight.h"
 #include "controller/replica/audit_export.h"
 #include "controller/replica/peer_health.h"
 #include "controller/replica/replica.h"
@@ -40,6 +42,8 @@
 #include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 #include "daemon/confinement.h"
+#include "daemon/reload.h"
+#include "net/io/fd_budget.h"
 #include "opa/bundle/bundle.h"
 #include "regent/version.h"
 
@@ -52,11 +56,14 @@ enum {
 
 enum {
 	STOP_MS = 4000, /* from SIGTERM until the process exits at the latest */
+	OPEN_FILES = 65536, /* enough for the connection limits of all listeners */
 };
 
 /* All components, in dependency order. No other file sees this struct. */
 struct controller {
 	uv_loop_t loop;
+	struct controller_config *config;
+	struct config_reloader *reloader;
 	struct runtime rt;
 	struct credentials credentials;
 	struct replica *replica;
@@ -235,7 +242,7 @@ exit_when_idle(void *data)
 	decision_log_stop(c->decision_logger);
 	remove_temporary(c->rt.config);
 	log_info("stopped");
-	_exit(STATUS_OK);
+	daemon_exit(STATUS_OK);
 }
 
 static void
@@ -243,7 +250,7 @@ on_stop_timeout(void *data)
 {
 	UNUSED(data);
 	log_warn("shutdown timed out before the store was idle");
-	_exit(STATUS_OK);
+	daemon_exit(STATUS_OK);
 }
 
 /* Stops all components, after leadership was transferred or the transfer timed
@@ -280,6 +287,7 @@ stop(void *data)
 	struct controller *c = data;
 
 	log_info("stopping");
+	config_reloader_stop(c->reloader);
 	c->stop_timer = net_timer_new(&c->loop, on_stop_timeout, c);
 	net_timer_start(c->stop_timer, STOP_MS, 0);
 	cluster_hand_over(replica_cluster(c->replica),
@@ -305,17 +313,18 @@ log_startup(const struct controller *c)
 }
 
 static enum err
-open_otlp_exporter(struct controller *c, struct diag *diag)
+open_otlp_exporter(struct controller *c, const struct otlp_exporter_config *config,
+    struct otlp_exporter **ret, struct diag *diag)
 {
 	struct buf instance = { 0 };
 	enum err e;
 
 	buf_printf(&instance, "%s/%llu", c->rt.config->cluster_name,
 	    (unsigned long long)c->rt.config->id);
-	e = otlp_exporter_new(&c->loop, &c->rt.config->otlp,
+	e = otlp_exporter_new(&c->loop, config,
 	    &(struct otlp_resource){ .service = "regentd",
 	    .instance = buf_cstr(&instance) },
-	    c->rt.metrics, &c->otlp_exporter, diag);
+	    c->rt.metrics, ret, diag);
 	buf_fini(&instance);
 	return e;
 }
@@ -399,7 +408,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	if (e != OK)
 		return e;
 	c->rt.url = api_server_url(c->api);
-	e = open_otlp_exporter(c, diag);
+	e = open_otlp_exporter(c, &rt->config->otlp, &c->otlp_exporter, diag);
 	if (e != OK)
 		return e;
 	return admin_server_open(rt, c->replica, c->rpc, &c->admin, diag);
@@ -427,22 +436,95 @@ start(struct controller *c, struct diag *diag)
 	return e;
 }
 
-static int
-run(const struct controller_config *config)
+/* Configuration */
+
+static enum err
+check_keys(struct controller_config *config, struct diag *diag)
 {
+	enum err e = oidc_config_check(&config->oidc, diag);
+
+	return e == OK ? controller_config_check(config, diag) : e;
+}
+
+/* Implements --check. */
+static int
+run_check(struct controller_config *config)
+{
+	struct buf summary = { 0 };
+	struct diag diag = { 0 };
+	int status = STATUS_OK;
+
+	if (check_keys(config, &diag) != OK)
+		status = print_error(&diag, STATUS_USAGE);
+	else if (controller_preflight(config, &summary, &diag) != OK)
+		status = print_error(&diag, STATUS_FAILED);
+	else
+		printf("Configuration is valid.%s\n", buf_cstr(&summary));
+	buf_fini(&summary);
+	return status;
+}
+
+static enum err
+check_reload(void *config, struct diag *diag)
+{
+	enum err e = check_keys(config, diag);
+
+	return e == OK ? controller_preflight(config, NULL, diag) : e;
+}
+
+static enum err
+apply_reload(void *data, const void *config, struct diag *diag)
+{
+	const struct controller_config *next = config;
+	struct controller *c = data;
+	struct otlp_exporter *exporter;
+	enum err e = open_otlp_exporter(c, &next->otlp, &exporter, diag);
+
+	if (e != OK)
+		return e;
+	otlp_exporter_free(c->otlp_exporter);
+	c->otlp_exporter = exporter;
+	c->config->prometheus = next->prometheus;
+	c->config->egress_allowlist = next->egress_allowlist;
+	daemon_configure_log(next->log_format, next->verbose);
+	return OK;
+}
+
+static void
+plan_descriptors(const struct controller_config *config)
+{
+	fd_budget_init(OPEN_FILES, (const unsigned[FD_CONSUMER__COUNT]){
+	    [FD_AGENT_PORT] = 1,
+	    [FD_AGENT_PORT_CLOSING] = 1,
+	    [FD_HTTP_SERVER] = config->http_address[0] != '\0',
+	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
+	    [FD_ADMIN_LISTENER] = config->admin_address[0] != '\0' ? 2 : 1,
+	    [FD_PEER_LISTENER] = 1,
+	    [FD_HTTP_CLIENT] = 1 });
+}
+
+static int
+run(struct controller_config *config, struct config_reloader *reloader)
+{
+	static const struct config_reload_ops reload_ops = { check_reload, apply_reload };
 	static struct controller controller; /* lives until _exit() */
 	struct controller *c = &controller;
 	struct diag diag = { 0 };
 
+	c->config = config;
+	c->reloader = reloader;
+	log_output_start();
+	plan_descriptors(config);
 	runtime_init(&c->rt, config, &c->loop);
 	if (start(c, &diag) != OK) {
 		/* Parts of libraft may be running and cannot be stopped in order. */
 		fflush(stdout);
 		remove_temporary(config);
-		_exit(print_error(&diag,
+		daemon_exit(print_error(&diag,
 		    diag.code == ERR_REFUSED ? STATUS_REFUSED : STATUS_FAILED));
 	}
 	c->signals = daemon_signals_new(&c->loop, stop, c);
+	config_reloader_start(reloader, &c->loop, c->rt.metrics, &reload_ops, c);
 	log_startup(c);
 	daemon_notify("READY=1");
 	uv_run(&c->loop, UV_RUN_DEFAULT);
@@ -453,20 +535,16 @@ static enum err
 prepare(struct arena *arena, struct controller_config *config,
     struct diag *diag)
 {
-	enum log_format format;
 	enum err e = OK;
 
 	if (config->dev)
 		e = controller_config_dev(arena, config, diag);
 	if (e == OK)
-		e = oidc_config_check(&config->oidc, diag);
-	if (e == OK)
-		e = controller_config_check(config, diag);
+		e = check_keys(config, diag);
 	if (e != OK)
 		return e;
 	mem_tune_for_daemon();
-	IGNORE_RESULT(log_format_parse(config->log_format, &format));
-	log_init("regentd", format, config->verbose ? LOG_DEBUG : LOG_INFO);
+	daemon_configure_log(config->log_format, config->verbose);
 	if (config->dev)
 		e = init_directory(config, diag);
 	return e;
@@ -477,10 +555,12 @@ controller_main(int argc, char **argv)
 {
 	static struct controller_config config;
 	struct arena *arena = arena_new();
+	struct config_reloader *reloader = NULL;
 	const char *subcommand = NULL;
 	struct diag diag = { 0 };
 	int status = STATUS_OK;
 
+	config_reload_catch_signal();
 	file_open_standard();
 	argv = redact_arguments(arena, argc, argv);
 	switch (config_load(&controller_program, argc, argv, arena, &config,
@@ -490,19 +570,24 @@ controller_main(int argc, char **argv)
 	case CONFIG_INVALID:
 		status = print_error(&diag, STATUS_USAGE);
 		goto out;
+	case CONFIG_CHECK:
+		status = run_check(&config);
+		goto out;
 	case CONFIG_OK:
 		break;
 	}
+	reloader = config_reloader_new(&controller_program, argc, argv, &config, sizeof(config));
 	if (prepare(arena, &config, &diag) != OK) {
 		remove_temporary(&config);
 		status = print_error(&diag, STATUS_USAGE);
 	} else {
 		config.argv = argv;
 		status = subcommand == NULL ?
-		    run(&config) :
+		    run(&config, reloader) :
 		    run_subcommand(subcommand, &config);
 	}
 out:
+	config_reloader_free(reloader);
 	arena_free(arena);
 	return status;
 }

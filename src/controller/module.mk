@@ -48,6 +48,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/config/prometheus_servers.h \
 	src/controller/controller.c \
 	src/controller/controller.h \
+	src/controller/preflight.c \
+	src/controller/preflight.h \
 	src/controller/dashboard/annotations.c \
 	src/controller/dashboard/assets.c \
 	src/controller/dashboard/dashboard.c \

@@ -1,16 +1,16 @@
 /* Table-driven configuration loader: applies the defaults, a YAML file and the
  * command-line flags, in that order. */
 #include <assert.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "daemon/daemon.h"
 #include "daemon/config_help.h"
 #include "value/yaml/yaml.h"
 #include "value/value.h"
-
-enum { CONFIG_KEYS_MAX = 128 };
 
 static const struct config_key *
 key_find(const struct config_key *keys, struct str name)
@@ -26,6 +26,8 @@ struct loader {
 	const struct config_program *program;
 	/* The deprecated name by which each key was set, or NULL. */
 	const struct deprecated_name *used_aliases[CONFIG_KEYS_MAX];
+	bool again; /* This is a reload. */
+	bool check; /* --check was given. */
 };
 
 /* Looks up a key by its name or its deprecated alias. */
@@ -146,6 +148,7 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 
 	switch (key->type) {
 	case CONFIG_TEXT:
+	case CONFIG_PATH:
 		*(const char **)field = text;
 		return OK;
 	case CONFIG_TEXTS:
@@ -223,6 +226,98 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 	return set_text(arena, config, key, text, diag);
 }
 
+/* Returns the absolute directory of `file` with a trailing slash, or "" if it has none. */
+static const char *
+file_directory(struct arena *arena, const char *file)
+{
+	static const char *const streams[] = { "/dev/stdin", "/dev/fd/", "/proc/self/fd/" };
+	const char *slash = strrchr(file, '/');
+	int len = slash == NULL ? 0 : (int)(slash + 1 - file);
+	char cwd[PATH_MAX];
+
+	for (size_t i = 0; i < ARRAY_LEN(streams); i++)
+		if (str_starts_with(str_from_c(file), str_from_c(streams[i])))
+			return "";
+	if (file[0] == '/' || getcwd(cwd, sizeof(cwd)) == NULL)
+		return arena_printf(arena, "%.*s", len, file);
+	return arena_printf(arena, "%s/%.*s", cwd, len, file);
+}
+
+static const char *
+resolve_path(struct arena *arena, const char *dir, const char *path)
+{
+	int skip = strncmp(path, "unix:", 5) == 0 ? 5 : 0;
+
+	if (path[skip] == '\0' || path[skip] == '/' || strcmp(path, "-") == 0 ||
+	    strstr(path, "://") != NULL)
+		return path;
+	return arena_printf(arena, "%.*s%s%s", skip, path, dir, path + skip);
+}
+
+/* Resolves the fields called `name` of the objects that are `depth` objects below `v`.
+ * The YAML parser limits the recursion. */
+static struct value
+resolve_fields(struct arena *arena, const char *dir, struct value v, const char *name,
+    unsigned depth)
+{
+	if (v.tag == VALUE_ARRAY && v.len != 0) {
+		struct value *items = arena_array(arena, v.len, sizeof(*items));
+
+		for (uint32_t i = 0; i < v.len; i++)
+			items[i] = resolve_fields(arena, dir, v.items[i], name, depth);
+		return value_array(items, v.len);
+	}
+	if (v.tag == VALUE_OBJECT && v.len != 0) {
+		struct value_pair *pairs = arena_memdup(arena, v.pairs, v.len * sizeof(*pairs));
+
+		for (struct value_pair *p = pairs; p < pairs + v.len; p++)
+			if (depth > 0)
+				p->val = resolve_fields(arena, dir, p->val, name, depth - 1);
+			else if (p->val.tag == VALUE_STRING && str_eq_c(value_str(p->key), name))
+				p->val = value_string_c(resolve_path(arena, dir,
+				    scalar_text(arena, p->val)));
+		return value_object_from(pairs, v.len);
+	}
+	return v;
+}
+
+static void
+resolve_options(struct arena *arena, const char *dir, struct config_list *list,
+    const char *name)
+{
+	const char *option = arena_printf(arena, " %s=", name);
+
+	for (size_t i = 0; i < list->n; i++) {
+		const char *item = list->items[i], *at = strstr(item, option);
+		const char *path = at == NULL ? "" : at + strlen(option);
+
+		if (strchr("/ ", path[0]) == NULL)
+			list->items[i] = arena_printf(arena, "%.*s%s%s", (int)(path - item), item,
+			    dir, path);
+	}
+}
+
+/* Makes the relative paths in a key's value start at `dir`. */
+static void
+resolve_paths(struct arena *arena, const char *dir, const struct config_key *key, void *field)
+{
+	if (key->type == CONFIG_PATH && *(const char **)field != NULL)
+		*(const char **)field = resolve_path(arena, dir, *(const char **)field);
+	if (key->type == CONFIG_WORDS) {
+		struct config_list *words = field;
+
+		/* A program without a slash is searched in PATH. */
+		if (words->n != 0 && strchr(words->items[0], '/') != NULL)
+			words->items[0] = resolve_path(arena, dir, words->items[0]);
+	}
+	for (const char *const *name = key->paths; name != NULL && *name != NULL; name++)
+		if (key->type == CONFIG_TREE)
+			*(struct value *)field =
+			    resolve_fields(arena, dir, *(struct value *)field, *name, 1);
+		else
+			resolve_options(arena, dir, field, *name);
+}
+
 static enum err
 load_file(struct loader *loader, const char *file,
     struct arena *arena, void *config, struct diag *diag)
@@ -230,7 +325,9 @@ load_file(struct loader *loader, const char *file,
 	struct buf text = { 0 };
 	struct value root;
 	uint32_t i;
-	enum err e = file_read(file, CONFIG_FILE_MAX, &text, diag);
+	const char *dir = file_directory(arena, file);
+	enum err e = loader->again ? file_read_regular(file, CONFIG_FILE_MAX, &text, diag) :
+	    file_read(file, CONFIG_FILE_MAX, &text, diag);
 
 	if (e == OK)
 		e = yaml_to_value(arena, buf_str(&text), file, &root, diag);
@@ -255,6 +352,7 @@ load_file(struct loader *loader, const char *file,
 			    STR_ARG(name), key->name);
 		e = set_from_file(arena, config, key, root.pairs[i].val, file,
 		    diag);
+		resolve_paths(arena, dir, key, get_field(config, key));
 	}
 	return e;
 }
@@ -349,6 +447,8 @@ load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
 			flags.next++;
 		} else if (strncmp(arg, "--config=", 9) == 0) {
 			continue;
+		} else if (strcmp(arg, "--check") == 0) {
+			loader->check = true;
 		} else if (is_flag(arg)) {
 			e = set_flag(loader, &flags, arena, config, arg, seen,
 			    diag);
@@ -418,27 +518,41 @@ warn_about_aliases(const struct loader *loader, void *config)
 			    loader->used_aliases[i]->new_name);
 }
 
+static enum err
+load_all(struct loader *loader, int argc, char **argv, struct arena *arena, void *config,
+    const char **ret_subcommand, struct diag *diag)
+{
+	const char *file;
+	enum err e = find_file(argc, argv, &file, diag);
+
+	if (e == OK)
+		e = load_defaults(loader->program, arena, config, diag);
+	if (e == OK && file != NULL)
+		e = load_file(loader, file, arena, config, diag);
+	return e == OK ? load_flags(loader, argc, argv, arena, config, ret_subcommand, diag) : e;
+}
+
 enum config_result
 config_load(const struct config_program *program, int argc, char **argv,
     struct arena *arena, void *config, const char **ret_subcommand,
     struct diag *diag)
 {
 	struct loader loader = { .program = program };
-	const char *file;
-	enum err e;
 
 	if (config_show(program, argc, argv))
 		return CONFIG_SHOWN;
-	e = find_file(argc, argv, &file, diag);
-	if (e == OK)
-		e = load_defaults(program, arena, config, diag);
-	if (e == OK && file != NULL)
-		e = load_file(&loader, file, arena, config, diag);
-	if (e == OK)
-		e = load_flags(&loader, argc, argv, arena, config, ret_subcommand,
-		    diag);
-	if (e != OK)
+	if (load_all(&loader, argc, argv, arena, config, ret_subcommand, diag) != OK)
 		return CONFIG_INVALID;
 	warn_about_aliases(&loader, config);
-	return CONFIG_OK;
+	return loader.check ? CONFIG_CHECK : CONFIG_OK;
+}
+
+enum err
+config_load_again(const struct config_program *program, int argc, char **argv,
+    struct arena *arena, void *config, struct diag *diag)
+{
+	struct loader loader = { .program = program, .again = true };
+	const char *subcommand;
+
+	return load_all(&loader, argc, argv, arena, config, &subcommand, diag);
 }

@@ -13,6 +13,12 @@ unit_label(const struct config_key *key)
 	return key->type == CONFIG_DURATION ? "" : key->unit;
 }
 
+static const char *
+reload_label(const struct config_key *key)
+{
+	return key->reloadable ? " Reloadable." : "";
+}
+
 static void
 show_help(const struct config_program *program)
 {
@@ -28,7 +34,7 @@ show_help(const struct config_program *program)
 	printf("%s [--config FILE] [--KEY VALUE]...\n\n",
 	    program->subcommands == NULL ? "" : "]");
 	for (key = program->keys; key->name != NULL; key++)
-		printf("  --%-24s %s%s%s%s%s%s\n", key->name, key->help,
+		printf("  --%-24s %s%s%s%s%s%s%s\n", key->name, key->help, reload_label(key),
 		    key->default_value == NULL ? "" : " [",
 		    key->default_value == NULL ? "" : key->default_value,
 		    key->default_value == NULL || unit_label(key)[0] == '\0' ?
@@ -36,6 +42,7 @@ show_help(const struct config_program *program)
 			" ",
 		    key->default_value == NULL ? "" : unit_label(key),
 		    key->default_value == NULL ? "" : "]");
+	printf("  --%-24s %s\n", "check", "Validate the configuration and exit.");
 	printf("  --%-24s %s\n  --%-24s %s\n  --%-24s %s\n", "config FILE",
 	    "Read these keys from a YAML file.", "example",
 	    "Print a commented configuration file.", "version",
@@ -50,7 +57,8 @@ config_example(const struct config_program *program, struct buf *out)
 	buf_printf(out, "# Configuration of %s. Every key is also a flag "
 	    "(--KEY VALUE), which\n# overrides this file. Commented-out "
 	    "values are the defaults, or examples for\n# keys that have no "
-	    "default. Durations take a unit, such as 500ms or 30s.\n",
+	    "default. Durations take a unit, such as 500ms or 30s.\n"
+	    "# Relative paths start at this file's directory. SIGHUP applies reloadable keys.\n",
 	    program->name);
 	for (key = program->keys; key->name != NULL; key++) {
 		const char *value = key->default_value != NULL ?
@@ -60,7 +68,7 @@ config_example(const struct config_program *program, struct buf *out)
 		bool list = key->type == CONFIG_TEXTS ||
 		    key->type == CONFIG_WORDS;
 
-		buf_printf(out, "\n# %s%s%s%s\n#%s:", key->help,
+		buf_printf(out, "\n# %s%s%s%s%s\n#%s:", key->help, reload_label(key),
 		    unit_label(key)[0] == '\0' ? "" : " (", unit_label(key),
 		    unit_label(key)[0] == '\0' ? "" : ")", key->name);
 		if (key->type == CONFIG_TREE)
@@ -145,12 +153,16 @@ config_manual(const struct config_program *program, struct buf *out)
 	buf_add_c(out, ".SH CONFIGURATION\nSet each key in the YAML file given "
 	    "by \\fB\\-\\-config\\fR, or as a flag, which overrides the "
 	    "file. Durations take a unit, such as 500ms or 30s. "
-	    "\\fB\\-\\-example\\fR prints a commented file.\n");
+	    "\\fB\\-\\-example\\fR prints a commented file, and "
+	    "\\fB\\-\\-check\\fR validates the configuration without starting. "
+	    "Relative paths in the file start at its directory. SIGHUP applies the "
+	    "reloadable keys, and logs the changed keys that need a restart.\n");
 	for (key = program->keys; key->name != NULL; key++) {
 		buf_add_c(out, ".TP\n.B ");
 		add_roff(out, key->name);
 		buf_add_byte(out, '\n');
 		add_roff(out, key->help);
+		buf_add_c(out, reload_label(key));
 		if (key->default_value != NULL && key->default_value[0] != '\0') {
 			buf_add_c(out, " Default: ");
 			add_roff(out, key->default_value);

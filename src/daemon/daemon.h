@@ -17,6 +17,9 @@
 
 enum config_type {
 	CONFIG_TEXT, /* const char * */
+	/* const char *. In the file, a relative path starts at the file's directory.
+	 * "-" and URLs are left alone. */
+	CONFIG_PATH,
 	CONFIG_TEXTS, /* struct config_list. The flag may be repeated. */
 	/* struct config_list, for a command line. The flag takes every
 	 * argument up to the next one that starts with "--". */
@@ -46,15 +49,24 @@ struct config_key {
 	/* Shown by --example if there is no default. For CONFIG_TREE,
 	 * commented-out lines. */
 	const char *example;
+	/* NULL-terminated names of the parts that are like CONFIG_PATH: NAME=VALUE
+	 * options in a list's items, or fields at the second level of a tree. */
+	const char *const *paths;
+	bool reloadable; /* See reload.h. */
 };
+
+/* Follows the help text in the row of a key that SIGHUP applies. */
+#define CONFIG_RELOADABLE .reloadable = true
 
 enum {
 	CONFIG_FILE_MAX = 1 << 20, /* Size limit of the file, in bytes. */
+	CONFIG_KEYS_MAX = 128,
 	CONFIG_TEXTS_MAX = 64, /* Item limit of a list. */
 };
 
 enum config_result {
 	CONFIG_OK,
+	CONFIG_CHECK, /* Like CONFIG_OK, but --check was given: validate and exit. */
 	CONFIG_SHOWN, /* Help or the version was printed; exit with success. */
 	CONFIG_INVALID, /* The diag has the reason. */
 };
@@ -83,15 +95,24 @@ struct config_program {
 };
 
 /* Fills the zeroed `config` from the defaults, the --config file and the flags,
- * and logs a warning for each deprecated key. Stores the subcommand, or NULL,
- * in `*ret_subcommand`. Strings are allocated in `arena` or borrowed from
+ * initializes the logger, and warns about each deprecated key. Stores the subcommand,
+ * or NULL, in `*ret_subcommand`. Strings are allocated in `arena` or borrowed from
  * `argv`. Returns CONFIG_SHOWN after printing --help, --version, --example or
  * --man. */
 enum config_result config_load(const struct config_program *program, int argc,
     char **argv, struct arena *arena, void *config, const char **ret_subcommand,
     struct diag *diag);
+/* Works like config_load() in a running daemon. It prints nothing, and rejects a file
+ * that cannot be read twice, such as a pipe. */
+MUST_CHECK enum err config_load_again(const struct config_program *program, int argc,
+    char **argv, struct arena *arena, void *config, struct diag *diag);
 /* Appends a commented example configuration file. */
 void config_example(const struct config_program *program, struct buf *out);
+
+/* Flushes the log and calls _exit(). Any thread or signal handler may call it. */
+NORETURN void daemon_exit(int status);
+/* Applies the validated keys log-format and verbose. */
+void daemon_configure_log(const char *format_name, bool verbose);
 
 /* Sends a state such as "READY=1" to systemd, as sd_notify(3) does. Does
  * nothing if NOTIFY_SOCKET is unset. */
@@ -99,7 +120,7 @@ void daemon_notify(const char *text);
 struct daemon_signals;
 
 /* Calls `fn` once on SIGTERM or SIGINT, for a graceful shutdown. A second
- * signal exits immediately. SIGPIPE is ignored. */
+ * signal, or a shutdown that hangs, ends the process. SIGPIPE is ignored. */
 struct daemon_signals *daemon_signals_new(uv_loop_t *loop,
     void (*fn)(void *data), void *data);
 

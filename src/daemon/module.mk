@@ -10,6 +10,10 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/otlp_config_keys.def \
 	src/daemon/otlp_exporter.c \
 	src/daemon/otlp_exporter.h \
+	src/daemon/preflight.c \
+	src/daemon/preflight.h \
+	src/daemon/reload.c \
+	src/daemon/reload.h \
 	src/daemon/sandbox.c \
 	src/daemon/sandbox.h \
 	src/daemon/signals.c

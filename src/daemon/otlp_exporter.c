@@ -307,17 +307,13 @@ start_export(void *data)
 }
 
 enum err
-otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
-    const struct otlp_resource *resource, const struct metrics *metrics,
-    struct otlp_exporter **ret, struct diag *diag)
+otlp_exporter_check(const struct otlp_exporter_config *config, struct diag *diag)
 {
 	const char *headers[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
 	struct str url = str_from_c(config->url == NULL ? "" : config->url);
 	struct buf text = { 0 };
-	struct otlp_exporter *export;
 	enum err e;
 
-	*ret = NULL;
 	if (url.len == 0)
 		return OK;
 	if (!str_starts_with(url, STR("http://")) &&
@@ -326,7 +322,19 @@ otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
 		    "neither http:// nor https://", config->url);
 	e = http_header_file_read(config->headers, &text, headers, diag);
 	buf_fini(&text);
-	if (e != OK)
+	return e;
+}
+
+enum err
+otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
+    const struct otlp_resource *resource, const struct metrics *metrics,
+    struct otlp_exporter **ret, struct diag *diag)
+{
+	struct otlp_exporter *export;
+	enum err e = otlp_exporter_check(config, diag);
+
+	*ret = NULL;
+	if (e != OK || config->url == NULL || config->url[0] == '\0')
 		return e;
 	export = mem_zalloc(sizeof(*export));
 	export->config = *config;

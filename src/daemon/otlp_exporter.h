@@ -30,6 +30,10 @@ struct otlp_resource { /* OTLP resource attributes. The exporter copies them. */
 
 struct otlp_exporter;
 
+/* Returns the error that otlp_exporter_new() would. */
+MUST_CHECK enum err otlp_exporter_check(const struct otlp_exporter_config *config,
+    struct diag *diag);
+
 /* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
  * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or header file, and
  * ERR_IO or ERR_NOTFOUND if the file cannot be read. */

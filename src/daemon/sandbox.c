@@ -88,6 +88,7 @@ limit_child(const struct sandbox_limits *limits)
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGKILL));
 	signal(SIGTERM, SIG_DFL); /* Drop the parent's handlers. */
 	signal(SIGINT, SIG_DFL);
+	signal(SIGHUP, SIG_IGN); /* A reload may be signaled to the whole process group. */
 	IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 	IGNORE_RESULT(nice(limits->nice));
 	limit_wall_time(limits->wall_ms);

@@ -7,7 +7,27 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/log_output.h"
 #include "daemon/daemon.h"
+
+/* Longer than the daemons' own shutdown timers, which need a running event loop. */
+enum { SHUTDOWN_TIMEOUT_S = 20 };
+
+void
+daemon_exit(int status)
+{
+	log_output_flush();
+	_exit(status);
+}
+
+void
+daemon_configure_log(const char *format_name, bool verbose)
+{
+	enum log_format format = LOG_TEXT;
+
+	IGNORE_RESULT(log_format_parse(format_name, &format));
+	log_reconfigure(format, verbose ? LOG_DEBUG : LOG_INFO);
+}
 
 void
 daemon_notify(const char *text)
@@ -42,14 +62,24 @@ struct daemon_signals {
 	bool stopping;
 };
 
+/* Ends a shutdown that is stuck in I/O, such as a decision log on a stopped terminal. */
+static void
+on_shutdown_timeout(int number)
+{
+	UNUSED(number);
+	daemon_exit(EXIT_FAILURE);
+}
+
 static void
 on_signal(uv_signal_t *handle, int number)
 {
 	struct daemon_signals *signals = handle->data;
 
 	if (signals->stopping)
-		_exit(128 + number);
+		daemon_exit(128 + number);
 	signals->stopping = true;
+	MUST(signal(SIGALRM, on_shutdown_timeout) != SIG_ERR);
+	IGNORE_RESULT(alarm(SHUTDOWN_TIMEOUT_S));
 	daemon_notify("STOPPING=1");
 	signals->fn(signals->data);
 }

@@ -39,6 +39,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/io/conn_limit.h \
 	src/net/io/datagram.c \
 	src/net/io/datagram.h \
+	src/net/io/fd_budget.c \
+	src/net/io/fd_budget.h \
 	src/net/io/internal.h \
 	src/net/io/listener.c \
 	src/net/io/framed_stream.c \

@@ -224,12 +224,12 @@ def test_one_address_gets_half_of_the_connections(make_fleet):
     fleet = make_fleet(0)
     c = fleet.any()
     c.stop()
-    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 200; exec "$@"', "sh"]
+    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 277; exec "$@"', "sh"]
     c.start()
     with Port(fleet) as port:
         admitted = [sum(port.connect("/feed/eu", source=f"127.0.0.{n}").status == 101
                         for _ in range(70)) for n in (2, 3, 4)]
-    assert admitted == [60, 60, 0]  # The port gets 60% of the descriptors.
+    assert admitted == [60, 60, 0]  # The port gets 120 of the descriptors.
 
 
 def test_one_certificate_gets_16_connections_per_path(tls_port):

@@ -4,11 +4,13 @@ All processes listen on loopback and keep their files in a temporary directory. 
 stops each process through its own handle. Every wait has a timeout and polls for a
 condition instead of sleeping.
 """
+import contextlib
 import fcntl
 import http.client
 import http.server
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -225,7 +227,20 @@ class Process:
         self.process = None
         assert status == 0, f"{self.name} exited with status {status}"
 
+    def wait_log_written(self):
+        """Waits until the daemon's log thread sleeps, which it does when its queue is empty."""
+        if not self.is_running():
+            return
+        deadline = time.monotonic() + 10
+        with contextlib.suppress(OSError):  # The process may exit meanwhile.
+            for task in os.listdir(f"/proc/{self.process.pid}/task"):
+                stat = pathlib.Path(f"/proc/{self.process.pid}/task/{task}/stat")
+                while re.search(r"\(log-writer\) [RD]", stat.read_text()) and \
+                        time.monotonic() < deadline:
+                    time.sleep(0.001)
+
     def log_text(self):
+        self.wait_log_written()
         with open(self.log, encoding="utf-8", errors="replace") as file:
             return file.read()
 

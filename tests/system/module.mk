@@ -8,6 +8,7 @@ system_tests = \
 	tests/system/test_agents.py \
 	tests/system/test_call_settings.py \
 	tests/system/test_cluster.py \
+	tests/system/test_daemon_lifecycle.py \
 	tests/system/test_disaster_recovery.py \
 	tests/system/test_membership.py \
 	tests/system/test_metric_receivers.py \

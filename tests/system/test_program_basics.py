@@ -149,7 +149,7 @@ def test_every_config_key_is_in_help_man_page_and_example(name):
     assert "http-address" in keys
     _, page, _ = run(program(name), "--man")
     _, example, _ = run(program(name), "--example")
-    for key in set(keys) - {"config", "example", "version", "man", "help"}:
+    for key in set(keys) - {"check", "config", "example", "version", "man", "help"}:
         assert key in page.replace("\\-", "-"), key
         assert re.search(rf"^#? ?{key}:", example, re.M), key
 

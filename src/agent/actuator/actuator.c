@@ -385,6 +385,12 @@ actuator_open(const struct agent_runtime *runtime,
 }
 
 void
+actuator_set_observe_interval(struct actuator *actuator, uint64_t interval_ms)
+{
+	net_timer_start(actuator->observe_timer, 0, interval_ms);
+}
+
+void
 actuator_close(struct actuator *actuator)
 {
 	struct map_entry *e;

@@ -110,3 +110,6 @@ struct value actuator_lease_claims(struct actuator *actuator, struct arena *aren
  * (clock_boot_ns), and starts the runs that waited for them. */
 void actuator_confirm_leases(struct actuator *actuator, struct value leases,
     int64_t requested_ns);
+
+/* Observes all targets in the next loop iteration, and then at this interval. */
+void actuator_set_observe_interval(struct actuator *actuator, uint64_t interval_ms);

@@ -2,6 +2,7 @@
  * order of arrival. Starting a run can block on the disk and on fork(), so only a few
  * start before the event loop gets its turn. */
 #include "agent/actuator/internal.h"
+#include "net/io/fd_budget.h"
 
 enum { STARTS_PER_TURN = 16 };
 
@@ -13,7 +14,10 @@ struct waiter {
 static bool
 has_room(const struct run_queue *queue)
 {
-	return queue->running.n < ACTUATOR_RUNS_MAX && queue->started < STARTS_PER_TURN;
+	enum { FDS_PER_SLOT = 4 }; /* Two pipes per run, in each of the two queues. */
+	size_t max = fd_budget_share(FD_HOOKS, ACTUATOR_RUNS_MAX * FDS_PER_SLOT) / FDS_PER_SLOT;
+
+	return queue->running.n < max && queue->started < STARTS_PER_TURN;
 }
 
 static void

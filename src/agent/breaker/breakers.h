@@ -189,3 +189,6 @@ void local_trip_watch(struct breakers *breakers, net_fn *fn, void *data);
 /* Publishes all circuits and recreates damaged files. Call after each change of the
  * state cache. Does nothing if shared memory is disabled. */
 void shm_publisher_refresh(struct breakers *breakers);
+
+/* Returns ERR_NOTFOUND if one of circuit-users does not exist. */
+MUST_CHECK enum err shm_publisher_check(const struct agent_config *config, struct diag *diag);

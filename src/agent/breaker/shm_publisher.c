@@ -531,6 +531,17 @@ open_all(struct breakers *breakers, struct diag *diag)
 	return e;
 }
 
+enum err
+shm_publisher_check(const struct agent_config *config, struct diag *diag)
+{
+	enum err e = OK;
+	unsigned uid;
+
+	for (size_t i = 0; e == OK && i < config->circuit_users.n; i++)
+		e = find_user(config->circuit_users.items[i], &uid, diag);
+	return e;
+}
+
 /* The default directory is optional, so that several agents on one host, or one
  * without permission to write there, can still start. */
 enum err

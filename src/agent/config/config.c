@@ -7,21 +7,21 @@
 
 #define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
 
-#define KEY(name, type, field, fallback, min, max, unit, help) \
+#define KEY(name, type, field, fallback, min, max, unit, ...) \
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
-	    fallback, min, max, unit, help }
+	    fallback, min, max, unit, __VA_ARGS__ }
 
 /* A key that has an example instead of a default. */
-#define KEY_WITH_EXAMPLE(name, type, field, min, max, example, help) \
+#define KEY_WITH_EXAMPLE(name, type, field, min, max, sample, ...) \
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
-	    NULL, min, max, "", help, example }
+	    NULL, min, max, "", __VA_ARGS__, .example = sample }
 
 static const struct config_key agent_keys[] = {
 	KEY_WITH_EXAMPLE("id", TEXT, id, 0, 0, "node-1",
 	    "Set this agent's unique name."),
 	KEY_WITH_EXAMPLE("region", TEXT, region, 0, 0, "eu",
 	    "Apply the decisions of this region."),
-	KEY("data-dir", TEXT, data_dir, "/var/lib/regent-agent", 0, 0, "",
+	KEY("data-dir", PATH, data_dir, "/var/lib/regent-agent", 0, 0, "",
 	    "Cache the last known good state in this directory. Empty disables "
 	    "the cache."),
 	KEY_WITH_EXAMPLE("controllers", TEXTS, controllers, 0, 0,
@@ -38,12 +38,12 @@ static const struct config_key agent_keys[] = {
 	KEY_WITH_EXAMPLE("authz-routes", TEXTS, authz_routes, 0, 0,
 	    "/pay=payments, shop.example/cart=cart",
 	    "Map proxied requests that name no circuit to one, as "
-	    "HOST/PREFIX=CIRCUIT. An empty HOST matches any host."),
+	    "HOST/PREFIX=CIRCUIT. An empty HOST matches any host.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("envoy-clusters", TEXTS, envoy_clusters, 0, 0,
 	    "payments_v2=payments",
 	    "Map Envoy clusters to circuits with a different name, as "
 	    "CLUSTER=CIRCUIT."),
-	KEY("envoy-runtime-file", TEXT, envoy_runtime_file, "", 0, 0, "",
+	KEY("envoy-runtime-file", PATH, envoy_runtime_file, "", 0, 0, "",
 	    "Write circuit states to this Envoy runtime file, for Envoys that "
 	    "do not use gRPC."),
 	KEY("authz-decision", TEXT, authz_decision, "", 0, 0, "",
@@ -54,7 +54,7 @@ static const struct config_key agent_keys[] = {
 	    "data.system.authz.allow, like OPA's --authorization=basic. A "
 	    "bearer token is input.identity. Without a bundle, every request "
 	    "is rejected."),
-	KEY("http-tokens", TEXT, http_tokens, "", 0, 0, "",
+	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens for remote applications from this file, one "
 	    "ROLE TOKEN per line. A viewer can read; a caller can also check "
 	    "circuits and report."),
@@ -62,9 +62,9 @@ static const struct config_key agent_keys[] = {
 	    "node-1.example",
 	    "Accept these names in the Host header, in addition to the names "
 	    "of this host and its certificate."),
-	KEY("socket", TEXT, socket, "", 0, 0, "",
+	KEY("socket", PATH, socket, "", 0, 0, "",
 	    "Also serve the HTTP API on this Unix socket, to all local users."),
-	KEY("shm-dir", TEXT, shm_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
+	KEY("shm-dir", PATH, shm_dir, REGENT_CIRCUIT_DIR, 0, 0, "",
 	    "Publish circuit states to libregent through shared memory in this "
 	    "directory. Empty disables it."),
 	KEY("circuit-users", TEXTS, circuit_users, NULL, 0, 0, "",
@@ -78,14 +78,14 @@ static const struct config_key agent_keys[] = {
 	    "actuator. The label zone sets the agent's zone."),
 	KEY_WITH_EXAMPLE("scale-command", WORDS, scale_command, 0, 0,
 	    "/usr/local/bin/scale",
-	    "Run this command to set a target's replica count."),
-	KEY("scale-directory", TEXT, scale_directory, "", 0, 0, "",
+	    "Run this command to set a target's replica count.", CONFIG_RELOADABLE),
+	KEY("scale-directory", PATH, scale_directory, "", 0, 0, "",
 	    "Write each target's desired state to "
 	    "REGION/NAMESPACE/KIND/NAME.json in this directory."),
 	KEY_WITH_EXAMPLE("observe-command", WORDS, observe_command, 0, 0,
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
-	    "{\"replicas\":N,\"ready\":M}."),
+	    "{\"replicas\":N,\"ready\":M}.", CONFIG_RELOADABLE),
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
 	    "Scale and observe targets through the Kubernetes scale "
 	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
@@ -96,11 +96,11 @@ static const struct config_key agent_keys[] = {
 	    "entry may be a comma-separated list. Empty watches all."),
 	KEY("kubernetes-url", TEXT, kubernetes_url, "", 0, 0, "",
 	    "Use this Kubernetes API server. Leave it empty in a pod."),
-	KEY("kubernetes-token-file", TEXT, kubernetes_token, KUBE_FILES "token",
+	KEY("kubernetes-token-file", PATH, kubernetes_token, KUBE_FILES "token",
 	    0, 0, "",
 	    "Read the bearer token from this file for every request, so that "
 	    "it can be rotated. Empty sends none."),
-	KEY("kubernetes-ca-file", TEXT, kubernetes_ca, KUBE_FILES "ca.crt", 0,
+	KEY("kubernetes-ca-file", PATH, kubernetes_ca, KUBE_FILES "ca.crt", 0,
 	    0, "",
 	    "Verify the API server against this CA. Empty uses the "
 	    "system's CAs."),
@@ -112,9 +112,9 @@ static const struct config_key agent_keys[] = {
 	    100000, "",
 	    "Sync at most this many resources of each kind from one namespace."),
 	KEY("observe-interval", DURATION, observe_ms, "5s", 100, 600000, "ms",
-	    "Observe each target at this interval."),
+	    "Observe each target at this interval.", CONFIG_RELOADABLE),
 	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
-	    "Kill a scale or observe command after this long."),
+	    "Kill a scale or observe command after this long.", CONFIG_RELOADABLE),
 	KEY("controller-timeout", DURATION, controller_timeout_ms, "3s", 500,
 	    600000, "ms",
 	    "Fail over to the next controller after this long without a tick "
@@ -126,34 +126,37 @@ static const struct config_key agent_keys[] = {
 	KEY("policy-timeout", DURATION, policy_timeout_us, "1ms", 100, 1000000,
 	    "us",
 	    "Limit the policy evaluation for one request. After the timeout, "
-	    "the circuit's state decides."),
+	    "the circuit's state decides.", CONFIG_RELOADABLE),
 	KEY("disconnect-grace-period", DURATION, disconnect_grace_ms, "10s", 0,
 	    3600000, "ms",
 	    "Keep a circuit open for this long past its open time while no "
-	    "controller is reachable."),
+	    "controller is reachable.", CONFIG_RELOADABLE),
 	{ .name = "sources",
 	    .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, sources),
 	    .unit = "",
 	    .help = "Collect metrics from statsd, scrape, remote_write, otlp, "
 		    "cgroup, process or machine sources.",
-	    .example = collectors_example },
+	    .example = collectors_example,
+	    .paths = (const char *const[]){ "socket", "path", "pid_file", NULL },
+	    CONFIG_RELOADABLE },
 #include "opa/decision_log/config_keys.def"
 #include "daemon/otlp_config_keys.def"
-	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
+	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
 	    "Read this agent's certificate from this directory (see regent pki "
 	    "issue). Without one, controllers are not authenticated."),
 	KEY("join-token", TEXT, join_token, "", 0, 0, "",
 	    "Enroll with this token from regent agent token at the first "
 	    "start. The certificate is stored in pki-dir, or in the "
 	    "subdirectory pki of data-dir."),
-	KEY("join-token-file", TEXT, join_token_file, "", 0, 0, "",
+	KEY("join-token-file", PATH, join_token_file, "", 0, 0, "",
 	    "Read join-token from this file, which keeps it out of the command line."),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
-	    "Log to standard error as text (logfmt) or json."),
-	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages."),
+	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE),
+	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.",
+	    CONFIG_RELOADABLE),
 	{ 0 },
 };
 

@@ -135,3 +135,17 @@ collectors_open(struct agent_ingest *ingest, struct diag *diag)
 
 	return e == OK ? OK : err_set(diag, e, "sources: %.900s", inner.text);
 }
+
+enum err
+agent_ingest_set_sources(struct agent_ingest *ingest, struct value sources, struct diag *diag)
+{
+	const struct agent_runtime *runtime = ingest->runtime;
+	enum err e = collector_set_replace(runtime->loop, sources, runtime->config->insecure,
+	    &ingest->collectors, diag);
+
+	if (e == OK) {
+		metric_clear(runtime->metrics, METRIC_SOURCE_UP);
+		metric_clear(runtime->metrics, METRIC_SOURCE_RATIO);
+	}
+	return e;
+}

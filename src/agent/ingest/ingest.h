@@ -27,3 +27,8 @@ void agent_ingest_close(struct agent_ingest *ingest);
 /* Returns the collectors, which receive remote write and OTLP requests. They are valid
  * until agent_ingest_stop(). */
 struct collector_set *agent_ingest_collectors(const struct agent_ingest *ingest);
+
+/* Replaces the collectors with those in `sources`, which is borrowed. Changes nothing if
+ * it is invalid or a socket cannot be bound. */
+MUST_CHECK enum err agent_ingest_set_sources(struct agent_ingest *ingest, struct value sources,
+    struct diag *diag);

@@ -60,11 +60,8 @@ open_credentials(struct agent_runtime *runtime, struct diag *diag)
 	char uri[PKI_URI_MAX];
 	enum err e;
 
-	if (config->pki_dir == NULL || config->pki_dir[0] == '\0') {
-		log_info("running without credentials (--pki-dir), so "
-		    "controllers are not authenticated");
+	if (config->pki_dir == NULL || config->pki_dir[0] == '\0')
 		return OK;
-	}
 	e = pki_open(config->pki_dir, &runtime->pki, diag);
 	if (e != OK)
 		return e;

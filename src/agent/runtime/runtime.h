@@ -1,6 +1,7 @@
 /* Process-wide context that all agent components share: the event loop, the
  * configuration, the metrics registry, the credentials and the controller addresses.
- * It refers to no component, and its fields never change after construction. */
+ * It refers to no component, and its fields never change after construction.
+ * daemon/reload.h has the rules for reloadable configuration keys. */
 #pragma once
 
 #include <uv.h>

@@ -157,42 +157,53 @@ read_token_file(struct arena *arena, struct agent_config *config, struct diag *d
 }
 
 enum err
-agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag)
+agent_plan_enrollment(struct arena *arena, struct agent_config *config,
+    struct enrollment_plan *plan, struct diag *diag)
 {
 	bool from_file = config->join_token_file[0] != '\0';
 	bool has_token = from_file || config->join_token[0] != '\0';
 	const char *default_dir = config->data_dir[0] == '\0' ? "" :
 	    arena_printf(arena, "%s/pki", config->data_dir);
-	struct pki_token token;
 	struct diag error = { 0 };
-	const char *url, *secret;
+	const char *secret;
 
+	*plan = (struct enrollment_plan){ .has_token = has_token };
 	if (config->pki_dir[0] == '\0' &&
 	    (has_token ||
 		(default_dir[0] != '\0' && pki_has_certificate(default_dir))))
 		config->pki_dir = default_dir;
-	if (!has_token)
+	if (!has_token || (config->pki_dir[0] != '\0' && pki_has_certificate(config->pki_dir)))
 		return OK;
-	if (config->pki_dir[0] != '\0' && pki_has_certificate(config->pki_dir)) {
-		log_info(
-		    "ignoring the join token because a certificate "
-		    "exists; remove its directory to enroll again: path=%s",
-		    config->pki_dir);
-		return OK;
-	}
 	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "join-token: no directory for "
 		    "the certificate: set --pki-dir or --data-dir");
 	if (from_file && read_token_file(arena, config, diag) != OK)
 		return ERR_INVAL;
 	secret = strchr(config->join_token, '#');
-	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &token,
+	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &plan->token,
 	    &error) != OK)
 		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
 		    "expected URL#SECRET, as printed by regent agent token");
-	url = arena_printf(arena, "%.*s/v1/enroll",
+	plan->url = arena_printf(arena, "%.*s/v1/enroll",
 	    (int)(secret - config->join_token), config->join_token);
-	if (enroll_with_retries(config, arena, url, &token, &error) != OK)
+	return OK;
+}
+
+enum err
+agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag)
+{
+	struct enrollment_plan plan;
+	struct diag error = { 0 };
+	enum err e = agent_plan_enrollment(arena, config, &plan, diag);
+
+	if (e != OK || !plan.has_token)
+		return e;
+	if (plan.url == NULL) {
+		log_info("ignoring the join token because a certificate exists; remove its "
+		    "directory to enroll again: path=%s", config->pki_dir);
+		return OK;
+	}
+	if (enroll_with_retries(config, arena, plan.url, &plan.token, &error) != OK)
 		return err_set(diag, error.code, "cannot enroll: %s", error.text);
 	log_info("enrolled and stored the certificate: path=%s", config->pki_dir);
 	return OK;

@@ -736,6 +736,13 @@ dial_controller(struct subscription *sub)
 	sub->state = STATE_SYNCING;
 }
 
+/* A new connection also discards a registration that is in flight. */
+void
+agent_sync_register_again(struct agent_sync *sync)
+{
+	dial_controller(sync->subscription);
+}
+
 uint64_t
 subscription_timeout_factor(uint64_t rounds, bool reachable)
 {

@@ -25,6 +25,9 @@ void agent_sync_close(struct agent_sync *sync);
 /* Dials all sockets again, for example after a certificate rotation. */
 void agent_sync_reconnect(struct agent_sync *sync);
 
+/* Subscribes and registers anew, after a change of what the agent can do. */
+void agent_sync_register_again(struct agent_sync *sync);
+
 /* Performs failover, registration, acknowledgment, and the renewal of leases and the
  * certificate. Call once per second. */
 void agent_sync_poll(struct agent_sync *sync);
@@ -61,6 +64,16 @@ void agent_sync_cancel_commands(struct agent_sync *sync);
 
 /* Returns the "feed" object of /health, allocated in `arena`. */
 struct value agent_sync_status(const struct agent_sync *sync, struct arena *arena);
+
+struct enrollment_plan {
+	bool has_token;
+	const char *url; /* NULL if the agent need not enroll. */
+	struct pki_token token;
+};
+
+/* Runs the part of agent_enroll() that neither connects nor writes. */
+MUST_CHECK enum err agent_plan_enrollment(struct arena *arena, struct agent_config *config,
+    struct enrollment_plan *plan, struct diag *diag);
 
 /* Obtains the first certificate if there is a join token and no certificate yet. Runs
  * before the agent starts, and blocks until a controller grants or denies the request.

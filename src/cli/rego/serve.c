@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/log_output.h"
+#include "net/io/fd_budget.h"
 #include "opa/bundle/bundle.h"
 #include "cli/rego/serve_envoy.h"
 #include "cli/rego/serve_status.h"
@@ -606,10 +608,16 @@ serve_run(const struct call *call, const struct serve_options *options,
 		return command_usage(call->command, "%s", error);
 	s.metrics = metrics_new();
 	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);
+	log_output_start();
+	fd_budget_init(0, (const unsigned[FD_CONSUMER__COUNT]){
+	    [FD_HTTP_SERVER] = (unsigned)(MAX(options->addresses.n, (size_t)1) +
+		options->diagnostic_addresses.n),
+	    [FD_GRPC_SERVER] = s.settings.envoy.address != NULL, [FD_HTTP_CLIENT] = 1 });
 	open_loop(&s);
 	code = serve(&s, policy);
 	close_loop(&s);
 	metrics_free(s.metrics);
 	opa_free(s.opa);
+	log_output_flush();
 	return code;
 }

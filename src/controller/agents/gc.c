@@ -148,7 +148,7 @@ on_timer(void *data)
 		gc->leader_polls = 0;
 	else if (gc->leader_polls < GC_WARMUP_POLLS)
 		gc->leader_polls++;
-	else if (!gc->scanning) {
+	else if (!gc->scanning && gc->rt->config->agent_ttl_s != 0) {
 		gc->before = clock_wall_ns() -
 		    NS_PER_S * (int64_t)gc->rt->config->agent_ttl_s;
 		gc->scanning = net_pool_submit(gc->rt->pool,
@@ -160,11 +160,8 @@ void
 agent_gc_start(const struct runtime *rt, struct replica *replica,
     const struct agent_registry *registry)
 {
-	struct agent_gc *gc;
+	struct agent_gc *gc = mem_zalloc(sizeof(*gc));
 
-	if (rt->config->agent_ttl_s == 0)
-		return;
-	gc = mem_zalloc(sizeof(*gc));
 	gc->rt = rt;
 	gc->replica = replica;
 	gc->registry = registry;

@@ -12,19 +12,19 @@
 
 enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
 
-#define KEY(name, type, field, fallback, min, max, unit, help) \
+#define KEY(name, type, field, fallback, min, max, unit, ...) \
 	{ name, CONFIG_##type, offsetof(struct controller_config, field), \
-	    fallback, min, max, unit, help }
+	    fallback, min, max, unit, __VA_ARGS__ }
 
 /* A key that has an example instead of a default. */
-#define KEY_WITH_EXAMPLE(name, type, field, min, max, example, help) \
+#define KEY_WITH_EXAMPLE(name, type, field, min, max, sample, ...) \
 	{ name, CONFIG_##type, offsetof(struct controller_config, field), \
-	    NULL, min, max, "", help, example }
+	    NULL, min, max, "", __VA_ARGS__, .example = sample }
 
 static const struct config_key controller_keys[] = {
 	KEY_WITH_EXAMPLE("id", NUMBER, id, 1, UINT32_MAX, "1",
 	    "Set this member's numeric ID. A replacement member reuses the ID."),
-	KEY("data-dir", TEXT, data_dir, "/var/lib/regentd", 0, 0, "",
+	KEY("data-dir", PATH, data_dir, "/var/lib/regentd", 0, 0, "",
 	    "Store the state and the Raft log in this directory."),
 	KEY("cluster", TEXT, cluster_name, "regent", 0, 0, "",
 	    "Set the cluster name, which must be the same on all members."),
@@ -36,7 +36,7 @@ static const struct config_key controller_keys[] = {
 	KEY("peer-address", TEXT, peer_address, NULL, 0, 0, "",
 	    "Listen for other members on this address instead of the one in "
 	    "peers. If that is a DNS name, the default is 0.0.0.0 and its port."),
-	KEY("admin-socket", TEXT, admin_socket, "/run/regentd/admin.sock", 0, 0,
+	KEY("admin-socket", PATH, admin_socket, "/run/regentd/admin.sock", 0, 0,
 	    "", "Listen for the regent CLI on this Unix socket."),
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
 	    "Listen on HOST:PORT for remote clients (regent --server). "
@@ -52,14 +52,14 @@ static const struct config_key controller_keys[] = {
 	KEY("grpc-address", TEXT, grpc_address, "", 0, 0, "",
 	    "Serve gRPC on this address, such as 127.0.0.1:7416, with the same "
 	    "authentication as http-address. Empty disables it."),
-	KEY("http-tokens", TEXT, http_tokens, "", 0, 0, "",
+	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens from this file, one ROLE TOKEN per line. The "
 	    "only role is viewer."),
 	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
 	    "regent.example",
 	    "Accept these names in the Host header, in addition to the names "
 	    "of this host and its certificate."),
-	KEY("front-proxy", TEXT, front_proxy, "", 0, 0, "",
+	KEY("front-proxy", PATH, front_proxy, "", 0, 0, "",
 	    "Trust this PEM CA for the Kubernetes front proxy, so that the API "
 	    "server can read external metrics. It is "
 	    "requestheader-client-ca-file in the ConfigMap "
@@ -77,7 +77,7 @@ static const struct config_key controller_keys[] = {
 	KEY("oidc-jwks-url", TEXT, oidc.jwks_url, "", 0, 0, "",
 	    "Load the provider's keys from this URL instead of the discovered "
 	    "one."),
-	KEY("oidc-ca-file", TEXT, oidc.ca_file, "", 0, 0, "",
+	KEY("oidc-ca-file", PATH, oidc.ca_file, "", 0, 0, "",
 	    "Verify the provider's certificate with the CAs in this PEM file."),
 	KEY("oidc-username-claim", TEXT, oidc.username_claim, "sub", 0, 0, "",
 	    "Name users oidc:VALUE after this claim."),
@@ -96,34 +96,37 @@ static const struct config_key controller_keys[] = {
 	    "bearer token is input.identity. Roles are checked first; "
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
-	    "Send targets' PromQL queries to this server, http://HOST:PORT."),
-	KEY("prometheus-headers", TEXT, prometheus_headers, "", 0, 0, "",
-	    "Send the Name: value lines of this file as headers to prometheus-url."),
-	KEY("prometheus-pki", TEXT, prometheus_pki, "", 0, 0, "",
+	    "Send targets' PromQL queries to this server, http://HOST:PORT.",
+	    CONFIG_RELOADABLE),
+	KEY("prometheus-headers", PATH, prometheus_headers, "", 0, 0, "",
+	    "Send the Name: value lines of this file as headers to prometheus-url.",
+	    CONFIG_RELOADABLE),
+	KEY("prometheus-pki", PATH, prometheus_pki, "", 0, 0, "",
 	    "Verify prometheus-url with ca.pem in this directory, and authenticate "
-	    "with cert.pem and key.pem if they exist."),
+	    "with cert.pem and key.pem if they exist.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("prometheus-servers", TEXTS, prometheus_servers, 0, 0,
 	    "thanos https://thanos.example allow=eu/shop",
 	    "Define servers that a target's metrics select by name. Each entry is "
 	    "NAME URL [headers=FILE] [token=FILE] [pki=DIR] "
-	    "[allow=REGION/NAMESPACE,...]."),
+	    "[allow=REGION/NAMESPACE,...].", CONFIG_RELOADABLE,
+	    .paths = (const char *const[]){ "headers", "token", "pki", NULL }),
 	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
 	    "Allow bundle and data sources only in these networks. By default, "
 	    "everything is allowed except this host, link-local addresses "
-	    "and cloud metadata services."),
+	    "and cloud metadata services.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("pull-tokens", TEXTS, pull_tokens, 0, 0,
 	    "https://bundles.example/ /etc/regent/bundles.token",
 	    "Send bearer tokens to bundle and data sources. Each entry is "
 	    "[REGION] URL FILE, where URL is a prefix that ends with a slash. "
 	    "Without REGION, the token is only for sources that an author in all "
-	    "regions has set."),
+	    "regions has set.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("resource-agents", TEXTS, resource_agents, 0, 0,
 	    "default/kubernetes",
 	    "Let these agents, as REGION/ID, write the targets, circuits and bundle "
 	    "of their region from Kubernetes custom resources. An entry may be a "
-	    "comma-separated list."),
-	KEY("pki-dir", TEXT, pki_dir, "", 0, 0, "",
+	    "comma-separated list.", CONFIG_RELOADABLE),
+	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent "
 	    "pki issue). Without one, all members must run on this host, and "
 	    "agents are not authenticated."),
@@ -135,24 +138,26 @@ static const struct config_key controller_keys[] = {
 	KEY("decision-log-ticks", BOOL, log_ticks, "false", 0, 0, "",
 	    "Log every evaluation of every target and circuit, not only changes."),
 	KEY("audit-retention", DURATION, audit_retention_s, "30d", 1, 315360000, "s",
-	    "Keep audit records for at least this long. The leader's value applies."),
-	KEY("audit-log", TEXT, audit_log.to, "", 0, 0, "",
+	    "Keep audit records for at least this long. The leader's value applies.",
+	    CONFIG_RELOADABLE),
+	KEY("audit-log", PATH, audit_log.to, "", 0, 0, "",
 	    "Export audit records to an http or https collector, to a file (one "
 	    "record per line), or to standard output (-)."),
 	KEY("audit-log-resource", TEXT, audit_log.resource, "/audit", 0, 0, "",
 	    "Append this path to the audit collector's URL."),
-	KEY("audit-log-token", TEXT, audit_log.token, "", 0, 0, "",
+	KEY("audit-log-token", PATH, audit_log.token, "", 0, 0, "",
 	    "Read the audit collector's bearer token from this file."),
-	KEY("audit-log-pki", TEXT, audit_log.pki, "", 0, 0, "",
+	KEY("audit-log-pki", PATH, audit_log.pki, "", 0, 0, "",
 	    "Read the audit collector's CA and a client certificate from this "
 	    "directory, as for decision-log-pki."),
 	KEY("write-rate-limit", NUMBER, write_rate, "50", 0, 1000000, "",
 	    "Limit each user to this many changes per second, after a burst of "
 	    "ten times as many. Root on the admin socket is exempt. 0 disables "
-	    "the limit."),
+	    "the limit.", CONFIG_RELOADABLE),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
-	    "Log to standard error as text (logfmt) or json."),
-	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages."),
+	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE),
+	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.",
+	    CONFIG_RELOADABLE),
 	KEY("db-max-size", NUMBER, db_max_mib, "1024", 16, 1 << 20, "MiB",
 	    "Limit the size of the state database. The space is preallocated "
 	    "on disk."),
@@ -170,7 +175,8 @@ static const struct config_key controller_keys[] = {
 	KEY("election-timeout", DURATION, election_ms, "1s", 100, 60000, "ms",
 	    "Start an election after this long without contact from the leader."),
 	KEY("agent-ttl", DURATION, agent_ttl_s, "7d", 0, 31536000, "s",
-	    "Remove agents that have been gone for this long. 0 keeps them."),
+	    "Remove agents that have been gone for this long. 0 keeps them.",
+	    CONFIG_RELOADABLE),
 	KEY("circuit-interval", DURATION, circuit_ms, "1s", 1000, 60000, "ms",
 	    "Evaluate circuits at this interval."),
 	KEY("scaling-interval", DURATION, scale_ms, "10s", 1000, 600000, "ms",
@@ -419,12 +425,31 @@ check_prometheus(struct controller_config *config, struct diag *diag)
 	return OK;
 }
 
+static void
+set_dev_defaults(struct controller_config *config)
+{
+	static const char *peer = "1=127.0.0.1:1"; /* Never dialed. */
+	static const char *anywhere = "::/0";
+
+	config->anonymous_data_api = true;
+	config->id = 1;
+	config->db_max_mib = 64;
+	if (config->pull_allowlist.n == 0) /* Allow local sources. */
+		config->pull_allowlist = (struct config_list){ &anywhere, 1 };
+	/* No other member connects, so any free port works. */
+	config->peers = (struct config_list){ &peer, 1 };
+	if (config->peer_address == NULL)
+		config->peer_address = "127.0.0.1:0";
+}
+
 enum err
 controller_config_check(struct controller_config *config, struct diag *diag)
 {
 	enum log_format format;
 	struct diag inner = { 0 };
 
+	if (config->dev)
+		set_dev_defaults(config);
 	if (!log_format_parse(config->log_format, &format))
 		return err_set(diag, ERR_INVAL,
 		    "log-format: %s is neither text nor json",
@@ -458,8 +483,6 @@ enum err
 controller_config_dev(struct arena *arena, struct controller_config *config,
     struct diag *diag)
 {
-	static const char *peer = "1=127.0.0.1:1"; /* Never dialed. */
-	static const char *anywhere = "::/0";
 	const char *parent = getenv("TMPDIR");
 	char *dir = arena_printf(arena, "%s/regentd-dev-XXXXXX",
 	    parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
@@ -468,19 +491,10 @@ controller_config_dev(struct arena *arena, struct controller_config *config,
 		return err_errno(diag, dir);
 	config->data_dir = dir;
 	config->temporary = true;
-	config->anonymous_data_api = true;
 	/* Use a unique name, so that agents of an earlier --dev cluster notice
 	 * the change. */
 	if (strcmp(config->cluster_name, "regent") == 0)
 		config->cluster_name = strrchr(dir, '/') + 1;
-	config->id = 1;
-	config->db_max_mib = 64;
-	if (config->pull_allowlist.n == 0) /* Allow local sources. */
-		config->pull_allowlist = (struct config_list){ &anywhere, 1 };
-	/* No other member connects, so any free port works. */
-	config->peers = (struct config_list){ &peer, 1 };
-	if (config->peer_address == NULL)
-		config->peer_address = "127.0.0.1:0";
 	if (strcmp(config->admin_socket, "/run/regentd/admin.sock") == 0)
 		config->admin_socket = arena_printf(arena, "%s/admin.sock",
 		    dir);

@@ -66,8 +66,8 @@ struct controller_config {
 /* The key table and man page of regentd, for config_load(). */
 extern const struct config_program controller_program;
 
-/* Validates what the key table cannot express, and fills in `members` and the
- * egress allowlist. Returns ERR_INVAL with the name of the key. */
+/* Validates what the key table cannot express, and fills in the derived
+ * fields and the defaults of --dev. Returns ERR_INVAL with the name of the key. */
 MUST_CHECK enum err controller_config_check(struct controller_config *config,
     struct diag *diag);
 /* Finds the bearer token for `url` in the first pull-tokens entry that is a
@@ -83,7 +83,6 @@ controller_config_find_token(const struct controller_config *config,
 /* Returns true if resource-agents lists `agent`, which is REGION/ID. */
 bool controller_config_has_resource_agent(const struct controller_config *config,
     struct str agent);
-/* Applies --dev: a single member with a temporary data directory and a free
- * peer port. Fails if the directory cannot be created. */
+/* Creates the temporary data directory of --dev, and names the cluster after it. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
     struct controller_config *config, struct diag *diag);

@@ -162,3 +162,18 @@ prometheus_credentials_read(const struct prometheus_server *server, struct arena
 	buf_fini(&text);
 	return e;
 }
+
+const struct prometheus_servers *
+prometheus_servers_copy(struct arena *arena, const struct prometheus_servers *servers)
+{
+	struct prometheus_servers *copy = arena_memdup(arena, servers, sizeof(*servers));
+
+	for (struct prometheus_server *s = copy->items; s < copy->items + copy->n; s++) {
+		struct str *texts[] = { &s->name, &s->url, &s->headers, &s->token, &s->pki,
+			&s->allow };
+
+		for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+			texts[i]->p = path_text(arena, *texts[i]);
+	}
+	return copy;
+}

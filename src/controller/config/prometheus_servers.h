@@ -40,3 +40,7 @@ MUST_CHECK enum err prometheus_servers_find(const struct prometheus_servers *ser
 /* Reads the server's current credentials from its files into `arena`. */
 MUST_CHECK enum err prometheus_credentials_read(const struct prometheus_server *server,
     struct arena *arena, struct prometheus_credentials *ret, struct diag *diag);
+
+/* Returns a deep copy in `arena`, which stays valid across a configuration reload. */
+const struct prometheus_servers *prometheus_servers_copy(struct arena *arena,
+    const struct prometheus_servers *servers);

@@ -1,6 +1,7 @@
 /* Audit log export with at-least-once delivery. The exporter follows the audit
  * table with a cursor, so it also finds records that arrived in a snapshot or
  * were committed just before a crash. Every member exports every record. */
+#include "base/log_output.h"
 #include "controller/replica/audit_export.h"
 
 #include <limits.h>
@@ -81,6 +82,9 @@ catch_up(struct audit_export *exporter)
 	uint64_t revision = replica_revision(exporter->replica);
 	struct state_view *view;
 
+	/* If the log is the only copy, the records wait in the state instead of being dropped. */
+	if (exporter->sink == NULL && log_output_is_congested())
+		return;
 	if (revision == exporter->revision ||
 	    replica_open_view(exporter->replica, &view, NULL) != OK)
 		return;

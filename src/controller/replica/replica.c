@@ -13,6 +13,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/log_output.h"
 #include "controller/replica/admission.h"
 #include "controller/replica/history_writer.h"
 #include "net/pki/deny_list.h"
@@ -102,7 +103,7 @@ die(const char *reason, void *data)
 		    replica->rt->config->data_dir,
 		    (unsigned long long)(disk.f_bavail * disk.f_frsize >> 20));
 	log_error("exiting to avoid acknowledging bad data: error=%s", reason);
-	_exit(CLUSTER_EXIT_STATUS);
+	daemon_exit(CLUSTER_EXIT_STATUS);
 }
 
 /* Re-executes the process, because libraft cannot be restarted in place. */
@@ -114,6 +115,8 @@ restart(void *data)
 
 	for (int fd = STDERR_FILENO + 1; fd < FILES_MAX; fd++)
 		IGNORE_RESULT(fcntl(fd, F_SETFD, FD_CLOEXEC));
+	log_output_flush();
+	IGNORE_RESULT(signal(SIGHUP, SIG_IGN)); /* A handler does not survive the exec. */
 	IGNORE_RESULT(execv("/proc/self/exe", replica->rt->config->argv));
 	die("cannot re-execute the process", data);
 }
@@ -530,6 +533,7 @@ static void
 on_crash(int number)
 {
 	UNUSED(number);
+	log_output_flush();
 	IGNORE_RESULT(write(STDERR_FILENO, crash_text, strlen(crash_text)));
 	_exit(EXIT_FAILURE);
 }

@@ -14,7 +14,9 @@
 #include "base/resource_limits.h"
 #include "controller/rpc/http_bridge.h"
 #include "controller/runtime/oidc.h"
+#include "daemon/preflight.h"
 #include "net/io/conn_limit.h"
+#include "net/io/fd_budget.h"
 #include "regent/version.h"
 
 enum {
@@ -188,6 +190,21 @@ evicts_before(const struct session *a, const struct session *b)
 	return x != y ? x < y : a->last_active_ns < b->last_active_ns;
 }
 
+/* Returns the limit on admitted sessions per listener. The other half of its descriptors
+ * stays available to new connections, which can evict sessions. */
+static unsigned
+sessions_max(void)
+{
+	return fd_budget_share(FD_ADMIN_LISTENER, 2 * ADMIN_SESSIONS_MAX) / 2;
+}
+
+static unsigned
+unauthenticated_max(void)
+{
+	return fd_budget_share(FD_ADMIN_LISTENER, ADMIN_SESSIONS_MAX + ADMIN_UNAUTHENTICATED_MAX) -
+	    sessions_max();
+}
+
 static bool
 shares_limit(const struct session *s, const struct session *with)
 {
@@ -208,7 +225,7 @@ find_excess_session(const struct session *session)
 		for (const struct session *t = all; t != NULL; t = t->next)
 			n += shares_limit(t, session) &&
 			    strcmp(t->principal.name, s->principal.name) == 0;
-		if (n > ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100 &&
+		if (n > sessions_max() * LIMIT_CLIENT_SHARE / 100 &&
 		    (first == NULL || evicts_before(s, first)))
 			first = s;
 	}
@@ -244,21 +261,21 @@ session_admit(struct session *session)
 		if (is_own && (own == NULL || evicts_before(s, own)))
 			own = s;
 	}
-	if (n_user_sessions >= ADMIN_SESSIONS_MAX * LIMIT_CLIENT_SHARE / 100)
+	if (n_user_sessions >= sessions_max() * LIMIT_CLIENT_SHARE / 100)
 		oldest = own;
-	else if (n >= ADMIN_SESSIONS_MAX && (s = find_excess_session(session)) != NULL)
+	else if (n >= sessions_max() && (s = find_excess_session(session)) != NULL)
 		oldest = s;
-	if (n >= ADMIN_SESSIONS_MAX)
+	if (n >= sessions_max())
 		log_warn_ratelimited(&session->admin->limit_warning,
 		    "admin session limit reached: total=%u user_sessions=%u "
 		    "user=%s",
 		    n, n_user_sessions, session->principal.name);
-	if (n >= ADMIN_SESSIONS_MAX && oldest == NULL) {
+	if (n >= sessions_max() && oldest == NULL) {
 		session_reject(session, "too many admin sessions have pending "
 		    "requests: try again later");
 		return false;
 	}
-	if (n >= ADMIN_SESSIONS_MAX)
+	if (n >= sessions_max())
 		net_stream_close(oldest->stream);
 	net_stream_mark_authenticated(session->stream);
 	session->admitted = true;
@@ -535,7 +552,7 @@ remote_open(struct admin_server *admin, struct diag *diag)
 {
 	struct net_listener_config config = {
 		.stream = admin_stream,
-		.unauthenticated_max = ADMIN_UNAUTHENTICATED_MAX,
+		.unauthenticated_max = unauthenticated_max(),
 	};
 	struct net_address address;
 	enum err e;
@@ -659,6 +676,28 @@ on_recheck(void *data)
 	}
 }
 
+static enum err
+parse_socket(const char *text, struct net_address *address, struct diag *diag)
+{
+	enum err e = net_address_parse(text, address, diag);
+
+	if (e == OK && !net_address_is_unix(address))
+		e = err_set(diag, ERR_INVAL, "%s is not a Unix socket path", text);
+	return preflight_for_key("admin-socket", e, diag);
+}
+
+enum err
+admin_server_check(const struct controller_config *config, struct diag *diag)
+{
+	struct net_address address;
+	enum err e = parse_socket(config->admin_socket, &address, diag);
+
+	if (e != OK || config->admin_address[0] == '\0')
+		return e;
+	return preflight_for_key("admin-address",
+	    net_address_parse(config->admin_address, &address, diag), diag);
+}
+
 enum err
 admin_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct admin_server **ret, struct diag *diag)
@@ -666,16 +705,13 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 	struct admin_server *admin;
 	struct net_listener_config config = {
 		.stream = admin_stream,
-		.unauthenticated_max = ADMIN_UNAUTHENTICATED_MAX,
+		.unauthenticated_max = unauthenticated_max(),
 		.unix_mode = 0666, /* peer credentials authenticate the client */
 	};
 	struct net_address address;
 	enum err e;
 
-	e = net_address_parse(rt->config->admin_socket, &address, diag);
-	if (e == OK && !net_address_is_unix(&address))
-		e = err_set(diag, ERR_INVAL, "admin-socket: %s is not a Unix "
-		    "socket path", rt->config->admin_socket);
+	e = parse_socket(rt->config->admin_socket, &address, diag);
 	if (e != OK)
 		return e;
 	admin = mem_zalloc(sizeof(*admin));

@@ -25,3 +25,7 @@ typedef enum err request_follow_fn(struct request *request,
  * the state advances past `since`, until the client cancels or disconnects. */
 void request_follow(struct request *request, request_follow_fn *fn,
     uint64_t since);
+
+/* Validates the addresses as admin_server_open() does, without binding them. */
+MUST_CHECK enum err admin_server_check(const struct controller_config *config,
+    struct diag *diag);

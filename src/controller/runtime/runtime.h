@@ -3,7 +3,8 @@
  * HTTP client.
  *
  * Only controller.c modifies the runtime. Components hold a const pointer, and
- * the runtime outlives them. The config field may be read on any thread; use
+ * the runtime outlives them. The config field may be read on any thread, except
+ * for reloadable keys (daemon/reload.h) and what is derived from them. Use
  * the other fields on the event loop thread. */
 #pragma once
 

@@ -65,6 +65,7 @@ struct round {
 	struct prometheus *prometheus;
 	int64_t tick_ns;
 	struct arena *arena;
+	const struct prometheus_servers *servers; /* a copy, because of reloads */
 	VEC(struct region_queue *) queues;
 	VEC(struct binding) bindings; /* sorted by target key */
 	size_t n_waiting;
@@ -130,8 +131,7 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
 	struct region_queue *queue;
 	struct diag diag = { 0 };
 
-	if (prometheus_servers_find(&round->prometheus->rt->config->prometheus, entry.server,
-	    key, &server, &diag) != OK) {
+	if (prometheus_servers_find(round->servers, entry.server, key, &server, &diag) != OK) {
 		binding.error = arena_strdup(round->arena, diag.text);
 	} else {
 		queue = get_or_add_queue(round, region_key_region(key), server);
@@ -373,6 +373,7 @@ round_start(struct prometheus *prometheus, int64_t tick_ns)
 	round->prometheus = prometheus;
 	round->tick_ns = tick_ns;
 	round->arena = arena_new();
+	round->servers = prometheus_servers_copy(round->arena, &prometheus->rt->config->prometheus);
 	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed,
 	    round) != OK)
 		round->done = true; /* the pool is full: the tick gets no results */

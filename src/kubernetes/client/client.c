@@ -491,6 +491,16 @@ find_url(const char *configured, struct buf *url, struct diag *diag)
 }
 
 enum err
+k8s_client_check_url(const char *configured, struct diag *diag)
+{
+	struct buf url = { 0 };
+	enum err e = find_url(configured, &url, diag);
+
+	buf_fini(&url);
+	return e;
+}
+
+enum err
 k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
     struct k8s_client **ret, struct diag *diag)
 {

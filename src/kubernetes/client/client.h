@@ -131,3 +131,6 @@ char *k8s_strdup(struct value object, const char *path);
 uint64_t k8s_u64(struct value object, const char *path);
 /* Returns the array at `path`, or an empty array. */
 struct value k8s_array(struct value object, const char *path);
+
+/* Returns the error that k8s_client_new() would for this `url` in its configuration. */
+MUST_CHECK enum err k8s_client_check_url(const char *configured, struct diag *diag);

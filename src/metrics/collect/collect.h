@@ -85,6 +85,12 @@ struct collector_set;
 MUST_CHECK enum err collector_set_open(uv_loop_t *loop, struct value config,
     bool insecure, const struct collector_sink *owner, struct collector_set **ret,
     struct diag *diag);
+/* Validates `config` as collector_set_open() does, without binding a socket. */
+MUST_CHECK enum err collector_set_check(struct value config, bool insecure, struct diag *diag);
+/* Replaces `*sources` with the collectors in `config`, for the same sink. After an
+ * error of collector_set_open(), the old ones keep running. */
+MUST_CHECK enum err collector_set_replace(uv_loop_t *loop, struct value config, bool insecure,
+    struct collector_set **sources, struct diag *diag);
 /* Stops the collectors. Their handles are released in the next loop iteration.
  * Accepts NULL. */
 void collector_set_close(struct collector_set *sources);

@@ -14,12 +14,19 @@ enum {
 	PUSH_BURST_MS = 500, /* Burst allowance. */
 };
 
+struct statsd_socket {
+	const char *address; /* NULL if it is not configured. */
+	struct datagram_listener *listener;
+};
+
+enum { STATSD_UDP, STATSD_UNIX, STATSD_SOCKETS };
+
 struct collector_set {
 	struct collector_sink owner;
 	struct arena *arena; /* Holds the parsed configuration. */
 	struct mapping_rules rules; /* The statsd rules. */
 	struct statsd *statsd;
-	struct datagram_listener *udp, *local;
+	struct statsd_socket sockets[STATSD_SOCKETS];
 	struct scrapes *scrapes;
 	struct groups *groups;
 	struct remote *remote;
@@ -141,11 +148,11 @@ on_packet(void *owner, struct str packet)
 WIRE_STRUCT(statsd_config, COLLECTOR_KEYS_STATSD)
 
 static enum err
-open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
-    bool insecure, struct diag *diag)
+open_statsd(struct collector_set *sources, struct value v, bool insecure, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { COLLECTOR_KEYS_STATSD(WIRE_SPEC) };
 	struct statsd_config parsed;
+	struct net_address unused;
 	struct str address, path;
 	enum err e = wire_check(v, fields, ARRAY_LEN(fields), "statsd", diag);
 
@@ -163,13 +170,42 @@ open_statsd(struct collector_set *sources, uv_loop_t *loop, struct value v,
 	sources->statsd = statsd_new(&sources->rules,
 	    sink_for(sources, METRIC_SOURCE_STATSD));
 	if (address.len != 0)
-		e = datagram_open(loop,
-		    arena_strndup(sources->arena, address.p, address.len),
-		    insecure, on_packet, sources, &sources->udp, diag);
-	if (e == OK && path.len != 0)
-		e = datagram_open(loop, arena_printf(sources->arena,
-		    "unix:" STR_FMT, STR_ARG(path)), insecure, on_packet,
-		    sources, &sources->local, diag);
+		sources->sockets[STATSD_UDP].address =
+		    arena_strndup(sources->arena, address.p, address.len);
+	if (path.len != 0)
+		sources->sockets[STATSD_UNIX].address =
+		    arena_printf(sources->arena, "unix:" STR_FMT, STR_ARG(path));
+	for (size_t i = 0; e == OK && i < STATSD_SOCKETS; i++)
+		if (sources->sockets[i].address != NULL)
+			e = datagram_parse_address(sources->sockets[i].address, insecure,
+			    &unused, diag);
+	return e;
+}
+
+/* Binds the statsd sockets. Those that `previous` has bound are taken over once nothing
+ * can fail, so that no datagram is lost. */
+static enum err
+bind_statsd(struct collector_set *sources, struct collector_set *previous, uv_loop_t *loop,
+    bool insecure, struct diag *diag)
+{
+	struct statsd_socket *sockets = sources->sockets;
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < STATSD_SOCKETS; i++) {
+		const char *bound = previous == NULL ? NULL : previous->sockets[i].address;
+
+		if (sockets[i].address != NULL &&
+		    (bound == NULL || strcmp(bound, sockets[i].address) != 0))
+			e = datagram_open(loop, sockets[i].address, insecure, on_packet, sources,
+			    &sockets[i].listener, diag);
+	}
+	for (size_t i = 0; e == OK && previous != NULL && i < STATSD_SOCKETS; i++) {
+		if (sockets[i].address == NULL || sockets[i].listener != NULL)
+			continue;
+		sockets[i].listener = previous->sockets[i].listener;
+		previous->sockets[i].listener = NULL;
+		datagram_set_owner(sockets[i].listener, sources);
+	}
 	return e;
 }
 
@@ -200,7 +236,7 @@ open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
 
 	sources_config_read(config, &parsed);
 	if (e == OK && parsed.statsd.tag == VALUE_OBJECT)
-		e = open_statsd(sources, loop, parsed.statsd, insecure, diag);
+		e = open_statsd(sources, parsed.statsd, insecure, diag);
 	if (e == OK && parsed.scrape.tag == VALUE_ARRAY)
 		e = scrapes_open(loop, sources->arena, parsed.scrape, insecure,
 		    sink_for(sources, METRIC_SOURCE_SCRAPE), &sources->scrapes, diag);
@@ -217,10 +253,11 @@ open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
 	return e;
 }
 
-enum err
-collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
-    const struct collector_sink *owner, struct collector_set **ret,
-    struct diag *diag)
+/* Only validates `config` if `loop` is NULL. */
+static enum err
+create_set(uv_loop_t *loop, struct value config, bool insecure,
+    const struct collector_sink *owner, struct collector_set *previous,
+    struct collector_set **ret, struct diag *diag)
 {
 	struct collector_set *sources = mem_zalloc(sizeof(*sources));
 	struct value none = value_object_from(NULL, 0);
@@ -230,14 +267,38 @@ collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
 	sources->arena = arena_new();
 	e = open_all(sources, loop, config.tag == VALUE_NULL ||
 	    !value_defined(config) ? none : config, insecure, diag);
-	if (e != OK) {
+	if (e == OK && loop != NULL)
+		e = bind_statsd(sources, previous, loop, insecure, diag);
+	if (e != OK || loop == NULL) {
 		collector_set_close(sources);
 		return e;
 	}
 	sources->timer = net_timer_new(loop, sources_poll, sources);
 	net_timer_start(sources->timer, 0, SOURCES_POLL_MS);
+	collector_set_close(previous);
 	*ret = sources;
 	return OK;
+}
+
+enum err
+collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
+    const struct collector_sink *owner, struct collector_set **ret,
+    struct diag *diag)
+{
+	return create_set(loop, config, insecure, owner, NULL, ret, diag);
+}
+
+enum err
+collector_set_check(struct value config, bool insecure, struct diag *diag)
+{
+	return create_set(NULL, config, insecure, &(struct collector_sink){ 0 }, NULL, NULL, diag);
+}
+
+enum err
+collector_set_replace(uv_loop_t *loop, struct value config, bool insecure,
+    struct collector_set **sources, struct diag *diag)
+{
+	return create_set(loop, config, insecure, &(*sources)->owner, *sources, sources, diag);
 }
 
 void
@@ -246,8 +307,8 @@ collector_set_close(struct collector_set *sources)
 	if (sources == NULL)
 		return;
 	net_timer_free(sources->timer);
-	datagram_close(sources->udp);
-	datagram_close(sources->local);
+	for (size_t i = 0; i < STATSD_SOCKETS; i++)
+		datagram_close(sources->sockets[i].listener);
 	scrapes_close(sources->scrapes);
 	groups_close(sources->groups);
 	remote_write_close(sources->remote);
@@ -311,5 +372,7 @@ collector_set_remote_write(struct collector_set *sources, struct str body,
 unsigned
 collector_set_statsd_port(const struct collector_set *sources)
 {
-	return sources->udp == NULL ? 0 : datagram_port(sources->udp);
+	const struct datagram_listener *udp = sources->sockets[STATSD_UDP].listener;
+
+	return udp == NULL ? 0 : datagram_port(udp);
 }

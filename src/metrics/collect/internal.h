@@ -70,7 +70,7 @@ struct scrapes;
 
 /* Creates a scraper for each entry of `list`. Returns ERR_INVAL or ERR_LIMIT
  * for invalid configuration, and ERR_DENIED for a non-local URL without
- * `insecure`. */
+ * `insecure`. Without a `loop`, the result can only be closed. */
 MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena,
     struct value list, bool insecure, const struct collector_sink *owner,
     struct scrapes **ret, struct diag *diag);

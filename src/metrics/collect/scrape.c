@@ -701,7 +701,7 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 		return err_set(diag, e, "scrape[%u]: %.900s", i - 1,
 		    inner.text);
 	}
-	scrapes->client = http_client_new(loop);
+	scrapes->client = loop == NULL ? NULL : http_client_new(loop);
 	*ret = scrapes;
 	return OK;
 }

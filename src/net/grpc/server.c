@@ -12,11 +12,11 @@
 
 #include "base/resource_limits.h"
 #include "net/grpc/session.h"
+#include "net/io/fd_budget.h"
 #include "net/net.h"
 
 enum {
 	POLL_MS = 1000,
-	FD_LIMIT_PERCENT = 20, /* share of the open-file limit */
 	READ_BYTES = 64 << 10, /* per connection and loop iteration */
 	OUT_MAX = 256 << 10, /* unsent bytes; the session adds at most a quarter */
 };
@@ -461,8 +461,7 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 	server->limit_warning.log = config->listener.on_overload;
 	server->calls = (struct client_quota){ .resource = "gRPC calls",
 		.max = GRPC_CALLS_ALL_MAX, .warning = server->limit_warning };
-	server->conns_max = net_connection_limit(GRPC_CONNECTIONS_MAX,
-	    FD_LIMIT_PERCENT);
+	server->conns_max = fd_budget_share(FD_GRPC_SERVER, GRPC_CONNECTIONS_MAX);
 	if (server->listener.remote)
 		server->host_conns_max = MAX(server->conns_max *
 		    LIMIT_HOST_SHARE / 100, 1u);

@@ -60,7 +60,7 @@ listen_unix(struct http_listener *listener, const char *path, int *ret_fd,
 }
 
 static enum err
-listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
+parse_tcp(struct http_listener *listener, struct net_address *ret, struct diag *diag)
 {
 	const struct http_listener_config *config = &listener->config;
 	struct net_address address;
@@ -79,6 +79,18 @@ listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
 		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
 		    "configure certificates with --pki-dir, or allow plaintext "
 		    "with --insecure", address.text);
+	*ret = address;
+	return OK;
+}
+
+static enum err
+listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
+{
+	struct net_address address = { .len = 0 };
+	enum err e = parse_tcp(listener, &address, diag);
+
+	if (e != OK)
+		return e;
 	*ret_fd = socket(address.sockaddr.ss_family,
 	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (*ret_fd < 0)
@@ -106,6 +118,23 @@ http_listener_open(struct http_listener *listener,
 		*ret_fd = fd;
 	else if (fd >= 0)
 		close(fd);
+	return e;
+}
+
+enum err
+http_listener_check(const struct http_listener_config *config, struct diag *diag)
+{
+	struct http_listener listener = { .config = *config };
+	struct net_address address;
+	enum err e = OK;
+
+	if (strncmp(config->address, "unix:", 5) == 0)
+		e = net_address_parse(config->address, &address, diag);
+	else if (config->address[0] != '\0')
+		e = parse_tcp(&listener, &address, diag);
+	if (e == OK && config->tokens != NULL && config->tokens[0] != '\0')
+		e = tokens_open(config->tokens, &listener.tokens, diag);
+	http_listener_close(&listener);
 	return e;
 }
 

@@ -92,6 +92,11 @@ struct http_listener { /* Zero-initialize before opening. */
 MUST_CHECK enum err http_listener_open(struct http_listener *listener,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag);
 
+/* Validates the address, unless it is empty, and the token file as http_listener_open()
+ * does, without binding. */
+MUST_CHECK enum err http_listener_check(const struct http_listener_config *config,
+    struct diag *diag);
+
 /* Frees the tokens and unlinks the Unix socket. */
 void http_listener_close(struct http_listener *listener);
 /* Reloads the token file if it changed. Call this about once a second. */

@@ -12,6 +12,7 @@
 #include "net/http/client.h"
 #include "base/libcurl_init.h"
 #include "net/http/origin_check.h"
+#include "net/io/fd_budget.h"
 #include "net/pki/pki.h"
 
 enum {
@@ -92,13 +93,15 @@ watch_closed(uv_handle_t *handle)
 /* -- Call completion ------------------------------------------------------- */
 
 /* libcurl counts busy connections toward the pool's size, so streams would
- * displace the idle ones. */
+ * displace the idle ones. It queues the calls that exceed the descriptor budget. */
 static void
 client_set_streams(struct http_client *client, size_t n)
 {
 	client->n_streams = n;
 	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS,
 	    (long)(CLIENT_IDLE_MAX + n)) == CURLM_OK);
+	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)(n +
+	    fd_budget_share(FD_HTTP_CLIENT, HTTP_CALLS_MAX + CLIENT_IDLE_MAX))) == CURLM_OK);
 }
 
 /* Removes the call from the client and from libcurl. */

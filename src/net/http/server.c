@@ -23,11 +23,11 @@
 #include "net/http/server_tls.h"
 #include "net/http/bearer_tokens.h"
 #include "net/http/connection_tracker.h"
+#include "net/io/fd_budget.h"
 #include "net/net.h"
 
 enum {
 	HTTP_POLL_MS = 1000,
-	FD_LIMIT_PERCENT = 20, /* share of the open-file limit */
 	BODIES_MAX = 16 << 20, /* total bytes of incomplete request bodies */
 	BODY_SHORT = 64 << 10, /* bodies up to this size are exempt from the totals */
 };
@@ -887,8 +887,9 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->streams.quota = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
 		.warning = { .log = config->listener.on_overload } };
-	server->conns.max = net_connection_limit(MAX((unsigned)HTTP_CONNECTIONS_MAX,
-	    config->streams_max * HTTP_CONNECTIONS_PER_STREAM), FD_LIMIT_PERCENT);
+	server->conns.max = fd_budget_share(
+	    config->streams_max != 0 ? FD_STREAMING_SERVER : FD_HTTP_SERVER,
+	    MAX((unsigned)HTTP_CONNECTIONS_MAX, config->streams_max * HTTP_CONNECTIONS_PER_STREAM));
 	if (config->streams_max != 0)
 		server->streams.quota.max = MIN(config->streams_max,
 		    server->conns.max / HTTP_CONNECTIONS_PER_STREAM);

@@ -1,10 +1,7 @@
 /* Total, per-host and unauthenticated connection limits, with oldest-first eviction. */
 #include "net/io/conn_limit.h"
 
-#include <sys/resource.h>
-
 #include "base/fair_share.h"
-#include "net/io/framed_stream.h"
 
 struct conn_host { /* Connection count of one source host. */
 	char *name;
@@ -123,16 +120,4 @@ conn_limit_pick_victim(const struct conn_limit *limit, struct conn_slot *slot)
 			first = p;
 	}
 	return first != NULL ? first : slot;
-}
-
-unsigned
-net_connection_limit(unsigned max, unsigned percent)
-{
-	struct rlimit files;
-
-	if (getrlimit(RLIMIT_NOFILE, &files) != 0 ||
-	    files.rlim_cur == RLIM_INFINITY)
-		return max;
-	return (unsigned)MIN((rlim_t)max,
-	    MAX(files.rlim_cur * percent / 100, (rlim_t)1));
 }

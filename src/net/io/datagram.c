@@ -97,18 +97,27 @@ listener_closed(uv_handle_t *handle)
 }
 
 enum err
+datagram_parse_address(const char *text, bool insecure, struct net_address *address,
+    struct diag *diag)
+{
+	enum err e = net_address_parse(text, address, diag);
+
+	if (e == OK && !insecure && !net_address_is_local(address))
+		return err_set(diag, ERR_DENIED, "cannot listen on %s: not a "
+		    "loopback address; use --insecure to allow it", text);
+	return e;
+}
+
+enum err
 datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
     void *owner, struct datagram_listener **ret, struct diag *diag)
 {
 	struct datagram_listener *listener;
 	struct net_address address;
-	enum err e = net_address_parse(text, &address, diag);
+	enum err e = datagram_parse_address(text, insecure, &address, diag);
 
 	if (e != OK)
 		return e;
-	if (!insecure && !net_address_is_local(&address))
-		return err_set(diag, ERR_DENIED, "cannot listen on %s: not a "
-		    "loopback address; use --insecure to allow it", text);
 	listener = mem_zalloc(sizeof(*listener));
 	listener->fn = fn;
 	listener->owner = owner;
@@ -139,4 +148,10 @@ unsigned
 datagram_port(const struct datagram_listener *listener)
 {
 	return listener->port;
+}
+
+void
+datagram_set_owner(struct datagram_listener *listener, void *owner)
+{
+	listener->owner = owner;
 }

@@ -19,3 +19,10 @@ void datagram_close(struct datagram_listener *listener);
 
 /* Returns the bound UDP port, or 0 for a Unix socket. */
 unsigned datagram_port(const struct datagram_listener *listener);
+
+/* Replaces the `owner` that the callback receives. */
+void datagram_set_owner(struct datagram_listener *listener, void *owner);
+
+/* Parses and validates an address as datagram_open() does, without binding it. */
+MUST_CHECK enum err datagram_parse_address(const char *text, bool insecure,
+    struct net_address *address, struct diag *diag);

@@ -163,9 +163,9 @@ MUST_CHECK enum err net_listen(uv_loop_t *loop,
     const struct net_address *address, const struct net_listener_config *config,
     const struct net_stream_ops *ops, void *data,
     struct net_listener **ret_listener, struct diag *diag);
-/* Returns the smaller of `max` and `percent` of RLIMIT_NOFILE, so that
- * connections leave descriptors for other uses. */
-unsigned net_connection_limit(unsigned max, unsigned percent);
+/* Returns the ERR_DENIED that net_listen() would, without binding. */
+MUST_CHECK enum err net_listen_check(const struct net_address *address,
+    const struct net_listener_config *config, struct diag *diag);
 /* Returns the bound TCP port, or 0 for a Unix socket. */
 unsigned net_listener_port(const struct net_listener *listener);
 /* Stops accepting and unlinks a Unix socket. Open streams are unaffected. */

@@ -109,20 +109,29 @@ listener_closed(uv_handle_t *handle)
 }
 
 enum err
-net_listen(uv_loop_t *loop, const struct net_address *address,
-    const struct net_listener_config *config, const struct net_stream_ops *ops,
-    void *data, struct net_listener **ret_listener, struct diag *diag)
+net_listen_check(const struct net_address *address, const struct net_listener_config *config,
+    struct diag *diag)
 {
-	struct net_listener *listener;
-	enum err e = OK;
-	int status;
-
 	if (!net_address_is_local(address) && config->stream.pki == NULL &&
 	    !config->insecure)
 		return err_set(diag, ERR_DENIED,
 		    "%s is not a loopback address: listening on it requires "
 		    "certificates (--pki-dir FOLDER)",
 		    address->text);
+	return OK;
+}
+
+enum err
+net_listen(uv_loop_t *loop, const struct net_address *address,
+    const struct net_listener_config *config, const struct net_stream_ops *ops,
+    void *data, struct net_listener **ret_listener, struct diag *diag)
+{
+	struct net_listener *listener;
+	enum err e = net_listen_check(address, config, diag);
+	int status;
+
+	if (e != OK)
+		return e;
 	listener = mem_zalloc(sizeof(*listener));
 	listener->config = *config;
 	listener->ops = ops;

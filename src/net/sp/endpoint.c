@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "base/resource_limits.h"
+#include "net/io/fd_budget.h"
 #include "net/io/framed_stream.h"
 #include "net/io/wakeup.h"
 #include "net/io/worker_pool.h"
@@ -28,9 +29,7 @@ enum {
 	HOST_BUCKETS = 1024, /* of the handshake queue's hash table */
 	CONNECTION_BURST_MS = 250,
 	DRAIN_SPACING_MS = 10, /* between closures, below the handshake rate */
-	FILES_PERCENT = 60, /* of the open-file limit, for a server's connections */
 	CLOSING_MAX = 256, /* closed connections whose descriptors nng still holds */
-	CLOSING_FILES_PERCENT = 10,
 	CLOSING_WAIT_MS = 20, /* delay of each accept above CLOSING_MAX */
 	TEARDOWN_S = 2,
 };
@@ -702,7 +701,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
     const struct sp_endpoint_config *config)
 {
 	struct sp_endpoint *endpoint = mem_zalloc(sizeof(*endpoint));
-	unsigned max = net_connection_limit(LIMIT_AGENT_CONNECTIONS, FILES_PERCENT);
+	unsigned max = fd_budget_share(FD_AGENT_PORT, LIMIT_AGENT_CONNECTIONS);
 
 	endpoint->config = *config;
 	atomic_init(&endpoint->n_refs, 1);
@@ -720,8 +719,7 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
 			.host_max = MAX(max * LIMIT_HOST_SHARE / 100, 1u) };
-		endpoint->closing_max = net_connection_limit(CLOSING_MAX,
-		    CLOSING_FILES_PERCENT);
+		endpoint->closing_max = fd_budget_share(FD_AGENT_PORT_CLOSING, CLOSING_MAX);
 		endpoint->turns = mem_zalloc(sizeof(*endpoint->turns));
 		endpoint->agent_limit.host_max = LIMIT_CONNECTIONS_PER_AGENT;
 	}

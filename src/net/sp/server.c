@@ -553,6 +553,14 @@ parse_address(const struct sp_server_config *config, char out[NET_ADDRESS_TEXT_M
 }
 
 enum err
+sp_server_check(const struct sp_server_config *config, struct diag *diag)
+{
+	char address[NET_ADDRESS_TEXT_MAX];
+
+	return parse_address(config, address, diag);
+}
+
+enum err
 sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
     struct sp_server **ret, struct diag *diag)
 {

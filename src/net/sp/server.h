@@ -34,6 +34,9 @@ struct sp_server_config {
 	void *owner;
 };
 
+/* Validates the address as sp_server_open() does, without binding it. */
+MUST_CHECK enum err sp_server_check(const struct sp_server_config *config, struct diag *diag);
+
 /* Starts listening. Returns ERR_INVAL for a malformed address, ERR_DENIED for remote
  * plaintext without `insecure`, and ERR_IO if binding fails. */
 MUST_CHECK enum err sp_server_open(uv_loop_t *loop,

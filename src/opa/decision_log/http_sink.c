@@ -13,6 +13,22 @@ enum {
 /* -- Lifecycle -- */
 
 enum err
+http_sink_check(const struct decision_log_config *config, struct diag *diag)
+{
+	struct str to = str_from_c(config->to);
+
+	if (!str_starts_with(to, STR("http://")) &&
+	    !str_starts_with(to, STR("https://")))
+		return err_set(diag, ERR_INVAL, "%s-log: %.200s begins "
+		    "with neither http:// nor https://",
+		    config->audit ? "audit" : "decision", config->to);
+	if (config->directory[0] == '\0')
+		return err_set(diag, ERR_INVAL, "decision-log: uploading to a "
+		    "collector requires a data directory for the spool");
+	return OK;
+}
+
+enum err
 http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
     struct diag *diag)
 {
@@ -37,14 +53,9 @@ http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
 	sink->text_max = config->upload_max;
 	sink->delay_min_ms = config->delay_min_ms;
 	sink->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
-	if (!str_starts_with(to, STR("http://")) &&
-	    !str_starts_with(to, STR("https://")))
-		return err_set(diag, ERR_INVAL, "%s-log: %.200s begins "
-		    "with neither http:// nor https://",
-		    config->audit ? "audit" : "decision", config->to);
-	if (config->directory[0] == '\0')
-		return err_set(diag, ERR_INVAL, "decision-log: uploading to a "
-		    "collector requires a data directory for the spool");
+	e = http_sink_check(config, diag);
+	if (e != OK)
+		return e;
 	buf_printf(&spool, "%s/%s", config->directory,
 	    config->audit ? "audit" : "decisions");
 	e = spool_open(buf_cstr(&spool),

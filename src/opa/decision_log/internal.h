@@ -49,6 +49,9 @@ struct http_sink {
 	struct http_trust trust;
 };
 
+/* Returns the ERR_INVAL that http_sink_open() would. */
+MUST_CHECK enum err http_sink_check(const struct decision_log_config *config, struct diag *diag);
+
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */
 MUST_CHECK enum err http_sink_open(struct http_sink *sink,

@@ -205,6 +205,21 @@ is_url(const char *to)
 }
 
 enum err
+decision_log_check(const struct decision_log_config *config, struct diag *diag)
+{
+	struct buf header = { 0 };
+	enum err e;
+
+	if (config->to == NULL || !is_url(config->to))
+		return OK;
+	e = http_sink_check(config, diag);
+	if (e == OK && config->token != NULL && config->token[0] != '\0')
+		e = http_bearer(config->token, &header, diag);
+	buf_fini(&header);
+	return e;
+}
+
+enum err
 decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
     struct decision_logger **ret, struct diag *diag)
 {

@@ -46,6 +46,9 @@ struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 
 struct decision_logger;
 
+/* Validates a collector's URL and token file, without opening the spool. */
+MUST_CHECK enum err decision_log_check(const struct decision_log_config *config,
+    struct diag *diag);
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */
 MUST_CHECK enum err decision_log_new(uv_loop_t *loop,

@@ -182,6 +182,15 @@ sort_peers(uint64_t id, const char *name, const struct cluster_peer peers[],
 }
 
 enum err
+cluster_check_peers(uint64_t id, const char *name, const struct cluster_peer peers[],
+    size_t n_peers, struct diag *diag)
+{
+	struct cluster_peer sorted[CLUSTER_MEMBERS_MAX];
+
+	return sort_peers(id, name, peers, n_peers, sorted, diag);
+}
+
+enum err
 cluster_init(const char *dir, uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, struct diag *diag)
 {

@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "net/io/fd_budget.h"
 #include "storage/raft/conn.h"
 
 static struct net_stream_config
@@ -59,15 +60,14 @@ peers_get(const struct peers *peers, uint64_t id)
 
 /* Addresses */
 
-/* Parses a peer's address. Without TLS it must be local. */
-static enum err
-parse_address(const struct peers *peers, uint64_t id, const char *address,
+enum err
+peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
     struct net_address *ret_where, struct diag *diag)
 {
 	struct net_address where;
 	enum err e = net_address_parse_remote(address, &where, diag);
 
-	if (e == OK && !net_address_is_local(&where) && peers->pki == NULL)
+	if (e == OK && !net_address_is_local(&where) && pki == NULL)
 		e = err_set(diag, ERR_DENIED, "member %" PRIu64 " is at %s, "
 		    "another machine: allowed only with credentials (--pki-dir "
 		    "FOLDER, see regent pki issue)", id, address);
@@ -90,7 +90,7 @@ swap_address(const struct peers *peers, struct peer *peer)
 {
 	char previous[NET_ADDRESS_TEXT_MAX];
 
-	if (peer->alt_address[0] == 0 || parse_address(peers, peer->address.id,
+	if (peer->alt_address[0] == 0 || peers_parse_address(peers->pki, peer->address.id,
 		peer->alt_address, &peer->parsed, NULL) != OK)
 		return;
 	memcpy(previous, peer->address.address, sizeof(previous));
@@ -752,7 +752,7 @@ add_peer(struct peers *peers, const struct cluster_peer *address,
 {
 	struct net_address where;
 	struct peer *peer;
-	enum err e = parse_address(peers, address->id, address->address, &where,
+	enum err e = peers_parse_address(peers->pki, address->id, address->address, &where,
 	    diag);
 
 	if (e != OK)
@@ -839,7 +839,7 @@ peers_new(uv_loop_t *loop, struct member *member,
     struct diag *diag)
 {
 	struct net_listener_config config = {
-		.unauthenticated_max = PEER_UNAUTHENTICATED_MAX,
+		.unauthenticated_max = fd_budget_share(FD_PEER_LISTENER, PEER_UNAUTHENTICATED_MAX),
 	};
 	struct peers *peers = mem_zalloc(sizeof(*peers));
 	enum err e = OK;

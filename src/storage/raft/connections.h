@@ -89,3 +89,7 @@ void peers_require_resync(struct peers *peers, uint64_t id, const char *reason);
 /* Gets the status of all peers, excluding this member. */
 void peers_status(const struct peers *peers, struct cluster_member members[],
     size_t *ret_n);
+
+/* Parses the address of peer `id`. Returns ERR_DENIED for a remote one without `pki`. */
+MUST_CHECK enum err peers_parse_address(const struct pki *pki, uint64_t id,
+    const char *address, struct net_address *ret_where, struct diag *diag);

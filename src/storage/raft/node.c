@@ -550,12 +550,8 @@ on_watchdog(void *data)
 /* Startup */
 
 static enum err
-check_identity(struct cluster *cluster, struct diag *diag)
+load_identity(const struct cluster_options *options, struct member *member, struct diag *diag)
 {
-	const struct cluster_options *options = &cluster->options;
-	const char *raft_dir = cluster->raft_dir;
-	struct member *member = &cluster->member;
-	bool repaired = false;
 	enum err e = member_load(member, options->dir, diag);
 
 	if (e != OK)
@@ -568,6 +564,20 @@ check_identity(struct cluster *cluster, struct diag *diag)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was "
 		    "removed from its cluster. To add it again, run `regentd "
 		    "join` and `regent cluster add`", member->id);
+	return OK;
+}
+
+static enum err
+check_identity(struct cluster *cluster, struct diag *diag)
+{
+	const struct cluster_options *options = &cluster->options;
+	const char *raft_dir = cluster->raft_dir;
+	struct member *member = &cluster->member;
+	bool repaired = false;
+	enum err e = load_identity(options, member, diag);
+
+	if (e != OK)
+		return e;
 	e = vote_open(raft_dir, member->legacy_format, &cluster->vote,
 	    &repaired, diag);
 	if (e == OK && repaired)
@@ -709,19 +719,42 @@ known_members(const struct cluster *cluster,
 /* A member with a DNS name listens on all interfaces by default, because the name may
  * not resolve yet, or may belong to a load balancer. */
 static enum err
-get_listen_address(const struct cluster *cluster, struct net_address *ret_address,
+get_listen_address(const char *listen, const char *advertised, struct net_address *ret_address,
     struct diag *diag)
 {
 	char any[NET_ADDRESS_TEXT_MAX];
 	enum err e;
 
-	if (cluster->options.listen != NULL)
-		return net_address_parse(cluster->options.listen, ret_address, diag);
-	e = net_address_parse_remote(cluster->address, ret_address, diag);
+	if (listen != NULL)
+		return net_address_parse(listen, ret_address, diag);
+	e = net_address_parse_remote(advertised, ret_address, diag);
 	if (e != OK || !ret_address->is_name)
 		return e;
-	snprintf(any, sizeof(any), "0.0.0.0%.6s", strrchr(cluster->address, ':'));
+	snprintf(any, sizeof(any), "0.0.0.0%.6s", strrchr(advertised, ':'));
 	return net_address_parse(any, ret_address, diag);
+}
+
+enum err
+cluster_check_options(const struct cluster_options *options, const char *name,
+    struct net_address *ret_listen, struct diag *diag)
+{
+	const struct net_listener_config listener = { .stream.pki = options->pki };
+	const char *advertised = "";
+	struct net_address address;
+	struct member member;
+	enum err e = cluster_check_peers(options->id, name, options->peers, options->n_peers, diag);
+
+	for (size_t i = 0; e == OK && i < options->n_peers; i++)
+		if (options->peers[i].id == options->id)
+			advertised = options->peers[i].address;
+		else
+			e = peers_parse_address(options->pki, options->peers[i].id,
+			    options->peers[i].address, &address, diag);
+	if (e == OK && options->dir != NULL && cluster_is_initialized(options->dir))
+		e = load_identity(options, &member, diag);
+	if (e == OK)
+		e = get_listen_address(options->listen, advertised, ret_listen, diag);
+	return e == OK ? net_listen_check(ret_listen, &listener, diag) : e;
 }
 
 static enum err
@@ -753,7 +786,7 @@ start_peers(struct cluster *cluster, struct diag *diag)
 	}
 	memcpy(cluster->member.address, cluster->address,
 	    sizeof(cluster->member.address));
-	e = get_listen_address(cluster, &listen, diag);
+	e = get_listen_address(cluster->options.listen, cluster->address, &listen, diag);
 	if (e != OK)
 		return e;
 	return peers_new(cluster->loop, &cluster->member, &listen,

@@ -46,6 +46,9 @@ struct cluster_peer {
  * cluster id. Returns ERR_EXISTS if `dir` is already initialized. */
 MUST_CHECK enum err cluster_init(const char *dir, uint64_t id, const char *name,
     const struct cluster_peer peers[], size_t n_peers, struct diag *diag);
+/* Validates the arguments as cluster_init() does. */
+MUST_CHECK enum err cluster_check_peers(uint64_t id, const char *name,
+    const struct cluster_peer peers[], size_t n_peers, struct diag *diag);
 /* Returns true if `dir` is initialized. An uninitialized member never votes. */
 bool cluster_is_initialized(const char *dir);
 /* Wipes the member so that it resynchronizes from its peers and votes only
@@ -289,3 +292,9 @@ int64_t cluster_leader_contact_ms(const struct cluster *cluster);
 /* Returns an upper bound on the staleness of the local state in milliseconds,
  * or -1 if it is unknown. */
 int64_t cluster_staleness_ms(struct cluster *cluster);
+
+/* Validates the addresses and the directory's identity as cluster_init() and
+ * cluster_start() do, without locking or writing. The directory may be NULL or
+ * uninitialized. Stores the address that the member would listen on. */
+MUST_CHECK enum err cluster_check_options(const struct cluster_options *options,
+    const char *name, struct net_address *ret_listen, struct diag *diag);

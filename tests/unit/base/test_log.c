@@ -1,14 +1,21 @@
 /* Tests logfmt and JSON log lines: field splitting, escaping and truncation. */
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "base/base.h"
 #include "base/log.h"
+#include "base/log_output.h"
 #include "base/redact.h"
 
 static int saved_stderr, pipe_fds[2];
@@ -144,6 +151,59 @@ truncated_record_stays_well_formed(void **state)
 	}
 }
 
+/* Overflows the queue, tells the `peer`, and aborts once the reader has caught up. */
+static NORETURN void
+overflow_and_abort(int peer)
+{
+	char byte;
+
+	MUST(setrlimit(RLIMIT_CORE, &(struct rlimit){ 0 }) == 0);
+	MUST(signal(SIGABRT, SIG_DFL) != SIG_ERR);
+	alarm(120);
+	log_init("test", LOG_TEXT, LOG_DEBUG);
+	log_output_start();
+	while (log_output_dropped() == 0)
+		log_info("filler: text=%01000d", 0);
+	log_error("important: text=%01000d", 0);
+	MUST(shutdown(peer, SHUT_WR) == 0);
+	MUST(read(peer, &byte, 1) == 0);
+	fprintf(stderr, "last words\n");
+	abort();
+}
+
+static void
+stalled_reader_loses_neither_errors_nor_last_lines(void **state)
+{
+	struct buf text = { 0 };
+	int full[2], status;
+	char chunk[65536];
+	ssize_t n;
+	pid_t pid;
+
+	UNUSED(state);
+	assert_true(socketpair(AF_UNIX, SOCK_STREAM, 0, full) == 0 && pipe(pipe_fds) == 0);
+	if ((pid = fork()) == 0) {
+		MUST(dup2(pipe_fds[1], STDERR_FILENO) >= 0);
+		overflow_and_abort(full[1]);
+	}
+	close(full[1]);
+	close(pipe_fds[1]);
+	assert_int_equal(read(full[0], chunk, 1), 0);
+	while ((n = read(pipe_fds[0], chunk, sizeof(chunk))) > 0) {
+		buf_add(&text, chunk, (size_t)n);
+		if (memmem(chunk, (size_t)n, "dropped_lines", 13) != NULL)
+			IGNORE_RESULT(shutdown(full[0], SHUT_WR));
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+	assert_non_null(strstr(buf_cstr(&text), "msg=important"));
+	assert_non_null(strstr(buf_cstr(&text), "dropped_lines=1\n"));
+	assert_non_null(strstr(buf_cstr(&text), "last words\n"));
+	close(full[0]);
+	close(pipe_fds[0]);
+	buf_fini(&text);
+}
+
 int
 main(void)
 {
@@ -154,6 +214,7 @@ main(void)
 		cmocka_unit_test(secret_arguments_are_redacted_but_copied),
 		cmocka_unit_test(malformed_record_is_logged_as_a_message),
 		cmocka_unit_test(truncated_record_stays_well_formed),
+		cmocka_unit_test(stalled_reader_loses_neither_errors_nor_last_lines),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -330,7 +330,7 @@ refused_connection_is_reported_on_close(void **state)
 	assert_int_equal(client.n_opened, 0);
 }
 
-static atomic_bool dns_hangs;
+static atomic_bool dns_hangs, dns_moved;
 
 /* Replaces the system's resolver. Only known.example exists. */
 int
@@ -345,7 +345,7 @@ getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
 		usleep(1000);
 	in = (struct sockaddr_in){ .sin_family = AF_INET,
 		.sin_port = htons((uint16_t)atoi(port)),
-		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK + atomic_load(&dns_moved)) };
 	info = (struct addrinfo){ .ai_addr = (void *)&in, .ai_addrlen = sizeof(in) };
 	*ret = &info;
 	return strcmp(host, "known.example") == 0 ? 0 : EAI_NONAME;
@@ -361,6 +361,7 @@ static void
 names_are_resolved_without_blocking_the_loop(void **state)
 {
 	struct end server = { 0 }, client = { 0 }, canceled = { 0 }, unknown = { 0 };
+	struct end moved = { 0 };
 	struct net_address address;
 	char text[64];
 
@@ -379,6 +380,12 @@ names_are_resolved_without_blocking_the_loop(void **state)
 	run_until(&client.n_opened, 1);
 	net_stream_close(client.stream);
 	run_until(&server.n_closed, 1);
+
+	/* The next connection goes to the name's new address, where nothing listens. */
+	atomic_store(&dns_moved, true);
+	dial(&address, &limits, &moved);
+	run_until(&moved.n_closed, 1);
+	assert_int_equal(moved.n_opened, 0);
 
 	assert_int_equal(net_address_parse_remote("other.example:1", &address, NULL), OK);
 	dial(&address, &limits, &unknown);

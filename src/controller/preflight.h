@@ -1,0 +1,10 @@
+/* Validation of the controller's configuration for --check and for reloads. */
+#pragma once
+
+#include "controller/config/config.h"
+
+/* Validates what startup would after controller_config_check(), without binding, locking
+ * or writing. With a `summary`, appends a description of the configuration, and also
+ * rejects an expired certificate, which must not prevent a reload. */
+MUST_CHECK enum err controller_preflight(const struct controller_config *config,
+    struct buf *summary, struct diag *diag);
