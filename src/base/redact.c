@@ -17,7 +17,7 @@ is_secret_name(const char *name, size_t len)
 {
 	static const char *const words[] = { "auth", "authorization", "credential",
 		"jwt", "key", "passwd", "password", "secret", "sig", "signature",
-		"token" };
+		"token", "webhook" };
 
 	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		size_t n = strlen(words[i]);

@@ -92,6 +92,7 @@ regent_SOURCES = \
 	src/cli/manual/search.c \
 	src/cli/manual/topics.c \
 	src/cli/manual/topics.h \
+	src/cli/notify/receivers.c \
 	src/cli/rego/bench.c \
 	src/cli/rego/bench_loop.c \
 	src/cli/rego/bench_loop.h \
@@ -175,6 +176,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
+	notifications \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration proxies retries

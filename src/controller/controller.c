@@ -27,6 +27,7 @@
 #include "controller/dashboard/dashboard.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/handlers/handlers.h"
+#include "controller/notify/notifier.h"
 #include "controller/preflight.h"
 #include "controller/replica/audit_export.h"
 #include "controller/replica/peer_health.h"
@@ -81,6 +82,7 @@ struct controller {
 	struct backtester *backtester;
 	struct evaluator *evaluator;
 	struct health *health;
+	struct notifier *notifier;
 	struct handlers *handlers;
 	struct dashboard *dashboard;
 	struct decision_logger *decision_logger; /* NULL if the decision log is disabled */
@@ -398,6 +400,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	c->health = health_start(&(struct health_sources){ .rt = rt, .replica = c->replica,
 	    .prometheus = c->prometheus, .registry = c->registry, .leases = c->leases,
 	    .status_cache = evaluator_status_cache(c->evaluator) }, c->rpc);
+	c->notifier = notifier_start(rt, c->replica, c->rpc, c->health);
 	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
 	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles,
 	    evaluator_status_cache(c->evaluator));
@@ -486,6 +489,7 @@ apply_reload(void *data, const void *config, struct diag *diag)
 	c->otlp_exporter = exporter;
 	c->config->prometheus = next->prometheus;
 	c->config->egress_allowlist = next->egress_allowlist;
+	c->config->notify_egress = next->notify_egress;
 	daemon_configure_log(next->log_format, next->verbose);
 	return OK;
 }

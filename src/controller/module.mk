@@ -109,7 +109,16 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/internal.h \
 	src/controller/health/members.c \
 	src/controller/health/objects.c \
+	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
+	src/controller/notify/commands.c \
+	src/controller/notify/internal.h \
+	src/controller/notify/message.c \
+	src/controller/notify/message.h \
+	src/controller/notify/notifier.c \
+	src/controller/notify/notifier.h \
+	src/controller/notify/outbox.c \
+	src/controller/notify/outbox.h \
 	src/controller/replica/admission.c \
 	src/controller/replica/admission.h \
 	src/controller/replica/audit_export.c \

@@ -51,10 +51,10 @@ FOLDER_ORDER = {
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
-                  "evaluator health handlers dashboard server .",
+                  "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
-    "cli": "core manual client rego backtest report rollout admin kubernetes integrate tui .",
+    "cli": "core manual client rego backtest report rollout admin notify kubernetes integrate tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of
@@ -85,7 +85,8 @@ PUBLIC_HEADERS = {
                  "decision/breaker/trip.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def", "storage/state/data_history.h",
-                "storage/state/region_quota.h", "storage/history/history.h"],
+                "storage/state/region_quota.h", "storage/state/notify/receivers.h",
+                "storage/history/history.h"],
 }
 
 # Third-party headers (or folders of headers), and the folders that wrap them.

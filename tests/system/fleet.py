@@ -300,6 +300,7 @@ class HttpServer:
         self.status, self.body, self.n_requests = 200, b"", 0
         self.posted = []  # (headers, body)
         self.headers = {}  # The headers of the last request.
+        self.response_headers = {}
         outer = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -314,6 +315,8 @@ class HttpServer:
                 self.send_response(status)
                 self.send_header("Content-Type", content_type)
                 self.send_header("Content-Length", str(len(body)))
+                for header in outer.response_headers.items():
+                    self.send_header(*header)
                 self.end_headers()
                 self.wfile.write(body)
 

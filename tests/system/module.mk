@@ -47,6 +47,7 @@ system_tests = \
 	tests/system/test_bundle_validation.py \
 	tests/system/test_malformed_input.py \
 	tests/system/test_alert_rules.py \
+	tests/system/test_notifications.py \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
 	tests/system/test_rbac.py \

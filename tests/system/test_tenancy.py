@@ -48,6 +48,7 @@ READS = {
     **dict.fromkeys((
         "target list", "circuit list", "agent list", "role list", "key list", "data list",
         "bundle list", "bundle pull list", "audit list", "decisions"), [{}, {"limit": 1}]),
+    "notify list": [{}],
     "resource status": [{}],
     "board files": [{"version": 1}],
     "board history": [{}, {"begin": 1}],
@@ -82,6 +83,9 @@ REGION_WRITES = {
     "data pull": {"path": "shop/doc", **PULL},
     "key put": {"name": "ci", "alg": "RS256", "pem": PEM},
     "key delete": {"name": "ci"},
+    "notify add": {"name": "chat", "webhook": PULL["url"], "on": ["quota"]},
+    "notify test": {"name": "chat"},
+    "notify delete": {"name": "chat"},
     "agent token": {"agent": "n1", "proof": DIGEST, "for_ns": HOUR_NS},
 }
 CLUSTER_COMMANDS = {
@@ -212,6 +216,7 @@ def populate(root):
                         timeout_ms=60000, **note)["code"] == "OK"
     root.write("bundle pull", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
     root.write("key put", region="eu2", **WRITES["key put"], **note)
+    root.write("notify add", region="eu2", **WRITES["notify add"], **note)
     wait_until(lambda: root.request("history", target=TARGET).get("result"), 30, "a decision")
     wait_until(lambda: root.request("report", period_s=3600)["result"]["targets"], 30, "a rollup")
     root.write("target delete", key="eu2/shop2/deployment/secret")  # Its report remains.

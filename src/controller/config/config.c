@@ -110,6 +110,11 @@ static const struct config_key controller_keys[] = {
 	    "NAME URL [headers=FILE] [token=FILE] [pki=DIR] "
 	    "[allow=REGION/NAMESPACE,...].", CONFIG_RELOADABLE,
 	    .paths = (const char *const[]){ "headers", "token", "pki", NULL }),
+	KEY_WITH_EXAMPLE("notify-allowlist", TEXTS, notify_allowlist, 0, 0,
+	    "10.1.0.0/16, 192.0.2.7",
+	    "Send notifications only to these networks. By default, public "
+	    "addresses are allowed, and an admin of all regions may also use "
+	    "private networks and this host.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
 	    "Allow bundle and data sources only in these networks. By default, "
@@ -442,6 +447,17 @@ set_dev_defaults(struct controller_config *config)
 		config->peer_address = "127.0.0.1:0";
 }
 
+static enum err
+parse_allowlist(const struct config_list *networks, struct egress_allowlist *allowlist,
+    struct diag *diag)
+{
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < networks->n; i++)
+		e = egress_allowlist_add(allowlist, networks->items[i], diag);
+	return e;
+}
+
 enum err
 controller_config_check(struct controller_config *config, struct diag *diag)
 {
@@ -459,11 +475,10 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "admin-address: remote clients "
 		    "authenticate with certificates; set --pki-dir");
-	for (size_t i = 0; i < config->pull_allowlist.n; i++)
-		if (egress_allowlist_add(&config->egress_allowlist,
-		    config->pull_allowlist.items[i], &inner) != OK)
-			return err_set(diag, ERR_INVAL, "pull-allowlist: %s",
-			    inner.text);
+	if (parse_allowlist(&config->pull_allowlist, &config->egress_allowlist, &inner) != OK)
+		return err_set(diag, ERR_INVAL, "pull-allowlist: %s", inner.text);
+	if (parse_allowlist(&config->notify_allowlist, &config->notify_egress, &inner) != OK)
+		return err_set(diag, ERR_INVAL, "notify-allowlist: %s", inner.text);
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], diag) != OK)
 			return ERR_INVAL;

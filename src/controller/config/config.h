@@ -36,6 +36,7 @@ struct controller_config {
 	const char *prometheus_url, *prometheus_headers, *prometheus_pki;
 	struct config_list prometheus_servers; /* "NAME URL [OPTION=VALUE]..." */
 	struct config_list pull_allowlist;
+	struct config_list notify_allowlist;
 	struct config_list pull_tokens; /* "[REGION] URL FILE" */
 	struct config_list resource_agents; /* "REGION/ID,..." */
 	struct decision_log_config log;
@@ -58,6 +59,7 @@ struct controller_config {
 	struct cluster_peer members[CLUSTER_MEMBERS_MAX];
 	size_t n_members;
 	struct egress_allowlist egress_allowlist;
+	struct egress_allowlist notify_egress; /* from notify_allowlist */
 	struct prometheus_servers prometheus;
 	bool temporary; /* --dev created the data directory. */
 	char **argv; /* The process's arguments, for a restart by exec. */

@@ -298,7 +298,7 @@ run_restore_put(struct request *request)
 		request_fail(request, ERR_INVAL, "invalid backup chunk: check "
 		    "sha256, offset and body");
 	else if (args.offset == 0)
-		require_member_format(request, STATE_ENTRY_SECURITY, upload_chunk);
+		require_member_format(request, STATE_ENTRY_NOTIFICATIONS, upload_chunk);
 	else
 		upload_chunk(request);
 }
@@ -313,7 +313,7 @@ propose_restore(struct request *request)
 static void
 run_restore(struct request *request)
 {
-	require_member_format(request, STATE_ENTRY_SECURITY, propose_restore);
+	require_member_format(request, STATE_ENTRY_NOTIFICATIONS, propose_restore);
 }
 
 const struct rpc_command backup_commands[] = {

@@ -26,6 +26,7 @@ struct snapshot { /* the result of one scan */
 	struct arena *arena;
 	struct map by_id; /* of struct tracked */
 	VEC(struct problem) listed;
+	int64_t scanned_ns; /* monotonic */
 };
 
 struct health {
@@ -249,6 +250,7 @@ run_checks(struct health *health, struct health_scan *scan)
 	health_check_agents(scan);
 	health_check_regions(scan);
 	health_check_objects(scan);
+	health_check_receivers(scan);
 	if (!scan->is_leader || !is_evaluated(scan, ROW_TARGET, STATE_TABLE_TARGET) ||
 	    !is_evaluated(scan, ROW_CIRCUIT, STATE_TABLE_CIRCUIT))
 		health->complete_since_s = 0;
@@ -263,7 +265,7 @@ scan_if_due(void *data)
 	struct health_scan scan = { .sources = &health->sources,
 		.now_s = clock_wall_ns() / NS_PER_S };
 	int64_t now_ns = clock_mono_ns(), cpu_ns = clock_thread_ns();
-	struct snapshot next = { 0 };
+	struct snapshot next = { .scanned_ns = now_ns };
 
 	if (health->sources.rt->stopping || now_ns < health->pause_until_ns ||
 	    replica_open_view(health->sources.replica, &scan.view, NULL) != OK)
@@ -291,13 +293,33 @@ health_problems(struct health *health)
 {
 	scan_if_due(health);
 	return (struct problem_list){ health->current.listed.items, health->current.listed.n,
-		health->complete_since_s != 0 };
+		health->complete_since_s != 0, health->current.scanned_ns };
 }
 
 bool
 health_is_found(const struct health *health, struct str id)
 {
 	return map_has(&health->current.by_id, id);
+}
+
+bool
+health_awaits_tick(const struct health *health, struct str key)
+{
+	struct state_view *view;
+	struct arena *arena;
+	struct value row;
+	bool exists;
+
+	if (key.len == 0 || status_cache_find(health->sources.status_cache, key) != NULL)
+		return false;
+	if (replica_open_view(health->sources.replica, &view, NULL) != OK)
+		return true;
+	arena = arena_new();
+	exists = state_get(view, STATE_TABLE_TARGET, key, arena, &row, NULL) == OK ||
+	    state_get(view, STATE_TABLE_CIRCUIT, key, arena, &row, NULL) == OK;
+	arena_free(arena);
+	state_view_close(view);
+	return exists;
 }
 
 /* Reports */

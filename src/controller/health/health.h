@@ -43,6 +43,7 @@ struct problem_list {
 	/* This member leads and has evaluated every object. Until then, the absence
 	 * of a problem does not mean that it has ended. */
 	bool complete;
+	int64_t scanned_ns; /* monotonic; a large list is reused for a few seconds */
 };
 
 /* The components that the checks read. */
@@ -70,6 +71,10 @@ struct problem_list health_problems(struct health *health);
  * not passed. A new leader must not take such a problem for resolved. Does not
  * invalidate the list. */
 bool health_is_found(const struct health *health, struct str id);
+
+/* Returns true if the target or circuit exists, but this leader has not evaluated it
+ * yet. Does not invalidate the list. */
+bool health_awaits_tick(const struct health *health, struct str key);
 
 struct health_report { /* the part of the list that one user sees */
 	const char *status; /* healthy, degraded, critical or unknown */

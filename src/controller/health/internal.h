@@ -40,5 +40,8 @@ void health_check_regions(struct health_scan *scan);
 /* Adds the problems of targets and circuits, and their overrides. */
 void health_check_objects(struct health_scan *scan);
 
+/* Adds the problems of notification receivers. */
+void health_check_receivers(struct health_scan *scan);
+
 /* Returns the number of other members that are unreachable now. */
 size_t count_unreachable_members(const struct cluster_status *status);

@@ -74,12 +74,16 @@ network_contains(const struct ip_network *network, const unsigned char bytes[16]
 
 /* Networks that are denied unless explicitly allowed. */
 static const char *const denied_networks[] = {
-	"0.0.0.0/8", "127.0.0.0/8", "::/128", "::1", /* this host */
+	"0.0.0.0/8", "::/128", /* unspecified */
 	"169.254.0.0/16", "fe80::/10", /* link-local, including most metadata services */
 	"100.100.100.200", "168.63.129.16", "192.0.0.192", /* other metadata services */
 	"fd00:ec2::254", "fd20:ce::254", "224.0.0.0/4", "240.0.0.0/4",
 	"ff00::/8", /* multicast and reserved */
+	NULL,
 };
+static const char *const loopback_networks[] = { "127.0.0.0/8", "::1", NULL };
+static const char *const private_networks[] = { "10.0.0.0/8", "172.16.0.0/12",
+	"192.168.0.0/16", "100.64.0.0/10", "198.18.0.0/15", "fc00::/7", "fec0::/10", NULL };
 
 /* Extracts an IPv4 address embedded by NAT64 (64:ff9b::/96), 6to4 (2002::/16)
  * or the IPv4-compatible form ::a.b.c.d. */
@@ -103,16 +107,24 @@ get_embedded_v4(const unsigned char bytes[16], unsigned char ret[16])
 }
 
 static bool
-is_denied(const unsigned char bytes[16])
+is_in_any(const char *const networks[], const unsigned char bytes[16])
 {
 	struct ip_network network;
 
-	for (size_t i = 0; i < ARRAY_LEN(denied_networks); i++) {
-		MUST(parse_network(denied_networks[i], &network));
+	for (size_t i = 0; networks[i] != NULL; i++) {
+		MUST(parse_network(networks[i], &network));
 		if (network_contains(&network, bytes))
 			return true;
 	}
 	return false;
+}
+
+static bool
+is_denied(enum egress_fallback fallback, const unsigned char bytes[16])
+{
+	return is_in_any(denied_networks, bytes) ||
+	    (fallback != EGRESS_WITH_LOOPBACK && is_in_any(loopback_networks, bytes)) ||
+	    (fallback == EGRESS_PUBLIC && is_in_any(private_networks, bytes));
 }
 
 bool
@@ -132,8 +144,9 @@ egress_allowlist_permits(const struct egress_allowlist *allowlist,
 		return false;
 	}
 	if (allowlist->n == 0)
-		return !is_denied(bytes) &&
-		    (!get_embedded_v4(bytes, embedded) || !is_denied(embedded));
+		return !is_denied(allowlist->fallback, bytes) &&
+		    (!get_embedded_v4(bytes, embedded) ||
+		    !is_denied(allowlist->fallback, embedded));
 	for (size_t i = 0; i < allowlist->n; i++)
 		if (network_contains(&allowlist->networks[i], bytes))
 			return true;

@@ -15,11 +15,18 @@ struct ip_network {
 	unsigned bits; /* prefix length */
 };
 
-/* An empty (zeroed) allowlist permits everything except loopback, link-local,
- * multicast and cloud metadata addresses. */
+/* The addresses that an empty allowlist permits. Link-local, multicast and cloud
+ * metadata addresses are never among them. */
+enum egress_fallback {
+	EGRESS_REMOTE, /* public and private networks */
+	EGRESS_WITH_LOOPBACK, /* also this host */
+	EGRESS_PUBLIC,
+};
+
 struct egress_allowlist {
 	struct ip_network networks[EGRESS_NETWORKS_MAX]; /* if any, only these are allowed */
 	size_t n;
+	enum egress_fallback fallback;
 };
 
 /* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8". Returns

@@ -4,9 +4,10 @@
  *   table (1) | key length (2) | value length (4) | key | value
  *
  * Decisions, the audit log and the change feed are omitted, because they
- * describe this cluster's own history. The state contains no secrets. */
+ * describe this cluster's own history. The only secrets are the webhook URLs. */
 #include "storage/state/data_history.h"
 #include "storage/state/internal.h"
+#include "storage/state/notify/receivers.h"
 
 enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 
@@ -15,7 +16,7 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
-	STORE_PULL, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY,
+	STORE_PULL, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY, STORE_RECEIVER,
 };
 
 struct writer {
@@ -376,6 +377,18 @@ verify_key(struct verifier *v, struct value value, struct store_key *ret)
 }
 
 static enum err
+verify_receiver(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct receiver_row row;
+	enum err e = receiver_check(value, v->diag);
+
+	receiver_row_read(value, &row);
+	if (e == OK)
+		*ret = key_from_pair(row.region, row.name);
+	return e;
+}
+
+static enum err
 verify_revocation(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_revocation row;
@@ -499,6 +512,7 @@ static const struct {
 	    verify_revocation, NULL },
 	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
 	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
+	[STORE_RECEIVER] = { RECEIVERS_MAX, "receiver", verify_receiver, NULL },
 };
 
 enum { ROW_GROWTH_MAX = 64 }; /* bytes by which a restore may grow a row */

@@ -95,6 +95,9 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_SET_REGION] = STATE_ENTRY_ROLLOUT_VERDICTS,
 	[STATE_APPROVE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
 	[STATE_PROMOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
+	[STATE_PUT_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
+	[STATE_DELETE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
+	[STATE_NOTE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
 };
 
 enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
@@ -168,6 +171,8 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
+	if (introduced_in[c->kind] == STATE_ENTRY_NOTIFICATIONS)
+		return STATE_ENTRY_NOTIFICATIONS;
 	if (rollout_has_verdict_args(c) || value_defined(common.review))
 		return STATE_ENTRY_ROLLOUT_VERDICTS;
 	if (has_call_policy(c))
@@ -630,12 +635,8 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return state_name_check(common->region, "region", false, diag);
 	case STATE_DELETE_AGENT:
 		return state_name_check(common->agent, "agent id", false, diag);
-	case STATE_PIN_TARGET:
-	case STATE_LEASE_TARGET:
-	case STATE_PUT_TARGET:
-	case STATE_DELETE_TARGET:
-	case STATE_RELEASE_TARGET:
-	case STATE_DONE_TARGET:
+	case STATE_PIN_TARGET: case STATE_LEASE_TARGET: case STATE_PUT_TARGET:
+	case STATE_DELETE_TARGET: case STATE_RELEASE_TARGET: case STATE_DONE_TARGET:
 		if (c->kind == STATE_PIN_TARGET)
 			e = check_pin(c->args, diag);
 		if (c->kind == STATE_LEASE_TARGET)
@@ -669,6 +670,8 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return e == OK ? check_key_name(common, diag) : e;
 	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
 		return revocation_check(common->key, diag);
+	case STATE_PUT_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_NOTE_RECEIVER:
+		return receiver_check(c->args, diag);
 	case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
 		return check_token(c, common, diag);
 	case STATE_GRANT: case STATE_REVOKE:
@@ -746,14 +749,15 @@ check_command(const struct state_command *c, struct diag *diag)
 }
 
 /* Returns the size limit of a command's arguments. It guarantees that rows
- * built from them fit; only decisions can be too large, and they are checked
- * before writing. */
+ * built from them fit; only decisions and incidents can be too large, and they are
+ * checked before writing. */
 static size_t
 args_max(enum state_command_kind kind)
 {
 	if (kind == STATE_REGISTER_AGENT)
 		return LIMIT_ENROLLMENT_BYTES; /* any agent can send it */
-	return kind == STATE_DECIDE ? STATE_COMMAND_MAX : STATE_ARGS_MAX;
+	return kind == STATE_DECIDE || kind == STATE_NOTE_RECEIVER ? STATE_COMMAND_MAX :
+	    STATE_ARGS_MAX;
 }
 
 static enum err

@@ -272,6 +272,7 @@ command_fn apply_rewind, apply_restore;
 command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
 command_fn apply_put_revocation, apply_delete_revocation;
 command_fn apply_put_token, apply_use_token;
+command_fn apply_put_receiver, apply_delete_receiver, apply_note_receiver;
 
 /* Returns true if the override is in effect at `tick`. */
 bool override_in_effect(const struct row_override *override, int64_t tick);
@@ -305,6 +306,13 @@ MUST_CHECK enum err data_history_trim(struct apply *a, struct str region, size_t
 /* Builds a held_change (data_history.h) that starts at this entry. */
 struct value held_change_value(struct apply *a, uint64_t version, struct str reason,
     bool retry);
+
+/* Receivers */
+
+/* Validates a receiver's row, or the arguments of a command for one. */
+MUST_CHECK enum err receiver_check(struct value row, struct diag *diag);
+/* Deletes the incidents whose receiver no longer exists. */
+MUST_CHECK enum err incidents_delete_orphans(struct apply *a);
 
 /* Revocations */
 
@@ -350,7 +358,7 @@ MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
 
 /* Backups */
 
-enum { BACKUP_TABLES = 14 };
+enum { BACKUP_TABLES = 15 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
 
 struct backup_row {

@@ -24,6 +24,7 @@ static const struct {
 	[STATE_TABLE_REGION] = { STORE_REGION, "setting of region", true },
 	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
 	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
+	[STATE_TABLE_RECEIVER] = { STORE_RECEIVER, "receiver", true },
 };
 
 /* Parses the text form of a row's key. */
@@ -49,6 +50,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_DATA_HISTORY:
 	case STATE_TABLE_GRANT:
 	case STATE_TABLE_KEY:
+	case STATE_TABLE_RECEIVER:
 		slash = str_find(text, STR("/"), 0);
 		if (slash < 0)
 			return err_set(diag, ERR_INVAL,

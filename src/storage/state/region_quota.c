@@ -9,6 +9,7 @@
 #include "storage/state/args.h"
 #include "storage/state/data_history.h"
 #include "storage/state/internal.h"
+#include "storage/state/notify/receivers.h"
 
 enum { CHUNK_S = 10 }; /* longest time for one chunk of a running upload */
 
@@ -28,6 +29,7 @@ static const struct resource {
 	RESOURCE(PULL_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
 	RESOURCE(ROLLBACK_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
 	RESOURCE(PUT_KEY, KEY, true, STATE_KEYS_MAX, "signing keys"),
+	RESOURCE(PUT_RECEIVER, RECEIVER, true, RECEIVERS_MAX, "receivers"),
 	RESOURCE(REGISTER_AGENT, AGENT, false, STATE_AGENTS_MAX, "agents"),
 	RESOURCE(PUT_TOKEN, TOKEN, false, STATE_TOKENS_MAX, "join tokens"),
 	RESOURCE(GRANT, GRANT, false, STATE_GRANTS_MAX, "role bindings"),

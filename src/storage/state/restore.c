@@ -523,7 +523,7 @@ replace(struct restore *r)
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL }, { STORE_KEY, NULL }, { STORE_REGION, NULL },
 		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },
-		{ STORE_FORECAST, NULL },
+		{ STORE_FORECAST, NULL }, { STORE_RECEIVER, NULL },
 	};
 	struct apply *a = r->a;
 	size_t n;
@@ -533,6 +533,8 @@ replace(struct restore *r)
 		e = rows_delete(a, old[i].table, NULL, old[i].filter, r, &n);
 	if (e == OK)
 		e = put_rows(r);
+	if (e == OK)
+		e = incidents_delete_orphans(a);
 	if (e == OK)
 		e = rows_delete(a, STORE_TARGET, NULL, old_object, r, &n);
 	if (e == OK)

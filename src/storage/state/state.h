@@ -388,6 +388,7 @@ enum state_table {
 	STATE_TABLE_REGION, /* by region; active rows with only `staging`: rules, or false */
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
+	STATE_TABLE_RECEIVER, /* by "region/name"; see receivers.h */
 };
 
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */

@@ -18,6 +18,7 @@ controller_tests = \
 	tests/unit/controller/evaluator/test_scheduler \
 	tests/unit/controller/evaluator/test_status_cache \
 	tests/unit/controller/handlers/test_handlers \
+	tests/unit/controller/notify/test_outbox \
 	tests/unit/controller/replica/test_history_writer \
 	tests/unit/controller/rollout/test_backtest \
 	tests/unit/controller/rpc/test_dispatch \
@@ -73,6 +74,7 @@ tests_unit_controller_rollout_test_backtest_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=block_store_read,--wrap=getitimer
 tests_unit_controller_rpc_test_dispatch_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_forwarding_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_notify_test_outbox_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_rpc_test_rbac_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_server_test_external_metrics_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_server_test_keda_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -1,5 +1,6 @@
 /* Tests RBAC: every registered command against every role. */
 #include "unit/controller/fixture.h"
+#include "controller/notify/internal.h"
 #include "controller/rpc/rbac.h"
 
 /* An independent list of the required roles, so that changing one is deliberate. */
@@ -13,7 +14,7 @@ static const struct role_commands {
 	    "target show", "target find",
 	    "circuit list", "circuit show", "data list", "data show", "data history",
 	    "decisions", "audit list", "explain", "agent list",
-	    "region list", "role list", "key list", "read", "watch",
+	    "region list", "role list", "key list", "notify list", "read", "watch",
 	    "history", "history named", "history signals", "report", "rollout list",
 	    "health", "health alone",
 	    "board now", "board alone", "board objects", "board history",
@@ -29,6 +30,7 @@ static const struct role_commands {
 	    "data dry-run", "data approve", "data reject",
 	    "data pull", "data delete", "bundle delete", "bundle dry-run" } },
 	{ ROW_ADMIN, { "role grant", "role revoke", "key put", "key delete",
+	    "notify add", "notify delete", "notify test",
 	    "region set", "region delete", "agent delete", "agent lease",
 	    "agent register", "backup", "backup read", "restore put",
 	    "restore", "cluster add", "cluster remove",
@@ -103,6 +105,7 @@ each_command_needs_its_role(void **state)
 	const struct rpc_command *c;
 	char here[16], all[16], away[16];
 
+	rpc_register(m.rpc, notify_commands, NULL);
 	for (int role = ROW_VIEWER; role <= ROW_ADMIN; role++) {
 		snprintf(here, sizeof(here), "here%d", role);
 		snprintf(all, sizeof(all), "all%d", role);

@@ -276,6 +276,14 @@ random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	if (kind == STATE_PUT_REVOCATION || kind == STATE_DELETE_REVOCATION)
 		return json(f, "{\"key\":\"%s\"}",
 		    rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
+	if (kind == STATE_PUT_RECEIVER || kind == STATE_DELETE_RECEIVER)
+		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}", region,
+		    kind == STATE_PUT_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
+	if (kind == STATE_NOTE_RECEIVER)
+		return json(f, "{\"region\":\"*\",\"name\":\"r\",\"created\":%d,\"delivery\":{},"
+		    "\"incidents\":[{\"number\":1%s}]}",
+		    (int)wire_u64_or(row_of(f, STATE_TABLE_RECEIVER, "*/r"), "created", 0),
+		    rng_below(rng, 2) ? ",\"problem\":{}" : "");
 	if (kind == STATE_AUDIT)
 		return json(f, "{\"event\":\"e\"}");
 	if (kind == STATE_RESTORE) /* placeholder; random_entry() handles restores */
@@ -364,8 +372,8 @@ random_command(struct fixture *f, struct rng *rng)
 	case STATE_GRANT: case STATE_REVOKE: case STATE_PUT_KEY:
 	case STATE_DELETE_KEY: case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
 	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
-	case STATE_REWIND: case STATE_AUDIT:
-	case STATE_RESTORE:
+	case STATE_PUT_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_NOTE_RECEIVER:
+	case STATE_REWIND: case STATE_AUDIT: case STATE_RESTORE:
 		args = random_other(f, rng, kind, region);
 		break;
 	}

@@ -1,0 +1,301 @@
+/* Turns the list of current problems into incidents with one start and one end
+ * (edge detection with hysteresis), and batches their messages. */
+#include "controller/notify/outbox.h"
+
+enum {
+	TEXT_MAX = 600, /* bytes of each text, so that a row fits INCIDENT_BYTES_MAX */
+	OVERFLOW_RESERVE = 4, /* room above the limit for reporting the overflow itself */
+};
+
+static struct incident *
+incident_add(struct outbox *outbox, const struct incident_row *row, int64_t mono_ns)
+{
+	struct arena *arena = arena_new();
+	struct incident *incident = arena_alloc(arena, sizeof(*incident));
+
+	*incident = (struct incident){ .arena = arena, .row = *row, .seen_ns = mono_ns,
+		.sent_ns = mono_ns - OUTBOX_REFRESH_S * NS_PER_S };
+	incident->row.problem = value_copy(arena, row->problem);
+	wire_problem_read(incident->row.problem, &incident->problem);
+	outbox->last_number = MAX(outbox->last_number, row->number);
+	vec_push(&outbox->incidents, incident);
+	return incident;
+}
+
+static void
+remove_if(struct outbox *outbox, bool (*test)(const struct incident *incident))
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < outbox->incidents.n; i++) {
+		struct incident *incident = outbox->incidents.items[i];
+
+		if (test(incident))
+			arena_free(incident->arena);
+		else
+			outbox->incidents.items[n++] = incident;
+	}
+	outbox->incidents.n = n;
+}
+
+static bool
+is_replicated(const struct incident *incident)
+{
+	return !incident->local;
+}
+
+static bool
+is_finished(const struct incident *incident)
+{
+	return incident->closed && !incident->dirty;
+}
+
+void
+outbox_fini(struct outbox *outbox)
+{
+	for (size_t i = 0; i < outbox->incidents.n; i++)
+		arena_free(outbox->incidents.items[i]->arena);
+	vec_fini(&outbox->incidents);
+}
+
+void
+outbox_load(struct outbox *outbox, struct value rows, int64_t mono_ns)
+{
+	remove_if(outbox, is_replicated);
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct incident_row row;
+
+		incident_row_read(rows.items[i], &row);
+		incident_add(outbox, &row, mono_ns)->inherited = true;
+	}
+}
+
+/* Routing */
+
+static bool
+has_category(const struct receiver_row *receiver, enum problem_category category)
+{
+	if (receiver->on.tag != VALUE_ARRAY)
+		return true;
+	for (uint32_t i = 0; i < receiver->on.len; i++)
+		if (value_eq(receiver->on.items[i],
+		    value_string_c(problem_category_names[category])))
+			return true;
+	return false;
+}
+
+static bool
+is_subscribed(const struct receiver_row *receiver, const struct problem *problem)
+{
+	const struct problem_type_info *type = &problem_types[problem->type];
+	bool same_region = str_eq(receiver->region, problem->region);
+	bool about_itself = same_region && str_eq(receiver->name, problem->instance);
+	struct state_key key;
+
+	if (!same_region && !str_eq_c(receiver->region, "*"))
+		return false;
+	if (problem->type == PROBLEM_RECEIVER_OVERFLOW)
+		return about_itself;
+	if (problem->type == PROBLEM_RECEIVER_FAILING && about_itself)
+		return false;
+	/* A forced circuit affects its callers just as a tripped one does. */
+	if (problem->type == PROBLEM_OVERRIDE)
+		return has_category(receiver, type->category) ||
+		    (has_category(receiver, CATEGORY_CIRCUIT) &&
+		    state_object_key(problem->key, ROW_CIRCUIT, &key, NULL) == OK);
+	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
+}
+
+/* Returns true if it is this member's job to report the problem. */
+static bool
+is_responsible(const struct outbox_input *input, const struct problem *problem)
+{
+	if (problem->type != PROBLEM_NO_LEADER)
+		return input->is_leader;
+	return input->wall_ns / NS_PER_S - problem->since_s >= OUTBOX_NO_LEADER_S;
+}
+
+/* Starts and ends */
+
+static size_t
+capacity_for(const struct problem *problem)
+{
+	if (problem->type == PROBLEM_RECEIVER_OVERFLOW)
+		return OUTBOX_INCIDENTS_MAX + OVERFLOW_RESERVE;
+	return problem_types[problem->type].severity == SEVERITY_CRITICAL ?
+	    OUTBOX_INCIDENTS_MAX : OUTBOX_INCIDENTS_MAX - OUTBOX_CRITICAL_RESERVE;
+}
+
+static void
+incident_start(struct outbox *outbox, struct problem problem, const struct outbox_input *input)
+{
+	const char **texts[] = { &problem.summary, &problem.cause, &problem.remedy,
+		&problem.command };
+	struct arena *arena = arena_new();
+	struct incident *incident;
+
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+		char *text = arena_printf(arena, "%.*s%s", TEXT_MAX, *texts[i],
+		    strlen(*texts[i]) > TEXT_MAX ? "..." : "");
+
+		utf8_sanitize(text);
+		*texts[i] = text;
+	}
+	incident = incident_add(outbox, &(struct incident_row){
+	    .number = outbox->last_number + 1, .started = input->wall_ns,
+	    .problem = problem_to_value(&problem, arena) }, input->mono_ns);
+	incident->local = problem.type == PROBLEM_NO_LEADER;
+	incident->dirty = !incident->local;
+	arena_free(arena);
+}
+
+/* Returns true if the problem follows from the replicated state alone, so that a new
+ * leader needs no measurements to know whether it persists. */
+static bool
+follows_from_state(const struct incident *incident)
+{
+	static const enum problem_type types[] = { PROBLEM_CIRCUIT_OPEN, PROBLEM_OVERRIDE,
+		PROBLEM_ROLLOUT_STOPPED, PROBLEM_CHANGE_HELD };
+
+	for (size_t i = 0; i < ARRAY_LEN(types); i++)
+		if (str_eq_c(incident->problem.type, problem_types[types[i]].name))
+			return true;
+	return false;
+}
+
+/* Returns true if a problem that is not listed may nevertheless persist. */
+static bool
+may_persist(const struct incident *incident, const struct health *health)
+{
+	return health != NULL && (health_is_found(health, incident->problem.id) ||
+	    (incident->inherited && health_awaits_tick(health, incident->problem.key)));
+}
+
+static void
+end_if_gone(struct incident *incident, const struct outbox_input *input)
+{
+	bool certain = incident->local || follows_from_state(incident);
+	int64_t wait_s = incident->inherited && !certain ? OUTBOX_INHERITED_S : OUTBOX_RESOLVE_S;
+	int64_t absent_ns = input->problems.scanned_ns - incident->seen_ns;
+
+	if (may_persist(incident, input->health)) {
+		incident->seen_ns = input->mono_ns;
+	} else if ((certain || input->problems.complete) && absent_ns >= wait_s * NS_PER_S) {
+		incident->row.ended = MAX(input->wall_ns - absent_ns, incident->row.started);
+		incident->dirty = !incident->local;
+	}
+}
+
+void
+outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
+    const struct outbox_input *input)
+{
+	struct map unseen = { 0 }; /* open incidents by problem ID */
+	struct map_entry *entry;
+
+	remove_if(outbox, is_finished);
+	for (size_t i = 0; i < outbox->incidents.n; i++) {
+		struct incident *incident = outbox->incidents.items[i];
+
+		if (incident->row.ended == 0)
+			IGNORE_RESULT(map_put(&unseen, incident->problem.id, incident));
+	}
+	outbox->overflow &= !input->problems.complete;
+	for (size_t i = 0; i < input->problems.n; i++) {
+		const struct problem *problem = &input->problems.items[i];
+		struct incident *incident = map_delete(&unseen, str_from_c(problem->id));
+
+		if (incident != NULL) {
+			incident->seen_ns = input->mono_ns;
+			incident->inherited = false;
+		} else if (is_responsible(input, problem) && is_subscribed(receiver, problem)) {
+			if (outbox->incidents.n < capacity_for(problem))
+				incident_start(outbox, *problem, input);
+			else
+				outbox->overflow = true;
+		}
+	}
+	for (size_t i = 0; (entry = map_next(&unseen, &i)) != NULL;)
+		end_if_gone(entry->data, input);
+	map_fini(&unseen);
+}
+
+struct value
+outbox_take_changes(struct outbox *outbox, struct arena *arena)
+{
+	VEC(struct value) rows = { 0 };
+
+	for (size_t i = 0; i < outbox->incidents.n && rows.n < OUTBOX_BATCH_MAX; i++) {
+		struct incident *incident = outbox->incidents.items[i];
+		const struct incident_row *row = &incident->row;
+
+		if (!incident->dirty)
+			continue;
+		incident->dirty = false;
+		avec_push(arena, &rows, wire_object(arena, (struct wire_field[]){
+		    { "number", wire_u64(arena, row->number) },
+		    { "problem", incident->closed ? VALUE_UNDEF : value_copy(arena, row->problem) },
+		    { "started", value_int(row->started) },
+		    { "ended", value_int(row->ended) },
+		    { "announced", value_bool(row->announced) },
+		    { NULL, VALUE_UNDEF } }));
+	}
+	return value_array(rows.items, rows.n);
+}
+
+/* Messages */
+
+static bool
+is_due(const struct incident *incident, enum batch_kind kind, int64_t mono_ns)
+{
+	if (!incident->row.announced)
+		return kind == BATCH_FIRING;
+	if (incident->row.ended != 0)
+		return kind == BATCH_RESOLVED;
+	return kind == BATCH_REFRESH && mono_ns - incident->sent_ns >= OUTBOX_REFRESH_S * NS_PER_S;
+}
+
+static bool
+fill_batch(const struct outbox *outbox, enum batch_kind kind, int64_t mono_ns,
+    struct outbox_batch *batch)
+{
+	struct map earlier = { 0 }; /* Only the oldest incident of a problem may be sent. */
+
+	batch->kind = kind;
+	batch->n = 0;
+	for (size_t i = 0; i < outbox->incidents.n && batch->n < OUTBOX_BATCH_MAX; i++) {
+		struct incident *incident = outbox->incidents.items[i];
+
+		if (!incident->closed &&
+		    map_put(&earlier, incident->problem.id, incident) == NULL &&
+		    !incident->dirty && is_due(incident, kind, mono_ns))
+			batch->items[batch->n++] = incident;
+	}
+	map_fini(&earlier);
+	return batch->n != 0;
+}
+
+/* Starts and ends take turns, so that a stream of one kind cannot delay the other. */
+bool
+outbox_next(const struct outbox *outbox, bool refresh, int64_t mono_ns,
+    struct outbox_batch *batch)
+{
+	bool ends_first = batch->kind == BATCH_FIRING;
+
+	return fill_batch(outbox, ends_first ? BATCH_RESOLVED : BATCH_FIRING, mono_ns, batch) ||
+	    fill_batch(outbox, ends_first ? BATCH_FIRING : BATCH_RESOLVED, mono_ns, batch) ||
+	    (refresh && fill_batch(outbox, BATCH_REFRESH, mono_ns, batch));
+}
+
+void
+outbox_acknowledge(const struct outbox_batch *batch, int64_t mono_ns)
+{
+	for (size_t i = 0; i < batch->n; i++) {
+		struct incident *incident = batch->items[i];
+
+		incident->sent_ns = mono_ns;
+		incident->row.announced = true;
+		incident->closed = batch->kind == BATCH_RESOLVED;
+		incident->dirty |= !incident->local && batch->kind != BATCH_REFRESH;
+	}
+}
