@@ -77,6 +77,13 @@ regent_SOURCES = \
 	src/cli/core/options.c \
 	src/cli/core/options.h \
 	src/cli/core/version.c \
+	src/cli/demo/daemons.c \
+	src/cli/demo/daemons.h \
+	src/cli/demo/demo.c \
+	src/cli/demo/shop.c \
+	src/cli/demo/shop.h \
+	src/cli/demo/supervisor.c \
+	src/cli/demo/supervisor.h \
 	src/cli/help.c \
 	src/cli/help.h \
 	src/cli/integrate/integrate.c \

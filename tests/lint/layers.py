@@ -54,7 +54,8 @@ FOLDER_ORDER = {
                   "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
-    "cli": "core manual client rego backtest report rollout admin notify kubernetes integrate tui .",
+    "cli": "core manual client rego backtest report rollout admin notify kubernetes integrate "
+           "demo tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

@@ -3,6 +3,7 @@ policies/README.md."""
 import json
 import os
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -95,6 +96,19 @@ def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
           json.dumps({"regent": {"targets": {"*": {"cooldown_s": 30}}}}))
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "us")
     assert result.code == 0, result
+
+
+@pytest.mark.parametrize("region, opens", [("eu", True), ("us", False)])
+def test_example_region_is_accepted_and_has_its_own_thresholds(dev, tmp_path, region, opens):
+    for part in ("lib", "scaling", "circuit_breaker"):
+        shutil.copytree(f"{SOURCE}/policies/{part}", tmp_path / part)
+    for name in ("data.json", ".manifest"):
+        shutil.copy(f"{SOURCE}/policies/regions/{region}/{name}", tmp_path)
+    result = dev.regent("bundle", "push", str(tmp_path), "--region", f"library-{region}")
+    assert result.code == 0, result
+    result = run_regent("eval", "-b", str(tmp_path), "-I", "-f", "raw", "data.circuit_breaker.open",
+                        stdin=json.dumps({"metrics": {"error_rate": 0.07}}))
+    assert json.loads(result.out) is opens
 
 
 def test_printed_default_policy_is_the_librarys():

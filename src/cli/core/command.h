@@ -5,7 +5,7 @@
  *
  * The folders of src/cli are layers. Each may use only those before it: core,
  * manual, client, rego, backtest, report, rollout, admin, kubernetes, integrate,
- * tui. main.c and help.c sit above all of them.
+ * demo, tui. main.c and help.c sit above all of them.
  *
  * Unless a header says otherwise, CLI functions run on the main
  * thread, and a function that returns an exit code has already printed its

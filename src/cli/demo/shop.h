@@ -1,0 +1,43 @@
+/* The demo's workload: a load generator calls the HTTP service `checkout`, which calls the HTTP
+ * service `payments` through a circuit. All three run on one thread of their own.
+ *
+ * A replica of checkout is a worker that serves one request at a time. The agent's hooks set
+ * and read their number through files in the working directory. */
+#pragma once
+
+#include "base/base.h"
+
+#define SHOP_DESIRED_FILE "desired.json"
+#define SHOP_OBSERVED_FILE "observed.json"
+#define SHOP_SCALE_SCRIPT \
+	"PATH=/usr/bin:/bin; grep /checkout >next.$$ && mv next.$$ " SHOP_DESIRED_FILE
+#define SHOP_OBSERVE_SCRIPT "PATH=/usr/bin:/bin; grep -q /checkout && cat " SHOP_OBSERVED_FILE
+
+enum {
+	SHOP_REPLICA_RATE = 8, /* requests per second that one replica can serve */
+	SHOP_REPLICAS_INITIAL = 2,
+	SHOP_REPLICAS_MAX = 16,
+	SHOP_QUEUE_MAX = 32, /* waiting requests; checkout responds with 503 beyond this */
+};
+
+struct shop;
+
+struct shop_stats {
+	unsigned replicas;
+	unsigned queued; /* requests that wait for a replica */
+	unsigned latency_ms; /* of the latest successful request */
+	unsigned served, failed; /* requests since the start, as the load generator saw them */
+	unsigned payments_failed, payments_rejected; /* calls since the start */
+	struct diag error; /* why the latest report to the agent failed; empty if it did not */
+};
+
+/* Starts the services without load. They use the agent at `agent_port` on loopback. */
+MUST_CHECK enum err shop_new(unsigned agent_port, struct shop **ret, struct diag *diag);
+/* Stops the thread and frees the shop. Accepts NULL. */
+void shop_free(struct shop *shop);
+/* Sets the load, in requests per second. */
+void shop_set_load(struct shop *shop, unsigned rate);
+/* Makes payments fail every call, or recover. */
+void shop_set_outage(struct shop *shop, bool is_down);
+/* Returns a recent snapshot of the measurements. */
+struct shop_stats shop_get_stats(struct shop *shop);
