@@ -106,7 +106,7 @@ run_add(struct request *request)
 		request_fail_diag(request, &diag);
 	else if (http_url_check_allowlist(url, notifier_allowlist(request->service, regional),
 	    NULL) != OK)
-		request_fail(request, ERR_DENIED, "notifications to " STR_FMT " are not allowed: "
+		request_fail(request, ERR_REFUSED, "notifications to " STR_FMT " are not allowed: "
 		    "add its network to notify-allowlist on every controller",
 		    STR_ARG(webhook.origin));
 	else

@@ -96,7 +96,8 @@ add_incident(const struct message *message, const struct incident *incident, str
 	else
 		buf_printf(out, "[" STR_FMT "]", STR_ARG(problem->severity));
 	add_field(message->format, " ", problem->summary, out);
-	add_field(message->format, " (cluster ", str_from_c(message->cluster), out);
+	add_field(message->format, " (", problem->type, out);
+	add_field(message->format, ", cluster ", str_from_c(message->cluster), out);
 	add_field(message->format, ", ", problem->key.len != 0 ? problem->key : problem->region,
 	    out);
 	if (incident->local)

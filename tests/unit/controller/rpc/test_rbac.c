@@ -6,7 +6,7 @@
 /* An independent list of the required roles, so that changing one is deliberate. */
 static const struct role_commands {
 	enum row_role role;
-	const char *commands[40];
+	const char *commands[64];
 } required_roles[] = {
 	{ ROW_VIEWER, { "status", "cluster status", "member status",
 	    "bundle list", "bundle show", "bundle pull list", "resource status",
