@@ -66,6 +66,13 @@
 # Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}. Reloadable.
 #observe-command: [/usr/local/bin/count-replicas]
 
+# Scale processes or systemd units behind HAProxy or nginx. The subcommand setup-pools grants the packaged agent the privileges for them. See regent help process-pools.
+#pools:
+#- target: checkout
+#  unit: checkout@.service  # or command: checkout --port {port}
+#  port: 8001
+#  haproxy: /run/haproxy/regent.sock  # or nginx: FILE
+
 # Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
 #kubernetes: false
 

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "agent/actuator/actuator.h"
 #include "agent/agent.h"
 #include "agent/preflight.h"
 #include "agent/sync/sync.h"
@@ -47,7 +48,8 @@ run_check(const struct agent_config *config)
 
 	if (agent_config_check(config, &diag) != OK)
 		status = print_error(&diag, STATUS_USAGE);
-	else if (agent_preflight(config, &summary, &diag) != OK)
+	else if (agent_preflight(config, &summary, &diag) != OK ||
+	    actuator_check_pools(config, NULL, &diag) != OK)
 		status = print_error(&diag, STATUS_FAILED);
 	else
 		printf("Configuration is valid.%s\n", buf_cstr(&summary));
@@ -67,6 +69,18 @@ run(const struct agent_config *config, struct config_reloader *reloader)
 	IGNORE_RESULT(signal(SIGALRM, exit_on_alarm));
 	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
 	return STATUS_OK;
+}
+
+static int
+setup_pools(const struct agent_config *config)
+{
+	struct buf output = { 0 };
+	struct diag diag = { 0 };
+	enum err e = actuator_check_pools(config, &output, &diag);
+
+	printf("%s", buf_cstr(&output));
+	buf_fini(&output);
+	return e == OK ? STATUS_OK : print_error(&diag, STATUS_FAILED);
 }
 
 int
@@ -98,6 +112,10 @@ main(int argc, char **argv)
 	}
 	if (agent_config_check(&config, &diag) != OK) {
 		status = print_error(&diag, STATUS_USAGE);
+		goto out;
+	}
+	if (subcommand != NULL) {
+		status = setup_pools(&config);
 		goto out;
 	}
 	mem_tune_for_daemon();

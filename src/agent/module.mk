@@ -11,6 +11,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/journal.c \
 	src/agent/actuator/kubernetes_backend.c \
 	src/agent/actuator/observer.c \
+	src/agent/actuator/pool_backend.c \
 	src/agent/actuator/reconciler.c \
 	src/agent/actuator/run_queue.c \
 	src/agent/agent.c \
@@ -37,6 +38,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/shm_publisher.c \
 	src/agent/config/config.c \
 	src/agent/config/config.h \
+	src/agent/config/pools.c \
+	src/agent/config/pools.h \
 	src/agent/envoy/access_log.c \
 	src/agent/envoy/access_log.h \
 	src/agent/envoy/envoy.c \
@@ -125,6 +128,12 @@ src_agent_libagent_la_SOURCES = \
 sbin_PROGRAMS += regent-agent
 regent_agent_SOURCES = src/agent/main.c
 regent_agent_LDADD = $(AGENT_LIBS)
+
+# An agent that is not installed finds the pool hook beside itself.
+EXTRA_regent_agent_DEPENDENCIES = pool-hook
+CLEANFILES += pool-hook
+pool-hook: contrib/integrations/hooks/pool
+	$(AM_V_GEN)cp -f $(srcdir)/contrib/integrations/hooks/pool $@
 
 man8_MANS += regent-agent.8
 CLEANFILES += regent-agent.8

@@ -135,6 +135,16 @@ def free_port():
         return port
 
 
+def free_ports(count):
+    """Returns a range of consecutive unused ports."""
+    while True:
+        first = free_port()
+        ports = range(first, first + count)
+        if ports.stop <= _range[0] + PORTS_PER_RANGE and _allocated_ports.isdisjoint(ports[1:]):
+            _allocated_ports.update(ports)
+            return ports
+
+
 def release_ports():
     """Makes all ports available again. Their owners must have exited."""
     _allocated_ports.clear()

@@ -27,10 +27,10 @@ test_lifecycle() {
 	mkdir "$at" "$at/next"
 	cp "$out"/*.deb "$at"
 	cp "$out"/next/*.deb "$at/next"
-	cp "$top/contrib/lib/deb/lifecycle_test" "$at"
+	cp "$top"/contrib/lib/deb/{lifecycle,pool}_test "$at"
 	quietly "$out/machine.log" chroot "$out/machine" /bin/sh -c 'apt-get -q update &&
 		apt-get -q -y --no-install-recommends install systemd gcc libc6-dev \
-			pkg-config &&
+			pkg-config curl dbus haproxy nginx polkitd procps python3 &&
 		apt-get -q -y --no-install-recommends --download-only install \
 			/test/*.deb' </dev/null || return 1
 	cat >"$out/machine/etc/systemd/system/machine-test.service" <<-EOF

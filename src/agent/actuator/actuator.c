@@ -39,11 +39,14 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 	    (e = map_next(targets, &actuator->results_cursor)) != NULL) {
 		struct managed_target *target = e->data;
 		const struct workload *workload = target->kube.workload;
+		struct value problem = text_value(arena,
+		    target->pool.problem != NULL ? target->pool.problem : "");
 		/* A failure is history once Regent no longer writes to the workload. */
 		bool has_run = target->last_run.result != NULL && (workload == NULL ||
 		    workload->writable);
 
-		if (!target->assigned || (!has_run && workload == NULL) ||
+		if (!target->assigned ||
+		    (!has_run && workload == NULL && target->pool.problem == NULL) ||
 		    (target->last_run.reported_ns != 0 &&
 			now - target->last_run.reported_ns <
 			    RESULT_REPEAT_S * NS_PER_S))
@@ -52,8 +55,9 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		list[n++] = wire_object(arena, WIRE_FIELDS(hook,
 		    .key = value_string_c(target->key),
 		    .result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
-		    .reason = workload == NULL ? VALUE_UNDEF : text_value(arena, workload->reason),
-		    .message = workload == NULL ? VALUE_UNDEF :
+		    .reason = workload != NULL ? text_value(arena, workload->reason) :
+			value_defined(problem) ? value_string_c("PoolDegraded") : VALUE_UNDEF,
+		    .message = workload == NULL ? problem :
 			text_value(arena, workload->message),
 		    .autoscaler = workload == NULL ? VALUE_UNDEF :
 			text_value(arena, workload->autoscaler),
@@ -93,8 +97,8 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 
 	if (target == NULL || !target->assigned)
 		return false;
-	if (actuator->workloads != NULL)
-		return true; /* The API server is authoritative. */
+	if (actuator->workloads != NULL || target->pool.config != NULL)
+		return true; /* The back end is authoritative. */
 	observer_record(target, &(struct wire_counted){ .replicas = replicas,
 	    .requested = requested, .ready = ready }, false);
 	reconciler_run(target);
@@ -254,8 +258,10 @@ update_lease(struct managed_target *target, const struct row_target *row)
 bool
 actuator_can_scale(const struct actuator *actuator)
 {
-	return backend_has_scaler(actuator->runtime->config) ||
-	    backend_has_directory(actuator->runtime->config);
+	const struct agent_config *config = actuator->runtime->config;
+
+	return config->kubernetes || config->scale_command.n != 0 || actuator->pools.n != 0 ||
+	    backend_has_directory(config);
 }
 
 struct value
@@ -351,6 +357,7 @@ actuator_refresh(struct actuator *actuator)
 			.desired = row->desired,
 		};
 		update_lease(target, row);
+		pool_backend_refresh(target);
 		if (actuator->workloads != NULL)
 			kubernetes_backend_refresh(target, row);
 		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
@@ -371,6 +378,8 @@ actuator_open(const struct agent_runtime *runtime,
 	actuator->cache = agent_state_cache(state);
 	actuator->bundles = agent_state_bundles(state);
 	actuator->connectivity = agent_state_connectivity(state);
+	actuator->arena = arena_new();
+	MUST(pools_parse(actuator->arena, config, &actuator->pools, NULL) == OK);
 	if (kubernetes != NULL) {
 		actuator->workloads = agent_kubernetes_workloads(kubernetes);
 		workloads_subscribe(actuator->workloads, kubernetes_backend_on_change, actuator);
@@ -406,5 +415,6 @@ actuator_close(struct actuator *actuator)
 	run_queue_fini(&actuator->observe_queue);
 	if (actuator->workloads != NULL)
 		workloads_unsubscribe(actuator->workloads, actuator);
+	arena_free(actuator->arena);
 	mem_free(actuator);
 }

@@ -1,8 +1,8 @@
 /* The actuator applies scaling decisions to the targets assigned to this agent, and
  * observes their replica counts.
  *
- * It scales a target by running scale-command (the hook), by writing a file, or
- * through the Kubernetes API. At most one scale run and one observation per target are
+ * It scales a target by running scale-command (the hook), by writing a file, as a process
+ * pool, or through the Kubernetes API. At most one scale run and one observation per target are
  * in progress at a time. Call all functions on the event loop thread.
  *
  * Invariants:
@@ -27,7 +27,9 @@
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
  *     again under the same token. Another lease holder first requests a new revision.
  *  9. A Kubernetes workload is written only while it is observed and has no other
- *     autoscaler, and never with a decision from before Regent took it over. */
+ *     autoscaler, and never with a decision from before Regent took it over.
+ * 10. No platform maintains a pool, so each observation also applies the latest decision
+ *     if a scale run could. It therefore never overlaps a scale run. */
 #pragma once
 
 #include "agent/state/agent_state.h"
@@ -51,6 +53,12 @@ struct actuator *actuator_open(const struct agent_runtime *runtime,
 /* Frees the actuator and kills its observers. A running scale command is left to
  * finish; if the process exits first, the next start repeats it. Accepts NULL. */
 void actuator_close(struct actuator *actuator);
+
+/* Verifies the programs, units and proxies of the configured pools, and blocks meanwhile.
+ * Unless `setup_output` is NULL, also grants their privileges to regent-agent.service,
+ * restarts it, and appends what was done. */
+MUST_CHECK enum err actuator_check_pools(const struct agent_config *config,
+    struct buf *setup_output, struct diag *diag);
 
 /* Callbacks around each write to a Kubernetes workload. */
 struct actuator_supervisor {

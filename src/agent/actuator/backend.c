@@ -1,19 +1,23 @@
 /* Dispatches a scale run or an observation to the configured back end: an external
- * command, the Kubernetes API, or a JSON file in scale-directory. */
+ * command, a pool, the Kubernetes API, or a JSON file in scale-directory. */
 #include "agent/actuator/internal.h"
 
 enum { REASON_MAX = 1000 }; /* Bytes of the decision's reason passed to a command. */
 
 bool
-backend_has_scaler(const struct agent_config *config)
+backend_has_scaler(const struct managed_target *target)
 {
-	return config->kubernetes || config->scale_command.n != 0;
+	const struct agent_config *config = target->actuator->runtime->config;
+
+	return target->pool.config != NULL || config->kubernetes || config->scale_command.n != 0;
 }
 
 bool
-backend_has_observer(const struct agent_config *config)
+backend_has_observer(const struct managed_target *target)
 {
-	return config->kubernetes || config->observe_command.n != 0;
+	const struct agent_config *config = target->actuator->runtime->config;
+
+	return target->pool.config != NULL || config->kubernetes || config->observe_command.n != 0;
 }
 
 bool
@@ -136,7 +140,8 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
 		return kubernetes_backend_scale(target, &config, diag);
 	encode_input(target, &input);
 	config.input = buf_str(&input);
-	e = hook_run(target->actuator->runtime->loop, &config, ret, diag);
+	e = target->pool.config != NULL ? pool_backend_start(target, scale, config, ret, diag) :
+	    hook_run(target->actuator->runtime->loop, &config, ret, diag);
 	buf_fini(&input);
 	return e;
 }

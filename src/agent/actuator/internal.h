@@ -4,6 +4,7 @@
 #include "agent/actuator/actuator.h"
 #include "agent/actuator/drift.h"
 #include "agent/actuator/exec_hook.h"
+#include "agent/config/pools.h"
 #include "agent/kubernetes/workloads.h"
 
 enum { STDERR_LOG_MAX = 3500 }; /* Bytes of a command's standard error to log. */
@@ -62,6 +63,11 @@ struct managed_target {
 	bool backing_off; /* The retry timer is pending. */
 	struct net_timer *retry;
 	struct kubernetes_target kube;
+	struct {
+		const struct pool_config *config; /* NULL with other back ends. */
+		bool unresolved; /* It needs a pool, but none names it uniquely. */
+		char *problem; /* Empty if there is none; NULL until that is known. */
+	} pool;
 
 	/* Result of the last scale run, for the controllers. */
 	struct {
@@ -97,12 +103,14 @@ struct run_queue {
 
 struct actuator {
 	const struct agent_runtime *runtime;
-	const struct state_cache *cache;
+	struct state_cache *cache;
 	const struct bundle_cache *bundles;
 	const struct connectivity *connectivity;
 
 	struct map targets; /* Key to struct managed_target. */
 	struct workloads *workloads; /* NULL without Kubernetes. */
+	struct arena *arena; /* Holds `pools`. */
+	struct pool_configs pools;
 	struct actuator_supervisor supervisor;
 	struct net_timer *observe_timer;
 	struct run_queue scale_queue, observe_queue;
@@ -142,11 +150,11 @@ int64_t run_queue_delay_ms(const struct run_queue *queue);
 
 /* -- backend.c ------------------------------------------------------------ */
 
-/* Returns true if scale-command or Kubernetes is configured. */
-bool backend_has_scaler(const struct agent_config *config);
+/* Returns true if the target has a pool, scale-command or Kubernetes. */
+bool backend_has_scaler(const struct managed_target *target);
 
-/* Returns true if observe-command or Kubernetes is configured. */
-bool backend_has_observer(const struct agent_config *config);
+/* Returns true if the target has a pool, observe-command or Kubernetes. */
+bool backend_has_observer(const struct managed_target *target);
 
 /* Returns true if scale-directory is configured. */
 bool backend_has_directory(const struct agent_config *config);
@@ -185,11 +193,25 @@ bool kubernetes_backend_may_scale(const struct managed_target *target);
 MUST_CHECK enum err kubernetes_backend_scale(struct managed_target *target,
     const struct hook_config *run, struct diag *diag);
 
+/* -- pool_backend.c ------------------------------------------------------- */
+
+/* Selects the target's pool. Call after each change of the state cache. */
+void pool_backend_refresh(struct managed_target *target);
+
+/* Starts the pool hook with the input, the deadlines and the callback of `run`. */
+MUST_CHECK enum err pool_backend_start(struct managed_target *target, bool scale,
+    struct hook_config run, struct hook **ret, struct diag *diag);
+
+/* Records the problem that an observation found. Ignores a target without a pool. */
+void pool_backend_handle_result(struct managed_target *target, const struct hook_result *result);
+
 /* -- observer.c ----------------------------------------------------------- */
 
 /* Starts an observation, unless one is in progress or no observer is configured.
- * `on_done` must pass its result to observer_handle_result(). */
-void observer_start(struct managed_target *target, hook_fn *on_done);
+ * `on_done` must pass its result to observer_handle_result(). With `scale`, it also
+ * maintains the target's pool, unless `until_ns` has passed (see backend_start()). */
+void observer_start(struct managed_target *target, bool scale, int64_t until_ns,
+    hook_fn *on_done);
 
 /* Records the count that an observation returned, or logs why it failed. */
 void observer_handle_result(struct managed_target *target,

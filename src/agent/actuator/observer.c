@@ -94,6 +94,7 @@ observer_handle_result(struct managed_target *target,
 	struct diag diag = { 0 };
 
 	target->observer_ran = true;
+	pool_backend_handle_result(target, result);
 	if (result->e != OK)
 		log_line(failure_log_level(target),
 		    "cannot observe replicas: target=%s error=%s output=" STR_FMT,
@@ -111,16 +112,16 @@ observer_handle_result(struct managed_target *target,
 }
 
 void
-observer_start(struct managed_target *target, hook_fn *on_done)
+observer_start(struct managed_target *target, bool scale, int64_t until_ns, hook_fn *on_done)
 {
 	struct diag diag = { 0 };
 
-	if (!backend_has_observer(target->actuator->runtime->config) ||
+	if (!backend_has_observer(target) || (target->pool.config != NULL && target->scaling) ||
 	    !target->assigned || target->observing ||
 	    !run_queue_enter(&target->actuator->observe_queue, target))
 		return;
 	target->overlapped = target->scaling;
-	target->observing = backend_start(target, false, 0, on_done,
+	target->observing = backend_start(target, scale, until_ns, on_done,
 	    &target->observer, &diag) == OK;
 	if (target->observing)
 		return;

@@ -36,6 +36,7 @@ reconciler_close_target(struct managed_target *target)
 	if (target->scaling || target->observing)
 		return;
 	mem_free(target->last_run.errors);
+	mem_free(target->pool.problem);
 	mem_free(target->journal_path);
 	mem_free(target->key);
 	mem_free(target);
@@ -193,8 +194,7 @@ awaits_adoption(const struct managed_target *target)
 		return observer_size(target) != target->latest.desired &&
 		    (observer_size(target) != 0 || target->applied.revision == 0 ||
 			target->applied.desired != 0);
-	return !target->observer_ran &&
-	    backend_has_observer(target->actuator->runtime->config);
+	return !target->observer_ran && backend_has_observer(target);
 }
 
 /* Returns true if a run may start now. */
@@ -203,6 +203,7 @@ may_run(const struct managed_target *target)
 {
 	return target->assigned && target->enforce && !target->scaling &&
 	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
+	    !target->pool.unresolved && (target->pool.config == NULL || !target->observing) &&
 	    (target->kube.workload == NULL || kubernetes_backend_may_scale(target)) &&
 	    (target->leased ? clock_boot_ns() < target->lease_until_ns :
 	    connectivity_owns_id(target->actuator->connectivity));
@@ -252,11 +253,18 @@ needs_run(struct managed_target *target)
 	    reconciler_has_drifted(target);
 }
 
+static int64_t
+run_deadline_ns(const struct managed_target *target)
+{
+	return target->leased ? target->lease_until_ns :
+	    connectivity_id_lease_until(target->actuator->connectivity);
+}
+
 static void
 start_run(struct managed_target *target)
 {
 	const struct hook_result written = { .e = OK, .errors = STR("") };
-	bool has_scaler = backend_has_scaler(target->actuator->runtime->config);
+	bool has_scaler = backend_has_scaler(target);
 	struct hook *hook; /* Unused, because a scale run is never killed. */
 	struct diag diag = { 0 };
 	enum err e = OK;
@@ -282,12 +290,8 @@ start_run(struct managed_target *target)
 	if (backend_has_directory(target->actuator->runtime->config))
 		e = backend_write_file(target, &diag);
 	if (e == OK && has_scaler)
-		e = backend_start(target, true,
-		    target->leased ?
-			target->lease_until_ns :
-			connectivity_id_lease_until(target->actuator
-							->connectivity),
-		    on_scale_done, &hook, &diag);
+		e = backend_start(target, true, run_deadline_ns(target), on_scale_done,
+		    &hook, &diag);
 	target->scaling = e == OK && has_scaler;
 	if (e != OK) {
 		record_start_failure(target, &diag);
@@ -369,6 +373,9 @@ reconciler_observe(struct managed_target *target)
 {
 	if (target->kube.workload != NULL)
 		kubernetes_backend_observe(target);
+	else if (target->pool.config != NULL && may_run(target) && !awaits_refresh(target) &&
+	    !is_newer(&target->applied, &target->latest))
+		observer_start(target, true, run_deadline_ns(target), on_observation_done);
 	else
-		observer_start(target, on_observation_done);
+		observer_start(target, false, 0, on_observation_done);
 }

@@ -1,6 +1,7 @@
 /* Configuration keys of regent-agent, and their validation. The YAML file, the
  * flags, --help and the man page all come from one table. */
 #include "agent/config/config.h"
+#include "agent/config/pools.h"
 #include "base/name_validation.h"
 #include "regent/circuit.h"
 #include "metrics/collect/collect.h"
@@ -86,6 +87,17 @@ static const struct config_key agent_keys[] = {
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
 	    "{\"replicas\":N,\"ready\":M}.", CONFIG_RELOADABLE),
+	{ .name = "pools",
+	    .type = CONFIG_TREE,
+	    .offset = offsetof(struct agent_config, pools),
+	    .unit = "",
+	    .help = "Scale processes or systemd units behind HAProxy or nginx. The "
+		    "subcommand setup-pools grants the packaged agent the privileges for "
+		    "them. See regent help process-pools.",
+	    .example = "#- target: checkout\n"
+		       "#  unit: checkout@.service  # or command: checkout --port {port}\n"
+		       "#  port: 8001\n"
+		       "#  haproxy: /run/haproxy/regent.sock  # or nginx: FILE\n" },
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
 	    "Scale and observe targets through the Kubernetes scale "
 	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
@@ -252,6 +264,7 @@ const struct config_program agent_program = {
 	    "(regent_circuit(3)) check circuits and report outcomes through "
 	    "shared memory in --shm-dir. The agent's own user has a ring "
 	    "buffer there; other users require --circuit-users and CAP_CHOWN.",
+	.subcommands = (const char *const[]){ "setup-pools", NULL },
 	.keys = agent_keys,
 	.aliases = DEPRECATED_AGENT_KEY,
 	.sections = agent_sections,
@@ -338,6 +351,16 @@ check_namespaces(const struct agent_config *config, struct diag *diag)
 	return e;
 }
 
+static enum err
+check_pools(const struct agent_config *config, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	enum err e = pools_parse(arena, config, &(struct pool_configs){ 0 }, diag);
+
+	arena_free(arena);
+	return e;
+}
+
 enum err
 agent_config_check(const struct agent_config *config, struct diag *diag)
 {
@@ -397,7 +420,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "on-disconnect: %s is not one of hold, closed, local",
 		    config->on_disconnect);
-	return OK;
+	return check_pools(config, diag);
 }
 
 struct str

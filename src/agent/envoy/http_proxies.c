@@ -6,6 +6,7 @@
  *   nginx|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|UPSTREAM_STATUSES|UPSTREAM_SECONDS
  *   haproxy|CIRCUIT|GENERATION|STATUS|HAS_RETRY_AFTER|TERMINATION_STATE|RESPONSE_MS|
  *       TOTAL_MS|RETRIES|VERDICT
+ *   target|TARGET|STATUS|DURATION
  *
  * No field contains text from a client or from the service. */
 #include "agent/envoy/http_proxies.h"
@@ -174,6 +175,27 @@ parse_haproxy(struct str rest, uint64_t status, struct outcome *outcome)
 		outcome->neutral = response_ms < 0 && !str_eq_c(state, "--");
 }
 
+/* Parses a request to a target. nginx logs seconds with three decimals, and HAProxy
+ * milliseconds. A request that its client abandoned is still load. */
+static bool
+parse_target(struct str rest, struct str name, struct reported_outcome *ret)
+{
+	double status = next_number(&rest, "|"), ms = next_number(&rest, ".");
+
+	if (ms < 0 || !name_is_valid(NAME_TEXT, name))
+		return false;
+	if (rest.len != 0) {
+		double fraction_ms = next_number(&rest, "|");
+
+		if (fraction_ms < 0)
+			return false;
+		ms = ms * 1000 + fraction_ms;
+	}
+	*ret = (struct reported_outcome){ .object = ROW_TARGET, .name = name, .outcome = {
+	    .count = 1, .error = status >= 500, .duration_ms = MIN(ms, OUTCOME_DURATION_MAX_MS) } };
+	return true;
+}
+
 bool
 proxy_log_parse(struct str packet, struct reported_outcome *ret)
 {
@@ -191,6 +213,8 @@ proxy_log_parse(struct str packet, struct reported_outcome *ret)
 	next_field(&packet, "regent: ");
 	proxy = next_field(&packet, "|");
 	report.name = next_field(&packet, "|");
+	if (str_eq_c(proxy, "target"))
+		return parse_target(packet, report.name, ret);
 	generation = next_field(&packet, "|");
 	IGNORE_RESULT(str_to_u64(next_field(&packet, "|"), &status));
 	has_retry_after = str_eq_c(next_field(&packet, "|"), "1");

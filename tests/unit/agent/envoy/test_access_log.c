@@ -347,6 +347,11 @@ nginx_and_haproxy_lines_are_classified(void **state)
 		assert_true(o->duration_ms == rows[i].ms);
 		assert_int_equal(report.generation, o->rejected ? 0 : 3);
 	}
+	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &report));
+	assert_true(report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
+	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &report));
+	assert_true(!o->error && o->duration_ms == 7);
+	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &report));
 	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &report));
 	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &report));
 }

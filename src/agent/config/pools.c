@@ -1,0 +1,203 @@
+/* Validates the `pools` key, and assigns each pool its port range and state directory. */
+#include "agent/config/pools.h"
+
+#include <ctype.h>
+#include <limits.h>
+#include <unistd.h>
+
+#include "api/wire/wire.h"
+
+enum {
+	POOLS_MAX = 64,
+	POOL_PORTS_MAX = 256,
+	READY_TIMEOUT_S = 60, /* Default. */
+	DRAIN_TIMEOUT_S = 30, /* Default. */
+};
+
+#define POOL_KEYS(FIELD) \
+	FIELD(target, STR, REQUIRED, "the target's key or name") \
+	FIELD(unit, STR, OPTIONAL, "systemd template unit") \
+	FIELD(command, ANY, OPTIONAL, "command with {port}") \
+	FIELD(port, U64, REQUIRED, "first port") \
+	FIELD(haproxy, STR, OPTIONAL, "HAProxy's runtime socket") \
+	FIELD(backend, STR, OPTIONAL, "HAProxy's backend") \
+	FIELD(nginx, STR, OPTIONAL, "file with the servers of an nginx upstream") \
+	FIELD(reload, ANY, OPTIONAL, "command that reloads nginx") \
+	FIELD(health, STR, OPTIONAL, "path of the readiness check") \
+	FIELD(ready_timeout, STR, OPTIONAL, "duration until an unready replica is reported") \
+	FIELD(drain_timeout, STR, OPTIONAL, "longest duration of a drain")
+WIRE_STRUCT(pool_entry, POOL_KEYS)
+
+bool
+pool_name_matches(struct str name, struct str key)
+{
+	return str_ends_with(key, name) &&
+	    (key.len == name.len || key.p[key.len - name.len - 1] == '/');
+}
+
+/* Returns true if `text` is not empty, and has only letters, digits and `others`. */
+static bool
+is_word(struct str text, const char *others)
+{
+	for (size_t i = 0; i < text.len; i++)
+		if (!isalnum((unsigned char)text.p[i]) &&
+		    memchr(others, text.p[i], strlen(others)) == NULL)
+			return false;
+	return text.len != 0;
+}
+
+/* Returns true for a line or a list of words that contains `needle`. */
+static bool
+is_command(struct value command, struct str needle)
+{
+	bool is_list = command.tag == VALUE_ARRAY, found = false;
+
+	for (uint32_t i = 0; i < (is_list ? command.len : 1); i++) {
+		struct value word = is_list ? command.items[i] : command;
+
+		if (word.tag == VALUE_STRING)
+			found |= word.len != 0 && str_find(value_str(word), needle, 0) >= 0;
+		else if (!value_is_number(word))
+			return false;
+	}
+	return found;
+}
+
+/* Returns a duration in seconds, or 0 if it is invalid. */
+static int64_t
+duration_s(struct str text, int64_t seconds)
+{
+	return text.p == NULL || clock_parse_duration_in(text, "s", &seconds) ? seconds : 0;
+}
+
+/* Returns what is wrong with a pool, or NULL. */
+static const char *
+entry_error(const struct pool_entry *pool)
+{
+	bool has_unit = pool->unit.p != NULL, has_nginx = pool->nginx.p != NULL;
+
+	if (!is_word(pool->target, "/-_.:"))
+		return "target must be the key or the name of a target";
+	if (has_unit == value_defined(pool->command))
+		return "set either unit or command";
+	if (has_unit && (!is_word(pool->unit, "@-_.:") ||
+	    !str_ends_with(pool->unit, STR("@.service"))))
+		return "unit must be a template, such as checkout@.service";
+	if (!has_unit && !is_command(pool->command, STR("{port}")))
+		return "command must contain {port}, which needs quotes in a list";
+	if (pool->port == 0 || pool->port > UINT16_MAX)
+		return "port must be between 1 and 65535";
+	if (has_nginx == (pool->haproxy.p != NULL))
+		return "set either haproxy or nginx";
+	if (!str_starts_with(has_nginx ? pool->nginx : pool->haproxy, STR("/")))
+		return "haproxy and nginx take an absolute path";
+	if (pool->backend.p != NULL && (has_nginx || !is_word(pool->backend, "-_.:")))
+		return "backend must be a name, and requires haproxy";
+	if (value_defined(pool->reload) && (!has_nginx || !is_command(pool->reload, STR(""))))
+		return "reload must be a command, and requires nginx";
+	if (pool->health.p != NULL && (!str_starts_with(pool->health, STR("/")) ||
+	    !is_word(pool->health, "/-_.~%?=&:,+")))
+		return "health must be a path, such as /health";
+	if (duration_s(pool->ready_timeout, 1) <= 0 || duration_s(pool->drain_timeout, 1) <= 0)
+		return "ready_timeout and drain_timeout take whole seconds, such as 30s";
+	return NULL;
+}
+
+/* Returns the field in which two pools collide, or NULL. */
+static const char *
+shared_field(const struct pool_entry *a, const struct pool_entry *b)
+{
+	if (pool_name_matches(a->target, b->target) || pool_name_matches(b->target, a->target))
+		return "target";
+	if (a->nginx.len != 0 && str_eq(a->nginx, b->nginx))
+		return "nginx file";
+	return a->port == b->port ? "port" : NULL;
+}
+
+static enum err
+parse_entry(struct arena *arena, const struct agent_config *config, uint32_t index,
+    struct pool_config *ret, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { POOL_KEYS(WIRE_SPEC) };
+	const char *where = arena_printf(arena, "pools[%u]", index);
+	struct value v = config->pools.items[index];
+	struct pool_entry pool, other;
+	struct buf json = { 0 };
+	uint64_t end_port;
+	enum err e = wire_check(v, fields, ARRAY_LEN(fields), where, diag);
+
+	if (e != OK)
+		return e;
+	pool_entry_read(v, &pool);
+	if (entry_error(&pool) != NULL)
+		return err_set(diag, ERR_INVAL, "%s: %s (see regent help process-pools)", where,
+		    entry_error(&pool));
+	end_port = MIN(pool.port + POOL_PORTS_MAX, (uint64_t)UINT16_MAX + 1);
+	for (uint32_t i = 0; i < config->pools.len; i++) {
+		pool_entry_read(config->pools.items[i], &other);
+		if (i < index && shared_field(&pool, &other) != NULL)
+			return err_set(diag, ERR_INVAL, "%s: pools[%u] has the same %s", where, i,
+			    shared_field(&pool, &other));
+		if (other.port > pool.port)
+			end_port = MIN(end_port, other.port);
+	}
+	v = value_object_with(arena, v, value_string_c("end_port"), wire_u64(arena, end_port));
+	v = value_object_with(arena, v, value_string_c("directory"), value_string_c(
+	    arena_printf(arena, "%s/pools/%u", config->data_dir, (unsigned)pool.port)));
+	v = value_object_with(arena, v, value_string_c("ready_timeout"),
+	    value_int(duration_s(pool.ready_timeout, READY_TIMEOUT_S)));
+	v = value_object_with(arena, v, value_string_c("drain_timeout"),
+	    value_int(duration_s(pool.drain_timeout, DRAIN_TIMEOUT_S)));
+	value_to_json(v, JSON_COMPACT, &json);
+	*ret = (struct pool_config){ pool.target, arena_strdup(arena, buf_cstr(&json)) };
+	buf_fini(&json);
+	return OK;
+}
+
+/* Looks beside the program, as in a build directory, and then in a relocated prefix. */
+static char *
+find_hook(struct arena *arena)
+{
+	static const char *const paths[] = { "pool-hook", "../share/regent/hooks/pool" };
+	char program[PATH_MAX] = "";
+	const char *slash;
+
+	IGNORE_RESULT(readlink("/proc/self/exe", program, sizeof(program) - 1));
+	slash = strrchr(program, '/');
+	for (size_t i = 0; slash != NULL && i < ARRAY_LEN(paths); i++) {
+		char *path = arena_printf(arena, "%.*s/%s", (int)(slash - program), program,
+		    paths[i]);
+
+		if (access(path, X_OK) == 0)
+			return path;
+	}
+	return arena_strdup(arena, "/usr/share/regent/hooks/pool");
+}
+
+enum err
+pools_parse(struct arena *arena, const struct agent_config *config, struct pool_configs *ret,
+    struct diag *diag)
+{
+	struct value list = config->pools;
+	struct pool_configs pools = { 0 };
+	enum err e = OK;
+
+	if (!value_defined(list) || list.tag == VALUE_NULL) {
+		*ret = pools;
+		return OK;
+	}
+	if (list.tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, "pools: expected a list; start each pool with -");
+	if (list.len > POOLS_MAX)
+		return err_set(diag, ERR_LIMIT, "pools: more than %d", POOLS_MAX);
+	if (config->kubernetes || config->data_dir == NULL || config->data_dir[0] == '\0')
+		return err_set(diag, ERR_INVAL,
+		    "pools: requires data-dir, and cannot be combined with kubernetes");
+	pools.items = arena_array(arena, list.len, sizeof(*pools.items));
+	pools.hook = find_hook(arena);
+	for (; e == OK && pools.n < list.len; pools.n++)
+		e = parse_entry(arena, config, (uint32_t)pools.n, &pools.items[pools.n], diag);
+	if (e == OK)
+		*ret = pools;
+	return e;
+}

@@ -1,0 +1,230 @@
+"""Tests process pools, as the guide configures them, with the real HAProxy, nginx and systemd.
+
+contrib/lib/deb/pool_test covers the packaged unit and its privileges.
+"""
+import concurrent.futures
+import contextlib
+import json
+import os
+import signal
+import socket
+import subprocess
+import threading
+
+import pytest
+from fleet import assert_always, free_port, http_get, program, wait_until, write
+from pool_helpers import Site, systemd
+
+
+@contextlib.contextmanager
+def load_without_failures(site):
+    """Sends POST requests, which a proxy does not repeat once a replica has them."""
+    done, statuses = threading.Event(), set()
+
+    def send():
+        while not done.wait(0.02):
+            statuses.add(http_get(site.http, "/", "POST", seconds=120)[0])
+    thread = threading.Thread(target=send)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+    assert statuses == {200}, site.name
+
+
+def hold_request(site, index):
+    """Sends a request that stays in one replica. Returns the file that holds it, and a future."""
+    port = site.ports[index]
+
+    def send():
+        while True:
+            status, body = http_get(site.http, f"/hold/{port}", "POST", seconds=600)
+            if status != 200 or body.startswith(str(port)):
+                return status
+    future, held = concurrent.futures.ThreadPoolExecutor().submit(send), site.folder / f"held-{port}"
+    wait_until(held.exists, 60, "the replica has the request")
+    return held, future
+
+
+def wait_explained(fleet, key, text, present=True):
+    def explain():
+        return fleet.regent("explain", "target", key).out
+    wait_until(lambda: (text in explain()) == present, 90, lambda: f"{text} in {explain()}")
+
+
+def wait_input(fleet, site, condition):
+    def policy_input():
+        result = fleet.regent("explain", "target", site.key, "--json")
+        return result.json().get("now", {}).get("input", {}) if result.code == 0 else {}
+    wait_until(lambda: condition(policy_input()), 90, policy_input)
+
+
+def put(fleet, site, **changes):
+    fleet.regent_json("target", "put", site.key, "-", stdin=json.dumps(site.spec | changes))
+
+
+def scale(fleet, site, count):
+    put(fleet, site, mode="enforce", min=count, max=count)
+
+
+def observe_then_scale_out(fleet, site):
+    put(fleet, site, min=3)
+    with load_without_failures(site):
+        wait_input(fleet, site, lambda found: found.get("current_replicas") == 2 and
+                   found["metrics"].get("request_rate") and "p99_latency_ms" in found["metrics"])
+        site.wait_serving(0)
+        assert not site.pid(2)
+
+        unready = write(site.folder, f"unready-{site.ports[2]}", "")
+        scale(fleet, site, 3)
+        wait_until(lambda: site.pid(2), 90, "the third replica listens")
+        site.wait_serving(0, 1)
+        wait_input(fleet, site, lambda found: found.get("current_replicas") == 3 and
+                   found["ready_replicas"] == 2)
+        os.remove(unready)
+        site.wait_serving(0, 1, 2)
+
+
+def repair_then_scale_in(fleet, site):
+    broken = write(site.folder, "broken", "")
+    os.kill(site.pid(2), signal.SIGKILL)
+    wait_explained(fleet, site.key, "journalctl" if "unit" in site.pool else "database is missing")
+    os.remove(broken)
+    site.wait_serving(0, 1, 2)
+    wait_explained(fleet, site.key, "PoolDegraded", present=False)
+
+    site.terminate()
+    if "nginx" in site.pool:
+        write(site.folder, f"{site.name}.conf", site.blocks("nginx")[0])
+    wait_explained(fleet, site.key, "reload failed" if "nginx" in site.pool else "reach HAProxy")
+    site.start().wait_serving(0, 1, 2)
+
+    held, response = hold_request(site, 1)
+    if "haproxy" in site.pool:  # After a reload, only the old worker knows of the request.
+        loads = site.log_text().count("Loading success")
+        site.send(signal.SIGUSR2)
+        wait_until(lambda: site.log_text().count("Loading success") > loads, 60, "the reload")
+        site.wait_serving(0, 1, 2)
+    with load_without_failures(site):
+        scale(fleet, site, 1)
+        wait_until(lambda: not site.pid(2), 90, "the idle replica stops")
+        assert_always(lambda: not response.done(), 1, "the request is still in flight")
+        held.unlink()
+        assert response.result() == 200
+        wait_until(lambda: not site.pid(1), 90, "the drained replica stops")
+
+
+@pytest.mark.parametrize("runner", ["command", "unit"])
+def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory, runner):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    units, port = tmp_path_factory.mktemp("units"), free_port()
+    with contextlib.ExitStack() as stack:
+        env = stack.enter_context(systemd(units)) if runner == "unit" else {}
+        sites = [stack.enter_context(Site(proxy, runner, port)) for proxy in ("haproxy", "nginx")]
+        for site in sites:
+            write(units, f"{site.name}@.service", site.blocks("ini")[0])
+        for site in sites:
+            for replica in site.ports[:2]:
+                subprocess.Popen(["systemctl", "start", f"{site.name}@{replica}"] if env else
+                                 site.pool["command"].format(port=replica).split(), env=env)
+            wait_until(lambda: site.pid(0) and site.pid(1), 60, "two replicas run already")
+        pools = [site.pool | {"drain_timeout": "1h", "ready_timeout": "1h"} for site in sites]
+        agent = fleet.agent("node-1", "eu", "--http-address", f"127.0.0.1:{port}", "--pools",
+                            json.dumps(pools), "--observe-interval", "1s", hook=(), env=env)
+        stack.callback(agent.kill)
+        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor())
+        list(threads.map(lambda site: site.wait_serving(0), sites))
+        pids = [site.pid(0) for site in sites]
+        list(threads.map(lambda site: observe_then_scale_out(fleet, site), sites))
+
+        started = [site.pid(2) for site in sites]
+        agent.stop()
+        agent.start()
+        assert [site.pid(2) for site in sites] == started
+        list(threads.map(lambda site: repair_then_scale_in(fleet, site), sites))
+
+        namesake = f"eu/other/pool/{sites[0].name}"
+        fleet.regent_json("target", "put", namesake, "-", stdin=json.dumps(
+            {"min": 3, "max": 3, "replicas": 3, "actuator": {"agent": "node-1"}}))
+        wait_explained(fleet, namesake, "names this target uniquely")
+        assert [site.pid(0) for site in sites] == pids and not sites[0].pid(1)
+
+
+# -- The hook alone --
+
+@pytest.fixture
+def site():
+    with Site("nginx", "command", free_port()) as running:
+        yield running
+
+
+def start_hook(site, desired):
+    config = site.pool | {"end_port": site.ports.stop, "directory": f"{site.folder}/state",
+                          "ready_timeout": 0, "drain_timeout": 1}
+    with open(write(site.folder, "input", json.dumps({"desired": desired})), "rb") as stdin:
+        return subprocess.Popen([program("pool-hook"), "scale", json.dumps(config)], stdin=stdin,
+                                stdout=subprocess.PIPE, start_new_session=True)
+
+
+def scale_until(site, desired, condition):
+    wait_until(lambda: condition(json.loads(start_hook(site, desired).communicate()[0])), 90,
+               lambda: start_hook(site, desired).communicate()[0])
+
+
+def test_replica_survives_a_killed_hook_and_drain_has_a_deadline(site):
+    site.pool["command"] = ["sh", "-c", site.pool["command"] + "; true"]
+    unready = write(site.folder, f"unready-{site.ports[0]}", "")
+    with start_hook(site, 1) as hook:
+        pid = wait_until(lambda: site.pid(0), 60, "the replica listens")
+        os.killpg(hook.pid, signal.SIGKILL)
+    scale_until(site, 1, lambda counts: "/health returns 503" in counts.get("problem", ""))
+    os.remove(unready)
+    scale_until(site, 1, lambda counts: counts["ready"] == 1)
+    assert site.pid(0) == pid and not site.pid(1)
+    site.wait_serving(0)
+    _, response = hold_request(site, 0)
+    scale_until(site, 0, lambda _: not site.pid(0))
+    assert response.result() == 502
+
+
+def test_reused_pid_and_unrelated_port_are_left_alone(site):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other, \
+            socket.create_server(("127.0.0.1", site.ports[1])):
+        scale_until(site, 0, bool)
+        path = site.folder / "state/state.json"
+        path.write_text(json.dumps(json.loads(path.read_text()) | {"replicas": {
+            site.ports[0]: {"main": [1, other.pid], "leaving": True, "stopping_since": 0}}}))
+        scale_until(site, 2, lambda counts: counts["ready"] == 2)
+        site.wait_serving(0, 2)
+        assert other.poll() is None
+
+
+def test_server_with_another_command_is_counted_but_not_stopped(site):
+    subprocess.Popen([*site.replica.split(), "-p", str(site.ports[0])])
+    wait_until(lambda: site.pid(0), 60, "the replica listens")
+    scale_until(site, 0, lambda counts: counts["replicas"] == 1 and
+                "stop it yourself" in counts["problem"])
+    site.wait_serving(0)
+
+
+@pytest.mark.parametrize("changes, error", [
+    ({"prot": 1}, "prot"),
+    ({"unit": "a@.service"}, "either unit or command"),
+    ({"command": "true"}, "must contain {port}"),
+    ({"port": 9001}, "pools[0] has the same port"),
+    ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
+    ({"backend": "a; shutdown"}, "backend must be a name"),
+    ({"drain_timeout": "soon"}, "such as 30s"),
+    ({"command": "/missing {port}"}, "b: cannot run /missing"),
+    ({}, "b: cannot reach HAProxy at /missing.sock"),
+])
+def test_check_names_the_mistake(tmp_path, changes, error):
+    first = {"target": "a", "command": "true {port}", "port": 9001, "haproxy": "/missing.sock"}
+    result = subprocess.run(
+        [program("regent-agent"), "--check", "--id", "n", "--region", "eu", "--controllers",
+         "127.0.0.1", "--data-dir", tmp_path, "--shm-dir", "", "--pools",
+         json.dumps([first, first | {"target": "b", "port": 9101} | changes])],
+        capture_output=True, text=True, check=False)
+    assert result.returncode != 0 and error in result.stderr, result.stderr
