@@ -30,6 +30,7 @@
 #include "controller/notify/notifier.h"
 #include "controller/preflight.h"
 #include "controller/replica/audit_export.h"
+#include "controller/replica/history_writer.h"
 #include "controller/replica/peer_health.h"
 #include "controller/replica/replica.h"
 #include "controller/rollout/backtest.h"
@@ -69,6 +70,7 @@ struct controller {
 	struct credentials credentials;
 	struct replica *replica;
 	struct audit_export *audit_export;
+	struct disk_reclaimer *reclaimer;
 	struct peer_health *peer_health;
 	struct rpc *rpc;
 	struct windows *windows;
@@ -240,6 +242,7 @@ exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
+	history_writer_seal(replica_history(c->replica));
 	audit_export_stop(c->audit_export);
 	decision_log_stop(c->decision_logger);
 	remove_temporary(c->rt.config);
@@ -398,6 +401,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 
 	c->rt.oidc = oidc_start(rt);
 	c->health = health_start(&(struct health_sources){ .rt = rt, .replica = c->replica,
+	    .reclaimer = c->reclaimer,
 	    .prometheus = c->prometheus, .registry = c->registry, .leases = c->leases,
 	    .status_cache = evaluator_status_cache(c->evaluator) }, c->rpc);
 	c->notifier = notifier_start(rt, c->replica, c->rpc, c->health);
@@ -417,6 +421,15 @@ start_operator_services(struct controller *c, struct diag *diag)
 	return admin_server_open(rt, c->replica, c->rpc, &c->admin, diag);
 }
 
+/* Raft cannot start on a full disk. */
+static void
+start_reclaimer(struct replica *replica, void *data)
+{
+	struct controller *c = data;
+
+	c->reclaimer = disk_reclaimer_start(&c->rt, replica);
+}
+
 static enum err
 start(struct controller *c, struct diag *diag)
 {
@@ -424,7 +437,7 @@ start(struct controller *c, struct diag *diag)
 	    on_credentials_reloaded, c, diag);
 
 	if (e == OK)
-		e = replica_open(&c->rt, &c->replica, diag);
+		e = replica_open(&c->rt, start_reclaimer, c, &c->replica, diag);
 	if (e == OK)
 		e = audit_export_start(&c->rt, c->replica, &c->audit_export, diag);
 	if (e != OK)

@@ -107,6 +107,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/health.c \
 	src/controller/health/health.h \
 	src/controller/health/internal.h \
+	src/controller/health/history.c \
 	src/controller/health/members.c \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \
@@ -175,6 +176,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/server/server.c \
 	src/controller/server/server.h \
 	src/controller/windows/backfill.c \
+	src/controller/windows/disk_reclaim.c \
+	src/controller/windows/disk_reclaim.h \
 	src/controller/windows/forecasters.c \
 	src/controller/windows/forecasters.h \
 	src/controller/windows/observed_replicas.c \

@@ -381,7 +381,7 @@ history_stats_print(void)
 	struct buf file = { 0 }, packed = { 0 };
 	double n = (double)history_stats.chapter.records, bytes, per_day;
 
-	batch_put(buf_str(&history_stats.records), &file);
+	batch_put(buf_str(&history_stats.records), STR(""), &file);
 	IGNORE_RESULT(segment_scan(buf_str(&file), &loaded));
 	segment_compress(&history_stats.chapter, &loaded, &packed);
 	bytes = (double)packed.len / n;

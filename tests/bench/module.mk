@@ -122,7 +122,7 @@ tests_bench_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.
 check_LTLIBRARIES += tests/bench/clock_speedup.la
-EXTRA_DIST += tests/bench/soak_test.py
+EXTRA_DIST += tests/bench/soak_test.py tests/bench/bench_disk.py
 tests_bench_clock_speedup_la_SOURCES = tests/bench/clock_speedup.c
 tests_bench_clock_speedup_la_CFLAGS = -std=c11 -Wall -Wextra
 tests_bench_clock_speedup_la_LIBTOOLFLAGS =

@@ -23,7 +23,7 @@ check_uncompressed(struct str bytes)
 	struct buf file = { 0 }, packed = { 0 };
 	struct diag diag = { 0 };
 
-	batch_put(bytes, &file);
+	batch_put(bytes, STR(""), &file);
 	must(segment_scan(buf_str(&file), &loaded) == file.len);
 	for (size_t i = 0; i < loaded.records.n; i++)
 		segment_add_record(&chapter, &loaded.records.items[i]);
@@ -60,6 +60,17 @@ check_compressed(struct str bytes)
 	buf_fini(&file);
 }
 
+/* Uses the input as the frame of a batch, and as the records before it. */
+static void
+check_batch_frame(struct str bytes)
+{
+	struct buf records = { 0 };
+
+	buf_add_str(&records, bytes);
+	must(history_decompress_batch(bytes, &records) || records.len == bytes.len);
+	buf_fini(&records);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -67,5 +78,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	check_uncompressed(bytes);
 	check_compressed(bytes);
+	check_batch_frame(bytes);
 	return 0;
 }

@@ -24,6 +24,7 @@ system_tests = \
 	tests/system/test_backup.py \
 	tests/system/test_bundle_signatures.py \
 	tests/system/test_formats.py \
+	tests/system/test_disk_space.py \
 	tests/system/test_volumes.py \
 	tests/system/test_upgrade.py \
 	tests/system/test_member_mtls.py \

@@ -1,4 +1,4 @@
-# Benchmark groups `past` and `day`, which exercise the decision history.
+# Benchmark groups `past`, `day` and `disk`, which exercise the decision history.
 #
 # `past` backtests a policy over one day of history for 1,000 targets
 # (tests/bench/bench_backtest.py). DAYS=7 covers a controller's full retention. The thresholds
@@ -30,4 +30,18 @@ group_day() {
 	row day exact.decisions "$(median day.out decisions)" decisions
 	row day exact.equal "$(median day.out equal_percent)" % '>=' 100
 	row day history.missing "$(median day.out missing)" decisions '<=' 0
+}
+
+# `disk` measures a controller's writes and the growth of its files for MINUTES (default:
+# 50; tests/bench/bench_disk.py), and then those of OTHER_REGENTD if that is set.
+group_disk() {
+	local other name value
+	prepare regent regentd regent-agent tests/bench/clock_speedup.la
+	for other in "" ${OTHER_REGENTD:+"$OTHER_REGENTD"}; do
+		TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/bench_disk.py" \
+			"${MINUTES:-50}" "$other" >disk.out || fail "bench_disk.py failed"
+		while read -r name value; do
+			row disk "${other:+other.}$name" "$value" MiB/day
+		done <disk.out
+	done
 }

@@ -17,6 +17,7 @@ struct status_options {
 	FIELD(id, U64, REQUIRED, "ID of the responding member") \
 	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
 	FIELD(version, STR, REQUIRED, "its program version") \
+	FIELD(history, MAP, OPTIONAL, "extent of its decision history") \
 	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
 	FIELD(active, ANY, REQUIRED, "active bundles") \
 	FIELD##_AS(overrides, "held", ANY, REQUIRED, "objects with an override") \
@@ -84,6 +85,24 @@ add_overrides(const struct member_status *status, struct buf *out)
 		    "target list and regent circuit list\n", status->overrides.len);
 }
 
+#define HISTORY_STATUS(FIELD) \
+	FIELD(days, ANY, REQUIRED, "age of the oldest record") \
+	FIELD(retention_days, U64, REQUIRED, "age at which records expire") \
+	FIELD(bytes, U64, REQUIRED, "size on disk")
+WIRE_STRUCT(history_status, HISTORY_STATUS)
+
+static void
+add_history(struct value value, struct buf *out)
+{
+	struct history_status history;
+
+	history_status_read(value, &history);
+	if (value_is_number(history.days))
+		buf_printf(out, "\nHistory: %.1f of %" PRIu64 " days, %.1f MiB",
+		    value_to_double(history.days), history.retention_days,
+		    (double)history.bytes / (1 << 20));
+}
+
 static void
 add_bundles_and_member(const struct member_status *status, struct buf *out)
 {
@@ -102,6 +121,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 	else
 		buf_add_c(out, "No bundle is active: the built-in policy scales "
 		    "targets and opens circuits.\n");
+	add_history(status->history, out);
 	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT,
 	    status->id, STR_ARG(status->version));
 	if (value_defined(status->certificate_until)) {

@@ -116,8 +116,8 @@ report_gaps(struct history_job *job, struct history *history,
 
 		missing_ns += record.time_ns - MAX(before_ns, range->from_ns);
 		note = arena_printf(arena,
-		    "%s%sthis member was down before %s, so other members may "
-		    "have more",
+		    "%s%sthis member was down before %s, or could not write, so other "
+		    "members may have more",
 		    note == NULL ? "" : note, note == NULL ? "" : "; ",
 		    time_text(arena, record.time_ns));
 	}

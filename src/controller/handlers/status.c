@@ -3,6 +3,7 @@
  * parallel (scatter-gather). */
 #include "controller/bundles/poller.h"
 #include "controller/handlers/internal.h"
+#include "controller/replica/history_writer.h"
 #include "controller/rpc/rbac.h"
 #include "controller/runtime/credentials.h"
 #include "net/pki/deny_list.h"
@@ -27,6 +28,17 @@ role_value(enum cluster_role role)
  * STATE_ENTRY_STATE_HASH report a different hash as "hash". With separate keys,
  * the cluster status of neither version compares the two kinds. */
 #define REPORT_HASH_KEY "state_hash"
+
+static struct value
+history_status(const struct history_writer *writer, struct arena *arena)
+{
+	struct history_extent extent = history_writer_extent(writer);
+
+	return writer == NULL ? VALUE_UNDEF : wire_object(arena, (struct wire_field[]){
+	    { "days", value_number_from_double(arena, extent.days) },
+	    { "retention_days", value_int(HISTORY_KEEP_DAYS) },
+	    { "bytes", wire_u64(arena, extent.bytes) }, { NULL, VALUE_UNDEF } });
+}
 
 /* Returns this member's own status, with the state hash under `hash_key`. Totals
  * over all regions need a global role. */
@@ -61,6 +73,8 @@ member_status(struct request *request, const char *hash_key)
 		{ "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
 		{ "signals", !global ? VALUE_UNDEF :
 		    windows_status(get_handlers(request)->windows, arena) },
+		{ "history", !global ? VALUE_UNDEF :
+		    history_status(replica_history(request->replica), arena) },
 		{ "version", value_string_c(REGENT_VERSION) },
 		{ "format", value_int(STATE_ENTRY_FORMAT) },
 		{ "certificate_until",

@@ -12,6 +12,7 @@
 #include "controller/agents/registry.h"
 #include "controller/evaluator/status_cache.h"
 #include "controller/rpc/rpc.h"
+#include "controller/windows/disk_reclaim.h"
 #include "controller/windows/promql_queries.h"
 
 struct health;
@@ -50,6 +51,7 @@ struct problem_list {
 struct health_sources {
 	const struct runtime *rt;
 	struct replica *replica;
+	const struct disk_reclaimer *reclaimer; /* may be NULL */
 	struct prometheus *prometheus;
 	const struct agent_registry *registry;
 	const struct lease_service *leases;

@@ -34,6 +34,9 @@ void health_check_members(struct health_scan *scan);
 /* Adds the problems of agents. */
 void health_check_agents(struct health_scan *scan);
 
+/* Adds the problem of a history that this member cannot keep in full. */
+void health_check_history(struct health_scan *scan);
+
 /* Adds the problems of regions: quotas, held changes, sources and rollouts. */
 void health_check_regions(struct health_scan *scan);
 

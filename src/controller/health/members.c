@@ -25,6 +25,7 @@ health_check_members(struct health_scan *scan)
 {
 	const struct cluster_status *status = &scan->cluster;
 
+	health_check_history(scan);
 	if (!scan->is_leader && (status->leader_id == 0 ||
 	    !replica_is_healthy(scan->sources->replica)))
 		problem_add(scan, &(struct problem){ .type = PROBLEM_NO_LEADER,

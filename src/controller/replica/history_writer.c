@@ -1,5 +1,5 @@
 /* Writes each applied decision, with its inputs, to this member's history,
- * which is retained for KEEP_DAYS.
+ * which is retained for HISTORY_KEEP_DAYS.
  *
  * Records are written before the state is committed (write-ahead), so none is
  * missing after a crash, and entries replayed from the Raft log are
@@ -9,6 +9,7 @@
 #include "controller/replica/history_writer.h"
 
 #include <limits.h>
+#include <math.h>
 #include <pthread.h>
 #include <stdio.h>
 
@@ -16,9 +17,9 @@
 #include "storage/state/args.h"
 
 enum {
+	DAY_S = 24 * 3600,
 	POLL_MS = 1000,
 	MAINTENANCE_S = 30, /* compaction interval, and retry delay after an error */
-	KEEP_DAYS = 7,
 	ROLLUP_KEEP_DAYS = 31,
 	CATCH_UP_PAGE_ROWS = 1000,
 	CATCH_UP_PAGE_BYTES = 1 << 20,
@@ -41,6 +42,7 @@ struct history_writer {
 	/* Separate, so that decisions neither evict rollups nor slow down a report. */
 	struct history *rollups;
 	struct net_timer *timer;
+	struct history_counts counts; /* as of the last maintenance job */
 	bool busy; /* a maintenance job is running */
 	/* Monotonic times of the next compaction and the next blob search. They
 	 * belong to the maintenance job. */
@@ -155,8 +157,8 @@ history_writer_flush(struct history_writer *writer)
 		return;
 	writer->added = false;
 	e = history_write(writer->history, &diag);
-	if (e == OK)
-		e = history_write(writer->rollups, &diag);
+	if (history_write(writer->rollups, &diag) != OK)
+		e = ERR_IO;
 	if ((e != OK) == writer->failure_logged)
 		return;
 	writer->failure_logged = e != OK;
@@ -380,8 +382,9 @@ history_writer_find_blob(struct history_writer *writer, const char *digest,
 	return e;
 }
 
-static void
-store_missing_blobs(struct history_writer *writer, int64_t now_ns)
+/* Returns false after an error, which is logged. */
+static bool
+store_missing_blobs(struct history_writer *writer)
 {
 	char digest[SHA256_HEX_SIZE];
 
@@ -398,12 +401,12 @@ store_missing_blobs(struct history_writer *writer, int64_t now_ns)
 			    buf_str(&bytes), &diag);
 		buf_fini(&bytes);
 		if (e != OK) {
-			writer->blobs_due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
 			log_warn("cannot store blob in history: error=%s",
 			    diag.text);
-			return;
+			return false;
 		}
 	}
+	return true;
 }
 
 static void
@@ -413,8 +416,8 @@ run_maintenance(void *data)
 	int64_t now_ns = clock_mono_ns();
 	struct diag diag = { 0 };
 
-	if (now_ns >= writer->blobs_due_ns)
-		store_missing_blobs(writer, now_ns);
+	if (now_ns >= writer->blobs_due_ns && !store_missing_blobs(writer))
+		writer->blobs_due_ns = now_ns + MAINTENANCE_S * NS_PER_S;
 	MUST(pthread_mutex_lock(&writer->lock) == 0);
 	cache_expire(writer);
 	MUST(pthread_mutex_unlock(&writer->lock) == 0);
@@ -434,6 +437,7 @@ on_maintenance_done(void *data)
 	struct history_counts counts = history_counts(writer->history);
 
 	writer->busy = false;
+	writer->counts = counts;
 	metric_set(writer->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
 	    (double)counts.bytes);
 	metric_set(writer->rt->metrics, METRIC_HISTORY_START, NULL, NULL,
@@ -458,7 +462,7 @@ open_store(const struct runtime *rt, const char *name, uint64_t max_bytes, int64
     struct history **ret)
 {
 	const struct history_options options = { .max_bytes = max_bytes,
-		.retention_ns = days * 24 * 3600 * NS_PER_S };
+		.retention_ns = days * DAY_S * NS_PER_S };
 	char dir[PATH_MAX];
 	struct diag diag = { 0 };
 	struct history_counts counts;
@@ -485,7 +489,7 @@ history_writer_open(const struct runtime *rt, struct state *state)
 	if (max_bytes == 0)
 		return NULL;
 	writer = mem_zalloc(sizeof(*writer));
-	if (!open_store(rt, "history", max_bytes, KEEP_DAYS, &writer->history) ||
+	if (!open_store(rt, "history", max_bytes, HISTORY_KEEP_DAYS, &writer->history) ||
 	    !open_store(rt, "history/rollups", max_bytes / 2, ROLLUP_KEEP_DAYS,
 		&writer->rollups)) {
 		history_close(writer->history);
@@ -497,9 +501,22 @@ history_writer_open(const struct runtime *rt, struct state *state)
 	writer->arena = arena_new();
 	MUST(pthread_mutex_init(&writer->lock, NULL) == 0);
 	history_writer_catch_up(writer);
+	writer->counts = history_counts(writer->history);
 	writer->timer = net_timer_new(rt->loop, on_timer, writer);
 	net_timer_start(writer->timer, POLL_MS, POLL_MS);
 	return writer;
+}
+
+void
+history_writer_seal(struct history_writer *writer)
+{
+	struct diag diag = { 0 };
+
+	/* Blobs come first, because only log segments are searched for missing ones. */
+	if (writer != NULL && store_missing_blobs(writer) &&
+	    (history_seal(writer->history, &diag) != OK ||
+		history_seal(writer->rollups, &diag) != OK))
+		log_warn("cannot compact history: error=%s", diag.text);
 }
 
 void
@@ -516,6 +533,21 @@ history_writer_close(struct history_writer *writer)
 	MUST(pthread_mutex_destroy(&writer->lock) == 0);
 	arena_free(writer->arena);
 	mem_free(writer);
+}
+
+struct history_extent
+history_writer_extent(const struct history_writer *writer)
+{
+	struct history_counts counts = { .records = 0 };
+	int64_t now_ns = clock_wall_ns(), age_s;
+
+	if (writer != NULL)
+		counts = writer->counts;
+	age_s = counts.from_ns == 0 ? 0 : MAX(now_ns - counts.from_ns, (int64_t)0) / NS_PER_S;
+	return (struct history_extent){ .days = round((double)age_s * 100 / DAY_S) / 100,
+		.bytes = counts.bytes, .failing = counts.failing,
+		.size_limited = counts.evicted_ns != 0 &&
+		    counts.evicted_ns > now_ns - NS_PER_S * DAY_S * HISTORY_KEEP_DAYS };
 }
 
 struct history *

@@ -6,6 +6,8 @@
 #include "storage/history/history.h"
 #include "storage/state/state.h"
 
+enum { HISTORY_KEEP_DAYS = 7 };
+
 struct history_writer;
 
 /* Opens the history and adds the decisions that only `state` has. Call on the
@@ -16,6 +18,21 @@ struct history_writer *history_writer_open(const struct runtime *rt,
 
 /* Closes the history. No job may be running. Accepts NULL. */
 void history_writer_close(struct history_writer *writer);
+
+/* Leaves the files in the format that earlier versions read. Call at shutdown, after
+ * the store thread has stopped. Accepts NULL. */
+void history_writer_seal(struct history_writer *writer);
+
+struct history_extent {
+	double days; /* age of the oldest record, rounded to two decimals */
+	uint64_t bytes;
+	bool size_limited; /* the size limit has deleted unexpired records since the start */
+	bool failing; /* the last write failed */
+};
+
+/* Returns how much the history held about a second ago, or zeros if `writer` is NULL.
+ * Call on the event loop thread; it never waits for the disk. */
+struct history_extent history_writer_extent(const struct history_writer *writer);
 
 /* Returns the underlying history, for reading. Thread-safe. */
 struct history *history_writer_store(const struct history_writer *writer);

@@ -31,6 +31,8 @@ struct replica {
 	struct replica_position applied;
 	uint64_t timeline;
 
+	uint64_t logged_map_mib; /* the size in the last warning about growth */
+
 	/* The hash and last index of the state when it was opened or replaced. */
 	uint64_t digest, digest_index;
 
@@ -290,6 +292,19 @@ load_deny_list(void *data)
 }
 
 static void
+log_map_growth(struct replica *replica)
+{
+	uint64_t mib = state_map_bytes(replica->state) >> 20;
+
+	if (mib <= MAX(replica->logged_map_mib, replica->rt->config->db_max_mib))
+		return;
+	replica->logged_map_mib = mib;
+	log_warn("database has grown beyond db-max-size to hold the cluster's state; raise it "
+	    "on this member: size_mib=%llu configured_mib=%llu", (unsigned long long)mib,
+	    (unsigned long long)replica->rt->config->db_max_mib);
+}
+
+static void
 notify_applied(const struct replica *replica,
     const struct state_results *results)
 {
@@ -323,6 +338,7 @@ on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
 		notify_applied(replica, results);
 		replica_wake(replica);
 	}
+	log_map_growth(replica);
 	state_results_free(results);
 }
 
@@ -400,6 +416,7 @@ on_restored(uint64_t index, void *data)
 	if (reload_position(replica, &diag) != OK)
 		log_error("cannot read the installed snapshot: error=%s",
 		    diag.text);
+	log_map_growth(replica);
 	load_deny_list(replica);
 	replica_wake(replica);
 }
@@ -543,7 +560,7 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
     struct diag *diag)
 {
 	struct store_options store = { .map_bytes = replica->rt->config->db_max_mib
-		    << 20 };
+		    << 20, .growable = true };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
 	char reason[DIAG_TEXT_MAX];
@@ -607,7 +624,8 @@ replica_join(const struct controller_config *config, struct diag *diag)
 }
 
 enum err
-replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
+replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *data,
+    struct replica **ret, struct diag *diag)
 {
 	struct replica *replica = mem_zalloc(sizeof(*replica));
 	const struct controller_config *config = rt->config;
@@ -639,6 +657,8 @@ replica_open(const struct runtime *rt, struct replica **ret, struct diag *diag)
 	if (e == OK)
 		replica->history = history_writer_open(replica->rt,
 		    replica->state);
+	if (e == OK)
+		before_raft(replica, data);
 	if (e == OK)
 		e = cluster_start(replica->rt->loop, &options, &replica_ops,
 		    replica, &replica->cluster, diag);

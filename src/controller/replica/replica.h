@@ -38,11 +38,14 @@ struct replica_subscriber {
 	void *data;
 };
 
+/* Called when the state and the history are open, and Raft has not started yet. */
+typedef void replica_opened_fn(struct replica *replica, void *data);
+
 /* Opens and verifies the state, opens the history and starts Raft. The replica
  * lives until the process exits. Returns ERR_CORRUPT for a damaged state and
  * ERR_VERSION for a newer data format. */
-MUST_CHECK enum err replica_open(const struct runtime *rt, struct replica **ret,
-    struct diag *diag);
+MUST_CHECK enum err replica_open(const struct runtime *rt, replica_opened_fn *before_raft,
+    void *data, struct replica **ret, struct diag *diag);
 
 /* Registers a copy of `subscriber`. Subscribers are called in registration
  * order. */

@@ -36,7 +36,7 @@ static const struct {
 	{ WINDOW_INTERVAL_S, 600, BLOCK_FINE_RETENTION_S },
 	{ BLOCK_MINUTE_S, 6 * 3600, 7 * 24 * 3600 },
 };
-enum { TENS, MINUTES };
+enum { TENS, MINUTES, OPEN };
 
 /* Files */
 
@@ -129,11 +129,64 @@ apply_retention(struct block_store *blocks, uint64_t more)
 }
 
 static void
+set_dir(struct block_store *blocks, const char *data_dir)
+{
+	IGNORE_RESULT(snprintf(blocks->dir, sizeof(blocks->dir), "%s/slots", data_dir));
+}
+
+uint64_t
+block_store_reclaim(const char *data_dir, unsigned width_s, uint64_t bytes, uint64_t keep_bytes)
+{
+	struct block_store blocks = { .rt = NULL };
+	struct block_file *files;
+	uint64_t freed = 0, left = 0;
+	size_t n;
+
+	set_dir(&blocks, data_dir);
+	n = block_store_list_files(&blocks, &files);
+	for (size_t i = 0; i < n; i++)
+		left += files[i].width_s == width_s ? files[i].bytes : 0;
+	for (size_t i = 0; i < n && freed < bytes; i++) {
+		char path[BLOCK_PATH_MAX];
+
+		if (files[i].width_s != width_s)
+			continue;
+		left -= files[i].bytes;
+		block_file_path(&blocks, width_s, files[i].start_s, path);
+		if (left >= keep_bytes && unlink(path) == 0)
+			freed += files[i].bytes;
+	}
+	mem_free(files);
+	return freed;
+}
+
+/* Appends to a file, or overwrites the start of `open`. Logs when failures begin and end. */
+static bool
+write_file(struct block_store *blocks, size_t kind, const char *path, struct str bytes)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	off_t start = fd < 0 || kind == OPEN ? 0 : lseek(fd, 0, SEEK_END);
+	struct diag diag = { 0 };
+	enum err e = fd < 0 ? err_errno(&diag, "open") :
+			      file_write_all(fd, bytes.p, bytes.len, &diag);
+
+	/* A partial record would hide later ones. */
+	if (fd >= 0 && e != OK)
+		IGNORE_RESULT(ftruncate(fd, start));
+	if (fd >= 0)
+		close(fd);
+	if (e != OK && !blocks->failing[kind])
+		log_error("cannot write metric blocks: path=%s error=%s", path, diag.text);
+	if (e == OK && blocks->failing[kind])
+		log_info("metric block writes have recovered: path=%s", path);
+	blocks->failing[kind] = e != OK;
+	return e == OK;
+}
+
+static void
 append(struct block_store *blocks, size_t kind, struct str bytes)
 {
 	char path[BLOCK_PATH_MAX];
-	struct diag diag = { 0 };
-	int fd;
 
 	if (bytes.len == 0)
 		return;
@@ -143,30 +196,22 @@ append(struct block_store *blocks, size_t kind, struct str bytes)
 		return; /* this block alone exceeds the quota */
 	block_file_path(blocks, kinds[kind].width_s,
 	    blocks->now_s - blocks->now_s % kinds[kind].file_s, path);
-	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-	if (fd < 0 || file_write_all(fd, bytes.p, bytes.len, &diag) != OK)
-		log_error("cannot write metric blocks: path=%s", path);
-	if (fd >= 0)
-		close(fd);
-	blocks->bytes += bytes.len;
+	if (write_file(blocks, kind, path, bytes))
+		blocks->bytes += bytes.len;
 }
 
-/* Replaces the `open` file by rename, without syncing. */
+/* Overwrites `open` in place, so that the page cache absorbs all but one version per
+ * writeback. Renaming or truncating it would make ext4 write each version to disk.
+ * A header of zeros hides the rest of a longer, earlier version. */
 static void
-replace_open(const struct block_store *blocks, struct str bytes)
+replace_open(struct block_store *blocks, struct buf *records)
 {
-	char path[BLOCK_PATH_MAX], new[BLOCK_PATH_MAX];
-	struct diag diag = { 0 };
-	int fd;
+	static const char end[BLOCK_HEADER_SIZE];
+	char path[BLOCK_PATH_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", blocks->dir));
-	IGNORE_RESULT(snprintf(new, sizeof(new), "%s/open.new", blocks->dir));
-	fd = open(new, O_WRONLY | O_TRUNC | O_CREAT | O_CLOEXEC, 0600);
-	if (fd < 0 || file_write_all(fd, bytes.p, bytes.len, &diag) != OK ||
-	    rename(new, path) != 0)
-		log_error("cannot write open metric blocks: path=%s", path);
-	if (fd >= 0)
-		close(fd);
+	buf_add(records, end, sizeof(end));
+	IGNORE_RESULT(write_file(blocks, OPEN, path, buf_str(records)));
 }
 
 /* Writing */
@@ -241,7 +286,7 @@ write_job(void *data)
 	append(blocks, TENS, buf_str(&tens));
 	append(blocks, MINUTES, buf_str(&minutes));
 	if (due)
-		replace_open(blocks, buf_str(&open));
+		replace_open(blocks, &open);
 	if (blocks->now_s >= blocks->retention_due_s) {
 		apply_retention(blocks, 0);
 		blocks->retention_due_s = blocks->now_s + 600;
@@ -358,7 +403,7 @@ read_file(struct block_store *blocks, int fd, const char *path, int64_t since_s)
 }
 
 static void
-read_path(struct block_store *blocks, const char *path, int64_t since_s)
+read_path(struct block_store *blocks, size_t kind, const char *path, int64_t since_s)
 {
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	struct stat st;
@@ -368,7 +413,7 @@ read_path(struct block_store *blocks, const char *path, int64_t since_s)
 		return;
 	valid_bytes = read_file(blocks, fd, path, since_s);
 	/* Truncate a torn record, or it would hide the records appended after it. */
-	if (fstat(fd, &st) == 0 && (uint64_t)st.st_size > valid_bytes &&
+	if (kind != OPEN && fstat(fd, &st) == 0 && (uint64_t)st.st_size > valid_bytes &&
 	    ftruncate(fd, (off_t)valid_bytes) == 0)
 		log_info("truncated torn metric block: path=%s size=%llu", path,
 		    (unsigned long long)valid_bytes);
@@ -386,7 +431,7 @@ load_recent(struct block_store *blocks)
 	char path[BLOCK_PATH_MAX];
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/open", blocks->dir));
-	read_path(blocks, path, blocks->now_s - LOAD_SPAN_S);
+	read_path(blocks, OPEN, path, blocks->now_s - LOAD_SPAN_S);
 	for (i = n; i-- > 0;) {
 		int64_t back = read < 2 ?
 		    LOAD_SPAN_S :
@@ -399,7 +444,7 @@ load_recent(struct block_store *blocks)
 		    WINDOW_LATE_MAX_S < since_s)
 			continue;
 		block_file_path(blocks, files[i].width_s, files[i].start_s, path);
-		read_path(blocks, path, since_s);
+		read_path(blocks, TENS, path, since_s);
 		read++;
 	}
 	mem_free(files);
@@ -424,8 +469,7 @@ block_store_open(const struct runtime *rt, struct replica *replica,
 	blocks->max_bytes = rt->config->metrics_retention_mib << 20;
 	blocks->now_s = now_s;
 	reset_positions(blocks, now_s);
-	IGNORE_RESULT(snprintf(blocks->dir, sizeof(blocks->dir), "%s/slots",
-	    rt->config->data_dir));
+	set_dir(blocks, rt->config->data_dir);
 	if (file_make_dirs(blocks->dir, &diag) != OK) {
 		log_error("metric persistence is disabled: error=%s", diag.text);
 		mem_free(blocks);

@@ -17,6 +17,7 @@ struct block_store {
 	bool busy; /* a write job is running */
 	/* The write job owns the following fields while it runs. */
 	uint64_t bytes; /* total size of the files */
+	bool failing[3]; /* by file kind: a write failure has been logged */
 	int64_t now_s;
 	int64_t next_ten_s, next_minute_s; /* starts of the first blocks that are still open */
 	int64_t open_due_s, retention_due_s;
@@ -44,6 +45,11 @@ void block_store_poll(struct block_store *blocks, int64_t now_s);
 /* Writes the open blocks synchronously, unless a job is already writing.
  * Accepts NULL. */
 void block_store_flush(struct block_store *blocks);
+
+/* Deletes the oldest files of this block width to free `bytes` of disk space, but keeps
+ * at least `keep_bytes` of them. Returns the bytes freed. Thread-safe. */
+uint64_t block_store_reclaim(const char *data_dir, unsigned width_s,
+    uint64_t bytes, uint64_t keep_bytes);
 
 struct block_file {
 	unsigned width_s;

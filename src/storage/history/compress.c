@@ -3,18 +3,21 @@
 
 #include "storage/history/internal.h"
 
-/* The highest compression level that is still cheap. */
-enum { ZSTD_LEVEL = 9 };
+enum {
+	ZSTD_LEVEL = 9, /* the highest level that is still cheap */
+	ZSTD_BATCH_LEVEL = 3, /* on the apply path */
+};
 
-void
-history_compress(struct str bytes, struct buf *out)
+static void
+compress_frame(struct str bytes, struct str prefix, int level, struct buf *out)
 {
 	ZSTD_CCtx *ctx = ZSTD_createCCtx();
 	size_t capacity = ZSTD_compressBound(bytes.len), n;
 
 	MUST(ctx != NULL);
 	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_compressionLevel,
-	    ZSTD_LEVEL)));
+	    level)));
+	MUST(!ZSTD_isError(ZSTD_CCtx_refPrefix(ctx, prefix.p, prefix.len)));
 	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_checksumFlag,
 	    1)));
 	buf_reserve(out, capacity);
@@ -22,6 +25,40 @@ history_compress(struct str bytes, struct buf *out)
 	MUST(!ZSTD_isError(n));
 	out->len += n;
 	ZSTD_freeCCtx(ctx);
+}
+
+void
+history_compress(struct str bytes, struct buf *out)
+{
+	compress_frame(bytes, STR(""), ZSTD_LEVEL, out);
+}
+
+void
+history_compress_batch(struct str bytes, struct str previous, struct buf *out)
+{
+	compress_frame(bytes, previous, ZSTD_BATCH_LEVEL, out);
+}
+
+bool
+history_decompress_batch(struct str compressed, struct buf *out)
+{
+	unsigned long long size = ZSTD_getFrameContentSize(compressed.p, compressed.len);
+	size_t prefix = MIN(out->len, (size_t)BATCH_PREFIX_BYTES), n;
+	ZSTD_DCtx *ctx;
+
+	if (size > SEGMENT_BYTES_MAX || out->len + size > SEGMENT_BYTES_MAX)
+		return false;
+	buf_reserve(out, (size_t)size + 1);
+	ctx = ZSTD_createDCtx();
+	MUST(ctx != NULL);
+	MUST(!ZSTD_isError(ZSTD_DCtx_refPrefix(ctx, out->data + out->len - prefix, prefix)));
+	n = ZSTD_decompressDCtx(ctx, out->data + out->len, (size_t)size, compressed.p,
+	    compressed.len);
+	ZSTD_freeDCtx(ctx);
+	if (n != size)
+		return false;
+	out->len += n;
+	return true;
 }
 
 enum err

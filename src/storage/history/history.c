@@ -45,24 +45,27 @@ segment_free(struct history_segment *segment)
 
 /* Opening */
 
-/* Loads an uncompressed segment and truncates a torn tail, which would hide
+/* Loads a log segment and truncates a torn tail, which would hide
  * later records. */
 static enum err
-open_uncompressed(const char *path, struct history_segment *ret, struct diag *diag)
+open_log(const char *path, struct history_segment *ret, struct diag *diag)
 {
 	struct loaded_segment loaded = { 0 };
+	struct buf file = { 0 };
 	size_t valid_len;
-	enum err e = file_read(path, SEGMENT_BYTES_MAX, &loaded.bytes, diag);
+	enum err e = file_read(path, SEGMENT_BYTES_MAX, &file, diag);
 
 	if (e != OK)
 		return e;
-	valid_len = segment_scan(buf_str(&loaded.bytes), &loaded);
+	valid_len = segment_scan(buf_str(&file), &loaded);
 	for (size_t i = 0; i < loaded.records.n; i++)
 		segment_add_record(ret, &loaded.records.items[i]);
 	ret->bytes = valid_len;
-	if (valid_len != loaded.bytes.len && truncate(path, (off_t)valid_len) != 0)
+	ret->record_bytes = loaded.bytes.len;
+	if (valid_len != file.len && truncate(path, (off_t)valid_len) != 0)
 		e = err_errno(diag, path);
 	loaded_fini(&loaded);
+	buf_fini(&file);
 	return e;
 }
 
@@ -104,7 +107,7 @@ open_segment(struct history *history, uint64_t number, bool compressed)
 
 	history_path(history, number, compressed, path);
 	e = compressed ? open_compressed(path, segment, &diag) :
-		     open_uncompressed(path, segment, &diag);
+		     open_log(path, segment, &diag);
 	if (e == OK && segment->first.number == number) {
 		vec_push(&history->segments, segment);
 		return;
@@ -217,6 +220,7 @@ history_open(const char *dir, const struct history_options *options,
 	history->options.max_bytes = MAX(options->max_bytes, UINT64_C(1) << 20);
 	history->fd = -1;
 	MUST(pthread_mutex_init(&history->lock, NULL) == 0);
+	MUST(pthread_mutex_init(&history->compact_lock, NULL) == 0);
 	MUST(pthread_mutex_init(&history->blob_lock, NULL) == 0);
 	history_blob_path(history, "", path);
 	e = file_make_dirs(path, diag);
@@ -250,6 +254,8 @@ history_close(struct history *history)
 	map_fini(&history->blobs);
 	segment_fini(&history->buffered);
 	buf_fini(&history->buffer);
+	buf_fini(&history->previous);
+	MUST(pthread_mutex_destroy(&history->compact_lock) == 0);
 	MUST(pthread_mutex_destroy(&history->lock) == 0);
 	MUST(pthread_mutex_destroy(&history->blob_lock) == 0);
 	mem_free(history->dir);
@@ -271,18 +277,31 @@ is_duplicate(const struct history_record *last, const struct history_record *rec
 	    record->revision < last->revision || record->position <= last->position;
 }
 
+static void
+buffer_record(struct history *history, struct history_record record)
+{
+	record.number = history->last.number + 1;
+	record_put(&record, &history->buffer);
+	segment_add_record(&history->buffered, &record);
+	history->last = history->buffered.last;
+}
+
 void
 history_add(struct history *history, const struct history_record *record)
 {
-	struct history_record copy = *record;
-
 	if (is_duplicate(&history->last, record) ||
-	    copy.key.len > HISTORY_KEY_MAX || copy.body.len > HISTORY_BODY_MAX)
+	    record->key.len > HISTORY_KEY_MAX || record->body.len > HISTORY_BODY_MAX)
 		return;
-	copy.number = history->last.number + 1;
-	record_put(&copy, &history->buffer);
-	segment_add_record(&history->buffered, &copy);
-	history->last = history->buffered.last;
+	if (history->needs_gap) {
+		struct history_record gap = history->last; /* the last lost record */
+
+		gap.kind = HISTORY_GAP;
+		gap.key = STR("*");
+		gap.body = STR("\x80"); /* an empty MessagePack map */
+		buffer_record(history, gap);
+		history->needs_gap = false;
+	}
+	buffer_record(history, *record);
 	if (history->buffer.len >= BATCH_BYTES)
 		IGNORE_RESULT(history_write(history, NULL));
 }
@@ -302,7 +321,7 @@ active_segment(const struct history *history)
 	    vec_last(&history->segments);
 
 	return last != NULL && !last->compressed &&
-		last->bytes < SEGMENT_ROTATE_BYTES &&
+		last->record_bytes < SEGMENT_ROTATE_BYTES &&
 		history->last.time_ns - last->first.time_ns <
 		    SEGMENT_ROTATE_S * NS_PER_S ?
 	    last :
@@ -326,7 +345,25 @@ write_batch(struct history *history, struct history_segment *segment,
 	/* Remove a partial batch, which would hide later ones. */
 	if (e != OK)
 		IGNORE_RESULT(ftruncate(history->fd, (off_t)segment->bytes));
+	if (e != OK && segment->records == 0) {
+		IGNORE_RESULT(unlink(path));
+		close(history->fd);
+		history->fd = -1;
+	}
 	return e;
+}
+
+/* Adds the written records to the dictionary of the next batch. */
+static void
+update_previous(struct buf *previous, struct str records)
+{
+	size_t added = MIN(records.len, (size_t)BATCH_PREFIX_BYTES);
+	size_t kept = MIN(previous->len, BATCH_PREFIX_BYTES - added);
+
+	if (kept != 0)
+		memmove(previous->data, previous->data + previous->len - kept, kept);
+	previous->len = kept;
+	buf_add(previous, records.p + records.len - added, added);
 }
 
 enum err
@@ -338,25 +375,29 @@ history_write(struct history *history, struct diag *diag)
 
 	if (history->buffer.len == 0)
 		return OK;
-	batch_put(buf_str(&history->buffer), &batch);
-	buf_clear(&history->buffer);
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	segment = active_segment(history);
 	if (segment == NULL) {
 		if (history->fd >= 0)
 			close(history->fd);
 		history->fd = -1;
+		buf_clear(&history->previous);
 		segment = mem_zalloc(sizeof(*segment));
 		segment->first = history->buffered.first;
 		vec_push(&history->segments, segment);
 	}
+	batch_put(buf_str(&history->buffer), buf_str(&history->previous), &batch);
 	e = write_batch(history, segment, buf_str(&batch), diag);
 	if (e == OK) {
 		segment_merge(segment, &history->buffered);
 		segment->bytes += batch.len;
+		segment->record_bytes += history->buffer.len;
+		update_previous(&history->previous, buf_str(&history->buffer));
 	} else if (segment->records == 0) {
 		segment_free(vec_pop(&history->segments));
 	}
+	history->failing = history->needs_gap = e != OK;
+	buf_clear(&history->buffer);
 	segment_fini(&history->buffered);
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
 	buf_fini(&batch);
@@ -465,6 +506,8 @@ history_counts(struct history *history)
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
 	counts.damaged = history->damaged;
+	counts.evicted_ns = history->evicted_ns;
+	counts.failing = history->failing;
 	for (size_t i = 0; i < history->segments.n; i++) {
 		const struct history_segment *segment = history->segments.items[i];
 

@@ -6,8 +6,8 @@
  * compressed, so a power failure can lose the most recent records, and a torn
  * record ends its file.
  *
- *   DIRECTORY/NUMBER         uncompressed segment, named by its first record
- *   DIRECTORY/NUMBER.pack    compressed segment
+ *   DIRECTORY/NUMBER         log segment, named by its first record
+ *   DIRECTORY/NUMBER.pack    segment that is sorted and compressed as a whole
  *   DIRECTORY/named/DIGEST   blob (bundle or documents) that records reference
  *
  * To read a region's decisions since yesterday:
@@ -88,8 +88,8 @@ void history_close(struct history *history);
 /* Buffers a record under the next number. A duplicate from a replayed entry is
  * ignored. */
 void history_add(struct history *history, const struct history_record *record);
-/* Writes the buffered records. On failure they are lost, and later records are
- * unaffected. */
+/* Writes the buffered records. On failure they are lost, and a gap record
+ * precedes the next one. */
 MUST_CHECK enum err history_write(struct history *history, struct diag *diag);
 /* Returns the latest record without its strings. Its number is 0 if there is none. */
 struct history_record history_last(const struct history *history);
@@ -99,6 +99,12 @@ struct history_record history_last(const struct history *history);
 /* Compresses finished segments and enforces the retention limits. */
 MUST_CHECK enum err history_compact(struct history *history, int64_t now_ns,
     struct diag *diag);
+/* Compresses all segments, including the active one, whose format earlier versions
+ * cannot read. No thread may be appending. */
+MUST_CHECK enum err history_seal(struct history *history, struct diag *diag);
+/* Deletes the oldest segments and their blobs to free `bytes` of disk space, but keeps
+ * at least `keep_bytes` of segments. Returns the bytes freed. Thread-safe. */
+uint64_t history_reclaim(struct history *history, uint64_t bytes, uint64_t keep_bytes);
 /* Finds a blob that records reference but that is not stored. Returns false if
  * there is none. */
 bool history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE]);
@@ -145,6 +151,8 @@ struct history_counts {
 	uint64_t records, bytes;
 	uint64_t blob_bytes; /* part of `bytes` that is blobs */
 	int64_t from_ns; /* time of the oldest record; 0 = none */
+	int64_t evicted_ns; /* time of the last record deleted for `max_bytes`; 0 = none */
+	bool failing; /* the last write failed */
 	uint64_t damaged; /* unreadable segments found at startup */
 };
 

@@ -9,7 +9,8 @@
 enum {
 	BATCH_HEADER = 16,
 	BATCH_BYTES = 1 << 20, /* buffered bytes that trigger a write */
-	SEGMENT_ROTATE_BYTES = 8 << 20, /* size at which a segment is rotated */
+	BATCH_PREFIX_BYTES = 32 << 10, /* earlier records that serve as a dictionary */
+	SEGMENT_ROTATE_BYTES = 8 << 20, /* bytes of records at which a segment is rotated */
 	SEGMENT_ROTATE_S = 6 * 3600, /* age at which a segment is rotated */
 	SEGMENT_BYTES_MAX = SEGMENT_ROTATE_BYTES +
 	    2 * (BATCH_BYTES + HISTORY_BODY_MAX),
@@ -50,11 +51,12 @@ void record_put(const struct history_record *record, struct buf *out);
  * it is malformed. */
 bool history_record_decode(struct str *bytes, struct history_record *ret);
 
-/* Appends encoded records as one checksummed batch. */
-void batch_put(struct str records, struct buf *out);
-/* Verifies the next batch and advances `bytes`. Returns false if it is
- * incomplete or corrupt. */
-bool history_batch_decode(struct str *bytes, struct str *ret_records);
+/* Appends encoded records as one checksummed batch. `previous` is the end of the
+ * segment's earlier records: from 0 to BATCH_PREFIX_BYTES. */
+void batch_put(struct str records, struct str previous, struct buf *out);
+/* Appends the records of the next batch to `out`, which holds those of the earlier
+ * ones, and advances `bytes`. Returns false if it is incomplete or corrupt. */
+bool history_batch_decode(struct str *bytes, struct buf *out);
 
 /* Compression (compress.c) */
 
@@ -65,6 +67,12 @@ void history_compress(struct str bytes, struct buf *out);
 MUST_CHECK enum err history_decompress(struct str compressed, size_t size,
     struct buf *out, struct diag *diag);
 
+/* Appends `bytes` as a zstd frame that may refer to `previous`. */
+void history_compress_batch(struct str bytes, struct str previous, struct buf *out);
+/* Appends the content of such a frame to `out`, which must end with `previous`.
+ * Returns false if it is corrupt or too large for a segment. */
+bool history_decompress_batch(struct str compressed, struct buf *out);
+
 /* Segments (segment.c) */
 
 struct history_segment {
@@ -72,7 +80,8 @@ struct history_segment {
 	uint64_t records;
 	unsigned kinds; /* mask of the kinds present */
 	uint64_t bytes; /* file size */
-	bool compressed;
+	uint64_t record_bytes; /* of a log segment, before compression */
+	bool compressed; /* sorted and compressed as a whole; otherwise a log segment */
 	struct map blobs; /* digests of referenced blobs; owns its keys */
 };
 
@@ -95,8 +104,7 @@ void segment_merge(struct history_segment *segment, struct history_segment *more
 /* Frees and resets a summary. */
 void segment_fini(struct history_segment *segment);
 
-/* Parses the valid batches of an uncompressed segment and returns their length.
- * The records borrow from `file`. */
+/* Parses the valid batches of a log segment and returns their length. */
 size_t segment_scan(struct str file, struct loaded_segment *ret);
 /* Builds a compressed segment file. Sorts the loaded records by key. */
 void segment_compress(const struct history_segment *segment,
@@ -125,12 +133,17 @@ struct history {
 	struct history_record last;
 	struct buf buffer;
 	struct history_segment buffered; /* summary of the buffered records */
+	struct buf previous; /* the end of the active segment's records */
+	bool needs_gap; /* records were lost since the last one in `buffer` or on disk */
 	int fd; /* active segment; -1 = none */
+	pthread_mutex_t compact_lock; /* serializes maintenance; acquired before `lock` */
 	pthread_mutex_t blob_lock; /* serializes blob writes; acquired before `lock` */
 	pthread_mutex_t lock; /* protects the fields below */
 	VEC(struct history_segment *) segments; /* oldest first */
 	struct map blobs; /* digest to struct history_blob */
 	uint64_t damaged;
+	int64_t evicted_ns; /* as in struct history_counts */
+	bool failing;
 };
 
 /* Formats the path of a segment. */

@@ -92,10 +92,9 @@ load(struct history_reader *reader, uint64_t number)
 		if (file_read(path, SEGMENT_BYTES_MAX, &file, &diag) != OK)
 			continue;
 		if (!compressed) {
-			reader->loaded.bytes = file;
 			IGNORE_RESULT(segment_scan(buf_str(&file),
 			    &reader->loaded));
-			return;
+			break;
 		}
 		if (segment_decompress(buf_str(&file), &reader->query,
 			&reader->loaded, &diag) != OK)

@@ -1,14 +1,17 @@
 /* Binary encoding of history records and checksummed batches. Numbers are
  * big-endian.
  *
- *   batch:  "RGHB" | length (4) | SHA-256 prefix (8) | records
+ *   batch:  "RGHZ" | length (4) | SHA-256 prefix (8) | zstd frame of records
  *   record: length (4) | kind (1) | number, timeline, revision, time (8 each) |
  *           position (4) | key | blob digests | body
- *   string: length (4) | bytes */
+ *   string: length (4) | bytes
+ *
+ * A frame may refer to the last BATCH_PREFIX_BYTES of the segment's earlier records.
+ * Earlier versions wrote "RGHB" and the records themselves. */
 #include "storage/history/internal.h"
 
 enum { CHECKSUM_SIZE = 8 };
-static const char batch_magic[4] = { 'R', 'G', 'H', 'B' };
+static const char batch_magic[4] = { 'R', 'G', 'H', 'Z' };
 
 /* Decoder */
 
@@ -114,19 +117,22 @@ history_record_decode(struct str *bytes, struct history_record *ret)
 /* Batches */
 
 void
-batch_put(struct str records, struct buf *out)
+batch_put(struct str records, struct str previous, struct buf *out)
 {
 	unsigned char digest[SHA256_SIZE];
+	struct buf frame = { 0 };
 
-	sha256_bytes(records.p, records.len, digest);
+	history_compress_batch(records, previous, &frame);
+	sha256_bytes(frame.data, frame.len, digest);
 	buf_add(out, batch_magic, sizeof(batch_magic));
-	buf_add_u32(out, (uint32_t)records.len);
+	buf_add_u32(out, (uint32_t)frame.len);
 	buf_add(out, digest, CHECKSUM_SIZE);
-	buf_add_str(out, records);
+	buf_add_str(out, buf_str(&frame));
+	buf_fini(&frame);
 }
 
 bool
-history_batch_decode(struct str *bytes, struct str *ret_records)
+history_batch_decode(struct str *bytes, struct buf *out)
 {
 	struct history_decoder rest = decoder_from_bytes(*bytes);
 	struct str magic = decoder_bytes(&rest, sizeof(batch_magic)), sum,
@@ -136,12 +142,16 @@ history_batch_decode(struct str *bytes, struct str *ret_records)
 
 	sum = decoder_bytes(&rest, CHECKSUM_SIZE);
 	records = decoder_bytes(&rest, size);
-	if (rest.bad || memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0)
+	if (rest.bad)
 		return false;
 	sha256_bytes(records.p, records.len, digest);
 	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0)
 		return false;
-	*ret_records = records;
+	if (str_eq_c(magic, "RGHB"))
+		buf_add_str(out, records);
+	else if (memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0 ||
+	    !history_decompress_batch(records, out))
+		return false;
 	*bytes = str_from(rest.p, (size_t)(rest.end - rest.p));
 	return true;
 }

@@ -7,14 +7,14 @@
 
 /* Compression */
 
-/* Returns the number of the oldest finished but uncompressed segment, or 0. */
+/* Returns the number of the oldest log segment before the last `spared`, or 0. */
 static uint64_t
-find_uncompressed(struct history *history)
+find_log_segment(struct history *history, size_t spared)
 {
 	uint64_t number = 0;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	for (size_t i = 0; number == 0 && i + 1 < history->segments.n; i++)
+	for (size_t i = 0; number == 0 && i + spared < history->segments.n; i++)
 		if (!history->segments.items[i]->compressed)
 			number = history->segments.items[i]->first.number;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
@@ -32,9 +32,10 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 
 	history_path(history, number, false, path);
 	history_path(history, number, true, compressed_path);
-	e = file_read(path, SEGMENT_BYTES_MAX, &loaded.bytes, diag);
+	e = file_read(path, SEGMENT_BYTES_MAX, &file, diag);
 	if (e == OK) {
-		IGNORE_RESULT(segment_scan(buf_str(&loaded.bytes), &loaded));
+		IGNORE_RESULT(segment_scan(buf_str(&file), &loaded));
+		buf_clear(&file);
 		for (size_t i = 0; i < loaded.records.n; i++)
 			segment_add_record(&all, &loaded.records.items[i]);
 		segment_compress(&all, &loaded, &file);
@@ -55,6 +56,28 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 	segment_fini(&all);
 	loaded_fini(&loaded);
 	buf_fini(&file);
+	return e;
+}
+
+static enum err
+compress_segments(struct history *history, size_t spared, struct diag *diag)
+{
+	uint64_t number;
+	enum err e = OK;
+
+	while (e == OK && (number = find_log_segment(history, spared)) != 0)
+		e = compress_segment(history, number, diag);
+	return e;
+}
+
+enum err
+history_seal(struct history *history, struct diag *diag)
+{
+	enum err e;
+
+	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
+	e = compress_segments(history, 0, diag);
+	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
 	return e;
 }
 
@@ -159,6 +182,8 @@ enforce_retention(struct history *history, int64_t now_ns)
 	    (bytes > max ||
 		history->segments.items[0]->last.time_ns <
 		    now_ns - history->options.retention_ns)) {
+		if (bytes > max)
+			history->evicted_ns = history->segments.items[0]->last.time_ns;
 		bytes -= history->segments.items[0]->bytes;
 		drop_oldest(history);
 	}
@@ -168,11 +193,51 @@ enforce_retention(struct history *history, int64_t now_ns)
 enum err
 history_compact(struct history *history, int64_t now_ns, struct diag *diag)
 {
-	uint64_t number;
-	enum err e = OK;
+	enum err e;
 
-	while (e == OK && (number = find_uncompressed(history)) != 0)
-		e = compress_segment(history, number, diag);
+	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
+	e = compress_segments(history, 1, diag);
 	enforce_retention(history, now_ns);
+	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
 	return e;
+}
+
+/* Deletes the blobs that only the oldest segment references. Returns their size. */
+static uint64_t
+drop_oldest_blobs(struct history *history)
+{
+	struct map_entry *e;
+	uint64_t freed = 0;
+
+	for (size_t i = 0; (e = map_next(&history->segments.items[0]->blobs, &i)) != NULL;) {
+		struct history_blob *blob = map_get(&history->blobs, e->key);
+
+		if (blob == NULL || blob->fresh || last_reference(history, e->key) != 1)
+			continue;
+		freed += blob->bytes;
+		delete_blob(history, blob);
+		IGNORE_RESULT(map_delete(&history->blobs, e->key));
+		mem_free(blob);
+	}
+	return freed;
+}
+
+uint64_t
+history_reclaim(struct history *history, uint64_t bytes, uint64_t keep_bytes)
+{
+	uint64_t freed = 0, left = 0;
+
+	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
+	MUST(pthread_mutex_lock(&history->lock) == 0);
+	for (size_t i = 0; i < history->segments.n; i++)
+		left += history->segments.items[i]->bytes;
+	while (freed < bytes && history->segments.n > 1 &&
+	    left - history->segments.items[0]->bytes >= keep_bytes) {
+		left -= history->segments.items[0]->bytes;
+		freed += history->segments.items[0]->bytes + drop_oldest_blobs(history);
+		drop_oldest(history);
+	}
+	MUST(pthread_mutex_unlock(&history->lock) == 0);
+	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
+	return freed;
 }

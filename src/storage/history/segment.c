@@ -1,6 +1,6 @@
 /* File format of history segments.
  *
- * An uncompressed segment is a sequence of batches (record.c). A compressed
+ * A log segment is a sequence of batches (record.c). A compressed
  * segment sorts its records by object, which compresses better and lets a query
  * skip frames:
  *
@@ -92,7 +92,7 @@ segment_fini(struct history_segment *segment)
 	*segment = (struct history_segment){ .bytes = 0 };
 }
 
-/* Uncompressed segments */
+/* Log segments */
 
 size_t
 segment_scan(struct str file, struct loaded_segment *ret)
@@ -100,9 +100,11 @@ segment_scan(struct str file, struct loaded_segment *ret)
 	struct str rest = file, records;
 	struct history_record record;
 
-	while (history_batch_decode(&rest, &records))
-		while (history_record_decode(&records, &record))
-			vec_push(&ret->records, record);
+	while (history_batch_decode(&rest, &ret->bytes))
+		continue;
+	records = buf_str(&ret->bytes);
+	while (history_record_decode(&records, &record))
+		vec_push(&ret->records, record);
 	return file.len - rest.len;
 }
 

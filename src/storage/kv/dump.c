@@ -268,11 +268,13 @@ static enum err
 build_new_env(struct store *store, struct loader *loader,
     const struct store_stamp *stamp, struct diag *diag)
 {
+	struct store_options options = store->options;
 	struct store_env env = { 0 };
 	enum err e;
 	int rc;
 
-	e = env_open(store->next, &store->options, &env, diag);
+	options.sparse = true; /* It is allocated once the old file is deleted. */
+	e = env_open(store->next, &options, &env, diag);
 	if (e != OK)
 		return e;
 	loader->env = &env;
@@ -317,6 +319,8 @@ swap_files(struct store *store, struct diag *diag)
 		e = file_remove_tree(store->next, diag);
 	if (e == OK)
 		e = env_open(store->db, &store->options, &store->env, diag);
+	if (e == OK)
+		store_extend_file(store);
 	return e;
 }
 

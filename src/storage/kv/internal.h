@@ -3,6 +3,7 @@
 
 #include <lmdb.h>
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "storage/kv/store.h"
 
@@ -38,6 +39,7 @@ struct store_pages {
 struct store {
 	struct store_env env;
 	struct store_options options; /* constant after store_open() */
+	atomic_size_t map_bytes; /* `options.map_bytes`, or more after store_grow() */
 	char *dir, *db, *next; /* dir, dir/db, dir/db.new */
 	int lock_fd;
 	struct store_pages pages; /* writer thread only */
@@ -64,6 +66,9 @@ enum err store_failed(struct diag *diag, const char *action, int rc);
 MUST_CHECK enum err env_open(const char *path,
     const struct store_options *options, struct store_env *ret_env,
     struct diag *diag);
+
+/* Extends the file of a map that has grown. */
+void store_extend_file(struct store *store);
 
 /* Closes the environment if it is open. */
 void env_close(struct store_env *env);

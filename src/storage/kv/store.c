@@ -8,12 +8,14 @@
  * (MDB_NOMETASYNC); store_sync() does that later, since the Raft log already
  * holds the entry. A power failure can undo the last commit but never tear it.
  * The map is preallocated, so a full disk is detected at startup rather than in
- * a commit. */
+ * a commit. A growable store maps more address space than it allocates, so that
+ * growing needs no remapping, and a write beyond the allocation extends the file. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "storage/kv/internal.h"
@@ -142,7 +144,9 @@ enum err
 env_open(const char *path, const struct store_options *options,
     struct store_env *ret_env, struct diag *diag)
 {
-	unsigned flags = MDB_NOTLS | (options->no_sync ? MDB_NOSYNC : 0);
+	/* Readahead fills the page cache with large folios, which the kernel marks
+	 * dirty as a whole when one of their pages is written. */
+	unsigned flags = MDB_NOTLS | MDB_NORDAHEAD | (options->no_sync ? MDB_NOSYNC : 0);
 	struct store_env env = { 0 };
 	enum err e = OK;
 	int rc;
@@ -154,7 +158,8 @@ env_open(const char *path, const struct store_options *options,
 		return store_failed(diag, "begin", rc);
 	rc = mdb_env_set_maxdbs(env.env, STORE__COUNT);
 	if (rc == 0)
-		rc = mdb_env_set_mapsize(env.env, options->map_bytes);
+		rc = mdb_env_set_mapsize(env.env, MAX(options->map_bytes,
+		    options->growable ? (uint64_t)STORE_MAP_DEFAULT : 0));
 	if (rc == 0)
 		rc = mdb_env_open(env.env, path, flags, 0600);
 	if (rc != 0)
@@ -247,7 +252,9 @@ store_open(const char *dir, const struct store_options *options,
 	}
 	/* LMDB enlarges the map if the existing data does not fit. */
 	mdb_env_info(store->env.env, &info);
-	store->options.map_bytes = info.me_mapsize;
+	if (!store->options.growable)
+		store->options.map_bytes = info.me_mapsize;
+	store->map_bytes = store->options.map_bytes;
 	*ret_store = store;
 	return OK;
 }
@@ -485,7 +492,45 @@ store_stamp(const struct store_txn *txn)
 uint64_t
 store_map_bytes(const struct store *store)
 {
-	return store->options.map_bytes;
+	return store->map_bytes;
+}
+
+uint64_t
+store_file_bytes(const struct store *store)
+{
+	mdb_filehandle_t fd;
+	struct stat st;
+
+	return mdb_env_get_fd(store->env.env, &fd) == 0 && fstat(fd, &st) == 0 ?
+	    (uint64_t)st.st_size : 0;
+}
+
+/* On a tight disk, the Raft log needs the space more than unused pages do. */
+void
+store_extend_file(struct store *store)
+{
+	uint64_t size = store_file_bytes(store), wanted = store->map_bytes;
+	mdb_filehandle_t fd;
+	struct statvfs disk;
+
+	if (size == 0 || size >= wanted || wanted == store->options.map_bytes ||
+	    mdb_env_get_fd(store->env.env, &fd) != 0)
+		return;
+	if (store->options.sparse || fstatvfs(fd, &disk) != 0 ||
+	    (uint64_t)disk.f_bavail * disk.f_frsize / 2 < wanted - size ||
+	    env_allocate(store->env.env, wanted, NULL) != OK)
+		IGNORE_RESULT(ftruncate(fd, (off_t)wanted));
+}
+
+bool
+store_grow(struct store *store, uint64_t map_bytes)
+{
+	map_bytes = MIN(map_bytes, (uint64_t)STORE_MAP_DEFAULT);
+	if (!store->options.growable || map_bytes <= store->map_bytes)
+		return false;
+	store->map_bytes = map_bytes;
+	store_extend_file(store);
+	return true;
 }
 
 void
@@ -497,7 +542,7 @@ store_usage(struct store *store, uint64_t *ret_used, uint64_t *ret_map)
 	mdb_env_info(store->env.env, &info);
 	mdb_env_stat(store->env.env, &stat);
 	*ret_used = (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize;
-	*ret_map = info.me_mapsize;
+	*ret_map = store->map_bytes;
 }
 
 /* Rows */

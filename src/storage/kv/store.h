@@ -85,6 +85,7 @@ struct store_txn;
 
 struct store_options {
 	uint64_t map_bytes; /* 0 = STORE_MAP_DEFAULT; never shrinks a file */
+	bool growable; /* may exceed `map_bytes`, up to STORE_MAP_DEFAULT */
 	bool sparse; /* skip preallocation (simulations only) */
 	bool no_sync; /* skip fsync (simulations only) */
 };
@@ -109,6 +110,14 @@ struct store_stamp {
 /* Returns the size of the map in bytes. Any thread may call it, also during a
  * restore. */
 uint64_t store_map_bytes(const struct store *store);
+
+/* Returns the size of the database file. Only the writer may call it. */
+uint64_t store_file_bytes(const struct store *store);
+
+/* Raises the size of a growable map to `map_bytes`, and preallocates it if the disk
+ * has room to spare. Returns false if the size is unchanged. Only the writer may call
+ * it, also in a transaction. */
+bool store_grow(struct store *store, uint64_t map_bytes);
 
 /* Gets the map's high-water mark, including free pages, and its total size, in
  * bytes. Only the writer may call it, because a restore closes the map. */
@@ -201,7 +210,7 @@ MUST_CHECK enum err store_dump_stamp(struct str dump,
     struct store_stamp *ret_stamp, struct diag *diag);
 
 /* Atomically replaces all rows with a verified dump, by building a second
- * environment and renaming it. The disk needs room for a second map. Waits for
+ * environment and renaming it. The disk needs room for the dump's rows. Waits for
  * views to close; no write transaction may be open. On ERR_CORRUPT or
  * ERR_VERSION the old state stays in use. */
 MUST_CHECK enum err store_restore(struct store *store, struct str dump,

@@ -2,16 +2,42 @@
  * preceding lines. */
 #include "storage/raft/checksum_file.h"
 
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
-enum err
-checksum_file_save(const char *path, struct buf *lines, struct diag *diag)
+/* A disk writes one sector atomically, as LMDB and libraft also assume. */
+enum { SECTOR_BYTES = 512 };
+
+static void
+add_sum(struct buf *lines)
 {
 	char sum[SHA256_HEX_SIZE];
 
 	sha256_hex(lines->data, lines->len, sum);
 	buf_printf(lines, "sum %s\n", sum);
+}
+
+enum err
+checksum_file_save(const char *path, struct buf *lines, struct diag *diag)
+{
+	add_sum(lines);
 	return file_write_atomic(path, lines->data, lines->len, diag);
+}
+
+enum err
+checksum_file_update(const char *path, struct buf *lines, struct diag *diag)
+{
+	int fd = open(path, O_WRONLY | O_CLOEXEC);
+	bool done;
+
+	add_sum(lines);
+	done = fd >= 0 && lines->len <= SECTOR_BYTES &&
+	    lseek(fd, 0, SEEK_END) == (off_t)lines->len &&
+	    pwrite(fd, lines->data, lines->len, 0) == (ssize_t)lines->len && fdatasync(fd) == 0;
+	if (fd >= 0)
+		close(fd);
+	return done ? OK : file_write_atomic(path, lines->data, lines->len, diag);
 }
 
 bool

@@ -99,10 +99,11 @@ member_save_acked(const struct member *member, struct diag *diag)
 	for (size_t i = 0; i < member->n_peers; i++) {
 		hex_encode(member->peers[i].incarnation, MEMBER_RANDOM_SIZE,
 		    incarnation);
-		buf_printf(&buf, "peer %" PRIu64 " %s %" PRIu64 "\n",
+		/* The fixed width keeps the length of the file. */
+		buf_printf(&buf, "peer %" PRIu64 " %s %020" PRIu64 "\n",
 		    member->peers[i].id, incarnation, member->peers[i].acked);
 	}
-	e = checksum_file_save(path, &buf, diag);
+	e = checksum_file_update(path, &buf, diag);
 	buf_fini(&buf);
 	return e;
 }

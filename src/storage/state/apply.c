@@ -265,6 +265,7 @@ state_apply(struct state *state, uint64_t index, uint64_t term,
 	} else if (e == OK) {
 		a.txn = state->txn;
 		e = apply_entry(&a, entry, results);
+		state_grow(state, store_stamp(a.txn)->bytes, a.quota);
 		state->index = index;
 		state->term = term;
 	}

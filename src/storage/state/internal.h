@@ -412,6 +412,10 @@ struct state {
 	struct store_txn *txn; /* holds applied but uncommitted entries, or NULL */
 	uint64_t index, term; /* last applied entry */
 };
+
+/* Doubles the map until its quota has room for a state of `bytes`, or reaches `quota_max`. */
+void state_grow(struct state *state, uint64_t bytes, uint64_t quota_max);
+
 /* A view is a read transaction and the counters read in it. */
 struct state_view {
 	const struct state_access *access; /* NULL if the view is not restricted */

@@ -6,17 +6,46 @@
 
 enum { COMMIT_RESERVE = 2 << 20 };
 
+/* The quota is under half of the map, which leaves room for copy-on-write pages
+ * and for the commands that still run above it (apply.c). */
+static uint64_t
+map_quota(uint64_t map)
+{
+	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE),
+	    (uint64_t)STATE_QUOTA_MAX);
+}
+
+/* The own quota follows the map, so that this member can take over as leader without
+ * refusing all writes. No row depends on the size of the map. */
+void
+state_grow(struct state *state, uint64_t bytes, uint64_t quota_max)
+{
+	bool grown = true;
+
+	while (grown && state_quota(state) < quota_max && bytes > state_quota(state) / 4 * 3)
+		grown = store_grow(state->store, MIN(2 * store_map_bytes(state->store),
+		    2 * (quota_max + COMMIT_RESERVE)));
+}
+
 enum err
 state_open(const char *dir, const struct store_options *options,
     struct state **ret_state, struct diag *diag)
 {
-	struct store *store;
+	struct store *store = NULL;
+	struct store_txn *view = NULL;
 	enum err e = store_open(dir, options, &store, diag);
 
-	if (e != OK)
+	if (e == OK)
+		e = store_view(store, &view, diag);
+	if (e != OK) {
+		store_close(store);
 		return e;
+	}
 	*ret_state = mem_zalloc(sizeof(**ret_state));
 	(*ret_state)->store = store;
+	/* The file has the size that an earlier run was configured with or grew to. */
+	state_grow(*ret_state, store_stamp(view)->bytes, map_quota(store_file_bytes(store)));
+	store_abort(view);
 	return OK;
 }
 
@@ -30,22 +59,32 @@ state_close(struct state *state)
 	mem_free(state);
 }
 
-/* The quota is under half of the map, which leaves room for copy-on-write pages
- * and for the commands that still run above it (apply.c). */
 uint64_t
 state_quota(struct state *state)
 {
-	uint64_t map = store_map_bytes(state->store);
+	return map_quota(store_map_bytes(state->store));
+}
 
-	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE),
-	    (uint64_t)STATE_QUOTA_MAX);
+uint64_t
+state_map_bytes(struct state *state)
+{
+	return store_map_bytes(state->store);
 }
 
 enum err
 state_restore(struct state *state, struct str dump, struct diag *diag)
 {
+	struct store_stamp stamp;
+	enum err e = store_dump_stamp(dump, &stamp, diag);
+
 	assert(state->txn == NULL);
-	return store_restore(state->store, dump, diag);
+	if (e == OK)
+		e = store_restore(state->store, dump, diag);
+	/* A snapshot does not tell the leader's quota. Grow now if the own one would
+	 * stop decisions, and otherwise with the next entry. */
+	if (e == OK && stamp.bytes >= state_quota(state) / 2 * 3)
+		state_grow(state, stamp.bytes, STATE_QUOTA_MAX);
+	return e;
 }
 
 /* Views */

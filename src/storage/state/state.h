@@ -280,6 +280,9 @@ void state_close(struct state *state);
 /* Returns the quota in bytes that fits this member's LMDB map. Any thread may
  * call it. */
 uint64_t state_quota(struct state *state);
+/* Returns the size of the map. It exceeds the configured one if the state has grown
+ * under a larger limit. Any thread may call it. */
+uint64_t state_map_bytes(struct state *state);
 
 struct state_result { /* result of one command */
 	enum err code;

@@ -6,8 +6,10 @@
 
 #include <cmocka.h>
 #include <dirent.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "storage/history/internal.h"
@@ -293,10 +295,12 @@ retention_deletes_by_age_and_size(void **state)
 	reopen(place, &narrow);
 	compact(place, 100);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2 3");
+	assert_int_equal(history_counts(place->history).evicted_ns, 0);
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "4");
 	compact(place, 100);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "3 4");
+	assert_int_not_equal(history_counts(place->history).evicted_ns, 0);
 }
 
 static void
@@ -401,6 +405,94 @@ corrupt_segment_is_skipped(void **state)
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
 }
 
+static void
+similar_records_are_compressed_across_batches(void **state)
+{
+	enum { RECORDS = 100 };
+	struct place *place = *state;
+	char body[2000] = "";
+	struct rng rng;
+
+	rng_seed(&rng, 7);
+	for (size_t i = 0; i + 1 < sizeof(body); i++)
+		body[i] = (char)(1 + rng_u64(&rng) % 127);
+	for (int i = 1; i <= RECORDS; i++) {
+		add(place, "eu/a/deployment/web", body);
+		if (i % 50 == 0)
+			reopen(place, &roomy);
+	}
+	assert_int_equal(history_counts(place->history).records, RECORDS);
+	assert_in_range(history_counts(place->history).bytes, 1, RECORDS * sizeof(body) / 10);
+}
+
+static void
+uncompressed_batch_of_earlier_version_is_continued(void **state)
+{
+	struct place *place = *state;
+	struct history_record record = new_decision(place, "eu/a/deployment/web", STR("1"));
+	struct buf records = { 0 }, file = { 0 };
+	unsigned char digest[SHA256_SIZE];
+	char path[HISTORY_PATH_MAX];
+
+	record.number = 1;
+	record_put(&record, &records);
+	sha256_bytes(records.data, records.len, digest);
+	buf_add_c(&file, "RGHB");
+	buf_add_u32(&file, (uint32_t)records.len);
+	buf_add(&file, digest, 8);
+	buf_add_str(&file, buf_str(&records));
+	history_path(place->history, 1, false, path);
+	assert_int_equal(file_write(path, file.data, file.len, NULL), OK);
+	buf_fini(&records);
+	buf_fini(&file);
+	reopen(place, &roomy);
+	add(place, "eu/a/deployment/web", "2");
+	assert_int_equal(history_seal(place->history, NULL), OK);
+	assert_int_not_equal(access(path, F_OK), 0);
+	add(place, "eu/a/deployment/web", "3");
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
+}
+
+static void
+failed_write_leaves_a_gap_record(void **state)
+{
+	struct place *place = *state;
+	struct history_record record;
+	struct rlimit limit;
+	enum err e;
+
+	add(place, "eu/a/deployment/web", "1");
+	record = new_decision(place, "eu/a/deployment/web", STR("2"));
+	history_add(place->history, &record);
+	signal(SIGXFSZ, SIG_IGN);
+	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
+	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){
+	    history_counts(place->history).bytes + 5, limit.rlim_max }), 0);
+	e = history_write(place->history, NULL);
+	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
+	assert_int_equal(e, ERR_IO);
+	assert_true(history_counts(place->history).failing);
+	add(place, "eu/a/deployment/web", "3");
+	assert_false(history_counts(place->history).failing);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 \x80 3");
+}
+
+static void
+reclaim_deletes_only_what_is_needed(void **state)
+{
+	struct place *place = *state;
+
+	for (char body[] = "1"; body[0] <= '4'; body[0]++) {
+		add(place, "eu/a/deployment/web", body);
+		assert_int_equal(history_seal(place->history, NULL), OK);
+	}
+	assert_int_equal(history_reclaim(place->history, UINT64_MAX, 1 << 20), 0);
+	assert_int_not_equal(history_reclaim(place->history, 1, 0), 0);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2 3 4");
+	assert_int_not_equal(history_reclaim(place->history, UINT64_MAX, 0), 0);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "4");
+}
+
 int
 main(void)
 {
@@ -415,6 +507,10 @@ main(void)
 		T(blob_lives_as_long_as_its_records),
 		T(blob_survives_until_its_record_arrives),
 		T(unavailable_blob_is_not_requested_again),
+		T(similar_records_are_compressed_across_batches),
+		T(uncompressed_batch_of_earlier_version_is_continued),
+		T(failed_write_leaves_a_gap_record),
+		T(reclaim_deletes_only_what_is_needed),
 		T(corrupt_segment_is_skipped),
 	};
 

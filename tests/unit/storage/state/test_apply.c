@@ -600,6 +600,40 @@ full_state_never_fills_the_map(void **state)
 }
 
 static void
+reopen_with_small_map(struct fixture *f)
+{
+	state_close(f->state);
+	assert_int_equal(state_open(f->dir, &(struct store_options){ .map_bytes = STORE_MAP_MIN,
+	    .growable = true, .no_sync = true }, &f->state, NULL), OK);
+}
+
+static void
+small_map_grows_for_a_snapshot_but_not_for_its_own_entries(void **state)
+{
+	struct fixture *f = *state;
+	struct state_view *view;
+	struct buf dump = { 0 };
+	uint64_t grown;
+
+	for (int n = 0; n < 300; n += 50)
+		assert_int_equal(apply_many(f, n, 50, large_target), OK);
+	assert_int_equal(state_view_open(f->state, &view, NULL), OK);
+	assert_int_equal(state_dump(view, &dump, NULL), OK);
+	state_view_close(view);
+	assert_int_equal(file_remove_tree(f->dir, NULL), OK);
+	reopen_with_small_map(f);
+	assert_int_equal(state_map_bytes(f->state), STORE_MAP_MIN);
+	assert_int_equal(state_restore(f->state, buf_str(&dump), NULL), OK);
+	buf_fini(&dump);
+	grown = state_map_bytes(f->state);
+	assert_int_equal(apply_many(f, 300, 50, large_target), OK);
+	for (int n = 350; apply_many(f, n, 50, large_target) == OK; n += 50)
+		assert_true(n < 5000);
+	reopen_with_small_map(f);
+	assert_int_equal(state_map_bytes(f->state), grown);
+}
+
+static void
 decisions_are_filtered_by_object_region_and_revision(void **state)
 {
 	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b",
@@ -894,6 +928,7 @@ main(void)
 		T(repeated_registration_updates_only_time),
 		T(full_state_refuses_objects_but_allows_overrides),
 		T(full_state_never_fills_the_map),
+		T(small_map_grows_for_a_snapshot_but_not_for_its_own_entries),
 		T(decisions_are_filtered_by_object_region_and_revision),
 		T(history_tables_stay_within_limits),
 		T(oversized_decision_is_dropped),
