@@ -569,8 +569,8 @@ command_needs_support_from_all_members(void **state)
 		int since;
 		enum err code; /* result when all members support it */
 	} rows[] = {
-		{ "restore", STATE_ENTRY_SECURITY, ERR_NOTFOUND },
-		{ "restore put", STATE_ENTRY_SECURITY, OK },
+		{ "restore", STATE_ENTRY_NOTIFICATIONS, ERR_NOTFOUND },
+		{ "restore put", STATE_ENTRY_NOTIFICATIONS, OK },
 		{ "agent token", STATE_ENTRY_TOKEN, ERR_UNSUPPORTED },
 	};
 
