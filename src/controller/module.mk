@@ -61,7 +61,10 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/dashboard/routes.c \
 	src/controller/dashboard/routes.h \
 	src/controller/dashboard/sse.c \
+	src/controller/dashboard/stored_series.c \
 	src/controller/dashboard/timeseries.c \
+	src/controller/evaluator/chart_series.c \
+	src/controller/evaluator/chart_series.h \
 	src/controller/evaluator/checkpoint.c \
 	src/controller/evaluator/checkpoint.h \
 	src/controller/evaluator/cpu_budget.c \
@@ -192,6 +195,7 @@ src_controller_libcontroller_la_SOURCES = \
 # The dashboard UI is embedded in assets.c as one compressed document.
 dashboard_ui_files = \
 	src/controller/dashboard/ui/actions.js \
+	src/controller/dashboard/ui/agents.js \
 	src/controller/dashboard/ui/api_client.js \
 	src/controller/dashboard/ui/app.js \
 	src/controller/dashboard/ui/charts.js \

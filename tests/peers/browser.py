@@ -106,7 +106,8 @@ class Browser:
             "using": "css selector", "value": selector}).values()
         self.request(f"/element/{element}/click", {})
 
-    def emulate(self, width=1280, height=900, scheme="light", density=1):
+    def emulate(self, width=1280, height=900, scheme="light", density=1, zone="UTC"):
+        self.devtools("Emulation.setTimezoneOverride", timezoneId=zone)
         self.devtools("Emulation.setDeviceMetricsOverride", width=width,
                       height=height, deviceScaleFactor=density, mobile=width < 600)
         self.devtools("Emulation.setEmulatedMedia", features=[

@@ -10,7 +10,7 @@ import threading
 import urllib.parse
 
 NOW = 1797822840  # 2026-12-21T03:14:00Z
-FROM, POINTS = NOW - 3 * 3600, 130
+FROM, POINTS = NOW - 3 * 3600, 180
 CHECKOUT = "eu/shop/deployment/checkout"
 PAYMENTS = "eu/shop/circuit/payments"
 
@@ -23,7 +23,7 @@ def clock(text):
 def alerts():
     def alert(severity, status, key, since, title, text, cmd):
         return {"severity": severity, "status": status, "since": clock(since),
-                "title": title, "text": text, "cmd": cmd,
+                "title": title, "text": text, "cmd": cmd, "remedy": "Check the service.",
                 **({"key": key} if key else {})}
     return [
         alert(0, "open", PAYMENTS, "02:41", "Calls to payments are blocked in eu",
@@ -89,12 +89,13 @@ def history(key, points=POINTS):
                  wave(key, .001, .01, i) for i in range(points)]
         steps = [[0, "closed"]] + ([[8780, "open"], [9300, "half_open"],
                                     [9310, "open"]] if bad else [])
-        return {"from": FROM, "to": NOW, "known": FROM, "steps": steps,
+        return {"from": FROM, "to": NOW, "step": 60, "known": FROM, "steps": steps,
+                "current": {"error_rate": rates[-1]},
                 "signals": {"error_rate": rates}}
     slow = [wave(key, 200, 420, i) + (700 if key == CHECKOUT and i > incident_start else 0)
             for i in range(points)]
-    slow[points // 4:points // 4 + points // 12] = [None] * (points // 12)
-    return {"from": FROM, "to": NOW, "known": FROM, "steps": target_steps(key),
+    slow[-50:-45] = [None] * 5
+    return {"from": FROM, "to": NOW, "step": 60, "known": FROM, "steps": target_steps(key),
             "signals": {"p99_latency_ms": slow,
                         "error_rate": [wave(key, .001, .02, i)
                                        for i in range(points)]},
@@ -127,6 +128,7 @@ class FakeDashboardApi:
         self.static_responses = {"whoami": {"name": "oncall", "can_write": True,
                              "roles": {"*": "viewer"}}}  # Maps a path to its response.
         self.posted, self.listeners, self.unavailable, self.token = [], [], False, None
+        # `unavailable` is True for all paths, or the first segment of those that fail.
         self.alerts, self.annotations = alerts(), annotations()
         outer = self
 
@@ -181,6 +183,7 @@ class FakeDashboardApi:
             group["alerts"] += bool(alert)
         return {"time": NOW, "leader": 2, "revision": 7, "agents": 212,
                 "reporting": 204, "healthy_since": NOW - 40000,
+                "health": "critical" if self.alerts else "healthy",
                 "alerts": self.alerts, "more": 0, "annotations": self.annotations,
                 "groups": list(groups.values())}
 
@@ -193,7 +196,7 @@ class FakeDashboardApi:
         matches = [key for _, key in matches]
         at = matches.index(query["after"]) + 1 if "after" in query else 0
         selected = matches[at:at + int(query["limit"])]
-        return {"from": FROM, "to": NOW,
+        return {"from": FROM, "to": NOW, "step": 60,
                 "objects": [object_row(key, keys[key]) for key in selected],
                 **({"next": selected[-1]} if at + len(selected) < len(matches) else {})}
 
@@ -249,11 +252,20 @@ class FakeDashboardApi:
         return {"leader": 2, "term": 41, "members": [
             member(1, "follower", hash="7c1e90ab12", contact_ms=14),
             member(2, "leader", hash="7c1e90ab12", contact_ms=0),
-            member(3, "unreachable", contact_ms=920000)],
-            "agents": {"count": 212, "groups": [["1.4.0", "eu", 90], ["1.3.2", "eu", 28],
-                                            ["1.4.0", "us", 94]],
-                       "unhealthy": [{"agent": "eu-node-18",
-                                "reason": "its clock is off by -3.4 s"}]}}
+            member(3, "unreachable", contact_ms=920000)]}
+
+    @staticmethod
+    def agents():
+        def agent(name, *problems, **liveness):
+            return {"agent": name, "region": "eu", "program": "regent-agent 1.4.0",
+                    "actuates": [CHECKOUT], "problems": problems, "liveness": liveness}
+        skewed = {"severity": "warning", "summary": "The clock of node-18 is wrong",
+                  "cause": "It is 34 s behind.", "remedy": "Run NTP on its host.",
+                  "command": "regent agent list"}
+        return {"count": 212, "with_problems": 1, "omitted": 210,
+                "versions": [["regent-agent 1.4.0", "eu", 212]],
+                "agents": [agent("node-18", skewed, last_seen_ms=2100, skew_s=-34),
+                           agent("node-1", last_seen_ms=300)]}
 
     # -- HTTP -----------------------------------------------------------------
 
@@ -277,7 +289,7 @@ class FakeDashboardApi:
                 handler.send_header(name, value)
             handler.end_headers()
             handler.wfile.write(body)
-        elif self.unavailable:
+        elif self.unavailable in (True, first):
             self.send(handler, {"error": "stopping"}, 503)
         elif self.token and handler.headers["Authorization"] != self.token:
             self.send(handler, {"error": "a token is required"}, 401)
@@ -288,12 +300,12 @@ class FakeDashboardApi:
         elif path.startswith("bundles/"):
             self.send(handler, FILES[int(path.split("/")[2])])
         elif first == "history":
-            self.send(handler, history(rest, int(query["points"])))
+            self.send(handler, history(rest))
         elif first == "explain":
             self.send(handler, self.explain(rest, query))
         elif first == "objects":
             self.send(handler, self.objects(query))
-        elif path in ("overview", "bundles", "cluster"):
+        elif path in ("overview", "bundles", "cluster", "agents"):
             self.send(handler, getattr(self, path)())
         else:
             self.send(handler, {"error": f"no such path: {path}"}, 404)

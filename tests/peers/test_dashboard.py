@@ -6,13 +6,15 @@ PICTURE=FILE saves a screenshot for README.md.
 import http.client
 import json
 import os
+import re
 import threading
 import time
 
 import browser
 import pytest
 import fake_dashboard_api
-from fleet import FAST_ELECTION, is_sanitized, make_bundle, wait_until, write
+from fleet import (FAST_ELECTION, HttpServer, http_get, is_sanitized, make_bundle, wait_until,
+                   write)
 from fake_dashboard_api import CHECKOUT, NOW, PAYMENTS
 
 PICTURE = os.environ.get("PICTURE")
@@ -76,7 +78,7 @@ def backend(page, chromium):
 def test_page_is_small_cacheable_and_has_security_headers(dev, page):
     headers, body = page["/"]
     headers = dict(headers)
-    assert headers["Content-Encoding"] == "gzip" and len(body) < 29000
+    assert headers["Content-Encoding"] == "gzip" and len(body) < 34000
     assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
     assert "unsafe" not in headers["Content-Security-Policy"]
     assert headers["X-Content-Type-Options"] == "nosniff"
@@ -156,7 +158,7 @@ def test_anomaly_shows_icon_and_baseline(backend, chromium):
 def test_missing_metrics_are_drawn_as_gap(backend, chromium):
     chromium.navigate("/" + CHECKOUT)
     chromium.wait_for_text("p99 latency")
-    assert chromium.run("document.querySelector('.metric').getAttribute('d')"
+    assert chromium.run("$('[data-lane=p99_latency_ms] .metric').getAttribute('d')"
                         ".match(/M/g).length") == 2
 
 
@@ -165,13 +167,13 @@ def test_forecast_band_is_drawn_above_the_load(backend, chromium):
     chromium.wait_for_text("expected peak")
     band, load = (f"document.querySelector('.timeline .{name}')"
                   for name in ("forecast-band", "load"))
-    assert chromium.run(f"{band}.getAttribute('d').match(/z/g).length") == 2
+    assert chromium.run(f"{band}.getBBox().width") > 1000
     assert chromium.run(f"{band}.getBBox().y < {load}.getBBox().y")
 
 
 def test_live_update_keeps_scroll_position_and_focus(backend, chromium):
     chromium.emulate(height=500)
-    chromium.run("document.querySelector('.alerts-title').scrollIntoView()")
+    chromium.run("document.querySelector('.alerts').scrollIntoView()")
     chromium.click("[data-copy='regent cluster status']")
     scroll_y = chromium.run("scrollY")
     backend.alerts = [{**n, "text": "It is new."} for n in backend.alerts]
@@ -186,15 +188,44 @@ def test_lost_connection_is_shown_and_recovers(backend, chromium):
     backend.close_streams()
     # An event that is still in flight can reset the time, so set it on every poll.
     chromium.wait("(lastContactMs = Date.now() - 20000, updateHeader(), "
-                  "$('header').innerText.includes('No response from this controller for 2'))")
+                  "$('#stale').innerText.includes('No response from this controller for 2'))")
     chromium.wait_for_text("Calls to payments", "h1")  # The last known state stays visible.
     errors = wait_until(chromium.errors, 20, "the dashboard reconnects")
     backend.unavailable = False
     backend.alerts = []
     chromium.wait_for_text("All systems healthy", "h1")
-    chromium.wait("!document.querySelector('header .critical')")
+    chromium.wait("!$('#stale').innerText")
     assert "503" in errors[0]
     chromium.errors()  # Discard the errors of later reconnects.
+
+
+@pytest.mark.parametrize("view, path", [("/", "objects"), ("/" + PAYMENTS, "history")])
+def test_charts_that_cannot_be_updated_are_marked_stale(backend, chromium, view, path):
+    """The event stream still works, as on a member that has lost its leader."""
+    chromium.navigate(view)
+    backend.unavailable = path
+    chromium.wait("(refresh(), $('#stale').innerText.includes('update failed: stopping'))")
+    backend.unavailable = False
+    chromium.wait("(refresh(), !$('#stale').innerText)")
+    chromium.errors()  # Discard those of the failed requests.
+
+
+@pytest.mark.parametrize("health, alerts, headline", [
+    ("degraded", slice(3, 5), "Too few metrics"), ("unknown", slice(4, 5), "Waiting for")])
+def test_headline_follows_the_health_model(backend, chromium, health, alerts, headline):
+    backend.overview = {**backend.overview(), "health": health,
+                        "alerts": backend.alerts[alerts]}.copy
+    chromium.open(backend.url)
+    chromium.wait_for_text(headline, "h1")
+    chromium.wait_for_text(f"Health: {health}", ".head")
+    chromium.wait_for_text("Check the service.", ".alerts .remedy")
+
+
+def test_agents_page_shows_skew_problems_and_truncation(backend, chromium):
+    chromium.press("4")
+    for text in "1.4.0", "2 s ago", "34 s behind", CHECKOUT, "Run NTP":
+        chromium.wait_for_text(text, "[data-agent='eu/node-18']")
+    chromium.wait_for_text("210 more agents not shown")
 
 
 def test_hidden_tab_closes_event_stream(backend, chromium):
@@ -265,7 +296,7 @@ def test_url_cannot_inject_text_into_command(backend, chromium):
     chromium.wait_for_text("Calls to payments are blocked in eu", "h1")
 
 
-VIEWS = ["/", "/" + CHECKOUT, "/" + PAYMENTS, "/policies", "/cluster"]
+VIEWS = ["/", "/" + CHECKOUT, "/" + PAYMENTS, "/policies", "/cluster", "/agents"]
 
 # Computes the lowest WCAG contrast ratio between any text and its background.
 CONTRAST = """(() => {
@@ -348,7 +379,8 @@ def report_outcomes(agents, rows, stopping):
     """Reports `rows` to every agent until `stopping` is set."""
     while not stopping.wait(.25):
         for agent in agents:
-            agent.outcomes(*rows)
+            if batch := list(rows):
+                agent.outcomes(*batch)
 
 
 @pytest.fixture
@@ -369,6 +401,175 @@ def row(name, count, ms, ok=True):
     return {"target": name, "ok": ok, "duration_ms": ms, "count": count}
 
 
+def wait_for_lane(chromium, lane, part, text):
+    """Waits until the `value` or the `note` of a chart reads `text`."""
+    def read():
+        return chromium.run("$(a[0])?.textContent", f"[data-lane={lane}] .lane-{part}")
+    wait_until(lambda: read() == text, 90, lambda: f"{lane} shows {text}, not {read()}")
+
+
+# Returns the geometry and the axis labels of a chart. It reads no data of the page.
+GEOMETRY = """(lane => lane && {
+times: [...document.querySelectorAll('.time-tick')].map(e => [+e.getAttribute('x'), e.textContent]),
+values: [...lane.querySelectorAll('.value-tick')].map(e => [+e.getAttribute('y'), e.textContent]),
+limits: [...lane.querySelectorAll('.limit')].map(e => e.getBBox().y),
+open: [...lane.querySelectorAll('.fill-critical')].map(e => e.getBBox()).map(b => [b.x, b.x + b.width]),
+path: lane.querySelector('.metric, .desired')?.getAttribute('d') ?? '',
+})($(`[data-lane=${a[0]}]`))"""
+ZONE, ZONE_OFFSET_S = "Asia/Kathmandu", 5 * 3600 + 45 * 60
+
+
+class Chart:
+    """Reads a chart as a person would: from its lines and the labels of its axes."""
+
+    def __init__(self, chromium, lane):
+        drawn = chromium.wait(GEOMETRY, lane)
+        when = self.scale(drawn["times"], self.parse_time)
+        value = self.scale(drawn["values"], self.parse_value)
+        self.limits = [value(y) for y in drawn["limits"]]
+        self.open = [when(x) for band in drawn["open"] for x in band]
+        self.lines, x = [], None
+        for start, y, end in re.findall(r"(?:M(\S+) [\d.]+)?V([\d.]+)H([\d.]+)", drawn["path"]):
+            self.lines.append((when(float(start or x)), when(float(end)), value(float(y))))
+            x = end
+
+    @staticmethod
+    def scale(ticks, parse):
+        def convert(pixel):
+            (a, low), (b, high) = ticks[0], ticks[-1]
+            return parse(low) + (pixel - a) / (b - a) * (parse(high) - parse(low))
+        return convert
+
+    @staticmethod
+    def parse_time(label):
+        """Returns the Unix time of a local time of day within 12 hours of now."""
+        local = sum(int(n) * unit for n, unit in zip(label.split(":"), (3600, 60, 1)))
+        earliest = int(time.time()) - 43200
+        return earliest + (local - ZONE_OFFSET_S - earliest) % 86400
+
+    @staticmethod
+    def parse_value(label):
+        number, unit = re.fullmatch(r"([\d.]+) ?(.*)", label).groups()
+        return float(number) * {"%": .01, "ms": 1, "s": 1000, "/s": 1, "": 1}[unit]
+
+    def points(self):
+        """Returns the plotted value for the start of each 10-second interval."""
+        return {t: value for start, end, value in self.lines
+                for t in range(round(start), round(end), 10)}
+
+
+def recorded_points(member, key, metric):
+    """Returns the API's value for the start of each 10-second interval that has one."""
+    status, text = http_get(member.http, f"/v1/regent/history/{key}?from={int(time.time()) - 3000}")
+    series = json.loads(text) if status == 200 else {"signals": {}}
+    return {series["from"] + 10 * i: value
+            for i, value in enumerate(series["signals"].get(metric, [])) if value is not None}
+
+
+def plotted_as_recorded(chromium, member, key, metric):
+    """Asserts that the chart has the points and gaps of the history, and returns them."""
+    recorded = recorded_points(member, key, metric)
+    chromium.run("route()")
+    assert recorded and Chart(chromium, metric).points() == pytest.approx(
+        recorded, abs=max(recorded.values()) / 100), metric
+    return recorded
+
+
+def eventually(check):
+    """Repeats `check` until its assertions hold, because the charts change between two reads."""
+    errors = []
+
+    def attempt():
+        try:
+            return check()
+        except AssertionError as e:
+            errors.append(e)
+            return None
+    return wait_until(attempt, 90, lambda: str(errors[-1]))
+
+
+@pytest.fixture
+def prometheus():
+    server = HttpServer()
+    server.body = json.dumps({"status": "success", "data": {
+        "resultType": "vector", "result": [{"metric": {}, "value": [0, "42"]}]}}).encode()
+    yield server
+    server.close()
+
+
+def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traffic):
+    """Plays an outage and a flapping circuit, and reads the charts under two leaders."""
+    fleet = make_fleet(3, "--scaling-interval", "1000",
+                       "--prometheus-url", prometheus.url.rstrip("/"))
+    fleet.regent_json("circuit", "put", PAYMENTS, "-",
+                      stdin="{service: payments, error_percent: 40, mode: shadow}")
+    fleet.regent_json("target", "put", CHECKOUT, "-", stdin=(
+        "{min: 2, max: 8, replicas: 3, slo: {p99_latency: 500ms},"
+        " metrics: [{name: queue, query: depth, value: 50}]}"))
+
+    def calls(failed):
+        return [{kind: name, "ok": ok, "count": count, "duration_ms": 300}
+                for kind, name in (("circuit", "payments"), ("target", "checkout"))
+                for ok, count in ((False, failed), (True, 4 - failed)) if count]
+
+    def decisions():
+        out = fleet.regent("history", "circuit", PAYMENTS, "--json").out
+        return sorted(map(json.loads, out.splitlines()), key=lambda d: d["tick"])
+
+    def transitions():
+        return [d["time"] // 10**9 for d in decisions()
+                if d["status"].get("state", "closed") != d["before"]]
+
+    def read_charts(since_before_s):
+        member = fleet.any()
+        chromium.open(f"http://127.0.0.1:{member.http}/#/{PAYMENTS}")
+        assert Chart(chromium, "error_rate").limits == pytest.approx([.4], abs=.01)
+        assert Chart(chromium, "state").open == pytest.approx(transitions(), abs=.5)
+        found = {"circuit": plotted_as_recorded(chromium, member, PAYMENTS, "error_rate")}
+        chromium.navigate("/" + CHECKOUT)
+        for metric in "error_rate", "p99_latency_ms", "request_rate", "queue":
+            found[metric] = plotted_as_recorded(chromium, member, CHECKOUT, metric)
+        for lane, limits in ("replicas", [2, 8]), ("p99_latency_ms", [500]), ("queue", [50]):
+            assert Chart(chromium, lane).limits == pytest.approx(limits, rel=.02)
+        assert set(found["queue"].values()) == {42}
+        assert all(280 < ms < 320 for ms in found["p99_latency_ms"].values())
+        for rates in found["circuit"], found["error_rate"]:
+            # The change falls into one interval, or into two if a tick is late.
+            assert min(rates.values()) >= .25 and sum(.25 < r < 1 for r in rates.values()) <= 2
+        assert all(min(points) + 10 < since_before_s for points in found.values()), found
+        return found
+
+    rows = calls(failed=1)
+    traffic([fleet.agent("node-1", "eu")], rows)
+    chromium.emulate(zone=ZONE)
+    chromium.open(f"http://127.0.0.1:{fleet.any().http}/#/{CHECKOUT}")
+    chromium.wait_for_text("UTC+05:45", "header")
+    wait_for_lane(chromium, "queue", "value", "42")
+    chromium.navigate("/" + PAYMENTS)
+    for n, command in enumerate([("force", PAYMENTS, "open", "--for", "1h", "--note", "drill"),
+                                 ("release", PAYMENTS)] * 2, 1):
+        fleet.regent_json("circuit", *command)
+        wait_until(lambda: len(transitions()) == n, 30, "the transition is recorded")
+        # A state must last long enough to be wider than the minimum of one pixel.
+        time.sleep(3)
+    wait_for_lane(chromium, "error_rate", "value", "25%")
+    rows[:] = calls(failed=4)
+    wait_for_lane(chromium, "error_rate", "value", "100%")
+    chromium.navigate("/")
+    chromium.wait_for_text("100% of calls fail", ".rows")
+    rows.clear()
+    wait_until(lambda: "no calls reported" in chromium.text(".rows"), 90, "the rate is unknown")
+    before = eventually(lambda: read_charts(time.time()))
+    wait_until(lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
+               200, "a tick that writes a checkpoint has the query's result")
+    fleet.wait_ticks("scale", 3)
+
+    killed_s = time.time()
+    fleet.leader().kill()
+    after = eventually(lambda: read_charts(killed_s))
+    assert before["circuit"].items() & after["circuit"].items()
+
+
 def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp_path):
     """Uses real controllers; a follower serves the dashboard."""
     seconds = 100 if PICTURE else 0
@@ -376,7 +577,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     bundle = make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 800}})
     leader = fleet.leader()
     other = next(c for c in fleet.controllers.values() if c is not leader)
-    chromium.emulate(1280, 720, "dark")
+    chromium.emulate(1280, 760, "dark")
     chromium.open(f"http://127.0.0.1:{other.http}/")
     chromium.wait_for_text("No targets or circuits yet")
     leader.regent_json("bundle", "push", bundle, "--region", "eu", "--note", "first")
@@ -408,6 +609,12 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     chromium.wait_for_text("Policy input")
     chromium.wait_for_text("limit 700 ms")
     chromium.wait_for_text("is above 700 ms", ".explanation")
+    chromium.navigate("/" + PAYMENTS)
+    chromium.wait_for_text("payments is", "h1")
+    wait_for_lane(chromium, "error_rate", "note", "limit 10%")  # This is the Rego policy's.
+    chromium.navigate("/agents")
+    chromium.wait_for_text("s ago", "[data-agent='eu/node-3']")
+    chromium.wait_for_text("eu/shop/deployment/cart", "[data-agent='eu/node-3']")
     assert chromium.errors() == []
 
 

@@ -104,7 +104,7 @@ def test_every_member_serves_dashboard_api(fleet):
             api_get(c, "bundles/eu/1")["scaling/scaling.rego"]
         cluster = api_get(c, "cluster")
         assert len(cluster["members"]) == 3
-        assert cluster["agents"]["count"] == 0
+        assert api_get(c, "agents")["count"] == 0
         assert api_get(c, "whoami") == {"acts": False, "can_write": False, "roles": {"*": "viewer"}}
 
 

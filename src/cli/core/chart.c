@@ -7,7 +7,7 @@ enum { DOTS_HIGH = 4 * CHART_ROWS };
 
 /* Value range of one or more lines. It is empty if `low` exceeds `high`. */
 struct range {
-	double low, high, last;
+	double low, high;
 };
 
 static void
@@ -20,7 +20,6 @@ range_add(struct range *range, const struct chart *chart, size_t line)
 			continue;
 		range->low = fmin(range->low, point);
 		range->high = fmax(range->high, point);
-		range->last = point;
 	}
 }
 
@@ -62,14 +61,19 @@ static bool
 add_legend(const struct chart *chart, size_t line, struct buf *out)
 {
 	struct range range = { .low = INFINITY, .high = -INFINITY };
+	double last;
 
 	range_add(&range, chart, line);
 	if (range.low > range.high) {
 		buf_add_c(out, "no data");
 		return false;
 	}
-	add_point(chart, range.last, out);
-	if (range.low == range.high)
+	last = chart->lines[line].points[chart->n - 1];
+	if (isnan(last))
+		buf_add_c(out, "no current value");
+	else
+		add_point(chart, last, out);
+	if (range.low == range.high && !isnan(last))
 		return true;
 	buf_add_c(out, " (");
 	add_point(chart, range.low, out);

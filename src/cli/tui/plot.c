@@ -14,7 +14,7 @@ enum {
 	PLOT_COLUMNS = 80, /* width without a terminal */
 	PLOT_COLUMNS_MAX = 540, /* a controller returns at most twice as many points */
 	PLOT_SVG_POINTS = 430,
-	PLOT_CHARTS_MAX = 16,
+	PLOT_CHARTS_MAX = 65, /* a controller returns at most 64 metrics */
 	PLOT_CHANGES_MAX = 12, /* most recent changes listed in text output */
 	CLOCK_LEN = 5, /* length of "14:05" */
 };
@@ -47,6 +47,9 @@ static const struct plot_options defaults = { .since_ns = 3 * 3600 * NS_PER_S };
 #define TIMESERIES(FIELD) \
 	FIELD(from, I64, REQUIRED, "Unix seconds") \
 	FIELD(to, I64, REQUIRED, "Unix seconds") \
+	FIELD(step, I64, OPTIONAL, "seconds per point of a metric") \
+	FIELD(measured, I64, OPTIONAL, "end of the last measured interval") \
+	FIELD(current, MAP, OPTIONAL, "its values by metric name, unless it is too old") \
 	FIELD(steps, LIST, REQUIRED, "rows indexed by STEP_*") \
 	FIELD(signals, MAP, OPTIONAL, "points by metric name")
 WIRE_STRUCT(timeseries, TIMESERIES)
@@ -87,7 +90,8 @@ step_time(const struct plot *plot, uint32_t step)
 	return after;
 }
 
-/* Samples one field of the steps at each point. A step lasts until the next one. */
+/* Samples one field of the steps at each point. A step lasts until the next one.
+ * A circuit's point is its worst state, so that a short outage stays visible. */
 static const double *
 sample_steps(const struct plot *plot, int field)
 {
@@ -98,25 +102,35 @@ sample_steps(const struct plot *plot, int field)
 	for (size_t i = 0; i < plot->n; i++) {
 		int64_t end = length * (int64_t)(i + 1) / (int64_t)plot->n;
 
-		while (next < plot->series.steps.len &&
-		    step_time(plot, next) < end)
-			next++;
-		points[i] = NAN;
-		if (next != 0)
-			points[i] = chart_point(step_field(plot, next - 1,
-			    field));
+		points[i] = next == 0 ? NAN : chart_point(step_field(plot, next - 1, field));
+		for (; next < plot->series.steps.len && step_time(plot, next) <= end; next++) {
+			double point = chart_point(step_field(plot, next, field));
+
+			points[i] = plot->circuit && i + 1 < plot->n ? fmax(points[i], point) :
+			    point;
+		}
 	}
 	return points;
 }
 
+/* Resamples a metric. The last point, and those not yet measured, are its current value. */
 static const double *
-sample_metric(const struct plot *plot, struct value metric)
+sample_metric(const struct plot *plot, const struct value_pair *metric)
 {
 	double *points = arena_array(plot->arena, plot->n, sizeof(*points));
+	const struct timeseries *series = &plot->series;
 
-	for (size_t i = 0; i < plot->n; i++)
-		points[i] = chart_point(value_get(metric,
-		    value_int((int64_t)i)));
+	for (size_t i = 0; i < plot->n; i++) {
+		int64_t after_s = (series->to - series->from) * (int64_t)i / (int64_t)plot->n;
+
+		if (series->step <= 0) /* An older controller sends one value per point. */
+			points[i] = chart_point(value_get(metric->val, value_int((int64_t)i)));
+		else if (i + 1 == plot->n || series->from + after_s >= series->measured)
+			points[i] = chart_point(value_get(series->current, metric->key));
+		else
+			points[i] = chart_point(value_get(metric->val,
+			    value_int(after_s / series->step)));
+	}
 	return points;
 }
 
@@ -147,7 +161,7 @@ build_charts(struct plot *plot)
 		show_text(signals.pairs[i].key, &name);
 		plot->charts[plot->n_charts++] = (struct chart){
 			{ { arena_strdup(plot->arena, buf_cstr(&name)),
-			    sample_metric(plot, signals.pairs[i].val) } },
+			    sample_metric(plot, &signals.pairs[i]) } },
 			1, plot->n, NULL
 		};
 		buf_fini(&name);
@@ -242,7 +256,7 @@ plot_key(const struct call *call, const char *key)
 		{ "begin",
 		    value_int((clock_wall_ns() - options->since_ns) /
 			NS_PER_S) },
-		{ "points", value_int((int64_t)plot.n) },
+		{ "points", value_int((int64_t)plot.n - 1) },
 		{ NULL, VALUE_UNDEF } };
 	struct buf out = { 0 };
 	struct value result;
@@ -260,7 +274,7 @@ plot_key(const struct call *call, const char *key)
 	}
 	timeseries_read(result, &plot.series);
 	plot.circuit = plot.series.steps.len != 0 &&
-	    step_field(&plot, 0, STEP_STATE).tag == VALUE_STRING;
+	    !value_defined(step_field(&plot, 0, STEP_DESIRED));
 	build_charts(&plot);
 	if (svg)
 		chart_svg(key, format_clock(&plot, plot.series.from),
@@ -292,10 +306,9 @@ run_plot(const struct call *call)
 		.args_max = 1, \
 		.summary = summary_, \
 		.about = \
-		    "Each metric has one point per minute, the maximum of that " \
-		    "minute. Times are in UTC. For the period before the " \
-		    "current leader was elected, only decisions are " \
-		    "available.", \
+		    "Metrics are measured every 10 seconds. A point that covers " \
+		    "more time is their maximum, and missing data is left blank. " \
+		    "Times are in UTC.", \
 		.options = plot_table, \
 		.defaults = &defaults, \
 		.options_size = sizeof(struct plot_options), \

@@ -30,8 +30,8 @@ WIRE_STRUCT(alert, ALERT)
 	FIELD(until, I64, OPTIONAL, "Unix seconds; 0 if there is no expiry")
 WIRE_STRUCT(override, OVERRIDE)
 
-#define SIGNALS(FIELD) FIELD(error_rate, ANY, OPTIONAL, "data points")
-WIRE_STRUCT(signals, SIGNALS)
+#define CURRENT(FIELD) FIELD(error_rate, ANY, OPTIONAL, "absent without completed calls")
+WIRE_STRUCT(current, CURRENT)
 
 /* -- Columns -------------------------------------------------------------- */
 
@@ -115,8 +115,7 @@ add_number(struct value v, struct buf *out)
 static void
 add_state(const struct screen_object *object, struct buf *out)
 {
-	struct signals signals;
-	uint32_t i;
+	struct current current;
 
 	if (!object->circuit) {
 		add_number(object->observed, out);
@@ -127,13 +126,9 @@ add_state(const struct screen_object *object, struct buf *out)
 		return;
 	}
 	buf_add_str(out, object->state);
-	signals_read(object->signals, &signals);
-	i = signals.error_rate.tag == VALUE_ARRAY ? signals.error_rate.len : 0;
-	while (i > 0 && !value_is_number(signals.error_rate.items[i - 1]))
-		i--;
-	if (i > 0)
-		buf_printf(out, " %.0f%%",
-		    100 * value_to_double(signals.error_rate.items[i - 1]));
+	current_read(object->current, &current);
+	if (value_is_number(current.error_rate))
+		buf_printf(out, " %.0f%%", 100 * value_to_double(current.error_rate));
 }
 
 /* Appends the size and time of a target's last change. */

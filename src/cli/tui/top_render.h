@@ -25,7 +25,7 @@ enum screen_severity {
 	FIELD(decided, ANY, OPTIONAL, "last change: [Unix seconds, before, " \
 	    "after]") \
 	FIELD(state, STR, OPTIONAL, "a circuit's effective state") \
-	FIELD(signals, ANY, OPTIONAL, "a circuit's error_rate series") \
+	FIELD(current, ANY, OPTIONAL, "a circuit's metrics of the last 10 seconds") \
 	FIELD##_AS(override, "held", MAP, OPTIONAL, "operator override") \
 	FIELD(reason, STR, OPTIONAL, "reason of the last decision")
 WIRE_STRUCT(screen_object, SCREEN_OBJECT)

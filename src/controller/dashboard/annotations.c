@@ -83,7 +83,7 @@ timeline_annotations_read(struct region_filter *filter, struct arena *arena,
 {
 	const struct state_list_query query = { .newest_first = true,
 		.limit = 3 * ANNOTATIONS_MAX };
-	int64_t oldest_ns = clock_wall_ns() - STATUS_SPAN_S * NS_PER_S;
+	int64_t oldest_ns = clock_wall_ns() - CHART_SPAN_S * NS_PER_S;
 	struct value rows, *list = arena_array(arena, ANNOTATIONS_MAX,
 	    sizeof(*list));
 	enum err e = state_list(filter->view, STATE_TABLE_AUDIT, &query, arena,

@@ -8,7 +8,8 @@ enum { DASHBOARD_REQUESTS_MAX = 64 }; /* in progress at a time */
 struct dashboard *
 dashboard_new(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct status_cache *status_cache,
-    const struct agent_registry *registry, struct health *health)
+    const struct agent_registry *registry, struct health *health,
+    const struct block_store *blocks)
 {
 	struct dashboard *dashboard = mem_alloc(sizeof(*dashboard));
 
@@ -17,6 +18,7 @@ dashboard_new(const struct runtime *rt, struct replica *replica,
 		.rpc = rpc,
 		.status_cache = status_cache,
 		.health = health,
+		.blocks = blocks,
 		.registry = registry };
 	dashboard->request_quota = (struct client_quota){
 		.resource = "dashboard request",

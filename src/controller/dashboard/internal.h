@@ -4,14 +4,14 @@
 
 #include "controller/dashboard/dashboard.h"
 
-struct history_steps;
+struct stored_steps { /* of one object, from the decision history */
+	VEC(struct status_step) list; /* newest first */
+};
 
 enum {
 	DASHBOARD_ALERTS_MAX =
 	    80, /* listed in the overview; the rest are counted */
-	DASHBOARD_SPARKLINE_POINTS = 130, /* per series in the object list */
-	DASHBOARD_AGENT_TIMEOUT_MS =
-	    10000, /* silence until an agent counts as missing */
+	DASHBOARD_SPARKLINE_POINTS = 180, /* of 10 s, per series in the object list */
 };
 
 struct dashboard {
@@ -21,6 +21,7 @@ struct dashboard {
 	struct status_cache *status_cache;
 	const struct agent_registry *registry;
 	struct health *health;
+	const struct block_store *blocks; /* NULL if metrics are not persisted */
 	struct response_cache *cache; /* NULL until the first request */
 	struct sse_hub *sse; /* NULL until the first event stream */
 	struct client_quota request_quota; /* API requests in progress */
@@ -54,7 +55,7 @@ struct response_ctx {
 	struct region_filter filter;
 	struct arena *arena; /* holds the response while it is cached */
 	int64_t now_s;
-	const struct history_steps *older; /* read from the history, or NULL */
+	const struct stored_steps *older; /* read from the history, or NULL */
 };
 
 /* Builds a response in ctx->arena. */
@@ -64,7 +65,21 @@ typedef enum err response_build_fn(struct response_ctx *ctx, struct value *ret,
 /* Responds from the cache, calling `build` first if the entry is missing or
  * stale. `older` may be NULL. */
 void response_cache_serve(struct request *request, response_build_fn *build,
-    const struct history_steps *older);
+    const struct stored_steps *older);
+
+/* Converts a stored decision. The name of the guard is allocated in `arena`. */
+struct status_step step_from_decision(struct arena *arena, enum row_object kind,
+    struct value decision);
+
+/* Starts to restore the earlier metrics of the circuits among `objects` into the status
+ * cache, unless that has been done. The request does not wait for it. */
+void stored_series_restore_circuits(struct request *request,
+    const struct status_object *const *objects, size_t n);
+
+/* Restores the metrics of one object likewise, reads its steps since `steps_from_s`
+ * unless that is 0, and then calls response_cache_serve(). `service` is a target's. */
+void stored_series_serve(struct request *request, const struct status_object *object,
+    struct str service, int64_t steps_from_s, response_build_fn *build);
 
 /* Frees all cached responses. */
 void response_cache_clear(struct dashboard *dashboard);

@@ -5,7 +5,10 @@
 
 enum {
 	BUNDLE_TEXT_BYTES_MAX = 4 << 20,
-	AGENTS_LISTED_MAX = 50, /* unhealthy agents, and agent groups */
+	AGENTS_LISTED_MAX = 200,
+	TARGETS_PER_PAGE = 500,
+	AGENT_GROUPS_MAX = 50,
+	AGENT_ITEMS_MAX = 5, /* targets, and problems, that are listed per agent */
 };
 
 #define FILES_ARGS(FIELD) \
@@ -213,12 +216,73 @@ run_files(struct request *request)
 
 /* Agents */
 
+#define AGENTS_ARGS(FIELD) \
+	FIELD(filter, STR, OPTIONAL, "part of REGION/ID or of the version")
+RPC_ARGS(agents_args, AGENTS_ARGS)
+
 struct agents_job {
 	struct request *request;
 	struct value rows;
+	struct map details; /* REGION/ID to struct agent_details */
 	struct diag diag;
 	enum err e;
 };
+
+struct agent_details {
+	struct value targets[AGENT_ITEMS_MAX];
+	const struct problem *problems[AGENT_ITEMS_MAX];
+	size_t n_targets; /* including those that are not listed */
+	size_t n_problems;
+};
+
+static struct agent_details *
+get_details(struct agents_job *agents, struct str key)
+{
+	struct arena *arena = agents->request->arena;
+	struct agent_details *details = map_get(&agents->details, key);
+
+	if (details == NULL) {
+		details = arena_zalloc(arena, sizeof(*details));
+		IGNORE_RESULT(map_put(&agents->details,
+		    str_from(arena_strndup(arena, key.p, key.len), key.len), details));
+	}
+	return details;
+}
+
+/* Assigns each target to the agent that it names, or that holds its lease. */
+static enum err
+index_targets(struct agents_job *agents, struct state_view *view)
+{
+	struct state_list_query query = { .limit = TARGETS_PER_PAGE };
+	struct arena *arena = agents->request->arena, *scratch = arena_new();
+	struct state_page page;
+	enum err e;
+
+	while ((e = state_list_page(view, STATE_TABLE_TARGET, &query, scratch, &page,
+	    &agents->diag)) == OK) {
+		for (uint32_t i = 0; i < page.rows.len; i++) {
+			struct agent_details *details;
+			struct row_target row;
+			struct str agent;
+
+			row_target_read(page.rows.items[i], &row);
+			agent = row.spec.actuator.agent.len != 0 ? row.spec.actuator.agent :
+			    row.lease.agent;
+			if (agent.len == 0)
+				continue;
+			details = get_details(agents, OBJECT_AGENT_KEY(row.key, agent));
+			if (details->n_targets++ < AGENT_ITEMS_MAX)
+				details->targets[details->n_targets - 1] =
+				    value_copy(arena, value_string(row.key));
+		}
+		if (page.next.len == 0)
+			break;
+		query.cursor = value_str(value_copy(arena, value_string(page.next)));
+		arena_reset(scratch);
+	}
+	arena_free(scratch);
+	return e;
+}
 
 static void
 agents_read(void *data)
@@ -234,97 +298,119 @@ agents_read(void *data)
 	state_view_restrict(view, agents->request->access);
 	agents->e = state_list(view, STATE_TABLE_AGENT, &query,
 	    agents->request->arena, &agents->rows, &agents->diag);
+	if (agents->e == OK)
+		agents->e = index_targets(agents, view);
 	state_view_close(view);
 }
 
-/* Returns a description of the agent's problem, or NULL if it is healthy. */
-static const char *
-describe_problem(struct dashboard *dashboard, struct arena *arena, struct str agent)
+/* Assigns to each agent its most severe problems that the caller may see. */
+static void
+index_problems(struct agents_job *agents)
 {
-	const struct agent_liveness *liveness = liveness_find(dashboard->registry,
-	    agent);
-	int64_t skew_s = clock_skew_get(dashboard->registry, agent), silent_ms;
+	const struct request *request = agents->request;
+	struct problem_list all = health_problems(get_dashboard(request)->health);
 
-	if (liveness == NULL)
-		return "silent";
-	silent_ms = (clock_mono_ns() - liveness->last_ns) / NS_PER_MS;
-	if (silent_ms > DASHBOARD_AGENT_TIMEOUT_MS)
-		return arena_printf(arena, "silent for %lld s",
-		    (long long)(silent_ms / 1000));
-	if (liveness->duplicate_ns != 0)
-		return "two processes use this agent ID";
-	if (skew_s != 0)
-		return arena_printf(arena, "clock is off by %+lld s",
-		    (long long)skew_s);
-	return liveness->refused == 0 ? NULL :
-					arena_strdup(arena, liveness->reason);
+	for (size_t i = 0; i < all.n; i++) {
+		const struct problem *problem = &all.items[i];
+		struct agent_details *details;
+
+		if (problem->agent.len == 0 || !problem_is_visible(problem, request->access))
+			continue;
+		details = get_details(agents, AGENT_KEY(problem->region, problem->agent));
+		if (details->n_problems < AGENT_ITEMS_MAX)
+			details->problems[details->n_problems++] = problem;
+	}
 }
 
-struct agent_group { /* agents with one version and region */
-	struct str program, region;
-	uint32_t n;
-};
-
 static struct value
-groups_value(struct arena *arena, const struct agent_group *groups, size_t n)
+agent_value(struct request *request, const struct row_agent *row,
+    const struct agent_details *details)
 {
-	struct value *rows = arena_array(arena, n, sizeof(*rows));
+	struct arena *arena = request->arena;
+	size_t n = details->n_problems, listed = MIN(details->n_targets, (size_t)AGENT_ITEMS_MAX);
+	struct value *items = arena_array(arena, n, sizeof(*items));
 
-	for (size_t i = 0; i < n; i++) {
-		struct value *row = arena_array(arena, 3, sizeof(*row));
+	for (size_t i = 0; i < n; i++)
+		items[i] = problem_to_value(details->problems[i], arena);
+	return wire_object(arena, (struct wire_field[]){
+	    { "agent", value_string(row->agent) },
+	    { "region", value_string(row->region) },
+	    { "program", row_text(row->program) },
+	    { "liveness", agent_registry_describe(get_dashboard(request)->registry, arena,
+		AGENT_KEY(row->region, row->agent)) },
+	    { "actuates", value_array(details->targets, listed) },
+	    { "actuates_omitted", wire_u64(arena, details->n_targets - listed) },
+	    { "problems", value_array(items, n) },
+	    { NULL, VALUE_UNDEF } });
+}
 
-		row[0] = value_string(groups[i].program);
-		row[1] = value_string(groups[i].region);
-		row[2] = value_int(groups[i].n);
-		rows[i] = value_array(row, 3);
+/* Counts the agents by version and region, as rows [program, region, count]. */
+static struct value
+versions_value(struct arena *arena, struct value agents)
+{
+	struct value *rows = arena_array(arena, AGENT_GROUPS_MAX, sizeof(*rows));
+	struct value (*cells)[3] = arena_array(arena, AGENT_GROUPS_MAX, sizeof(*cells));
+	size_t n = 0, k;
+
+	for (uint32_t i = 0; i < agents.len; i++) {
+		struct row_agent row;
+
+		row_agent_read(agents.items[i], &row);
+		for (k = 0; k < n; k++)
+			if (str_eq(value_str(cells[k][0]), row.program) &&
+			    str_eq(value_str(cells[k][1]), row.region))
+				break;
+		if (k == AGENT_GROUPS_MAX)
+			continue;
+		cells[k][0] = value_string(row.program);
+		cells[k][1] = value_string(row.region);
+		cells[k][2] = value_int(k == n ? 1 : cells[k][2].i + 1);
+		rows[k] = value_array(cells[k], 3);
+		n += k == n;
 	}
 	return value_array(rows, n);
 }
 
+/* Lists the matching agents, those with problems first. */
 static void
 agents_done(void *data)
 {
 	struct agents_job *agents = data;
 	struct request *request = agents->request;
 	struct arena *arena = request->arena;
-	struct value unhealthy[AGENTS_LISTED_MAX];
-	VEC(struct agent_group) groups = { 0 };
-	size_t n_unhealthy = 0, k;
+	struct str filter = get_agents_args(request).filter;
+	VEC(struct value) list = { 0 };
+	size_t matching = 0, with_problems = 0;
 
 	if (agents->e != OK) {
+		map_fini(&agents->details);
 		request_fail_diag(request, &agents->diag);
 		return;
 	}
-	for (uint32_t i = 0; i < agents->rows.len; i++) {
-		struct row_agent row;
-		const char *problem;
+	index_problems(agents);
+	for (int pass = 0; pass < 2; pass++)
+		for (uint32_t i = 0; i < agents->rows.len; i++) {
+			const struct agent_details *details;
+			struct row_agent row;
 
-		row_agent_read(agents->rows.items[i], &row);
-		for (k = 0; k < groups.n; k++)
-			if (str_eq(groups.items[k].program, row.program) &&
-			    str_eq(groups.items[k].region, row.region))
-				break;
-		if (k == groups.n && k < AGENTS_LISTED_MAX)
-			avec_push(arena, &groups, ((struct agent_group){
-			    row.program, row.region, 0 }));
-		if (k < groups.n)
-			groups.items[k].n++;
-		problem = n_unhealthy == AGENTS_LISTED_MAX ? NULL :
-		    describe_problem(get_dashboard(request), arena,
-			AGENT_KEY(row.region, row.agent));
-		if (problem != NULL)
-			unhealthy[n_unhealthy++] = wire_object(arena,
-			    (struct wire_field[]){
-				{ "agent", value_string(row.agent) },
-				{ "region", value_string(row.region) },
-				{ "why", value_string_c(problem) },
-				{ NULL, VALUE_UNDEF } });
-	}
+			row_agent_read(agents->rows.items[i], &row);
+			details = get_details(agents, AGENT_KEY(row.region, row.agent));
+			if ((details->n_problems != 0) != (pass == 0))
+				continue;
+			with_problems += pass == 0;
+			if (filter.len != 0 && str_find(row.program, filter, 0) < 0 &&
+			    str_find(AGENT_KEY(row.region, row.agent), filter, 0) < 0)
+				continue;
+			if (matching++ < AGENTS_LISTED_MAX)
+				avec_push(arena, &list, agent_value(request, &row, details));
+		}
+	map_fini(&agents->details);
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "count", value_int(agents->rows.len) },
-	    { "by", groups_value(arena, groups.items, groups.n) },
-	    { "odd", value_array(arena_memdup(arena, unhealthy, n_unhealthy *
-		sizeof(*unhealthy)), n_unhealthy) },
+	    { "with_problems", wire_u64(arena, with_problems) },
+	    { "versions", versions_value(arena, agents->rows) },
+	    { "agents", value_array(list.items, list.n) },
+	    { "omitted", wire_u64(arena, matching - list.n) },
 	    { NULL, VALUE_UNDEF } }), 0);
 }
 
@@ -340,7 +426,7 @@ run_agents(struct request *request)
 
 const struct rpc_command inventory_commands[] = {
 	{ "board agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    run_agents, NULL },
+	    run_agents, agents_args_specs },
 	{ "board bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
 	    run_bundles, NULL },
 	{ "board files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,

@@ -15,6 +15,7 @@ alert_value(const struct problem *problem, struct arena *arena)
 	    { "level", value_int(type->severity) },
 	    { "word", value_string_c(problem->label) },
 	    { "key", wire_text(problem->key) },
+	    { "agent", row_text(problem->agent) },
 	    /* The page links an alert with a region to that region's policies. */
 	    { "region", type->category == CATEGORY_ROLLOUT ? wire_text(problem->region) :
 		VALUE_UNDEF },

@@ -109,7 +109,7 @@ build_key(const struct request *request, struct buf *ret)
 
 void
 response_cache_serve(struct request *request, response_build_fn *build,
-    const struct history_steps *older)
+    const struct stored_steps *older)
 {
 	struct response_ctx ctx = { .request = request,
 		.dashboard = get_dashboard(request),

@@ -77,18 +77,18 @@ struct route {
 	const char *path; /* a trailing '/' matches a prefix */
 	const char *command;
 	const char *fallback; /* command to run if there is no leader, or NULL */
-	const char *second; /* command whose result is added as `agents`, or NULL */
 	bool policies; /* requires permission to read policies */
 };
 
 static const struct route routes[] = {
-	{ "overview", "board now", "board alone", NULL, false },
-	{ "objects", "board objects", NULL, NULL, false },
-	{ "history/", "board history", NULL, NULL, false },
-	{ "explain/", "explain", NULL, NULL, false },
-	{ "bundles", "board bundles", NULL, NULL, false },
-	{ "bundles/", "board files", NULL, NULL, true },
-	{ "cluster", "cluster status", NULL, "board agents", false },
+	{ "overview", "board now", "board alone", false },
+	{ "objects", "board objects", NULL, false },
+	{ "history/", "board history", NULL, false },
+	{ "explain/", "explain", NULL, false },
+	{ "bundles", "board bundles", NULL, false },
+	{ "bundles/", "board files", NULL, true },
+	{ "cluster", "cluster status", NULL, false },
+	{ "agents", "board agents", NULL, false },
 };
 
 struct api_call { /* an API request in progress */
@@ -151,7 +151,7 @@ redact_policies(struct arena *arena, struct value result)
 		"now_why_not", "newest", "decision" };
 	static const char *const now_parts[] = { "time", "observed", "ready",
 		"requested", "size",
-		"proposed", "desired", "failure", "text", "trace", "state",
+		"proposed", "desired", "failure", "text", "trace", "state", "thresholds",
 		"why" };
 	struct value ret = wire_select_fields(arena, result, parts,
 	    ARRAY_LEN(parts));
@@ -170,20 +170,6 @@ redact_policies(struct arena *arena, struct value result)
 
 static void call_run(struct api_call *view, const char *command);
 
-/* Appends the second command's result to the JSON body, if it succeeded. */
-static void
-append_agents(struct api_call *view, enum err code, struct value result)
-{
-	struct buf *body = &view->response.body;
-
-	if (code != OK)
-		return;
-	body->len -= strlen("}\n");
-	buf_add_c(body, ",\"agents\":");
-	output_to_json("agents", result, JSON_COMPACT, body);
-	buf_add_c(body, "}\n");
-}
-
 static void
 on_response(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
@@ -194,9 +180,7 @@ on_response(struct request *request, enum err code, const char *text,
 
 	UNUSED(revision);
 	UNUSED(more);
-	if (view->response.body.len != 0) {
-		append_agents(view, code, result);
-	} else if (code == OK) {
+	if (code == OK) {
 		if (path != NULL && !view->viewer.can_read_policies &&
 		    strcmp(path->command, "explain") == 0)
 			result = redact_policies(request->arena, result);
@@ -205,7 +189,6 @@ on_response(struct request *request, enum err code, const char *text,
 		output_to_json(strcmp(view->command, "board bundles") == 0 ?
 		    "regions" : "", result, JSON_COMPACT, &view->response.body);
 		buf_add_byte(&view->response.body, '\n');
-		next = path == NULL ? NULL : path->second;
 	} else if (path != NULL && path->fallback != NULL &&
 	    view->command != path->fallback && code != ERR_DENIED) {
 		next = path->fallback;

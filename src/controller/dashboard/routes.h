@@ -5,25 +5,27 @@
  * an error is {"error": TEXT}.
  *
  *   GET overview
- *     {time, leader, members, away, revision, agents, reporting, healthy_since,
- *      alerts: [{severity, status, key, since, until, title, text, cmd}], more,
+ *     {time, health, leader, members, away, revision, agents, reporting, healthy_since,
+ *      alerts: [{type, severity, status, key, agent, since, until, title, text, remedy,
+ *      cmd}], more,
  *      annotations: [{t, kind, key, region, user, text, short}],
  *      groups: [{name, targets, circuits, alerts}]}
  *     Severity 0 is critical, 1 is a warning and 2 is intentional. `more` counts
  *     the omitted alerts. An annotation's kind is bundle, data or operator.
  *   GET objects?group=&filter=&after=&limit=
- *     {from, to, next, objects: [{key, circuit, alerts, desired, observed, max,
+ *     {from, to, step, next, objects: [{key, circuit, alerts, desired, observed, max,
  *      override: {user, note, until}, guard, state, reason,
- *      decided: [t, before, after], steps, signals: {error_rate}}]}
+ *      decided: [t, before, after], steps, current, signals: {error_rate}}]}
  *     Returns at most 100 objects, those with alerts first. Pass `next` as
  *     `after` to get the next page. `decided` may have only t.
  *   GET history/KEY?from=&to=&points=
- *     {from, to, known, steps, signals: {NAME: [number or null]},
- *      limits: {min, max}}
+ *     {from, to, step, known, measured, truncated, steps, signals: {NAME: [number or null]},
+ *      current: {NAME: number}, thresholds: {NAME: number}, forecast, limits: {min, max}}
  *     A step is [s, proposed, desired, observed, guard], or [s, state] for a
- *     circuit, and starts s seconds after `from`. Steps before `known` come from
- *     stored decisions. Each point is the maximum of its interval. An unknown
- *     count is null.
+ *     circuit, and starts s seconds after `from`. None is known before `known`.
+ *     Point i is the maximum of the `step` seconds from `from` + i * `step`. `current`
+ *     has the 10 seconds before `measured`, if they are recent. An unknown count or
+ *     state is null.
  *   GET explain/KEY?at=
  *     The output of `regent explain --json`, with times in nanoseconds.
  *   GET bundles
@@ -32,8 +34,10 @@
  *   GET bundles/REGION/VERSION
  *     {PATH: text}
  *   GET cluster
- *     The output of `regent cluster status --json`, and in `agents` their number,
- *     their groups by version and region, and the unhealthy ones.
+ *     The output of `regent cluster status --json`.
+ *   GET agents?filter=
+ *     {count, with_problems, omitted, versions: [[program, region, count]], agents:
+ *      [{agent, region, program, liveness, actuates, actuates_omitted, problems}]}
  *   GET whoami
  *     {name, can_write, oidc, roles: {REGION or REGION/NAMESPACE: role}}
  *   GET events

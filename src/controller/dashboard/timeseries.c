@@ -2,10 +2,9 @@
  * the history of one object.
  *
  * Recent data comes from the status cache of the leader. The time before this
- * member became leader is filled in from stored decisions. */
-#include "base/deprecated.h"
+ * member became leader is filled in from stored decisions and metrics. */
+#include "api/row/scaling_spec.h"
 #include "controller/dashboard/internal.h"
-#include "controller/replica/history_writer.h"
 
 enum {
 	OBJECTS_PER_PAGE_MAX = 100,
@@ -13,7 +12,7 @@ enum {
 	SERIES_POINTS_MAX = 1080,
 	SERIES_DECISIONS_MAX = 200, /* read from the state for one object */
 	HISTORY_SPAN_MAX_S = 7 * 24 * 3600,
-	HISTORY_STEPS_MAX = 5000,
+	CURRENT_GRACE_S = 15, /* a value is no longer current once its tick is this overdue */
 };
 
 #define OBJECTS_ARGS(FIELD) \
@@ -25,156 +24,94 @@ RPC_ARGS(objects_args, OBJECTS_ARGS)
 #define SERIES_ARGS(FIELD) \
 	FIELD(begin, I64, OPTIONAL, "start, in Unix seconds") \
 	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
-	FIELD(points, U64, NO_DEFAULT, "points per series")
+	FIELD(points, U64, NO_DEFAULT, "maximum points per series")
 RPC_ARGS(series_args, SERIES_ARGS)
 
-/* Returns the guard that limited a decision. In the trace "raw 7 (...)", "rates
- * 5 (...)", "final 5", it is the last line that is neither the first nor the
- * final one. */
-static const char *
-limiting_guard(struct arena *arena, struct value trace)
-{
-	for (uint32_t i = trace.tag == VALUE_ARRAY ? trace.len : 0; i-- > 1;) {
-		struct str line = value_str(trace.items[i]);
-		ptrdiff_t end = str_find(line, STR(" "), 0);
-
-		if (end <= 0 || str_starts_with(line, STR("final ")))
-			continue;
-		line = deprecated_resolve(DEPRECATED_GUARD,
-		    str_from(line.p, (size_t)end));
-		return arena_strndup(arena, line.p, line.len);
-	}
-	return "";
-}
-
-static struct status_step
-step_from_decision(struct arena *arena, enum row_object kind, struct value decision)
-{
-	struct row_decision row;
-	struct row_breaker_state breaker;
-	struct row_status status;
-	int64_t proposed;
-	int state;
-
-	row_decision_read(decision, &row);
-	row_breaker_state_read(row.circuit, &breaker);
-	row_status_read(row.status, &status);
-	if (kind == ROW_CIRCUIT)
-		return (struct status_step){ .tick_s = row.tick / NS_PER_S,
-			.guard = "", .state = row_enum_parse(ROW_ENUM_state,
-			status.state, &state) ? (enum row_state)state :
-			breaker.state };
-	if (!value_to_int64(row.proposed, &proposed))
-		proposed = (int64_t)row.desired;
-	return (struct status_step){ .tick_s = row.tick / NS_PER_S,
-		.guard = limiting_guard(arena, row.trace),
-		.proposed = (uint32_t)proposed,
-		.desired = (uint32_t)row.desired,
-		.size_unknown = status.size == ROW_SIZE_UNKNOWN,
-		/* A stored 0 can also mean that nothing was observed. */
-		.observed = status.observed == 0 ? UINT32_MAX :
-		    (uint32_t)status.observed };
-}
-
-/* The steps of one object from the history. A worker fills them in the
- * request's arena. */
-struct history_steps {
-	struct request *request;
-	int64_t from_ns, to_ns;
-	VEC(struct status_step) steps;
-};
-
-static bool
-same_step(const struct status_step *a, const struct status_step *b)
-{
-	return a->proposed == b->proposed && a->desired == b->desired &&
-	    a->observed == b->observed && a->state == b->state &&
-	    a->size_unknown == b->size_unknown && strcmp(a->guard, b->guard) == 0;
-}
-
+/* Appends a step to a list that is newest first, unless the list covers its time. */
 static void
-read_history_steps(void *data)
+add_older_step(struct arena *arena, struct stored_steps *steps, struct status_step step)
 {
-	struct history_steps *older = data;
-	struct request *request = older->request;
-	const struct history_query query = { .key = request->routing.key,
-		.from_ns = older->from_ns, .to_ns = older->to_ns };
-	struct history_reader *reader =
-	    history_read(history_writer_store(replica_history(request
-								  ->replica)),
-		&query);
-	struct arena *arena = arena_new(); /* scratch space, because inputs are large */
-	struct history_record record;
+	struct status_step *oldest = &vec_last(&steps->list);
 
-	while (older->steps.n < HISTORY_STEPS_MAX &&
-	    history_next(reader, &record)) {
-		struct row_decision decision;
-		struct status_step step;
-		struct row_history_entry entry;
-		struct value body;
-
-		arena_reset(arena);
-		if (record.kind != HISTORY_DECISION || value_from_msgpack(arena,
-		    record.body, &msgpack_limits_default, &body, NULL) != OK)
-			continue;
-		row_history_entry_read(body, &entry);
-		row_decision_read(entry.decision, &decision);
-		step = step_from_decision(request->arena,
-		    str_eq_c(decision.kind, "circuit") ? ROW_CIRCUIT :
-							 ROW_TARGET,
-		    entry.decision);
-		if (older->steps.n == 0 || !same_step(&step,
-		    &vec_last(&older->steps)))
-			avec_push(request->arena, &older->steps, step);
-	}
-	arena_free(arena);
-	history_reader_free(reader);
+	if (step.tick_s >= oldest->tick_s)
+		return;
+	if (status_step_equal(&step, oldest))
+		oldest->tick_s = step.tick_s;
+	else
+		avec_push(arena, &steps->list, step);
 }
 
-/* Returns a copy of the object with the steps from before its first cached one.
- * They come from ctx->older, or else from at most `limit` decisions in the
- * state. */
+/* Returns a copy of the object with the steps from before its first cached one. They
+ * come from at most `limit` decisions in the state, and before those from ctx->older. */
 static struct status_object
 with_older_steps(struct response_ctx *ctx, const struct status_object *object,
-    const struct status_span *span, size_t limit)
+    int64_t from_s, size_t limit)
 {
 	const struct state_decision_query query = {
 		.key = str_from_c(object->key), .limit = limit };
-	const struct history_steps *older = ctx->older;
 	struct status_object all = *object;
-	struct arena *arena;
+	struct stored_steps steps = { 0 };
+	struct arena *arena = ctx->arena, *scratch;
 	struct value rows;
 
-	if (object->steps.items[0].tick_s <= span->from_s)
+	if (object->steps.items[0].tick_s <= from_s)
 		return all;
-	if (older != NULL) {
-		memset(&all.steps, 0, sizeof(all.steps));
-		for (size_t i = 0; i < older->steps.n; i++)
-			if (older->steps.items[i].tick_s <
-			    object->steps.items[0].tick_s)
-				avec_push(ctx->arena, &all.steps,
-				    older->steps.items[i]);
-		for (size_t i = 0; i < object->steps.n; i++)
-			avec_push(ctx->arena, &all.steps,
-			    object->steps.items[i]);
-		return all;
-	}
-	arena = arena_new(); /* scratch space, because inputs are large */
-	if (state_decisions(ctx->filter.view, &query, arena, &rows, NULL) !=
-	    OK)
+	for (size_t i = object->steps.n; i-- > 0;)
+		avec_push(arena, &steps.list, object->steps.items[i]);
+	scratch = arena_new(); /* because inputs are large */
+	if (state_decisions(ctx->filter.view, &query, scratch, &rows, NULL) != OK)
 		rows = value_array(NULL, 0);
+	for (uint32_t i = 0; i < rows.len; i++)
+		add_older_step(arena, &steps,
+		    step_from_decision(arena, object->kind, rows.items[i]));
+	arena_free(scratch);
+	for (size_t i = 0; ctx->older != NULL && i < ctx->older->list.n; i++)
+		add_older_step(arena, &steps, ctx->older->list.items[i]);
 	memset(&all.steps, 0, sizeof(all.steps));
-	for (uint32_t i = rows.len; i-- > 0;) {
-		struct status_step step = step_from_decision(ctx->arena,
-		    object->kind, rows.items[i]);
-
-		if (step.tick_s < object->steps.items[0].tick_s)
-			avec_push(ctx->arena, &all.steps, step);
-	}
-	for (size_t i = 0; i < object->steps.n; i++)
-		avec_push(ctx->arena, &all.steps, object->steps.items[i]);
-	arena_free(arena);
+	for (size_t i = steps.list.n; i-- > 0;)
+		avec_push(arena, &all.steps, steps.list.items[i]);
 	return all;
+}
+
+/* Moves a circuit's steps from the nominal time of their tick to their commit, about two
+ * seconds later, which is when callers were affected. `all` is a copy of the object. */
+static void
+use_commit_times(struct response_ctx *ctx, struct status_object *all)
+{
+	const struct state_decision_query query = { .key = str_from_c(all->key),
+		.limit = SERIES_DECISIONS_MAX };
+	size_t n = all->steps.n;
+	struct status_step *steps = arena_memdup(ctx->arena, all->steps.items, n * sizeof(*steps));
+	struct arena *scratch = arena_new();
+	struct value rows;
+
+	if (state_decisions(ctx->filter.view, &query, scratch, &rows, NULL) != OK)
+		rows = value_array(NULL, 0);
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_decision row;
+
+		row_decision_read(rows.items[i], &row);
+		while (n > 0 && steps[n - 1].tick_s > row.tick / NS_PER_S)
+			n--;
+		if (n > 0 && steps[n - 1].tick_s == row.tick / NS_PER_S)
+			steps[n - 1].tick_s = MIN(row.time / NS_PER_S,
+			    n < all->steps.n ? steps[n].tick_s : ctx->now_s);
+	}
+	arena_free(scratch);
+	all->steps.items = steps;
+}
+
+/* Returns the metrics of the last measured interval, or none if it is too old. */
+static struct value
+current_value(const struct response_ctx *ctx, const struct status_object *object)
+{
+	const struct runtime *rt = ctx->dashboard->rt;
+	uint64_t interval_ms = object->kind == ROW_CIRCUIT ? rt->config->circuit_ms :
+	    rt->config->scale_ms;
+
+	if (ctx->now_s - object->measured_s > (int64_t)interval_ms / 1000 + CURRENT_GRACE_S)
+		return value_object_from(NULL, 0);
+	return chart_series_at(&object->metrics, object->measured_s, ctx->arena);
 }
 
 /* Returns the last change of the desired count as [time, before, after], or as
@@ -216,9 +153,9 @@ override_value(struct arena *arena, const struct row_override *override)
 
 static struct value
 object_value(struct response_ctx *ctx, const struct status_object *object,
-    const struct status_span *span)
+    const struct chart_span *span)
 {
-	const struct status_object all = with_older_steps(ctx, object, span,
+	const struct status_object all = with_older_steps(ctx, object, span->from_s,
 	    SPARKLINE_DECISIONS_MAX);
 	const struct status_step *step = &vec_last(&object->steps);
 	struct arena *arena = ctx->arena;
@@ -259,8 +196,9 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		    is_circuit ? VALUE_UNDEF :
 				 decided_value(arena, &all, &target) },
 		{ "steps", status_object_steps(&all, span, arena) },
+		{ "current", is_circuit ? current_value(ctx, object) : VALUE_UNDEF },
 		{ "signals",
-		    is_circuit ? status_object_series(object, span,
+		    is_circuit ? chart_series_read(&object->metrics, span,
 				     "error_rate", arena) :
 				 VALUE_UNDEF },
 		{ NULL, VALUE_UNDEF } });
@@ -270,8 +208,9 @@ static enum err
 build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
 	const struct objects_args args = get_objects_args(ctx->request);
-	const struct status_span span = { ctx->now_s - STATUS_SPAN_S,
-		ctx->now_s, DASHBOARD_SPARKLINE_POINTS };
+	const struct chart_span span = chart_span_fit(
+	    ctx->now_s - DASHBOARD_SPARKLINE_POINTS * CHART_FINE_S, ctx->now_s,
+	    DASHBOARD_SPARKLINE_POINTS, ctx->now_s);
 	struct status_query query = { .after = args.after,
 		.limit = MIN(MAX(ctx->request->routing.limit, (uint64_t)1),
 		    (uint64_t)OBJECTS_PER_PAGE_MAX) };
@@ -286,12 +225,14 @@ build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	query.filter = args.filter;
 	n = status_cache_list_page(ctx->dashboard->status_cache, &query, arena,
 	    &list, &next);
+	stored_series_restore_circuits(ctx->request, list, n);
 	rows = arena_array(arena, n, sizeof(*rows));
 	for (size_t i = 0; i < n; i++)
 		rows[i] = object_value(ctx, list[i], &span);
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
+	    { "step", value_int(span.step_s) },
 	    { "objects", value_array(rows, n) },
 	    { "next", row_text(next) },
 	    { NULL, VALUE_UNDEF } });
@@ -321,6 +262,44 @@ fail_not_cached(struct response_ctx *ctx, struct str key, struct diag *diag)
 	    STR_FMT, STR_ARG(key));
 }
 
+/* Returns the values that a target's spec sets for its metrics, by metric name. */
+static struct value
+thresholds_value(struct arena *arena, const struct row_target_spec *spec)
+{
+	struct value all = value_object_from(NULL, 0);
+	double latency_ms, budget;
+
+	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len; i++) {
+		struct metric_entry entry;
+		struct value v;
+
+		metric_entry_read(spec->metrics.items[i], &entry);
+		v = value_is_number(entry.utilization) ?
+		    metric_round(arena, value_to_double(entry.utilization) / 100) :
+		    value_defined(entry.average) ? entry.average : entry.value;
+		if (value_is_number(v))
+			all = value_object_with(arena, all,
+			    value_string(metric_entry_name(arena, &entry)), v);
+	}
+	return !scaling_spec_slo(spec, &latency_ms, &budget) ? all : value_object_with(arena,
+	    all, value_string_c("p99_latency_ms"), metric_round(arena, latency_ms));
+}
+
+static enum err
+read_span(const struct response_ctx *ctx, struct chart_span *ret, struct diag *diag)
+{
+	const struct series_args args = get_series_args(ctx->request);
+	int64_t to_s = args.end <= 0 ? ctx->now_s : MIN(args.end, ctx->now_s);
+	int64_t from_s = args.begin <= 0 ? to_s - CHART_SPAN_S :
+	    MAX(args.begin, to_s - HISTORY_SPAN_MAX_S);
+
+	if (from_s >= to_s)
+		return err_set(diag, ERR_INVAL, "the time range ends before it begins");
+	*ret = chart_span_fit(from_s, to_s,
+	    (unsigned)MIN(MAX(args.points, (uint64_t)1), (uint64_t)SERIES_POINTS_MAX), ctx->now_s);
+	return OK;
+}
+
 static enum err
 build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
@@ -329,31 +308,30 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    status_cache_find(ctx->dashboard->status_cache, key);
 	struct arena *arena = ctx->arena;
 	struct status_object all;
-	const struct series_args args = get_series_args(ctx->request);
-	struct status_span span;
+	struct chart_span span = { 0 };
 	struct row_circuit circuit;
 	struct row_target target;
 
 	if (object == NULL)
 		return fail_not_cached(ctx, key, diag);
-	span.to_s = args.end <= 0 ? ctx->now_s :
-	    MIN(args.end, ctx->now_s);
-	span.from_s = MAX(args.begin, span.to_s - (ctx->older != NULL ?
-	    (int64_t)HISTORY_SPAN_MAX_S : (int64_t)STATUS_SPAN_S));
-	span.points = (unsigned)MIN(args.points == UINT64_MAX ? STATUS_POINTS :
-	    MAX(args.points, (uint64_t)1), (uint64_t)SERIES_POINTS_MAX);
-	if (span.from_s >= span.to_s)
-		return err_set(diag, ERR_INVAL, "the time range ends before it "
-		    "begins");
-	all = with_older_steps(ctx, object, &span, SERIES_DECISIONS_MAX);
+	if (read_span(ctx, &span, diag) != OK)
+		return ERR_INVAL;
+	all = with_older_steps(ctx, object, span.from_s, SERIES_DECISIONS_MAX);
+	if (object->kind == ROW_CIRCUIT)
+		use_commit_times(ctx, &all);
 	read_object_row(ctx, object, &target, &circuit);
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
-	    { "known", value_int(object->steps.items[0].tick_s) },
+	    { "step", value_int(span.step_s) },
+	    { "known", value_int(all.steps.items[0].tick_s) },
+	    { "measured", value_int(object->measured_s - object->measured_s % CHART_FINE_S) },
+	    { "truncated", object->truncated ? value_bool(true) : VALUE_UNDEF },
 	    { "steps", status_object_steps(&all, &span, arena) },
-	    { "signals", status_object_series(object, &span, NULL, arena) },
+	    { "signals", chart_series_read(&object->metrics, &span, NULL, arena) },
+	    { "current", current_value(ctx, object) },
 	    { "forecast", status_object_forecast(object, &span, arena) },
+	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
 	    { "limits", !target.known ? VALUE_UNDEF : wire_object(arena,
 		(struct wire_field[]){
 		{ "min", wire_u64(arena, target.spec.min) },
@@ -365,39 +343,38 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 }
 
 static void
-on_history_read(void *data)
-{
-	struct history_steps *older = data;
-
-	response_cache_serve(older->request, build_series, older);
-}
-
-static void
 run_series(struct request *request)
 {
-	struct history_steps *older;
-	const struct series_args args = get_series_args(request);
+	struct response_ctx ctx = { .request = request, .arena = request->arena,
+		.now_s = clock_wall_ns() / NS_PER_S };
+	const struct status_object *object;
+	struct chart_span span = { 0 };
 	struct diag diag = { 0 };
-	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	struct row_circuit circuit;
+	struct row_target target;
+	int64_t known_s;
 
-	if (request_require(request->routing.key, "key", &diag) != OK) {
+	if (request_require(request->routing.key, "key", &diag) != OK ||
+	    read_span(&ctx, &span, &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	/* The status cache covers recent ranges, so the history is not needed. */
-	if (args.begin == 0 ||
-	    args.begin >= now_s - STATUS_SPAN_S - STATUS_POINT_S ||
-	    replica_history(request->replica) == NULL) {
+	object = status_cache_find(get_dashboard(request)->status_cache, request->routing.key);
+	if (object == NULL) {
 		response_cache_serve(request, build_series, NULL);
 		return;
 	}
-	older = arena_zalloc(request->arena, sizeof(*older));
-	older->request = request;
-	older->from_ns = MAX(args.begin, now_s - HISTORY_SPAN_MAX_S) *
-	    NS_PER_S;
-	older->to_ns = now_s * NS_PER_S;
-	request_submit_read(request, get_dashboard(request)->rt->background_pool,
-	    read_history_steps, on_history_read, older);
+	ctx.filter.view = request_view(request);
+	if (ctx.filter.view == NULL)
+		return;
+	read_object_row(&ctx, object, &target, &circuit);
+	known_s = with_older_steps(&ctx, object, span.from_s,
+	    SERIES_DECISIONS_MAX).steps.items[0].tick_s;
+	state_view_close(ctx.filter.view);
+	if (span.from_s >= object->no_steps_from_s && known_s <= object->no_steps_to_s)
+		known_s = span.from_s;
+	stored_series_serve(request, object, target.spec.service,
+	    known_s > span.from_s ? span.from_s : 0, build_series);
 }
 
 const struct rpc_command timeseries_commands[] = {

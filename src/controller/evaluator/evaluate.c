@@ -199,6 +199,19 @@ sweep_forecasters(struct evaluator *evaluator, uint64_t keep)
 	windows_unlock(evaluator->windows);
 }
 
+/* Returns a circuit's latest intervals for the charts. Unknown ones are empty. */
+static const struct metric_sums *
+read_intervals(struct tick_job *job, struct str key)
+{
+	struct metric_sums *sums = arena_zalloc(job->arena, STATUS_INTERVALS * sizeof(*sums));
+	int64_t end_s = job->tick_ns / NS_PER_S / CHART_FINE_S * CHART_FINE_S;
+
+	for (size_t i = 0; i < STATUS_INTERVALS && end_s > 0; i++, end_s -= CHART_FINE_S)
+		IGNORE_RESULT(window_store_sums(windows_store(job->evaluator->windows), key,
+		    CHART_FINE_S, end_s, &sums[i]));
+	return sums;
+}
+
 /* Evaluates one object and returns the outcome, in the job's arena. `rollout`
  * is NULL if the tick has already compared the object with the candidate. */
 static struct tick_outcome
@@ -220,9 +233,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	windows_lock(job->evaluator->windows);
 	if (job->kind == TICK_CIRCUITS) {
 		pipeline_circuit(tick, row, arena, &outcome.result);
-		outcome.summed = tick->tick_ns / NS_PER_S % STATUS_POINT_S == 0 &&
-		    window_store_sums(windows_store(job->evaluator->windows), key,
-			STATUS_POINT_S, tick->tick_ns / NS_PER_S, &outcome.sums);
+		outcome.sums = read_intervals(job, key);
 	} else {
 		outcome.observed = windows_get_observed(job->evaluator->windows,
 		    key);

@@ -10,8 +10,7 @@
 struct tick_outcome {
 	struct str key;
 	struct str package; /* for the decision log, such as "scaling" */
-	struct metric_sums sums; /* a circuit's last minute; valid if `summed` */
-	bool summed;
+	const struct metric_sums *sums; /* a circuit's last STATUS_INTERVALS intervals */
 	struct pipeline_observed observed; /* only for targets */
 	struct pipeline_result result;
 	struct pipeline_active active; /* the deciding version; only for the worker */

@@ -31,8 +31,7 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 		tick_metrics_circuit(evaluator->gauges, outcome->key, job->number,
 		    result);
 		status_cache_update_circuit(evaluator->status_cache,
-		    outcome->key, tick_s, result,
-		    outcome->summed ? &outcome->sums : NULL);
+		    outcome->key, tick_s, result, outcome->sums);
 	} else {
 		tick_metrics_target(evaluator->gauges, outcome->key, job->number,
 		    result, &outcome->observed);
@@ -297,7 +296,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 	evaluator->scheduler.period_ns[TICK_TARGETS] =
 	    (int64_t)rt->config->scale_ms * NS_PER_MS;
 	evaluator->gauges = tick_metrics_new(rt->metrics);
-	evaluator->status_cache = status_cache_new();
+	evaluator->status_cache = status_cache_new((int64_t)(rt->config->scale_ms + 999) / 1000);
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
 	net_timer_start(evaluator->timer, TICK_POLL_MS, TICK_POLL_MS);
 	windows_on_wake(windows, on_wake, evaluator);

@@ -1,9 +1,8 @@
-/* In-memory cache of tick results: latest facts, step history and per-minute
- * metric series in ring buffers, with search and cursor pagination. */
+/* In-memory cache of tick results: latest facts, step history and metric
+ * series, with search and cursor pagination. */
 #include "controller/evaluator/status_cache.h"
 
 #include <ctype.h>
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,7 +15,7 @@ enum { SIGNALS_DETAIL_MAX = 512 }; /* bytes */
 
 struct status_cache {
 	struct map objects, groups; /* the values own the keys */
-	struct map names; /* interned metric names */
+	int64_t interval_s; /* between the ticks of a target */
 	VEC(struct status_object *) sorted; /* by key */
 	bool unsorted; /* `sorted` must be rebuilt */
 	int64_t last_tick_s[2]; /* by kind; 0 before the first */
@@ -25,9 +24,12 @@ struct status_cache {
 /* Objects */
 
 struct status_cache *
-status_cache_new(void)
+status_cache_new(int64_t interval_s)
 {
-	return mem_zalloc(sizeof(struct status_cache));
+	struct status_cache *cache = mem_zalloc(sizeof(*cache));
+
+	cache->interval_s = interval_s;
+	return cache;
 }
 
 static struct status_group *
@@ -82,8 +84,8 @@ object_drop(struct status_cache *cache, struct status_object *object)
 		mem_free(group);
 	}
 	IGNORE_RESULT(map_delete(&cache->objects, str_from_c(object->key)));
-	for (size_t i = 0; i < ARRAY_LEN(object->series); i++)
-		mem_free(object->series[i].points);
+	chart_series_clear(&object->metrics);
+	chart_series_clear(&object->forecast);
 	mem_free(object->signals_detail);
 	vec_fini(&object->steps);
 	mem_free(object->key);
@@ -115,14 +117,9 @@ status_cache_clear(struct status_cache *cache)
 void
 status_cache_free(struct status_cache *cache)
 {
-	struct map_entry *entry;
-
 	if (cache == NULL)
 		return;
 	status_cache_clear(cache);
-	for (size_t i = 0; (entry = map_next(&cache->names, &i)) != NULL;)
-		mem_free(entry->data);
-	map_fini(&cache->names);
 	map_fini(&cache->objects);
 	map_fini(&cache->groups);
 	vec_fini(&cache->sorted);
@@ -140,135 +137,97 @@ status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s)
 
 /* Metric series */
 
-#define NO_POINT UINT16_C(0x7fc0) /* NaN in bfloat16 */
-
-static float
-point_read(uint16_t point)
+void
+status_put_sums(struct chart_series *metrics, int64_t end_s, const struct metric_sums *sums)
 {
-	uint32_t bits = (uint32_t)point << 16;
-	float f;
+	uint64_t offered = sums->requests + sums->rejected;
+	const struct {
+		const char *name;
+		double sum;
+		uint64_t divisor;
+	} ratios[] = {
+		{ "request_rate", (double)sums->requests, offered == 0 ? 0 : CHART_FINE_S },
+		{ "error_rate", (double)sums->errors, sums->requests },
+		{ "slow_rate", (double)sums->slow, sums->requests },
+		{ "rejected_rate", (double)sums->rejected, offered },
+		{ "cpu_avg", sums->cpu_sum, sums->cpu_n },
+		{ "memory_avg", sums->memory_sum, sums->memory_n },
+	};
 
-	memcpy(&f, &bits, sizeof(f));
-	return f;
-}
-
-static uint16_t
-point_write(double number)
-{
-	float f = (float)number;
-	uint32_t bits;
-
-	memcpy(&bits, &f, sizeof(bits));
-	return isfinite(f) ? (uint16_t)((bits + 0x7fff) >> 16) : NO_POINT;
-}
-
-static const char *
-intern_name(struct status_cache *cache, struct str name)
-{
-	char *known = map_get(&cache->names, name);
-
-	if (known != NULL || cache->names.n == STATUS_NAMES_MAX)
-		return known;
-	known = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(&cache->names, str_from(known, name.len), known));
-	return known;
-}
-
-static struct status_series *
-get_series(struct status_cache *cache, struct status_object *object,
-    struct str name)
-{
-	struct status_series *line = object->series;
-	struct status_series *end = line + STATUS_SERIES_MAX;
-
-	while (line < end && line->name != NULL && !str_eq_c(name, line->name))
-		line++;
-	if (line == end)
-		return NULL;
-	if (line->name == NULL)
-		line->name = intern_name(cache, name);
-	return line->name == NULL ? NULL : line;
-}
-
-/* Clears the points for the minutes since the last tick. */
-static void
-advance_series(struct status_object *object, int64_t tick_s)
-{
-	int64_t now = tick_s / STATUS_POINT_S;
-	int64_t last = MAX(object->tick_s / STATUS_POINT_S, now - STATUS_POINTS);
-
-	for (; last < now; last++)
-		for (size_t i = 0; i < ARRAY_LEN(object->series); i++)
-			if (object->series[i].points != NULL)
-				object->series[i].points[(last + 1) %
-				    STATUS_POINTS] = NO_POINT;
+	for (size_t i = 0; i < ARRAY_LEN(ratios); i++)
+		if (ratios[i].divisor != 0)
+			chart_series_put(metrics, str_from_c(ratios[i].name), end_s - CHART_FINE_S,
+			    end_s, ratios[i].sum / (double)ratios[i].divisor);
 }
 
 static void
-point_add(struct status_series *line, int64_t tick_s, double number)
+set_measured(struct status_object *object, int64_t tick_s)
 {
-	uint16_t *point;
-
-	if (line->points == NULL) {
-		line->points = mem_alloc(STATUS_POINTS * sizeof(*line->points));
-		for (size_t i = 0; i < STATUS_POINTS; i++)
-			line->points[i] = NO_POINT;
+	/* After a large backward step of the clock, the rings would ignore new points. */
+	if (tick_s < object->measured_s - CHART_COARSE_S) {
+		chart_series_clear(&object->metrics);
+		chart_series_clear(&object->forecast);
 	}
-	point = &line->points[tick_s / STATUS_POINT_S % STATUS_POINTS];
-	if (*point == NO_POINT || point_read(*point) < number)
-		*point = point_write(number);
-}
-
-static void
-series_add(struct status_cache *cache, struct status_object *object,
-    struct str name, int64_t tick_s, double number)
-{
-	struct status_series *line = get_series(cache, object, name);
-
-	if (line != NULL)
-		point_add(line, tick_s, number);
+	if (object->first_s == 0)
+		object->first_s = tick_s;
+	object->measured_s = tick_s;
 }
 
 /* Adds the terms of input.forecast. A change of the signal changes their unit, so
  * it discards the earlier points. */
 static void
-forecast_add(struct status_object *object, int64_t tick_s, struct value forecast)
+forecast_add(struct status_object *object, int64_t from_s, int64_t to_s, struct value forecast)
 {
-	static const char *const names[STATUS_FORECAST_SERIES] = { "load",
-		"expected", "provide" };
+	static const char *const names[] = { "load", "expected", "provide" };
 	bool cpu = value_eq(value_get(forecast, value_string_c("signal")),
 	    value_string_c("cpu"));
 
 	if (forecast.tag != VALUE_OBJECT)
 		return;
-	for (size_t i = 0; i < STATUS_FORECAST_SERIES; i++) {
-		struct status_series *line = &object->series[STATUS_SERIES_MAX + i];
+	if (cpu != object->forecasts_cpu)
+		chart_series_clear(&object->forecast);
+	object->forecasts_cpu = cpu;
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct value term = value_get(forecast, value_string_c(names[i]));
 
-		if (cpu != object->forecasts_cpu) {
-			mem_free(line->points);
-			line->points = NULL;
-		}
-		line->name = names[i];
 		if (value_is_number(term))
-			point_add(line, tick_s, value_to_double(term));
+			chart_series_put(&object->forecast, str_from_c(names[i]), from_s, to_s,
+			    value_to_double(term));
 	}
-	object->forecasts_cpu = cpu;
+}
+
+/* Plots the short window of a target's input, because the long one would take a
+ * minute to show an outage in full. Skipped ticks leave a gap. */
+static void
+plot_target(const struct status_cache *cache, struct status_object *object, int64_t tick_s,
+    struct value value)
+{
+	int64_t from_s = MAX(object->measured_s,
+	    tick_s - MAX(cache->interval_s, (int64_t)CHART_FINE_S));
+	struct row_input input, recent;
+
+	set_measured(object, tick_s);
+	row_input_read(value, &input);
+	row_input_read(input.window.recent, &recent);
+	chart_series_put_all(&object->metrics, recent.known ? recent.metrics : input.metrics,
+	    from_s, tick_s);
+	forecast_add(object, from_s, tick_s, value_get(value, value_string_c("forecast")));
 }
 
 /* Updates from ticks */
 
+bool
+status_step_equal(const struct status_step *a, const struct status_step *b)
+{
+	return a->proposed == b->proposed && a->desired == b->desired &&
+	    a->observed == b->observed && a->state == b->state &&
+	    a->size_unknown == b->size_unknown && strcmp(a->guard, b->guard) == 0;
+}
+
 static void
 step_add(struct status_object *object, const struct status_step *now)
 {
-	const struct status_step *last = object->steps.n == 0 ?
-	    NULL :
-	    &vec_last(&object->steps);
-
-	if (last != NULL && last->proposed == now->proposed &&
-	    last->desired == now->desired && last->observed == now->observed &&
-	    last->size_unknown == now->size_unknown &&
-	    last->state == now->state && strcmp(last->guard, now->guard) == 0)
+	if (object->steps.n != 0 && status_step_equal(&vec_last(&object->steps), now))
 		return;
 	if (object->steps.n == STATUS_STEPS_MAX) {
 		object->steps.n -= STATUS_STEPS_MAX / 4;
@@ -327,7 +286,6 @@ status_cache_update_target(struct status_cache *cache, struct str key,
     const struct pipeline_observed *observed)
 {
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
-	struct row_input input;
 
 	tick_facts_set_target(&object->facts, result);
 	set_signals(object, result);
@@ -339,16 +297,7 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 		.size_unknown = result->size == ROW_SIZE_UNKNOWN,
 		.observed = observed->known ? observed->replicas : UINT32_MAX,
 		.guard = result->guard == NULL ? "" : result->guard });
-	advance_series(object, tick_s);
-	row_input_read(result->input, &input);
-	for (uint32_t i = 0;
-	     input.metrics.tag == VALUE_OBJECT && i < input.metrics.len; i++)
-		if (value_is_number(input.metrics.pairs[i].val))
-			series_add(cache, object,
-			    value_str(input.metrics.pairs[i].key), tick_s,
-			    value_to_double(input.metrics.pairs[i].val));
-	forecast_add(object, tick_s,
-	    value_get(result->input, value_string_c("forecast")));
+	plot_target(cache, object, tick_s, result->input);
 	object->tick_s = tick_s;
 }
 
@@ -364,19 +313,9 @@ status_cache_update_circuit(struct status_cache *cache, struct str key,
 	step_add(object,
 	    &(struct status_step){
 		.tick_s = tick_s, .guard = "", .state = state });
-	advance_series(object, tick_s);
-	if (sums != NULL) {
-		double n = (double)sums->requests;
-
-		series_add(cache, object, STR("request_rate"), tick_s,
-		    n / STATUS_POINT_S);
-		if (sums->requests != 0) {
-			series_add(cache, object, STR("error_rate"), tick_s,
-			    (double)sums->errors / n);
-			series_add(cache, object, STR("slow_rate"), tick_s,
-			    (double)sums->slow / n);
-		}
-	}
+	set_measured(object, tick_s);
+	for (int i = 0; i < STATUS_INTERVALS; i++)
+		status_put_sums(&object->metrics, tick_s - i * CHART_FINE_S, &sums[i]);
 	object->tick_s = tick_s;
 }
 
@@ -575,7 +514,8 @@ step_value(const struct status_object *object, const struct status_step *step,
 
 	row[0] = value_int(after_s);
 	if (object->kind == ROW_CIRCUIT) {
-		row[1] = row_enum_value(ROW_ENUM_state, (int)step->state);
+		row[1] = step->size_unknown ? VALUE_NIL :
+		    row_enum_value(ROW_ENUM_state, (int)step->state);
 		return value_array(row, 2);
 	}
 	row[1] = step->size_unknown ? VALUE_NIL : value_int(step->proposed);
@@ -588,7 +528,7 @@ step_value(const struct status_object *object, const struct status_step *step,
 
 struct value
 status_object_steps(const struct status_object *object,
-    const struct status_span *span, struct arena *arena)
+    const struct chart_span *span, struct arena *arena)
 {
 	struct value *rows = arena_array(arena, object->steps.n, sizeof(*rows));
 	size_t n = 0;
@@ -596,7 +536,7 @@ status_object_steps(const struct status_object *object,
 	for (size_t i = 0; i < object->steps.n; i++) {
 		const struct status_step *step = &object->steps.items[i];
 
-		if (step->tick_s >= span->to_s)
+		if (step->tick_s > span->to_s)
 			break;
 		if (step->tick_s <= span->from_s)
 			n = 0; /* the step in effect at the start comes first */
@@ -606,86 +546,11 @@ status_object_steps(const struct status_object *object,
 	return value_array(rows, n);
 }
 
-/* Rounds to about three digits, because the value is only drawn. */
-static struct value
-number_value(struct arena *arena, float number)
-{
-	char text[32];
-
-	if (number == 0 || fabsf(number) >= 100)
-		return value_int(fabsf(number) < 1e15f ? llroundf(number) : 0);
-	IGNORE_RESULT(snprintf(text, sizeof(text), "%.3g", (double)number));
-	return value_number_from_double(arena, strtod(text, NULL));
-}
-
-static struct value
-series_value(const struct status_object *object, const struct status_series *line,
-    const struct status_span *span, struct arena *arena)
-{
-	struct value *points = arena_array(arena, span->points,
-	    sizeof(*points));
-	int64_t last = object->tick_s / STATUS_POINT_S;
-
-	for (unsigned i = 0; i < span->points; i++) {
-		int64_t length = span->to_s - span->from_s;
-		int64_t from = (span->from_s + length * i / span->points) /
-		    STATUS_POINT_S;
-		int64_t to = (span->from_s + length * (i + 1) / span->points -
-				 1) /
-		    STATUS_POINT_S;
-		float highest = 0;
-		bool known = false;
-
-		for (from = MAX(from, last - STATUS_POINTS + 1);
-		     from <= MIN(to, last); from++) {
-			uint16_t point = line->points[from % STATUS_POINTS];
-
-			if (point == NO_POINT)
-				continue;
-			highest = known ? fmaxf(highest, point_read(point)) :
-					  point_read(point);
-			known = true;
-		}
-		points[i] = known ? number_value(arena, highest) : VALUE_NIL;
-	}
-	return value_array(points, span->points);
-}
-
-struct value
-status_object_series(const struct status_object *object,
-    const struct status_span *span, const char *only, struct arena *arena)
-{
-	struct value_pair *pairs = arena_array(arena, STATUS_SERIES_MAX,
-	    sizeof(*pairs));
-	size_t n = 0;
-
-	for (size_t i = 0; i < STATUS_SERIES_MAX; i++) {
-		const struct status_series *line = &object->series[i];
-
-		if (line->points != NULL &&
-		    (only == NULL || strcmp(only, line->name) == 0))
-			pairs[n++] = (struct value_pair){
-				value_string_c(arena_strdup(arena, line->name)),
-				series_value(object, line, span, arena)
-			};
-	}
-	return value_object_from(pairs, n);
-}
-
 struct value
 status_object_forecast(const struct status_object *object,
-    const struct status_span *span, struct arena *arena)
+    const struct chart_span *span, struct arena *arena)
 {
-	struct wire_field fields[STATUS_FORECAST_SERIES + 2] = { { "signal",
-	    value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE) } };
-
-	for (size_t i = 0; i < STATUS_FORECAST_SERIES; i++) {
-		const struct status_series *line = &object->series[STATUS_SERIES_MAX + i];
-
-		if (line->points == NULL)
-			return VALUE_UNDEF;
-		fields[i + 1] = (struct wire_field){ line->name,
-			series_value(object, line, span, arena) };
-	}
-	return wire_object(arena, fields);
+	return object->forecast.metrics.n == 0 ? VALUE_UNDEF : value_object_with(arena,
+	    chart_series_read(&object->forecast, span, NULL, arena), value_string_c("signal"),
+	    value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE));
 }

@@ -6,16 +6,12 @@
  * Call all functions on the event loop thread. */
 #pragma once
 
+#include "controller/evaluator/chart_series.h"
 #include "controller/evaluator/tick_facts.h"
 
 enum {
-	STATUS_POINT_S = 60, /* a point is the maximum over this many seconds */
-	STATUS_POINTS = 180, /* points per series */
-	STATUS_SPAN_S = STATUS_POINT_S * STATUS_POINTS,
 	STATUS_STEPS_MAX = 100, /* per object */
-	STATUS_SERIES_MAX = 8, /* metric series per object */
-	STATUS_FORECAST_SERIES = 3, /* load, expected and provide */
-	STATUS_NAMES_MAX = 256, /* distinct metric names */
+	STATUS_INTERVALS = 3, /* of a circuit that each tick reads, to include late reports */
 	STATUS_TERMS_MAX = 8, /* search terms in a filter */
 	STATUS_FILTER_MAX = 200, /* bytes of a filter */
 };
@@ -31,15 +27,13 @@ struct status_step { /* an object's state from one tick until the next step */
 	int64_t tick_s;
 	const char *guard; /* that limited a target, or "" */
 	uint32_t proposed, desired; /* targets only */
-	bool size_unknown; /* both counts are placeholders */
+	bool size_unknown; /* both counts, or a circuit's state, are placeholders */
 	uint32_t observed; /* targets only; UINT32_MAX if unknown */
 	enum row_state state; /* effective state; circuits only */
 };
 
-struct status_series { /* one metric */
-	const char *name;
-	uint16_t *points; /* ring buffer of bfloat16 values, one per minute */
-};
+/* Returns true if the steps differ only in their time. */
+bool status_step_equal(const struct status_step *a, const struct status_step *b);
 
 struct status_object {
 	char *key;
@@ -51,15 +45,18 @@ struct status_object {
 	const char *signals; /* as in wire_target_health; static, or NULL */
 	char *signals_detail; /* NULL if they are available */
 	VEC(struct status_step) steps; /* oldest first */
-	/* the metrics, followed by the forecast */
-	struct status_series series[STATUS_SERIES_MAX + STATUS_FORECAST_SERIES];
+	int64_t first_s, measured_s; /* the first and the last tick that evaluated it */
+	bool restored; /* the metrics before `first_s` were requested from the disk */
+	int64_t no_steps_from_s, no_steps_to_s; /* the history has none in this period */
+	bool truncated; /* a read from the disk reached its limit */
+	struct chart_series metrics, forecast;
 	bool forecasts_cpu; /* the forecast is in replicas of CPU, not requests/s */
 };
 
 struct status_cache;
 
-/* Creates an empty cache. */
-struct status_cache *status_cache_new(void);
+/* Creates an empty cache for targets that are evaluated every `interval_s`. */
+struct status_cache *status_cache_new(int64_t interval_s);
 
 /* Frees the cache. Accepts NULL. */
 void status_cache_free(struct status_cache *cache);
@@ -70,10 +67,14 @@ void status_cache_free(struct status_cache *cache);
 void status_cache_update_target(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
     const struct pipeline_observed *observed);
-/* Records the result of a circuit's tick. `sums` covers the preceding minute,
- * and may be NULL. */
+/* Records the result of a circuit's tick. `sums` has the last STATUS_INTERVALS whole
+ * 10-second intervals, newest first. */
 void status_cache_update_circuit(struct status_cache *cache, struct str key,
     int64_t tick_s, const struct pipeline_result *result,
+    const struct metric_sums *sums);
+/* Plots the sums of the 10 seconds before `end_s`. No calls give no request rate,
+ * because sums do not tell an idle service from a silent one. */
+void status_put_sums(struct chart_series *metrics, int64_t end_s,
     const struct metric_sums *sums);
 /* Keeps an object that the tick skipped. */
 void status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s);
@@ -115,20 +116,12 @@ size_t status_cache_list_page(struct status_cache *cache,
     const struct status_query *query, struct arena *arena,
     const struct status_object ***ret, struct str *ret_next);
 
-struct status_span { /* a time range divided into `points` equal parts */
-	int64_t from_s, to_s;
-	unsigned points;
-};
 /* Returns the steps in the span as arrays: the offset in seconds, then for a
  * target the proposed, desired and observed replicas and the guard, or for a
  * circuit its state. */
 struct value status_object_steps(const struct status_object *object,
-    const struct status_span *span, struct arena *arena);
-/* Returns {metric: [maximum per point, or null]} for all metrics, or for `only`
- * if it is not NULL. */
-struct value status_object_series(const struct status_object *object,
-    const struct status_span *span, const char *only, struct arena *arena);
+    const struct chart_span *span, struct arena *arena);
 /* Returns {signal, load, expected, provide}, the last three with the maximum per
  * point or null. Returns undefined if the object had no forecast. */
 struct value status_object_forecast(const struct status_object *object,
-    const struct status_span *span, struct arena *arena);
+    const struct chart_span *span, struct arena *arena);

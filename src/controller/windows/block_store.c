@@ -529,7 +529,10 @@ block_store_read(const struct block_store *blocks, unsigned width_s,
 		    position & UINT32_MAX : 0;
 		char path[BLOCK_PATH_MAX];
 
-		if (files[i].width_s != width_s || files[i].start_s < from_s)
+		/* A block is written after its start, so older files cannot have it. */
+		if (files[i].width_s != width_s || files[i].start_s < from_s ||
+		    files[i].start_s + kinds[width_s == BLOCK_MINUTE_S ? MINUTES : TENS].file_s <
+			since_s)
 			continue;
 		block_file_path(blocks, width_s, files[i].start_s, path);
 		read_records(path, since_s, &offset, records);

@@ -900,6 +900,7 @@ build_explanation(struct breaker_set *set)
 {
 	struct arena *arena = set->items[0].object.arena;
 	const char **lines = arena_array(arena, set->n, sizeof(*lines));
+	struct value input = build_policy_input(&set->items[0]);
 
 	for (size_t i = 0; i < set->n; i++)
 		lines[i] = circuit_scoped_text(&set->items[i],
@@ -907,7 +908,8 @@ build_explanation(struct breaker_set *set)
 	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state,
 	    (int)circuit_effective_state(&set->row)) },
 	    { "why", texts_value(arena, lines, set->n) },
-	    { "input", build_policy_input(&set->items[0]) });
+	    { "thresholds", evaluate_circuit_thresholds(&set->items[0].object, input) },
+	    { "input", input });
 }
 
 /* Returns the state of the first breaker, which is stored in the row's own fields. */

@@ -171,6 +171,9 @@ const char *evaluate_reasons(struct object *object, struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
 enum policy_outcome evaluate_circuit_policy(struct object *object,
     struct value input, struct breaker_verdict *ret);
+/* Returns {error_rate, slow_rate}: the thresholds at which the policy trips the
+ * circuit, as far as it has any. */
+struct value evaluate_circuit_thresholds(const struct object *object, struct value input);
 /* Describes what decides the verdict for `input`, such as "error rate 97% > 10%
  * (120 calls in 30 s)". `detail` is added inside the parentheses. */
 const char *evaluate_circuit_cause(const struct object *object, struct value input,
@@ -407,8 +410,6 @@ struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
     const struct scale_settings *settings);
 /* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
-/* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
-enum row_state circuit_effective_state(const struct row_circuit *row);
 /* Finds the reasons that block scale-in and scale-out of the target. Each is
  * NULL if nothing does. */
 void freeze_find(const struct object *object,

@@ -341,8 +341,8 @@ struct pipeline_result {
 	/* Why the policy's call settings are not delivered, or NULL. */
 	const char *settings_error;
 	/* With `explain`, for a circuit: {state: the effective state, why: one
-	 * line per zone, input: the policy's current input}. Otherwise
-	 * undefined. */
+	 * line per zone, input: the policy's current input, thresholds: by metric}.
+	 * Otherwise undefined. */
 	struct value explanation;
 };
 
@@ -364,8 +364,11 @@ const char *pipeline_size_text(enum row_size size);
 void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
     struct arena *arena, struct pipeline_result *ret);
 
+/* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
+enum row_state circuit_effective_state(const struct row_circuit *row);
+
 /* Copies a result into `arena`, so that the original arena can be reused.
- * Without `whole_input`, only the input's metrics and forecast are kept. */
+ * Without `whole_input`, only the input's metrics, short window and forecast are kept. */
 void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
     struct arena *arena);
 

@@ -454,18 +454,18 @@ add_comparison(const struct rego_comparison *c, struct buf *out)
 	    c->value > c->threshold ? ">" : c->value < c->threshold ? "<" : "=", threshold, unit);
 }
 
-const char *
-evaluate_circuit_cause(const struct object *object, struct value input, const char *detail)
+enum { COMPARISONS_MAX = 3 };
+
+/* Finds the comparisons that decide the verdict, and returns their number. Without
+ * any, found[0] is that of the built-in policy. */
+static size_t
+find_comparisons(const struct object *object, struct value input,
+    struct rego_comparison found[COMPARISONS_MAX])
 {
-	enum { COMPARISONS_MAX = 3 };
-	struct rego_comparison found[COMPARISONS_MAX];
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	size_t n = !uses_rego(object);
 	struct object scratch = *object;
 	struct breaker_verdict verdict;
-	struct row_input parsed;
-	struct buf text = { 0 };
-	const char *line;
 
 	IGNORE_RESULT(evaluate_default(&scratch, input, &verdict.open, &found[0]));
 	/* The last rule that an evaluation reads gives the verdict. */
@@ -475,6 +475,44 @@ evaluate_circuit_cause(const struct object *object, struct value input, const ch
 		n = rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
 		    COMPARISONS_MAX);
 	}
+	return n;
+}
+
+/* Sets each rate to 100% in turn, and looks at what the policy compares it with. */
+struct value
+evaluate_circuit_thresholds(const struct object *object, struct value input)
+{
+	static const char *const names[] = { "error_rate", "slow_rate" };
+	struct value thresholds = value_object_from(NULL, 0);
+	struct rego_comparison found[COMPARISONS_MAX];
+	struct arena *arena = object->arena;
+	struct row_input parsed;
+
+	row_input_read(input, &parsed);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		struct value rates = OBJECT(arena, { names[0], value_int(i == 0) },
+		    { names[1], value_int(i == 1) });
+		size_t n = find_comparisons(object, ROW_REWRITE(arena, input, input,
+		    .metrics = metrics_with(arena, parsed.metrics, rates)), found);
+
+		while (n-- > 0)
+			if (str_eq_c(found[n].name, names[i]) && isfinite(found[n].threshold))
+				thresholds = value_object_with(arena, thresholds,
+				    value_string_c(names[i]),
+				    metric_round(arena, found[n].threshold));
+	}
+	return thresholds;
+}
+
+const char *
+evaluate_circuit_cause(const struct object *object, struct value input, const char *detail)
+{
+	struct rego_comparison found[COMPARISONS_MAX];
+	size_t n = find_comparisons(object, input, found);
+	struct row_input parsed;
+	struct buf text = { 0 };
+	const char *line;
+
 	if (n == 0)
 		buf_printf(&text, "policy verdict at %s rate %.3g%%",
 		    str_eq_c(found[0].name, "slow_rate") ? "slow" : "error", 100 * found[0].value);

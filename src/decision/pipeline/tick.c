@@ -93,7 +93,8 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	if (!whole_input && input.known)
 		result->input = OBJECT(arena, { "forecast",
 		    value_get(result->input, value_string_c("forecast")) },
-		    { "metrics", input.metrics });
+		    { "metrics", input.metrics },
+		    { "window", ROW_WRITE(arena, window, .recent = input.window.recent) });
 	result->input = value_copy(arena, result->input);
 }
 

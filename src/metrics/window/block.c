@@ -579,6 +579,26 @@ record_read(struct arena *arena, struct str bytes, struct record *record,
 	    corrupt(diag, "malformed payload");
 }
 
+enum err
+metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
+    struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct record record = { 0 };
+	enum err e = record_read(arena, bytes, &record, diag);
+
+	for (size_t i = 0; e == OK && i < record.n_series; i++) {
+		const struct decoded_series *s = &record.series[i];
+		const struct metric_sums sums = sums_public(&s->sums);
+
+		if (!is_extension(s))
+			visit(data, &record.span, s->key, &sums, s->cells);
+	}
+	record_free(&record);
+	arena_free(arena);
+	return e;
+}
+
 /* -- Filtering by region -- */
 
 /* Writes the agent table with "-" for agents outside the region, which keeps

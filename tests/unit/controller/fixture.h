@@ -515,7 +515,7 @@ member_open_with_commands(void **state)
 	leases = keep_alive(lease_service_start(&m.rt, &m.replica, m.rpc,
 	    m.registry));
 	lease_service_stop(leases);
-	m.seen = keep_alive(status_cache_new());
+	m.seen = keep_alive(status_cache_new(10));
 	m.health = keep_alive(health_start(&(struct health_sources){ .rt = &m.rt,
 	    .replica = &m.replica, .prometheus = m.prometheus, .registry = m.registry,
 	    .leases = leases, .status_cache = m.seen }, m.rpc));
@@ -524,7 +524,7 @@ member_open_with_commands(void **state)
 	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
 	    m.bundles, m.seen));
 	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
-	    m.registry, m.health));
+	    m.registry, m.health, NULL));
 	return 0;
 }
 

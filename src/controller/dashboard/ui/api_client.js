@@ -1,6 +1,6 @@
 /* Client for the controller's dashboard API (v1/regent/) and its server-sent events. */
 
-const STALE_AFTER_S = 15, RECONNECT_AFTER_S = 25; /* The server sends a keep-alive every 10 s. */
+const REQUEST_TIMEOUT_MS = 2e4, STALE_AFTER_S = 15, RECONNECT_AFTER_S = 25; /* The server sends a keep-alive every 10 s. */
 let overview = null; /* The latest overview response. */
 let clockOffset = 0; /* The controller's clock minus the browser's, in seconds. */
 let lastContactMs = Date.now(); /* Time of the last data from the controller. */
@@ -17,8 +17,8 @@ function httpError(status, text) {
 }
 
 async function request(path, options = {}) {
-	const response = await fetch('v1/regent/' + path, { ...options, headers: withToken(options.headers) });
-	const body = await response.json().catch(() => ({}));
+	const response = await fetch('v1/regent/' + path, { ...options, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS), headers: withToken(options.headers) });
+	const body = await response.json().catch(e => response.ok ? Promise.reject(e) : {});
 	if (response.status === 401 && overview) location.reload(); /* Discard the data and show the sign-in page. */
 	if (!response.ok) throw httpError(response.status, body.error);
 	lastContactMs = Date.now();
@@ -54,7 +54,7 @@ async function readEvents(signal, onMessage) {
 let streamAbort = new AbortController;
 document.addEventListener('visibilitychange', () => {
 	if (document.hidden) streamAbort.abort();
-	else lastContactMs = Date.now(); /* No data was expected while the tab was hidden. */
+	else refresh();
 });
 const sleep = ms => new Promise(done => {
 	setTimeout(done, ms);
@@ -63,7 +63,8 @@ const sleep = ms => new Promise(done => {
 async function streamEvents() {
 	for (let wait = 500; ; await sleep(wait)) {
 		let received = false;
-		const watch = setInterval(() => Date.now() - lastContactMs > RECONNECT_AFTER_S * 1e3 && streamAbort.abort(), 1e3);
+		const startMs = Date.now();
+		const watch = setInterval(() => Date.now() - Math.max(startMs, lastContactMs) > RECONNECT_AFTER_S * 1e3 && streamAbort.abort(), 1e3);
 		streamAbort = new AbortController;
 		try {
 			if (!document.hidden) await readEvents(streamAbort.signal, (kind, body) => { received = true; onEvent(kind, body); });

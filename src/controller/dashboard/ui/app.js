@@ -33,10 +33,10 @@ function render(into, text) {
 	[...into.querySelectorAll('a, button, input, select, summary')].find(e => idOf(e) === id)?.focus({ preventScroll: true });
 }
 
-const view = { path: null, key: null, draw: null, data: null, stale: false };
+const view = { path: null, key: null, draw: null, data: null, stale: false, error: null, loading: 0, paintedMs: 0 };
 let navigationId = 0;
 
-/* Parses the URL fragment: #/KEY@TIME, #/policies/REGION/VERSION/OTHER, #/cluster or #/.
+/* Parses the URL fragment: #/KEY@TIME, #/policies/REGION/VERSION/OTHER, #/cluster, #/agents or #/.
  *
  * Its names appear in commands that users copy into a shell, and links are untrusted. A fragment with any character that
  * a name cannot contain therefore shows the overview. */
@@ -47,6 +47,7 @@ function parseRoute(hash) {
 	const [path, t] = fragment.split('@'), p = path.split('/');
 	if (p[0] === 'policies') return { path, tab: 1, draw: viewPolicies, load: () => loadPolicies(...p.slice(1)) };
 	if (p[0] === 'cluster') return { path, tab: 2, draw: viewCluster, load: () => request('cluster') };
+	if (p[0] === 'agents' && p.length < 4) return { path, tab: 3, draw: viewAgents, load: loadAgents };
 	if (p.length < 4) return { path, tab: 0, draw: viewOverview, load: () => null };
 	return { path, key: path, tab: 0, draw: viewObject, load: () => loadObject(path, Date.parse(t) / 1e3 || undefined) };
 }
@@ -56,13 +57,17 @@ async function route() {
 	const { path, key, tab, draw, load } = parseRoute(location.hash), id = ++navigationId, fresh = view.path !== path;
 	let data, failed;
 	if (!overview) return;
+	view.loading++;
 	try { data = await load(); } catch (e) { failed = e; }
+	view.loading--;
 	if (id !== navigationId) return; /* A newer navigation has started. */
-	if (failed && !fresh) return; /* Keep the old content; the header shows the lost connection. */
+	view.error = failed && !fresh && view.data && failed.status !== 404 ? failed.message : null;
+	if (view.error) return updateHeader(); /* Keep the old content, marked as stale. */
 	document.querySelectorAll('nav a').forEach((a, i) => a.setAttribute('aria-current', i === tab ? 'page' : 'false'));
 	Object.assign(view, { path, key, draw: failed ? () => viewError(failed) : draw, data, stale: false });
 	paint();
 	if (fresh) scrollTo(0, 0);
+	if (draw === viewOverview) refreshRows();
 }
 
 const viewError = e => html`<section class="head">
@@ -71,7 +76,7 @@ const viewError = e => html`<section class="head">
 function paint() {
 	render(main, view.draw(view.data));
 	renderRows();
-	document.title = `${overview.alerts.filter(n => !n.severity).length || 'OK'} · Regent`;
+	view.paintedMs = Date.now();
 	updateHeader();
 }
 
@@ -81,7 +86,7 @@ const isUserBusy = () => $('dialog[open]') || !getSelection().isCollapsed && mai
 	Date.now() - pointerMovedMs < 3e3 && $('.alerts li:hover, .row:hover, .versions li:hover');
 
 function refresh() {
-	if (document.hidden || isUserBusy() || !view.draw) return;
+	if (document.hidden || isUserBusy() || !view.draw || view.loading) return;
 	if (view.draw !== viewOverview) return route();
 	paint();
 	refreshRows();
@@ -92,16 +97,25 @@ function scheduleRefresh() {
 	if (!view.draw) return route();
 	refreshTimer ||= setTimeout(() => {
 		refreshTimer = 0;
-		if (isUserBusy()) scheduleRefresh();
+		if (isUserBusy() || view.loading) scheduleRefresh();
 		else if (view.draw === viewOverview || view.stale) refresh();
 	}, 500);
 }
 
-function updateHeader() {
+/* Returns why the page may not show the present, or nothing if it does. */
+function staleReason() {
 	const idleS = (Date.now() - lastContactMs) / 1e3;
+	if (idleS > STALE_AFTER_S + (document.hidden ? 90 : 0)) return `No response from this controller for ${formatDuration(idleS)}`;
+	if (view.error) return `The last update failed: ${view.error}`;
+	if (Date.now() - view.paintedMs > STALE_AFTER_S * 1e3 && isUserBusy()) return 'Updates pause while you select text, point at a row or use a dialog';
+}
+
+function updateHeader() {
 	if (!overview) return;
-	render($('#live'), idleS > STALE_AFTER_S ? html`<b class="critical">No response from this controller for ${formatDuration(idleS)}</b>` :
-		html`<b>${formatClock(serverTime(), 1)} UTC</b>, ${overview.leader ? `leader: controller ${overview.leader}` : html`<b class="critical">no leader</b>`}`);
+	const reason = staleReason(), now = serverTime();
+	render($('#stale'), html`${reason && `This page is out of date. ${sentence(reason)}`}`);
+	document.title = `${reason ? 'out of date' : overview.health} · Regent`;
+	render($('#live'), html`<b>${formatClock(now, 1)} ${formatZone(now)}</b>, ${overview.leader ? `leader: controller ${overview.leader}` : html`<b class="critical">no leader</b>`}`);
 }
 
 function toast(text) {
@@ -150,7 +164,7 @@ async function focusFilter() {
 const keyHandlers = {
 	'/': focusFilter, '?': () => $('#keys').showModal(), c: copySelectedCommand,
 	j: () => view.draw === viewOverview && moveSelection(1), k: () => view.draw === viewOverview && moveSelection(-1),
-	1: () => location.hash = '#/', 2: () => location.hash = '#/policies', 3: () => location.hash = '#/cluster',
+	1: () => location.hash = '#/', 2: () => location.hash = '#/policies', 3: () => location.hash = '#/cluster', 4: () => location.hash = '#/agents',
 	ArrowLeft: () => view.draw === viewObject && stepDecision(-1), ArrowRight: () => view.draw === viewObject && stepDecision(1),
 };
 document.onkeydown = e => {
@@ -166,7 +180,7 @@ document.onkeydown = e => {
 const clickHandlers = { /* Keyed by the button's data attribute. */
 	copy: d => copy(d.copy), href: d => location.hash = d.href, go: d => stepDecision(+d.go), act: openActionDialog,
 	group: (d, b) => { expandedGroups.set(d.group, b.getAttribute('aria-expanded') !== 'true'); renderRows(); },
-	span: d => { selectedRange = +d.span; Math.max(RANGE_MAX, selectedRange) === view.data.range ? paint() : route(); },
+	span: d => { selectedRange = +d.span; route(); },
 	mode: d => { mode = d.mode; selected = -1; paint(); },
 	close: (d, b) => b.closest('dialog').close(),
 	signin: () => startSignIn().catch(e => overview ? toast(e.message) : promptForToken(e)), signout: signOut,
@@ -185,9 +199,13 @@ document.onclick = e => {
 
 let filterTimer;
 document.oninput = e => {
-	if (e.target.id !== 'filter') return;
+	if (e.target.type !== 'search') return;
 	clearTimeout(filterTimer);
 	filterTimer = setTimeout(() => {
+		if (e.target.id === 'agent-filter') {
+			agentFilter = e.target.value.trim();
+			return route();
+		}
 		for (const q of lists.keys()) if (q.startsWith('filter')) lists.delete(q);
 		filter = e.target.value;
 		selected = -1;
@@ -215,7 +233,7 @@ onscroll = () => renderRows(true);
 onhashchange = route;
 onresize = () => view.draw && paint();
 setInterval(updateHeader, 1e3);
-setInterval(refresh, 1e4);
+setInterval(refresh, 5e3);
 
 async function init() {
 	try {

@@ -1,21 +1,35 @@
-/* SVG chart primitives: step lines, curves, circuit state bands and time axes. */
+/* SVG chart primitives: step lines, circuit state bands and axes. Nothing is interpolated, joined or extended past its data. */
 
 /* A step is a row [time, value, ...] that holds until the next one; null is a gap. The API sends times relative to `from`,
  * and this function makes them absolute. */
-const withAbsoluteTimes = (history, from) =>
-	({ ...history, steps: (history.steps ?? []).map(([t, ...row]) => [from + t, ...row]) });
+const withAbsoluteTimes = (object, { from, to, step }) =>
+	({ ...object, from, to, step, steps: (object.steps ?? []).map(([t, ...row]) => [from + t, ...row]) });
+/* Converts lists with one value per interval to steps, with a column for each list. */
+const sampleRows = ({ from, step }, ...lists) => [...lists[0], null].map((_, i) => [from + i * step, ...lists.map(l => l[i])]);
 
 /* Maps each selectable time range to its tick interval, in seconds. */
-const RANGES = { 120: 30, 600: 120, 3600: 600, 10800: 1800 }, RANGE_MAX = 10800;
-const DETAIL_RANGES = { ...RANGES, 86400: 14400, 604800: 86400 }; /* The detail view also loads older history. */
-const fitRange = since => +(Object.keys(RANGES).find(s => serverTime() - since < s) ?? RANGE_MAX);
-/* Returns the range that includes the time `at`, or 0 if the default range does. */
-const rangeIncluding = at => serverTime() - at < RANGE_MAX || !at ? 0 : +(Object.keys(DETAIL_RANGES).find(s => serverTime() - at < s) ?? 604800);
+const RANGES = { 120: 30, 600: 120, 1800: 300, 3600: 600, 10800: 1800, 86400: 14400, 604800: 86400 };
+/* Returns the shortest range that includes the time `since`, up to `max`. */
+const fitRange = (since, max = 604800) => Math.min(max, Object.keys(RANGES).find(s => serverTime() - since < s) ?? max);
 const formatRange = s => s < 3600 ? `${s / 60} min` : s < 172800 ? `${s / 3600} h` : `${s / 86400} days`;
 
 const px = v => v.toFixed(1);
 const timeScale = (from, to, width, left = 0) =>
 	t => left + (Math.min(to, Math.max(from, t)) - from) / (to - from) * width;
+
+/* Returns the times in a range that are multiples of `every` in local time. */
+function timeTicks(from, to, every) {
+	const ticks = [];
+	for (let t = Math.ceil((from + zoneOffset(from)) / every) * every; t - zoneOffset(to) < to; t += every)
+		ticks.push(t - zoneOffset(t - zoneOffset(t)));
+	return ticks;
+}
+
+/* Rounds a magnitude up to a number that is round, and whose half is too. */
+function roundUp(v) {
+	const unit = 10 ** Math.floor(Math.log10(v));
+	return v && [1, 2, 3, 4, 6, 8, 10].find(n => n * unit >= v * .9999) * unit;
+}
 
 /* Returns the rows in a time range, with the first one clipped to its start. */
 function clipRows(rows, from, to) {
@@ -23,13 +37,13 @@ function clipRows(rows, from, to) {
 	return rows.slice(Math.max(0, first)).filter(r => r[0] < to).map(r => r[0] < from ? [from, ...r.slice(1)] : r);
 }
 
-/* Returns [from, to, value] for each run of equal, non-empty values. Runs at most `gap` apart are merged. */
-function findRuns(rows, getValue, end, gap = 0) {
+/* Returns [from, to, value] for each run of equal, non-empty values. */
+function findRuns(rows, getValue, end) {
 	const all = [];
 	rows.forEach((row, i) => {
 		const v = getValue(row), to = rows[i + 1]?.[0] ?? end, last = all.at(-1);
 		if (v == null || v === false || v === '') return;
-		if (last && last[2] === v && row[0] - last[1] <= gap) last[1] = to;
+		if (last && last[2] === v && row[0] === last[1]) last[1] = to;
 		else all.push([row[0], to, v]);
 	});
 	return all;
@@ -47,41 +61,22 @@ function stepSegments(rows, column, x, y, end) {
 	return segments;
 }
 
-/* Returns a line through evenly spaced samples, as one SVG path per gapless segment. */
-function curveSegments(values, x, y) {
-	const segments = [];
-	values.forEach((v, i) => {
-		if (v == null) return;
-		if (values[i - 1] == null) segments.push({ left: px(x(i)), d: `M${px(x(i))} ${px(y(v))}h.1` });
-		else segments.at(-1).d += `L${px(x(i))} ${px(y(v))}`;
-	});
-	return segments;
-}
 const linePath = segments => segments.map(p => p.d).join('');
 const areaPath = (segments, base) => segments.map(p => `${p.d}V${px(base)}H${p.left}z`).join('');
 
-/* Returns the area between two series of evenly spaced samples, as an SVG path. A single sample becomes a narrow bar. */
-function bandPath(low, high, x, y) {
-	const points = low.map((v, i) => [i, v != null && high[i] != null]);
-	return findRuns(points, p => p[1], points.length).map(([a, b]) => {
-		const edge = values => values.slice(a, b).map((v, k) => `${px(x(a + k))} ${px(y(v))}`);
-		return b - a > 1 ? `M${[...edge(high), ...edge(low).reverse()].join('L')}z` : `M${edge(high)}h-3V${px(y(low[a]))}h3z`;
-	}).join('');
+/* Draws a circuit's state: a thin line when closed, a low band when half-open, and a full band when open. */
+function stateShape(state, left, right, y, height, title) {
+	const [cls, h] = { open: ['fill-critical', height], half_open: ['fill-half-open', height * .6] }[state] ?? ['fill-closed', 2];
+	return html`<rect class="${cls}" x="${px(left)}" width="${px(Math.max(1, right - left))}" y="${px(y + height - h)}" height="${px(h)}"><title>${title}</title></rect>`;
 }
-
-/* Draws a circuit's states: a thin line when closed, a band when open, and a tick above it when half-open. */
-const stateBand = (rows, x, y, end, height) => [
-	{ state: 'closed', gap: 0, cls: 'fill-closed', top: y + height - 2, h: 2 },
-	{ state: 'open', gap: 60, cls: 'fill-critical', top: y, h: height },
-	{ state: 'half_open', gap: 0, cls: 'fill-half-open', top: y - 5, h: 4 },
-].map(({ state, gap, cls, top, h }) => findRuns(rows, r => r[1] === state, end, gap).map(([a, b]) =>
-	html`<rect class="${cls}" x="${px(x(a))}" width="${px(Math.max(1.5, x(b) - x(a)))}" y="${top}" height="${h}"/>`));
+const stateBand = (rows, x, y, end, height) => findRuns(rows, r => r[1], end).map(([a, b, state]) =>
+	stateShape(state, x(a), x(b), y, height, `${humanize(state)} from ${formatClock(a, 1)} to ${formatClock(b, 1)}`));
 
 /* Draws the observed replicas, the proposal where it differs from the decision, and the desired replicas. */
 function replicaChart(rows, x, y, base, end) {
 	const observed = stepSegments(rows, 3, x, y, end);
 	return html`<path class="observed-area" d="${areaPath(observed, base)}"/><path class="observed-line" d="${linePath(observed)}"/>
-${findRuns(rows, r => r[1] !== r[2] && r[1], end, 60).map(([a, b, v]) =>
+${findRuns(rows, r => r[1] !== r[2] && r[1], end).map(([a, b, v]) =>
 		html`<path class="proposed" d="M${px(x(a))} ${px(y(v))}H${px(Math.max(x(b), x(a) + 2))}"/>`)}
 <path class="desired" d="${linePath(stepSegments(rows, 2, x, y, end))}"/>`;
 }

@@ -1,11 +1,11 @@
 /* Overview page: active alerts, and a paginated, virtualized list of targets and circuits. */
 
 const PAGE_SIZE = 100, ANNOTATION_SYMBOLS = { bundle: '▲', data: '▲', operator: '◆' };
-const SEVERITY_TEXT = ['critical', 'warn', 'policy'], SEVERITY_FILL = ['fill-critical', 'fill-warning', 'fill-override'];
+const SEVERITY_TEXT = ['critical', 'warn', 'policy'], SPARKLINE_RANGE = 1800;
 const lists = new Map; /* Maps each query to the objects loaded so far. */
 const expandedGroups = new Map; /* Groups that the user expanded or collapsed. */
 let filter = '', mode = 'all', selected = -1, items = [];
-let axisRange = RANGE_MAX; /* Range of the time axis; shorter for a new cluster. */
+let axisRange = SPARKLINE_RANGE; /* Range of the time axis; shorter for a new cluster. */
 
 const axisStart = () => serverTime() - axisRange;
 const axisPercent = t => Math.max(0, Math.min(100, (t - axisStart()) / axisRange * 100)).toFixed(2);
@@ -16,7 +16,7 @@ const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mar
 function renderAxis() {
 	const width = innerWidth > 1100 ? 430 : 280, every = RANGES[axisRange] * (width > 400 ? 1 : 2), hours = [], names = [];
 	let right = width;
-	for (let t = Math.ceil(axisStart() / every) * every; t < serverTime() - axisRange / 30; t += every)
+	for (const t of timeTicks(axisStart(), serverTime() - axisRange / 30, every))
 		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, axisRange < 600)}</text>`);
 	for (const m of visibleAnnotations().toReversed()) {
 		const w = annotationLabel(m).length * 6.4, x = axisPercent(m.t) / 100 * width, left = Math.min(x - 4, right - w);
@@ -29,48 +29,41 @@ function renderAxis() {
 }
 
 function renderAlert(alert, i) {
-	const to = alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region : alert.status === 'missing' ? '#/cluster' : '';
+	const to = alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region :
+		alert.agent || /^agent/.test(alert.type) ? '#/agents' : alert.status === 'missing' ? '#/cluster' : '';
 	const title = alert.title + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
-	return html`${alert.severity > 0 && !overview.alerts[i - 1]?.severity && html`<li class="divider"><h2>Warnings and overrides</h2></li>`}
-<li data-n="${i}" class="${i === selected && 'selected'}">
+	return html`<li data-n="${i}" class="${i === selected && 'selected'}">
 <div class="status ${SEVERITY_TEXT[alert.severity]}">${icon(alert.status)}<span>${alert.status}<small>${alert.since && formatDuration(serverTime() - alert.since)}</small></span></div>
 <div class="message">${to ? html`<a href="${to}">${title}</a>` : html`<b>${title}</b>`}
-<span class="dim">${alert.text}</span><br>${alert.cmd && commandButton(alert.cmd)}</div>
-<svg class="bar" role="img" aria-label="${alert.since && 'since ' + formatTime(alert.since)}">${alert.since && html`
-<rect class="${SEVERITY_FILL[alert.severity]}" x="${axisPercent(alert.since)}%" y="4" height="8" width="${px(100 - axisPercent(alert.since))}%"/>`}</svg></li>`;
+${renderAdvice(alert.text, alert.remedy, alert.cmd)}</div></li>`;
 }
 
-/* Renders the headline: the most severe alert and its start, or that the system is healthy. */
-function renderSummary(nCritical) {
-	const rest = overview.alerts.length - nCritical + (overview.more ?? 0), first = nCritical ? overview.alerts[0] : null;
+/* Renders the overall health, and as the headline the most severe problem. */
+function renderSummary() {
+	const { health, alerts } = overview, count = severity => alerts.filter(a => a.severity === severity).length;
+	const first = alerts.find(a => a.severity < 2), since = first?.since ?? overview.healthy_since;
 	const sum = field => overview.groups.reduce((n, g) => n + g[field], 0), targets = sum('targets'), circuits = sum('circuits');
-	const since = first ? first.since && `Since ${formatTime(first.since)}, ${formatDuration(serverTime() - first.since)} ago.` :
-		overview.healthy_since && `For ${formatDuration(serverTime() - overview.healthy_since)}.`;
-	const headline = !overview.leader ? 'No leader' : /* A new leader has no status yet. */
-		overview.healthy_since || !overview.annotations.length ? 'All systems healthy' : 'Waiting for the first evaluation';
-	return html`<section class="head"><h1 class="${first && 'critical'}">
-${icon(first?.status ?? 'ok', first ? '' : 'observed')}${first?.title ?? headline}</h1>
-<p><b>${since}</b> ${nCritical > 1 && `${pluralize(nCritical - 1, 'more critical alert')}.`}
-${rest > 0 && `${pluralize(rest, 'non-critical alert')}.`}
+	const headline = health === 'healthy' ? html`${icon('ok', 'observed')}All systems healthy` :
+		html`${icon(first?.status ?? 'noresult')}${first?.title ?? 'Waiting for the first evaluation'}`;
+	return html`<section class="head"><h1 class="${SEVERITY_TEXT[first?.severity]}">${headline}</h1>
+<p><b>Health: ${health}${since && ` since ${formatTime(since)}`}.</b>
+${first && `${overview.more ? 'At least ' : ''}${pluralize(count(0), 'critical problem')} and ${pluralize(count(1), 'warning')}.`}
 ${overview.leader > 0 && `${pluralize(targets, 'target')} and ${pluralize(circuits, 'circuit')}; ${overview.reporting ?? 0} of ${pluralize(overview.agents ?? 0, 'agent')} reporting.`}</p>
 ${overview.leader > 0 && !targets && !circuits && html`<p>No targets or circuits yet. Start with a policy, a target and a circuit:</p>
 <div class="commands">${['bundle push DIR --region REGION', 'target put --help', 'circuit put --help'].map(c => commandButton('regent ' + c))}</div>`}
 </section>`;
 }
 
-const modes = { all: 'all', alerting: 'with alerts', targets: 'targets', circuits: 'circuits' };
+const modes = { all: 'all', alerting: 'with problems', targets: 'targets', circuits: 'circuits' };
 function viewOverview() {
-	const nCritical = overview.alerts.filter(n => !n.severity).length;
-	return html`${renderSummary(nCritical)}
-<div class="page"><svg class="annotations" aria-hidden="true">
-${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.t)}%" x2="${axisPercent(m.t)}%" y1="44" y2="100%"/>`)}<line class="cursor" data-keep y1="44" y2="100%"/></svg>
-<div class="axis">${renderAxis()}</div><h2 class="alerts-title">${nCritical ? 'Critical alerts' : 'No critical alerts'}</h2>
-<ol class="alerts">${overview.alerts.map(renderAlert)}</ol>
-${overview.more > 0 && html`<p class="dim small">${pluralize(overview.more, 'more alert')} in the list below.</p>`}
+	return html`${renderSummary()}<ol class="alerts">${overview.alerts.map(renderAlert)}</ol>
+<p class="dim small">${overview.more > 0 && `${pluralize(overview.more, 'more problem')} not shown.`}</p>
 <div class="section tools"><h2>Targets and circuits</h2>
 <input id="filter" type="search" placeholder="Filter: eu checkout, override …" aria-label="Filter" value="${filter}">
 ${Object.entries(modes).map(([k, t]) => html`<button data-mode="${k}" aria-pressed="${mode === k}">${t}</button>`)}${legend()}</div>
-<div class="rows" data-keep><div></div></div></div>`;
+<div class="page"><svg class="annotations" aria-hidden="true"><line class="cursor" data-keep y1="44" y2="100%"/>
+${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.t)}%" x2="${axisPercent(m.t)}%" y1="44" y2="100%"/>`)}</svg>
+<div class="axis">${renderAxis()}</div><div class="rows" data-keep><div></div></div></div>`;
 }
 
 /* Returns the query string for the current filter and mode. */
@@ -91,16 +84,17 @@ async function loadPage(q, from = getList(q).rows.length) {
 	list.busy = true;
 	try {
 		const body = await request(`objects?limit=${PAGE_SIZE}&${q}${after ? '&after=' + encodeURIComponent(after) : ''}`);
-		list.rows.splice(from, PAGE_SIZE, ...body.objects.map(o => withAbsoluteTimes(o, body.from)));
+		list.rows.splice(from, PAGE_SIZE, ...body.objects.map(o => withAbsoluteTimes(o, body)));
 		list.after[from + PAGE_SIZE] = body.next;
 		list.complete = !body.next || list.complete;
 		if (!body.next) list.rows.length = from + body.objects.length;
 		list.failed = '';
-	} catch (e) { list.failed = e.message; }
+		view.error = null;
+	} catch (e) { view.error = list.failed = e.message; }
 	list.busy = false;
 	if (view.draw !== viewOverview) return;
 	const previous = axisRange;
-	axisRange = fitRange(Math.min(...list.rows.map(o => o.steps[0]?.[0] ?? serverTime())));
+	axisRange = fitRange(Math.min(...list.rows.map(o => o.steps[0]?.[0] ?? serverTime())), SPARKLINE_RANGE);
 	previous === axisRange ? renderRows() : paint();
 }
 
@@ -130,10 +124,11 @@ function buildItems() {
 /* Returns the icon, value and reason for an object's row. */
 function describeObject(object) {
 	if (object.circuit) {
-		const rate = object.signals?.error_rate?.findLast(v => v != null), state = object.state ?? 'closed';
+		const { error_rate: errors, rejected_rate: rejected } = object.current ?? {}, { state } = object;
+		const calls = [errors != null && `${formatMetric('error_rate', errors)} of calls fail`, rejected && `${formatMetric('rejected_rate', rejected)} rejected`];
 		return { icon: { open: 'open', half_open: 'half' }[state] ?? (object.alert || 'closed'), number: humanize(state),
 			cls: object.alert === 'override' ? 'policy' : object.alert || state !== 'closed' ? 'critical' : 'dim',
-			reason: object.reason || rate != null && `${formatMetric('error_rate', rate)} of calls fail` };
+			reason: [calls.filter(Boolean).join(', ') || 'no calls reported', object.reason].filter(Boolean).join('; ') };
 	}
 	const [t, before, after] = object.decided ?? [], converged = object.observed == null || object.observed === object.desired;
 	return { icon: object.alert || 'target', number: object.desired == null ? object.observed ?? '–' : converged ? object.desired : `${object.observed} of ${object.desired}`,
@@ -142,13 +137,14 @@ function describeObject(object) {
 		reason: [before != null && `${before} → ${after} at ${formatTime(t)}`, object.reason].filter(Boolean).join('; ') };
 }
 
+/* A circuit's error rate is on a fixed scale of 0 to 100%, so that rows can be compared. */
 function sparkline(object) {
-	const end = serverTime(), x = timeScale(axisStart(), end, 400), part = clipRows(object.steps, axisStart(), end);
-	const values = object.signals?.error_rate ?? [], peak = Math.max(.05, ...values) * 1.1;
+	const end = object.to, x = timeScale(axisStart(), serverTime(), 400), part = clipRows(object.steps, axisStart(), end);
+	const errors = clipRows(sampleRows(object, object.signals?.error_rate ?? []), axisStart(), end);
 	const top = Math.max(4, ...part.flatMap(r => [r[2], r[3]])) * 1.12;
 	return html`<svg class="sparkline" viewBox="0 0 400 26" preserveAspectRatio="none" aria-hidden="true">${object.circuit ? html`
 ${stateBand(part, x, 19, end, 7)}
-<path class="metric" d="${linePath(curveSegments(values, i => i / (values.length - 1) * 400, v => 18 - v / peak * 17))}"/>` :
+<path class="metric" d="${linePath(stepSegments(errors, 1, x, v => 17 - v * 17, end))}"/>` :
 		replicaChart(part, x, v => 26 - v / top * 26, 26, end)}</svg>`;
 }
 
@@ -158,7 +154,7 @@ function renderRow(item, i) {
 		const { name, targets, circuits, alerts } = item.group;
 		const size = [targets && pluralize(targets, 'target'), circuits && pluralize(circuits, 'circuit')].filter(Boolean);
 		return html`<button class="row group ${mark}" data-i="${i}" data-group="${name}" aria-expanded="${item.open}">${icon('more')}
-<b>${name}</b><span class="dim">${alerts ? pluralize(alerts, 'alert') : 'healthy'}</span><span class="description">${size.join(', ')}</span></button>`;
+<b>${name}</b><span class="dim">${alerts ? `${alerts} affected` : 'healthy'}</span><span class="description">${size.join(', ')}</span></button>`;
 	}
 	if (!item.key) return html`<span class="row dim" data-i="${i}"><i></i><span>${getList(item.more).failed || '…'}</span></span>`;
 	const { icon: sign, cls, number, reason } = describeObject(item);
@@ -185,6 +181,7 @@ function renderRows(scrolled) {
 	box.firstElementChild.style.top = first * rowHeight() + 'px';
 	render(box.firstElementChild, html`${visible.map((o, i) => renderRow(o, first + i))}
 ${!items.length && html`<p class="dim small">No matches.</p>`}`);
+	if (scrolled) refreshRows();
 	for (const o of visible) if ('more' in o && !getList(o.more).failed) loadPage(o.more);
 }
 
@@ -196,7 +193,7 @@ async function refreshRows() {
 	const visible = new Set(items.slice(...visibleRange()).map(o => o.key));
 	for (const [q, l] of lists) {
 		const pages = new Set(l.rows.flatMap((o, i) => visible.has(o.key) ? [i - i % PAGE_SIZE] : []));
-		if (!l.rows.length && q === filterQuery()) pages.add(0);
+		if (q === filterQuery()) pages.add(0);
 		for (const page of pages) await loadPage(q, page);
 	}
 }

@@ -75,8 +75,7 @@ function comparisonChart(periods, version, activeVersion) {
 	const from = periods[0].from, to = periods.at(-1).to, share = timeScale(from, to, 100), x = t => px(share(t)) + '%';
 	const rows = periods.flatMap(p => [[p.from, p.current / p.ticks, p.candidate / p.ticks], [p.to]]);
 	const top = Math.max(1, ...rows.flatMap(r => r.slice(1))), y = v => 96 - v / top * 80;
-	const every = [60, 300, 900, 3600, 7200, 21600].find(s => to - from <= s * 7) ?? 43200, hours = [];
-	for (let t = Math.ceil(from / every) * every; t < to; t += every) hours.push(t);
+	const every = [60, 300, 900, 3600, 7200, 21600].find(s => to - from <= s * 7) ?? 43200, hours = timeTicks(from, to, every);
 	return html`<svg width="100%" height="156" role="img" aria-label="Replicas of both versions over time">
 <text y="10">total proposed replicas (peak ${Math.round(top)})</text><text y="112">share of differing decisions</text>
 <svg viewBox="0 0 100 156" preserveAspectRatio="none"><path class="grid" d="M0 96H100"/>
@@ -90,7 +89,7 @@ ${hours.map(t => html`<text class="${t > from && 'anchor-middle'}" x="${x(t)}" y
 
 const evidenceTable = (heads, rows) => rows?.length > 0 && html`<div class="scroll"><table class="table evidence"><tr>${heads.map(h => html`<th>${h}`)}</tr>
 ${rows.map(cells => html`<tr>${cells.map(cell => html`<td>${cell ?? '-'}`)}</tr>`)}</table></div>`;
-const objectLink = ({ key, at }) => html`<a href="#/${key}${at > 0 && `@${formatDate(at)}T${formatClock(at, true)}Z`}">${key}</a>`;
+const objectLink = ({ key, at }) => html`<a href="#/${key}${at > 0 && '@' + formatIso(at)}">${key}</a>`;
 const formatFigure = (v, unit = '', scale = 1, divisor = 1) => v == null ? '-' : Math.round(v * scale) / divisor + unit;
 const OUTCOME_FIGURES = [['calls'], ['error_rate', '%', 1000, 10], ['rejected_rate', '%', 1000, 10], ['p50_latency_ms', ' ms'], ['p99_latency_ms', ' ms']];
 

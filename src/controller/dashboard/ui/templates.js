@@ -16,26 +16,39 @@ const escapeHtml = v => v instanceof Html ? v.s : v == null || v === false ? '' 
 const html = (parts, ...values) => new Html(parts.reduce((all, part, i) =>
 	all + [values[i - 1]].flat(9).map(escapeHtml).join('') + part));
 
-const formatClock = (t, seconds) => new Date(t * 1e3).toISOString().slice(11, seconds ? 19 : 16);
-const formatDate = t => new Date(t * 1e3).toISOString().slice(0, 10);
+/* Times are shown in the browser's time zone. Links use UTC, so that they can be shared. */
+const formatIso = t => new Date(Math.round(t) * 1e3).toISOString().replace('.000', '');
+const zoneOffset = t => -60 * new Date(t * 1e3).getTimezoneOffset();
+const formatLocal = t => formatIso(Math.floor(t) + zoneOffset(t));
+const formatClock = (t, seconds) => formatLocal(t).slice(11, seconds ? 19 : 16);
+const formatDate = t => formatLocal(t).slice(0, 10);
+const formatZone = (t, s = zoneOffset(t)) => s ? `UTC${s < 0 ? '-' : '+'}${formatIso(Math.abs(s)).slice(11, 16)}` : 'UTC';
 const formatTime = t => formatDate(t) === formatDate(serverTime()) ? formatClock(t) : `${formatDate(t)} ${formatClock(t)}`;
 const formatDuration = s => s < 90 ? `${Math.max(0, s | 0)} s` : s < 5400 ? `${Math.round(s / 60)} min` :
 	s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} days`;
 const pluralize = (n, one, more = one + 's') => `${n.toLocaleString('en')} ${n === 1 ? one : more}`;
 const humanize = t => t.replaceAll('_', ' ');
+const sentence = t => t && (/[.!?]$/.test(t) ? t : t + '.');
 
 /* Formats a metric in the unit that its name implies: p99_latency_ms, error_rate, request_rate. */
 function formatMetric(name, v) {
 	if (v == null) return '–';
 	if (typeof v !== 'number') return typeof v === 'string' ? v : JSON.stringify(v);
-	if (/_ms$/.test(name)) return v < 1000 ? `${Math.round(v)} ms` : `${+(v / 1000).toPrecision(3)} s`;
-	if (/_rate$/.test(name) && name !== 'request_rate') return `${+(v * 100).toFixed(v < .1 ? 1 : 0)}%`;
-	return String(+v.toPrecision(3));
+	const round = n => +n.toPrecision(3);
+	if (/_ms$/.test(name)) return v < 1000 ? `${round(v)} ms` : `${round(v / 1000)} s`;
+	if (/^((error|slow|rejected|retry|overload)_rate$|(cpu|memory)_avg\b)/.test(name)) return `${round(v * 100)}%`;
+	if (/^memory_usage|_bytes$/.test(name) && v >= 1e6) return v < 1e9 ? `${round(v / 1e6)} MB` : `${round(v / 1e9)} GB`;
+	const unit = name === 'request_rate' ? '/s' : /^cpu_usage/.test(name) ? ' cores' : /_seconds$/.test(name) ? ' s' : '';
+	return (Math.abs(v) < 1e4 ? round(v) : v.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 })) + unit;
 }
 
-const icon = (name, cls = '') =>
-	html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${name.replace(' ', '')}"/></svg>`;
+/* A problem without an icon of its own gets the warning sign. */
+const ICONS = new Set([...document.querySelectorAll('symbol')].map(s => s.id));
+const icon = (name, cls = '', id = name.replace(' ', '')) =>
+	html`<svg class="icon ${cls}" aria-hidden="true"><use href="#${ICONS.has(id) ? id : 'stuck'}"/></svg>`;
 const commandButton = c => html`<button class="command" data-copy="${c}" title="Copy"><code>${c}</code>${icon('copy')}</button>`;
+const renderAdvice = (cause, remedy, command) => html`<span class="dim">${sentence(cause)}</span>
+${remedy && html`<div class="remedy">${remedy}</div>`}${command && html`<div>${commandButton(command)}</div>`}`;
 
 function parseKey(key) {
 	const p = key.split('/'), circuit = p[2] === 'circuit';

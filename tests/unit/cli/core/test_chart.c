@@ -52,6 +52,8 @@ missing_points_are_gaps(void **state)
 
 	UNUSED(state);
 	assert_chart(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
+	assert_chart(&(struct chart){ { { "c", points } }, 1, 2, NULL }, false,
+	    "c: no current value (0 to 0)\n⠀\n⡀\n");
 	assert_chart(&empty, false, "b: no data\n");
 }
 

@@ -56,8 +56,8 @@ circuit_row_shows_error_rate_and_override(void **state)
 {
 	UNUSED(state);
 	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"needs\":"
-	      "\"held\",\"state\":\"open\",\"signals\":{\"error_rate\":"
-	      "[0.5,0.12,null]},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
+	      "\"held\",\"state\":\"open\",\"current\":{\"error_rate\":"
+	      "0.12},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
 	      "\"note\":\"a bank holiday\",\"until\":1797916647}}",
 	    90, SCREEN_OVERRIDE,
 	    "=eu/shop/circuit/pay                  open 12%                "

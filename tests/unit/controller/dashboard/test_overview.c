@@ -47,10 +47,10 @@ tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 static void
 tick_circuit(const char *key, enum row_state state)
 {
-	const struct metric_sums sums = { .requests = 100, .errors = 31 };
+	const struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 100, .errors = 31 } };
 
 	status_cache_update_circuit(m.seen, str_from_c(key), tick_s,
-	    &(struct pipeline_result){ .state = state }, &sums);
+	    &(struct pipeline_result){ .state = state }, sums);
 }
 
 static int
@@ -386,8 +386,9 @@ object_list_includes_recent_steps(void **state)
 	expect_json(v, "next", "");
 	expect_json(v, "objects/0/key", "\"" PAY "\"");
 	expect_json(v, "objects/0/state", "\"closed\"");
-	assert_int_equal(at(v, "objects/0/signals/error_rate").len,
-	    DASHBOARD_SPARKLINE_POINTS);
+	assert_in_range(at(v, "objects/0/signals/error_rate").len,
+	    DASHBOARD_SPARKLINE_POINTS, DASHBOARD_SPARKLINE_POINTS + 1);
+	expect_json(v, "objects/0/current", "{}"); /* its last tick was 30 s ago */
 	expect_json(v, "objects/1/desired", "6");
 	expect_json(v, "objects/1/observed", "2");
 	expect_json(v, "objects/1/guard", "\"rates\"");
@@ -423,8 +424,9 @@ series_has_the_requested_points(void **state)
 
 	UNUSED(state);
 	v = run_command("board history", "{\"key\":\"" WEB "\",\"points\":7}");
-	assert_int_equal(at(v, "signals/queue").len, 7);
-	expect_json(v, "signals/queue/6", "5");
+	assert_in_range(at(v, "signals/queue").len, 7, 8);
+	expect_json(v, arena_printf(m.f->arena, "signals/queue/%d",
+	    (int)((tick_s - 20 - at(v, "from").i) / at(v, "step").i)), "5");
 	expect_json(v, "signals/queue/0", "null");
 	expect_json(v, "limits", "{\"max\":9,\"min\":2}");
 	assert_int_equal(at(v, "known").i, tick_s - 10);
@@ -468,6 +470,28 @@ older_steps_come_from_stored_decisions(void **state)
 	v = run_command("board objects", "{\"filter\":\"web\"}");
 	expect_json(v, "objects/0/decided/1", "8");
 	expect_json(v, "objects/0/reason", "\"busy\"");
+}
+
+/* A decision has only the fields that changed, so an absent state is not "closed". */
+static void
+stored_circuit_decision_gives_the_effective_state(void **state)
+{
+	static const struct {
+		const char *circuit, *status;
+		enum row_state expected;
+	} cases[] = {
+		{ "{}", "{}", ROW_CLOSED },
+		{ "{}", "{\"incident\":{\"start\":1}}", ROW_OPEN },
+		{ "{}", "{\"incident\":{\"start\":1,\"end\":2}}", ROW_CLOSED },
+		{ "{\"zones\":{\"a\":{\"state\":\"half_open\"}}}", "{}", ROW_HALF_OPEN },
+		{ "{\"state\":\"open\"}", "{\"state\":\"closed\"}", ROW_CLOSED },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		assert_int_equal(step_from_decision(m.f->arena, ROW_CIRCUIT,
+		    json(m.f, "{\"circuit\":%s,\"status\":%s}", cases[i].circuit,
+			cases[i].status)).state, cases[i].expected);
 }
 
 /* Uses a large fleet with long keys. */
@@ -559,12 +583,12 @@ unreadable_bundle_is_an_error(void **state)
 }
 
 static void
-agents_are_counted_by_version_and_region(void **state)
+agent_list_is_bounded_and_filtered(void **state)
 {
 	struct value v;
 
 	UNUSED(state);
-	for (int i = 0; i < 3; i++)
+	for (int i = 0; i < 203; i++)
 		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
 		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
 		    i == 2 ? "us" : "eu"));
@@ -572,11 +596,20 @@ agents_are_counted_by_version_and_region(void **state)
 	run_jobs();
 	expect_outcome(OK, NULL);
 	v = m.response.result;
-	expect_json(v, "count", "3");
-	expect_json(v, "by", "[[\"regent-agent 1\",\"eu\",2],"
+	expect_json(v, "count", "203");
+	expect_json(v, "omitted", "3");
+	expect_json(v, "versions", "[[\"regent-agent 1\",\"eu\",202],"
 	    "[\"regent-agent 1\",\"us\",1]]");
-	expect_json(v, "odd/0", "{\"agent\":\"a0\",\"region\":\"eu\","
-	    "\"why\":\"silent\"}");
+	IGNORE_RESULT(run_command("board agents", "{\"filter\":\"eu/a99\"}").len);
+	run_jobs();
+	expect_json(m.response.result, "agents/0/agent", "\"a99\"");
+	m.rbac_enforced = true;
+	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	    "\"region\":\"us\",\"role\":\"viewer\"}"));
+	IGNORE_RESULT(run_command("board agents", "{}").len);
+	run_jobs();
+	expect_json(m.response.result, "count", "1");
+	expect_json(m.response.result, "agents/0/agent", "\"a2\"");
 }
 
 int
@@ -600,10 +633,11 @@ main(void)
 		TEST(object_list_is_paginated),
 		TEST(series_has_the_requested_points),
 		TEST(older_steps_come_from_stored_decisions),
+		TEST(stored_circuit_decision_gives_the_effective_state),
 		TEST(responses_stay_small_with_10000_targets),
 		TEST(bundles_are_listed_by_region),
 		TEST(unreadable_bundle_is_an_error),
-		TEST(agents_are_counted_by_version_and_region),
+		TEST(agent_list_is_bounded_and_filtered),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -215,8 +215,8 @@ every_route_responds(void **state)
 	expect_get("objects", 200, "\"key\":\"" WEB "\"");
 	expect_get("history/" WEB, 200, "\"steps\":[[");
 	expect_get("bundles", 200, "{}");
-	expect_get("cluster", 200,
-	    "\"count\":0,\"groups\":[]");
+	expect_get("cluster", 200, "\"members\":");
+	expect_get("agents", 200, "\"count\":0");
 	expect_get("whoami", 200,
 	    "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
 	expect_get("nothing", 404, "no such path");

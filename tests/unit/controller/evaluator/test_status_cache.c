@@ -19,7 +19,7 @@ begin(void **state)
 {
 	struct env *w = mem_zalloc(sizeof(*w));
 
-	w->cache = status_cache_new();
+	w->cache = status_cache_new(10);
 	w->arena = arena_new();
 	*state = w;
 	return 0;
@@ -62,10 +62,10 @@ static void
 circuit(struct env *w, int64_t after_s, enum row_state state)
 {
 	const struct pipeline_result result = { .state = state };
-	const struct metric_sums sums = { .requests = 600, .errors = 60 };
+	const struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 600, .errors = 60 } };
 
 	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s,
-	    &result, &sums);
+	    &result, sums);
 }
 
 static bool
@@ -89,7 +89,7 @@ static void
 only_changes_add_steps(void **state)
 {
 	struct env *w = *state;
-	struct status_span span = { BEGIN_S, BEGIN_S + 100, 10 };
+	struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
 
 	for (int i = 0; i < 5; i++)
 		target(w, WEB, i * 10, i < 3 ? 4 : 5, false);
@@ -115,7 +115,7 @@ forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
 	    &(struct pipeline_observed){ .known = false });
 	return status_object_forecast(status_cache_find(w->cache, STR(WEB)),
-	    &(struct status_span){ BEGIN_S, BEGIN_S + 180, 3 }, w->arena);
+	    &(struct chart_span){ BEGIN_S, BEGIN_S + 180, 60 }, w->arena);
 }
 
 static void
@@ -123,11 +123,11 @@ forecast_is_kept_until_its_signal_changes(void **state)
 {
 	struct env *w = *state;
 
-	forecast_after(w, 0, "request_rate", 10);
-	expect_json(w, forecast_after(w, 120, "request_rate", 20),
+	forecast_after(w, 10, "request_rate", 10);
+	expect_json(w, forecast_after(w, 130, "request_rate", 20),
 	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
 	    "\"provide\":[12,null,22],\"signal\":\"request_rate\"}");
-	expect_json(w, forecast_after(w, 130, "cpu", 2),
+	expect_json(w, forecast_after(w, 140, "cpu", 2),
 	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
 	    "\"provide\":[null,null,4],\"signal\":\"cpu\"}");
 }
@@ -137,7 +137,7 @@ static void
 override_between_ticks_adds_a_step(void **state)
 {
 	struct env *w = *state;
-	const struct status_span span = { BEGIN_S, BEGIN_S + 100, 10 };
+	const struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
 	struct pipeline_result result = { .proposed = 7, .desired = 6,
 		.before = 6, .guard = "in_progress", .input = VALUE_UNDEF };
 
@@ -168,23 +168,73 @@ steps_are_bounded(void **state)
 	assert_int_equal(vec_last(&object->steps).desired, 999);
 }
 
+static void
+expect_error_rates(struct env *w, const char *key, int64_t step_s, const char *expected)
+{
+	expect_json(w, value_get(chart_series_read(
+	    &status_cache_find(w->cache, str_from_c(key))->metrics,
+	    &(struct chart_span){ BEGIN_S, BEGIN_S + 40, step_s }, NULL, w->arena),
+	    value_string_c("error_rate")), expected);
+}
+
+static void
+outage_is_plotted_in_full_after_ten_seconds(void **state)
+{
+	struct env *w = *state;
+	struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 50, .errors = 50 },
+		{ .rejected = 50 }, { .requests = 50 } };
+	struct pipeline_result result = { .guard = "", .input = json(w->arena,
+	    "{\"metrics\": {\"error_rate\": 0.17}, "
+	    "\"window\": {\"short\": {\"metrics\": {\"error_rate\": 1}}}}") };
+
+	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 30, &result,
+	    &(struct pipeline_observed){ .known = false });
+	expect_error_rates(w, WEB, 10, "[null,null,1,null]");
+	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + 30, &result, sums);
+	expect_error_rates(w, PAY, 10, "[0,null,1,null]");
+	expect_error_rates(w, PAY, 60, "[1]");
+	sums[0].requests = 100; /* a late report */
+	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + 37, &result, sums);
+	expect_error_rates(w, PAY, 60, "[0.5]");
+}
+
+static void
+old_points_lose_resolution_and_then_expire(void **state)
+{
+	struct env *w = *state;
+	struct chart_series stored = { 0 };
+
+	circuit(w, 20, ROW_CLOSED);
+	chart_series_put(&stored, STR("error_rate"), BEGIN_S, BEGIN_S + 20, 0.5);
+	chart_series_merge(&status_cache_find(w->cache, STR(PAY))->metrics, &stored);
+	chart_series_clear(&stored);
+	expect_error_rates(w, PAY, 10, "[0.5,0.1,null,null]");
+	circuit(w, 2 * 3600, ROW_CLOSED);
+	expect_error_rates(w, PAY, 10, "[null,null,null,null]");
+	expect_error_rates(w, PAY, 60, "[0.5]");
+	assert_int_equal(chart_span_fit(BEGIN_S, BEGIN_S + 40, 9, BEGIN_S + 3600).step_s, 10);
+	assert_int_equal(chart_span_fit(BEGIN_S, BEGIN_S + 40, 9, BEGIN_S + 7200).step_s, 60);
+	circuit(w, 4 * 3600, ROW_CLOSED);
+	expect_error_rates(w, PAY, 60, "[null]");
+}
+
 /* Three minutes, with no data for the second. */
 static void
 missing_points_are_null(void **state)
 {
 	struct env *w = *state;
-	const struct status_span span = { BEGIN_S, BEGIN_S + 180, 3 };
+	const struct chart_span span = { BEGIN_S, BEGIN_S + 180, 60 };
 
 	target(w, WEB, 10, 4, false);
 	target(w, WEB, 20, 4, false);
 	target(w, WEB, 130, 4, false);
 	expect_json(w,
-	    status_object_series(status_cache_find(w->cache, STR(WEB)), &span,
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
 		NULL, w->arena),
 	    "{\"error_rate\":[0.25,null,0.25],"
 	    "\"p99_latency_ms\":[20,null,130]}");
 	expect_json(w,
-	    status_object_series(status_cache_find(w->cache, STR(WEB)), &span,
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
 		"error_rate", w->arena),
 	    "{\"error_rate\":[0.25,null,0.25]}");
 }
@@ -255,6 +305,8 @@ main(void)
 		TEST(forecast_is_kept_until_its_signal_changes),
 		TEST(steps_are_bounded),
 		TEST(missing_points_are_null),
+		TEST(outage_is_plotted_in_full_after_ten_seconds),
+		TEST(old_points_lose_resolution_and_then_expire),
 		TEST(invisible_regions_are_filtered),
 		TEST(pages_cover_all_objects),
 	};

@@ -104,8 +104,9 @@ copied_result_is_independent_of_its_arena(void **state)
 		assert_true(value_to_double(fixture_get(fixture_get(input,
 							  "metrics"),
 				"error_rate")) == 0.1);
-		assert_int_equal(value_defined(fixture_get(input, "window")),
+		assert_int_equal(value_defined(fixture_get(input, "region")),
 		    whole);
+		assert_true(value_defined(fixture_get(fixture_get(input, "window"), "short")));
 		w.tick.tick_ns += w.tick.period_ns;
 	}
 	buf_fini(&before);
