@@ -111,6 +111,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/bundle_cache.h \
 	src/agent/state/connectivity.c \
 	src/agent/state/connectivity.h \
+	src/agent/state/input_status.c \
+	src/agent/state/input_status.h \
 	src/agent/state/state_cache.c \
 	src/agent/state/state_cache.h \
 	src/agent/state/state_file.c \

@@ -15,3 +15,13 @@ const char *const problem_category_names[CATEGORY_COUNT] = {
 	PROBLEM_CATEGORIES(X)
 #undef X
 };
+
+enum problem_type
+problem_type_find(struct str name)
+{
+	enum problem_type type = 0;
+
+	while (type < PROBLEM_TYPE_COUNT && !str_eq_c(name, problem_types[type].name))
+		type++;
+	return type;
+}

@@ -44,6 +44,9 @@ extern const struct problem_type_info problem_types[PROBLEM_TYPE_COUNT];
 extern const char *const problem_severity_names[SEVERITY_INFO + 1];
 extern const char *const problem_category_names[CATEGORY_COUNT];
 
+/* Returns the type with this name, or PROBLEM_TYPE_COUNT. */
+enum problem_type problem_type_find(struct str name);
+
 /* An element of `problems` in the responses to "health" and "health alone". */
 #define WIRE_PROBLEM(FIELD) \
 	FIELD(id, STR, REQUIRED, "type and subject; stable while the problem lasts") \

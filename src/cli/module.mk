@@ -86,6 +86,11 @@ regent_SOURCES = \
 	src/cli/demo/supervisor.h \
 	src/cli/help.c \
 	src/cli/help.h \
+	src/cli/doctor/checks.c \
+	src/cli/doctor/doctor.c \
+	src/cli/doctor/internal.h \
+	src/cli/doctor/nodes.c \
+	src/cli/doctor/objects.c \
 	src/cli/integrate/integrate.c \
 	src/cli/kubernetes/crds.c \
 	src/cli/kubernetes/import.c \

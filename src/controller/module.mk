@@ -111,6 +111,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/health.h \
 	src/controller/health/internal.h \
 	src/controller/health/history.c \
+	src/controller/health/member_reports.c \
+	src/controller/health/member_reports.h \
 	src/controller/health/members.c \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \

@@ -6,6 +6,8 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/config_help.c \
 	src/daemon/config_help.h \
 	src/daemon/confinement.c \
+	src/daemon/host_status.c \
+	src/daemon/host_status.h \
 	src/daemon/confinement.h \
 	src/daemon/otlp_config_keys.def \
 	src/daemon/otlp_exporter.c \

@@ -10,6 +10,7 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/bearer_tokens.h \
 	src/net/http/client.c \
 	src/net/http/client.h \
+	src/net/http/client_blocking.c \
 	src/net/http/client_quota.c \
 	src/net/http/client_quota.h \
 	src/net/http/connection_tracker.c \

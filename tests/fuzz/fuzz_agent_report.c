@@ -3,6 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "api/node_status.h"
 #include "metrics/window/window.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -86,6 +87,18 @@ check_report(const struct metric_report *report)
 	window_store_free(restored);
 }
 
+static void
+check_status(struct value status, struct arena *arena)
+{
+	const struct node node = { 0, STR("eu"), STR("a"), node_status_parse(status) };
+	struct node_problems found = { .arena = arena };
+
+	node_check_all(&node, NOW * NS_PER_S, &found);
+	node_check_controllers(&node, 3, NODE_UNREACHED_S, &found);
+	for (size_t i = 0; i < found.list.n; i++)
+		must(problem_types[found.list.items[i].type].category != CATEGORY_CLUSTER);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -96,6 +109,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (value_from_json(arena, str_from((const char *)data, size), NULL,
 	    &fields, &diag) == OK && fields.tag == VALUE_OBJECT) {
+		check_status(wire_get(fields, "status"), arena);
 		if (metric_report_parse(arena, fields, &report, &diag) == OK)
 			check_report(&report);
 		else

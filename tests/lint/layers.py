@@ -55,7 +55,7 @@ FOLDER_ORDER = {
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
     "cli": "core manual client rego backtest report rollout admin notify kubernetes integrate "
-           "demo tui .",
+           "doctor demo tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

@@ -270,7 +270,7 @@ def test_agent_that_obeyed_removed_member_returns_or_shows_in_status(make_fleet,
     for process in (*members, scaler):
         process.start()
     wait_scaled(4)
-    wait_until(lambda: "Agent at 127.0.0.1 refuses" in fleet.regent("status").out, 60,
+    wait_until(lambda: "A client at 127.0.0.1 fails" in fleet.regent("status").out, 60,
                "the status shows the agent that cannot connect")
 
 

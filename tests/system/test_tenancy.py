@@ -66,6 +66,8 @@ OBJECT_WRITES = {
     **dict.fromkeys(("target delete", "target pause", "target resume", "circuit delete",
                      "circuit release"), {}),
     "target put": {"spec": SPEC},
+    "target check": {"spec": SPEC},
+    "circuit check": {"spec": {"service": "other"}},
     "target set": {"replicas": 7},
     "circuit put": {"spec": {"service": "other"}},
     "circuit force": {"state": "closed"},
@@ -90,7 +92,7 @@ REGION_WRITES = {
 }
 CLUSTER_COMMANDS = {
     **dict.fromkeys(("pki revoke", "pki forget", "pki revocations"), {"subject": "serial/1"}),
-    **dict.fromkeys(("audit verify", "backup audit"), {}),
+    **dict.fromkeys(("audit verify", "backup audit", "member health"), {}),
     **dict.fromkeys(("backup", "backup read", "restore put", "restore", "cluster recover"), {}),
     **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer"), {"member": 2}),
     **dict.fromkeys(("agent delete", "agent register", "agent lease", "agent enrol"),

@@ -55,8 +55,10 @@ on_sample(void *arg, const struct metric_update *sample)
 	uint64_t generation = 0, matched_generation = 0;
 	bool accepted = true;
 
-	if (sample->object == ROW_CIRCUIT ? !circuit->known : !target->known)
+	if (sample->object == ROW_CIRCUIT ? !circuit->known : !target->known) {
+		input_status_add_unknown(ingest->inputs, sample->object, sample->name);
 		return false;
+	}
 	arena = arena_new();
 	if (sample->has_replicas)
 		accepted = actuator_record_replicas(ingest->actuator, key,
@@ -115,19 +117,23 @@ on_collector_gauge(void *arg, const char *source, const char *name, double value
 {
 	struct agent_ingest *ingest = arg;
 
-	if (strcmp(name, "up") == 0)
-		metric_set(ingest->runtime->metrics, METRIC_SOURCE_UP, source, NULL,
-		    value);
-	else
-		metric_set(ingest->runtime->metrics, METRIC_SOURCE_RATIO,
-		    source, name, value);
+	metric_set(ingest->runtime->metrics, METRIC_SOURCE_RATIO, source, name, value);
+}
+
+static void
+on_source_polled(void *arg, const char *source, const char *error)
+{
+	struct agent_ingest *ingest = arg;
+
+	metric_set(ingest->runtime->metrics, METRIC_SOURCE_UP, source, NULL, error == NULL);
+	input_status_set_source(ingest->inputs, source, error);
 }
 
 enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
 	const struct collector_sink owner = { on_sample, on_sample_count,
-		on_collector_gauge, ingest };
+		on_collector_gauge, ingest, on_source_polled };
 	struct diag inner = { 0 };
 	enum err e = collector_set_open(ingest->runtime->loop,
 	    ingest->runtime->config->sources, ingest->runtime->config->insecure,
@@ -144,6 +150,7 @@ agent_ingest_set_sources(struct agent_ingest *ingest, struct value sources, stru
 	    &ingest->collectors, diag);
 
 	if (e == OK) {
+		input_status_clear(ingest->inputs);
 		metric_clear(runtime->metrics, METRIC_SOURCE_UP);
 		metric_clear(runtime->metrics, METRIC_SOURCE_RATIO);
 	}

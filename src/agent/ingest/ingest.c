@@ -12,6 +12,7 @@ agent_ingest_open(const struct agent_runtime *runtime,
 	ingest->runtime = runtime;
 	ingest->cache = agent_state_cache(state);
 	ingest->buckets = agent_state_buckets(state);
+	ingest->inputs = agent_state_inputs(state);
 	ingest->breakers = breakers;
 	ingest->actuator = actuator;
 	e = collectors_open(ingest, diag);

@@ -14,6 +14,7 @@ struct agent_ingest {
 	const struct agent_runtime *runtime;
 	struct state_cache *cache;
 	struct buckets *buckets;
+	struct input_status *inputs;
 	struct breakers *breakers;
 	struct actuator *actuator;
 

@@ -318,6 +318,7 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		known = target->known;
 	}
 	if (!known) {
+		input_status_add_unknown(ingest->inputs, posted->object, posted->name);
 		count_unknown(counts, posted->name);
 		return;
 	}
@@ -550,6 +551,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 
 	*ret = (struct ignored_parts){ .unknown = VALUE_UNDEF };
 	if (!row->known) {
+		input_status_add_unknown(ingest->inputs, ROW_TARGET, gauges->target);
 		ret->reason = "the target is unknown or its name is ambiguous";
 		return false;
 	}

@@ -280,6 +280,7 @@ serve_health(void *owner, const struct http_request *request,
 		    { "region",
 			value_string_c(listeners->runtime->config->region) },
 		    { "feed", agent_sync_status(listeners->sync, arena) },
+		    { "node", agent_sync_node_status(listeners->sync, arena) },
 		    { "policy",
 			bundle_cache_status(listeners->bundles, arena) },
 		    { NULL, VALUE_UNDEF } }));

@@ -14,6 +14,7 @@ struct agent_state {
 	struct bundle_cache *bundles;
 	struct connectivity *connectivity;
 	struct buckets *buckets;
+	struct input_status *inputs;
 	bool synced;
 	size_t unsaved_s;
 	int64_t save_error_logged_ns; /* Monotonic; 0 while saving succeeds. */
@@ -47,6 +48,7 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 	state->bundles = bundle_cache_new(runtime, cache);
 	state->connectivity = connectivity_new(runtime);
 	state->buckets = buckets_new();
+	state->inputs = input_status_new(cache);
 	*ret = state;
 	return OK;
 }
@@ -56,6 +58,7 @@ agent_state_close(struct agent_state *state)
 {
 	if (state == NULL)
 		return;
+	input_status_free(state->inputs);
 	buckets_free(state->buckets);
 	connectivity_free(state->connectivity);
 	bundle_cache_free(state->bundles);
@@ -87,6 +90,12 @@ agent_state_buckets(const struct agent_state *state)
 	return state->buckets;
 }
 
+struct input_status *
+agent_state_inputs(const struct agent_state *state)
+{
+	return state->inputs;
+}
+
 void
 agent_state_mark_synced(struct agent_state *state)
 {
@@ -115,6 +124,7 @@ void
 agent_state_poll(struct agent_state *state)
 {
 	bundle_cache_poll(state->bundles);
+	input_status_poll(state->inputs);
 	state_cache_expire_instances(state->cache, has_recent_calls,
 	    state->buckets);
 }

@@ -1,9 +1,10 @@
 /* The agent's local state, which lets it answer requests without a controller.
  *
- * The component owns four objects, each with its own header:
+ * The component owns five objects, each with its own header:
  * - the state cache, a replica of the region's circuits and targets;
  * - the bundle cache, which holds the region's compiled policy;
  * - the connectivity tracker, which detects the loss of all controllers;
+ * - the status of the metric inputs;
  * - the metric buckets that have not been reported yet.
  *
  * The first two persist in the data directory. A rejected update leaves the last
@@ -13,6 +14,7 @@
 #include "metrics/window/metric_buckets.h"
 #include "agent/state/bundle_cache.h"
 #include "agent/state/connectivity.h"
+#include "agent/state/input_status.h"
 #include "agent/state/state_cache.h"
 
 struct agent_state;
@@ -36,6 +38,9 @@ struct connectivity *agent_state_connectivity(const struct agent_state *state);
 
 /* Returns the metric buckets, which live as long as `state`. */
 struct buckets *agent_state_buckets(const struct agent_state *state);
+
+/* Returns the status of the inputs, which lives as long as `state`. */
+struct input_status *agent_state_inputs(const struct agent_state *state);
 
 /* Records that the state cache has caught up with a controller. */
 void agent_state_mark_synced(struct agent_state *state);

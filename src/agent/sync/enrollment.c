@@ -31,71 +31,32 @@ WIRE_STRUCT(enroll_response, ENROLL_RESPONSE)
 
 /* -- Bootstrap -------------------------------------------------------------- */
 
-/* One blocking enrollment request and its result. */
-struct attempt {
-	uv_loop_t loop;
-	enum err e;
-	unsigned status;
-	struct buf body;
-	struct diag diag;
-};
-
-static void
-on_reply(void *owner, const struct http_reply *reply)
-{
-	struct attempt *attempt = owner;
-
-	attempt->e = reply->e;
-	attempt->status = reply->status;
-	buf_add_str(&attempt->body, reply->body);
-	if (reply->e != OK)
-		err_set(&attempt->diag, reply->e, "%s", reply->text);
-	uv_stop(&attempt->loop);
-}
-
-static void
-send_request(struct attempt *attempt, const char *url, struct str body)
-{
-	struct http_client *client;
-	const struct http_call_options request = { .url = url, .body = body,
-		.skip_verify = true, .fn = on_reply, .owner = attempt };
-
-	MUST(uv_loop_init(&attempt->loop) == 0);
-	client = http_client_new(&attempt->loop);
-	attempt->e = http_call(client, &request, NULL, &attempt->diag);
-	if (attempt->e == OK)
-		IGNORE_RESULT(uv_run(&attempt->loop, UV_RUN_DEFAULT));
-	http_client_free(client);
-	IGNORE_RESULT(uv_run(&attempt->loop, UV_RUN_DEFAULT));
-	MUST(uv_loop_close(&attempt->loop) == 0);
-}
-
 /* Stores the certificate from a response. Returns ERR_BUSY if the request
  * should be retried. */
 static enum err
 handle_response(const struct agent_config *config, struct arena *arena,
-    const struct pki_token *token, const struct attempt *attempt, struct diag *diag)
+    const struct pki_token *token, const struct http_reply *reply, struct diag *diag)
 {
 	const struct json_limits limits = { .bytes = HTTP_REPLY_MAX,
 		.depth = 8 };
 	struct value value = VALUE_UNDEF;
 	struct enroll_response response;
 
-	if (attempt->e != OK) {
-		*diag = attempt->diag;
-		return attempt->e == ERR_INVAL ? attempt->e : ERR_BUSY;
+	if (reply->e != OK) {
+		err_set(diag, reply->e, "%s", reply->text);
+		return reply->e == ERR_INVAL ? reply->e : ERR_BUSY;
 	}
-	if (value_from_json(arena, buf_str(&attempt->body), &limits, &value,
+	if (value_from_json(arena, reply->body, &limits, &value,
 	    NULL) != OK)
 		value = VALUE_UNDEF;
 	enroll_response_read(value, &response);
-	if (attempt->status == 200)
+	if (reply->status == 200)
 		return pki_install_certificate(config->pki_dir, config->region,
 		    config->id, token, response.certificate,
 		    response.authorities, diag);
 	err_set(diag, ERR_DENIED, STR_FMT " (status %u)", STR_ARG(response.error),
-	    attempt->status);
-	return attempt->status >= 500 && attempt->status != 501 ? ERR_BUSY :
+	    reply->status);
+	return reply->status >= 500 && reply->status != 501 ? ERR_BUSY :
 								  ERR_DENIED;
 }
 
@@ -119,11 +80,12 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	    { "proved", value_string_c(proof) }, { NULL, VALUE_UNDEF } }),
 	    JSON_COMPACT, &body);
 	for (;;) {
-		struct attempt attempt = { .e = OK };
+		struct arena *scratch = arena_new();
+		const struct http_reply reply = http_call_blocking(&(struct http_call_options){
+		    .url = url, .body = buf_str(&body), .skip_verify = true }, scratch);
 
-		send_request(&attempt, url, buf_str(&body));
-		e = handle_response(config, arena, token, &attempt, diag);
-		buf_fini(&attempt.body);
+		e = handle_response(config, scratch, token, &reply, diag);
+		arena_free(scratch);
 		if (e != ERR_BUSY)
 			break;
 		log_warn(

@@ -9,6 +9,7 @@ struct agent_sync {
 	struct bundle_cache *bundles;
 	struct connectivity *connectivity;
 	struct buckets *buckets;
+	struct input_status *inputs;
 	struct breakers *breakers;
 	struct actuator *actuator;
 	agent_sync_fn *on_change;

@@ -3,6 +3,8 @@
  * wait in a bounded ring buffer per controller, which drops the oldest.
  * A report stays queued until the controller acknowledges it. */
 #include "agent/sync/internal.h"
+#include "api/node_status.h"
+#include "daemon/host_status.h"
 
 enum {
 	QUEUE_MAX = 60, /* Reports queued per controller. */
@@ -11,6 +13,7 @@ enum {
 	OBSERVED_BYTES_MAX = 256 << 10, /* Bytes of observations per report. */
 	WARNING_INTERVAL_S = 60,
 	REPORT_IDLE_S = 3, /* An idle agent sends a heartbeat at this interval. */
+	STATUS_INTERVAL_S = 5,
 };
 
 struct report_queue { /* The undelivered reports for one controller. */
@@ -20,12 +23,15 @@ struct report_queue { /* The undelivered reports for one controller. */
 	struct sp_client *client;
 	uint64_t in_flight_seq; /* Sequence number of the report in flight. */
 	bool in_flight;
+	/* Polls since the last response. Unlike a clock, they stop while the agent stalls. */
+	unsigned silent_s;
 };
 
 struct reporter {
 	int64_t sent_ns; /* Monotonic. */
 	struct report_queue queues[AGENT_CONTROLLERS_MAX];
 	uint64_t seq;
+	unsigned n_polls;
 	int64_t next_warning_ns; /* Monotonic. */
 };
 
@@ -61,6 +67,7 @@ on_acknowledged(void *arg, struct str bytes)
 	struct report_queue *queue = arg;
 
 	queue->in_flight = false;
+	queue->silent_s = 0;
 	if (!str_eq_c(bytes, err_name(OK)))
 		return; /* The next flush retries. */
 	if (queue->n > 0 && queue->first == queue->in_flight_seq)
@@ -98,10 +105,9 @@ enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
 	buf_fini(&bytes);
 }
 
-/* Sends a report that has no buckets. */
+/* Sends a report that has no buckets. A status is not queued, because it would be outdated. */
 static void
-send_extra(struct agent_sync *sync, struct value wake, struct value samples,
-    struct value limits)
+send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 {
 	struct arena *arena = arena_new();
 
@@ -111,8 +117,8 @@ send_extra(struct agent_sync *sync, struct value wake, struct value samples,
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .seq = wire_u64(arena, sync->reporter->seq++),
 	    .time = value_int(clock_wall_ns()),
-	    .buckets = value_array(NULL, 0), .wake = wake, .samples = samples,
-	    .limits = limits), false);
+	    .buckets = value_array(NULL, 0), .wake = extra->wake, .samples = extra->samples,
+	    .limits = extra->limits, .status = extra->status), value_defined(extra->status));
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
@@ -121,7 +127,7 @@ send_extra(struct agent_sync *sync, struct value wake, struct value samples,
 void
 reporter_send_wake(struct agent_sync *sync, struct value keys)
 {
-	send_extra(sync, keys, VALUE_UNDEF, VALUE_UNDEF);
+	send_extra(sync, &(struct wire_report_values){ .wake = keys });
 }
 
 /* Samples have their own report, because older controllers reject the field. */
@@ -129,7 +135,7 @@ void
 agent_sync_report_samples(struct agent_sync *sync, struct value samples)
 {
 	if (value_defined(samples))
-		send_extra(sync, VALUE_UNDEF, samples, VALUE_UNDEF);
+		send_extra(sync, &(struct wire_report_values){ .samples = samples });
 }
 
 /* Reports the limits that the agent exceeds. Older controllers reject that field too. */
@@ -156,7 +162,43 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		log_warn("agent exceeds a limit, see regent status: limit=%s", limits[i].name);
 	}
 	if (names.n != 0)
-		send_extra(sync, VALUE_UNDEF, VALUE_UNDEF, value_array(names.items, names.n));
+		send_extra(sync, &(struct wire_report_values){
+		    .limits = value_array(names.items, names.n) });
+}
+
+struct value
+agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
+{
+	const struct agent_runtime *runtime = sync->runtime;
+	struct value *controllers = arena_array(arena, runtime->n_controllers,
+	    sizeof(*controllers));
+
+	for (size_t i = 0; i < runtime->n_controllers; i++) {
+		unsigned silent_s = sync->reporter->queues[i].silent_s;
+		struct str error = str_from_c(reporter_status(sync, i)->error);
+
+		if (error.len == 0 && silent_s >= NODE_UNREACHED_S)
+			error = STR("no response");
+		controllers[i] = wire_object(arena, (struct wire_field[]){
+		    { "name", input_status_text(arena, str_from_c(runtime->controllers[i])) },
+		    { "error", error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) },
+		    { "silent_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
+	}
+	return input_status_describe(sync->inputs, value_object_with(arena,
+	    host_status_read(runtime->config->data_dir, runtime->pki, arena),
+	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),
+	    arena);
+}
+
+/* The first status waits for one poll, so that the sources have a result. */
+static void
+report_status(struct agent_sync *sync, struct arena *arena)
+{
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+		sync->reporter->queues[i].silent_s++;
+	if (sync->reporter->n_polls++ % STATUS_INTERVAL_S == 1)
+		send_extra(sync, &(struct wire_report_values){
+		    .status = agent_sync_node_status(sync, arena) });
 }
 
 /* Encodes one report and queues it for all controllers. */
@@ -218,6 +260,7 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	size_t i;
 
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
+	report_status(sync, arena);
 	report_limits(sync, arena);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
 		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF,

@@ -13,6 +13,7 @@ agent_sync_open(const struct agent_runtime *runtime,
 	sync->bundles = agent_state_bundles(state);
 	sync->connectivity = agent_state_connectivity(state);
 	sync->buckets = agent_state_buckets(state);
+	sync->inputs = agent_state_inputs(state);
 	sync->breakers = breakers;
 	sync->actuator = actuator;
 	sync->on_change = on_change;

@@ -75,6 +75,9 @@ struct enrollment_plan {
 MUST_CHECK enum err agent_plan_enrollment(struct arena *arena, struct agent_config *config,
     struct enrollment_plan *plan, struct diag *diag);
 
+/* Returns the agent's NODE_STATUS (api/node_status.h), allocated in `arena`. */
+struct value agent_sync_node_status(const struct agent_sync *sync, struct arena *arena);
+
 /* Obtains the first certificate if there is a join token and no certificate yet. Runs
  * before the agent starts, and blocks until a controller grants or denies the request.
  * May point `config->pki` to the default directory, allocated in `arena`. */

@@ -7,7 +7,6 @@
 #include "storage/state/state.h"
 
 enum {
-	APPLY_FILE_MAX = 16 << 20, /* bytes */
 	APPLY_TRIES_MAX = 5, /* attempts per object when decisions change its revision */
 };
 
@@ -52,34 +51,13 @@ struct apply_ctx {
 
 /* -- Files ---------------------------------------------------------------- */
 
-static void
-add_error(void *objects, const struct diag *diag)
-{
-	manifests_add_error(objects, diag);
-}
-
-static void
-add_file(void *objects, const char *name, struct str text)
-{
-	struct diag diag = { 0 };
-
-	if (text.len <= APPLY_FILE_MAX) {
-		manifests_add_file(objects, name, text);
-		return;
-	}
-	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes",
-	    name, APPLY_FILE_MAX));
-	manifests_add_error(objects, &diag);
-}
-
 static enum exit_code
 read_objects(struct apply_ctx *a)
 {
 	struct manifest_set *objects = &a->objects;
 
 	for (size_t i = 0; i < a->options->files.n; i++)
-		input_manifests_read(a->call->arena, a->options->files.items[i],
-		    &(struct manifest_visitor){ objects, add_file, add_error });
+		manifests_add_path(objects, a->options->files.items[i]);
 	if (objects->n_errors == 0)
 		return EXIT_OK;
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)

@@ -7,6 +7,7 @@
 #include "base/ascii.h"
 #include "decision/pipeline/pipeline.h"
 #include "rego/tool.h"
+#include "cli/core/input_file.h"
 #include "storage/state/state.h"
 
 #define MANIFEST_FILE(FIELD) \
@@ -249,4 +250,31 @@ manifests_add_file(struct manifest_set *objects, const char *file, struct str te
 	     value_defined(parsed.circuits) && i < parsed.circuits.len; i++)
 		add_object(&ctx, ROW_CIRCUIT, STR("circuits"),
 		    &parsed.circuits.pairs[i]);
+}
+
+static void
+visit_error(void *objects, const struct diag *diag)
+{
+	manifests_add_error(objects, diag);
+}
+
+static void
+visit_file(void *objects, const char *name, struct str text)
+{
+	struct diag diag = { 0 };
+
+	if (text.len <= OBJECTS_FILE_MAX) {
+		manifests_add_file(objects, name, text);
+		return;
+	}
+	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes",
+	    name, OBJECTS_FILE_MAX));
+	manifests_add_error(objects, &diag);
+}
+
+void
+manifests_add_path(struct manifest_set *objects, const char *path)
+{
+	input_manifests_read(objects->arena, path,
+	    &(struct manifest_visitor){ objects, visit_file, visit_error });
 }

@@ -16,6 +16,7 @@
 
 enum {
 	OBJECTS_ERRORS_MAX = 100, /* errors that are printed */
+	OBJECTS_FILE_MAX = 16 << 20, /* bytes */
 	OBJECTS_PATH_MAX = 3, /* path depth: section, key, field */
 };
 
@@ -41,6 +42,8 @@ void manifests_fini(struct manifest_set *objects);
  * `file` and `text` must live as long as the arena. */
 void manifests_add_file(struct manifest_set *objects, const char *file,
     struct str text);
+/* Adds a file, the manifests below a directory, or standard input for "-". */
+void manifests_add_path(struct manifest_set *objects, const char *path);
 /* Records an error. Only the first OBJECTS_ERRORS_MAX errors are kept. */
 void manifests_add_error(struct manifest_set *objects, const struct diag *diag);
 /* Returns the owner label of a spec, or "" if it has none. */

@@ -25,7 +25,7 @@ struct client {
 	bool json, stale;
 	bool printed_staleness; /* the staleness notice is printed once, not per page */
 	uint64_t id; /* ID of the last request */
-	struct str cluster; /* cluster ID */
+	struct wire_welcome welcome;
 	struct buf in; /* received bytes that are not yet decoded */
 	/* Until the connection is open, errors are collected in `pending_error`
 	 * instead of printed, because the next server may respond. */
@@ -215,12 +215,8 @@ client_handshake(struct client *client, int64_t deadline)
 	if (code == EXIT_OK && message.type != WIRE_WELCOME)
 		code = client_fail(client, EXIT_UNREACHABLE,
 		    "invalid handshake: the endpoint is not a Regent controller");
-	if (code == EXIT_OK) {
-		struct wire_welcome fields;
-
-		wire_welcome_read(message.fields, &fields);
-		client->cluster = fields.cluster;
-	}
+	if (code == EXIT_OK)
+		wire_welcome_read(message.fields, &client->welcome);
 	return code;
 }
 
@@ -385,6 +381,18 @@ client_open(const struct client_options *options, struct arena *arena,
 	else
 		client_close(client);
 	return code;
+}
+
+const struct wire_welcome *
+client_welcome(const struct client *client)
+{
+	return &client->welcome;
+}
+
+const struct pki *
+client_certificate(const struct client *client)
+{
+	return client->token.len == 0 ? client->pki : NULL;
 }
 
 void
@@ -600,7 +608,7 @@ client_list(const struct client_options *options, struct arena *arena,
 			avec_push(arena, &rows, response.result.items[i]);
 	} while (code == EXIT_OK && response.next.len != 0 && rows.n < max);
 	*ret = (struct client_rows){ value_array(rows.items, rows.n),
-		client->cluster, response.next.len != 0 };
+		client->welcome.cluster, response.next.len != 0 };
 	client_close(client);
 	return code;
 }

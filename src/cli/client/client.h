@@ -107,6 +107,10 @@ MUST_CHECK enum exit_code client_discover(struct client_options *options,
 MUST_CHECK enum exit_code client_open(const struct client_options *options,
     struct arena *arena, struct client **ret);
 void client_close(struct client *client); /* accepts NULL */
+/* Returns the controller's side of the handshake. */
+const struct wire_welcome *client_welcome(const struct client *client);
+/* Returns the client certificate, or NULL if the connection uses none. */
+const struct pki *client_certificate(const struct client *client);
 /* Sends a request. Each request has a random client ID, which lets the state
  * machine deduplicate a retried write. */
 MUST_CHECK enum exit_code client_send_request(struct client *client,

@@ -125,6 +125,8 @@ check_in_note_failure(struct agent_server *server, const char *host, const char 
 		    "and empty its data directory." },
 		{ "the peer rejected our certificate: unknown CA",
 		    "It does not trust this controller's CA. Check its ca.pem." },
+		{ PKI_VERIFY_FAILED "certificate has expired",
+		    "Its certificate has expired. Issue a new one into its pki-dir." },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(alerts); i++)

@@ -139,6 +139,36 @@ record_limits(struct agent_server *server, struct str region, struct value names
 				region_limit_record(server->rt, region, known[k]);
 }
 
+/* Only a certificate can attribute an invalid report to an agent. */
+static void
+reject_report(struct agent_server *server, const struct agent_peer *peer, const char *error)
+{
+	log_debug("rejected report: error=%s", error);
+	metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL, 1);
+	if (peer->authenticated)
+		liveness_mark_ignored(liveness_touch(server->registry,
+		    AGENT_KEY(str_from_c(peer->region), str_from_c(peer->agent)), clock_mono_ns()),
+		    "Upgrade the controllers before the agents, and check the agent's `id` and "
+		    "`region`.", "A report is invalid: %s", error);
+}
+
+/* Updates what the health model knows about the sender. */
+static void
+record_sender(struct agent_server *server, struct str agent, const struct wire_report *msg,
+    const struct metric_report *report)
+{
+	struct agent_liveness *liveness = liveness_touch(server->registry, agent, clock_mono_ns());
+	struct str key = window_store_find_unauthorized(windows_store(server->windows), report);
+
+	liveness->left = report->bye; /* Only one member receives the message BYE. */
+	if (value_defined(msg->status))
+		liveness_set_status(liveness, msg, clock_wall_ns());
+	if (key.len != 0)
+		liveness_mark_ignored(liveness, "Add the agent to `agents` in that object's spec, "
+		    "or stop sending it these metrics.",
+		    "It is not authorized to report on " STR_FMT ".", STR_ARG(key));
+}
+
 static void
 ingest_report(struct agent_server *server, const struct agent_peer *peer,
     struct str bytes)
@@ -167,9 +197,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	if (e == OK)
 		e = metric_report_parse(arena, message.fields, &report, &diag);
 	if (e != OK) {
-		log_debug("rejected report: error=%s", diag.text);
-		metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL,
-		    1);
+		reject_report(server, peer, diag.text);
 		arena_free(arena);
 		return;
 	}
@@ -182,6 +210,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 		arena_free(arena);
 		return;
 	}
+	record_sender(server, agent, &msg, &report);
 	record_limits(server, report.region, msg.limits);
 	wake_targets(server, peer, &report, msg.wake);
 	windows_set_samples(server->windows, agent, msg.samples, clock_wall_ns());

@@ -4,6 +4,10 @@
  *
  * Each report carries its process's epoch. Two processes with one ID, as on a
  * cloned host, make the epoch alternate. A restart changes it only once. */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "api/node_status.h"
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 #include "storage/state/state.h"
@@ -12,6 +16,7 @@ enum {
 	ALTERNATIONS_MIN = 4, /* alternations that delayed reports cannot explain */
 	ALTERNATION_GAP_S = 10, /* longest gap between two alternations */
 	REPORT_BURST = 300, /* burst size of the rate limiter */
+	STATUS_DEPTH_MAX = 8,
 	DUPLICATE_TTL_S = 30, /* without an alternation, the duplicate is cleared */
 };
 
@@ -75,6 +80,7 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 			continue;
 		clear_duplicate_id(registry, liveness);
 		IGNORE_RESULT(map_delete(&registry->liveness, e->key));
+		buf_fini(&liveness->status);
 		mem_free(liveness->agent);
 		mem_free(liveness);
 	}
@@ -118,8 +124,12 @@ liveness_admit_report(struct agent_registry *registry, struct str agent,
 {
 	struct agent_liveness *liveness = liveness_touch(registry, agent, now_ns);
 
-	if (!rate_limit_allows(liveness, now_ns))
+	if (!rate_limit_allows(liveness, now_ns)) {
+		liveness_mark_ignored(liveness, "Spread its metric sources over more agents, and "
+		    "check that no other process uses its ID.",
+		    "It exceeds the rate limit of %d reports per second.", LIMIT_REPORTS);
 		return false;
+	}
 	track_epoch(registry, liveness, epoch);
 	return true;
 }
@@ -134,6 +144,68 @@ liveness_mark_duplicate_id(struct agent_registry *registry,
 		export_duplicate_id(registry, liveness->agent, true);
 	}
 	liveness->duplicate_ns = liveness->last_ns;
+}
+
+void
+liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	IGNORE_RESULT(vsnprintf(liveness->ignored, sizeof(liveness->ignored), fmt, ap));
+	va_end(ap);
+	utf8_sanitize(liveness->ignored);
+	liveness->ignored_remedy = remedy;
+	liveness->ignored_ns = liveness->last_ns;
+}
+
+void
+liveness_set_status(struct agent_liveness *liveness, const struct wire_report *report,
+    int64_t wall_ns)
+{
+	const struct node node = { .region = report->region, .agent = report->agent,
+		.status = node_status_parse(report->status) };
+	int64_t offset_s = (report->time / NS_PER_MS - wall_ns / NS_PER_MS) / 1000;
+	struct node_problems problems = { 0 };
+
+	buf_clear(&liveness->status);
+	value_to_msgpack(report->status, &liveness->status);
+	if (liveness->status.len > NODE_STATUS_BYTES_MAX) {
+		buf_fini(&liveness->status);
+		liveness_mark_ignored(liveness, "Run the same version as the controllers.",
+		    "Its status exceeds %d bytes.", NODE_STATUS_BYTES_MAX);
+		return;
+	}
+	problems.arena = arena_new();
+	node_check_all(&node, wall_ns, &problems);
+	liveness->status_has_problem = problems.list.n != 0;
+	arena_free(problems.arena);
+	liveness->n_reached = node_count_reached(&node.status, NODE_UNREACHED_S);
+	if (offset_s < liveness->offset_s - 1 || offset_s > liveness->offset_s + 1)
+		liveness->n_offsets = 0;
+	liveness->n_offsets++;
+	liveness->offset_s = offset_s;
+}
+
+struct value
+liveness_status(const struct agent_liveness *liveness, struct arena *arena)
+{
+	struct msgpack_limits limits = msgpack_limits_default;
+	struct value status;
+
+	/* A deep value would make the responses that include it undecodable. */
+	limits.depth = STATUS_DEPTH_MAX;
+	return liveness->status.len == 0 ||
+	    value_from_msgpack(arena, buf_str(&liveness->status), &limits, &status, NULL) != OK ?
+	    VALUE_UNDEF : value_copy(arena, status);
+}
+
+const struct agent_liveness *
+liveness_next(const struct agent_registry *registry, size_t *i)
+{
+	struct map_entry *entry = map_next(&registry->liveness, i);
+
+	return entry == NULL ? NULL : entry->data;
 }
 
 struct value
@@ -170,6 +242,8 @@ agent_registry_describe(const struct agent_registry *registry,
 		    liveness == NULL || liveness->duplicate_ns == 0 ?
 			VALUE_UNDEF :
 			value_bool(true) },
+		{ "node", liveness == NULL ? VALUE_UNDEF : liveness_status(liveness, arena) },
+		{ "stopped", liveness != NULL && liveness->left ? value_bool(true) : VALUE_UNDEF },
 		{ "hooks_failed",
 		    failed == 0 ? VALUE_UNDEF : wire_u64(arena, failed) },
 		{ "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },

@@ -3,6 +3,8 @@
 
 #include "controller/agents/registry_internal.h"
 
+enum { OFFSETS_MIN = 3 }; /* equal offsets that delayed messages do not explain */
+
 /* An agent with a skewed clock. */
 struct skewed {
 	char *agent;
@@ -52,7 +54,13 @@ int64_t
 clock_skew_get(const struct agent_registry *registry, struct str agent)
 {
 	const struct skewed *skewed = map_get(&registry->skews, agent);
+	const struct agent_liveness *liveness = liveness_find(registry, agent);
 
+	/* The windows estimate the skew only from metrics, which an idle agent lacks. */
+	if (liveness != NULL && liveness->n_offsets >= OFFSETS_MIN &&
+	    (liveness->offset_s > WINDOW_SKEW_MAX_S || liveness->offset_s < -WINDOW_SKEW_MAX_S) &&
+	    skewed == NULL)
+		return liveness->offset_s;
 	return skewed == NULL ? 0 : skewed->skew_s;
 }
 

@@ -36,6 +36,16 @@ struct agent_liveness {
 	int64_t duplicate_ns; /* when a duplicate ID was last detected, or 0 */
 	int64_t
 	    due_ns; /* theoretical arrival time of the report rate limiter */
+
+	struct buf status; /* its last NODE_STATUS as MessagePack; empty from older agents */
+	bool status_has_problem; /* saves decoding the status of a healthy agent */
+	size_t n_reached; /* controllers that it reaches, according to that status */
+	int64_t offset_s; /* its clock minus ours, less the delay of that status */
+	unsigned n_offsets; /* consecutive statuses with about this offset */
+
+	char ignored[200]; /* why a report was last ignored */
+	const char *ignored_remedy; /* static; NULL if none was */
+	int64_t ignored_ns;
 };
 
 /* Creates an empty registry. */
@@ -70,6 +80,20 @@ struct str liveness_find_region(const struct agent_registry *registry, struct st
  * report rate. */
 bool liveness_admit_report(struct agent_registry *registry, struct str agent,
     uint64_t epoch, int64_t now_ns);
+
+/* Returns the next record, or NULL after the last. Start with `*i` at 0. */
+const struct agent_liveness *liveness_next(const struct agent_registry *registry, size_t *i);
+
+/* Stores the status in a report that arrived at `wall_ns`. */
+void liveness_set_status(struct agent_liveness *liveness, const struct wire_report *report,
+    int64_t wall_ns);
+
+/* Returns the agent's last status in `arena`, or undefined. */
+struct value liveness_status(const struct agent_liveness *liveness, struct arena *arena);
+
+/* Records why the agent's latest report is ignored, in whole or in part. `remedy` is static. */
+void liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy,
+    const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Records that two processes use the agent's ID. */
 void liveness_mark_duplicate_id(struct agent_registry *registry,

@@ -17,6 +17,13 @@ run_circuit_put(struct request *request)
 }
 
 static void
+run_circuit_check(struct request *request)
+{
+	if (check_object(request, STATE_PUT_CIRCUIT, state_check_circuit))
+		request_done(request, value_object_from(NULL, 0), 0);
+}
+
+static void
 run_circuit_list(struct request *request)
 {
 	list_table(request, STATE_TABLE_CIRCUIT, circuit_view);
@@ -49,6 +56,8 @@ run_circuit_release(struct request *request)
 const struct rpc_command circuit_commands[] = {
 	{ "circuit put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_circuit_put, create_args_specs },
+	{ "circuit check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_check, create_args_specs },
 	{ "circuit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_circuit_list, list_args_specs },
 	{ "circuit show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,

@@ -110,8 +110,8 @@ propose_args(struct request *request, enum state_command_kind kind)
 
 /* Checks the spec's shape with `check` and the meaning of its settings with the
  * pipeline. */
-void
-put_object(struct request *request, enum state_command_kind kind,
+bool
+check_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag))
 {
 	struct value spec = get_create_args(request).spec;
@@ -131,8 +131,17 @@ put_object(struct request *request, enum state_command_kind kind,
 		request_fail_diag(request, &diag);
 	else {
 		typo_check_object(request, table, spec);
-		propose_args(request, kind);
+		return true;
 	}
+	return false;
+}
+
+void
+put_object(struct request *request, enum state_command_kind kind,
+    enum err (*check)(struct value spec, struct diag *diag))
+{
+	if (check_object(request, kind, check))
+		propose_args(request, kind);
 }
 
 void

@@ -96,6 +96,10 @@ void propose_with_default_region(struct request *request,
 void propose_in_known_region(struct request *request,
     enum state_command_kind kind);
 
+/* Returns true if put_object() would propose the object, and fails the request otherwise. */
+bool check_object(struct request *request, enum state_command_kind kind,
+    enum err (*check)(struct value spec, struct diag *diag));
+
 /* Validates the `spec` argument with `check` and proposes a target or circuit. */
 void put_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag));

@@ -6,6 +6,7 @@
 #include "controller/replica/history_writer.h"
 #include "controller/rpc/rbac.h"
 #include "controller/runtime/credentials.h"
+#include "daemon/host_status.h"
 #include "net/pki/deny_list.h"
 #include "regent/version.h"
 #include "storage/state/data_history.h"
@@ -93,6 +94,8 @@ own_report(struct request *request)
 	const struct pki *pki = get_handlers(request)->rt->pki;
 	struct value status = member_status(request, REPORT_HASH_KEY);
 
+	status = value_object_with(request->arena, status, value_string_c("node"),
+	    host_status_read(get_handlers(request)->rt->config->data_dir, pki, request->arena));
 	return pki == NULL ? status : value_object_with(request->arena, status,
 	    value_string_c("subjects"), pki_own_subjects(pki, request->arena));
 }
@@ -228,6 +231,7 @@ run_status(struct request *request)
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
 	FIELD(state_hash, ANY, OPTIONAL, "hash of the state") \
 	FIELD(subjects, LIST, OPTIONAL, "deny list subjects of its certificate chain") \
+	FIELD(node, MAP, OPTIONAL, "its NODE_STATUS") \
 	FIELD(format, U64, OPTIONAL, "newest supported entry format") \
 	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
 	    "without one")
@@ -284,6 +288,7 @@ respond_cluster_status(struct survey *survey)
 		    { "revision", report.revision },
 		    { "hash", report.state_hash },
 		    { "certificate_until", report.certificate_until },
+		    { "node", report.node },
 		    { "contact_ms", value_int(m->contact_ms) },
 		    { "part", non_voter_role(m) },
 		    { "behind", m->suffrage == CLUSTER_VOTER ||

@@ -32,6 +32,24 @@ run_target_put(struct request *request)
 }
 
 static void
+on_queries_tried(void *arg, struct value results)
+{
+	struct request *request = arg;
+
+	request_done(request, value_copy(request->arena, results), 0);
+}
+
+/* Checks a target as "target put" does, and responds with the results of its queries. */
+static void
+run_target_check(struct request *request)
+{
+	if (check_object(request, STATE_PUT_TARGET, state_check_target) &&
+	    prometheus_try(get_handlers(request)->prometheus, request->routing.key,
+		get_create_args(request).spec, on_queries_tried, request) != OK)
+		request_fail(request, ERR_BUSY, "too many targets are being checked: try again");
+}
+
+static void
 run_target_list(struct request *request)
 {
 	list_table(request, STATE_TABLE_TARGET, NULL);
@@ -96,6 +114,8 @@ run_target_resume(struct request *request)
 const struct rpc_command target_commands[] = {
 	{ "target put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_target_put, create_args_specs },
+	{ "target check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_check, create_args_specs },
 	{ "target list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
 	    run_target_list, list_args_specs },
 	{ "target show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,

@@ -1,53 +1,221 @@
-/* Health checks of the agents. */
+/* The problems of agents, from the registry's liveness records and the status that each
+ * agent reports. A healthy agent costs a scan no decoding and no read of the state. */
+#include <inttypes.h>
+
 #include "controller/health/internal.h"
+#include "controller/rpc/typo_check.h"
+
+enum {
+	IGNORED_TTL_S = 15, /* after the last ignored report */
+	RECONNECT_S = 15, /* for the agents to find a controller that has returned, and say so */
+	SILENT_DELAY_S = 2, /* for a controller that has stalled to read the waiting reports */
+	WRONG_REGION_DELAY_S = 10, /* Agents and objects can be created in either order. */
+};
+
+#define LIST_COMMAND "regent agent list"
+
+/* Returns the agent without its status. */
+static struct node
+agent_node(const struct agent_liveness *agent)
+{
+	struct str key = str_from_c(agent->agent);
+
+	return (struct node){ .region = region_key_region(key), .agent = region_key_name(key) };
+}
+
+static struct node
+agent_node_with_status(struct health_scan *scan, const struct agent_liveness *agent)
+{
+	struct node node = agent_node(agent);
+
+	node.status = node_status_parse(liveness_status(agent, scan->arena));
+	return node;
+}
+
+static void
+add(struct health_scan *scan, const struct agent_liveness *agent, struct problem problem)
+{
+	problem.region = agent_node(agent).region;
+	problem.agent = agent_node(agent).agent;
+	problem.command = LIST_COMMAND;
+	problem_add(scan, &problem);
+}
+
+static bool
+is_silent(const struct agent_liveness *agent)
+{
+	return clock_mono_ns() - agent->last_ns >= HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
+}
+
+/* An agent with an expired certificate cannot connect, but its last status has the date. */
+static void
+add_silent(struct health_scan *scan, const struct agent_liveness *agent)
+{
+	const struct node node = agent_node_with_status(scan, agent);
+	struct node_problems found = { .arena = scan->arena };
+	struct value row;
+
+	if (state_get(scan->view, STATE_TABLE_AGENT, str_from_c(agent->agent), scan->arena, &row,
+	    NULL) == ERR_NOTFOUND)
+		return; /* An operator has deleted it. */
+	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
+	problem_add_node(scan, &node, &found, 0);
+	add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DOWN, .delay_s = SILENT_DELAY_S,
+	    .since_s = scan->now_s - (clock_mono_ns() - agent->last_ns) / NS_PER_S,
+	    .summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
+	    .cause = arena_printf(scan->arena, "It has crashed, its host is down, or it cannot "
+		"connect to the agent port of controller %" PRIu64 " (%s).", scan->cluster.id,
+		scan->sources->rt->config->agent_address),
+	    .remedy = "Start it, or open the port in the firewall. On its host, regent doctor "
+		"shows the connection error. If it is gone for good, run regent agent delete." });
+}
+
+static void
+check_reports(struct health_scan *scan, const struct agent_liveness *agent)
+{
+	int64_t skew_s = clock_skew_get(scan->sources->registry, str_from_c(agent->agent));
+	struct arena *arena = scan->arena;
+
+	if (skew_s != 0)
+		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_CLOCK_SKEW,
+		    .summary = arena_printf(arena, "The clock of agent %s is skewed", agent->agent),
+		    .cause = arena_printf(arena, "It is %" PRId64 " s %s the controllers, which "
+			"shift its metrics or drop them.", MAX(skew_s, -skew_s),
+			skew_s > 0 ? "ahead of" : "behind"),
+		    .remedy = HEALTH_CLOCK_REMEDY });
+	if (agent->duplicate_ns != 0)
+		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DUPLICATE_ID,
+		    .summary = arena_printf(arena, "Two processes run as agent %s", agent->agent),
+		    .cause = "They have a duplicate ID, as on a cloned host. They count as one "
+			"agent, and only one of them scales.",
+		    .remedy = "Give each its own `id` and certificate, or stop one." });
+	if (agent->ignored_remedy != NULL &&
+	    clock_mono_ns() - agent->ignored_ns < IGNORED_TTL_S * NS_PER_S)
+		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_IGNORED,
+		    .summary = arena_printf(arena, "Reports of agent %s are ignored", agent->agent),
+		    .cause = agent->ignored, .remedy = agent->ignored_remedy });
+	if (agent->status_has_problem) {
+		const struct node node = agent_node_with_status(scan, agent);
+		struct node_problems found = { .arena = arena };
+
+		node_check_all(&node, scan->now_s * NS_PER_S, &found);
+		problem_add_node(scan, &node, &found, 0);
+	}
+}
+
+void
+health_check_agent_connections(struct health_scan *scan)
+{
+	size_t n_up = scan->cluster.n_members - count_unreachable_members(&scan->cluster);
+	const struct agent_liveness *agent;
+
+	for (size_t i = 0; (agent = liveness_next(scan->sources->registry, &i)) != NULL;) {
+		struct node_problems found = { .arena = scan->arena };
+		struct node node;
+
+		if (agent->n_reached >= n_up || agent->left || is_silent(agent))
+			continue;
+		node = agent_node_with_status(scan, agent);
+		node_check_controllers(&node, n_up, NODE_UNREACHED_S, &found);
+		problem_add_node(scan, &node, &found,
+		    node.status.controllers.len < n_up ? 0 : RECONNECT_S);
+	}
+}
+
+/* Returns true if a region has objects, but none of the reporting agents. */
+static bool
+has_unserved_region(struct health_scan *scan, const struct map *served)
+{
+	struct value regions = value_array(NULL, 0);
+
+	IGNORE_RESULT(state_regions(scan->view, scan->arena, &regions, NULL));
+	for (uint32_t i = 0; i < regions.len; i++)
+		if (map_get(served, value_str(regions.items[i])) == NULL &&
+		    region_has_object(scan->view, scan->arena, value_str(regions.items[i])))
+			return true;
+	return false;
+}
+
+/* `served` maps each region to the key of one agent. An empty region alone is normal during
+ * setup. The text does not name the other region, which its reader may not be allowed to see. */
+static void
+check_regions(struct health_scan *scan, const struct map *served)
+{
+	struct map_entry *entry;
+
+	if (!has_unserved_region(scan, served))
+		return;
+	for (size_t i = 0; (entry = map_next(served, &i)) != NULL;) {
+		if (region_has_object(scan->view, scan->arena, entry->key))
+			continue;
+		problem_add(scan, &(struct problem){ .type = PROBLEM_AGENT_WRONG_REGION,
+		    .region = entry->key, .delay_s = WRONG_REGION_DELAY_S,
+		    .summary = arena_printf(scan->arena, "Agent %s may be in the wrong region",
+			(const char *)entry->data),
+		    .cause = arena_printf(scan->arena, "Region " STR_FMT " has no targets or "
+			"circuits, while a region that has some has no agent.",
+			STR_ARG(entry->key)),
+		    .remedy = "Correct `region` in the agent's configuration and certificate, or "
+			"the region in the keys of the targets and circuits.",
+		    .command = "regent region list" });
+	}
+}
 
 #define CONFLICT(FIELD) \
-	FIELD(region, STR, REQUIRED, "the agent's region") \
-	FIELD(agent, STR, REQUIRED, "agent ID") \
+	FIELD(region, STR, REQUIRED, "the agent's region; * if it is not authenticated") \
+	FIELD(agent, STR, REQUIRED, "agent ID, or else its address") \
 	FIELD(text, STR, REQUIRED, "reason")
 WIRE_STRUCT(conflict, CONFLICT)
 
+/* Anyone can fail a handshake. Such failures therefore have no severity, and one problem
+ * stands for all addresses with the same one of a few fixed texts. */
 static void
 check_conflicts(struct health_scan *scan)
 {
-	struct arena *arena = scan->arena;
-	struct value rows = agent_conflicts_list(scan->sources->registry, arena);
+	struct value rows = agent_conflicts_list(scan->sources->registry, scan->arena);
 
 	for (uint32_t i = 0; i < rows.len; i++) {
+		struct problem problem = { .type = PROBLEM_AGENT_CONFLICT, .command = LIST_COMMAND,
+			.remedy = "Check the agent's controllers and certificates with "
+			    "regent doctor on its host." };
 		struct conflict row;
 
 		conflict_read(rows.items[i], &row);
-		problem_add(scan, &(struct problem){ .type = PROBLEM_AGENT_CONFLICT,
-		    .region = row.region, .agent = row.agent,
-		    .summary = arena_printf(arena, "Agent %s" STR_FMT
-			" refuses a controller or follows another one",
-			str_eq_c(row.region, "*") ? "at " :
-			    arena_printf(arena, STR_FMT "/", STR_ARG(row.region)),
-			STR_ARG(row.agent)),
-		    .cause = arena_strndup(arena, row.text.p, row.text.len),
-		    .remedy = "Check the agent's controller addresses and certificates.",
-		    .command = "regent agent list" });
+		problem.region = row.region;
+		problem.cause = arena_strndup(scan->arena, row.text.p, row.text.len);
+		if (str_eq_c(row.region, "*")) {
+			problem.type = PROBLEM_AGENT_HANDSHAKE_FAILING;
+			problem.instance = str_from(problem.cause, strcspn(problem.cause, "."));
+			problem.summary = arena_printf(scan->arena, "A client at " STR_FMT
+			    " fails the TLS handshake on the agent port", STR_ARG(row.agent));
+		} else {
+			problem.agent = row.agent;
+			problem.summary = arena_printf(scan->arena, "Agent " STR_FMT "/" STR_FMT
+			    " refuses a controller or follows another one", STR_ARG(row.region),
+			    STR_ARG(row.agent));
+		}
+		problem_add(scan, &problem);
 	}
 }
 
 void
 health_check_agents(struct health_scan *scan)
 {
-	int64_t recent_ns = clock_mono_ns() - HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
-	struct map_entry *entry;
+	const struct agent_liveness *agent;
+	struct map served = { 0 };
 
-	check_conflicts(scan);
-	for (size_t i = 0; (entry = map_next(&scan->sources->registry->liveness, &i)) != NULL;) {
-		const struct agent_liveness *liveness = entry->data;
-
-		if (liveness->left || liveness->last_ns > recent_ns)
+	for (size_t i = 0; (agent = liveness_next(scan->sources->registry, &i)) != NULL;) {
+		if (agent->left)
 			continue;
-		problem_add(scan, &(struct problem){ .type = PROBLEM_AGENT_DOWN,
-		    .region = region_key_region(entry->key), .agent = region_key_name(entry->key),
-		    .summary = arena_printf(scan->arena, "Agent %s is not reporting",
-			liveness->agent),
-		    .cause = "It stopped without shutting down, or cannot reach the controller.",
-		    .remedy = "Start the agent, or check its network.",
-		    .command = "regent agent list" });
+		if (is_silent(agent)) {
+			add_silent(scan, agent);
+			continue;
+		}
+		check_reports(scan, agent);
+		IGNORE_RESULT(map_put(&served, agent_node(agent).region, agent->agent));
 	}
+	check_regions(scan, &served);
+	map_fini(&served);
+	health_check_agent_connections(scan);
+	check_conflicts(scan);
 }

@@ -31,6 +31,7 @@ struct snapshot { /* the result of one scan */
 
 struct health {
 	struct health_sources sources;
+	struct member_reports *reports;
 	struct net_timer *timer;
 	struct snapshot current;
 	int64_t complete_since_s; /* 0 while the list is incomplete */
@@ -254,7 +255,7 @@ run_checks(struct health *health, struct health_scan *scan)
 	if (!scan->is_leader || !is_evaluated(scan, ROW_TARGET, STATE_TABLE_TARGET) ||
 	    !is_evaluated(scan, ROW_CIRCUIT, STATE_TABLE_CIRCUIT))
 		health->complete_since_s = 0;
-	else if (health->complete_since_s == 0)
+	else if (health->complete_since_s == 0 && member_reports_are_complete(scan))
 		health->complete_since_s = scan->now_s;
 }
 
@@ -262,7 +263,7 @@ static void
 scan_if_due(void *data)
 {
 	struct health *health = data;
-	struct health_scan scan = { .sources = &health->sources,
+	struct health_scan scan = { .sources = &health->sources, .reports = health->reports,
 		.now_s = clock_wall_ns() / NS_PER_S };
 	int64_t now_ns = clock_mono_ns(), cpu_ns = clock_thread_ns();
 	struct snapshot next = { .scanned_ns = now_ns };
@@ -452,6 +453,7 @@ health_start(const struct health_sources *sources, struct rpc *rpc)
 	struct health *health = mem_zalloc(sizeof(*health));
 
 	health->sources = *sources;
+	health->reports = member_reports_start(&health->sources, rpc);
 	health->scopes = arena_new();
 	health->timer = net_timer_new(sources->rt->loop, scan_if_due, health);
 	net_timer_start(health->timer, SCAN_MS, SCAN_MS);
@@ -462,6 +464,7 @@ health_start(const struct health_sources *sources, struct rpc *rpc)
 void
 health_stop(struct health *health)
 {
+	member_reports_stop(health->reports);
 	net_timer_free(health->timer);
 	health->timer = NULL;
 }

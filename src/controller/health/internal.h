@@ -1,12 +1,16 @@
 /* The interface between a health scan and its checks. */
 #pragma once
 
-#include "controller/health/health.h"
+#include "api/node_status.h"
+#include "controller/health/member_reports.h"
 
-enum { HEALTH_AGENT_TIMEOUT_MS = 10000 }; /* silence until an agent counts as down */
+enum { HEALTH_AGENT_TIMEOUT_MS = NODE_UNREACHED_S * 1000 }; /* until a silent agent is down */
+
+#define HEALTH_CLOCK_REMEDY "Synchronize its host with NTP; timedatectl shows the state."
 
 struct health_scan {
 	const struct health_sources *sources;
+	const struct member_reports *reports;
 	struct state_view *view; /* not restricted */
 	struct arena *arena; /* for the texts of problems */
 	struct cluster_status cluster;
@@ -30,6 +34,18 @@ void health_check_table(struct health_scan *scan, enum state_table table,
 
 /* Adds the problems of controllers. */
 void health_check_members(struct health_scan *scan);
+
+/* Adds the problems that only this member can detect. They reach the other members through
+ * member_reports.h, so each must name this one in `member`. */
+void health_check_self(struct health_scan *scan);
+
+/* Adds the problems that follow from the status of a member or an agent. */
+void problem_add_node(struct health_scan *scan, const struct node *node,
+    const struct node_problems *found, unsigned delay_s);
+
+/* Adds the agents that do not reach every running member. These are passed on as well,
+ * because the leader may be the member that never hears of them. */
+void health_check_agent_connections(struct health_scan *scan);
 
 /* Adds the problems of agents. */
 void health_check_agents(struct health_scan *scan);

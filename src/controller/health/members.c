@@ -1,50 +1,219 @@
-/* Health checks of the controllers. */
-#include "controller/health/internal.h"
+/* The problems of controllers: quorum, connections, replication, clocks, disks and
+ * certificates. */
+#include <inttypes.h>
 
-enum { MEMBER_TIMEOUT_MS = 5000 }; /* silence until a member counts as down */
+#include "controller/health/internal.h"
+#include "controller/replica/peer_health.h"
+#include "daemon/host_status.h"
+
+enum {
+	MEMBER_TIMEOUT_MS = 5000, /* silence until a member counts as down */
+	CLOCK_SKEW_MAX_MS = 2000,
+	BEHIND_DELAY_S = 10, /* for a member that has just returned to catch up */
+	NODE_HOLD_S = 5, /* A disk or a source can alternate around its limit. */
+};
+
+#define STATUS_COMMAND "regent cluster status"
 
 static bool
-is_unreachable(const struct cluster_member *member)
+is_silent(const struct cluster_member *m)
 {
-	return !member->connected || member->contact_ms < 0 ||
-	    member->contact_ms > MEMBER_TIMEOUT_MS;
+	return m->contact_ms < 0 || m->contact_ms > MEMBER_TIMEOUT_MS;
+}
+
+static bool
+is_unreachable(const struct cluster_member *m)
+{
+	return !m->connected || is_silent(m);
 }
 
 size_t
 count_unreachable_members(const struct cluster_status *status)
 {
-	size_t unreachable = 0;
+	size_t n = 0;
 
 	for (size_t i = 1; i < status->n_members; i++)
-		unreachable += is_unreachable(&status->members[i]);
-	return unreachable;
+		n += is_unreachable(&status->members[i]);
+	return n;
+}
+
+void
+problem_add_node(struct health_scan *scan, const struct node *node,
+    const struct node_problems *found, unsigned delay_s)
+{
+	for (size_t i = 0; i < found->list.n; i++) {
+		const struct node_problem *p = &found->list.items[i];
+
+		problem_add(scan, &(struct problem){ .type = p->type, .member = node->member,
+		    .region = node->region, .agent = node->agent, .instance = p->instance,
+		    .summary = p->summary, .cause = p->cause, .remedy = p->remedy,
+		    .command = p->command, .delay_s = delay_s, .hold_s = NODE_HOLD_S });
+	}
+}
+
+static const char *
+connection_error(const struct cluster_member *m)
+{
+	if (m->error[0] != '\0')
+		return m->error;
+	if (m->refused[0] != '\0')
+		return m->refused;
+	return is_silent(m) ? "no response" : "it responds, but cannot connect to this member";
+}
+
+static void
+check_leader(struct health_scan *scan)
+{
+	const struct cluster_status *cluster = &scan->cluster;
+	struct problem problem = { .type = PROBLEM_NO_LEADER, .command = STATUS_COMMAND,
+		.summary = "The cluster has no leader",
+		.remedy = "Wait for the election. If it does not end, check the network between "
+		    "the controllers and the latency of their disks." };
+	size_t n_voters = 0, n_able = 0;
+	struct buf absent = { 0 };
+
+	for (size_t i = 0; i < cluster->n_members; i++) {
+		const struct cluster_member *m = &cluster->members[i];
+
+		if (m->suffrage != CLUSTER_VOTER)
+			continue;
+		n_voters++;
+		if (is_unreachable(m) || m->rejoining)
+			buf_printf(&absent, " Controller %" PRIu64 " at %s: %s.", m->id, m->address,
+			    is_unreachable(m) ? connection_error(m) : "it is resynchronizing");
+		else
+			n_able++;
+	}
+	if (n_able <= n_voters / 2) {
+		problem.summary = "The cluster has no leader: quorum is lost";
+		problem.remedy = "Start the other controllers, or restore the connections to them. "
+		    "If they are lost for good, run regent cluster recover.";
+	} else if (cluster->leader_id != 0 && cluster->leader_id != cluster->id) {
+		problem.summary = arena_printf(scan->arena, "The leader, controller %" PRIu64
+		    ", is unreachable from this member", cluster->leader_id);
+	}
+	problem.cause = arena_printf(scan->arena, "Controller %" PRIu64 " reaches %zu of %zu "
+	    "voters, and decisions and changes need %zu.%s", cluster->id, n_able, n_voters,
+	    n_voters / 2 + 1, buf_cstr(&absent));
+	buf_fini(&absent);
+	problem_add(scan, &problem);
+}
+
+/* The member's last status may explain why it is gone. */
+static void
+add_unreachable(struct health_scan *scan, const struct cluster_member *m)
+{
+	const struct node node = { .member = m->id,
+		.status = node_status_parse(member_reports_status(scan->reports, m->id)) };
+	struct node_problems found = { .arena = scan->arena };
+
+	problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DOWN, .member = m->id,
+	    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is down", m->id),
+	    .cause = arena_printf(scan->arena, "From controller %" PRIu64 " to %s: %s.%s "
+		"%zu of %zu controllers are up.", scan->cluster.id, m->address, connection_error(m),
+		node_disk_is_low(&node.status) ? " Its disk was full or nearly full." : "",
+		scan->cluster.n_members - count_unreachable_members(&scan->cluster),
+		scan->cluster.n_members),
+	    .remedy = node_disk_is_low(&node.status) ? "Free space on its disk, and start it." :
+		connection_remedy(connection_error(m)),
+	    .command = STATUS_COMMAND });
+	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
+	problem_add_node(scan, &node, &found, 0);
+}
+
+static void
+check_replication(struct health_scan *scan, const struct cluster_member *m)
+{
+	if (m->differs_at != 0)
+		problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DIVERGED,
+		    .member = m->id, .command = STATUS_COMMAND,
+		    .summary = arena_printf(scan->arena, "The state of controller %" PRIu64
+			" has diverged", m->id),
+		    .cause = arena_printf(scan->arena, "Its hash differs from that of controller %"
+			PRIu64 " since entry %" PRIu64 ".", scan->cluster.id, m->differs_at),
+		    .remedy = "Start all controllers, so that the majority makes it resynchronize. "
+			"Check its disk and memory." });
+	else if (scan->is_leader && !is_unreachable(m) &&
+	    (m->rejoining || m->applied_index < member_reports_due_index(scan->reports)))
+		problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_BEHIND,
+		    .member = m->id, .command = STATUS_COMMAND, .delay_s = BEHIND_DELAY_S,
+		    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is behind", m->id),
+		    .cause = arena_printf(scan->arena, "It has applied entry %" PRIu64 " of %"
+			PRIu64 "%s.", m->applied_index, scan->cluster.applied_index,
+			m->rejoining ? ", and does not vote while it resynchronizes" : ""),
+		    .remedy = "Wait while the gap shrinks. Otherwise check its log, disk and "
+			"network." });
+}
+
+/* Compares each clock with the median, so that a skewed leader does not blame the others. */
+static void
+check_clocks(struct health_scan *scan)
+{
+	int64_t median_ms = (clock_wall_ns() - clock_system_ns()) / NS_PER_MS;
+
+	for (size_t i = 0; i < scan->cluster.n_members; i++) {
+		const struct cluster_member *m = &scan->cluster.members[i];
+		int64_t skew_ms = m->clock_ms - median_ms, size_ms = MAX(skew_ms, -skew_ms);
+
+		if (is_unreachable(m) || size_ms <= CLOCK_SKEW_MAX_MS)
+			continue;
+		problem_add(scan, &(struct problem){ .type = PROBLEM_CLOCK_SKEW, .member = m->id,
+		    .summary = arena_printf(scan->arena, "The clock of controller %" PRIu64
+			" is skewed", m->id),
+		    .cause = arena_printf(scan->arena, "It is %" PRId64 " s %s the median of the "
+			"controllers.", (size_ms + 500) / 1000,
+			skew_ms > 0 ? "ahead of" : "behind"),
+		    .remedy = HEALTH_CLOCK_REMEDY, .command = STATUS_COMMAND,
+		    .delay_s = MEMBER_TIMEOUT_MS / 1000 });
+	}
+}
+
+/* All members hold the same state, so the problem belongs to none of them. */
+static void
+check_database(struct health_scan *scan)
+{
+	uint64_t quota = replica_quota(scan->sources->replica);
+	struct state_status state;
+
+	if (state_status(scan->view, &state, NULL) != OK ||
+	    !state_is_nearly_full(state.bytes, quota))
+		return;
+	problem_add(scan, &(struct problem){ .type = PROBLEM_DATABASE_FULL,
+	    .summary = "The state database is nearly full",
+	    .cause = arena_printf(scan->arena, "It uses %" PRIu64 " %% of its quota, at which new "
+		"objects are rejected.", state.bytes * 100 / MAX(quota, (uint64_t)1)),
+	    .remedy = "Delete unused objects and bundles, or raise db-max-size on all controllers.",
+	    .command = "regent help sizing" });
+}
+
+void
+health_check_self(struct health_scan *scan)
+{
+	const struct runtime *rt = scan->sources->rt;
+	const struct node node = { .member = scan->cluster.id, .status = node_status_parse(
+	    host_status_read(rt->config->data_dir, rt->pki, scan->arena)) };
+	struct node_problems found = { .arena = scan->arena };
+
+	node_check_all(&node, scan->now_s * NS_PER_S, &found);
+	problem_add_node(scan, &node, &found, 0);
+	health_check_history(scan);
 }
 
 void
 health_check_members(struct health_scan *scan)
 {
-	const struct cluster_status *status = &scan->cluster;
-
-	health_check_history(scan);
-	if (!scan->is_leader && (status->leader_id == 0 ||
+	if (!scan->is_leader && (scan->cluster.leader_id == 0 ||
 	    !replica_is_healthy(scan->sources->replica)))
-		problem_add(scan, &(struct problem){ .type = PROBLEM_NO_LEADER,
-		    .summary = "The cluster has no leader",
-		    .cause = "Decisions and changes are suspended.",
-		    .remedy = "Start or reconnect a majority of the controllers.",
-		    .command = "regent cluster status" });
-	for (size_t i = 1; i < status->n_members; i++) {
-		const struct cluster_member *m = &status->members[i];
+		check_leader(scan);
+	for (size_t i = 1; i < scan->cluster.n_members; i++) {
+		const struct cluster_member *m = &scan->cluster.members[i];
 
-		if (!is_unreachable(m))
-			continue;
-		problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DOWN,
-		    .member = m->id,
-		    .summary = arena_printf(scan->arena, "Controller %llu is down",
-			(unsigned long long)m->id),
-		    .cause = arena_printf(scan->arena, "%zu of %zu controllers are up.",
-			status->n_members - count_unreachable_members(status), status->n_members),
-		    .remedy = "Start it, or check the network between the controllers.",
-		    .command = "regent cluster status" });
+		if (is_unreachable(m))
+			add_unreachable(scan, m);
+		check_replication(scan, m);
 	}
+	check_clocks(scan);
+	check_database(scan);
+	health_check_self(scan);
+	member_reports_add_problems(scan);
 }

@@ -119,7 +119,7 @@ check_state_size(struct peer_health *health)
 	    (double)status.bytes);
 	metric_set(health->rt->metrics, METRIC_STATE_MAX, NULL, NULL,
 	    (double)quota);
-	full = status.bytes > quota / 10 * 9;
+	full = state_is_nearly_full(status.bytes, quota);
 	if (full && !health->state_warned)
 		log_warn("state is nearly full, new objects will be rejected; "
 		    "delete objects or raise --db-max-size on all "

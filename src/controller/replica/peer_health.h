@@ -11,3 +11,10 @@ struct peer_health *peer_health_start(const struct runtime *rt,
 
 /* Stops the checks. */
 void peer_health_stop(struct peer_health *health);
+
+/* Returns true if a state of this size warrants a warning. */
+static inline bool
+state_is_nearly_full(uint64_t bytes, uint64_t quota)
+{
+	return bytes > quota / 10 * 9;
+}

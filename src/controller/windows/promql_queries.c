@@ -27,6 +27,7 @@ enum {
 	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
 	BEFORE_S = 60, /* lookback of the traffic drop guard */
+	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 };
 
 struct region_queue {
@@ -71,12 +72,15 @@ struct round {
 	size_t n_waiting;
 	struct net_timer *deadline;
 	bool done;
+	prometheus_tried_fn *on_tried; /* NULL in the round of a tick */
+	void *arg;
 };
 
 struct prometheus {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct round *round; /* NULL before the first round */
+	unsigned n_trials;
 	bool warned; /* the previous round logged a warning */
 };
 
@@ -228,11 +232,17 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 	return n_failed != 0 || queue->n_skipped != 0;
 }
 
+static void trial_end(struct round *round);
+
 static void
 round_end(struct round *round)
 {
 	bool failed = false;
 
+	if (round->on_tried != NULL) {
+		trial_end(round);
+		return;
+	}
 	round->done = true;
 	net_timer_free(round->deadline);
 	round->deadline = NULL;
@@ -482,6 +492,34 @@ prometheus_latest(struct prometheus *prometheus, struct arena *arena,
 		return false;
 	*ret = all_results(round, arena);
 	return true;
+}
+
+static void
+trial_end(struct round *round)
+{
+	round->prometheus->n_trials--;
+	round->on_tried(round->arg, target_results(round, 0, round->bindings.n, round->arena));
+	round_free(round);
+}
+
+/* The round needs no deadline, because all queries of one target are sent at once. */
+enum err
+prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
+    prometheus_tried_fn *done, void *arg)
+{
+	struct round *round;
+
+	if (prometheus->n_trials == TRIALS_MAX)
+		return ERR_BUSY;
+	prometheus->n_trials++;
+	round = mem_alloc(sizeof(*round));
+	*round = (struct round){ .prometheus = prometheus, .tick_ns = clock_wall_ns(),
+		.arena = arena_new(), .on_tried = done, .arg = arg };
+	add_target_queries(round, wire_object(round->arena, (struct wire_field[]){
+	    { "key", value_string(key) }, { "spec", spec }, { NULL, VALUE_UNDEF } }), round->arena);
+	add_lookback_queries(round);
+	round_send(round);
+	return OK;
 }
 
 void

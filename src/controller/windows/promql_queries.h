@@ -26,3 +26,11 @@ struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
  * because a round is running or this member is not the leader. */
 bool prometheus_latest(struct prometheus *prometheus, struct arena *arena,
     struct value *ret);
+
+/* Receives {name: a number, null without a series, or an error text}, valid during the call. */
+typedef void prometheus_tried_fn(void *arg, struct value results);
+
+/* Runs the queries of a valid target spec once, with the servers that `key` may use. Calls
+ * `done`, possibly before it returns, unless it returns ERR_BUSY. Ticks are not affected. */
+MUST_CHECK enum err prometheus_try(struct prometheus *prometheus, struct str key,
+    struct value spec, prometheus_tried_fn *done, void *arg);

@@ -63,10 +63,12 @@ struct collector_sink {
 	/* Counts `n` samples of a collector with this outcome. */
 	void (*count)(void *arg, const char *source, enum sample_outcome outcome,
 	    uint64_t n);
-	/* Sets a metric about the collector itself, such as "up". */
+	/* Sets a ratio that the collector measures besides its samples. */
 	void (*set_metric)(void *arg, const char *source, const char *name,
 	    double value);
 	void *arg;
+	/* Receives the result of each poll of a source. `error` is NULL after a success. */
+	void (*polled)(void *arg, const char *source, const char *error);
 	enum metric_source source; /* Set in each collector's copy of the sink. */
 };
 

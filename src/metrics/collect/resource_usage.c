@@ -170,7 +170,7 @@ group_poll(const struct groups *groups, struct group *group)
 		    group->path);
 	}
 	group->up = up;
-	groups->owner->set_metric(groups->owner->arg, group->path, "up", up);
+	groups->owner->polled(groups->owner->arg, group->path, up ? NULL : diag.text);
 	if (!up || usage.start_time != group->last.start_time)
 		group->known = false;
 	if (!up)

@@ -527,7 +527,7 @@ scrape_up(struct scrape *scrape, bool up, const char *error)
 	else if (scrape->up != up && scrape->up != -1)
 		log_info("scrape recovered: address=%s", scrape->name);
 	scrape->up = up;
-	owner->set_metric(owner->arg, scrape->name, "up", up);
+	owner->polled(owner->arg, scrape->name, up ? NULL : error);
 }
 
 /* Updates the timing after a successful scrape. Counts that accumulated during

@@ -372,6 +372,19 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 	return result;
 }
 
+struct str
+window_store_find_unauthorized(const struct window_store *store,
+    const struct metric_report *report)
+{
+	for (size_t i = 0; i < report->n_buckets; i++) {
+		struct str key = report->buckets[i].key;
+
+		if (!is_authorized(map_get(&store->keys, key), report, key))
+			return key;
+	}
+	return STR("");
+}
+
 void
 window_store_agent_left(struct window_store *store, struct str name, uint64_t epoch)
 {

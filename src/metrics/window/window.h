@@ -260,6 +260,10 @@ struct window_counters window_store_counters(const struct window_store *store,
  * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. `agent` is REGION/ID. */
 int64_t window_store_skew(const struct window_store *store, struct str agent);
 
+/* Returns the first key of the report that its agent may not report, or "". */
+struct str window_store_find_unauthorized(const struct window_store *store,
+    const struct metric_report *report);
+
 /* -- Watches -- */
 
 /* Declares the windows that will be read for a key. An unwatched key retains

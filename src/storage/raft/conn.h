@@ -98,6 +98,7 @@ struct peer {
 	struct rejoin_peer first_status; /* first status received, for rejoin.c */
 	char resync_reason[DIAG_TEXT_MAX]; /* reason why it must resynchronize, or empty */
 	char refused[DIAG_TEXT_MAX]; /* empty = not refused */
+	char error[CLUSTER_ERROR_MAX]; /* why the last outbound connection ended */
 	struct request *requests;
 	unsigned n_requests;
 	struct { /* snapshot being sent; req is NULL if none */

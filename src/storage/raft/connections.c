@@ -184,7 +184,7 @@ conn_ready(struct conn *conn)
 		return;
 	peer->dial_wait_ms = REDIAL_MIN_MS;
 	peer->ping_at_ms = 0;
-	peer->refused[0] = 0;
+	peer->refused[0] = peer->error[0] = 0;
 	peers_log(peers, LOG_INFO, "connected to peer: member=%" PRIu64
 	    " address=%s", peer->address.id, peer->address.address);
 }
@@ -566,6 +566,11 @@ on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 	uint64_t now = uv_now(peers->loop);
 
 	peer->out = NULL;
+	if (reason != OK || peer->refused[0] == 0)
+		snprintf(peer->error, sizeof(peer->error), "%.*s", CLUSTER_ERROR_MAX - 1,
+		    reason == OK ? "the connection was closed" : diag->text);
+	else
+		peer->error[0] = 0; /* `refused` has the reason */
 	peer_end_snapshot(peer, peers, RAFT_NOCONNECTION);
 	peer_expire(peer, UINT64_MAX);
 	if (conn->ready) {
@@ -940,6 +945,7 @@ peers_status(const struct peers *peers, struct cluster_member members[],
 		memcpy(member->address, peer->address.address,
 		    sizeof(member->address));
 		memcpy(member->refused, peer->refused, sizeof(member->refused));
+		memcpy(member->error, peer->error, sizeof(member->error));
 	}
 	*ret_n = peers->n;
 }

@@ -29,6 +29,7 @@ enum {
 	CLUSTER_REQUESTS_MAX = 1024, /* outstanding per peer and direction */
 	CLUSTER_SNAPSHOT_MAX = 320 << 20,
 	CLUSTER_ID_SIZE = 16,
+	CLUSTER_ERROR_MAX = 200, /* bytes of a connection error */
 	CLUSTER_NAME_MAX = 64, /* bytes of a cluster's name */
 	CLUSTER_FORMAT_MAX = 63, /* highest entry format that pings can carry */
 	CLUSTER_EXIT_STATUS = 75, /* EX_TEMPFAIL, for implementations of `die` */
@@ -270,6 +271,7 @@ struct cluster_member {
 	uint64_t differs_at; /* index at which its state diverged, or 0 */
 	int64_t clock_ms; /* its clock minus ours */
 	char refused[DIAG_TEXT_MAX]; /* reason why the connection is refused */
+	char error[CLUSTER_ERROR_MAX]; /* of the connection to it; empty if open or refused */
 };
 
 /* Gets the status of this member and its peers. */

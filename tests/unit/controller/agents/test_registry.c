@@ -66,6 +66,41 @@ silent_agent_expires(void **state)
 	assert_int_equal(w->registry->liveness.n, 0);
 }
 
+static void
+delayed_status_is_not_a_clock_skew(void **state)
+{
+	struct env *w = *state;
+	struct agent_liveness *agent = liveness_touch(w->registry, STR("a"), S(1));
+	const struct wire_report report = { .time = S(100), .status = value_object_from(NULL, 0) };
+	const int delays_s[] = { 0, 20, 9, 4, 60, 60 };
+
+	for (size_t i = 0; i < ARRAY_LEN(delays_s); i++) {
+		liveness_set_status(agent, &report, S(100 + delays_s[i]));
+		assert_int_equal(clock_skew_get(w->registry, STR("a")), 0);
+	}
+	liveness_set_status(agent, &report, S(160));
+	assert_int_equal(clock_skew_get(w->registry, STR("a")), -60);
+}
+
+static void
+large_or_deep_status_is_not_passed_on(void **state)
+{
+	struct env *w = *state;
+	struct agent_liveness *agent = liveness_touch(w->registry, STR("a"), S(1));
+	struct wire_report report = { .status = value_object_from(NULL, 0) };
+
+	for (int depth = 0; depth < 20; depth++)
+		report.status = value_object_with(w->arena, value_object_from(NULL, 0),
+		    value_string_c("sources"), report.status);
+	liveness_set_status(agent, &report, 0);
+	assert_false(value_defined(liveness_status(agent, w->arena)));
+	report.status = value_object_with(w->arena, report.status, value_string_c("sources"),
+	    value_string_c(arena_printf(w->arena, "%5000s", "")));
+	liveness_set_status(agent, &report, 0);
+	assert_int_equal(agent->status.len, 0);
+	assert_non_null(agent->ignored_remedy);
+}
+
 /* A burst is admitted; after that the sustained rate applies. */
 static void
 reports_are_rate_limited(void **state)
@@ -306,6 +341,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_ENV(silent_agent_expires),
+		WITH_ENV(delayed_status_is_not_a_clock_skew),
+		WITH_ENV(large_or_deep_status_is_not_passed_on),
 		WITH_ENV(reports_are_rate_limited),
 		WITH_ENV(full_registry_evicts_for_a_new_agent),
 		WITH_ENV(alternating_epochs_mark_a_duplicate_id),

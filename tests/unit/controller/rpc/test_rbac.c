@@ -8,7 +8,7 @@ static const struct role_commands {
 	enum row_role role;
 	const char *commands[64];
 } required_roles[] = {
-	{ ROW_VIEWER, { "status", "cluster status", "member status",
+	{ ROW_VIEWER, { "status", "cluster status", "member status", "member health",
 	    "bundle list", "bundle show", "bundle pull list", "resource status",
 	    "target list",
 	    "target show", "target find",
@@ -27,7 +27,7 @@ static const struct role_commands {
 	    "rollout approve", "rollout promote",
 	    "bundle pull", "bundle pull stop", "bundle activate", "target put",
 	    "target delete", "circuit put", "circuit delete", "data put",
-	    "data dry-run", "data approve", "data reject",
+	    "data dry-run", "data approve", "data reject", "target check", "circuit check",
 	    "data pull", "data delete", "bundle delete", "bundle dry-run" } },
 	{ ROW_ADMIN, { "role grant", "role revoke", "key put", "key delete",
 	    "notify add", "notify delete", "notify test",

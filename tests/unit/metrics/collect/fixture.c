@@ -94,11 +94,17 @@ on_metric(void *arg, const char *source, const char *what, double value)
 	recorder->metrics[i].value = value;
 }
 
+static void
+on_polled(void *arg, const char *source, const char *error)
+{
+	on_metric(arg, source, "up", error == NULL);
+}
+
 void
 recorder_init(struct recorder *recorder)
 {
 	*recorder = (struct recorder){ .owner = { on_update, on_count,
-	    on_metric, recorder } };
+	    on_metric, recorder, on_polled } };
 }
 
 const struct recorded_totals *

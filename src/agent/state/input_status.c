@@ -1,0 +1,180 @@
+/* Two small tables with expiry: metric sources, and the names of unknown objects. */
+#include "agent/state/input_status.h"
+
+#include "api/node_status.h"
+#include "base/redact.h"
+
+enum {
+	TEXT_BYTES_MAX = 160,
+	UNKNOWN_MAX = 5, /* They serve as examples. */
+	ENTRY_TTL_S = 75, /* This exceeds the longest polling interval. */
+	ENTRY_OVERHEAD = 20, /* Bytes of an encoded entry besides its texts. */
+	LISTS_OVERHEAD = 64,
+};
+
+struct input {
+	char *name, *error; /* `error` may be NULL. */
+	enum row_object kind; /* Of an unknown object. */
+	unsigned age_s;
+};
+
+struct input_status {
+	struct state_cache *cache;
+	struct map sources, unknown; /* The configuration limits the sources. */
+};
+
+struct input_status *
+input_status_new(struct state_cache *cache)
+{
+	struct input_status *inputs = mem_zalloc(sizeof(*inputs));
+
+	inputs->cache = cache;
+	return inputs;
+}
+
+/* Ages the entries by `seconds`, and removes those that have expired. */
+static void
+expire(struct map *map, unsigned seconds)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(map, &i)) != NULL;) {
+		struct input *input = entry->data;
+
+		input->age_s += seconds;
+		if (input->age_s < ENTRY_TTL_S)
+			continue;
+		IGNORE_RESULT(map_delete(map, entry->key));
+		mem_free(input->name);
+		mem_free(input->error);
+		mem_free(input);
+	}
+}
+
+void
+input_status_clear(struct input_status *inputs)
+{
+	expire(&inputs->sources, ENTRY_TTL_S);
+	expire(&inputs->unknown, ENTRY_TTL_S);
+}
+
+void
+input_status_free(struct input_status *inputs)
+{
+	input_status_clear(inputs);
+	map_fini(&inputs->sources);
+	map_fini(&inputs->unknown);
+	mem_free(inputs);
+}
+
+static struct input *
+touch(struct map *map, struct str name)
+{
+	struct input *input = map_get(map, name);
+
+	if (input == NULL) {
+		input = mem_zalloc(sizeof(*input));
+		input->name = mem_memdup0(name.p, name.len);
+		IGNORE_RESULT(map_put(map, str_from(input->name, name.len), input));
+	}
+	input->age_s = 0;
+	return input;
+}
+
+void
+input_status_set_source(struct input_status *inputs, const char *name, const char *error)
+{
+	struct input *input = touch(&inputs->sources, str_from_c(name));
+
+	mem_free(input->error);
+	input->error = error == NULL ? NULL : mem_strdup(error);
+	if (error != NULL)
+		IGNORE_RESULT(redact_urls(input->error));
+}
+
+void
+input_status_add_unknown(struct input_status *inputs, enum row_object kind, struct str name)
+{
+	/* Before the first state has arrived, every name is unknown. */
+	if (name.len != 0 && state_cache_timeline(inputs->cache) != 0 &&
+	    (inputs->unknown.n < UNKNOWN_MAX || map_get(&inputs->unknown, name) != NULL))
+		touch(&inputs->unknown, name)->kind = kind;
+}
+
+void
+input_status_poll(struct input_status *inputs)
+{
+	struct map_entry *entry;
+	struct str key;
+
+	for (size_t i = 0; (entry = map_next(&inputs->unknown, &i)) != NULL;) {
+		struct input *input = entry->data;
+
+		if (input->kind == ROW_CIRCUIT ?
+		    state_cache_find_circuit(inputs->cache, entry->key, &key)->known :
+		    state_cache_find_target(inputs->cache, entry->key, &key)->known)
+			input->age_s = ENTRY_TTL_S;
+	}
+	expire(&inputs->sources, 1);
+	expire(&inputs->unknown, 1);
+}
+
+struct value
+input_status_text(struct arena *arena, struct str text)
+{
+	char *copy = arena_strndup(arena, text.p, MIN(text.len, (size_t)TEXT_BYTES_MAX));
+
+	utf8_sanitize(copy);
+	return value_string_c(copy);
+}
+
+struct listing {
+	struct arena *arena;
+	size_t bytes, n_omitted;
+	VEC(struct value) items;
+};
+
+static void
+list_inputs(struct listing *out, const struct map *map, bool failing)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(map, &i)) != NULL;) {
+		const struct input *input = entry->data;
+		struct value name, error = VALUE_UNDEF;
+
+		if ((input->error != NULL) != failing)
+			continue;
+		name = input_status_text(out->arena, entry->key);
+		if (failing)
+			error = input_status_text(out->arena, str_from_c(input->error));
+		out->bytes += name.len + error.len + ENTRY_OVERHEAD;
+		if (out->bytes > NODE_STATUS_BYTES_MAX)
+			out->n_omitted++;
+		else
+			avec_push(out->arena, &out->items, wire_object(out->arena,
+			    (struct wire_field[]){ { "name", name }, { "error", error },
+				{ NULL, VALUE_UNDEF } }));
+	}
+}
+
+struct value
+input_status_describe(const struct input_status *inputs, struct value status,
+    struct arena *arena)
+{
+	struct listing unknown = { .arena = arena }, sources;
+	struct buf encoded = { 0 };
+
+	value_to_msgpack(status, &encoded);
+	unknown.bytes = encoded.len + LISTS_OVERHEAD;
+	buf_fini(&encoded);
+	list_inputs(&unknown, &inputs->unknown, false);
+	sources = (struct listing){ .arena = arena, .bytes = unknown.bytes,
+		.n_omitted = unknown.n_omitted };
+	list_inputs(&sources, &inputs->sources, true);
+	list_inputs(&sources, &inputs->sources, false);
+	return value_merge(arena, status, wire_object(arena, (struct wire_field[]){
+	    { "sources", value_array(sources.items.items, sources.items.n) },
+	    { "unknown", value_array(unknown.items.items, unknown.items.n) },
+	    { "omitted", wire_u64(arena, sources.n_omitted) }, { NULL, VALUE_UNDEF } }));
+}

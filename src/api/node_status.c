@@ -1,0 +1,225 @@
+/* Derives the problems of a controller or an agent from its own status. */
+#include "api/node_status.h"
+
+#include <inttypes.h>
+
+enum {
+	DISK_LOW_MIB = 512,
+	DISK_LOW_PERCENT = 10, /* Both must apply, or a small volume would always be low. */
+	DISK_FULL_MIB = 16, /* The next segments of the Raft log would not fit. */
+	CHECKS_MAX = 128, /* per list; more do not fit an honest status */
+};
+
+static struct value
+bounded_list(struct value list)
+{
+	return list.tag != VALUE_ARRAY ? value_array(NULL, 0) :
+	    value_array(list.items, MIN(list.len, (uint32_t)CHECKS_MAX));
+}
+
+struct node_status
+node_status_parse(struct value value)
+{
+	struct node_status status;
+
+	node_status_read(value, &status);
+	status.controllers = bounded_list(status.controllers);
+	status.sources = bounded_list(status.sources);
+	status.unknown = bounded_list(status.unknown);
+	return status;
+}
+
+const char *
+node_name(const struct node *node, struct arena *arena)
+{
+	return node->member != 0 ? arena_printf(arena, "controller %" PRIu64, node->member) :
+	    arena_printf(arena, "agent " STR_FMT "/" STR_FMT, STR_ARG(node->region),
+		STR_ARG(node->agent));
+}
+
+static void
+add(struct node_problems *out, const struct node_problem *problem)
+{
+	avec_push(out->arena, &out->list, *problem);
+}
+
+bool
+node_disk_is_low(const struct node_status *status)
+{
+	return status->disk_free >> 20 < DISK_LOW_MIB &&
+	    status->disk_free < status->disk_size / 100 * DISK_LOW_PERCENT;
+}
+
+static void
+check_disk(const struct node *node, struct node_problems *out)
+{
+	bool full = node->status.disk_free >> 20 < DISK_FULL_MIB;
+
+	if (!node_disk_is_low(&node->status))
+		return;
+	add(out, &(struct node_problem){
+	    .type = node->member == 0 ? PROBLEM_AGENT_DISK_LOW :
+		full ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
+	    .summary = arena_printf(out->arena, "The disk of %s is %s",
+		node_name(node, out->arena), full ? "full" : "nearly full"),
+	    .cause = arena_printf(out->arena, "%" PRIu64 " of %" PRIu64 " MiB are free. %s",
+		node->status.disk_free >> 20, node->status.disk_size >> 20, node->member != 0 ?
+		"A controller exits when it cannot write its Raft log." :
+		"An agent that cannot save its state restarts from an older one."),
+	    .remedy = "Free space on the file system of its data-dir, or enlarge it.",
+	    .command = "regent help sizing" });
+}
+
+void
+node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out)
+{
+	static const enum problem_type types[2][2] = {
+		{ PROBLEM_AGENT_CERTIFICATE_EXPIRING, PROBLEM_AGENT_CERTIFICATE_EXPIRED },
+		{ PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_CERTIFICATE_EXPIRED },
+	};
+	bool expired = now_ns >= node->status.certificate_until;
+	char until[RFC3339_MAX];
+
+	if (node->status.certificate_until <= 0 || !(expired || node->status.certificate_expiring))
+		return;
+	clock_format_rfc3339(node->status.certificate_until, until);
+	add(out, &(struct node_problem){ .type = types[node->member != 0][expired],
+	    .summary = arena_printf(out->arena, "The certificate of %s %s",
+		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
+	    .cause = arena_printf(out->arena, "Its connections are refused %s %s, when the "
+		"certificate or its CA %s.", expired ? "since" : "after", until,
+		expired ? "expired" : "expires"),
+	    .remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
+	    .command = node->member != 0 ?
+		arena_printf(out->arena, "regent pki issue CA_DIR member/%" PRIu64
+		    " PKI_DIR --host HOST", node->member) :
+		arena_printf(out->arena, "regent pki issue CA_DIR agent/" STR_FMT "/" STR_FMT
+		    " PKI_DIR", STR_ARG(node->region), STR_ARG(node->agent)) });
+}
+
+static void
+check_sources(const struct node *node, struct node_problems *out)
+{
+	for (uint32_t i = 0; i < node->status.sources.len; i++) {
+		struct node_check source;
+
+		node_check_read(node->status.sources.items[i], &source);
+		if (source.error.len == 0 || source.name.len == 0)
+			continue;
+		add(out, &(struct node_problem){ .type = PROBLEM_AGENT_SOURCE_FAILING,
+		    .instance = source.name,
+		    .summary = arena_printf(out->arena, "A metric source of %s fails",
+			node_name(node, out->arena)),
+		    .cause = arena_printf(out->arena, STR_FMT ": " STR_FMT, STR_ARG(source.name),
+			STR_ARG(source.error)),
+		    .remedy = "Restart or repair the exporter or process, or correct `sources` in "
+			"the agent's configuration.",
+		    .command = "regent help metric-sources" });
+	}
+}
+
+static void
+check_unknown(const struct node *node, struct node_problems *out)
+{
+	struct buf names = { 0 };
+
+	for (uint32_t i = 0; i < node->status.unknown.len; i++) {
+		struct node_check object;
+
+		node_check_read(node->status.unknown.items[i], &object);
+		if (object.name.len != 0)
+			buf_printf(&names, "%s" STR_FMT, names.len == 0 ? "" : ", ",
+			    STR_ARG(object.name));
+	}
+	if (names.len != 0)
+		add(out, &(struct node_problem){ .type = PROBLEM_AGENT_UNKNOWN_OBJECTS,
+		    .summary = arena_printf(out->arena, "Metrics sent to %s are dropped",
+			node_name(node, out->arena)),
+		    .cause = arena_printf(out->arena, "These targets or circuits are unknown or "
+			"ambiguous in its region, " STR_FMT ": %s.", STR_ARG(node->region),
+			buf_cstr(&names)),
+		    .remedy = "If they are in another region, correct the agent's `region`. "
+			"Otherwise create them, or correct the names in the application or in "
+			"`sources`.",
+		    .command = "regent target list" });
+	buf_fini(&names);
+}
+
+void
+node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out)
+{
+	node_check_certificate(node, now_ns, out);
+	check_disk(node, out);
+	check_sources(node, out);
+	check_unknown(node, out);
+}
+
+static bool
+is_unreached(struct value item, unsigned grace_s, struct node_check *ret)
+{
+	node_check_read(item, ret);
+	return ret->name.len != 0 && ret->error.len != 0 && ret->silent_s >= grace_s;
+}
+
+size_t
+node_count_reached(const struct node_status *status, unsigned grace_s)
+{
+	struct node_check controller;
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < status->controllers.len; i++)
+		n += !is_unreached(status->controllers.items[i], grace_s, &controller);
+	return n;
+}
+
+void
+node_check_controllers(const struct node *node, size_t n_expected, unsigned grace_s,
+    struct node_problems *out)
+{
+	struct value all = node->status.controllers;
+	size_t n = node_count_reached(&node->status, grace_s);
+	struct node_check controller;
+	struct buf errors = { 0 };
+
+	if (all.len == 0 || n >= n_expected)
+		return;
+	for (uint32_t i = 0; i < all.len; i++)
+		if (is_unreached(all.items[i], grace_s, &controller))
+			buf_printf(&errors, "%s" STR_FMT ": " STR_FMT, errors.len == 0 ? "" : "; ",
+			    STR_ARG(controller.name), STR_ARG(controller.error));
+	add(out, &(struct node_problem){ .type = PROBLEM_AGENT_DISCONNECTED,
+	    .summary = arena_printf(out->arena, "The reports of %s reach %zu of %zu controllers",
+		node_name(node, out->arena), n, n_expected),
+	    .cause = errors.len != 0 ? arena_strdup(out->arena, buf_cstr(&errors)) :
+		"Its configuration omits the others, which decide without its metrics "
+		"when they lead.",
+	    .remedy = errors.len != 0 ? connection_remedy(buf_cstr(&errors)) :
+		"List every controller in the agent's `controllers`.",
+	    .command = "regent help ports" });
+	buf_fini(&errors);
+}
+
+const char *
+connection_remedy(const char *error)
+{
+	static const struct {
+		const char *part, *remedy;
+	} remedies[] = {
+		{ "expired", "Replace the expired certificate with regent pki issue. If its dates "
+		    "are right, correct the clock." },
+		{ "not yet valid", "Synchronize the clocks of both hosts with NTP." },
+		{ "revoked", "Replace the revoked certificate with regent pki issue." },
+		{ "certificate", "Give both sides certificates from the same CA, and compare "
+		    "them with regent pki show." },
+		{ "TLS", "Check that no firewall or proxy blocks the port, and that both sides or "
+		    "neither have a pki-dir." },
+		{ "resolve", "Correct the host name or its DNS record." },
+		{ "onnection refused", "Start regentd there. If it runs, check the address, and "
+		    "open the port in the firewall." },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(remedies); i++)
+		if (strstr(error, remedies[i].part) != NULL)
+			return remedies[i].remedy;
+	return "Check that regentd and its host are running, and open the port in the firewall.";
+}

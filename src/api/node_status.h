@@ -1,0 +1,71 @@
+/* The status that a controller or an agent reports about itself, and the problems that
+ * follow from it. The health model and regent doctor share these rules, because an agent
+ * that reaches no controller can be asked only on its own host. Thread-safe. */
+#pragma once
+
+#include "api/problem.h"
+
+enum {
+	NODE_STATUS_BYTES_MAX = 4096, /* as MessagePack */
+	NODE_UNREACHED_S = 10, /* without an acknowledgment, a controller is unreachable */
+};
+
+/* Unknown fields are ignored. The lists hold node_check items, and only agents have them. */
+#define NODE_STATUS(FIELD) \
+	FIELD(disk_free, U64, OPTIONAL, "bytes available in the data directory") \
+	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
+	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
+	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
+	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
+	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
+	FIELD(unknown, LIST, OPTIONAL, "unknown objects for which it has received metrics") \
+	FIELD(omitted, U64, OPTIONAL, "sources and objects that did not fit")
+WIRE_STRUCT(node_status, NODE_STATUS)
+
+#define NODE_CHECK(FIELD) \
+	FIELD(name, STR, REQUIRED, "address, URL, path or object name") \
+	FIELD(error, STR, OPTIONAL, "absent if it works") \
+	FIELD(silent_s, U64, OPTIONAL, "time since a controller acknowledged a report")
+WIRE_STRUCT(node_check, NODE_CHECK)
+
+struct node { /* a member, or else an agent */
+	uint64_t member;
+	struct str region, agent;
+	struct node_status status;
+};
+
+struct node_problem {
+	enum problem_type type;
+	struct str instance;
+	const char *summary, *cause, *remedy, *command;
+};
+
+struct node_problems {
+	struct arena *arena; /* holds the list and its texts */
+	VEC(struct node_problem) list;
+};
+
+/* Decodes an untrusted status. A list that is absent or mistyped reads as empty. */
+struct node_status node_status_parse(struct value value);
+
+/* Returns "controller ID" or "agent REGION/ID" in `arena`. */
+const char *node_name(const struct node *node, struct arena *arena);
+
+/* Returns true if the disk is low or full. */
+bool node_disk_is_low(const struct node_status *status);
+
+/* Adds the problem of a certificate that is expiring, or expired at `now_ns`. */
+void node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out);
+
+/* Adds the problems of the certificate, the disk, the sources and the unknown objects. */
+void node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out);
+
+/* Returns the number of controllers that work, or have failed for less than `grace_s`. */
+size_t node_count_reached(const struct node_status *status, unsigned grace_s);
+
+/* Adds the problem of an agent that reaches fewer than `n_expected` controllers. */
+void node_check_controllers(const struct node *node, size_t n_expected, unsigned grace_s,
+    struct node_problems *out);
+
+/* Returns a static sentence on what to do about the error of a connection to a controller. */
+const char *connection_remedy(const char *error);

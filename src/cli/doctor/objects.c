@@ -1,0 +1,280 @@
+/* The checks of regent doctor on the metrics and actuators of stored targets, and on
+ * manifests. */
+#include <inttypes.h>
+#include <math.h>
+
+#include "api/row/scaling_spec.h"
+#include "base/region_key.h"
+#include "cli/doctor/internal.h"
+#include "storage/state/state.h"
+
+/* Each costs the leader an evaluation. The health model covers the failures of all. */
+enum { TARGETS_INSPECTED_MAX = 10 };
+
+#define METRIC_STATUS(FIELD) \
+	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
+	FIELD(source, STR, OPTIONAL, "where it comes from") \
+	FIELD(error, STR, OPTIONAL, "why it is missing")
+WIRE_STRUCT(metric_status, METRIC_STATUS)
+
+#define EVALUATION(FIELD) \
+	FIELD(observed, U64, NO_DEFAULT, "existing replicas") \
+	FIELD(ready, U64, NO_DEFAULT, "ready replicas")
+WIRE_STRUCT(evaluation, EVALUATION)
+
+/* Metrics */
+
+static void
+add_value(struct doctor *doctor, struct str key, struct str name, struct value value,
+    struct str source)
+{
+	double number = value_to_double(value);
+
+	doctor_ok(doctor, SECTION_METRIC, STR_FMT " " STR_FMT " = %.*g (" STR_FMT ")", STR_ARG(key),
+	    STR_ARG(name), fabs(number) < 999 ? 3 : 15, fabs(number) < 999 ? number : round(number),
+	    STR_ARG(source));
+}
+
+/* `result` is a number, an error text, or anything else for an empty result. */
+static void
+add_query(struct doctor *doctor, struct str key, struct value_pair query, struct value result)
+{
+	struct str name = value_str(query.key);
+
+	IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
+	if (value_is_number(result)) {
+		add_value(doctor, key, name, result, STR("Prometheus"));
+		return;
+	}
+	if (result.tag == VALUE_STRING)
+		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL, "Correct the query, or check that "
+		    "Prometheus runs at the controllers' prometheus-url.",
+		    STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
+		    STR_ARG(value_str(result)));
+	else
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Unless the service is idle, check "
+		    "that its exporter is up in Prometheus, and the query's names and labels.",
+		    STR_FMT " " STR_FMT ": the query returns no value",
+		    STR_ARG(key), STR_ARG(name));
+	vec_last(&doctor->checks).cause = arena_printf(doctor->arena, "The query is " STR_FMT,
+	    STR_ARG(value_str(query.val)));
+}
+
+/* Adds the metrics in a policy's input. `queries` is undefined to leave out the queries. */
+static void
+add_metrics(struct doctor *doctor, struct str key, struct value input, struct value queries)
+{
+	struct value all = show_value_at(input, "metric_status");
+	struct value values = show_value_at(input, "metrics");
+	struct metric_status status;
+
+	for (uint32_t i = 0; i < queries.len; i++) {
+		struct value name = queries.pairs[i].key;
+
+		metric_status_read(value_get(all, name), &status);
+		add_query(doctor, key, queries.pairs[i], status.error.len != 0 ?
+		    value_string(status.error) : value_get(values, name));
+	}
+	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
+		struct value name = all.pairs[i].key, value = value_get(values, name);
+
+		metric_status_read(all.pairs[i].val, &status);
+		if (str_eq_c(status.source, "promql"))
+			continue;
+		if (str_eq_c(status.state, "fresh") && value_is_number(value))
+			add_value(doctor, key, value_str(name), value,
+			    status.source.len == 0 ? STR("agents") : status.source);
+		else
+			doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+			    "Check its source; see regent help metric-sources.",
+			    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT,
+			    STR_ARG(key), STR_ARG(value_str(name)), STR_ARG(status.state),
+			    status.error.len == 0 ? "" : ": ", STR_ARG(status.error));
+	}
+}
+
+/* Actuators */
+
+/* Returns true if the health model has a problem with the target's actuation. */
+static bool
+has_actuator_problem(const struct doctor *doctor, struct str key)
+{
+	for (uint32_t i = 0; i < doctor->problems.len; i++) {
+		struct wire_problem problem;
+
+		wire_problem_read(doctor->problems.items[i], &problem);
+		if (str_eq(problem.key, key) && doctor_is_actuator_problem(problem.type))
+			return true;
+	}
+	return false;
+}
+
+/* Finds a reporting agent that the actuator selects, or else one that it would select if
+ * the agent were in the target's region. */
+static struct row_agent
+find_actuator(const struct doctor *doctor, struct str key, const struct row_actuator *actuator)
+{
+	struct row_agent agent, moved, found = { 0 };
+
+	for (uint32_t i = 0; i < doctor->agents.len; i++) {
+		row_agent_read(doctor->agents.items[i], &agent);
+		moved = agent;
+		moved.region = region_key_region(key);
+		if (!(str_eq(agent.agent, actuator->agent) ||
+		    state_lease_eligible(&moved, key, actuator)) ||
+		    !doctor_agent_is_reporting(doctor->agents.items[i]))
+			continue;
+		if (str_eq(agent.region, moved.region))
+			return agent;
+		found = agent;
+	}
+	return found;
+}
+
+/* `explained` is the response to "explain", or undefined if the spec is not applied. */
+static void
+check_actuator(struct doctor *doctor, struct str key, const struct row_target_spec *spec,
+    struct value explained)
+{
+	enum check_result result = spec->mode == ROW_OBSERVE ? CHECK_WARN : CHECK_FAIL;
+	struct row_agent agent = find_actuator(doctor, key, &spec->actuator);
+	struct evaluation now;
+
+	evaluation_read(show_value_at(explained, "now"), &now);
+	if (agent.known && !str_is_below(key, agent.region))
+		doctor_add(doctor, SECTION_ACTUATOR, result, "Correct the agent's `region`, or the "
+		    "region in the target's key.", STR_FMT ": its agent " STR_FMT " is in another "
+		    "region, " STR_FMT, STR_ARG(key), STR_ARG(agent.agent), STR_ARG(agent.region));
+	else if (value_defined(explained) && has_actuator_problem(doctor, key))
+		return;
+	else if (!spec->actuator.known)
+		doctor_add(doctor, SECTION_ACTUATOR, CHECK_WARN, "Set `actuator`, unless an HPA or "
+		    "KEDA applies the decisions.", STR_FMT " has no actuator", STR_ARG(key));
+	else if (now.observed != UINT64_MAX)
+		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": reports %" PRIu64 " replicas%s",
+		    STR_ARG(key), now.observed, now.ready == UINT64_MAX ? "" :
+		    arena_printf(doctor->arena, ", %" PRIu64 " ready", now.ready));
+	else if (!agent.known)
+		doctor_add(doctor, SECTION_ACTUATOR, result, "Start the agent, or correct "
+		    "`actuator`. If it runs, run regent doctor on its host.",
+		    STR_FMT ": no connected agent matches its actuator " STR_FMT, STR_ARG(key),
+		    STR_ARG(spec->actuator.agent.len != 0 ? spec->actuator.agent : STR("labels")));
+	else if (agent.actuates.len == 0)
+		doctor_add(doctor, SECTION_ACTUATOR, result,
+		    "Configure one, such as scale-command; see regent help autoscaling.",
+		    STR_FMT ": agent " STR_FMT " has no way to scale",
+		    STR_ARG(key), STR_ARG(agent.agent));
+	else
+		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": agent " STR_FMT " is connected, and "
+		    "has reported no replica count yet", STR_ARG(key), STR_ARG(agent.agent));
+}
+
+/* Stored targets */
+
+static struct client_response
+explain(struct doctor *doctor, struct str key)
+{
+	return doctor_call(doctor, "explain", (struct wire_field[]){ { "key", value_string(key) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static void
+check_target(struct doctor *doctor, const struct row_target *target)
+{
+	struct client_response response = explain(doctor, target->key);
+	struct value input = show_value_at(response.result, "now.input");
+	size_t n_before = doctor->checks.n;
+
+	if (value_defined(input))
+		add_metrics(doctor, target->key, input,
+		    scaling_spec_queries(doctor->arena, &target->spec));
+	else
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Try again after the next tick.",
+		    STR_FMT " cannot be evaluated: " STR_FMT, STR_ARG(target->key),
+		    STR_ARG(wire_str_or(response.result, "now_why_not",
+			str_from_c(response.text))));
+	if (doctor->checks.n == n_before)
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Give it a source; see regent help "
+		    "metric-sources.", STR_FMT " has no metrics", STR_ARG(target->key));
+	check_actuator(doctor, target->key, &target->spec, response.result);
+}
+
+void
+doctor_check_targets(struct doctor *doctor)
+{
+	struct value rows = doctor_list(doctor, "target list", doctor->options->region);
+	uint32_t n = doctor->options->verbose ? rows.len :
+	    MIN(rows.len, (uint32_t)TARGETS_INSPECTED_MAX);
+
+	if (n < rows.len)
+		doctor_ok(doctor, SECTION_OTHER, "showing the problems of all %u targets, and the "
+		    "values of %u; see --verbose", rows.len, n);
+	for (uint32_t i = 0; i < n && doctor->client != NULL; i++) {
+		struct row_target target;
+
+		row_target_read(rows.items[i], &target);
+		check_target(doctor, &target);
+	}
+}
+
+/* Manifests */
+
+static struct client_response
+send_check(struct doctor *doctor, const struct manifest_object *object, bool new_region)
+{
+	return doctor_call(doctor, object->kind == ROW_TARGET ? "target check" : "circuit check",
+	    (struct wire_field[]){ { "key", value_string(object->key) }, { "spec", object->spec },
+		{ "new_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
+}
+
+static void
+check_target_manifest(struct doctor *doctor, const struct manifest_object *object,
+    struct value results)
+{
+	struct value explained = explain(doctor, object->key).result, queries;
+	struct value actuator = show_value_at(explained, "object.spec.actuator");
+	struct row_target_spec spec;
+
+	row_target_spec_read(object->spec, &spec);
+	queries = scaling_spec_queries(doctor->arena, &spec);
+	for (uint32_t i = 0; i < queries.len; i++)
+		add_query(doctor, object->key, queries.pairs[i],
+		    value_get(results, queries.pairs[i].key));
+	add_metrics(doctor, object->key, show_value_at(explained, "now.input"), VALUE_UNDEF);
+	check_actuator(doctor, object->key, &spec, value_defined(actuator) && spec.actuator.known &&
+	    value_eq(actuator, spec.actuator.raw) ? explained : VALUE_UNDEF);
+}
+
+static void
+check_manifest(struct doctor *doctor, const struct manifest_object *object)
+{
+	struct client_response response = send_check(doctor, object, false);
+
+	if (response.code != OK && doctor->client != NULL)
+		doctor_add(doctor, SECTION_MANIFEST, CHECK_FAIL,
+		    response.code == ERR_DENIED ? "Ask an administrator for the role." :
+		    response.code == ERR_REFUSED ? "Correct the region, or start an agent in it." :
+		    response.code == ERR_INVAL ? "Correct the file." : "Try again.",
+		    "%s: " STR_FMT ": %s", object->file, STR_ARG(object->key), response.text);
+	if (response.code == ERR_REFUSED) /* An unknown region does not prevent the queries. */
+		response = send_check(doctor, object, true);
+	if (response.code != OK)
+		return;
+	if (response.text[0] != '\0')
+		doctor_add(doctor, SECTION_MANIFEST, CHECK_WARN, "Correct the file, unless this is "
+		    "intended.", "%s: " STR_FMT ": %s", object->file, STR_ARG(object->key),
+		    response.text);
+	if (object->kind == ROW_TARGET)
+		check_target_manifest(doctor, object, response.result);
+}
+
+void
+doctor_check_manifests(struct doctor *doctor)
+{
+	for (size_t i = 0; i < doctor->manifests.list.n; i++) {
+		const struct manifest_object *object = &doctor->manifests.list.items[i];
+
+		if (doctor_covers(doctor, region_key_region(object->key)))
+			check_manifest(doctor, object);
+	}
+}

@@ -1,0 +1,263 @@
+/* Polls the other members with the command "member health". A member of an older version
+ * responds with an error, and so has no report. */
+#include "controller/health/member_reports.h"
+
+#include "controller/health/internal.h"
+#include "daemon/host_status.h"
+
+enum {
+	POLL_MS = 2000,
+	POLL_TIMEOUT_MS = 5000,
+	REPORT_TTL_POLLS = 8, /* The problems in an older report no longer count. */
+	DUE_POLLS = 10, /* A member must apply an entry within one to two times this. */
+	PROBLEMS_MAX = 200, /* per report */
+};
+
+#define REPORT(FIELD) \
+	FIELD(node, MAP, REQUIRED, "its NODE_STATUS") \
+	FIELD(problems, LIST, REQUIRED, "WIRE_PROBLEM items, with the fields below")
+WIRE_STRUCT(report, REPORT)
+
+#define PROBLEM_EXTRAS(FIELD) \
+	FIELD(instance, STR, OPTIONAL, "as in struct problem") \
+	FIELD(delay_s, U64, OPTIONAL, "as in struct problem") \
+	FIELD(hold_s, U64, OPTIONAL, "as in struct problem")
+WIRE_STRUCT(problem_extras, PROBLEM_EXTRAS)
+
+struct slot { /* one other member */
+	uint64_t id; /* 0 if the slot is free */
+	bool pending, polled;
+	unsigned age; /* of the report, in polls */
+	struct arena *arena; /* holds the report; NULL without one */
+	struct report report;
+};
+
+struct member_reports {
+	const struct health_sources *sources;
+	struct net_timer *timer;
+	struct slot slots[CLUSTER_MEMBERS_MAX];
+	unsigned n_polls;
+	uint64_t due_index, next_due_index;
+	struct ratelimited_warning limit_warning;
+};
+
+/* Responding */
+
+static struct value
+encode_problem(struct problem problem, struct arena *arena)
+{
+	problem.id = problem.label = ""; /* The receiver's scan sets them. */
+	return value_merge(arena, problem_to_value(&problem, arena), wire_object(arena,
+	    (struct wire_field[]){ { "instance", wire_text(problem.instance) },
+		{ "delay_s", value_int(problem.delay_s) }, { "hold_s", value_int(problem.hold_s) },
+		{ NULL, VALUE_UNDEF } }));
+}
+
+static void
+run_member_health(struct request *request)
+{
+	struct member_reports *reports = request->service;
+	const struct runtime *rt = reports->sources->rt;
+	struct arena *arena = request->arena;
+	struct health_scan scan = { .sources = reports->sources, .reports = reports, .arena = arena,
+		.view = request_view(request), .now_s = clock_wall_ns() / NS_PER_S };
+	VEC(struct value) items = { 0 };
+
+	if (scan.view == NULL)
+		return;
+	cluster_status(replica_cluster(request->replica), &scan.cluster);
+	health_check_self(&scan);
+	health_check_agent_connections(&scan);
+	for (size_t i = 0; i < scan.found.n && i < PROBLEMS_MAX; i++)
+		avec_push(arena, &items, encode_problem(scan.found.items[i], arena));
+	state_view_close(scan.view);
+	if (scan.found.n > PROBLEMS_MAX)
+		log_warn_ratelimited(&reports->limit_warning, "too many problems to pass to the "
+		    "other members: found=%zu max=%d", scan.found.n, PROBLEMS_MAX);
+	request_done(request, wire_object(arena, (struct wire_field[]){
+	    { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
+	    { "problems", value_array(items.items, items.n) }, { NULL, VALUE_UNDEF } }), 0);
+}
+
+static const struct rpc_command member_report_commands[] = {
+	{ "member health", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_LOCAL_OR_PEER,
+	    run_member_health, NULL },
+	{ NULL },
+};
+
+/* Polling */
+
+static void
+on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
+{
+	struct arena *arena = arena_new();
+	struct wire_forwarded response;
+	struct wire_message message;
+	struct slot *slot = data;
+
+	slot->pending = false;
+	slot->polled = true;
+	if (e != OK || wire_decode(arena, str_from(arena_memdup(arena, bytes, len), len),
+	    WIRE_CHANNEL_PEER, &message, NULL) != OK || message.type != WIRE_FORWARDED) {
+		arena_free(arena);
+		return;
+	}
+	wire_forwarded_read(message.fields, &response);
+	report_read(response.result, &slot->report);
+	arena_free(slot->arena);
+	slot->arena = arena;
+	slot->age = 0;
+}
+
+/* Returns the index of the slot with this ID, or -1. */
+static int
+find_slot(const struct member_reports *reports, uint64_t id)
+{
+	for (int i = 0; i < CLUSTER_MEMBERS_MAX; i++)
+		if (reports->slots[i].id == id)
+			return i;
+	return -1;
+}
+
+/* Frees the slots of removed members, and assigns slots to new ones. */
+static void
+assign_slots(struct member_reports *reports, const struct cluster_status *cluster)
+{
+	for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+		struct slot *slot = &reports->slots[i];
+		bool used = slot->pending;
+
+		for (size_t k = 1; k < cluster->n_members; k++)
+			used |= cluster->members[k].id == slot->id;
+		if (used)
+			continue;
+		arena_free(slot->arena);
+		*slot = (struct slot){ 0 };
+	}
+	for (size_t k = 1; k < cluster->n_members; k++) {
+		int unused = find_slot(reports, 0);
+
+		if (unused >= 0 && find_slot(reports, cluster->members[k].id) < 0)
+			reports->slots[unused].id = cluster->members[k].id;
+	}
+}
+
+static void
+on_timer(void *data)
+{
+	struct member_reports *reports = data;
+	struct cluster *cluster = replica_cluster(reports->sources->replica);
+	struct cluster_status status;
+	struct buf bytes = { 0 };
+
+	if (reports->sources->rt->stopping)
+		return;
+	cluster_status(cluster, &status);
+	assign_slots(reports, &status);
+	if (++reports->n_polls % DUE_POLLS == 0) {
+		reports->due_index = reports->next_due_index;
+		reports->next_due_index = status.applied_index;
+	}
+	MUST(wire_encode_fields(WIRE_FORWARD, WIRE_FIELDS(forward,
+	    .cmd = value_string_c("member health"), .principal = value_string_c("health"),
+	    .role = value_string_c("admin")), STR(""), &bytes, NULL) == OK);
+	for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+		struct slot *slot = &reports->slots[i];
+
+		slot->age++;
+		if (slot->id != 0 && !slot->pending)
+			slot->pending = cluster_request(cluster, slot->id, bytes.data, bytes.len,
+			    POLL_TIMEOUT_MS, on_response, slot) == OK;
+	}
+	buf_fini(&bytes);
+}
+
+struct member_reports *
+member_reports_start(const struct health_sources *sources, struct rpc *rpc)
+{
+	struct member_reports *reports = mem_zalloc(sizeof(*reports));
+
+	reports->sources = sources;
+	reports->limit_warning.log = daemon_log_warning;
+	reports->timer = net_timer_new(sources->rt->loop, on_timer, reports);
+	net_timer_start(reports->timer, POLL_MS / 4, POLL_MS);
+	rpc_register(rpc, member_report_commands, reports);
+	return reports;
+}
+
+void
+member_reports_stop(struct member_reports *reports)
+{
+	net_timer_free(reports->timer);
+	reports->timer = NULL;
+}
+
+/* Reading */
+
+static const char *
+c_string(struct arena *arena, struct str text)
+{
+	return text.len == 0 ? "" : arena_strndup(arena, text.p, text.len);
+}
+
+/* A type that only a newer version knows is skipped. */
+static void
+add_reported(struct health_scan *scan, struct value item)
+{
+	struct problem_extras extras;
+	struct wire_problem problem;
+	enum problem_type type;
+
+	wire_problem_read(item, &problem);
+	problem_extras_read(item, &extras);
+	type = problem_type_find(problem.type);
+	if (type != PROBLEM_TYPE_COUNT)
+		problem_add(scan, &(struct problem){ .type = type, .region = problem.region,
+		    .agent = problem.agent, .member = problem.member, .instance = extras.instance,
+		    .summary = c_string(scan->arena, problem.summary),
+		    .cause = c_string(scan->arena, problem.cause),
+		    .remedy = c_string(scan->arena, problem.remedy),
+		    .command = c_string(scan->arena, problem.command),
+		    .delay_s = (unsigned)extras.delay_s, .hold_s = (unsigned)extras.hold_s });
+}
+
+void
+member_reports_add_problems(struct health_scan *scan)
+{
+	for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
+		const struct slot *slot = &scan->reports->slots[i];
+		struct value items = slot->report.problems;
+
+		if (slot->age > REPORT_TTL_POLLS || items.tag != VALUE_ARRAY)
+			continue;
+		for (uint32_t k = 0; k < items.len && k < PROBLEMS_MAX; k++)
+			add_reported(scan, value_copy(scan->arena, items.items[k]));
+	}
+}
+
+bool
+member_reports_are_complete(const struct health_scan *scan)
+{
+	for (size_t k = 1; k < scan->cluster.n_members; k++) {
+		int i = find_slot(scan->reports, scan->cluster.members[k].id);
+
+		if (scan->cluster.members[k].connected &&
+		    (i < 0 || !scan->reports->slots[i].polled))
+			return false;
+	}
+	return true;
+}
+
+struct value
+member_reports_status(const struct member_reports *reports, uint64_t id)
+{
+	int i = find_slot(reports, id);
+
+	return i < 0 ? VALUE_UNDEF : reports->slots[i].report.node;
+}
+
+uint64_t
+member_reports_due_index(const struct member_reports *reports)
+{
+	return reports->due_index;
+}

@@ -1,0 +1,29 @@
+/* Makes what only one member knows visible on all: each member polls the others for
+ * their node status and for the problems of health_check_self(). */
+#pragma once
+
+#include "controller/health/health.h"
+
+struct health_scan;
+struct member_reports;
+
+/* Starts polling, and registers the command that answers the polls. Borrows `sources`.
+ * The result lives until the process exits. */
+struct member_reports *member_reports_start(const struct health_sources *sources,
+    struct rpc *rpc);
+
+/* Stops polling. */
+void member_reports_stop(struct member_reports *reports);
+
+/* Adds the problems that the other members have recently reported. */
+void member_reports_add_problems(struct health_scan *scan);
+
+/* Returns true once every connected member has answered a poll or failed to. */
+bool member_reports_are_complete(const struct health_scan *scan);
+
+/* Returns the last node status of another member, however old, or undefined. It is valid
+ * until the event loop runs again. */
+struct value member_reports_status(const struct member_reports *reports, uint64_t id);
+
+/* Returns an index that this member had applied long enough ago for all to have it. */
+uint64_t member_reports_due_index(const struct member_reports *reports);

@@ -1,0 +1,29 @@
+/* Measures the part of the node status that controllers and agents have in common. */
+#include "daemon/host_status.h"
+
+#include <sys/statvfs.h>
+
+struct value
+host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena)
+{
+	struct value_pair *pairs = arena_array(arena, 4, sizeof(*pairs));
+	struct statvfs disk;
+	size_t n = 0;
+
+	if (data_dir != NULL && statvfs(data_dir, &disk) == 0) {
+		/* Without a free inode, no space can be used. Some file systems count none. */
+		uint64_t blocks = disk.f_files != 0 && disk.f_favail == 0 ? 0 : disk.f_bavail;
+
+		pairs[n++] = (struct value_pair){ value_string_c("disk_free"),
+			value_int((int64_t)(blocks * disk.f_frsize)) };
+		pairs[n++] = (struct value_pair){ value_string_c("disk_size"),
+			value_int((int64_t)((uint64_t)disk.f_blocks * disk.f_frsize)) };
+	}
+	if (pki != NULL) {
+		pairs[n++] = (struct value_pair){ value_string_c("certificate_until"),
+			value_int(pki_until_ns(pki)) };
+		pairs[n++] = (struct value_pair){ value_string_c("certificate_expiring"),
+			value_bool(pki_needs_renewal(pki, clock_wall_ns())) };
+	}
+	return value_object_from(pairs, n);
+}

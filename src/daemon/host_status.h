@@ -1,0 +1,9 @@
+/* The state of a daemon's disk and certificate. */
+#pragma once
+
+#include "net/pki/pki.h"
+#include "value/value.h"
+
+/* Returns the disk and certificate fields of NODE_STATUS (api/node_status.h) as an object
+ * in `arena`. `data_dir` and `pki` may be NULL. */
+struct value host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena);
