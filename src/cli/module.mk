@@ -17,8 +17,6 @@ regent_SOURCES = \
 	src/cli/admin/context.c \
 	src/cli/admin/data.c \
 	src/cli/admin/decisions.c \
-	src/cli/admin/explain.c \
-	src/cli/admin/explain.h \
 	src/cli/admin/history.c \
 	src/cli/admin/manifests.c \
 	src/cli/admin/manifests.h \
@@ -84,6 +82,10 @@ regent_SOURCES = \
 	src/cli/demo/shop.h \
 	src/cli/demo/supervisor.c \
 	src/cli/demo/supervisor.h \
+	src/cli/explain/explain.c \
+	src/cli/explain/explain.h \
+	src/cli/explain/internal.h \
+	src/cli/explain/summary.c \
 	src/cli/help.c \
 	src/cli/help.h \
 	src/cli/doctor/checks.c \
@@ -159,6 +161,12 @@ regent_SOURCES = \
 	src/cli/rollout/summary.h \
 	src/cli/rollout/wait.c \
 	src/cli/rollout/wait.h \
+	src/cli/setup/bootstrap.c \
+	src/cli/setup/discovery.c \
+	src/cli/setup/discovery.h \
+	src/cli/setup/init.c \
+	src/cli/setup/scaffold.c \
+	src/cli/setup/scaffold.h \
 	src/cli/tui/plot.c \
 	src/cli/tui/top.c \
 	src/cli/tui/top_render.c \
@@ -186,7 +194,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 
 # The manual. Every topic is also listed in src/docs/README.md, the table of contents.
 guide_topics = agents autoscaling circuit-breaking client-library \
-	disaster-recovery editors envoy failure-modes forecasting high-availability \
+	disaster-recovery editors envoy failure-modes first-service forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
 	notifications \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
@@ -200,9 +208,10 @@ manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	$(guide_topics:%=src/docs/guides/%.md) \
 	$(reference_topics:%=src/docs/reference/%.md) \
 	src/cli/manual/manual.css src/cli/manual/manual.js
-proxy_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in \
-	src/cli/integrate/nginx.conf.in
-EXTRA_DIST += $(manual_files) $(proxy_templates) src/cli/kubernetes/crd_parts.yaml
+cli_templates = src/cli/integrate/envoy.yaml.in src/cli/integrate/haproxy.cfg.in \
+	src/cli/integrate/nginx.conf.in src/cli/setup/member.in src/cli/setup/member_install.in \
+	src/cli/setup/project.in
+EXTRA_DIST += $(manual_files) $(cli_templates) src/cli/kubernetes/crd_parts.yaml
 
 # The manual shows the agent's schemas even in a build without the agent.
 agent_schemadir = $(pkgdatadir)/schema
@@ -211,7 +220,7 @@ dist_agent_schema_DATA = \
 	src/agent/ingest/schema/signals.json
 
 # Embeds the manual and the schemas in the program, as C string literals.
-src/cli/texts.c: $(manual_files) $(proxy_templates) $(dist_pipeline_schema_DATA) \
+src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_pipeline_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/kubernetes/crd_parts.yaml src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
 	    echo '#include "cli/manual/topics.h"'; \

@@ -563,7 +563,7 @@ prepare(struct arena *arena, struct controller_config *config,
 		return e;
 	mem_tune_for_daemon();
 	daemon_configure_log(config->log_format, config->verbose);
-	if (config->dev)
+	if (config->dev && !cluster_is_initialized(config->data_dir))
 		e = init_directory(config, diag);
 	return e;
 }

@@ -380,6 +380,7 @@ struct scale_decision {
 	/* The guard that limited the count ("rates"), "failed", "undefined" or
 	 * "". It equals memory->cause. */
 	const char *cause;
+	int64_t until_ns; /* When that guard will allow a scale-in; 0 if unknown. */
 };
 /* Runs the proposal through all guards and updates `memory`. The texts in `ret`
  * are allocated in `arena`. */

@@ -16,6 +16,7 @@ struct guard_ctx {
 	struct scale_memory *memory;
 	uint32_t n;
 	const char *reason;
+	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
 	/* The count to store as this tick's recommendation, if `outvoted`. A
 	 * lost vote must not restart the stabilization window. */
 	bool outvoted;

@@ -3,6 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "api/row/request_histogram.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
 
@@ -20,6 +21,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct str body = str_from((const char *)data, size);
 	char error[PROMQL_REASON_MAX];
+	struct request_histogram histogram;
 	double number = NAN;
 	struct buf url = { 0 };
 	enum promql_result result = promql_read(200, body, &number, error);
@@ -32,6 +34,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	promql_url("http://h", body, 1, &url);
 	for (size_t i = 0; i < url.len; i++)
 		must(url.data[i] > ' ' && url.data[i] < 0x7f);
+	if (request_histogram_parse(body, &histogram, NULL) == OK)
+		must(histogram.name.len != 0 && histogram.name.len + histogram.matchers.len <= size);
 	buf_fini(&url);
 	return 0;
 }

@@ -61,7 +61,7 @@ class Shop:
         return [http_get(self.port, "/pay", seconds=20) for _ in range(count)]
 
     def explain(self):
-        return self.fleet.regent("explain", "target", TARGET).out
+        return self.fleet.regent("explain", "target", TARGET, "-v").out
 
     def replicas(self):
         return self.plane.replicas(self.deployment)

@@ -53,7 +53,7 @@ class Workload:
             "settings": {"scale_down_stabilization_s": 0, "window_s": 10}, **spec}))
 
     def explain(self):
-        return self.fleet.regent("explain", "target", self.key).out
+        return self.fleet.regent("explain", "target", self.key, "-v").out
 
     def metrics(self):
         now = self.fleet.regent_json("explain", "target", self.key).get("now", {})
@@ -236,6 +236,6 @@ def test_imported_hpa_gives_the_same_recommendation_in_200_random_states(plane, 
     def describe():
         return "\n".join(
             f"{vars(state)}\n{hpas[state.name]['status']}\n" + fleet.regent(
-                "explain", "target", f"default/{namespace}/deployment/{state.name}").out
+                "explain", "target", f"default/{namespace}/deployment/{state.name}", "-v").out
             for state in differences()[:5])
     wait_until(lambda: not differences() and not differences(), 90, describe)

@@ -41,7 +41,7 @@ class Target:
         self.fleet.regent_json("target", "set", self.key, str(size))
 
     def explain(self):
-        return self.fleet.regent("explain", "target", self.key).out
+        return self.fleet.regent("explain", "target", self.key, "-v").out
 
     def wait(self, *texts):
         """Waits until the explanation contains all texts."""

@@ -54,8 +54,8 @@ FOLDER_ORDER = {
                   "evaluator health notify handlers dashboard server .",
     "agent": "config runtime state breaker kubernetes pod_metrics actuator ingest api envoy "
              "sync operator server .",
-    "cli": "core manual client rego backtest report rollout admin notify kubernetes integrate "
-           "doctor demo tui .",
+    "cli": "core manual client explain setup rego backtest report rollout admin notify "
+           "kubernetes integrate doctor demo tui .",
 }
 
 # Upward references that are intended, as {file: symbol pattern}. The table of

@@ -4,6 +4,7 @@ system_tests = \
 	tests/system/test_decisions.py \
 	tests/system/test_demo.py \
 	tests/system/test_doctor.py \
+	tests/system/test_getting_started.py \
 	tests/system/test_target_size.py \
 	tests/system/test_tenancy.py \
 	tests/system/test_lease.py \

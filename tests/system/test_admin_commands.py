@@ -556,7 +556,7 @@ def test_explain_works_before_first_decision(dev):
     assert result.code == OK and result.json()["object"]["key"] == key
     assert result.json()["now"]["state"] == "closed"
     assert dev.regent("explain", "circuit", key).out.startswith(
-        "now: closed: not enough evidence to open: ")
+        f"{key}: closed.\nReason:       not enough evidence to open: ")
     result = dev.regent("explain", "circuit", "b11/shop/circuit/none")
     assert result.code == NOTFOUND, result
 

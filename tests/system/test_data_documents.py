@@ -72,7 +72,7 @@ def test_committed_document_is_visible_to_policies(fleet, tmp_path):
     fleet.regent_json("data", "put", "sizes", "-", "--region", "d1",
                      stdin='{"web": 6}')
     wait_until(lambda: desired(fleet, key) == 6, 30, "the policy uses the document")
-    text = fleet.regent("explain", "target", key).out
+    text = fleet.regent("explain", "target", key, "-v").out
     assert "desired_replicas = 6" in text, text
     decision = fleet.regent_json("explain", "target", key)["decision"]
     assert len(decision["external"]) == 64

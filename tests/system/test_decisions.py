@@ -108,7 +108,7 @@ def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
     conditions = explained["why"]["desired_replicas"].splitlines()
     assert "desired_replicas is " in conditions[0] and len(conditions) <= 20, conditions
     assert any(" holds and gives " in line for line in conditions[1:]), conditions
-    text = fleet.leader().regent("explain", "target", key).out
+    text = fleet.leader().regent("explain", "target", key, "-v").out
     assert "\nconditions:\n  " + conditions[0] + "\n" in text, text
 
 
@@ -380,7 +380,7 @@ def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     row = circuit.row()
     assert row["state"] == "open" and "b" not in row["zones"]
     assert "zone a: " in row["reason"]
-    text = fleet.leader().regent("explain", "circuit", circuit.key).out
+    text = fleet.leader().regent("explain", "circuit", circuit.key, "-v").out
     assert "zone a: open since " in text, text
     # Per-zone state is dropped when the scope is no longer zone.
     put(fleet, "circuit", circuit.key, service="pay", window_s=10,
@@ -527,4 +527,4 @@ def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
         agent.outcomes(*[dict(BAD, generation=first)] * 20)
     fleet.wait_ticks("circuit", 5)
     assert circuit.row()["state"] == "closed", \
-        fleet.leader().regent("explain", "circuit", circuit.key).out
+        fleet.leader().regent("explain", "circuit", circuit.key, "-v").out

@@ -242,7 +242,7 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
             with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as app, \
                     contextlib.suppress(OSError):
                 app.sendto(b"cpu:%.2f|g" % cpu, socket_path)
-            out = fleet.regent("explain", "target", KEY).out
+            out = fleet.regent("explain", "target", KEY, "-v").out
             return all(text in out for text in texts)
         wait_until(is_explained, 90, f"explain shows {texts}")
 

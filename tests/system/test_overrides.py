@@ -39,7 +39,7 @@ def test_pause_is_displayed_and_expires(fleet):
     assert "pause" in fleet.regent("target", "list", "--region", "p1").out
 
     def explained():
-        text = fleet.regent("explain", "target", key).out
+        text = fleet.regent("explain", "target", key, "-v").out
         return "override: " in text and "override 4 (paused by" in text
     wait_until(explained, 20, "explain shows the override")
     assert fleet.regent("target", "pause", key, "--for", "2s").code == OK
@@ -160,7 +160,7 @@ reasons contains "six are enough"
     assert decision["trace"][0] == "raw 6"
     assert decision["trace"][-1] == "final 6"
     assert explanation["rules"]["wanted"] == 6
-    text = fleet.regent("explain", "target", key).out
+    text = fleet.regent("explain", "target", key, "-v").out
     for part in ("override: ", "look", "six are enough", "wanted = 6",
                  "policy result: 6", "  raw 6", "  final 6",
                  '"namespace": "shop"', "last change:"):
@@ -187,7 +187,7 @@ desired_replicas := 9 if input.metrics.request_rate > 5
         assert now["input"]["metrics"] == {} and "proposed" not in now
         assert now["trace"][-1] == "final 4"
         assert "input.metrics.request_rate" in now["why"]["desired_replicas"]
-        text = controller.regent("explain", "target", key).out
+        text = controller.regent("explain", "target", key, "-v").out
         for part in ("now: 4 desired", "metrics: none",
                      "current input: {", "current conditions:\n"):
             assert part in text, text

@@ -2,6 +2,7 @@
 import base64
 import json
 import os
+import re
 import shutil
 import subprocess
 import urllib.parse
@@ -105,14 +106,11 @@ def test_target_scales_on_query_result(fleet, prometheus, exporter):
     assert_as_recorded(fleet, prometheus, key)
     leader = fleet.leader()
     assert leader.metric('regent_queries_total{result="number"}') > 0
-    # Followers run no queries, so they report that a current evaluation is unavailable.
+    # Followers run no queries, so they relay the leader's explanation.
+    exporter.body = b"queue_depth 32.5\n"
     for member in fleet.controllers.values():
-        explanation = member.regent_json("explain", "target", key)
-        assert ("now" in explanation) != ("now_why_not" in explanation), explanation
-        if member is not leader:
-            assert "only the leader" in explanation["now_why_not"]
-            assert "now: unavailable: " in member.regent("explain", "target",
-                                                       key).out
+        wait_until(lambda: "queue_depth 32.5 (promql, " in
+                   member.regent("explain", "target", key).out, 40, "the current value")
     # The next leader also queries at the timestamp of each tick.
     leader.kill()
     exporter.body = b"queue_depth 88\n"
@@ -120,6 +118,24 @@ def test_target_scales_on_query_result(fleet, prometheus, exporter):
     assert_as_recorded(fleet, prometheus, key)
     leader.start()
     wait_until(lambda: leader.status().get("leader"), 30, "the member is back")
+
+
+def test_explain_summary_names_the_limit_on_every_member(fleet):
+    key = "q20/shop/deployment/web"
+
+    def expect(wanted, pattern):
+        fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
+            "min": 1, "max": 6, "replicas": 4, "queries": {"queue_depth": f"vector({wanted}0)"},
+            "settings": {"scale_down_stabilization_s": 1200}}))
+        for controller in fleet.controllers.values():
+            def text():
+                return controller.regent("explain", "target", key).out
+            found = wait_until(lambda: re.search(pattern, text(), re.S), 60, text)
+            assert len(found.string.splitlines()) <= 8
+
+    expect(7, r"web: 6 replicas \(min 1, max 6\). The policy recommends 7.\n"
+              r"Held by: +bounds 6 \(the maximum\), for \w+s\n.*Last change: +\w+s ago: 4 -> 6")
+    expect(2, r"recommends 2.\nHeld by: +stabilization 6 .*, for \w+s, 1\dm\d+s left\n")
 
 
 def test_empty_result_is_not_treated_as_zero(fleet, exporter):
@@ -232,7 +248,7 @@ def test_servers_have_their_own_credentials_and_tenants(make_fleet, protected, p
 
     def expect_error(name, text):
         def explain():
-            return fleet.regent("explain", "target", name).out
+            return fleet.regent("explain", "target", name, "-v").out
         wait_until(lambda: text in explain(), 60, explain)
         assert show(fleet, name)["desired"] == 1 and old not in explain()
 

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "api/row/request_histogram.h"
 #include "api/wire/wire.h"
 #include "base/clock.h"
 
@@ -67,6 +68,31 @@ scaling_spec_entry(const struct row_target_spec *spec, struct str name)
 	return (struct metric_entry){ .from = METRIC_FROM_AGENTS };
 }
 
+/* Adds a query of the histogram, unless the metric has a source of its own. */
+static struct value
+with_derived(struct arena *arena, const struct row_target_spec *spec, struct value queries,
+    struct str name, const char *query)
+{
+	if (has_name(queries, name) || scaling_spec_entry(spec, name).from != METRIC_FROM_AGENTS)
+		return queries;
+	return with_name(arena, queries, name, str_from_c(query));
+}
+
+static struct value
+with_histogram(struct arena *arena, const struct row_target_spec *spec, struct value queries)
+{
+	struct request_histogram h;
+
+	if (spec->histogram.len == 0 || request_histogram_parse(spec->histogram, &h, NULL) != OK)
+		return queries;
+	queries = with_derived(arena, spec, queries, STR("request_rate"),
+	    request_histogram_rate(arena, &h));
+	queries = with_derived(arena, spec, queries, STR("error_rate"),
+	    request_histogram_errors(arena, &h, "_count", NULL));
+	return with_derived(arena, spec, queries, STR("p99_latency_ms"),
+	    request_histogram_p99(arena, &h));
+}
+
 struct value
 scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec)
 {
@@ -81,7 +107,7 @@ scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec)
 			queries = with_name(arena, queries, metric.name,
 			    metric.query);
 	}
-	return queries;
+	return with_histogram(arena, spec, queries);
 }
 
 struct value
@@ -156,8 +182,18 @@ check_metrics(const struct row_target_spec *spec, struct diag *diag)
 	arena = arena_new();
 	for (uint32_t i = 0; e == OK && i < spec->metrics.len; i++)
 		e = check_metric(arena, spec, i, diag);
-	if (e == OK && (source_count(scaling_spec_queries(arena, spec)) > SPEC_SOURCES_MAX ||
-	    source_count(scaling_spec_gauges(arena, spec)) > SPEC_GAUGES_MAX))
+	arena_free(arena);
+	return e;
+}
+
+static enum err
+check_source_count(const struct row_target_spec *spec, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	enum err e = OK;
+
+	if (source_count(scaling_spec_queries(arena, spec)) > SPEC_SOURCES_MAX ||
+	    source_count(scaling_spec_gauges(arena, spec)) > SPEC_GAUGES_MAX)
 		e = err_set(diag, ERR_INVAL, "metrics: a target has at most %d "
 		    "queries and %d gauges in total", SPEC_SOURCES_MAX, SPEC_GAUGES_MAX);
 	arena_free(arena);
@@ -251,6 +287,7 @@ check_parameters(struct value parameters, struct diag *diag)
 enum err
 scaling_spec_check(struct value spec, struct diag *diag)
 {
+	struct request_histogram histogram;
 	struct row_target_spec parsed;
 	double latency_ms, budget;
 	enum err e = OK;
@@ -258,6 +295,10 @@ scaling_spec_check(struct value spec, struct diag *diag)
 	row_target_spec_read(spec, &parsed);
 	if (value_defined(parsed.metrics))
 		e = check_metrics(&parsed, diag);
+	if (e == OK && has_name(spec, STR("histogram")))
+		e = request_histogram_parse(parsed.histogram, &histogram, diag);
+	if (e == OK && (value_defined(parsed.metrics) || parsed.histogram.len != 0))
+		e = check_source_count(&parsed, diag);
 	if (e == OK && value_defined(parsed.slo))
 		e = slo_parse(parsed.slo, &latency_ms, &budget, diag);
 	if (e == OK && value_defined(parsed.parameters))

@@ -72,4 +72,4 @@ RESOURCE_COMMAND(circuit_force, "circuit force", "KEY open|closed", 2,
 RESOURCE_COMMAND(circuit_release, "circuit release", "KEY", 1,
     "Remove a circuit's override", resource_change_table);
 RESOURCE_COMMAND(explain_circuit, "explain circuit", "KEY", 1,
-    "Explain why a circuit is open or closed", resource_read_table);
+    "Explain why a circuit is open or closed", resource_explain_table);

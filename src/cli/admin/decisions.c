@@ -1,7 +1,7 @@
 /* regent decisions: lists recent scaling and circuit decisions, and optionally
  * streams new ones. */
 #include "api/deprecated_keys.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
 

@@ -5,7 +5,7 @@
 #include "api/deprecated_keys.h"
 #include "cli/core/chart.h"
 #include "cli/client/client.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/client/key_match.h"
 #include "api/row/row.h"
 

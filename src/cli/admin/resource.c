@@ -1,7 +1,7 @@
 /* Request building and output shared by the resource commands: common flags,
  * key suffix resolution, paged lists and spec files. */
 #include "cli/admin/resource.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/client/key_match.h"
 #include "rego/tool.h"
 
@@ -26,6 +26,11 @@ const struct resource_options resource_defaults = { .override_ns = -1,
 	.every_ns = 60 * NS_PER_S };
 
 const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
+	{ 0 } };
+
+const struct option resource_explain_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
+	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
+	    "Also show the rules, each guard and the policy's input", NULL },
 	{ 0 } };
 
 const struct option resource_list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
@@ -206,7 +211,10 @@ resource_explain(const struct call *call)
 		show_value(&options->client, result);
 		return EXIT_OK;
 	}
-	explain_write(result, &out);
+	if (options->verbose)
+		explain_write(result, &out);
+	else
+		explain_summary(result, &out);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;

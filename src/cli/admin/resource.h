@@ -20,7 +20,7 @@ struct resource_options {
 	int64_t override_ns; /* -1 if unset */
 	bool no_activate, new_region, force;
 	int64_t every_ns; /* polling interval of a bundle source */
-	bool stop;
+	bool stop, verbose;
 	struct signing_options signing; /* for bundle push and signing keys */
 	struct confirm_options confirm;
 };
@@ -51,6 +51,7 @@ extern const struct resource_options resource_defaults;
 /* Option tables that several resources use. In the scoped tables, a missing
  * --region means all regions. */
 extern const struct option resource_read_table[];
+extern const struct option resource_explain_table[];
 extern const struct option resource_list_table[];
 extern const struct option resource_scoped_list_table[];
 extern const struct option resource_change_table[];

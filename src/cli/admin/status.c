@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "api/problem.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/admin/resource.h"
 #include "cli/core/cluster_summary.h"
 

@@ -114,4 +114,4 @@ RESOURCE_COMMAND(target_set, "target set", "KEY N", 2,
 RESOURCE_COMMAND(target_resume, "target resume", "KEY", 1,
     "Remove a target's override and resume autoscaling", resource_change_table);
 RESOURCE_COMMAND(explain_target, "explain target", "KEY", 1,
-    "Explain a target's replica count: input, rules and guards", resource_read_table);
+    "Explain a target's replica count, and what limits it", resource_explain_table);

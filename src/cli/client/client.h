@@ -172,6 +172,8 @@ void show_value(const struct client_options *options, struct value value);
 /* Appends Unix nanoseconds as an RFC 3339 time in UTC. Falls back to show_text
  * for anything but a positive integer. */
 void show_time(struct value value, struct buf *out);
+/* Appends a duration in its two largest units, such as 3m10s. A negative one is 0s. */
+void show_duration(int64_t ns, struct buf *out);
 /* Returns Unix nanoseconds as an RFC 3339 time, allocated in `arena`. */
 const char *show_time_string(struct arena *arena, int64_t ns);
 /* Notes on standard error that a list was cut off after `n_rows` rows. Prints

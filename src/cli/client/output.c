@@ -19,6 +19,21 @@ show_value_at(struct value row, const char *path)
 }
 
 void
+show_duration(int64_t ns, struct buf *out)
+{
+	long long s = MAX(ns, (int64_t)0) / NS_PER_S;
+
+	if (s < 60)
+		buf_printf(out, "%llds", s);
+	else if (s < 3600)
+		buf_printf(out, "%lldm%llds", s / 60, s % 60);
+	else if (s < 86400)
+		buf_printf(out, "%lldh%lldm", s / 3600, s / 60 % 60);
+	else
+		buf_printf(out, "%lldd%lldh", s / 86400, s / 3600 % 24);
+}
+
+void
 show_time(struct value value, struct buf *out)
 {
 	char time[RFC3339_MAX];

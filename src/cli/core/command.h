@@ -3,9 +3,8 @@
  * Each command is a `struct command` with a row in command.def. Dispatch, help,
  * the man page and shell completion are all generated from that table.
  *
- * The folders of src/cli are layers. Each may use only those before it: core,
- * manual, client, rego, backtest, report, rollout, admin, kubernetes, integrate,
- * demo, tui. main.c and help.c sit above all of them.
+ * The folders of src/cli are layers, in the order of tests/lint/layers.py. main.c and
+ * help.c sit above all of them.
  *
  * Unless a header says otherwise, CLI functions run on the main
  * thread, and a function that returns an exit code has already printed its

@@ -85,6 +85,15 @@ is_manifest_name(const char *name)
 	    str_ends_with(text, STR(".json"));
 }
 
+/* A project also contains bundles and the daemons' configuration. */
+static bool
+is_skipped(struct arena *arena, const FTSENT *entry)
+{
+	return entry->fts_name[0] == '.' || strcmp(entry->fts_name, "regentd.yaml") == 0 ||
+	    strcmp(entry->fts_name, "regent-agent.yaml") == 0 || (entry->fts_info == FTS_D &&
+	    access(arena_printf(arena, "%s/.manifest", entry->fts_path), F_OK) == 0);
+}
+
 /* Reads a file with any extension, or the manifests below a directory. */
 static void
 visit_path(struct arena *arena, const char *path, const struct manifest_visitor *visitor)
@@ -100,7 +109,7 @@ visit_path(struct arena *arena, const char *path, const struct manifest_visitor 
 		bool is_dir = entry->fts_info == FTS_D ||
 		    entry->fts_info == FTS_DP;
 
-		if (entry->fts_level > 0 && entry->fts_name[0] == '.') {
+		if (entry->fts_level > 0 && is_skipped(arena, entry)) {
 			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
 		} else if (entry->fts_errno != 0) {
 			errno = entry->fts_errno;

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <poll.h>
 
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/demo/daemons.h"
 #include "cli/demo/shop.h"
 #include "cli/demo/supervisor.h"

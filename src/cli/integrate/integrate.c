@@ -35,26 +35,6 @@ static const struct proxy {
 	{ "haproxy", "haproxy.cfg.in", "127.0.0.1:7420", HOST_LOOPBACK },
 };
 
-/* Replaces each @NAMESUFFIX@ in `text`. */
-static void
-substitute(struct buf *text, const char *name, const char *suffix, struct str value)
-{
-	struct buf marker = { 0 }, out = { 0 };
-	size_t from = 0;
-	ptrdiff_t at;
-
-	buf_printf(&marker, "@%s%s@", name, suffix);
-	while ((at = str_find(buf_str(text), buf_str(&marker), from)) >= 0) {
-		buf_add(&out, text->data + from, (size_t)at - from);
-		buf_add_str(&out, value);
-		from = (size_t)at + marker.len;
-	}
-	buf_add(&out, text->data + from, text->len - from);
-	buf_fini(&marker);
-	buf_fini(text);
-	*text = out;
-}
-
 static enum err
 substitute_address(struct buf *text, const char *name, const char *flag, const char *value,
     enum host_rule rule, struct diag *diag)
@@ -79,10 +59,11 @@ substitute_address(struct buf *text, const char *name, const char *flag, const c
 	host = str_from(address.text, strlen(address.text) - strlen(colon));
 	if (host.p[0] == '[')
 		host = str_from(host.p + 1, host.len - 2);
-	substitute(text, name, "", str_from_c(address.text));
-	substitute(text, name, "_HOST", host);
-	substitute(text, name, "_PORT", str_from_c(colon + 1));
-	substitute(text, name, "_DISCOVERY", address.is_name ? STR("STRICT_DNS") : STR("STATIC"));
+	template_substitute(text, name, "", str_from_c(address.text));
+	template_substitute(text, name, "_HOST", host);
+	template_substitute(text, name, "_PORT", str_from_c(colon + 1));
+	template_substitute(text, name, "_DISCOVERY",
+	    address.is_name ? STR("STRICT_DNS") : STR("STATIC"));
 	return OK;
 }
 
@@ -134,7 +115,7 @@ integrate_run(const struct call *call)
 		e = substitute_address(&text, "AGENT", "--agent",
 		    o->agent != NULL ? o->agent : proxy->agent, proxy->agent_rule, &diag);
 	if (e == OK) {
-		substitute(&text, "CIRCUIT", "", str_from_c(o->circuit));
+		template_substitute(&text, "CIRCUIT", "", str_from_c(o->circuit));
 		command_print(&text);
 	}
 	buf_fini(&text);

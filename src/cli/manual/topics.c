@@ -208,3 +208,22 @@ manual_add_html(const struct manual *manual, struct buf *out)
 	buf_add_str(out, topic_file_text("manual.js"));
 	buf_add_c(out, "</script>\n");
 }
+
+void
+template_substitute(struct buf *text, const char *name, const char *suffix, struct str value)
+{
+	struct buf marker = { 0 }, out = { 0 };
+	size_t from = 0;
+	ptrdiff_t at;
+
+	buf_printf(&marker, "@%s%s@", name, suffix);
+	while ((at = str_find(buf_str(text), buf_str(&marker), from)) >= 0) {
+		buf_add(&out, text->data + from, (size_t)at - from);
+		buf_add_str(&out, value);
+		from = (size_t)at + marker.len;
+	}
+	buf_add(&out, text->data + from, text->len - from);
+	buf_fini(&marker);
+	buf_fini(text);
+	*text = out;
+}

@@ -24,6 +24,8 @@ extern const struct topic_file topic_files[]; /* generated; ends with a NULL nam
 
 /* Returns the text of an embedded file, which must exist. */
 struct str topic_file_text(const char *name);
+/* Replaces each @NAMESUFFIX@ in `text`. */
+void template_substitute(struct buf *text, const char *name, const char *suffix, struct str value);
 
 struct topic {
 	const char *name; /* the argument of `regent help` */

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "cli/client/client.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/explain.h"
 #include "cli/tui/top_render.h"
 
 #include <curses.h> /* Must come last: it defines OK as a macro, also 0. */

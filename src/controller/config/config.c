@@ -187,7 +187,8 @@ static const struct config_key controller_keys[] = {
 	KEY("scaling-interval", DURATION, scale_ms, "10s", 1000, 600000, "ms",
 	    "Evaluate targets at this interval."),
 	KEY("dev", BOOL, dev, "false", 0, 0, "",
-	    "Run a single member with temporary state, for development."),
+	    "Run a single member, for development. Its state is temporary, unless "
+	    "data-dir is set."),
 	{ 0 },
 };
 
@@ -502,10 +503,12 @@ controller_config_dev(struct arena *arena, struct controller_config *config,
 	char *dir = arena_printf(arena, "%s/regentd-dev-XXXXXX",
 	    parent == NULL || parent[0] == '\0' ? "/tmp" : parent);
 
-	if (mkdtemp(dir) == NULL)
+	config->temporary = strcmp(config->data_dir, "/var/lib/regentd") == 0;
+	if (!config->temporary) /* A subdirectory, so that --dev never opens a real member. */
+		dir = arena_printf(arena, "%s/dev", config->data_dir);
+	else if (mkdtemp(dir) == NULL)
 		return err_errno(diag, dir);
 	config->data_dir = dir;
-	config->temporary = true;
 	/* Use a unique name, so that agents of an earlier --dev cluster notice
 	 * the change. */
 	if (strcmp(config->cluster_name, "regent") == 0)

@@ -85,6 +85,7 @@ controller_config_find_token(const struct controller_config *config,
 /* Returns true if resource-agents lists `agent`, which is REGION/ID. */
 bool controller_config_has_resource_agent(const struct controller_config *config,
     struct str agent);
-/* Creates the temporary data directory of --dev, and names the cluster after it. */
+/* Chooses the data directory of --dev, and names the cluster after it. A temporary one
+ * is created. */
 MUST_CHECK enum err controller_config_dev(struct arena *arena,
     struct controller_config *config, struct diag *diag);

@@ -6,7 +6,8 @@
  *
  * A stable target may not have changed for hours, and inputs are stored only
  * for changes. The response therefore also has a what-if evaluation for the
- * current moment, which is never proposed. */
+ * current moment, which is never proposed. Only the leader has the query results and
+ * the forecasts for it, so followers relay its answer. */
 #include <stdio.h>
 
 #include "controller/bundles/validate.h"
@@ -15,6 +16,8 @@
 #include "controller/replica/eval_inputs.h"
 #include "controller/replica/history_writer.h"
 #include "decision/pipeline/pipeline.h"
+
+enum { RECENT_DECISIONS = 100 }; /* that are searched for the last change */
 
 #define EXPLAIN_ARGS(FIELD) \
 	FIELD(at, U64, OPTIONAL, "point in time, in Unix seconds")
@@ -25,6 +28,7 @@ struct explain {
 	enum row_object kind;
 	struct value object; /* this and the next values are in the request's arena */
 	struct row_object_ref ref;
+	struct value recent; /* the latest decisions, newest first */
 	struct value newest; /* the latest decision, if `decision` is an older one */
 	/* the latest decision with an input, or else the latest */
 	struct row_decision decision;
@@ -38,6 +42,7 @@ struct explain {
 	/* The latest Prometheus results, if this member has them. */
 	bool has_queried;
 	struct value queried;
+	int64_t queried_ns;
 	char now_error[DIAG_TEXT_MAX];
 	enum err e; /* result of the worker */
 	struct diag diag;
@@ -233,7 +238,7 @@ explain_stored(struct explain *explain)
 	struct diag diag = { 0 };
 	enum err e = OK;
 
-	if (explain->kind == ROW_CIRCUIT || explain->decision.version != 0)
+	if (explain->decision.version != 0)
 		e = read_bundle(explain, arena, &bundle, &diag) ?
 		    pipeline_policy_new(&bundle, &policy, &errors, &diag) :
 		    ERR_NOTFOUND;
@@ -288,6 +293,7 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
 	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms *
 		NS_PER_MS,
 	    NULL);
+	tick->explain = true;
 	tick->queried = explain->queried;
 	tick->allowance = last_allowance(explain->object);
 	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
@@ -323,6 +329,29 @@ now_trace(const struct pipeline_result *result, struct arena *arena)
 	return value_array(lines, result->n_trace);
 }
 
+/* Returns the time since which `guard` has appeared in every decision, or undefined. */
+static struct value
+limited_since(const struct explain *explain, const char *guard, struct arena *arena)
+{
+	struct str prefix = str_from_c(arena_printf(arena, "%s ", guard));
+	struct value since = VALUE_UNDEF;
+
+	for (uint32_t i = 0; i < explain->recent.len; i++) {
+		struct row_decision decision;
+		bool limited = false;
+
+		row_decision_read(explain->recent.items[i], &decision);
+		for (uint32_t k = 0; decision.trace.tag == VALUE_ARRAY &&
+		    k < decision.trace.len; k++)
+			limited |= decision.trace.items[k].tag == VALUE_STRING &&
+			    str_starts_with(value_str(decision.trace.items[k]), prefix);
+		if (!limited)
+			break;
+		since = value_int(decision.time);
+	}
+	return since;
+}
+
 static struct value
 now_value(struct explain *explain, const struct pipeline_tick *tick,
     const struct pipeline_result *result, struct arena *arena)
@@ -354,6 +383,13 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "failure", ok ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) },
+	    { "reason", value_get(result->explanation, value_string_c("reason")) },
+	    { "limit", value_get(result->explanation, value_string_c("limit")) },
+	    { "limit_until", value_get(result->explanation, value_string_c("limit_until")) },
+	    { "limit_since", result->guard == NULL ? VALUE_UNDEF :
+		limited_since(explain, result->guard, arena) },
+	    { "missing_metrics", wire_text_c(result->evidence.missing_metrics) },
+	    { "queried_at", value_int(explain->queried_ns) },
 	    { "trace", now_trace(result, arena) },
 	    { "input", result->input },
 	    { "why", explanation },
@@ -478,7 +514,8 @@ explain_run(void *data)
 		explain->e = find_at_time(explain, &explain->diag);
 	if (!can_read_rules(explain))
 		explain_fail(explain, "viewing rules requires a role in the whole region");
-	else if (value_defined(explain->decision.input))
+	else if (value_defined(explain->decision.input) &&
+	    (explain->kind == ROW_TARGET || explain->decision.version != 0))
 		explain_stored(explain);
 	if (get_explain_args(explain->request).at != 0)
 		return; /* only the past was requested */
@@ -488,11 +525,28 @@ explain_run(void *data)
 		explain_target_now(explain);
 	else
 		IGNORE_RESULT(snprintf(explain->now_error,
-		    sizeof(explain->now_error), "only the leader has the "
-		    "Prometheus results"));
+		    sizeof(explain->now_error), "this controller has no Prometheus results yet"));
 }
 
 /* On the event loop */
+
+/* Returns the latest decision that changed the size or the state, apart from probes. */
+static struct value
+last_change(const struct explain *explain)
+{
+	for (uint32_t i = 0; i < explain->recent.len; i++) {
+		struct value row = explain->recent.items[i];
+		struct row_decision decision;
+		struct row_status status;
+
+		row_decision_read(row, &decision);
+		row_status_read(decision.status, &status);
+		if (explain->kind == ROW_CIRCUIT ? !status.probing :
+		    !value_eq(decision.before, value_int((int64_t)decision.desired)))
+			return row;
+	}
+	return VALUE_UNDEF;
+}
 
 static void
 explain_done(void *data)
@@ -529,6 +583,8 @@ explain_done(void *data)
 			explain->now_error[0] == '\0' ?
 			    VALUE_UNDEF :
 			    value_string_c(explain->now_error) },
+		    { "time", value_int(clock_wall_ns()) },
+		    { "last_change", last_change(explain) },
 		    { "newest", explain->newest },
 		    { "decision", explain->decision.raw },
 		    { "rules", explain->rules }, { "why", explain->reasons },
@@ -545,7 +601,7 @@ static enum err
 find_decision(struct explain *explain, struct state_view *view, struct str key,
     struct diag *diag)
 {
-	struct state_decision_query query = { .key = key, .limit = 20 };
+	struct state_decision_query query = { .key = key, .limit = RECENT_DECISIONS };
 	struct value list;
 	uint32_t i;
 	enum err e;
@@ -556,6 +612,8 @@ find_decision(struct explain *explain, struct state_view *view, struct str key,
 		if (value_defined(explain->decision.input))
 			break;
 	}
+	if (e == OK)
+		explain->recent = list;
 	if (e == OK && i == list.len && list.len != 0)
 		row_decision_read(list.items[0], &explain->decision);
 	if (e == OK && i != 0 && i < list.len)
@@ -577,6 +635,21 @@ find_actuator(struct explain *explain, struct state_view *view, struct str name)
 		explain->missing = arena_strndup(arena, name.p, name.len);
 }
 
+/* Relays the request to the leader, and returns true, unless this member must answer. */
+static bool
+relay_to_leader(struct request *request)
+{
+	struct cluster *cluster = replica_cluster(request->replica);
+
+	if (cluster_is_leader(cluster) || cluster_leader(cluster) == 0 ||
+	    request->forwarding.forwarded || request->routing.stale ||
+	    value_defined(request->stale_ms) || get_explain_args(request).at != 0 ||
+	    !replica_members_support(request->replica, STATE_ENTRY_NOTIFICATIONS))
+		return false;
+	request_proxy(request, cluster_leader(cluster), request->args);
+	return true;
+}
+
 static void
 run_explain(struct request *request)
 {
@@ -589,6 +662,8 @@ run_explain(struct request *request)
 	struct str key = request->routing.key;
 	enum err e;
 
+	if (relay_to_leader(request))
+		return;
 	explain->request = request;
 	e = request_require(key, "key", &diag);
 	if (e == OK)
@@ -619,12 +694,13 @@ run_explain(struct request *request)
 	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
 		&explain->queried) ||
 	    !value_defined(scaling_spec_queries(request->arena, &target.spec));
+	explain->queried_ns = prometheus_latest_ns(get_handlers(request)->prometheus);
 	request_submit_read(request, get_handlers(request)->rt->background_pool,
 	    explain_run, explain_done, explain);
 }
 
 const struct rpc_command explain_commands[] = {
-	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
+	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ_OR_PEER,
 	    run_explain, explain_args_specs },
 	{ NULL },
 };

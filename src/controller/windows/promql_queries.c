@@ -81,6 +81,7 @@ struct prometheus {
 	struct replica *replica;
 	struct round *round; /* NULL before the first round */
 	unsigned n_trials;
+	struct round *previous; /* supplies the latest results while `round` runs */
 	bool warned; /* the previous round logged a warning */
 };
 
@@ -378,7 +379,8 @@ round_start(struct prometheus *prometheus, int64_t tick_ns)
 {
 	struct round *round = mem_zalloc(sizeof(*round));
 
-	round_free(prometheus->round);
+	round_free(prometheus->previous);
+	prometheus->previous = prometheus->round;
 	prometheus->round = round;
 	round->prometheus = prometheus;
 	round->tick_ns = tick_ns;
@@ -476,19 +478,31 @@ prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 	return all_results(round, arena);
 }
 
+static const struct round *
+latest_round(const struct prometheus *prometheus)
+{
+	return prometheus->round != NULL && prometheus->round->done ? prometheus->round :
+	    prometheus->previous;
+}
+
+int64_t
+prometheus_latest_ns(const struct prometheus *prometheus)
+{
+	return latest_round(prometheus) == NULL ? 0 : latest_round(prometheus)->tick_ns;
+}
+
 bool
 prometheus_latest(struct prometheus *prometheus, struct arena *arena,
     struct value *ret)
 {
-	const struct round *round = prometheus->round;
+	const struct round *round = latest_round(prometheus);
 
 	*ret = VALUE_UNDEF;
 	if (prometheus->rt->config->prometheus.n == 0) {
 		*ret = value_string_c(NO_SERVER);
 		return true;
 	}
-	if (round == NULL || !round->done ||
-	    !cluster_is_leader(replica_cluster(prometheus->replica)))
+	if (round == NULL || !cluster_is_leader(replica_cluster(prometheus->replica)))
 		return false;
 	*ret = all_results(round, arena);
 	return true;

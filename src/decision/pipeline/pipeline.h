@@ -165,7 +165,7 @@ struct pipeline_tick {
 	struct arena *scratch;
 	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
 	uint64_t fuel; /* Limit per evaluation; 0 = PIPELINE_FUEL. */
-	bool explain; /* Compute a circuit's explanation. */
+	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target's group limits it. */
 	/* Store anomaly baselines. It requires that all members support them. */
@@ -342,7 +342,7 @@ struct pipeline_result {
 	const char *settings_error;
 	/* With `explain`, for a circuit: {state: the effective state, why: one
 	 * line per zone, input: the policy's current input, thresholds: by metric}.
-	 * Otherwise undefined. */
+	 * For a target: {reason, limit, limit_until}. Otherwise undefined. */
 	struct value explanation;
 };
 

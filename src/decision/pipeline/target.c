@@ -1,5 +1,6 @@
 /* Evaluates one scaling target at one tick: windows to input, input to
  * proposal, proposal to decision, and decision to a row if anything changed. */
+#include "api/wire/wire.h"
 #include "decision/pipeline/internal.h"
 
 #include <math.h>
@@ -352,7 +353,7 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
 	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
-	    spec->metrics.len != 0 || spec->service.len != 0;
+	    spec->metrics.len != 0 || spec->service.len != 0 || spec->histogram.len != 0;
 	in->rate_activation = rate_activation(spec);
 	in->propose = propose;
 	in->metric = metric;
@@ -614,6 +615,19 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 		.baseline = d->baseline });
 }
 
+/* Returns the policy's reasons, and the limiting guard with the time at which it ends. */
+static struct value
+build_explanation(struct target_ctx *d, const struct scale_decision *decision)
+{
+	return wire_object(d->object.arena, (struct wire_field[]){
+	    { "reason", value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
+		evaluate_reasons(&d->object, d->input) : d->object.text) },
+	    { "limit", optional_text(guard_line(decision)) },
+	    { "limit_until", decision->until_ns == 0 ? VALUE_UNDEF :
+		value_int(decision->until_ns) },
+	    { NULL, VALUE_UNDEF } });
+}
+
 void
 pipeline_target(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_observed *observed, struct arena *arena,
@@ -675,5 +689,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->sampled = d.sampled;
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
+	if (tick->explain)
+		ret->explanation = build_explanation(&d, &decision);
 	object_fini(&d.object);
 }

@@ -194,11 +194,14 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 		uint32_t before = g.n;
 
 		g.always_trace = false;
+		g.until_ns = 0;
 		guards[i].run(&g);
 		if (g.n == before && !g.always_trace)
 			continue;
-		if (g.n != before || in->override != NULL)
+		if (g.n != before || in->override != NULL) {
 			limited_by = guards[i].name;
+			d.until_ns = g.until_ns;
+		}
 		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)",
 		    guards[i].name, g.n, g.reason);
 	}

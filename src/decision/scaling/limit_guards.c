@@ -62,6 +62,9 @@ guard_stabilization(struct guard_ctx *g)
 			high = MAX(high, m->slots[i].high);
 	}
 	g->n = MIN(MAX(in->desired, low), high);
+	for (unsigned i = 0; g->n > before && i < m->n_slots; i++)
+		if (m->slots[i].high >= g->n)
+			g->until_ns = MAX(g->until_ns, m->slots[i].end_ns + down_ns);
 	if (g->n > before)
 		g->reason = arena_printf(g->arena, "the highest proposal of the "
 		    "last %lld s", (long long)in->settings->scale_down_stabilization_s);
@@ -241,6 +244,7 @@ guard_cooldown(struct guard_ctx *g)
 	if (g->n >= in->desired || scaled == 0 ||
 	    in->tick_ns - scaled >= S_TO_NS(in->settings->cooldown_s))
 		return;
+	g->until_ns = scaled + S_TO_NS(in->settings->cooldown_s);
 	guard_keep(g, arena_printf(g->arena, "last change %lld s ago, cooldown "
 	    "is %lld s",
 	    (long long)((in->tick_ns - scaled) / NS_PER_S),
@@ -280,6 +284,7 @@ guard_traffic_drop(struct guard_ctx *g)
 	}
 	if (m->dropped_ns == 0 || age_ns >= drop_ns || g->n >= in->desired)
 		return;
+	g->until_ns = m->dropped_ns + drop_ns;
 	guard_keep(g, arena_printf(g->arena, "traffic fell by %lld%% within a "
 	    "minute %lld s ago; waiting %lld s",
 	    (long long)in->settings->drop_percent,

@@ -151,6 +151,15 @@ has_call_policy(const struct state_command *c)
 }
 
 static bool
+has_histogram(const struct state_command *c)
+{
+	struct args_put_target put;
+
+	args_put_target_read(c->args, &put);
+	return c->kind == STATE_PUT_TARGET && value_object_find(put.spec, "histogram") != NULL;
+}
+
+static bool
 has_kubernetes_spec(const struct state_command *c)
 {
 	struct args_put_target put; /* A circuit has the same arguments. */
@@ -162,8 +171,8 @@ has_kubernetes_spec(const struct state_command *c)
 	    (c->kind == STATE_PUT_TARGET && !scaling_spec_is_legacy(put.spec));
 }
 
-static unsigned char
-command_format(const struct state_command *c)
+unsigned
+state_command_format(const struct state_command *c)
 {
 	struct args_put_chunk chunk;
 	struct args_put_bundle bundle;
@@ -171,7 +180,7 @@ command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (introduced_in[c->kind] == STATE_ENTRY_NOTIFICATIONS)
+	if (introduced_in[c->kind] == STATE_ENTRY_NOTIFICATIONS || has_histogram(c))
 		return STATE_ENTRY_NOTIFICATIONS;
 	if (rollout_has_verdict_args(c) || value_defined(common.review))
 		return STATE_ENTRY_ROLLOUT_VERDICTS;
@@ -213,13 +222,7 @@ command_format(const struct state_command *c)
 		if (bundle.source_revision != UINT64_MAX)
 			return STATE_ENTRY_PULL;
 	}
-	return (unsigned char)state_command_min_format(c->kind);
-}
-
-unsigned
-state_command_format(const struct state_command *command)
-{
-	return command_format(command);
+	return state_command_min_format(c->kind);
 }
 
 unsigned
@@ -807,7 +810,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n].key = value_string(STR("n"));
 		pairs[n++].val = value_int((int64_t)(c->seq & INT64_MAX));
 	}
-	format = command_format(c);
+	format = (unsigned char)state_command_format(c);
 	if (c->audit_retention_s != 0) {
 		format = MAX(format, (unsigned char)STATE_ENTRY_SECURITY);
 		pairs[n].key = value_string(STR("ar"));

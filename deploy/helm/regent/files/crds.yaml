@@ -109,6 +109,9 @@ spec:
                   priority: {type: integer}
                   weight: {type: integer, maximum: 1000000, minimum: 1}
                 required: [name, max]
+              histogram:
+                type: string
+                description: 'Prometheus histogram of request durations, as NAME{LABELS}; it supplies request_rate, error_rate and p99_latency_ms'
               hookMs:
                 type: integer
                 description: 'timeout of the scale hook in ms (default with a label selector: 30000)'

@@ -1,7 +1,7 @@
 /* Formats `regent explain` output: overrides, the current evaluation, the last
  * decision with its rule results and guard trace, and the actuator status. */
 #include "api/row/call_settings.h"
-#include "cli/admin/explain.h"
+#include "cli/explain/internal.h"
 #include "decision/pipeline/pipeline.h"
 
 /* Fields that are only printed are read as ANY; absent ones are VALUE_UNDEF. */
@@ -136,20 +136,15 @@ reason_names_states(struct value reason)
 }
 
 void
-decision_line(struct value row, struct buf *out)
+decision_change(struct value row, struct buf *out)
 {
 	struct decision decision;
 	struct row_status status;
-	char time[RFC3339_MAX];
 	struct value after;
 
 	decision_read(row, &decision);
 	row_status_read(decision.status, &status);
 	after = decision_result(&decision);
-	clock_format_rfc3339(decision.time / NS_PER_S * NS_PER_S, time);
-	buf_printf(out, "%s  ", time);
-	show_text(decision.key, out);
-	buf_add_c(out, "  ");
 	if (!value_defined(decision.circuit) || !reason_names_states(decision.reason)) {
 		show_text(decision.before, out);
 		/* Some decisions contain neither a replica count nor a state. */
@@ -167,28 +162,21 @@ decision_line(struct value row, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
-/* -- Explanation ---------------------------------------------------------- */
+void
+decision_line(struct value row, struct buf *out)
+{
+	struct decision decision;
+	char time[RFC3339_MAX];
 
-#define EXPLANATION(FIELD) \
-	FIELD(object, ANY, REQUIRED, "the object's row") \
-	FIELD(hook, ANY, OPTIONAL, "result of the last actuation") \
-	FIELD##_AS(local_breakers, "own", ANY, OPTIONAL, \
-	    "agents whose local breaker is open") \
-	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
-	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
-	FIELD##_AS(now_error, "now_why_not", ANY, OPTIONAL, \
-	    "error of evaluating now") \
-	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
-	    "input") \
-	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
-	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
-	FIELD##_AS(rules_error, "rules_why_not", ANY, OPTIONAL, \
-	    "error of evaluating the rules") \
-	FIELD##_AS(data_changed, "other_data", ANY, OPTIONAL, \
-	    "data.external has changed since the " \
-	    "decision") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "conditions of each rule")
-WIRE_STRUCT(explanation, EXPLANATION)
+	decision_read(row, &decision);
+	clock_format_rfc3339(decision.time / NS_PER_S * NS_PER_S, time);
+	buf_printf(out, "%s  ", time);
+	show_text(decision.key, out);
+	buf_add_c(out, "  ");
+	decision_change(row, out);
+}
+
+/* -- Explanation ---------------------------------------------------------- */
 
 /* Appends each rule's result for the recorded input. */
 static void
@@ -290,8 +278,7 @@ explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "one-line explanation")
 WIRE_STRUCT(local_breaker, LOCAL_BREAKER)
 
-/* Appends the agents whose local breaker is open, and the cause. */
-static void
+void
 explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 {
 	if (agent_scope)
@@ -425,20 +412,14 @@ explain_lease(const struct row_target *target, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
-#define EVALUATION(FIELD) \
-	FIELD(desired, ANY, OPTIONAL, "targets only") \
-	FIELD(size, STR, OPTIONAL, "basis of the desired count") \
-	FIELD(requested, ANY, OPTIONAL, "replicas that the platform was asked for") \
-	FIELD(observed, ANY, OPTIONAL, "existing replicas") \
-	FIELD(ready, ANY, OPTIONAL, "ready replicas") \
-	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
-	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
-	FIELD(state, ANY, OPTIONAL, "circuits only") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
-	    "a target's rule conditions or a circuit's " \
-	    "reasons") \
-	FIELD(input, ANY, OPTIONAL, "the policy's current input")
-WIRE_STRUCT(evaluation, EVALUATION)
+void
+explain_actuation(const struct explanation *result, const struct row_target *target,
+    struct buf *out)
+{
+	explain_missing(result->missing, out);
+	explain_hook(result->hook, out);
+	explain_lease(target, out);
+}
 
 /* Appends a circuit's current state and the reasons for it, which no decision
  * records. */
@@ -457,14 +438,6 @@ explain_circuit_now(const struct evaluation *now, struct buf *out)
 		buf_add_byte(out, '\n');
 	}
 }
-
-#define METRIC_STATUS(FIELD) \
-	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
-	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
-	FIELD(error, ANY, OPTIONAL, "why it is missing") \
-	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \
-	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
-WIRE_STRUCT(metric_status, METRIC_STATUS)
 
 /* Appends one line per metric with its state, source and age. */
 static void
@@ -504,17 +477,11 @@ explain_metric_status(struct value input, struct buf *out)
 
 /* Appends the result of evaluating a target now, since its last decision may be old. */
 static void
-explain_target_now(const struct evaluation *now, struct value error,
-    struct buf *out)
+explain_target_now(const struct evaluation *now, struct buf *out)
 {
 	struct row_input input;
 	int size;
 
-	if (value_defined(error)) {
-		buf_add_c(out, "now: unavailable: ");
-		show_text(error, out);
-		buf_add_c(out, "\n\n");
-	}
 	if (!value_defined(now->desired))
 		return;
 	row_input_read(now->input, &input);
@@ -571,8 +538,7 @@ explain_input(struct value input, const struct evaluation *now, struct buf *out)
 		explain_conditions(now->explanation, "\ncurrent conditions:\n", out);
 }
 
-/* Appends a target's anomaly and candidate divergence, if any. */
-static void
+void
 explain_anomalies(const struct row_target *target, struct buf *out)
 {
 	struct row_status status;
@@ -590,8 +556,7 @@ explain_anomalies(const struct row_target *target, struct buf *out)
 	}
 }
 
-/* Appends the call settings that agents deliver. */
-static void
+void
 explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 {
 	struct arena *arena = arena_new();
@@ -621,14 +586,10 @@ explain_object(const struct explanation *result, struct buf *out)
 
 	row_circuit_read(result->object, &circuit);
 	row_target_read(result->object, &target);
-	explain_anomalies(&target, out);
-	explain_lease(&target, out);
+	explain_actuation(result, &target, out);
 	explain_call_settings(&circuit, out);
 	explain_sub_breakers(circuit.zones, "zone", out);
 	explain_sub_breakers(circuit.instances, "instance", out);
-	if (circuit.spec.mode == ROW_SHADOW)
-		buf_add_c(out, "shadow mode: the state is computed, but no "
-		    "calls are denied\n");
 	explain_local_breakers(result->local_breakers,
 	    circuit.spec.scope == ROW_AGENT, out);
 }
@@ -658,26 +619,17 @@ void
 explain_write(struct value response, struct buf *out)
 {
 	struct explanation result;
-	struct object_state object;
 	struct evaluation now;
 
 	explanation_read(response, &result);
-	object_state_read(result.object, &object);
 	evaluation_read(result.now, &now);
-	if (value_defined(object.target_override) ||
-	    value_defined(object.circuit_override)) {
-		buf_add_c(out, "override: ");
-		override_line(result.object, out);
-	}
+	explain_summary(response, out);
+	buf_add_byte(out, '\n');
 	explain_circuit_now(&now, out);
-	explain_missing(result.missing, out);
 	explain_object(&result, out);
-	explain_hook(result.hook, out);
-	explain_target_now(&now, result.now_error, out);
+	explain_target_now(&now, out);
 	if (value_defined(result.decision))
 		explain_decisions(&result, &now, out);
-	else
-		buf_add_c(out, "no decisions yet\n");
-	if (!value_defined(result.decision) && value_defined(now.desired))
+	else if (value_defined(now.desired))
 		explain_input(VALUE_UNDEF, &now, out);
 }

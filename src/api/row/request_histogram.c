@@ -1,0 +1,114 @@
+/* Derives PromQL queries from the selector of a request duration histogram. */
+#include "api/row/request_histogram.h"
+
+#include <ctype.h>
+
+#include "base/clock.h"
+
+const struct status_label request_status_labels[] = {
+	{ "code", "5.." },
+	{ "status", "5.." },
+	{ "status_code", "5.." },
+	{ "response_code", "5.." },
+	{ "http_status_code", "5.." },
+	{ "http_response_status_code", "5.." },
+	{ "grpc_code", "Unknown|DeadlineExceeded|Internal|Unavailable|DataLoss" },
+	{ NULL, NULL },
+};
+
+static bool
+cut_suffix(struct str *text, struct str suffix)
+{
+	if (!str_ends_with(*text, suffix))
+		return false;
+	text->len -= suffix.len;
+	return true;
+}
+
+static bool
+parse(struct str text, struct request_histogram *h)
+{
+	size_t n = 0;
+	int64_t range_s;
+
+	*h = (struct request_histogram){ .matchers = STR(""), .range = STR("1m") };
+	if (cut_suffix(&text, STR("]"))) {
+		const char *bracket = memrchr(text.p, '[', text.len);
+
+		if (bracket == NULL)
+			return false;
+		h->range = str_from(bracket + 1, (size_t)(text.p + text.len - bracket) - 1);
+		text.len = (size_t)(bracket - text.p);
+	}
+	while (n < text.len && (isalnum((unsigned char)text.p[n]) || text.p[n] == '_' ||
+	    text.p[n] == ':'))
+		n++;
+	h->name = str_from(text.p, n);
+	if (!cut_suffix(&h->name, STR("_bucket")))
+		cut_suffix(&h->name, STR("_count"));
+	if (n < text.len) {
+		if (text.p[n] != '{' || !cut_suffix(&text, STR("}")))
+			return false;
+		h->matchers = str_from(text.p + n + 1, text.len - n - 1);
+	}
+	return h->name.len != 0 && clock_parse_duration_in(h->range, "s", &range_s) && range_s > 0;
+}
+
+enum err
+request_histogram_parse(struct str selector, struct request_histogram *ret, struct diag *diag)
+{
+	if (selector.len != 0 && selector.len <= REQUEST_HISTOGRAM_MAX && parse(selector, ret))
+		return OK;
+	return err_set(diag, ERR_INVAL, "histogram: expected a selector of up to %d bytes, such "
+	    "as http_request_duration_seconds{job=\"checkout\"}, with an optional range such "
+	    "as [2m]", REQUEST_HISTOGRAM_MAX);
+}
+
+/* `matcher` comes first, because PromQL allows a trailing comma but no leading one. */
+static const char *
+rate_of(struct arena *arena, const struct request_histogram *h, const char *suffix,
+    const char *matcher)
+{
+	return arena_printf(arena, "rate(" STR_FMT "%s{%s" STR_FMT "}[" STR_FMT "])",
+	    STR_ARG(h->name), suffix, matcher, STR_ARG(h->matchers), STR_ARG(h->range));
+}
+
+const char *
+request_histogram_rate(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena, "sum(%s)", rate_of(arena, h, "_count", ""));
+}
+
+/* A series of errors exists only after the first error, so its absence means 0. Without
+ * any series, the divisor keeps the result empty. */
+static const char *
+error_ratio(struct arena *arena, const char *errors, const char *all)
+{
+	return arena_printf(arena, "(sum(%s) or vector(0)) / sum(%s)", errors, all);
+}
+
+const char *
+request_histogram_errors(struct arena *arena, const struct request_histogram *h,
+    const char *suffix, const struct status_label *only)
+{
+	struct buf errors = { 0 };
+	const char *query;
+
+	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
+		if (only == NULL || only == l)
+			buf_printf(&errors, "%s%s", errors.len == 0 ? "" : " or ", rate_of(arena,
+			    h, suffix, arena_printf(arena, "%s=~\"%s\",", l->name, l->errors)));
+	query = error_ratio(arena, buf_cstr(&errors), rate_of(arena, h, suffix, ""));
+	buf_fini(&errors);
+	return query;
+}
+
+const char *
+request_histogram_p99(struct arena *arena, const struct request_histogram *h)
+{
+	bool in_ms = str_ends_with(h->name, STR("_milliseconds")) ||
+	    str_ends_with(h->name, STR("_ms"));
+
+	return arena_printf(arena, "histogram_quantile(0.99, sum by (le) (%s))%s",
+	    rate_of(arena, h, "_bucket", ""), in_ms ? "" : " * 1000");
+}

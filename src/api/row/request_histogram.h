@@ -1,0 +1,35 @@
+/* The `histogram` of a target spec: a selector such as
+ * http_request_duration_seconds{job="checkout"}[1m], from which the queries for the
+ * request rate, the error rate and the latency follow. All functions are thread-safe. */
+#pragma once
+
+#include "value/value.h"
+
+enum { REQUEST_HISTOGRAM_MAX = 400 }; /* Bytes of a selector. */
+
+/* The strings borrow from the selector. */
+struct request_histogram {
+	struct str name; /* Without _bucket or _count. */
+	struct str matchers; /* Without the braces; may be empty. */
+	struct str range; /* Such as "1m". */
+};
+
+/* The labels in which instrumentation libraries put a response's status, and the
+ * regular expressions for server errors. The list ends with a NULL name. */
+extern const struct status_label {
+	const char *name, *errors;
+} request_status_labels[];
+
+/* Parses NAME, followed by optional {MATCHERS} and [RANGE]. Returns ERR_INVAL. The
+ * matchers are left for Prometheus to check. */
+MUST_CHECK enum err request_histogram_parse(struct str selector,
+    struct request_histogram *ret, struct diag *diag);
+
+/* Returns PromQL for requests per second, in `arena`. */
+const char *request_histogram_rate(struct arena *arena, const struct request_histogram *h);
+/* Returns PromQL for the fraction of server errors in the counter NAME + `suffix`. It
+ * reads the status from `only`, or from all known labels if that is NULL. */
+const char *request_histogram_errors(struct arena *arena, const struct request_histogram *h,
+    const char *suffix, const struct status_label *only);
+/* Returns PromQL for the 99th percentile, in milliseconds. */
+const char *request_histogram_p99(struct arena *arena, const struct request_histogram *h);

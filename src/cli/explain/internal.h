@@ -1,0 +1,71 @@
+/* The response to `explain`, and the parts that its summary and details share. */
+#pragma once
+
+#include "api/row/row.h"
+#include "cli/explain/explain.h"
+
+#define EXPLANATION(FIELD) \
+	FIELD(object, ANY, REQUIRED, "the object's row") \
+	FIELD(time, I64, OPTIONAL, "the controller's clock") \
+	FIELD(last_change, ANY, OPTIONAL, "latest decision that changed the object") \
+	FIELD(hook, ANY, OPTIONAL, "result of the last actuation") \
+	FIELD##_AS(local_breakers, "own", ANY, OPTIONAL, \
+	    "agents whose local breaker is open") \
+	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
+	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
+	FIELD##_AS(now_error, "now_why_not", ANY, OPTIONAL, \
+	    "error of evaluating now") \
+	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
+	    "input") \
+	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
+	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
+	FIELD##_AS(rules_error, "rules_why_not", ANY, OPTIONAL, \
+	    "error of evaluating the rules") \
+	FIELD##_AS(data_changed, "other_data", ANY, OPTIONAL, \
+	    "data.external has changed since the " \
+	    "decision") \
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "conditions of each rule")
+WIRE_STRUCT(explanation, EXPLANATION)
+
+#define EVALUATION(FIELD) \
+	FIELD(desired, ANY, OPTIONAL, "targets only") \
+	FIELD(time, I64, OPTIONAL, "time of the evaluation") \
+	FIELD(queried_at, I64, OPTIONAL, "time of its Prometheus results") \
+	FIELD(proposed, ANY, OPTIONAL, "the policy's result") \
+	FIELD(reason, ANY, OPTIONAL, "the policy's reasons") \
+	FIELD(limit, ANY, OPTIONAL, "trace line of the limiting guard") \
+	FIELD(limit_since, I64, OPTIONAL, "when it began to limit the count") \
+	FIELD(limit_until, I64, OPTIONAL, "when it will end") \
+	FIELD(missing_metrics, ANY, OPTIONAL, "expected metrics that are unusable") \
+	FIELD(size, STR, OPTIONAL, "basis of the desired count") \
+	FIELD(requested, ANY, OPTIONAL, "replicas that the platform was asked for") \
+	FIELD(observed, ANY, OPTIONAL, "existing replicas") \
+	FIELD(ready, ANY, OPTIONAL, "ready replicas") \
+	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
+	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
+	FIELD(state, ANY, OPTIONAL, "circuits only") \
+	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
+	    "a target's rule conditions or a circuit's " \
+	    "reasons") \
+	FIELD(input, ANY, OPTIONAL, "the policy's current input")
+WIRE_STRUCT(evaluation, EVALUATION)
+
+#define METRIC_STATUS(FIELD) \
+	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
+	FIELD(source, ANY, OPTIONAL, "interfaces through which it arrived") \
+	FIELD(error, ANY, OPTIONAL, "why it is missing") \
+	FIELD(age_s, ANY, OPTIONAL, "age of the newest sample") \
+	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
+WIRE_STRUCT(metric_status, METRIC_STATUS)
+
+/* Appends a target's anomaly and candidate divergence, if any. */
+void explain_anomalies(const struct row_target *target, struct buf *out);
+/* Appends the agents whose local breaker is open, and the cause. */
+void explain_local_breakers(struct value list, bool agent_scope, struct buf *out);
+/* Appends the call settings that agents deliver. */
+void explain_call_settings(const struct row_circuit *circuit, struct buf *out);
+/* Appends the state of a target's actuator: its lease, its last run and its errors. */
+void explain_actuation(const struct explanation *result, const struct row_target *target,
+    struct buf *out);
+/* Appends a decision as one line: "before -> after" and the reason. */
+void decision_change(struct value row, struct buf *out);

@@ -1,0 +1,277 @@
+/* The answer with which `regent explain` opens. Each topic gets one line, so a summary
+ * never has more than eight. */
+#include "cli/explain/internal.h"
+#include "decision/pipeline/pipeline.h"
+
+enum { LINE_BYTES_MAX = 500 };
+
+struct summary {
+	const struct explanation *result;
+	struct evaluation now;
+	int64_t now_ns; /* the controller's clock */
+	struct buf line; /* the current topic, in any number of lines */
+	struct buf *out;
+};
+
+/* Appends the current topic as one line, unless it is empty. */
+static void
+end_topic(struct summary *s, const char *label)
+{
+	struct str text = buf_str(&s->line);
+	size_t i;
+
+	while (str_ends_with(text, STR("\n")))
+		text.len--;
+	if (text.len != 0) {
+		buf_printf(s->out, "%-14s", label);
+		for (i = 0; i < text.len && (i < LINE_BYTES_MAX || (text.p[i] & 0xc0) == 0x80); i++)
+			buf_add_str(s->out,
+			    text.p[i] == '\n' ? STR("; ") : str_from(text.p + i, 1));
+		buf_add_c(s->out, i < text.len ? "... (see --verbose)\n" : "\n");
+	}
+	s->line.len = 0;
+}
+
+static void
+add_field(struct buf *out, const char *prefix, struct value value, const char *suffix)
+{
+	if (!value_defined(value))
+		return;
+	buf_add_c(out, prefix);
+	show_text(value, out);
+	buf_add_c(out, suffix);
+}
+
+static void
+add_duration(struct buf *out, const char *prefix, int64_t ns, const char *suffix)
+{
+	buf_add_c(out, prefix);
+	show_duration(ns, out);
+	buf_add_c(out, suffix);
+}
+
+/* Metrics */
+
+static void
+add_metric(struct str name, double value, struct buf *out)
+{
+	static const struct {
+		const char *name, *prefix, *unit;
+		double factor;
+	} builtins[] = {
+		{ "request_rate", "", " requests/s", 1 },
+		{ "error_rate", "errors ", "%", 100 },
+		{ "slow_rate", "slow ", "%", 100 },
+		{ "rejected_rate", "rejected ", "%", 100 },
+		{ "p99_latency_ms", "p99 ", " ms", 1 },
+		{ "cpu_avg", "CPU ", "%", 100 },
+		{ "memory_avg", "memory ", "%", 100 },
+	};
+	size_t i = 0;
+
+	while (i < ARRAY_LEN(builtins) && !str_eq_c(name, builtins[i].name))
+		i++;
+	if (i == ARRAY_LEN(builtins)) {
+		buf_printf(out, STR_FMT " %.6g", STR_ARG(name), value);
+		return;
+	}
+	value *= builtins[i].factor;
+	buf_printf(out, value >= 100 ? "%s%.0f%s" : "%s%.3g%s", builtins[i].prefix, value,
+	    builtins[i].unit);
+}
+
+/* Appends a metric's source and age, such as " (promql, 4s ago)". */
+static void
+add_origin(const struct summary *s, const struct metric_status *status, struct buf *out)
+{
+	bool queried = s->now.queried_at != 0 && value_eq(status->source, value_string_c("promql"));
+	int64_t age_s;
+
+	if (!value_is_number(status->age_s) || !value_to_int64(status->age_s, &age_s))
+		return;
+	buf_add_c(out, " (");
+	add_field(out, "", status->source, ", ");
+	add_duration(out, "", s->now_ns - (queried ? s->now.queried_at : s->now.time) +
+	    age_s * NS_PER_S, " ago)");
+}
+
+/* Consecutive metrics with the same origin share it. */
+static void
+add_metrics(struct summary *s)
+{
+	struct value metrics = show_value_at(s->now.input, "metrics");
+	struct value all = show_value_at(s->now.input, "metric_status");
+	struct metric_status last = { 0 }, status;
+
+	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
+		struct value value = value_get(metrics, all.pairs[i].key);
+
+		if (!value_is_number(value))
+			continue;
+		metric_status_read(all.pairs[i].val, &status);
+		if (!value_eq(status.source, last.source) || !value_eq(status.age_s, last.age_s))
+			add_origin(s, &last, &s->line);
+		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
+		add_metric(value_str(all.pairs[i].key), value_to_double(value), &s->line);
+		last = status;
+	}
+	add_origin(s, &last, &s->line);
+	if (s->line.len == 0)
+		buf_add_c(&s->line, "none");
+	end_topic(s, "Metrics:");
+}
+
+static void
+add_last_change(struct summary *s)
+{
+	struct row_decision change;
+
+	row_decision_read(s->result->last_change, &change);
+	if (value_defined(s->result->last_change)) {
+		add_duration(&s->line, "", s->now_ns - change.time, " ago: ");
+		decision_change(s->result->last_change, &s->line);
+	} else {
+		buf_add_c(&s->line, value_defined(s->result->decision) ?
+		    "none in the recent decisions" : "no decisions yet");
+	}
+	end_topic(s, "Last change:");
+}
+
+/* Targets */
+
+static void
+add_size(struct summary *s, const struct row_target *target)
+{
+	enum row_size size = row_target_size(target);
+	struct buf *out = s->out;
+
+	buf_printf(out, STR_FMT ": ", STR_ARG(target->key));
+	if (size == ROW_SIZE_UNKNOWN)
+		buf_add_c(out, "size unknown (");
+	else
+		buf_printf(out, "%s%llu replica%s (", target->spec.mode == ROW_OBSERVE ?
+		    "in observe mode, would run " : "", (unsigned long long)target->desired,
+		    target->desired == 1 ? "" : "s");
+	add_field(out, "", s->now.observed, value_defined(s->now.ready) ? " running, " :
+	    " running; ");
+	add_field(out, "", s->now.ready, " ready; ");
+	buf_printf(out, "min %llu, max %llu).", (unsigned long long)target->spec.min,
+	    (unsigned long long)target->spec.max);
+	add_field(out, " The policy recommends ", s->now.proposed, ".");
+	if (value_is_number(s->now.desired) && row_size_is_usable(size) &&
+	    value_to_double(s->now.desired) != (double)target->desired)
+		add_field(out, " Next: ", s->now.desired, ".");
+	buf_add_byte(out, '\n');
+}
+
+static void
+add_limit(struct summary *s, const struct row_target *target)
+{
+	enum row_size size = row_target_size(target);
+
+	if (!row_size_is_usable(size))
+		buf_printf(&s->line, "%s\n", pipeline_size_text(size));
+	if (target->override.known) {
+		buf_add_c(&s->line, "override: ");
+		override_line(s->result->object, &s->line);
+	} else if (value_defined(s->now.limit)) {
+		show_text(s->now.limit, &s->line);
+		if (s->now.limit_since != 0)
+			add_duration(&s->line, ", for ", s->now_ns - s->now.limit_since, "");
+		if (s->now.limit_until != 0)
+			add_duration(&s->line, ", ", s->now.limit_until - s->now.time, " left");
+	}
+	end_topic(s, "Held by:");
+}
+
+static void
+summarize_target(struct summary *s)
+{
+	struct row_target target;
+
+	row_target_read(s->result->object, &target);
+	add_size(s, &target);
+	add_field(&s->line, "", s->now.reason, "");
+	add_field(&s->line, "unavailable: ", s->result->now_error, "");
+	end_topic(s, "Policy:");
+	add_limit(s, &target);
+	if (value_defined(s->now.input))
+		add_metrics(s);
+	add_field(&s->line, "", s->now.missing_metrics, "");
+	end_topic(s, "Missing:");
+	explain_actuation(s->result, &target, &s->line);
+	end_topic(s, "Scaling:");
+	explain_anomalies(&target, &s->line);
+	end_topic(s, "Note:");
+}
+
+/* Circuits */
+
+static void
+add_calls(struct summary *s)
+{
+	static const char *const names[] = { "request_rate", "error_rate", "p99_latency_ms" };
+	struct value metrics = show_value_at(s->now.input, "metrics");
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		struct value value = show_value_at(metrics, names[i]);
+
+		if (!value_is_number(value))
+			continue;
+		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
+		add_metric(str_from_c(names[i]), value_to_double(value), &s->line);
+	}
+	if (s->line.len != 0)
+		add_field(&s->line, " (last ", show_value_at(s->now.input, "window.seconds"),
+		    " s)");
+	end_topic(s, "Metrics:");
+}
+
+static void
+summarize_circuit(struct summary *s)
+{
+	struct value reasons = s->now.explanation;
+	struct row_circuit circuit;
+	struct row_status status;
+
+	row_circuit_read(s->result->object, &circuit);
+	row_status_read(circuit.status, &status);
+	buf_printf(s->out, STR_FMT ": ", STR_ARG(circuit.key));
+	show_text(show_value_at(s->result->object, "state"), s->out);
+	if (status.incident.known && status.incident.end == 0)
+		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
+		    " ago");
+	buf_add_c(s->out, circuit.spec.mode == ROW_SHADOW ?
+	    " (shadow mode: the state is computed, but no calls are denied).\n" : ".\n");
+	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
+		add_field(&s->line, "", reasons.items[i], "\n");
+	end_topic(s, "Reason:");
+	if (circuit.override.known) {
+		buf_add_c(&s->line, "override: ");
+		override_line(s->result->object, &s->line);
+	}
+	end_topic(s, "Held by:");
+	add_calls(s);
+	explain_local_breakers(s->result->local_breakers, circuit.spec.scope == ROW_AGENT,
+	    &s->line);
+	end_topic(s, "Agents:");
+	explain_call_settings(&circuit, &s->line);
+	end_topic(s, "Calls:");
+}
+
+void
+explain_summary(struct value response, struct buf *out)
+{
+	struct explanation result;
+	struct summary s = { .result = &result, .out = out };
+
+	explanation_read(response, &result);
+	evaluation_read(result.now, &s.now);
+	s.now_ns = result.time != 0 ? result.time : clock_wall_ns();
+	if (value_defined(show_value_at(result.object, "spec.max")))
+		summarize_target(&s);
+	else
+		summarize_circuit(&s);
+	add_last_change(&s);
+	buf_fini(&s.line);
+}

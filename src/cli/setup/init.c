@@ -1,0 +1,216 @@
+/* regent init: writes a project, with a target for each service that Prometheus knows. */
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "base/name_validation.h"
+#include "base/redact.h"
+#include "cli/client/client.h"
+#include "cli/setup/discovery.h"
+#include "cli/setup/scaffold.h"
+
+enum {
+	NAME_BYTES = NAME_ID_BYTES - 4, /* leaves room for a number */
+	INSTANCES_MAX = 25000, /* four times this is the largest valid `max` */
+};
+
+struct init_options {
+	const char *region, *space, *agent;
+	struct discovery_source prometheus;
+};
+
+#define AT(field) offsetof(struct init_options, field)
+static const struct option init_table[] = {
+	{ "prometheus", 0, OPTION_TEXT, AT(prometheus.url), "URL",
+	    "Propose a target for each service with a request histogram on this server", NULL },
+	{ "prometheus-headers", 0, OPTION_TEXT, AT(prometheus.headers), "FILE",
+	    "Send the Name: value lines of this file as headers", NULL },
+	{ "prometheus-pki", 0, OPTION_TEXT, AT(prometheus.pki), "DIR",
+	    "Use ca.pem, cert.pem and key.pem in this directory for TLS", NULL },
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
+	    "Put the objects into this region (default local)", NULL },
+	{ "namespace", 0, OPTION_TEXT, AT(space), "NAME",
+	    "Use this namespace for services that have none (default: the name of DIR)", NULL },
+	{ "agent", 0, OPTION_TEXT, AT(agent), "ID",
+	    "Let this agent scale the targets (default node-1)", NULL },
+	{ 0 },
+};
+#undef AT
+
+struct project {
+	struct arena *arena;
+	struct init_options options;
+	const char *dir;
+	const char *first; /* the name of the first target */
+	struct map keys;
+	struct buf targets, circuits, config, report;
+};
+
+/* Turns the last segment of a path or a job, such as "shop/checkout", into a valid name. */
+static const char *
+to_name(struct arena *arena, const char *text)
+{
+	const char *last = strrchr(text, '/') == NULL ? text : strrchr(text, '/') + 1;
+	char *name = arena_printf(arena, "%.*s", NAME_BYTES, last);
+
+	for (char *c = name; *c != '\0'; c++)
+		if (!isalnum((unsigned char)*c) && *c != '_' && *c != '.')
+			*c = '-';
+	name += strspn(name, "-_.");
+	return name[0] == '\0' ? "default" : name;
+}
+
+/* Returns a common bucket boundary of at least twice the measured latency. */
+static unsigned
+propose_slo_ms(double p99_ms)
+{
+	static const unsigned steps[] = { 100, 250, 500, 1000, 2500, 5000 };
+	size_t i = 0;
+
+	while (i + 1 < ARRAY_LEN(steps) && steps[i] < 2 * p99_ms)
+		i++;
+	return p99_ms > 0 ? steps[i] : 500;
+}
+
+static void
+add_service(struct project *p, const struct service *service)
+{
+	struct arena *arena = p->arena;
+	const char *prefix = arena_printf(arena, "%s/%s", p->options.region,
+	    service->space == NULL ? p->options.space : to_name(arena, service->space));
+	const char *base = to_name(arena, service->name), *name = base;
+	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
+
+	for (unsigned n = 2; map_put(&p->keys,
+	    str_from_c(arena_printf(arena, "%s/%s", prefix, name)), p) != NULL; n++)
+		name = arena_printf(arena, "%s-%u", base, n);
+	if (p->first == NULL)
+		p->first = name;
+	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: shadow}\n", prefix, name,
+	    scaffold_quote(arena, name));
+	buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
+	    "    max: %u\n    actuator: {agent: %s}\n    slo: {p99_latency: %ums}\n", prefix, name,
+	    MIN(instances, 2u), MAX(4 * instances, 10u), scaffold_quote(arena, p->options.agent),
+	    propose_slo_ms(service->p99_ms));
+	if (service->histogram == NULL)
+		return;
+	buf_printf(&p->targets, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
+	if (service->error_query != NULL)
+		buf_printf(&p->targets, "    queries: {error_rate: %s}\n",
+		    scaffold_quote(arena, service->error_query));
+	buf_printf(&p->report, "Found %s: %u instance%s, %.1f requests/s", name, instances,
+	    instances == 1 ? "" : "s", service->rate);
+	if (service->p99_ms > 0)
+		buf_printf(&p->report, ", p99 %.0f ms", service->p99_ms);
+	buf_add_c(&p->report, service->has_errors ? "\n" :
+	    "; its metrics have no status label, so errors are not counted\n");
+}
+
+static void
+add_path_key(struct project *p, const char *key, const char *path)
+{
+	char absolute[PATH_MAX];
+
+	if (path[0] != '\0' && realpath(path, absolute) != NULL)
+		buf_printf(&p->config, "%s: %s\n", key, scaffold_quote(p->arena, absolute));
+}
+
+static enum exit_code
+add_discovered(struct project *p)
+{
+	struct services *found = arena_alloc(p->arena, sizeof(*found));
+	struct discovery_source source = p->options.prometheus;
+	struct diag diag = { 0 };
+
+	if (redact_urls(arena_strdup(p->arena, source.url)))
+		return client_error(EXIT_USAGE, "--prometheus contains credentials, which would be "
+		    "stored in the project: use --prometheus-headers");
+	source.url = without_trailing_slashes(p->arena, source.url);
+	if (discover_services(p->arena, &source, found, &diag) != OK)
+		return client_error(EXIT_FAILED, "cannot query Prometheus at %s: %s%s%s; nothing "
+		    "was written", source.url, diag.file, diag.file[0] == '\0' ? "" : ": ",
+		    diag.text);
+	for (size_t i = 0; i < found->n; i++)
+		add_service(p, &found->items[i]);
+	if (found->omitted != 0)
+		buf_printf(&p->report, "Omitted %zu services above the limit of %d, or with very "
+		    "long labels. Add them to targets.yaml by hand.\n", found->omitted,
+		    DISCOVERY_SERVICES_MAX);
+	if (found->n == 0)
+		buf_add_c(&p->report, "Prometheus has no histogram of request durations, so the "
+		    "target is an example. For other metrics, see regent help metric-sources.\n");
+	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
+	add_path_key(p, "prometheus-headers", source.headers);
+	add_path_key(p, "prometheus-pki", source.pki);
+	return EXIT_OK;
+}
+
+static enum exit_code
+write_project(struct project *p)
+{
+	const char *dir = p->dir;
+	struct diag diag = { 0 };
+
+	if (p->first == NULL)
+		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
+	if (scaffold_write(p->arena, "project.in", dir, (struct scaffold_value[]){
+	    { "REGION", p->options.region }, { "AGENT", p->options.agent }, { "NAME", p->first },
+	    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
+	    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } }, &diag) != OK)
+		return client_error_diag(EXIT_FAILED, &diag);
+	buf_printf(&p->report, "Created %s with targets, circuits, a policy with tests and a CI "
+	    "workflow.\n\nCheck min, max and slo in %s/targets.yaml, and choose how to scale in "
+	    "%s/regent-agent.yaml. Then run:\n\n", dir, dir, dir);
+	buf_printf(&p->report, "  regentd --config %s/regentd.yaml &\n"
+	    "  regent-agent --config %s/regent-agent.yaml &\n"
+	    "  regent apply -f %s -s %s/admin.sock\n"
+	    "  regent explain target %s -s %s/admin.sock\n\n"
+	    "The targets only observe. To scale, set mode: enforce and apply again. "
+	    "See regent help first-service.\n", dir, dir, dir, dir, p->first, dir);
+	command_print(&p->report);
+	return EXIT_OK;
+}
+
+static enum exit_code
+init_run(const struct call *call)
+{
+	struct project p = { .arena = call->arena,
+		.options = *(const struct init_options *)call->options,
+		.dir = without_trailing_slashes(call->arena, call->args[0]) };
+	enum exit_code code = EXIT_OK;
+	struct diag diag = { 0 };
+
+	if (p.options.space == NULL)
+		p.options.space = to_name(p.arena, p.dir);
+	if (name_check(NAME_ID, str_from_c(p.options.region), "--region", &diag) != OK ||
+	    name_check(NAME_ID, str_from_c(p.options.space), "--namespace", &diag) != OK ||
+	    name_check(NAME_ID, str_from_c(p.options.agent), "--agent", &diag) != OK)
+		return command_usage(call->command, "%s", diag.text);
+	if (p.options.prometheus.url != NULL)
+		code = add_discovered(&p);
+	else
+		buf_add_c(&p.config, "#prometheus-url: http://127.0.0.1:9090\n");
+	if (code == EXIT_OK)
+		code = write_project(&p);
+	map_fini(&p.keys);
+	buf_fini(&p.targets);
+	buf_fini(&p.circuits);
+	buf_fini(&p.config);
+	buf_fini(&p.report);
+	return code;
+}
+
+const struct command command_init = {
+	.name = "init",
+	.arguments = "DIR",
+	.args_min = 1,
+	.args_max = 1,
+	.summary = "Create a project, with targets for the services in Prometheus",
+	.about = "Writes targets in observe mode, circuits in shadow mode, a policy with tests, a "
+	    "CI workflow, and the configuration of a controller and an agent on this machine. It "
+	    "needs no controller and overwrites no file. See regent help first-service.",
+	.options = init_table,
+	.defaults = &(const struct init_options){ .region = "local", .agent = "node-1",
+		.prometheus = { .headers = "", .pki = "" } },
+	.options_size = sizeof(struct init_options),
+	.run = init_run,
+};

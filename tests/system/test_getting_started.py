@@ -1,0 +1,205 @@
+"""Tests `regent init` against a real Prometheus, and `regent cluster bootstrap`."""
+import contextlib
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import time
+
+import pytest
+import yaml
+from fleet import (OK, HttpServer, Process, free_port, http_get, program, run_regent, wait_until,
+                   write)
+
+needs_prometheus = pytest.mark.skipif(shutil.which("prometheus") is None,
+                                      reason="prometheus is not installed")
+
+
+def histogram(name, labels, count, bound):
+    """Returns a histogram whose observations are all between `bound` / 2 and `bound`."""
+    return (f'{name}_bucket{{{labels},le="{bound / 2}"}} 0\n'
+            f'{name}_bucket{{{labels},le="{bound}"}} {count}\n'
+            f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n')
+
+
+class Exporter(HttpServer):
+    """Exports the metrics of several instrumentation libraries."""
+    start = time.monotonic()
+
+    @property
+    def body(self):
+        n = int((time.monotonic() - self.start) * 100)
+        return "".join([
+            histogram("http_request_duration_seconds", 'job="checkout",code="200"', 3 * n, 0.2),
+            histogram("http_request_duration_seconds", 'job="checkout",code="503"', n, 0.2),
+            histogram("http_client_request_duration_seconds", 'job="checkout"', n, 9),
+            histogram("http_request_size_bytes", 'job="checkout"', n, 9),
+            histogram("cache_latency_seconds", 'job="checkout"', n, 9),
+            histogram("http_server_duration_milliseconds",
+                      'job="pods",namespace="blog",app="Ann\'s \\"api\\""', n, 400),
+            histogram("request_latency_seconds", 'job="cart"', 2 * n, 0.02),
+            f'http_requests_total{{job="cart",status="2xx"}} {n}\n',
+            f'http_requests_total{{job="cart",status="5xx"}} {n}\n',
+            histogram("prometheus_http_request_duration_seconds", 'job="prometheus"', n, 1),
+        ]).encode()
+
+    @body.setter
+    def body(self, _):
+        pass
+
+
+@contextlib.contextmanager
+def running(folder, *args):
+    name = os.path.basename(args[0])
+    process = Process(name, [str(arg) for arg in args], str(folder / f"{name}.log")).start()
+    try:
+        yield process
+    finally:
+        process.stop()
+        process.assert_no_crash()
+
+
+@pytest.fixture(scope="module")
+def prometheus(tmp_path_factory):
+    home, port = tmp_path_factory.mktemp("prometheus"), free_port()
+    with contextlib.closing(Exporter("text/plain; version=0.0.4")) as exporter:
+        config = write(str(home), "prometheus.yml", yaml.dump({
+            "global": {"scrape_interval": "1s"},
+            "scrape_configs": [{"job_name": "all", "honor_labels": True, "static_configs": [
+                {"targets": [f"127.0.0.1:{exporter.port}"]}]}]}))
+        with running(home, "prometheus", "--config.file", config, "--storage.tsdb.path",
+                     home / "data", "--web.listen-address", f"127.0.0.1:{port}"):
+            query = "/api/v1/query?query=count_over_time(http_requests_total%5B1m%5D)%3E3"
+            wait_until(lambda: "cart" in (http_get(port, query)[1] or ""), 120, "four scrapes")
+            yield f"http://127.0.0.1:{port}"
+
+
+def regent(*args):
+    result = run_regent(*map(str, args))
+    assert result.code == OK, result
+    return result
+
+
+@contextlib.contextmanager
+def controller(project, port):
+    """Runs the project's controller on free ports, and yields a client for it."""
+    socket = str(project / "admin.sock")
+    with running(project.parent, program("regentd"), "--config", project / "regentd.yaml",
+                 "--agent-address", f"127.0.0.1:{port}", "--http-address", "",
+                 "--scaling-interval", "1s"):
+        wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 60, "a leader")
+        yield lambda *args: regent(*args, "-s", socket)
+
+
+@pytest.fixture
+def project(tmp_path_factory):
+    return tmp_path_factory.mktemp("p") / "shop"  # The path of a socket must be short.
+
+
+@needs_prometheus
+def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus):
+    assert "errors are not counted" in regent("init", project, "--prometheus", prometheus + "/").out
+    path, port = project / "targets.yaml", free_port()
+    targets = yaml.safe_load(path.read_text())["targets"]
+    assert {key: (spec["mode"], spec["slo"]["p99_latency"]) for key, spec in targets.items()} == {
+        "local/shop/deployment/checkout": ("observe", "500ms"),
+        "local/shop/deployment/cart": ("observe", "100ms"),
+        "local/blog/deployment/Ann-s--api-": ("observe", "1000ms")}
+    scaled = project.parent / "scaled"
+    with controller(project, port) as client, running(
+            project.parent, program("regent-agent"), "--config", project / "regent-agent.yaml",
+            "--controllers", f"127.0.0.1:{port}", "--http-address", "", "--scale-directory", scaled,
+            "--observe-command", "/bin/echo", '{"replicas": 1}'):
+        def explains(name, pattern):
+            wait_until(lambda: re.search(pattern, client("explain", "target", name).out), 60, pattern)
+
+        path.write_text(path.read_text().replace("500ms", "50ms"))
+        client("apply", "-f", project)
+        explains("checkout", r"errors 25%, p99 199 ms, [\d.]+ requests/s \(promql, \d+s ago\)")
+        explains("cart", "errors 50%, p99 19.9 ms")
+        explains("Ann-s--api-", "errors 0%, p99 398 ms")
+        explains("checkout", r"in observe mode, would run \d+ replicas \(1 running")
+        assert not list(scaled.rglob("*.json"))
+        path.write_text(path.read_text().replace("mode: observe", "mode: enforce"))
+        client("apply", "-f", project)
+        result = scaled / "local/shop/deployment/checkout.json"
+        wait_until(lambda: result.exists() and yaml.safe_load(result.read_text())["desired"] > 1,
+                   90, "the agent scales out")
+
+
+def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):
+    regent("init", project, "--region", "eu")
+    (project / "policy/data.json").write_text('{"limit": 3}')
+    jobs = yaml.safe_load((project / ".github/workflows/regent.yaml").read_text())["jobs"]
+    steps = {name: [shlex.split(step["run"])[1:] for step in job["steps"][1:]]
+             for name, job in jobs.items()}
+    monkeypatch.chdir(project)
+    assert "4/4" in [regent(*step) for step in steps["test"]][-1].out
+    with controller(project, free_port()) as client:
+        for step in steps["deploy"]:
+            client(*step)
+    with controller(project, free_port()) as client:
+        assert "eu/shop/circuit/checkout" in client("circuit", "list").out
+        client("bundle", "show", "--region", "eu")
+
+
+def test_init_overwrites_nothing(tmp_path):
+    (tmp_path / ".gitignore").write_text("*.o")
+    (tmp_path / "circuits.yaml").write_text("mine")
+    for args, error in [((), "circuits.yaml exists"),
+                        (("--region", "a/b"), "--region"),
+                        (("--prometheus", f"http://127.0.0.1:{free_port()}"), "cannot query"),
+                        (("--prometheus", "http://ann:secret@127.0.0.1"), "credentials")]:
+        result = run_regent("init", str(tmp_path), *args)
+        assert result.code != OK and error in result.err and "secret" not in result.err, result
+        assert sorted(os.listdir(tmp_path)) == [".gitignore", "circuits.yaml"]
+    (tmp_path / "circuits.yaml").unlink()
+    regent("init", tmp_path)
+    assert (tmp_path / ".gitignore").read_text().startswith("*.o\n/.state\n")
+
+
+@pytest.mark.parametrize("selector", ["", "{a='b'}", "sum(x)", "x{a='b'", "x[0s]", "x]", "x" * 401])
+def test_invalid_histogram_is_rejected(selector):
+    result = run_regent("apply", "-f", "-", stdin=yaml.dump(
+        {"targets": {"eu/a/b/c": {"min": 1, "max": 2, "histogram": selector}}}))
+    assert "histogram: expected a selector" in result.err, result
+
+
+def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
+    # The ports are fixed, so a claimed port number makes the addresses unique instead.
+    hosts = ["127.%d.%d.%d" % (*divmod(free_port(), 256), n) for n in (1, 2, 3)]
+    regent("cluster", "bootstrap", *hosts, "--out", project)
+    socket = str(project / hosts[1] / "admin.sock")
+    with contextlib.ExitStack() as stack:
+        for host in hosts:
+            config = ["--config", project / host / "regentd.yaml"]
+            subprocess.run([program("regentd"), "init", *config], check=True)
+            stack.enter_context(running(project / host, program("regentd"), *config))
+        wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 90, "a quorum")
+        token = write(str(project), "token", regent("agent", "token", "eu/n1", "-s", socket).out)
+        os.chmod(token, 0o600)
+        stack.enter_context(running(
+            project, program("regent-agent"), "--id", "n1", "--region", "eu", "--controllers",
+            ",".join(hosts), "--join-token-file", token, "--data-dir", project / "n1",
+            "--http-address", "", "--shm-dir", ""))
+        wait_until(lambda: "n1" in run_regent("agent", "list", "-s", socket).out, 60, "enrollment")
+
+
+def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
+    hosts = ["ctl-1.example", "192.0.2.7", "2001:db8::1"]
+    regent("cluster", "bootstrap", *hosts, "--out", project, "--prometheus", "http://192.0.2.9")
+    for host in hosts:
+        subprocess.run([program("regentd"), "--config", project / host / "regentd.yaml", "--check",
+                        "--data-dir", project / "data", "--admin-socket", project / "s"],
+                       check=True)
+        subprocess.run(["sh", "-n", project / host / "install.sh"], check=True)
+    assert list(project.rglob("ca-key.pem")) == [project / "authority/ca-key.pem"]
+    before = (project / "authority/ca-key.pem").read_text()
+    for args, error in [(hosts, "exists"), (["a", "A"], "twice"), (["../a"], "invalid host"),
+                        (["a:7414"], "without a port"), (["a", "127.0.0.1"], "loopback"),
+                        (["0.0.0.0"], "invalid host"), ([".."], "invalid host")]:
+        result = run_regent("cluster", "bootstrap", *args, "--out", str(project))
+        assert result.code != OK and error in result.err, result
+    assert os.listdir(project.parent) == ["shop"]
+    assert (project / "authority/ca-key.pem").read_text() == before
