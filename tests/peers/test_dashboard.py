@@ -562,6 +562,8 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     before = eventually(lambda: read_charts(time.time()))
     wait_until(lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
                200, "a tick that writes a checkpoint has the query's result")
+    # A new leader repeats the ticks since the last decision, which would also fill the charts.
+    fleet.regent_json("target", "set", CHECKOUT, "4", "--for", "1h", "--note", "drill")
     fleet.wait_ticks("scale", 3)
 
     killed_s = time.time()
