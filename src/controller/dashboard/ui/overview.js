@@ -14,7 +14,7 @@ const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mar
 
 /* Draws the time ticks, and as many annotation labels as fit, newest first. */
 function renderAxis() {
-	const width = innerWidth > 1100 ? 430 : 280, every = RANGES[axisRange] * (width > 400 ? 1 : 2), hours = [], names = [];
+	const width = innerWidth > 1100 ? 430 : innerWidth > 760 ? 280 : main.clientWidth, every = RANGES[axisRange] * (width > 400 ? 1 : 2), hours = [], names = [];
 	let right = width;
 	for (const t of timeTicks(axisStart(), serverTime() - axisRange / 30, every))
 		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, axisRange < 600)}</text>`);
