@@ -349,7 +349,7 @@ def fleet(tmp_path_factory):
         "prometheus", "--config.file", write(home, "config", "{}"), "--storage.tsdb.path",
         f"{home}/data", "--web.listen-address", address], f"{home}/log").start()
     config = write(home, "regentd.yaml", json.dumps({"prometheus-servers": [
-        {"name": "private", "url": f"http://{address}", "allow": ["other"]}]}))
+        f"private http://{address} allow=other/shop"]}))
     try:
         with running_fleet(3, "--config", config, "--scaling-interval", "1000",
                            "--prometheus-url", f"http://{address}", validity="1d") as fleet:
