@@ -57,3 +57,9 @@ replica_history(const struct replica *replica)
 {
 	return replica->history;
 }
+
+uint64_t
+replica_quota(const struct replica *replica)
+{
+	return state_quota(replica->state);
+}
