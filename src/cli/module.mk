@@ -196,7 +196,7 @@ nodist_regent_SOURCES = src/cli/texts.c
 guide_topics = agents autoscaling circuit-breaking client-library \
 	disaster-recovery editors envoy failure-modes first-service forecasting high-availability \
 	install kubernetes kubernetes-workloads logging metric-sources monitoring multi-region \
-	notifications \
+	notifications runbooks \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration process-pools proxies retries

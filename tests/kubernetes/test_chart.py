@@ -103,7 +103,9 @@ def test_cert_manager_issues_what_the_job_does():
 def test_prometheus_rule_has_the_shipped_rules():
     assert [specs(parse(template(*ALL_OPTIONS)), "PrometheusRule")["regent"]] == \
         parse(read("contrib/integrations/prometheus/regent.rules.yml"))
-    rules = template(*AGENT_ONLY, "--set", "prometheusRule.enabled=true")
+    rules = template(*AGENT_ONLY, "--set", "prometheusRule.enabled=true",
+                     "--set", "prometheusRule.runbookUrl=https://docs.example/#")
+    assert "https://docs.example/#circuit_open" in rules and "file://" not in rules
     assert "RegentCertificateExpiring" in rules and "RegentNoLeader" not in rules
 
 

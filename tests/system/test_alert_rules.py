@@ -57,7 +57,7 @@ def test_rules_use_only_existing_metrics_and_labels():
         labels = labels.union(*(table[name] for name in names))
         for inside in re.findall(r"{([^}]*)}", expression):
             for label in re.findall(r"(\w+)\s*[=!]", inside):
-                assert label in labels, f"{label} in {expression}"
+                assert label in labels | {"alertname"}, f"{label} in {expression}"
         for inside in re.findall(r"\b(?:by|on) \(([^)]*)\)", expression):
             for label in inside.replace(",", " ").split():
                 assert label in labels | {"instance"}, expression
@@ -112,6 +112,7 @@ def test_prometheus_scrapes_controller_and_fires_alert(make_fleet, tmp_path):
                 (f'regent_target_limited{{target="{key}",guard="override"}}', "1"),
                 ('regent_circuit_mode{regent_circuit_mode="forced_open"}',
                  "1"),
+                ('regent_problems{type="override"} and on (instance) regent_raft_is_leader', "2"),
                 ('ALERTS{alertname="RegentTargetOverridden"}', "1")):
             wait_until(lambda q=query, v=value: [s["value"][1] for s in
                                                  prometheus_query(port, q)] == [v], 60, query)

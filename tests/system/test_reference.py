@@ -160,10 +160,25 @@ def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
     assert set(re.findall(r"`(.*?)`", " ".join(cells))) == keys
 
 
-def test_runbook_has_exactly_the_supplied_alerts():
-    rules = read("contrib/integrations/prometheus/regent.rules.yml")
-    assert (set(re.findall(r"`(Regent[A-Z]\w+)`", read(PAGES["monitoring"])))
-            == set(re.findall(r"alert: (\w+)", rules)))
+def test_every_alert_and_problem_type_has_a_runbook():
+    rules = read("contrib/integrations/prometheus/regent.rules.yml").split("- alert: ")[1:]
+    types = set(re.findall(r'^X\(\w+, "(\w+)"', read("src/api/problem.def"), re.M))
+    sections = {text.split()[0].lower(): text
+                for text in read(PAGES["runbooks"]).split("\n### ")[1:]}
+    html, linked = run_regent("help", "--html").out, set()
+    for rule in rules:
+        anchor = re.search(r'runbook_url: ".*/manual.html#runbooks/(.*)"', rule)[1]
+        assert "description: " in rule and set(re.findall(r"type: (\w+)", rule)) <= types, rule
+        if anchor != "{{ $labels.type }}":
+            assert rule.split()[0] in sections[anchor]
+            linked.add(anchor)
+    assert set(sections) == types | linked
+    for anchor, text in sections.items():
+        assert re.findall(r"\*\*(\w+):", text) == ["Impact", "Diagnosis", "Remedy"], anchor
+        assert f'id="runbooks/{anchor}"' in html
+    for page in PAGES.values():
+        assert set(re.findall(r"`(Regent[A-Z]\w+)`", read(page))) <= \
+            {rule.split()[0] for rule in rules}, page
 
 
 def test_metrics_and_settings_named_in_the_manual_exist():

@@ -11,10 +11,11 @@ tests:
       - eval_time: 4m
         alertname: RegentNoLeader
         exp_alerts:
-          - exp_labels: {severity: critical}
+          - exp_labels: {severity: critical, type: no_leader}
             exp_annotations:
               summary: "The cluster has 2 leaders instead of one; no decisions are made."
-              action: "Run regent cluster status against each controller."
+              description: "Agents keep enforcing their cached state. Run regent cluster status against each controller."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/no_leader"
       - {eval_time: 8m, alertname: RegentNoLeader, exp_alerts: []}
   - interval: 1m
     input_series:
@@ -28,35 +29,26 @@ tests:
       - eval_time: 48m
         alertname: RegentCertificateExpiring
         exp_alerts:
-          - exp_labels: {severity: critical, instance: a}
+          - exp_labels: {severity: critical, type: certificate_expiring, instance: a}
             exp_annotations:
               summary: "The certificate of a expires in 2m 0s."
-              action: "Issue a new certificate into its --pki-dir with regent pki issue."
+              description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent pki issue."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/certificate_expiring"
   - interval: 1m
     input_series:
       - {series: 'regent_member_up{instance="a",member="3"}', values: "1x5 0x10"}
       - {series: 'regent_member_up{instance="b",member="3"}', values: "1x5 0x10"}
       - {series: 'regent_member_up{instance="b",member="1"}', values: "1x15"}
-      - {series: 'regent_member_clock_offset_seconds{instance="a",member="2"}', values: "0x15"}
-      - {series: 'regent_member_clock_offset_seconds{instance="a",member="3"}', values: "-60x15"}
-      - {series: 'regent_member_clock_offset_seconds{instance="b",member="3"}', values: "-60x15"}
-      - {series: 'regent_member_clock_offset_seconds{instance="c",member="2"}', values: "60x15"}
     alert_rule_test:
       - {eval_time: 5m, alertname: RegentMemberDown, exp_alerts: []}
       - eval_time: 9m
         alertname: RegentMemberDown
         exp_alerts:
-          - exp_labels: {severity: critical, member: "3"}
+          - exp_labels: {severity: critical, type: member_down, member: "3"}
             exp_annotations:
               summary: "Member 3 is down, or its connections are rejected."
-              action: "Run regent cluster status and check the member's log."
-      - eval_time: 9m
-        alertname: RegentClockSkew
-        exp_alerts:
-          - exp_labels: {severity: warning, member: "3"}
-            exp_annotations:
-              summary: "The clock of member 3 is off by 60 s."
-              action: "Check NTP on that host."
+              description: "With one of three down, the next failure loses the quorum. Run regent cluster status and check the member's log."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/member_down"
   - interval: 1m
     input_series:
       - {series: 'regent_target_stuck{target="a"}', values: "1x10"}
@@ -65,75 +57,47 @@ tests:
       - {series: 'regent_target_missing_metrics{target="b"}', values: "_x3 1 stale"}
       - {series: 'regent_target_lease_missing{target="a"}', values: "1x10"}
       - {series: 'regent_target_lease_missing{target="b"}', values: "0x10"}
-      - {series: 'regent_agent_duplicate_id{agent="n1",instance="c1"}', values: "1x10"}
-      - {series: 'regent_agent_duplicate_id{agent="n1",instance="c2"}', values: "1x10"}
-      - {series: 'regent_target_anomaly{target="eu/shop/deployment/a"}', values: "_x3 1x30"}
-      - {series: 'regent_target_anomaly{target="eu/shop/deployment/b"}', values: "_x3 1x30"}
       - {series: 'regent_target_limited{target="a",guard="override"}', values: "1x300"}
-      - {series: 'regent_target_desired_replicas{target="a"}', values: "3x30"}
-      - {series: 'regent_target_desired_replicas{target="b"}', values: "3x30"}
-      - {series: 'regent_target_observed_replicas{target="b"}', values: "3x30"}
       - series: 'regent_circuit_mode{circuit="s",regent_circuit_mode="shadow"}'
         values: "1x300"
       - series: 'regent_circuit_shedding_ineffective{circuit="q"}'
         values: "_x5 1x10"
       - series: 'regent_agent_local_opens_total{circuit="p",instance="n1"}'
         values: "0x3 1x300"
-      - series: 'regent_evaluation_failures_total{kind="scale",reason="error"}'
-        values: "0+1x30"
-      - series: 'regent_evaluation_failures_total{kind="scale",reason="undefined"}'
-        values: "0+1x30"
     alert_rule_test:
       - eval_time: 5m
         alertname: RegentTargetStuck
         exp_alerts:
-          - exp_labels: {severity: critical, target: a}
+          - exp_labels: {severity: critical, type: target_stuck, target: a}
             exp_annotations:
               summary: "Target a is not converging on its desired replicas."
-              action: "Check the hook and the log of the actuator's agent."
+              description: "The service may lack capacity. Check the hook and the log of the actuator's agent."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/target_stuck"
       - eval_time: 5m
         alertname: RegentTargetMetricsMissing
         exp_alerts:
-          - exp_labels: {severity: warning, target: a}
+          - exp_labels: {severity: warning, type: metrics_lost, target: a}
             exp_annotations:
               summary: "Metrics of a are missing or stale, so it cannot scale in."
-              action: "Run regent explain target a, and check the source that it names."
+              description: "Scale-in is blocked, and a rise in load may go unnoticed. Run regent explain target a, and check the source that it names."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/metrics_lost"
       - eval_time: 5m
         alertname: RegentTargetLeaseMissing
         exp_alerts:
-          - exp_labels: {severity: critical, target: a}
+          - exp_labels: {severity: critical, type: actuator_missing, target: a}
             exp_annotations:
               summary: "No live agent is allowed to scale a."
-              action: "Run regent agent list. An agent with matching labels and a hook must be running."
-      - eval_time: 5m
-        alertname: RegentDuplicateAgentID
-        exp_alerts:
-          - exp_labels: {severity: warning, agent: n1}
-            exp_annotations:
-              summary: "Two processes use the agent ID n1; one of them does not scale its targets."
-              action: "Give each agent a unique --id."
-      - {eval_time: 7m, alertname: RegentTargetAnomaly, exp_alerts: []}
-      - eval_time: 15m
-        alertname: RegentTargetAnomaly
-        exp_alerts:
-          - exp_labels: {severity: warning, region: eu}
-            exp_annotations:
-              summary: "Targets in eu that are far from their baseline for this hour: 2."
-              action: "Run regent status."
+              description: "Decisions are not applied. Run regent agent list. An agent with matching labels and a hook must be running."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       - {eval_time: 1h, alertname: RegentTargetOverridden, exp_alerts: []}
       - eval_time: 4h30m
         alertname: RegentTargetOverridden
         exp_alerts:
-          - exp_labels: {severity: info, target: a, guard: override}
+          - exp_labels: {severity: info, type: override, target: a, guard: override}
             exp_annotations:
               summary: "Target a has had an override for more than 4 hours."
-              action: "If the override is no longer needed, run regent target resume a."
-      - eval_time: 15m
-        alertname: RegentTargetUnobserved
-        exp_alerts:
-          - exp_labels: {severity: warning, target: a}
-            exp_annotations:
-              summary: "No agent reports the replicas of a."
+              description: "The object does not react to load or failures. If the override is no longer needed, run regent target resume a."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/override"
       - {eval_time: 290m, alertname: RegentCircuitOverridden, exp_alerts: []}
       - {eval_time: 5m, alertname: RegentCircuitSheddingIneffective, exp_alerts: []}
       - eval_time: 9m
@@ -142,7 +106,8 @@ tests:
           - exp_labels: {severity: warning, circuit: q}
             exp_annotations:
               summary: "Calls through circuit q are failing, and shedding load did not help."
-              action: "Run regent explain circuit q."
+              description: "The circuit admits calls again, so callers see the errors. Run regent explain circuit q."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/regentcircuitsheddingineffective"
       - {eval_time: 2m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
       - eval_time: 5m
         alertname: RegentLocalCircuitOpen
@@ -150,15 +115,9 @@ tests:
           - exp_labels: {severity: warning, circuit: p}
             exp_annotations:
               summary: "The local breaker for circuit p opened on 1 of its agents."
-              action: "Run regent explain circuit p."
+              description: "Calls from those nodes were rejected. Run regent explain circuit p."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/regentlocalcircuitopen"
       - {eval_time: 20m, alertname: RegentLocalCircuitOpen, exp_alerts: []}
-      - eval_time: 20m
-        alertname: RegentEvaluationsFailing
-        exp_alerts:
-          - exp_labels: {severity: warning, kind: scale, reason: error}
-            exp_annotations:
-              summary: "Policy evaluations are failing (scale, error); the last decisions are kept."
-              action: "Run regent decisions, then regent explain target KEY."
   - interval: 1m
     input_series:
       - series: 'regent_ticks_total{kind="scale"}'
@@ -167,16 +126,6 @@ tests:
         values: "0+0.6x20 12+3x40"
       - series: 'regent_evaluation_seconds_total{region="us",kind="scale"}'
         values: "0+0.6x60"
-      - series: 'regent_bundle_pulls_total{region="eu",result="failed"}'
-        values: "0+1x60"
-      - series: 'regent_bundle_pulls_total{region="us",result="failed"}'
-        values: "0+1x60"
-      - series: 'regent_bundle_pulls_total{region="us",result="ok"}'
-        values: "0+1x60"
-      - series: 'regent_document_pulls_total{document="eu/a",result="failed"}'
-        values: "0+1x60"
-      - series: 'regent_document_pulls_total{document="eu/a",result="ok"}'
-        values: "0+1x60"
     alert_rule_test:
       - {eval_time: 20m, alertname: RegentEvaluationSlow, exp_alerts: []}
       - eval_time: 50m
@@ -185,15 +134,8 @@ tests:
           - exp_labels: {severity: warning, region: eu, kind: scale}
             exp_annotations:
               summary: "The policy of eu uses 500ms of CPU time per scale tick."
-              action: "Profile the bundle with regent bench, or run regent bundle rollback."
-      - {eval_time: 50m, alertname: RegentDocumentStale, exp_alerts: []}
-      - eval_time: 50m
-        alertname: RegentBundleStale
-        exp_alerts:
-          - exp_labels: {severity: warning, region: eu, result: failed}
-            exp_annotations:
-              summary: "The bundle of eu cannot be fetched or is rejected; the last good version stays active."
-              action: "Run regent bundle source list."
+              description: "Above 500 ms, its objects are evaluated in turns, so their decisions are late. Profile the bundle with regent bench, or run regent bundle rollback."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/regentevaluationslow"
   # p is down from minute 2 to 22, with failed probes, local reactions and a new leader.
   # f has many short incidents.
   - interval: 1m
@@ -215,6 +157,8 @@ tests:
           - exp_labels: {severity: warning, circuit: f}
             exp_annotations:
               summary: "Circuit f closed and tripped again more than 5 times in an hour."
+              description: "Callers see repeated bursts of errors."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/regentcircuitflapping"
     promql_expr_test:
       - expr: count by (alertname) (count_over_time(ALERTS{circuit="p",alertstate="firing"}[1h]))
         eval_time: 40m
@@ -233,24 +177,54 @@ tests:
       - eval_time: 4m
         alertname: RegentRolloutFailed
         exp_alerts:
-          - exp_labels: {severity: warning, region: eu}
+          - exp_labels: {severity: warning, type: rollout_stopped, region: eu}
             exp_annotations:
               summary: "A policy rollout in eu failed and was stopped."
-              action: "Run regent rollout status. Push a corrected version, or approve or abort this one."
+              description: "The new version is not the active one. Run regent rollout status. Push a corrected version, or approve or abort this one."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - {eval_time: 9m, alertname: RegentRolloutFailed, exp_alerts: []}
       - eval_time: 4m
         alertname: RegentRolloutInconclusive
         exp_alerts:
-          - exp_labels: {severity: warning, region: us}
+          - exp_labels: {severity: warning, type: rollout_stopped, region: us}
             exp_annotations:
               summary: "A policy rollout in us lacks evidence and needs a decision."
-              action: "Run regent rollout status, then regent rollout approve or abort."
+              description: "The new version is not the active one. Run regent rollout status, then regent rollout approve or abort."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - {eval_time: 9m, alertname: RegentRolloutInconclusive, exp_alerts: []}
       - eval_time: 4m
         alertname: RegentRolloutRolledBack
         exp_alerts:
-          - exp_labels: {severity: warning, region: ap}
+          - exp_labels: {severity: warning, type: rollout_stopped, region: ap}
             exp_annotations:
               summary: "A promoted policy in ap caused a regression and was rolled back."
-              action: "Run regent rollout status, and check the affected services."
+              description: "The new version is not the active one. Run regent rollout status, and check the affected services."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/rollout_stopped"
       - {eval_time: 9m, alertname: RegentRolloutRolledBack, exp_alerts: []}
+
+  # A problem is one alert across a leader change. There is none for a follower's view,
+  # an intended state, a brief problem, or a type that a specific alert reports.
+  - interval: 30s
+    input_series:
+      - {series: 'regent_raft_is_leader{instance="a"}', values: "1x9 0x20"}
+      - {series: 'regent_raft_is_leader{instance="b"}', values: "0x10 1x19"}
+      - {series: 'regent_problems{instance="a",type="disk_low",severity="warning"}', values: "1x30"}
+      - {series: 'regent_problems{instance="b",type="disk_low",severity="warning"}', values: "0x10 1x8 0x10"}
+      - {series: 'regent_problems{instance="b",type="override",severity="info"}', values: "1x30"}
+      - {series: 'regent_problems{instance="b",type="agent_down",severity="warning"}', values: "0x14 1 0x14"}
+      - {series: 'regent_problems{instance="b",type="target_stuck",severity="critical"}', values: "1x30"}
+      - {series: 'regent_target_stuck{target="t"}', values: "1x30"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: RegentProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, type: disk_low}
+            exp_annotations:
+              summary: "Regent reports disk_low (count: 1)."
+              description: "Run regent status for the affected objects, the cause and the remedy."
+              runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/disk_low"
+      - {eval_time: 13m, alertname: RegentProblem, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (type) (count_over_time(ALERTS{alertname="RegentProblem",alertstate="firing"}[1h]))
+        eval_time: 14m
+        exp_samples: [{labels: '{type="disk_low"}', value: 1}]

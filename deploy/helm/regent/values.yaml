@@ -151,6 +151,9 @@ serviceMonitor:
   labels: {}
 prometheusRule:
   enabled: false
+  # Prefix of each runbook_url, such as https://docs.example/manual.html#runbooks/.
+  # The default is the manual that the regent package installs.
+  runbookUrl: ""
   labels: {}
 
 # These satisfy the Pod Security Standard `restricted`. On OpenShift, set the three

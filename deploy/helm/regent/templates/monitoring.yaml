@@ -32,7 +32,9 @@ spec:
 {{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
-{{- $rules := .Files.Get "files/regent.rules.yml" | fromYaml }}
+{{- $manual := "file:///usr/share/doc/regent/manual.html#runbooks/" }}
+{{- $runbooks := .Values.prometheusRule.runbookUrl | default $manual }}
+{{- $rules := .Files.Get "files/regent.rules.yml" | replace $manual $runbooks | fromYaml }}
 {{- if not .Values.controller.enabled }}
   {{- /* Without controllers, the alerts about their absence would always fire. */}}
   {{- range $group := $rules.groups }}
