@@ -300,7 +300,7 @@ def quorum_lost(fleet, c):
     dead.kill()
     cut.send(signal.SIGSTOP)
     fields = {"summary": "quorum is lost", "remedy": "cluster recover",
-              "cause": r"Controller 2 at .*refused.*Controller 3 at .*(?i:time|no resp)"}
+              "cause": r"(?=.*2 at \S+ connection refused).*3 at \S+ \w+ timed out"}
     wait_row(lambda: c.status().get("problems"), **fields)
     wait_check(c, result="FAIL", **fields)
     wait_check(dead, result="FAIL", section="connection", remedy="Start regentd")

@@ -51,9 +51,14 @@ problem_add_node(struct health_scan *scan, const struct node *node,
 	}
 }
 
+/* Returns the error without the address. */
 static const char *
 connection_error(const struct cluster_member *m)
 {
+	size_t len = strlen(m->address);
+
+	if (strncmp(m->error, m->address, len) == 0 && strncmp(m->error + len, ": ", 2) == 0)
+		return m->error + len + 2;
 	if (m->error[0] != '\0')
 		return m->error;
 	if (m->refused[0] != '\0')

@@ -374,18 +374,26 @@ round_free(struct round *round)
 	mem_free(round);
 }
 
-static void
-round_start(struct prometheus *prometheus, int64_t tick_ns)
+static struct round *
+round_new(struct prometheus *prometheus, int64_t tick_ns)
 {
 	struct round *round = mem_zalloc(sizeof(*round));
 
-	round_free(prometheus->previous);
-	prometheus->previous = prometheus->round;
-	prometheus->round = round;
 	round->prometheus = prometheus;
 	round->tick_ns = tick_ns;
 	round->arena = arena_new();
 	round->servers = prometheus_servers_copy(round->arena, &prometheus->rt->config->prometheus);
+	return round;
+}
+
+static void
+round_start(struct prometheus *prometheus, int64_t tick_ns)
+{
+	struct round *round = round_new(prometheus, tick_ns);
+
+	round_free(prometheus->previous);
+	prometheus->previous = prometheus->round;
+	prometheus->round = round;
 	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed,
 	    round) != OK)
 		round->done = true; /* the pool is full: the tick gets no results */
@@ -526,9 +534,9 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 	if (prometheus->n_trials == TRIALS_MAX)
 		return ERR_BUSY;
 	prometheus->n_trials++;
-	round = mem_alloc(sizeof(*round));
-	*round = (struct round){ .prometheus = prometheus, .tick_ns = clock_wall_ns(),
-		.arena = arena_new(), .on_tried = done, .arg = arg };
+	round = round_new(prometheus, clock_wall_ns());
+	round->on_tried = done;
+	round->arg = arg;
 	add_target_queries(round, wire_object(round->arena, (struct wire_field[]){
 	    { "key", value_string(key) }, { "spec", spec }, { NULL, VALUE_UNDEF } }), round->arena);
 	add_lookback_queries(round);
