@@ -98,6 +98,21 @@ node_check_certificate(const struct node *node, int64_t now_ns, struct node_prob
 }
 
 static void
+check_reload(const struct node *node, struct node_problems *out)
+{
+	if (node->status.reload_error.len == 0)
+		return;
+	add(out, &(struct node_problem){
+	    .type = node->member != 0 ? PROBLEM_RELOAD_FAILED : PROBLEM_AGENT_RELOAD_FAILED,
+	    .summary = arena_printf(out->arena, "The configuration of %s was not reloaded",
+		node_name(node, out->arena)),
+	    .cause = arena_printf(out->arena, STR_FMT, STR_ARG(node->status.reload_error)),
+	    .remedy = "Correct the file and send SIGHUP again. Until then, a restart may fail.",
+	    .command = node->member != 0 ? "regentd --config FILE --check" :
+		"regent-agent --config FILE --check" });
+}
+
+static void
 check_sources(const struct node *node, struct node_problems *out)
 {
 	for (uint32_t i = 0; i < node->status.sources.len; i++) {
@@ -150,6 +165,7 @@ node_check_all(const struct node *node, int64_t now_ns, struct node_problems *ou
 {
 	node_check_certificate(node, now_ns, out);
 	check_disk(node, out);
+	check_reload(node, out);
 	check_sources(node, out);
 	check_unknown(node, out);
 }

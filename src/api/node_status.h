@@ -16,6 +16,7 @@ enum {
 	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
+	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
 	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
 	FIELD(unknown, LIST, OPTIONAL, "unknown objects for which it has received metrics") \
@@ -57,7 +58,7 @@ bool node_disk_is_low(const struct node_status *status);
 /* Adds the problem of a certificate that is expiring, or expired at `now_ns`. */
 void node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out);
 
-/* Adds the problems of the certificate, the disk, the sources and the unknown objects. */
+/* Adds the problems of the certificate, disk, configuration, sources and unknown objects. */
 void node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out);
 
 /* Returns the number of controllers that work, or have failed for less than `grace_s`. */

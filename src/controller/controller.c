@@ -518,7 +518,7 @@ plan_descriptors(const struct controller_config *config)
 	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
 	    [FD_ADMIN_LISTENER] = config->admin_address[0] != '\0' ? 2 : 1,
 	    [FD_PEER_LISTENER] = 1,
-	    [FD_HTTP_CLIENT] = 1 });
+	    [FD_HTTP_CLIENT] = 2 }); /* The runtime's and the notifier's. */
 }
 
 static int

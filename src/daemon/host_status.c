@@ -3,10 +3,15 @@
 
 #include <sys/statvfs.h>
 
+#include "base/utf8.h"
+#include "daemon/reload.h"
+
+enum { RELOAD_ERROR_BYTES_MAX = 300 };
+
 struct value
 host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena)
 {
-	struct value_pair *pairs = arena_array(arena, 4, sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, 5, sizeof(*pairs));
 	struct statvfs disk;
 	size_t n = 0;
 
@@ -24,6 +29,14 @@ host_status_read(const char *data_dir, const struct pki *pki, struct arena *aren
 			value_int(pki_until_ns(pki)) };
 		pairs[n++] = (struct value_pair){ value_string_c("certificate_expiring"),
 			value_bool(pki_needs_renewal(pki, clock_wall_ns())) };
+	}
+	if (config_reload_error()[0] != '\0') {
+		char *error = arena_printf(arena, "%.*s", RELOAD_ERROR_BYTES_MAX,
+		    config_reload_error());
+
+		utf8_sanitize(error);
+		pairs[n++] = (struct value_pair){ value_string_c("reload_error"),
+			value_string_c(error) };
 	}
 	return value_object_from(pairs, n);
 }

@@ -224,7 +224,7 @@ def test_one_address_gets_half_of_the_connections(make_fleet):
     fleet = make_fleet(0)
     c = fleet.any()
     c.stop()
-    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 277; exec "$@"', "sh"]
+    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 281; exec "$@"', "sh"]
     c.start()
     with Port(fleet) as port:
         admitted = [sum(port.connect("/feed/eu", source=f"127.0.0.{n}").status == 101

@@ -79,7 +79,7 @@ def test_region_cannot_take_all_connections(make_fleet):
     fleet = make_fleet(1, *FAST_ELECTION, validity="1d")
     c = fleet.any()
     c.stop()
-    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 289; exec "$@"', "sh"]  # The agent port gets 120.
+    c.argv[:0] = ["/bin/sh", "-c", 'ulimit -n 292; exec "$@"', "sh"]  # The agent port gets 120.
     c.start()
     us = fleet.issue("agent/us/n1")
     eu = [tls_context(fleet.issue(f"agent/eu/n{i}")) for i in range(6)]

@@ -93,6 +93,11 @@ def reload(process, keys):
                                        process.log_text()[start:]), 30, "it reloads")[0]
 
 
+def causes(fleet, problem_type):
+    return "".join(problem["cause"] for problem in fleet.any().status().get("problems", [])
+                   if problem["type"] == problem_type)
+
+
 def test_controller_reloads(make_fleet, tmp_path):
     fleet = make_fleet(0, "--config", write(str(tmp_path), "c.yaml", ""),
                        "--scaling-interval", "1s", "--write-rate-limit", "70")
@@ -109,11 +114,13 @@ def test_controller_reloads(make_fleet, tmp_path):
         assert 'msg="cannot reload' in reload(c, keys | {"grpc-address": "nonsense"})
         seen = first.n_requests
         wait_until(lambda: first.n_requests > seen, 30, "the old server is still queried")
+        wait_until(lambda: "grpc-address" in causes(fleet, "reload_failed"), 60, "a problem")
         assert c.metric(RELOAD_OK) == 0 and second.n_requests == 0
 
         assert '"keys":"election-timeout"' in reload(c, keys)
         wait_until(lambda: second.n_requests, 30, "the second server is queried")
         c.wait_metric(RELOAD_OK, lambda value: value == 1)
+        wait_until(lambda: not causes(fleet, "reload_failed"), 60, "the problem ends")
     assert "need a restart" not in reload(c, {})
     c.stop()
 
@@ -142,6 +149,7 @@ def test_agent_reloads_hooks_and_sources(secure, tmp_path):
     assert "changed=verbose" in reload(agent, keys | {"verbose": True})
     assert "cannot reload" in reload(agent, {"sources": statsd(socket="missing/s")})
     wait_used("b")
+    wait_until(lambda: "missing/s" in causes(secure, "agent_reload_failed"), 60, "a problem")
     assert (tmp_path / "s").is_socket()
     agent.stop()
 

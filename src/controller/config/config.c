@@ -259,7 +259,7 @@ split_token_region(const char *entry, struct str *ret_region)
 /* Requires a slash after the host. Otherwise the prefix https://bundles.example
  * would also send the token to https://bundles.example.net. */
 static enum err
-check_pull_token(const char *entry, struct diag *diag)
+check_pull_token(const char *entry, size_t index, struct diag *diag)
 {
 	struct str region;
 	const char *text = split_token_region(entry, &region);
@@ -270,8 +270,9 @@ check_pull_token(const char *entry, struct diag *diag)
 	    memchr(host + 3, '/', (size_t)(space - host) - 3) != NULL &&
 	    space[1] == '/')
 		return OK;
-	return err_set(diag, ERR_INVAL, "pull-tokens: %s is not [REGION] URL FILE, such "
-	    "as https://bundles.example/ /etc/regent/bundles.token", entry);
+	/* The entry is not quoted, because it may have a token in place of the file. */
+	return err_set(diag, ERR_INVAL, "pull-tokens: entry %zu is not [REGION] URL FILE, such "
+	    "as https://bundles.example/ /etc/regent/bundles.token", index + 1);
 }
 
 /* Returns true if the URL could escape its prefix by path traversal. */
@@ -481,7 +482,7 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	if (parse_allowlist(&config->notify_allowlist, &config->notify_egress, &inner) != OK)
 		return err_set(diag, ERR_INVAL, "notify-allowlist: %s", inner.text);
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
-		if (check_pull_token(config->pull_tokens.items[i], diag) != OK)
+		if (check_pull_token(config->pull_tokens.items[i], i, diag) != OK)
 			return ERR_INVAL;
 	for (size_t i = 0; i < config->resource_agents.n; i++)
 		if (check_resource_agents(config->resource_agents.items[i], diag) != OK)

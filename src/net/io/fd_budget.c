@@ -13,14 +13,14 @@ enum {
 
 /* With the limits that the daemons ask for, every consumer reaches its maximum. */
 static const unsigned weights[FD_CONSUMER__COUNT] = {
-	[FD_AGENT_PORT] = 66,
+	[FD_AGENT_PORT] = 70,
 	[FD_AGENT_PORT_CLOSING] = 3,
 	[FD_HTTP_SERVER] = 12,
 	[FD_STREAMING_SERVER] = 24,
 	[FD_GRPC_SERVER] = 6,
 	[FD_ADMIN_LISTENER] = 6,
 	[FD_PEER_LISTENER] = 4,
-	[FD_HTTP_CLIENT] = 8,
+	[FD_HTTP_CLIENT] = 6,
 	[FD_HOOKS] = 24,
 };
 
