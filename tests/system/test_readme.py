@@ -25,6 +25,7 @@ CHECK_DEFAULT_POLICY = """\
 regent status | grep 'No bundle is active'
 until grep '"desired":5' /tmp/checkout.json; do sleep 0.2; done
 regent replay --exact --region eu
+regent explain target checkout --verbose
 """
 
 
