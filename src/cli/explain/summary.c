@@ -174,6 +174,11 @@ add_limit(struct summary *s, const struct row_target *target)
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);
+	} else if (value_is_number(s->now.proposed) && target->desired == target->spec.min &&
+	    value_to_double(s->now.proposed) < (double)target->spec.min) {
+		/* An earlier guard may hold the size too, but its end would change nothing. */
+		buf_printf(&s->line, "bounds %llu (the minimum)",
+		    (unsigned long long)target->spec.min);
 	} else if (value_defined(s->now.limit)) {
 		show_text(s->now.limit, &s->line);
 		if (s->now.limit_since != 0)

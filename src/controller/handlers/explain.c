@@ -525,7 +525,8 @@ explain_run(void *data)
 		explain_target_now(explain);
 	else
 		IGNORE_RESULT(snprintf(explain->now_error,
-		    sizeof(explain->now_error), "this controller has no Prometheus results yet"));
+		    sizeof(explain->now_error),
+		    "waiting for the leader's first Prometheus results"));
 }
 
 /* On the event loop */
