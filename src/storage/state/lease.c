@@ -65,39 +65,6 @@ leased_put(struct apply *a, const struct leased_target *l, struct value row,
 	return OK;
 }
 
-static bool
-can_actuate(struct value list, struct str key)
-{
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
-		if (list.items[i].tag == VALUE_STRING &&
-		    (str_eq_c(value_str(list.items[i]), "*") ||
-		    str_eq(value_str(list.items[i]), key)))
-			return true;
-	return false;
-}
-
-bool
-state_lease_eligible(const struct row_agent *agent, struct str key,
-    const struct row_actuator *actuator)
-{
-	struct value want = actuator->labels, have = agent->labels;
-	struct state_key parts;
-
-	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
-	    state_key_parse(key, &parts, NULL) != OK ||
-	    !str_eq(agent->region, parts.region) ||
-	    !can_actuate(agent->actuates, key))
-		return false;
-	for (uint32_t i = 0; i < want.len; i++) {
-		const struct value *label = value_object_get(have,
-		    want.pairs[i].key);
-
-		if (label == NULL || !value_eq(*label, want.pairs[i].val))
-			return false;
-	}
-	return true;
-}
-
 enum err
 apply_lease_target(struct apply *a, const struct state_command *c,
     struct value *ret)

@@ -512,3 +512,38 @@ state_check_circuit(struct value spec, struct diag *diag)
 		return err_set(diag, ERR_INVAL, "max_open_ms is below open_ms");
 	return OK;
 }
+
+/* Actuator selection. The CLI uses it too, so it must not depend on the store. */
+
+static bool
+can_actuate(struct value list, struct str key)
+{
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
+		if (list.items[i].tag == VALUE_STRING &&
+		    (str_eq_c(value_str(list.items[i]), "*") ||
+		    str_eq(value_str(list.items[i]), key)))
+			return true;
+	return false;
+}
+
+bool
+state_lease_eligible(const struct row_agent *agent, struct str key,
+    const struct row_actuator *actuator)
+{
+	struct value want = actuator->labels, have = agent->labels;
+	struct state_key parts;
+
+	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
+	    state_key_parse(key, &parts, NULL) != OK ||
+	    !str_eq(agent->region, parts.region) ||
+	    !can_actuate(agent->actuates, key))
+		return false;
+	for (uint32_t i = 0; i < want.len; i++) {
+		const struct value *label = value_object_get(have,
+		    want.pairs[i].key);
+
+		if (label == NULL || !value_eq(*label, want.pairs[i].val))
+			return false;
+	}
+	return true;
+}
