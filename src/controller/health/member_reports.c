@@ -241,8 +241,7 @@ member_reports_are_complete(const struct health_scan *scan)
 	for (size_t k = 1; k < scan->cluster.n_members; k++) {
 		int i = find_slot(scan->reports, scan->cluster.members[k].id);
 
-		if (scan->cluster.members[k].connected &&
-		    (i < 0 || !scan->reports->slots[i].polled))
+		if (scan->cluster.members[k].connected && i >= 0 && !scan->reports->slots[i].polled)
 			return false;
 	}
 	return true;

@@ -18,7 +18,7 @@ void member_reports_stop(struct member_reports *reports);
 /* Adds the problems that the other members have recently reported. */
 void member_reports_add_problems(struct health_scan *scan);
 
-/* Returns true once every connected member has answered a poll or failed to. */
+/* Returns false while the first poll of a connected member is outstanding. */
 bool member_reports_are_complete(const struct health_scan *scan);
 
 /* Returns the last node status of another member, however old, or undefined. It is valid
