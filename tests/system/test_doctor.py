@@ -17,7 +17,7 @@ import time
 
 import pytest
 from conftest import running_fleet
-from fleet import (FAILED, OK, Agent, HttpServer, Process, free_port, is_sanitized,
+from fleet import (FAILED, NOTFOUND, OK, Agent, HttpServer, Process, free_port, is_sanitized,
                    run_regent, wait_until, write)
 from wire import Admin
 
@@ -184,8 +184,8 @@ def quota_reached(fleet, c):
         return code in ("OK", "LIMIT") and code
     assert any(wait_until(lambda: put(n), 60, "a response") == "LIMIT" for n in range(300))
     with reported(c, "quota_reached", "fails", "Delete unused documents", region="quota"):
-        wait_until(lambda: c.regent("data", "delete", "d0", "--region", "quota").code in (OK, 66),
-                   60, "a document is deleted")
+        wait_until(lambda: c.regent("data", "delete", "d0", "--region", "quota").code
+                   in (OK, NOTFOUND), 60, "a document is deleted")
 
 
 @scenario
@@ -194,7 +194,8 @@ def wrong_region(fleet, c):
     agent = start_agent(fleet, "wrong")
     with reported(c, "agent_wrong_region", "no targets", "Correct `region`", region="wrong"):
         wait_check(c, "--region", "right", result="FAIL", summary="another region, wrong")
-        assert agent.outcomes({"target": "web", "ok": True})
+        wait_until(lambda: agent.feed().get("in_sync") and
+                   agent.outcomes({"target": "web", "ok": True}), 60, "a call is reported")
         with reported(c, "agent_unknown_objects", "wrong: web", "`region`", region="wrong"):
             put_target(fleet, "wrong")
 
