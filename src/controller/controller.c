@@ -387,7 +387,7 @@ start_policy_services(struct controller *c, struct diag *diag)
 	c->poller = source_poller_start(c->bundles);
 	c->backtester = backtester_start(rt, c->replica, c->windows);
 	c->evaluator = evaluator_start(rt, c->replica, c->windows,
-	    c->prometheus, c->registry, &logger);
+	    c->prometheus, &logger);
 	return OK;
 }
 
@@ -412,7 +412,7 @@ start_operator_services(struct controller *c, struct diag *diag)
 	    evaluator_status_cache(c->evaluator), c->registry, c->health,
 	    windows_blocks(c->windows));
 	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment,
-	    c->opa_api, &c->api, diag);
+	    c->opa_api, c->health, &c->api, diag);
 	if (e != OK)
 		return e;
 	c->rt.url = api_server_url(c->api);

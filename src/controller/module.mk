@@ -106,6 +106,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/status.c \
 	src/controller/handlers/targets.c \
 	src/controller/handlers/watch.c \
+	src/controller/health/actuators.c \
 	src/controller/health/agents.c \
 	src/controller/health/health.c \
 	src/controller/health/health.h \
@@ -114,9 +115,11 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/member_reports.c \
 	src/controller/health/member_reports.h \
 	src/controller/health/members.c \
+	src/controller/health/object_check.h \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
+	src/controller/health/stalls.c \
 	src/controller/notify/commands.c \
 	src/controller/notify/internal.h \
 	src/controller/notify/message.c \

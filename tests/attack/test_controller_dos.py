@@ -17,7 +17,7 @@ def check_controller_survives(dev):
     pid = dev.any().process.pid
     yield
     assert dev.any().is_running() and dev.any().process.pid == pid
-    wait_until(lambda: dev.regent("status").code == OK, 20,
+    wait_until(lambda: dev.regent("cluster", "status").code == OK, 20,
                "the controller responds to status")
 
 
@@ -47,7 +47,7 @@ def test_connection_flood_leaves_descriptors_for_admins(make_fleet, sockets_to_c
         for source, path in enumerate(("/report", "/feed/eu", "/rpc"), 1):
             sockets_to_close.append(Client(c.agent_port, source=f"127.0.0.{source}"))
             sockets_to_close[-1].send_raw(upgrade_request(path))
-    wait_until(lambda: c.regent("status", timeout="5s").code == OK and
+    wait_until(lambda: c.regent("cluster", "status", timeout="5s").code == OK and
                http_get(c.http, "/health")[0] == 200, 30, "the daemon responds")
     assert c.is_running()
 
@@ -56,7 +56,7 @@ def test_sessions_without_hello_are_evicted(dev, sockets_to_close):
     for _ in range(70):
         sockets_to_close.append(socket.socket(socket.AF_UNIX))
         sockets_to_close[-1].connect(dev.any().socket)
-    assert dev.regent("status").code == OK
+    assert dev.regent("cluster", "status").code == OK
 
 
 def test_idle_sessions_are_evicted(dev, sockets_to_close):
@@ -65,7 +65,7 @@ def test_idle_sessions_are_evicted(dev, sockets_to_close):
             sockets_to_close.append(wire.Admin(dev.any().socket, seconds=5).socket)
         except (OSError, AssertionError):
             pass
-    assert dev.regent("status").code == OK
+    assert dev.regent("cluster", "status").code == OK
 
 
 def test_following_sessions_are_evicted(dev, sockets_to_close):
@@ -77,7 +77,7 @@ def test_following_sessions_are_evicted(dev, sockets_to_close):
                          args={"follow": True}, timeout_ms=5000)
         except (OSError, AssertionError):
             pass
-    assert dev.regent("status").code == OK
+    assert dev.regent("cluster", "status").code == OK
 
 
 def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
@@ -112,7 +112,7 @@ def test_report_flood_does_not_starve_admin_commands(dev, sockets_to_close):
         for count in range(1, 6):  # Commands and reports take turns.
             wait_until(lambda n=count: report_count(dev.any()) >= reports_before + n, 30,
                        "another report arrives")
-            assert dev.regent("status").code == OK
+            assert dev.regent("cluster", "status").code == OK
     finally:
         stopping.set()
         thread.join()

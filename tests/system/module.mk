@@ -33,6 +33,7 @@ system_tests = \
 	tests/system/test_agent_mtls.py \
 	tests/system/test_feed.py \
 	tests/system/test_https_auth.py \
+	tests/system/test_health.py \
 	tests/system/test_held_changes.py \
 	tests/system/test_history.py \
 	tests/system/test_report.py \

@@ -81,7 +81,7 @@ def test_truncated_frame_is_discarded_on_disconnect(dev):
     for raw in (b"\0", b"\0\0\0", b"\0\0\0\x10", b"\0\0\0\x10\x01\0\0"):
         with admin(dev, hello=False) as session:
             session.send_raw(raw)
-    assert dev.regent("status").code == OK
+    assert dev.regent("cluster", "status").code == OK
 
 
 def test_admin_socket_survives_random_bytes(dev):
@@ -156,7 +156,7 @@ def test_unread_responses_do_not_block_controller(dev):
         except OSError:
             break
     session.socket.close()
-    assert dev.regent("status").code == OK
+    assert dev.regent("cluster", "status").code == OK
 
 
 def test_session_slots_are_freed_after_overload(dev):
@@ -169,7 +169,7 @@ def test_session_slots_are_freed_after_overload(dev):
             break
     for session in sessions:
         session.socket.close()
-    wait_until(lambda: dev.regent("status", "--timeout", "2s").code == OK, 20,
+    wait_until(lambda: dev.regent("cluster", "status", "--timeout", "2s").code == OK, 20,
                "the controller accepts a session again")
 
 

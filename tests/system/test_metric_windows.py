@@ -253,8 +253,9 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
         exporter.status = 500
         wait_for(0.55, "request_rate: missing, from scrape")
         wait_for(0.15, "raw 2", "freshness 6 (request_rate from scrape is missing)")
-        status = fleet.regent("status").out
-        assert status.startswith("Degraded") and "request_rate from scrape" in status
+        wait_until(lambda: any("request_rate from scrape" in p["cause"] and "500" in p["cause"]
+                               for p in fleet.any().status().get("problems", [])), 60,
+                   fleet.any().status)
         fleet.leader().wait_metric(gauge, bool)
         exporter.status = 200
         wait_for(0.15, "6 -> 2")

@@ -464,9 +464,10 @@ def test_team_manages_its_namespace(fleet, tmp_path):
         assert key in output("apply", "-f", manifest, "--name", "blog")
         wait_until(lambda: key in output("decisions"), 30, "a decision")
         output("target", "set", "posts", "4")
-        for args in (("target", "list"), ("status",), ("explain", "target", "posts")):
+        for args in (("target", "list"), ("explain", "target", "posts")):
             assert key in output(*args)
-        assert "No bundle" not in output("status")
+        status = user.regent("status").out
+        assert "Connected to" in status and "No bundle" not in status and "shop" not in status
         for path in ("/metrics", "/v1/regent/objects", "/v1/regent/overview"):
             wait_until(lambda: key.encode() in user.get(path), 10, path)
         assert json.loads(user.get("/v1/regent/whoami"))["roles"] == {"eu2/blog": "admin"}

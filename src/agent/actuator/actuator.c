@@ -46,7 +46,8 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    workload->writable);
 
 		if (!target->assigned ||
-		    (!has_run && workload == NULL && target->pool.problem == NULL) ||
+		    (!has_run && workload == NULL && target->pool.problem == NULL &&
+			target->observe_error == NULL) ||
 		    (target->last_run.reported_ns != 0 &&
 			now - target->last_run.reported_ns <
 			    RESULT_REPEAT_S * NS_PER_S))
@@ -69,6 +70,8 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    .revision = wire_u64(arena, target->last_run.decision.revision),
 		    .time = value_int(target->last_run.time_ns),
 		    .token = token_value(target, arena),
+		    .observe_error = target->observe_error == NULL ? VALUE_UNDEF :
+			text_value(arena, target->observe_error),
 		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
 			target->last_run.errors))));
 		bytes += value_total_size(list[n - 1]) * sizeof(struct value);

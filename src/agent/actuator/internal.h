@@ -83,6 +83,7 @@ struct managed_target {
 	bool overlapped; /* That observation overlaps a scale run. */
 	struct hook *observer; /* The running observe-command, or NULL. */
 	bool observer_ran; /* An observation has ended, with any result. */
+	char *observe_error; /* NULL if no observation has failed; "" after a recovery. */
 	int64_t failure_logged_ns; /* Monotonic; 0 while observations succeed. */
 	bool has_observed;
 	uint64_t observed; /* The existing replicas. */

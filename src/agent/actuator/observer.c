@@ -50,12 +50,26 @@ observer_size(const struct managed_target *target)
 	    target->observed;
 }
 
+/* Keeps the error, or "", for the controllers. Its start and its end are reported at once. */
+static void
+set_error(struct managed_target *target, const char *error)
+{
+	if (target->observe_error == NULL ||
+	    (target->observe_error[0] == '\0') != (error[0] == '\0'))
+		target->last_run.reported_ns = 0;
+	mem_free(target->observe_error);
+	target->observe_error = mem_strdup(error);
+	utf8_sanitize(target->observe_error);
+}
+
 void
 observer_record(struct managed_target *target, const struct wire_counted *counts,
     bool overlapped)
 {
-	if (target->failure_logged_ns != 0)
+	if (target->failure_logged_ns != 0) {
 		log_info("observation succeeds again: target=%s", target->key);
+		set_error(target, "");
+	}
 	target->failure_logged_ns = 0;
 	target->has_observed = true;
 	target->observed = counts->replicas;
@@ -108,6 +122,10 @@ observer_handle_result(struct managed_target *target,
 		    target->key, diag.text);
 	else
 		observer_record(target, &counts, target->overlapped);
+	if (target->failure_logged_ns != 0)
+		set_error(target, result->e == OK ? diag.text : arena_printf(arena, "%s\n" STR_FMT,
+		    hook_result_text(result, text),
+		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX), result->errors.p));
 	arena_free(arena);
 }
 
@@ -126,6 +144,7 @@ observer_start(struct managed_target *target, bool scale, int64_t until_ns, hook
 	if (target->observing)
 		return;
 	run_queue_leave(&target->actuator->observe_queue, target);
+	set_error(target, diag.text);
 	log_line(failure_log_level(target),
 	    "cannot start the observer: target=%s error=%s", target->key, diag.text);
 }

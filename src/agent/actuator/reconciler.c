@@ -35,6 +35,7 @@ reconciler_close_target(struct managed_target *target)
 	}
 	if (target->scaling || target->observing)
 		return;
+	mem_free(target->observe_error);
 	mem_free(target->last_run.errors);
 	mem_free(target->pool.problem);
 	mem_free(target->journal_path);

@@ -145,8 +145,10 @@ print_text(const struct member_status *status, const struct report *report,
 		    str_eq_c(report->health, "degraded") ? "Degraded" :
 		    "Unknown (no evaluation yet)");
 	}
-	buf_add_c(&out, ": ");
-	cluster_summary_write(response, &out);
+	if (value_defined(response)) {
+		buf_add_c(&out, ": ");
+		cluster_summary_write(response, &out);
+	}
 	buf_add_byte(&out, '\n');
 	add_problems(report, &out);
 	add_overrides(status, &out);
@@ -188,8 +190,13 @@ run_status(const struct call *call)
 	member_status_read(result, &status);
 	code = status.leader == 0 ? EXIT_NOLEADER : fetch(call, "health", &response);
 	if (code != EXIT_OK && fetch(call, "health alone", &response) != EXIT_OK)
-		return code;
+		response = VALUE_UNDEF; /* An older version lacks both commands. */
 	report_read(response, &report);
+	if (!value_defined(response))
+		report.problems = value_array(NULL, 0);
+	/* A leader that was cut off may not have noticed yet. */
+	if (code != EXIT_OK && (report.health.len == 0 || str_eq_c(report.health, "healthy")))
+		report.health = STR("unknown");
 	if (options->client.json) {
 		show_value(&options->client, with_report(call->arena, result, &report));
 	} else {
@@ -207,11 +214,11 @@ static const struct option status_table[] = { CLIENT_OPTIONS, { 0 } };
 const struct command command_status = {
 	.name = "status",
 	.arguments = "",
-	.summary = "Show cluster health, alerts and active overrides",
-	.about = "Critical alerts are marked with !, warnings with ? and "
-	    "operator overrides with =. Each is followed by a suggested "
-	    "command. --json prints the status of the controller that "
-	    "receives the request.",
+	.summary = "Show cluster health, problems and active overrides",
+	.about = "Critical problems are marked with !, warnings with ? and "
+	    "intended states with =. Each problem has a cause, a remedy and a "
+	    "command. The exit status is 1 if there is a critical problem or a "
+	    "warning. To wait until a cluster is up, use regent cluster status.",
 	.options = status_table,
 	.options_size = sizeof(struct status_options),
 	.run = run_status,

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "api/problem.h"
 #include "cli/core/cluster_summary.h"
 
 enum {
@@ -16,10 +17,12 @@ enum {
 
 #define OVERVIEW(FIELD) \
 	FIELD##_AS(alerts, "needs", LIST, OPTIONAL, "active alerts") \
+	FIELD(health, STR, OPTIONAL, "healthy, degraded, critical or unknown") \
 	FIELD(more, U64, OPTIONAL, "alerts that are not listed")
 WIRE_STRUCT(overview, OVERVIEW)
 
 #define ALERT(FIELD) \
+	FIELD(title, STR, OPTIONAL, "summary") \
 	FIELD##_AS(severity, "level", I64, REQUIRED, \
 	    "0 = critical, 1 = warning, 2 = override")
 WIRE_STRUCT(alert, ALERT)
@@ -179,8 +182,11 @@ end_line(struct buf *out)
 static enum screen_severity
 object_severity(const struct screen_object *object)
 {
-	if (str_eq_c(object->alert, "open") || str_eq_c(object->alert, "stuck"))
-		return SCREEN_CRITICAL;
+	for (size_t i = 0; i < PROBLEM_TYPE_COUNT; i++)
+		if (problem_types[i].severity != SEVERITY_INFO &&
+		    str_eq_c(object->alert, problem_types[i].label))
+			return problem_types[i].severity == SEVERITY_CRITICAL ? SCREEN_CRITICAL :
+			    SCREEN_WARNING;
 	if (value_defined(object->override))
 		return SCREEN_OVERRIDE;
 	return object->alert.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
@@ -226,6 +232,7 @@ void
 screen_write_status(struct value response, struct buf *out)
 {
 	struct overview now;
+	struct alert worst;
 	uint64_t n_alerts;
 
 	overview_read(response, &now);
@@ -235,8 +242,13 @@ screen_write_status(struct value response, struct buf *out)
 		struct alert need;
 
 		alert_read(now.alerts.items[i], &need);
-		n_alerts += need.severity < 2;
+		n_alerts += need.severity < SEVERITY_INFO;
 	}
+	if (now.health.len != 0)
+		buf_printf(out, STR_FMT ": ", STR_ARG(now.health));
 	cluster_summary_write(response, out);
 	buf_printf(out, ", alerts: %" PRIu64, n_alerts);
+	alert_read(value_get(now.alerts, value_int(0)), &worst);
+	if (worst.title.len != 0 && worst.severity < SEVERITY_INFO)
+		buf_printf(out, " (" STR_FMT ")", STR_ARG(worst.title));
 }

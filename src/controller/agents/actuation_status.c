@@ -71,7 +71,8 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 	if (actuation == NULL || (hook.token != 0 && hook.token < actuation->token))
 		return;
 	actuation->failed = hook.result.len != 0 && !str_eq_c(hook.result, "ok");
-	actuation->has_problem = hook.reason.len != 0;
+	actuation->has_problem = actuation->failed || hook.reason.len != 0 ||
+	    hook.observe_error.len != 0;
 	actuation->token = hook.token;
 	actuation->reported_ns = now_ns;
 	actuation_set(registry, actuation, report->agent, json);
@@ -129,11 +130,13 @@ actuation_status_get(const struct agent_registry *registry, struct arena *arena,
 }
 
 bool
-actuation_status_has_problem(const struct agent_registry *registry, struct str key)
+actuation_status_has_problem(const struct agent_registry *registry, struct str key,
+    const char *agent)
 {
 	const struct actuation *actuation = map_get(&registry->actuations, key);
 
-	return actuation != NULL && actuation->has_problem;
+	return actuation != NULL && actuation->has_problem &&
+	    strcmp(actuation->agent, agent) == 0;
 }
 
 uint64_t

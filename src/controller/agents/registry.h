@@ -126,8 +126,9 @@ void actuation_status_update(struct agent_registry *registry,
 struct value actuation_status_get(const struct agent_registry *registry,
     struct arena *arena, struct str key);
 
-/* Returns true if the target's actuator reports a problem with its workload. */
-bool actuation_status_has_problem(const struct agent_registry *registry, struct str key);
+/* Returns true if `agent` reports a problem with the target's hooks or workload. */
+bool actuation_status_has_problem(const struct agent_registry *registry, struct str key,
+    const char *agent);
 
 /* Returns the number of targets whose last actuation by `agent` failed. */
 uint64_t actuation_status_count_failed(const struct agent_registry *registry,

@@ -10,7 +10,7 @@ struct stored_steps { /* of one object, from the decision history */
 
 enum {
 	DASHBOARD_ALERTS_MAX =
-	    80, /* listed in the overview; the rest are counted */
+	    70, /* listed in the overview; the rest are counted */
 	DASHBOARD_SPARKLINE_POINTS = 180, /* of 10 s, per series in the object list */
 };
 

@@ -11,7 +11,6 @@
 #include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
 
-struct agent_registry;
 struct evaluator;
 struct opa_decision;
 
@@ -35,8 +34,7 @@ struct tick_logger {
  * lives until the process exits. */
 struct evaluator *evaluator_start(const struct runtime *rt,
     struct replica *replica, struct windows *windows,
-    struct prometheus *prometheus, const struct agent_registry *registry,
-    const struct tick_logger *logger);
+    struct prometheus *prometheus, const struct tick_logger *logger);
 
 /* Stops starting new ticks. */
 void evaluator_stop(struct evaluator *evaluator);

@@ -63,7 +63,6 @@ struct evaluator {
 	struct replica *replica;
 	struct windows *windows;
 	struct prometheus *prometheus;
-	const struct agent_registry *registry;
 	struct tick_logger logger;
 	struct status_cache *status_cache;
 	struct net_timer *timer;

@@ -4,10 +4,11 @@
  * scheduler.c decides which tick is due. Each proposed row names the revision
  * that it was computed from (optimistic concurrency), so the state machine
  * drops a decision that an operator's command has overtaken. */
-#include "controller/agents/registry.h"
+#include "base/region_key.h"
 #include "controller/evaluator/internal.h"
 #include "controller/evaluator/tick_metrics.h"
 #include "controller/evaluator/status_cache.h"
+#include "controller/runtime/region_limits.h"
 
 enum { TICK_POLL_MS = 200 /* interval between checks for a due tick */ };
 
@@ -87,6 +88,8 @@ job_done(void *data)
 		for (i = 0; i < job->skipped.n; i++) {
 			tick_metrics_keep(evaluator->gauges, kind, job->skipped.items[i],
 			    job->number);
+			region_limit_record(evaluator->rt,
+			    region_key_region(job->skipped.items[i]), REGION_LIMIT_CPU);
 			status_cache_keep(evaluator->status_cache,
 			    job->skipped.items[i], job->tick_ns / NS_PER_S);
 		}
@@ -281,12 +284,11 @@ on_timer(void *data)
 struct evaluator *
 evaluator_start(const struct runtime *rt, struct replica *replica,
     struct windows *windows, struct prometheus *prometheus,
-    const struct agent_registry *registry, const struct tick_logger *logger)
+    const struct tick_logger *logger)
 {
 	struct evaluator *evaluator = mem_alloc(sizeof(*evaluator));
 
 	*evaluator = (struct evaluator){ .rt = rt,
-		.registry = registry,
 		.replica = replica,
 		.windows = windows,
 		.prometheus = prometheus,

@@ -1,7 +1,12 @@
 /* Extracts the facts for the health model from the result of a tick. */
 #include "controller/evaluator/tick_facts.h"
 
-enum { FACT_TEXT_MAX = 512 }; /* bytes */
+#include <math.h>
+
+enum {
+	FACT_TEXT_MAX = 512, /* bytes */
+	QUERY_RANGE_S = 60, /* assumed for a queried request rate */
+};
 
 /* Stores a copy of `text`, or clears the fact if it is empty. */
 static void
@@ -36,28 +41,76 @@ guard_reason(const struct pipeline_result *result, const char *guard)
 	return STR("");
 }
 
+static double
+get_metric(struct value metrics, const char *name, double absent)
+{
+	struct value number = value_get(metrics, value_string_c(name));
+
+	return value_is_number(number) ? value_to_double(number) : absent;
+}
+
+static void
+set_failure(struct tick_facts *facts, const struct pipeline_result *result)
+{
+	facts->failure = result->failure;
+	set_text(facts, FACT_POLICY_ERROR, result->failure == PIPELINE_OK ||
+	    result->failure == PIPELINE_NOT_EVALUATED ? NULL : result->text);
+}
+
+static void
+set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
+{
+	const struct decision_evidence *evidence = &result->evidence;
+	struct value metrics = value_get(result->input, value_string_c("metrics"));
+	struct str freshness = guard_reason(result, "freshness");
+
+	facts->warm = evidence->warm;
+	facts->has_metrics = metrics.tag == VALUE_OBJECT && metrics.len != 0;
+	facts->has_source_error = result->has_source_error;
+	facts->had_all_metrics |= facts->has_metrics && evidence->missing_metrics == NULL;
+	facts->error_rate = get_metric(metrics, "error_rate", 0);
+	facts->p99_ms = get_metric(metrics, "p99_latency_ms", 0);
+	facts->calls = result->calls != 0 && !evidence->queried ? (double)result->calls :
+	    get_metric(metrics, PIPELINE_RATE, INFINITY) * QUERY_RANGE_S;
+	set_text(facts, FACT_QUERY_ERROR, evidence->query_error);
+	set_text(facts, FACT_MISSING_METRICS, evidence->n_missing_metrics >
+	    evidence->n_query_errors ? evidence->missing_metrics : NULL);
+	/* An idle target has few samples, and a new pod has none yet. */
+	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_pods ||
+	    str_find(freshness, STR("samples"), 0) >= 0)
+		freshness = STR("");
+	set_str(facts, FACT_LOW_COVERAGE, freshness);
+}
+
 void
 tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *result)
 {
-	struct str freshness = guard_reason(result, "freshness");
+	struct buf labels = { 0 };
 
-	facts->failure = result->failure;
-	facts->warm = result->evidence.warm;
+	set_failure(facts, result);
+	set_metrics(facts, result);
+	facts->spec = result->spec;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
-	set_text(facts, FACT_POLICY_ERROR, result->failure == PIPELINE_OK ? NULL : result->text);
-	set_text(facts, FACT_MISSING_METRICS, result->evidence.missing_metrics);
-	/* Few samples mean an idle target, not missing agents. */
-	set_str(facts, FACT_LOW_COVERAGE, facts->warm &&
-	    str_find(freshness, STR("samples"), 0) < 0 ? freshness : STR(""));
 	set_str(facts, FACT_NO_HELP, guard_reason(result, "no_help"));
 	set_text(facts, FACT_ANOMALY, result->anomaly);
+	set_str(facts, FACT_AGENT, result->actuator.tag == VALUE_STRING ?
+	    value_str(result->actuator) : STR(""));
+	if (result->actuator.tag == VALUE_OBJECT)
+		value_to_json(result->actuator, JSON_COMPACT, &labels);
+	set_str(facts, FACT_LABELS, buf_str(&labels));
+	buf_fini(&labels);
 }
 
 void
 tick_facts_set_circuit(struct tick_facts *facts, const struct pipeline_result *result)
 {
-	facts->rejects_calls = result->mode == BREAKER_AUTO && result->state != ROW_CLOSED;
+	set_failure(facts, result);
+	facts->mode = result->mode;
+	facts->computed_state = result->state;
+	facts->opened = result->opened;
+	facts->calls = (double)result->calls;
+	facts->error_rate = result->calls == 0 ? 0 : (double)result->errors / facts->calls;
 	set_text(facts, FACT_SETTINGS_ERROR, result->settings_error);
 }
 

@@ -5,26 +5,40 @@
 
 enum tick_fact {
 	FACT_POLICY_ERROR, /* also for an undefined result */
-	FACT_MISSING_METRICS,
+	FACT_QUERY_ERROR,
+	FACT_MISSING_METRICS, /* unless failed queries explain them all */
 	FACT_LOW_COVERAGE,
 	FACT_NO_HELP,
 	FACT_ANOMALY,
 	FACT_SETTINGS_ERROR,
+	FACT_AGENT, /* the actuator that the spec names, or the lease holder */
+	FACT_LABELS, /* that select the actuator, as JSON */
 	FACT_COUNT,
 };
 
 struct tick_facts { /* all zeros is empty */
 	char *texts[FACT_COUNT]; /* NULL if the fact does not hold */
 	enum pipeline_failure failure;
+	double error_rate, calls; /* in the window; `calls` is infinite if unknown */
+
+	/* Targets */
+	struct target_summary spec;
+	double p99_ms; /* 0 if unknown */
 	bool warm; /* the metric windows are full */
+	bool has_metrics, has_source_error;
+	bool had_all_metrics; /* at some tick of this leader */
 	bool stuck, budget_unmet;
-	bool rejects_calls; /* a circuit does, other than by an override */
+
+	/* Circuits */
+	enum breaker_mode mode;
+	enum row_state computed_state;
+	bool opened; /* at this tick */
 };
 
-/* Replaces the facts with those of a target's tick. */
+/* Updates the facts from a target's tick. */
 void tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *result);
 
-/* Replaces the facts with those of a circuit's tick. */
+/* Updates the facts from a circuit's tick. */
 void tick_facts_set_circuit(struct tick_facts *facts, const struct pipeline_result *result);
 
 /* Frees the texts. */

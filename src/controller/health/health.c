@@ -34,6 +34,7 @@ struct health {
 	struct member_reports *reports;
 	struct net_timer *timer;
 	struct snapshot current;
+	struct watchdogs watchdogs;
 	int64_t complete_since_s; /* 0 while the list is incomplete */
 	int64_t pause_until_ns; /* monotonic */
 	struct map unhealthy_at; /* scope -> int64_t Unix time of its latest problem */
@@ -100,6 +101,9 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 	p->instance = copy_str(arena, p->instance);
 	p->summary = copy_text(arena, p->summary);
 	p->cause = copy_text(arena, p->cause);
+	if (p->public_cause != NULL)
+		p->public_cause = copy_text(arena, p->public_cause);
+	p->cause_region = copy_str(arena, p->cause_region);
 	p->remedy = copy_text(arena, p->remedy);
 	p->command = copy_text(arena, p->command);
 	IGNORE_RESULT(map_put(&snapshot->by_id, str_from_c(p->id), tracked));
@@ -140,6 +144,9 @@ track_found(const struct health *health, const struct health_scan *scan, int64_t
 		if (map_has(&next->by_id, buf_str(&id)))
 			continue;
 		old = map_get(&health->current.by_id, buf_str(&id));
+		/* A delay and a start time begin only when the evidence is conclusive. */
+		if (old != NULL && !old->listed && old->problem.delay_s == PROBLEM_UNDECIDED)
+			old = NULL;
 		problem->id = buf_cstr(&id);
 		if (problem->key.len != 0)
 			problem->region = region_key_region(problem->key);
@@ -249,6 +256,7 @@ run_checks(struct health *health, struct health_scan *scan)
 		status_cache_clear(health->sources.status_cache);
 	health_check_members(scan);
 	health_check_agents(scan);
+	health_check_stalls(scan, &health->watchdogs);
 	health_check_regions(scan);
 	health_check_objects(scan);
 	health_check_receivers(scan);
@@ -294,7 +302,16 @@ health_problems(struct health *health)
 {
 	scan_if_due(health);
 	return (struct problem_list){ health->current.listed.items, health->current.listed.n,
-		health->complete_since_s != 0, health->current.scanned_ns };
+		health->complete_since_s != 0 &&
+		    cluster_is_leader(replica_cluster(health->sources.replica)),
+		health->current.scanned_ns };
+}
+
+const char *
+health_unready_reason(const struct health *health)
+{
+	return replica_is_healthy(health->sources.replica) ? health->watchdogs.own_stall :
+	    "no leader: writes and decisions are suspended";
 }
 
 bool
@@ -372,6 +389,18 @@ limit_per_type(const size_t counts[PROBLEM_TYPE_COUNT], size_t limit)
 	return each;
 }
 
+static const struct problem *
+redact(const struct problem *problem, const struct state_access *access, struct arena *arena)
+{
+	struct problem *copy;
+
+	if (problem->public_cause == NULL || state_access_can_read(access, problem->cause_region))
+		return problem;
+	copy = arena_memdup(arena, problem, sizeof(*problem));
+	copy->cause = copy->public_cause;
+	return copy;
+}
+
 struct health_report
 health_report(struct health *health, const struct state_access *access, size_t limit,
     struct arena *arena)
@@ -391,7 +420,7 @@ health_report(struct health *health, const struct state_access *access, size_t l
 			continue;
 		worst = MIN(worst, get_severity(p));
 		if (counts[p->type]++ < each)
-			report.problems[report.n++] = p;
+			report.problems[report.n++] = redact(p, access, arena);
 		else
 			report.omitted++;
 	}

@@ -32,6 +32,9 @@ struct problem {
 	int64_t until_s; /* when an override ends, or 0 */
 	const char *label; /* static; defaults to that of the type */
 	const char *summary, *cause, *remedy, *command; /* never NULL */
+	/* If set, a user who cannot read `cause_region` gets this cause instead. */
+	const char *public_cause;
+	struct str cause_region;
 
 	/* Hysteresis, like `for` and `keep_firing_for` of a Prometheus rule. */
 	unsigned delay_s; /* it is listed once every scan has found it for this long */
@@ -69,6 +72,10 @@ void health_stop(struct health *health);
  * call of a health function, or until the caller returns to the event loop. */
 struct problem_list health_problems(struct health *health);
 
+/* Returns why this member should get no traffic, as static text: it has no leader, or its
+ * decisions have stalled. Returns NULL if it is ready. Does not scan. */
+const char *health_unready_reason(const struct health *health);
+
 /* Returns true if the problem with this ID has been found, even if its delay has
  * not passed. A new leader must not take such a problem for resolved. Does not
  * invalidate the list. */
@@ -86,6 +93,7 @@ struct health_report { /* the part of the list that one user sees */
 };
 
 /* Returns up to `limit` of the problems that `access` may see, with some of every type.
+ * `limit` must be at least PROBLEM_TYPE_COUNT.
  * The array is in `arena`, and its problems are valid like those of health_problems(). */
 struct health_report health_report(struct health *health, const struct state_access *access,
     size_t limit, struct arena *arena);

@@ -8,6 +8,20 @@ enum { HEALTH_AGENT_TIMEOUT_MS = NODE_UNREACHED_S * 1000 }; /* until a silent ag
 
 #define HEALTH_CLOCK_REMEDY "Synchronize its host with NTP; timedatectl shows the state."
 
+/* As `delay_s`: the evidence is enough to keep a problem listed, but not to list it. */
+#define PROBLEM_UNDECIDED UINT32_MAX
+
+struct watchdog {
+	uint64_t position; /* changes with any progress */
+	int64_t checked_ns, waited_ns; /* monotonic */
+};
+
+struct watchdogs { /* all zeros at first */
+	struct watchdog ticks[2]; /* by object kind */
+	struct watchdog applier;
+	const char *own_stall; /* static; NULL while this member makes progress */
+};
+
 struct health_scan {
 	const struct health_sources *sources;
 	const struct member_reports *reports;
@@ -27,6 +41,19 @@ problem_add(struct health_scan *scan, const struct problem *problem)
 {
 	avec_push(scan->arena, &scan->found, *problem);
 }
+
+/* Appends `text` to the problem's cause, for the users who can read all of `region`. */
+static inline void
+problem_add_private_cause(struct health_scan *scan, struct problem *problem, struct str region,
+    const char *text)
+{
+	problem->public_cause = problem->cause;
+	problem->cause_region = region;
+	problem->cause = arena_printf(scan->arena, "%s %s", problem->cause, text);
+}
+
+/* Updates the watchdogs, and adds a problem if this member makes no progress. */
+void health_check_stalls(struct health_scan *scan, struct watchdogs *dogs);
 
 /* Calls `check` for every row of a table. The rows live until the scan ends. */
 void health_check_table(struct health_scan *scan, enum state_table table,
@@ -56,7 +83,8 @@ void health_check_history(struct health_scan *scan);
 /* Adds the problems of regions: quotas, held changes, sources and rollouts. */
 void health_check_regions(struct health_scan *scan);
 
-/* Adds the problems of targets and circuits, and their overrides. */
+/* Adds the problems of targets and circuits, and their overrides. Call it after
+ * health_check_agents(). */
 void health_check_objects(struct health_scan *scan);
 
 /* Adds the problems of notification receivers. */

@@ -1,116 +1,170 @@
 /* Health checks of targets and circuits, from the facts of their latest tick. */
-#include "controller/health/internal.h"
+#include <math.h>
 
-struct subject {
-	struct health_scan *scan;
-	struct arena *arena;
-	const struct status_object *object;
-	const struct tick_facts *facts;
-	const struct status_step *step; /* the latest */
-	const char *name; /* the last part of the key */
+#include "controller/health/object_check.h"
+
+enum {
+	/* An error rate is high from both of these values on, and stays so down to half. */
+	ERRORS_PERCENT = 5,
+	ERRORS_MIN = 4,
+	TRIP_S = 3, /* for a circuit to open, which replaces the problem of its errors */
+	CIRCUIT_HOLD_S = 10,
+	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
 
 static void
-add(const struct subject *s, struct problem problem)
+check_error_rate(const struct object_check *s, struct problem problem)
 {
-	problem.key = str_from_c(s->object->key);
-	if (problem.command == NULL)
-		problem.command = arena_printf(s->arena, "regent explain %s %s",
-		    row_enum_name(ROW_ENUM_object, (int)s->object->kind), s->object->key);
-	problem_add(s->scan, &problem);
+	double percent = 100 * s->facts->error_rate, calls = s->facts->calls;
+	double errors = percent <= 0 ? 0 : round(s->facts->error_rate * calls);
+
+	if (2 * percent < ERRORS_PERCENT || 2 * errors < ERRORS_MIN)
+		return;
+	if (percent < ERRORS_PERCENT || errors < ERRORS_MIN)
+		problem.delay_s = PROBLEM_UNDECIDED;
+	problem.type = PROBLEM_HIGH_ERROR_RATE;
+	problem.summary = arena_printf(s->arena, "%s has a high error rate", s->name);
+	problem.cause = arena_printf(s->arena, "%.0f%% of %s requests failed.%s", percent,
+	    isinf(calls) ? "its" : arena_printf(s->arena, "the last %.0f", calls), problem.cause);
+	problem.remedy = "Check the service's logs, its last release and its dependencies.";
+	object_problem_add(s, problem);
+}
+
+static void
+add_policy_problem(const struct object_check *s, unsigned delay_s, unsigned hold_s)
+{
+	enum pipeline_failure failure = s->facts->failure;
+
+	object_problem_add(s, (struct problem){ .type = PROBLEM_POLICY_FAILING,
+	    .delay_s = delay_s, .hold_s = hold_s,
+	    .summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
+	    .cause = s->facts->texts[FACT_POLICY_ERROR],
+	    .remedy = failure == PIPELINE_UNDEFINED ?
+		"Give the target a goal for a metric that it has, or extend the policy." :
+		failure == PIPELINE_BAD_SPEC ? "Correct the settings in the spec." :
+		"Correct the policy, or return to the last one with regent bundle rollback." });
 }
 
 /* Targets */
 
-#define ACTUATION(FIELD) \
-	FIELD(agent, STR, OPTIONAL, "agent that ran the scale command") \
-	FIELD(result, STR, OPTIONAL, "ok, exit, killed, timeout or failed") \
-	FIELD(reason, STR, OPTIONAL, "name of the workload's problem") \
-	FIELD(message, STR, OPTIONAL, "its cause") \
-	FIELD(status, U64, OPTIONAL, "exit status")
-WIRE_STRUCT(actuation, ACTUATION)
-
-static const char *
-actuation_text(const struct subject *s)
+static bool
+is_autoscaled(const struct tick_facts *facts)
 {
-	struct actuation hook;
+	return facts->spec.min < facts->spec.max && !facts->spec.overridden;
+}
 
-	actuation_read(actuation_status_get(s->scan->sources->registry, s->arena,
-	    str_from_c(s->object->key)), &hook);
-	if (hook.reason.len != 0)
-		return arena_printf(s->arena, STR_FMT ": " STR_FMT, STR_ARG(hook.reason),
-		    STR_ARG(hook.message));
-	if (hook.result.len == 0)
-		return "No agent has reported scaling it recently.";
-	if (str_eq_c(hook.result, "ok"))
-		return "The scale command succeeded, but the replicas are not coming up.";
-	if (str_eq_c(hook.result, "exit"))
-		return arena_printf(s->arena, STR_FMT ": the scale command fails with exit "
-		    "status %llu.", STR_ARG(hook.agent), (unsigned long long)hook.status);
-	return arena_printf(s->arena, STR_FMT ": the scale command fails (" STR_FMT ").",
-	    STR_ARG(hook.agent), STR_ARG(hook.result));
+/* Returns true if the target has no metrics at all, although its size depends on them. */
+static bool
+lacks_all_metrics(const struct object_check *s)
+{
+	const struct tick_facts *facts = s->facts;
+
+	return !facts->has_metrics && facts->texts[FACT_QUERY_ERROR] == NULL &&
+	    is_autoscaled(facts) && s->step->observed != 0 && facts->spec.needs_metrics;
+}
+
+/* Returns true if the policy lacks some of its input. */
+static bool
+check_metrics(const struct object_check *s)
+{
+	const struct tick_facts *facts = s->facts;
+	char *const *texts = facts->texts;
+	const char *source_error = map_get(&s->source_errors, s->object->group->region);
+	struct problem lost = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s,
+		.remedy = "Check that the source is up, and that its names or labels match." };
+
+	if (texts[FACT_QUERY_ERROR] != NULL)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_QUERY_FAILING,
+		    .hold_s = s->tick_s,
+		    .summary = arena_printf(s->arena, "A Prometheus query of %s fails", s->name),
+		    .cause = texts[FACT_QUERY_ERROR],
+		    .remedy = "Correct the query, or fix the server or the access to it. "
+			"Scale-in is blocked until then." });
+	if (texts[FACT_MISSING_METRICS] != NULL) {
+		lost.summary = arena_printf(s->arena, "Metrics of %s are missing or stale",
+		    s->name);
+		lost.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
+		    texts[FACT_MISSING_METRICS]);
+	} else if (lacks_all_metrics(s)) {
+		lost.summary = arena_printf(s->arena, "%s has no metrics", s->name);
+		lost.cause = "No agent or query delivers any, so its size cannot follow its load.";
+		lost.remedy = "Set `histogram` in the spec, or send metrics to an agent in the "
+		    "target's region.";
+	} else if (texts[FACT_LOW_COVERAGE] != NULL) {
+		lost.summary = arena_printf(s->arena, "Too few metrics for %s to scale in",
+		    s->name);
+		lost.cause = texts[FACT_LOW_COVERAGE];
+	} else {
+		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
+	}
+	if (source_error != NULL)
+		problem_add_private_cause(s->scan, &lost, s->object->group->region, source_error);
+	/* Until its windows are full, a restarted controller may have missed the samples. */
+	if (!facts->had_all_metrics && !facts->has_source_error)
+		lost.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S),
+		    facts->warm ? 0u : NEW_TARGET_GRACE_S);
+	object_problem_add(s, lost);
+	return true;
 }
 
 static void
-check_actuation(const struct subject *s)
+check_input(const struct object_check *s)
 {
-	if (s->facts->stuck)
-		add(s, (struct problem){ .type = PROBLEM_TARGET_STUCK,
-		    .summary = s->step->observed == UINT32_MAX ?
-			arena_printf(s->arena, "%s should have %u replicas", s->name,
-			    s->step->desired) :
-			arena_printf(s->arena, "%s has %u of %u replicas", s->name,
-			    s->step->observed, s->step->desired),
-		    .cause = actuation_text(s),
-		    .remedy = "Check the actuator, and the platform's capacity and quotas." });
-	else if (actuation_status_has_problem(s->scan->sources->registry,
-	    str_from_c(s->object->key)))
-		add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
-		    .summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
-		    .cause = actuation_text(s),
-		    .remedy = "Fix the workload on its platform." });
+	bool lacks_input = check_metrics(s) || s->facts->calls == 0 || s->step->size_unknown ||
+	    s->step->observed == 0;
+
+	if (s->facts->texts[FACT_POLICY_ERROR] == NULL)
+		return;
+	if (s->facts->failure != PIPELINE_UNDEFINED)
+		add_policy_problem(s, 0, s->tick_s);
+	else if (!lacks_input && is_autoscaled(s->facts))
+		add_policy_problem(s, MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
+		    s->tick_s);
 }
 
 static void
-check_input(const struct subject *s)
+check_maximum(const struct object_check *s)
 {
-	char *const *texts = s->facts->texts;
-	bool missing = s->facts->warm && texts[FACT_MISSING_METRICS] != NULL;
+	const struct tick_facts *facts = s->facts;
+	const struct status_step *step = s->step;
+	bool grouped = strcmp(step->guard, "group") == 0;
+	bool capped = step->proposed > step->desired && facts->spec.min < facts->spec.max;
+	bool slow = facts->spec.slo_ms != 0 && facts->p99_ms > facts->spec.slo_ms &&
+	    facts->calls >= SLO_CALLS_MIN;
 
-	if (missing || texts[FACT_LOW_COVERAGE] != NULL)
-		add(s, (struct problem){ .type = PROBLEM_METRICS_LOST,
-		    .summary = arena_printf(s->arena, missing ? "Metrics of %s are missing or "
-			"stale" : "Too few metrics for %s to scale in", s->name),
-		    .cause = missing ? arena_printf(s->arena, "Scale-in is blocked: %s.",
-			texts[FACT_MISSING_METRICS]) : texts[FACT_LOW_COVERAGE],
-		    .remedy = "Check the metric source and its agent." });
-	if (texts[FACT_POLICY_ERROR] != NULL &&
-	    !(missing && s->facts->failure == PIPELINE_UNDEFINED))
-		add(s, (struct problem){ .type = PROBLEM_POLICY_FAILING,
-		    .summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
-		    .cause = texts[FACT_POLICY_ERROR],
-		    .remedy = "Correct the policy, or return to the last bundle with regent "
-			"bundle rollback." });
+	if (facts->spec.overridden || step->size_unknown || (!capped && !slow) ||
+	    (step->desired < facts->spec.max && !grouped))
+		return;
+	object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
+	    .delay_s = s->tick_s, .hold_s = 3 * s->tick_s,
+	    .summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
+		slow ? "violates its SLO" : "is capped", grouped ? "its group's limit" : "its max",
+		step->desired),
+	    .cause = slow ? arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is "
+		    "%.0f ms.", facts->p99_ms, facts->spec.slo_ms) :
+		arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
+	    .remedy = "Raise max, or reduce the load or the cost of a request." });
 }
 
 static void
-check_size(const struct subject *s)
+check_size(const struct object_check *s)
 {
 	char *const *texts = s->facts->texts;
 
 	if (texts[FACT_NO_HELP] != NULL)
-		add(s, (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
+		object_problem_add(s, (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
+		    .hold_s = s->tick_s,
 		    .summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
 		    .cause = arena_printf(s->arena, "Stopped at %u replicas: %s.",
 			s->step->desired, texts[FACT_NO_HELP]),
 		    .remedy = "Check its dependencies and its last release." });
 	if (s->facts->budget_unmet)
-		add(s, (struct problem){ .type = PROBLEM_SLO_BUDGET_UNMET,
+		object_problem_add(s, (struct problem){ .type = PROBLEM_SLO_BUDGET_UNMET,
 		    .summary = arena_printf(s->arena, "%s cannot meet its SLO budget", s->name),
 		    .cause = "More headroom does not help.",
 		    .remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
 	if (texts[FACT_ANOMALY] != NULL)
-		add(s, (struct problem){ .type = PROBLEM_TARGET_ANOMALY,
+		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_ANOMALY,
 		    .summary = arena_printf(s->arena, "%s has an unusual desired count of %u "
 			"replicas", s->name, s->step->desired),
 		    .cause = arena_printf(s->arena, "The baseline is %s.", texts[FACT_ANOMALY]),
@@ -120,20 +174,22 @@ check_size(const struct subject *s)
 /* Circuits */
 
 static void
-add_open_circuit(const struct subject *s)
+add_open_circuit(const struct object_check *s)
 {
 	struct value row = VALUE_UNDEF;
 	struct row_circuit circuit;
 	struct row_status status;
+	bool committed;
 
 	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
 	    s->arena, &row, NULL));
 	row_circuit_read(row, &circuit);
 	row_status_read(circuit.status, &status);
+	committed = status.incident.known && status.incident.end == 0;
 	/* The start and the summary stay the same across probes and leaders. */
-	add(s, (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
-	    .since_s = status.incident.known && status.incident.end == 0 ?
-		status.incident.start / NS_PER_S : 0,
+	object_problem_add(s, (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
+	    .since_s = committed ? status.incident.start / NS_PER_S : 0,
+	    .delay_s = s->facts->opened && !committed ? PROBLEM_UNDECIDED : 0,
 	    .summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
 		s->step->state == ROW_OPEN || status.probing ? "blocked" : "partly blocked",
 		STR_ARG(s->object->group->region)),
@@ -143,12 +199,25 @@ add_open_circuit(const struct subject *s)
 }
 
 static void
-check_circuit(const struct subject *s)
+check_circuit(const struct object_check *s)
 {
-	if (s->facts->rejects_calls)
+	static const char *const modes[] = {
+		[BREAKER_AUTO] = " The circuit is closed.",
+		[BREAKER_FORCED_OPEN] = " The circuit is forced open.",
+		[BREAKER_FORCED_CLOSED] = " The circuit is forced closed.",
+		[BREAKER_SHADOW] = " The circuit is in shadow mode, and rejects nothing.",
+	};
+
+	if (s->facts->mode == BREAKER_AUTO && s->facts->computed_state != ROW_CLOSED)
 		add_open_circuit(s);
+	else
+		check_error_rate(s, (struct problem){ .cause = modes[s->facts->mode],
+		    .delay_s = TRIP_S, .hold_s = TRIP_S });
+	/* An undefined verdict is a normal way to keep a circuit closed. */
+	if (s->facts->texts[FACT_POLICY_ERROR] != NULL && s->facts->failure != PIPELINE_UNDEFINED)
+		add_policy_problem(s, 0, CIRCUIT_HOLD_S);
 	if (s->facts->texts[FACT_SETTINGS_ERROR] != NULL)
-		add(s, (struct problem){ .type = PROBLEM_INVALID_CALL_SETTINGS,
+		object_problem_add(s, (struct problem){ .type = PROBLEM_INVALID_CALL_SETTINGS,
 		    .summary = arena_printf(s->arena, "The call settings of %s are invalid",
 			s->name),
 		    .cause = arena_printf(s->arena, "The last valid ones apply. %s",
@@ -188,23 +257,46 @@ add_override(struct health_scan *scan, struct value row)
 		forced ? "circuit release" : "target resume", key) });
 }
 
+/* Agents do not report which targets a source feeds, so this is only a likely cause. */
+static void
+collect_source_errors(struct object_check *s)
+{
+	for (size_t i = 0; i < s->scan->found.n; i++) {
+		const struct problem *p = &s->scan->found.items[i];
+
+		if (p->type == PROBLEM_AGENT_SOURCE_FAILING &&
+		    !map_has(&s->source_errors, p->region))
+			IGNORE_RESULT(map_put(&s->source_errors, p->region, arena_printf(s->arena,
+			    "A possible cause is that agent " STR_FMT " cannot read %s",
+			    STR_ARG(p->agent), p->cause)));
+	}
+}
+
 void
 health_check_objects(struct health_scan *scan)
 {
-	const struct status_object *object;
+	const struct health_sources *sources = scan->sources;
+	struct object_check s = { .scan = scan, .arena = scan->arena,
+		.tick_s = (unsigned)(sources->rt->config->scale_ms / 1000) + 2 };
 
-	for (size_t i = 0; (object = status_cache_next(scan->sources->status_cache, &i)) != NULL;) {
-		const struct subject s = { scan, scan->arena, object, &object->facts,
-			&vec_last(&object->steps), strrchr(object->key, '/') + 1 };
-
+	collect_source_errors(&s);
+	for (size_t i = 0; (s.object = status_cache_next(sources->status_cache, &i)) != NULL;) {
+		s.facts = &s.object->facts;
+		s.step = &vec_last(&s.object->steps);
+		s.name = strrchr(s.object->key, '/') + 1;
 		scan->n_objects++;
-		if (object->kind == ROW_CIRCUIT) {
+		if (s.object->kind == ROW_CIRCUIT) {
 			check_circuit(&s);
-		} else {
-			check_actuation(&s);
-			check_input(&s);
-			check_size(&s);
+			continue;
 		}
+		health_check_actuator(&s);
+		check_input(&s);
+		check_error_rate(&s, (struct problem){ .cause = "", .hold_s = s.tick_s });
+		check_maximum(&s);
+		check_size(&s);
 	}
+	map_fini(&s.source_errors);
+	map_fini(&s.agent_rows);
+	map_fini(&s.agents_by_id);
 	health_check_table(scan, STATE_TABLE_OVERRIDE, add_override);
 }

@@ -4,6 +4,7 @@
 #include "controller/health/internal.h"
 #include "controller/runtime/region_limits.h"
 #include "storage/state/data_history.h"
+#include "storage/state/region_quota.h"
 
 enum { LIMIT_RECENT_S = 120 }; /* a limit counts as reached this long after a drop */
 
@@ -16,6 +17,11 @@ static const struct limit {
 	    "Use fewer or faster queries." },
 	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_WINDOWS, "metric windows",
 	    "New series are dropped.", "Report on fewer objects, and only on ones that exist." },
+	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_STORAGE, "storage", "A write was refused.",
+	    "Delete unused bundle versions, objects or documents, or raise db-max-size." },
+	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_CPU, "CPU time",
+	    "Its objects are evaluated in turns, so their decisions are late.",
+	    "Make the policy faster, or roll it back." },
 	{ PROBLEM_AGENT_LIMIT_REACHED, REGION_LIMIT_LEASES, "leases per agent",
 	    "Some targets are not scaled.",
 	    "Add an agent with their labels, or select their actuator by ID." },
@@ -46,6 +52,22 @@ check_limits(struct health_scan *scan, struct str region)
 		    .cause = limit->cause, .remedy = limit->remedy,
 		    .command = "regent help limits" });
 	}
+}
+
+static void
+add_row_quota(void *data, struct str region, const char *label, uint64_t quota)
+{
+	struct health_scan *scan = data;
+
+	problem_add(scan, &(struct problem){ .type = PROBLEM_QUOTA_REACHED, .region = region,
+	    .instance = str_from_c(label),
+	    .summary = arena_printf(scan->arena, "%s has reached its quota of %llu %s",
+		str_eq_c(region, "*") ? "The cluster" :
+		    arena_printf(scan->arena, "Region " STR_FMT, STR_ARG(region)),
+		(unsigned long long)quota, label),
+	    .cause = "Creating another one fails. The existing ones keep working.",
+	    .remedy = arena_printf(scan->arena, "Delete unused %s.", label),
+	    .command = "regent help limits" });
 }
 
 /* Returns "the bundle" or "document PATH". */
@@ -174,6 +196,8 @@ health_check_regions(struct health_scan *scan)
 	IGNORE_RESULT(state_regions(scan->view, scan->arena, &regions, NULL));
 	for (uint32_t i = 0; i < regions.len; i++)
 		check_limits(scan, value_str(regions.items[i]));
+	scan->n_objects += region_quota_find_reached(scan->view, regions, scan->arena,
+	    add_row_quota, scan);
 	IGNORE_RESULT(state_held_changes(scan->view, scan->arena, &held, NULL));
 	for (uint32_t i = 0; i < held.len; i++)
 		check_held_change(scan, held.items[i]);

@@ -16,6 +16,7 @@
 #include "base/log_output.h"
 #include "controller/replica/admission.h"
 #include "controller/replica/history_writer.h"
+#include "controller/runtime/region_limits.h"
 #include "net/pki/deny_list.h"
 
 struct replica {
@@ -720,6 +721,10 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
 	e = proposal_admit(replica, &replica->quota, &admitted, arena,
 	    &proposal->reservation, diag);
+	if (replica->quota.out_of_space[0] != '\0')
+		region_limit_record(replica->rt, str_from_c(replica->quota.out_of_space),
+		    REGION_LIMIT_STORAGE);
+	replica->quota.out_of_space[0] = '\0';
 	if (e == OK)
 		e = state_command_encode(&admitted, &bytes, diag);
 	arena_free(arena);

@@ -1,5 +1,5 @@
-/* Records when a region or its agents exceed a limit, for alerts. Nobody gets an error
- * in that case, unlike for a write. Use it on the event loop thread. */
+/* Records when a region or its agents exceed a limit, for the health model.
+ * Use it on the event loop thread. */
 #pragma once
 
 #include <stdio.h>
@@ -8,8 +8,10 @@
 #include "controller/runtime/runtime.h"
 
 /* Values of the label `resource`, besides the WIRE_LIMIT_* of agents. */
+#define REGION_LIMIT_CPU "cpu"
 #define REGION_LIMIT_LEASES "leases"
 #define REGION_LIMIT_QUERIES "queries"
+#define REGION_LIMIT_STORAGE "storage"
 #define REGION_LIMIT_WINDOWS "windows"
 
 /* Notes that `region` has just exceeded its limit for `resource`. */

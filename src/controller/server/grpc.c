@@ -9,7 +9,7 @@ handle_health(struct grpc_call *call, struct str message)
 	const struct api_server *server = call->owner;
 
 	UNUSED(message);
-	grpc_respond_health(call, replica_is_healthy(server->replica));
+	grpc_respond_health(call, health_unready_reason(server->health) == NULL);
 }
 
 static const struct grpc_method methods[] = {

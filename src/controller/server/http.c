@@ -59,13 +59,14 @@ serve_metrics(void *owner, const struct http_request *request,
 }
 
 /* With ?live the status is always 200, because a restart does not bring back a
- * leader. */
+ * leader, and a slow policy would get one leader after another killed. */
 static void
 serve_health(void *owner, const struct http_request *request,
     struct http_response *response)
 {
 	struct api_server *server = owner;
-	bool healthy = replica_is_healthy(server->replica);
+	const char *reason = health_unready_reason(server->health);
+	bool healthy = reason == NULL;
 
 	if (opa_is_health_query(request)) {
 		opa_serve_health(request, opa_api_has_bundle(server->opa_api),
@@ -77,16 +78,17 @@ serve_health(void *owner, const struct http_request *request,
 	buf_printf(&response->body,
 	    "{\"healthy\":%s,\"leader\":%llu,"
 	    "\"leader_contact_ms\":%lld,\"revision\":%llu,"
-	    "\"stale_ms\":%lld%s}\n",
+	    "\"stale_ms\":%lld",
 	    healthy ? "true" : "false",
 	    (unsigned long long)
 		cluster_leader(replica_cluster(server->replica)),
 	    (long long)
 		cluster_leader_contact_ms(replica_cluster(server->replica)),
 	    (unsigned long long)replica_revision(server->replica),
-	    (long long)cluster_staleness_ms(replica_cluster(server->replica)),
-	    healthy ? "" :
-		   ",\"why\":\"no leader: writes and decisions are suspended\"");
+	    (long long)cluster_staleness_ms(replica_cluster(server->replica)));
+	if (!healthy)
+		buf_printf(&response->body, ",\"why\":\"%s\"", reason);
+	buf_add_c(&response->body, "}\n");
 }
 
 static void

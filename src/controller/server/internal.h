@@ -10,6 +10,7 @@ struct api_server {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct rpc *rpc;
+	const struct health *health;
 	struct dashboard *dashboard;
 	struct enrollment *enrollment;
 	struct opa_api *opa_api;

@@ -9,7 +9,8 @@ enum { KEDA_STREAMS_MAX = 4000 }; /* each is polled every second */
 enum err
 api_server_open(const struct runtime *rt, struct replica *replica,
     struct rpc *rpc, struct dashboard *dashboard, struct enrollment *enrollment,
-    struct opa_api *opa_api, struct api_server **ret, struct diag *diag)
+    struct opa_api *opa_api, const struct health *health, struct api_server **ret,
+    struct diag *diag)
 {
 	struct api_server *server = mem_alloc(sizeof(*server));
 	enum err e;
@@ -17,6 +18,7 @@ api_server_open(const struct runtime *rt, struct replica *replica,
 	*server = (struct api_server){ .rt = rt,
 		.replica = replica,
 		.rpc = rpc,
+		.health = health,
 		.dashboard = dashboard,
 		.enrollment = enrollment,
 		.opa_api = opa_api };

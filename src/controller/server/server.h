@@ -14,7 +14,7 @@ struct api_server;
 MUST_CHECK enum err api_server_open(const struct runtime *rt,
     struct replica *replica, struct rpc *rpc, struct dashboard *dashboard,
     struct enrollment *enrollment, struct opa_api *opa_api,
-    struct api_server **ret, struct diag *diag);
+    const struct health *health, struct api_server **ret, struct diag *diag);
 
 /* Closes both listeners. */
 void api_server_close(struct api_server *server);

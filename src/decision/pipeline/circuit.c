@@ -890,6 +890,10 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 		if (d->decision.shedding_ineffective)
 			ret->shedding_ineffective = circuit_scoped_text(d,
 			    d->decision.reason);
+		if (i == 0 || set->by_zone) {
+			ret->calls += d->stats.sums.requests;
+			ret->errors += d->stats.sums.errors;
+		}
 		ret->opened |= d->breaker.opens != d->previous.opens;
 		ret->capped |= d->stats.capped != NULL;
 	}

@@ -292,6 +292,15 @@ struct observe_sample {
 	int64_t window_s;
 };
 
+struct target_summary { /* The parts of a spec that the health model needs. */
+	uint32_t min, max;
+	double slo_ms; /* 0 without an SLO. */
+	int64_t changed_s; /* Unix time of the latest change by a user. */
+	bool enforcing;
+	bool needs_metrics; /* Neither a schedule nor the policy alone sets its size. */
+	bool overridden; /* By an operator, or paused in the spec. */
+};
+
 struct pipeline_result {
 	/* One row of a decide command (storage/state/decision_args.def), or undefined if
 	 * nothing changed. A quiet row updates only guard state, status and
@@ -302,6 +311,12 @@ struct pipeline_result {
 	const char *text; /* Describes the failure, or "". */
 	/* The remaining fields serve metrics and explanations. */
 	struct decision_evidence evidence;
+	uint64_t calls, errors; /* That agents reported in the window. */
+	bool has_source_error; /* A query or a metrics API returned an error. */
+	struct target_summary spec;
+	/* The ID of the target's actuator, its labels while no agent has the lease, or
+	 * undefined. */
+	struct value actuator;
 	uint32_t proposed, desired; /* For targets. */
 	uint32_t before; /* The desired count before the tick. */
 	enum row_size size; /* The basis of `desired`. */

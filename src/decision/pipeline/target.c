@@ -628,6 +628,28 @@ build_explanation(struct target_ctx *d, const struct scale_decision *decision)
 	    { NULL, VALUE_UNDEF } });
 }
 
+static void
+summarize(const struct target_ctx *d, struct pipeline_result *ret)
+{
+	const struct row_target *target = d->object.target;
+	const struct row_actuator *actuator = &target->spec.actuator;
+	struct str agent = actuator->agent.len != 0 ? actuator->agent : target->lease.agent;
+	double budget;
+
+	ret->calls = d->windows->long_window.sums.requests;
+	ret->errors = d->windows->long_window.sums.errors;
+	ret->has_source_error = d->has_query_error;
+	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
+	ret->spec = (struct target_summary){ .min = d->in.min,
+		.max = MAX(MIN(d->in.max, (uint32_t)d->settings.max), d->in.min),
+		.changed_s = target->changed.time / NS_PER_S, .enforcing = !d->in.observe,
+		.needs_metrics = d->in.has_metric_source || (d->settings.schedule.n == 0 &&
+		    d->object.failure == PIPELINE_UNDEFINED),
+		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
+	if (!scaling_spec_slo(&target->spec, &ret->spec.slo_ms, &budget))
+		ret->spec.slo_ms = 0;
+}
+
 void
 pipeline_target(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_observed *observed, struct arena *arena,
@@ -667,6 +689,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->text = d.object.text;
 	ret->row = build_row(&d, &decision, &previous, &ret->memory_only);
 	ret->evidence = d.in.evidence;
+	summarize(&d, ret);
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;
 	ret->before = clamp_replicas(target.desired);

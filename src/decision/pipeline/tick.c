@@ -82,6 +82,8 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	    arena);
 	result->evidence.missing_metrics = copy_text(
 	    result->evidence.missing_metrics, arena);
+	result->evidence.query_error = copy_text(result->evidence.query_error, arena);
+	result->actuator = value_copy(arena, result->actuator);
 	result->sample.reason = copy_text(result->sample.reason, arena);
 	result->anomaly = copy_text(result->anomaly, arena);
 	result->candidate_divergence = copy_text(result->candidate_divergence,

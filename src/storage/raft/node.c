@@ -922,6 +922,7 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 	status->term = cluster_term(cluster);
 	status->last_index = raft_last_index((struct raft *)&cluster->raft);
 	status->commit_index = cluster->raft.commit_index;
+	status->queued_index = cluster->fsm.queued;
 	status->applied_index = cluster->applied;
 	memcpy(status->cluster_id, cluster->member.cluster_id, CLUSTER_ID_SIZE);
 	status->n_queued = cluster->n_queued;

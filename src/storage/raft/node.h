@@ -279,6 +279,7 @@ struct cluster_status {
 	enum cluster_role role;
 	uint64_t id, leader_id, term;
 	uint64_t last_index, commit_index, applied_index;
+	uint64_t queued_index; /* of the last entry that was handed to the applier */
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	size_t n_queued; /* queued commands */
 	size_t n_members; /* this one first */

@@ -43,6 +43,7 @@ struct check {
 	uint64_t capacity; /* bytes */
 	struct arena *arena;
 	struct diag *diag;
+	struct map *row_counts; /* region -> uint64_t, for a table that is not by region */
 };
 
 struct usage {
@@ -92,6 +93,8 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 			row_token_read(value, &token);
 		if (token.known && token.until <= clock_wall_ns()) {
 			usage->expired++;
+		} else if (c->row_counts != NULL && map_has(c->row_counts, row.region)) {
+			++*(uint64_t *)map_get(c->row_counts, row.region);
 		} else if (by_region || str_eq(row.region, c->region)) {
 			usage->rows++;
 			usage->bytes += store_row_size(key.len, bytes.len);
@@ -216,6 +219,8 @@ check_new_bytes(const struct check *c, uint64_t added)
 	share = fair_share(c->capacity, total - MIN(total, usage.bytes), count_regions(c));
 	if (e != OK || usage.bytes + added <= share)
 		return e;
+	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT,
+	    STR_ARG(c->region)));
 	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " would exceed its storage quota "
 	    "(%llu KiB used, quota %llu KiB): delete unused bundle versions, objects or "
 	    "documents (with --purge)", STR_ARG(c->region),
@@ -320,7 +325,7 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag)
 {
-	struct check c = { quota, view, command->upload_region, capacity, arena, diag };
+	struct check c = { quota, view, command->upload_region, capacity, arena, diag, NULL };
 	const struct resource *resource = NULL;
 	struct value old;
 	struct args_common args;
@@ -354,6 +359,57 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 		memcpy(reservation->agent, args.agent.p, args.agent.len);
 	LIST_INSERT_HEAD(&quota->reservations, reservation, link);
 	return OK;
+}
+
+/* Counts the rows of each region in one pass. Returns the number of expired ones. */
+static uint64_t
+count_by_region(struct check c, const struct resource *resource, struct value regions,
+    uint64_t *counts)
+{
+	struct usage usage = { 0 };
+	struct map by_name = { 0 };
+
+	for (uint32_t i = 0; i < regions.len; i++) {
+		c.region = value_str(regions.items[i]);
+		usage.rows = 0;
+		if (resource->by_region)
+			IGNORE_RESULT(add_usage(&c, resource->store, true, &usage));
+		counts[i] = usage.rows;
+		IGNORE_RESULT(map_put(&by_name, c.region, &counts[i]));
+	}
+	c.row_counts = &by_name;
+	if (!resource->by_region)
+		IGNORE_RESULT(add_usage(&c, resource->store, false, &usage));
+	map_fini(&by_name);
+	return usage.expired;
+}
+
+uint64_t
+region_quota_find_reached(struct state_view *view, struct value regions, struct arena *arena,
+    quota_reached_fn *fn, void *data)
+{
+	const struct check c = { .view = view, .region = STR("*"), .arena = arena };
+	uint64_t *counts = arena_array(arena, regions.len, sizeof(*counts));
+	uint64_t total, n_read = 0;
+
+	for (const struct resource *r = resources; r < resources + ARRAY_LEN(resources); r++) {
+		if ((r != resources && r[-1].store == r->store) ||
+		    store_count(view->txn, r->store, &total, NULL) != OK ||
+		    total < r->max * LIMIT_REGION_SHARE / 100)
+			continue;
+		n_read += total;
+		total -= count_by_region(c, r, regions, counts);
+		if (total >= r->max)
+			fn(data, regions.len == 1 ? value_str(regions.items[0]) : STR("*"),
+			    r->label, r->max);
+		for (uint32_t i = 0; regions.len > 1 && i < regions.len; i++) {
+			uint64_t share = fair_share(r->max, total - counts[i], regions.len);
+
+			if (counts[i] >= share)
+				fn(data, value_str(regions.items[i]), r->label, share);
+		}
+	}
+	return n_read;
 }
 
 void

@@ -32,6 +32,8 @@ struct region_quota {
 	struct pending_upload uploads[4 * STATE_UPLOADS_MAX];
 	size_t n_uploads;
 	LIST_HEAD(, quota_reservation) reservations;
+	/* The last region that had too few bytes left. The caller may clear it. */
+	char out_of_space[STATE_NAME_MAX + 1];
 };
 
 /* Returns ERR_LIMIT if `command` would take its region above its fair_share() of a table
@@ -40,6 +42,15 @@ struct region_quota {
 MUST_CHECK enum err region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag);
+
+/* Receives a quota that allows no further row. `region` is "*" for a limit of the whole
+ * cluster, and `label` is a static plural such as "targets". */
+typedef void quota_reached_fn(void *data, struct str region, const char *label, uint64_t quota);
+
+/* Calls `fn` for each reached quota of rows. `regions` is the result of state_regions(), and
+ * `arena` is scratch space. Returns the number of rows that it had to read. */
+uint64_t region_quota_find_reached(struct state_view *view, struct value regions,
+    struct arena *arena, quota_reached_fn *fn, void *data);
 
 /* Ends a reservation, if it is held, once its command has been applied or has failed. */
 void quota_reservation_release(struct quota_reservation *reservation);

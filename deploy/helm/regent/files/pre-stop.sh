@@ -14,8 +14,10 @@ while [ "$now" -lt "$deadline" ]; do
 		[ $((now - healthy_since)) -lt $((5 * (MEMBER_ID - 1))) ] || break
 		quorum_at=$now
 	else
+		status=$?
 		healthy_since=$(date +%s)
-		if regent status --timeout 5s; then
+		# Exit status 1 means that there is a leader, but a member is unhealthy.
+		if [ "$status" -eq 1 ]; then
 			quorum_at=$now
 		fi
 	fi

@@ -55,7 +55,7 @@ shm-dir: ""
 log-format: json
 {{- end }}
 
-{{/* The probes of a daemon. Without a leader it is live but not ready: a restart would not help. */}}
+{{/* The probes of a daemon. Without a leader, or with stalled decisions, it is live but not ready: a restart would not help. */}}
 {{- define "regent.probes" -}}
 startupProbe:
   httpGet: {path: "/health?live", port: http, scheme: HTTPS}

@@ -72,6 +72,8 @@ open_all(void **state)
 	tick_target(WEB, 4, "", false);
 	tick_target(FAR, 1, "", false);
 	tick_circuit(PAY, ROW_CLOSED);
+	status_cache_sweep(m.seen, ROW_TARGET, tick_s);
+	status_cache_sweep(m.seen, ROW_CIRCUIT, tick_s);
 	tick_s += 10;
 	return rv;
 }
@@ -140,7 +142,7 @@ healthy_cluster_has_no_alerts(void **state)
 	expect_outcome(OK, NULL);
 	expect_json(now, "needs", "[]");
 	expect_json(now, "leader", "1");
-	assert_int_equal(at(now, "well_since").i, tick_s - 10);
+	assert_true(at(now, "well_since").i >= tick_s);
 	expect_json(now, "groups",
 	    "[{\"circuits\":1,\"name\":\"eu/shop\",\"needs\":0,"
 	    "\"targets\":1},{\"circuits\":0,\"name\":\"us/mail\",\"needs\":0,"
@@ -159,14 +161,13 @@ alerts_are_ordered_by_severity(void **state)
 	contact_ms = 90000;
 	now = run_command("board now", "{}");
 	assert_int_equal(at(now, "needs").len, 4);
-	expect_json(now, "needs/0/word", "\"open\"");
-	expect_text(now, "needs/0/title", "Calls to pay are blocked in eu");
-	expect_text(now, "needs/0/cmd", "regent explain circuit " PAY);
-	assert_int_equal(at(now, "needs/0/since").i, tick_s);
-	expect_json(now, "needs/1/word", "\"stuck\"");
-	expect_text(now, "needs/1/title", "web has 2 of 4 replicas");
-	expect_json(now, "needs/2/word", "\"missing\"");
-	expect_text(now, "needs/2/title", "Controller 2 is down");
+	expect_text(now, "health", "critical");
+	expect_text(now, "needs/0/title", "Controller 2 is down");
+	expect_json(now, "needs/1/word", "\"open\"");
+	expect_text(now, "needs/1/title", "Calls to pay are blocked in eu");
+	expect_text(now, "needs/1/cmd", "regent explain circuit " PAY);
+	expect_json(now, "needs/2/word", "\"stuck\"");
+	expect_text(now, "needs/2/title", "web has 2 of 4 replicas");
 	expect_json(now, "needs/3/word", "\"no metrics\"");
 	expect_json(now, "needs/3/level", "1");
 	expect_text(now, "needs/3/title", "Too few metrics for far");
@@ -238,7 +239,7 @@ anomaly_is_a_warning(void **state)
 	    "web has an unusual desired count of 40 replicas");
 	expect_json(now, "needs/0/text",
 	    "\"The baseline is about 4 to 6 at this hour of the last 7 days.\"");
-	assert_int_equal(at(now, "well_since").i, tick_s - 10);
+	expect_text(now, "health", "degraded");
 }
 
 static void

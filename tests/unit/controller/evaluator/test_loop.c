@@ -93,8 +93,7 @@ begin(void **state)
 	m.rt.config = &config;
 	start_windows();
 	m.seen = evaluator_status_cache(keep_alive(evaluator_start(&m.rt,
-	    &m.replica, m.windows, NULL, keep_alive(agent_registry_new(&m.rt)),
-	    &(struct tick_logger){ .log = NULL })));
+	    &m.replica, m.windows, NULL, &(struct tick_logger){ .log = NULL })));
 	return 0;
 }
 

@@ -1,0 +1,186 @@
+/* Health checks of a target's actuator. Each one's problem causes those of the later
+ * ones, so only the first is reported. */
+#include "controller/health/object_check.h"
+
+enum {
+	REGISTER_GRACE_S = 5, /* for an agent that starts together with its target */
+	RESTART_S = 15, /* for an agent to restart or reconnect, or a lease to move */
+	RETRY_S = 3, /* for the first retry of a failed hook */
+	STDERR_TAIL_MAX = 600, /* bytes */
+};
+
+static const struct row_agent *
+get_agent_row(struct object_check *s, struct str key)
+{
+	struct row_agent *agent = map_get(&s->agent_rows, key);
+	struct value row = VALUE_UNDEF;
+
+	if (agent != NULL)
+		return agent;
+	agent = arena_alloc(s->arena, sizeof(*agent));
+	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_AGENT, key, s->arena, &row, NULL));
+	row_agent_read(row, agent);
+	IGNORE_RESULT(map_put(&s->agent_rows, str_from_c(arena_strndup(s->arena, key.p, key.len)),
+	    agent));
+	return agent;
+}
+
+/* Returns the region of a running agent with this ID, or "". */
+static struct str
+find_agent_region(struct object_check *s, const char *id)
+{
+	const struct agent_registry *registry = s->scan->sources->registry;
+	const struct agent_liveness *liveness;
+	const char *key;
+
+	if (s->agents_by_id.n == 0)
+		for (size_t i = 0; (liveness = liveness_next(registry, &i)) != NULL;)
+			if (!liveness->left)
+				IGNORE_RESULT(map_put(&s->agents_by_id,
+				    region_key_name(str_from_c(liveness->agent)), liveness->agent));
+	key = map_get(&s->agents_by_id, str_from_c(id));
+	return key == NULL ? STR("") : region_key_region(str_from_c(key));
+}
+
+/* Sets the cause if the agent cannot act. One that fell silent has its own problem. */
+static void
+describe_agent(struct object_check *s, const char *id, struct problem *problem)
+{
+	struct str region = s->object->group->region, key = AGENT_KEY(region, str_from_c(id));
+	const struct agent_liveness *liveness = liveness_find(s->scan->sources->registry, key);
+	const struct row_agent *agent = get_agent_row(s, key);
+	struct str other;
+
+	if (!agent->known) {
+		problem->cause = arena_printf(s->arena, "No agent %s is registered in region "
+		    STR_FMT ".", id, STR_ARG(region));
+		problem->remedy = arena_printf(s->arena, "Start the agent with --id %s --region "
+		    STR_FMT ", or correct the target's actuator.", id, STR_ARG(region));
+	} else if (liveness == NULL || liveness->left) {
+		problem->cause = arena_printf(s->arena, "Agent %s is not running in region "
+		    STR_FMT ".", id, STR_ARG(region));
+		problem->remedy = "Start the agent, or choose another actuator.";
+		problem->delay_s = RESTART_S;
+	} else {
+		if (s->facts->spec.enforcing && agent->actuates.len == 0)
+			problem->cause = arena_printf(s->arena, "Agent %s has no scale hook.", id);
+		problem->remedy = "Set the agent's scale-command, or enable its Kubernetes mode.";
+		return;
+	}
+	other = find_agent_region(s, id);
+	if (other.len != 0 && !str_eq(other, region))
+		problem_add_private_cause(s->scan, problem, other, arena_printf(s->arena,
+		    "An agent with that ID runs in region " STR_FMT ".", STR_ARG(other)));
+}
+
+static bool
+check_missing(struct object_check *s)
+{
+	char *const *texts = s->facts->texts;
+	struct problem problem = { .type = PROBLEM_ACTUATOR_MISSING,
+		.delay_s = grace_delay(s, REGISTER_GRACE_S) };
+
+	if (texts[FACT_AGENT] != NULL) {
+		describe_agent(s, texts[FACT_AGENT], &problem);
+	} else if (texts[FACT_LABELS] != NULL) {
+		problem.cause = arena_printf(s->arena, "No agent in region " STR_FMT " with the "
+		    "labels %s and a scale hook is available.", STR_ARG(s->object->group->region),
+		    texts[FACT_LABELS]);
+		problem.remedy = "Start such an agent, or correct the target's actuator.";
+		problem.delay_s = RESTART_S + s->tick_s;
+	} else if (s->facts->spec.enforcing && s->step->observed == UINT32_MAX) {
+		problem.cause = "The target is in enforce mode, but its spec has no actuator.";
+		problem.remedy = "Set actuator: {agent: ID}, or mode: observe.";
+	}
+	if (problem.cause == NULL)
+		return false;
+	problem.summary = arena_printf(s->arena, "%s has no actuator", s->name);
+	object_problem_add(s, problem);
+	return true;
+}
+
+/* Returns ": " and the end of a hook's error output on one line, or "." without any. */
+static const char *
+quote_stderr(struct arena *arena, struct str text)
+{
+	size_t skip;
+	char *line;
+
+	while (text.len != 0 && text.p[text.len - 1] == '\n')
+		text.len--;
+	if (text.len == 0)
+		return ".";
+	skip = text.len - MIN(text.len, (size_t)STDERR_TAIL_MAX);
+	line = arena_printf(arena, ": %.*s", (int)(text.len - skip), text.p + skip);
+	for (char *c = line; (c = strchr(c, '\n')) != NULL;)
+		*c = ' ';
+	return line;
+}
+
+static bool
+check_hooks(const struct object_check *s, const struct wire_hook *hook)
+{
+	const char *agent = s->facts->texts[FACT_AGENT];
+	bool scale_fails = s->facts->spec.enforcing && hook->result.len != 0 &&
+	    !str_eq_c(hook->result, "ok");
+
+	if (scale_fails)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_ACTUATOR_FAILING,
+		    .instance = STR("scale"), .delay_s = hook->failures > 1 ? 0 : RETRY_S,
+		    .summary = arena_printf(s->arena, "Cannot scale %s", s->name),
+		    .cause = arena_printf(s->arena, "%s: the scale command fails %s%s", agent,
+			str_eq_c(hook->result, "exit") ?
+			arena_printf(s->arena, "with exit status %lld", (long long)hook->status) :
+			arena_printf(s->arena, "(" STR_FMT ")", STR_ARG(hook->result)),
+			quote_stderr(s->arena, hook->errors)),
+		    .remedy = "Fix the agent's scale hook, or what it calls. The agent retries." });
+	/* Many observers have nothing to count until scaling has succeeded once. */
+	if (hook->observe_error.len != 0)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_ACTUATOR_FAILING,
+		    .instance = STR("observe"),
+		    .delay_s = scale_fails ? PROBLEM_UNDECIDED : RESTART_S + s->tick_s,
+		    .summary = arena_printf(s->arena, "Cannot observe the size of %s", s->name),
+		    .cause = arena_printf(s->arena, "%s: the observe command fails%s", agent,
+			quote_stderr(s->arena, hook->observe_error)),
+		    .remedy = "Fix the agent's observe-command to print {\"replicas\": N}." });
+	return scale_fails || hook->observe_error.len != 0;
+}
+
+void
+health_check_actuator(struct object_check *s)
+{
+	const struct agent_registry *registry = s->scan->sources->registry;
+	const char *agent = s->facts->texts[FACT_AGENT], *workload = NULL;
+	struct str key = str_from_c(s->object->key);
+	struct wire_hook hook;
+
+	if (check_missing(s))
+		return;
+	wire_hook_read(agent != NULL && actuation_status_has_problem(registry, key, agent) ?
+	    actuation_status_get(registry, s->arena, key) : VALUE_UNDEF, &hook);
+	if (hook.reason.len != 0)
+		workload = arena_printf(s->arena, STR_FMT ": " STR_FMT, STR_ARG(hook.reason),
+		    STR_ARG(hook.message));
+	else if (check_hooks(s, &hook))
+		return;
+	if (s->facts->stuck)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_STUCK,
+		    .summary = s->step->observed == UINT32_MAX ?
+			arena_printf(s->arena, "%s should have %u replicas", s->name,
+			    s->step->desired) :
+			arena_printf(s->arena, "%s has %u of %u replicas", s->name,
+			    s->step->observed, s->step->desired),
+		    .cause = workload != NULL ? workload :
+			"The actuator reports no error, but the replicas are not coming up.",
+		    .remedy = "Check the replicas, and the platform's capacity and quotas." });
+	else if (workload != NULL)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+		    .summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
+		    .cause = workload, .remedy = "Fix the workload on its platform." });
+	else if (s->step->size_unknown && s->facts->spec.enforcing)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+		    .delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
+		    .summary = arena_printf(s->arena, "The size of %s is unknown", s->name),
+		    .cause = "Its actuator reports no replica count, so nothing is scaled.",
+		    .remedy = "Set the agent's observe-command, or `replicas` in the spec." });
+}

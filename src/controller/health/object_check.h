@@ -1,0 +1,42 @@
+/* The context in which the checks of one target or circuit run. */
+#pragma once
+
+#include "controller/health/internal.h"
+
+enum { NEW_TARGET_GRACE_S = 60 }; /* for its first metrics and its first observed size */
+
+struct object_check {
+	struct health_scan *scan;
+	struct arena *arena;
+	unsigned tick_s; /* a delay or hold time that always spans the next scaling tick */
+	struct map agent_rows; /* REGION/ID -> struct row_agent, as they are needed */
+	struct map agents_by_id; /* ID -> REGION/ID; filled on first use */
+	struct map source_errors; /* region -> a sentence on one failing source of its agents */
+
+	const struct status_object *object;
+	const struct tick_facts *facts;
+	const struct status_step *step; /* the latest */
+	const char *name; /* the last part of the key */
+};
+
+/* Reports a problem of the object. The command defaults to regent explain. */
+static inline void
+object_problem_add(const struct object_check *s, struct problem problem)
+{
+	problem.key = str_from_c(s->object->key);
+	if (problem.command == NULL)
+		problem.command = arena_printf(s->arena, "regent explain %s %s",
+		    row_enum_name(ROW_ENUM_object, (int)s->object->kind), s->object->key);
+	problem_add(s->scan, &problem);
+}
+
+/* Returns the delay for a problem that is expected for `grace_s` after the target's spec
+ * was written. Unlike a fixed delay, it does not start again on a new leader. */
+static inline unsigned
+grace_delay(const struct object_check *s, unsigned grace_s)
+{
+	return s->object->tick_s - s->facts->spec.changed_s < grace_s ? PROBLEM_UNDECIDED : 0;
+}
+
+/* Adds the first reason why the target's decisions are not applied. */
+void health_check_actuator(struct object_check *s);

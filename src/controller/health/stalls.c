@@ -1,0 +1,63 @@
+/* Watchdogs for the two activities that every decision needs: the leader's ticks, and each
+ * member's applier. */
+#include "controller/health/internal.h"
+
+enum {
+	STALL_S = 15, /* without progress that is due */
+	/* Of a longer gap between two scans, only this much counts. The whole process was
+	 * suspended, and the other threads have had no time to run. */
+	GAP_MAX_S = 5,
+};
+
+/* Returns true if `position` has not changed for `limit_ns` while work was pending. */
+static bool
+is_stalled(struct watchdog *dog, bool pending, uint64_t position, int64_t limit_ns)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	if (!pending || position != dog->position || dog->checked_ns == 0)
+		dog->waited_ns = 0;
+	else
+		dog->waited_ns += MIN(now_ns - dog->checked_ns, GAP_MAX_S * NS_PER_S);
+	dog->position = position;
+	dog->checked_ns = now_ns;
+	return dog->waited_ns >= limit_ns;
+}
+
+static void
+add_stall(struct health_scan *scan, struct watchdogs *dogs, const char *cause, const char *remedy)
+{
+	uint64_t member = scan->cluster.id;
+
+	if (dogs->own_stall == NULL)
+		dogs->own_stall = cause;
+	problem_add(scan, &(struct problem){ .type = PROBLEM_DECISIONS_STALLED, .member = member,
+	    .summary = arena_printf(scan->arena, "Decisions have stalled on controller %llu",
+		(unsigned long long)member),
+	    .cause = cause, .remedy = remedy, .command = "regent cluster status" });
+}
+
+void
+health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
+{
+	const struct controller_config *config = scan->sources->rt->config;
+	const struct cluster_status *cluster = &scan->cluster;
+
+	dogs->own_stall = NULL;
+	if (is_stalled(&dogs->applier, cluster->applied_index < cluster->queued_index,
+	    cluster->applied_index, STALL_S * NS_PER_S))
+		add_stall(scan, dogs, "Committed entries are not being applied.",
+		    "Check the controller's disk. If that works, restart the controller.");
+	for (int kind = 0; kind < (int)ARRAY_LEN(dogs->ticks); kind++) {
+		int64_t period_ms = (int64_t)(kind == ROW_TARGET ? config->scale_ms :
+		    config->circuit_ms);
+
+		if (is_stalled(&dogs->ticks[kind], scan->is_leader,
+		    (uint64_t)status_cache_last_tick(scan->sources->status_cache,
+			(enum row_object)kind), STALL_S * NS_PER_S + period_ms * NS_PER_MS))
+			add_stall(scan, dogs, kind == ROW_TARGET ?
+			    "Scaling ticks do not finish." : "Circuit ticks do not finish.",
+			    "Roll back a slow policy, or check the controller's CPU, disk and "
+			    "clock. regent cluster transfer-leader moves the work.");
+	}
+}

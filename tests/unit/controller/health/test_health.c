@@ -1,0 +1,310 @@
+/* Tests the problems of objects and regions, their hysteresis and the stall watchdogs, on
+ * an injected clock. */
+#include "unit/controller/fixture.h"
+
+#define WEB "eu/shop/deployment/web"
+#define PAY "eu/shop/circuit/pay"
+
+static int64_t now_s;
+static uint64_t queued_index, applied_index;
+static struct pipeline_result target, circuit; /* the results of every tick */
+static bool ticking;
+
+int64_t __wrap_clock_mono_ns(void);
+
+int64_t
+__wrap_clock_mono_ns(void)
+{
+	return now_s * NS_PER_S;
+}
+
+static void
+get_status(struct cluster_status *ret)
+{
+	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader, .n_members = 1,
+		.commit_index = 100, .queued_index = queued_index, .applied_index = applied_index,
+		.members = { { .id = 1, .connected = true } } };
+}
+
+static void
+set_metrics(const char *members)
+{
+	target.input = json(m.f, "{\"metrics\":{%s}}", members);
+}
+
+static int
+open_all(void **state)
+{
+	now_s = 1000;
+	member_open_with_commands(state);
+	m.get_status = get_status;
+	queued_index = applied_index = 0;
+	ticking = true;
+	target = (struct pipeline_result){ .proposed = 4, .desired = 4, .guard = "",
+		.evidence.warm = true,
+		.spec = { .min = 1, .max = 9, .needs_metrics = true, .changed_s = now_s } };
+	circuit = (struct pipeline_result){ .state = ROW_CLOSED };
+	set_metrics("\"request_rate\":10");
+	return 0;
+}
+
+static void
+tick_target(const char *key)
+{
+	status_cache_update_target(m.seen, str_from_c(key), now_s, &target,
+	    &(struct pipeline_observed){ .known = true, .replicas = 4 });
+}
+
+/* Ticks and scans once per second, and returns the types of the problems at the end. */
+static const char *
+after(int seconds)
+{
+	struct problem_list list = { 0 };
+	const char *types = "";
+
+	while (seconds-- > 0) {
+		now_s++;
+		if (ticking) {
+			tick_target(WEB);
+			status_cache_update_circuit(m.seen, STR(PAY), now_s, &circuit,
+			    &(struct metric_sums){ 0 });
+			status_cache_sweep(m.seen, ROW_TARGET, now_s);
+			status_cache_sweep(m.seen, ROW_CIRCUIT, now_s);
+		}
+		list = health_problems(m.health);
+	}
+	for (size_t i = 0; i < list.n; i++) {
+		assert_true(list.items[i].cause[0] != '\0' && list.items[i].remedy[0] != '\0');
+		if (problem_types[list.items[i].type].category != CATEGORY_AGENT)
+			types = arena_printf(m.f->arena, "%s%s%s", types, types[0] ? " " : "",
+			    problem_types[list.items[i].type].name);
+	}
+	return types;
+}
+
+/* Returns true if the test client's report contains `text`. */
+static bool
+report_has(const char *text)
+{
+	struct buf out = { 0 };
+	bool found;
+
+	send_command("{\"cmd\":\"health\"}", STR(""));
+	expect_outcome(OK, NULL);
+	value_to_json(m.response.result, JSON_COMPACT, &out);
+	found = strstr(buf_cstr(&out), text) != NULL;
+	buf_fini(&out);
+	return found;
+}
+
+static void
+health_is_unknown_only_while_objects_await_a_tick(void **state)
+{
+	UNUSED(state);
+	assert_true(report_has("\"healthy\""));
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
+	assert_true(report_has("\"unknown\""));
+	assert_string_equal(after(1), "");
+	assert_true(report_has("\"healthy\""));
+}
+
+static void
+error_rate_needs_evidence_and_does_not_flap(void **state)
+{
+	static const struct {
+		uint64_t calls, errors;
+		bool high;
+	} steps[] = { { 3, 1, false }, { 1000, 40, false }, { 100, 14, true }, { 1000, 40, true },
+		{ 1000, 20, false }, { 1000, 40, false }, { 6, 6, true }, { 0, 0, false } };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		circuit.calls = steps[i].calls;
+		circuit.errors = steps[i].errors;
+		assert_string_equal(after(20), steps[i].high ? "high_error_rate" : "");
+	}
+	circuit = (struct pipeline_result){ .state = ROW_OPEN, .calls = 50, .errors = 50 };
+	assert_string_equal(after(20), "circuit_open");
+	circuit.mode = BREAKER_SHADOW;
+	assert_string_equal(after(20), "high_error_rate");
+}
+
+static void
+queried_error_rate_is_weighed_by_the_request_rate(void **state)
+{
+	UNUSED(state);
+	set_metrics("\"error_rate\":0.33,\"request_rate\":0.05");
+	assert_string_equal(after(20), "");
+	set_metrics("\"error_rate\":0.14");
+	assert_string_equal(after(1), "high_error_rate");
+}
+
+static void
+new_target_has_time_for_its_first_metrics(void **state)
+{
+	UNUSED(state);
+	set_metrics("");
+	target.failure = PIPELINE_UNDEFINED;
+	target.text = "no result";
+	assert_string_equal(after(50), "");
+	assert_true(health_is_found(m.health, STR("metrics_lost:" WEB)));
+	assert_string_equal(after(30), "metrics_lost");
+	set_metrics("\"request_rate\":0");
+	assert_string_equal(after(60), "");
+	set_metrics("\"request_rate\":5");
+	assert_string_equal(after(20), "policy_failing");
+}
+
+static void
+few_samples_are_not_lost_metrics(void **state)
+{
+	static const char *const lines[] = { "freshness 4 (3 samples, 20 required)",
+		"freshness 4 (no agent reports metrics)" };
+
+	UNUSED(state);
+	target.guard = "freshness";
+	target.n_trace = 1;
+	target.trace = &lines[0];
+	assert_string_equal(after(100), "");
+	target.trace = &lines[1];
+	assert_string_equal(after(1), "metrics_lost");
+}
+
+static void
+causes_are_all_listed_but_not_their_effects(void **state)
+{
+	static const char *const line = "no_help 8 (CPU is at 20%)";
+
+	UNUSED(state);
+	target.failure = PIPELINE_UNDEFINED;
+	target.text = "no result";
+	target.evidence = (struct decision_evidence){ .warm = true, .n_missing_metrics = 1,
+		.missing_metrics = "a is missing", .n_query_errors = 1, .query_error = "a: bad" };
+	assert_string_equal(after(100), "query_failing");
+	target.evidence.n_missing_metrics = 2;
+	target.failure = PIPELINE_ERROR;
+	target.stuck = true;
+	target.guard = "no_help";
+	target.trace = &line;
+	target.n_trace = 1;
+	set_metrics("\"error_rate\":0.5");
+	assert_string_equal(after(1), "target_stuck high_error_rate query_failing metrics_lost "
+	    "policy_failing scale_out_ineffective");
+}
+
+static void
+maximum_is_a_problem_only_if_more_is_needed(void **state)
+{
+	UNUSED(state);
+	target.proposed = target.desired = 9;
+	assert_string_equal(after(60), "");
+	target.proposed = 12;
+	assert_string_equal(after(10), "");
+	assert_string_equal(after(10), "target_at_max");
+	target.proposed = 9;
+	assert_string_equal(after(20), "target_at_max");
+	assert_string_equal(after(20), "");
+	target.spec.slo_ms = 300;
+	set_metrics("\"request_rate\":10,\"p99_latency_ms\":900");
+	assert_string_equal(after(20), "target_at_max");
+	assert_true(report_has("violates its SLO"));
+}
+
+static void
+other_region_of_an_agent_needs_a_role_there(void **state)
+{
+	UNUSED(state);
+	target.actuator = value_string_c("n1");
+	assert_string_equal(after(1), "");
+	assert_string_equal(after(10), "actuator_missing");
+	liveness_touch(m.registry, STR("us/n1"), clock_mono_ns());
+	assert_true(report_has("runs in region us"));
+	m.rbac_enforced = true;
+	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	    "\"namespace\":\"mail\",\"role\":\"viewer\"}"));
+	assert_true(report_has("\"healthy\"") && !report_has("web"));
+	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	assert_true(report_has("No agent n1") && !report_has("region us"));
+}
+
+static void
+reached_quota_is_listed_until_a_row_is_deleted(void **state)
+{
+	const int share = STATE_GRANTS_MAX * 3 / 4;
+
+	UNUSED(state);
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"us/a/b/c\",\"spec\":{\"min\":1}}"));
+	for (int i = 0; i < share; i++)
+		does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"u%d\",\"region\":\"eu\","
+		    "\"role\":\"viewer\"}", i));
+	assert_string_equal(after(1), "quota_reached");
+	assert_true(report_has("Region eu has reached its quota"));
+	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"u0\",\"region\":\"eu\"}"));
+	assert_string_equal(after(5), "");
+}
+
+static void
+truncated_report_has_every_type(void **state)
+{
+	UNUSED(state);
+	target.stuck = true;
+	for (int i = 0; i < 600; i++)
+		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i));
+	target.anomaly = "about 1";
+	tick_target(WEB);
+	assert_true(report_has("target_anomaly") && report_has("\"more\":102"));
+	assert_true(metric_value(m.rt.metrics, METRIC_PROBLEMS, "target_stuck", "critical") == 601);
+}
+
+static void
+ticks_stall_only_on_the_leader(void **state)
+{
+	UNUSED(state);
+	assert_string_equal(after(60), "");
+	ticking = false;
+	now_s += 600; /* The process was suspended. */
+	assert_string_equal(after(1), "");
+	assert_string_equal(after(30), "decisions_stalled");
+	assert_non_null(health_unready_reason(m.health));
+	m.is_leader = false;
+	m.leader = 2;
+	m.contact_ms = 10;
+	assert_null(strstr(after(60), "decisions_stalled"));
+}
+
+static void
+slow_applier_is_not_stalled(void **state)
+{
+	UNUSED(state);
+	queued_index = 50;
+	while (++applied_index < 5)
+		assert_string_equal(after(10), "");
+	assert_string_equal(after(20), "decisions_stalled");
+	applied_index = queued_index; /* Later entries only changed the membership. */
+	assert_string_equal(after(60), "");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, member_close)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(health_is_unknown_only_while_objects_await_a_tick),
+		TEST(error_rate_needs_evidence_and_does_not_flap),
+		TEST(queried_error_rate_is_weighed_by_the_request_rate),
+		TEST(new_target_has_time_for_its_first_metrics),
+		TEST(few_samples_are_not_lost_metrics),
+		TEST(causes_are_all_listed_but_not_their_effects),
+		TEST(maximum_is_a_problem_only_if_more_is_needed),
+		TEST(other_region_of_an_agent_needs_a_role_there),
+		TEST(reached_quota_is_listed_until_a_row_is_deleted),
+		TEST(truncated_report_has_every_type),
+		TEST(ticks_stall_only_on_the_leader),
+		TEST(slow_applier_is_not_stalled),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
