@@ -288,6 +288,29 @@ slow_applier_is_not_stalled(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, member_close)
 
+static struct cluster_member peer;
+
+static void
+get_status_with_peer(struct cluster_status *ret)
+{
+	get_status(ret);
+	ret->members[ret->n_members++] = peer;
+}
+
+static void
+member_that_lags_or_diverges_is_listed(void **state)
+{
+	UNUSED(state);
+	m.get_status = get_status_with_peer;
+	peer = (struct cluster_member){ .id = 2, .connected = true, .rejoining = true };
+	assert_string_equal(after(5), "");
+	assert_string_equal(after(10), "member_behind");
+	peer = (struct cluster_member){ .id = 2, .connected = true, .differs_at = 7 };
+	assert_string_equal(after(1), "member_diverged");
+	peer.differs_at = 0;
+	assert_string_equal(after(1), "");
+}
+
 int
 main(void)
 {
@@ -301,6 +324,7 @@ main(void)
 		TEST(maximum_is_a_problem_only_if_more_is_needed),
 		TEST(other_region_of_an_agent_needs_a_role_there),
 		TEST(reached_quota_is_listed_until_a_row_is_deleted),
+		TEST(member_that_lags_or_diverges_is_listed),
 		TEST(truncated_report_has_every_type),
 		TEST(ticks_stall_only_on_the_leader),
 		TEST(slow_applier_is_not_stalled),
