@@ -77,7 +77,7 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 }
 
 /* Adds notes for a probably misspelled region, and for objects that the bundle
- * has no policy for and that would silently stop changing. */
+ * has no policy for. */
 static void
 add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 {
@@ -91,7 +91,7 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 		{ push->validation.scales, STATE_TABLE_TARGET, "targets",
 		    bundle->scaling, ": the built-in policy scales them" },
 		{ push->validation.breaks, STATE_TABLE_CIRCUIT, "circuits",
-		    bundle->circuit, " to decide them" },
+		    bundle->circuit, ": the built-in thresholds apply to them" },
 	};
 	struct state_view *view;
 
