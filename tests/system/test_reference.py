@@ -1,5 +1,6 @@
 """Tests of the manual (src/docs): its generated tables, output forms, search, links and
 examples, and the JSON Schemas that `regent help` and `regent check` use."""
+import functools
 import glob
 import itertools
 import json
@@ -200,6 +201,36 @@ def test_every_documented_command_line_parses():
                                              shlex.split(line, comments=True)))
             result = run_regent(*words, "--help")
             assert result.code == OK and result.err == "", (path, line, result.err)
+
+
+def test_every_command_and_flag_named_in_markdown_exists():
+    """Covers incomplete command lines too, such as those in prose."""
+    @functools.cache
+    def usage(program, *words):
+        return subprocess.check_output([f"{BUILD}/{program}", *words, "--help"], text=True)
+
+    commands = [name.split() for name in re.findall(
+        r"^  (\S.*?)  ", usage("regent").partition("Topics:")[0], re.M)]
+    readmes = [path for folder in ("policies", "contrib/clients/*", "deploy/**")
+               for path in glob.glob(f"{SOURCE}/{folder}/README.md", recursive=True)]
+    unknown = []
+    for path in sorted({*MARKDOWN_FILES, *readmes} - {f"{SOURCE}/CHANGELOG.md"}):
+        text = read(path).replace("\\\n", " ")
+        code = re.findall(r"`([^`]+)`", without_code(text))
+        code += re.findall(r"^    (.*)", without_code(text), re.M)
+        code += "".join(re.findall(r"^ *```(?:sh|console|text)\n(.*?)```", text,
+                                   re.M | re.S)).splitlines()
+        for program, rest in itertools.chain(*(re.findall(
+                r"(?:^ *|\$\(|(?:[|&$}]|--|sudo|until) )(regent|regentd|regent-agent)\s([^|&;#)]*)",
+                line) for line in code)):
+            words = list(itertools.takewhile(re.compile("[a-z]").match, rest.split()))
+            named = [[]] if program != "regent" else [
+                name for name in commands if name[:len(words)] == words[:len(name)]]
+            if not named or not all(
+                    any(re.search(rf" {flag}[ ,\n]", usage(program, *name)) for name in named)
+                    for flag in re.findall(r"(?<!\S)--?[a-zA-Z][\w-]*", rest)):
+                unknown.append(f"{os.path.relpath(path, SOURCE)}: {program} {rest}")
+    assert not unknown, "\n".join(unknown)
 
 
 def examples():
