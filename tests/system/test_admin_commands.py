@@ -447,8 +447,9 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
 
     def output():
         return fleet.regent("status").out
-    wait_until(lambda: "1/1 agents reporting" in output(), 30, output)
-    assert output().startswith("Healthy") and "No bundle is active" in output()
+    wait_until(lambda: "1/1 agents reporting" in (out := output()) and out.startswith("Healthy"),
+               30, output)
+    assert "No bundle is active" in output()
     key = "eu/shop/circuit/pay"
     fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu",
@@ -458,8 +459,7 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
     wait_until(lambda: output().startswith("Healthy since 20"), 30, output)
     assert "the first" in output()
     agent.kill()
-    wait_until(lambda: "? 1 of 1 agents are not reporting\n    regent agent list" in output(), 60,
-               output)
+    wait_until(lambda: "? Agent eu/n1 is not reporting" in output(), 60, output)
     assert output().startswith("Degraded")
 
 

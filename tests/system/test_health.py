@@ -116,7 +116,6 @@ def test_stalled_controller_is_live_but_not_ready(make_fleet):
         wait_until(is_unready, 90, "/health fails")
         wait_until(lambda: http_get(c.http, "/health?live")[0] == 200, 30, "it is live")
         assert not is_serving(grpc)
-        wait_until(lambda: "Decisions have stalled" in c.regent("status").out, 30,
-                   lambda: c.regent("status"))
+        c.wait_metric('regent_problems{type="decisions_stalled",severity="critical"}', bool)
     wait_until(lambda: http_get(c.http, "/health")[0] == 200 and is_serving(grpc) and
                c.regent("status").code == OK, 60, c.status)

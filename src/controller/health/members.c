@@ -10,6 +10,7 @@ enum {
 	MEMBER_TIMEOUT_MS = 5000, /* silence until a member counts as down */
 	CLOCK_SKEW_MAX_MS = 2000,
 	BEHIND_DELAY_S = 10, /* for a member that has just returned to catch up */
+	STARTUP_S = 15, /* for members that are started together to connect */
 	NODE_HOLD_S = 5, /* A disk or a source can alternate around its limit. */
 };
 
@@ -111,8 +112,10 @@ add_unreachable(struct health_scan *scan, const struct cluster_member *m)
 	const struct node node = { .member = m->id,
 		.status = node_status_parse(member_reports_status(scan->reports, m->id)) };
 	struct node_problems found = { .arena = scan->arena };
+	bool starting = scan->now_s - scan->sources->rt->started_ns / NS_PER_S < STARTUP_S;
 
 	problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DOWN, .member = m->id,
+	    .delay_s = m->contact_ms < 0 && starting ? PROBLEM_UNDECIDED : 0,
 	    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is down", m->id),
 	    .cause = arena_printf(scan->arena, "From controller %" PRIu64 " to %s: %s.%s "
 		"%zu of %zu controllers are up.", scan->cluster.id, m->address, connection_error(m),
