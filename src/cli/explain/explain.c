@@ -565,10 +565,11 @@ explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 	struct row_status status;
 
 	row_status_read(circuit->status, &status);
-	if (value_defined(settings)) {
-		buf_add_c(out, "call settings: ");
-		value_to_json(settings, JSON_COMPACT, out);
-		buf_add_byte(out, '\n');
+	for (uint32_t i = 0; settings.tag == VALUE_OBJECT && i < settings.len; i++) {
+		show_text(settings.pairs[i].key, out);
+		buf_add_byte(out, ' ');
+		value_to_json(settings.pairs[i].val, JSON_COMPACT, out);
+		buf_add_c(out, i + 1 < settings.len ? ", " : "\n");
 	}
 	if (status.settings_error.len != 0) {
 		buf_add_c(out, "invalid call settings, keeping the last valid ones: ");

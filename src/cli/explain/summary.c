@@ -261,7 +261,7 @@ summarize_circuit(struct summary *s)
 	    &s->line);
 	end_topic(s, "Agents:");
 	explain_call_settings(&circuit, &s->line);
-	end_topic(s, "Calls:");
+	end_topic(s, "Settings:");
 }
 
 void
