@@ -51,7 +51,7 @@ class Target:
         def status():
             return self.fleet.regent("status").out
         self.wait(f"workload: {reason}: ", cause)
-        wait_until(lambda: re.search(f"{reason}: .*{re.escape(cause)}.*\n.* {self.key}\n",
+        wait_until(lambda: re.search(f"{reason}: .*{re.escape(cause)}.*\n.*\n.* {self.key}\n",
                                      status()), 60, status)
 
     def wait_applied(self, size):

@@ -9,6 +9,7 @@
 enum {
 	MEMBER_TIMEOUT_MS = 5000, /* silence until a member counts as down */
 	CLOCK_SKEW_MAX_MS = 2000,
+	CLOCK_DELAY_S = 15, /* for NTP to step the clock of a host that has just booted */
 	BEHIND_DELAY_S = 10, /* for a member that has just returned to catch up */
 	STARTUP_S = 15, /* for members that are started together to connect */
 	NODE_HOLD_S = 5, /* A disk or a source can alternate around its limit. */
@@ -172,7 +173,7 @@ check_clocks(struct health_scan *scan)
 			"controllers.", (size_ms + 500) / 1000,
 			skew_ms > 0 ? "ahead of" : "behind"),
 		    .remedy = HEALTH_CLOCK_REMEDY, .command = STATUS_COMMAND,
-		    .delay_s = MEMBER_TIMEOUT_MS / 1000 });
+		    .delay_s = CLOCK_DELAY_S });
 	}
 }
 
