@@ -183,11 +183,11 @@ static enum screen_severity
 object_severity(const struct screen_object *object)
 {
 	for (size_t i = 0; i < PROBLEM_TYPE_COUNT; i++)
-		if (problem_types[i].severity != SEVERITY_INFO &&
+		if (problem_types[i].severity == SEVERITY_CRITICAL &&
 		    str_eq_c(object->alert, problem_types[i].label))
-			return problem_types[i].severity == SEVERITY_CRITICAL ? SCREEN_CRITICAL :
-			    SCREEN_WARNING;
-	if (value_defined(object->override))
+			return SCREEN_CRITICAL;
+	if (value_defined(object->override) && (object->alert.len == 0 ||
+	    str_eq_c(object->alert, problem_types[PROBLEM_OVERRIDE].label)))
 		return SCREEN_OVERRIDE;
 	return object->alert.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
 }

@@ -14,10 +14,10 @@ alert_value(const struct problem *problem, struct arena *arena)
 	    { "type", value_string_c(type->name) },
 	    { "level", value_int(type->severity) },
 	    { "word", value_string_c(problem->label) },
-	    { "key", wire_text(problem->key) },
+	    { "key", row_text(problem->key) },
 	    { "agent", row_text(problem->agent) },
 	    /* The page links an alert with a region to that region's policies. */
-	    { "region", type->category == CATEGORY_ROLLOUT ? wire_text(problem->region) :
+	    { "region", type->category == CATEGORY_ROLLOUT ? row_text(problem->region) :
 		VALUE_UNDEF },
 	    { "since", time_value(problem->since_s) },
 	    { "until", time_value(problem->until_s) },

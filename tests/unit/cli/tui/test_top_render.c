@@ -56,7 +56,7 @@ circuit_row_shows_error_rate_and_override(void **state)
 {
 	UNUSED(state);
 	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"needs\":"
-	      "\"held\",\"state\":\"open\",\"current\":{\"error_rate\":"
+	      "\"override\",\"state\":\"open\",\"current\":{\"error_rate\":"
 	      "0.12},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
 	      "\"note\":\"a bank holiday\",\"until\":1797916647}}",
 	    90, SCREEN_OVERRIDE,

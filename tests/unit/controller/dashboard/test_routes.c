@@ -264,7 +264,7 @@ overview_falls_back_without_a_leader(void **state)
 	m.leader = 2; /* unreachable */
 	leader_times_out = true;
 	response_cache_clear(m.dashboard);
-	expect_get("overview", 200, "controller 2, is unreachable");
+	expect_get("overview", 200, "no_leader");
 	expect_get("objects", 503, "timed out");
 }
 

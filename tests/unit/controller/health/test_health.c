@@ -240,7 +240,7 @@ reached_quota_is_listed_until_a_row_is_deleted(void **state)
 		does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"u%d\",\"region\":\"eu\","
 		    "\"role\":\"viewer\"}", i));
 	assert_string_equal(after(1), "quota_reached");
-	assert_true(report_has("Region eu has reached its quota"));
+	assert_true(report_has("Region eu has reached its quota") && !report_has("\"key\""));
 	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"u0\",\"region\":\"eu\"}"));
 	assert_string_equal(after(5), "");
 }
