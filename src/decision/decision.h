@@ -205,7 +205,7 @@ struct decision_evidence {
 	const char *missing_metrics;
 	unsigned n_missing_metrics;
 	unsigned n_query_errors; /* Those among them whose Prometheus query fails. */
-	const char *query_error; /* "METRIC: ERROR" of the first such query, or NULL. */
+	const char *query_error; /* "METRIC: ERROR" of the first failing query, or NULL. */
 	bool has_unmeasured_pods; /* cpu_avg counts new pods as idle. */
 	bool cpu_corrected; /* cpu_avg was converted to the current size. */
 	bool queried; /* Some query has a result, which both windows share. */

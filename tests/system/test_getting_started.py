@@ -26,6 +26,7 @@ def histogram(name, labels, count, bound):
 class Exporter(HttpServer):
     """Exports the metrics of several instrumentation libraries."""
     start = time.monotonic()
+    resizer_is_up = True
 
     @property
     def body(self):
@@ -41,6 +42,11 @@ class Exporter(HttpServer):
             histogram("request_latency_seconds", 'job="cart"', 2 * n, 0.02),
             f'http_requests_total{{job="cart",status="2xx"}} {n}\n',
             f'http_requests_total{{job="cart",status="5xx"}} {n}\n',
+            histogram("resizer_request_duration_microseconds",
+                      'job="otel",service_name="resizer",statusCode="500"', n, 2000)
+            if self.resizer_is_up else "",
+            histogram("http_request_duration_seconds", f'job="{"/" * 300}idle"', 5, 1),
+            histogram("backup_duration_seconds", 'job="backup"', n, 9),
             histogram("prometheus_http_request_duration_seconds", 'job="prometheus"', n, 1),
         ]).encode()
 
@@ -105,6 +111,8 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
     assert {key: (spec["mode"], spec["slo"]["p99_latency"]) for key, spec in targets.items()} == {
         "local/shop/deployment/checkout": ("observe", "500ms"),
         "local/shop/deployment/cart": ("observe", "100ms"),
+        "local/shop/deployment/resizer": ("observe", "100ms"),
+        "local/shop/deployment/idle": ("observe", "500ms"),
         "local/blog/deployment/Ann-s--api-": ("observe", "1000ms")}
     scaled = project.parent / "scaled"
     with controller(project, port) as client, running(
@@ -120,6 +128,11 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
         explains("cart", "errors 50%, p99 19.9 ms")
         explains("Ann-s--api-", "errors 0%, p99 398 ms")
         explains("checkout", r"in observe mode, would run \d+ replicas \(1 running")
+        explains("resizer", "errors 100%, p99 1.99 ms")
+        Exporter.resizer_is_up = False
+        explains("resizer", r"p99 1.99 ms \(promql.*\nMissing: +request_rate")
+        wait_until(lambda: "idle error_rate: no requests" in run_regent(
+            "doctor", "-v", "-f", str(project), "-s", str(project / "admin.sock")).out, 60, "idle")
         assert not list(scaled.rglob("*.json"))
         path.write_text(path.read_text().replace("mode: observe", "mode: enforce"))
         client("apply", "-f", project)
@@ -188,7 +201,7 @@ def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
 
 def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
     hosts = ["ctl-1.example", "192.0.2.7", "2001:db8::1"]
-    regent("cluster", "bootstrap", *hosts, "--out", project, "--prometheus", "http://192.0.2.9")
+    regent("cluster", "bootstrap", *hosts, "--out", project, "--prometheus", "http://192.0.2.9/")
     for host in hosts:
         subprocess.run([program("regentd"), "--config", project / host / "regentd.yaml", "--check",
                         "--data-dir", project / "data", "--admin-socket", project / "s"],
@@ -198,6 +211,7 @@ def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
     before = (project / "authority/ca-key.pem").read_text()
     for args, error in [(hosts, "exists"), (["a", "A"], "twice"), (["../a"], "invalid host"),
                         (["a:7414"], "without a port"), (["a", "127.0.0.1"], "loopback"),
+                        (["a", "--prometheus", "b:9090"], "expected a URL"),
                         (["0.0.0.0"], "invalid host"), ([".."], "invalid host")]:
         result = run_regent("cluster", "bootstrap", *args, "--out", str(project))
         assert result.code != OK and error in result.err, result

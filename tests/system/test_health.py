@@ -45,6 +45,8 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
     put("labels", actuator={"labels": {"pool": "gpu"}})
     put("unset")
     put("query", mode="observe", queries={"error_rate": "sum(errors"})
+    fleet.agent("n3", "eu").observe(0)
+    put("zero", min=0, mode="observe", actuator={"agent": "n3"}, queries={"request_rate": "sum("})
     put("slow", mode="observe", slo={"p99_latency": "100ms"})
     c.regent_json("circuit", "put", "eu/shop/circuit/pay", "-",
                   stdin="service: pay\nmode: shadow\nwindow_s: 10\n")
@@ -56,6 +58,7 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
                 ("labels", "actuator_missing"): "gpu",
                 ("unset", "actuator_missing"): "no actuator",
                 ("query", "query_failing"): "unclosed parenthesis",
+                ("zero", "query_failing"): "unclosed parenthesis",
                 ("slow", "target_at_max"): "the SLO is 100 ms",
                 ("pay", "high_error_rate"): "14% of"}
 
@@ -75,7 +78,8 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
     fixed.touch()
     for name in ("hookless", "typo", "labels", "unset"):
         put(name, actuator={"agent": "n1"})
-    c.regent_json("target", "delete", "eu/shop/deployment/slow")
+    for name in ("slow", "zero"):
+        c.regent_json("target", "delete", f"eu/shop/deployment/{name}")
     wait_until(lambda: ("query", "high_error_rate") in causes(c), 60, c.status)
     respond("0")
     wait_until(lambda: c.regent("status").code == OK, 120, c.status)

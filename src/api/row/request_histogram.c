@@ -9,6 +9,8 @@ const struct status_label request_status_labels[] = {
 	{ "code", "5.." },
 	{ "status", "5.." },
 	{ "status_code", "5.." },
+	{ "statusCode", "5.." },
+	{ "http_status", "5.." },
 	{ "response_code", "5.." },
 	{ "http_status_code", "5.." },
 	{ "http_response_status_code", "5.." },
@@ -73,10 +75,13 @@ rate_of(struct arena *arena, const struct request_histogram *h, const char *suff
 	    STR_ARG(h->name), suffix, matcher, STR_ARG(h->matchers), STR_ARG(h->range));
 }
 
+/* After the last exporter has died, rate() fades out over its range, like a falling load.
+ * An instant selector is empty from the first failed scrape on. */
 const char *
 request_histogram_rate(struct arena *arena, const struct request_histogram *h)
 {
-	return arena_printf(arena, "sum(%s)", rate_of(arena, h, "_count", ""));
+	return arena_printf(arena, "sum(%s) and count(" STR_FMT "_count{" STR_FMT "})",
+	    rate_of(arena, h, "_count", ""), STR_ARG(h->name), STR_ARG(h->matchers));
 }
 
 /* A series of errors exists only after the first error, so its absence means 0. Without
@@ -103,12 +108,29 @@ request_histogram_errors(struct arena *arena, const struct request_histogram *h,
 	return query;
 }
 
+/* Returns the PromQL that converts to milliseconds from the unit that ends the name. */
+static const char *
+to_milliseconds(struct str name)
+{
+	static const struct {
+		const char *suffix, *conversion;
+	} units[] = {
+		{ "_seconds", " * 1000" },
+		{ "_milliseconds", "" }, { "_millis", "" }, { "_ms", "" },
+		{ "_microseconds", " / 1e3" }, { "_micros", " / 1e3" }, { "_us", " / 1e3" },
+		{ "_nanoseconds", " / 1e6" }, { "_nanos", " / 1e6" }, { "_ns", " / 1e6" },
+		{ "_rq_time", "" }, /* Envoy */
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(units); i++)
+		if (str_ends_with(name, str_from_c(units[i].suffix)))
+			return units[i].conversion;
+	return units[0].conversion;
+}
+
 const char *
 request_histogram_p99(struct arena *arena, const struct request_histogram *h)
 {
-	bool in_ms = str_ends_with(h->name, STR("_milliseconds")) ||
-	    str_ends_with(h->name, STR("_ms"));
-
 	return arena_printf(arena, "histogram_quantile(0.99, sum by (le) (%s))%s",
-	    rate_of(arena, h, "_bucket", ""), in_ms ? "" : " * 1000");
+	    rate_of(arena, h, "_bucket", ""), to_milliseconds(h->name));
 }

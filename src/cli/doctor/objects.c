@@ -35,15 +35,33 @@ add_value(struct doctor *doctor, struct str key, struct str name, struct value v
 	    STR_ARG(source));
 }
 
-/* `result` is a number, an error text, or anything else for an empty result. */
-static void
-add_query(struct doctor *doctor, struct str key, struct value_pair query, struct value result)
+/* Returns true if the metric describes requests, and `values` shows that there are none. */
+static bool
+is_idle(struct str name, struct value values)
 {
+	struct value rate = show_value_at(values, "request_rate");
+
+	return value_is_number(rate) && value_to_double(rate) == 0 &&
+	    (str_eq_c(name, "error_rate") || str_eq_c(name, "p99_latency_ms"));
+}
+
+/* `values` has a number or an error text for each query with a result. `error` overrides it. */
+static void
+add_query(struct doctor *doctor, struct str key, struct value_pair query, struct value values,
+    struct str error)
+{
+	struct value result = error.len != 0 ? value_string(error) : value_get(values, query.key);
 	struct str name = value_str(query.key);
 
-	IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
+	if (value_defined(result) || doctor->options->files.n != 0)
+		IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
 	if (value_is_number(result)) {
 		add_value(doctor, key, name, result, STR("Prometheus"));
+		return;
+	}
+	if (result.tag != VALUE_STRING && is_idle(name, values)) {
+		doctor_ok(doctor, SECTION_METRIC, STR_FMT " " STR_FMT ": no requests to measure",
+		    STR_ARG(key), STR_ARG(name));
 		return;
 	}
 	if (result.tag == VALUE_STRING)
@@ -72,8 +90,7 @@ add_metrics(struct doctor *doctor, struct str key, struct value input, struct va
 		struct value name = queries.pairs[i].key;
 
 		metric_status_read(value_get(all, name), &status);
-		add_query(doctor, key, queries.pairs[i], status.error.len != 0 ?
-		    value_string(status.error) : value_get(values, name));
+		add_query(doctor, key, queries.pairs[i], values, status.error);
 	}
 	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
 		struct value name = all.pairs[i].key, value = value_get(values, name);
@@ -238,8 +255,7 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	row_target_spec_read(object->spec, &spec);
 	queries = scaling_spec_queries(doctor->arena, &spec);
 	for (uint32_t i = 0; i < queries.len; i++)
-		add_query(doctor, object->key, queries.pairs[i],
-		    value_get(results, queries.pairs[i].key));
+		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"), VALUE_UNDEF);
 	check_actuator(doctor, object->key, &spec, value_defined(actuator) && spec.actuator.known &&
 	    value_eq(actuator, spec.actuator.raw) ? explained : VALUE_UNDEF);

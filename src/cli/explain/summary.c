@@ -170,7 +170,8 @@ add_limit(struct summary *s, const struct row_target *target)
 	enum row_size size = row_target_size(target);
 
 	if (!row_size_is_usable(size))
-		buf_printf(&s->line, "%s\n", pipeline_size_text(size));
+		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size), size == ROW_SIZE_UNKNOWN ?
+		    " (its agent must count the replicas; see regent doctor)" : "");
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);

@@ -39,7 +39,7 @@ struct plan {
 	const struct bootstrap_options *options;
 	struct member members[MEMBERS_MAX];
 	size_t n;
-	const char *peers;
+	const char *peers, *prometheus;
 };
 
 static enum err
@@ -76,7 +76,7 @@ static enum err
 write_member(const struct plan *plan, size_t i, const char *root, struct diag *diag)
 {
 	const struct member *member = &plan->members[i];
-	const char *url = plan->options->prometheus;
+	const char *url = plan->prometheus;
 	struct arena *arena = plan->arena;
 	const char *ca = arena_printf(arena, "%s/" CA_DIR, root);
 	const char *dir = arena_printf(arena, "%s/%s", root, member->host);
@@ -155,6 +155,11 @@ bootstrap_run(const struct call *call)
 
 	if (plan.options->out == NULL)
 		return command_usage(call->command, "--out is required");
+	if (plan.options->prometheus != NULL) {
+		plan.prometheus = scaffold_prometheus_url(call->arena, plan.options->prometheus);
+		if (plan.prometheus == NULL)
+			return command_usage(call->command, PROMETHEUS_URL_ERROR);
+	}
 	for (size_t i = 0; i < call->n_args; i++)
 		if (add_member(&plan, call->args[i], &diag) != OK)
 			return command_usage(call->command, "%s", diag.text);

@@ -16,11 +16,11 @@ enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
 /* Infrastructure, outgoing calls, and histograms of anything but a request's duration. */
 #define IGNORED \
 	"(prometheus|promhttp|alertmanager|grafana|regent|apiserver|etcd|kubelet|workqueue|" \
-	"scheduler|go|jvm|nodejs|process|db)_.*|.*(client|size|bytes|length).*"
+	"scheduler|go|jvm|nodejs|process|db)_.*|(.*_)?((http)?client|sizes?|bytes|length|gc)_.*"
 
 /* The labels that identify a service. The last one that a series has is its name. */
 static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name",
-	"app", "service" };
+	"app", "application", "service_name", "service" };
 
 struct session {
 	struct arena *arena;
@@ -138,7 +138,11 @@ service_matchers(struct arena *arena, struct value labels)
 static void
 consider(struct arena *arena, struct candidate *c, const char *name, struct value labels)
 {
-	static const char *const words[] = { "http", "rpc", "server", "request", "seconds" };
+	static const struct {
+		const char *word;
+		int score;
+	} words[] = { { "http", 4 }, { "rpc", 4 }, { "server", 4 }, { "request", 4 },
+		{ "response", 1 }, { "api", 1 }, { "handl", 1 }, { "latency", 1 } };
 	const struct status_label *status = request_status_labels;
 	struct str text = str_from_c(name);
 	int score;
@@ -153,9 +157,12 @@ consider(struct arena *arena, struct candidate *c, const char *name, struct valu
 		return;
 	}
 	text.len -= strlen("_bucket");
-	score = 1 + (status->name != NULL);
+	score = status->name != NULL ? 2 : 0;
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
-		score += strstr(name, words[i]) != NULL ? 2 : 0;
+		score += strstr(name, words[i].word) != NULL ? words[i].score : 0;
+	if (score == 0)
+		return; /* It times something else, such as a backup. */
+	score += strstr(name, "seconds") != NULL ? 4 : 0;
 	if (score > c->score || (score == c->score && text.len < c->histogram.len)) {
 		c->score = score;
 		c->histogram = text;

@@ -124,7 +124,9 @@ add_discovered(struct project *p)
 	if (redact_urls(arena_strdup(p->arena, source.url)))
 		return client_error(EXIT_USAGE, "--prometheus contains credentials, which would be "
 		    "stored in the project: use --prometheus-headers");
-	source.url = without_trailing_slashes(p->arena, source.url);
+	source.url = scaffold_prometheus_url(p->arena, source.url);
+	if (source.url == NULL)
+		return client_error(EXIT_USAGE, PROMETHEUS_URL_ERROR);
 	if (discover_services(p->arena, &source, found, &diag) != OK)
 		return client_error(EXIT_FAILED, "cannot query Prometheus at %s: %s%s%s; nothing "
 		    "was written", source.url, diag.file, diag.file[0] == '\0' ? "" : ": ",

@@ -111,3 +111,12 @@ without_trailing_slashes(struct arena *arena, const char *text)
 		len--;
 	return arena_strndup(arena, text, len);
 }
+
+const char *
+scaffold_prometheus_url(struct arena *arena, const char *url)
+{
+	struct str base = str_from_c(without_trailing_slashes(arena, url));
+
+	return str_starts_with(base, STR("http://")) || str_starts_with(base, STR("https://")) ?
+	    base.p : NULL;
+}

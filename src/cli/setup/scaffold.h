@@ -19,3 +19,8 @@ const char *scaffold_quote(struct arena *arena, const char *text);
 
 /* Returns a path or URL to which "/NAME" can be appended. */
 const char *without_trailing_slashes(struct arena *arena, const char *text);
+
+/* Returns `url` as a value of prometheus-url, or NULL if it is not an HTTP or HTTPS URL. */
+const char *scaffold_prometheus_url(struct arena *arena, const char *url);
+
+#define PROMETHEUS_URL_ERROR "--prometheus: expected a URL such as http://127.0.0.1:9090"

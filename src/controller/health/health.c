@@ -14,6 +14,7 @@ enum {
 	SCOPES_MAX = 20000, /* regions and namespaces with their own recovery time */
 	REPORT_PROBLEMS_MAX = 500, /* listed in one response; the rest are counted */
 	PROBLEM_TEXT_MAX = 1024, /* bytes */
+	INSTANCE_MAX = 256, /* bytes in an ID, so that an incident fits its row */
 };
 
 struct tracked {
@@ -77,13 +78,16 @@ copy_str(struct arena *arena, struct str text)
 	return text.len == 0 ? STR("") : str_from(arena_strndup(arena, text.p, text.len), text.len);
 }
 
-/* A text can quote a peer, so its length and its encoding are not trusted. */
+/* A text can quote a peer, so its length and its encoding are not trusted, and its line
+ * breaks could forge further problems. */
 static const char *
 copy_text(struct arena *arena, const char *text)
 {
 	char *copy = arena_strndup(arena, text, strnlen(text, PROBLEM_TEXT_MAX));
 
 	utf8_sanitize(copy);
+	for (char *c = copy; (c = strpbrk(c, "\r\n")) != NULL;)
+		*c = ' ';
 	return copy;
 }
 
@@ -111,11 +115,23 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 		avec_push(arena, &snapshot->listed, *p);
 }
 
+/* An agent chooses some instances. Returns a digest for one that is unfit for an ID. */
+static struct str
+instance_id(struct str instance, char digest[SHA256_HEX_SIZE])
+{
+	if (instance.len == 0 || (instance.len <= INSTANCE_MAX && utf8_valid(instance) &&
+	    memchr(instance.p, '\0', instance.len) == NULL))
+		return instance;
+	sha256_hex(instance.p, instance.len, digest);
+	return str_from_c(digest);
+}
+
 static void
 write_id(const struct problem *problem, struct buf *id)
 {
+	char digest[SHA256_HEX_SIZE];
 	const struct str parts[] = { problem->key.len != 0 ? problem->key : problem->region,
-		problem->agent, problem->instance };
+		problem->agent, instance_id(problem->instance, digest) };
 
 	buf_clear(id);
 	buf_add_c(id, problem_types[problem->type].name);
@@ -389,6 +405,24 @@ limit_per_type(const size_t counts[PROBLEM_TYPE_COUNT], size_t limit)
 	return each;
 }
 
+/* Returns true if this leader has found an object's problem from the start, and its delay
+ * is still running. The previous leader may have listed it. */
+static bool
+awaits_confirmation(const struct health *health, const struct state_access *access)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&health->current.by_id, &i)) != NULL;) {
+		const struct tracked *tracked = entry->data;
+		const struct problem *p = &tracked->problem;
+
+		if (!tracked->listed && p->key.len != 0 && p->delay_s != PROBLEM_UNDECIDED &&
+		    p->since_s <= health->complete_since_s && problem_is_visible(p, access))
+			return true;
+	}
+	return false;
+}
+
 static const struct problem *
 redact(const struct problem *problem, const struct state_access *access, struct arena *arena)
 {
@@ -424,6 +458,7 @@ health_report(struct health *health, const struct state_access *access, size_t l
 		else
 			report.omitted++;
 	}
+	all.complete &= !awaits_confirmation(health, access);
 	report.status = worst == SEVERITY_CRITICAL ? "critical" :
 	    worst == SEVERITY_WARNING ? "degraded" : all.complete ? "healthy" : "unknown";
 	if (worst == SEVERITY_INFO && all.complete)

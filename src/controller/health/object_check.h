@@ -38,5 +38,13 @@ grace_delay(const struct object_check *s, unsigned grace_s)
 	return s->object->tick_s - s->facts->spec.changed_s < grace_s ? PROBLEM_UNDECIDED : 0;
 }
 
+/* Returns true if this is a new leader's first result for a target that is not new. A delay
+ * that started again now would make a lasting problem look resolved. */
+static inline bool
+is_inherited(const struct object_check *s)
+{
+	return s->object->measured_s == s->object->first_s && grace_delay(s, 2 * s->tick_s) == 0;
+}
+
 /* Adds the first reason why the target's decisions are not applied. */
 void health_check_actuator(struct object_check *s);

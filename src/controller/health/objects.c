@@ -7,7 +7,8 @@ enum {
 	/* An error rate is high from both of these values on, and stays so down to half. */
 	ERRORS_PERCENT = 5,
 	ERRORS_MIN = 4,
-	TRIP_S = 3, /* for a circuit to open, which replaces the problem of its errors */
+	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
+	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
@@ -136,7 +137,7 @@ check_maximum(const struct object_check *s)
 	    (step->desired < facts->spec.max && !grouped))
 		return;
 	object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
-	    .delay_s = s->tick_s, .hold_s = 3 * s->tick_s,
+	    .delay_s = is_inherited(s) ? 0 : s->tick_s, .hold_s = 3 * s->tick_s,
 	    .summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
 		slow ? "violates its SLO" : "is capped", grouped ? "its group's limit" : "its max",
 		step->desired),
@@ -184,6 +185,8 @@ add_open_circuit(const struct object_check *s)
 	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
 	    s->arena, &row, NULL));
 	row_circuit_read(row, &circuit);
+	if (circuit.mode != ROW_AUTO)
+		return; /* It was forced after the latest tick. */
 	row_status_read(circuit.status, &status);
 	committed = status.incident.known && status.incident.end == 0;
 	/* The start and the summary stay the same across probes and leaders. */
@@ -212,7 +215,8 @@ check_circuit(const struct object_check *s)
 		add_open_circuit(s);
 	else
 		check_error_rate(s, (struct problem){ .cause = modes[s->facts->mode],
-		    .delay_s = TRIP_S, .hold_s = TRIP_S });
+		    .delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
+		    .hold_s = ERRORS_S });
 	/* An undefined verdict is a normal way to keep a circuit closed. */
 	if (s->facts->texts[FACT_POLICY_ERROR] != NULL && s->facts->failure != PIPELINE_UNDEFINED)
 		add_policy_problem(s, 0, CIRCUIT_HOLD_S);

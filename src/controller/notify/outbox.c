@@ -127,13 +127,17 @@ capacity_for(const struct problem *problem)
 }
 
 static void
-incident_start(struct outbox *outbox, struct problem problem, const struct outbox_input *input)
+incident_start(struct outbox *outbox, struct str region, struct problem problem,
+    const struct outbox_input *input)
 {
 	const char **texts[] = { &problem.summary, &problem.cause, &problem.remedy,
 		&problem.command };
 	struct arena *arena = arena_new();
 	struct incident *incident;
 
+	if (problem.public_cause != NULL && !str_eq_c(region, "*") &&
+	    !str_eq(region, problem.cause_region))
+		problem.cause = problem.public_cause;
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		char *text = arena_printf(arena, "%.*s%s", TEXT_MAX, *texts[i],
 		    strlen(*texts[i]) > TEXT_MAX ? "..." : "");
@@ -210,7 +214,7 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
 			incident->inherited = false;
 		} else if (is_responsible(input, problem) && is_subscribed(receiver, problem)) {
 			if (outbox->incidents.n < capacity_for(problem))
-				incident_start(outbox, *problem, input);
+				incident_start(outbox, receiver->region, *problem, input);
 			else
 				outbox->overflow = true;
 		}

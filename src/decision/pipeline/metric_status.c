@@ -233,10 +233,13 @@ add_queries(struct survey *s)
 		} else if (result.tag == VALUE_STRING) {
 			status.error = value_str(result);
 			s->d->has_query_error = true;
-			if (s->d->in.evidence.n_query_errors++ == 0)
-				s->d->in.evidence.query_error = arena_printf(s->d->object.arena,
-				    STR_FMT ": " STR_FMT, STR_ARG(name), STR_ARG(status.error));
+			s->d->in.evidence.n_query_errors++;
 		}
+		/* An excuse does not cover an error, which can keep a target at zero. */
+		if (status.state == STATE_MISSING && result.tag == VALUE_STRING &&
+		    s->d->in.evidence.query_error == NULL)
+			s->d->in.evidence.query_error = arena_printf(s->d->object.arena,
+			    STR_FMT ": " STR_FMT, STR_ARG(name), STR_ARG(value_str(result)));
 		add_status(s, name, status, expected);
 	}
 }

@@ -286,6 +286,55 @@ slow_applier_is_not_stalled(void **state)
 	assert_string_equal(after(60), "");
 }
 
+static void
+new_leader_is_not_healthy_while_a_problem_lasts(void **state)
+{
+	UNUSED(state);
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
+	target.spec.changed_s = now_s - 600;
+	target.actuator = json(m.f, "{\"pool\":\"gpu\"}");
+	assert_string_equal(after(1), "");
+	assert_true(report_has("\"unknown\""));
+	status_cache_clear(m.seen);
+	target.desired = 9;
+	target.proposed = 12;
+	assert_string_equal(after(1), "target_at_max");
+}
+
+static void
+tripping_circuit_is_one_problem_until_it_is_forced(void **state)
+{
+	UNUSED(state);
+	does(m.f, STATE_PUT_CIRCUIT,
+	    json(m.f, "{\"key\":\"" PAY "\",\"spec\":{\"service\":\"p\"}}"));
+	circuit.calls = circuit.errors = 100;
+	assert_string_equal(after(6), "");
+	circuit.state = ROW_OPEN;
+	assert_string_equal(after(1), "circuit_open");
+	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\",\"state\":\"closed\"}"));
+	assert_false(report_has("circuit_open"));
+}
+
+static void
+agent_cannot_forge_ids_or_lines(void **state)
+{
+	const struct wire_report report = { .region = STR("eu"), .agent = STR("n1"),
+		.status = json(m.f, "{\"sources\":[{\"name\":\"a\\u00001\",\"error\":\"x\\n! y\"},"
+		    "{\"name\":\"a\\u00002\",\"error\":\"x\"},"
+		    "{\"name\":\"%3000d\",\"error\":\"x\"}]}", 0) };
+	struct problem_list list;
+
+	UNUSED(state);
+	liveness_set_status(liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns()), &report, 0);
+	list = health_problems(m.health);
+	assert_int_equal(list.n, 3);
+	for (size_t i = 0; i < list.n; i++) {
+		assert_string_not_equal(list.items[i].id, list.items[(i + 1) % list.n].id);
+		assert_true(strlen(list.items[i].id) < 600);
+		assert_null(strchr(list.items[i].cause, '\n'));
+	}
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, member_close)
 
 static struct cluster_member peer;
@@ -328,6 +377,9 @@ main(void)
 		TEST(truncated_report_has_every_type),
 		TEST(ticks_stall_only_on_the_leader),
 		TEST(slow_applier_is_not_stalled),
+		TEST(new_leader_is_not_healthy_while_a_problem_lasts),
+		TEST(tripping_circuit_is_one_problem_until_it_is_forced),
+		TEST(agent_cannot_forge_ids_or_lines),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

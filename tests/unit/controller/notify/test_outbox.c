@@ -204,6 +204,19 @@ chat_text_cannot_mention_or_link(void **state)
 	}
 }
 
+static void
+regional_receiver_learns_nothing_about_other_regions(void **state)
+{
+	struct problem *p = add(PROBLEM_ACTUATOR_MISSING);
+
+	UNUSED(state);
+	w.receiver.region = p->region = STR("eu");
+	p->cause_region = STR("us");
+	p->public_cause = "public";
+	EXPECT_AFTER(1, "+1");
+	assert_true(str_eq_c(w.outbox.incidents.items[0]->problem.cause, "public"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int
@@ -216,6 +229,7 @@ main(void)
 		TEST(follower_reports_only_a_lasting_lack_of_a_leader),
 		TEST(storm_is_batched_and_leaves_room_for_critical_problems),
 		TEST(long_texts_fit_a_row),
+		TEST(regional_receiver_learns_nothing_about_other_regions),
 		TEST(chat_text_cannot_mention_or_link),
 	};
 
