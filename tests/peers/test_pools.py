@@ -6,10 +6,12 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import runpy
 import signal
 import socket
 import subprocess
 import threading
+import types
 
 import pytest
 from fleet import assert_always, free_port, http_get, program, wait_until, write
@@ -160,9 +162,13 @@ def site():
         yield running
 
 
+def hook_config(site):
+    return site.pool | {"end_port": site.ports.stop, "directory": f"{site.folder}/state",
+                        "ready_timeout": 0, "drain_timeout": 1}
+
+
 def start_hook(site, desired):
-    config = site.pool | {"end_port": site.ports.stop, "directory": f"{site.folder}/state",
-                          "ready_timeout": 0, "drain_timeout": 1}
+    config = hook_config(site)
     with open(write(site.folder, "input", json.dumps({"desired": desired})), "rb") as stdin:
         return subprocess.Popen([program("pool-hook"), "scale", json.dumps(config)], stdin=stdin,
                                 stdout=subprocess.PIPE, start_new_session=True)
@@ -207,6 +213,35 @@ def test_server_with_another_command_is_counted_but_not_stopped(site):
     scale_until(site, 0, lambda counts: counts["replicas"] == 1 and
                 "stop it yourself" in counts["problem"])
     site.wait_serving(0)
+
+
+def test_process_of_another_user_is_not_adopted(site, monkeypatch):
+    subprocess.Popen(site.pool["command"].format(port=site.ports[0]).split())
+    wait_until(lambda: site.pid(0), 60, "the replica listens")
+    hook = runpy.run_path(program("pool-hook"))
+
+    def observe():
+        pool = hook["Pool"](hook_config(site))
+        pool.observe()
+        return pool.replicas.get(site.ports[0], {})
+    wait_until(lambda: "main" in observe(), 60, "it is adopted")
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    assert "main" not in observe()
+
+
+def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
+    hook, top = runpy.run_path(program("pool-hook")), tmp_path.resolve()
+
+    def directories(file):
+        return hook["upstream_directories"]([types.SimpleNamespace(config={"nginx": top / file})])
+    for name in ("own", "shared", 'a"b'):
+        (top / name).mkdir()
+        (top / name / "file").touch()
+    (top / "shared/link").symlink_to(top / "own/file")
+    assert directories("own/file") == {f"{top}/own"}
+    for file, error in ("shared/link", "links"), ("shared/file", "other"), ('a"b/file', "special"):
+        with pytest.raises(hook["PoolError"], match=error):
+            directories(file)
 
 
 @pytest.mark.parametrize("changes, error", [
