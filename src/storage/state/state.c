@@ -15,6 +15,13 @@ map_quota(uint64_t map)
 	    (uint64_t)STATE_QUOTA_MAX);
 }
 
+/* The inverse of map_quota(). */
+static uint64_t
+map_for_quota(uint64_t quota)
+{
+	return MIN(2 * (quota + COMMIT_RESERVE), (quota + 2) / 3 * 8);
+}
+
 /* The own quota follows the map, so that this member can take over as leader without
  * refusing all writes. No row depends on the size of the map. */
 void
@@ -24,7 +31,7 @@ state_grow(struct state *state, uint64_t bytes, uint64_t quota_max)
 
 	while (grown && state_quota(state) < quota_max && bytes > state_quota(state) / 4 * 3)
 		grown = store_grow(state->store, MIN(2 * store_map_bytes(state->store),
-		    2 * (quota_max + COMMIT_RESERVE)));
+		    map_for_quota(quota_max)));
 }
 
 enum err
@@ -81,9 +88,10 @@ state_restore(struct state *state, struct str dump, struct diag *diag)
 	if (e == OK)
 		e = store_restore(state->store, dump, diag);
 	/* A snapshot does not tell the leader's quota. Grow now if the own one would
-	 * stop decisions, and otherwise with the next entry. */
+	 * stop decisions, and otherwise with the next entry. Add little room, because
+	 * this quota applies to the cluster if this member becomes the leader. */
 	if (e == OK && stamp.bytes >= state_quota(state) / 2 * 3)
-		state_grow(state, stamp.bytes, STATE_QUOTA_MAX);
+		state_grow(state, stamp.bytes, MIN(stamp.bytes / 3 * 4, (uint64_t)STATE_QUOTA_MAX));
 	return e;
 }
 

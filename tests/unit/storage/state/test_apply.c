@@ -613,6 +613,7 @@ small_map_grows_for_a_snapshot_but_not_for_its_own_entries(void **state)
 	struct fixture *f = *state;
 	struct state_view *view;
 	struct buf dump = { 0 };
+	struct store_stamp stamp;
 	uint64_t grown;
 
 	for (int n = 0; n < 300; n += 50)
@@ -624,6 +625,8 @@ small_map_grows_for_a_snapshot_but_not_for_its_own_entries(void **state)
 	reopen_with_small_map(f);
 	assert_int_equal(state_map_bytes(f->state), STORE_MAP_MIN);
 	assert_int_equal(state_restore(f->state, buf_str(&dump), NULL), OK);
+	assert_int_equal(store_dump_stamp(buf_str(&dump), &stamp, NULL), OK);
+	assert_true(state_quota(f->state) < stamp.bytes / 2 * 3);
 	buf_fini(&dump);
 	grown = state_map_bytes(f->state);
 	assert_int_equal(apply_many(f, 300, 50, large_target), OK);
