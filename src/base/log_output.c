@@ -125,6 +125,18 @@ log_output_flush(void)
 	queue.stalled_at = queue.finished;
 }
 
+uint64_t
+log_output_position(void)
+{
+	return queue.queued;
+}
+
+bool
+log_output_has_reached(uint64_t position)
+{
+	return !queue.started || queue.finished >= position;
+}
+
 bool
 log_output_is_congested(void)
 {

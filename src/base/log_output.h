@@ -27,6 +27,12 @@ void log_output_write(enum log_level level, const char *text, size_t len);
  * or exec. Async-signal-safe. */
 void log_output_flush(void);
 
+/* Returns the position after the lines that have been queued so far. Thread-safe. */
+uint64_t log_output_position(void);
+
+/* Returns true if the lines before `position` have left the queue. Thread-safe. */
+bool log_output_has_reached(uint64_t position);
+
 /* Returns true if a caller who can log later should do so. Thread-safe. */
 bool log_output_is_congested(void);
 

@@ -1,10 +1,8 @@
 /* Table-driven configuration loader: applies the defaults, a YAML file and the
  * command-line flags, in that order. */
 #include <assert.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "daemon/daemon.h"
@@ -226,21 +224,19 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 	return set_text(arena, config, key, text, diag);
 }
 
-/* Returns the absolute directory of `file` with a trailing slash, or "" if it has none. */
+/* Returns the directory of `file` with a trailing slash, or "" if it has none. It stays
+ * relative, because the working directory may be too long for a socket's path. */
 static const char *
 file_directory(struct arena *arena, const char *file)
 {
 	static const char *const streams[] = { "/dev/stdin", "/dev/fd/", "/proc/self/fd/" };
 	const char *slash = strrchr(file, '/');
 	int len = slash == NULL ? 0 : (int)(slash + 1 - file);
-	char cwd[PATH_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(streams); i++)
 		if (str_starts_with(str_from_c(file), str_from_c(streams[i])))
 			return "";
-	if (file[0] == '/' || getcwd(cwd, sizeof(cwd)) == NULL)
-		return arena_printf(arena, "%.*s", len, file);
-	return arena_printf(arena, "%s/%.*s", cwd, len, file);
+	return arena_printf(arena, "%.*s", len, file);
 }
 
 static const char *

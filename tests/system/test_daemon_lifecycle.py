@@ -44,6 +44,21 @@ def test_check_resolves_relative_paths_and_writes_nothing(tmp_path):
     assert sorted(os.listdir(tmp_path)) == ["c.yaml", "file"]
 
 
+def test_dev_uses_its_keys_in_a_deep_directory(make_fleet, tmp_path, monkeypatch):
+    c, deep = make_fleet(0).any(), tmp_path / ("x" * 110)
+    c.stop()
+    deep.mkdir()
+    monkeypatch.chdir(deep)
+    write(str(deep), "c.yaml", "{dev: true, data-dir: state, db-max-size: 16}")
+    c.argv[1:] = ["--config", "c.yaml", "--agent-address", c.agent_address,
+                  "--http-address", f"127.0.0.1:{c.http}"]
+    c.socket = "state/dev/admin.sock"
+    c.start()
+    wait_until(c.status, 30, "it answers")
+    assert [file.stat().st_size >> 20 for file in deep.glob("**/data.mdb")] == [16]
+    c.stop()
+
+
 @pytest.mark.parametrize("name, keys, error", [
     ("regentd", {"peers": ["1=127.0.0.1:1", "2=192.0.2.1:1"]}, "pki-dir"),
     ("regentd", {"agent-address": "0.0.0.0:7410"}, "agent-address"),
@@ -146,6 +161,10 @@ def test_agent_reloads_hooks_and_sources(secure, tmp_path):
         secure.regent_json("target", "set", key, str(size))
         wait_until((tmp_path / name).exists, 60, "the new hook runs")
         wait_used(name)
+    for extra in {"observe-command": ["false"]}, {}:
+        reload(agent, keys | extra)
+        wait_until(lambda: bool(extra) == ("observe_error" in secure.regent(
+            "explain", "target", key, "--json").out), 60, f"the observer's status with {extra}")
     assert "changed=verbose" in reload(agent, keys | {"verbose": True})
     assert "cannot reload" in reload(agent, {"sources": statsd(socket="missing/s")})
     wait_used("b")
@@ -163,8 +182,9 @@ def test_sighup_during_startup_is_deferred(secure, tmp_path):
     agent.stop()
 
 
-def test_daemons_start_work_and_stop_with_a_full_log_pipe(make_fleet):
-    fleet = make_fleet(1, *FAST_ELECTION, "--audit-log", "-", "--decision-log", "-")
+@pytest.mark.parametrize("audit_log", ["-", ""])
+def test_daemons_start_work_and_stop_with_a_full_log_pipe(make_fleet, audit_log):
+    fleet = make_fleet(1, *FAST_ELECTION, "--audit-log", audit_log, "--decision-log", "-")
     agent = fleet.agent("n1", "eu")
     agent.wait_log("started regent-agent")
     ends = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -182,6 +202,8 @@ def test_daemons_start_work_and_stop_with_a_full_log_pipe(make_fleet):
         assert os.get_blocking(pipe.fileno())
         agent.stop()
         fleet.any().stop()
+    if not audit_log:  # The log is the only export, so the records that it lost are repeated.
+        fleet.start().any().wait_log("note=test")
 
 
 @pytest.mark.parametrize("limit", [256, 1024])

@@ -134,6 +134,10 @@ observer_start(struct managed_target *target, bool scale, int64_t until_ns, hook
 {
 	struct diag diag = { 0 };
 
+	if (!backend_has_observer(target) && target->failure_logged_ns != 0) {
+		set_error(target, ""); /* A reload has removed the failing command. */
+		target->failure_logged_ns = 0;
+	}
 	if (!backend_has_observer(target) || (target->pool.config != NULL && target->scaling) ||
 	    !target->assigned || target->observing ||
 	    !run_queue_enter(&target->actuator->observe_queue, target))

@@ -202,7 +202,7 @@ demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 		if (configure(d, c, id == 1 ? port : 0, arena_printf(d->arena,
 		    "id: %u\n"
 		    "cluster: demo\n"
-		    "admin-socket: unix:%u.sock\n"
+		    "admin-socket: %u.sock\n"
 		    "agent-address: 127.0.0.1:%u\n"
 		    "db-max-size: 64\n"
 		    "peers:\n%s", id, id, reserved, peers), diag) != OK ||

@@ -440,7 +440,8 @@ set_dev_defaults(struct controller_config *config)
 
 	config->anonymous_data_api = true;
 	config->id = 1;
-	config->db_max_mib = 64;
+	if (config->db_max_mib == 1024) /* The default is too much to preallocate. */
+		config->db_max_mib = 64;
 	if (config->pull_allowlist.n == 0) /* Allow local sources. */
 		config->pull_allowlist = (struct config_list){ &anywhere, 1 };
 	/* No other member connects, so any free port works. */

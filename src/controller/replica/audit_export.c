@@ -1,11 +1,12 @@
 /* Audit log export with at-least-once delivery. The exporter follows the audit
  * table with a cursor, so it also finds records that arrived in a snapshot or
  * were committed just before a crash. Every member exports every record. */
-#include "base/log_output.h"
 #include "controller/replica/audit_export.h"
 
 #include <limits.h>
 #include <stdio.h>
+
+#include "base/log_output.h"
 
 enum {
 	EXPORT_POLL_MS = 500,
@@ -24,6 +25,7 @@ struct audit_export {
 	char path[PATH_MAX]; /* of the cursor file */
 	uint64_t next; /* number of the next record */
 	uint64_t flushed; /* an earlier `next`, which the sink had time to write */
+	uint64_t flushed_position; /* of the log, when `flushed` was set */
 	uint64_t stored; /* value in the cursor file */
 	uint64_t revision; /* up to which all records were written */
 	unsigned n_polls;
@@ -113,16 +115,25 @@ store_cursor(struct audit_export *exporter, uint64_t next)
 		log_warn("cannot store the audit cursor: error=%s", diag.text);
 }
 
+/* Returns true if the only copy of a record before `position` may still be in memory. */
+static bool
+awaits_log(const struct audit_export *exporter, uint64_t position)
+{
+	return exporter->sink == NULL && !log_output_has_reached(position);
+}
+
 static void
 on_timer(void *data)
 {
 	struct audit_export *exporter = data;
 
 	catch_up(exporter);
-	if (++exporter->n_polls % CURSOR_POLLS != 0)
+	if (++exporter->n_polls % CURSOR_POLLS != 0 ||
+	    awaits_log(exporter, exporter->flushed_position))
 		return;
 	store_cursor(exporter, MIN(exporter->flushed, exporter->next));
 	exporter->flushed = exporter->next;
+	exporter->flushed_position = log_output_position();
 }
 
 static void
@@ -175,7 +186,11 @@ audit_export_start(const struct runtime *rt, struct replica *replica,
 void
 audit_export_stop(struct audit_export *exporter)
 {
+	uint64_t position = log_output_position();
+
 	net_timer_stop(exporter->timer);
 	decision_log_stop(exporter->sink);
-	store_cursor(exporter, exporter->next);
+	log_output_flush();
+	if (!awaits_log(exporter, position))
+		store_cursor(exporter, exporter->next);
 }

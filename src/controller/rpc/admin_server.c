@@ -679,8 +679,13 @@ on_recheck(void *data)
 static enum err
 parse_socket(const char *text, struct net_address *address, struct diag *diag)
 {
-	enum err e = net_address_parse(text, address, diag);
+	bool is_relative = text[0] != '/' && text[strcspn(text, ":/")] != ':';
+	struct buf path = { 0 };
+	enum err e;
 
+	buf_printf(&path, "%s%s", is_relative ? "unix:" : "", text);
+	e = net_address_parse(buf_cstr(&path), address, diag);
+	buf_fini(&path);
 	if (e == OK && !net_address_is_unix(address))
 		e = err_set(diag, ERR_INVAL, "%s is not a Unix socket path", text);
 	return preflight_for_key("admin-socket", e, diag);
