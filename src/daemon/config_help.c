@@ -141,8 +141,9 @@ config_manual(const struct config_program *program, struct buf *out)
 	    program->name, REGENT_VERSION, program->name);
 	add_roff(out, program->summary);
 	buf_printf(out, "\n.SH SYNOPSIS\n.B %s\n", program->name);
-	if (program->subcommands != NULL)
-		buf_printf(out, "[\\fB%s\\fR]\n", program->subcommands[0]);
+	for (const char *const *name = program->subcommands; name != NULL && *name != NULL; name++)
+		buf_printf(out, "%s\\fB%s\\fR%s", name == program->subcommands ? "[" : "|", *name,
+		    name[1] == NULL ? "]\n" : "");
 	buf_add_c(out, "[\\fB\\-\\-config\\fR \\fIFILE\\fR] "
 	    "[\\fB\\-\\-\\fIKEY\\fR \\fIVALUE\\fR]...\n");
 	if (program->about != NULL) {

@@ -123,9 +123,9 @@ def test_target_scales_on_query_result(fleet, prometheus, exporter):
 def test_explain_summary_names_the_limit_on_every_member(fleet):
     key = "q20/shop/deployment/web"
 
-    def expect(wanted, pattern):
+    def expect(wanted, pattern, low=1, high=6):
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-            "min": 1, "max": 6, "replicas": 4, "queries": {"queue_depth": f"vector({wanted}0)"},
+            "min": low, "max": high, "replicas": 4, "queries": {"queue_depth": f"vector({wanted}0)"},
             "settings": {"scale_down_stabilization_s": 1200}}))
         for controller in fleet.controllers.values():
             def text():
@@ -136,6 +136,7 @@ def test_explain_summary_names_the_limit_on_every_member(fleet):
     expect(7, r"web: 6 replicas \(min 1, max 6\). The policy recommends 7.\n"
               r"Held by: +bounds 6 \(the maximum\), for \w+s\n.*Last change: +\w+s ago: 4 -> 6")
     expect(2, r"recommends 2.\nHeld by: +stabilization 6 .*, for \w+s, 1\dm\d+s left\n")
+    expect(2, r"bounds 4 \(the minimum\)\n.*Last change: +\w+s ago: 6 -> 4", low=4, high=4)
 
 
 def test_empty_result_is_not_treated_as_zero(fleet, exporter):

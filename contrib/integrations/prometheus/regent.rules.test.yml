@@ -29,7 +29,7 @@ tests:
       - eval_time: 48m
         alertname: RegentCertificateExpiring
         exp_alerts:
-          - exp_labels: {severity: critical, type: certificate_expiring, instance: a}
+          - exp_labels: {severity: warning, type: certificate_expiring, instance: a}
             exp_annotations:
               summary: "The certificate of a expires in 2m 0s."
               description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent pki issue."
@@ -84,7 +84,7 @@ tests:
       - eval_time: 5m
         alertname: RegentTargetLeaseMissing
         exp_alerts:
-          - exp_labels: {severity: critical, type: actuator_missing, target: a}
+          - exp_labels: {severity: warning, type: actuator_missing, target: a}
             exp_annotations:
               summary: "No live agent is allowed to scale a."
               description: "Decisions are not applied. Run regent agent list. An agent with matching labels and a hook must be running."

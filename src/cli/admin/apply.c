@@ -283,6 +283,8 @@ const struct command command_apply = {
 	    "never deletes an object that was replaced without the --name "
 	    "label.",
 	.options = apply_table,
+	/* Setup scripts run this command right after they start the controller. */
+	.defaults = &(const struct apply_options){ .client.startup_ns = 3 * NS_PER_S },
 	.options_size = sizeof(struct apply_options),
 	.run = run_apply,
 };

@@ -2,6 +2,7 @@
  * between servers, request and response matching, and cursor pagination. */
 #include "cli/client/client.h"
 
+#include <poll.h>
 #include <stdarg.h>
 
 #include "cli/client/connection.h"
@@ -221,12 +222,18 @@ client_handshake(struct client *client, int64_t deadline)
 }
 
 static enum exit_code
-open_local(struct client *client, const char *path)
+open_local(struct client *client, const char *path, int64_t startup_ns)
 {
+	enum { RETRY_MS = 50 };
+	int64_t deadline = clock_mono_ns() + MIN(startup_ns, client->timeout_ns);
 	struct diag diag = { 0 };
 	enum exit_code code;
+	enum err e;
 
-	if (admin_conn_open_local(path, &client->link, &diag) == OK) {
+	while ((e = admin_conn_open_local(path, &client->link, &diag)) != OK && e != ERR_DENIED &&
+	    clock_mono_ns() < deadline)
+		IGNORE_RESULT(poll(NULL, 0, RETRY_MS));
+	if (e == OK) {
 		code = client_handshake(client, clock_mono_ns() +
 		    client->timeout_ns);
 		return code == EXIT_OK ? code : client_error(code, "%s",
@@ -373,7 +380,7 @@ client_open(const struct client_options *options, struct arena *arena,
 	client->json = options->json;
 	client->stale = options->stale;
 	client->timeout_ns = get_timeout_ns(options);
-	code = endpoint.socket != NULL ? open_local(client, endpoint.socket) :
+	code = endpoint.socket != NULL ? open_local(client, endpoint.socket, options->startup_ns) :
 	    open_remote(client, &endpoint);
 	client->open = code == EXIT_OK;
 	if (code == EXIT_OK)

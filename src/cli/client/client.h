@@ -18,6 +18,7 @@ struct client_options {
 	const char *socket, *context, *pki, *token_file;
 	struct option_list servers;
 	int64_t timeout_ns;
+	int64_t startup_ns; /* how long to wait for a local controller that is starting */
 	bool json, stale;
 	/* If not NULL, show_value and show_rows store their JSON here instead
 	 * of printing it. */

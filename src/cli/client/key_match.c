@@ -96,6 +96,8 @@ key_print_suggestions(const struct client_options *options, struct arena *arena,
 	for (unsigned i = 0; i < n; i++)
 		buf_printf(&out, "Did you mean " STR_FMT "?\n",
 		    STR_ARG(keys[i]));
+	if (n == 0 && !key_is_complete(text))
+		buf_printf(&out, "Nothing has that name; see regent %s.\n", list);
 	command_print_error(&out);
 	buf_fini(&out);
 }

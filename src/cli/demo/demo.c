@@ -454,7 +454,7 @@ static enum err
 keep_running(struct demo *demo, struct diag *diag)
 {
 	static const char *const examples[] = { "status", "explain target checkout",
-		"history circuit payments", "rollout status --region " DEMO_REGION,
+		"history circuit payments", ("rollout status --region " DEMO_REGION),
 		"target set checkout 2 --for 30s" };
 
 	print_text("\nThe dashboard stays at http://127.0.0.1:%u/, with the stopped rollout as a "

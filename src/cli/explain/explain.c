@@ -320,7 +320,7 @@ WIRE_STRUCT(hook, HOOK)
 
 /* Appends the state of the workload and the result of the actuator's last run. */
 static void
-explain_hook(struct value status, struct buf *out)
+explain_hook(struct value status, bool enforcing, struct buf *out)
 {
 	struct hook hook;
 
@@ -339,7 +339,7 @@ explain_hook(struct value status, struct buf *out)
 		show_text(hook.message, out);
 		buf_add_byte(out, '\n');
 	}
-	if (hook.result.len == 0)
+	if (hook.result.len == 0 || (!enforcing && str_eq_c(hook.result, "ok")))
 		return;
 	buf_add_c(out, "actuator on ");
 	show_text(hook.agent, out);
@@ -417,7 +417,7 @@ explain_actuation(const struct explanation *result, const struct row_target *tar
     struct buf *out)
 {
 	explain_missing(result->missing, out);
-	explain_hook(result->hook, out);
+	explain_hook(result->hook, target->spec.mode != ROW_OBSERVE, out);
 	explain_lease(target, out);
 }
 

@@ -124,10 +124,20 @@ add_metrics(struct summary *s)
 static void
 add_last_change(struct summary *s)
 {
+	struct value decided = show_value_at(value_defined(s->result->newest) ?
+	    s->result->newest : s->result->decision, "desired");
 	struct row_decision change;
+	struct row_target target;
 
+	row_target_read(s->result->object, &target);
 	row_decision_read(s->result->last_change, &change);
-	if (value_defined(s->result->last_change)) {
+	if (value_is_number(decided) && value_to_double(decided) != (double)target.desired) {
+		/* New bounds or an override took effect without a decision. */
+		add_duration(&s->line, "", s->now_ns - target.changed.time, " ago: ");
+		add_field(&s->line, "", decided, " -> ");
+		buf_printf(&s->line, "%llu  the target was changed",
+		    (unsigned long long)target.desired);
+	} else if (value_defined(s->result->last_change)) {
 		add_duration(&s->line, "", s->now_ns - change.time, " ago: ");
 		decision_change(s->result->last_change, &s->line);
 	} else {

@@ -64,7 +64,7 @@ describe_agent(struct object_check *s, const char *id, struct problem *problem)
 	} else {
 		if (s->facts->spec.enforcing && agent->actuates.len == 0)
 			problem->cause = arena_printf(s->arena, "Agent %s has no scale hook.", id);
-		problem->remedy = "Set the agent's scale-command, or enable its Kubernetes mode.";
+		problem->remedy = "Set the agent's pools, scale-command or kubernetes.";
 		return;
 	}
 	other = find_agent_region(s, id);

@@ -191,7 +191,8 @@ check_database(struct health_scan *scan)
 	    .summary = "The state database is nearly full",
 	    .cause = arena_printf(scan->arena, "It uses %" PRIu64 " %% of its quota, at which new "
 		"objects are rejected.", state.bytes * 100 / MAX(quota, (uint64_t)1)),
-	    .remedy = "Delete unused objects and bundles, or raise db-max-size on all controllers.",
+	    .remedy = "Delete unused objects and bundles, or raise a db-max-size that is below "
+		"the default.",
 	    .command = "regent help sizing" });
 }
 

@@ -18,7 +18,7 @@ static const struct limit {
 	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_WINDOWS, "metric windows",
 	    "New series are dropped.", "Report on fewer objects, and only on ones that exist." },
 	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_STORAGE, "storage", "A write was refused.",
-	    "Delete unused bundle versions, objects or documents, or raise db-max-size." },
+	    "Delete unused bundle versions, objects or documents." },
 	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_CPU, "CPU time",
 	    "Its objects are evaluated in turns, so their decisions are late.",
 	    "Make the policy faster, or roll it back." },

@@ -29,7 +29,7 @@ groups:
       - alert: RegentCertificateExpiring
         expr: regent_certificate_end_time_seconds - time() < 0.2 * (regent_certificate_end_time_seconds - regent_certificate_start_time_seconds)
         for: 5m
-        labels: {severity: critical, type: certificate_expiring}
+        labels: {severity: warning, type: certificate_expiring}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent pki issue."
@@ -83,7 +83,7 @@ groups:
       - alert: RegentTargetLeaseMissing
         expr: regent_target_lease_missing == 1
         for: 2m
-        labels: {severity: critical, type: actuator_missing}
+        labels: {severity: warning, type: actuator_missing}
         annotations:
           summary: "No live agent is allowed to scale {{ $labels.target }}."
           description: "Decisions are not applied. Run regent agent list. An agent with matching labels and a hook must be running."
