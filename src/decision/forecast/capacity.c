@@ -24,6 +24,7 @@ enum {
 #define TRIAL_DONE 0.93 /* The share of a trial's relief that allows a verdict. */
 #define PROBE 1.26 /* A probe allows five replicas to become four. */
 #define BACKOFF 0.8
+#define SURGE 1.5 /* Load / safe load; more than a probe or hysteresis allows. */
 #define BUSY_WORKER 0.6 /* Concurrent calls that even one worker serves well. */
 
 void
@@ -58,6 +59,12 @@ bool
 capacity_may_be_short(const struct capacity *c, const struct forecast_sample *s)
 {
 	return !is_unrelieved(c) && (s->cpu < KNEE_MIN || is_cpu_bound(c, s));
+}
+
+static unsigned
+range_steps(const struct forecast_sample *s)
+{
+	return (s->range_s + FORECAST_STEP_S - 1) / FORECAST_STEP_S;
 }
 
 static double
@@ -146,8 +153,11 @@ track_episode(struct capacity *c, const struct forecast_sample *s, bool congeste
 	    now.latency_s < 0.75 * worst->latency_s) {
 		*worst = now;
 		c->unrelieved_steps = 0;
-	} else if (++c->unrelieved_steps == SETTLE_STEPS) {
-		c->now = c->saved;
+	} else {
+		/* Relief shows only once the congestion has left the range. */
+		c->unrelieved_steps += (double)SETTLE_STEPS / (SETTLE_STEPS + range_steps(s));
+		if (is_unrelieved(c))
+			c->now = c->saved;
 	}
 	return false;
 }
@@ -206,7 +216,7 @@ back_off(struct capacity *c, const struct forecast_sample *s)
 	double limit = MAX(BACKOFF * goodput(s) / s->ready,
 	    c->worst.rate / trial_factor(c, s));
 
-	if (c->low_cpu_steps > 2 * SETTLE_STEPS)
+	if (c->low_cpu_steps > 2 * SETTLE_STEPS + range_steps(s))
 		t->proven_rate = MIN(t->proven_rate, 2 * limit);
 	t->safe_rate = MIN(t->safe_rate, MAX(limit, t->proven_rate / 2));
 	c->rate_2m = MIN(c->rate_2m, t->safe_rate);
@@ -240,8 +250,52 @@ learn_throughput(struct capacity *c, const struct forecast_sample *s)
 		t->safe_rate = MAX(t->safe_rate, BUSY_WORKER / c->latency_s);
 }
 
+/* Records the size, and returns its mean over the sample's range. For a long
+ * range, each slot covers several steps. */
+static double
+track_size(struct range_history *h, const struct forecast_sample *s)
+{
+	unsigned steps = range_steps(s);
+	unsigned stride = (steps + RANGE_SLOTS - 1) / RANGE_SLOTS, n = 0;
+	double sum = 0;
+
+	if (h->steps++ % stride == 0)
+		memmove(h->ready + 1, h->ready, sizeof(h->ready) - sizeof(*h->ready));
+	h->ready[0] = (float)s->ready;
+	while (n < steps / stride && h->ready[n] != 0)
+		sum += h->ready[n++];
+	return sum / n;
+}
+
+/* Over a range, the p99 rises at once and the rate only gradually, so back_off()
+ * cuts too deep. That makes up for the late rate while replicas are short, and is
+ * corrected when the episode ends: the mean goodput divided by the mean size is
+ * a rate that a replica has really served. A surge far beyond an estimate that
+ * congestion had already tested is no evidence against that estimate. */
+static void
+revise_back_off(struct capacity *c, struct range_history *h,
+    const struct forecast_sample *s)
+{
+	double size = track_size(h, s), rate = c->saved.safe_rate;
+
+	if (c->worst.rate != 0) {
+		if (h->first_size == 0)
+			h->first_size = size;
+		h->peak_load = MAX(h->peak_load, s->completed + s->rejected);
+		h->best_goodput = MAX(h->best_goodput, goodput(s) / size);
+	} else if (h->first_size != 0) {
+		if (c->saved.probe_delay != 0 && h->peak_load > SURGE * rate * h->first_size)
+			c->now.probe_delay = c->saved.probe_delay;
+		else
+			rate = MIN(rate, BACKOFF * h->best_goodput);
+		c->now.safe_rate = MAX(c->now.safe_rate, rate);
+		h->first_size = h->peak_load = h->best_goodput = 0;
+	}
+}
+
 void
-capacity_learn(struct capacity *c, const struct forecast_sample *s)
+capacity_learn(struct capacity *c, struct range_history *history,
+    const struct forecast_sample *s)
 {
 	/* The calls may have begun, or become visible, late in the step. */
 	bool is_partial = c->last_completed == 0 && s->completed > 0, congested;
@@ -259,6 +313,8 @@ capacity_learn(struct capacity *c, const struct forecast_sample *s)
 		if (s->completed > 0)
 			learn_throughput(c, s);
 	}
+	if (s->range_s != 0)
+		revise_back_off(c, history, s);
 	c->last_cpu = s->cpu;
 }
 

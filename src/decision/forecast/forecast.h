@@ -28,6 +28,7 @@ struct forecast_sample {
 	double slow_share; /* Completed calls that were slower than the SLO. */
 	double latency_s; /* Mean latency. */
 	double cpu; /* Mean utilization of the ready replicas, 0 to 1. */
+	unsigned range_s; /* The calls are averaged over this time; 0 = over the step. */
 	uint32_t ready; /* Replicas that serve. */
 	uint32_t desired; /* The current decision. */
 	double slo_s, budget; /* Both are 0 without an SLO. */

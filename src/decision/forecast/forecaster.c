@@ -145,6 +145,7 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	measure_startup(f, s, step);
 	if (!f->running) {
 		load_model_resume(&f->model, load, gap);
+		f->history = (struct range_history){ 0 };
 		gap = 1;
 	}
 	f->running = true;
@@ -153,7 +154,7 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 		load_model_step(&f->model, i, load, horizon_steps(f));
 		if (f->control.signal == FORECAST_CPU)
 			continue;
-		capacity_learn(&f->capacity, s);
+		capacity_learn(&f->capacity, &f->history, s);
 		if (s->budget > 0)
 			adjust_price(f, s, i);
 	}

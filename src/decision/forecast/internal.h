@@ -12,6 +12,7 @@ enum {
 	ERROR_BUCKETS = 48,
 	PENDING_MINUTES = 16, /* Exceeds the longest horizon. */
 	HORIZON_STEPS_MAX = 14 * STEPS_PER_MINUTE,
+	RANGE_SLOTS = 30,
 	COLD_START_STEPS = 30 * STEPS_PER_MINUTE,
 };
 #define COLD_HEADROOM 1.3 /* Provisioned load / current load, while errors are unknown. */
@@ -96,11 +97,18 @@ struct capacity {
 	struct congestion worst; /* At the highest rate since the last improvement. */
 	double unrelieved_steps; /* Congested steps despite much more capacity. */
 };
+struct range_history { /* For samples that are averaged over a range. */
+	float ready[RANGE_SLOTS]; /* Past sizes, newest first; 0 = unknown. */
+	unsigned steps;
+	/* Of the current episode of congestion; 0 = none. The goodput is per replica. */
+	double first_size, peak_load, best_goodput;
+};
 
 /* Sets the initial estimates. */
 void capacity_init(struct capacity *capacity);
 /* Learns from a sample whose call rate is known. */
-void capacity_learn(struct capacity *capacity, const struct forecast_sample *sample);
+void capacity_learn(struct capacity *capacity, struct range_history *history,
+    const struct forecast_sample *sample);
 /* Returns true during congestion that more replicas might relieve. */
 bool capacity_is_in_doubt(const struct capacity *capacity);
 /* Returns false if more replicas did not help, or if CPU is high enough to be
@@ -124,6 +132,7 @@ struct forecaster {
 	struct capacity capacity;
 	struct control control;
 	/* The rest is not checkpointed. */
+	struct range_history history;
 	bool running; /* The model's short-term state is valid. */
 	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */

@@ -47,6 +47,8 @@ read_sample(struct target_ctx *d)
 		.completed = get_metric(metrics, PIPELINE_RATE),
 		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
 		.cpu = get_metric(metrics, "cpu_avg"),
+		.range_s = (unsigned)query_timing(value_get(d->object.queries,
+		    value_string_c(PIPELINE_RATE))).range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
 		.desired = in->desired,
 		.external = !in->observe || !in->ready_known ? 0 :

@@ -303,6 +303,7 @@ struct value target_compensate_delay(struct target_ctx *target,
 
 struct query_timing {
 	int64_t offset_s; /* The query looks back by this time. */
+	int64_t range_s; /* It is a rate over this time; 0 = not a rate. */
 	int64_t delay_s; /* A change shows fully in its result within this time. */
 };
 /* Estimates the timing of a PromQL query from its text. */

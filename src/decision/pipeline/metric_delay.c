@@ -67,7 +67,7 @@ query_timing(struct value query)
 	bool is_rate = range_s != 0 && (str_find(text, STR("rate("), 0) >= 0 ||
 	    str_find(text, STR("increase("), 0) >= 0);
 
-	return (struct query_timing){ .offset_s = offset_s,
+	return (struct query_timing){ .offset_s = offset_s, .range_s = is_rate ? range_s : 0,
 		.delay_s = offset_s + range_s + (is_rate ? 0 : UNKNOWN_DELAY_S) };
 }
 

@@ -75,26 +75,33 @@ serve(struct service *s, double rate)
 		.constrained = s->constrained };
 }
 
-/* Runs the loop at `rate` with 2% noise, behind a scale-in window. */
+/* Follows the forecast for the last sample, behind a scale-in window. */
+static void
+decide(struct service *s)
+{
+	uint32_t highest = 1;
+
+	forecaster_observe(s->forecaster, &s->sample);
+	assert_true(forecaster_recommend(s->forecaster, &s->sample, &s->forecast));
+	assert_true(s->forecast.provide >= s->forecast.load);
+	if (s->forecast.basis == FORECAST_NO_BASIS || s->constrained)
+		return;
+	assert_true(s->forecast.replicas * s->forecast.per_replica >=
+	    0.999 * s->forecast.load);
+	s->advice[s->step % WINDOW_STEPS] = s->forecast.replicas;
+	for (size_t i = 0; i < WINDOW_STEPS; i++)
+		highest = MAX(highest, s->advice[i]);
+	s->desired = MAX(s->forecast.replicas, MIN(highest, s->desired));
+	s->peak = MAX(s->peak, s->desired);
+}
+
+/* Runs the loop at `rate` with 2% noise. */
 static void
 run(struct service *s, double rate, int steps)
 {
 	while (steps-- > 0) {
-		uint32_t highest = 1;
-
 		serve(s, rate * (0.98 + 0.04 * rng_double(&s->rng)));
-		forecaster_observe(s->forecaster, &s->sample);
-		assert_true(forecaster_recommend(s->forecaster, &s->sample, &s->forecast));
-		assert_true(s->forecast.provide >= s->forecast.load);
-		if (s->forecast.basis == FORECAST_NO_BASIS || s->constrained)
-			continue;
-		assert_true(s->forecast.replicas * s->forecast.per_replica >=
-		    0.999 * s->forecast.load);
-		s->advice[s->step % WINDOW_STEPS] = s->forecast.replicas;
-		for (size_t i = 0; i < WINDOW_STEPS; i++)
-			highest = MAX(highest, s->advice[i]);
-		s->desired = MAX(s->forecast.replicas, MIN(highest, s->desired));
-		s->peak = MAX(s->peak, s->desired);
+		decide(s);
 	}
 }
 
@@ -383,6 +390,150 @@ violations_at_the_maximum_are_reported_and_not_chased(void **state)
 	mem_free(s.forecaster);
 }
 
+/* A service that is known only through PromQL rates over a histogram. */
+struct scraped {
+	struct service service;
+	unsigned range_s, startup_steps;
+	struct {
+		double calls, errors, p99_s;
+	} steps[4 * MINUTE + 1]; /* Newest first. */
+	unsigned bad_steps; /* Steps that really violated the SLO of 1 s. */
+};
+#define SCRAPED_CAPACITY 10.5 /* Six replicas suit 45 calls per second. */
+enum { SCRAPED_CASES = 4 };
+
+/* Averages the range, which ends one step ago. The p99 is that of the worst step. */
+static struct forecast_sample
+query_range(const struct scraped *p)
+{
+	const struct service *s = &p->service;
+	unsigned n = (unsigned)MIN(p->range_s / FORECAST_STEP_S, s->step - 1);
+	double calls = 0, errors = 0, p99_s = 0;
+
+	for (unsigned i = 1; i <= n; i++) {
+		calls += p->steps[i].calls;
+		errors += p->steps[i].errors;
+		p99_s = MAX(p99_s, p->steps[i].p99_s);
+	}
+	return (struct forecast_sample){ .time_s = BEGIN_S + s->step * FORECAST_STEP_S,
+		.completed = calls / n, .error_share = errors / calls, .cpu = -1,
+		.slow_share = 0.01 * p99_s * p99_s * p99_s, .latency_s = p99_s / 4.6,
+		.ready = s->ready, .desired = s->desired, .slo_s = 1, .budget = 0.01,
+		.constrained = s->constrained, .range_s = p->range_s };
+}
+
+/* Runs the loop with 10% noise. Excess calls time out. */
+static void
+run_scraped(struct scraped *p, double rate, int steps)
+{
+	struct service *s = &p->service;
+
+	while (steps-- > 0) {
+		double calls = rate * (0.9 + 0.2 * rng_double(&s->rng)), busy;
+
+		memmove(s->past + 1, s->past, STARTUP_STEPS * sizeof(*s->past));
+		s->past[0] = s->desired;
+		s->ready = MIN(s->desired, s->past[p->startup_steps]);
+		busy = calls / s->ready / SCRAPED_CAPACITY;
+		memmove(p->steps + 1, p->steps, sizeof(p->steps) - sizeof(*p->steps));
+		p->steps[0].calls = calls;
+		p->steps[0].errors = calls * MAX(1 - 1 / busy, s->error_share);
+		p->steps[0].p99_s = MIN(2.5, 0.25 + s->dependency_s +
+		    0.08 * busy / MAX(1 - busy, 0.01));
+		p->bad_steps += p->steps[0].p99_s > 1;
+		if (++s->step == 1)
+			continue;
+		s->sample = query_range(p);
+		decide(s);
+	}
+}
+
+static struct scraped
+scraped_new(int i)
+{
+	struct scraped p = { .service = service_new(2), .range_s = i % 2 == 0 ? 60 : 240,
+		.startup_steps = i < 2 ? 0 : MINUTE };
+
+	run_scraped(&p, 10, 5 * MINUTE);
+	p.bad_steps = 0;
+	return p;
+}
+
+static void
+range_average_settles_after_each_step(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < SCRAPED_CASES; i++) {
+		struct scraped p = scraped_new(i);
+		int range = (int)p.range_s / FORECAST_STEP_S;
+
+		for (int k = 0; k < 6; k++) {
+			run_scraped(&p, 45, MINUTE + range / 4 + (int)p.startup_steps);
+			p.bad_steps = 0;
+			run_scraped(&p, 45, 4 * MINUTE + range);
+			assert_in_range(p.service.desired, 6, 9);
+			run_scraped(&p, 45, 3 * MINUTE);
+			assert_int_equal(p.bad_steps, 0);
+			run_scraped(&p, 10, 10 * MINUTE);
+		}
+		mem_free(p.service.forecaster);
+	}
+}
+
+static void
+range_average_follows_a_ramp(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < SCRAPED_CASES; i++) {
+		struct scraped p = scraped_new(i);
+
+		for (int k = 0; k < 40 * MINUTE; k++)
+			run_scraped(&p, 10 + 0.375 * k, 1);
+		assert_in_range(p.bad_steps, 0, 3 * MINUTE);
+		assert_in_range(p.service.peak, 12, 18);
+		mem_free(p.service.forecaster);
+	}
+}
+
+static void
+range_average_does_not_compound_faults(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < SCRAPED_CASES; i++) {
+		struct scraped p = scraped_new(i);
+
+		run_scraped(&p, 45, 20 * MINUTE);
+		p.service.peak = 0;
+		p.service.dependency_s = 2;
+		run_scraped(&p, 45, 15 * MINUTE);
+		assert_in_range(p.service.desired, 6, 9);
+		for (int k = 0; k < 10; k++) {
+			p.service.dependency_s = 0;
+			run_scraped(&p, 45, 8 * MINUTE);
+			p.service.dependency_s = 2;
+			run_scraped(&p, 45, 2 * MINUTE);
+		}
+		assert_in_range(p.service.peak, 6, 18);
+		mem_free(p.service.forecaster);
+	}
+}
+
+static void
+range_average_is_bounded_under_lasting_overload(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < SCRAPED_CASES; i++) {
+		struct scraped p = scraped_new(i);
+
+		p.service.constrained = true;
+		run_scraped(&p, 45, 20 * MINUTE);
+		assert_in_range(p.service.forecast.replicas, 6, 12);
+		run_scraped(&p, 10, 8 * MINUTE);
+		assert_int_equal(p.service.forecast.replicas, 2);
+		mem_free(p.service.forecaster);
+	}
+}
+
 int
 main(void)
 {
@@ -400,6 +551,10 @@ main(void)
 		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
 		cmocka_unit_test(partial_first_window_teaches_no_capacity),
 		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
+		cmocka_unit_test(range_average_settles_after_each_step),
+		cmocka_unit_test(range_average_follows_a_ramp),
+		cmocka_unit_test(range_average_does_not_compound_faults),
+		cmocka_unit_test(range_average_is_bounded_under_lasting_overload),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -366,6 +366,33 @@ delay_is_taken_from_offset_or_setting(void **state)
 	assert_true(undeclared.high >= 24);
 }
 
+/* A p99 over four minutes stays high for that long, although the replicas helped. */
+static void
+trial_outlasts_the_range_of_a_histogram(void **state)
+{
+	struct arena *arena = arena_new();
+	struct fixture w;
+	uint32_t size = 10;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("10", ", \"histogram\": \"x[4m]\", "
+	    "\"slo\": {\"p99_latency\": \"1s\"}"));
+	w.tick.active.policy = pipeline_default_policy();
+	w.tick.learn = true;
+	w.observed.forecaster = forecaster_new();
+	for (int t = 0; t < 42; t++) {
+		w.tick.queried = fixture_json(&w, arena_printf(arena,
+		    "{\"" KEY "\": {\"request_rate\": 200, "
+		    "\"" PIPELINE_RATE_BEFORE "\": 200, \"error_rate\": 0, "
+		    "\"p99_latency_ms\": %d}}", t < 6 ? 250 : 2500));
+		size = decide(&w, size);
+	}
+	assert_in_range(size, 15, 16);
+	mem_free(w.observed.forecaster);
+	fixture_fini(&w);
+	arena_free(arena);
+}
+
 /* Without `metrics`, the forecaster multiplies the utilization by the size. */
 static void
 default_policy_does_not_overshoot_on_late_cpu(void **state)
@@ -533,6 +560,7 @@ main(void)
 		cmocka_unit_test(late_query_result_causes_no_overshoot),
 		cmocka_unit_test(delay_is_taken_from_offset_or_setting),
 		cmocka_unit_test(default_policy_does_not_overshoot_on_late_cpu),
+		cmocka_unit_test(trial_outlasts_the_range_of_a_histogram),
 		cmocka_unit_test(rate_query_is_not_delayed),
 		cmocka_unit_test(samples_scale_out_at_every_tick_without_overshoot),
 		cmocka_unit_test(own_policy_gets_the_measured_load_per_ready_replica),
