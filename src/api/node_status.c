@@ -86,9 +86,9 @@ node_check_certificate(const struct node *node, int64_t now_ns, struct node_prob
 	add(out, &(struct node_problem){ .type = types[node->member != 0][expired],
 	    .summary = arena_printf(out->arena, "The certificate of %s %s",
 		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
-	    .cause = arena_printf(out->arena, "Its connections are refused %s %s, when the "
-		"certificate or its CA %s.", expired ? "since" : "after", until,
-		expired ? "expired" : "expires"),
+	    .cause = arena_printf(out->arena, "New connections are refused %s %s, when the "
+		"certificate or its CA %s. Only those opened with an earlier certificate can stay.",
+		expired ? "since" : "after", until, expired ? "expired" : "expires"),
 	    .remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
 	    .command = node->member != 0 ?
 		arena_printf(out->arena, "regent pki issue CA_DIR member/%" PRIu64

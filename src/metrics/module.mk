@@ -30,6 +30,8 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/collect/rate_smoothing.c \
 	src/metrics/collect/statsd.c \
 	src/metrics/collect/statsd.h \
+	src/metrics/promql/diagnosis.c \
+	src/metrics/promql/diagnosis.h \
 	src/metrics/promql/promql.c \
 	src/metrics/promql/promql.h \
 	src/metrics/window/dominant_agent.c \

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "api/row/request_histogram.h"
+#include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
 
@@ -22,6 +23,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct str body = str_from((const char *)data, size);
 	char error[PROMQL_REASON_MAX];
 	struct request_histogram histogram;
+	struct arena *arena = arena_new();
+	struct promql_diagnosis *diagnosis = promql_diagnosis_new(arena, body);
 	double number = NAN;
 	struct buf url = { 0 };
 	enum promql_result result = promql_read(200, body, &number, error);
@@ -36,6 +39,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		must(url.data[i] > ' ' && url.data[i] < 0x7f);
 	if (request_histogram_parse(body, &histogram, NULL) == OK)
 		must(histogram.name.len != 0 && histogram.name.len + histogram.matchers.len <= size);
+	while (promql_diagnosis_query(diagnosis) != NULL)
+		promql_diagnosis_read(diagnosis, body);
+	arena_free(arena);
 	buf_fini(&url);
 	return 0;
 }

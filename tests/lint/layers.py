@@ -78,7 +78,7 @@ PUBLIC_HEADERS = {
     "metrics": ["metrics/window/window.h", "metrics/window/metric_buckets.h",
                 "metrics/collect/collect.h", "metrics/collect/mapping_match.h",
                 "metrics/collect/config_keys.h", "metrics/collect/signal_types.def",
-                "metrics/promql/promql.h"],
+                "metrics/promql/promql.h", "metrics/promql/diagnosis.h"],
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/rollout/difference.h", "decision/rollout/analysis.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",

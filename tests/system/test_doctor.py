@@ -138,6 +138,8 @@ def bad_query(fleet, c):
     wait_check(c, "--region", "query", result="FAIL", summary="depth: .*unclosed left paren",
                cause=r"sum\(up", remedy="Correct the query")
     put_target(fleet, "query", queries={"depth": "vector(42)"})
+    assert not any(matches(row, {"summary": "unclosed", "cause": "vector"})
+                   for row in checks(c.regent("doctor", "--json", "--region", "query")))
     wait_check(c, "--region", "query", result="OK", summary="depth = 42 ")
     wait_row(lambda: problems(c), present=False, region="query", type="query_failing")
 
@@ -161,6 +163,36 @@ def dead_exporter(fleet, c):
             exporter.status = 200
         wait_check(c, "--region", "scrape", result="OK", summary=f"reads .*{exporter.port}")
         agent.stop()
+
+
+@scenario
+def dead_exporter_behind_prometheus(fleet, c):
+    """The job also has an unused port, which is always down and must not be blamed."""
+    put_target(fleet, "prom", mode="observe", histogram='rq_seconds{job="pool"}',
+               queries={"jobs": "sum(jobs)"})
+    wait_check(c, "--region", "prom", result="OK", summary="jobs = 7 ")
+    wait_check(c, "--region", "prom", result="OK", summary="request_rate = 0 ")
+    typo = write(fleet.home, "typo.yaml", json.dumps({"targets": {"prom/shop/deployment/typo": {
+        "min": 1, "max": 2, "queries": {"jobs": "sum(jbos)"}}}}))
+    wait_check(c, "-f", typo, summary="jbos matches no series of the last day$")
+    fleet.exporter.status = 500
+    wait_row(lambda: problems(c), type="metrics_lost", command="doctor --region prom")
+    for name in ("jobs", "request_rate", "error_rate", "p99_latency_ms"):
+        wait_check(c, "--region", "prom",
+                   summary=f"{name}: .* is down: job pool at 127.0.0.1:{fleet.exporter.port}$")
+    wait_check(c, "-f", typo, summary="no series .* entirely down: job pool")
+
+
+@scenario
+def target_read_by_keda_needs_no_actuator(fleet, c):
+    put_target(fleet, "keda")
+
+    def read_and_list():
+        with Admin(c.socket, seconds=120) as session:  # The command behind all the endpoints.
+            session.request("target find", key="keda/*/*/web")
+        return problems(c)
+    with reported(c, "actuator_missing", "no HPA or KEDA", "actuator", region="keda"):
+        wait_row(read_and_list, present=False, type="actuator_missing", region="keda")
 
 
 @scenario
@@ -346,17 +378,24 @@ def fleet(tmp_path_factory):
     if shutil.which("prometheus") is None:
         pytest.skip("prometheus is not installed")
     home, address = tmp_path_factory.mktemp("prometheus"), f"127.0.0.1:{free_port()}"
+    exporter = HttpServer("text/plain")
+    exporter.body = b'jobs 7\nrq_seconds_count 1\nrq_seconds_bucket{le="+Inf"} 1\n'
+    scrape = json.dumps({"scrape_configs": [{
+        "job_name": "pool", "scrape_interval": "2s",
+        "static_configs": [{"targets": [f"127.0.0.1:{exporter.port}", "127.0.0.1:1"]}]}]})
     prometheus = Process("prometheus", [
-        "prometheus", "--config.file", write(home, "config", "{}"), "--storage.tsdb.path",
+        "prometheus", "--config.file", write(home, "config", scrape), "--storage.tsdb.path",
         f"{home}/data", "--web.listen-address", address], f"{home}/log").start()
     config = write(home, "regentd.yaml", json.dumps({"prometheus-servers": [
         f"private http://{address} allow=other/shop"]}))
     try:
         with running_fleet(3, "--config", config, "--scaling-interval", "1000",
                            "--prometheus-url", f"http://{address}", validity="1d") as fleet:
+            fleet.exporter = exporter
             yield fleet
     finally:
         prometheus.kill()
+        exporter.close()
 
 
 @pytest.fixture(scope="module")
@@ -399,7 +438,7 @@ def test_manifests_are_checked_without_being_applied(fleet, tmp_path):
         "metrics": [{"name": "secret", "query": "vector(7)", "server": "private",
                      "per_replica": 1}],
         "queries": {"good": "vector(8.1)", "empty": "nothing", "bad": "sum("}}}}))
-    for result, summary in (("OK", "good = 8.1 "), ("WARN", "empty: .* no value"),
+    for result, summary in (("OK", "good = 8.1 "), ("WARN", "empty: .* no series"),
                             ("FAIL", "bad: .*parse error"), ("FAIL", "circuits.yaml.*servce"),
                             ("FAIL", "secret: no Prometheus server"), ("FAIL", "actuator nobody")):
         wait_check(fleet.any(), "-f", str(tmp_path), result=result, summary=summary)

@@ -51,6 +51,7 @@ struct doctor {
 	struct buf errors; /* that the client would have printed */
 	struct value problems, agents; /* arrays, from the controller */
 	struct map queried; /* keys of the targets whose query results have been added */
+	int64_t rerun_until_ns; /* monotonic; limits the time spent on repeating queries */
 	VEC(struct doctor_check) checks;
 };
 

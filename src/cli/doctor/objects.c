@@ -10,6 +10,7 @@
 
 /* Each costs the leader an evaluation. The health model covers the failures of all. */
 enum { TARGETS_INSPECTED_MAX = 10 };
+enum { RERUN_S = 10 }; /* for all targets together, in case Prometheus hangs */
 
 #define METRIC_STATUS(FIELD) \
 	FIELD(state, STR, REQUIRED, "fresh, stale or missing") \
@@ -21,6 +22,14 @@ WIRE_STRUCT(metric_status, METRIC_STATUS)
 	FIELD(observed, U64, NO_DEFAULT, "existing replicas") \
 	FIELD(ready, U64, NO_DEFAULT, "ready replicas")
 WIRE_STRUCT(evaluation, EVALUATION)
+
+static struct client_response
+send_check(struct doctor *doctor, const struct manifest_object *object, bool new_region)
+{
+	return doctor_call(doctor, object->kind == ROW_TARGET ? "target check" : "circuit check",
+	    (struct wire_field[]){ { "key", value_string(object->key) }, { "spec", object->spec },
+		{ "new_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
+}
 
 /* Metrics */
 
@@ -45,13 +54,13 @@ is_idle(struct str name, struct value values)
 	    (str_eq_c(name, "error_rate") || str_eq_c(name, "p99_latency_ms"));
 }
 
-/* `values` has a number or an error text for each query with a result. `error` overrides it. */
+/* `values` has the results of the queries. `error`, from the last tick, overrides it. */
 static void
 add_query(struct doctor *doctor, struct str key, struct value_pair query, struct value values,
     struct str error)
 {
 	struct value result = error.len != 0 ? value_string(error) : value_get(values, query.key);
-	struct str name = value_str(query.key);
+	struct str name = value_str(query.key), why = wire_str_or(result, "why", STR(""));
 
 	if (value_defined(result) || doctor->options->files.n != 0)
 		IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
@@ -69,29 +78,68 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 		    "Prometheus runs at the controllers' prometheus-url.",
 		    STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
 		    STR_ARG(value_str(result)));
+	else if (why.len != 0)
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Start its exporter if it is down; "
+		    "Prometheus shows the scrape error at /targets. Otherwise correct the name or "
+		    "the labels.", STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
+		    STR_ARG(why));
 	else
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Unless the service is idle, check "
 		    "that its exporter is up in Prometheus, and the query's names and labels.",
 		    STR_FMT " " STR_FMT ": the query returns no value",
 		    STR_ARG(key), STR_ARG(name));
-	vec_last(&doctor->checks).cause = arena_printf(doctor->arena, "The query is " STR_FMT,
-	    STR_ARG(value_str(query.val)));
+	if (error.len != 0) /* The query may have been edited since. */
+		vec_last(&doctor->checks).cause = "This is the result of the last tick.";
+	else if (why.len == 0)
+		vec_last(&doctor->checks).cause = arena_printf(doctor->arena,
+		    "The query is " STR_FMT, STR_ARG(value_str(query.val)));
 }
 
-/* Adds the metrics in a policy's input. `queries` is undefined to leave out the queries. */
+/* If a query had no value at the last tick, runs them all again to learn why. Returns their
+ * results, or undefined. */
+static struct value
+rerun_queries(struct doctor *doctor, const struct row_target *target, struct value queries,
+    struct value values)
+{
+	struct client_response response;
+	bool lacking = false;
+
+	for (uint32_t i = 0; i < queries.len; i++)
+		lacking |= !value_is_number(value_get(values, queries.pairs[i].key));
+	if (!lacking || clock_mono_ns() >= doctor->rerun_until_ns)
+		return VALUE_UNDEF;
+	response = send_check(doctor, &(struct manifest_object){ .kind = ROW_TARGET,
+	    .key = target->key, .spec = target->spec.raw }, true);
+	return response.code == OK ? response.result : VALUE_UNDEF;
+}
+
 static void
-add_metrics(struct doctor *doctor, struct str key, struct value input, struct value queries)
+add_stored_queries(struct doctor *doctor, const struct row_target *target, struct value input)
+{
+	struct value queries = scaling_spec_queries(doctor->arena, &target->spec);
+	struct value values = show_value_at(input, "metrics");
+	struct value fresh = rerun_queries(doctor, target, queries, values);
+	struct metric_status status;
+
+	for (uint32_t i = 0; i < queries.len; i++) {
+		metric_status_read(value_get(show_value_at(input, "metric_status"),
+		    queries.pairs[i].key), &status);
+		/* A query that an overloaded tick leaves out succeeds on its own. */
+		if (value_defined(fresh) && !str_starts_with(status.error, STR("not sent")))
+			add_query(doctor, target->key, queries.pairs[i], fresh, STR(""));
+		else
+			add_query(doctor, target->key, queries.pairs[i], values, status.error);
+	}
+}
+
+/* Adds the metrics in a policy's input, except those from queries. */
+static void
+add_metrics(struct doctor *doctor, struct str key, struct value input)
 {
 	struct value all = show_value_at(input, "metric_status");
 	struct value values = show_value_at(input, "metrics");
 	struct metric_status status;
 
-	for (uint32_t i = 0; i < queries.len; i++) {
-		struct value name = queries.pairs[i].key;
-
-		metric_status_read(value_get(all, name), &status);
-		add_query(doctor, key, queries.pairs[i], values, status.error);
-	}
 	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
 		struct value name = all.pairs[i].key, value = value_get(values, name);
 
@@ -112,15 +160,15 @@ add_metrics(struct doctor *doctor, struct str key, struct value input, struct va
 
 /* Actuators */
 
-/* Returns true if the health model has a problem with the target's actuation. */
+/* Returns true if the health model has a problem of a matching type for the target. */
 static bool
-has_actuator_problem(const struct doctor *doctor, struct str key)
+has_problem(const struct doctor *doctor, struct str key, bool (*matches)(struct str type))
 {
 	for (uint32_t i = 0; i < doctor->problems.len; i++) {
 		struct wire_problem problem;
 
 		wire_problem_read(doctor->problems.items[i], &problem);
-		if (str_eq(problem.key, key) && doctor_is_actuator_problem(problem.type))
+		if (str_eq(problem.key, key) && matches(problem.type))
 			return true;
 	}
 	return false;
@@ -162,7 +210,7 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		doctor_add(doctor, SECTION_ACTUATOR, result, "Correct the agent's `region`, or the "
 		    "region in the target's key.", STR_FMT ": its agent " STR_FMT " is in another "
 		    "region, " STR_FMT, STR_ARG(key), STR_ARG(agent.agent), STR_ARG(agent.region));
-	else if (value_defined(explained) && has_actuator_problem(doctor, key))
+	else if (value_defined(explained) && has_problem(doctor, key, doctor_is_actuator_problem))
 		return;
 	else if (!spec->actuator.known)
 		doctor_add(doctor, SECTION_ACTUATOR, CHECK_WARN, "Set `actuator`, unless an HPA or "
@@ -202,18 +250,25 @@ check_target(struct doctor *doctor, const struct row_target *target)
 	struct value input = show_value_at(response.result, "now.input");
 	size_t n_before = doctor->checks.n;
 
-	if (value_defined(input))
-		add_metrics(doctor, target->key, input,
-		    scaling_spec_queries(doctor->arena, &target->spec));
-	else
+	if (value_defined(input)) {
+		add_stored_queries(doctor, target, input);
+		add_metrics(doctor, target->key, input);
+	} else {
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Try again after the next tick.",
 		    STR_FMT " cannot be evaluated: " STR_FMT, STR_ARG(target->key),
 		    STR_ARG(wire_str_or(response.result, "now_why_not",
 			str_from_c(response.text))));
+	}
 	if (doctor->checks.n == n_before)
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Give it a source; see regent help "
 		    "metric-sources.", STR_FMT " has no metrics", STR_ARG(target->key));
 	check_actuator(doctor, target->key, &target->spec, response.result);
+}
+
+static bool
+is_metrics_lost(struct str type)
+{
+	return problem_type_find(type) == PROBLEM_METRICS_LOST;
 }
 
 void
@@ -226,23 +281,20 @@ doctor_check_targets(struct doctor *doctor)
 	if (n < rows.len)
 		doctor_ok(doctor, SECTION_OTHER, "showing the problems of all %u targets, and the "
 		    "values of %u; see --verbose", rows.len, n);
-	for (uint32_t i = 0; i < n && doctor->client != NULL; i++) {
+	doctor->rerun_until_ns = clock_mono_ns() + RERUN_S * NS_PER_S;
+	/* The first pass takes the targets that have lost metrics, and the second the others. */
+	for (uint32_t i = 0; i < 2 * rows.len && n != 0 && doctor->client != NULL; i++) {
 		struct row_target target;
 
-		row_target_read(rows.items[i], &target);
+		row_target_read(rows.items[i % rows.len], &target);
+		if (has_problem(doctor, target.key, is_metrics_lost) != (i < rows.len))
+			continue;
 		check_target(doctor, &target);
+		n--;
 	}
 }
 
 /* Manifests */
-
-static struct client_response
-send_check(struct doctor *doctor, const struct manifest_object *object, bool new_region)
-{
-	return doctor_call(doctor, object->kind == ROW_TARGET ? "target check" : "circuit check",
-	    (struct wire_field[]){ { "key", value_string(object->key) }, { "spec", object->spec },
-		{ "new_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
-}
 
 static void
 check_target_manifest(struct doctor *doctor, const struct manifest_object *object,
@@ -256,7 +308,7 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	queries = scaling_spec_queries(doctor->arena, &spec);
 	for (uint32_t i = 0; i < queries.len; i++)
 		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
-	add_metrics(doctor, object->key, show_value_at(explained, "now.input"), VALUE_UNDEF);
+	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
 	check_actuator(doctor, object->key, &spec, value_defined(actuator) && spec.actuator.known &&
 	    value_eq(actuator, spec.actuator.raw) ? explained : VALUE_UNDEF);
 }

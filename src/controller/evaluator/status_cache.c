@@ -13,13 +13,83 @@ enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
 
 enum { SIGNALS_DETAIL_MAX = 512 }; /* bytes */
 
+enum {
+	READ_TTL_S = 300, /* ten of KEDA's default polling intervals */
+	READS_MAX = 2000, /* Further targets keep their warning about the actuator. */
+};
+
+struct external_read {
+	int64_t at_s;
+	char key[];
+};
+
 struct status_cache {
-	struct map objects, groups; /* the values own the keys */
+	struct map objects, groups, reads; /* the values own the keys */
 	int64_t interval_s; /* between the ticks of a target */
 	VEC(struct status_object *) sorted; /* by key */
 	bool unsorted; /* `sorted` must be rebuilt */
 	int64_t last_tick_s[2]; /* by kind; 0 before the first */
 };
+
+/* Reads by other autoscalers */
+
+static bool
+is_recent(int64_t at_s)
+{
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+
+	return at_s > now_s - READ_TTL_S && at_s < now_s + READ_TTL_S;
+}
+
+static void
+drop_reads(struct status_cache *cache, bool all)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&cache->reads, &i)) != NULL;)
+		if (all || !is_recent(((struct external_read *)entry->data)->at_s))
+			mem_free(map_delete(&cache->reads, entry->key));
+}
+
+void
+status_cache_note_read(struct status_cache *cache, struct str key, int64_t at_s)
+{
+	struct external_read *read = map_get(&cache->reads, key);
+
+	if (read == NULL) {
+		if (cache->reads.n == READS_MAX)
+			drop_reads(cache, false);
+		if (cache->reads.n == READS_MAX)
+			return;
+		read = mem_zalloc(sizeof(*read) + key.len);
+		memcpy(read->key, key.p, key.len);
+		IGNORE_RESULT(map_put(&cache->reads, str_from(read->key, key.len), read));
+	}
+	if (is_recent(at_s) && (at_s > read->at_s || !is_recent(read->at_s)))
+		read->at_s = at_s;
+}
+
+bool
+status_cache_is_read(const struct status_cache *cache, struct str key)
+{
+	const struct external_read *read = map_get(&cache->reads, key);
+
+	return read != NULL && is_recent(read->at_s);
+}
+
+struct value
+status_cache_list_reads(struct status_cache *cache, struct arena *arena)
+{
+	struct value_pair *pairs = arena_array(arena, cache->reads.n, sizeof(*pairs));
+	struct map_entry *entry;
+	size_t n = 0;
+
+	drop_reads(cache, false);
+	for (size_t i = 0; (entry = map_next(&cache->reads, &i)) != NULL;)
+		pairs[n++] = (struct value_pair){ value_copy(arena, value_string(entry->key)),
+			value_int(((struct external_read *)entry->data)->at_s) };
+	return value_object_from(pairs, n);
+}
 
 /* Objects */
 
@@ -120,6 +190,8 @@ status_cache_free(struct status_cache *cache)
 	if (cache == NULL)
 		return;
 	status_cache_clear(cache);
+	drop_reads(cache, true);
+	map_fini(&cache->reads);
 	map_fini(&cache->objects);
 	map_fini(&cache->groups);
 	vec_fini(&cache->sorted);

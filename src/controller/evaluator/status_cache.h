@@ -125,3 +125,13 @@ struct value status_object_steps(const struct status_object *object,
  * point or null. Returns undefined if the object had no forecast. */
 struct value status_object_forecast(const struct status_object *object,
     const struct chart_span *span, struct arena *arena);
+
+/* Records that an HPA or KEDA read the decision of a target without an actuator at `at_s`,
+ * in Unix time. Unlike tick results, these records are also kept on followers. */
+void status_cache_note_read(struct status_cache *cache, struct str key, int64_t at_s);
+
+/* Returns true if there is a recent such read of the target. */
+bool status_cache_is_read(const struct status_cache *cache, struct str key);
+
+/* Returns the recent reads as {key: time} in `arena`. */
+struct value status_cache_list_reads(struct status_cache *cache, struct arena *arena);

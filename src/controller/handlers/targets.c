@@ -61,13 +61,15 @@ run_target_show(struct request *request)
 	show_key(request, STATE_TABLE_TARGET, NULL);
 }
 
-/* Responds with the only target that matches `key`, in which "*" is any segment. */
+/* Responds with the only target that matches `key`, in which "*" is any segment. It serves
+ * the HPA and KEDA. */
 static void
 run_target_find(struct request *request)
 {
 	struct state_view *view = request_view(request);
 	struct value row = VALUE_UNDEF;
 	struct diag diag = { 0 };
+	struct row_target target;
 	struct str key;
 	enum err e;
 
@@ -81,6 +83,10 @@ run_target_find(struct request *request)
 		e = state_get(view, STATE_TABLE_TARGET, key, request->arena,
 		    &row, &diag);
 	state_view_close(view);
+	row_target_read(row, &target);
+	if (e == OK && !target.spec.actuator.known)
+		status_cache_note_read(get_handlers(request)->status_cache, target.key,
+		    clock_wall_ns() / NS_PER_S);
 	if (e == OK)
 		request_done(request, row, 0);
 	else

@@ -5,6 +5,7 @@
 enum {
 	REGISTER_GRACE_S = 5, /* for an agent that starts together with its target */
 	RESTART_S = 15, /* for an agent to restart or reconnect, or a lease to move */
+	FIRST_READ_S = 40, /* for an HPA or KEDA to poll a controller that has restarted */
 	RETRY_S = 3, /* for the first retry of a failed hook */
 	STDERR_TAIL_MAX = 600, /* bytes */
 };
@@ -88,8 +89,15 @@ check_missing(struct object_check *s)
 		    texts[FACT_LABELS]);
 		problem.remedy = "Start such an agent, or correct the target's actuator.";
 		problem.delay_s = RESTART_S + s->tick_s;
-	} else if (s->facts->spec.enforcing && s->step->observed == UINT32_MAX) {
-		problem.cause = "The target is in enforce mode, but its spec has no actuator.";
+	} else if (s->facts->spec.enforcing && s->step->observed == UINT32_MAX &&
+	    !status_cache_is_read(s->scan->sources->status_cache, str_from_c(s->object->key))) {
+		int64_t started_s = s->scan->sources->rt->started_ns / NS_PER_S;
+
+		if (s->facts->spec.changed_s < started_s &&
+		    s->scan->now_s - started_s < FIRST_READ_S)
+			problem.delay_s = FIRST_READ_S;
+		problem.cause = "The target is in enforce mode, but its spec has no actuator, and "
+		    "no HPA or KEDA reads it.";
 		problem.remedy = "Set actuator: {agent: ID}, or mode: observe.";
 	}
 	if (problem.cause == NULL)

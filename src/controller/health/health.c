@@ -337,6 +337,55 @@ health_is_found(const struct health *health, struct str id)
 }
 
 bool
+health_is_masked(const struct health *health, const struct wire_problem *problem)
+{
+	static const struct {
+		enum problem_type type, by; /* PROBLEM_TYPE_COUNT stands for every type */
+	} masks[] = {
+		{ PROBLEM_TYPE_COUNT, PROBLEM_MEMBER_DOWN },
+		{ PROBLEM_TYPE_COUNT, PROBLEM_AGENT_DOWN },
+		{ PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_CERTIFICATE_EXPIRED },
+		{ PROBLEM_AGENT_CERTIFICATE_EXPIRING, PROBLEM_AGENT_CERTIFICATE_EXPIRED },
+		{ PROBLEM_DISK_LOW, PROBLEM_DISK_FULL },
+		{ PROBLEM_MEMBER_BEHIND, PROBLEM_MEMBER_DIVERGED },
+		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_CIRCUIT_OPEN },
+		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_METRICS_LOST },
+		{ PROBLEM_HIGH_ERROR_RATE, PROBLEM_QUERY_FAILING },
+		{ PROBLEM_METRICS_LOST, PROBLEM_QUERY_FAILING },
+		{ PROBLEM_WORKLOAD_PROBLEM, PROBLEM_TARGET_STUCK },
+		{ PROBLEM_WORKLOAD_PROBLEM, PROBLEM_ACTUATOR_MISSING },
+		{ PROBLEM_TARGET_STUCK, PROBLEM_ACTUATOR_MISSING },
+		{ PROBLEM_ACTUATOR_FAILING, PROBLEM_ACTUATOR_MISSING },
+	};
+	enum problem_type type = problem_type_find(problem->type);
+	struct buf id = { 0 };
+	bool masked = false;
+
+	for (size_t i = 0; i < ARRAY_LEN(masks) && !masked; i++) {
+		if (masks[i].type != type && masks[i].type != PROBLEM_TYPE_COUNT)
+			continue;
+		write_id(&(struct problem){ .type = masks[i].by, .key = problem->key,
+		    .region = problem->region, .agent = problem->agent,
+		    .member = problem->member }, &id);
+		masked = health_is_found(health, buf_str(&id));
+	}
+	buf_fini(&id);
+	return masked;
+}
+
+bool
+health_agent_is_gone(const struct health *health, const struct wire_problem *problem)
+{
+	const struct agent_liveness *agent;
+
+	if (problem->agent.len == 0)
+		return false;
+	agent = liveness_find(health->sources.registry, AGENT_KEY(problem->region, problem->agent));
+	return agent == NULL || agent->left ||
+	    clock_mono_ns() - agent->last_ns >= HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
+}
+
+bool
 health_awaits_tick(const struct health *health, struct str key)
 {
 	struct state_view *view;

@@ -81,6 +81,13 @@ const char *health_unready_reason(const struct health *health);
  * invalidate the list. */
 bool health_is_found(const struct health *health, struct str id);
 
+/* Returns true if the subject of an earlier problem now has one that replaces it, or that
+ * keeps it from being measured. Does not invalidate the list. */
+bool health_is_masked(const struct health *health, const struct wire_problem *problem);
+
+/* Returns true if the subject of an earlier problem is an agent that does not report. */
+bool health_agent_is_gone(const struct health *health, const struct wire_problem *problem);
+
 /* Returns true if the target or circuit exists, but this leader has not evaluated it
  * yet. Does not invalidate the list. */
 bool health_awaits_tick(const struct health *health, struct str key);

@@ -15,6 +15,7 @@ enum {
 
 #define REPORT(FIELD) \
 	FIELD(node, MAP, REQUIRED, "its NODE_STATUS") \
+	FIELD(reads, MAP, OPTIONAL, "target key -> Unix time at which an HPA or KEDA read it") \
 	FIELD(problems, LIST, REQUIRED, "WIRE_PROBLEM items, with the fields below")
 WIRE_STRUCT(report, REPORT)
 
@@ -76,6 +77,7 @@ run_member_health(struct request *request)
 		    "other members: found=%zu max=%d", scan.found.n, PROBLEMS_MAX);
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
+	    { "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
 	    { "problems", value_array(items.items, items.n) }, { NULL, VALUE_UNDEF } }), 0);
 }
 
@@ -142,6 +144,16 @@ assign_slots(struct member_reports *reports, const struct cluster_status *cluste
 	}
 }
 
+/* Members pass on each other's reads, so that these survive a rolling restart. */
+static void
+merge_reads(struct status_cache *cache, struct value reads)
+{
+	for (uint32_t i = 0; reads.tag == VALUE_OBJECT && i < reads.len; i++)
+		if (reads.pairs[i].key.tag == VALUE_STRING && reads.pairs[i].val.tag == VALUE_INT)
+			status_cache_note_read(cache, value_str(reads.pairs[i].key),
+			    reads.pairs[i].val.i);
+}
+
 static void
 on_timer(void *data)
 {
@@ -164,7 +176,8 @@ on_timer(void *data)
 	for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
 		struct slot *slot = &reports->slots[i];
 
-		slot->age++;
+		if (slot->age++ == 0)
+			merge_reads(reports->sources->status_cache, slot->report.reads);
 		if (slot->id != 0 && !slot->pending)
 			slot->pending = cluster_request(cluster, slot->id, bytes.data, bytes.len,
 			    POLL_TIMEOUT_MS, on_response, slot) == OK;

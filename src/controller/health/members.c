@@ -117,6 +117,8 @@ add_unreachable(struct health_scan *scan, const struct cluster_member *m)
 
 	problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DOWN, .member = m->id,
 	    .delay_s = m->contact_ms < 0 && starting ? PROBLEM_UNDECIDED : 0,
+	    .since_s = m->contact_ms <= MEMBER_TIMEOUT_MS ? 0 :
+		(clock_wall_ns() - m->contact_ms * NS_PER_MS) / NS_PER_S,
 	    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is down", m->id),
 	    .cause = arena_printf(scan->arena, "From controller %" PRIu64 " to %s: %s.%s "
 		"%zu of %zu controllers are up.", scan->cluster.id, m->address, connection_error(m),

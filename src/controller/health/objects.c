@@ -9,6 +9,7 @@ enum {
 	ERRORS_MIN = 4,
 	ERRORS_S = 3, /* a shorter burst or gap in a circuit's errors does not count */
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
+	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
 	CIRCUIT_HOLD_S = 10,
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
@@ -71,6 +72,7 @@ check_metrics(const struct object_check *s)
 	const struct tick_facts *facts = s->facts;
 	char *const *texts = facts->texts;
 	const char *source_error = map_get(&s->source_errors, s->object->group->region);
+	int64_t uptime_s = s->object->tick_s - s->scan->sources->rt->started_ns / NS_PER_S;
 	struct problem lost = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s,
 		.remedy = "Check that the source is up, and that its names or labels match." };
 
@@ -86,6 +88,12 @@ check_metrics(const struct object_check *s)
 		    s->name);
 		lost.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_MISSING_METRICS]);
+		if (strstr(lost.cause, " from promql ") != NULL) {
+			lost.remedy = "Start the exporter, or correct the query. "
+			    "regent doctor asks Prometheus which of them is at fault.";
+			lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,
+			    STR_ARG(s->object->group->region));
+		}
 	} else if (lacks_all_metrics(s)) {
 		lost.summary = arena_printf(s->arena, "%s has no metrics", s->name);
 		lost.cause = "No agent or query delivers any, so its size cannot follow its load.";
@@ -103,7 +111,7 @@ check_metrics(const struct object_check *s)
 	/* Until its windows are full, a restarted controller may have missed the samples. */
 	if (!facts->had_all_metrics && !facts->has_source_error)
 		lost.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S),
-		    facts->warm ? 0u : NEW_TARGET_GRACE_S);
+		    facts->warm && uptime_s >= REFILL_S ? 0u : NEW_TARGET_GRACE_S);
 	object_problem_add(s, lost);
 	return true;
 }

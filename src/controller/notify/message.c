@@ -91,7 +91,9 @@ add_incident(const struct message *message, const struct incident *incident, str
 	long long seconds = (incident->row.ended - incident->row.started) / NS_PER_S;
 	bool resolved = message->batch->kind == BATCH_RESOLVED;
 
-	if (resolved)
+	if (resolved && value_defined(wire_get(incident->row.problem, "agent_gone")))
+		buf_add_c(out, "[no longer tracked: the agent is gone]");
+	else if (resolved)
 		buf_printf(out, "[resolved after %lldm%02llds]", seconds / 60, seconds % 60);
 	else
 		buf_printf(out, "[" STR_FMT "]", STR_ARG(problem->severity));
@@ -135,7 +137,7 @@ json_incident(const struct message *message, const struct incident *incident,
     struct arena *arena)
 {
 	static const char *const names[] = { "type", "severity", "key", "region", "member",
-		"agent", "summary", "cause", "remedy", "command" };
+		"agent", "agent_gone", "summary", "cause", "remedy", "command" };
 
 	return value_merge(arena, wire_object(arena, (struct wire_field[]){
 	    { "id", incident_id(incident, arena) },

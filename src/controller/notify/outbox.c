@@ -106,13 +106,16 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
 }
 
-/* Returns true if it is this member's job to report the problem. */
+/* Returns true if it is this member's job to report the problem now. */
 static bool
 is_responsible(const struct outbox_input *input, const struct problem *problem)
 {
-	if (problem->type != PROBLEM_NO_LEADER)
-		return input->is_leader;
-	return input->wall_ns / NS_PER_S - problem->since_s >= OUTBOX_NO_LEADER_S;
+	int64_t age_s = input->wall_ns / NS_PER_S - problem->since_s;
+
+	if (problem->type == PROBLEM_NO_LEADER)
+		return age_s >= OUTBOX_NO_LEADER_S;
+	return input->is_leader &&
+	    (problem->type != PROBLEM_MEMBER_DOWN || age_s >= OUTBOX_MEMBER_DOWN_S);
 }
 
 /* Starts and ends */
@@ -172,6 +175,7 @@ static bool
 may_persist(const struct incident *incident, const struct health *health)
 {
 	return health != NULL && (health_is_found(health, incident->problem.id) ||
+	    health_is_masked(health, &incident->problem) ||
 	    (incident->inherited && health_awaits_tick(health, incident->problem.key)));
 }
 
@@ -187,6 +191,10 @@ end_if_gone(struct incident *incident, const struct outbox_input *input)
 	} else if ((certain || input->problems.complete) && absent_ns >= wait_s * NS_PER_S) {
 		incident->row.ended = MAX(input->wall_ns - absent_ns, incident->row.started);
 		incident->dirty = !incident->local;
+		if (input->health != NULL &&
+		    health_agent_is_gone(input->health, &incident->problem))
+			incident->row.problem = value_object_with(incident->arena,
+			    incident->row.problem, value_string_c("agent_gone"), value_bool(true));
 	}
 }
 

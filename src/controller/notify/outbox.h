@@ -17,6 +17,7 @@ enum {
 	OUTBOX_RESOLVE_S = 2, /* absence of a problem until its incident ends */
 	OUTBOX_INHERITED_S = 30, /* the same, for a measurement of an earlier leader */
 	OUTBOX_NO_LEADER_S = 5, /* a shorter lack of a leader is just an election */
+	OUTBOX_MEMBER_DOWN_S = 8, /* a shorter absence of a member is just a restart */
 	OUTBOX_REFRESH_S = 30,
 };
 

@@ -20,6 +20,7 @@
 #include "base/resource_limits.h"
 #include "controller/replica/eval_inputs.h"
 #include "controller/runtime/region_limits.h"
+#include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 
 enum {
@@ -27,6 +28,7 @@ enum {
 	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
 	BEFORE_S = 60, /* lookback of the traffic drop guard */
+	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 };
 
@@ -53,6 +55,7 @@ struct query {
 	enum promql_result outcome;
 	double number;
 	struct http_call *call; /* NULL unless in flight */
+	struct promql_diagnosis *diagnosis; /* of an empty result in a trial, or NULL */
 };
 
 struct binding { /* binds a query to one metric of one target */
@@ -259,14 +262,13 @@ on_round_timeout(void *data)
 }
 
 static void round_send(struct round *round);
+static bool send_text(struct query *query, struct str text);
 
 static void
-on_response(void *owner, const struct http_reply *reply)
+read_result(struct query *query, const struct http_reply *reply)
 {
-	struct query *query = owner;
 	char error[PROMQL_REASON_MAX] = "";
 
-	query->call = NULL;
 	if (reply->e != OK)
 		snprintf(error, sizeof(error), "%s", reply->text);
 	else if (reply->status == 401 || reply->status == 403) /* The body may quote them. */
@@ -281,9 +283,30 @@ on_response(void *owner, const struct http_reply *reply)
 	if (query->error != NULL)
 		log_debug("Prometheus query failed: query=" STR_FMT " error=%s",
 		    STR_ARG(query->text), error);
-	query->round->n_waiting--;
+	if (query->round->on_tried != NULL && query->outcome == PROMQL_NOTHING &&
+	    query->at_ns == query->round->tick_ns)
+		query->diagnosis = promql_diagnosis_new(query->round->arena, query->text);
+}
+
+static void
+on_response(void *owner, const struct http_reply *reply)
+{
+	struct query *query = owner;
+	struct round *round = query->round;
+	const char *next;
+
+	query->call = NULL;
+	round->n_waiting--;
 	query->queue->n_waiting--;
-	round_send(query->round);
+	if (query->diagnosis == NULL)
+		read_result(query, reply);
+	else
+		promql_diagnosis_read(query->diagnosis, reply->e == OK ? reply->body : STR(""));
+	if (query->diagnosis != NULL && !round->prometheus->rt->stopping &&
+	    clock_wall_ns() - round->tick_ns < DIAGNOSIS_MS * NS_PER_MS &&
+	    (next = promql_diagnosis_query(query->diagnosis)) != NULL)
+		IGNORE_RESULT(send_text(query, str_from_c(next)));
+	round_send(round);
 }
 
 /* Returns the queue that may send a query now, or NULL. */
@@ -303,8 +326,9 @@ next_queue(const struct round *round)
 	return best;
 }
 
-static void
-query_send(struct query *query)
+/* Returns true if the request has started. */
+static bool
+send_text(struct query *query, struct str text)
 {
 	struct region_queue *queue = query->queue;
 	struct http_call_options request = { .reply_max = RESPONSE_BYTES_MAX,
@@ -313,12 +337,9 @@ query_send(struct query *query)
 		.certificate = queue->credentials.certificate,
 		.fn = on_response, .owner = query };
 	struct buf url = { 0 };
+	bool sent;
 
-	if (queue->failure.code != OK) {
-		query->error = "the controller cannot read the server's credentials";
-		return;
-	}
-	promql_url(queue->url, query->text, query->at_ns, &url);
+	promql_url(queue->url, text, query->at_ns, &url);
 	request.url = buf_cstr(&url);
 	/* Some proxies allow only GET, so only a long query is posted as a form. */
 	if (url.len > HTTP_URL_MAX) {
@@ -327,14 +348,22 @@ query_send(struct query *query)
 		*form = '\0';
 		request.body = str_from_c(form + 1);
 	}
-	if (http_call(query->round->prometheus->rt->http, &request, &query->call, NULL) == OK) {
-		query->error = "no response in time";
-		query->round->n_waiting++;
-		queue->n_waiting++;
-	} else {
-		query->error = "cannot start the request";
-	}
+	sent = http_call(query->round->prometheus->rt->http, &request, &query->call, NULL) == OK;
+	query->round->n_waiting += sent;
+	queue->n_waiting += sent;
 	buf_fini(&url);
+	return sent;
+}
+
+static void
+query_send(struct query *query)
+{
+	if (query->queue->failure.code != OK)
+		query->error = "the controller cannot read the server's credentials";
+	else if (send_text(query, query->text))
+		query->error = "no response in time";
+	else
+		query->error = "cannot start the request";
 }
 
 static void
@@ -425,7 +454,12 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 		return value_string_c(error);
 	if (query->outcome == PROMQL_NUMBER)
 		return value_number_from_double(arena, query->number);
-	return value_defined(binding->if_empty) ? binding->if_empty : VALUE_NIL;
+	if (value_defined(binding->if_empty))
+		return binding->if_empty;
+	if (query->diagnosis == NULL || query->diagnosis->finding == NULL)
+		return VALUE_NIL;
+	return wire_object(arena, (struct wire_field[]){
+	    { "why", value_string_c(query->diagnosis->finding) }, { NULL, VALUE_UNDEF } });
 }
 
 /* Returns {name: result} for the bindings [from, to) of one target. */

@@ -27,7 +27,8 @@ struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 bool prometheus_latest(struct prometheus *prometheus, struct arena *arena,
     struct value *ret);
 
-/* Receives {name: a number, null without a series, or an error text}, valid during the call. */
+/* Receives {name: a number, an error text, {why: text} for an empty result with a known
+ * cause, or null}, valid during the call. */
 typedef void prometheus_tried_fn(void *arg, struct value results);
 
 /* Runs the queries of a valid target spec once, with the servers that `key` may use. Calls

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/redact.h"
 #include "value/value.h"
 
 enum {
@@ -165,4 +166,37 @@ promql_read(unsigned status, struct str body, double *ret,
 	utf8_sanitize(reason);
 	arena_free(arena);
 	return outcome;
+}
+
+static const char *
+get_label(struct arena *arena, struct value series, const char *name)
+{
+	struct value label = get_field(get_field(series, "metric"), name);
+	struct str text = label.tag == VALUE_STRING ? value_str(label) : STR("(none)");
+	char *copy = arena_strndup(arena, text.p, MIN(text.len, (size_t)PROMQL_REASON_MAX));
+
+	IGNORE_RESULT(redact_urls(copy));
+	utf8_sanitize(copy);
+	copy[strcspn(copy, "\r\n")] = '\0';
+	return copy;
+}
+
+const char *
+promql_read_instances(struct arena *arena, struct str body)
+{
+	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
+	struct arena *scratch = arena_new();
+	struct value response, all = VALUE_UNDEF;
+	const char *text;
+
+	if (value_from_json(scratch, body, &limits, &response, NULL) == OK && !is_partial(response))
+		all = get_field(get_field(response, "data"), "result");
+	text = all.tag == VALUE_ARRAY ? "" : NULL;
+	for (uint32_t i = 0; text != NULL && i < all.len && i <= PROMQL_INSTANCES_MAX; i++)
+		text = i == PROMQL_INSTANCES_MAX ? arena_printf(arena, "%s and others", text) :
+		    arena_printf(arena, "%s%sjob %s at %s", text, i == 0 ? "" : ", ",
+			get_label(scratch, all.items[i], "job"),
+			get_label(scratch, all.items[i], "instance"));
+	arena_free(scratch);
+	return text;
 }

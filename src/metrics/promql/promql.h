@@ -4,7 +4,7 @@
 
 #include "base/base.h"
 
-enum { PROMQL_REASON_MAX = 200 };
+enum { PROMQL_REASON_MAX = 200, PROMQL_INSTANCES_MAX = 3 };
 
 enum promql_result {
 	PROMQL_NUMBER,
@@ -24,3 +24,6 @@ void promql_url(const char *base, struct str query, int64_t time_ns,
  * otherwise empty. */
 enum promql_result promql_read(unsigned status, struct str body, double *ret,
     char reason[PROMQL_REASON_MAX]);
+/* Returns the job and instance of a response's first PROMQL_INSTANCES_MAX series, as text
+ * in `arena`. Returns "" without series, and NULL for an error or a partial response. */
+const char *promql_read_instances(struct arena *arena, struct str body);

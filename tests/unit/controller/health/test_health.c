@@ -2,6 +2,8 @@
  * an injected clock. */
 #include "unit/controller/fixture.h"
 
+#include "controller/notify/message.h"
+
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
 
@@ -153,6 +155,70 @@ new_target_has_time_for_its_first_metrics(void **state)
 	assert_string_equal(after(60), "");
 	set_metrics("\"request_rate\":5");
 	assert_string_equal(after(20), "policy_failing");
+}
+
+static void
+restarted_leader_waits_for_reports(void **state)
+{
+	UNUSED(state);
+	m.rt.started_ns = now_s * NS_PER_S;
+	target.spec.changed_s = now_s - 600;
+	set_metrics("");
+	assert_string_equal(after(25), "");
+	assert_string_equal(after(10), "metrics_lost");
+}
+
+/* Returns the chat messages of the next seconds. */
+static const char *
+messages(struct outbox *outbox, int seconds)
+{
+	struct outbox_batch batch = { 0 };
+	struct buf out = { 0 };
+	const char *text;
+
+	while (seconds-- > 0) {
+		after(1);
+		outbox_update(outbox, &(struct receiver_row){ .region = STR("*") },
+		    &(struct outbox_input){ health_problems(m.health), m.health, true,
+			clock_mono_ns(), clock_wall_ns() });
+		outbox_take_changes(outbox, m.f->arena);
+		if (!outbox_next(outbox, false, 0, &batch))
+			continue;
+		message_render(&(struct message){ .format = MESSAGE_SLACK, .cluster = "c",
+		    .batch = &batch }, &out);
+		outbox_acknowledge(&batch, 0);
+	}
+	text = arena_strdup(m.f->arena, buf_cstr(&out));
+	buf_fini(&out);
+	return text;
+}
+
+static void
+report_certificate(int64_t valid_s)
+{
+	const struct wire_report report = { .region = STR("eu"), .agent = STR("n1"),
+		.status = json(m.f, "{\"certificate_expiring\":true,\"certificate_until\":%lld}",
+		    (long long)(clock_wall_ns() + valid_s * NS_PER_S)) };
+
+	liveness_set_status(liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns()), &report, 0);
+}
+
+static void
+only_a_recovery_is_sent_as_resolved(void **state)
+{
+	struct outbox outbox = { 0 };
+	const char *text;
+
+	UNUSED(state);
+	report_certificate(3600);
+	assert_non_null(strstr(messages(&outbox, 2), "expires soon"));
+	report_certificate(-3600);
+	text = messages(&outbox, 9);
+	assert_true(strstr(text, "has expired") != NULL && strstr(text, "soon") == NULL);
+	liveness_expire(m.registry, clock_mono_ns() + LIVENESS_TTL_MS * NS_PER_MS);
+	text = messages(&outbox, 20);
+	assert_true(strstr(text, "agent is gone") != NULL && strstr(text, "resolved") == NULL);
+	outbox_fini(&outbox);
 }
 
 static void
@@ -368,6 +434,8 @@ main(void)
 		TEST(error_rate_needs_evidence_and_does_not_flap),
 		TEST(queried_error_rate_is_weighed_by_the_request_rate),
 		TEST(new_target_has_time_for_its_first_metrics),
+		TEST(restarted_leader_waits_for_reports),
+		TEST(only_a_recovery_is_sent_as_resolved),
 		TEST(few_samples_are_not_lost_metrics),
 		TEST(causes_are_all_listed_but_not_their_effects),
 		TEST(maximum_is_a_problem_only_if_more_is_needed),

@@ -148,6 +148,18 @@ follower_reports_only_a_lasting_lack_of_a_leader(void **state)
 }
 
 static void
+restart_of_a_member_is_not_sent(void **state)
+{
+	UNUSED(state);
+	add(PROBLEM_MEMBER_DOWN);
+	EXPECT_AFTER(7, "");
+	w.problems.n = 0;
+	EXPECT_AFTER(13, "");
+	add(PROBLEM_MEMBER_DOWN)->since_s = 20;
+	EXPECT_AFTER(8, "+1");
+}
+
+static void
 storm_is_batched_and_leaves_room_for_critical_problems(void **state)
 {
 	UNUSED(state);
@@ -227,6 +239,7 @@ main(void)
 		TEST(backlog_is_delivered_in_order),
 		TEST(new_leader_ends_an_incident_only_with_evidence),
 		TEST(follower_reports_only_a_lasting_lack_of_a_leader),
+		TEST(restart_of_a_member_is_not_sent),
 		TEST(storm_is_batched_and_leaves_room_for_critical_problems),
 		TEST(long_texts_fit_a_row),
 		TEST(regional_receiver_learns_nothing_about_other_regions),

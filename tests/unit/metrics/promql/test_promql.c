@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
 
@@ -92,12 +93,37 @@ response_yields_a_number_or_a_reason(void **state)
 	}
 }
 
+static void
+diagnosis_finds_the_selectors(void **state)
+{
+	static const char *const cases[][2] = {
+		{ "vector(1.5e3)", "" },
+		{ "SUM by (le) (rate(a:b{c=\"}\\\"\"}[1m] offset 5m))", "a:b{c=\"}\\\"\"};" },
+		{ "a{code='500'} / on (x) group_left a # it's\n or {job=`j`}", "a;{job=`j`};" },
+		{ "label_replace(a, \"b\", 'c', \"\", \"\") > bool d{", "a;d{;" },
+	};
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct promql_diagnosis *d = promql_diagnosis_new(arena, str_from_c(cases[i][0]));
+		const char *all = "";
+
+		for (size_t k = 0; k < d->n_selectors; k++)
+			all = arena_printf(arena, "%s" STR_FMT ";", all,
+			    STR_ARG(d->selectors[k].text));
+		assert_string_equal(all, cases[i][1]);
+	}
+	arena_free(arena);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_query_is_encoded_with_the_time_of_the_tick),
 		cmocka_unit_test(response_yields_a_number_or_a_reason),
+		cmocka_unit_test(diagnosis_finds_the_selectors),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
