@@ -530,7 +530,8 @@ class Fleet:
             assert run_regent("pki", "init", issuer).code == OK
         result = run_regent("pki", "issue", issuer, name, folder, "--valid",
                             validity, *(("--host", host) if host else ()))
-        assert result.code == OK, result
+        # A short-lived certificate can expire before the command has described it.
+        assert result.code == OK or ", expired " in result.out + result.err, result
         return folder
 
     def start(self):
