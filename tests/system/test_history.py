@@ -153,7 +153,8 @@ def test_dashboard_history_covers_a_week(fleet):
     assert status == 200 and now - history["from"] >= 7 * 86400 - 9, history
     # The history also covers the time before this member became leader.
     first = history["from"] + history["steps"][0][0]
-    assert first < history["known"] or leader.log_text().count("role=leader") == 1
+    decisions = leader.regent("history", "target", WEB, "--json").lines()
+    assert first <= min(row["time"] for row in decisions) // 10**9
 
 
 def test_bundle_diff_prints_unified_diff(fleet, tmp_path):
@@ -180,10 +181,10 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     with open(os.path.join(SOURCE, "src/docs/guides/policies.md"),
               encoding="utf-8") as file:
-        lines = re.findall(r"^regent (replay policies.*?)(?:  +#.*)?$",
+        lines = re.findall(r"^regent (replay policy .*?)(?:  +#.*)?$",
                            file.read(), re.M)
     table, page, fail_if = [
-        shlex.split(re.sub(r" >\S+$", "", line.replace("policies", bundle, 1)))
+        shlex.split(re.sub(r" >\S+$", "", line.replace("policy", bundle, 1)))
         for line in lines]
 
     def replayed():

@@ -191,10 +191,13 @@ static enum err
 measure(struct session *s, const struct candidate *c, struct service *ret, struct diag *diag)
 {
 	struct arena *arena = s->arena;
-	struct request_histogram h = { c->histogram, str_from_c(c->matchers), STR("1h") };
+	struct request_histogram h = { c->histogram, str_from_c(c->matchers), STR("4m") };
 	const char *series = arena_printf(arena, STR_FMT "_count{%s}", STR_ARG(h.name),
 	    c->matchers);
-	enum err e = query(s, request_histogram_p99(arena, &h), &ret->p99_ms, diag);
+	const char *p99 = request_histogram_p99(arena, &h);
+	/* The median keeps a recent overload out of the proposed SLO. */
+	enum err e = query(s, arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s",
+	    p99, p99), &ret->p99_ms, diag);
 
 	if (e == OK)
 		e = query(s, arena_printf(arena, "count(count by (instance) (%s))", series),

@@ -15,7 +15,7 @@ struct service {
 	const char *histogram; /* A selector for the target's spec. */
 	const char *error_query; /* Needed if only a counter has the status; otherwise NULL. */
 	bool has_errors; /* The error rate can be measured. */
-	double instances, rate, p99_ms; /* 0 if unknown. The latency covers the last hour. */
+	double instances, rate, p99_ms; /* 0 if unknown. The latency is an hour's median. */
 };
 
 struct services {
