@@ -69,7 +69,7 @@ after(int seconds)
 		if (ticking) {
 			tick_target(WEB);
 			status_cache_update_circuit(m.seen, STR(PAY), now_s, &circuit,
-			    &(struct metric_sums){ 0 });
+			    (struct metric_sums[STATUS_INTERVALS]){ 0 });
 			status_cache_sweep(m.seen, ROW_TARGET, now_s);
 			status_cache_sweep(m.seen, ROW_CIRCUIT, now_s);
 		}
