@@ -111,7 +111,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/health.c \
 	src/controller/health/health.h \
 	src/controller/health/internal.h \
-	src/controller/health/history.c \
+	src/controller/health/history_retention.c \
 	src/controller/health/member_reports.c \
 	src/controller/health/member_reports.h \
 	src/controller/health/members.c \
@@ -119,7 +119,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/health/objects.c \
 	src/controller/health/receivers.c \
 	src/controller/health/regions.c \
-	src/controller/health/stalls.c \
+	src/controller/health/watchdogs.c \
 	src/controller/notify/commands.c \
 	src/controller/notify/internal.h \
 	src/controller/notify/message.c \

@@ -16,7 +16,7 @@ enum {
 #define SPEC_BUDGET_MIN 0.0001
 #define SPEC_BUDGET_MAX 0.5
 
-/* Validates `metrics`, `slo` and `parameters` of a target spec. Returns
+/* Validates `metrics`, `histogram`, `slo` and `parameters` of a target spec. Returns
  * ERR_INVAL with the offending field. */
 MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
 
@@ -45,7 +45,7 @@ bool scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms
 /* Returns true if Regent computes the metric `name` itself. */
 bool metric_name_is_builtin(struct str name);
 
-/* Returns {name: PromQL} from `queries` and `metrics`, or undefined without
+/* Returns {name: PromQL} from `queries`, `metrics` and `histogram`, or undefined without
  * queries. The result is allocated in `arena` and borrows from the spec. */
 struct value scaling_spec_queries(struct arena *arena,
     const struct row_target_spec *spec);

@@ -281,7 +281,8 @@ const struct command command_apply = {
 	    "client modifies an object concurrently, the command leaves that "
 	    "object unchanged and stops; run it again to continue. --prune "
 	    "never deletes an object that was replaced without the --name "
-	    "label.",
+	    "label. Below a directory, hidden files, regentd.yaml, regent-agent.yaml "
+	    "and directories with a .manifest are skipped.",
 	.options = apply_table,
 	/* Setup scripts run this command right after they start the controller. */
 	.defaults = &(const struct apply_options){ .client.startup_ns = 3 * NS_PER_S },

@@ -39,7 +39,7 @@ struct explain {
 	char rules_error[DIAG_TEXT_MAX];
 	/* The evaluation for the current moment. */
 	struct value now;
-	/* The latest Prometheus results, if this member has them. */
+	/* The latest Prometheus results, if this member leads. */
 	bool has_queried;
 	struct value queried;
 	int64_t queried_ns;
