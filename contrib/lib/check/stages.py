@@ -286,7 +286,8 @@ def fuzz(options):
         subject, log = name.removeprefix("fuzz_"), f"{BUILD}/fuzz/{name}.log"
         corpus = f"{BUILD}/fuzz/corpus/{subject}"
         os.makedirs(corpus, exist_ok=True)
-        status = run([f"{BUILD}/fuzz/tests/fuzz/{name}", "-timeout=10",
+        # The timeout is in wall time, and this stage can get under 1% of a CPU beside the tests.
+        status = run([f"{BUILD}/fuzz/tests/fuzz/{name}", "-timeout=120",
                       f"-max_total_time={seconds}", "-rss_limit_mb=2048",
                       "-verbosity=0", f"-artifact_prefix={BUILD}/fuzz/{name}-",
                       corpus, f"{TOP}/tests/fuzz/corpus/{subject}"], log)
