@@ -33,7 +33,7 @@ uint64_t log_output_position(void);
 /* Returns true if the lines before `position` have left the queue. Thread-safe. */
 bool log_output_has_reached(uint64_t position);
 
-/* Returns true if a caller who can log later should do so. Thread-safe. */
+/* Returns true if the queue is filling, so deferrable output should wait. Thread-safe. */
 bool log_output_is_congested(void);
 
 /* Returns the number of lines lost to a full queue or a write error. Thread-safe. */

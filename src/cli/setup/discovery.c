@@ -134,7 +134,7 @@ service_matchers(struct arena *arena, struct value labels)
 	return matchers;
 }
 
-/* Prefers the histogram whose name says most clearly that it times incoming requests. */
+/* Prefers the histogram with the most request-related words in its name. */
 static void
 consider(struct arena *arena, struct candidate *c, const char *name, struct value labels)
 {

@@ -168,7 +168,7 @@ check_regions(struct health_scan *scan, const struct map *served)
 WIRE_STRUCT(conflict, CONFLICT)
 
 /* Anyone can fail a handshake. Such failures therefore have no severity, and one problem
- * stands for all addresses with the same one of a few fixed texts. */
+ * covers all addresses with the same error, of which there are few kinds. */
 static void
 check_conflicts(struct health_scan *scan)
 {

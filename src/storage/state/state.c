@@ -87,7 +87,7 @@ state_restore(struct state *state, struct str dump, struct diag *diag)
 	assert(state->txn == NULL);
 	if (e == OK)
 		e = store_restore(state->store, dump, diag);
-	/* A snapshot does not tell the leader's quota. Grow now if the own one would
+	/* A snapshot does not record the leader's quota. Grow now if the local quota would
 	 * stop decisions, and otherwise with the next entry. Add little room, because
 	 * this quota applies to the cluster if this member becomes the leader. */
 	if (e == OK && stamp.bytes >= state_quota(state) / 2 * 3)
