@@ -21,7 +21,7 @@
 
 enum {
 	POLL_MS = 1000,
-	STOP_TIMEOUT_MS = 2000, /* Longest time from SIGTERM to exit. */
+	STOP_TIMEOUT_MS = 2000, /* Longest wait for the controllers at shutdown. */
 	LINGER_MS = 100, /* Time for the last report to leave the socket. */
 	CLOSE_ITERATIONS = 4, /* Loop iterations that free closed handles. */
 	REFRESH_PAUSE_FACTOR = 10, /* Multiple of the CPU time of the last refresh. */
@@ -295,9 +295,7 @@ on_stop_signal(void *data)
 	bool connected =
 	    connectivity_has_leader(agent_state_connectivity(agent->state));
 
-	if (agent->stop_timer != NULL)
-		return;
-	log_info("stopping");
+	daemon_set_shutdown_step("stop serving requests");
 	config_reloader_stop(agent->reloader);
 	net_timer_stop(agent->poll_timer);
 	agent_listeners_close(agent->listeners);
@@ -306,7 +304,9 @@ on_stop_signal(void *data)
 	agent_ingest_stop(agent->ingest);
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, true);
+	daemon_set_shutdown_step("save the state");
 	agent_state_save(agent->state);
+	daemon_set_shutdown_step("deliver the last reports");
 	agent->stop_deadline_ns = clock_mono_ns() + STOP_TIMEOUT_MS * NS_PER_MS;
 	agent->stop_timer = net_timer_new(&agent->loop, on_stop_timer, agent);
 	net_timer_start(agent->stop_timer,
@@ -321,7 +321,6 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader,
 	static const struct config_reload_ops reload_ops = { check_reload, apply_reload };
 	/* The loop is never closed, because a scale command may still be running. */
 	static struct agent agent;
-	struct daemon_signals *signals;
 	enum err e;
 
 	plan_descriptors(config);
@@ -330,7 +329,7 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader,
 		agent_close(&agent);
 		return e;
 	}
-	signals = daemon_signals_new(&agent.loop, on_stop_signal, &agent);
+	daemon_handle_stop_signals(&agent.loop, on_stop_signal, &agent);
 	agent.reloader = reloader;
 	config_reloader_start(reloader, &agent.loop, agent.runtime->metrics, &reload_ops, &agent);
 	log_info("started regent-agent: version=%s agent=%s region=%s "
@@ -341,11 +340,13 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader,
 	daemon_notify("READY=1");
 	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
 
+	daemon_set_shutdown_step("close the components");
 	agent_close(&agent);
-	daemon_signals_free(signals);
 	for (unsigned i = 0; i < CLOSE_ITERATIONS; i++)
 		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_NOWAIT));
 	log_info("stopped");
+	/* A thread that nng leaked (see net/sp/endpoint.h) can block exit(). */
+	daemon_set_shutdown_step("run the exit handlers");
 	return OK;
 }
 

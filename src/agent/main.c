@@ -1,13 +1,6 @@
 /* Entry point of regent-agent: loads the configuration, enrolls if necessary,
- * and runs the agent.
- *
- * At exit the process waits neither for running commands nor for leaked
- * threads. The state is already saved and the controllers have been notified,
- * and a slow exit would be killed by the service manager and reported as a
- * failure. */
-#include <signal.h>
+ * and runs the agent. */
 #include <stdio.h>
-#include <unistd.h>
 
 #include "agent/actuator/actuator.h"
 #include "agent/agent.h"
@@ -17,14 +10,6 @@
 #include "base/redact.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
-enum { EXIT_TIMEOUT_S = 1 };
-
-static void
-exit_on_alarm(int signal_number)
-{
-	UNUSED(signal_number);
-	_exit(STATUS_OK);
-}
 
 static int
 print_error(const struct diag *diag, int status)
@@ -62,13 +47,8 @@ run(const struct agent_config *config, struct config_reloader *reloader)
 {
 	struct diag diag = { 0 };
 
-	if (agent_run(config, reloader, &diag) != OK)
-		return print_error(&diag, STATUS_FAILED);
-	log_output_flush();
-	/* A thread that nng leaked (see net/sp/endpoint.h) must not block exit(). */
-	IGNORE_RESULT(signal(SIGALRM, exit_on_alarm));
-	IGNORE_RESULT(alarm(EXIT_TIMEOUT_S));
-	return STATUS_OK;
+	return agent_run(config, reloader, &diag) == OK ? STATUS_OK :
+	    print_error(&diag, STATUS_FAILED);
 }
 
 static int

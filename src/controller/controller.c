@@ -3,8 +3,9 @@
  *
  * Components start in dependency order. A start that fails halfway exits the
  * process, because libraft cannot be torn down once it runs. Shutdown exits as
- * soon as the store is idle, or after STOP_MS at the latest. That is safe,
- * because everything acknowledged is already on disk. */
+ * soon as the store is idle, or at the deadline in daemon/signals.c. That is safe,
+ * because everything acknowledged is already on disk. Work that the next start can
+ * do, such as compressing the history, is left to it. */
 #include "controller/controller.h"
 
 #include <grp.h>
@@ -30,7 +31,6 @@
 #include "controller/notify/notifier.h"
 #include "controller/preflight.h"
 #include "controller/replica/audit_export.h"
-#include "controller/replica/history_writer.h"
 #include "controller/replica/peer_health.h"
 #include "controller/replica/replica.h"
 #include "controller/rollout/backtest.h"
@@ -56,10 +56,7 @@ enum {
 	STATUS_REFUSED = 3, /* restarting does not help until an operator acts */
 };
 
-enum {
-	STOP_MS = 4000, /* from SIGTERM until the process exits at the latest */
-	OPEN_FILES = 65536, /* enough for the connection limits of all listeners */
-};
+enum { OPEN_FILES = 65536 }; /* enough for the connection limits of all listeners */
 
 /* All components, in dependency order. No other file sees this struct. */
 struct controller {
@@ -92,8 +89,6 @@ struct controller {
 	struct api_server *api;
 	struct otlp_exporter *otlp_exporter; /* NULL if OTLP export is disabled */
 	struct admin_server *admin;
-	struct daemon_signals *signals;
-	struct net_timer *stop_timer;
 };
 
 static int
@@ -242,29 +237,21 @@ exit_when_idle(void *data)
 {
 	struct controller *c = data;
 
-	history_writer_seal(replica_history(c->replica));
+	daemon_set_shutdown_step("flush the audit log");
 	audit_export_stop(c->audit_export);
-	decision_log_stop(c->decision_logger);
 	remove_temporary(c->rt.config);
 	log_info("stopped");
 	daemon_exit(STATUS_OK);
 }
 
-static void
-on_stop_timeout(void *data)
-{
-	UNUSED(data);
-	log_warn("shutdown timed out before the store was idle");
-	daemon_exit(STATUS_OK);
-}
-
 /* Stops all components, after leadership was transferred or the transfer timed
- * out. */
+ * out. The decision log is flushed early, because only it cannot be recovered. */
 static void
 on_leadership_transferred(void *data)
 {
 	struct controller *c = data;
 
+	daemon_set_shutdown_step("stop serving requests");
 	c->rt.stopping = true;
 	peer_health_stop(c->peer_health);
 	health_stop(c->health);
@@ -277,12 +264,17 @@ on_leadership_transferred(void *data)
 	c->rt.http = NULL;
 	otlp_exporter_free(c->otlp_exporter);
 	admin_server_close(c->admin);
-	windows_flush(c->windows);
-	agent_server_close(c->agents);
 	dashboard_close(c->dashboard);
 	api_server_close(c->api);
 	c->rt.url = NULL;
 	opa_api_close(c->opa_api);
+	daemon_set_shutdown_step("flush the decision log");
+	decision_log_stop(c->decision_logger);
+	daemon_set_shutdown_step("save the metrics");
+	windows_flush(c->windows);
+	daemon_set_shutdown_step("disconnect the agents");
+	agent_server_close(c->agents);
+	daemon_set_shutdown_step("apply the committed entries");
 	cluster_quiesce(replica_cluster(c->replica), exit_when_idle, c);
 }
 
@@ -291,10 +283,8 @@ stop(void *data)
 {
 	struct controller *c = data;
 
-	log_info("stopping");
+	daemon_set_shutdown_step("transfer leadership");
 	config_reloader_stop(c->reloader);
-	c->stop_timer = net_timer_new(&c->loop, on_stop_timeout, c);
-	net_timer_start(c->stop_timer, STOP_MS, 0);
 	cluster_hand_over(replica_cluster(c->replica),
 	    on_leadership_transferred, c);
 }
@@ -541,7 +531,7 @@ run(struct controller_config *config, struct config_reloader *reloader)
 		daemon_exit(print_error(&diag,
 		    diag.code == ERR_REFUSED ? STATUS_REFUSED : STATUS_FAILED));
 	}
-	c->signals = daemon_signals_new(&c->loop, stop, c);
+	daemon_handle_stop_signals(&c->loop, stop, c);
 	config_reloader_start(reloader, &c->loop, c->rt.metrics, &reload_ops, c);
 	log_startup(c);
 	daemon_notify("READY=1");

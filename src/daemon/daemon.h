@@ -117,15 +117,16 @@ void daemon_configure_log(const char *format_name, bool verbose);
 /* Sends a state such as "READY=1" to systemd, as sd_notify(3) does. Does
  * nothing if NOTIFY_SOCKET is unset. */
 void daemon_notify(const char *text);
-struct daemon_signals;
 
-/* Calls `fn` once on SIGTERM or SIGINT, for a graceful shutdown. A second
- * signal, or a shutdown that hangs, ends the process. SIGPIPE is ignored. */
-struct daemon_signals *daemon_signals_new(uv_loop_t *loop,
-    void (*fn)(void *data), void *data);
+/* Calls `stop` once on the loop's thread after SIGTERM or SIGINT. If the process is
+ * still running 4 s after that signal, or gets a second one, it logs an error and exits,
+ * whatever its threads are doing. SIGPIPE is ignored. Call it once per process; the loop
+ * must never be closed. */
+void daemon_handle_stop_signals(uv_loop_t *loop, void (*stop)(void *data), void *data);
 
-/* Stops handling signals. The memory is freed when the loop next runs. Accepts NULL. */
-void daemon_signals_free(struct daemon_signals *signals);
+/* Names the step of the shutdown that starts now, for the log line of a forced exit.
+ * `step` must be a string literal. */
+void daemon_set_shutdown_step(const char *step);
 
 struct daemon_credentials;
 

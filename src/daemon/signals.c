@@ -1,7 +1,18 @@
 /* Graceful shutdown on SIGTERM and SIGINT, and systemd readiness notification.
+ *
+ * A watchdog thread receives the signals and enforces the shutdown's deadline. A timer
+ * on the event loop could not, because any step may block the loop, and the loop may
+ * already be blocked when the signal arrives.
+ *
  * The sd_notify(3) protocol is one datagram to NOTIFY_SOCKET, so libsystemd is
  * not needed. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -10,8 +21,17 @@
 #include "base/log_output.h"
 #include "daemon/daemon.h"
 
-/* Longer than the daemons' own shutdown timers, which need a running event loop. */
-enum { SHUTDOWN_TIMEOUT_S = 20 };
+/* A leadership transfer may take 3 s, which leaves 1 s for the other steps. With the
+ * final flush of the log (2 s), this is well below the units' TimeoutStopSec of 10 s. */
+enum { SHUTDOWN_TIMEOUT_MS = 4000 };
+
+static struct {
+	int pipe[2]; /* Carries signal numbers from the handler to the thread. */
+	uv_async_t wakeup;
+	void (*stop)(void *data);
+	void *data;
+	_Atomic(const char *) step;
+} watchdog = { .step = "wait for the event loop" };
 
 void
 daemon_exit(int status)
@@ -54,67 +74,78 @@ daemon_notify(const char *text)
 	close(fd);
 }
 
-struct daemon_signals {
-	uv_signal_t term, interrupt;
-	void (*fn)(void *data);
-	void *data;
-	unsigned n_open_handles;
-	bool stopping;
-};
-
-/* Ends a shutdown that is stuck in I/O, such as a decision log on a stopped terminal. */
 static void
-on_shutdown_timeout(int number)
+on_signal(int number)
 {
-	UNUSED(number);
-	daemon_exit(EXIT_FAILURE);
+	unsigned char byte = (unsigned char)number;
+	int saved_errno = errno;
+
+	IGNORE_RESULT(write(watchdog.pipe[1], &byte, 1));
+	errno = saved_errno;
 }
 
-static void
-on_signal(uv_signal_t *handle, int number)
+/* Returns the next signal's number, or 0 after `timeout_ms`, which may be -1 for none. */
+static int
+wait_for_signal(int timeout_ms)
 {
-	struct daemon_signals *signals = handle->data;
+	struct pollfd readable = { .fd = watchdog.pipe[0], .events = POLLIN };
+	unsigned char byte = 0;
+	int n;
 
-	if (signals->stopping)
+	do
+		n = poll(&readable, 1, timeout_ms);
+	while (n < 0 && errno == EINTR);
+	return n == 1 && read(readable.fd, &byte, 1) == 1 ? byte : 0;
+}
+
+static void *
+run_watchdog(void *unused)
+{
+	int number;
+
+	UNUSED(unused);
+	MUST(wait_for_signal(-1) != 0);
+	MUST(uv_async_send(&watchdog.wakeup) == 0);
+	number = wait_for_signal(SHUTDOWN_TIMEOUT_MS);
+	if (number != 0) {
+		log_error("forced exit on a second signal: step=%s", watchdog.step);
 		daemon_exit(128 + number);
-	signals->stopping = true;
-	MUST(signal(SIGALRM, on_shutdown_timeout) != SIG_ERR);
-	IGNORE_RESULT(alarm(SHUTDOWN_TIMEOUT_S));
-	daemon_notify("STOPPING=1");
-	signals->fn(signals->data);
-}
-
-struct daemon_signals *
-daemon_signals_new(uv_loop_t *loop, void (*fn)(void *data), void *data)
-{
-	struct daemon_signals *signals = mem_zalloc(sizeof(*signals));
-
-	signals->fn = fn;
-	signals->data = data;
-	signals->n_open_handles = 2;
-	signals->term.data = signals->interrupt.data = signals;
-	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
-	MUST(uv_signal_init(loop, &signals->term) == 0);
-	MUST(uv_signal_init(loop, &signals->interrupt) == 0);
-	MUST(uv_signal_start(&signals->term, on_signal, SIGTERM) == 0);
-	MUST(uv_signal_start(&signals->interrupt, on_signal, SIGINT) == 0);
-	return signals;
+	}
+	/* Both daemons recover from an exit at any point, so the stop has not failed. */
+	log_error("forced exit after the shutdown timeout: timeout_ms=%d step=%s",
+	    SHUTDOWN_TIMEOUT_MS, watchdog.step);
+	daemon_exit(EXIT_SUCCESS);
 }
 
 static void
-on_handle_closed(uv_handle_t *handle)
+on_wakeup(uv_async_t *handle)
 {
-	struct daemon_signals *signals = handle->data;
-
-	if (--signals->n_open_handles == 0)
-		mem_free(signals);
+	UNUSED(handle);
+	daemon_notify("STOPPING=1");
+	log_info("stopping");
+	watchdog.stop(watchdog.data);
 }
 
 void
-daemon_signals_free(struct daemon_signals *signals)
+daemon_handle_stop_signals(uv_loop_t *loop, void (*stop)(void *data), void *data)
 {
-	if (signals == NULL)
-		return;
-	uv_close((uv_handle_t *)&signals->term, on_handle_closed);
-	uv_close((uv_handle_t *)&signals->interrupt, on_handle_closed);
+	const struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART };
+	pthread_t thread;
+
+	assert(watchdog.stop == NULL);
+	watchdog.stop = stop;
+	watchdog.data = data;
+	MUST(pipe2(watchdog.pipe, O_CLOEXEC | O_NONBLOCK) == 0);
+	MUST(uv_async_init(loop, &watchdog.wakeup, on_wakeup) == 0);
+	MUST(pthread_create(&thread, NULL, run_watchdog, NULL) == 0);
+	IGNORE_RESULT(pthread_setname_np(thread, "stop-watchdog"));
+	MUST(pthread_detach(thread) == 0);
+	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+	MUST(sigaction(SIGTERM, &action, NULL) == 0 && sigaction(SIGINT, &action, NULL) == 0);
+}
+
+void
+daemon_set_shutdown_step(const char *step)
+{
+	watchdog.step = step;
 }

@@ -1,5 +1,6 @@
-"""Tests --check, reloads on SIGHUP, a stalled log and the descriptor budget of both daemons."""
+"""Tests --check, reloads on SIGHUP, shutdown, a stalled log and the descriptor budget."""
 import contextlib
+import ctypes
 import json
 import os
 import re
@@ -180,6 +181,34 @@ def test_sighup_during_startup_is_deferred(secure, tmp_path):
         agent.send(signal.SIGHUP)
     agent.wait_log("cannot reload")  # A pipe cannot be read twice.
     agent.stop()
+
+
+def block_event_loop(daemon):
+    """Suspends only the main thread, as a stalled disk or a long computation would."""
+    ptrace_seize, ptrace_interrupt = 0x4206, 0x4207
+    for request in ptrace_seize, ptrace_interrupt:
+        if ctypes.CDLL(None).ptrace(request, daemon.process.pid, None, None) != 0:
+            pytest.skip("ptrace needs root on this host")
+    os.waitpid(daemon.process.pid, 0)  # Otherwise Popen takes the stop for an exit.
+
+
+@pytest.mark.parametrize("signals, status, message", [
+    ([signal.SIGTERM], 0, "forced exit after the shutdown timeout"),
+    ([signal.SIGINT, signal.SIGTERM], None, "forced exit on a second signal")])
+def test_daemons_with_a_blocked_event_loop_exit_and_log_it(make_fleet, signals, status, message):
+    fleet = make_fleet(1, *FAST_ELECTION)
+    daemons = fleet.agent("n1", "eu"), fleet.any()
+    daemons[0].wait_log("started regent-agent")
+    daemons[1].wait_log("regentd started")
+    for daemon in daemons:
+        block_event_loop(daemon)
+        for number in signals:
+            daemon.send(number)
+    for daemon in daemons:
+        expected = [128 + number for number in signals] if status is None else [status]
+        assert daemon.process.wait(30 * SLOW) in expected
+        daemon.process = None
+        assert re.search(f"{message}.*wait for the event loop", daemon.log_text())
 
 
 @pytest.mark.parametrize("audit_log", ["-", ""])

@@ -4,6 +4,7 @@ import hashlib
 import io
 import json
 import os
+import pathlib
 import re
 import shlex
 import struct
@@ -123,6 +124,27 @@ def test_exact_replay_finds_documents_after_kill(make_fleet, tmp_path):
         member.start()
         fleet.leader()
     assert count_replayed(member) >= 3
+
+
+def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path):
+    """The documents are replaced while the member is down, so only its own state has them."""
+    fleet = make_fleet(3, "--scaling-interval", "1000")
+    write(str(tmp_path), "scaling.rego", OSCILLATING_POLICY)
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
+    fleet.regent_json("data", "put", "color", "-", stdin='"red"')
+    fleet.regent_json("target", "put", WEB, "-", stdin=SPEC)
+    member = fleet.followers()[0]
+    folder = pathlib.Path(member.folder, "history/named")
+    wait_until(lambda: len(list(folder.glob("?" * 64))) == 2, 60, "both blobs are stored")
+    member.stop()
+    blobs = {path: path.read_bytes() for path in folder.glob("?" * 64)}
+    for path in blobs:
+        path.unlink()
+    fleet.leader().regent_json("data", "put", "color", "-", stdin='"blue"')
+    member.start()
+    assert {path: path.read_bytes() for path in blobs} == blobs
+    fleet.wait_converged()
+    assert member.regent_json("replay", "--exact", "--stale")["not_known"] == 0
 
 
 def test_history_command_supports_all_formats(fleet):

@@ -501,22 +501,13 @@ history_writer_open(const struct runtime *rt, struct state *state)
 	writer->arena = arena_new();
 	MUST(pthread_mutex_init(&writer->lock, NULL) == 0);
 	history_writer_catch_up(writer);
+	/* The last run may have ended before it stored its blobs. The state still has them,
+	 * but the entries that this member has missed may replace them. */
+	IGNORE_RESULT(store_missing_blobs(writer));
 	writer->counts = history_counts(writer->history);
 	writer->timer = net_timer_new(rt->loop, on_timer, writer);
 	net_timer_start(writer->timer, POLL_MS, POLL_MS);
 	return writer;
-}
-
-void
-history_writer_seal(struct history_writer *writer)
-{
-	struct diag diag = { 0 };
-
-	/* Blobs come first, because only log segments are searched for missing ones. */
-	if (writer != NULL && store_missing_blobs(writer) &&
-	    (history_seal(writer->history, &diag) != OK ||
-		history_seal(writer->rollups, &diag) != OK))
-		log_warn("cannot compact history: error=%s", diag.text);
 }
 
 void

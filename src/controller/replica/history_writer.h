@@ -10,18 +10,14 @@ enum { HISTORY_KEEP_DAYS = 7 };
 
 struct history_writer;
 
-/* Opens the history and adds the decisions that only `state` has. Call on the
- * event loop thread before any entry is applied. Returns NULL if history is
+/* Opens the history and adds the decisions and blobs that only `state` has. Call on
+ * the event loop thread before any entry is applied. Returns NULL if history is
  * disabled or cannot be opened, which is logged. */
 struct history_writer *history_writer_open(const struct runtime *rt,
     struct state *state);
 
 /* Closes the history. No job may be running. Accepts NULL. */
 void history_writer_close(struct history_writer *writer);
-
-/* Leaves the files in the format that earlier versions read. Call at shutdown, after
- * the store thread has stopped. Accepts NULL. */
-void history_writer_seal(struct history_writer *writer);
 
 struct history_extent {
 	double days; /* age of the oldest record, rounded to two decimals */

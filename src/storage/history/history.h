@@ -99,9 +99,6 @@ struct history_record history_last(const struct history *history);
 /* Compresses finished segments and enforces the retention limits. */
 MUST_CHECK enum err history_compact(struct history *history, int64_t now_ns,
     struct diag *diag);
-/* Compresses all segments, including the active one, whose format earlier versions
- * cannot read. No thread may be appending. */
-MUST_CHECK enum err history_seal(struct history *history, struct diag *diag);
 /* Deletes the oldest segments and their blobs to free `bytes` of disk space, but keeps
  * at least `keep_bytes` of segments. Returns the bytes freed. Thread-safe. */
 uint64_t history_reclaim(struct history *history, uint64_t bytes, uint64_t keep_bytes);

@@ -7,14 +7,14 @@
 
 /* Compression */
 
-/* Returns the number of the oldest log segment before the last `spared`, or 0. */
+/* Returns the number of the oldest finished log segment, or 0. */
 static uint64_t
-find_log_segment(struct history *history, size_t spared)
+find_log_segment(struct history *history)
 {
 	uint64_t number = 0;
 
 	MUST(pthread_mutex_lock(&history->lock) == 0);
-	for (size_t i = 0; number == 0 && i + spared < history->segments.n; i++)
+	for (size_t i = 0; number == 0 && i + 1 < history->segments.n; i++)
 		if (!history->segments.items[i]->compressed)
 			number = history->segments.items[i]->first.number;
 	MUST(pthread_mutex_unlock(&history->lock) == 0);
@@ -60,24 +60,13 @@ compress_segment(struct history *history, uint64_t number, struct diag *diag)
 }
 
 static enum err
-compress_segments(struct history *history, size_t spared, struct diag *diag)
+compress_segments(struct history *history, struct diag *diag)
 {
 	uint64_t number;
 	enum err e = OK;
 
-	while (e == OK && (number = find_log_segment(history, spared)) != 0)
+	while (e == OK && (number = find_log_segment(history)) != 0)
 		e = compress_segment(history, number, diag);
-	return e;
-}
-
-enum err
-history_seal(struct history *history, struct diag *diag)
-{
-	enum err e;
-
-	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
-	e = compress_segments(history, 0, diag);
-	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
 	return e;
 }
 
@@ -196,7 +185,7 @@ history_compact(struct history *history, int64_t now_ns, struct diag *diag)
 	enum err e;
 
 	MUST(pthread_mutex_lock(&history->compact_lock) == 0);
-	e = compress_segments(history, 1, diag);
+	e = compress_segments(history, diag);
 	enforce_retention(history, now_ns);
 	MUST(pthread_mutex_unlock(&history->compact_lock) == 0);
 	return e;

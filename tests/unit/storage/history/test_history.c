@@ -447,10 +447,7 @@ uncompressed_batch_of_earlier_version_is_continued(void **state)
 	buf_fini(&file);
 	reopen(place, &roomy);
 	add(place, "eu/a/deployment/web", "2");
-	assert_int_equal(history_seal(place->history, NULL), OK);
-	assert_int_not_equal(access(path, F_OK), 0);
-	add(place, "eu/a/deployment/web", "3");
-	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3");
+	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2");
 }
 
 static void
@@ -484,7 +481,7 @@ reclaim_deletes_only_what_is_needed(void **state)
 
 	for (char body[] = "1"; body[0] <= '4'; body[0]++) {
 		add(place, "eu/a/deployment/web", body);
-		assert_int_equal(history_seal(place->history, NULL), OK);
+		place->revision += SEGMENT_ROTATE_S; /* The next record starts a segment. */
 	}
 	assert_int_equal(history_reclaim(place->history, UINT64_MAX, 1 << 20), 0);
 	assert_int_not_equal(history_reclaim(place->history, 1, 0), 0);
