@@ -5,16 +5,18 @@ contrib/lib/deb/pool_test covers the packaged unit and its privileges.
 import concurrent.futures
 import contextlib
 import json
+import math
 import os
 import runpy
 import signal
 import socket
 import subprocess
 import threading
+import time
 import types
 
 import pytest
-from fleet import assert_always, free_port, http_get, program, wait_until, write
+from fleet import SLOW, assert_always, free_port, http_get, program, wait_until, write
 from pool_helpers import Site, systemd
 
 
@@ -89,6 +91,22 @@ def observe_then_scale_out(fleet, site):
         site.wait_serving(0, 1, 2)
 
 
+def reload_haproxy(site):
+    """Repeats the signal until it has an effect, because a new master may lose it."""
+    loads = site.log_text().count("Loading success")
+    sent = -math.inf
+
+    def has_begun():
+        nonlocal sent
+        begun = "Reloading HAProxy" in site.log_text()
+        if not begun and time.monotonic() > sent + 5 * SLOW:
+            sent = time.monotonic()
+            site.send(signal.SIGUSR2)
+        return begun
+    wait_until(has_begun, 60, "HAProxy begins to reload")
+    wait_until(lambda: site.log_text().count("Loading success") > loads, 60, "the reload")
+
+
 def repair_then_scale_in(fleet, site):
     broken = write(site.folder, "broken", "")
     os.kill(site.pid(2), signal.SIGKILL)
@@ -105,9 +123,7 @@ def repair_then_scale_in(fleet, site):
 
     held, response = hold_request(site, 1)
     if "haproxy" in site.pool:  # After a reload, only the old worker knows of the request.
-        loads = site.log_text().count("Loading success")
-        site.send(signal.SIGUSR2)
-        wait_until(lambda: site.log_text().count("Loading success") > loads, 60, "the reload")
+        reload_haproxy(site)
         site.wait_serving(0, 1, 2)
     with load_without_failures(site):
         scale(fleet, site, 1)

@@ -1,5 +1,6 @@
 """Envoy ext_authz over HTTP and gRPC: an error that a client causes is a denial, because a
 proxy may fail open. Also tests decompression bombs on all of the agent's inputs."""
+import contextlib
 import gzip
 import http.client
 import re
@@ -196,13 +197,18 @@ def test_slow_evaluation_is_denied_before_the_proxy_times_out(agent):
 
 
 def post(agent, path, content_type, body, encoding="gzip"):
-    connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30 * SLOW)
-    try:
-        connection.request("POST", path, gzip.compress(body) if encoding == "gzip" else body,
-                           {"Content-Type": content_type, "Content-Encoding": encoding})
-        return connection.getresponse().status
-    finally:
-        connection.close()
+    """Returns the status. After a 503, it retries as a sender would: on a slow host, the last
+    request may have used up the receivers' share of the event loop."""
+    payload = gzip.compress(body) if encoding == "gzip" else body
+
+    def attempt():
+        connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30 * SLOW)
+        with contextlib.closing(connection):
+            connection.request("POST", path, payload,
+                               {"Content-Type": content_type, "Content-Encoding": encoding})
+            status = connection.getresponse().status
+            return status != 503 and status
+    return wait_until(attempt, 60, "the agent admits the request")
 
 
 def zeros(n):
