@@ -61,8 +61,7 @@ pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
 static const char *
 copy_text(const char *text, struct arena *arena)
 {
-	return text == NULL || text[0] == '\0' ? text :
-						 arena_strdup(arena, text);
+	return text == NULL ? NULL : arena_strdup(arena, text);
 }
 
 void

@@ -75,6 +75,22 @@ overwrite(struct arena *arena)
 	memset(arena_alloc(arena, bytes), 'x', bytes);
 }
 
+/* A target that has no decision yet has an empty reason. */
+static void
+copied_empty_text_is_independent_of_its_arena(void **state)
+{
+	struct arena *copy = arena_new();
+	char reason[] = "?";
+	struct pipeline_result result = { .sample.reason = reason };
+
+	UNUSED(state);
+	reason[0] = '\0';
+	pipeline_result_copy(&result, true, copy);
+	reason[0] = '?';
+	assert_string_equal(result.sample.reason, "");
+	arena_free(copy);
+}
+
 static void
 copied_result_is_independent_of_its_arena(void **state)
 {
@@ -730,6 +746,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 		    a_number_is_decided_with_reasons_trace_and_input),
+		cmocka_unit_test(copied_empty_text_is_independent_of_its_arena),
 		cmocka_unit_test(
 		    copied_result_is_independent_of_its_arena),
 		cmocka_unit_test(input_independent_rules_cost_no_fuel),
