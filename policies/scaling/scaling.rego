@@ -219,7 +219,7 @@ uses_fallback if {
 	self_tuning
 }
 
-offered_work := for_ratio(offered("cpu_avg") / fallback_cpu)
+offered_work := max([for_ratio(offered("cpu_avg") / fallback_cpu), current])
 
 uses_latency if {
 	uses_fallback

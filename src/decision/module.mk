@@ -20,6 +20,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/load_shedding.c \
 	src/decision/decision.h \
 	src/decision/forecast/capacity.c \
+	src/decision/forecast/observation.c \
+	src/decision/forecast/trial.c \
 	src/decision/forecast/checkpoint.c \
 	src/decision/forecast/forecast.h \
 	src/decision/forecast/forecaster.c \
@@ -114,7 +116,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/simulate_builtin.c \
 	src/decision/sim/trace.c \
 	src/decision/sim/trace_agent.c \
-	src/decision/sim/trace_run.c
+	src/decision/sim/trace_run.c \
+	src/decision/sim/worker_metrics.c \
+	src/decision/sim/worker_model.c \
+	src/decision/sim/worker_run.c
 
 pipeline_schemadir = $(pkgdatadir)/schema
 dist_pipeline_schema_DATA = \

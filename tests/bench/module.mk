@@ -120,6 +120,11 @@ EXTRA_DIST += tests/bench/closed_loop_data.json tests/bench/scenarios/circuits.y
 tests_bench_bench_closed_loop_SOURCES = tests/bench/bench_closed_loop.c
 tests_bench_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
+check_PROGRAMS += tests/bench/bench_harm
+tests_bench_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/harm/generator.c \
+	tests/bench/harm/harm.h tests/bench/harm/properties.c
+tests_bench_bench_harm_LDADD = $(DECISION_LIBS)
+
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.
 check_LTLIBRARIES += tests/bench/clock_speedup.la
 EXTRA_DIST += tests/bench/soak_test.py tests/bench/bench_disk.py

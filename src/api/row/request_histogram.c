@@ -134,3 +134,20 @@ request_histogram_p99(struct arena *arena, const struct request_histogram *h)
 	return arena_printf(arena, "histogram_quantile(0.99, sum by (le) (%s))%s",
 	    rate_of(arena, h, "_bucket", ""), to_milliseconds(h->name));
 }
+
+const char *
+request_histogram_mean(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena, "sum(%s) / sum(%s)%s", rate_of(arena, h, "_sum", ""),
+	    rate_of(arena, h, "_count", ""), to_milliseconds(h->name));
+}
+
+/* A failed scrape has no series of the histogram, so the instances are those of the last half
+ * hour. One that fails at once has been stopped, and would dilute the mean. */
+const char *
+request_histogram_scrape_duration(struct arena *arena, const struct request_histogram *h)
+{
+	return arena_printf(arena, "avg((scrape_duration_seconds > 0.5 or scrape_duration_seconds "
+	    "and up == 1) and on (job, instance) last_over_time(" STR_FMT "_count{" STR_FMT
+	    "}[30m])) * 1000", STR_ARG(h->name), STR_ARG(h->matchers));
+}

@@ -33,3 +33,10 @@ const char *request_histogram_errors(struct arena *arena, const struct request_h
     const char *suffix, const struct status_label *only);
 /* Returns PromQL for the 99th percentile, in milliseconds. */
 const char *request_histogram_p99(struct arena *arena, const struct request_histogram *h);
+
+/* Returns the query for the mean latency in milliseconds. */
+const char *request_histogram_mean(struct arena *arena, const struct request_histogram *h);
+
+/* Returns the query for the mean time in milliseconds that a scrape of the histogram takes. */
+const char *request_histogram_scrape_duration(struct arena *arena,
+    const struct request_histogram *h);

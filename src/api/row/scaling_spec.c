@@ -89,6 +89,10 @@ with_histogram(struct arena *arena, const struct row_target_spec *spec, struct v
 	    request_histogram_rate(arena, &h));
 	queries = with_derived(arena, spec, queries, STR("error_rate"),
 	    request_histogram_errors(arena, &h, "_count", NULL));
+	queries = with_derived(arena, spec, queries, STR("mean_latency_ms"),
+	    request_histogram_mean(arena, &h));
+	queries = with_derived(arena, spec, queries, STR("scrape_duration_ms"),
+	    request_histogram_scrape_duration(arena, &h));
 	return with_derived(arena, spec, queries, STR("p99_latency_ms"),
 	    request_histogram_p99(arena, &h));
 }

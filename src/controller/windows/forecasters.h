@@ -6,8 +6,6 @@
 #include "decision/pipeline/pipeline.h"
 #include "storage/state/state.h"
 
-enum { FORECAST_CHECKPOINT_S = 600 };
-
 /* Zero-initialize it. */
 struct forecasters {
 	struct map by_key;

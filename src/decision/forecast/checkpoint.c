@@ -17,6 +17,7 @@ static const struct {
 } parts[] = {
 	PART(control, double),
 	PART(capacity, double),
+	PART(trial, double),
 	PART(model.stats, double),
 	PART(model.errors, float),
 	PART(model.profiles, uint16_t),

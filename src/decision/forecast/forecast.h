@@ -15,6 +15,7 @@
 
 enum {
 	FORECAST_STEP_S = 10,
+	FORECAST_CHECKPOINT_S = 600,
 	FORECAST_STATE_MAX = 8 << 10, /* Bytes, in memory and as a checkpoint. */
 	FORECAST_STABILIZATION_S = 120, /* The scale-in window that it is tuned for. */
 };
@@ -27,6 +28,8 @@ struct forecast_sample {
 	double error_share; /* Of the completed calls. */
 	double slow_share; /* Completed calls that were slower than the SLO. */
 	double latency_s; /* Mean latency. */
+	bool is_tail_latency; /* The mean is unknown, and `latency_s` is the p99. */
+	double scrape_s; /* The mean duration of a scrape of the replicas. */
 	double cpu; /* Mean utilization of the ready replicas, 0 to 1. */
 	unsigned range_s; /* The calls are averaged over this time; 0 = over the step. */
 	uint32_t ready; /* Replicas that serve. */
@@ -35,12 +38,23 @@ struct forecast_sample {
 	/* The size is not the forecaster's choice, or a dependency is down.
 	 * Violations are then no evidence of too little headroom. */
 	bool constrained;
+	bool is_passive; /* Recommendations are not applied, so they can test nothing. */
 	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
 };
 
 enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU };
 /* The evidence for a replica's capacity. */
 enum forecast_basis { FORECAST_NO_BASIS, FORECAST_BY_CPU, FORECAST_BY_THROUGHPUT };
+
+/* Why the recommendation may differ from what the load and the capacity give. */
+enum forecast_activity {
+	FORECAST_STEADY,
+	FORECAST_TESTS_LIMIT, /* More replicas show whether throughput is at its limit. */
+	FORECAST_RELIEVES, /* More replicas are tried against failures or latency. */
+	FORECAST_NO_HELP, /* They did not help, and are tried again later. */
+	FORECAST_PROBES, /* Fewer replicas show whether each can serve more. */
+	FORECAST_UNKNOWN_LIMIT, /* No safe experiment can show that. */
+};
 
 /* Loads are offered calls per second, or CPU utilization summed over replicas. */
 struct forecast {
@@ -55,6 +69,7 @@ struct forecast {
 	double per_replica;
 	uint32_t replicas;
 	bool cpu_decides; /* The current CPU needs more replicas than `provide`. */
+	enum forecast_activity activity;
 	bool budget_unmet; /* More headroom does not bring the SLO within budget. */
 };
 

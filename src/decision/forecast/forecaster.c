@@ -10,12 +10,14 @@
 enum {
 	GAP_STEPS_MAX = STEPS_PER_MINUTE, /* A shorter gap repeats the next sample. */
 	STARTUP_DEFAULT_S = 60,
+	SURPLUS_STEPS = 15 * STEPS_PER_MINUTE,
 	REACTION_STEPS = 3, /* Added to the start-up time for the horizon. */
 };
 #define LOAD_MAX 1e9
 /* The bounds of the price times the budget limit the spending. */
+#define PRICE_INITIAL 0.02
 #define PRICE_MIN 0.001
-#define PRICE_MAX 0.4
+#define PRICE_MAX 1.0
 #define SCALE_OUT_ABOVE 1.02
 #define SCALE_IN_BELOW 0.85
 
@@ -23,7 +25,7 @@ static void
 forecaster_init(struct forecaster *f, enum forecast_signal signal, double startup_s)
 {
 	*f = (struct forecaster){ .control = { .signal = signal,
-		.startup_s = startup_s } };
+		.startup_s = startup_s, .price = PRICE_INITIAL } };
 	capacity_init(&f->capacity);
 }
 
@@ -42,7 +44,9 @@ get_load(const struct forecaster *f, const struct forecast_sample *s)
 {
 	if (f->control.signal == FORECAST_CPU)
 		return s->cpu < 0 || s->ready == 0 ? -1 : MIN(s->cpu * s->ready, LOAD_MAX);
-	return s->completed < 0 ? -1 : MIN(s->completed + s->rejected, LOAD_MAX);
+	if (s->completed < 0)
+		return -1;
+	return MIN(s->ready == 0 ? s->completed + s->rejected : f->observation.demand, LOAD_MAX);
 }
 
 /* Prefers calls, because CPU stops rising at saturation. Changing the signal
@@ -51,18 +55,18 @@ get_load(const struct forecaster *f, const struct forecast_sample *s)
 static void
 choose_signal(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
-	enum forecast_signal signal = FORECAST_REQUEST_RATE;
+	bool on_calls = f->control.signal == FORECAST_REQUEST_RATE;
+	bool is_lost = s->completed < 0 && f->control.step != 0 &&
+	    (double)step - f->control.step > 60 * STEPS_PER_MINUTE;
+	bool had_calls = f->model.stats.typical > 0.5 || f->capacity.latency_s >= 1 ||
+	    f->observation.latency_s >= 1 || (s->completed < 0 && s->range_s != 0);
 
-	if (s->completed + s->rejected <= (s->cpu < 0 ? 0 : 2)) {
-		bool lost = s->completed < 0 &&
-		    (double)step - f->control.step > 60 * STEPS_PER_MINUTE;
-
-		if (s->cpu < 0 || (f->model.stats.typical > 0.5 && !lost))
-			return;
-		signal = FORECAST_CPU;
+	if (s->completed + s->rejected > (s->cpu < 0 ? 0 : 2) || s->latency_s >= 1) {
+		if (!on_calls)
+			forecaster_init(f, FORECAST_REQUEST_RATE, f->control.startup_s);
+	} else if (on_calls && s->cpu >= 0 && (!had_calls || is_lost)) {
+		forecaster_init(f, FORECAST_CPU, f->control.startup_s);
 	}
-	if (signal != f->control.signal)
-		forecaster_init(f, signal, f->control.startup_s);
 }
 
 static unsigned
@@ -106,13 +110,13 @@ measure_startup(struct forecaster *f, const struct forecast_sample *s, int64_t s
 static void
 adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
-	double *price = &f->capacity.now.price;
+	double *price = &f->control.price;
 	double bad = s->completed * MAX(s->slow_share, 0) + s->rejected;
 	bool violated, preventable;
 
 	f->calls += s->completed + s->rejected;
 	f->bad_calls += bad;
-	if (!s->constrained && capacity_may_be_short(&f->capacity, s))
+	if (!s->constrained && f->trial.normal.slow == 0 && f->trial.normal.failed == 0)
 		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;
@@ -123,56 +127,119 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 	blend(&f->control.unpreventable, violated && !preventable, 30);
 	if (s->constrained || (violated && !preventable))
 		return;
-	*price *= 1 + MIN(0.0003 / s->budget, 0.1) * (violated - 0.7 * s->budget);
+	*price *= 1 + MIN(0.001 / s->budget, 0.33) * (violated - 0.7 * s->budget);
 	*price = bounded(*price, PRICE_MIN, PRICE_MAX);
+}
+
+/* Returns the share of a replica's limit that the mean load may use. */
+static double
+utilization(const struct forecaster *f)
+{
+	return f->model.stats.steps < STEPS_PER_DAY ? TUNE("U1", 0.7) : TUNE("U2", 0.85);
+}
+
+/* Sets the loads and the capacity in `out`, and the replicas that they need. Returns false if
+ * the capacity is unknown. */
+static bool
+size_for_load(const struct forecaster *f, const struct forecast_sample *s, struct forecast *out,
+    double *ret_needed)
+{
+	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT;
+	/* CPU also covers work that no call causes. */
+	double by_cpu = s->cpu * s->ready / 0.95;
+
+	load_model_provision(&f->model, get_load(f, s), f->control.price / budget,
+	    horizon_steps(f), out);
+	capacity_estimate(&f->capacity, s, utilization(f), out);
+	if (out->basis == FORECAST_NO_BASIS)
+		return false;
+	out->cpu_decides = by_cpu > out->provide / out->per_replica;
+	*ret_needed = MAX(out->provide / out->per_replica, by_cpu);
+	if (out->signal == FORECAST_CPU && out->load > 0)
+		*ret_needed = MAX(*ret_needed, MIN(f->trial.undo_size,
+		    out->load / utilization(f) / f->capacity.peak.best.rate));
+	return true;
+}
+
+static void
+learn_capacity(struct forecaster *f, const struct forecast_sample *s)
+{
+	struct observation *o = &f->observation;
+
+	if (s->ready == 0)
+		return;
+	if (f->control.signal == FORECAST_CPU) {
+		records_add(&f->capacity.peak, s->cpu, 0);
+		f->trial.undo_size = MAX(f->trial.undo_size, s->ready);
+		return;
+	}
+	capacity_learn(&f->capacity, o, s, f->trial.replicas != 0);
+	trial_step(&f->trial, &f->capacity, o, s);
+	capacity_probe(&f->capacity, o, s, f->trial.replicas == 0 && f->trial.normal.failed < 0.05,
+	    utilization(f));
 }
 
 void
 forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 {
 	int64_t step = s->time_s / FORECAST_STEP_S - 1, gap;
-	double load;
+	bool is_partial;
 
-	if (step <= 0 || (f->running && (double)step == f->control.step))
+	if (step <= 0 || step == f->seen_step)
 		return;
 	choose_signal(f, s, step);
-	load = get_load(f, s);
-	if (load < 0)
+	f->seen_step = step;
+	if (get_load(f, s) < 0) {
+		if (f->control.signal == FORECAST_REQUEST_RATE && s->ready != 0)
+			trial_step(&f->trial, &f->capacity, NULL, s);
 		return;
+	}
 	gap = step - (int64_t)bounded(f->control.step, 0, 0x1p52);
 	if (gap < 0 || gap > GAP_STEPS_MAX)
 		f->running = false;
 	measure_startup(f, s, step);
+	if (!f->running)
+		f->observation = (struct observation){ 0 };
+	/* The calls may have begun, or become visible, late in the step. */
+	is_partial = f->observation.steady_steps == 0 && f->observation.usual.steps == 0;
+	if (f->control.signal == FORECAST_REQUEST_RATE && s->ready != 0)
+		observation_add(&f->observation, s);
 	if (!f->running) {
-		load_model_resume(&f->model, load, gap);
-		f->history = (struct range_history){ 0 };
+		load_model_resume(&f->model, get_load(f, s), gap);
 		gap = 1;
 	}
 	f->running = true;
 	f->control.step = (double)step;
+	if (!is_partial || f->control.signal == FORECAST_CPU)
+		learn_capacity(f, s);
 	for (int64_t i = step - gap + 1; i <= step; i++) {
-		load_model_step(&f->model, i, load, horizon_steps(f));
-		if (f->control.signal == FORECAST_CPU)
-			continue;
-		capacity_learn(&f->capacity, &f->history, s);
-		if (s->budget > 0)
+		load_model_step(&f->model, i, get_load(f, s), horizon_steps(f));
+		if (f->control.signal != FORECAST_CPU && s->budget > 0)
 			adjust_price(f, s, i);
 	}
+	f->surplus_steps = f->needed <= s->desired - 1.0 ? f->surplus_steps + 1 : 0;
+	f->needed = INFINITY;
+	if (size_for_load(f, s, &(struct forecast){ 0 }, &f->needed))
+		f->needed *= SCALE_OUT_ABOVE;
 }
 
 /* Adds hysteresis, which trades about 3% more replicas for a quarter of the
- * reversals. An estimate from throughput already has a margin for noise. */
+ * reversals. A surplus that lasts is removed, however small it is. */
 static uint32_t
-choose_replicas(enum forecast_basis basis, double needed, double needed_now,
+choose_replicas(const struct forecaster *f, const struct forecast *out, double needed,
     uint32_t desired)
 {
-	double threshold = basis == FORECAST_BY_THROUGHPUT ? 1.1 : SCALE_OUT_ABOVE;
+	double threshold = out->provide * utilization(f) < out->load * 1.001 ? TUNE("OUT", 1.1) :
+	    SCALE_OUT_ABOVE;
 	/* The epsilon keeps rounding errors from adding a replica. */
 	double replicas = ceil(needed - 1e-6);
 
-	if (needed >= threshold * desired || needed_now > desired + 1e-6)
+	if (f->capacity.probe_rate != 0 && replicas < desired)
+		return (uint32_t)replicas;
+	if (needed >= threshold * desired || out->load > (desired + 1e-6) * out->per_replica)
 		replicas = ceil(SCALE_OUT_ABOVE * needed);
-	else if (replicas > SCALE_IN_BELOW * desired)
+	else if (replicas > desired || (replicas > SCALE_IN_BELOW * desired &&
+	    f->surplus_steps < SURPLUS_STEPS))
 		replicas = desired;
 	return (uint32_t)bounded(replicas, 0, SCALE_REPLICAS_MAX);
 }
@@ -181,32 +248,23 @@ bool
 forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s,
     struct forecast *ret)
 {
-	double load = get_load(f, s);
-	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step;
-	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT;
-	const struct capacity *capacity = &f->capacity;
+	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step, needed, floor;
 	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S,
 		.signal = f->control.signal == FORECAST_CPU ? FORECAST_CPU :
-		FORECAST_REQUEST_RATE };
+		FORECAST_REQUEST_RATE, .replicas = s->desired };
 
-	if (!f->running || load < 0 || fabs(age) > GAP_STEPS_MAX)
-		return false;
-	load_model_provision(&f->model, load, capacity->now.price / budget,
-	    horizon_steps(f), &out);
-	capacity_estimate(capacity, s, &out);
-	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
-	    (capacity->now.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
-	if (out.basis != FORECAST_NO_BASIS) {
-		/* CPU also covers work that no call causes. */
-		double by_cpu = s->cpu * s->ready / 0.95;
-		double needed_now = MAX(load / out.per_replica, by_cpu);
-
-		out.cpu_decides = by_cpu > out.provide / out.per_replica;
-		out.replicas = choose_replicas(out.basis,
-		    MAX(out.provide / out.per_replica, needed_now), needed_now, s->desired);
-		if (load > 0 && capacity_is_in_doubt(capacity))
-			out.replicas = MAX(out.replicas, s->desired);
+	floor = trial_floor(&f->trial, &out.activity);
+	if (!f->running || get_load(f, s) < 0 || fabs(age) > GAP_STEPS_MAX) {
+		if (out.activity != FORECAST_RELIEVES)
+			return false;
+	} else if (size_for_load(f, s, &out, &needed)) {
+		out.replicas = choose_replicas(f, &out, needed, s->desired);
 	}
+	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
+	    (f->control.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
+	if (out.activity == FORECAST_RELIEVES || out.activity == FORECAST_TESTS_LIMIT)
+		floor = MAX(floor, s->desired);
+	out.replicas = (uint32_t)bounded(floor, out.replicas, SCALE_REPLICAS_MAX);
 	*ret = out;
 	return true;
 }

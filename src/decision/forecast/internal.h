@@ -2,6 +2,8 @@
  * single width, so that checkpoint.c can encode it as an array. */
 #pragma once
 
+#include <math.h>
+
 #include "decision/forecast/forecast.h"
 
 enum {
@@ -12,11 +14,12 @@ enum {
 	ERROR_BUCKETS = 48,
 	PENDING_MINUTES = 16, /* Exceeds the longest horizon. */
 	HORIZON_STEPS_MAX = 14 * STEPS_PER_MINUTE,
-	RANGE_SLOTS = 30,
 	COLD_START_STEPS = 30 * STEPS_PER_MINUTE,
 };
 #define COLD_HEADROOM 1.3 /* Provisioned load / current load, while errors are unknown. */
 
+#include <stdlib.h>
+#define TUNE(name, x) ({ static double v_ = -1; if (v_ < 0) v_ = getenv(name) ? atof(getenv(name)) : (x); v_; })
 /* Moves an exponentially weighted mean over about `samples` toward `value`. */
 static inline void
 blend(double *mean, double value, double samples)
@@ -75,64 +78,148 @@ void load_model_step(struct load_model *model, int64_t step, double load,
 void load_model_provision(const struct load_model *model, double load, double price,
     unsigned horizon, struct forecast *ret);
 
-struct tuning { /* The values that congestion changes. */
-	double knee; /* The highest CPU utilization that meets the SLO. */
-	double safe_rate; /* Calls per second that one replica is trusted with. */
-	double proven_rate; /* The highest that it has served well. */
-	double probe_delay; /* In steps; 0 until congestion occurs at low CPU. */
-	double price; /* Of a violation, times the budget. */
+/* Observing the service (observation.c) */
+
+struct reading { /* Means over the last `steps` steps. Rates are totals per second. */
+	double steps;
+	double completed, good, rejected, slow;
+	double in_service; /* The rate times the latency; 0 if the latency is unknown. */
+	double cpu; /* Summed over the replicas; 0 if it is unknown. */
+	double size; /* The most replicas that may have served the calls. */
+	double calls; /* The number behind the means. */
 };
-struct congestion {
-	double rate; /* Offered calls per second and replica; 0 = no congestion. */
-	double good_share, latency_s;
+
+struct observation {
+	struct reading recent; /* The shortest period with enough calls to mean something. */
+	struct reading usual; /* Some minutes. */
+	double latency_s; /* Of `recent`, or the last known one. */
+	double lag_steps; /* Until the samples describe only a new size. */
+	double largest, largest_steps; /* The most replicas that `recent` may describe. */
+	double last_ready, steady_steps; /* Since the size last changed. */
+	struct reading load; /* Between the two: enough calls to size for. */
+	double demand, demand_steps; /* Offered calls per second, and their age. */
+	double period_sum, period_steps, period_mean, periods; /* Of the load, by minute. */
+	double dispersion_s; /* The variance of the relative load, times its duration. */
+};
+
+/* Adds a sample whose call rate is known, and that has ready replicas. */
+void observation_add(struct observation *o, const struct forecast_sample *sample);
+
+/* Returns the relative standard error of the rate and the latency, as for a Poisson count. */
+static inline double
+reading_error(const struct reading *r)
+{
+	return 1 / sqrt(MAX(r->calls, 1));
+}
+
+static inline double
+reading_offered(const struct reading *r)
+{
+	return r->completed + r->rejected;
+}
+
+/* Returns the share of the offered calls that failed or were rejected. */
+static inline double
+reading_failed(const struct reading *r)
+{
+	return r->good < reading_offered(r) ? 1 - r->good / reading_offered(r) : 0;
+}
+
+/* The capacity of a replica (capacity.c) */
+
+struct record { /* Calls per second that a replica has served, and their latency. */
+	double rate, latency_s;
+};
+struct records {
+	struct record best, slower; /* `slower` applies while calls take longer than in `best`. */
+};
+struct knees { /* The highest load per replica that meets the SLO. */
+	double cpu, rate; /* The rate is 0 until the SLO has been violated. */
 };
 struct capacity {
-	struct tuning now, saved; /* `saved` is from before the congestion. */
+	struct records peak; /* The highest throughput, which is at most the true limit. */
+	struct records confirmed; /* Mean rates at which more replicas changed nothing. */
+	double untested_rate; /* The initial rate, until a trial has tested it. */
+	double is_tested, sees_queue; /* 0 or 1. The latter if latency has shown an overload. */
+	double ceiling; /* A rate at which replicas were overloaded; 0 = none. */
+	double latency_s; /* The latest that failed calls do not distort. */
+	struct knees knees;
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
-	double last_cpu, last_completed;
-	double calls_2m, rate_2m; /* Calls per second, in total and per replica. */
-	double latency_s, base_latency_s; /* Recent and uncongested means. */
-	double healthy_steps; /* Since the last congested step. */
-	double low_cpu_steps; /* Consecutive steps of congestion at low or unknown CPU. */
-	struct congestion worst; /* At the highest rate since the last improvement. */
-	double unrelieved_steps; /* Congested steps despite much more capacity. */
-};
-struct range_history { /* For samples that are averaged over a range. */
-	float ready[RANGE_SLOTS]; /* Past sizes, newest first; 0 = unknown. */
-	unsigned steps;
-	/* Of the current episode of congestion; 0 = none. The goodput is per replica. */
-	double first_size, peak_load, best_goodput;
+	double last_cpu;
+	double probe_rate; /* The mean rate of the current experiment; 0 = none. */
+	double probe_steps; /* Since its last step, or since the last experiment. */
+	double probe_delay; /* Steps between experiments. */
 };
 
 /* Sets the initial estimates. */
-void capacity_init(struct capacity *capacity);
-/* Learns from a sample whose call rate is known. */
-void capacity_learn(struct capacity *capacity, struct range_history *history,
+void capacity_init(struct capacity *c);
+/* Adds a rate per replica to the records. */
+void records_add(struct records *records, double rate, double latency_s);
+/* Returns the highest recorded rate that a replica can repeat at this latency. */
+double records_rate(const struct records *records, double latency_s);
+/* Returns the calls per second that a replica has recently served at least. */
+double capacity_served_rate(const struct observation *o);
+/* Learns the throughput and the CPU cost of a call. */
+void capacity_learn(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, bool in_trial);
+/* Moves the knees toward the load at which the SLO is just met. */
+void capacity_learn_knees(struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
-/* Returns true during congestion that more replicas might relieve. */
-bool capacity_is_in_doubt(const struct capacity *capacity);
-/* Returns false if more replicas did not help, or if CPU is high enough to be
- * evidence and clearly below the knee. */
-bool capacity_may_be_short(const struct capacity *capacity,
+/* Returns the calls per second that a replica is known to be able to serve, or 0. */
+double capacity_limit(const struct capacity *c);
+/* Starts, continues or ends a scale-in experiment. */
+void capacity_probe(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, bool is_healthy, double utilization);
+/* Sets the basis and the capacity per replica in `ret`, whose loads are set. Raises `provide`
+ * so that the mean load uses at most `utilization` of the limit. */
+void capacity_estimate(const struct capacity *c, const struct forecast_sample *sample,
+    double utilization, struct forecast *ret);
+
+/* Scale-out trials (trial.c) */
+
+struct normal { /* What a service shows that needs no more replicas. */
+	double latency_s, scrape_s;
+	double failed, slow; /* Shares that more replicas did not lower. */
+};
+struct trial {
+	struct normal normal;
+	double replicas; /* The least that the trial needs; 0 = no trial. */
+	double severity; /* The worst enum symptom of the trial. */
+	struct reading before; /* At the size before the last step. */
+	double before_latency_s;
+	double first_size, first_load, first_good; /* Before the trial. */
+	double best_goodput; /* Per replica, during the trial. */
+	double arrived_steps; /* Since the replicas of the last step became ready. */
+	double healthy_steps; /* Since the last symptom. */
+	double helped; /* 1 if a step has improved something. */
+	struct knees knees; /* Before the trial. */
+	double retry_steps, retry_delay; /* Until, and between, trials of what did not help. */
+	double undo_size; /* The size that the target had before it was autoscaled. */
+};
+
+/* Advances the trial by a step. Without a call rate, `o` is NULL. */
+void trial_step(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
-/* Sets the basis and the capacity per replica in `ret`, whose loads are set.
- * Raises `provide` if the basis needs a margin. */
-void capacity_estimate(const struct capacity *capacity,
-    const struct forecast_sample *sample, struct forecast *ret);
+/* Returns the fewest replicas that the trial allows, and sets what it is doing. */
+double trial_floor(const struct trial *t, enum forecast_activity *ret_activity);
 
 struct control {
 	double step; /* The last step that had a sample; 0 = none. */
 	double signal; /* An enum forecast_signal. */
 	double startup_s; /* Time until new replicas are ready; negative = unknown. */
+	double price; /* Of a violation, times the budget. */
 	double violating; /* Share of violating minutes over about a day. */
 	double unpreventable; /* Share, over half an hour, that headroom could not prevent. */
 };
 struct forecaster {
 	struct load_model model;
 	struct capacity capacity;
+	struct trial trial;
 	struct control control;
 	/* The rest is not checkpointed. */
-	struct range_history history;
+	struct observation observation;
+	int64_t seen_step; /* The last step that was observed, with or without a load. */
+	double needed, surplus_steps; /* Replicas, and the steps for which they were fewer. */
 	bool running; /* The model's short-term state is valid. */
 	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */

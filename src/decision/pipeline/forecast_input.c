@@ -13,22 +13,27 @@ get_metric(struct value metrics, const char *name)
 	return number >= 0 && number <= METRIC_NUMBER_MAX ? number : -1;
 }
 
-/* Without a histogram, such as for a PromQL query, the p99 is the only latency.
- * An exponential distribution relates it to the mean and to the slow share. */
+/* Query results have no histogram. The slow share is then derived from the p99, as for an
+ * exponential distribution near its SLO. */
 static void
-sample_latency(const struct hist *hist, double p99_ms, struct forecast_sample *s)
+sample_latency(const struct hist *hist, struct value metrics, struct forecast_sample *s)
 {
+	double mean_ms = get_metric(metrics, "mean_latency_ms");
+	double p99_ms = get_metric(metrics, "p99_latency_ms");
+
 	s->latency_s = s->slow_share = -1;
 	if (hist->total != 0) {
 		s->latency_s = hist_mean(hist) / 1e6;
 		if (s->slo_s > 0)
 			s->slow_share = hist_share_above(hist, s->slo_s * 1e6);
-	} else if (p99_ms >= 0) {
-		double ratio = s->slo_s > 0 ? p99_ms / 1000 / s->slo_s : -1;
+		return;
+	}
+	s->is_tail_latency = mean_ms <= 0;
+	s->latency_s = (s->is_tail_latency ? p99_ms : mean_ms) / 1000;
+	if (s->slo_s > 0 && p99_ms >= 0) {
+		double ratio = p99_ms / 1000 / s->slo_s;
 
-		s->latency_s = p99_ms / 1000 / 4.6;
-		if (ratio >= 0)
-			s->slow_share = MIN(0.01 * ratio * ratio * ratio, 1);
+		s->slow_share = MIN(0.01 * ratio * ratio * ratio, 1);
 	}
 }
 
@@ -50,7 +55,9 @@ read_sample(struct target_ctx *d)
 		.range_s = (unsigned)query_timing(value_get(d->object.queries,
 		    value_string_c(PIPELINE_RATE))).range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
+		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
 		.desired = in->desired,
+		.is_passive = in->override != NULL || in->observe,
 		.external = !in->observe || !in->ready_known ? 0 :
 		    in->requested_known ? in->requested : in->observed,
 		.constrained = in->override != NULL || in->observe ||
@@ -59,7 +66,7 @@ read_sample(struct target_ctx *d)
 
 	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s.budget))
 		s.slo_s = slo_ms / 1000;
-	sample_latency(&window->latency, get_metric(metrics, "p99_latency_ms"), &s);
+	sample_latency(&window->latency, metrics, &s);
 	if (rejected_share >= 1)
 		s.rejected = (double)window->sums.rejected / window->window_s;
 	else if (rejected_share > 0 && s.completed > 0)
@@ -118,6 +125,7 @@ summarize(struct arena *arena, const struct forecast *f)
 		    " per replica (estimated from CPU)" :
 		    " per replica (estimated from throughput and latency)");
 	}
+	buf_printf(&text, " [%d]", f->activity);
 	if (f->cpu_decides)
 		buf_add_c(&text, ", but the current CPU usage needs more");
 	if (f->budget_unmet)
@@ -139,7 +147,7 @@ forecast_value(struct arena *arena, const struct forecast *f)
 	    { "load", metric_round(arena, f->load) },
 	    { "per_replica", sized ? metric_round(arena, f->per_replica) : VALUE_UNDEF },
 	    { "provide", metric_round(arena, f->provide) },
-	    { "replicas", sized ? value_int(f->replicas) : VALUE_UNDEF },
+	    { "replicas", value_int(f->replicas) },
 	    { "signal", value_string_c(f->signal == FORECAST_CPU ? "cpu" : PIPELINE_RATE) },
 	    { "summary", value_string_c(summarize(arena, f)) });
 }

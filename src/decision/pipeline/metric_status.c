@@ -12,7 +12,7 @@ enum {
 	/* A level such as CPU stays valid for at least this long. Counts do
 	 * not, because each unreported second lowers their rate. */
 	LEVEL_VALID_S = 15,
-	STATUS_MAX = 7 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
+	STATUS_MAX = 9 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
 };
 
 enum metric_state { STATE_FRESH, STATE_STALE, STATE_MISSING };
@@ -23,13 +23,16 @@ static const struct builtin {
 	enum metric_measure measure;
 	bool needs_calls; /* It has no value while the target is idle. */
 	bool primary; /* It represents its measure. */
+	bool optional; /* It refines the forecast, which also works without it. */
 } builtins[] = {
 	{ "cpu_avg", MEASURE_CPU, false, true },
 	{ "error_rate", MEASURE_CALLS, true, false },
+	{ "mean_latency_ms", MEASURE_LATENCY, true, false, true },
 	{ "memory_avg", MEASURE_MEMORY, false, true },
 	{ "p99_latency_ms", MEASURE_LATENCY, true, true },
 	{ "rejected_rate", MEASURE_CALLS, true, false },
 	{ "request_rate", MEASURE_CALLS, false, true },
+	{ "scrape_duration_ms", MEASURE_LATENCY, false, false, true },
 	{ "slow_rate", MEASURE_CALLS, true, false },
 };
 
@@ -137,7 +140,8 @@ find_builtin(struct str name)
 static bool
 is_excused(const struct survey *s, const struct builtin *builtin)
 {
-	return builtin != NULL && (s->at_zero || (builtin->needs_calls && s->idle));
+	return builtin != NULL && (builtin->optional || s->at_zero ||
+	    (builtin->needs_calls && s->idle));
 }
 
 static bool

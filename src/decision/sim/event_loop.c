@@ -14,7 +14,6 @@ enum {
 	RETRY_JITTER_MS = 100, /* Maximum jitter added to it. */
 	SESSIONS = 5000, /* Distinct callers. */
 	RECOVERED_S = 3, /* Seconds of success that count as recovery. */
-	LOAD_MAX = 100000, /* Calls per second, after events are applied. */
 };
 #define RECOVERED_RATIO 0.9
 
@@ -216,8 +215,8 @@ draw_exponential(struct rng *rng)
 	}
 }
 
-static double
-load_at(const struct sim_scenario *s, double at_s)
+double
+scenario_load_at(const struct sim_scenario *s, double at_s)
 {
 	double load = s->load;
 
@@ -229,7 +228,7 @@ load_at(const struct sim_scenario *s, double at_s)
 		load *= at_s < e->from_s + e->over_s ? 1 + (e->load - 1) *
 		    (at_s - e->from_s) / e->over_s : e->load;
 	}
-	return MIN(load, LOAD_MAX);
+	return load;
 }
 
 static void
@@ -260,7 +259,8 @@ run_slot(struct run *r)
 	for (size_t i = 0; i < slot->n; i++)
 		handle_event(r, &slot->items[i]);
 	slot->n = 0;
-	now->load = load_at(r->loop.scenario, (double)r->loop.now_ms / 1000);
+	now->load = MIN(scenario_load_at(r->loop.scenario, (double)r->loop.now_ms / 1000),
+	    CALL_MODEL_LOAD_MAX);
 	for (r->next -= now->load * SIM_SLOT_MS / 1000; r->next < 0;
 	    r->next += draw_exponential(&r->arrival_rng))
 		call_once(r);
@@ -425,10 +425,9 @@ run_end(struct run *r)
 	mem_free(r);
 }
 
-enum err
-sim_run_scenario(const struct sim_scenario *scenario,
-    const struct sim_run_options *options, struct sim_run_result *ret,
-    struct diag *diag)
+static enum err
+run_calls(const struct sim_scenario *scenario, const struct sim_run_options *options,
+    struct sim_run_result *ret, struct diag *diag)
 {
 	struct run *r = mem_zalloc(sizeof(*r));
 	int64_t length_s = (int64_t)scenario->length_s, at_s;
@@ -458,4 +457,11 @@ sim_run_scenario(const struct sim_scenario *scenario,
 		compute_result(r, ret);
 	run_end(r);
 	return e;
+}
+
+enum err
+sim_run_scenario(const struct sim_scenario *scenario, const struct sim_run_options *options,
+    struct sim_run_result *ret, struct diag *diag)
+{
+	return (scenario->workers != 0 ? worker_run : run_calls)(scenario, options, ret, diag);
 }

@@ -7,7 +7,13 @@
 enum {
 	SIM_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
 	SIM_SLOT_MS = 10, /* Time resolution of events. */
+	/* The limits of a scenario in which each call is an event. */
+	CALL_MODEL_LOAD_MAX = 100000,
+	CALL_MODEL_TIME_MAX_S = 60,
+	WORKER_MODEL_TRIES_MAX = 4,
 };
+
+struct reporter;
 
 struct call {
 	uint32_t id;
@@ -30,7 +36,9 @@ struct sim_ctx {
 	int64_t now_ms;
 	int64_t slow_ms; /* The circuit's slow_ms, or else the scenario's slow_s. */
 	struct rng rng; /* Randomness for the breaker. */
-	double cpu; /* Utilization of the ready instances in the last second. */
+	double cpu; /* Utilization of the ready instances in the last second; negative = unknown. */
+	bool is_silent; /* The target's agents sent no report for the last second. */
+	struct value queried; /* Results of the target's queries by name, or undefined. */
 	struct value circuit; /* The circuit's latest row, or undefined. */
 };
 
@@ -66,6 +74,56 @@ double service_take_utilization(struct service *service);
 
 /* Returns the capacity of the ready instances in calls per second. */
 double service_capacity(const struct service *service);
+
+/* Returns the scenario's offered load at `at_s`, in calls per second. */
+double scenario_load_at(const struct sim_scenario *scenario, double at_s);
+
+/* The worker model (worker_model.c), its metrics (worker_metrics.c) and its loop
+ * (worker_run.c) */
+
+struct measured_calls { /* Calls that end together, as the metrics count them. */
+	double n, latency_s;
+	bool failed;
+};
+
+struct worker_second {
+	double calls, retries; /* Arrivals. */
+	double good, failed, lost; /* Attempts, and the failed ones that were the last. */
+	double load, capacity; /* Calls per second. */
+	double cpu; /* Mean utilization of the ready replicas; negative if it is not reported. */
+	double wait_s; /* For a call that joins the queue now. */
+	bool no_metrics;
+	unsigned replicas, ready;
+	const struct measured_calls *measured; /* Valid until the next step. */
+	size_t n_measured;
+};
+
+struct worker_model;
+
+/* Creates a service with the scenario's initial instances. It borrows `scenario`. Models
+ * with the same seed get the same arrivals, however they are scaled. */
+struct worker_model *worker_model_new(const struct sim_scenario *scenario, uint64_t seed);
+/* Frees a model. */
+void worker_model_free(struct worker_model *model);
+/* Resizes the service to `desired` replicas, and runs it for one second. */
+struct worker_second worker_model_step(struct worker_model *model, unsigned desired);
+
+struct worker_metrics;
+
+/* Creates the monitoring of the scenario of `sim`, which it borrows. */
+struct worker_metrics *worker_metrics_new(struct sim_ctx *sim);
+/* Frees the monitoring. */
+void worker_metrics_free(struct worker_metrics *metrics);
+/* Records the second that began at `at_s`. Unless `reporter` is NULL, it also passes it to
+ * Regent, through that reporter and the context's CPU and query results. */
+void worker_metrics_add(struct worker_metrics *metrics, int64_t at_s,
+    const struct worker_second *second, struct reporter *reporter);
+/* Returns the signals after the last recorded second. */
+struct sim_signals worker_metrics_signals(const struct worker_metrics *metrics);
+
+/* Implements sim_run_scenario() for a scenario with workers. */
+MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,
+    const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
 /* The fluid model of a trace run (fluid_model.c) */
 
@@ -201,8 +259,6 @@ void sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
     const char *object, struct value previous, struct value current);
 
 /* Simulated agent reports (agent_reports.c) */
-
-struct reporter;
 
 /* Creates the scenario's agents, and a window store that subscribes to the
  * metrics of the object `row`. Calls are reported separately for `n_instances`

@@ -1,5 +1,6 @@
 /* The simulator's autoscalers: Regent's pipeline with the production guards,
  * and the HPA model. Both observe calls when they end. */
+#include "decision/pipeline/internal.h"
 #include "decision/sim/internal.h"
 
 enum { REPLICAS_MAX = 100 };
@@ -83,11 +84,12 @@ struct target {
 	unsigned decided; /* The actuator applies it a second later. */
 	unsigned observed; /* Observed replicas since `since_s`. */
 	int64_t since_s;
+	struct buf checkpoint; /* Of the forecaster, for the next leader. */
 	bool is_protected; /* The circuit belongs to the target's service. */
 };
 
 static void *
-target_begin(struct sim_ctx *loop)
+regent_begin(struct sim_ctx *loop)
 {
 	struct target *t = mem_zalloc(sizeof(*t));
 
@@ -102,18 +104,19 @@ target_begin(struct sim_ctx *loop)
 }
 
 static void
-target_end(void *scaler)
+regent_end(void *scaler)
 {
 	struct target *t = scaler;
 
 	sim_object_fini(&t->object);
 	mem_free(t->forecaster);
+	buf_fini(&t->checkpoint);
 	mem_free(t);
 }
 
 /* Counts a rejection as demand, as agent/breaker/rejected_demand.c does. */
 static void
-target_denied(void *scaler, const struct call *call)
+regent_denied(void *scaler, const struct call *call)
 {
 	struct target *t = scaler;
 	struct report_series to = reporter_series(t->object.reporter, call->agent, 0);
@@ -124,7 +127,7 @@ target_denied(void *scaler, const struct call *call)
 
 /* Counts the outcome that an application posts for the target. */
 static void
-target_ended(void *scaler, const struct call *call, bool ok)
+regent_ended(void *scaler, const struct call *call, bool ok)
 {
 	struct target *t = scaler;
 	struct report_series to = reporter_series(t->object.reporter, call->agent, 0);
@@ -134,8 +137,32 @@ target_ended(void *scaler, const struct call *call, bool ok)
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
 }
 
+/* A new leader continues from the forecaster's last checkpoint. Returns false while
+ * there is no leader. */
+static bool
+begin_tick(struct target *t, int64_t at_s)
+{
+	struct arena *arena = t->object.tick_arena;
+
+	if (!sim_object_begin_tick(&t->object, at_s)) {
+		mem_free(t->forecaster);
+		t->forecaster = forecaster_new();
+		IGNORE_RESULT(forecaster_decode(t->forecaster, buf_str(&t->checkpoint)));
+		return false;
+	}
+	if ((at_s - PIPELINE_LATE_S) % FORECAST_CHECKPOINT_S == 0) {
+		buf_clear(&t->checkpoint);
+		forecaster_encode(t->forecaster, &t->checkpoint);
+	}
+	if (value_defined(t->loop->queried))
+		t->object.tick.queried = OBJECT(arena, { t->object.key, t->loop->queried });
+	if (value_defined(t->loop->circuit))
+		pipeline_tick_circuits(&t->object.tick, arena, value_array(&t->loop->circuit, 1));
+	return true;
+}
+
 static enum err
-target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
+regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
     unsigned *desired, struct diag *diag)
 {
 	struct target *t = scaler;
@@ -152,18 +179,16 @@ target_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		t->since_s = at_s;
 	t->observed = replicas;
 	observed.since_ns = (SIM_BEGIN_S + t->since_s) * NS_PER_S;
-	if (at_s > 0) {
-		reporter_load(t->object.reporter, t->loop->cpu, SIM_BEGIN_S + at_s - 1);
+	if (at_s > 0 && !t->loop->is_silent) {
+		if (t->loop->cpu >= 0)
+			reporter_load(t->object.reporter, t->loop->cpu, SIM_BEGIN_S + at_s - 1);
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	}
 	if (at_s <= PIPELINE_LATE_S ||
 	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
 		return OK;
-	if (!sim_object_begin_tick(&t->object, at_s))
+	if (!begin_tick(t, at_s))
 		return OK;
-	if (value_defined(t->loop->circuit))
-		pipeline_tick_circuits(&t->object.tick, t->object.tick_arena,
-		    value_array(&t->loop->circuit, 1));
 	pipeline_target(&t->object.tick, t->object.row, &observed,
 	    t->object.tick_arena, &result);
 	if (sim_object_check(&t->object, &result, diag) != OK)
@@ -181,8 +206,8 @@ scaler_regent_reporter(void *scaler)
 	return ((struct target *)scaler)->object.reporter;
 }
 
-const struct sim_scaler scaler_regent = { "regent", target_begin, target_end,
-	target_denied, target_ended, target_second };
+const struct sim_scaler scaler_regent = { "regent", regent_begin, regent_end,
+	regent_denied, regent_ended, regent_second };
 
 /* Lookup by name */
 

@@ -227,6 +227,26 @@ check_time_range(const struct reader *r, const char *at,
 	return OK;
 }
 
+/* Checks the limits that only one of the two models has. */
+static enum err
+check_model(const struct reader *r, const char *at, const struct sim_scenario *s)
+{
+	bool is_too_slow = s->timeout_s > CALL_MODEL_TIME_MAX_S;
+
+	if (s->workers != 0 && (value_defined(s->circuit) || s->timeout_s < 1 ||
+	    s->tries > WORKER_MODEL_TRIES_MAX))
+		return invalid(r, at, arena_printf(r->arena, "with workers, timeout_s must be at "
+		    "least 1 and tries at most %d, and there is no circuit",
+		    WORKER_MODEL_TRIES_MAX));
+	for (size_t i = 0; i < s->n_events; i++)
+		is_too_slow |= s->events[i].slower_s > CALL_MODEL_TIME_MAX_S;
+	if (s->workers == 0 && (is_too_slow || s->load > CALL_MODEL_LOAD_MAX))
+		return invalid(r, at, arena_printf(r->arena, "a load above %d, or a timeout_s or "
+		    "slower_s above %d, needs the key workers", CALL_MODEL_LOAD_MAX,
+		    CALL_MODEL_TIME_MAX_S));
+	return check_time_range(r, at, s);
+}
+
 static struct sim_scenario
 scenario_initial(void)
 {
@@ -250,7 +270,7 @@ sim_scenario_read(struct arena *arena, struct value v,
 	/* Rego objects may have non-string keys, which are converted here. */
 	e = scenario_read(&r, "scenario", value_to_json_value(arena, v), &s);
 	if (e == OK)
-		e = check_time_range(&r, "scenario", &s);
+		e = check_model(&r, "scenario", &s);
 	if (e == OK)
 		*ret = s;
 	return e;
@@ -297,7 +317,7 @@ sim_scenarios_read(struct arena *arena, struct str text, const char *file,
 		items[i].name = value_str(named->pairs[i].key);
 		e = scenario_read(&r, at, named->pairs[i].val, &items[i]);
 		if (e == OK)
-			e = check_time_range(&r, at, &items[i]);
+			e = check_model(&r, at, &items[i]);
 	}
 	if (e == OK)
 		*ret = (struct sim_scenarios){ items, named->len };

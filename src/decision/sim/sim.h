@@ -121,6 +121,8 @@ struct sim_second { /* Counters of one second. */
 	unsigned denied, sent; /* Attempts. */
 	unsigned good; /* Calls from this second that eventually succeeded. */
 	unsigned failed; /* Attempts that failed in this second. */
+	/* In the worker model, `good` and this count calls in the second of their outcome. */
+	unsigned lost; /* Calls whose last attempt failed. */
 	unsigned slowest_ms; /* The longest attempt of the calls from this second. */
 	unsigned ready, replicas, desired; /* Instances. */
 	double load, capacity; /* Calls per second; capacity of the ready instances. */
@@ -147,6 +149,14 @@ struct sim_decision {
 	struct str reason;
 };
 
+/* What a plain autoscaler reads from the worker model's metrics. Each is a total over
+ * the replicas, and negative if it is unknown. */
+struct sim_signals {
+	double rate; /* Calls per second. */
+	double in_service; /* Concurrent calls, by Little's law. */
+	double cpu;
+};
+
 struct sim_run_options {
 	const struct sim_breaker *breaker;
 	const struct sim_scaler *scaler;
@@ -162,6 +172,10 @@ struct sim_run_options {
 	 * and its decisions were passed on. `note` is the breaker's, or "". */
 	void (*second)(void *ctx, int64_t at_s,
 	    const struct sim_second *second, const char *note);
+	/* Optional. Scales the worker model if there is no `scaler`: returns the desired
+	 * replicas at the start of each second. */
+	unsigned (*baseline)(void *ctx, int64_t at_s, const struct sim_signals *signals,
+	    unsigned desired);
 	/* Optional. Called for each step, in order. */
 	void (*step)(void *ctx, const struct sim_step *step);
 	/* Optional. Called for each of Regent's decisions, which is valid only

@@ -1,0 +1,227 @@
+/* The monitoring of the worker model: an agent that reports each call, or a Prometheus
+ * server that scrapes a histogram and answers the queries that Regent derives from it. */
+#include <math.h>
+
+#include "api/row/request_histogram.h"
+#include "decision/pipeline/internal.h"
+#include "decision/sim/internal.h"
+
+enum {
+	BOUNDS = 24, /* From 1 ms to 40 minutes, spaced as client libraries space theirs. */
+	SAMPLES_MAX = 512, /* Scrapes in a range; a longer range is cut. */
+	SCRAPE_TIMEOUT_S = 10, /* The default of Prometheus. */
+	RANGE_DEFAULT_S = 60,
+};
+#define BOUND_MIN_S 0.001
+#define BOUND_FACTOR 1.9
+#define SCRAPE_DURATION_S 0.005 /* Without a wait. */
+
+struct counters { /* Totals since the start. */
+	int64_t at_s;
+	double calls, errors, latency_s;
+	double buckets[BOUNDS];
+};
+
+struct worker_metrics {
+	struct sim_ctx *sim;
+	struct rng rng;
+	struct arena *arena; /* Owns the query results. */
+	int64_t interval_s, range_s; /* An agent counts as a scrape in every second. */
+	struct counters now, samples[SAMPLES_MAX]; /* Ring buffer of successful scrapes. */
+	size_t n_samples;
+	bool is_up; /* The last scrape succeeded. */
+	double scrape_duration_s;
+	double cpu[SIM_HPA_RATE_S]; /* Ring buffer of the utilization, summed over replicas. */
+	bool has_cpu;
+};
+
+static double
+bound_s(unsigned i)
+{
+	return BOUND_MIN_S * pow(BOUND_FACTOR, i);
+}
+
+/* Counts a group, and returns its whole calls. Randomized rounding is unbiased. */
+static uint64_t
+count_calls(struct worker_metrics *m, const struct measured_calls *calls)
+{
+	double n = floor(calls->n + rng_double(&m->rng));
+	size_t bucket = 0;
+
+	for (double bound = BOUND_MIN_S; bound < calls->latency_s && bucket < BOUNDS - 1; bucket++)
+		bound *= BOUND_FACTOR;
+	m->now.calls += n;
+	m->now.errors += calls->failed ? n : 0;
+	m->now.latency_s += n * calls->latency_s;
+	m->now.buckets[bucket] += n;
+	return (uint64_t)n;
+}
+
+static void
+report_calls(struct reporter *reporter, const struct measured_calls *calls, uint64_t n)
+{
+	struct report_series to = reporter_series(reporter, 0, 0);
+	const struct hist_pair pair = { (uint16_t)hist_index(calls->latency_s * 1e6), (uint32_t)n };
+
+	IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
+	    &(struct metric_sums){ .requests = n, .errors = calls->failed ? n : 0 }, &pair, 1,
+	    to.now_s));
+}
+
+/* Prometheus */
+
+static void
+scrape(struct worker_metrics *m, const struct worker_second *second)
+{
+	double timeout_s = (double)MIN(m->interval_s, (int64_t)SCRAPE_TIMEOUT_S);
+	double wait_s = m->sim->scenario->queued_scrapes != 0 && m->sim->scenario->scrape_s != 0 &&
+	    !second->no_metrics ? second->wait_s : 0;
+
+	m->is_up = !second->no_metrics && wait_s < timeout_s;
+	m->scrape_duration_s = MIN(SCRAPE_DURATION_S + wait_s, timeout_s);
+	if (m->is_up)
+		m->samples[m->n_samples++ % SAMPLES_MAX] = m->now;
+}
+
+/* Computes the increase between the first and the last scrape of the range, whose time is
+ * in `at_s`. Returns false if there are not two of them, or the last scrape failed. */
+static bool
+get_increase(const struct worker_metrics *m, struct counters *ret)
+{
+	const struct counters *first = NULL;
+
+	for (size_t i = 2; i <= MIN(m->n_samples, (size_t)SAMPLES_MAX); i++) {
+		const struct counters *sample = &m->samples[(m->n_samples - i) % SAMPLES_MAX];
+
+		if (sample->at_s < m->now.at_s - m->range_s)
+			break;
+		first = sample;
+	}
+	if (first == NULL || !m->is_up)
+		return false;
+	*ret = m->samples[(m->n_samples - 1) % SAMPLES_MAX];
+	ret->at_s -= first->at_s;
+	ret->calls -= first->calls;
+	ret->errors -= first->errors;
+	ret->latency_s -= first->latency_s;
+	for (size_t i = 0; i < BOUNDS; i++)
+		ret->buckets[i] -= first->buckets[i];
+	return true;
+}
+
+/* Interpolates within a bucket, as histogram_quantile() does. */
+static double
+p99_s(const struct counters *c)
+{
+	double rank = 0.99 * c->calls, low;
+	unsigned i = 0;
+
+	for (; i < BOUNDS - 1 && rank > c->buckets[i]; i++)
+		rank -= c->buckets[i];
+	low = i == 0 ? 0 : bound_s(i - 1);
+	return low + (bound_s(i) - low) * rank / c->buckets[i];
+}
+
+static struct value
+result_value(struct arena *arena, bool known, double number)
+{
+	return known ? metric_round(arena, number) : VALUE_NIL;
+}
+
+static struct value
+query(struct worker_metrics *m)
+{
+	struct arena *arena = m->arena;
+	struct counters c = { .at_s = 1 };
+	bool known = get_increase(m, &c), has_calls = c.calls > 0;
+	struct value rate;
+
+	arena_reset(arena);
+	rate = result_value(arena, known, c.calls / (double)c.at_s);
+	return OBJECT(arena, { PIPELINE_RATE, rate }, { PIPELINE_RATE_BEFORE, rate },
+	    { "error_rate", result_value(arena, has_calls, c.errors / MAX(c.calls, 1)) },
+	    { "mean_latency_ms",
+		result_value(arena, has_calls, 1000 * c.latency_s / MAX(c.calls, 1)) },
+	    { "p99_latency_ms", result_value(arena, has_calls, has_calls ? 1000 * p99_s(&c) : 0) },
+	    { "scrape_duration_ms", metric_round(arena, 1000 * m->scrape_duration_s) });
+}
+
+/* Recording and reading */
+
+void
+worker_metrics_add(struct worker_metrics *m, int64_t at_s, const struct worker_second *second,
+    struct reporter *reporter)
+{
+	bool has_agent = reporter != NULL && m->sim->scenario->scrape_s == 0 && !second->no_metrics;
+
+	for (size_t i = 0; i < second->n_measured; i++) {
+		uint64_t n = count_calls(m, &second->measured[i]);
+
+		if (has_agent && n != 0)
+			report_calls(reporter, &second->measured[i], n);
+	}
+	if (has_agent) {
+		struct report_series to = reporter_series(reporter, 0, 0);
+
+		buckets_mark_counted(to.buckets, to.key, false, to.now_s);
+	}
+	m->now.at_s = at_s + 1;
+	if (m->now.at_s % m->interval_s == 0)
+		scrape(m, second);
+	m->has_cpu = second->cpu >= 0 && !second->no_metrics;
+	m->cpu[at_s % SIM_HPA_RATE_S] = second->cpu * second->ready;
+	m->sim->cpu = second->cpu;
+	m->sim->is_silent = second->no_metrics;
+	if (reporter != NULL && m->sim->scenario->scrape_s != 0 &&
+	    m->now.at_s % PIPELINE_SCALE_S == 0)
+		m->sim->queried = query(m);
+}
+
+struct sim_signals
+worker_metrics_signals(const struct worker_metrics *m)
+{
+	struct sim_signals signals = { -1, -1, m->has_cpu ? 0 : -1 };
+	struct counters c;
+
+	if (get_increase(m, &c)) {
+		signals.rate = c.calls / (double)c.at_s;
+		signals.in_service = c.latency_s / (double)c.at_s;
+	}
+	for (size_t i = 0; m->has_cpu && i < SIM_HPA_RATE_S; i++)
+		signals.cpu += m->cpu[i] / (double)MIN(m->now.at_s, (int64_t)SIM_HPA_RATE_S);
+	return signals;
+}
+
+static int64_t
+histogram_range_s(struct value target)
+{
+	struct request_histogram histogram;
+	struct row_target_spec spec;
+	int64_t range_s;
+
+	row_target_spec_read(target, &spec);
+	return spec.histogram.len != 0 &&
+	    request_histogram_parse(spec.histogram, &histogram, NULL) == OK &&
+	    clock_parse_duration_in(histogram.range, "s", &range_s) ? range_s : RANGE_DEFAULT_S;
+}
+
+struct worker_metrics *
+worker_metrics_new(struct sim_ctx *sim)
+{
+	struct worker_metrics *m = mem_zalloc(sizeof(*m));
+	const struct sim_scenario *s = sim->scenario;
+
+	m->sim = sim;
+	m->arena = arena_new();
+	m->interval_s = MAX((int64_t)s->scrape_s, (int64_t)1);
+	m->range_s = s->scrape_s == 0 ? SIM_HPA_RATE_S : histogram_range_s(s->target);
+	rng_seed(&m->rng, rng_mix(sim->options->seed + 1));
+	return m;
+}
+
+void
+worker_metrics_free(struct worker_metrics *m)
+{
+	arena_free(m->arena);
+	mem_free(m);
+}

@@ -1,0 +1,203 @@
+/* Searches random services for one that Regent's default autoscaling harms.
+ *
+ * Usage: bench_harm SEED FIRST COUNT [DIRECTORY]
+ *
+ * Runs the services FIRST to FIRST + COUNT - 1 of SEED under Regent, a fixed size and the
+ * HPA's algorithm, and prints one line of JSON for each. A service that violates a property
+ * is also written to DIRECTORY, as a file for `regent simulate`. With a COUNT of 0, it prints
+ * the minutes and decisions of service FIRST. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "harm.h"
+
+enum { HPA_STABILIZATION_S = 300 };
+#define HPA_TARGET 0.7 /* Of the signal's value at saturation. */
+
+enum signal { SIGNAL_CPU, SIGNAL_IN_SERVICE, SIGNAL_RATE, SIGNALS };
+static const char *const signal_names[] = { "cpu", "in_service", "rate" };
+static const char *const property_names[] = { "harm", "recovery", "trap" };
+
+struct run {
+	struct timeline *timeline;
+	struct sim_hpa *hpa;
+	enum signal signal;
+	double target; /* Per replica. */
+	bool is_verbose;
+};
+
+static void
+on_second(void *ctx, int64_t at_s, const struct sim_second *second, const char *note)
+{
+	struct timeline *t = ((struct run *)ctx)->timeline;
+
+	UNUSED(note);
+	t->good[at_s / BIN_S] += second->good;
+	t->lost[at_s / BIN_S] += second->lost;
+	t->replicas[at_s / BIN_S] += second->replicas;
+}
+
+static void
+on_decision(void *ctx, const struct sim_decision *d)
+{
+	if (((struct run *)ctx)->is_verbose)
+		printf("%5lld s: %.0f -> %.0f: " STR_FMT "\n", (long long)d->at_s,
+		    value_to_double(d->previous), value_to_double(d->current), STR_ARG(d->reason));
+}
+
+static unsigned
+decide_hpa(void *ctx, int64_t at_s, const struct sim_signals *signals, unsigned desired)
+{
+	struct run *run = ctx;
+	const double values[] = { signals->cpu, signals->in_service, signals->rate };
+
+	if (at_s == 0 || at_s % SIM_HPA_S != 0 || values[run->signal] < 0)
+		return desired;
+	return sim_hpa_decide(run->hpa, at_s, desired, values[run->signal], run->target);
+}
+
+static void
+play(const struct sim_scenario *scenario, bool is_regent, struct run *run)
+{
+	const struct sim_run_options options = { .seed = 1, .policy = pipeline_default_policy(),
+		.scaler = is_regent ? sim_scaler_find("regent") : NULL,
+		.baseline = run->hpa != NULL ? decide_hpa : NULL,
+		.circuit = VALUE_UNDEF, .target = VALUE_UNDEF,
+		.second = on_second, .decided = on_decision, .ctx = run };
+	struct sim_run_result result;
+	struct diag diag = { 0 };
+
+	memset(run->timeline, 0, sizeof(*run->timeline));
+	if (sim_run_scenario(scenario, &options, &result, &diag) != OK) {
+		fprintf(stderr, "bench_harm: %s\n", diag.text);
+		exit(EXIT_FAILURE);
+	}
+}
+
+/* The best signal is chosen in hindsight: the cheapest of those that serve the load, or else
+ * the one with the fewest failures. */
+static void
+play_best_hpa(const struct sim_scenario *s, unsigned max, struct runs *runs)
+{
+	static struct timeline t;
+	const double saturated[] = { MIN(s->cpu, 1), s->workers * (1 + s->latency_s / s->call_s),
+		s->workers / s->call_s };
+
+	runs->hpa_signal = NULL;
+	for (enum signal i = s->cpu == 0 ? SIGNAL_IN_SERVICE : SIGNAL_CPU; i < SIGNALS; i++) {
+		struct run run = { &t, sim_hpa_new((unsigned)s->instances, max,
+			HPA_STABILIZATION_S), i, HPA_TARGET * saturated[i], false };
+
+		play(s, false, &run);
+		sim_hpa_free(run.hpa);
+		if (runs->hpa_signal == NULL || (serves_load(&t) && serves_load(&runs->hpa) ?
+		    replica_hours(&t) < replica_hours(&runs->hpa) :
+		    failed_share(&t) < failed_share(&runs->hpa))) {
+			runs->hpa = t;
+			runs->hpa_signal = signal_names[i];
+		}
+	}
+}
+
+static void
+print_minutes(const struct runs *r)
+{
+	const struct timeline *all[] = { &r->regent, &r->fixed, &r->hpa, &r->largest };
+
+	printf("second, then replicas and failed calls of: regent, fixed, hpa (%s), max\n",
+	    r->hpa_signal);
+	for (int bin = 0; bin < BINS; bin += 60 / BIN_S) {
+		printf("%5d", bin * BIN_S);
+		for (size_t k = 0; k < ARRAY_LEN(all); k++) {
+			double good = 0, lost = 0;
+
+			for (int i = bin; i < bin + 60 / BIN_S; i++) {
+				good += all[k]->good[i];
+				lost += all[k]->lost[i];
+			}
+			printf(" | %5.0f %3.0f%%", all[k]->replicas[bin] / BIN_S,
+			    100 * lost / MAX(good + lost, 1));
+		}
+		printf("\n");
+	}
+}
+
+static void
+print_verdict(const char *name, const char *json, const struct runs *r, const struct verdict *v)
+{
+	printf("{\"name\": \"%s\", ", name);
+	for (size_t p = 0; p < PROPERTIES; p++)
+		printf("\"%s\": \"%s\", ", property_names[p], v->violations[p]);
+	printf("\"served\": %d, \"cost\": %.3f, \"fixed_cost\": %.3f, \"rise\": %d, \"pause\": %d, "
+	    "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
+	    v->is_served, v->cost, v->fixed_cost, v->has_rise, v->has_pause, v->has_slow_dependency,
+	    failed_share(&r->regent), failed_share(&r->fixed), failed_share(&r->hpa), json);
+}
+
+static void
+write_scenario(struct arena *arena, const char *directory, const char *name, const char *json,
+    const struct verdict *v)
+{
+	struct diag diag = { 0 };
+
+	for (size_t p = 0; p < PROPERTIES; p++) {
+		const char *text = arena_printf(arena, "# %s: %s\nscenarios:\n  %s: %s\n",
+		    property_names[p], v->violations[p], name, json);
+
+		if (v->violations[p][0] != '\0' && file_write(arena_printf(arena, "%s/%s-%s.yaml",
+		    directory, property_names[p], name), text, strlen(text), &diag) != OK) {
+			fprintf(stderr, "bench_harm: %s\n", diag.text);
+			exit(EXIT_FAILURE);
+		}
+	}
+}
+
+static void
+try_service(uint64_t seed, uint64_t index, const char *directory, bool is_verbose)
+{
+	static struct runs runs;
+	struct arena *arena = arena_new();
+	const char *json = generate_service(arena, seed, index);
+	const char *name = arena_printf(arena, "service-%llu-%llu", (unsigned long long)seed,
+	    (unsigned long long)index);
+	struct sim_scenario scenario, largest;
+	struct row_target_spec spec;
+	struct diag diag = { 0 };
+	struct verdict verdict;
+	struct value value;
+
+	if (value_from_json(arena, str_from_c(json), &json_limits_default, &value, &diag) != OK ||
+	    sim_scenario_read(arena, value, &scenario, &diag) != OK) {
+		fprintf(stderr, "bench_harm: %s: %s\n", name, diag.text);
+		exit(EXIT_FAILURE);
+	}
+	row_target_spec_read(scenario.target, &spec);
+	largest = scenario;
+	largest.instances = (double)spec.max;
+	play(&scenario, true, &(struct run){ .timeline = &runs.regent, .is_verbose = is_verbose });
+	play(&scenario, false, &(struct run){ .timeline = &runs.fixed });
+	play(&largest, false, &(struct run){ .timeline = &runs.largest });
+	play_best_hpa(&scenario, (unsigned)spec.max, &runs);
+	verdict = check_properties(&scenario, &runs);
+	if (is_verbose)
+		print_minutes(&runs);
+	print_verdict(name, json, &runs, &verdict);
+	if (directory != NULL)
+		write_scenario(arena, directory, name, json, &verdict);
+	arena_free(arena);
+}
+
+int
+main(int argc, char **argv)
+{
+	uint64_t seed, first, count;
+
+	if (argc < 4 || argc > 5 || !str_to_u64(str_from_c(argv[1]), &seed) ||
+	    !str_to_u64(str_from_c(argv[2]), &first) || !str_to_u64(str_from_c(argv[3]), &count)) {
+		fprintf(stderr, "Usage: bench_harm SEED FIRST COUNT [DIRECTORY]\n");
+		return 2;
+	}
+	for (uint64_t i = 0; i < MAX(count, (uint64_t)1); i++)
+		try_service(seed, first + i, argv[4], count == 0);
+	return EXIT_SUCCESS;
+}

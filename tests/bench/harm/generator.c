@@ -1,0 +1,214 @@
+/* Draws a service, its monitoring, its target and its events at random. */
+#include <math.h>
+
+#include "harm.h"
+
+enum {
+	FIRST_EVENT_S = 900,
+	EVENTS_MAX = 3,
+	EVENT_SPACING_S = 3000, /* Longer than any recovery time, so clocks do not overlap. */
+	REPLICAS_MAX = 10000,
+};
+
+struct service {
+	struct rng rng;
+	struct buf json;
+	double call_s, timeout_s, load;
+	double level; /* The load's current multiple of `load`. */
+};
+
+static double
+uniform(struct service *s, double low, double high)
+{
+	return low + (high - low) * rng_double(&s->rng);
+}
+
+static double
+log_uniform(struct service *s, double low, double high)
+{
+	return exp(uniform(s, log(low), log(high)));
+}
+
+static bool
+chance(struct service *s, double probability)
+{
+	return rng_double(&s->rng) < probability;
+}
+
+static void
+add_key(struct service *s, const char *name, double value)
+{
+	buf_printf(&s->json, "\"%s\": %.4g, ", name, value);
+}
+
+static double
+draw_cpu(struct service *s)
+{
+	switch (rng_below(&s->rng, 6)) {
+	case 0:
+	case 1:
+		return 0;
+	case 2:
+		return log_uniform(s, 0.03, 0.3);
+	case 3:
+		return uniform(s, 0.3, 0.9); /* The workers saturate before the CPU. */
+	case 4:
+		return 1;
+	default:
+		return uniform(s, 1.1, 2); /* The CPU saturates before the workers. */
+	}
+}
+
+/* Returns the initial utilization: too small a size, far too large a one, or the right one. */
+static double
+draw_utilization(struct service *s)
+{
+	if (chance(s, 0.25))
+		return log_uniform(s, 1.1, 3);
+	return chance(s, 1.0 / 3) ? log_uniform(s, 0.08, 0.35) : uniform(s, 0.5, 0.8);
+}
+
+/* Adds the monitoring, and returns the field of the target's spec that it needs. */
+static const char *
+add_monitoring(struct service *s, struct arena *arena)
+{
+	static const int intervals_s[] = { 5, 15, 15, 30, 60 };
+	bool is_scraped = chance(s, 0.5), at_server = chance(s, is_scraped ? 0.7 : 0.3);
+	int interval_s = intervals_s[rng_below(&s->rng, ARRAY_LEN(intervals_s))];
+
+	if (at_server) {
+		bool is_hidden = chance(s, 0.5);
+
+		add_key(s, "server_metrics", 1);
+		add_key(s, "hidden_queue", is_hidden);
+		add_key(s, "hidden_drops", chance(s, is_hidden ? 0.9 : 0.4));
+		if (is_scraped && is_hidden && s->call_s < 5)
+			add_key(s, "queued_scrapes", chance(s, 0.5));
+	}
+	if (!is_scraped)
+		return "";
+	add_key(s, "scrape_s", interval_s);
+	return arena_printf(arena, ", \"histogram\": \"http_request_duration_seconds[%ds]\"",
+	    MAX(4 * interval_s, 60));
+}
+
+/* Returns a loose, tight, impossible or absent SLO as a field of the target's spec. */
+static const char *
+draw_slo(struct service *s, struct arena *arena, double latency_s)
+{
+	static const double factors[][2] = { { 4, 20 }, { 4, 20 }, { 2, 3 }, { 0.5, 1.2 } };
+	size_t kind = rng_below(&s->rng, ARRAY_LEN(factors) + 1);
+
+	if (kind == ARRAY_LEN(factors))
+		return "";
+	return arena_printf(arena, ", \"slo\": {\"p99_latency\": \"%.0fms\"}", ceil(1000 *
+	    fmin(latency_s * log_uniform(s, factors[kind][0], factors[kind][1]), 3600)));
+}
+
+static void
+add_dependency_fault(struct service *s)
+{
+	switch (rng_below(&s->rng, 5)) {
+	case 0:
+		add_key(s, "slower_s", fmin(s->call_s * log_uniform(s, 1, 10), 3600));
+		break;
+	case 1:
+		add_key(s, "blocks_s", fmin(s->call_s * log_uniform(s, 0.5, 5), 3600));
+		break;
+	case 2:
+		add_key(s, "bottleneck", s->load * s->level * uniform(s, 0.3, 0.9));
+		break;
+	case 3:
+		add_key(s, "fails", chance(s, 0.5) ? 1 : log_uniform(s, 0.02, 0.5));
+		break;
+	default:
+		add_key(s, "hangs", 1);
+	}
+}
+
+static void
+add_event(struct service *s, double from_s)
+{
+	unsigned kind = (unsigned)rng_below(&s->rng, 10);
+	double length_s = 0;
+
+	buf_add_c(&s->json, "{");
+	if (kind < 5) {
+		double level = log_uniform(s, 0.2, 5);
+
+		add_key(s, "load", level / s->level);
+		s->level = level;
+		if (kind >= 3)
+			add_key(s, "over_s", round(log_uniform(s, 60, 1500)));
+	} else if (kind < 7) {
+		add_key(s, "capacity", 1 / log_uniform(s, 0.3, 5));
+	} else if (kind == 7) {
+		add_dependency_fault(s);
+		length_s = log_uniform(s, 60, 1500);
+	} else {
+		add_key(s, kind == 8 ? "no_metrics" : "leaderless", 1);
+		length_s = kind == 8 ? log_uniform(s, 30, 1500) : log_uniform(s, 10, 120);
+	}
+	if (length_s != 0)
+		add_key(s, "to_s", round(from_s + length_s));
+	buf_printf(&s->json, "\"from_s\": %.0f}, ", from_s);
+}
+
+/* A leader change may also fall into the response to another event. */
+static void
+add_events(struct service *s)
+{
+	buf_add_c(&s->json, "\"events\": [");
+	for (int i = 0; i < EVENTS_MAX; i++) {
+		double from_s = round(FIRST_EVENT_S + i * EVENT_SPACING_S + uniform(s, 0, 900));
+
+		if (chance(s, 0.7))
+			add_event(s, from_s);
+		if (chance(s, 0.05)) {
+			from_s += round(uniform(s, 0, 300));
+			buf_printf(&s->json, "{\"leaderless\": 1, \"from_s\": %.0f, \"to_s\": %.0f}, ",
+			    from_s, from_s + BIN_S);
+		}
+	}
+	if (s->json.data[s->json.len - 1] == ' ')
+		s->json.len -= 2;
+	buf_add_c(&s->json, "], ");
+}
+
+const char *
+generate_service(struct arena *arena, uint64_t seed, uint64_t index)
+{
+	struct service s = { .level = 1 };
+	double workers, instances, latency_s;
+	const char *histogram, *slo, *json;
+
+	rng_seed(&s.rng, rng_mix(rng_mix(seed) + index));
+	s.call_s = log_uniform(&s, 0.005, 300);
+	workers = floor(log_uniform(&s, 1, 201));
+	instances = floor(log_uniform(&s, 1, 501));
+	s.load = draw_utilization(&s) * instances * workers / s.call_s;
+	s.timeout_s = fmin(fmax(s.call_s * log_uniform(&s, 4, 40), log_uniform(&s, 1, 10)), 3600);
+	latency_s = chance(&s, 0.5) ? 0 : fmin(s.call_s * uniform(&s, 0, 0.5), 0.1);
+	buf_printf(&s.json, "{\"length_s\": %d, \"from_s\": 0, \"to_s\": %d, ", RUN_S, RUN_S);
+	add_key(&s, "workers", workers);
+	add_key(&s, "instances", instances);
+	add_key(&s, "call_s", s.call_s);
+	add_key(&s, "load", s.load);
+	add_key(&s, "latency_s", latency_s);
+	add_key(&s, "noise", uniform(&s, 0, 0.05));
+	add_key(&s, "cpu", draw_cpu(&s));
+	add_key(&s, "round_robin", chance(&s, 0.5));
+	add_key(&s, "timeout_s", s.timeout_s);
+	add_key(&s, "queue_s", s.timeout_s * log_uniform(&s, 0.1, 10));
+	add_key(&s, "cancels", chance(&s, 0.5));
+	add_key(&s, "tries", chance(&s, 0.6) ? 1 : chance(&s, 0.5) ? 2 : 3);
+	add_key(&s, "start_s", round(log_uniform(&s, 5, 420)));
+	histogram = add_monitoring(&s, arena);
+	slo = draw_slo(&s, arena, s.call_s + latency_s);
+	add_events(&s);
+	buf_printf(&s.json, "\"target\": {\"min\": 1, \"max\": %.0f%s%s}}",
+	    fmin(ceil(instances * log_uniform(&s, 4, 40)), REPLICAS_MAX), histogram, slo);
+	json = arena_strdup(arena, buf_cstr(&s.json));
+	buf_fini(&s.json);
+	return json;
+}

@@ -1,0 +1,46 @@
+/* The harm benchmark: random services, and the properties that an autoscaler must have on
+ * each of them. Nothing here knows how Regent decides. */
+#pragma once
+
+#include "decision/sim/sim.h"
+
+enum {
+	RUN_S = 3 * 3600,
+	BIN_S = 10,
+	BINS = RUN_S / BIN_S,
+};
+
+/* Returns service `index` of `seed` as the JSON of one scenario, in `arena`. */
+const char *generate_service(struct arena *arena, uint64_t seed, uint64_t index);
+
+struct timeline { /* One run of a service, in bins of BIN_S. */
+	double good[BINS], lost[BINS], replicas[BINS];
+};
+
+struct runs {
+	struct timeline regent, fixed, hpa;
+	struct timeline largest; /* At the target's max, which shows what replicas can cure. */
+	const char *hpa_signal;
+};
+
+enum property { NO_HARM, RECOVERY, NO_TRAP, PROPERTIES };
+
+struct verdict {
+	char violations[PROPERTIES][160]; /* Empty if the property holds. */
+	bool is_served; /* By both Regent and the HPA, so that their costs compare. */
+	double cost, fixed_cost; /* Replica-hours over the HPA's. */
+	/* The rules that applied to some part of the run. */
+	bool has_rise, has_pause, has_slow_dependency;
+};
+
+/* Returns the share of the calls that failed. */
+double failed_share(const struct timeline *timeline);
+
+/* Returns true if at most 1% of the calls failed. */
+bool serves_load(const struct timeline *timeline);
+
+/* Returns the replica-hours. */
+double replica_hours(const struct timeline *timeline);
+
+/* Checks the properties. */
+struct verdict check_properties(const struct sim_scenario *scenario, const struct runs *runs);
