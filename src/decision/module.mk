@@ -21,6 +21,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/decision.h \
 	src/decision/forecast/capacity.c \
 	src/decision/forecast/observation.c \
+	src/decision/forecast/probe.c \
 	src/decision/forecast/trial.c \
 	src/decision/forecast/checkpoint.c \
 	src/decision/forecast/forecast.h \

@@ -151,3 +151,15 @@ request_histogram_scrape_duration(struct arena *arena, const struct request_hist
 	    "and up == 1) and on (job, instance) last_over_time(" STR_FMT "_count{" STR_FMT
 	    "}[30m])) * 1000", STR_ARG(h->name), STR_ARG(h->matchers));
 }
+
+bool
+request_histogram_is_proxy(struct str name)
+{
+	static const char *const prefixes[] = { "envoy_", "istio_", "nginx_", "traefik_", "caddy_",
+		"haproxy_", "kong_", "response_latency_ms" /* Linkerd */ };
+
+	for (size_t i = 0; name.len != 0 && i < ARRAY_LEN(prefixes); i++)
+		if (str_starts_with(name, str_from_c(prefixes[i])))
+			return true;
+	return false;
+}

@@ -40,3 +40,7 @@ const char *request_histogram_mean(struct arena *arena, const struct request_his
 /* Returns the query for the mean time in milliseconds that a scrape of the histogram takes. */
 const char *request_histogram_scrape_duration(struct arena *arena,
     const struct request_histogram *h);
+
+/* Returns true if a histogram's name or selector belongs to a proxy. Its latency then includes
+ * the time in the service's socket backlog. */
+bool request_histogram_is_proxy(struct str name);

@@ -1,86 +1,110 @@
-/* Learns the load that one replica can serve. */
-#include <math.h>
-
+/* Learns the load that one replica can serve.
+ *
+ * 1. The limit is a lower bound, never an extrapolation: the highest throughput that a replica
+ *    has had, or else that of a single worker. Low CPU says nothing about it.
+ * 2. Slower calls hold more workers (Little's law), so they lower the limit in proportion.
+ *    Faster calls do not raise it, because the time that they save may have been a wait.
+ * 3. The planned load stays clearly below the limit. A replica that saturates behind a hidden
+ *    queue therefore exceeds its planned load, which adds replicas.
+ * 4. CPU and the SLO can only lower the planned load. Their knee is the highest load at which
+ *    the SLO is met. */
 #include "decision/forecast/internal.h"
 
 enum {
-	SETTLE_STEPS = 2 * STEPS_PER_MINUTE,
-	PROBE_DELAY_STEPS = 10 * STEPS_PER_MINUTE,
+	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
+	CEILING_STEPS = 3 * STEPS_PER_HOUR, /* In which an untested ceiling grows by a factor of e. */
 };
+/* Below this utilization, CPU is mostly overhead or not the limit. Above the maximum, a replica
+ * is saturated. The initial knee is the HPA's customary target. */
 #define KNEE_MIN 0.3
 #define KNEE_MAX 0.95
-#define KNEE_WITHOUT_SLO 0.8
+#define KNEE_INITIAL 0.7
+#define KNEE_WITHOUT_SLO 0.8 /* An M/M/1 queue then waits four times as long as it works. */
+/* A worker also accepts, parses and writes, which the application's timer does not cover. */
 #define OVERHEAD_S 0.003
+/* The initial rate is kept up to this share of the limit. The rest is the least excess that
+ * stands out from the hysteresis (invariant 3). */
+#define INITIAL_UTILIZATION_MAX 0.87
 
 void
 capacity_init(struct capacity *c)
 {
-	*c = (struct capacity){ .knees.cpu = 0.7 };
+	*c = (struct capacity){ .knees.cpu = KNEE_INITIAL };
 }
 
+/* The limit */
+
 static double
-record_rate(struct record r, double latency_s)
+recorded_rate(const struct capacity *c, double latency_s)
 {
-	return r.latency_s > 0 && latency_s > r.latency_s ? r.rate * r.latency_s / latency_s : r.rate;
+	return MAX(record_rate(c->best, latency_s), record_rate(c->slower, latency_s));
 }
 
 double
-records_rate(const struct records *r, double latency_s)
+capacity_limit_at(const struct capacity *c, double latency_s)
 {
-	return MAX(record_rate(r->best, latency_s), record_rate(r->slower, latency_s));
-}
+	double limit = MAX(recorded_rate(c, latency_s),
+	    latency_s > 0 ? 1 / (latency_s + OVERHEAD_S) : 0);
 
-void
-records_add(struct records *r, double rate, double latency_s)
-{
-	if (rate > r->best.rate)
-		r->best = (struct record){ rate, latency_s };
-	else if (rate > records_rate(r, latency_s))
-		r->slower = (struct record){ rate, latency_s };
-}
-
-static double
-one_worker_rate(const struct capacity *c)
-{
-	return c->latency_s > 0 ? 1 / (c->latency_s + OVERHEAD_S) : 0;
+	return c->ceiling != 0 ? MIN(limit, c->ceiling) : limit;
 }
 
 double
 capacity_limit(const struct capacity *c)
 {
-	double limit = MAX(records_rate(&c->peak, c->latency_s), one_worker_rate(c));
-
-	return c->ceiling != 0 ? MIN(limit, c->ceiling) : limit;
+	return capacity_limit_at(c, c->latency_s);
 }
 
+/* A record is the maximum of many readings, so each counts with two standard errors less. */
+static double
+served_rate(const struct reading *r)
+{
+	return r->good / r->size * MAX(1 - 2 * reading_error(r), 0);
+}
+
+static void
+learn_records(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
+    bool in_trial)
+{
+	struct record now = { MAX(served_rate(&o->recent), served_rate(&o->load)), o->latency_s };
+
+	/* Without a latency or a backlog, an almost idle replica shows nothing of its limit. */
+	if (now.latency_s == 0 && now.rate < 1 && s->backlog <= 0)
+		return;
+	if (now.rate > c->best.rate)
+		c->best = now;
+	else if (now.rate > recorded_rate(c, now.latency_s))
+		c->slower = now;
+	if (c->ceiling != 0)
+		c->ceiling = MAX(c->ceiling * (1 + 1.0 / CEILING_STEPS), in_trial ? 0 : now.rate);
+	if (in_trial)
+		return;
+	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
+	if (c->is_initial_tested == 0)
+		c->initial = (struct record){ o->demand / o->load.size, 0 };
+}
+
+/* CPU and the SLO */
+
+/* Near idle, CPU is mostly overhead and the ratio is too low. It is then used only if it
+ * clearly raises the estimate; otherwise more replicas would add more idle CPU and call for
+ * still more. Calls that fail use little CPU. Saturated replicas that finish only calls that
+ * have timed out are assumed to be at most five times short. */
 static void
 learn_cpu_cost(struct capacity *c, const struct reading *r)
 {
 	double cpu = r->cpu / r->size;
 	double served = cpu < KNEE_MAX ? r->good : MAX(r->good, 0.2 * r->completed);
 
-	if (r->cpu <= 0 || served == 0 || (cpu < KNEE_MAX && reading_failed(r) > 0.2))
+	if (r->cpu <= 0 || served == 0 || (cpu < KNEE_MAX && reading_failed(r) > 4 * FAILED_FEW))
 		return;
 	if (c->busy == 0 || served * c->busy > 1.5 * c->served * r->cpu) {
 		c->served = served;
 		c->busy = r->cpu;
 	} else if (cpu > c->knees.cpu / 2 || served * c->busy > 1.25 * c->served * r->cpu) {
-		blend(&c->served, served, SETTLE_STEPS);
-		blend(&c->busy, r->cpu, SETTLE_STEPS);
+		blend(&c->served, served, CPU_COST_STEPS);
+		blend(&c->busy, r->cpu, CPU_COST_STEPS);
 	}
-}
-
-/* The records are maxima over many readings, so each must be a lower confidence bound. */
-static double
-served_rate(const struct reading *r)
-{
-	return r->good / r->size * MAX(1 - TUNE("Z", 2) * reading_error(r), 0);
-}
-
-double
-capacity_served_rate(const struct observation *o)
-{
-	return MAX(served_rate(&o->recent), served_rate(&o->load));
 }
 
 void
@@ -88,24 +112,27 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
     bool in_trial)
 {
 	const struct reading *r = &o->recent;
-	double rate = capacity_served_rate(o);
 
-	if ((reading_failed(r) < 0.05 && !in_trial) || c->latency_s == 0) {
-		if (fabs(o->latency_s - c->latency_s) > (0.1 + 3 * reading_error(r)) * c->latency_s)
-			c->latency_s = o->latency_s;
-		blend(&c->latency_s, o->latency_s, MIN(3 * r->steps, o->usual.steps));
+	if ((reading_failed(r) < FAILED_FEW && !in_trial) || c->latency_s == 0) {
+		bool has_jumped = fabs(o->latency_s - c->latency_s) >
+		    (0.1 + 3 * reading_error(r)) * c->latency_s;
+
+		blend(&c->latency_s, o->latency_s,
+		    has_jumped ? 1 : MIN(3 * r->steps, o->usual.steps));
 	}
-	if (o->latency_s > 0 || rate >= 1) {
-		records_add(&c->peak, rate, c->latency_s);
-		if (!in_trial && c->is_tested == 0)
-			c->untested_rate = o->demand / o->load.size;
-	}
-	if (c->ceiling != 0)
-		c->ceiling = MAX(c->ceiling * (1 + 1.0 / (6 * 60 * STEPS_PER_MINUTE)), rate);
+	learn_records(c, o, s, in_trial);
+	/* These two describe calls that have since become much faster. */
+	if (c->latency_s < c->knees.throughput.latency_s / 2)
+		c->knees.throughput = (struct record){ 0 };
+	if (c->latency_s < c->held.latency_s / 2)
+		c->held = (struct record){ 0 };
+	/* CPU is prompt, so it matches late call counts only at a steady size. */
 	if (o->steady_steps >= o->lag_steps - 1 || o->lag_steps < 2)
 		learn_cpu_cost(c, r);
 }
 
+/* A knee rises within a minute, and falls within three. One violation may have other causes,
+ * whereas a load that met the SLO is proof. */
 static void
 move_knee(double *knee, double load, bool is_met, bool is_violated)
 {
@@ -121,9 +148,10 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
 {
 	const struct reading *r = &o->recent;
-	double slow = r->slow / MAX(r->completed, 1e-9), rate = r->completed / r->size;
-	bool is_met = slow <= 0.01 && reading_failed(r) <= 0.01;
-	bool is_violated = slow > 0.01 && slow * r->calls >= 3;
+	struct record *knee = &c->knees.throughput;
+	double slow = reading_slow(r), rate = r->completed / r->size;
+	bool is_met = slow <= SLO_SLOW_SHARE && reading_failed(r) <= SLO_SLOW_SHARE;
+	bool is_violated = slow > SLO_SLOW_SHARE && slow * r->calls >= BAD_CALLS_MIN;
 	bool is_steady = fabs(s->cpu - c->last_cpu) < 0.05 && slow < 0.2;
 
 	c->last_cpu = s->cpu;
@@ -136,80 +164,46 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
 	if (s->cpu >= KNEE_MIN)
 		move_knee(&c->knees.cpu, s->cpu, is_met, is_violated);
 	c->knees.cpu = bounded(c->knees.cpu, KNEE_MIN, KNEE_MAX);
-	if (c->knees.rate == 0 && is_violated)
-		c->knees.rate = rate;
-	if (c->knees.rate != 0)
-		move_knee(&c->knees.rate, rate, is_met, is_violated);
+	if (is_violated && s->cpu < KNEE_MIN && (knee->rate == 0 || rate < knee->rate)) {
+		knee->rate = knee->rate == 0 ? rate : knee->rate;
+		knee->latency_s = MIN(o->usual.in_service / o->usual.completed, s->slo_s / 10);
+	}
+	if (knee->rate != 0)
+		move_knee(&knee->rate, rate, is_met, is_violated);
 }
 
-static double
-usual_rate(const struct capacity *c, double utilization)
-{
-	return MAX(utilization * capacity_limit(c),
-	    c->is_tested != 0 ? records_rate(&c->confirmed, c->latency_s) : c->untested_rate);
-}
+/* The estimate */
 
-/* Returns the highest mean rate that an experiment may try. */
-static double
-next_probe_rate(const struct capacity *c, const struct observation *o,
-    const struct forecast_sample *s)
+double
+capacity_planned_rate(const struct capacity *c, const struct observation *o, double utilization)
 {
-	double limit = capacity_limit(c), rate = o->demand / s->ready;
-	double workers = ceil(limit * c->latency_s * TUNE("WM", 0.99)) / (c->latency_s + OVERHEAD_S);
-	double unqueued = rate * (1 + TUNE("BETA", 0.7) / sqrt(MAX(o->demand * c->latency_s, 1)));
-	double slack_s = MAX(s->slo_s - 2 * c->latency_s, c->latency_s);
-	double margin = MAX(TUNE("V", 2.3) * o->dispersion_s / slack_s, TUNE("MM", 0.02));
+	double limit = capacity_limit(c), initial = record_rate(c->initial, c->latency_s);
 
-	return MAX(limit, MIN(workers, unqueued)) * (1 - margin);
+	if (c->is_initial_tested != 0)
+		initial = MIN(initial, (INITIAL_UTILIZATION_MAX - reading_error(&o->load)) * limit);
+	return MAX(MAX(utilization * limit, initial), c->held.rate);
 }
 
 void
-capacity_probe(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
-    bool is_healthy, double utilization)
+capacity_estimate(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, double utilization, struct forecast *ret)
 {
-	double next, dwell = o->lag_steps + 2 * o->recent.steps + STEPS_PER_MINUTE;
-	bool is_flat = fabs(o->demand - reading_offered(&o->usual)) < 0.1 * o->demand;
-
-	c->probe_steps++;
-	if (!is_healthy || s->is_passive || s->is_tail_latency || c->latency_s == 0 ||
-	    c->ceiling != 0 || c->knees.rate != 0 || !is_flat || TUNE("PROBE", 1) == 0) {
-		c->probe_rate = c->probe_steps = 0;
-		return;
-	}
-	if (o->periods < 4 || (c->probe_rate == 0 && c->probe_steps < c->probe_delay) ||
-	    o->steady_steps < dwell || (c->probe_rate != 0 && c->probe_steps < dwell +
-	    FORECAST_STABILIZATION_S / FORECAST_STEP_S))
-		return;
-	next = next_probe_rate(c, o, s);
-	if (ceil(o->demand / next) < s->ready && next > usual_rate(c, utilization) &&
-	    next * (1 + 2 * sqrt(o->dispersion_s / 20)) > capacity_limit(c)) {
-		c->probe_rate = next;
-		c->probe_steps = 0;
-	} else if (c->probe_rate != 0) {
-		c->probe_rate = c->probe_steps = 0;
-		c->probe_delay = bounded(4 * c->probe_delay, PROBE_DELAY_STEPS, STEPS_PER_DAY);
-	}
-}
-
-void
-capacity_estimate(const struct capacity *c, const struct forecast_sample *s, double utilization,
-    struct forecast *ret)
-{
-	double rate = MAX(usual_rate(c, utilization), c->probe_rate), limit = capacity_limit(c);
+	double rate = MAX(capacity_planned_rate(c, o, utilization), c->probe.rate);
 
 	if (ret->signal == FORECAST_CPU) {
 		ret->basis = FORECAST_BY_CPU;
 		ret->per_replica = KNEE_WITHOUT_SLO;
 		return;
 	}
+	/* Someone else runs the target at this rate, and no trial can call it into question. */
 	if (s->is_passive)
-		rate = MAX(rate, 0.95 * limit);
+		rate = MAX(rate, capacity_limit(c));
 	if (rate == 0)
 		return;
 	ret->basis = FORECAST_BY_THROUGHPUT;
 	ret->per_replica = rate / utilization;
-	if (c->knees.rate != 0 && s->cpu < TUNE("KC", 0.3))
-		ret->per_replica = MIN(ret->per_replica, c->knees.rate);
+	if (c->knees.throughput.rate != 0)
+		ret->per_replica = MIN(ret->per_replica, c->knees.throughput.rate);
 	if (c->busy > 0 && s->cpu >= 0 && c->knees.cpu * c->served / c->busy < ret->per_replica) {
 		ret->basis = FORECAST_BY_CPU;
 		ret->per_replica = c->knees.cpu * c->served / c->busy;

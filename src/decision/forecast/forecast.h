@@ -6,6 +6,10 @@
  * of replicas plus the price of SLO violations is lowest, and adjusts that
  * price until the violations fit the budget (forecaster.c).
  *
+ * The metrics do not show a replica's limit, so it is found by experiment: with more
+ * replicas when a symptom may be overload (trial.c), and with fewer only as far as that
+ * cannot fail calls (probe.c). `contrib/bench harm` searches for services that this harms.
+ *
  * The arithmetic uses only + - * / and sqrt, so the same samples give the same
  * results on every processor. Nothing does I/O or reads a clock. No function is
  * thread-safe. */
@@ -29,8 +33,12 @@ struct forecast_sample {
 	double slow_share; /* Completed calls that were slower than the SLO. */
 	double latency_s; /* Mean latency. */
 	bool is_tail_latency; /* The mean is unknown, and `latency_s` is the p99. */
+	bool has_proxy_latency; /* A proxy measures it, so it includes every queue. */
 	double scrape_s; /* The mean duration of a scrape of the replicas. */
 	double cpu; /* Mean utilization of the ready replicas, 0 to 1. */
+	/* The metric that the spec asks to forecast, and its target per replica; 0 = none. */
+	double stated_load, stated_capacity;
+	double backlog, drain_s; /* Waiting calls, and the time to work them off; 0 = none. */
 	unsigned range_s; /* The calls are averaged over this time; 0 = over the step. */
 	uint32_t ready; /* Replicas that serve. */
 	uint32_t desired; /* The current decision. */
@@ -42,9 +50,14 @@ struct forecast_sample {
 	uint32_t external; /* The count that another autoscaler asked for; 0 = none. */
 };
 
-enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU };
+enum forecast_signal { FORECAST_REQUEST_RATE, FORECAST_CPU, FORECAST_METRIC };
 /* The evidence for a replica's capacity. */
-enum forecast_basis { FORECAST_NO_BASIS, FORECAST_BY_CPU, FORECAST_BY_THROUGHPUT };
+enum forecast_basis {
+	FORECAST_NO_BASIS,
+	FORECAST_BY_CPU,
+	FORECAST_BY_THROUGHPUT,
+	FORECAST_BY_SPEC,
+};
 
 /* Why the recommendation may differ from what the load and the capacity give. */
 enum forecast_activity {
@@ -56,16 +69,18 @@ enum forecast_activity {
 	FORECAST_UNKNOWN_LIMIT, /* No safe experiment can show that. */
 };
 
-/* Loads are offered calls per second, or CPU utilization summed over replicas. */
+/* Loads are offered calls per second, CPU utilization summed over replicas, or the values of
+ * a metric. */
 struct forecast {
 	enum forecast_signal signal;
-	double load;
+	double load; /* Negative if it is unknown, and only a trial asks for replicas. */
 	double expected; /* The expected peak within the horizon. */
 	double seasonal; /* The part of `expected` that the profiles predict. */
 	double provide; /* The load to provision for; at least `load`. */
+	double drain; /* The part of `provide` that works off the backlog. */
 	bool cold_start; /* The headroom is fixed, because errors are not known yet. */
 	unsigned horizon_s;
-	enum forecast_basis basis; /* Without one, the next two fields are 0. */
+	enum forecast_basis basis; /* Without one, `per_replica` is 0 and the size is kept. */
 	double per_replica;
 	uint32_t replicas;
 	bool cpu_decides; /* The current CPU needs more replicas than `provide`. */

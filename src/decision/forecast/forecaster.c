@@ -1,31 +1,40 @@
 /* Combines the load model and the capacity estimate into a replica count. It
  * also measures the start-up time, and adjusts the price of a violation with
  * integral control. */
-#include <math.h>
-
 #include "api/row/scaling_spec.h"
-#include "decision/decision.h"
 #include "decision/forecast/internal.h"
 
 enum {
 	GAP_STEPS_MAX = STEPS_PER_MINUTE, /* A shorter gap repeats the next sample. */
 	STARTUP_DEFAULT_S = 60,
-	SURPLUS_STEPS = 15 * STEPS_PER_MINUTE,
-	REACTION_STEPS = 3, /* Added to the start-up time for the horizon. */
+	REACTION_STEPS = 3, /* A step to measure, one to decide and one to apply. */
+	SURPLUS_STEPS = 15 * STEPS_PER_MINUTE, /* Gains 1% to 2% on the load traces. */
+	FEW_CALLS = 2, /* Per second. Health checks and scrapes of an idle service reach this. */
+	LONG_CALL_S = 1, /* Calls this long are work, however few they are. */
 };
 #define LOAD_MAX 1e9
-/* The bounds of the price times the budget limit the spending. */
+/* The price of a violation times the budget. The bounds limit the spending. All three, and the
+ * gain, were fitted on the load traces of `contrib/bench traces`. */
 #define PRICE_INITIAL 0.02
 #define PRICE_MIN 0.001
 #define PRICE_MAX 1.0
+#define PRICE_GAIN 0.001
+#define BUDGET_SPENT 0.7 /* The rest is for incidents that no headroom prevents. */
+/* Hysteresis trades about 3% more replicas for a quarter of the reversals. */
 #define SCALE_OUT_ABOVE 1.02
 #define SCALE_IN_BELOW 0.85
+#define MEAN_TOLERANCE 1.1 /* The HPA's, for a size that follows the mean load. */
+/* The share of a replica's limit that the mean load may use: the HPA's customary target, until a
+ * day of forecast errors determines the headroom. */
+#define UTILIZATION_FIRST_DAY 0.7
+#define UTILIZATION_MAX 0.85
+#define CPU_SATURATED 0.95
 
 static void
 forecaster_init(struct forecaster *f, enum forecast_signal signal, double startup_s)
 {
-	*f = (struct forecaster){ .control = { .signal = signal,
-		.startup_s = startup_s, .price = PRICE_INITIAL } };
+	*f = (struct forecaster){ .control = { .signal = signal, .startup_s = startup_s,
+		.price = PRICE_INITIAL } };
 	capacity_init(&f->capacity);
 }
 
@@ -38,36 +47,64 @@ forecaster_new(void)
 	return f;
 }
 
-/* Returns the load in the forecaster's signal, or -1 if it is unknown. */
+/* The load */
+
+static bool
+observes_calls(const struct forecaster *f, const struct forecast_sample *s)
+{
+	return f->control.signal != FORECAST_CPU && s->completed >= 0 && s->ready != 0;
+}
+
+/* Returns the load of one call per second, in the forecaster's signal. */
+static double
+load_per_call(const struct forecaster *f, const struct forecast_sample *s)
+{
+	double calls = f->observation.recent.completed;
+
+	return f->control.signal == FORECAST_METRIC && observes_calls(f, s) && calls > 0 ?
+	    s->stated_load / calls : 1;
+}
+
+/* Returns the arriving load in the forecaster's signal, or -1 if it is unknown. Calls count when
+ * they end, so those that only join the backlog are added. */
 static double
 get_load(const struct forecaster *f, const struct forecast_sample *s)
 {
+	double load = observes_calls(f, s) ? f->observation.demand : s->completed + s->rejected;
+
 	if (f->control.signal == FORECAST_CPU)
 		return s->cpu < 0 || s->ready == 0 ? -1 : MIN(s->cpu * s->ready, LOAD_MAX);
-	if (s->completed < 0)
+	if (f->control.signal == FORECAST_METRIC)
+		load = s->stated_load;
+	if (f->control.signal == FORECAST_METRIC ? load < 0 : s->completed < 0)
 		return -1;
-	return MIN(s->ready == 0 ? s->completed + s->rejected : f->observation.demand, LOAD_MAX);
+	if (observes_calls(f, s))
+		load += f->observation.backlog_growth * load_per_call(f, s);
+	return bounded(load, 0, LOAD_MAX);
 }
 
-/* Prefers calls, because CPU stops rising at saturation. Changing the signal
- * discards the history, so a call rate must be missing for an hour first. A few
- * calls, such as a worker's health checks, do not explain the CPU usage. */
-static void
-choose_signal(struct forecaster *f, const struct forecast_sample *s, int64_t step)
+/* Prefers calls to CPU, which stops rising at saturation. Changing the signal discards the
+ * history, so a call rate must be missing for an hour first. */
+static enum forecast_signal
+choose_signal(const struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
-	bool on_calls = f->control.signal == FORECAST_REQUEST_RATE;
 	bool is_lost = s->completed < 0 && f->control.step != 0 &&
-	    (double)step - f->control.step > 60 * STEPS_PER_MINUTE;
-	bool had_calls = f->model.stats.typical > 0.5 || f->capacity.latency_s >= 1 ||
-	    f->observation.latency_s >= 1 || (s->completed < 0 && s->range_s != 0);
+	    (double)step - f->control.step > STEPS_PER_HOUR;
+	bool expects_calls = f->model.stats.typical > FEW_CALLS / 4.0 ||
+	    MAX(f->capacity.latency_s, f->observation.latency_s) >= LONG_CALL_S ||
+	    (s->completed < 0 && s->range_s != 0);
 
-	if (s->completed + s->rejected > (s->cpu < 0 ? 0 : 2) || s->latency_s >= 1) {
-		if (!on_calls)
-			forecaster_init(f, FORECAST_REQUEST_RATE, f->control.startup_s);
-	} else if (on_calls && s->cpu >= 0 && (!had_calls || is_lost)) {
-		forecaster_init(f, FORECAST_CPU, f->control.startup_s);
-	}
+	if (s->stated_capacity > 0)
+		return FORECAST_METRIC;
+	if (s->completed + s->rejected > (s->cpu < 0 ? 0 : FEW_CALLS) || s->drain_s > 0 ||
+	    s->latency_s >= LONG_CALL_S || f->control.signal == FORECAST_METRIC)
+		return FORECAST_REQUEST_RATE;
+	if (f->control.signal == FORECAST_CPU || (s->cpu >= 0 && (!expects_calls || is_lost)))
+		return FORECAST_CPU;
+	return FORECAST_REQUEST_RATE;
 }
+
+/* The start-up time */
 
 static unsigned
 horizon_steps(const struct forecaster *f)
@@ -104,9 +141,83 @@ measure_startup(struct forecaster *f, const struct forecast_sample *s, int64_t s
 	blend(startup_s, MIN(elapsed_s, 2 * *startup_s + 60), 4);
 }
 
-/* Raises the price after a violating minute and lowers it slightly after any
- * other, which balances at 70% of the budget. Violations that headroom cannot
- * prevent are counted, but do not change the price. */
+/* The size */
+
+static double
+utilization(const struct forecaster *f)
+{
+	return f->model.stats.steps < STEPS_PER_DAY ? UTILIZATION_FIRST_DAY : UTILIZATION_MAX;
+}
+
+/* Returns the load that works off the backlog in time. One that has grown while replicas started
+ * gets at least twice as long, so it adds at most half of the load that caused it. */
+static double
+drain_load(const struct forecaster *f, const struct forecast_sample *s)
+{
+	return s->backlog <= 0 ? 0 : s->backlog * load_per_call(f, s) /
+	    MAX(s->drain_s, 2.0 * horizon_steps(f) * FORECAST_STEP_S);
+}
+
+/* Sets the loads and the capacity in `out`. Returns the replicas that they need, or -1 if the
+ * capacity is unknown. */
+static double
+size_for_load(const struct forecaster *f, const struct forecast_sample *s, struct forecast *out)
+{
+	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT, needed;
+
+	out->signal = (enum forecast_signal)bounded(f->control.signal, 0, FORECAST_METRIC);
+	load_model_provision(&f->model, get_load(f, s), f->control.price / budget,
+	    horizon_steps(f), out);
+	if (out->signal == FORECAST_METRIC) {
+		/* The spec's target value has its own headroom. */
+		out->basis = FORECAST_BY_SPEC;
+		out->per_replica = s->stated_capacity;
+		out->provide = MAX(out->load, out->expected);
+	} else {
+		capacity_estimate(&f->capacity, &f->observation, s, utilization(f), out);
+	}
+	if (out->basis == FORECAST_NO_BASIS || !(out->per_replica > 0))
+		return -1;
+	out->drain = drain_load(f, s);
+	out->provide += out->drain;
+	needed = out->provide / out->per_replica;
+	/* CPU also covers work that no call causes. */
+	out->cpu_decides = out->signal != FORECAST_METRIC &&
+	    s->cpu * s->ready / CPU_SATURATED > needed;
+	if (out->cpu_decides)
+		needed = s->cpu * s->ready / CPU_SATURATED;
+	/* Without calls, nothing would show that a scale-in was too deep. Only a utilization
+	 * that the replicas have had is then known to be safe. */
+	if (out->signal == FORECAST_CPU && f->capacity.best.rate > 0)
+		needed = MAX(needed, MIN(f->trial.undo_size,
+		    out->load / utilization(f) / f->capacity.best.rate));
+	return needed;
+}
+
+/* Adds hysteresis. A surplus that lasts is removed, however small it is. */
+static double
+choose_replicas(const struct forecaster *f, const struct forecast *out, double needed,
+    uint32_t desired)
+{
+	bool follows_mean = out->basis != FORECAST_BY_CPU &&
+	    out->provide * utilization(f) < 1.001 * out->load;
+	/* The epsilon keeps rounding errors from adding a replica. */
+	double replicas = ceil(needed - 1e-6);
+
+	if (f->capacity.probe.rate != 0 && replicas < desired)
+		return replicas;
+	if (needed >= (follows_mean ? MEAN_TOLERANCE : SCALE_OUT_ABOVE) * desired ||
+	    out->load > (desired + 1e-6) * out->per_replica)
+		return ceil(SCALE_OUT_ABOVE * needed);
+	if (f->surplus_steps >= SURPLUS_STEPS)
+		return MIN(ceil(SCALE_OUT_ABOVE * needed), desired);
+	return replicas > SCALE_IN_BELOW * desired ? desired : replicas;
+}
+
+/* Learning */
+
+/* Raises the price after a violating minute and lowers it slightly after any other. Violations
+ * that headroom cannot prevent are counted, but do not change the price. */
 static void
 adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step)
 {
@@ -116,155 +227,111 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 
 	f->calls += s->completed + s->rejected;
 	f->bad_calls += bad;
-	if (!s->constrained && f->trial.normal.slow == 0 && f->trial.normal.failed == 0)
+	if (!s->constrained && f->trial.normal.slow <= SLO_SLOW_SHARE && f->trial.normal.failed == 0)
 		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;
-	violated = f->bad_calls > 0.01 * f->calls;
+	violated = f->bad_calls > SLO_SLOW_SHARE * f->calls;
 	preventable = f->preventable_calls > f->bad_calls / 2;
 	f->calls = f->bad_calls = f->preventable_calls = 0;
 	blend(&f->control.violating, violated, MINUTES_PER_DAY);
 	blend(&f->control.unpreventable, violated && !preventable, 30);
 	if (s->constrained || (violated && !preventable))
 		return;
-	*price *= 1 + MIN(0.001 / s->budget, 0.33) * (violated - 0.7 * s->budget);
+	/* One minute changes the price by at most a third. */
+	*price *= 1 + MIN(PRICE_GAIN / s->budget, 0.33) * (violated - BUDGET_SPENT * s->budget);
 	*price = bounded(*price, PRICE_MIN, PRICE_MAX);
-}
-
-/* Returns the share of a replica's limit that the mean load may use. */
-static double
-utilization(const struct forecaster *f)
-{
-	return f->model.stats.steps < STEPS_PER_DAY ? TUNE("U1", 0.7) : TUNE("U2", 0.85);
-}
-
-/* Sets the loads and the capacity in `out`, and the replicas that they need. Returns false if
- * the capacity is unknown. */
-static bool
-size_for_load(const struct forecaster *f, const struct forecast_sample *s, struct forecast *out,
-    double *ret_needed)
-{
-	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT;
-	/* CPU also covers work that no call causes. */
-	double by_cpu = s->cpu * s->ready / 0.95;
-
-	load_model_provision(&f->model, get_load(f, s), f->control.price / budget,
-	    horizon_steps(f), out);
-	capacity_estimate(&f->capacity, s, utilization(f), out);
-	if (out->basis == FORECAST_NO_BASIS)
-		return false;
-	out->cpu_decides = by_cpu > out->provide / out->per_replica;
-	*ret_needed = MAX(out->provide / out->per_replica, by_cpu);
-	if (out->signal == FORECAST_CPU && out->load > 0)
-		*ret_needed = MAX(*ret_needed, MIN(f->trial.undo_size,
-		    out->load / utilization(f) / f->capacity.peak.best.rate));
-	return true;
 }
 
 static void
 learn_capacity(struct forecaster *f, const struct forecast_sample *s)
 {
 	struct observation *o = &f->observation;
+	struct trial *t = &f->trial;
 
-	if (s->ready == 0)
-		return;
 	if (f->control.signal == FORECAST_CPU) {
-		records_add(&f->capacity.peak, s->cpu, 0);
-		f->trial.undo_size = MAX(f->trial.undo_size, s->ready);
-		return;
+		f->capacity.best.rate = MAX(f->capacity.best.rate, s->cpu);
+		t->undo_size = MAX(t->undo_size, s->ready);
+		f->is_limit_unknown = s->ready > 1 && f->capacity.best.rate < UTILIZATION_FIRST_DAY;
 	}
-	capacity_learn(&f->capacity, o, s, f->trial.replicas != 0);
-	trial_step(&f->trial, &f->capacity, o, s);
-	capacity_probe(&f->capacity, o, s, f->trial.replicas == 0 && f->trial.normal.failed < 0.05,
-	    utilization(f));
+	if (!observes_calls(f, s))
+		return;
+	observation_add(o, s, f->capacity.latency_s);
+	if (o->recent.steps == 0)
+		return;
+	capacity_learn(&f->capacity, o, s, t->replicas != 0);
+	trial_step(t, &f->capacity, o, s);
+	f->is_limit_unknown = f->control.signal == FORECAST_REQUEST_RATE &&
+	    probe_step(&f->capacity, o, s, t->replicas == 0 && t->normal.failed < FAILED_FEW,
+		utilization(f)) && s->ready > 1;
 }
 
 void
 forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 {
 	int64_t step = s->time_s / FORECAST_STEP_S - 1, gap;
-	bool is_partial;
+	enum forecast_signal signal;
+	double needed;
 
 	if (step <= 0 || step == f->seen_step)
 		return;
-	choose_signal(f, s, step);
+	signal = choose_signal(f, s, step);
+	if (signal != f->control.signal)
+		forecaster_init(f, signal, f->control.startup_s);
 	f->seen_step = step;
-	if (get_load(f, s) < 0) {
-		if (f->control.signal == FORECAST_REQUEST_RATE && s->ready != 0)
-			trial_step(&f->trial, &f->capacity, NULL, s);
+	if (s->completed < 0 && s->ready != 0 && signal != FORECAST_CPU)
+		trial_step(&f->trial, &f->capacity, NULL, s);
+	if (get_load(f, s) < 0)
 		return;
-	}
 	gap = step - (int64_t)bounded(f->control.step, 0, 0x1p52);
 	if (gap < 0 || gap > GAP_STEPS_MAX)
 		f->running = false;
 	measure_startup(f, s, step);
 	if (!f->running)
 		f->observation = (struct observation){ 0 };
-	/* The calls may have begun, or become visible, late in the step. */
-	is_partial = f->observation.steady_steps == 0 && f->observation.usual.steps == 0;
-	if (f->control.signal == FORECAST_REQUEST_RATE && s->ready != 0)
-		observation_add(&f->observation, s);
+	learn_capacity(f, s);
 	if (!f->running) {
 		load_model_resume(&f->model, get_load(f, s), gap);
 		gap = 1;
 	}
 	f->running = true;
 	f->control.step = (double)step;
-	if (!is_partial || f->control.signal == FORECAST_CPU)
-		learn_capacity(f, s);
 	for (int64_t i = step - gap + 1; i <= step; i++) {
 		load_model_step(&f->model, i, get_load(f, s), horizon_steps(f));
-		if (f->control.signal != FORECAST_CPU && s->budget > 0)
+		if (signal == FORECAST_REQUEST_RATE && s->budget > 0)
 			adjust_price(f, s, i);
 	}
-	f->surplus_steps = f->needed <= s->desired - 1.0 ? f->surplus_steps + 1 : 0;
-	f->needed = INFINITY;
-	if (size_for_load(f, s, &(struct forecast){ 0 }, &f->needed))
-		f->needed *= SCALE_OUT_ABOVE;
-}
-
-/* Adds hysteresis, which trades about 3% more replicas for a quarter of the
- * reversals. A surplus that lasts is removed, however small it is. */
-static uint32_t
-choose_replicas(const struct forecaster *f, const struct forecast *out, double needed,
-    uint32_t desired)
-{
-	double threshold = out->provide * utilization(f) < out->load * 1.001 ? TUNE("OUT", 1.1) :
-	    SCALE_OUT_ABOVE;
-	/* The epsilon keeps rounding errors from adding a replica. */
-	double replicas = ceil(needed - 1e-6);
-
-	if (f->capacity.probe_rate != 0 && replicas < desired)
-		return (uint32_t)replicas;
-	if (needed >= threshold * desired || out->load > (desired + 1e-6) * out->per_replica)
-		replicas = ceil(SCALE_OUT_ABOVE * needed);
-	else if (replicas > desired || (replicas > SCALE_IN_BELOW * desired &&
-	    f->surplus_steps < SURPLUS_STEPS))
-		replicas = desired;
-	return (uint32_t)bounded(replicas, 0, SCALE_REPLICAS_MAX);
+	needed = size_for_load(f, s, &(struct forecast){ 0 });
+	f->surplus_steps = needed >= 0 && SCALE_OUT_ABOVE * needed <= s->desired - 1.0 ?
+	    f->surplus_steps + 1 : 0;
 }
 
 bool
 forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s,
     struct forecast *ret)
 {
-	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step, needed, floor;
-	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S,
-		.signal = f->control.signal == FORECAST_CPU ? FORECAST_CPU :
-		FORECAST_REQUEST_RATE, .replicas = s->desired };
+	double age = (double)(s->time_s / FORECAST_STEP_S - 1) - f->control.step;
+	struct forecast out = { .horizon_s = horizon_steps(f) * FORECAST_STEP_S, .load = -1 };
+	double least = trial_floor(&f->trial, &out.activity), replicas = s->desired, needed;
 
-	floor = trial_floor(&f->trial, &out.activity);
-	if (!f->running || get_load(f, s) < 0 || fabs(age) > GAP_STEPS_MAX) {
-		if (out.activity != FORECAST_RELIEVES)
-			return false;
-	} else if (size_for_load(f, s, &out, &needed)) {
-		out.replicas = choose_replicas(f, &out, needed, s->desired);
+	if (f->running && get_load(f, s) >= 0 && fabs(age) <= GAP_STEPS_MAX) {
+		needed = size_for_load(f, s, &out);
+		if (needed >= 0)
+			replicas = choose_replicas(f, &out, needed, s->desired);
+		else if (s->backlog > 0)
+			replicas = MAX(replicas, 1);
+	} else if (out.activity != FORECAST_RELIEVES) {
+		return false;
 	}
+	if (f->trial.replicas != 0)
+		least = MAX(least, s->desired);
+	else if (out.activity == FORECAST_STEADY)
+		out.activity = f->capacity.held.rate != 0 ? FORECAST_NO_HELP :
+		    f->capacity.probe.rate != 0 ? FORECAST_PROBES :
+		    f->is_limit_unknown ? FORECAST_UNKNOWN_LIMIT : FORECAST_STEADY;
+	out.replicas = (uint32_t)bounded(MAX(replicas, least), 0, SCALE_REPLICAS_MAX);
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
 	    (f->control.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);
-	if (out.activity == FORECAST_RELIEVES || out.activity == FORECAST_TESTS_LIMIT)
-		floor = MAX(floor, s->desired);
-	out.replicas = (uint32_t)bounded(floor, out.replicas, SCALE_REPLICAS_MAX);
 	*ret = out;
 	return true;
 }

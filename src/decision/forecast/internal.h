@@ -1,25 +1,29 @@
-/* The forecaster's state. Each part that is checkpointed has members of a
- * single width, so that checkpoint.c can encode it as an array. */
+/* The forecaster's state. Each part that is checkpointed has members of a single width, so
+ * that checkpoint.c can encode it as an array. Its flags are therefore doubles, 0 or 1. */
 #pragma once
 
 #include <math.h>
 
+#include "decision/decision.h"
 #include "decision/forecast/forecast.h"
 
 enum {
 	STEPS_PER_MINUTE = 60 / FORECAST_STEP_S,
+	STEPS_PER_HOUR = 60 * STEPS_PER_MINUTE,
 	MINUTES_PER_DAY = 1440,
 	STEPS_PER_DAY = MINUTES_PER_DAY * STEPS_PER_MINUTE,
-	FEATURES = 10,
-	ERROR_BUCKETS = 48,
+	FEATURES = 10, /* Listed in predict(). */
+	ERROR_BUCKETS = 48, /* See bucket_edge(). */
 	PENDING_MINUTES = 16, /* Exceeds the longest horizon. */
 	HORIZON_STEPS_MAX = 14 * STEPS_PER_MINUTE,
-	COLD_START_STEPS = 30 * STEPS_PER_MINUTE,
+	COLD_START_STEPS = 30 * STEPS_PER_MINUTE, /* Two refits of the regression. */
+	BAD_CALLS_MIN = 3, /* Fewer can be chance. */
 };
-#define COLD_HEADROOM 1.3 /* Provisioned load / current load, while errors are unknown. */
+#define SLO_SLOW_SHARE 0.01 /* An SLO limits the p99. */
+/* Provisioned load / current load, while errors are unknown. It is just below the headroom
+ * of the HPA at its customary target of 70%. */
+#define COLD_HEADROOM 1.3
 
-#include <stdlib.h>
-#define TUNE(name, x) ({ static double v_ = -1; if (v_ < 0) v_ = getenv(name) ? atof(getenv(name)) : (x); v_; })
 /* Moves an exponentially weighted mean over about `samples` toward `value`. */
 static inline void
 blend(double *mean, double value, double samples)
@@ -78,32 +82,47 @@ void load_model_step(struct load_model *model, int64_t step, double load,
 void load_model_provision(const struct load_model *model, double load, double price,
     unsigned horizon, struct forecast *ret);
 
-/* Observing the service (observation.c) */
+/* Observing the calls (observation.c) */
 
-struct reading { /* Means over the last `steps` steps. Rates are totals per second. */
-	double steps;
+struct reading { /* Exponentially weighted means. Rates are totals per second. */
+	double steps; /* The length of the mean. */
 	double completed, good, rejected, slow;
-	double in_service; /* The rate times the latency; 0 if the latency is unknown. */
+	double in_service; /* The rate times the latency (Little's law); 0 if that is unknown. */
 	double cpu; /* Summed over the replicas; 0 if it is unknown. */
 	double size; /* The most replicas that may have served the calls. */
 	double calls; /* The number behind the means. */
 };
 
 struct observation {
-	struct reading recent; /* The shortest period with enough calls to mean something. */
-	struct reading usual; /* Some minutes. */
-	double latency_s; /* Of `recent`, or the last known one. */
+	struct reading recent; /* As short as possible, to find symptoms. */
+	struct reading load; /* Precise enough to size for. */
+	struct reading usual; /* At least some minutes. */
+	double latency_s; /* Of `recent`, or the last known one; 0 = none. */
+	double demand; /* Offered calls per second. It rises at once, and falls with a delay. */
+	double demand_steps; /* Since the load last matched it. */
+	double backlog, backlog_growth; /* Calls, and calls per second. */
 	double lag_steps; /* Until the samples describe only a new size. */
-	double largest, largest_steps; /* The most replicas that `recent` may describe. */
-	double last_ready, steady_steps; /* Since the size last changed. */
-	struct reading load; /* Between the two: enough calls to size for. */
-	double demand, demand_steps; /* Offered calls per second, and their age. */
+	double ready; /* In the last sample; 0 = there was none. */
+	double largest, largest_steps; /* The largest size within the lag, and its expiry. */
+	double mean_size; /* Over the lag. */
+	double steady_steps; /* Since the size last changed. */
+	double shrunk_steps; /* Since the size last fell; 0 = never. */
 	double period_sum, period_steps, period_mean, periods; /* Of the load, by minute. */
-	double dispersion_s; /* The variance of the relative load, times its duration. */
+	/* The relative variance of the load's mean over a period, times that period. */
+	double dispersion_s;
 };
 
-/* Adds a sample whose call rate is known, and that has ready replicas. */
-void observation_add(struct observation *o, const struct forecast_sample *sample);
+/* Adds a sample whose call rate is known and that has ready replicas. `service_s` is the
+ * latency without a queue, or 0. */
+void observation_add(struct observation *o, const struct forecast_sample *sample,
+    double service_s);
+
+/* Returns the steps after a change of size until `recent` describes only the new one. */
+static inline double
+observation_delay(const struct observation *o)
+{
+	return o->lag_steps + 2 * (o->recent.steps - 1);
+}
 
 /* Returns the relative standard error of the rate and the latency, as for a Poisson count. */
 static inline double
@@ -125,74 +144,101 @@ reading_failed(const struct reading *r)
 	return r->good < reading_offered(r) ? 1 - r->good / reading_offered(r) : 0;
 }
 
+/* Returns the share of the completed calls that were slower than the SLO. */
+static inline double
+reading_slow(const struct reading *r)
+{
+	return r->completed > 0 ? r->slow / r->completed : 0;
+}
+
 /* The capacity of a replica (capacity.c) */
+
+/* Up to this share of failed calls, the rest still show the latency and cost of a call. */
+#define FAILED_FEW 0.05
 
 struct record { /* Calls per second that a replica has served, and their latency. */
 	double rate, latency_s;
 };
-struct records {
-	struct record best, slower; /* `slower` applies while calls take longer than in `best`. */
-};
 struct knees { /* The highest load per replica that meets the SLO. */
-	double cpu, rate; /* The rate is 0 until the SLO has been violated. */
+	double cpu;
+	struct record throughput; /* Its rate is 0 until the SLO has been violated. */
 };
 struct capacity {
-	struct records peak; /* The highest throughput, which is at most the true limit. */
-	struct records confirmed; /* Mean rates at which more replicas changed nothing. */
-	double untested_rate; /* The initial rate, until a trial has tested it. */
-	double is_tested, sees_queue; /* 0 or 1. The latter if latency has shown an overload. */
-	double ceiling; /* A rate at which replicas were overloaded; 0 = none. */
-	double latency_s; /* The latest that failed calls do not distort. */
+	/* The highest throughput ever, and the highest since calls became slower than that. */
+	struct record best, slower;
+	struct record initial; /* The mean rate before Regent changed the size; 0 = void. */
+	double is_initial_tested;
+	struct record held; /* The rate above which more replicas did not help; 0 = none. */
+	double ceiling; /* A rate at which a scale-in caused a symptom; 0 = none. */
+	double workers; /* The most concurrent calls of a replica without a symptom. */
+	double sees_queue; /* The latency has shown an overload. */
+	double latency_s; /* The latest that neither failures nor a trial distort. */
 	struct knees knees;
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
 	double last_cpu;
-	double probe_rate; /* The mean rate of the current experiment; 0 = none. */
+	struct record probe; /* The mean rate of the current scale-in experiment; 0 = none. */
 	double probe_steps; /* Since its last step, or since the last experiment. */
 	double probe_delay; /* Steps between experiments. */
 };
 
+/* Returns the rate of a record, lowered if calls now take longer and so hold more workers. */
+static inline double
+record_rate(struct record r, double latency_s)
+{
+	return r.latency_s > 0 && latency_s > r.latency_s ? r.rate * r.latency_s / latency_s :
+	    r.rate;
+}
+
 /* Sets the initial estimates. */
 void capacity_init(struct capacity *c);
-/* Adds a rate per replica to the records. */
-void records_add(struct records *records, double rate, double latency_s);
-/* Returns the highest recorded rate that a replica can repeat at this latency. */
-double records_rate(const struct records *records, double latency_s);
-/* Returns the calls per second that a replica has recently served at least. */
-double capacity_served_rate(const struct observation *o);
-/* Learns the throughput and the CPU cost of a call. */
+/* Learns the throughput, the latency and the CPU cost of a call. */
 void capacity_learn(struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample, bool in_trial);
 /* Moves the knees toward the load at which the SLO is just met. */
 void capacity_learn_knees(struct capacity *c, const struct observation *o,
     const struct forecast_sample *sample);
-/* Returns the calls per second that a replica is known to be able to serve, or 0. */
+/* Returns the calls per second that a replica is known to be able to serve if they take
+ * `latency_s`, or 0. */
+double capacity_limit_at(const struct capacity *c, double latency_s);
+/* Returns that limit for the current latency. */
 double capacity_limit(const struct capacity *c);
-/* Starts, continues or ends a scale-in experiment. */
-void capacity_probe(struct capacity *c, const struct observation *o,
-    const struct forecast_sample *sample, bool is_healthy, double utilization);
+/* Returns the mean calls per second to plan for a replica, if it may use `utilization` of
+ * its limit. */
+double capacity_planned_rate(const struct capacity *c, const struct observation *o,
+    double utilization);
 /* Sets the basis and the capacity per replica in `ret`, whose loads are set. Raises `provide`
- * so that the mean load uses at most `utilization` of the limit. */
-void capacity_estimate(const struct capacity *c, const struct forecast_sample *sample,
-    double utilization, struct forecast *ret);
+ * so that the mean load does not exceed the planned rate. */
+void capacity_estimate(const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, double utilization, struct forecast *ret);
+
+/* Scale-in experiments (probe.c) */
+
+/* Starts, continues or ends an experiment. Returns true if a replica may have spare capacity
+ * that no safe experiment can show. */
+bool probe_step(struct capacity *c, const struct observation *o,
+    const struct forecast_sample *sample, bool is_healthy, double utilization);
 
 /* Scale-out trials (trial.c) */
 
 struct normal { /* What a service shows that needs no more replicas. */
 	double latency_s, scrape_s;
 	double failed, slow; /* Shares that more replicas did not lower. */
+	double load; /* Offered calls per second. */
 };
 struct trial {
 	struct normal normal;
 	double replicas; /* The least that the trial needs; 0 = no trial. */
-	double severity; /* The worst enum symptom of the trial. */
+	double symptom; /* The worst enum symptom of the trial. */
+	double first_size, first_good; /* Replicas and goodput before the first step. */
+	struct knees first_knees;
 	struct reading before; /* At the size before the last step. */
 	double before_latency_s;
-	double first_size, first_load, first_good; /* Before the trial. */
-	double best_goodput; /* Per replica, during the trial. */
-	double arrived_steps; /* Since the replicas of the last step became ready. */
+	double rounds; /* Steps that have been judged. */
+	double round_steps, arrived_steps; /* Since the last step was taken, and was ready. */
 	double healthy_steps; /* Since the last symptom. */
-	double helped; /* 1 if a step has improved something. */
-	struct knees knees; /* Before the trial. */
+	double has_helped;
+	double is_relapse; /* A scale-in caused the symptom. */
+	double relieved_steps; /* Since a trial last ended a symptom; 0 = never. */
 	double retry_steps, retry_delay; /* Until, and between, trials of what did not help. */
 	double undo_size; /* The size that the target had before it was autoscaled. */
 };
@@ -203,8 +249,10 @@ void trial_step(struct trial *t, struct capacity *c, const struct observation *o
 /* Returns the fewest replicas that the trial allows, and sets what it is doing. */
 double trial_floor(const struct trial *t, enum forecast_activity *ret_activity);
 
+/* The whole (forecaster.c) */
+
 struct control {
-	double step; /* The last step that had a sample; 0 = none. */
+	double step; /* The last step that had a load; 0 = none. */
 	double signal; /* An enum forecast_signal. */
 	double startup_s; /* Time until new replicas are ready; negative = unknown. */
 	double price; /* Of a violation, times the budget. */
@@ -218,9 +266,10 @@ struct forecaster {
 	struct control control;
 	/* The rest is not checkpointed. */
 	struct observation observation;
-	int64_t seen_step; /* The last step that was observed, with or without a load. */
-	double needed, surplus_steps; /* Replicas, and the steps for which they were fewer. */
+	int64_t seen_step; /* The last step that had a sample. */
+	unsigned surplus_steps; /* Consecutive steps that needed fewer replicas. */
 	bool running; /* The model's short-term state is valid. */
+	bool is_limit_unknown; /* The last result of probe_step(). */
 	double calls, bad_calls, preventable_calls; /* Of the current minute. */
 	uint32_t last_desired, ordered; /* `ordered` replicas are starting; 0 = none. */
 	int64_t ordered_step;

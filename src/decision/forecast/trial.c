@@ -1,41 +1,56 @@
-/* Scale-out trials. */
-#include <math.h>
-
+/* Scale-out trials. The metrics cannot tell overload from a slow or failing dependency, so a
+ * symptom adds replicas, and their effect decides:
+ *
+ *   throughput follows the replicas   They are still saturated; take a larger step.
+ *   the symptom is gone               End the trial. The records now show the limit.
+ *   the symptom is weaker             Take another step.
+ *   nothing can be measured           Take another step, up to a bound.
+ *   nothing changes                   Undo the last step, and try again later.
+ *
+ * No replica is removed during a trial. The first step against an overload also undoes every
+ * scale-in, so that the target has at least the size that doing nothing would give it. */
 #include "decision/forecast/internal.h"
 
-enum symptom { HEALTHY, AT_LIMIT, DEGRADED, OVERLOADED };
-enum {
-	END_STEPS = STEPS_PER_MINUTE,
-	RETRY_STEPS = 10 * STEPS_PER_MINUTE,
-	BAD_CALLS_MIN = 3,
+enum symptom {
+	HEALTHY,
+	AT_LIMIT, /* Throughput is at its record, as it would be behind a hidden queue. */
+	DEGRADED, /* Calls fail or miss the SLO. */
+	OVERLOADED, /* Calls or scrapes wait. */
 };
 
+enum {
+	END_STEPS = STEPS_PER_MINUTE, /* For which a result must last. */
+	RETRY_STEPS_MIN = 10 * STEPS_PER_MINUTE,
+	HOLD_STEPS_MAX = 20 * STEPS_PER_MINUTE, /* For a verdict that could hide an overload. */
+	RELAPSE_STEPS = 3 * STEPS_PER_MINUTE, /* From a scale-in to a symptom that it caused. */
+	RELIEF_STEPS = 15 * STEPS_PER_MINUTE, /* From a trial to the scale-in that ends it. */
+	NORMAL_STEPS = 30 * STEPS_PER_MINUTE, /* A slower rise of latency is not a symptom. */
+	LIMIT_CALLS_MIN = 40, /* With fewer, noise exceeds what a step could show. */
+};
+#define SMALL_STEP 1.25 /* The least growth that stands out from the noise of a load. */
+#define LIMIT_STEP 1.4 /* Restores a utilization of 70%. */
+#define OVERLOAD_STEP 2.0 /* As in the HPA's default rate limit. */
+/* Two steps must fit into the recovery time however slowly replicas start, and cover a fivefold
+ * rise and the backlog that it leaves. */
+#define STEP_MAX 4.0
+#define ROUND_S 200.0 /* Each such time that a step takes adds 1 to the factor of the next. */
+#define BLIND_GROWTH_MAX 12.0 /* A fourfold load whose calls are each tried three times. */
+#define AT_LIMIT_SHARE 0.94 /* Halfway between the highest planned load and the limit. */
+#define SLOW_FACTOR 2.0 /* Calls then wait as long as they are served. */
+#define SLOW_MIN_S 0.01 /* A smaller rise of latency may be the network's. */
+#define STALL_S 1.0 /* A scrape normally takes milliseconds, and times out after ten seconds. */
+#define IMPROVED 0.8 /* A metric that falls to this share has responded. */
+#define FAILED_MOST 0.5 /* Beyond this, the goodput says little about the capacity. */
+
+/* Symptoms */
+
+/* Returns true if a share of bad calls exceeds the normal one by more than chance. */
 static bool
 exceeds(double share, double normal, double calls)
 {
-	double excess = share - 1.25 * normal;
+	double excess = share - normal / IMPROVED;
 
-	return excess > 0.01 && excess * calls >= BAD_CALLS_MIN * sqrt(1 + normal * calls);
-}
-
-static bool
-scrapes_stall(const struct trial *t, const struct forecast_sample *s)
-{
-	return s->scrape_s > 1 + 2 * t->normal.scrape_s;
-}
-
-static bool
-is_slow(const struct trial *t, const struct observation *o, const struct forecast_sample *s)
-{
-	return t->normal.latency_s > 0 && o->latency_s > 0.01 +
-	    (TUNE("SLOW", 2) + 3 * reading_error(&o->recent)) * t->normal.latency_s &&
-	    o->latency_s > s->slo_s / (s->is_tail_latency ? 1 : 4);
-}
-
-static double
-slow_share(const struct reading *r)
-{
-	return r->slow / MAX(r->completed, 1e-9);
+	return excess > SLO_SLOW_SHARE && excess * calls >= BAD_CALLS_MIN * sqrt(1 + normal * calls);
 }
 
 static bool
@@ -45,15 +60,50 @@ is_failing(const struct trial *t, const struct reading *r)
 }
 
 static bool
-is_at_limit(const struct capacity *c, const struct observation *o)
+misses_slo(const struct trial *t, const struct reading *r)
 {
-	double rate = o->load.good / o->load.size, error = reading_error(&o->load);
+	return exceeds(reading_slow(r), t->normal.slow, r->calls);
+}
 
-	if (c->sees_queue != 0 || c->probe_rate != 0 || capacity_limit(c) == 0 ||
-	    o->load.calls < 20 || rate < TUNE("AL", 0.87) * capacity_limit(c))
+/* A scrape waits in the same socket backlog as the calls. */
+static bool
+scrapes_stall(const struct trial *t, const struct forecast_sample *s)
+{
+	return s->scrape_s > STALL_S + SLOW_FACTOR * t->normal.scrape_s;
+}
+
+/* The p99 of an exponential latency is 4.6 times its mean, so a mean below a quarter of the SLO
+ * is what the operator has asked for. */
+static bool
+is_slow(const struct trial *t, const struct observation *o, const struct forecast_sample *s)
+{
+	double factor = SLOW_FACTOR + 3 * reading_error(&o->recent);
+
+	return t->normal.latency_s > 0 && o->latency_s > factor * t->normal.latency_s + SLOW_MIN_S &&
+	    o->latency_s > s->slo_s / (s->is_tail_latency ? 1 : 4);
+}
+
+static bool
+serves_its_limit(const struct capacity *c, const struct observation *o, const struct reading *r)
+{
+	double limit = capacity_limit_at(c, o->latency_s);
+
+	return limit > 0 && r->good / (r->steps > 1 ? r->size : MIN(o->mean_size, r->size)) >=
+	    AT_LIMIT_SHARE * limit;
+}
+
+/* The initial size is tested unless it is clearly below the limit. */
+static bool
+is_at_limit(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	const struct reading *r = &o->load;
+
+	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
+	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN ||
+	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE)
 		return false;
-	return c->is_tested == 0 || MAX(o->usual.good / o->usual.size / 1.06, rate / 1.2) >
-	    (1 + error) * records_rate(&c->confirmed, c->latency_s);
+	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
+	    r->good / r->size > IMPROVED * capacity_limit(c));
 }
 
 static enum symptom
@@ -64,18 +114,37 @@ find_symptom(const struct trial *t, const struct capacity *c, const struct obser
 		return OVERLOADED;
 	if (o == NULL)
 		return HEALTHY;
+	/* Replicas that fail what exceeds their limit are shedding load. */
 	if (is_failing(t, &o->recent))
-		return reading_failed(&o->recent) > 0.2 &&
-		    o->recent.good / o->recent.size > 0.9 * capacity_limit(c) ? OVERLOADED : DEGRADED;
-	if (exceeds(slow_share(&o->recent), t->normal.slow, o->recent.calls))
+		return reading_failed(&o->recent) > 1 - IMPROVED &&
+		    serves_its_limit(c, o, &o->recent) ? OVERLOADED : DEGRADED;
+	if (misses_slo(t, &o->recent))
 		return DEGRADED;
-	return !s->is_passive && is_at_limit(c, o) ? AT_LIMIT : HEALTHY;
+	return is_at_limit(c, o, s) ? AT_LIMIT : HEALTHY;
 }
 
-static double
-o_lag(const struct observation *o)
+static void
+learn_normal(struct normal *n, const struct observation *o, const struct forecast_sample *s)
 {
-	return o == NULL ? 6 : o->lag_steps + 2 * (o->recent.steps - 1);
+	const struct reading *r = &o->recent;
+	bool is_new = n->latency_s == 0 || o->usual.calls < LIMIT_CALLS_MIN;
+
+	if (n->latency_s == 0 || reading_failed(r) < FAILED_FEW)
+		blend(&n->latency_s, o->latency_s, is_new ? (n->latency_s == 0 ? 1 : r->steps) :
+		    o->latency_s < n->latency_s ? MAX(END_STEPS, r->steps) : NORMAL_STEPS);
+	if (MAX(reading_failed(&o->usual), reading_failed(r)) < n->failed / 2)
+		n->failed = 0;
+	if (s->scrape_s >= 0)
+		blend(&n->scrape_s, s->scrape_s, RELAPSE_STEPS);
+	n->load = MAX(reading_offered(&o->usual), o->demand);
+}
+
+/* Steps */
+
+static double
+delay_steps(const struct observation *o)
+{
+	return o == NULL ? END_STEPS : observation_delay(o);
 }
 
 static void
@@ -89,153 +158,237 @@ remember(struct trial *t, const struct observation *o, const struct forecast_sam
 static void
 grow(struct trial *t, double factor)
 {
-	t->replicas = MAX(t->replicas, ceil(factor * t->before.size));
-	t->arrived_steps = 0;
+	t->replicas = MAX(t->replicas, MIN(ceil(factor * t->before.size), SCALE_REPLICAS_MAX));
 }
 
 static void
-first_step(struct trial *t, const struct observation *o, enum symptom symptom)
+begin(struct trial *t, const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
+{
+	bool was_relieved = t->relieved_steps > 0 && t->relieved_steps < delay_steps(o) + RELIEF_STEPS;
+
+	t->is_relapse = o != NULL && o->shrunk_steps > 0 &&
+	    o->shrunk_steps < delay_steps(o) + RELAPSE_STEPS && (c->probe.rate != 0 || was_relieved);
+	t->first_size = s->ready;
+	t->first_knees = c->knees;
+	t->symptom = HEALTHY;
+	t->has_helped = t->first_good = t->rounds = t->round_steps = t->arrived_steps = 0;
+}
+
+static void
+take_first_step(struct trial *t, const struct capacity *c, enum symptom symptom)
 {
 	const struct reading *b = &t->before;
+	double shortfall = b->good > 0 ? t->normal.load / b->good : 0;
 
-	t->severity = MAX(t->severity, symptom);
-	if (o != NULL)
-		t->first_good = o->load.good;
-	grow(t, symptom == OVERLOADED ? TUNE("G1", 2) :
-	    bounded(1 + 3 * reading_error(b) * (symptom == AT_LIMIT), 1.25, 1.5));
-	if (symptom == OVERLOADED)
-		t->replicas = MAX(t->replicas, ceil(t->undo_size * TUNE("UNDO", 1)));
-	if (symptom != DEGRADED && reading_failed(b) < 0.5 && b->good > 0 &&
-	    b->good < (0.9 - 2 * reading_error(b)) * t->first_load)
-		grow(t, MIN(t->first_load / b->good / 0.7, 4));
+	t->symptom = MAX(t->symptom, symptom);
+	if (symptom == OVERLOADED) {
+		grow(t, OVERLOAD_STEP);
+		t->replicas = MAX(t->replicas, round(t->undo_size));
+	} else if (symptom == AT_LIMIT) {
+		grow(t, bounded(1 + 3 * reading_error(b),
+		    c->is_initial_tested != 0 ? LIMIT_STEP : SMALL_STEP, 1.5));
+	} else {
+		grow(t, SMALL_STEP);
+	}
+	/* Slower calls have lowered the throughput, but not the demand. */
+	if (symptom != DEGRADED && reading_failed(b) < FAILED_MOST &&
+	    shortfall * (0.9 - 2 * reading_error(b)) > 1)
+		grow(t, MIN(shortfall * LIMIT_STEP, STEP_MAX));
 }
 
-static void
-begin(struct trial *t, const struct capacity *c, const struct forecast_sample *s)
-{
-	t->first_size = s->ready;
-	t->severity = t->best_goodput = t->helped = t->first_good = 0;
-	t->knees = c->knees;
-}
+/* Results */
 
-/* Continues from the latency at the end of a trial. */
+/* Continues from the latency at the end of the trial. */
 static void
 end(struct trial *t, struct capacity *c, const struct observation *o)
 {
 	t->replicas = 0;
-	c->is_tested = 1;
-	if (o == NULL || reading_failed(&o->recent) > 0.5)
+	if (c->is_initial_tested == 0) {
+		double after = o != NULL && o->load.good > 0 ? o->load.good : INFINITY;
+
+		/* Throughput that rose with the replicas had been held back by as much. */
+		c->initial = (struct record){ MIN(after, t->first_good * t->first_good / after) /
+			t->first_size, o != NULL ? o->latency_s : 0 };
+		c->is_initial_tested = 1;
+	}
+	if (o == NULL || reading_failed(&o->recent) > FAILED_MOST)
 		return;
 	c->latency_s = o->latency_s;
 	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
-	records_add(&c->peak, t->best_goodput, c->latency_s);
 }
 
+/* A fault may also end by itself during a trial. A rate below the known limit is therefore
+ * blamed only if returning to it brought the symptom back, and at most by half. */
 static void
 end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 {
-	double before = t->first_good / t->first_size, rise = MAX(o->load.good / t->first_good, 1);
-	bool was_tested = c->is_tested != 0, has_grown = t->arrived_steps > 0 || t->helped != 0;
+	double rate = t->normal.load / t->first_size;
+	struct record *knee = &c->knees.throughput;
 
-	if (!has_grown) {
-		t->replicas = 0;
-		return;
-	}
 	end(t, c, o);
-	if (t->severity == AT_LIMIT && t->helped == 0) {
-		if (!was_tested)
-			records_add(&c->confirmed, before / rise, c->latency_s);
+	if (t->symptom == AT_LIMIT && t->has_helped == 0)
 		return;
-	}
-	c->confirmed = (struct records){ 0 };
-	c->peak.best.latency_s = MIN(c->peak.best.latency_s, c->latency_s);
-	c->probe_delay = STEPS_PER_DAY;
-	if (t->before_latency_s > 2 * c->latency_s && t->best_goodput > 0.9 * capacity_limit(c))
+	if (t->before_latency_s > SLOW_FACTOR * c->latency_s && t->is_relapse == 0 &&
+	    t->before.good / t->before.size > AT_LIMIT_SHARE * capacity_limit(c))
 		c->sees_queue = 1;
-	if (t->best_goodput > 0 && t->best_goodput < 0.85 * capacity_limit(c) &&
-	    (t->severity != DEGRADED || reading_failed(&t->before) > 0.01))
-		c->ceiling = MAX(t->best_goodput, records_rate(&c->peak, c->latency_s) / 2);
+	/* The records of the overload include its wait. */
+	c->best.latency_s = MIN(c->best.latency_s, c->latency_s);
+	c->slower.latency_s = MIN(c->slower.latency_s, c->latency_s);
+	c->initial = c->held = (struct record){ 0 };
+	c->probe_delay = STEPS_PER_DAY;
+	t->normal.failed = 0;
+	t->relieved_steps = 1;
+	if (t->is_relapse == 0 || t->symptom == AT_LIMIT)
+		return;
+	if (t->symptom == OVERLOADED || reading_failed(&t->before) > SLO_SLOW_SHARE)
+		c->ceiling = bounded(rate, capacity_limit(c) / 2, capacity_limit(c));
+	else if (knee->rate == 0 || rate < knee->rate)
+		*knee = (struct record){ MAX(rate, knee->rate / 2), c->latency_s };
 }
 
+/* Accepts the symptom as normal for a while, and returns to the size before the last step. */
 static void
 end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
 {
 	end(t, c, o);
-	if (o != NULL) {
-		const struct reading *r = &o->recent;
-
-		t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
-		t->normal.failed = reading_failed(r) > 0.008 ? reading_failed(r) : 0;
-		t->normal.slow = MAX(slow_share(r), slow_share(&t->before));
-		if (reading_failed(r) < 0.5)
-			records_add(&c->confirmed, MIN(MIN(t->before.good, r->good) / t->before.size,
-			    t->first_load / t->first_size), c->latency_s);
-	}
+	c->knees = t->first_knees;
 	t->normal.scrape_s = MAX(s->scrape_s, 0);
-	c->knees = t->knees;
-	t->retry_steps = t->retry_delay = bounded(3 * t->retry_delay, RETRY_STEPS, STEPS_PER_DAY);
+	t->retry_steps = t->retry_delay = bounded(3 * t->retry_delay, RETRY_STEPS_MIN, STEPS_PER_DAY);
+	if (o == NULL)
+		return;
+	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
+	t->normal.failed = exceeds(reading_failed(&o->recent), 0, INFINITY) ?
+	    reading_failed(&o->recent) : 0;
+	t->normal.slow = MAX(reading_slow(&o->recent), reading_slow(&t->before));
+	if (t->normal.failed < FAILED_MOST && t->symptom == OVERLOADED)
+		c->held = (struct record){ MIN(t->before.good, o->recent.good) / t->before.size,
+			o->latency_s };
+	if (c->held.rate != 0 || t->normal.failed > FAILED_FEW)
+		t->retry_steps = t->retry_delay = MIN(t->retry_delay, HOLD_STEPS_MAX);
+}
+
+struct effect { /* Of the last step. */
+	bool follows; /* Throughput has grown like the size. */
+	bool is_faster;
+	bool improves;
+	bool is_blind; /* More replicas could help without any metric showing it yet. */
+};
+
+/* Replicas that serve only calls whose clients have left show no effect until they outnumber
+ * the load with its retries. */
+static struct effect
+measure_effect(const struct trial *t, const struct observation *o, const struct forecast_sample *s)
+{
+	const struct reading *r, *b = &t->before;
+	double growth, noise, gain;
+	struct effect e = { .is_blind = true };
+
+	if (o == NULL)
+		return e;
+	r = &o->recent;
+	growth = o->mean_size / b->size;
+	noise = sqrt(2) * (reading_error(r) + (b->good > 0 ? reading_error(b) : 0));
+	gain = r->good / MAX(b->good, 1e-9);
+	e.follows = b->good > 0 && growth > 1.1 && gain > MAX(1.1 + noise, growth * (0.9 - noise / 2));
+	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s;
+	e.improves = e.follows || e.is_faster || gain > 1.15 + noise ||
+	    reading_failed(r) < (IMPROVED - noise) * reading_failed(b);
+	e.is_blind = reading_failed(r) > FAILED_MOST && (is_slow(t, o, s) ||
+	    r->cpu / s->ready > MAX(IMPROVED * b->cpu / b->size, 0.1));
+	return e;
+}
+
+/* Returns the factor of the next step, or 0 if there is no reason for one. */
+static double
+next_factor(const struct trial *t, const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, enum symptom symptom, struct effect e)
+{
+	double large = MIN(OVERLOAD_STEP + t->round_steps * FORECAST_STEP_S / ROUND_S, STEP_MAX);
+
+	if (e.follows)
+		return e.is_faster ? 1.5 : t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
+	if (t->arrived_steps <= delay_steps(o) || symptom == HEALTHY)
+		return 0;
+	if (e.is_blind)
+		return s->ready < BLIND_GROWTH_MAX * t->first_size ? MAX(large, 3) : 0;
+	/* The reading before the first step may have mixed old and slower calls. */
+	if (t->rounds == 0 && o->latency_s > 1.1 * t->before_latency_s && c->sees_queue == 0 &&
+	    serves_its_limit(c, o, &o->recent))
+		return OVERLOAD_STEP;
+	if (e.improves && (is_failing(t, &o->recent) || scrapes_stall(t, s)))
+		return reading_failed(&o->recent) > 1 - IMPROVED || scrapes_stall(t, s) ?
+		    OVERLOAD_STEP : SMALL_STEP;
+	if (t->symptom == DEGRADED && misses_slo(t, &o->recent) &&
+	    reading_slow(&o->recent) < reading_slow(&t->before) / 2)
+		return SMALL_STEP;
+	return symptom > t->symptom ? SMALL_STEP : 0;
 }
 
 static void
 judge(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *s, enum symptom symptom)
 {
-	static const struct reading lost;
-	const struct reading *r = o != NULL ? &o->recent : &lost, *b = &t->before;
-	double growth = s->ready / b->size, noise = 2 * reading_error(r), gain = r->good / MAX(b->good, 1e-9);
-	bool follows = b->good > 0 && gain > MAX(1 + noise, growth * (0.9 - noise / 2)) && growth > 1.1;
-	bool is_faster = o != NULL && o->latency_s < (0.8 - noise / 2) * t->before_latency_s;
-	bool fails_less = o != NULL && reading_failed(r) < (0.8 - noise) * reading_failed(b);
-	bool is_blind = o == NULL || (reading_failed(r) > 0.5 && (is_slow(t, o, s) ||
-	    r->cpu / s->ready > MAX(0.8 * b->cpu / b->size, 0.1)));
-	bool improves = is_faster || fails_less || (r->good > 0 && gain > 1.1 + noise);
-	double factor = 0;
+	struct effect e = measure_effect(t, o, s);
+	double factor = next_factor(t, c, o, s, symptom, e);
 
-	if (follows)
-		factor = is_faster ? 1.5 : t->helped != 0 || symptom == OVERLOADED ? TUNE("G2", 3) : 2;
-	else if (is_blind && symptom != HEALTHY && s->ready < TUNE("BLIND", 12) * t->first_size)
-		factor = 3;
-	else if (symptom > AT_LIMIT && improves && (is_failing(t, r) || scrapes_stall(t, s)))
-		factor = reading_failed(r) > 0.2 || scrapes_stall(t, s) ? 2 : 1.25;
-	else if (symptom > AT_LIMIT && exceeds(slow_share(r), t->normal.slow, r->calls) &&
-	    slow_share(r) < 0.5 * slow_share(b) && t->severity == DEGRADED)
-		factor = 1.25;
-	else if (symptom > t->severity)
-		factor = symptom == OVERLOADED ? 2 : 1.25;
-	if (improves && (t->severity > AT_LIMIT || gain > 1.15 + noise))
-		t->helped = 1;
-	if (factor != 0 && growth > 1) {
-		t->severity = MAX(t->severity, symptom);
-		t->healthy_steps = 0;
+	t->has_helped = MAX(t->has_helped, e.improves);
+	if (factor != 0 && s->ready > t->before.size) {
+		t->symptom = MAX(t->symptom, symptom);
+		t->rounds++;
+		t->healthy_steps = t->round_steps = t->arrived_steps = 0;
 		remember(t, o, s);
+		if (o != NULL)
+			t->before.good *= s->ready / MIN(o->mean_size, s->ready);
 		grow(t, factor);
-	} else if (symptom > AT_LIMIT && t->arrived_steps > o_lag(o) + END_STEPS) {
-		if (improves)
-			remember(t, o, s);
-		if (improves && !is_failing(t, r) && slow_share(r) < 0.01 && o != NULL)
+	} else if (symptom > AT_LIMIT && t->arrived_steps > delay_steps(o) + END_STEPS) {
+		if (e.improves && !is_failing(t, &o->recent) && !misses_slo(t, &o->recent) &&
+		    !scrapes_stall(t, s)) {
 			end_relieved(t, c, o);
-		else
-			end_unrelieved(t, c, o, s);
+			return;
+		}
+		if (e.improves)
+			remember(t, o, s);
+		end_unrelieved(t, c, o, s);
 	}
 }
 
-static void
-learn_normal(struct trial *t, const struct observation *o, const struct forecast_sample *s)
-{
-	struct normal *n = &t->normal;
-	const struct reading *r = &o->recent;
+/* The trial */
 
-	if (n->latency_s == 0)
-		n->latency_s = o->latency_s;
-	if (reading_failed(r) < 0.05)
-		blend(&n->latency_s, o->latency_s, o->latency_s < n->latency_s ?
-		    6 * MIN(r->steps, 3) : r->calls < 30 ? r->steps : 180);
-	if (reading_failed(&o->usual) < n->failed / 2 && reading_failed(r) < n->failed / 2)
-		n->failed = 0;
-	if (s->scrape_s >= 0)
-		blend(&n->scrape_s, s->scrape_s, 18);
-	t->first_load = MAX(reading_offered(&o->usual), o->demand);
+/* A replica that never starts, or the target's max, must not block the trial. */
+static bool
+has_arrived(const struct trial *t, const struct forecast_sample *s)
+{
+	return s->ready >= t->before.size + IMPROVED * (t->replicas - t->before.size) ||
+	    (s->ready >= s->desired && s->constrained && !s->is_passive && s->ready > t->first_size);
+}
+
+static void
+advance(struct trial *t, struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s, enum symptom symptom)
+{
+	bool is_waiting = s->ready <= (t->replicas == 0 ? t->first_size : t->before.size);
+
+	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_waiting) ?
+	    t->healthy_steps + 1 : 0;
+	if (is_waiting && symptom != HEALTHY && t->arrived_steps == 0)
+		remember(t, o, s);
+	if (is_waiting && symptom != HEALTHY && t->rounds == 0 && o != NULL)
+		t->first_good = o->load.good;
+	if ((is_waiting && symptom != HEALTHY && t->rounds == 0) ||
+	    (symptom == OVERLOADED && t->symptom != OVERLOADED))
+		take_first_step(t, c, symptom);
+	t->round_steps++;
+	t->arrived_steps = has_arrived(t, s) ? t->arrived_steps + 1 : 0;
+	if (t->arrived_steps > (o != NULL ? o->lag_steps / 2 : 0))
+		judge(t, c, o, s, symptom);
+	if (t->replicas == 0 || o == NULL || t->healthy_steps < END_STEPS)
+		return;
+	if (t->arrived_steps > delay_steps(o) || (is_waiting && t->has_helped != 0))
+		end_relieved(t, c, o);
+	else if (is_waiting && (c->is_initial_tested != 0 || s->constrained))
+		t->replicas = 0;
 }
 
 void
@@ -243,53 +396,39 @@ trial_step(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
 {
 	enum symptom symptom;
-	bool is_first_step = t->replicas == 0 || s->ready <= t->first_size;
 
-	if (t->undo_size == 0)
-		t->undo_size = s->ready;
+	t->undo_size = t->undo_size == 0 ? s->ready : t->undo_size;
 	blend(&t->undo_size, MIN(s->ready, t->undo_size), STEPS_PER_DAY);
-	if (t->retry_steps > 0 && --t->retry_steps == 0)
+	t->relieved_steps += t->relieved_steps > 0;
+	if (t->retry_steps > 0 && --t->retry_steps <= 0) {
 		t->normal.failed = t->normal.slow = t->normal.scrape_s = 0;
-	if (o != NULL && (t->normal.latency_s == 0 || t->first_load == 0))
-		learn_normal(t, o, s);
+		c->held = (struct record){ 0 };
+	}
+	if (o != NULL && (t->normal.latency_s == 0 || t->normal.load == 0))
+		learn_normal(&t->normal, o, s);
 	symptom = find_symptom(t, c, o, s);
 	if (o == NULL && symptom == HEALTHY)
 		return;
 	if (t->replicas == 0 && symptom != HEALTHY)
-		begin(t, c, s);
-	if (o != NULL && t->normal.slow <= 0.01 && is_first_step)
+		begin(t, c, o, s);
+	if (o != NULL && t->normal.slow <= SLO_SLOW_SHARE &&
+	    (t->replicas == 0 || s->ready <= t->first_size))
 		capacity_learn_knees(c, o, s);
-	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_first_step) ? t->healthy_steps + 1 : 0;
-	if (t->replicas == 0 && symptom == HEALTHY) {
-		learn_normal(t, o, s);
-		return;
-	}
-	if (is_first_step && symptom != HEALTHY) {
-		if (symptom > t->severity && t->severity != HEALTHY)
-			t->best_goodput = 0;
-		remember(t, o, s);
-		first_step(t, o, symptom);
-	} else if (s->ready <= t->before.size && symptom != HEALTHY && t->arrived_steps == 0) {
-		remember(t, o, s);
-	}
-	if (o != NULL && (!is_first_step || o->latency_s > 0))
-		t->best_goodput = MAX(t->best_goodput * 0.995, capacity_served_rate(o));
-	if (s->ready >= t->before.size + 0.8 * (t->replicas - t->before.size) ||
-	    (s->ready >= s->desired && s->constrained && !s->is_passive && s->ready > t->first_size))
-		t->arrived_steps++;
-	if (t->arrived_steps > o_lag(o))
-		judge(t, c, o, s, symptom);
-	if (t->replicas != 0 && o != NULL && t->healthy_steps >= END_STEPS &&
-	    (t->arrived_steps == 0 ? s->ready <= t->before.size && (c->is_tested != 0 || s->constrained) : t->arrived_steps > o_lag(o)))
-		end_relieved(t, c, o);
+	if (t->replicas == 0 && symptom == HEALTHY)
+		learn_normal(&t->normal, o, s);
+	else
+		advance(t, c, o, s, symptom);
 }
 
 double
 trial_floor(const struct trial *t, enum forecast_activity *ret_activity)
 {
-	bool is_failing = t->normal.failed > 0.05 || t->normal.scrape_s > 1;
+	bool is_failing = t->normal.failed > FAILED_FEW || t->normal.scrape_s > STALL_S;
 
-	*ret_activity = t->replicas == 0 ? (is_failing ? FORECAST_NO_HELP : FORECAST_STEADY) :
-	    t->severity == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
-	return t->replicas != 0 ? t->replicas : is_failing ? t->first_size : 0;
+	if (t->replicas != 0) {
+		*ret_activity = t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
+		return t->replicas;
+	}
+	*ret_activity = is_failing ? FORECAST_NO_HELP : FORECAST_STEADY;
+	return is_failing ? t->first_size : 0;
 }

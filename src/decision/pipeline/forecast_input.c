@@ -1,4 +1,5 @@
 /* Feeds a target's short window to its forecaster, and builds input.forecast. */
+#include "api/row/request_histogram.h"
 #include "decision/pipeline/internal.h"
 
 /* Sampling */
@@ -56,6 +57,8 @@ read_sample(struct target_ctx *d)
 		    value_string_c(PIPELINE_RATE))).range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
 		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
+		.has_proxy_latency = request_histogram_is_proxy(d->object.target->spec.histogram),
+		.backlog = -1,
 		.desired = in->desired,
 		.is_passive = in->override != NULL || in->observe,
 		.external = !in->observe || !in->ready_known ? 0 :

@@ -88,8 +88,8 @@ add_monitoring(struct service *s, struct arena *arena)
 	if (!is_scraped)
 		return "";
 	add_key(s, "scrape_s", interval_s);
-	return arena_printf(arena, ", \"histogram\": \"http_request_duration_seconds[%ds]\"",
-	    MAX(4 * interval_s, 60));
+	return arena_printf(arena, ", \"histogram\": \"%s_request_duration_seconds[%ds]\"",
+	    at_server ? "http" : "traefik_service", MAX(4 * interval_s, 60));
 }
 
 /* Returns a loose, tight, impossible or absent SLO as a field of the target's spec. */
