@@ -65,11 +65,13 @@ holds["backlog"] := current if {
 	recommendations.forecast < current
 	input.forecast.load == 0
 	some name, value in input.metrics
-	not name in {"cpu_avg", "memory_avg", "request_rate", "error_rate", "slow_rate", "rejected_rate", "p99_latency_ms"}
+	not name in {"cpu_avg", "memory_avg", "request_rate", "error_rate", "slow_rate", "rejected_rate"} | latencies
 	value > 0
 }
 
 # Sizes and metrics
+
+latencies := {"p99_latency_ms", "mean_latency_ms", "scrape_duration_ms"}
 
 current := input.current_replicas if input.current_replicas >= 0
 
@@ -115,6 +117,7 @@ within_tolerance(ratio) if {
 entries[name] := entry if {
 	some entry in input.spec.metrics
 	not supplies_calls(entry)
+	not entry.drain
 	name := entry_metric(entry)
 }
 
@@ -214,11 +217,16 @@ self_tuning if input.spec.slo
 
 self_tuning if count(entries) == 0
 
+self_tuning if input.spec.metrics[_].forecast
+
+self_tuning if input.spec.metrics[_].drain
+
 uses_fallback if {
 	not input.forecast.replicas
 	self_tuning
 }
 
+# Low CPU does not show that a replica could serve more.
 offered_work := max([for_ratio(offered("cpu_avg") / fallback_cpu), current])
 
 uses_latency if {
@@ -234,9 +242,6 @@ by_latency := for_ratio(min([metric("p99_latency_ms") / latency_limit_ms, 1.5]) 
 } else := for_ratio(min([1 / (1 - rejected), 2]) / (1 - tolerance)) if {
 	symptoms == {"rejected calls"}
 	rejected < 0.9
-} else := max([input.current_replicas - 1, 1]) if {
-	metric("p99_latency_ms") < latency_limit_ms * 0.4
-	input.current_replicas > 0
 } else := max([input.current_replicas - 1, 0]) if {
 	idle
 } else := input.current_replicas if metric("p99_latency_ms")
@@ -244,7 +249,7 @@ by_latency := for_ratio(min([metric("p99_latency_ms") / latency_limit_ms, 1.5]) 
 # A queue worker receives no calls either, so every gauge must be zero as well.
 idle if {
 	metric("request_rate") == 0
-	every name, value in object.remove(input.metrics, {"memory_avg"}) {
+	every name, value in object.remove(input.metrics, {"memory_avg", "scrape_duration_ms"}) {
 		value == 0
 		name != "p99_latency_ms"
 	}
@@ -254,7 +259,16 @@ symptoms contains "errors" if metric("error_rate") > 0.01
 
 symptoms contains "rejected calls" if rejected > 0.01
 
-symptoms contains "high latency" if metric("p99_latency_ms") > latency_limit_ms
+# Without an SLO, only the forecaster can tell a slow call from a long one.
+symptoms contains "high latency" if {
+	metric("p99_latency_ms") > latency_limit_ms
+	not learns_latency
+}
+
+learns_latency if {
+	input.forecast
+	not input.spec.slo
+}
 
 # Reasons
 

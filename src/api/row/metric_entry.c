@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "api/wire/wire.h"
+#include "base/clock.h"
 #include "base/name_validation.h"
 
 enum { LOCATION_SIZE = 96 }; /* Holds a text such as "metrics[0]: object: name". */
@@ -24,6 +25,16 @@ source_field(struct value entry)
 		if (f->role == METRIC_ROLE_SOURCE && value_defined(wire_get(entry, f->name)))
 			return f;
 	return NULL;
+}
+
+/* Returns the seconds of a valid duration, and otherwise 0. */
+static int64_t
+parse_duration_s(struct value v)
+{
+	int64_t s;
+
+	return v.tag == VALUE_STRING && clock_parse_duration_in(value_str(v), "s", &s) && s > 0 &&
+	    s <= SPEC_DRAIN_MAX_S ? s : 0;
 }
 
 void
@@ -47,7 +58,9 @@ metric_entry_read(struct value from, struct metric_entry *ret)
 	READ(value, ANY)
 	READ(if_empty, ANY)
 	READ(activation, ANY)
+	READ(forecast, BOOL)
 #undef READ
+	ret->drain_s = parse_duration_s(wire_get(from, "drain"));
 }
 
 bool
@@ -131,6 +144,12 @@ check_value(const struct metric_field *field, struct value v, const char *at,
 	case METRIC_FIELD_AMOUNT:
 		return number >= 0 ? OK :
 		    err_set(diag, ERR_INVAL, "%s: expected a number of at least 0", at);
+	case METRIC_FIELD_DURATION:
+		return parse_duration_s(v) != 0 ? OK : err_set(diag, ERR_INVAL,
+		    "%s: expected a duration from 1s to 24h with a unit, such as 5m", at);
+	case METRIC_FIELD_BOOLEAN:
+		return value_is_bool(v) ? OK :
+		    err_set(diag, ERR_INVAL, "%s: expected true or false", at);
 	case METRIC_FIELD_MAP:
 		return check_map(v, field->name, at, diag);
 	}

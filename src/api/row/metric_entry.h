@@ -7,6 +7,7 @@
 enum {
 	SPEC_QUERY_MAX = 4096, /* Bytes of a PromQL query. */
 	SPEC_TEXT_MAX = 1024, /* Bytes of another text, such as a label selector. */
+	SPEC_DRAIN_MAX_S = 86400,
 	SPEC_UTILIZATION_MAX = 10000, /* Percent; usage may far exceed a request. */
 };
 
@@ -32,6 +33,8 @@ struct metric_field {
 		METRIC_FIELD_PERCENT,
 		METRIC_FIELD_POSITIVE,
 		METRIC_FIELD_AMOUNT, /* A number that is not negative. */
+		METRIC_FIELD_DURATION, /* Whole seconds with a unit, such as 5m. */
+		METRIC_FIELD_BOOLEAN,
 		METRIC_FIELD_MAP, /* Holds the fields that have it as their parent. */
 	} type;
 	enum {
@@ -53,12 +56,14 @@ struct metric_entry {
 	struct value source; /* The field that selects the source, such as `pods`. */
 	struct str name, resource, container, query, server;
 	struct value utilization, average, per_replica, value, if_empty, activation;
+	int64_t drain_s; /* 0 if it is absent. */
+	bool forecast;
 };
 
 /* Parses an entry without validating it. The result borrows from `entry`. */
 void metric_entry_read(struct value entry, struct metric_entry *ret);
 
-/* Returns false for an entry without a target value, which only scrapes calls. */
+/* Returns false for an entry without a target value, which only feeds the forecast. */
 bool metric_entry_has_target(const struct metric_entry *entry);
 
 /* Validates an entry. Returns ERR_INVAL with a message that starts with `at`. */

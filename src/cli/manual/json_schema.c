@@ -112,6 +112,8 @@ static const char *const metric_types[] = {
 	[METRIC_FIELD_PERCENT] = "\"type\": \"number\", \"minimum\": 1, \"maximum\": 10000",
 	[METRIC_FIELD_POSITIVE] = "\"type\": \"number\", \"exclusiveMinimum\": 0",
 	[METRIC_FIELD_AMOUNT] = "\"type\": \"number\", \"minimum\": 0",
+	[METRIC_FIELD_DURATION] = STRING_UP_TO(32),
+	[METRIC_FIELD_BOOLEAN] = "\"type\": \"boolean\"",
 	[METRIC_FIELD_MAP] = MAP_OF "false",
 };
 

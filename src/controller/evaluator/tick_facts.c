@@ -3,6 +3,8 @@
 
 #include <math.h>
 
+#include "api/wire/wire.h"
+
 enum {
 	FACT_TEXT_MAX = 512, /* bytes */
 	QUERY_RANGE_S = 60, /* assumed for a queried request rate */
@@ -85,6 +87,7 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 void
 tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *result)
 {
+	struct value activity = wire_get(wire_get(result->input, "forecast"), "activity");
 	struct buf labels = { 0 };
 
 	set_failure(facts, result);
@@ -93,6 +96,10 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
 	set_str(facts, FACT_NO_HELP, guard_reason(result, "no_help"));
+	if (result->spec.self_tuning && value_eq(activity, value_string_c("no_help")))
+		set_text(facts, FACT_NO_HELP, "a trial with more did not lower the failures or latency");
+	facts->limit_unknown = result->spec.self_tuning && result->desired > result->spec.min &&
+	    value_eq(activity, value_string_c("unknown_limit"));
 	set_text(facts, FACT_ANOMALY, result->anomaly);
 	set_str(facts, FACT_AGENT, result->actuator.tag == VALUE_STRING ?
 	    value_str(result->actuator) : STR(""));

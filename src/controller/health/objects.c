@@ -11,6 +11,7 @@ enum {
 	TRIP_S = 7, /* for a circuit to open, which replaces the problem of its errors */
 	REFILL_S = 30, /* for a restarted controller to get reports again, and its backfill */
 	CIRCUIT_HOLD_S = 10,
+	LIMIT_UNKNOWN_S = 600, /* outlasts the pauses between scale-in experiments */
 	SLO_CALLS_MIN = 20, /* below this, one slow call decides the p99 */
 };
 
@@ -172,6 +173,15 @@ check_size(const struct object_check *s)
 		    .summary = arena_printf(s->arena, "%s cannot meet its SLO budget", s->name),
 		    .cause = "More headroom does not help.",
 		    .remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
+	if (s->facts->limit_unknown && is_autoscaled(s->facts))
+		object_problem_add(s, (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
+		    .delay_s = LIMIT_UNKNOWN_S, .hold_s = LIMIT_UNKNOWN_S,
+		    .summary = arena_printf(s->arena, "%s may have more replicas than it needs",
+			s->name),
+		    .cause = "Its metrics do not show how much more a replica could serve.",
+		    .remedy = "Add an entry to `metrics` with `forecast: true`, for the calls in "
+			"service or for CPU if that is the limit. Or take `histogram` from a "
+			"proxy." });
 	if (texts[FACT_ANOMALY] != NULL)
 		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_ANOMALY,
 		    .summary = arena_printf(s->arena, "%s has an unusual desired count of %u "

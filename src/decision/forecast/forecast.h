@@ -82,6 +82,7 @@ struct forecast {
 	unsigned horizon_s;
 	enum forecast_basis basis; /* Without one, `per_replica` is 0 and the size is kept. */
 	double per_replica;
+	bool is_sized; /* `replicas` rests on a capacity, a trial or a backlog. */
 	uint32_t replicas;
 	bool cpu_decides; /* The current CPU needs more replicas than `provide`. */
 	enum forecast_activity activity;

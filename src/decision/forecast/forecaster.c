@@ -329,6 +329,7 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 		out.activity = f->capacity.held.rate != 0 ? FORECAST_NO_HELP :
 		    f->capacity.probe.rate != 0 ? FORECAST_PROBES :
 		    f->is_limit_unknown ? FORECAST_UNKNOWN_LIMIT : FORECAST_STEADY;
+	out.is_sized = out.basis != FORECAST_NO_BASIS || least > 0 || s->backlog > 0;
 	out.replicas = (uint32_t)bounded(MAX(replicas, least), 0, SCALE_REPLICAS_MAX);
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&
 	    (f->control.price > 0.9 * PRICE_MAX || f->control.unpreventable > 0.25);

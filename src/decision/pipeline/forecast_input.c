@@ -6,12 +6,51 @@
 
 /* Returns a metric, or -1 if it is unknown or implausible. */
 static double
-get_metric(struct value metrics, const char *name)
+get_named(struct value metrics, struct str name)
 {
-	struct value v = value_get(metrics, value_string_c(name));
+	struct value v = value_get(metrics, value_string(name));
 	double number = value_is_number(v) ? value_to_double(v) : -1;
 
 	return number >= 0 && number <= METRIC_NUMBER_MAX ? number : -1;
+}
+
+static double
+get_metric(struct value metrics, const char *name)
+{
+	return get_named(metrics, str_from_c(name));
+}
+
+/* Reads the entries of `metrics` that state the load and the backlog. A gauge that is reported
+ * rarely may be absent from the short window. */
+static void
+sample_entries(struct target_ctx *d, struct value recent, struct forecast_sample *s)
+{
+	struct value entries = d->object.target->spec.metrics;
+	struct metric_entry entry;
+
+	s->stated_load = s->backlog = -1;
+	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++) {
+		struct str name;
+		double value;
+
+		metric_entry_read(entries.items[i], &entry);
+		if (!entry.forecast && entry.drain_s == 0)
+			continue;
+		name = metric_entry_name(d->object.arena, &entry);
+		value = get_named(recent, name);
+		if (value < 0)
+			value = get_named(value_get(d->input, value_string_c("metrics")), name);
+		if (entry.drain_s != 0) {
+			s->backlog = value;
+			s->drain_s = (double)entry.drain_s;
+		} else if (value_defined(entry.per_replica)) {
+			s->stated_load = value;
+			s->stated_capacity = value_to_double(entry.per_replica);
+		} else {
+			s->stated_load = value < 0 || s->ready == 0 ? -1 : value * s->ready;
+			s->stated_capacity = value_to_double(entry.utilization) / 100;
+		}
+	}
 }
 
 /* Query results have no histogram. The slow share is then derived from the p99, as for an
@@ -58,7 +97,6 @@ read_sample(struct target_ctx *d)
 		.ready = in->ready_known ? in->ready : in->observed,
 		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
 		.has_proxy_latency = request_histogram_is_proxy(d->object.target->spec.histogram),
-		.backlog = -1,
 		.desired = in->desired,
 		.is_passive = in->override != NULL || in->observe,
 		.external = !in->observe || !in->ready_known ? 0 :
@@ -70,6 +108,7 @@ read_sample(struct target_ctx *d)
 	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s.budget))
 		s.slo_s = slo_ms / 1000;
 	sample_latency(&window->latency, metrics, &s);
+	sample_entries(d, metrics, &s);
 	if (rejected_share >= 1)
 		s.rejected = (double)window->sums.rejected / window->window_s;
 	else if (rejected_share > 0 && s.completed > 0)
@@ -77,7 +116,7 @@ read_sample(struct target_ctx *d)
 	/* A partial window would teach a load that is too low. */
 	if (window->known && (!window_is_complete(window) ||
 	    window->coverage * 100 < (double)d->settings.min_coverage))
-		s.completed = s.cpu = -1;
+		s.completed = s.cpu = s.stated_load = -1;
 	return s;
 }
 
@@ -103,7 +142,48 @@ add_load(struct buf *text, const char *label, double load, enum forecast_signal 
 	while (tenths >= 10);
 	buf_add_c(text, label);
 	buf_add(text, p, (size_t)(digits + sizeof(digits) - p));
-	buf_add_c(text, cpu ? "% CPU" : "/s");
+	buf_add_c(text, cpu ? "% CPU" : signal == FORECAST_METRIC ? "" : "/s");
+}
+
+static const struct {
+	const char *name, *text;
+} activities[] = {
+	[FORECAST_STEADY] = { NULL, "" },
+	[FORECAST_TESTS_LIMIT] = { "testing_limit",
+	    "; trying more replicas, because throughput is at its record and may hide a queue" },
+	[FORECAST_RELIEVES] = { "relieving", "; trying more replicas against failures or latency" },
+	[FORECAST_NO_HELP] = { "no_help", "; more replicas did not help, and are tried again later" },
+	[FORECAST_PROBES] = { "probing", "; trying whether fewer replicas are enough" },
+	[FORECAST_UNKNOWN_LIMIT] = { "unknown_limit", "; a replica's true limit may be higher" },
+};
+
+static void
+add_terms(struct buf *text, const struct forecast *f)
+{
+	static const char *const bases[] = {
+		[FORECAST_BY_CPU] = " per replica (estimated from CPU)",
+		[FORECAST_BY_THROUGHPUT] = " per replica (estimated from throughput and latency)",
+		[FORECAST_BY_SPEC] = " per replica",
+	};
+
+	add_load(text, "load ", f->load, f->signal);
+	add_load(text, ", expected peak ", f->expected, f->signal);
+	buf_printf(text, " within %u s", f->horizon_s);
+	if (f->seasonal > 0.05 * f->expected) {
+		add_load(text, " (", f->seasonal, f->signal);
+		buf_add_c(text, " of it is the usual rise at this time)");
+	}
+	add_load(text, ", provisioning for ", f->provide, f->signal);
+	if (f->drain > 0.05 * f->provide) {
+		add_load(text, " (", f->drain, f->signal);
+		buf_add_c(text, " of it drains the backlog)");
+	}
+	if (f->cold_start)
+		buf_add_c(text, " while learning");
+	if (f->basis != FORECAST_NO_BASIS) {
+		add_load(text, " at ", f->per_replica, f->signal);
+		buf_add_c(text, bases[f->basis]);
+	}
 }
 
 static const char *
@@ -112,27 +192,15 @@ summarize(struct arena *arena, const struct forecast *f)
 	struct buf text = { 0 };
 	const char *summary;
 
-	add_load(&text, "load ", f->load, f->signal);
-	add_load(&text, ", expected peak ", f->expected, f->signal);
-	buf_printf(&text, " within %u s", f->horizon_s);
-	if (f->seasonal > 0.05 * f->expected) {
-		add_load(&text, " (", f->seasonal, f->signal);
-		buf_add_c(&text, " of it is the usual rise at this time)");
-	}
-	add_load(&text, ", provisioning for ", f->provide, f->signal);
-	if (f->cold_start)
-		buf_add_c(&text, " while learning");
-	if (f->basis != FORECAST_NO_BASIS) {
-		add_load(&text, " at ", f->per_replica, f->signal);
-		buf_add_c(&text, f->basis == FORECAST_BY_CPU ?
-		    " per replica (estimated from CPU)" :
-		    " per replica (estimated from throughput and latency)");
-	}
-	buf_printf(&text, " [%d]", f->activity);
+	if (f->load >= 0)
+		add_terms(&text, f);
+	else
+		buf_add_c(&text, "the load is unknown, and its metrics stopped under overload");
 	if (f->cpu_decides)
 		buf_add_c(&text, ", but the current CPU usage needs more");
 	if (f->budget_unmet)
 		buf_add_c(&text, ", but the SLO budget cannot be met");
+	buf_add_c(&text, activities[f->activity].text);
 	summary = arena_strndup(arena, text.data, text.len);
 	buf_fini(&text);
 	return summary;
@@ -141,17 +209,22 @@ summarize(struct arena *arena, const struct forecast *f)
 static struct value
 forecast_value(struct arena *arena, const struct forecast *f)
 {
-	bool sized = f->basis != FORECAST_NO_BASIS;
+	static const char *const signals[] = { [FORECAST_REQUEST_RATE] = PIPELINE_RATE,
+		[FORECAST_CPU] = "cpu", [FORECAST_METRIC] = "metric" };
+	const char *activity = activities[f->activity].name;
+	bool known = f->load >= 0;
 
 	return OBJECT(arena,
+	    { "activity", activity != NULL ? value_string_c(activity) : VALUE_UNDEF },
 	    { "budget_unmet", f->budget_unmet ? value_bool(true) : VALUE_UNDEF },
-	    { "expected", metric_round(arena, f->expected) },
+	    { "expected", known ? metric_round(arena, f->expected) : VALUE_UNDEF },
 	    { "horizon_s", value_int(f->horizon_s) },
-	    { "load", metric_round(arena, f->load) },
-	    { "per_replica", sized ? metric_round(arena, f->per_replica) : VALUE_UNDEF },
-	    { "provide", metric_round(arena, f->provide) },
-	    { "replicas", value_int(f->replicas) },
-	    { "signal", value_string_c(f->signal == FORECAST_CPU ? "cpu" : PIPELINE_RATE) },
+	    { "load", known ? metric_round(arena, f->load) : VALUE_UNDEF },
+	    { "per_replica", f->basis != FORECAST_NO_BASIS ? metric_round(arena, f->per_replica) :
+		VALUE_UNDEF },
+	    { "provide", known ? metric_round(arena, f->provide) : VALUE_UNDEF },
+	    { "replicas", f->is_sized ? value_int(f->replicas) : VALUE_UNDEF },
+	    { "signal", value_string_c(signals[f->signal]) },
 	    { "summary", value_string_c(summarize(arena, f)) });
 }
 

@@ -151,6 +151,8 @@ void policy_queries_free(struct pipeline_policy *policy);
 /* Computes a target's settings from all layers. If the spec's settings are
  * invalid, it records PIPELINE_BAD_SPEC and uses the bundle's. */
 void object_scale_settings(struct object *object, struct scale_settings *ret);
+/* Returns true if the spec leaves the size to the forecaster. */
+bool object_is_self_tuning(const struct object *object);
 
 /* Computes a circuit's settings, like object_scale_settings(). */
 void object_breaker_settings(struct object *object,

@@ -461,9 +461,8 @@ read_spec_layer(struct object *object, enum row_object kind)
 	return object->spec_layer;
 }
 
-/* Returns true if the spec leaves the size to the forecaster. */
-static bool
-is_self_tuning(const struct object *object)
+bool
+object_is_self_tuning(const struct object *object)
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
@@ -471,7 +470,7 @@ is_self_tuning(const struct object *object)
 
 	for (uint32_t i = 0; metrics.tag == VALUE_ARRAY && i < metrics.len; i++) {
 		metric_entry_read(metrics.items[i], &entry);
-		if (metric_entry_has_target(&entry))
+		if (metric_entry_has_target(&entry) && !entry.forecast)
 			return false;
 	}
 	return value_defined(value_get(object->spec, value_string_c("slo"))) ||
@@ -486,7 +485,7 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 
 	scale_settings_init(ret);
 	/* The forecaster has its own hysteresis and headroom. */
-	if (is_self_tuning(object))
+	if (object_is_self_tuning(object))
 		ret->scale_down_stabilization_s = FORECAST_STABILIZATION_S;
 	layers_get(object, ROW_TARGET, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
