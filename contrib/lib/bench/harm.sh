@@ -1,0 +1,33 @@
+# Benchmark group `harm`: searches random services for one that the default autoscaling harms
+# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 and 2 were used for tuning.
+group_harm() {
+	local name unit operator threshold
+	prepare tests/bench/bench_harm
+	rm -rf harm
+	python3 "$top/tests/bench/harm/summary.py" tests/bench/bench_harm "$build/harm" \
+		--seed "${SEED:-3}" --services "${SERVICES:-2000}" >harm.out ||
+		fail "the simulation failed"
+	while read -r name unit operator threshold; do
+		row harm "$name" "$(median harm.out "$name")" "$unit" \
+			${operator:+"$operator" "$threshold"}
+	done <<-END
+		services services >= 2000
+		harm.holds % >= 99.9
+		recovery.holds % >= 99.5
+		trap.holds % >= 100
+		cost.median x <= 1
+		cost.p99 x <= 2
+		cost.too_small.median x
+		cost.right.median x
+		cost.too_large.median x
+		fixed_cost.median x
+		fixed_cost.p99 x
+		failed.regent %
+		failed.fixed %
+		failed.hpa %
+		excluded.from_cost %
+		rule.rise %
+		rule.pause %
+		rule.slow_dependency %
+	END
+}

@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Runs bench_harm on all cores, and prints `NAME VALUE` lines. Each violation is written as a
+scenario file for `regent simulate`, and listed on standard error."""
+import argparse
+import concurrent.futures
+import json
+import os
+import subprocess
+import sys
+
+PROPERTIES = ("harm", "recovery", "trap")
+BATCH = 20
+
+
+def run(program, seed, count, directory=None):
+    """Returns the verdict on each service."""
+    def batch(first):
+        command = [program, str(seed), str(first), str(min(BATCH, count - first))]
+        return subprocess.check_output(command + [directory] * bool(directory), text=True)
+
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return [json.loads(line) for text in pool.map(batch, range(0, count, BATCH))
+                for line in text.splitlines()]
+
+
+def quantile(values, share):
+    return sorted(values)[min(int(share * len(values)), len(values) - 1)] if values else 0
+
+
+def initial_utilization(verdict):
+    service = verdict["scenario"]
+    return service["load"] * service["call_s"] / service["workers"] / service["instances"]
+
+
+def summarize(verdicts):
+    def percent(holds):
+        return 100 * sum(bool(holds(verdict)) for verdict in verdicts) / len(verdicts)
+
+    def costs(key, low=0, high=float("inf")):
+        return [v[key] for v in verdicts if v["served"] and low <= initial_utilization(v) < high]
+
+    figures = {"services": len(verdicts)}
+    for name in PROPERTIES:
+        figures[f"{name}.holds"] = percent(lambda verdict, name=name: not verdict[name])
+    for name, values in (("cost", costs("cost")), ("fixed_cost", costs("fixed_cost")),
+                         ("cost.too_small", costs("cost", low=1)),
+                         ("cost.right", costs("cost", 0.4, 1)),
+                         ("cost.too_large", costs("cost", high=0.4))):
+        figures[f"{name}.median"] = quantile(values, 0.5)
+        figures[f"{name}.p99"] = quantile(values, 0.99)
+    for i, name in enumerate(("regent", "fixed", "hpa")):
+        figures[f"failed.{name}"] = 100 * sum(v["failed"][i] for v in verdicts) / len(verdicts)
+    figures["excluded.from_cost"] = percent(lambda verdict: not verdict["served"])
+    for rule in "rise", "pause", "slow_dependency":
+        figures[f"rule.{rule}"] = percent(lambda verdict, rule=rule: verdict[rule])
+    return figures
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("directory", help="for the scenario files")
+    parser.add_argument("--seed", type=int, required=True)
+    parser.add_argument("--services", type=int, default=2000)
+    options = parser.parse_args()
+    os.makedirs(options.directory, exist_ok=True)
+    verdicts = run(options.program, options.seed, options.services, options.directory)
+    for verdict in verdicts:
+        for name in filter(verdict.get, PROPERTIES):
+            print(f"{options.directory}/{name}-{verdict['name']}.yaml: {verdict[name]}",
+                  file=sys.stderr)
+    for name, value in summarize(verdicts).items():
+        print(f"{name} {value:.4g}")
+
+
+if __name__ == "__main__":
+    main()
