@@ -223,11 +223,14 @@ BROKERS = [
     (trigger("kafka", consumerGroup="g"), {
         f'kafka_consumergroup_lag{{consumergroup="{group}",partition="{n}",pod="{pod}"}}': lag
         for n, lag in enumerate([3, 4, -1]) for group in "gh" for pod in "ab"}),
-    (trigger("rabbitmq", queueName='a"\\\n@'), {r'rabbitmq_queue_messages{queue="a\"\\\n@"}': 7}),
-    (trigger("rabbitmq", queueName=r"^a\.", useRegex="true", excludeUnacknowledged="true"), {
-        f'rabbitmq_queue_messages_ready{{queue="{q}"}}': 3.5 for q in ("a.x", "a.y", "ab", "ba.")}),
-    (trigger("rabbitmq", queueName="q", mode="MessageRate"),
-     {'rabbitmq_queue_messages_published_total{queue="q"}': "0+105"}),
+    (trigger("rabbitmq", host="http://b", queueName='a"\\\n@'),
+     {r'rabbitmq_queue_messages{queue="a\"\\\n@",vhost="%s"}' % vhost: 7 for vhost in "/x"}),
+    (trigger("rabbitmq", host="http://b/v", queueName=r"^a\.", useRegex="true",
+             excludeUnacknowledged="true"),
+     {f'rabbitmq_queue_messages_ready{{queue="{q}",vhost="v"}}': 3.5
+      for q in ("a.x", "a.y", "ab", "ba.")}),
+    (trigger("rabbitmq", hostFromEnv="URL", vhostName="v", queueName="q", mode="MessageRate"),
+     {'rabbitmq_queue_messages_published_total{queue="q",vhost="v"}': "0+105"}),
     (trigger("redis", listName="l", databaseIndex="2"), {'redis_key_size{db="db2",key="l"}': 7}),
     (trigger("redis-streams", stream="s"), {'redis_stream_length{db="db0",stream="s"}': 7}),
     (trigger("redis-streams", stream="s", consumerGroup="g", lagCount="2"),
@@ -241,7 +244,7 @@ BROKERS = [
      {'servicebus_subscription_active_messages{name="s",topic_name="t"}': 7}),
     (trigger("gcp-pubsub", subscriptionName="projects/p/subscriptions/s"),
      {"stackdriver_pubsub_subscription_pubsub_googleapis_com_subscription_"
-      'num_undelivered_messages{subscription_id="s"}': 7}),
+      'num_undelivered_messages{project_id="p",subscription_id="s"}': 7}),
     (trigger("nats-jetstream", stream="s", consumer="c"), {NATS % "pending": 5, NATS % "ack_pending": 2}),
     (trigger("pulsar", topic="t", subscription="s"),
      {'pulsar_subscription_back_log{topic="t",subscription="s"}': 7}),
@@ -260,6 +263,99 @@ def test_prometheus_evaluates_the_broker_queries(tmp_path):
                               "exp_samples": [{"labels": "{}", "value": 7}]}],
     } for metric, (_, series) in zip(metrics, BROKERS, strict=True)]}))
     subprocess.run(["promtool", "test", "rules", tmp_path / "test.yaml"], check=True, timeout=120)
+
+
+# Complete triggers of every type that has a translation.
+TRIGGERS = [source for source, _ in BROKERS] + [
+    CPU, {**CPU, "type": "memory"}, cron("0 8 * * *", "0 9 * * *"),
+    trigger("prometheus", serverAddress="http://p", query="x", threshold="1"),
+    trigger("apache-kafka", consumerGroup="g", topic="t", lagThreshold="3"),
+    trigger("rabbitmq", host="amqp://b/v", queueName="q", value="3"),
+    trigger("rabbitmq", host="amqp://b", vhostName="v", protocol="amqp", queueName="q"),
+    trigger("redis-cluster", listName="l"),
+    trigger("redis-sentinel-streams", stream="s", consumerGroup="g"),
+    trigger("nats-jetstream", account="a", stream="s", consumer="c")]
+# Fields that change the value or the threshold in some scaler of KEDA 2.20, and future ones.
+OPTIONS = {
+    "novel": "1", "activationNovel": "1", "partitionLimitation": "1-2", "operation": "max",
+    "offsetResetPolicy": "earliest", "excludePersistentLag": "true", "aggregation": "mean",
+    "limitToPartitionsWithLag": "true", "ensureEvenDistributionOfPartitions": "true",
+    "scaleToZeroOnInvalidOffset": "true", "scaleOnInFlight": "0", "scaleOnDelayed": "T",
+    "timeHorizon": "9m", "valueIfNull": "9", "accountID": "z", "isPartitionedTopic": "true",
+    "restApiTemplate": "http://z", "queryParameters": "time=1", "customHeaders": "X-Scope-OrgID=z",
+    "vhostName": "z", "topicName": "z", "databaseIndex": "9", "mode": "DeliverGetRate"}
+# The fields that KEDA also takes from a TriggerAuthentication, and that select the value.
+FROM_AUTHENTICATION = {"rabbitmq": {"host", "protocol", "vhostName"}, "nats-jetstream": {"account"},
+                       "prometheus": {"customAuthHeader"}}
+
+
+def translations(triggers):
+    """Imports each trigger by itself. Returns its settings and metrics, or None if a metric is
+    left without a source.
+    """
+    resources, _ = run_import(*(scaled_object(source, name=f"t{i}", minReplicaCount=0)
+                                for i, source in enumerate(triggers)))
+    specs = [(each["spec"].get("metrics", []), each["spec"]["settings"]) for each in resources]
+    assert len(specs) == len(triggers)
+    return [spec if all({"query", "resource"} & set(metric) for metric in spec[0]) else None
+            for spec in specs]
+
+
+def mutations(source):
+    """Yields (trigger, is_visible). An import cannot know the meaning of an invisible change."""
+    kind, metadata = source["type"], source["metadata"]
+
+    def changed(without=(), **fields):
+        return {**source, "metadata": {
+            **{key: value for key, value in metadata.items() if key not in without}, **fields}}
+
+    yield {**source, "novel": "1"}, False
+    for key, value in OPTIONS.items():
+        if key not in metadata:
+            yield changed(**{key: value}), True
+            yield changed(**{key + "FromEnv": "NAME"}), False
+    for key, value in metadata.items():
+        if key not in ("hostFromEnv", "serverAddress") and "vhostName" not in metadata:
+            yield changed([key], **{key + "FromEnv": "NAME"}), False
+        if key in ("host", "serverAddress") and "vhostName" not in metadata:
+            yield changed(**{key: value + ("/z" if key == "host" else "?tenant=z")}), True
+        if value.startswith("projects/"):
+            yield changed(**{key: value.replace("/p/", "/z/")}), True
+    if kind in FROM_AUTHENTICATION:
+        secret = changed(FROM_AUTHENTICATION[kind])
+        yield {**secret, "authenticationRef": {"name": "a"}}, kind == "prometheus"
+
+
+@pytest.mark.parametrize("source", TRIGGERS, ids=lambda source: source["type"])
+def test_changed_trigger_changes_its_translation_or_loses_its_source(source):
+    variants = list(mutations(source))
+    original, *results = translations([source, *(variant for variant, _ in variants)])
+    assert original is not None
+    assert [variant for (variant, is_visible), result in zip(variants, results)
+            if result is not None and (result == original or not is_visible)] == []
+
+
+def test_connection_fields_and_defaults_keep_the_query():
+    rabbitmq = trigger("rabbitmq", queueName="q", vhostName="v", protocol="amqp")
+    secret = {"authenticationRef": {"name": "a"}, "useCachedMetrics": True}
+    for source, fields in [
+            (rabbitmq, {"hostFromEnv": "URL", "operation": "sum", "useRegex": "false"}),
+            (BROKERS[0][0], {"bootstrapServers": "k:9092", "sasl": "plaintext", "tls": "enable",
+                             "offsetResetPolicy": "latest", "allowIdleConsumers": "false"}),
+            (trigger("redis", listName="l"), {"addressFromEnv": "A", "passwordFromEnv": "P"}),
+            (trigger("aws-sqs-queue", queueURL="q"), {"awsRegion": "r", "scaleOnInFlight": "true"})]:
+        plain, full = translations([
+            source, {**source, **secret, "metadata": {**source["metadata"], **fields}}])
+        assert plain is not None and full == plain
+
+
+@pytest.mark.parametrize("host, vhost", [
+    ("amqp://u:p@b:5672/staging", "staging"), ("amqps://b/a%2Fb?heartbeat=5", "a/b"),
+    ("amqp://b/", "/"), ("amqp://b//", "/"), ("amqp://b/a/b", "a/b"), ("https://b/rabbit/a", "a"),
+    ("http://b/rabbit/", "/"), ("amqp://u:hunter/2@b", None), ("amqp://b/%zz", None), ("b", None)])
+def test_rabbitmq_url_selects_the_virtual_host(host, vhost):
+    (result,) = translations([trigger("rabbitmq", host=host, queueName="q")])
+    assert result is None if vhost is None else f'vhost="{vhost}"' in result[0][0]["query"]
 
 
 @pytest.mark.parametrize("source", [

@@ -38,7 +38,7 @@ const struct source_advice translation_advice[] = {
 	    "credentials are not imported; give a broker's to its exporter, and those of "
 	    "Prometheus to the controllers (--prometheus-headers, --prometheus-pki)" },
 	{ TRIGGER "host*|" TRIGGER "port*|" TRIGGER "address*|" TRIGGER "bootstrapServers|"
-	    TRIGGER "*Endpoint|" TRIGGER "adminURL|" TRIGGER "awsRegion|" TRIGGER "protocol|"
+	    TRIGGER "*Endpoint|" TRIGGER "adminURL|" TRIGGER "awsRegion|"
 	    TRIGGER "namespace|" TRIGGER "connection*|" TRIGGER "sentinel*",
 	    "only the exporter connects to this system; if Prometheus scrapes several, add a "
 	    "label to the query that selects this one" },

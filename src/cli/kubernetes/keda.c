@@ -1,4 +1,7 @@
-/* Translates KEDA ScaledObjects. */
+/* Translates KEDA ScaledObjects.
+ *
+ * Triggers fail closed. A metric keeps its source only if each field of the trigger was
+ * translated or is known to be harmless, because a query with another value looks healthy. */
 #include "base/ascii.h"
 #include "cli/kubernetes/translation.h"
 
@@ -7,6 +10,10 @@
 /* The keys in which triggers without a translation keep their target value. */
 #define TARGET_KEYS "targetValue|threshold|value|targetQueryValue|targetMetricValue|" \
 	"queryValue|queueLength|lagThreshold|unprocessedEventThreshold"
+
+/* The keys that only say how to connect, in every trigger that has them. */
+#define CONNECTION_KEYS "username|password|authModes|identityOwner|tls|enableTLS|unsafeSsl|" \
+	"timeout|useCachedMetrics|metricName"
 
 enum {
 	DEFAULT_MAX_REPLICAS = 100,
@@ -58,53 +65,65 @@ keda_uses_several_servers(const struct value *objects, size_t n)
 	return false;
 }
 
-/* Returns the `server` of a query. Its digest distinguishes URLs that differ only late. */
+/* Returns the `server` of a query. Headers and credentials can select a tenant, so with them
+ * the query gets a server of its own, and has no result until that is configured. The digest
+ * distinguishes tenants, and URLs that differ only late. */
 static struct value
-server_translate(struct translation *t, struct source_field address)
+server_translate(struct translation *t, struct source_field address, struct value tenant)
 {
-	struct str location = server_location(str_from_c(source_text(address, "")));
-	const char *text = arena_strndup(t->arena, location.p, location.len), *name;
+	const char *url = source_text(address, ""), *name;
+	struct str location = server_location(str_from_c(url));
+	const char *text = arena_strndup(t->arena, location.p, location.len);
 	uint8_t digest[SHA256_SIZE];
+	struct buf identity = { 0 };
 
-	if (!t->name_servers) {
+	if (strchr(url, '?') != NULL)
+		source_reject(address, "its parameters may change the value, and are not sent");
+	if (!t->name_servers && tenant.len == 0) {
 		source_note(address, "the query runs on the controllers' default server; point "
 		    "--prometheus-url (Helm: prometheus.url) at %s", text);
 		return VALUE_UNDEF;
 	}
-	sha256_bytes(location.p, location.len, digest);
+	buf_add_c(&identity, text);
+	if (tenant.len != 0)
+		value_to_json(tenant, JSON_COMPACT, &identity);
+	sha256_bytes(identity.data, identity.len, digest);
+	buf_fini(&identity);
 	name = arena_printf(t->arena, "%.*s-%02x%02x", (int)MIN(strcspn(text, ".:/"), 32u),
 	    translation_slug(t->arena, text), digest[0], digest[1]);
-	source_note(address, "the input uses several servers; add %s as \"%s\" to "
-	    "--prometheus-servers (Helm: prometheus.servers), or remove `server` to use the "
-	    "default one", text, name);
+	source_note(address, "%s; add %s as \"%s\" to --prometheus-servers (Helm: "
+	    "prometheus.servers), or remove `server` to use the default one", tenant.len != 0 ?
+	    "headers or credentials may select a tenant" : "the input uses several servers",
+	    text, name);
 	return value_string_c(name);
 }
 
-static void
+static const struct keda_harmless *
 prometheus_read(struct translation *t, struct source_field metadata,
     struct metric_draft *draft)
 {
-	static const char *const tenant_keys[] = { "customHeaders", "cortexOrgID", "namespace",
-		"queryParameters" };
+	static const struct keda_harmless harmless = { "authenticationRef|awsRegion", "" };
+	struct source_field headers = source_get(metadata, "customHeaders|cortexOrgID");
 	struct str query = str_from_c(source_text(source_get(metadata, "query"), NULL));
 	bool empty_is_zero = source_bool(source_get(metadata, "ignoreNullValues"), true);
+	struct value tenant = OBJECT(t->arena, { "headers", headers.value },
+	    { "credentials", source_get(draft->origin, "authenticationRef").value });
 
 	while (query.len != 0 && ascii_is_space(query.p[query.len - 1]))
 		query.len--;
 	/* A query for the wrong tenant is empty, which must not look like no load. */
-	for (size_t i = 0; i < ARRAY_LEN(tenant_keys); i++) {
-		if (!source_has(source_get(metadata, tenant_keys[i])))
-			continue;
-		source_note(source_get(metadata, tenant_keys[i]), "not sent with the query, so "
-		    "an empty result counts as missing instead of 0; use --prometheus-headers "
-		    "or a label in the query, then set ifEmpty");
+	if (source_has(headers)) {
+		source_note(headers, "not sent with the query, so an empty result counts as "
+		    "missing instead of 0; use --prometheus-headers, then set ifEmpty");
 		empty_is_zero = false;
 	}
 	draft->name = source_text(source_get(metadata, "metricName"), draft->name);
 	draft->target = source_quantity(source_get(metadata, "threshold"), SOURCE_REQUIRED);
+	draft->activation = source_quantity(source_get(metadata, "activationThreshold"), 0);
 	draft->source = OBJECT(t->arena, { "query", value_string(query) },
-	    { "server", server_translate(t, source_get(metadata, "serverAddress")) },
+	    { "server", server_translate(t, source_get(metadata, "serverAddress"), tenant) },
 	    { "if_empty", empty_is_zero ? value_int(0) : VALUE_UNDEF });
+	return &harmless;
 }
 
 static void
@@ -118,25 +137,35 @@ resource_read(struct arena *arena, const char *resource, struct source_field met
 
 	if (!source_matches("Utilization|AverageValue", choice))
 		source_reject(type, "expected Utilization or AverageValue");
+	if (strcmp(source_peek(source_get(draft->origin, "metricType")), choice) == 0)
+		source_use(source_get(draft->origin, "metricType"));
 	draft->target_key = strcmp(choice, "Utilization") == 0 ? "utilization" : "average";
 	draft->target = source_quantity(source_get(metadata, "value"), SOURCE_REQUIRED);
 	draft->source = OBJECT(arena, { "resource", value_string_c(resource) },
 	    { "container", container[0] == '\0' ? VALUE_UNDEF : value_string_c(container) });
 }
 
-/* Reads what all external metrics have. Each trigger type has its own name for the
- * activation threshold, such as activationLagThreshold. */
 static void
-thresholds_read(struct source_field metadata, struct metric_draft *draft)
+metric_type_read(struct metric_draft *draft)
 {
 	struct source_field type = source_get(draft->origin, "metricType");
 	const char *choice = source_text(type, "AverageValue");
-	struct value v = metadata.value;
 
 	if (strcmp(choice, "Value") == 0)
 		draft->target_key = "value";
 	else if (strcmp(choice, "AverageValue") != 0)
 		source_reject(type, "expected AverageValue or Value");
+}
+
+/* Keeps the thresholds of a metric that will have no source. Each trigger type has its own
+ * name for the activation threshold, such as activationLagThreshold. */
+static void
+thresholds_guess(struct source_field metadata, const char *target_keys,
+    struct metric_draft *draft)
+{
+	struct value v = metadata.value;
+
+	draft->target = source_quantity(source_get(metadata, target_keys), 0);
 	for (uint32_t i = 0; v.tag == VALUE_OBJECT && i < v.len; i++) {
 		struct str key = value_str(v.pairs[i].key);
 
@@ -148,30 +177,64 @@ thresholds_read(struct source_field metadata, struct metric_draft *draft)
 	}
 }
 
+/* Rejects each member of `object` that was not translated and is not harmless. */
+static void
+unused_reject(struct source_field object, bool is_trigger, const struct keda_harmless *harmless)
+{
+	struct arena *arena = object.reader->arena;
+
+	for (uint32_t i = 0; object.value.tag == VALUE_OBJECT && i < object.value.len; i++) {
+		struct source_field field = source_at(object, i);
+		struct str key = value_str(object.value.pairs[i].key);
+		const char *option = arena_printf(arena, STR_FMT "=%s", STR_ARG(key),
+		    source_peek(field));
+		const char *name = arena_strndup(arena, key.p,
+		    key.len - (str_ends_with(key, STR("FromEnv")) ? strlen("FromEnv") : 0));
+
+		if (!source_is_unused(field) || source_matches(CONNECTION_KEYS, name) ||
+		    source_matches(harmless->connection, name))
+			continue;
+		if (source_matches(harmless->defaults, option) ||
+		    value_eq(field.value, value_string_c("")))
+			source_use(field);
+		else if (!str_eq_c(key, "metadata") || !is_trigger)
+			source_reject(field, "not translated, and may change the value; to get a "
+			    "query as a starting point, import the trigger without it");
+	}
+}
+
 /* Returns true if the trigger can start a workload that has no replicas. */
 static bool
 trigger_translate(struct translation *t, struct source_field trigger)
 {
+	static const struct keda_harmless local = { "", "metricType=AverageValue" };
+	const struct keda_harmless *harmless = &local;
 	struct metric_draft draft = translation_begin_metric(trigger);
-	struct source_field metadata = source_get(trigger, "metadata");
 	const char *type = source_text(source_get(trigger, "type"), NULL);
+	struct source_field metadata = strcmp(type, "rabbitmq") == 0 ?
+	    keda_rabbitmq_resolve(trigger) : source_get(trigger, "metadata");
 	bool is_resource = source_matches("cpu|memory", type), is_cron = strcmp(type, "cron") == 0;
 
 	draft.name = translation_slug(t->arena, type);
-	if (is_resource) {
+	if (is_resource)
 		resource_read(t->arena, type, metadata, &draft);
-	} else if (is_cron) {
+	else if (is_cron)
 		keda_cron_translate(t, metadata);
-	} else if (strcmp(type, "prometheus") == 0) {
-		prometheus_read(t, metadata, &draft);
-	} else if (!keda_broker_translate(type, metadata, &draft)) {
-		source_reject(source_get(trigger, "type"), "Regent knows no exporter for this "
-		    "%s trigger; export its value to Prometheus", draft.name);
-		draft.target = source_quantity(source_get(metadata, TARGET_KEYS), 0);
-	}
+	else if (strcmp(type, "prometheus") == 0)
+		harmless = prometheus_read(t, metadata, &draft);
+	else
+		harmless = keda_broker_translate(type, metadata, &draft);
 	if (!is_resource && !is_cron)
-		thresholds_read(metadata, &draft);
+		metric_type_read(&draft);
 	draft.name = source_text(source_get(trigger, "name"), draft.name);
+	if (harmless != NULL) {
+		unused_reject(trigger, true, harmless);
+		unused_reject(source_get(trigger, "metadata"), false, harmless);
+	} else {
+		source_reject(source_get(trigger, "type"), "Regent knows no exporter for this "
+		    "%s trigger; export its value to Prometheus", translation_slug(t->arena, type));
+		thresholds_guess(metadata, TARGET_KEYS, &draft);
+	}
 	if (!is_cron || translation_failed_since(t, draft.first_note))
 		translation_add_metric(t, &draft);
 	return !is_resource;
@@ -188,8 +251,8 @@ formula_translate(struct translation *t, struct source_field modifiers)
 	    "out by its own threshold; write the formula as one query, and remove the metrics "
 	    "that it combines");
 	draft.name = "formula";
-	draft.target = source_quantity(source_get(modifiers, "target"), 0);
-	thresholds_read(modifiers, &draft);
+	metric_type_read(&draft);
+	thresholds_guess(modifiers, "target", &draft);
 	translation_add_metric(t, &draft);
 }
 

@@ -90,6 +90,12 @@ source_use(struct source_field field)
 	map_put(&field.reader->used, str_from_c(field.path), field.reader);
 }
 
+bool
+source_is_unused(struct source_field field)
+{
+	return source_has(field) && !map_has(&field.reader->used, str_from_c(field.path));
+}
+
 static void PRINTF_LIKE(3, 0)
 note_add(struct source_field field, bool is_error, const char *fmt, va_list ap)
 {
@@ -138,7 +144,7 @@ source_reject(struct source_field field, const char *fmt, ...)
 void
 source_report_unused(struct source_field field, const struct source_advice *advice)
 {
-	if (!source_has(field) || map_has(&field.reader->used, str_from_c(field.path)))
+	if (!source_is_unused(field))
 		return;
 	if (value_is_collection(field.value) && strlen(field.path) < SOURCE_PATH_MAX) {
 		for (uint32_t i = 0; i < field.value.len; i++)

@@ -57,6 +57,9 @@ const char *source_peek(struct source_field field);
 /* Marks the field and everything in it as used. */
 void source_use(struct source_field field);
 
+/* Returns true if the field is present, and has not been used as a whole. */
+bool source_is_unused(struct source_field field);
+
 /* Uses the field, and records what the user needs to know about it. */
 void source_note(struct source_field field, const char *fmt, ...) PRINTF_LIKE(2, 3);
 

@@ -27,6 +27,13 @@ struct metric_draft {
 	double target, activation;
 };
 
+/* The fields of a KEDA trigger that may be left untranslated, as patterns for
+ * source_matches(). Any other such field may change the value, and is rejected. */
+struct keda_harmless {
+	const char *connection; /* keys that only say how to reach the system, also by FromEnv */
+	const char *defaults; /* KEY=VALUE of options that the query already follows */
+};
+
 /* What to say about the fields that no translator uses (advice.c). */
 extern const struct source_advice translation_advice[];
 
@@ -67,10 +74,14 @@ void keda_translate(struct translation *t, struct source_field object);
 /* Returns true if the `n` objects have triggers for more than one Prometheus server. */
 bool keda_uses_several_servers(const struct value *objects, size_t n);
 
-/* Sets the query and target of a broker's trigger. Returns false, using no field, if no
- * standard exporter has the metric. */
-bool keda_broker_translate(const char *type, struct source_field metadata,
-    struct metric_draft *draft);
+/* Sets the query and thresholds of a broker's trigger, and returns its harmless fields.
+ * Returns NULL, using no field, if no standard exporter has the metric. */
+const struct keda_harmless *keda_broker_translate(const char *type,
+    struct source_field metadata, struct metric_draft *draft);
+
+/* Returns the metadata of a RabbitMQ trigger with the `vhostName` and `protocol` that
+ * apply. Rejects one of them if it is not in the trigger itself. */
+struct source_field keda_rabbitmq_resolve(struct source_field trigger);
 
 /* Adds the periods of a cron trigger to the schedule, or rejects a field. */
 void keda_cron_translate(struct translation *t, struct source_field metadata);
