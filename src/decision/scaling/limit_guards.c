@@ -126,7 +126,7 @@ period_start(const struct guard_ctx *g, int64_t period_s)
 static int64_t
 rate_select(int64_t select, bool has_a, int64_t a, bool has_b, int64_t b)
 {
-	if (select == SCALE_SELECT_DISABLED || (!has_a && !has_b))
+	if (!has_a && !has_b)
 		return 0;
 	if (!has_a || !has_b)
 		return has_a ? a : b;
@@ -144,7 +144,7 @@ limit_up(struct guard_ctx *g)
 	int64_t limit = start + rate_select(s->up_select,
 	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
 
-	limit = MAX(limit, desired);
+	limit = s->up_select == SCALE_SELECT_DISABLED ? desired : MAX(limit, desired);
 	if (g->n <= limit || (s->up_select != SCALE_SELECT_DISABLED &&
 	    s->up_replicas == 0 && s->up_percent == 0))
 		return;
@@ -167,7 +167,7 @@ limit_down(struct guard_ctx *g)
 	    s->down_replicas > 0, s->down_replicas, s->down_percent > 0,
 	    share);
 
-	limit = MAX(MIN(limit, desired), 0);
+	limit = s->down_select == SCALE_SELECT_DISABLED ? desired : MAX(MIN(limit, desired), 0);
 	if (g->n >= limit)
 		return;
 	g->n = (uint32_t)limit;

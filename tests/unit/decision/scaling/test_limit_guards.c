@@ -44,6 +44,23 @@ select_chooses_between_rate_limits(void **state)
 	}
 }
 
+static void
+disabled_direction_does_not_undo_a_recent_step(void **state)
+{
+	UNUSED(state);
+	for (int up = 0; up < 2; up++) {
+		uint32_t size = up ? 10 : 30;
+		struct bench b;
+
+		bench_init(&b, 20);
+		b.settings.up_period_s = b.settings.down_period_s = 60;
+		*(up ? &b.settings.up_select : &b.settings.down_select) = SCALE_SELECT_DISABLED;
+		assert_int_equal(propose_count(&b, size), size);
+		assert_int_equal(propose_count(&b, 20), size);
+		bench_fini(&b);
+	}
+}
+
 /* Flap damping */
 
 static void
@@ -365,6 +382,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(select_chooses_between_rate_limits),
+		cmocka_unit_test(disabled_direction_does_not_undo_a_recent_step),
 		cmocka_unit_test(scale_in_reserves_flap_budget_for_scale_out),
 		cmocka_unit_test(the_flap_budget_is_never_exceeded),
 		cmocka_unit_test(a_schedule_follows_the_clocks_of_its_zone),
