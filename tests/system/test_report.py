@@ -9,7 +9,8 @@ from fleet import FAST_ELECTION, NOTFOUND, OK, wait_until, write
 
 # The namespace, the replicas that run, and the queue depth. One replica serves 10.
 WORKLOADS = {"wasteful": ("shop", 10, 40), "same": ("shop", 4, 40), "short": ("mail", 2, 60),
-             "silent": ("mail", 9, None), "enforced": ("mail", 4, 40)}
+             "silent": ("mail", 9, None), "enforced": ("mail", 4, 40),
+             "capped": ("mail", 30, 300)}
 MARKUP = "<script>alert(1)</script>"
 POLICY = f"""package scaling
 
@@ -58,9 +59,9 @@ def observing_fleet(tmp_path_factory):
                                   args=(fleet.agent("n1", "eu", hook=()), stop))
         sender.start()
         try:
-            wait_until(lambda: {key("wasteful"), key("short")} <= {
+            wait_until(lambda: {key("wasteful"), key("short"), key("capped")} <= {
                 row["key"] for row in fleet.regent_json("report")["largest_differences"]},
-                90, lambda: f"two targets differ: {fleet.regent('report').out}")
+                90, lambda: f"three targets differ: {fleet.regent('report').out}")
             yield fleet
         finally:
             stop.set()
@@ -76,6 +77,9 @@ def test_figures_follow_the_load_and_exclude_gaps(fleet):
     short = found["short"]
     assert short["estimated_saving"]["percent"] < 0
     assert short["actual"][BELOW] == pytest.approx(short["covered_hours"] * 60, abs=0.01)
+    capped = found["capped"]
+    assert capped["estimated_saving"]["percent"] == 0 < capped["regent"]["estimated_minutes_limited"]
+    assert capped["estimated_saving"]["uncounted_replica_hours"] > 0
     assert found["silent"]["covered_hours"] == 0
     assert found["silent"]["estimated_saving"]["replica_hours"] is None
     assert "depth" in found["silent"]["gap_reason"]
@@ -95,10 +99,11 @@ def test_table_and_page_label_estimates_and_escape_reasons(fleet):
     table, page = (fleet.regent("report", "-o", form) for form in ("table", "html"))
     for result in (table, page):
         assert result.code == OK
-        assert all(text in result.out for text in ("* = estimate", "TOTAL", key("silent")))
+        assert all(text in result.out for text in (
+            "* = estimate", "TOTAL", key("silent"), "UNCOUNTED", "Guards would have held"))
     assert MARKUP in table.out
     assert "&lt;script&gt;" in page.out and "<script" not in page.out
-    assert page.out.count("<svg") == 4
+    assert page.out.count("<svg") == 5
 
 
 def test_report_survives_leader_change_and_restart(fleet):

@@ -6,6 +6,9 @@
 #include "cli/core/chart.h"
 #include "cli/core/markup.h"
 
+#define UNCOUNTED "totals.estimated_saving.uncounted_replica_hours"
+#define LIMITED "totals.regent.estimated_minutes_limited"
+
 static const char html_head[] =
     "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
     "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
@@ -31,7 +34,7 @@ struct page {
 };
 
 enum format { TEXT, COUNT, AMOUNT, PERCENT, DURATION };
-enum { COLUMNS_MAX = 9 }; /* Including the one that ends a table. */
+enum { COLUMNS_MAX = 11 }; /* Including the one that ends a table. */
 
 struct column {
 	const char *head, *path;
@@ -44,14 +47,17 @@ static const struct column target_columns[COLUMNS_MAX] = {
 	{ "REPLICA-HOURS", "actual.replica_hours", AMOUNT },
 	{ "WITH REGENT*", "regent.estimated_replica_hours", AMOUNT },
 	{ "SAVING*", "estimated_saving.percent", PERCENT },
+	{ "UNCOUNTED*", "estimated_saving.uncounted_replica_hours", AMOUNT },
 	{ "MINUTES BELOW*", "actual.estimated_minutes_below_needed", AMOUNT },
 	{ "WITH REGENT*", "regent.estimated_minutes_below_needed", AMOUNT },
+	{ "MINUTES LIMITED*", "regent.estimated_minutes_limited", AMOUNT },
 	{ "GOAL", "goal", TEXT },
 };
 static const struct column difference_columns[COLUMNS_MAX] = {
 	{ "TARGET", "key", TEXT },
 	{ "LASTED", "duration_s", DURATION },
 	{ "HOURS SAVED*", "estimated_saved_replica_hours", AMOUNT },
+	{ "UNCOUNTED*", "estimated_uncounted_replica_hours", AMOUNT },
 	{ "LARGEST AT", "time", TEXT },
 	{ "RAN", "actual", COUNT },
 	{ "REGENT*", "estimated_regent", COUNT },
@@ -129,7 +135,8 @@ add_block(const struct page *p, const char *tag, const char *text)
 static void
 add_text_table(const struct page *p, struct value rows, const struct column columns[])
 {
-	static const char *const names[COLUMNS_MAX] = { "a", "b", "c", "d", "e", "f", "g", "h" };
+	static const char *const names[COLUMNS_MAX] = { "a", "b", "c", "d", "e", "f", "g", "h",
+		"i", "j" };
 	struct value *cells = arena_array(p->arena, rows.len, sizeof(*cells));
 	struct show_column shown[COLUMNS_MAX];
 
@@ -207,11 +214,20 @@ add_summary(const struct page *p)
 	    figure(p, "period.requested_s", DURATION),
 	    figure(p, "totals.covered_percent", PERCENT)));
 	add_block(p, "p", arena_printf(p->arena, "The targets in observe mode ran %s "
-	    "replica-hours. Regent would have run an estimated %s%s.",
+	    "replica-hours. Regent would have run an estimated %s, %s.",
 	    figure(p, "totals.actual.replica_hours", AMOUNT),
-	    figure(p, "totals.regent.estimated_replica_hours", AMOUNT), fabs(percent) < 0.05 ? "" :
-	    arena_printf(p->arena, ", or %.1f%% %s", fabs(percent),
-		percent > 0 ? "fewer" : "more")));
+	    figure(p, "totals.regent.estimated_replica_hours", AMOUNT),
+	    fabs(percent) < 0.05 ? "with no saving" : arena_printf(p->arena, "%s of %.1f%%",
+		percent > 0 ? "a saving" : "an extra cost", fabs(percent))));
+	if (value_to_double(show_value_at(p->report, UNCOUNTED)) > 0)
+		add_block(p, "p", arena_printf(p->arena, "%s replica-hours that Regent would not "
+		    "have run do not count as saved. At those times its size was below the needed "
+		    "capacity or its own proposal, or the needed capacity was unknown.",
+		    figure(p, UNCOUNTED, AMOUNT)));
+	if (value_to_double(show_value_at(p->report, LIMITED)) > 0)
+		add_block(p, "p", arena_printf(p->arena, "Guards would have held targets below "
+		    "their proposal for %s minutes. See regent explain target for the guard.",
+		    figure(p, LIMITED, AMOUNT)));
 	if (value_to_double(show_value_at(p->report, "totals.assessed_hours")) > 0)
 		add_block(p, "p", arena_printf(p->arena, "They spent an estimated %s minutes "
 		    "below the needed capacity, and would have spent %s with Regent.",

@@ -244,10 +244,10 @@ void target_evaluate_shadow(const struct target_ctx *target,
 /* Compares `desired` with the baseline and the shadow version, and updates the
  * baseline. */
 void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
-/* Samples a target in observe mode, after the guards have decided on `desired`.
+/* Samples a target in observe mode, after the guards have made `decision`.
  * Advances `own`, which may be NULL. */
-struct observe_sample target_observe_sample(struct target_ctx *target, uint32_t desired,
-    struct own_size *own);
+struct observe_sample target_observe_sample(struct target_ctx *target,
+    const struct scale_decision *decision, struct own_size *own);
 /* Implements scale_input.signal; `ctx` is a struct target_ctx. */
 bool target_signal(void *ctx, size_t i, struct str *ret_name);
 /* Returns `input` with the target's first `n` signals at zero in both windows. */

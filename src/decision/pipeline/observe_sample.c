@@ -112,9 +112,10 @@ find_gap(const struct target_ctx *d)
 /* The HPA's formula tolerates a deviation from the size that runs. Far from that size,
  * the desired count therefore follows every peak of the load, which it would not if it
  * were applied. This runs the guards again with the tolerance around Regent's own size.
- * Returns the size before the tick. */
-static uint32_t
-advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct own_size *own)
+ * The sample gets that size, as it was before the tick. */
+static void
+advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct own_size *own,
+    struct observe_sample *s)
 {
 	struct scale_input in = d->in;
 	struct scale_decision decision;
@@ -122,7 +123,7 @@ advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct ow
 
 	if (own->tick_ns != in.tick_ns - in.period_ns) {
 		*own = (struct own_size){ in.tick_ns, desired, *d->memory };
-		return in.desired;
+		return;
 	}
 	in.desired = own->desired;
 	if (in.proposal.replicas != in.observed && in.desired != in.observed &&
@@ -138,11 +139,13 @@ advance_own_size(struct target_ctx *d, double exact, uint32_t desired, struct ow
 	scale_decide(d->object.arena, &in, &own->memory, &decision);
 	own->tick_ns = in.tick_ns;
 	own->desired = decision.desired;
-	return in.desired;
+	s->regent = in.desired;
+	s->is_limited = decision.desired < decision.raw;
 }
 
 struct observe_sample
-target_observe_sample(struct target_ctx *d, uint32_t desired, struct own_size *own)
+target_observe_sample(struct target_ctx *d, const struct scale_decision *decision,
+    struct own_size *own)
 {
 	const struct row_target *target = d->object.target;
 	const struct scale_input *in = &d->in;
@@ -154,6 +157,7 @@ target_observe_sample(struct target_ctx *d, uint32_t desired, struct own_size *o
 		.ready_known = in->ready_known,
 		.ready = in->ready_known ? in->ready : in->observed,
 		.regent = in->desired,
+		.is_limited = decision->desired < decision->raw,
 		.window_s = d->settings.short_window_s };
 	double exact = 0;
 
@@ -167,6 +171,6 @@ target_observe_sample(struct target_ctx *d, uint32_t desired, struct own_size *o
 		add_implicit_goal(d, value_defined(target->spec.slo), &s);
 	else if (own != NULL && own->tick_ns != in->tick_ns &&
 	    pipeline_scaling_policy(&d->object.tick->active) == pipeline_default_policy())
-		s.regent = advance_own_size(d, exact, desired, own);
+		advance_own_size(d, exact, decision->desired, own, &s);
 	return s;
 }

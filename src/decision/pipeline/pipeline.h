@@ -283,6 +283,7 @@ struct observe_sample {
 	bool is_gap; /* The sizes cannot be compared, and only `reason` is valid. */
 	const char *reason; /* For the gap, or for Regent's size. */
 	uint32_t actual, regent; /* The replicas that each autoscaler has asked for. */
+	bool is_limited; /* A guard holds Regent's size below its proposal. */
 	bool ready_known;
 	uint32_t ready; /* All existing replicas, unless `ready_known`. */
 	enum observe_goal goal;

@@ -707,7 +707,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->compared = decision.compared;
 	ret->agreement = decision.agreement;
 	if (target.spec.mode == ROW_OBSERVE)
-		ret->sample = target_observe_sample(&d, decision.desired, observed->own_size);
+		ret->sample = target_observe_sample(&d, &decision, observed->own_size);
 	ret->capped = windows.long_window.capped != NULL;
 	ret->input = d.input;
 	ret->sampled = d.sampled;

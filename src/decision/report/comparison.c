@@ -163,6 +163,11 @@ report_comparison_add(struct report_comparison *c, const struct observe_sample *
 		n[ROLLUP_ACTUAL_BELOW_S] += period_s * (actual.ready < needed);
 		n[ROLLUP_REGENT_BELOW_S] += period_s * (regent.ready < needed);
 	}
+	n[ROLLUP_REGENT_LIMITED_S] += period_s * s->is_limited;
+	/* Fewer replicas are a saving only if they are known to suffice and were intended. */
+	if (regent.replicas < actual.replicas &&
+	    (needed < 0 || regent.ready < needed || s->is_limited))
+		n[ROLLUP_UNCOUNTED] += period_s * (actual.replicas - regent.replicas);
 	if (llabs((int64_t)actual.replicas - regent.replicas) <=
 	    llabs(n[ROLLUP_PEAK_ACTUAL] - n[ROLLUP_PEAK_REGENT]))
 		return;

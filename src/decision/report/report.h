@@ -23,6 +23,8 @@ enum rollup_field {
 	ROLLUP_ASSESSED_S, /* Time for which the needed capacity is also known. */
 	ROLLUP_ACTUAL_BELOW_S, /* Time with fewer ready replicas than needed. */
 	ROLLUP_REGENT_BELOW_S,
+	ROLLUP_REGENT_LIMITED_S, /* Time in which a guard held Regent below its proposal. */
+	ROLLUP_UNCOUNTED, /* Replica-seconds that Regent left out, but that are no saving. */
 	/* The first tick with the largest difference. */
 	ROLLUP_PEAK_S, /* Since the start of the interval. */
 	ROLLUP_PEAK_ACTUAL,

@@ -20,6 +20,9 @@ static const char *const model[] = {
 	"The needed capacity is the fewest ready replicas that keep each metric within 10% of "
 	"its target, or CPU within 10% of 80% if there is no target. For latency, it is the "
 	"load divided by the learned capacity of a replica.",
+	"Fewer replicas are a saving only while they cover the needed capacity, and no guard "
+	"holds the size below the policy's proposal. Otherwise, or if the needed capacity is "
+	"unknown, they are uncounted. Additional replicas always lower the saving.",
 	"Time without metrics, a replica count or a controller counts for neither side.",
 };
 static const char *const goals[] = { [OBSERVE_GOAL_NONE] = "none",
@@ -34,7 +37,7 @@ struct reason {
 struct difference { /* Consecutive intervals in which the same side had more replicas. */
 	struct str key;
 	int64_t from_s, to_s;
-	double saving; /* Replica-seconds. */
+	double fewer, uncounted; /* Replica-seconds that Regent left out, and did not save. */
 	int64_t peak_s, actual, regent, needed;
 	struct reason reason;
 };
@@ -108,12 +111,12 @@ static void
 close_difference(struct report *r, struct difference *d)
 {
 	for (size_t i = REPORT_DIFFERENCES_MAX;
-	     i-- > 0 && fabs(d->saving) > fabs(r->largest[i].saving);) {
+	     i-- > 0 && fabs(d->fewer) > fabs(r->largest[i].fewer);) {
 		if (i + 1 < REPORT_DIFFERENCES_MAX)
 			r->largest[i + 1] = r->largest[i];
 		r->largest[i] = *d;
 	}
-	d->saving = 0;
+	d->fewer = 0;
 }
 
 static void
@@ -121,19 +124,20 @@ add_difference(struct report *r, struct target *t, const struct rollup *rollup,
     int64_t from_s, double share)
 {
 	const int64_t *n = rollup->n;
-	double saving = share * (double)(n[ROLLUP_ACTUAL] - n[ROLLUP_REGENT]);
+	double fewer = share * (double)(n[ROLLUP_ACTUAL] - n[ROLLUP_REGENT]);
 	struct difference *d = &t->open;
-	int sign = saving > 0 ? 1 : -1;
+	int sign = fewer > 0 ? 1 : -1;
 
-	if (saving * d->saving <= 0 || from_s > d->to_s)
+	if (fewer * d->fewer <= 0 || from_s > d->to_s)
 		close_difference(r, d);
-	if (saving == 0)
+	if (fewer == 0)
 		return;
-	if (d->saving == 0) {
+	if (d->fewer == 0) {
 		d->key = t->key;
 		d->from_s = from_s;
+		d->uncounted = 0;
 	}
-	if (d->saving == 0 || sign * (n[ROLLUP_PEAK_ACTUAL] - n[ROLLUP_PEAK_REGENT]) >
+	if (d->fewer == 0 || sign * (n[ROLLUP_PEAK_ACTUAL] - n[ROLLUP_PEAK_REGENT]) >
 	    sign * (d->actual - d->regent)) {
 		d->peak_s = rollup->from_s + n[ROLLUP_PEAK_S];
 		d->actual = n[ROLLUP_PEAK_ACTUAL];
@@ -141,7 +145,8 @@ add_difference(struct report *r, struct target *t, const struct rollup *rollup,
 		d->needed = n[ROLLUP_PEAK_NEEDED] - 1;
 		copy_reason(rollup->reason, &d->reason);
 	}
-	d->saving += saving;
+	d->fewer += fewer;
+	d->uncounted += share * (double)n[ROLLUP_UNCOUNTED];
 	d->to_s = t->to_s;
 }
 
@@ -222,7 +227,7 @@ figures_value(const struct report *r, struct arena *arena, const double sums[ROL
 {
 	double hour = sums[ROLLUP_COVERED_S] == 0 ? 0 : 3600;
 	double minute = sums[ROLLUP_ASSESSED_S] == 0 ? 0 : 60;
-	double saving = sums[ROLLUP_ACTUAL] - sums[ROLLUP_REGENT];
+	double saving = sums[ROLLUP_ACTUAL] - sums[ROLLUP_REGENT] - sums[ROLLUP_UNCOUNTED];
 
 	return OBJECT(arena,
 	    { "actual", OBJECT(arena,
@@ -235,11 +240,14 @@ figures_value(const struct report *r, struct arena *arena, const double sums[ROL
 		MAX((double)n_targets * (double)(r->to_s - r->from_s), 1)) },
 	    { "estimated_saving", OBJECT(arena,
 		{ "percent", quotient(arena, 100 * saving, sums[ROLLUP_ACTUAL]) },
-		{ "replica_hours", quotient(arena, saving, hour) }) },
+		{ "replica_hours", quotient(arena, saving, hour) },
+		{ "uncounted_replica_hours", quotient(arena, sums[ROLLUP_UNCOUNTED], hour) }) },
 	    { "regent", OBJECT(arena,
 		{ "estimated_replica_hours", quotient(arena, sums[ROLLUP_REGENT], hour) },
 		{ "estimated_minutes_below_needed",
-		    quotient(arena, sums[ROLLUP_REGENT_BELOW_S], minute) }) });
+		    quotient(arena, sums[ROLLUP_REGENT_BELOW_S], minute) },
+		{ "estimated_minutes_limited",
+		    quotient(arena, sums[ROLLUP_REGENT_LIMITED_S], hour / 60) }) });
 }
 
 /* Returns the sum of the targets' means at each point, or null where none has one. */
@@ -298,14 +306,16 @@ differences_value(const struct report *r, struct arena *arena)
 	struct value *items = arena_array(arena, REPORT_DIFFERENCES_MAX, sizeof(*items));
 	size_t n;
 
-	for (n = 0; n < REPORT_DIFFERENCES_MAX && r->largest[n].saving != 0; n++) {
+	for (n = 0; n < REPORT_DIFFERENCES_MAX && r->largest[n].fewer != 0; n++) {
 		const struct difference *d = &r->largest[n];
 
 		items[n] = OBJECT(arena, { "actual", value_int(d->actual) },
 		    { "duration_s", value_int(d->to_s - d->from_s) },
 		    { "estimated_needed", d->needed < 0 ? VALUE_NIL : value_int(d->needed) },
 		    { "estimated_regent", value_int(d->regent) },
-		    { "estimated_saved_replica_hours", quotient(arena, d->saving, 3600) },
+		    { "estimated_saved_replica_hours",
+			quotient(arena, d->fewer - d->uncounted, 3600) },
+		    { "estimated_uncounted_replica_hours", quotient(arena, d->uncounted, 3600) },
 		    { "from", time_value(arena, d->from_s * NS_PER_S) },
 		    { "key", text_value(arena, d->key) },
 		    { "reason", text_value(arena, str_from(d->reason.text, d->reason.len)) },

@@ -17,6 +17,7 @@ static void intercept(const struct pipeline_tick *tick, struct value row,
 #define REGENT "totals.regent.estimated_replica_hours"
 #define ACTUAL_BELOW "totals.actual.estimated_minutes_below_needed"
 #define REGENT_BELOW "totals.regent.estimated_minutes_below_needed"
+#define REGENT_LIMITED "totals.regent.estimated_minutes_limited"
 
 static struct {
 	struct arena *arena;
@@ -156,6 +157,44 @@ gaps_and_repeated_or_earlier_time_are_not_counted(void **state)
 	assert_figure(report, "largest_differences.1.duration_s", 150);
 }
 
+/* In random runs, each tick saves at most what Regent left out while it had enough ready
+ * replicas and was not held below its proposal. All extra replicas count against it. */
+static void
+only_time_that_serves_the_load_is_a_saving(void **state)
+{
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (int run = 0; run < 200; run++) {
+		double saving = 0, uncounted = 0, limited = 0;
+		struct value report;
+
+		begin(0, 7200);
+		t.comparison.rollup.n[ROLLUP_STARTUP_S] = 1; /* Replicas start at once. */
+		for (int i = 0; i < 30; i++) {
+			uint32_t actual = 1 + (uint32_t)rng_below(&rng, 30);
+			struct observe_sample s = sizes(actual, actual,
+			    1 + (uint32_t)rng_below(&rng, 30), (double)rng_below(&rng, 20));
+			double hours = 20 * ((double)s.actual - s.regent) / 3600;
+
+			s.is_limited = rng_below(&rng, 4) == 0;
+			s.goal = rng_below(&rng, 8) == 0 ? OBSERVE_GOAL_NONE : s.goal;
+			add(2, s);
+			limited += s.is_limited / 3.0;
+			if (hours < 0 || (s.goal != OBSERVE_GOAL_NONE && s.regent >= s.need &&
+			    !s.is_limited))
+				saving += hours;
+			else
+				uncounted += hours;
+		}
+		report = finish();
+		assert_figure(report, "totals.estimated_saving.replica_hours", saving);
+		assert_figure(report, "totals.estimated_saving.uncounted_replica_hours", uncounted);
+		assert_figure(report, REGENT_LIMITED, limited);
+	}
+}
+
 /* Closed loops */
 
 static void
@@ -242,6 +281,22 @@ estimate_is_close_to_an_enforcing_run(void **state)
 	}
 }
 
+static void
+target_that_a_guard_holds_saves_nothing(void **state)
+{
+	struct sim_trace trace;
+	struct value report;
+
+	UNUSED(state);
+	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,4\n2,4\n3,24\n60,24\n"),
+	    "t.csv", &trace, NULL), OK);
+	report = observe(&trace, CPU(70) ", \"settings\": {\"up_select\": \"disabled\"}", CPU(70));
+	assert_true(number_at(report, REGENT) < 0.3 * number_at(report, ACTUAL));
+	assert_true(number_at(report, SAVING) < 0.5);
+	assert_true(number_at(report, "largest_differences.0.estimated_saved_replica_hours") < 0.1);
+	assert_true(number_at(report, REGENT_LIMITED) > 55);
+}
+
 int
 main(void)
 {
@@ -250,7 +305,9 @@ main(void)
 		cmocka_unit_test(replicas_that_never_start_are_no_saving_and_no_capacity),
 		cmocka_unit_test(late_average_is_not_multiplied_by_the_new_size),
 		cmocka_unit_test(gaps_and_repeated_or_earlier_time_are_not_counted),
+		cmocka_unit_test(only_time_that_serves_the_load_is_a_saving),
 		cmocka_unit_test(estimate_is_close_to_an_enforcing_run),
+		cmocka_unit_test(target_that_a_guard_holds_saves_nothing),
 	};
 	int failed;
 
