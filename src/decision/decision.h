@@ -82,6 +82,8 @@ struct breaker_settings {
 /* Values of the enumerated settings, in the order of settings.def. */
 enum { BREAKER_ADAPTIVE, BREAKER_THRESHOLD };
 enum { SCALE_ZERO_NEVER, SCALE_ZERO_ALLOWED };
+/* An HPA without `behavior` uses an older algorithm, and not the defaults of that field. */
+enum scale_emulation { SCALE_EMULATE_OFF, SCALE_EMULATE_HPA, SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR };
 enum { SCALE_PREFER_AVAILABILITY, SCALE_PREFER_COST };
 /* Values of the `windows` setting: which decisions consult the short window.
  *
@@ -233,6 +235,8 @@ struct scale_input {
 	uint32_t ready; /* Ready replicas; the other observed ones are starting. */
 	bool delegated; /* An HPA applies the decisions, within its tolerance. */
 	bool observe; /* Another autoscaler acts, so Regent waits for nothing. */
+	enum scale_emulation emulate; /* The setting, if it applies to the proposal. */
+	bool hpa_abstains; /* It lacks a metric, and the others ask for fewer replicas. */
 	uint32_t min, max; /* Bounds from the target's spec. */
 	/* Describes an operator's override for the trace (user and reason), or NULL. */
 	const char *override;
@@ -253,6 +257,7 @@ struct scale_input {
 	/* Reasons that block scale-in and scale-out, or NULL: an open circuit
 	 * upstream or downstream of the target. */
 	const char *freeze_in, *freeze_out;
+	/* Evaluates the policy again. If it is NULL, no guard corrects the proposal. */
 	struct scale_proposal (*propose)(void *ctx,
 	    const struct scale_variant *variant);
 	/* Reads a metric of the policy's input. Returns false if it is absent. */

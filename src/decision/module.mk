@@ -40,6 +40,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/pipeline/forecast_input.c \
 	src/decision/pipeline/group_budget.c \
 	src/decision/pipeline/group_budget.h \
+	src/decision/pipeline/hpa_emulation.c \
 	src/decision/pipeline/input.c \
 	src/decision/pipeline/internal.h \
 	src/decision/pipeline/local_breaker.c \

@@ -12,8 +12,10 @@ import yaml
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 TOP = pathlib.Path(__file__).parents[2]
 MANIFESTS = TOP / "tests/fuzz/corpus/import"
-HPA_DEFAULTS = {"scale_down_stabilization_s": 300, "up_percent": 100, "up_replicas": 4,
-                "up_period_s": 15}
+HPA_DEFAULTS = {"emulate": "hpa", "scale_down_stabilization_s": 300, "up_percent": 100,
+                "up_replicas": 4, "up_period_s": 15}
+NO_BEHAVIOR = {"emulate": "hpa_without_behavior", "scale_down_stabilization_s": 300,
+               "up_percent": 100, "up_period_s": 1}
 CPU = {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}}
 
 
@@ -91,14 +93,14 @@ def test_hpa_with_every_metric_type():
         "settings": {"scale_up_stabilization_s": 20, "up_select": "min", "up_percent": 40,
                      "up_replicas": 7, "up_period_s": 30, "scale_down_stabilization_s": 300,
                      "down_select": "max", "down_percent": 0, "down_replicas": 1,
-                     "down_period_s": 90}}
+                     "down_period_s": 90, "emulate": "hpa"}}
     assert "spec.behavior.scaleUp.policies" in notes and "scaleDown" not in notes
 
 
 def test_hpa_defaults():
     spec = target_spec(hpa())
     assert spec == {"mode": "observe", "min": 1, "max": 9, "actuator": {"agent": "kubernetes"},
-                    "metrics": [{"resource": "cpu", "utilization": 80}], "settings": HPA_DEFAULTS}
+                    "metrics": [{"resource": "cpu", "utilization": 80}], "settings": NO_BEHAVIOR}
     assert recommendation(spec, 3, cpu_avg=1.6) == 6
 
 
@@ -385,3 +387,13 @@ def test_unreadable_input_prints_nothing():
     result = regent("import", "-f", MANIFESTS, "-f", "-", stdin="a: 1\n---\nb: c: d\n", status=65)
     assert result.stdout == "" and "standard input: yaml: line 3" in result.stderr
     assert "without kubectl" in regent("import", "-A", env={"PATH": "/nonexistent"}, status=65).stderr
+
+
+@pytest.mark.parametrize("source, note", [
+    (hpa(), "--scaling-interval"),
+    (hpa(behavior={"scaleDown": {"stabilizationWindowSeconds": 900}}), "to 30 s"),
+    (scaled_object(trigger("redis", listName="a")), "spec.cooldownPeriod"),
+    (scaled_object(CPU, cron("0 8 * * *", "0 9 * * *")), "cron trigger becomes a minimum"),
+])
+def test_remaining_difference_is_named(source, note):
+    assert note in run_import(source)[1]

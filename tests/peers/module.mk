@@ -18,6 +18,7 @@ peers_tests = \
 	tests/peers/test_opa_sidecar.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_dashboard.py \
+	tests/peers/test_hpa_trajectories.py \
 	tests/peers/test_rego_cpp.py
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
@@ -31,7 +32,14 @@ EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/opa_servers.py \
 	tests/peers/fake_dashboard_api.py \
 	tests/peers/autoscaler_helpers.py \
+	tests/peers/hpa_trajectories.txt \
+	tests/peers/hpa_workloads.py \
+	tests/peers/go/hpa/go.mod tests/peers/go/hpa/go.sum \
+	tests/peers/go/hpa/main.go \
 	tests/peers/go/keda/go.mod tests/peers/go/keda/go.sum \
 	tests/peers/go/keda/main.go \
 	tests/peers/go/rest/go.mod tests/peers/go/rest/go.sum \
 	tests/peers/go/rest/main.go
+
+check_PROGRAMS += tests/peers/target_driver
+tests_peers_target_driver_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

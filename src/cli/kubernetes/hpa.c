@@ -3,6 +3,7 @@
 #include <math.h>
 
 #include "cli/kubernetes/translation.h"
+#include "decision/pipeline/pipeline.h"
 #include "kubernetes/resources/selector.h"
 
 #define ANNOTATION_PREFIX "autoscaling.alpha.kubernetes.io/"
@@ -10,8 +11,11 @@
 enum {
 	DEFAULT_CPU_PERCENT = 80,
 	DEFAULT_PERIOD_S = 15,
+	DEFAULT_WINDOW_S = 300,
+	/* The guards merge events within 1/30 of a longer period, at the default interval. */
+	EXACT_PERIOD_MAX_S = 10 * SCALE_SLOTS_PER_WINDOW,
 	PERIOD_MAX_S = 1800,
-	WINDOW_MAX_S = 3600,
+	STABILIZATION_MAX_S = 3600,
 };
 
 /* Metrics */
@@ -157,11 +161,12 @@ static const struct direction {
 	int64_t percent_max, tolerance_max; /* the limits of the settings */
 } directions[] = {
 	{ "scaleUp", "up", true, 0, 10000, 1000 },
-	{ "scaleDown", "down", false, 300, 100, 100 },
+	{ "scaleDown", "down", false, DEFAULT_WINDOW_S, 100, 100 },
 };
 
 struct rate_limit {
 	int64_t replicas, percent, period_s; /* 0 if unused */
+	bool counts_events; /* The limit depends on the size at the start of the period. */
 };
 
 static void
@@ -182,7 +187,7 @@ combine(int64_t so_far, int64_t next, bool lowest)
 static struct rate_limit
 policies_read(const struct direction *d, struct source_field policies, bool select_min)
 {
-	struct rate_limit limit = { 0 };
+	struct rate_limit limit = { .counts_events = true };
 
 	for (uint32_t i = 0; i < policies.value.len; i++) {
 		struct source_field policy = source_at(policies, i);
@@ -212,14 +217,14 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 	return limit;
 }
 
-static void
+static struct rate_limit
 rates_translate(struct translation *t, const struct direction *d, struct source_field rules)
 {
 	struct source_field policies = source_get(rules, "policies");
 	struct source_field select = source_get(rules, "selectPolicy");
 	const char *choice = source_text(select, "Max");
 	bool select_min = strcmp(choice, "Min") == 0, disabled = strcmp(choice, "Disabled") == 0;
-	struct rate_limit limit = { 4, 100, DEFAULT_PERIOD_S }; /* the HPA's scale-out */
+	struct rate_limit limit = { 4, 100, DEFAULT_PERIOD_S, d->up }; /* the HPA's scale-out */
 	uint32_t n = source_count(policies);
 
 	if (!source_matches("Max|Min|Disabled", choice))
@@ -230,10 +235,12 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 	if (n != 0)
 		limit = policies_read(d, policies, select_min);
 	else if (!d->up)
-		return; /* Neither limits scale-in by default. */
+		return limit; /* Neither limits scale-in by default. */
 	direction_set(t, d, "replicas", value_int(limit.replicas));
 	direction_set(t, d, "percent", value_int(limit.percent));
 	direction_set(t, d, "period_s", value_int(limit.period_s));
+	limit.counts_events &= !disabled;
+	return limit;
 }
 
 static void
@@ -249,22 +256,60 @@ tolerance_translate(struct translation *t, const struct direction *d,
 		    d->name);
 }
 
+/* Names the cases in which Regent remembers other events than the HPA. The HPA overwrites a
+ * step once the period of its own direction has passed, although the other direction's limit
+ * still counts it. */
+static void
+history_differences_note(struct source_field behavior, const struct rate_limit limits[2],
+    const int64_t windows_s[2])
+{
+	int64_t longest_s = 0;
+
+	for (size_t i = 0; i < 2; i++) {
+		longest_s = MAX(longest_s, MAX(limits[i].period_s, windows_s[i]));
+		if (limits[i].counts_events &&
+		    limits[i].period_s > MAX(limits[1 - i].period_s, windows_s[i]))
+			source_remark(behavior, "the periods of the two directions differ, so "
+			    "scale-%s within %lld s of several opposite steps may be limited "
+			    "differently than by the HPA", i == 0 ? "out" : "in",
+			    (long long)limits[i].period_s);
+	}
+	if (longest_s > EXACT_PERIOD_MAX_S)
+		source_remark(behavior, "with a window or period of %lld s, Regent remembers times "
+		    "to %lld s, so a step may come that much later than the HPA's",
+		    (long long)longest_s, (long long)longest_s / SCALE_SLOTS_PER_WINDOW);
+}
+
 void
 hpa_translate_behavior(struct translation *t, struct source_field behavior)
 {
+	struct rate_limit limits[ARRAY_LEN(directions)];
+	int64_t windows_s[ARRAY_LEN(directions)];
+
+	translation_set(t, "settings/emulate",
+	    value_string_c(source_has(behavior) ? "hpa" : "hpa_without_behavior"));
+	if (!source_has(behavior)) {
+		/* The size may double at every evaluation. */
+		translation_set(t, "settings/up_percent", value_int(100));
+		translation_set(t, "settings/up_period_s", value_int(1));
+		translation_set(t, "settings/scale_down_stabilization_s",
+		    value_int(DEFAULT_WINDOW_S));
+		return;
+	}
 	for (size_t i = 0; i < ARRAY_LEN(directions); i++) {
 		const struct direction *d = &directions[i];
 		struct source_field rules = source_get(behavior, d->field);
 		struct source_field window = source_get(rules, "stabilizationWindowSeconds");
 
+		windows_s[i] = source_integer(window, d->window_s, STABILIZATION_MAX_S);
 		if (source_has(window) || d->window_s != 0)
 			translation_set(t, arena_printf(t->arena,
-			    "settings/scale_%s_stabilization_s", d->name),
-			    value_int(source_integer(window, d->window_s, WINDOW_MAX_S)));
-		rates_translate(t, d, rules);
+			    "settings/scale_%s_stabilization_s", d->name), value_int(windows_s[i]));
+		limits[i] = rates_translate(t, d, rules);
 		if (source_has(source_get(rules, "tolerance")))
 			tolerance_translate(t, d, source_get(rules, "tolerance"));
 	}
+	history_differences_note(behavior, limits, windows_s);
 }
 
 /* Objects */

@@ -20,6 +20,16 @@ enum {
 	"heritage|*helm.sh/*|*argoproj.io/*|*fluxcd.io/*|*keda.sh/*|*k14s.io/*|" \
 	"applyset.kubernetes.io/*|addonmanager.kubernetes.io/*|applied-by"
 
+/* The differences that no field causes. They are printed once. */
+static const char common_differences[] =
+    "All targets differ from the HPA in these ways:\n"
+    "  Regent evaluates every 10 s and the HPA every 15 s, so steps fall at other times; for\n"
+    "    the same pace, set the controllers' --scaling-interval to 15s\n"
+    "  the controller manager's flags are assumed to be the defaults, such as a 10% tolerance\n"
+    "  Regent keeps the size for a negative metric, and for a Value target without a ready pod\n"
+    "  Regent undoes a manual change of size, except to 0; use `regent target set` instead\n"
+    "  Regent does not scale in around an open circuit that it enforces\n";
+
 static void
 scaled_job_refuse(struct translation *t, struct source_field object)
 {
@@ -59,6 +69,7 @@ struct run {
 	struct map names, ignored_kinds; /* sets */
 	struct buf sections[ARRAY_LEN(result_kinds)];
 	size_t n_incomplete;
+	bool has_targets;
 };
 
 /* One object on its way through the import. */
@@ -270,6 +281,7 @@ item_write(struct run *run, const struct item *item)
 	map_put(&run->origins, str_from_c(key), (char *)item->title);
 	importer->n_imported++;
 	run->n_incomplete += item->t.incomplete;
+	run->has_targets |= item->kind == CUSTOM_RESOURCE_TARGET;
 }
 
 static void
@@ -314,6 +326,8 @@ summary_write(const struct run *run)
 	const struct map_entry *entry;
 	size_t cursor = 0, n = 0;
 
+	if (run->has_targets)
+		buf_add_c(out, common_differences);
 	while ((entry = map_next(&run->ignored_kinds, &cursor)) != NULL)
 		buf_printf(out, "%s" STR_FMT, n++ == 0 ? "ignored other kinds: " : ", ",
 		    STR_ARG(entry->key));

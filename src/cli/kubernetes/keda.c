@@ -262,8 +262,7 @@ formula_translate(struct translation *t, struct source_field modifiers)
 static void
 cooldown_translate(struct translation *t, struct source_field cooldown, int64_t min)
 {
-	int64_t cooldown_s, window_s = wire_i64_or(wire_get(t->spec, "settings"),
-	    "scale_down_stabilization_s", 0);
+	int64_t cooldown_s;
 
 	if (min != 0) {
 		if (source_has(cooldown))
@@ -273,10 +272,10 @@ cooldown_translate(struct translation *t, struct source_field cooldown, int64_t 
 	}
 	cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, COOLDOWN_MAX_S);
 	translation_set(t, "settings/zero_cooldown_s", value_int(cooldown_s));
-	if (cooldown_s < window_s && t->metrics.n != 0)
-		source_note(cooldown, "the step to 0 replicas also waits %lld s like any "
-		    "scale-in; lower settings.scale_down_stabilization_s to stop sooner",
-		    (long long)window_s);
+	if (t->metrics.n != 0)
+		source_note(cooldown, "KEDA starts 1 replica from 0, and stops all when this time "
+		    "has passed; Regent applies stabilization and rate limits to both steps, and "
+		    "scales in to 1 replica while no metric is above its activation threshold");
 }
 
 /* KEDA scales to zero whatever the CPU and memory use. The default policy does that only
@@ -383,6 +382,9 @@ keda_translate(struct translation *t, struct source_field object)
 		source_reject(triggers, "at least one trigger is required");
 	for (uint32_t i = 0; i < n; i++)
 		can_wake |= trigger_translate(t, source_at(triggers, i));
+	if (t->schedule.n != 0)
+		source_remark(triggers, "a cron trigger becomes a minimum that starts and ends "
+		    "on time; in KEDA, stabilization and rate limits delay both steps");
 	formula_translate(t, source_get(advanced, "scalingModifiers"));
 	hpa_translate_behavior(t, source_get(source_get(advanced,
 	    "horizontalPodAutoscalerConfig"), "behavior"));

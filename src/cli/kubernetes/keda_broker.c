@@ -57,7 +57,8 @@ struct label {
 #define SERVICE_BUS .types = "azure-servicebus", .exporter = "servicebus_exporter", \
 	.target_keys = "messageCount|queueLength", .target = 5, \
 	.activation_key = "activationMessageCount", \
-	.harmless = { "authenticationRef|connection|namespace|cloud|endpointSuffix", "operation=sum" }
+	.harmless = { "authenticationRef|connection|namespace|cloud|endpointSuffix", \
+	    "operation=sum" }
 #define PUBSUB(metric) .types = "gcp-pubsub", .exporter = "stackdriver_exporter", \
 	.query = "max(last_over_time(stackdriver_pubsub_subscription_pubsub_googleapis_com_" \
 	    "subscription_" metric "@[10m]))", \

@@ -256,6 +256,16 @@ struct value target_zero_signals(struct target_ctx *target, struct value input,
 /* Returns `n`, capped at SCALE_REPLICAS_MAX. */
 uint32_t clamp_replicas(uint64_t n);
 
+/* Emulation of the HPA (hpa_emulation.c) */
+
+/* Returns the setting `emulate`, or SCALE_EMULATE_OFF unless the policy uses only the
+ * HPA's formula. */
+enum scale_emulation target_emulation(const struct target_ctx *target);
+/* Returns `replicas` with the HPA's result for each query among the spec's `metrics`. */
+struct value target_with_query_replicas(const struct target_ctx *target, struct value replicas);
+/* Restricts the guards' input to what the HPA would use. */
+void target_emulate_hpa(struct target_ctx *target);
+
 /* Groups (group_budget.c) */
 
 /* Returns the claim of a target whose guards arrived at `wanted` replicas. */

@@ -198,7 +198,7 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	if (queried || has_member(s->d->sampled, name))
 		return;
 	if (!is_excused(s, builtin))
-		expected = builtin->primary &&
+		expected = builtin->primary && s->d->in.emulate == SCALE_EMULATE_OFF &&
 		    was_reported(s, builtin->measure, &status);
 	if (status.state != STATE_FRESH && !is_excused(s, builtin))
 		expected |= is_in_spec(s, builtin);

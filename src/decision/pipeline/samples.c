@@ -12,9 +12,11 @@ has_other_source(const struct target_ctx *d, struct str name)
 {
 	const struct metric_sums *sums = &d->windows->long_window.sums;
 
-	return value_defined(value_get(d->object.queries, value_string(name))) ||
-	    (sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
-	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg"));
+	if (value_defined(value_get(d->object.queries, value_string(name))))
+		return true;
+	return d->in.emulate == SCALE_EMULATE_OFF &&
+	    ((sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
+	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg")));
 }
 
 static bool
@@ -172,7 +174,9 @@ target_with_hpa_replicas(const struct target_ctx *d, struct value input, bool me
 	struct arena *arena = d->object.arena;
 	struct value replicas = value_object_from(NULL, 0);
 
-	if (d->samples.n == 0)
+	if (d->in.emulate != SCALE_EMULATE_OFF)
+		replicas = target_with_query_replicas(d, replicas);
+	else if (d->samples.n == 0)
 		return input;
 	for (size_t i = 0; i < d->samples.n; i++) {
 		const struct target_sample *sample = &d->samples.items[i];

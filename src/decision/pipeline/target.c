@@ -355,9 +355,8 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
 	    spec->metrics.len != 0 || spec->service.len != 0 || spec->histogram.len != 0;
 	in->rate_activation = rate_activation(spec);
-	in->propose = propose;
+	in->emulate = target_emulation(d);
 	in->metric = metric;
-	in->signal = target_signal;
 	in->ctx = d;
 }
 
@@ -367,6 +366,13 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
+	/* A shadow version starts from a copy of the active version's context. */
+	in->emulate = target_emulation(d);
+	in->hpa_abstains = false;
+	in->propose = propose;
+	in->signal = target_signal;
+	if (in->emulate != SCALE_EMULATE_OFF)
+		target_emulate_hpa(d);
 	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
 	    (struct scale_proposal){ .outcome = POLICY_FAILED,
 	    .reason = object->text } :

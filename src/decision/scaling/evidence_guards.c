@@ -139,7 +139,7 @@ is_relative_step(const struct scale_input *in, bool short_window, uint32_t propo
 	struct scale_proposal retry;
 
 	if (in->propose == NULL)
-		return true;
+		return false;
 	if (in->desired == current_replicas(in))
 		variant.observed = in->desired > 1 ? in->desired - 1 :
 		    in->desired + 1;

@@ -21,9 +21,13 @@ static void
 memory_begin(struct scale_memory *m, const struct scale_input *in)
 {
 	if (!m->used || m->activation != in->activation) {
-		m->n_slots = 0;
-		m->has_last = true;
+		/* For the HPA, the first recommendation ends at this tick, not the last one. */
+		m->has_last = in->emulate == SCALE_EMULATE_OFF;
 		m->last = in->desired;
+		m->n_slots = 0;
+		if (!m->has_last)
+			m->slots[m->n_slots++] = (struct scale_slot){ in->tick_ns, in->desired,
+				in->desired };
 		memset(&m->trial, 0, sizeof(m->trial));
 	}
 	m->used = true;

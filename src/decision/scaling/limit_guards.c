@@ -1,6 +1,8 @@
 /* The scaling guards that apply regardless of evidence, in the order of
  * guard.def: stabilization window, rate limits, flap damping, cooldown, scale
  * to zero, schedules, bounds and overrides. */
+#include <math.h>
+
 #include "decision/internal.h"
 
 /* Stabilization window */
@@ -47,13 +49,18 @@ guard_stabilization(struct guard_ctx *g)
 	uint32_t low = g->n, high = g->n, before = g->n;
 	uint32_t recommended = g->outvoted ? g->recommended : g->n;
 	struct scale_memory *m = g->memory;
+	bool abstains = in->proposal.outcome != POLICY_DEFINED ||
+	    (in->hpa_abstains && g->n <= in->desired);
 
-	if (in->proposal.outcome != POLICY_DEFINED)
+	/* Regent extends the last recommendation through a gap. The HPA records none. */
+	if (abstains && in->emulate == SCALE_EMULATE_OFF)
 		return;
-	if (m->has_last && m->last != recommended)
+	if (m->has_last && (abstains || m->last != recommended))
 		end_run(m, now - in->period_ns, window_ns);
-	m->has_last = true;
+	m->has_last = !abstains;
 	m->last = recommended;
+	if (abstains)
+		return;
 	slots_drop(m, now - window_ns);
 	for (unsigned i = 0; i < m->n_slots; i++) {
 		if (m->slots[i].end_ns > now - up_ns)
@@ -61,7 +68,9 @@ guard_stabilization(struct guard_ctx *g)
 		if (m->slots[i].end_ns > now - down_ns)
 			high = MAX(high, m->slots[i].high);
 	}
-	g->n = MIN(MAX(in->desired, low), high);
+	/* The older algorithm also continues a scale-out after the load has fallen. */
+	g->n = in->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR ? high :
+	    MIN(MAX(in->desired, low), high);
 	for (unsigned i = 0; g->n > before && i < m->n_slots; i++)
 		if (m->slots[i].high >= g->n)
 			g->until_ns = MAX(g->until_ns, m->slots[i].end_ns + down_ns);
@@ -74,6 +83,8 @@ guard_stabilization(struct guard_ctx *g)
 }
 
 /* Rate limits */
+
+enum { HPA_SCALE_UP_LIMIT_MIN = 4 }; /* An HPA without `behavior` may always go to this size. */
 
 void
 events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
@@ -133,6 +144,18 @@ rate_select(int64_t select, bool has_a, int64_t a, bool has_b, int64_t b)
 	return select == SCALE_SELECT_MAX ? MAX(a, b) : MIN(a, b);
 }
 
+/* Returns `percent` of `start`, rounded up. A negative percentage gives the replicas to
+ * remove. The HPA computes in binary fractions, where 10% of 10 rounds up to 2. */
+static int64_t
+percent_step(const struct scale_input *in, int64_t start, int64_t percent)
+{
+	double size = (double)start * (1 + (double)percent / 100);
+
+	if (in->emulate == SCALE_EMULATE_OFF)
+		return (start * MAX(percent, -percent) + 99) / 100;
+	return percent > 0 ? (int64_t)ceil(size) - start : start - (int64_t)size;
+}
+
 static void
 limit_up(struct guard_ctx *g)
 {
@@ -140,10 +163,12 @@ limit_up(struct guard_ctx *g)
 	int64_t desired = g->input->desired;
 	int64_t start = period_start(g, s->up_period_s);
 	/* A percentage of zero would never grow, so allow at least one. */
-	int64_t share = MAX((start * s->up_percent + 99) / 100, 1);
+	int64_t share = MAX(percent_step(g->input, start, s->up_percent), 1);
 	int64_t limit = start + rate_select(s->up_select,
 	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
 
+	if (g->input->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR)
+		limit = MAX(limit, HPA_SCALE_UP_LIMIT_MIN);
 	limit = s->up_select == SCALE_SELECT_DISABLED ? desired : MAX(limit, desired);
 	if (g->n <= limit || (s->up_select != SCALE_SELECT_DISABLED &&
 	    s->up_replicas == 0 && s->up_percent == 0))
@@ -162,7 +187,7 @@ limit_down(struct guard_ctx *g)
 	const struct scale_settings *s = g->input->settings;
 	int64_t desired = g->input->desired;
 	int64_t start = period_start(g, s->down_period_s);
-	int64_t share = start - start * (100 - s->down_percent) / 100;
+	int64_t share = percent_step(g->input, start, -s->down_percent);
 	int64_t limit = start - rate_select(s->down_select,
 	    s->down_replicas > 0, s->down_replicas, s->down_percent > 0,
 	    share);

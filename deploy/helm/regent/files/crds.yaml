@@ -384,6 +384,10 @@ spec:
                     description: 'time after a sudden drop during which scale-in is blocked; 0 = none (s); default 0'
                     maximum: 3600
                     minimum: 0
+                  emulate:
+                    type: string
+                    description: "scale on the spec's metrics exactly as a Kubernetes HPA with or without a behavior does; default \"off\""
+                    enum: ['off', hpa, hpa_without_behavior]
                   expects:
                     type: array
                     description: 'names of required proposals; a missing one blocks scale-in'

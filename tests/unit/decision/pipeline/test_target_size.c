@@ -58,6 +58,33 @@ set_field(struct fixture *w, const char *name, const char *json)
 	    fixture_json(w, json));
 }
 
+#define EMULATED "\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
+	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"up_percent\": 100}"
+
+/* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
+static void
+hpa_is_not_emulated_for_an_slo_or_another_policy(void **state)
+{
+	static const struct {
+		const char *policy, *row;
+		uint32_t desired;
+	} cases[] = {
+		{ NULL, ROW("1", EMULATED, DECIDED), 4 },
+		{ NULL, ROW("1", EMULATED ", \"slo\": {\"p99_latency\": \"1s\"}", DECIDED), 2 },
+		{ SCALING "desired_replicas := 9", ROW("1", EMULATED, DECIDED), 2 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		fixture_init(&w, cases[i].policy, "{}", cases[i].row);
+		observe(&w, 1, 1, 1);
+		assert_int_equal(run(&w, 1, 9), cases[i].desired);
+		fixture_fini(&w);
+	}
+}
+
 static void
 late_observation_is_adopted(void **state)
 {
@@ -345,6 +372,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(hpa_is_not_emulated_for_an_slo_or_another_policy),
 		cmocka_unit_test(late_observation_is_adopted),
 		cmocka_unit_test(takeover_restarts_stabilization_at_the_live_size),
 		cmocka_unit_test(leaving_observe_mode_adopts_the_size),
