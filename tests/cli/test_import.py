@@ -397,3 +397,9 @@ def test_unreadable_input_prints_nothing():
 ])
 def test_remaining_difference_is_named(source, note):
     assert note in run_import(source)[1]
+
+
+def test_paused_direction_gives_the_hpa_a_behavior():
+    source = scaled_object(CPU)
+    source["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-scale-in": "true"}
+    assert target_spec(source)["settings"] == {**HPA_DEFAULTS, "down_select": "disabled"}

@@ -362,9 +362,23 @@ pauses_translate(struct translation *t, struct source_field annotations)
 		    SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
 	else if (paused)
 		translation_set(t, "paused", value_bool(true));
-	if (source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-in"), false))
+}
+
+/* KEDA pauses one direction through the HPA's `behavior`, which it creates if necessary. */
+static void
+behavior_translate(struct translation *t, struct source_field behavior,
+    struct source_field annotations)
+{
+	bool in = source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-in"), false);
+	bool out = source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-out"),
+	    false);
+
+	if ((in || out) && !source_has(behavior))
+		behavior.value = value_object_from(NULL, 0);
+	hpa_translate_behavior(t, behavior);
+	if (in)
 		translation_set(t, "settings/down_select", value_string_c("disabled"));
-	if (source_bool(source_get(annotations, ANNOTATION_PREFIX "paused-scale-out"), false))
+	if (out)
 		translation_set(t, "settings/up_select", value_string_c("disabled"));
 }
 
@@ -374,6 +388,7 @@ keda_translate(struct translation *t, struct source_field object)
 	struct source_field spec = source_get(object, "spec");
 	struct source_field triggers = source_get(spec, "triggers");
 	struct source_field advanced = source_get(spec, "advanced");
+	struct source_field annotations = source_get(source_get(object, "metadata"), "annotations");
 	uint32_t n = source_count(triggers);
 	bool can_wake = false;
 
@@ -386,11 +401,11 @@ keda_translate(struct translation *t, struct source_field object)
 		source_remark(triggers, "a cron trigger becomes a minimum that starts and ends "
 		    "on time; in KEDA, stabilization and rate limits delay both steps");
 	formula_translate(t, source_get(advanced, "scalingModifiers"));
-	hpa_translate_behavior(t, source_get(source_get(advanced,
-	    "horizontalPodAutoscalerConfig"), "behavior"));
+	behavior_translate(t, source_get(source_get(advanced, "horizontalPodAutoscalerConfig"),
+	    "behavior"), annotations);
 	bounds_translate(t, spec, can_wake);
 	if (source_has(source_get(spec, "fallback")))
 		fallback_translate(t, source_get(spec, "fallback"),
 		    source_get(spec, "pollingInterval"));
-	pauses_translate(t, source_get(source_get(object, "metadata"), "annotations"));
+	pauses_translate(t, annotations);
 }
