@@ -164,12 +164,17 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
 	if (s->cpu >= KNEE_MIN)
 		move_knee(&c->knees.cpu, s->cpu, is_met, is_violated);
 	c->knees.cpu = bounded(c->knees.cpu, KNEE_MIN, KNEE_MAX);
+	/* An average over a change of load has a lower rate than the one that violated the SLO. */
+	is_violated &= reading_failed(r) < FAILED_FEW && (s->range_s == 0 ||
+	    r->completed < (1.1 + 2 * reading_error(r)) * o->usual.completed);
 	if (is_violated && s->cpu < KNEE_MIN && (knee->rate == 0 || rate < knee->rate)) {
 		knee->rate = knee->rate == 0 ? rate : knee->rate;
 		knee->latency_s = MIN(o->usual.in_service / o->usual.completed, s->slo_s / 10);
 	}
-	if (knee->rate != 0)
-		move_knee(&knee->rate, rate, is_met, is_violated);
+	if (knee->rate == 0)
+		return;
+	move_knee(&knee->rate, rate, is_met, is_violated);
+	knee->rate = MAX(knee->rate, KNEE_MIN * capacity_limit(c));
 }
 
 /* The estimate */

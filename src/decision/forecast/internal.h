@@ -231,14 +231,15 @@ struct trial {
 	double symptom; /* The worst enum symptom of the trial. */
 	double first_size, first_good; /* Replicas and goodput before the first step. */
 	struct knees first_knees;
+	struct record first_best;
 	struct reading before; /* At the size before the last step. */
 	double before_latency_s;
 	double rounds; /* Steps that have been judged. */
 	double round_steps, arrived_steps; /* Since the last step was taken, and was ready. */
 	double healthy_steps; /* Since the last symptom. */
-	double has_helped;
+	double has_helped, was_saturated; /* A step had an effect; throughput followed it. */
 	double is_relapse; /* A scale-in caused the symptom. */
-	double relieved_steps; /* Since a trial last ended a symptom; 0 = never. */
+	double ended_steps; /* Since a trial last found a symptom's cause; 0 = never. */
 	double retry_steps, retry_delay; /* Until, and between, trials of what did not help. */
 	double undo_size; /* The size that the target had before it was autoscaled. */
 };

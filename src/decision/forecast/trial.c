@@ -158,21 +158,38 @@ remember(struct trial *t, const struct observation *o, const struct forecast_sam
 static void
 grow(struct trial *t, double factor)
 {
-	t->replicas = MAX(t->replicas, MIN(ceil(factor * t->before.size), SCALE_REPLICAS_MAX));
+	t->replicas = MAX(t->replicas,
+	    MIN(ceil(MAX(factor, 1) * t->before.size), SCALE_REPLICAS_MAX));
 }
 
 static void
 begin(struct trial *t, const struct capacity *c, const struct observation *o,
     const struct forecast_sample *s)
 {
-	bool was_relieved = t->relieved_steps > 0 && t->relieved_steps < delay_steps(o) + RELIEF_STEPS;
+	bool follows_trial = t->ended_steps > 0 && t->ended_steps < delay_steps(o) + RELIEF_STEPS;
 
 	t->is_relapse = o != NULL && o->shrunk_steps > 0 &&
-	    o->shrunk_steps < delay_steps(o) + RELAPSE_STEPS && (c->probe.rate != 0 || was_relieved);
+	    o->shrunk_steps < delay_steps(o) + RELAPSE_STEPS &&
+	    (c->probe.rate != 0 || follows_trial);
 	t->first_size = s->ready;
 	t->first_knees = c->knees;
+	t->first_best = c->best;
 	t->symptom = HEALTHY;
-	t->has_helped = t->first_good = t->rounds = t->round_steps = t->arrived_steps = 0;
+	t->has_helped = t->was_saturated = t->first_good = 0;
+	t->rounds = t->round_steps = t->arrived_steps = 0;
+}
+
+/* A fault that recurs would otherwise multiply the replicas of the last trial each time. */
+static double
+unproven_factor(const struct trial *t, double factor)
+{
+	const struct reading *b = &t->before;
+	double limit = record_rate(t->first_best, t->normal.latency_s);
+	double needed = LIMIT_STEP * MAX(t->normal.load, reading_offered(b)) / MAX(limit, 1e-9);
+
+	if (t->ended_steps == 0 || t->ended_steps > RELIEF_STEPS)
+		return factor;
+	return MIN(factor, OVERLOAD_STEP * needed / b->size);
 }
 
 static void
@@ -183,13 +200,13 @@ take_first_step(struct trial *t, const struct capacity *c, enum symptom symptom)
 
 	t->symptom = MAX(t->symptom, symptom);
 	if (symptom == OVERLOADED) {
-		grow(t, OVERLOAD_STEP);
+		grow(t, unproven_factor(t, OVERLOAD_STEP));
 		t->replicas = MAX(t->replicas, round(t->undo_size));
 	} else if (symptom == AT_LIMIT) {
 		grow(t, bounded(1 + 3 * reading_error(b),
 		    c->is_initial_tested != 0 ? LIMIT_STEP : SMALL_STEP, 1.5));
 	} else {
-		grow(t, SMALL_STEP);
+		grow(t, unproven_factor(t, SMALL_STEP));
 	}
 	/* Slower calls have lowered the throughput, but not the demand. */
 	if (symptom != DEGRADED && reading_failed(b) < FAILED_MOST &&
@@ -218,12 +235,27 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
 }
 
+/* Returns how far a relapse may lower the limit. Only replicas that held the throughput back
+ * can lower it again and again, and those that clearly served every call not at all. */
+static double
+lowest_blamed_rate(const struct trial *t, const struct capacity *c, const struct observation *o)
+{
+	double noise = 2 * (reading_error(&t->before) + reading_error(&o->recent));
+	double record = record_rate(c->best, c->latency_s);
+
+	if (t->was_saturated != 0)
+		return capacity_limit(c) / 2;
+	return t->symptom == OVERLOADED && reading_failed(&t->before) <= SLO_SLOW_SHARE &&
+	    fabs(t->before.good / MAX(o->recent.good, 1e-9) - 1) + noise < 1 - IMPROVED ?
+	    record : record / 2;
+}
+
 /* A fault may also end by itself during a trial. A rate below the known limit is therefore
- * blamed only if returning to it brought the symptom back, and at most by half. */
+ * blamed only if returning to it brought the symptom back. */
 static void
 end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 {
-	double rate = t->normal.load / t->first_size;
+	double rate = MAX(t->normal.load, o->demand) / t->first_size, least;
 	struct record *knee = &c->knees.throughput;
 
 	end(t, c, o);
@@ -233,18 +265,23 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	    t->before.good / t->before.size > AT_LIMIT_SHARE * capacity_limit(c))
 		c->sees_queue = 1;
 	/* The records of the overload include its wait. */
-	c->best.latency_s = MIN(c->best.latency_s, c->latency_s);
+	c->best.latency_s = MIN(c->best.latency_s, MAX(c->latency_s, t->first_best.latency_s));
 	c->slower.latency_s = MIN(c->slower.latency_s, c->latency_s);
+	/* A record that saturated replicas set refutes the throughput assumed of a worker. */
+	if (t->was_saturated != 0 && c->best.rate > t->first_best.rate &&
+	    capacity_limit(c) * (1 - 4 * reading_error(&o->recent)) > c->best.rate)
+		c->ceiling = c->best.rate * (1 + 2 * reading_error(&o->recent));
 	c->initial = c->held = (struct record){ 0 };
 	c->probe_delay = STEPS_PER_DAY;
 	t->normal.failed = 0;
-	t->relieved_steps = 1;
+	t->ended_steps = 1;
 	if (t->is_relapse == 0 || t->symptom == AT_LIMIT)
 		return;
+	least = lowest_blamed_rate(t, c, o);
 	if (t->symptom == OVERLOADED || reading_failed(&t->before) > SLO_SLOW_SHARE)
-		c->ceiling = bounded(rate, capacity_limit(c) / 2, capacity_limit(c));
-	else if (knee->rate == 0 || rate < knee->rate)
-		*knee = (struct record){ MAX(rate, knee->rate / 2), c->latency_s };
+		c->ceiling = MIN(MAX(rate, least), capacity_limit(c));
+	else if (knee->rate == 0 || MAX(rate, least) < knee->rate)
+		*knee = (struct record){ knee->rate == 0 ? rate : MAX(rate, least), c->latency_s };
 }
 
 /* Accepts the symptom as normal for a while, and returns to the size before the last step. */
@@ -255,11 +292,13 @@ end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
 	end(t, c, o);
 	c->knees = t->first_knees;
 	t->normal.scrape_s = MAX(s->scrape_s, 0);
-	t->retry_steps = t->retry_delay = bounded(3 * t->retry_delay, RETRY_STEPS_MIN, STEPS_PER_DAY);
+	t->ended_steps = 1;
+	t->retry_delay = bounded(3 * t->retry_delay, RETRY_STEPS_MIN, STEPS_PER_DAY);
+	t->retry_steps = t->retry_delay;
 	if (o == NULL)
 		return;
 	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
-	t->normal.failed = exceeds(reading_failed(&o->recent), 0, INFINITY) ?
+	t->normal.failed = reading_failed(&o->recent) > SLO_SLOW_SHARE ?
 	    reading_failed(&o->recent) : 0;
 	t->normal.slow = MAX(reading_slow(&o->recent), reading_slow(&t->before));
 	if (t->normal.failed < FAILED_MOST && t->symptom == OVERLOADED)
@@ -282,7 +321,7 @@ static struct effect
 measure_effect(const struct trial *t, const struct observation *o, const struct forecast_sample *s)
 {
 	const struct reading *r, *b = &t->before;
-	double growth, noise, gain;
+	double growth, noise, gain, work;
 	struct effect e = { .is_blind = true };
 
 	if (o == NULL)
@@ -291,7 +330,10 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	growth = o->mean_size / b->size;
 	noise = sqrt(2) * (reading_error(r) + (b->good > 0 ? reading_error(b) : 0));
 	gain = r->good / MAX(b->good, 1e-9);
-	e.follows = b->good > 0 && growth > 1.1 && gain > MAX(1.1 + noise, growth * (0.9 - noise / 2));
+	/* Failures that have ended leave no sign that the new replicas are saturated too. */
+	work = is_failing(t, r) ? gain : MIN(gain, r->completed / MAX(b->completed, 1e-9));
+	e.follows = b->good > 0 && growth > 1.1 &&
+	    work > MAX(1.1 + noise, growth * (0.9 - noise / 2));
 	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s;
 	e.improves = e.follows || e.is_faster || gain > 1.15 + noise ||
 	    reading_failed(r) < (IMPROVED - noise) * reading_failed(b);
@@ -334,6 +376,7 @@ judge(struct trial *t, struct capacity *c, const struct observation *o,
 	double factor = next_factor(t, c, o, s, symptom, e);
 
 	t->has_helped = MAX(t->has_helped, e.improves);
+	t->was_saturated = MAX(t->was_saturated, e.follows);
 	if (factor != 0 && s->ready > t->before.size) {
 		t->symptom = MAX(t->symptom, symptom);
 		t->rounds++;
@@ -399,7 +442,7 @@ trial_step(struct trial *t, struct capacity *c, const struct observation *o,
 
 	t->undo_size = t->undo_size == 0 ? s->ready : t->undo_size;
 	blend(&t->undo_size, MIN(s->ready, t->undo_size), STEPS_PER_DAY);
-	t->relieved_steps += t->relieved_steps > 0;
+	t->ended_steps += t->ended_steps > 0;
 	if (t->retry_steps > 0 && --t->retry_steps <= 0) {
 		t->normal.failed = t->normal.slow = t->normal.scrape_s = 0;
 		c->held = (struct record){ 0 };
