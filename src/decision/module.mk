@@ -19,6 +19,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/trip.h \
 	src/decision/breaker/load_shedding.c \
 	src/decision/decision.h \
+	src/decision/driver/driver.c \
+	src/decision/driver/driver.h \
 	src/decision/forecast/capacity.c \
 	src/decision/forecast/observation.c \
 	src/decision/forecast/probe.c \

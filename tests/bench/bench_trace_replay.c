@@ -21,6 +21,7 @@
 #include <time.h>
 
 #include "storage/history/internal.h"
+#include "decision/driver/driver.h"
 #include "decision/sim/sim.h"
 #include "policy_bundle.h"
 
@@ -297,8 +298,8 @@ hpa_run(const struct trace *t, int64_t scale_down_stabilization_s, const char *n
 struct replay {
 	const struct trace *trace;
 	struct window_store *fleet;
-	struct arena *row_arena, *spare, *arena; /* `arena` is reset every tick */
-	struct value row;
+	struct arena *spec_arena, *arena; /* `arena` is reset every tick */
+	struct driver driver;
 	const char *key;
 	double pending; /* fraction of a call carried over */
 	uint64_t seq;
@@ -344,7 +345,7 @@ static struct {
 
 /* Records a decision in the history, as a controller does. */
 static void
-record_decision(struct replay *r, const struct pipeline_observed *observed,
+record_decision(struct replay *r, struct value before, const struct pipeline_observed *observed,
     const struct pipeline_result *result)
 {
 	struct history_record record = {
@@ -358,14 +359,14 @@ record_decision(struct replay *r, const struct pipeline_observed *observed,
 
 	if (!history_stats.on || !value_defined(result->row) || result->memory_only)
 		return;
-	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, r->row, observed,
+	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, before, observed,
 	    r->arena);
 	value_to_msgpack(tape, &body);
 	history_stats.tapes += body.len;
 	buf_clear(&body);
 	value_to_msgpack(row_write(&row_history_entry_table, r->arena,
 			     &(struct row_history_entry_values){ .decision = result->row,
-				 .object_before = r->row,
+				 .object_before = before,
 				 .recorded_inputs = tape }),
 	    &body);
 	record.body = buf_str(&body);
@@ -398,50 +399,22 @@ history_stats_print(void)
 	segment_fini(&history_stats.chapter);
 }
 
-/* Applies a decision to the target's row, as committing it would. */
-static void
-commit(struct replay *r, struct value decided)
-{
-	static const char *const parts[] = { "tick", "memory", "desired",
-		"version" };
-	struct value row = r->row;
-	struct arena *other;
-	size_t i;
-
-	if (decided.tag != VALUE_OBJECT)
-		return;
-	for (i = 0; i < ARRAY_LEN(parts); i++) {
-		const struct value *part = value_object_get_c(decided,
-		    parts[i]);
-
-		if (part != NULL)
-			row = value_object_with(r->arena, row,
-			    value_string_c(parts[i]), *part);
-	}
-	/* The old row is in `row_arena`, so the arenas are swapped. */
-	arena_reset(r->spare);
-	r->row = value_copy(r->spare, row);
-	other = r->row_arena;
-	r->row_arena = r->spare;
-	r->spare = other;
-}
-
 static enum err
 decide(struct replay *r, struct workload *workload, int64_t now, struct diag *diag)
 {
 	struct pipeline_observed observed = { true, workload->replicas,
 		(BEGIN_S + now) * NS_PER_S };
+	struct value before = r->driver.row;
 	struct pipeline_result result;
 
 	arena_reset(r->arena);
 	r->tick.tick_ns = (BEGIN_S + now) * NS_PER_S;
-	pipeline_target(&r->tick, r->row, &observed, r->arena, &result);
+	driver_tick(&r->driver, &r->tick, &observed, r->arena, &result);
 	if (result.failure == PIPELINE_ERROR ||
 	    result.failure == PIPELINE_UNUSABLE ||
 	    result.failure == PIPELINE_BAD_SPEC)
 		return err_set(diag, ERR_EVAL, "%s", result.text);
-	record_decision(r, &observed, &result);
-	commit(r, result.row);
+	record_decision(r, before, &observed, &result);
 	workload_scale(workload, now, result.desired, r->trace->seconds[now]);
 	return OK;
 }
@@ -452,8 +425,8 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 {
 	struct workload workload = workload_from_trace(t);
 	struct replay r = { .trace = t, .fleet = window_store_new(),
-		.row_arena = arena_new(), .spare = arena_new(),
-		.arena = arena_new() };
+		.spec_arena = arena_new(), .arena = arena_new() };
+	struct value parsed = VALUE_UNDEF;
 	int64_t now;
 	enum err e;
 
@@ -463,10 +436,10 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 	r.tick = pipeline_tick_init(r.fleet, 0, TICK_S * NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy, .version = 1,
 	    .activation = 1 });
-	e = value_from_json(r.row_arena, str_from_c(arena_printf(r.arena,
-	    "{\"key\": \"%s\", \"desired\": %u, \"spec\": {\"min\": 1, "
-	    "\"max\": %d%s}}", r.key, workload.replicas, MAX_REPLICAS, spec)),
-	    &json_limits_default, &r.row, diag);
+	e = value_from_json(r.spec_arena, str_from_c(arena_printf(r.spec_arena,
+	    "{\"min\": 1, \"max\": %d%s}", MAX_REPLICAS, spec)), &json_limits_default, &parsed,
+	    diag);
+	driver_init(&r.driver, ROW_TARGET, str_from_c(r.key), parsed, workload.replicas);
 	for (now = 0; e == OK && now < (int64_t)t->n_seconds; now++) {
 		workload_tick(&workload, now);
 		if (now > 0 && now % TICK_S == 0)
@@ -477,8 +450,8 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 	history_stats.seconds += history_stats.on ? t->n_seconds : 0;
 	workload_print(&workload, t, name);
 	window_store_free(r.fleet);
-	arena_free(r.row_arena);
-	arena_free(r.spare);
+	driver_fini(&r.driver);
+	arena_free(r.spec_arena);
 	arena_free(r.arena);
 	mem_free((char *)(uintptr_t)r.key);
 	return e;

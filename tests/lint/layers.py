@@ -47,7 +47,8 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": "settings scaling breaker memory forecast pipeline rollout report backtest sim",
+    "decision": "settings scaling breaker memory forecast pipeline driver rollout report "
+                "backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "

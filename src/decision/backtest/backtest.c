@@ -203,26 +203,6 @@ record_divergence(struct backtest_target *target, int64_t tick_ns,
 
 /* Ticks */
 
-/* Builds the target's row as the state machine would store it, with only the
- * fields that the pipeline reads. */
-static void
-commit(const struct backtest_target *target, struct backtest_series *series,
-    struct value status, struct value memory, int64_t tick_ns)
-{
-	struct arena *arena = series->arenas[1] != NULL ? series->arenas[1] : arena_new();
-
-	series->arenas[1] = series->arenas[0];
-	series->arenas[0] = arena;
-	arena_reset(arena);
-	series->state = ROW_WRITE(arena, target,
-	    .key = value_string(target->key), .revision = value_int(1),
-	    .version = value_int(1), .spec = target->row.spec.raw,
-	    .decided = value_object_from(NULL, 0),
-	    .desired = value_int(series->replicas),
-	    .tick = value_int(tick_ns), .status = value_copy(arena, status),
-	    .memory = value_copy(arena, memory));
-}
-
 /* Returns the observation for a tick. In observe mode another autoscaler sets
  * the size, so the recorded size is used. */
 static struct pipeline_observed
@@ -261,19 +241,11 @@ advance(struct backtest *c, const struct backtest_target *target,
     struct backtest_series *series, const struct pipeline_policy *policy,
     struct pipeline_result *ret)
 {
-	struct pipeline_observed observed;
-	struct row_proposed_decision proposed;
+	struct pipeline_observed observed = get_observation(target, series, c->tick.tick_ns);
 
-	if (series->forecaster == NULL)
-		series->forecaster = forecaster_new();
-	observed = get_observation(target, series, c->tick.tick_ns);
 	c->tick.active.policy = policy;
-	pipeline_target(&c->tick, series->state, &observed, c->tick_arena, ret);
-	row_proposed_decision_read(ret->row, &proposed);
-	if (proposed.known && !proposed.memory_only)
-		series->replicas = ret->desired;
-	if (proposed.known)
-		commit(target, series, proposed.status, proposed.memory, c->tick.tick_ns);
+	driver_tick(&series->driver, &c->tick, &observed, c->tick_arena, ret);
+	series->replicas = series->driver.desired;
 	return (struct pipeline_version_result){ .failure = ret->failure,
 		.text = ret->text, .desired = series->replicas, .settled = series->replicas };
 }
@@ -357,6 +329,15 @@ refresh_subscriptions(struct backtest *c, int64_t tick_s)
 	window_store_watch_end(c->windows);
 }
 
+static void
+series_begin(struct backtest_series *series, const struct backtest_target *target)
+{
+	series->previous = series->replicas = target->recorded.replicas;
+	series->forecaster = forecaster_new();
+	driver_init(&series->driver, ROW_TARGET, target->key, target->row.spec.raw,
+	    series->replicas);
+}
+
 /* Starts each target at its recorded count. */
 static void
 begin(struct backtest *c, int64_t tick_s)
@@ -367,12 +348,8 @@ begin(struct backtest *c, int64_t tick_s)
 		struct backtest_target *target = &c->targets[i];
 
 		target->recorded.previous = target->recorded.replicas;
-		target->candidate.previous = target->candidate.replicas =
-		    target->recorded.replicas;
-		target->baseline.previous = target->baseline.replicas =
-		    target->recorded.replicas;
-		commit(target, &target->baseline, VALUE_UNDEF, VALUE_UNDEF, 0);
-		commit(target, &target->candidate, VALUE_UNDEF, VALUE_UNDEF, 0);
+		series_begin(&target->baseline, target);
+		series_begin(&target->candidate, target);
 	}
 }
 
@@ -595,8 +572,7 @@ backtest_begin(struct backtest *c, const struct pipeline_policy *baseline,
 static void
 series_fini(struct backtest_series *series)
 {
-	for (size_t i = 0; i < ARRAY_LEN(series->arenas); i++)
-		arena_free(series->arenas[i]);
+	driver_fini(&series->driver);
 	mem_free(series->forecaster);
 }
 

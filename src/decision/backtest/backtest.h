@@ -18,7 +18,7 @@
  * replay` and the leader's rollout analysis use it. */
 #pragma once
 
-#include "decision/pipeline/pipeline.h"
+#include "decision/driver/driver.h"
 
 enum {
 	BACKTEST_TARGETS_MAX = 20000, /* The same limit applies to circuits. */
@@ -53,9 +53,8 @@ struct backtest_series { /* A recorded or modeled replica count over time. */
 	int direction; /* Of the last change. */
 	double *points; /* BACKTEST_POINTS entries; NAN = unknown. */
 	/* The remaining fields are internal to the model. */
-	struct value state;
-	struct arena *arenas[2]; /* Own `state` alternately. */
-	struct forecaster *forecaster; /* NULL until first use. */
+	struct driver driver;
+	struct forecaster *forecaster; /* NULL before the first tick. */
 };
 
 struct backtest_target {

@@ -107,7 +107,7 @@ push_update(struct regent *r, int64_t at_ms)
 	struct verdict *each;
 	char name[SIM_NAME_SIZE];
 
-	row_circuit_read(r->object.row, &row);
+	row_circuit_read(r->object.driver.row, &row);
 	memmove(update + 1, update, (UPDATES_MAX - 1) * sizeof(*update));
 	arena_reset(arena);
 	*update = (struct update){ .arena = arena, .at_ms = at_ms,
@@ -150,7 +150,7 @@ apply_settings(struct regent *r)
 	struct breaker_settings settings;
 	struct row_circuit row;
 
-	row_circuit_read(r->object.row, &row);
+	row_circuit_read(r->object.driver.row, &row);
 	r->is_shadow = row.spec.mode == ROW_SHADOW || !has_circuit(r->loop);
 	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
 	    &settings);
@@ -170,8 +170,7 @@ regent_begin(struct sim_ctx *loop)
 	r->loop = loop;
 	r->trips = mem_calloc(n, sizeof(*r->trips));
 	r->n_instances = n_instances;
-	sim_object_init(&r->object, loop, ROW_CIRCUIT, "{\"state\": \"closed\", "
-	    "\"mode\": \"auto\", \"version\": 0}", n_instances);
+	sim_object_init(&r->object, loop, ROW_CIRCUIT, n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
 	apply_settings(r);
 	for (size_t i = 0; i < UPDATES_MAX; i++)
@@ -280,7 +279,7 @@ record_trip(struct regent *r, const struct verdict *verdict, const struct call *
 	    r->loop->now_ms < agent->evaluate_ms)
 		return;
 	arena = arena_new();
-	row_circuit_read(r->object.row, &row);
+	row_circuit_read(r->object.driver.row, &row);
 	if (pipeline_local_allows_trip(r->loop->options->policy, &(struct pipeline_local){
 	    .key = row.key, .spec = row.spec.raw, .errors = agent->trip.run },
 	    &r->settings, now_ns, arena))
@@ -405,7 +404,7 @@ describe_state(const struct regent *r)
 	struct row_circuit row;
 	const char *detail = "";
 
-	row_circuit_read(r->object.row, &row);
+	row_circuit_read(r->object.driver.row, &row);
 	if (all->share != 0)
 		detail = arena_printf(arena, " %.1f%%",
 		    (double)all->share * 100 / (double)CIRCUIT_ALL);
@@ -460,16 +459,14 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 		return OK;
 	if (!sim_object_begin_tick(&r->object, at_s))
 		return OK;
-	pipeline_circuit(&r->object.tick, r->object.row, r->object.tick_arena,
-	    &result);
-	if (sim_object_check(&r->object, &result, diag) != OK)
+	if (sim_object_tick(&r->object, NULL, &result, diag) != OK)
 		return ERR_EVAL;
 	r->opened += result.opened;
-	if (sim_object_commit(&r->object, result.row) && !result.memory_only) {
+	if (value_defined(result.row) && !result.memory_only) {
 		push_update(r, at_s * 1000);
 		report_transitions(r, at_s);
 	}
-	r->loop->circuit = r->object.row;
+	r->loop->circuit = r->object.driver.row;
 	if (r->loop->options->second != NULL)
 		*ret_note = describe_state(r);
 	return OK;

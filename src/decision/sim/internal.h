@@ -1,6 +1,7 @@
 /* Internal interfaces of the simulator. A run is single-threaded. */
 #pragma once
 
+#include "decision/driver/driver.h"
 #include "decision/sim/sim.h"
 #include "metrics/window/metric_buckets.h"
 
@@ -227,18 +228,15 @@ struct reporter *scaler_regent_reporter(void *scaler);
 
 struct sim_object {
 	struct sim_ctx *sim;
-	enum row_object kind;
+	struct driver driver;
 	const char *key; /* In the simulation's arena. */
 	struct reporter *reporter; /* Reports the object's calls. */
 	struct pipeline_tick tick; /* Refers to the policy and the reporter's windows. */
 	struct arena *tick_arena; /* Reset for each tick. */
-	struct value row; /* The stored row, valid until the next commit. */
-	struct arena *now, *next; /* Own the row alternately. */
 };
-/* Initializes an object. `members` is a JSON object with the row's fields other
- * than key and spec. Calls are reported separately for `n_instances` instances. */
+/* Initializes an object. Calls are reported separately for `n_instances` instances. */
 void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim,
-    enum row_object kind, const char *members, size_t n_instances);
+    enum row_object kind, size_t n_instances);
 
 /* Frees the object's reporter and arenas. */
 void sim_object_fini(struct sim_object *sim_object);
@@ -247,13 +245,10 @@ bool sim_same_service(const struct sim_ctx *sim);
 /* Starts the tick of second `at_s` and frees the previous tick's data. Returns
  * false while the controllers have no leader. */
 bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
-/* Returns ERR_EVAL if the policy failed. A real cluster would keep the current
- * state, but the policy's author needs to know. */
-MUST_CHECK enum err sim_object_check(const struct sim_object *sim_object,
-    const struct pipeline_result *result, struct diag *diag);
-/* Applies a row of a decide command, as the state machine would. Returns false
- * if `decided` is undefined. */
-bool sim_object_commit(struct sim_object *sim_object, struct value decided);
+/* Runs that tick, like driver_tick(). Returns ERR_EVAL if the policy failed. A real
+ * cluster would keep the current state, but the policy's author needs to know. */
+MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
+    const struct pipeline_observed *observed, struct pipeline_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */
 void sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
     const char *object, struct value previous, struct value current);

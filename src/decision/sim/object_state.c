@@ -1,8 +1,5 @@
-/* A simulated target or circuit: keeps its row and metric windows, and applies
- * decisions as the replicated state machine would. */
+/* A simulated target or circuit: its driver, its agents and the schedule of its ticks. */
 #include "decision/sim/internal.h"
-
-#include <assert.h>
 
 static struct value
 object_or_empty(struct value v)
@@ -19,27 +16,6 @@ build_spec(const struct sim_ctx *loop, enum row_object kind)
 	return value_merge(loop->arena,
 	    object_or_empty(circuit ? loop->options->circuit : loop->options->target),
 	    object_or_empty(circuit ? loop->scenario->circuit : loop->scenario->target));
-}
-
-/* Builds the initial row. */
-static struct value
-row_begin(const struct sim_object *sim_object, const struct sim_ctx *loop,
-    const char *members)
-{
-	struct value_pair *pairs = arena_array(sim_object->now, 2, sizeof(*pairs));
-	struct diag diag = { 0 };
-	struct value row;
-	enum err e;
-
-	e = value_from_json(sim_object->now, str_from_c(members),
-	    &json_limits_default, &row, &diag);
-	assert(e == OK);
-	pairs[0] = (struct value_pair){ value_string_c("key"),
-		value_string_c(sim_object->key) };
-	pairs[1] = (struct value_pair){ value_string_c("spec"),
-		build_spec(loop, sim_object->kind) };
-	return value_copy(sim_object->now, value_merge(sim_object->now,
-	    value_object_from(pairs, 2), row));
 }
 
 static const char *
@@ -72,20 +48,17 @@ sim_same_service(const struct sim_ctx *loop)
 
 void
 sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop,
-    enum row_object kind, const char *members, size_t n_instances)
+    enum row_object kind, size_t n_instances)
 {
 	const struct pipeline_active active = {
 		.policy = loop->options->policy,
 		.version = kind == ROW_TARGET, .activation = kind == ROW_TARGET };
 
-	*sim_object = (struct sim_object){ .sim = loop,
-		.kind = kind,
-		.now = arena_new(),
-		.next = arena_new(),
+	*sim_object = (struct sim_object){ .sim = loop, .key = build_key(loop, kind),
 		.tick_arena = arena_new() };
-	sim_object->key = build_key(loop, kind);
-	sim_object->row = row_begin(sim_object, loop, members);
-	sim_object->reporter = reporter_new(loop, kind, sim_object->row, n_instances);
+	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key),
+	    build_spec(loop, kind), (uint32_t)loop->scenario->instances);
+	sim_object->reporter = reporter_new(loop, kind, sim_object->driver.row, n_instances);
 	sim_object->tick =
 	    pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
 		(kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *
@@ -100,8 +73,7 @@ sim_object_fini(struct sim_object *sim_object)
 {
 	reporter_free(sim_object->reporter);
 	arena_free(sim_object->tick_arena);
-	arena_free(sim_object->now);
-	arena_free(sim_object->next);
+	driver_fini(&sim_object->driver);
 }
 
 bool
@@ -121,17 +93,17 @@ sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
 }
 
 enum err
-sim_object_check(const struct sim_object *sim_object,
-    const struct pipeline_result *result, struct diag *diag)
+sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *observed,
+    struct pipeline_result *ret, struct diag *diag)
 {
-	switch (result->failure) {
+	driver_tick(&sim_object->driver, &sim_object->tick, observed, sim_object->tick_arena, ret);
+	switch (ret->failure) {
 	case PIPELINE_ERROR:
 	case PIPELINE_OUT_OF_FUEL:
 	case PIPELINE_UNUSABLE:
 	case PIPELINE_BAD_SPEC:
 	case PIPELINE_BAD_MEMORY:
-		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key,
-		    result->text);
+		return err_set(diag, ERR_EVAL, "%s: %s", sim_object->key, ret->text);
 	case PIPELINE_OK:
 	case PIPELINE_NOT_EVALUATED:
 	case PIPELINE_NO_POLICY:
@@ -151,38 +123,7 @@ sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
 
 	if (o->decided == NULL || value_eq(previous, current))
 		return;
-	row_object_common_read(sim_object->row, &row);
+	row_object_common_read(sim_object->driver.row, &row);
 	o->decided(o->ctx,
 	    &(struct sim_decision){ at_s, object, previous, current, row.reason });
-}
-
-bool
-sim_object_commit(struct sim_object *sim_object, struct value decided)
-{
-	struct arena *arena = sim_object->tick_arena, *other;
-	struct row_proposed_decision proposed;
-	struct value after;
-
-	row_proposed_decision_read(decided, &proposed);
-	if (!proposed.known)
-		return false;
-	after = ROW_REWRITE(arena, sim_object->row, object_common,
-	    .tick = value_int(proposed.tick), .memory = proposed.memory,
-	    .status = proposed.status, .proposed = proposed.proposed,
-	    .desired = proposed.desired == UINT64_MAX ?
-		VALUE_UNDEF :
-		value_int((int64_t)proposed.desired),
-	    .reason = proposed.memory_only ? VALUE_UNDEF :
-					     value_string(proposed.reason),
-	    .version = value_int((int64_t)proposed.version));
-	for (uint32_t i = 0; i < proposed.circuit.len; i++)
-		after = value_object_with(arena, after,
-		    proposed.circuit.pairs[i].key, proposed.circuit.pairs[i].val);
-	/* The old row lives in the current arena. */
-	arena_reset(sim_object->next);
-	sim_object->row = value_copy(sim_object->next, after);
-	other = sim_object->now;
-	sim_object->now = sim_object->next;
-	sim_object->next = other;
-	return true;
 }

@@ -96,8 +96,7 @@ regent_begin(struct sim_ctx *loop)
 	t->loop = loop;
 	t->is_protected = sim_same_service(loop);
 	t->decided = (unsigned)loop->scenario->instances;
-	sim_object_init(&t->object, loop, ROW_TARGET,
-	    arena_printf(loop->arena, "{\"desired\": %u}", t->decided), 0);
+	sim_object_init(&t->object, loop, ROW_TARGET, 0);
 	t->forecaster = forecaster_new();
 	t->object.tick.learn = true;
 	return t;
@@ -189,11 +188,8 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		return OK;
 	if (!begin_tick(t, at_s))
 		return OK;
-	pipeline_target(&t->object.tick, t->object.row, &observed,
-	    t->object.tick_arena, &result);
-	if (sim_object_check(&t->object, &result, diag) != OK)
+	if (sim_object_tick(&t->object, &observed, &result, diag) != OK)
 		return ERR_EVAL;
-	IGNORE_RESULT(sim_object_commit(&t->object, result.row));
 	t->decided = result.desired;
 	sim_object_notify(&t->object, at_s, "target", value_int(previous),
 	    value_int(t->decided));

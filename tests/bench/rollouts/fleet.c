@@ -122,7 +122,7 @@ complete_calls(struct fleet_object *o, const struct response *r, uint64_t n,
 static void
 report(struct fleet *f, const struct fleet_object *o, size_t agent, struct metric_bucket *bucket)
 {
-	bucket->key = str_from_c(o->stored.key);
+	bucket->key = str_from_c(o->key);
 	bucket->instance = bucket->endpoint = STR("");
 	bucket->start_s = f->now_s;
 	MUST(window_store_add(f->windows, &(struct metric_report){
@@ -231,7 +231,7 @@ serve_circuit(struct fleet *f, struct fleet_object *o, double rate, struct respo
 	double capacity = o->conditions.capacity * o->rate, all = 0, sent = 0;
 	struct row_circuit row;
 
-	row_circuit_read(o->stored.row, &row);
+	row_circuit_read(o->driver.row, &row);
 	for (size_t i = 0; i < FLEET_AGENTS; i++) {
 		calls[i] = draw_count(&o->rng, rate / FLEET_AGENTS, rate / FLEET_AGENTS);
 		all += (double)calls[i];
@@ -283,7 +283,7 @@ fleet_serve(struct fleet *f)
 		r.mean_ms = o->latency_ms / 2 * exp(f->noise * o->health_noise);
 		r.fixed_ms = r.mean_ms + o->conditions.delay_ms;
 		r.errors = MAX(o->errors * exp(5 * f->noise * o->health_noise), o->conditions.errors);
-		(o->stored.kind == ROW_TARGET ? serve_target : serve_circuit)(f, o, rate, r);
+		(o->driver.kind == ROW_TARGET ? serve_target : serve_circuit)(f, o, rate, r);
 	}
 	f->now_s++;
 }
@@ -291,23 +291,14 @@ fleet_serve(struct fleet *f)
 /* Decisions */
 
 void
-fleet_decide(struct fleet_object *o, const struct pipeline_tick *tick, struct pipeline_result *ret)
+fleet_decide(struct fleet_object *o, const struct pipeline_tick *tick, struct arena *arena,
+    struct pipeline_result *ret)
 {
-	if (o->stored.kind == ROW_CIRCUIT) {
-		pipeline_circuit(tick, o->stored.row, o->stored.tick_arena, ret);
-		return;
-	}
 	o->observed.replicas = o->service.replicas;
 	o->observed.ready = o->service.ready;
 	o->observed.at_ns = tick->tick_ns;
-	pipeline_target(tick, o->stored.row, &o->observed, o->stored.tick_arena, ret);
-}
-
-void
-fleet_commit(struct fleet_object *o, const struct pipeline_result *result)
-{
-	if (sim_object_commit(&o->stored, result->row) && o->stored.kind == ROW_TARGET)
-		o->observed.requested = (uint32_t)fleet_number(o->stored.row, "desired");
+	driver_tick(&o->driver, tick, &o->observed, arena, ret);
+	o->observed.requested = o->driver.desired;
 }
 
 /* Setup */
@@ -326,10 +317,10 @@ fleet_subscribe(struct fleet *f, const struct pipeline_policy *baseline,
 
 	window_store_watch_begin(f->windows);
 	for (size_t i = 0; i < 2 * f->n; i++) {
-		const struct sim_object *stored = &f->objects[i / 2].stored;
+		const struct driver *driver = &f->objects[i / 2].driver;
 
-		MUST(pipeline_subscription(i % 2 == 0 ? baseline : candidate, stored->kind,
-		    stored->row, f->scratch, &watch));
+		MUST(pipeline_subscription(i % 2 == 0 ? baseline : candidate, driver->kind,
+		    driver->row, f->scratch, &watch));
 		window_store_watch(f->windows, &watch);
 	}
 	window_store_watch_end(f->windows);
@@ -340,9 +331,9 @@ fleet_distribute(struct fleet *f, const struct pipeline_policy *policy)
 {
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
 		o->policy = policy;
-		if (o->stored.kind == ROW_CIRCUIT)
-			pipeline_breaker_settings(policy, str_from_c(o->stored.key),
-			    wire_get(o->stored.row, "spec"), &o->settings);
+		if (o->driver.kind == ROW_CIRCUIT)
+			pipeline_breaker_settings(policy, str_from_c(o->key),
+			    wire_get(o->driver.row, "spec"), &o->settings);
 	}
 }
 
@@ -362,9 +353,7 @@ fleet_init(struct fleet *f, struct value config, struct arena *arena)
 		unsigned replicas = (unsigned)fleet_number(row, "desired");
 
 		f->objects[i] = (struct fleet_object){
-			.stored = { .kind = replicas != 0 ? ROW_TARGET : ROW_CIRCUIT, .row = row,
-			    .key = arena_strndup(arena, key.p, key.len), .tick_arena = f->scratch,
-			    .now = arena_new(), .next = arena_new() },
+			.key = arena_strndup(arena, key.p, key.len),
 			.rate = fleet_number(v, "rate"), .errors = fleet_number(v, "errors"),
 			.latency_ms = fleet_number(v, "latency_ms"),
 			.has_cpu = wire_get(v, "cpu").tag == VALUE_TRUE,
@@ -372,5 +361,7 @@ fleet_init(struct fleet *f, struct value config, struct arena *arena)
 			.service = { .options = &service_options, .replicas = replicas, .ready = replicas },
 			.observed = { .known = true, .ready_known = true, .requested_known = true,
 			    .requested = replicas, .forecaster = forecaster_new() } };
+		driver_init(&f->objects[i].driver, replicas != 0 ? ROW_TARGET : ROW_CIRCUIT, key,
+		    wire_get(row, "spec"), replicas);
 	}
 }

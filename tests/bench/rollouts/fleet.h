@@ -29,7 +29,8 @@ struct fleet_agent { /* One agent's enforcement of a circuit. */
 };
 
 struct fleet_object {
-	struct sim_object stored;
+	const char *key;
+	struct driver driver;
 	double rate, latency_ms, errors; /* When it is healthy. */
 	bool has_cpu, skipped;
 	struct fleet_conditions conditions;
@@ -73,9 +74,6 @@ void fleet_distribute(struct fleet *fleet, const struct pipeline_policy *policy)
 /* Serves and reports the calls of one second, and advances the time. */
 void fleet_serve(struct fleet *fleet);
 
-/* Decides one object. The result is allocated in the fleet's scratch arena. */
+/* Decides one object, with effect on the next calls. The result is allocated in `arena`. */
 void fleet_decide(struct fleet_object *object, const struct pipeline_tick *tick,
-    struct pipeline_result *ret);
-
-/* Stores a decision, which takes effect with the next calls. */
-void fleet_commit(struct fleet_object *object, const struct pipeline_result *result);
+    struct arena *arena, struct pipeline_result *ret);

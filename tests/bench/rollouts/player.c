@@ -71,7 +71,7 @@ static bool
 is_listed(struct value keys, const struct fleet_object *object)
 {
 	for (uint32_t i = 0; i < keys.len; i++)
-		if (str_eq_c(value_str(keys.items[i]), object->stored.key))
+		if (str_eq_c(value_str(keys.items[i]), object->key))
 			return true;
 	return false;
 }
@@ -148,20 +148,19 @@ run_tick(struct player *p, enum row_object kind, int64_t period_s)
 	if (p->analysis != NULL)
 		rollout_analysis_sync(p->analysis, &p->rollout, &p->active, &p->candidate);
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
-		struct rollout_subject subject = { .kind = kind, .row = o->stored.row,
-			.key = str_from_c(o->stored.key) };
+		struct rollout_subject subject = { .kind = kind, .row = o->driver.row,
+			.key = str_from_c(o->key) };
 		struct pipeline_result result;
 
-		if (o->skipped || o->stored.kind != kind)
+		if (o->skipped || o->driver.kind != kind)
 			continue;
 		subject.treated = state_rollout_is_watching(&p->rollout) ||
 		    state_rollout_controls(&p->rollout, subject.key, subject.row);
 		if (p->analysis != NULL)
 			rollout_analysis_begin(p->analysis, &subject, &tick);
-		fleet_decide(o, &tick, &result);
+		fleet_decide(o, &tick, f->scratch, &result);
 		if (p->analysis != NULL)
 			rollout_analysis_compare(p->analysis, &result, &tick, f->scratch);
-		fleet_commit(o, &result);
 	}
 	if (p->analysis == NULL || kind != ROW_TARGET)
 		return;
@@ -183,9 +182,9 @@ record_history(struct player *p)
 	for (const struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
 		const struct value size[] = { value_int(o->service.replicas),
 			value_int(o->service.ready) };
-		struct value key = value_string_c(o->stored.key);
+		struct value key = value_string_c(o->key);
 
-		if (o->stored.kind != ROW_TARGET)
+		if (o->driver.kind != ROW_TARGET)
 			continue;
 		avec_push(p->arena, &p->history, ROW_WRITE(p->arena, decision, .key = key,
 		    .tick = tick, .before = size[0], .desired = value_int(o->observed.requested)));
@@ -203,8 +202,8 @@ list_rows(struct player *p, enum row_object kind)
 	VEC(struct value) rows = { 0 };
 
 	for (size_t i = 0; i < p->fleet.n; i++)
-		if (p->fleet.objects[i].stored.kind == kind)
-			avec_push(p->arena, &rows, p->fleet.objects[i].stored.row);
+		if (p->fleet.objects[i].driver.kind == kind)
+			avec_push(p->arena, &rows, p->fleet.objects[i].driver.row);
 	return value_array(rows.items, rows.n);
 }
 
@@ -271,7 +270,7 @@ print_result(struct player *p)
 	printf("{\"seconds\":%lld,\"rollout\":%s,\"totals\":{",
 	    (long long)(p->fleet.now_s - p->start_s), buf_cstr(&rollout));
 	for (size_t i = 0; i < p->fleet.n; i++)
-		printf("%s\"%s\":[%s]", i == 0 ? "" : ",", p->fleet.objects[i].stored.key,
+		printf("%s\"%s\":[%s]", i == 0 ? "" : ",", p->fleet.objects[i].key,
 		    buf_cstr(&p->totals[i]));
 	puts("}}");
 	buf_fini(&rollout);

@@ -28,14 +28,13 @@ class Region:
 
 
 def _target(name, rate, cpu=True, **spec):
-    row = {"key": f"eu/shop/deployment/{name}", "desired": math.ceil(rate / 30), "version": 1,
-           "decided": {}, "spec": {"min": 1, "max": 200, **spec}}
+    row = {"key": f"eu/shop/deployment/{name}", "desired": math.ceil(rate / 30),
+           "spec": {"min": 1, "max": 200, **spec}}
     return {"row": row, "rate": rate, "cpu": cpu, "latency_ms": 40, "errors": 0.001}
 
 
 def _circuit(name, rate, latency_ms, errors):
-    row = {"key": f"eu/shop/circuit/{name}", "state": "closed", "mode": "auto", "version": 1,
-           "spec": {"service": name}}
+    row = {"key": f"eu/shop/circuit/{name}", "spec": {"service": name}}
     return {"row": row, "rate": rate, "latency_ms": latency_ms, "errors": errors}
 
 
