@@ -1,6 +1,8 @@
 /* The tick and commit cycle of a simulated object. */
 #include "decision/driver/driver.h"
 
+#include <math.h>
+
 /* The previous row stays in the other arena. The spec can be large, and is not copied. */
 static void
 store_row(struct driver *d, struct value row)
@@ -72,4 +74,13 @@ driver_tick(struct driver *d, const struct pipeline_tick *tick,
 	row_proposed_decision_read(ret->row, &decision);
 	if (decision.known)
 		commit(d, &decision, arena);
+}
+
+uint64_t
+driver_count(double *fraction, double n)
+{
+	double sum = *fraction + MIN(MAX(n, 0), (double)METRIC_COUNT_MAX / 4);
+
+	*fraction = sum - floor(sum);
+	return (uint64_t)sum;
 }

@@ -27,3 +27,7 @@ void driver_fini(struct driver *driver);
  * valid until the next call. */
 void driver_tick(struct driver *driver, const struct pipeline_tick *tick,
     const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
+
+/* Adds `n` calls, limited to a plausible count, to `*fraction`, and takes the whole ones. A
+ * model uses it to turn its rates into the counts that agents report. */
+uint64_t driver_count(double *fraction, double n);

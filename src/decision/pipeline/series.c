@@ -187,9 +187,7 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 	e = input_read(s, i, &d, input);
 	if (e == OK) {
 		target_decide(&d, &decision);
-		if (s->results != NULL)
-			*ret = build_result(s, &d, &decision);
-		s->proposed = decision.raw;
+		*ret = build_result(s, &d, &decision);
 		s->desired = decision.desired;
 	}
 	object_fini(&d.object);

@@ -1,5 +1,5 @@
 /* A series of ticks for one target or circuit, on given inputs instead of metric windows.
- * The `regent.pipeline` builtin and the stress tests of rollouts use it. */
+ * The `regent.pipeline` builtin uses it. */
 #pragma once
 
 #include "decision/pipeline/internal.h"
@@ -18,7 +18,7 @@ struct series_rate { /* The request rate in one tick's input. */
 };
 
 struct series {
-	struct arena *results; /* Owns the results of ticks; with NULL, none is built. */
+	struct arena *results; /* Owns the results of ticks. */
 	struct pipeline_policy policy; /* Of a Rego test; `tick` points to it. */
 	bool owns_queries; /* The queries of `policy` must be freed. */
 	struct pipeline_tick tick;
@@ -28,7 +28,7 @@ struct series {
 	struct row_circuit circuit;
 	/* State of a target. */
 	struct scale_memory memory;
-	uint32_t proposed, desired;
+	uint32_t desired;
 	bool converging; /* At the previous tick. */
 	int64_t since_ns; /* When the observed count was reached; 0 = long ago. */
 	struct series_rate rates[SERIES_RATES_MAX]; /* Oldest first. */

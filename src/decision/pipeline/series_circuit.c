@@ -344,7 +344,7 @@ describe_cause(void *ctx, const char *detail)
 {
 	struct circuit_tick *t = ctx;
 
-	return t->s->results == NULL ? "" : evaluate_circuit_cause(&t->object, t->input, detail);
+	return evaluate_circuit_cause(&t->object, t->input, detail);
 }
 
 static bool
@@ -523,8 +523,7 @@ series_circuit_tick(struct series *s, uint32_t i,
 			s->share = decision.share;
 		if (s->breaker.generation != before)
 			generation_begin(s, &decision);
-		if (s->results != NULL)
-			*ret = build_result(&t, &decision);
+		*ret = build_result(&t, &decision);
 	}
 	object_fini(&t.object);
 	return e;

@@ -2,6 +2,8 @@
  * rollout. stress_target.c and stress_circuit.c have the scenarios. */
 #include "decision/rollout/stress_internal.h"
 
+enum { TICK_FUEL = 1000, REPORT_FUEL = 20 }; /* Charged besides the policy's own. */
+
 /* Running scenarios */
 
 void
@@ -25,34 +27,56 @@ stress_end(struct stress *s, enum row_verdict verdict, const char *fmt, ...)
 }
 
 void
-stress_restart(struct stress *s, enum stress_version version)
+stress_restart(struct stress *s, enum stress_version version, uint32_t replicas)
 {
-	struct series *series = &s->series;
+	driver_fini(&s->driver);
+	driver_init(&s->driver, s->subject->kind, s->result->key, s->spec, replicas);
+	window_store_free(s->windows);
+	s->tick.windows = s->windows = window_store_new();
+	window_store_watch_begin(s->windows);
+	window_store_watch(s->windows, &s->watches[version]);
+	window_store_watch_end(s->windows);
+	s->tick.active = version == STRESS_ACTIVE ? s->subject->active : s->subject->candidate;
+	s->tick.tick_ns = 0;
+	s->n_reports = 0;
+}
 
-	series->tick.active = version == STRESS_ACTIVE ? s->subject->active :
-	    s->subject->candidate;
-	memset(&series->memory, 0, sizeof(series->memory));
-	memset(&series->flows, 0, sizeof(series->flows));
-	series->breaker = (struct breaker){ .state = ROW_CLOSED, .mode = BREAKER_AUTO,
-		.since_ns = stress_hour_s(s, -24) * NS_PER_S };
-	series->share = 0;
-	series->n_rates = 0;
-	s->n_ticks = 0;
+void
+stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, double latency_ms,
+    uint64_t n_latencies)
+{
+	const struct hist_pair latency = { (uint16_t)hist_index(latency_ms * 1000),
+		(uint32_t)n_latencies };
+	const char name = (char)('a' + agent);
+
+	bucket.key = s->watches[STRESS_ACTIVE].key;
+	bucket.instance = bucket.endpoint = STR("");
+	bucket.latency = &latency;
+	bucket.n_latency = n_latencies != 0;
+	IGNORE_RESULT(window_store_add(s->windows, &(struct metric_report){
+	    .agent = str_from(&name, 1), .region = STR(""), .zone = STR(""), .epoch = 1,
+	    .seq = ++s->n_reports, .buckets = &bucket, .n_buckets = 1 }, bucket.start_s + 1));
+	s->result->fuel += REPORT_FUEL;
 }
 
 bool
-stress_tick(struct stress *s, int64_t at_s, struct value step)
+stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *observed)
 {
 	const atomic_bool *cancel = s->subject->tick->cancel;
 	uint64_t limit = s->subject->fuel != 0 ? s->subject->fuel : STRESS_FUEL;
+	int64_t period_s = s->subject->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S;
+	struct pipeline_result result;
 
-	step = value_object_with(s->step_arena, step, value_string_c("time"),
-	    value_int(at_s * NS_PER_S));
-	if (stress_is_running(s) && series_tick(&s->series, s->n_ticks++, step, NULL) != OK)
-		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "cannot run the stress tests: %s",
-		    s->series.diag->text);
+	if (!stress_is_running(s))
+		return false;
+	s->tick.period_ns = s->tick.tick_ns == 0 ? period_s * NS_PER_S :
+	    at_s * NS_PER_S - s->tick.tick_ns;
+	s->tick.tick_ns = at_s * NS_PER_S;
+	driver_tick(&s->driver, &s->tick, observed, s->step_arena, &result);
+	s->proposed = result.proposed;
+	s->guard = result.guard != NULL ? result.guard : "";
 	arena_reset(s->step_arena);
-	s->result->fuel += SERIES_FUEL;
+	s->result->fuel += TICK_FUEL;
 	if (cancel != NULL && atomic_load(cancel))
 		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "the stress tests were canceled");
 	if (s->result->fuel > limit)
@@ -60,6 +84,12 @@ stress_tick(struct stress *s, int64_t at_s, struct value step)
 		    "evaluation steps; simplify the policy or approve the change",
 		    (double)limit / 1e6);
 	return stress_is_running(s);
+}
+
+int64_t
+stress_now_s(const struct stress *s)
+{
+	return s->subject->tick->tick_ns / NS_PER_S / WINDOW_INTERVAL_S * WINDOW_INTERVAL_S;
 }
 
 int64_t
@@ -87,46 +117,55 @@ stress_number(struct value object, const char *name, double absent)
 	return number >= 0 && number <= METRIC_NUMBER_MAX ? number : absent;
 }
 
-/* Overrides and passive modes are ignored, because the version outlasts them. */
-static struct str
-read_row(struct series *series, struct value row)
+/* Passive modes are ignored, because the version outlasts them. A circuit is tested as a
+ * single breaker. Returns false if the key is invalid. */
+static bool
+prepare_object(struct stress *s)
 {
-	if (series->kind == ROW_CIRCUIT) {
-		row_circuit_read(row, &series->circuit);
-		series->circuit.tick = 0;
-		series->circuit.override.known = false;
-		return series->circuit.key;
+	const struct stress_subject *subject = s->subject;
+	struct value spec = wire_get(subject->row, "spec");
+
+	s->spec = subject->kind == ROW_TARGET ?
+	    ROW_REWRITE(s->arena, spec, target_spec, .mode = VALUE_NIL) :
+	    ROW_REWRITE(s->arena, spec, circuit_spec, .mode = VALUE_NIL, .scope = VALUE_NIL,
+		.each = VALUE_NIL);
+	driver_init(&s->driver, subject->kind, s->result->key, s->spec, 0);
+	for (int i = 0; i < STRESS_VERSIONS; i++) {
+		if (!pipeline_subscription(i == STRESS_ACTIVE ? subject->active.policy :
+		    subject->candidate.policy, subject->kind, value_copy(s->arena, s->driver.row),
+		    s->arena, &s->watches[i]))
+			return false;
+		s->watches[i].n_agents = 0; /* A spec's `agents` are not the simulated ones. */
 	}
-	row_target_read(row, &series->target);
-	series->target.tick = 0;
-	series->target.override.known = false;
-	series->target.spec.mode = ROW_ENFORCE;
-	return series->target.key;
+	return true;
 }
 
 void
 stress_test(const struct stress_subject *subject, struct arena *arena,
     struct stress_result *ret)
 {
-	struct diag diag = { 0 };
 	struct stress s = { .subject = subject, .result = ret, .arena = arena,
-		.step_arena = arena_new(), .scenario = "",
-		.series = { .kind = subject->kind, .arena = arena_new(), .diag = &diag,
-		    .tick = pipeline_tick_init(NULL, 0, 0, NULL) } };
-	struct str key = read_row(&s.series, subject->row);
+		.step_arena = arena_new(), .scenario = "", .guard = "",
+		.tick = pipeline_tick_init(NULL, 0, 0, NULL) };
+	struct row_object_ref ref;
 
+	row_object_ref_read(subject->row, &ref);
 	*ret = (struct stress_result){ .verdict = ROW_VERDICT_PASSED, .scenario = "",
-		.summary = "", .key = str_from_c(arena_strndup(arena, key.p, key.len)) };
-	s.series.tick.scratch = arena_new();
-	s.series.tick.cancel = subject->tick->cancel;
-	s.series.tick.fuel_used = &ret->fuel;
-	if (subject->kind == ROW_CIRCUIT)
+		.summary = "", .key = str_from_c(arena_strndup(arena, ref.key.p, ref.key.len)) };
+	s.tick.scratch = arena_new();
+	s.tick.cancel = subject->tick->cancel;
+	s.tick.fuel_used = &ret->fuel;
+	if (!prepare_object(&s))
+		stress_end(&s, ROW_VERDICT_INCONCLUSIVE,
+		    "cannot run the stress tests: the key is invalid");
+	else if (subject->kind == ROW_CIRCUIT)
 		stress_circuit(&s);
 	else
 		stress_target(&s);
 	ret->differs |= ret->verdict == ROW_VERDICT_FAILED;
-	arena_free(s.series.tick.scratch);
-	arena_free(s.series.arena);
+	arena_free(s.tick.scratch);
+	driver_fini(&s.driver);
+	window_store_free(s.windows);
 	arena_free(s.step_arena);
 }
 

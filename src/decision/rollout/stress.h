@@ -1,9 +1,9 @@
 /* Stress tests: what two versions would do with one object under load and failures
  * that today's traffic does not show.
  *
- * Both versions run through the real policy, guards and breaker on the same synthetic
- * scenarios, which start from the object's row and live input. The result depends only
- * on the arguments. Threading is as in decision/pipeline/pipeline.h. */
+ * Both versions run through the production pipeline on the same synthetic scenarios,
+ * which start from the object's row and live input. The result depends only on the
+ * arguments. Threading is as in decision/pipeline/pipeline.h. */
 #pragma once
 
 #include "decision/pipeline/pipeline.h"

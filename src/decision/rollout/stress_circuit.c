@@ -2,7 +2,8 @@
  * whether it rejects calls to a healthy one, and how soon it recovers.
  *
  * The live calls are spread evenly over the agents. Their latency is exponentially
- * distributed, and each version counts the slow ones by its own `slow_ms`. */
+ * distributed, and each version counts the slow ones by its own `slow_ms`. The agents
+ * follow a decision after the usual delay, and report their calls to the pipeline. */
 #include <math.h>
 
 #include "decision/rollout/stress_internal.h"
@@ -13,12 +14,12 @@ enum {
 	DEFAULT_SLOW_MS = 5000, /* What agents use at least if `slow_ms` is 0. */
 	HEALTHY_LATENCY_MAX_MS = 1000, /* A higher live p99 may be an incident. */
 	OUTAGE_OPENINGS = 3, /* The outage ends just after this opening: the worst moment. */
-	OUTAGE_TICKS_MAX = 40,
+	OUTAGE_TICKS_MAX = 120,
 	RECOVERY_TICKS_MAX = 300,
 	/* The candidate may take twice as long as the active version, plus this. */
 	DETECTION_SLACK_S = 30,
 	RECOVERY_SLACK_S = 20,
-	PROBE_DELAY_S = PIPELINE_LATE_S + 1, /* Until a tick sees the result of a new permit. */
+	RECENT_S = WINDOW_ACTIVE_S, /* Earlier calls are reported together, in periods this long. */
 	OVERLOAD_S = 90,
 	PROBES_FACTOR = 5, /* By which the rate of probes may grow, even beyond PROBES_SHARE. */
 	TIMEOUT_FACTOR = 4, /* By which a timeout may grow, even beyond the slow-call limit. */
@@ -63,11 +64,27 @@ struct model {
 	double rate, latency_ms;
 };
 
+struct admission { /* What a decision tells the agents. */
+	uint64_t generation;
+	bool is_closed;
+	double share; /* Of the calls; 0 if only permits admit any. */
+	double permits[AGENTS_MAX];
+};
+
 struct run {
 	const struct scenario *scenario;
 	enum stress_version version;
 	int64_t start_s;
 	double severity; /* Multiplies the load, the latency and the shares. */
+	/* The remaining fields are set by run_begin(). */
+	int64_t now_s;
+	unsigned n_agents; /* That report. */
+	struct row_circuit row; /* After the last tick. */
+	struct admission decided[PIPELINE_LATE_S + 1]; /* The agents have the first. */
+	struct agent_state {
+		double calls, admitted, errors, slow; /* Fractions that are not yet reported. */
+		uint64_t generation, probes;
+	} agents[AGENTS_MAX];
 };
 
 /* The model */
@@ -75,18 +92,19 @@ struct run {
 static void
 model_init(struct model *m, struct stress *s)
 {
-	const struct row_circuit *circuit = &s->series.circuit;
 	const struct pipeline_tick *tick = s->subject->tick;
 	struct window_stats live = { .known = false };
+	struct row_circuit circuit;
 
+	row_circuit_read(s->subject->row, &circuit);
 	*m = (struct model){ .stress = s, .agents = NOMINAL_AGENTS,
 		.rate = STRESS_NOMINAL_RATE, .latency_ms = STRESS_NOMINAL_LATENCY_MS };
-	pipeline_breaker_settings(s->subject->active.policy, circuit->key, circuit->spec.raw,
+	pipeline_breaker_settings(s->subject->active.policy, circuit.key, circuit.spec.raw,
 	    &m->settings[STRESS_ACTIVE]);
-	pipeline_breaker_settings(s->subject->candidate.policy, circuit->key, circuit->spec.raw,
+	pipeline_breaker_settings(s->subject->candidate.policy, circuit.key, circuit.spec.raw,
 	    &m->settings[STRESS_CANDIDATE]);
 	if (tick->windows != NULL)
-		window_store_read(tick->windows, circuit->key,
+		window_store_read(tick->windows, circuit.key,
 		    (unsigned)m->settings[STRESS_ACTIVE].window_s, tick->tick_ns / NS_PER_S, &live);
 	if (live.sums.requests != 0) {
 		m->rate = (double)(live.sums.requests + live.sums.rejected) /
@@ -96,7 +114,7 @@ model_init(struct model *m, struct stress *s)
 	if (live.latency.total != 0)
 		m->latency_ms = MIN(MAX(hist_quantile(&live.latency, 0.99) / 1000, 1),
 		    HEALTHY_LATENCY_MAX_MS);
-	if (circuit->spec.scope == ROW_AGENT) {
+	if (circuit.spec.scope == ROW_AGENT) {
 		m->rate /= m->agents;
 		m->agents = 1;
 	}
@@ -114,108 +132,136 @@ slow_limit_ms(const struct model *m, enum stress_version version)
 	return setting != 0 ? (double)setting : DEFAULT_SLOW_MS;
 }
 
-/* Returns the calls of each agent, and adds them to `sums`. Rounding the running totals
- * keeps the ratios of the fleet exact. */
-static struct value
-agents_value(const struct model *m, const struct run *run, double errors, double slow,
-    struct metric_sums *sums)
+/* Returns how many of `calls` agent `i` admits. */
+static uint64_t
+admit(struct run *run, unsigned i, uint64_t calls)
 {
-	static const char names[AGENTS_MAX + 1] = "0123456789";
-	const struct scenario *scenario = run->scenario;
-	struct arena *arena = m->stress->step_arena;
-	struct value_pair *pairs = arena_array(arena, m->agents, sizeof(*pairs));
-	double affected = scenario->unaffected == 0 ? m->agents :
-	    round(m->agents * (1 - scenario->unaffected) * run->severity);
-	double calls = ceil(MIN(m->rate * scenario->load * run->severity *
-	    (double)m->settings[run->version].window_s, (double)METRIC_COUNT_MAX) / m->agents);
+	const struct admission *admission = &run->decided[0];
+	struct agent_state *agent = &run->agents[i];
 
-	for (unsigned i = 0; i < m->agents; i++) {
-		double exposed = calls * MIN(i + 1, affected);
-		uint64_t n_errors = (uint64_t)(exposed * errors) - sums->errors;
-		uint64_t n_slow = (uint64_t)(exposed * slow) - sums->slow;
-
-		pairs[i] = (struct value_pair){ value_string(str_from(&names[i], 1)),
-			OBJECT(arena, { "errors", value_int((int64_t)n_errors) },
-			    { "requests", value_int((int64_t)calls) },
-			    { "slow", value_int((int64_t)n_slow) }) };
-		sums->requests += (uint64_t)calls;
-		sums->errors += n_errors;
-		sums->slow += n_slow;
-	}
-	return value_object_from(pairs, m->agents);
+	if (agent->generation != admission->generation)
+		agent->probes = 0;
+	agent->generation = admission->generation;
+	if (admission->share > 0)
+		return driver_count(&agent->admitted, (double)calls * admission->share);
+	calls = MIN(calls, (uint64_t)MAX(admission->permits[i] - (double)agent->probes, 0));
+	agent->probes += calls;
+	return calls;
 }
 
-/* Runs a tick at which the scenario's fault fills the share `filled` of the window. A slow
- * call takes twice the active version's limit. */
-static bool
-run_tick(struct model *m, const struct run *run, int64_t at_s, double filled)
+/* Reports the next `length_s` seconds, with the scenario's fault in the share `faulty` of
+ * them. A slow call takes twice the active version's limit. */
+static void
+report_calls(struct model *m, struct run *run, int64_t length_s, double faulty)
 {
 	const struct scenario *scenario = run->scenario;
-	struct arena *arena = m->stress->step_arena;
-	unsigned window_s = (unsigned)m->settings[run->version].window_s;
-	struct window_stats stats = { .known = true, .agents_active = m->agents,
-		.window_s = window_s, .known_s = window_s };
-	double errors = MIN(scenario->errors * run->severity, 1) * filled;
-	double delayed = MIN(scenario->slow * run->severity, 1) * filled;
+	double affected = scenario->unaffected == 0 ? run->n_agents :
+	    round(run->n_agents * (1 - scenario->unaffected) * run->severity);
+	double errors = MIN(scenario->errors * run->severity, 1) * faulty;
+	double delayed = MIN(scenario->slow * run->severity, 1) * faulty;
 	double limit_ms = slow_limit_ms(m, run->version);
 	double p99_ms = run->severity * (delayed > 0.01 ? 2 * slow_limit_ms(m, STRESS_ACTIVE) :
 	    m->latency_ms * (scenario->load > 1 ? 2 : 1));
 	double slow = delayed <= 0.01 ? pow(0.01, limit_ms / p99_ms) :
 	    p99_ms > limit_ms ? delayed : 0;
-	struct value agents = agents_value(m, run, errors, slow, &stats.sums);
-	uint64_t successes = stats.sums.requests - stats.sums.errors;
-	struct value metrics = metrics_with(arena, input_circuit_metrics(arena, &stats),
-	    OBJECT(arena, { "consecutive_failures",
-		value_int((int64_t)(stats.sums.errors / (successes + 1))) },
-		{ "p99_latency_ms", metric_round(arena, p99_ms) }));
-	struct value window = scenario->missing == 0 ? VALUE_UNDEF : OBJECT(arena,
-	    { "coverage", metric_round(arena, (1 - scenario->missing) * run->severity) },
-	    { "samples", value_int((int64_t)stats.sums.requests) },
-	    { "seconds", value_int(window_s) });
-	const struct breaker *breaker = &m->stress->series.breaker;
-	double reported = at_s - breaker->since_ns / NS_PER_S < PROBE_DELAY_S ? 0 : m->rate;
-	struct value probes = breaker->stage != BREAKER_PROBES ? VALUE_UNDEF :
-	    OBJECT(arena, { successes == 0 ? "failed" : "ok", value_int((int64_t)ceil(
-		MIN(reported, (double)m->stress->series.permits))) });
+	double each = m->rate * scenario->load * run->severity * (double)length_s / run->n_agents;
 
-	return stress_tick(m->stress, at_s, OBJECT(arena, { "agents", agents },
-	    { "input", OBJECT(arena, { "metrics", metrics }, { "window", window }) },
-	    { "probes", probes }));
+	for (unsigned i = 0; i < run->n_agents; i++) {
+		struct agent_state *agent = &run->agents[i];
+		uint64_t calls = driver_count(&agent->calls, each), n = admit(run, i, calls);
+		uint64_t failed = driver_count(&agent->errors,
+		    i < affected ? (double)n * errors : 0);
+		uint64_t late = driver_count(&agent->slow, (double)(n - failed) * slow);
+		const struct generation_flow flow = { agent->generation, { .admitted = n,
+			.rejected = calls - n, .good = n - failed - late, .failed = failed,
+			.late = late, .succeeded = n - failed, .ended = n } };
+
+		stress_report(m->stress, i, (struct metric_bucket){ .start_s = run->now_s,
+		    .sums = { n, failed, late, calls - n }, .flows = &flow, .n_flows = 1,
+		    .probe_generation = run->decided[0].is_closed ? 0 : agent->generation,
+		    .probes_ok = n - failed, .probes_failed = failed }, p99_ms, n);
+	}
+	run->now_s += length_s;
 }
 
-static double
-rejected_share(const struct series *series)
+/* Runs a tick, and passes the decision on toward the agents. */
+static bool
+run_tick(struct model *m, struct run *run)
 {
-	return series->breaker.state == ROW_CLOSED ? 0 : 1 - series->share / 100;
+	struct admission *latest = &run->decided[PIPELINE_LATE_S];
+	bool is_running = stress_tick(m->stress, run->now_s, NULL);
+	const struct row_circuit *row = &run->row;
+
+	row_circuit_read(m->stress->driver.row, &run->row);
+	memmove(run->decided, run->decided + 1, PIPELINE_LATE_S * sizeof(*latest));
+	*latest = (struct admission){ row->generation, row->state == ROW_CLOSED,
+		row->state == ROW_CLOSED ? 1 : value_to_double(row->permits.share) / 100 };
+	for (unsigned i = 0; row->state == ROW_HALF_OPEN && i < run->n_agents; i++)
+		latest->permits[i] = stress_number(row->permits.agents,
+		    (const char[]){ (char)('a' + i), '\0' }, 0);
+	return is_running;
+}
+
+/* Returns the share of the calls that the latest decision rejects. */
+static double
+rejected_share(const struct run *run)
+{
+	return 1 - run->decided[PIPELINE_LATE_S].share;
+}
+
+/* Runs the first tick of a closed circuit, `fault_s` after the fault began. Returns true if
+ * the circuit starts to reject calls. */
+static bool
+run_begin(struct model *m, struct run *run, int64_t fault_s)
+{
+	double coverage = (1 - run->scenario->missing) * run->severity;
+	unsigned known = run->scenario->missing == 0 ? 0 : (unsigned)lround(AGENTS_MAX / coverage);
+
+	stress_restart(m->stress, run->version, 0);
+	/* A small fleet could not lose the intended share of its agents. */
+	run->n_agents = known != 0 ? AGENTS_MAX : m->agents;
+	run->now_s = run->start_s - MAX(m->settings[run->version].window_s, 2 * RECENT_S);
+	for (size_t i = 0; i < ARRAY_LEN(run->decided); i++)
+		run->decided[i] = (struct admission){ .is_closed = true, .share = 1 };
+	/* Staggered fractions keep the ratios of the fleet exact. */
+	for (unsigned i = 0; i < run->n_agents; i++) {
+		double part = (i + 0.5) / run->n_agents;
+
+		run->agents[i] = (struct agent_state){ part, part, part, part };
+	}
+	while (run->now_s < run->start_s) {
+		int64_t left_s = run->start_s - run->now_s;
+		int64_t length_s = left_s <= RECENT_S ? 1 : (left_s - 1) % RECENT_S + 1;
+		double faulty = 1 - (double)(left_s - fault_s) / (double)length_s;
+
+		/* The missing agents stop reporting here. */
+		for (unsigned i = run->n_agents; left_s == 2 * RECENT_S && i < known; i++)
+			stress_report(m->stress, i, (struct metric_bucket){ .start_s = run->now_s },
+			    0, 0);
+		report_calls(m, run, length_s, MIN(MAX(faulty, 0), 1));
+	}
+	return run_tick(m, run) && rejected_share(run) > 0;
 }
 
 /* Opening */
 
-/* Returns true if a closed circuit starts to reject calls, as in run_tick(). */
-static bool
-rejects(struct model *m, const struct run *run, double filled)
-{
-	stress_restart(m->stress, run->version);
-	return run_tick(m, run, run->start_s, filled) && rejected_share(&m->stress->series) > 0;
-}
-
 /* Returns the seconds until the fault fills enough of the window, by bisection. The
  * circuit must reject calls with a full window. */
 static int64_t
-detection_s(struct model *m, const struct run *run)
+detection_s(struct model *m, struct run *run)
 {
 	int64_t window_s = m->settings[run->version].window_s, low = 0, high = window_s;
 
 	while (high - low > 1) {
 		int64_t middle = (low + high) / 2;
 
-		*(rejects(m, run, (double)middle / (double)window_s) ? &high : &low) = middle;
+		*(run_begin(m, run, middle) ? &high : &low) = middle;
 	}
 	return high;
 }
 
 static void
-compare_detection(struct model *m, const struct run *active, const struct run *candidate)
+compare_detection(struct model *m, struct run *active, struct run *candidate)
 {
 	int64_t active_s = detection_s(m, active), candidate_s = detection_s(m, candidate);
 
@@ -227,9 +273,9 @@ compare_detection(struct model *m, const struct run *active, const struct run *c
 }
 
 static bool
-decides_wrongly(struct model *m, const struct run *run)
+decides_wrongly(struct model *m, struct run *run)
 {
-	return rejects(m, run, 1) == run->scenario->is_healthy;
+	return run_begin(m, run, WINDOW_MAX_S) == run->scenario->is_healthy;
 }
 
 /* Tests a scenario `hour` hours ahead, or now with 0. */
@@ -237,7 +283,7 @@ static void
 test_scenario(struct model *m, const struct scenario *scenario, int hour)
 {
 	struct stress *s = m->stress;
-	int64_t at_s = hour == 0 ? s->subject->tick->tick_ns / NS_PER_S : stress_hour_s(s, hour);
+	int64_t at_s = hour == 0 ? stress_now_s(s) : stress_hour_s(s, hour);
 	struct run active = { scenario, STRESS_ACTIVE, at_s, 1 };
 	struct run candidate = { scenario, STRESS_CANDIDATE, at_s, 1 };
 	bool active_wrong, candidate_wrong;
@@ -269,40 +315,37 @@ test_scenario(struct model *m, const struct scenario *scenario, int hour)
 
 /* Recovery */
 
-/* Returns the seconds until the next tick that can change the state. */
+/* Runs until the next tick, and returns the seconds until then. Most of a long open period
+ * is skipped. */
 static int64_t
-next_interval_s(const struct series *series)
+advance(struct model *m, struct run *run, double faulty)
 {
-	const struct breaker *b = &series->breaker;
+	int64_t from_s = run->now_s;
 
-	if (b->state != ROW_OPEN && b->step == 0)
-		return 1;
-	return MAX((b->open_until_ns - series->tick.tick_ns) / NS_PER_S + 1, (int64_t)1);
+	if (run->row.state == ROW_OPEN && run->decided[0].share == 0)
+		run->now_s = MAX(run->now_s, run->row.open_until / NS_PER_S - RECENT_S);
+	report_calls(m, run, 1, faulty);
+	run_tick(m, run);
+	return run->now_s - from_s;
 }
 
 /* Returns the calls that are rejected after an outage has ended, in seconds of traffic. */
 static double
-recovery_s(struct model *m, enum stress_version version)
+recovery_s(struct model *m, enum stress_version version, bool *ret_closed)
 {
 	static const struct scenario outage = { .load = 2, .errors = 1 };
-	const struct series *series = &m->stress->series;
-	int64_t at_s = m->stress->subject->tick->tick_ns / NS_PER_S;
-	struct run run = { &outage, version, at_s, STRESS_MARGIN };
+	struct run run = { &outage, version, stress_now_s(m->stress), STRESS_MARGIN };
 	double lost_s = 0;
 
-	stress_restart(m->stress, version);
-	for (int i = 0; i < OUTAGE_TICKS_MAX && series->breaker.opens < OUTAGE_OPENINGS; i++) {
-		at_s += next_interval_s(series);
-		run_tick(m, &run, at_s, 1);
-	}
-	for (int i = 0; i < RECOVERY_TICKS_MAX && series->breaker.state != ROW_CLOSED; i++) {
-		int64_t interval_s = next_interval_s(series);
+	run_begin(m, &run, WINDOW_MAX_S);
+	for (int i = 0; i < OUTAGE_TICKS_MAX && run.row.opens < OUTAGE_OPENINGS; i++)
+		advance(m, &run, 1);
+	for (int i = 0; i < RECOVERY_TICKS_MAX && run.row.state != ROW_CLOSED; i++) {
+		double rejected = rejected_share(&run);
 
-		lost_s += (double)interval_s * rejected_share(series);
-		at_s += interval_s;
-		if (!run_tick(m, &run, at_s, 0))
-			break;
+		lost_s += rejected * (double)advance(m, &run, 0);
 	}
+	*ret_closed = run.row.state == ROW_CLOSED;
 	return lost_s;
 }
 
@@ -311,15 +354,16 @@ test_recovery(struct model *m)
 {
 	struct stress *s = m->stress;
 	double active_s, candidate_s;
+	bool is_closed;
 
 	s->scenario = "recovery";
-	active_s = recovery_s(m, STRESS_ACTIVE);
-	candidate_s = recovery_s(m, STRESS_CANDIDATE);
+	active_s = recovery_s(m, STRESS_ACTIVE, &is_closed);
+	candidate_s = recovery_s(m, STRESS_CANDIDATE, &is_closed);
 	s->result->differs |= active_s != candidate_s;
 	if (active_s > 0 && candidate_s > 2 * active_s + RECOVERY_SLACK_S)
 		stress_end(s, ROW_VERDICT_FAILED, "after an outage, the active version rejects "
 		    "calls for %.0f s and the candidate for %s%.0f s", active_s,
-		    s->series.breaker.state == ROW_CLOSED ? "" : "more than ", candidate_s);
+		    is_closed ? "" : "more than ", candidate_s);
 }
 
 /* Trade-offs that require approval */
@@ -330,17 +374,17 @@ static double
 overload_goodput(struct model *m, enum stress_version version)
 {
 	struct scenario overload = { .load = 4 };
-	struct run run = { &overload, version, m->stress->subject->tick->tick_ns / NS_PER_S, 1 };
+	struct run run = { &overload, version, stress_now_s(m->stress), 1 };
 	double good = 0;
 
-	stress_restart(m->stress, version);
+	run_begin(m, &run, 0);
 	for (int i = 0; i < OVERLOAD_S; i++) {
-		double admitted = 1 - rejected_share(&m->stress->series);
+		double admitted = run.decided[0].share;
 
 		overload.errors = 1 - pow(OVERLOAD_CAPACITY / MAX(admitted, OVERLOAD_CAPACITY), 2);
 		good += admitted * (1 - overload.errors);
-		if (!run_tick(m, &run, run.start_s + i, 1))
-			break;
+		report_calls(m, &run, 1, 1);
+		run_tick(m, &run);
 	}
 	return good / OVERLOAD_S;
 }

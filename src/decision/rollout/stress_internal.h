@@ -2,7 +2,8 @@
 #pragma once
 
 #include "api/wire/wire.h"
-#include "decision/pipeline/series.h"
+#include "decision/driver/driver.h"
+#include "decision/pipeline/internal.h"
 #include "decision/rollout/stress.h"
 
 /* A scenario's level can fall between two close thresholds. A candidate that looks worse
@@ -25,10 +26,17 @@ struct stress {
 	const struct stress_subject *subject;
 	struct stress_result *result;
 	struct arena *arena; /* The caller's. */
-	struct arena *step_arena; /* Owns the next step; stress_tick() resets it. */
+	struct arena *step_arena; /* For a tick's arguments; stress_tick() resets it. */
 	const char *scenario; /* The one in progress. */
-	struct series series;
-	uint32_t n_ticks; /* Of the series. */
+	struct value spec; /* The object's, in enforce mode. */
+	struct window_watch watches[STRESS_VERSIONS];
+	/* The run in progress. */
+	struct driver driver;
+	struct window_store *windows;
+	struct pipeline_tick tick;
+	uint64_t n_reports;
+	uint32_t proposed; /* At a target's last tick. */
+	const char *guard; /* The one that limited that proposal, or "". */
 };
 
 /* Returns true until the tests have a verdict other than passed. */
@@ -38,16 +46,23 @@ stress_is_running(const struct stress *s)
 	return s->result->verdict == ROW_VERDICT_PASSED;
 }
 
-/* Starts a new series under `version`, without earlier decisions. */
-void stress_restart(struct stress *s, enum stress_version version);
+/* Starts a run under `version`, without earlier metrics or decisions. */
+void stress_restart(struct stress *s, enum stress_version version, uint32_t replicas);
 
-/* Runs one tick of the series at `at_s` since the epoch. `step` lacks only the time.
- * Returns stress_is_running(). */
-bool stress_tick(struct stress *s, int64_t at_s, struct value step);
+/* Completes `bucket` with `latency_ms` for `n_latencies` calls, and reports it for agent
+ * number `agent`, which is below 26. */
+void stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket,
+    double latency_ms, uint64_t n_latencies);
+
+/* Runs a tick at `at_s` since the epoch. Returns stress_is_running(). */
+bool stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *observed);
 
 /* Ends the tests with a verdict and its summary, unless they have ended. */
 void stress_end(struct stress *s, enum row_verdict verdict, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
+
+/* Returns the time of the subject's tick, rounded down to the windows' intervals. */
+int64_t stress_now_s(const struct stress *s);
 
 /* Returns the start of the hour that is `hours` ahead, in seconds since the epoch. */
 int64_t stress_hour_s(const struct stress *s, int hours);

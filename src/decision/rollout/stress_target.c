@@ -4,9 +4,14 @@
  * The model scales the live metrics. Totals and the forecast follow the load, and averages
  * follow the load per replica. Latency grows as in an M/M/1 queue, and the calls beyond
  * full utilization fail. The model need not be accurate, because a version is compared
- * only with the other one. */
+ * only with the other one.
+ *
+ * Each metric reaches the pipeline as it does in production: in an agent's report, as a query
+ * result, or as a sample from Kubernetes. The forecast is scaled rather than learned, because
+ * a new forecaster would not behave like the target's own. */
 #include <math.h>
 
+#include "api/wire/sample.h"
 #include "decision/rollout/stress_internal.h"
 
 enum {
@@ -43,16 +48,18 @@ static const struct scenario other_hours = { "other hours", NULL, 30, .has_peak 
 enum signal { CONSTANT, LOAD, PER_REPLICA, CPU, LATENCY, ERRORS, SLOW, BACKLOG, SIGNALS };
 
 struct metric_model {
-	struct value name;
+	struct str name;
 	enum signal signal;
 	double factor;
+	enum metric_from from;
+	bool is_mean; /* Its sample is a sum over the pods. */
 };
 
 struct model {
 	struct stress *stress;
 	struct scale_settings settings[STRESS_VERSIONS]; /* Without valid lists. */
-	struct value input; /* The part of the live input that stays the same. */
-	struct value forecast, hpa_replicas;
+	struct row_target_spec spec;
+	struct value forecast;
 	VEC(struct metric_model) metrics;
 	uint32_t replicas;
 	bool has_cpu; /* `utilization` was measured. */
@@ -68,17 +75,43 @@ struct run {
 	uint32_t replicas[SLOTS_MAX];
 	uint32_t first_proposal; /* At the live load. */
 	bool responds; /* The proposal changed during the run. */
+	int64_t resized_s;
+	double calls, errors, slow; /* Fractions that are not yet reported. */
 };
 
 /* Deriving the model from the live input */
 
+/* Agents may report CPU and memory even if the spec names them as resources. */
+static void
+find_source(const struct model *m, struct metric_model *metric)
+{
+	struct arena *arena = m->stress->arena;
+	struct value name = value_string(metric->name), list = m->spec.metrics;
+	bool is_sampled = value_defined(value_get(wire_get(m->stress->subject->input,
+	    "hpa_replicas"), name)) || !metric_name_is_builtin(metric->name);
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
+		metric_entry_read(list.items[i], &entry);
+		if (str_eq(metric_entry_name(arena, &entry), metric->name) && (is_sampled ||
+		    (entry.from != METRIC_FROM_RESOURCE && metric_entry_has_target(&entry)))) {
+			metric->from = entry.from;
+			metric->is_mean = entry.from == METRIC_FROM_RESOURCE ||
+			    value_defined(entry.average);
+		}
+	}
+	if (value_defined(value_get(scaling_spec_queries(arena, &m->spec), name)))
+		metric->from = METRIC_FROM_QUERY;
+}
+
 static void
 set_metric(struct model *m, struct str name, enum signal signal, double factor)
 {
-	struct metric_model metric = { value_string(name), signal, factor };
+	struct metric_model metric = { name, signal, factor };
 
+	find_source(m, &metric);
 	for (size_t i = 0; i < m->metrics.n; i++)
-		if (value_eq(m->metrics.items[i].name, metric.name)) {
+		if (str_eq(m->metrics.items[i].name, name)) {
 			m->metrics.items[i] = metric;
 			return;
 		}
@@ -101,9 +134,7 @@ static void
 add_gauges(struct model *m, struct value live, bool idle)
 {
 	struct arena *arena = m->stress->arena;
-	const struct row_target_spec *spec = &m->stress->series.target.spec;
-	const struct value sources[] = { live, idle ? spec->gauges : VALUE_UNDEF,
-		idle ? spec->queries : VALUE_UNDEF };
+	const struct value sources[] = { live, m->spec.gauges, m->spec.queries };
 
 	for (size_t k = 0; k < ARRAY_LEN(sources); k++)
 		for (uint32_t i = 0; sources[k].tag == VALUE_OBJECT && i < sources[k].len; i++) {
@@ -122,7 +153,7 @@ static void
 add_spec_metrics(struct model *m, struct value live, bool idle)
 {
 	struct arena *arena = m->stress->arena;
-	struct value list = m->stress->series.target.spec.metrics;
+	struct value list = m->spec.metrics;
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct value raw = list.items[i];
@@ -179,31 +210,42 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 			    builtins[i].factor);
 }
 
+static bool
+is_gauge(const struct metric_model *metric)
+{
+	return metric->from == METRIC_FROM_AGENTS && !metric_name_is_builtin(metric->name);
+}
+
+static void
+watch_gauges(const struct model *m, struct window_watch *watch)
+{
+	watch->n_gauges = 0;
+	for (size_t i = 0; i < m->metrics.n && watch->n_gauges < METRIC_GAUGES_MAX; i++)
+		if (is_gauge(&m->metrics.items[i]))
+			watch->gauges[watch->n_gauges++].name = m->metrics.items[i].name;
+}
+
 static void
 model_init(struct model *m, struct stress *s)
 {
-	const struct row_target *target = &s->series.target;
 	struct value input = s->subject->input, live = wire_get(input, "metrics");
-	struct value empty = value_object_from(NULL, 0);
 	uint64_t replicas = (uint64_t)stress_number(input, "current_replicas",
-	    clamp_replicas(target->desired));
+	    stress_number(s->subject->row, "desired", 0));
 	bool idle = is_idle(live);
 
 	*m = (struct model){ .stress = s, .peak = PEAK,
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
-		.forecast = wire_get(input, "forecast"),
-		.hpa_replicas = idle ? VALUE_UNDEF : wire_get(input, "hpa_replicas") };
-	pipeline_scale_settings(s->subject->active.policy, target->key, target->spec.raw,
+		.forecast = wire_get(input, "forecast") };
+	row_target_spec_read(s->spec, &m->spec);
+	pipeline_scale_settings(s->subject->active.policy, s->result->key, s->spec,
 	    &m->settings[STRESS_ACTIVE]);
-	pipeline_scale_settings(s->subject->candidate.policy, target->key, target->spec.raw,
+	pipeline_scale_settings(s->subject->candidate.policy, s->result->key, s->spec,
 	    &m->settings[STRESS_CANDIDATE]);
-	m->input = OBJECT(s->arena,
-	    { "labels", target->spec.labels.tag == VALUE_OBJECT ? target->spec.labels : empty },
-	    { "metric_status", wire_get(input, "metric_status") },
-	    { "service", row_text(target->spec.service) });
 	add_builtin_metrics(m, live, idle);
 	add_gauges(m, live, idle);
 	add_spec_metrics(m, live, idle);
+	watch_gauges(m, &s->watches[STRESS_ACTIVE]);
+	watch_gauges(m, &s->watches[STRESS_CANDIDATE]);
 	if (idle) {
 		struct value rate = metric_round(s->arena, m->rate);
 
@@ -249,38 +291,61 @@ compute_signals(const struct model *m, double load, double severity, uint32_t re
 	ret[BACKLOG] = MAX(busy - 0.9, 0) * 10;
 }
 
-/* Averages the signals over the window that ends with `slot`. Slot 0 also stands for the
- * time before the run. */
-static void
-average_signals(double (*signals)[SIGNALS], int slot, int64_t window_s, double ret[SIGNALS])
+/* Passing the metrics to the pipeline */
+
+/* Returns the value of a built-in metric, or -1 unless agents report it. */
+static double
+get_reported(const struct model *m, const char *name, const double signals[SIGNALS])
 {
-	double length = MAX((double)window_s / SLOT_S, 1), left = length;
+	for (size_t i = 0; i < m->metrics.n; i++) {
+		const struct metric_model *k = &m->metrics.items[i];
 
-	memset(ret, 0, SIGNALS * sizeof(*ret));
-	for (; left > 0; slot--) {
-		double weight = slot == 0 ? left : MIN(left, 1);
-
-		for (int i = 0; i < SIGNALS; i++)
-			ret[i] += signals[slot][i] * weight / length;
-		left -= weight;
+		if (k->from == METRIC_FROM_AGENTS && str_eq_c(k->name, name))
+			return k->factor * signals[k->signal];
 	}
+	return -1;
 }
 
-/* Building the policy's input */
-
-static struct value
-metrics_value(const struct model *m, const double signals[SIGNALS])
+/* Reports the slot that ends at `end_s`, in as few buckets as keep both windows exact. */
+static void
+report_slot(const struct model *m, struct run *run, int64_t end_s, const double signals[SIGNALS])
 {
-	struct arena *arena = m->stress->step_arena;
-	struct value_pair *pairs = arena_array(arena, m->metrics.n, sizeof(*pairs));
+	const struct scale_settings *settings = &m->settings[run->version];
+	double errors = get_reported(m, "error_rate", signals);
+	double cpu = MIN(get_reported(m, "cpu_avg", signals), METRIC_GAUGE_MAX);
+	double memory = MIN(get_reported(m, "memory_avg", signals), METRIC_GAUGE_MAX);
+	double latency_ms = get_reported(m, "p99_latency_ms", signals);
+	double rate = get_reported(m, PIPELINE_RATE, signals);
+	struct metric_gauge gauges[METRIC_GAUGES_MAX];
+	struct metric_bucket bucket = { .gauges = gauges };
+	struct metric_sums *sums = &bucket.sums;
+	int64_t length_s = settings->min_samples == 0 && settings->window_s % SLOT_S == 0 &&
+	    settings->short_window_s % SLOT_S == 0 ? SLOT_S : 1;
 
-	for (size_t i = 0; i < m->metrics.n; i++) {
-		const struct metric_model *metric = &m->metrics.items[i];
+	for (size_t i = 0; i < m->metrics.n && bucket.n_gauges < METRIC_GAUGES_MAX; i++) {
+		const struct metric_model *k = &m->metrics.items[i];
 
-		pairs[i] = (struct value_pair){ metric->name,
-			metric_round(arena, metric->factor * signals[metric->signal]) };
+		if (is_gauge(k))
+			gauges[bucket.n_gauges++] = (struct metric_gauge){ k->name,
+				k->factor * signals[k->signal] };
 	}
-	return value_object_from(pairs, m->metrics.n);
+	if (rate < 0 && errors >= 0)
+		rate = m->rate * signals[LOAD];
+	if (rate < 0 && cpu < 0 && memory < 0 && latency_ms < 0 && bucket.n_gauges == 0)
+		return;
+	bucket.calls = rate < 0 ? METRIC_CALLS_UNKNOWN : METRIC_CALLS_EVENTS;
+	sums->cpu_n = cpu < 0 ? 0 : (uint64_t)length_s;
+	sums->cpu_sum = cpu * (double)sums->cpu_n;
+	sums->memory_n = memory < 0 ? 0 : (uint64_t)length_s;
+	sums->memory_sum = memory * (double)sums->memory_n;
+	for (bucket.start_s = end_s - SLOT_S + length_s - 1; bucket.start_s < end_s;
+	    bucket.start_s += length_s) {
+		sums->requests = driver_count(&run->calls, rate * (double)length_s);
+		sums->errors = driver_count(&run->errors, (double)sums->requests * MIN(errors, 1));
+		sums->slow = driver_count(&run->slow, (double)sums->requests * signals[SLOW]);
+		stress_report(m->stress, 0, bucket, latency_ms,
+		    latency_ms < 0 ? 0 : rate < 0 ? 1 : sums->requests);
+	}
 }
 
 static struct value
@@ -305,63 +370,87 @@ forecast_value(const struct model *m, double load)
 	    { "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }), live);
 }
 
-static struct value
-hpa_replicas_value(const struct model *m, const struct scale_settings *settings, double load)
+/* Makes the target's dependencies known, with the first one open or all closed. */
+static void
+set_circuits(const struct model *m, bool first_is_open)
 {
-	struct value live = m->hpa_replicas, ret = live;
-	double now = m->stress->series.desired;
+	struct arena *arena = m->stress->step_arena;
+	struct value keys = m->spec.depends_on;
+	struct value *rows = arena_array(arena, keys.len, sizeof(*rows));
 
-	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++) {
-		double needed = value_to_double(live.pairs[i].val) * load;
-		int64_t tolerance = needed > now ? settings->up_tolerance :
-		    settings->down_tolerance;
+	for (uint32_t i = 0; i < keys.len; i++)
+		rows[i] = ROW_WRITE(arena, circuit, .key = keys.items[i],
+		    .state = row_enum_value(ROW_ENUM_state,
+			first_is_open && i == 0 ? ROW_OPEN : ROW_CLOSED));
+	pipeline_tick_circuits(&m->stress->tick, arena, value_array(rows, keys.len));
+}
 
-		ret = value_object_with(m->stress->step_arena, ret, live.pairs[i].key,
-		    count_value(fabs(needed - now) * 100 > now * (double)tolerance ? needed : now));
+static struct value
+sample_value(struct arena *arena, const struct metric_model *metric, double value, uint32_t pods)
+{
+	double sum = MIN(value * 1000 * (metric->is_mean ? pods : 1), 1e18);
+
+	return OBJECT(arena, { "pods", value_int(pods) },
+	    { "requests", value_int((int64_t)pods * 1000) }, { "source", value_int(metric->from) },
+	    { "sum", value_int(llround(sum)) });
+}
+
+/* Runs a tick with the query results and samples of `signals`. The load was `earlier_load`
+ * a minute before. */
+static bool
+run_tick(const struct model *m, struct run *run, int slot, const double signals[SIGNALS],
+    double earlier_load)
+{
+	struct stress *s = m->stress;
+	struct arena *arena = s->step_arena;
+	int64_t at_s = run->start_s + slot * SLOT_S;
+	uint32_t replicas = s->driver.desired;
+	struct value samples = VALUE_UNDEF, queried = VALUE_UNDEF;
+	struct buf encoded = { 0 };
+	bool is_running;
+
+	for (size_t i = 0; i < m->metrics.n; i++) {
+		const struct metric_model *k = &m->metrics.items[i];
+		double value = k->factor * signals[k->signal];
+
+		if (k->from == METRIC_FROM_QUERY)
+			queried = value_object_with(arena, queried, value_string(k->name),
+			    metric_round(arena, value));
+		else if (k->from != METRIC_FROM_AGENTS)
+			samples = value_object_with(arena, samples, value_string(k->name),
+			    sample_value(arena, k, value, replicas));
 	}
-	return ret;
+	if (value_defined(samples))
+		value_to_msgpack(samples, &encoded);
+	if (value_defined(wire_get(queried, PIPELINE_RATE)))
+		queried = value_object_with(arena, queried, value_string_c(PIPELINE_RATE_BEFORE),
+		    metric_round(arena, stress_number(queried, PIPELINE_RATE, 0) *
+			earlier_load / signals[LOAD]));
+	s->tick.queried = OBJECT(arena, { s->result->key.p, queried });
+	s->tick.recorded_forecast = forecast_value(m, signals[LOAD]);
+	set_circuits(m, slot > 0 && run->scenario->opens_circuit);
+	is_running = stress_tick(s, at_s, &(struct pipeline_observed){ .known = true,
+	    .replicas = replicas, .ready = replicas, .requested = replicas, .requested_known = true,
+	    .ready_known = value_defined(wire_get(s->subject->input, "ready_replicas")),
+	    .at_ns = at_s * NS_PER_S, .since_ns = run->resized_s * NS_PER_S,
+	    .samples = buf_str(&encoded), .samples_ns = at_s * NS_PER_S });
+	if (s->driver.desired != replicas)
+		run->resized_s = at_s;
+	buf_fini(&encoded);
+	return is_running;
 }
 
-static struct value
-circuits_value(const struct model *m, bool first_is_open)
+/* Starts a run whose windows are filled with `signals`, up to its first slot. */
+static void
+run_begin(const struct model *m, struct run *run, const double signals[SIGNALS])
 {
-	struct arena *arena = m->stress->step_arena;
-	struct value live = wire_get(m->stress->subject->input, "circuits");
-	struct value ret = value_object_from(NULL, 0);
+	int64_t window_s = MAX(m->settings[run->version].window_s, (int64_t)WINDOW_EXACT_S);
 
-	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++)
-		ret = value_object_with(arena, ret, live.pairs[i].key, OBJECT(arena,
-		    { "state", value_string_c(first_is_open && i == 0 ? "open" : "closed") }));
-	return ret;
-}
-
-static struct value
-build_step(const struct model *m, enum stress_version version, double (*signals)[SIGNALS],
-    int slot, bool circuit_is_open)
-{
-	const struct scale_settings *settings = &m->settings[version];
-	struct arena *arena = m->stress->step_arena;
-	struct value replicas = value_int(MIN(m->stress->series.desired, SCALE_REPLICAS_MAX - 1));
-	double whole[SIGNALS], recent[SIGNALS], calls;
-	struct value window;
-
-	average_signals(signals, slot, settings->window_s, whole);
-	average_signals(signals, slot, settings->short_window_s, recent);
-	calls = MIN(m->rate * whole[LOAD] * (double)settings->window_s, UINT32_MAX);
-	window = OBJECT(arena, { "coverage", value_int(1) },
-	    { "samples", value_int(m->rate > 0 ? (int64_t)calls : SERIES_SAMPLES) },
-	    { "seconds", value_int(settings->window_s) },
-	    { "short", OBJECT(arena, { "metrics", metrics_value(m, recent) },
-		{ "seconds", value_int(settings->short_window_s) }) });
-	return OBJECT(arena, { "input", input_with_defaults(arena, OBJECT(arena,
-	    { "circuits", circuits_value(m, circuit_is_open) },
-	    { "current_replicas", replicas }, { "existing_replicas", replicas },
-	    { "forecast", forecast_value(m, recent[LOAD]) },
-	    { "hpa_replicas", hpa_replicas_value(m, settings, signals[slot][LOAD]) },
-	    { "metrics", metrics_value(m, whole) },
-	    { "ready_replicas", value_defined(wire_get(m->stress->subject->input,
-		"ready_replicas")) ? replicas : VALUE_UNDEF },
-	    { "requested_replicas", replicas }, { "window", window }), m->input) });
+	stress_restart(m->stress, run->version, m->replicas);
+	run->resized_s = 0;
+	run->calls = run->errors = run->slow = 0;
+	for (int64_t slot = (window_s - 1) / SLOT_S; slot >= 0; slot--)
+		report_slot(m, run, run->start_s - slot * SLOT_S, signals);
 }
 
 /* Running a scenario */
@@ -369,10 +458,9 @@ build_step(const struct model *m, enum stress_version version, double (*signals)
 /* Returns the slots until the next tick. Ticks become rare while nothing changes, unless
  * a guard counts them or releases replicas bit by bit. */
 static int
-next_interval(const struct series *series, int steady_slots)
+next_interval(const char *guard, int steady_slots)
 {
-	if (strcmp(series->memory.cause, "consecutive_ticks") == 0 ||
-	    strcmp(series->memory.cause, "rates") == 0)
+	if (strcmp(guard, "consecutive_ticks") == 0 || strcmp(guard, "rates") == 0)
 		return 1;
 	return MIN(1 + steady_slots / 3, 3 * MINUTE);
 }
@@ -381,15 +469,12 @@ static void
 run_scenario(struct model *m, struct run *run)
 {
 	const struct scenario *scenario = run->scenario;
-	struct series *series = &m->stress->series;
-	double signals[SLOTS_MAX][SIGNALS];
+	struct stress *s = m->stress;
 	int next = 0, changed = 0;
 
-	stress_restart(m->stress, run->version);
-	series->desired = m->replicas;
 	for (int slot = 0; slot < count_slots(scenario); slot++) {
-		double *now = signals[slot];
-		uint32_t before = series->desired;
+		uint32_t before = slot == 0 ? m->replicas : s->driver.desired;
+		double now[SIGNALS];
 
 		compute_signals(m, load_at(m, scenario, slot), run->severity, before, now);
 		if (slot > 0 && scenario->errors > 0) {
@@ -397,19 +482,23 @@ run_scenario(struct model *m, struct run *run)
 			now[SLOW] = MAX(now[SLOW], 0.5 * run->severity);
 			now[LATENCY] += scenario->latency_ms * run->severity;
 		}
-		if (slot > 0 && now[LOAD] != signals[slot - 1][LOAD])
+		if (slot == 0)
+			run_begin(m, run, now);
+		else
+			report_slot(m, run, run->start_s + slot * SLOT_S, now);
+		if (slot > 0 && load_at(m, scenario, slot) != load_at(m, scenario, slot - 1))
 			next = changed = slot;
 		if (slot == next) {
-			if (!stress_tick(m->stress, run->start_s + slot * SLOT_S, build_step(m,
-			    run->version, signals, slot, slot > 0 && scenario->opens_circuit)))
+			if (!run_tick(m, run, slot, now,
+			    load_at(m, scenario, MAX(slot - MINUTE, 0)) * run->severity))
 				return;
 			if (slot == 0)
-				run->first_proposal = series->proposed;
-			run->responds |= series->proposed != run->first_proposal;
-			changed = series->desired != before ? slot : changed;
-			next = slot + next_interval(series, slot - changed);
+				run->first_proposal = s->proposed;
+			run->responds |= s->proposed != run->first_proposal;
+			changed = s->driver.desired != before ? slot : changed;
+			next = slot + next_interval(s->guard, slot - changed);
 		}
-		run->replicas[slot] = series->desired;
+		run->replicas[slot] = s->driver.desired;
 	}
 }
 
@@ -567,7 +656,7 @@ test_scenario(struct model *m, const struct scenario *scenario, int64_t start_s)
 	m->stress->scenario = scenario->name;
 	run_scenario(m, &active);
 	while (scenario == &scenarios[0] && m->peak < PEAK_MAX &&
-	    m->replicas < m->stress->series.target.spec.max &&
+	    m->replicas < m->spec.max &&
 	    active.replicas[scenario->minutes * MINUTE - 1] <= m->replicas) {
 		m->peak *= PEAK;
 		run_scenario(m, &active);
@@ -586,14 +675,13 @@ test_scenario(struct model *m, const struct scenario *scenario, int64_t start_s)
 static uint64_t
 probe_time(struct model *m, enum stress_version version, int64_t at_s)
 {
-	struct series *series = &m->stress->series;
-	double signals[1][SIGNALS];
+	struct run run = { .scenario = &other_hours, .version = version, .start_s = at_s };
+	double signals[SIGNALS];
 
-	stress_restart(m->stress, version);
-	series->desired = m->replicas;
-	compute_signals(m, m->peak, 1, m->replicas, signals[0]);
-	stress_tick(m->stress, at_s, build_step(m, version, signals, 0, false));
-	return (uint64_t)series->proposed << 32 | series->desired;
+	compute_signals(m, m->peak, 1, m->replicas, signals);
+	run_begin(m, &run, signals);
+	run_tick(m, &run, 0, signals, m->peak);
+	return (uint64_t)m->stress->proposed << 32 | m->stress->driver.desired;
 }
 
 static bool
@@ -637,12 +725,12 @@ test_other_hours(struct model *m, int64_t now_s)
 void
 stress_target(struct stress *s)
 {
-	int64_t now_s = s->subject->tick->tick_ns / NS_PER_S;
+	int64_t now_s = stress_now_s(s);
 	struct model m;
 
 	model_init(&m, s);
 	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++)
-		if (!scenarios[i].opens_circuit || s->series.target.spec.depends_on.len != 0)
+		if (!scenarios[i].opens_circuit || m.spec.depends_on.len != 0)
 			test_scenario(&m, &scenarios[i], now_s);
 	test_other_hours(&m, now_s);
 	if (!s->subject->only_outages)

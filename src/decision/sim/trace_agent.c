@@ -95,16 +95,6 @@ measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
 	return n;
 }
 
-/* Adds one second at `rate` to `*fraction`, and takes the whole requests. */
-static uint64_t
-count_requests(double *fraction, double rate)
-{
-	double sum = *fraction + MIN(MAX(rate, 0), (double)METRIC_COUNT_MAX / 4);
-
-	*fraction = sum - floor(sum);
-	return (uint64_t)sum;
-}
-
 enum err
 trace_agent_decide(void *agent, const struct sim_trace_step *step,
     unsigned *ret_desired, struct diag *diag)
@@ -116,8 +106,8 @@ trace_agent_decide(void *agent, const struct sim_trace_step *step,
 
 	a->sim.cpu = step->cpu;
 	for (int64_t at_s = start_s + 1; e == OK && at_s <= end_s; at_s++) {
-		uint64_t served = count_requests(&a->served, step->served);
-		uint64_t dropped = count_requests(&a->dropped, step->dropped);
+		uint64_t served = driver_count(&a->served, step->served);
+		uint64_t dropped = driver_count(&a->dropped, step->dropped);
 		struct report_series to;
 		size_t n = 0;
 

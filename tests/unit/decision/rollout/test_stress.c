@@ -166,6 +166,47 @@ guard_settings_fail_only_if_they_prevent_scaling(void **state)
 }
 
 static void
+metrics_of_every_source_follow_the_load(void **state)
+{
+	static const char *const entries[] = {
+		"\"name\": \"jobs\", \"per_replica\": 50",
+		"\"name\": \"jobs\", \"query\": \"sum(jobs)\", \"per_replica\": 50",
+		"\"name\": \"request_rate\", \"query\": \"rate(x[1m])\", \"per_replica\": 50",
+		"\"name\": \"jobs\", \"external\": {\"metric\": \"jobs\"}, \"per_replica\": 50",
+		"\"name\": \"jobs\", \"pods\": {\"metric\": \"jobs\"}, \"average\": 300",
+		"\"resource\": \"cpu\", \"utilization\": 100",
+	};
+	static const char *const settings[] = { "", "\"emulate\": \"hpa\"",
+		"\"window_s\": 45, \"short_window_s\": 7" };
+	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
+		.input = "\"metrics\": {\"cpu_avg\": 1, \"jobs\": 300, \"request_rate\": 300}, "
+		    "\"hpa_replicas\": {\"cpu_avg\": 6}" };
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(entries) * ARRAY_LEN(settings); i++) {
+		setup.spec = arena_printf(arena, ", \"metrics\": [{%s}], \"settings\": {%s}",
+		    entries[i / ARRAY_LEN(settings)], settings[i % ARRAY_LEN(settings)]);
+		CHECK(&setup, { PEAK, .data = TARGETS("\"up_select\": \"disabled\"") },
+		    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
+		    { "", .data = TARGETS("\"scale_down_stabilization_s\": 400") });
+	}
+	arena_free(arena);
+}
+
+static void
+open_dependency_freezes_the_target(void **state)
+{
+	const struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6",
+		.input = LIVE, .spec = ", \"depends_on\": [\"eu/shop/circuit/pay\"]" };
+
+	UNUSED(state);
+	CHECK(&setup, { "", "6", .to = "1 if input.circuits.pay.state == \"open\"\nelse := 6" },
+	    { "open circuit", "6", "60 if input.circuits.pay.state == \"open\"\nelse := 6",
+		.data = TARGETS("\"block_scale_out\": \"off\"") });
+}
+
+static void
 forecast_follows_the_load_also_for_an_idle_target(void **state)
 {
 	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
@@ -259,7 +300,8 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		    { "missing agents", .data = CIRCUITS("\"min_coverage\": 100") },
 		    { "partition", .data = CIRCUITS("\"quorum_percent\": 100") },
 		    { "slow dependency", .data = CIRCUITS("\"slow_ms\": 50000") },
-		    { "major failure", .data = CIRCUITS("\"window_s\": 300") },
+		    { i == 0 ? "partial failure" : "major failure",
+			.data = CIRCUITS("\"window_s\": 300") },
 		    { "recovery", .data = CIRCUITS("\"probe_ms\": 1000, "
 			"\"strategy\": \"threshold\"") },
 		    { "recovery", .data = CIRCUITS("\"open_ms\": 50000") },
@@ -343,6 +385,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(guard_settings_fail_only_if_they_prevent_scaling),
+		cmocka_unit_test(metrics_of_every_source_follow_the_load),
+		cmocka_unit_test(open_dependency_freezes_the_target),
 		cmocka_unit_test(forecast_follows_the_load_also_for_an_idle_target),
 		cmocka_unit_test(tracking_passes_with_small_changes),
 		cmocka_unit_test(latency_and_gauges_respond_to_the_load),
