@@ -77,9 +77,10 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 	set_text(facts, FACT_QUERY_ERROR, evidence->query_error);
 	set_text(facts, FACT_MISSING_METRICS, evidence->n_missing_metrics >
 	    evidence->n_query_errors ? evidence->missing_metrics : NULL);
-	/* An idle target has few samples, and a new pod has none yet. */
+	/* An idle target has few samples, a new pod has none yet, and imputed ones suffice. */
 	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_pods ||
-	    str_find(freshness, STR("samples"), 0) >= 0)
+	    str_find(freshness, STR("samples"), 0) >= 0 ||
+	    (evidence->missing_agents != NULL && str_eq_c(freshness, evidence->missing_agents)))
 		freshness = STR("");
 	set_str(facts, FACT_LOW_COVERAGE, freshness);
 }

@@ -72,7 +72,25 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->p99_overflows)
 		return "the p99 latency is above the highest bucket of its histogram; "
 		    "add a higher bucket";
+	if (g->input->proposal.missing != NULL)
+		return arena_printf(g->arena, "the proposal %s is missing",
+		    g->input->proposal.missing);
 	return NULL;
+}
+
+/* Limits a scale-in to the proposal with imputed metrics for the agents that did
+ * not report. It never scales out, because those agents' callers may be gone. */
+static void
+impute_missing_agents(struct guard_ctx *g)
+{
+	const struct scale_input *in = g->input;
+	struct scale_proposal imputed = in->propose(in->ctx, &(struct scale_variant){
+	    .observed = current_replicas(in), .load = 1, .impute = true });
+
+	g->n = imputed.outcome != POLICY_DEFINED ? in->desired :
+	    MIN(MAX(g->n, imputed.replicas), in->desired);
+	g->reason = in->evidence.missing_agents;
+	g->always_trace = true;
 }
 
 void
@@ -86,8 +104,12 @@ guard_freshness(struct guard_ctx *g)
 		g->memory->no_evidence_ns = 0;
 	else if (g->memory->no_evidence_ns == 0)
 		g->memory->no_evidence_ns = in->tick_ns;
-	if (missing != NULL && g->n < in->desired)
+	if (g->n >= in->desired)
+		return;
+	if (missing != NULL)
 		guard_keep(g, missing);
+	else if (in->evidence.missing_agents != NULL && in->propose != NULL)
+		impute_missing_agents(g);
 }
 
 /* Returns true if there are so few calls that a handful of bad ones determines
@@ -504,20 +526,6 @@ guard_consecutive_ticks(struct guard_ctx *g)
 	    "%u of %lld ticks proposed it, %lld required", n,
 	    (long long)(up ? s->up_ticks : s->down_ticks),
 	    (long long)needed));
-}
-
-/* Multiple proposals */
-
-void
-guard_conflict(struct guard_ctx *g)
-{
-	const char *missing = g->input->proposal.missing;
-
-	if (missing != NULL && g->recommended < g->input->desired)
-		g->outvoted = false;
-	if (missing != NULL && g->n < g->input->desired)
-		guard_keep(g, arena_printf(g->arena,
-		    "the proposal %s is missing", missing));
 }
 
 /* Scale-in check */

@@ -225,14 +225,16 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 	*ret = d;
 }
 
-/* A rate limit only delays a change, unless it allows none. */
+/* A rate limit only delays a change, unless it allows none. Missing metrics return,
+ * but a policy that lacks a required proposal never scales in. */
 static void
-block_disabled_direction(struct guard_ctx *g)
+block_direction(struct guard_ctx *g)
 {
 	const struct scale_settings *s = g->input->settings;
 
 	if (g->n > g->input->desired ? s->up_select == SCALE_SELECT_DISABLED :
-	    s->down_select == SCALE_SELECT_DISABLED || s->down_replicas + s->down_percent == 0)
+	    s->down_select == SCALE_SELECT_DISABLED || s->down_replicas + s->down_percent == 0 ||
+	    g->input->proposal.missing != NULL)
 		g->n = g->input->desired;
 }
 
@@ -240,7 +242,7 @@ uint32_t
 scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
 {
 	static guard_function *const lasting[] = { guard_significance, guard_thresholds,
-		guard_conflict, guard_scale_in_check, block_disabled_direction, guard_zero,
+		guard_scale_in_check, block_direction, guard_zero,
 		guard_fallback, guard_schedule, guard_bounds };
 	struct scale_memory copy = *memory;
 	struct guard_ctx g = { .arena = arena, .input = in, .memory = &copy,

@@ -1,31 +1,5 @@
-/* The scaling guards for load and capacity that the metrics do not show:
- * missing agents, and replicas that are still starting. */
+/* The scaling guards for replicas that are starting, or have just become ready. */
 #include "decision/internal.h"
-
-/* Missing agents */
-
-/* Before a scale-in, evaluates the policy again with imputed metrics for the
- * agents that did not report, and uses the higher result. If that is undefined,
- * the current count is kept. The guard never scales out, because those agents'
- * callers may be gone. */
-void
-guard_missing_agents(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	struct scale_proposal imputed;
-
-	if (in->evidence.missing_agents == NULL || g->n >= in->desired ||
-	    in->proposal.outcome != POLICY_DEFINED || in->propose == NULL)
-		return;
-	imputed = in->propose(in->ctx, &(struct scale_variant){
-	    .observed = in->observed_known ? in->observed : in->desired,
-	    .load = 1, .impute = true });
-	if (imputed.outcome != POLICY_DEFINED)
-		imputed.replicas = in->desired;
-	g->n = MIN(MAX(g->n, imputed.replicas), in->desired);
-	g->reason = in->evidence.missing_agents;
-	g->always_trace = true;
-}
 
 /* Starting replicas */
 

@@ -247,8 +247,8 @@ expected_proposals_that_are_missing_hold_scale_in(void **state)
 	report(&w, 60, 0, 0, 0.4);
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "raw"), "raw 4 (cpu 4)");
-	assert_string_equal(line_of(&w, "conflict"),
-	    "conflict 6 (the proposal queue is missing)");
+	assert_string_equal(line_of(&w, "freshness"),
+	    "freshness 6 (the proposal queue is missing)");
 	fixture_fini(&w);
 	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
 	    "ceil(input.metrics.cpu_avg * 10)", data, ROW("6", ""));

@@ -191,7 +191,7 @@ a_missing_proposal_stops_scale_in_only(void **state)
 	p.parts = "queue 8";
 	p.missing = "cpu";
 	assert_int_equal(decide(&b, p), 10);
-	assert_trace(&b, "raw 8 (queue 8) → conflict 10 (the proposal cpu is "
+	assert_trace(&b, "raw 8 (queue 8) → freshness 10 (the proposal cpu is "
 	    "missing) → final 10");
 	p.replicas = 12;
 	assert_int_equal(decide(&b, p), 12);
