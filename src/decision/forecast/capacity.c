@@ -12,6 +12,7 @@
 
 enum {
 	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
+	QUEUES_MIN = 4, /* Fewer workers wait almost as long at a shared queue. */
 	CEILING_STEPS = 3 * STEPS_PER_HOUR, /* In which an untested ceiling grows by a factor of e. */
 };
 /* Below this utilization, CPU is mostly overhead or not the limit. Above the maximum, a replica
@@ -20,8 +21,9 @@ enum {
 #define KNEE_MAX 0.95
 #define KNEE_INITIAL 0.7
 #define KNEE_WITHOUT_SLO 0.8 /* An M/M/1 queue then waits four times as long as it works. */
-/* A worker also accepts, parses and writes, which the application's timer does not cover. */
-#define OVERHEAD_S 0.003
+/* Calls of constant duration wait less than in an M/M/1 queue, whose formula then overestimates
+ * the limit by up to 17% (Pollaczek-Khinchine). */
+#define QUEUE_SHARE 0.85
 /* The initial rate is kept up to this share of the limit. The rest is the least excess that
  * stands out from the hysteresis (invariant 3). */
 #define INITIAL_UTILIZATION_MAX 0.87
@@ -43,8 +45,9 @@ recorded_rate(const struct capacity *c, double latency_s)
 double
 capacity_limit_at(const struct capacity *c, double latency_s)
 {
-	double limit = MAX(recorded_rate(c, latency_s),
-	    latency_s > 0 ? 1 / (latency_s + OVERHEAD_S) : 0);
+	double worker = latency_s > 0 ? 1 / (latency_s + OVERHEAD_S) : 0;
+	double limit = MAX(MAX(recorded_rate(c, latency_s), worker),
+	    QUEUE_SHARE * (c->queued_rate + worker));
 
 	return c->ceiling != 0 ? MIN(limit, c->ceiling) : limit;
 }
@@ -84,6 +87,29 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 		c->initial = (struct record){ o->demand / o->load.size, 0 };
 }
 
+/* An M/M/1 queue serves at most its rate plus the inverse of its latency. A scale-in leaves
+ * that sum unchanged only if each replica has its own queue: workers that share one hardly
+ * wait while a quarter of them are idle. */
+static void
+learn_queue(struct capacity *c, const struct observation *o, bool in_trial)
+{
+	struct record was = c->settled, now = { o->recent.good / o->ready, o->latency_s };
+	double added = now.rate - was.rate, noise = 3 * reading_error(&o->recent);
+
+	if (c->queued_rate != 0)
+		c->queued_rate = MAX(o->recent.good / o->recent.size, 1e-9);
+	if (o->steady_steps < observation_delay(o) || now.latency_s == 0)
+		return;
+	if (!in_trial && o->ready < c->settled_size && o->ready >= QUEUES_MIN &&
+	    added * was.latency_s > 0.1 + noise && now.rate * was.latency_s < 0.75 &&
+	    fabs((1 / was.latency_s - 1 / now.latency_s) / added - 1) < 0.3) {
+		c->queued_rate = now.rate;
+		c->sees_queue = 1;
+	}
+	c->settled = now;
+	c->settled_size = o->ready;
+}
+
 /* CPU and the SLO */
 
 /* Near idle, CPU is mostly overhead and the ratio is too low. It is then used only if it
@@ -121,6 +147,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 		    has_jumped ? 1 : MIN(3 * r->steps, o->usual.steps));
 	}
 	learn_records(c, o, s, in_trial);
+	learn_queue(c, o, in_trial);
 	/* These two describe calls that have since become much faster. */
 	if (c->latency_s < c->knees.throughput.latency_s / 2)
 		c->knees.throughput = (struct record){ 0 };

@@ -304,6 +304,9 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	needed = size_for_load(f, s, &(struct forecast){ 0 });
 	f->surplus_steps = needed >= 0 && SCALE_OUT_ABOVE * needed <= s->desired - 1.0 ?
 	    f->surplus_steps + 1 : 0;
+	/* Hysteresis must not keep a step that did not help. */
+	if (f->trial.replicas != 0)
+		f->surplus_steps = SURPLUS_STEPS;
 }
 
 bool

@@ -155,6 +155,8 @@ reading_slow(const struct reading *r)
 
 /* Up to this share of failed calls, the rest still show the latency and cost of a call. */
 #define FAILED_FEW 0.05
+/* A worker also accepts, parses and writes, which the application's timer does not cover. */
+#define OVERHEAD_S 0.003
 
 struct record { /* Calls per second that a replica has served, and their latency. */
 	double rate, latency_s;
@@ -172,6 +174,9 @@ struct capacity {
 	double ceiling; /* A rate at which a scale-in caused a symptom; 0 = none. */
 	double workers; /* The most concurrent calls of a replica without a symptom. */
 	double sees_queue; /* The latency has shown an overload. */
+	struct record settled; /* At the last size that the readings described fully. */
+	double settled_size;
+	double queued_rate; /* The rate of a replica that has its own queue; 0 = it has none. */
 	double latency_s; /* The latest that neither failures nor a trial distort. */
 	struct knees knees;
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
@@ -228,6 +233,7 @@ struct normal { /* What a service shows that needs no more replicas. */
 struct trial {
 	struct normal normal;
 	double replicas; /* The least that the trial needs; 0 = no trial. */
+	double last_replicas; /* Those of the trial before. */
 	double symptom; /* The worst enum symptom of the trial. */
 	double first_size, first_good; /* Replicas and goodput before the first step. */
 	struct knees first_knees;

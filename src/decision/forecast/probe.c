@@ -22,6 +22,8 @@ enum {
 #define WAIT_MAX_CALLS 3.0 /* Durations of a call. An SLO may exceed the clients' timeout. */
 #define MARGIN_MIN 0.02 /* The error of a rate from a histogram's buckets. */
 #define CHANGE_MAX 0.1 /* Of the load or the latency, beyond which an experiment ends. */
+#define CPU_BUSY 0.45 /* The HPA's target is then at most half as high again. */
+#define KEPT_SHARE 0.93 /* Of the limit. The rest is three standard errors of a load. */
 #define QUEUE_GROWTH_MAX 0.03 /* Per step, as a share of the load. */
 
 /* Returns the share of the limit that must stay free. In heavy traffic, the mean wait is
@@ -62,7 +64,8 @@ can_prove_more(const struct capacity *c, const struct observation *o,
 {
 	double span_s = MAX(s->range_s, FORECAST_STEP_S) * o->recent.steps;
 
-	return rate * (1 + 2 * sqrt(o->dispersion_s / span_s)) > capacity_limit(c);
+	return rate * (1 + 2 * sqrt(o->dispersion_s / span_s)) >
+	    MAX(capacity_limit(c), 1 / c->latency_s);
 }
 
 static void
@@ -72,6 +75,22 @@ end_probe(struct capacity *c)
 		c->probe_delay = bounded(4 * c->probe_delay, DELAY_STEPS_MIN, STEPS_PER_DAY);
 	c->probe = (struct record){ 0 };
 	c->probe_steps = 0;
+}
+
+/* With low CPU, the limit may be just beyond the rate that was served, so the target returns to
+ * its usual headroom. Otherwise CPU is the likely limit and has its own headroom. The rate is
+ * then kept, as long as a saturated replica would stand out from it. */
+static void
+conclude_probe(struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+{
+	struct record served = { reading_offered(&o->usual) / s->ready, c->probe.latency_s };
+	bool is_busy = o->usual.cpu / s->ready >= CPU_BUSY;
+
+	if (is_busy && served.rate < KEPT_SHARE * capacity_limit(c))
+		return;
+	if (is_busy && c->is_initial_tested != 0)
+		c->initial = served;
+	end_probe(c);
 }
 
 /* Returns true if calls have begun to queue, or the load or the calls have changed. */
@@ -88,7 +107,8 @@ bool
 probe_step(struct capacity *c, const struct observation *o, const struct forecast_sample *s,
     bool is_healthy, double utilization)
 {
-	double dwell = observation_delay(o) + STEPS_PER_MINUTE, rate, size;
+	double dwell = observation_delay(o) + STEPS_PER_MINUTE, rate;
+	double load = reading_offered(&o->usual);
 	bool is_known = c->ceiling != 0 || c->knees.throughput.rate != 0 || c->sees_queue != 0 ||
 	    s->cpu >= 0.9 * utilization * c->knees.cpu;
 
@@ -103,11 +123,13 @@ probe_step(struct capacity *c, const struct observation *o, const struct forecas
 	    (c->probe.rate == 0 ? c->probe_delay : dwell + STABILIZATION_STEPS))
 		return c->probe.rate == 0 && c->probe_delay != 0 && !is_known;
 	rate = next_rate(c, o, s);
-	size = ceil(o->demand / rate);
-	if (size >= s->ready || rate <= MAX(capacity_planned_rate(c, o, utilization), c->probe.rate) ||
-	    !can_prove_more(c, o, s, MAX(rate, o->demand / size))) {
+	if (!can_prove_more(c, o, s, load / ceil(load / rate)))
+		rate = o->usual.cpu * rate / load < CPU_BUSY ? 0 :
+		    MIN(rate, KEPT_SHARE * capacity_limit(c) * (1 + 2 * reading_error(&o->load)));
+	if (rate <= MAX(capacity_planned_rate(c, o, utilization), c->probe.rate) ||
+	    ceil(load / rate) >= s->ready) {
 		if (c->probe.rate != 0)
-			end_probe(c);
+			conclude_probe(c, o, s);
 		return !is_known;
 	}
 	c->probe = (struct record){ rate, c->probe.rate == 0 ? c->latency_s : c->probe.latency_s };

@@ -20,7 +20,8 @@ enum symptom {
 
 enum {
 	END_STEPS = STEPS_PER_MINUTE, /* For which a result must last. */
-	RETRY_STEPS_MIN = 10 * STEPS_PER_MINUTE,
+	RETRY_STEPS_MIN = 15 * STEPS_PER_MINUTE, /* Two trials then fit into half an hour. */
+	IDLE_TEST_STEPS = 10 * STEPS_PER_MINUTE, /* See is_at_limit(). */
 	HOLD_STEPS_MAX = 20 * STEPS_PER_MINUTE, /* For a verdict that could hide an overload. */
 	RELAPSE_STEPS = 3 * STEPS_PER_MINUTE, /* From a scale-in to a symptom that it caused. */
 	RELIEF_STEPS = 15 * STEPS_PER_MINUTE, /* From a trial to the scale-in that ends it. */
@@ -92,7 +93,19 @@ serves_its_limit(const struct capacity *c, const struct observation *o, const st
 	    AT_LIMIT_SHARE * limit;
 }
 
-/* The initial size is tested unless it is clearly below the limit. */
+/* Behind a hidden queue every worker is busy, so a replica has a whole number of calls in
+ * service, less the workers' overhead. */
+static bool
+has_idle_worker(const struct capacity *c, const struct reading *r)
+{
+	double busy = r->in_service / r->size;
+
+	return busy + OVERHEAD_S * r->completed / r->size <
+	    IMPROVED * ceil(AT_LIMIT_SHARE * c->workers);
+}
+
+/* The initial size is tested unless it is clearly below the limit. An idle worker only delays
+ * that test, because replicas may differ in their workers. */
 static bool
 is_at_limit(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
@@ -100,7 +113,9 @@ is_at_limit(const struct capacity *c, const struct observation *o, const struct 
 
 	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
 	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN ||
-	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE)
+	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE ||
+	    (c->is_initial_tested == 0 && o->steady_steps < IDLE_TEST_STEPS &&
+	    has_idle_worker(c, r)))
 		return false;
 	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
 	    r->good / r->size > IMPROVED * capacity_limit(c));
@@ -179,17 +194,18 @@ begin(struct trial *t, const struct capacity *c, const struct observation *o,
 	t->rounds = t->round_steps = t->arrived_steps = 0;
 }
 
-/* A fault that recurs would otherwise multiply the replicas of the last trial each time. */
+/* Delays a step beyond the replicas of the last trial, because a short fault that recurs would
+ * otherwise multiply them each time. */
 static double
 unproven_factor(const struct trial *t, double factor)
 {
 	const struct reading *b = &t->before;
 	double limit = record_rate(t->first_best, t->normal.latency_s);
-	double needed = LIMIT_STEP * MAX(t->normal.load, reading_offered(b)) / MAX(limit, 1e-9);
+	double needed = MAX(t->normal.load, reading_offered(b)) / MAX(limit, 1e-9);
 
-	if (t->ended_steps == 0 || t->ended_steps > RELIEF_STEPS)
+	if (t->ended_steps == 0 || t->ended_steps > RELIEF_STEPS || t->round_steps > RELAPSE_STEPS)
 		return factor;
-	return MIN(factor, OVERLOAD_STEP * needed / b->size);
+	return MIN(factor, MAX(factor * needed, t->last_replicas) / b->size);
 }
 
 static void
@@ -220,6 +236,7 @@ take_first_step(struct trial *t, const struct capacity *c, enum symptom symptom)
 static void
 end(struct trial *t, struct capacity *c, const struct observation *o)
 {
+	t->last_replicas = t->replicas;
 	t->replicas = 0;
 	if (c->is_initial_tested == 0) {
 		double after = o != NULL && o->load.good > 0 ? o->load.good : INFINITY;
@@ -229,10 +246,15 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 			t->first_size, o != NULL ? o->latency_s : 0 };
 		c->is_initial_tested = 1;
 	}
-	if (o == NULL || reading_failed(&o->recent) > FAILED_MOST)
-		return;
-	c->latency_s = o->latency_s;
-	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
+	if (o != NULL && reading_failed(&o->recent) <= FAILED_MOST) {
+		c->latency_s = o->latency_s;
+		t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
+	}
+	/* The records of an overload include its wait. */
+	if (t->symptom != AT_LIMIT || t->has_helped != 0) {
+		c->best.latency_s = MIN(c->best.latency_s, c->latency_s);
+		c->slower.latency_s = MIN(c->slower.latency_s, c->latency_s);
+	}
 }
 
 /* Returns how far a relapse may lower the limit. Only replicas that held the throughput back
@@ -264,9 +286,6 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	if (t->before_latency_s > SLOW_FACTOR * c->latency_s && t->is_relapse == 0 &&
 	    t->before.good / t->before.size > AT_LIMIT_SHARE * capacity_limit(c))
 		c->sees_queue = 1;
-	/* The records of the overload include its wait. */
-	c->best.latency_s = MIN(c->best.latency_s, MAX(c->latency_s, t->first_best.latency_s));
-	c->slower.latency_s = MIN(c->slower.latency_s, c->latency_s);
 	/* A record that saturated replicas set refutes the throughput assumed of a worker. */
 	if (t->was_saturated != 0 && c->best.rate > t->first_best.rate &&
 	    capacity_limit(c) * (1 - 4 * reading_error(&o->recent)) > c->best.rate)
@@ -311,6 +330,7 @@ end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
 struct effect { /* Of the last step. */
 	bool follows; /* Throughput has grown like the size. */
 	bool is_faster;
+	bool is_ending; /* Few calls still fail, and fewer than before. */
 	bool improves;
 	bool is_blind; /* More replicas could help without any metric showing it yet. */
 };
@@ -335,6 +355,7 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	e.follows = b->good > 0 && growth > 1.1 &&
 	    work > MAX(1.1 + noise, growth * (0.9 - noise / 2));
 	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s;
+	e.is_ending = reading_failed(r) < MIN(IMPROVED * reading_failed(b), 2 * FAILED_FEW);
 	e.improves = e.follows || e.is_faster || gain > 1.15 + noise ||
 	    reading_failed(r) < (IMPROVED - noise) * reading_failed(b);
 	e.is_blind = reading_failed(r) > FAILED_MOST && (is_slow(t, o, s) ||
@@ -350,7 +371,8 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 	double large = MIN(OVERLOAD_STEP + t->round_steps * FORECAST_STEP_S / ROUND_S, STEP_MAX);
 
 	if (e.follows)
-		return e.is_faster ? 1.5 : t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
+		return e.is_faster || e.is_ending ? 1.5 :
+		    t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
 	if (t->arrived_steps <= delay_steps(o) || symptom == HEALTHY)
 		return 0;
 	if (e.is_blind)
@@ -403,8 +425,9 @@ judge(struct trial *t, struct capacity *c, const struct observation *o,
 static bool
 has_arrived(const struct trial *t, const struct forecast_sample *s)
 {
-	return s->ready >= t->before.size + IMPROVED * (t->replicas - t->before.size) ||
-	    (s->ready >= s->desired && s->constrained && !s->is_passive && s->ready > t->first_size);
+	return s->ready > t->first_size &&
+	    (s->ready >= t->before.size + IMPROVED * (t->replicas - t->before.size) ||
+	    (s->ready >= s->desired && s->constrained && !s->is_passive));
 }
 
 static void
@@ -412,13 +435,16 @@ advance(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *s, enum symptom symptom)
 {
 	bool is_waiting = s->ready <= (t->replicas == 0 ? t->first_size : t->before.size);
+	bool has_worsened = symptom == OVERLOADED && t->symptom != OVERLOADED && t->arrived_steps > 0;
 
 	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_waiting) ?
 	    t->healthy_steps + 1 : 0;
-	if (is_waiting && symptom != HEALTHY && t->arrived_steps == 0)
+	if (has_worsened)
+		t->round_steps = t->arrived_steps = 0;
+	if (has_worsened || (is_waiting && symptom != HEALTHY && t->arrived_steps == 0))
 		remember(t, o, s);
 	if (is_waiting && symptom != HEALTHY && t->rounds == 0 && o != NULL)
-		t->first_good = o->load.good;
+		t->first_good = t->symptom == DEGRADED ? o->load.completed : o->load.good;
 	if ((is_waiting && symptom != HEALTHY && t->rounds == 0) ||
 	    (symptom == OVERLOADED && t->symptom != OVERLOADED))
 		take_first_step(t, c, symptom);
