@@ -12,6 +12,7 @@
 
 enum {
 	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
+	INITIAL_STEPS = 20 * STEPS_PER_MINUTE, /* Twice the longest delay of the initial test. */
 	QUEUES_MIN = 4, /* Fewer workers wait almost as long at a shared queue. */
 	CEILING_STEPS = 3 * STEPS_PER_HOUR, /* In which an untested ceiling grows by a factor of e. */
 };
@@ -85,6 +86,9 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
 	if (c->is_initial_tested == 0)
 		c->initial = (struct record){ o->demand / o->load.size, 0 };
+	/* A size that needed no test, or had too few calls for one, must still follow the load. */
+	if (o->steady_steps > INITIAL_STEPS && !s->is_passive)
+		c->is_initial_tested = 1;
 }
 
 /* An M/M/1 queue serves at most its rate plus the inverse of its latency. A scale-in leaves

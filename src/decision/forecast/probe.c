@@ -115,7 +115,7 @@ probe_step(struct capacity *c, const struct observation *o, const struct forecas
 	c->probe_steps++;
 	if (!is_healthy || s->is_passive || s->is_tail_latency || c->latency_s == 0 ||
 	    o->demand == 0 || c->ceiling != 0 || c->knees.throughput.rate != 0 ||
-	    c->held.rate != 0 || is_disturbed(c, o)) {
+	    c->held.rate != 0 || c->queued_rate != 0 || is_disturbed(c, o)) {
 		end_probe(c);
 		return is_healthy && !is_known && (s->is_tail_latency || c->latency_s == 0);
 	}

@@ -112,7 +112,7 @@ is_at_limit(const struct capacity *c, const struct observation *o, const struct 
 	const struct reading *r = &o->load;
 
 	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
-	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN ||
+	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN || reading_failed(r) > FAILED_MOST ||
 	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE ||
 	    (c->is_initial_tested == 0 && o->steady_steps < IDLE_TEST_STEPS &&
 	    has_idle_worker(c, r)))
@@ -492,12 +492,13 @@ trial_step(struct trial *t, struct capacity *c, const struct observation *o,
 double
 trial_floor(const struct trial *t, enum forecast_activity *ret_activity)
 {
-	bool is_failing = t->normal.failed > FAILED_FEW || t->normal.scrape_s > STALL_S;
+	bool is_failing = t->normal.failed > (t->has_helped != 0 ? 0 : FAILED_FEW) ||
+	    t->normal.scrape_s > STALL_S;
 
 	if (t->replicas != 0) {
 		*ret_activity = t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
 		return t->replicas;
 	}
 	*ret_activity = is_failing ? FORECAST_NO_HELP : FORECAST_STEADY;
-	return is_failing ? t->first_size : 0;
+	return !is_failing ? 0 : t->has_helped != 0 ? t->before.size : t->first_size;
 }

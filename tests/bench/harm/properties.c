@@ -174,10 +174,13 @@ check_harm(const struct sim_scenario *s, const struct runs *r, struct verdict *v
 
 /* Recovery and traps */
 
+/* Retries can sustain an overload at the target's max, although a fleet that always had that size
+ * never enters it. */
 static bool
 is_curable_overload(const struct runs *r, int bin)
 {
-	return r->regent.lost[bin] != 0 && share_between(&r->regent, bin, bin + MINUTE) >
+	return r->regent.lost[bin] != 0 && r->regent.replicas[bin] < r->largest.replicas[bin] &&
+	    share_between(&r->regent, bin, bin + MINUTE) >
 	    SERVED + share_between(&r->largest, bin, bin + MINUTE) &&
 	    share_between(&r->largest, MAX(bin - MINUTE, 0), bin + MINUTE) <= SERVED;
 }
