@@ -157,14 +157,16 @@ check_metric(struct arena *arena, const struct row_target_spec *spec, uint32_t i
 		if (str_eq(metric_entry_name(arena, &metric), metric_entry_name(arena, &earlier)))
 			return err_set(diag, ERR_INVAL, "%s: metrics[%u] has the "
 			    "same metric", at, (unsigned)k);
-		if ((metric.forecast && earlier.forecast) || (metric.drain_s != 0 && earlier.drain_s != 0))
+		if ((metric.forecast && earlier.forecast) ||
+		    (metric.drain_s != 0 && earlier.drain_s != 0))
 			return err_set(diag, ERR_INVAL, "%s: only one entry may have %s, and "
 			    "metrics[%u] has it", at, metric.forecast ? "forecast" : "drain",
 			    (unsigned)k);
 	}
 	if (metric.forecast && !value_defined(metric.per_replica) &&
 	    !value_defined(metric.utilization))
-		return err_set(diag, ERR_INVAL, "%s: forecast needs per_replica or utilization", at);
+		return err_set(diag, ERR_INVAL,
+		    "%s: forecast needs per_replica or utilization", at);
 	if (metric.name.p != NULL && metric.from != METRIC_FROM_AGENTS &&
 	    has_name(spec->queries, metric.name))
 		return err_set(diag, ERR_INVAL, "%s: " STR_FMT " already has a "

@@ -98,7 +98,8 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 	facts->budget_unmet = result->budget_unmet;
 	set_str(facts, FACT_NO_HELP, guard_reason(result, "no_help"));
 	if (result->spec.self_tuning && value_eq(activity, value_string_c("no_help")))
-		set_text(facts, FACT_NO_HELP, "a trial with more did not lower the failures or latency");
+		set_text(facts, FACT_NO_HELP,
+		    "a trial with more did not lower the failures or latency");
 	facts->limit_unknown = result->spec.self_tuning && result->desired > result->spec.min &&
 	    value_eq(activity, value_string_c("unknown_limit"));
 	set_text(facts, FACT_ANOMALY, result->anomaly);

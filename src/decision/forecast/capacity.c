@@ -14,7 +14,9 @@ enum {
 	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
 	INITIAL_STEPS = 20 * STEPS_PER_MINUTE, /* Twice the longest delay of the initial test. */
 	QUEUES_MIN = 4, /* Fewer workers wait almost as long at a shared queue. */
-	CEILING_STEPS = 3 * STEPS_PER_HOUR, /* In which an untested ceiling grows by a factor of e. */
+	/* An untested ceiling and knee grow by a factor of e in these times. */
+	CEILING_STEPS = 3 * STEPS_PER_HOUR,
+	KNEE_STEPS = 2 * STEPS_PER_DAY,
 };
 /* Below this utilization, CPU is mostly overhead or not the limit. Above the maximum, a replica
  * is saturated. The initial knee is the HPA's customary target. */
@@ -25,6 +27,7 @@ enum {
 /* Calls of constant duration wait less than in an M/M/1 queue, whose formula then overestimates
  * the limit by up to 17% (Pollaczek-Khinchine). */
 #define QUEUE_SHARE 0.85
+#define WAIT_FACTOR_MAX 1.67 /* An M/M/1 queue's latency from 50% to 70% utilization. */
 /* The initial rate is kept up to this share of the limit. The rest is the least excess that
  * stands out from the hysteresis (invariant 3). */
 #define INITIAL_UTILIZATION_MAX 0.87
@@ -84,16 +87,17 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 	if (in_trial)
 		return;
 	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
-	if (c->is_initial_tested == 0)
-		c->initial = (struct record){ o->demand / o->load.size, 0 };
+	if (c->is_initial_tested != 0)
+		return;
 	/* A size that needed no test, or had too few calls for one, must still follow the load. */
-	if (o->steady_steps > INITIAL_STEPS && !s->is_passive)
-		c->is_initial_tested = 1;
+	c->is_initial_tested = o->steady_steps > INITIAL_STEPS && !s->is_passive;
+	c->initial = (struct record){ o->demand / o->load.size,
+		c->is_initial_tested != 0 ? c->latency_s : 0 };
 }
 
 /* An M/M/1 queue serves at most its rate plus the inverse of its latency. A scale-in leaves
  * that sum unchanged only if each replica has its own queue: workers that share one hardly
- * wait while a quarter of them are idle. */
+ * wait while a quarter of them are idle. Busy CPU bounds the load if that is mistaken. */
 static void
 learn_queue(struct capacity *c, const struct observation *o, bool in_trial)
 {
@@ -102,10 +106,15 @@ learn_queue(struct capacity *c, const struct observation *o, bool in_trial)
 
 	if (c->queued_rate != 0)
 		c->queued_rate = MAX(o->recent.good / o->recent.size, 1e-9);
+	/* The wait that a scale-in adds must not lower the limit, or the size would oscillate. */
+	if (c->sees_queue != 0 && o->ready < c->settled_size && !in_trial &&
+	    now.latency_s < WAIT_FACTOR_MAX * MIN(was.latency_s, c->best.latency_s))
+		c->best.latency_s = MAX(c->best.latency_s, now.latency_s);
 	if (o->steady_steps < observation_delay(o) || now.latency_s == 0)
 		return;
 	if (!in_trial && o->ready < c->settled_size && o->ready >= QUEUES_MIN &&
-	    added * was.latency_s > 0.1 + noise && now.rate * was.latency_s < 0.75 &&
+	    added * was.latency_s > 0.1 + noise &&
+	    (now.rate * was.latency_s < 0.75 || o->recent.cpu / o->ready >= CPU_BUSY) &&
 	    fabs((1 / was.latency_s - 1 / now.latency_s) / added - 1) < 0.3) {
 		c->queued_rate = now.rate;
 		c->sees_queue = 1;
@@ -147,7 +156,9 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 		bool has_jumped = fabs(o->latency_s - c->latency_s) >
 		    (0.1 + 3 * reading_error(r)) * c->latency_s;
 
-		blend(&c->latency_s, o->latency_s,
+		/* A larger jump may be a wait, and begins a trial that finds out. */
+		blend(&c->latency_s, c->latency_s == 0 ? o->latency_s :
+		    MIN(o->latency_s, SLOW_FACTOR * c->latency_s),
 		    has_jumped ? 1 : MIN(3 * r->steps, o->usual.steps));
 	}
 	learn_records(c, o, s, in_trial);
@@ -195,9 +206,9 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
 	if (s->cpu >= KNEE_MIN)
 		move_knee(&c->knees.cpu, s->cpu, is_met, is_violated);
 	c->knees.cpu = bounded(c->knees.cpu, KNEE_MIN, KNEE_MAX);
-	/* An average over a change of load has a lower rate than the one that violated the SLO. */
-	is_violated &= reading_failed(r) < FAILED_FEW && (s->range_s == 0 ||
-	    r->completed < (1.1 + 2 * reading_error(r)) * o->usual.completed);
+	/* An average over a change of load or size understates the rate that violated the SLO. */
+	is_violated &= reading_failed(r) < FAILED_FEW && r->size < 1.1 * s->ready &&
+	    (s->range_s == 0 || r->completed < (1.1 + 2 * reading_error(r)) * o->usual.completed);
 	if (is_violated && s->cpu < KNEE_MIN && (knee->rate == 0 || rate < knee->rate)) {
 		knee->rate = knee->rate == 0 ? rate : knee->rate;
 		knee->latency_s = MIN(o->usual.in_service / o->usual.completed, s->slo_s / 10);
@@ -205,7 +216,7 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
 	if (knee->rate == 0)
 		return;
 	move_knee(&knee->rate, rate, is_met, is_violated);
-	knee->rate = MAX(knee->rate, KNEE_MIN * capacity_limit(c));
+	knee->rate = MAX(knee->rate * (1 + 1.0 / KNEE_STEPS), KNEE_MIN * capacity_limit(c));
 }
 
 /* The estimate */

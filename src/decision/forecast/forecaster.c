@@ -227,7 +227,8 @@ adjust_price(struct forecaster *f, const struct forecast_sample *s, int64_t step
 
 	f->calls += s->completed + s->rejected;
 	f->bad_calls += bad;
-	if (!s->constrained && f->trial.normal.slow <= SLO_SLOW_SHARE && f->trial.normal.failed == 0)
+	if (!s->constrained && f->trial.normal.slow <= SLO_SLOW_SHARE &&
+	    f->trial.normal.failed == 0)
 		f->preventable_calls += bad;
 	if (step % STEPS_PER_MINUTE != STEPS_PER_MINUTE - 1)
 		return;

@@ -49,7 +49,7 @@ struct load_errors { /* A decaying histogram of error / spread. */
 	float count[ERROR_BUCKETS];
 };
 struct load_profiles { /* 16-bit floats. 0 means unknown. */
-	uint16_t daily[MINUTES_PER_DAY]; /* x by minute of the day, in UTC. */
+	uint16_t daily[MINUTES_PER_DAY]; /* x by minute of the day, in UTC; see update_daily(). */
 	uint16_t hourly[60]; /* x - mean_1h by minute of the hour. */
 	uint16_t error_daily[MINUTES_PER_DAY / 5], error_hourly[60];
 };
@@ -63,7 +63,7 @@ struct load_model {
 	struct load_profiles profiles;
 	/* The rest is rebuilt after a gap. */
 	double recent[3]; /* x of the last steps, newest first. */
-	double level, mean_2m, mean_15m, peak_10m, minute_mean;
+	double level, mean_2m, mean_15m, peak_10m, minute_mean, last_minute_mean;
 	double daily_last, hourly_last; /* The profiles' values for the last minute. */
 	double weight[FEATURES];
 	float above[ERROR_BUCKETS]; /* Share of the errors above each bucket. */
@@ -155,6 +155,8 @@ reading_slow(const struct reading *r)
 
 /* Up to this share of failed calls, the rest still show the latency and cost of a call. */
 #define FAILED_FEW 0.05
+#define SLOW_FACTOR 2.0 /* Calls that take this much longer wait as long as they are served. */
+#define CPU_BUSY 0.45 /* The HPA's customary target is then about half as high again. */
 /* A worker also accepts, parses and writes, which the application's timer does not cover. */
 #define OVERHEAD_S 0.003
 

@@ -6,11 +6,18 @@
 
 #include "decision/forecast/internal.h"
 
-enum { REFIT_MINUTES = 15, FIRST_PROVISION_BUCKET = 8 };
+/* The smoothing lengths and the weights of the spread in this file were fitted on the load traces
+ * of `contrib/bench traces`. */
+enum {
+	REFIT_MINUTES = 15, /* The weights change only over days. */
+	FIRST_PROVISION_BUCKET = 8, /* Just below the expected peak; see bucket_edge(). */
+};
+#define SHARP_RISE 1.15 /* Of x in a minute. The load then rises by more than COLD_HEADROOM. */
 
 /* Profile slots: IEEE 754 binary16 without subnormals or infinities */
 
 enum { HALF_SIGN = 0x8000, HALF_MAX = 0x7fff, HALF_BIAS = (127 - 15) << 10 };
+enum { DAILY_STEP = HALF_SIGN }; /* The daily profile is never negative. */
 
 static double
 slot_get(uint16_t slot)
@@ -150,16 +157,37 @@ update_means(struct load_model *m, double load, double x)
 	blend(&m->stats.typical, load, MIN(m->stats.steps + 1, 3 * STEPS_PER_DAY));
 }
 
+static bool
+rises_sharply(const struct load_model *m, double from, double to)
+{
+	return from != 0 && to > SHARP_RISE * from + 3 * m->stats.error_1d;
+}
+
+/* The regression treats a step that happens once a day as an outlier. A sharp rise of the profile
+ * is therefore marked once the load has repeated it, and stays so while the profile has it. */
+static void
+update_daily(struct load_model *m, int64_t minute, double samples)
+{
+	uint16_t *slot = &m->profiles.daily[minute % MINUTES_PER_DAY];
+	double usual = slot_get(*slot & HALF_MAX);
+	bool recurs = rises_sharply(m, m->daily_last, usual) &&
+	    ((*slot & DAILY_STEP) != 0 || rises_sharply(m, m->last_minute_mean, m->minute_mean));
+
+	*slot &= HALF_MAX;
+	slot_blend(slot, m->minute_mean, samples);
+	*slot |= recurs ? DAILY_STEP : 0;
+	m->daily_last = usual;
+	m->last_minute_mean = m->minute_mean;
+}
+
 static void
 update_profiles(struct load_model *m, int64_t minute)
 {
-	uint16_t *daily = &m->profiles.daily[minute % MINUTES_PER_DAY];
 	uint16_t *hourly = &m->profiles.hourly[minute % 60];
 	double age = minutes_learned(m);
 
-	m->daily_last = slot_get(*daily);
 	m->hourly_last = slot_get(*hourly);
-	slot_blend(daily, m->minute_mean, MIN(floor(age / MINUTES_PER_DAY) + 1, 5));
+	update_daily(m, minute, MIN(floor(age / MINUTES_PER_DAY) + 1, 5));
 	slot_blend(hourly, m->minute_mean - m->stats.mean_1h,
 	    MIN(floor(age / 60) + 1, 24));
 }
@@ -171,7 +199,7 @@ load_model_resume(struct load_model *m, double load, int64_t gap_steps)
 
 	m->level = m->mean_2m = m->mean_15m = m->peak_10m = m->minute_mean = x;
 	m->recent[0] = m->recent[1] = m->recent[2] = x;
-	m->daily_last = m->hourly_last = 0;
+	m->daily_last = m->hourly_last = m->last_minute_mean = 0;
 	memset(m->pending, 0, sizeof(m->pending));
 	if (m->stats.steps == 0 || gap_steps > 60 * STEPS_PER_MINUTE)
 		m->stats.mean_1h = x;
@@ -188,7 +216,7 @@ load_model_resume(struct load_model *m, double load, int64_t gap_steps)
 /* Predicting */
 
 struct seasons { /* The profiles' peaks within the horizon. */
-	bool has_daily, has_hourly;
+	bool has_daily, has_hourly, has_step;
 	double daily, hourly;
 };
 
@@ -202,10 +230,11 @@ seasons_ahead(const struct load_model *m, int64_t step, unsigned horizon)
 	 * more, the regression learns to ignore a sharp, regular rise. */
 	for (int64_t minute = step / STEPS_PER_MINUTE;
 	     minute <= (step + horizon) / STEPS_PER_MINUTE; minute++) {
-		double daily = slot_get(m->profiles.daily[minute % MINUTES_PER_DAY]);
+		uint16_t daily = m->profiles.daily[minute % MINUTES_PER_DAY];
 		double hourly = slot_get(m->profiles.hourly[minute % 60]);
 
-		s.daily = MAX(s.daily, daily);
+		s.has_step |= (daily & DAILY_STEP) != 0;
+		s.daily = MAX(s.daily, slot_get(daily & HALF_MAX));
 		s.hourly = MAX(s.hourly, hourly);
 	}
 	s.has_daily = s.has_daily && s.daily != 0;
@@ -263,6 +292,12 @@ predict(struct load_model *m, int64_t step, unsigned horizon)
 	for (int i = 0; i < FEATURES; i++) {
 		m->expected += m->weight[i] * feature[i];
 		m->seasonal += i < FIRST_SEASONAL ? 0 : m->weight[i] * feature[i];
+	}
+	if (s.has_daily && s.has_step) {
+		double rise = MAX(s.daily + m->mean_15m - m->daily_last - m->expected, 0);
+
+		m->expected += rise;
+		m->seasonal += rise;
 	}
 	m->spread = estimate_spread(m, &s, minute);
 	if (step % STEPS_PER_MINUTE != 0)

@@ -22,7 +22,6 @@ enum {
 #define WAIT_MAX_CALLS 3.0 /* Durations of a call. An SLO may exceed the clients' timeout. */
 #define MARGIN_MIN 0.02 /* The error of a rate from a histogram's buckets. */
 #define CHANGE_MAX 0.1 /* Of the load or the latency, beyond which an experiment ends. */
-#define CPU_BUSY 0.45 /* The HPA's target is then at most half as high again. */
 #define KEPT_SHARE 0.93 /* Of the limit. The rest is three standard errors of a load. */
 #define QUEUE_GROWTH_MAX 0.03 /* Per step, as a share of the load. */
 

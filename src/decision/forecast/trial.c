@@ -37,7 +37,6 @@ enum {
 #define ROUND_S 200.0 /* Each such time that a step takes adds 1 to the factor of the next. */
 #define BLIND_GROWTH_MAX 12.0 /* A fourfold load whose calls are each tried three times. */
 #define AT_LIMIT_SHARE 0.94 /* Halfway between the highest planned load and the limit. */
-#define SLOW_FACTOR 2.0 /* Calls then wait as long as they are served. */
 #define SLOW_MIN_S 0.01 /* A smaller rise of latency may be the network's. */
 #define STALL_S 1.0 /* A scrape normally takes milliseconds, and times out after ten seconds. */
 #define IMPROVED 0.8 /* A metric that falls to this share has responded. */
@@ -51,7 +50,8 @@ exceeds(double share, double normal, double calls)
 {
 	double excess = share - normal / IMPROVED;
 
-	return excess > SLO_SLOW_SHARE && excess * calls >= BAD_CALLS_MIN * sqrt(1 + normal * calls);
+	return excess > SLO_SLOW_SHARE &&
+	    excess * calls >= BAD_CALLS_MIN * sqrt(1 + normal * calls);
 }
 
 static bool
@@ -80,7 +80,8 @@ is_slow(const struct trial *t, const struct observation *o, const struct forecas
 {
 	double factor = SLOW_FACTOR + 3 * reading_error(&o->recent);
 
-	return t->normal.latency_s > 0 && o->latency_s > factor * t->normal.latency_s + SLOW_MIN_S &&
+	return t->normal.latency_s > 0 &&
+	    o->latency_s > factor * t->normal.latency_s + SLOW_MIN_S &&
 	    o->latency_s > s->slo_s / (s->is_tail_latency ? 1 : 4);
 }
 
@@ -290,6 +291,9 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	if (t->was_saturated != 0 && c->best.rate > t->first_best.rate &&
 	    capacity_limit(c) * (1 - 4 * reading_error(&o->recent)) > c->best.rate)
 		c->ceiling = c->best.rate * (1 + 2 * reading_error(&o->recent));
+	/* An overload or a sudden slowdown violates the SLO at any load. */
+	if (t->symptom == OVERLOADED)
+		c->knees.throughput = t->first_knees.throughput;
 	c->initial = c->held = (struct record){ 0 };
 	c->probe_delay = STEPS_PER_DAY;
 	t->normal.failed = 0;
@@ -435,7 +439,8 @@ advance(struct trial *t, struct capacity *c, const struct observation *o,
     const struct forecast_sample *s, enum symptom symptom)
 {
 	bool is_waiting = s->ready <= (t->replicas == 0 ? t->first_size : t->before.size);
-	bool has_worsened = symptom == OVERLOADED && t->symptom != OVERLOADED && t->arrived_steps > 0;
+	bool has_worsened = symptom == OVERLOADED && t->symptom != OVERLOADED &&
+	    t->arrived_steps > 0;
 
 	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_waiting) ?
 	    t->healthy_steps + 1 : 0;

@@ -152,7 +152,8 @@ static const struct {
 	[FORECAST_TESTS_LIMIT] = { "testing_limit",
 	    "; trying more replicas, because throughput is at its record and may hide a queue" },
 	[FORECAST_RELIEVES] = { "relieving", "; trying more replicas against failures or latency" },
-	[FORECAST_NO_HELP] = { "no_help", "; more replicas did not help, and are tried again later" },
+	[FORECAST_NO_HELP] = { "no_help",
+	    "; more replicas did not help, and are tried again later" },
 	[FORECAST_PROBES] = { "probing", "; trying whether fewer replicas are enough" },
 	[FORECAST_UNKNOWN_LIMIT] = { "unknown_limit", "; a replica's true limit may be higher" },
 };

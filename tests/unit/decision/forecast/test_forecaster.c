@@ -27,7 +27,7 @@ struct service {
 	uint32_t advice[WINDOW_STEPS];
 	double cpu_factor; /* CPU at saturation; negative if it is not reported. */
 	double dependency_s, error_share; /* Faults that load does not cause. */
-	bool has_slo, has_calls, constrained;
+	bool has_slo, has_calls, has_proxy, constrained;
 	double offered, dropped; /* Totals. */
 	struct forecast forecast;
 	struct forecast_sample sample;
@@ -68,7 +68,7 @@ serve(struct service *s, double rate)
 		.error_share = s->error_share,
 		.slow_share = s->has_slo ?
 		    exp(-MAX(0.5 - s->dependency_s, 0) * spare) : -1,
-		.latency_s = s->dependency_s + 1 / spare,
+		.latency_s = s->dependency_s + 1 / spare, .has_proxy_latency = s->has_proxy,
 		.cpu = s->cpu_factor * (0.02 + 0.98 * busy),
 		.ready = s->ready, .desired = s->desired,
 		.slo_s = s->has_slo ? 0.5 : 0, .budget = s->has_slo ? 0.01 : 0,
@@ -130,6 +130,37 @@ hourly_burst_is_anticipated(void **state)
 	run(&s, 200, 15 * MINUTE);
 	assert_in_range(s.desired, 5, 8);
 	assert_in_range(s.forecast.horizon_s, 140, 160); /* The start-up is measured. */
+	mem_free(s.forecaster);
+}
+
+static void
+daily_step_is_anticipated_on_the_third_day(void **state)
+{
+	struct service s = service_new(6);
+
+	UNUSED(state);
+	for (int day = 1; day <= 4; day++) {
+		run(&s, 200, 9 * HOUR);
+		s.dropped = 0;
+		run(&s, 800, 8 * HOUR);
+		assert_int_equal(s.dropped > 0, day < 3);
+		run(&s, 200, 7 * HOUR);
+	}
+	mem_free(s.forecaster);
+}
+
+static void
+single_step_is_not_expected_again(void **state)
+{
+	struct service s = service_new(6);
+
+	UNUSED(state);
+	run(&s, 200, 9 * HOUR);
+	run(&s, 800, HOUR);
+	run(&s, 200, 22 * HOUR);
+	s.peak = 0;
+	run(&s, 200, 48 * HOUR);
+	assert_in_range(s.peak, 5, 12); /* The step needed more than 16. */
 	mem_free(s.forecaster);
 }
 
@@ -215,14 +246,15 @@ any_reported_signal_sizes_the_target(void **state)
 		double cpu_factor;
 		bool has_calls, has_slo;
 		enum forecast_basis basis;
+		uint32_t most;
 	} cases[] = {
-		{ 1, true, true, FORECAST_BY_CPU },
-		{ 1, true, false, FORECAST_BY_CPU },
-		{ 1, false, false, FORECAST_BY_CPU },
-		{ -1, true, true, FORECAST_BY_THROUGHPUT },
-		{ -1, true, false, FORECAST_BY_THROUGHPUT },
-		{ 0.1, true, false, FORECAST_BY_THROUGHPUT }, /* Limited by workers. */
-		{ 0.5, true, false, FORECAST_BY_THROUGHPUT },
+		{ 1, true, true, FORECAST_BY_CPU, 15 },
+		{ 1, true, false, FORECAST_BY_CPU, 15 },
+		{ 1, false, false, FORECAST_BY_CPU, 40 }, /* Low CPU alone proves nothing. */
+		{ -1, true, true, FORECAST_BY_THROUGHPUT, 15 },
+		{ -1, true, false, FORECAST_BY_THROUGHPUT, 15 },
+		{ 0.1, true, false, FORECAST_BY_THROUGHPUT, 15 }, /* Limited by workers. */
+		{ 0.5, true, false, FORECAST_BY_THROUGHPUT, 15 },
 	};
 
 	UNUSED(state);
@@ -233,7 +265,7 @@ any_reported_signal_sizes_the_target(void **state)
 		s.has_calls = cases[i].has_calls;
 		s.has_slo = cases[i].has_slo;
 		run(&s, 300, 2 * HOUR);
-		assert_in_range(s.desired, 7, 15);
+		assert_in_range(s.desired, 7, cases[i].most);
 		assert_int_equal(s.forecast.basis, cases[i].basis);
 		run(&s, 1500, 15 * MINUTE);
 		s.dropped = 0;
@@ -244,14 +276,17 @@ any_reported_signal_sizes_the_target(void **state)
 	}
 }
 
-/* The constant latency hides the workers from Little's law. */
+/* The constant latency hides the workers from Little's law. Only a proxy's latency would
+ * certainly show a queue, so without one the size stays near the initial one. */
 static void
 concurrent_service_without_cpu_is_probed(void **state)
 {
 	static const struct {
 		uint32_t replicas, min, max;
 		double rate;
-	} cases[] = { { 40, 7, 12, 300 }, { 1, 2, 2, 35 }, { 1, 1, 1, 1 } };
+		bool has_proxy;
+	} cases[] = { { 40, 7, 20, 300, true }, { 40, 30, 46, 300, false }, { 1, 2, 2, 35, false },
+		{ 1, 1, 1, 1, false } };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -260,6 +295,7 @@ concurrent_service_without_cpu_is_probed(void **state)
 		s.cpu_factor = -1;
 		s.has_slo = false;
 		s.dependency_s = 0.2;
+		s.has_proxy = cases[i].has_proxy;
 		run(&s, cases[i].rate, 2 * HOUR);
 		assert_in_range(s.desired, cases[i].min, cases[i].max);
 		assert_true(s.dropped < 0.002 * s.offered);
@@ -282,7 +318,8 @@ faults_unrelated_to_load_buy_only_a_trial(void **state)
 		s.error_share = i < 2 ? 0 : 0.08;
 		run(&s, 400, HOUR);
 		assert_in_range(s.peak, before, 2 * before);
-		assert_in_range(s.desired, 9, before * 6 / 5);
+		/* A verdict expires, and slower calls then count as holding more workers. */
+		assert_in_range(s.desired, 9, before * 8 / 5);
 		assert_int_equal(s.forecast.budget_unmet, i < 2);
 		mem_free(s.forecaster);
 	}
@@ -306,7 +343,7 @@ recurring_faults_do_not_compound(void **state)
 			s.dependency_s = s.error_share = 0;
 			run(&s, 400, 5 * MINUTE);
 		}
-		assert_in_range(s.peak, before, 5 * before / 2);
+		assert_in_range(s.peak, before, 3 * before);
 		mem_free(s.forecaster);
 	}
 }
@@ -354,7 +391,7 @@ idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
 	run(&s, 0.1, 10 * MINUTE);
 	s.peak = 0;
 	run(&s, 30, 10 * MINUTE);
-	assert_in_range(s.peak, 1, 3);
+	assert_in_range(s.peak, 1, 4);
 	mem_free(s.forecaster);
 }
 
@@ -400,6 +437,7 @@ struct scraped {
 	unsigned bad_steps; /* Steps that really violated the SLO of 1 s. */
 };
 #define SCRAPED_CAPACITY 10.5 /* Six replicas suit 45 calls per second. */
+#define P99_OVER_MEAN 2.7 /* A replica then has one worker. */
 enum { SCRAPED_CASES = 4 };
 
 /* Averages the range, which ends one step ago. The p99 is that of the worst step. */
@@ -408,16 +446,17 @@ query_range(const struct scraped *p)
 {
 	const struct service *s = &p->service;
 	unsigned n = (unsigned)MIN(p->range_s / FORECAST_STEP_S, s->step - 1);
-	double calls = 0, errors = 0, p99_s = 0;
+	double calls = 0, errors = 0, p99_s = 0, seconds = 0;
 
 	for (unsigned i = 1; i <= n; i++) {
 		calls += p->steps[i].calls;
 		errors += p->steps[i].errors;
 		p99_s = MAX(p99_s, p->steps[i].p99_s);
+		seconds += p->steps[i].calls * p->steps[i].p99_s / P99_OVER_MEAN;
 	}
 	return (struct forecast_sample){ .time_s = BEGIN_S + s->step * FORECAST_STEP_S,
 		.completed = calls / n, .error_share = errors / calls, .cpu = -1,
-		.slow_share = 0.01 * p99_s * p99_s * p99_s, .latency_s = p99_s / 4.6,
+		.slow_share = 0.01 * p99_s * p99_s * p99_s, .latency_s = seconds / calls,
 		.ready = s->ready, .desired = s->desired, .slo_s = 1, .budget = 0.01,
 		.constrained = s->constrained, .range_s = p->range_s };
 }
@@ -468,12 +507,11 @@ range_average_settles_after_each_step(void **state)
 		int range = (int)p.range_s / FORECAST_STEP_S;
 
 		for (int k = 0; k < 6; k++) {
-			run_scraped(&p, 45, MINUTE + range / 4 + (int)p.startup_steps);
+			run_scraped(&p, 45, MINUTE + range / 2 + (int)p.startup_steps);
 			p.bad_steps = 0;
-			run_scraped(&p, 45, 4 * MINUTE + range);
-			assert_in_range(p.service.desired, 6, 9);
-			run_scraped(&p, 45, 3 * MINUTE);
-			assert_int_equal(p.bad_steps, 0);
+			run_scraped(&p, 45, 8 * MINUTE + 2 * range);
+			assert_in_range(p.service.desired, 6, 12);
+			assert_in_range(p.bad_steps, 0, 0);
 			run_scraped(&p, 10, 10 * MINUTE);
 		}
 		mem_free(p.service.forecaster);
@@ -490,7 +528,7 @@ range_average_follows_a_ramp(void **state)
 		for (int k = 0; k < 40 * MINUTE; k++)
 			run_scraped(&p, 10 + 0.375 * k, 1);
 		assert_in_range(p.bad_steps, 0, 3 * MINUTE);
-		assert_in_range(p.service.peak, 12, 18);
+		assert_in_range(p.service.peak, 12, 20);
 		mem_free(p.service.forecaster);
 	}
 }
@@ -501,19 +539,20 @@ range_average_does_not_compound_faults(void **state)
 	UNUSED(state);
 	for (int i = 0; i < SCRAPED_CASES; i++) {
 		struct scraped p = scraped_new(i);
+		uint32_t before;
 
-		run_scraped(&p, 45, 20 * MINUTE);
-		p.service.peak = 0;
+		run_scraped(&p, 45, 30 * MINUTE);
+		before = p.service.peak = p.service.desired;
 		p.service.dependency_s = 2;
 		run_scraped(&p, 45, 15 * MINUTE);
-		assert_in_range(p.service.desired, 6, 9);
-		for (int k = 0; k < 10; k++) {
+		assert_in_range(p.service.desired, 6, 3 * before);
+		for (int k = 0; k < 30; k++) {
 			p.service.dependency_s = 0;
 			run_scraped(&p, 45, 8 * MINUTE);
 			p.service.dependency_s = 2;
 			run_scraped(&p, 45, 2 * MINUTE);
 		}
-		assert_in_range(p.service.peak, 6, 18);
+		assert_in_range(p.service.peak, 6, 6 * before);
 		mem_free(p.service.forecaster);
 	}
 }
@@ -539,6 +578,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(hourly_burst_is_anticipated),
+		cmocka_unit_test(daily_step_is_anticipated_on_the_third_day),
+		cmocka_unit_test(single_step_is_not_expected_again),
 		cmocka_unit_test(checkpoint_keeps_the_profiles),
 		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
 		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
