@@ -97,7 +97,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/hpa_formula.h \
 	src/decision/scaling/limit_guards.c \
 	src/decision/scaling/no_help_guard.c \
-	src/decision/scaling/readiness_guards.c \
+	src/decision/scaling/warmup_guard.c \
 	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \
 	src/decision/settings/list_settings.c \

@@ -330,63 +330,6 @@ guard_windows(struct guard_ctx *g)
 		    short_window);
 }
 
-/* Stale query results */
-
-/* Returns when the last scale-out began to affect the metrics, or 0 if there
- * was none. */
-static int64_t
-last_step_effective_ns(const struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct scale_memory *m = g->memory;
-
-	return m->direction <= 0 || in->observe ? 0 : in->observed_known ?
-	    MAX(m->scaled_ns, in->observed_since_ns) : m->scaled_ns;
-}
-
-/* Returns the higher proposal of the two windows, using only agent metrics. */
-static uint32_t
-propose_from_agents(const struct scale_input *in)
-{
-	uint32_t highest = 0;
-
-	for (int short_window = 0; short_window < 2; short_window++) {
-		struct scale_proposal p = in->propose(in->ctx,
-		    &(struct scale_variant){ .observed = current_replicas(in),
-			.load = 1,
-			.short_window = short_window != 0,
-			.omit_queries = true });
-
-		if (p.outcome == POLICY_DEFINED)
-			highest = MAX(highest, p.replicas);
-	}
-	return highest;
-}
-
-/* Prometheus results have no short window, so they still show an overload that
- * the last step resolved. Another relative step waits for a full window, unless
- * agent metrics justify it. */
-void
-guard_stale_query(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	int64_t effective_ns = last_step_effective_ns(g),
-		age_ns = in->tick_ns - effective_ns;
-	uint32_t before = g->n;
-
-	if (!in->evidence.queried || effective_ns == 0 ||
-	    age_ns >= S_TO_NS(in->settings->window_s) ||
-	    in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
-	    g->n <= in->desired ||
-	    !is_relative_step(in, false, in->proposal.replicas))
-		return;
-	g->n = MAX(MIN(g->n, propose_from_agents(in)), in->desired);
-	if (g->n != before)
-		g->reason = arena_printf(g->arena, "query results may predate the "
-		    "last step %lld s ago",
-		    (long long)(age_ns / NS_PER_S));
-}
-
 /* Tolerance and thresholds */
 
 /* Keeps the count if the ratio is within tolerance of the observed or the
