@@ -346,8 +346,6 @@ struct scale_memory {
 	int64_t reported_s[MEASURE_GAUGE];
 	struct scale_delay delay;
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
-	/* Recent ticks that proposed more or fewer replicas; bit 0 is the newest. */
-	uint32_t up_bits, down_bits;
 	int direction; /* Last change: 1 up, -1 down, 0 none yet. */
 	int64_t reversals[SCALE_REVERSALS_MAX]; /* Oldest first. */
 	unsigned n_reversals;

@@ -17,10 +17,6 @@ struct guard_ctx {
 	uint32_t n;
 	const char *reason;
 	int64_t until_ns; /* End of the delay that the guard imposes; 0 if unknown. */
-	/* The count to store as this tick's recommendation, if `outvoted`. A
-	 * lost vote must not restart the stabilization window. */
-	bool outvoted;
-	uint32_t recommended;
 	bool always_trace; /* Trace this guard even if it changed nothing. */
 };
 typedef void guard_function(struct guard_ctx *g);

@@ -28,7 +28,7 @@ TARGET_SPEC = {
     "min": MIN_REPLICAS, "max": MAX_REPLICAS, "actuator": {"agent": "n1"}, "settings": {
         "window_s": 10, "short_window_s": 5, "windows": "off",
         "up_replicas": MAX_REPLICAS, "up_period_s": 1, "scale_down_stabilization_s": 0,
-        "down_votes": 1, "down_ticks": 1, "cooldown_s": 0, "drop_s": 0, "freeze_s": 0,
+        "down_votes": 1, "cooldown_s": 0, "drop_s": 0, "freeze_s": 0,
         "flap_period_s": 0, "scale_in_check": "off"}}
 CIRCUIT_SPEC = {
     "service": "payments", "settings": {

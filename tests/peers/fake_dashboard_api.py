@@ -60,14 +60,14 @@ def wave(key, low, high, i):
 def target_steps(key):
     if key == CHECKOUT:
         return [[0, 5, 6, 6, "stabilization"], [1400, 5, 5, 5, ""],
-                [2900, 4, 5, 5, "consecutive_ticks"], [3300, 4, 4, 4, ""],
+                [2900, 4, 5, 5, "cooldown"], [3300, 4, 4, 4, ""],
                 [5800, 3, 3, 3, ""], [8300, 4, 4, 3, ""], [8400, 5, 5, 4, ""],
                 [8800, 6, 6, 6, ""], [9250, 5, 6, 6, "stabilization"],
                 [9420, 5, 6, 6, "freeze"], [10100, 7, 7, 6, ""],
                 [10320, 8, 8, 7, ""]]
     size = 2 + sum(key.encode()) % 9
     return [[0, size, size, size, ""],
-            [3000 + size * 400, size + 1, size, size, "consecutive_ticks"],
+            [3000 + size * 400, size + 1, size, size, "cooldown"],
             [3060 + size * 400, size + 1, size + 1, size + 1, ""]]
 
 

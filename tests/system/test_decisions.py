@@ -234,7 +234,7 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
     put(fleet, "target", key, min=1, max=20, replicas=1,
         actuator={"agent": "g1-1"}, gauges={"queue_depth": "sum"},
         settings=dict(SETTINGS, windows="off", up_replicas=20, down_votes=1,
-                      down_ticks=1, flap_period_s=0, scale_in_check="off"))
+                      flap_period_s=0, scale_in_check="off"))
     server = HttpServer("text/plain")
     config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": {
         "scrape": [{"url": f"http://127.0.0.1:{server.port}/metrics",

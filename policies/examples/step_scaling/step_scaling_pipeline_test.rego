@@ -125,10 +125,11 @@ test_no_second_step_is_made_for_replicas_that_start if {
 }
 
 test_one_calm_tick_changes_nothing if {
-	results := run(object.union(checkout, {"settings": {"down_votes": 3, "down_ticks": 5}}), [busy, low_load, busy])
+	settings := {"settings": {"scale_down_stabilization_s": 0, "down_votes": 3}}
+	results := run(object.union(checkout, settings), [busy, low_load, busy])
 	[5, 5, 6] == desired(results)
 	some line in results[1].trace
-	contains(line, "consecutive_ticks")
+	contains(line, "stabilization")
 }
 
 test_missing_metrics_block_scale_in if {

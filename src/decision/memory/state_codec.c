@@ -303,7 +303,6 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 		    value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
 	add_delay(&builder, &m->delay);
-	add_u64(&builder, "down_bits", m->down_bits);
 	add_events(&builder, "downs", m->downs, m->n_downs);
 	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
 	add_u64(&builder, "floor", m->floor);
@@ -324,7 +323,6 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
 	add_reversals(&builder, m);
-	add_u64(&builder, "up_bits", m->up_bits);
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
 	add_u64(&builder, "zero", (uint64_t)m->idle_ns);
@@ -398,8 +396,6 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
 	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);
-	ret->up_bits = (uint32_t)get_int(map, "up_bits", UINT32_MAX);
-	ret->down_bits = (uint32_t)get_int(map, "down_bits", UINT32_MAX);
 	v = value_object_find(map, "cause");
 	if (v != NULL && v->tag == VALUE_STRING) {
 		struct str guard = deprecated_resolve(DEPRECATED_GUARD,

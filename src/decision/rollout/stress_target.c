@@ -456,11 +456,11 @@ run_begin(const struct model *m, struct run *run, const double signals[SIGNALS])
 /* Running a scenario */
 
 /* Returns the slots until the next tick. Ticks become rare while nothing changes, unless
- * a guard counts them or releases replicas bit by bit. */
+ * a rate limit releases replicas bit by bit. */
 static int
 next_interval(const char *guard, int steady_slots)
 {
-	if (strcmp(guard, "consecutive_ticks") == 0 || strcmp(guard, "rates") == 0)
+	if (strcmp(guard, "rates") == 0)
 		return 1;
 	return MIN(1 + steady_slots / 3, 3 * MINUTE);
 }

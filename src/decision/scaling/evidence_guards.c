@@ -1,6 +1,6 @@
 /* The scaling guards that check the evidence for a proposal, in the order of
- * guard.def. They include the tolerance (deadband), separate scale-in and
- * scale-out thresholds (hysteresis) and N of M ticks (debouncing).
+ * guard.def. They include the tolerance (deadband), and separate scale-in and
+ * scale-out thresholds (hysteresis).
  * limit_guards.c has those that apply regardless of evidence.
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
@@ -426,49 +426,6 @@ guard_thresholds(struct guard_ctx *g)
 		check_scale_in(g);
 	else
 		check_scale_out(g);
-}
-
-/* N of M ticks */
-
-static unsigned
-count_bits(uint32_t bits)
-{
-	unsigned n = 0;
-
-	for (; bits != 0; bits &= bits - 1)
-		n++;
-	return n;
-}
-
-/* Records one tick's vote in a history of `n_ticks` bits. */
-static uint32_t
-vote(uint32_t bits, bool proposed, int64_t n_ticks)
-{
-	return ((bits << 1) | proposed) & (uint32_t)(UINT64_MAX >> (64 - n_ticks));
-}
-
-void
-guard_consecutive_ticks(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct scale_settings *s = in->settings;
-	struct scale_memory *m = g->memory;
-	bool up = g->n > in->desired, down = g->n < in->desired;
-	int64_t needed = up ? MIN(s->up_votes, s->up_ticks) :
-	    MIN(s->down_votes, s->down_ticks);
-	unsigned n;
-
-	m->up_bits = vote(m->up_bits, up, s->up_ticks);
-	m->down_bits = vote(m->down_bits, down, s->down_ticks);
-	n = count_bits(up ? m->up_bits : m->down_bits);
-	if ((!up && !down) || n >= needed)
-		return;
-	g->outvoted = true;
-	g->recommended = g->n;
-	guard_keep(g, arena_printf(g->arena,
-	    "%u of %lld ticks proposed it, %lld required", n,
-	    (long long)(up ? s->up_ticks : s->down_ticks),
-	    (long long)needed));
 }
 
 /* Scale-in check */

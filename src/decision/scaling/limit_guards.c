@@ -39,15 +39,25 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 	m->n_slots = n;
 }
 
+/* Returns the length of the scale-in window. The current tick is the first vote,
+ * so one vote needs no window. */
+static int64_t
+scale_in_window_ns(const struct scale_input *in)
+{
+	const struct scale_settings *s = in->settings;
+
+	return MAX(S_TO_NS(s->scale_down_stabilization_s),
+	    s->down_votes > 1 ? s->down_votes * in->period_ns : 0);
+}
+
 void
 guard_stabilization(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
-	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
+	int64_t down_ns = scale_in_window_ns(in);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
-	uint32_t recommended = g->outvoted ? g->recommended : g->n;
 	struct scale_memory *m = g->memory;
 	bool abstains = in->proposal.outcome != POLICY_DEFINED ||
 	    (in->hpa_abstains && g->n <= in->desired);
@@ -55,10 +65,10 @@ guard_stabilization(struct guard_ctx *g)
 	/* Regent extends the last recommendation through a gap. The HPA records none. */
 	if (abstains && in->emulate == SCALE_EMULATE_OFF)
 		return;
-	if (m->has_last && (abstains || m->last != recommended))
+	if (m->has_last && (abstains || m->last != g->n))
 		end_run(m, now - in->period_ns, window_ns);
 	m->has_last = !abstains;
-	m->last = recommended;
+	m->last = g->n;
 	if (abstains)
 		return;
 	slots_drop(m, now - window_ns);
@@ -76,7 +86,7 @@ guard_stabilization(struct guard_ctx *g)
 			g->until_ns = MAX(g->until_ns, m->slots[i].end_ns + down_ns);
 	if (g->n > before)
 		g->reason = arena_printf(g->arena, "the highest proposal of the "
-		    "last %lld s", (long long)in->settings->scale_down_stabilization_s);
+		    "last %lld s", (long long)(down_ns / NS_PER_S));
 	else if (g->n < before)
 		g->reason = arena_printf(g->arena, "the lowest proposal of the "
 		    "last %lld s", (long long)in->settings->scale_up_stabilization_s);

@@ -160,8 +160,6 @@ static const struct {
 } pairs[] = {
 	{ ROW_TARGET, "min", "max", "" },
 	{ ROW_TARGET, "short_window_s", "window_s", "s" },
-	{ ROW_TARGET, "up_votes", "up_ticks", "" },
-	{ ROW_TARGET, "down_votes", "down_ticks", "" },
 	{ ROW_CIRCUIT, "open_ms", "max_open_ms", "ms" },
 };
 
@@ -285,29 +283,13 @@ breaker_settings_init(struct breaker_settings *settings)
 	*settings = breaker_initial;
 }
 
-/* Raises the number of ticks to the number of votes, if the layer sets only the
- * votes: "up_votes: 3" alone means three in a row. */
-static void
-votes_fit(int64_t votes, int64_t old_votes, int64_t *ticks, int64_t old_ticks)
-{
-	if (votes != old_votes && *ticks == old_ticks)
-		*ticks = MAX(*ticks, votes);
-}
-
 void
 scale_settings_apply(struct scale_settings *settings,
     const struct setting_layer *layer)
 {
-	int64_t up_votes = settings->up_votes, up_ticks = settings->up_ticks;
-	int64_t down_votes = settings->down_votes;
-	int64_t down_ticks = settings->down_ticks;
-
 	if (layer == NULL)
 		return;
 	settings_apply(settings, layer);
-	votes_fit(settings->up_votes, up_votes, &settings->up_ticks, up_ticks);
-	votes_fit(settings->down_votes, down_votes, &settings->down_ticks,
-	    down_ticks);
 #define TARGET_LIST(name, help) \
 	if (layer->has_##name) \
 		settings->name = layer->name;

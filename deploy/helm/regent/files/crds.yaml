@@ -359,11 +359,6 @@ spec:
                     type: string
                     description: 'use the higher or the lower scale-in limit, or disable scale-in; default "max"'
                     enum: [max, min, disabled]
-                  down_ticks:
-                    type: integer
-                    description: 'ticks considered for down_votes (ticks); default 1'
-                    maximum: 32
-                    minimum: 1
                   down_tolerance:
                     type: integer
                     description: 'a ratio up to this far below 1 is ignored (%); default 10'
@@ -371,7 +366,7 @@ spec:
                     minimum: 0
                   down_votes:
                     type: integer
-                    description: 'ticks among the last down_ticks that must propose scale-in (ticks); default 1'
+                    description: 'minimum length of the scale-in stabilization window (ticks); default 1'
                     maximum: 32
                     minimum: 1
                   drop_percent:
@@ -551,21 +546,11 @@ spec:
                     type: string
                     description: 'use the higher or the lower scale-out limit, or disable scale-out; default "max"'
                     enum: [max, min, disabled]
-                  up_ticks:
-                    type: integer
-                    description: 'ticks considered for up_votes (ticks); default 1'
-                    maximum: 32
-                    minimum: 1
                   up_tolerance:
                     type: integer
                     description: 'a ratio up to this far above 1 is ignored (%); default 10'
                     maximum: 1000
                     minimum: 0
-                  up_votes:
-                    type: integer
-                    description: 'ticks among the last up_ticks that must propose scale-out (ticks); default 1'
-                    maximum: 32
-                    minimum: 1
                   window_s:
                     type: integer
                     description: 'length of the metric window that the policy sees (s); default 60'

@@ -40,8 +40,6 @@ random_memory(struct rng *rng)
 	m.readied[0] = (struct scale_event){ 5, 2 };
 	if (rng_below(rng, 2) == 0)
 		m.trial = (struct scale_trial){ 6, "error_rate", 1, 2, 3, 4, 5 };
-	m.up_bits = (uint32_t)rng_u64(rng);
-	m.down_bits = (uint32_t)rng_below(rng, 2);
 	m.direction = (int)rng_below(rng, 3) - 1;
 	m.n_reversals = m.direction == 0 ? 0 :
 	    (unsigned)rng_below(rng, SCALE_REVERSALS_MAX + 1);
@@ -75,7 +73,6 @@ state_round_trips(void **state)
 		assert_int_equal(value_from_msgpack(arena, buf_str(&bytes),
 		    NULL, &v, NULL), OK);
 		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
-		assert_int_equal(back.up_bits, m.up_bits);
 		assert_int_equal(back.last_ready, m.last_ready);
 		assert_int_equal(back.readied[0].n, 2);
 		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));

@@ -142,7 +142,7 @@ damaged_rows_are_decided_or_left_alone(void **state)
 		"{\"key\": \"" KEY "\", \"tick\": \"x\", \"memory\": 7}",
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": 7},"
 		" \"memory\": {\"slots\": {}, \"turns\": [7, -1],"
-		" \"compared\": [1, 2], \"up_bits\": -1}}",
+		" \"compared\": [1, 2], \"last_ready\": -1}}",
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": [7, null,"
 		" \"x\"], \"service\": 7, \"labels\": []},"
 		" \"status\": [], \"memory\": {\"format\": 2, \"scaled\":"

@@ -159,7 +159,8 @@ guard_settings_fail_only_if_they_prevent_scaling(void **state)
 	    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
 	    { PEAK, .data = TARGETS("\"down_tolerance\": 100") },
 	    { PEAK, .data = TARGETS("\"scale_down_stabilization_s\": 3000") },
-	    { "reaction time", .data = TARGETS("\"up_votes\": 10"), .held = true },
+	    { "reaction time", .data = TARGETS("\"scale_up_stabilization_s\": 100"),
+		.held = true },
 	    { "", .data = TARGETS("\"max\": 30, \"min\": 3") },
 	    { "", .data = TARGETS("\"scale_down_stabilization_s\": 600, \"down_percent\": 10") },
 	    { "", .data = TARGETS("\"scale_up_stabilization_s\": 30, \"window_s\": 120") });

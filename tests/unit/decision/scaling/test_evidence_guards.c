@@ -198,31 +198,28 @@ a_missing_proposal_stops_scale_in_only(void **state)
 	bench_fini(&b);
 }
 
-/* N of M ticks */
+/* Consecutive ticks */
 
 static void
-change_needs_n_of_m_ticks(void **state)
+scale_in_needs_consecutive_votes(void **state)
 {
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.down_votes = 3;
-	b.settings.down_ticks = 5;
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_int_equal(propose_count(&b, 10), 10);
-	assert_int_equal(propose_count(&b, 10), 10);
-	/* The earlier votes have left the last five ticks. */
-	assert_int_equal(propose_count(&b, 10), 10);
+	assert_int_equal(propose_count(&b, 10), 10); /* The count of votes restarts. */
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_trace(&b, "raw 8 → consecutive_ticks 10 (2 of 5 ticks proposed "
-	    "it, 3 required) → final 10");
+	assert_trace(&b, "raw 8 → stabilization 10 (the highest proposal of the last 30 s) → "
+	    "final 10");
 	assert_int_equal(propose_count(&b, 8), 8);
 	bench_fini(&b);
 }
 
+/* A stabilization window of N periods requires N consecutive ticks. */
 static void
 votes_equal_brute_force(void **state)
 {
@@ -231,30 +228,22 @@ votes_equal_brute_force(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 31);
 	for (unsigned round = 0; round < ROUNDS; round++) {
-		int signs[TICKS];
+		int64_t up_votes = 1 + (int64_t)rng_below(&rng, 5), votes = 0;
+		int sign = 0;
 		struct bench b;
 
 		bench_init(&b, 50);
-		b.settings.up_ticks = 1 + (int64_t)rng_below(&rng, 32);
-		b.settings.down_ticks = 1 + (int64_t)rng_below(&rng, 32);
-		b.settings.up_votes = 1 +
-		    (int64_t)rng_below(&rng, (uint64_t)b.settings.up_ticks);
-		b.settings.down_votes = 1 +
-		    (int64_t)rng_below(&rng, (uint64_t)b.settings.down_ticks);
+		b.settings.scale_up_stabilization_s = up_votes * PERIOD_S;
+		b.settings.down_votes = 1 + (int64_t)rng_below(&rng, 5);
 		for (int i = 0; i < TICKS; i++) {
-			int64_t of, votes = 0;
-			uint32_t got;
+			int next = rng_below(&rng, 2) == 0 ? sign : (int)rng_below(&rng, 3) - 1;
 
-			signs[i] = (int)rng_below(&rng, 3) - 1;
+			votes = next == sign ? votes + 1 : 1;
+			sign = next;
 			b.input.desired = 50;
-			got = propose_count(&b, (uint32_t)(50 + signs[i]));
-			of = signs[i] > 0 ? b.settings.up_ticks :
-			    b.settings.down_ticks;
-			for (int k = i; k >= 0 && k > i - of; k--)
-				votes += signs[k] == signs[i];
-			assert_int_equal(got, 50 + (votes >= (signs[i] > 0 ?
-			    b.settings.up_votes : b.settings.down_votes) ?
-			    signs[i] : 0));
+			assert_int_equal(propose_count(&b, (uint32_t)(50 + sign)),
+			    50 + (votes >= (sign > 0 ? up_votes : b.settings.down_votes) ?
+			    sign : 0));
 		}
 		bench_fini(&b);
 	}
@@ -405,7 +394,6 @@ less_evidence_never_removes_more_replicas(void **state)
 		bench_init(&good, 1 + (uint32_t)rng_below(&rng, 40));
 		good.settings.windows = (int64_t)rng_below(&rng, 4);
 		good.settings.down_votes = 1 + (int64_t)rng_below(&rng, 2);
-		good.settings.down_ticks = 3;
 		good.narrow = (int)rng_below(&rng, 50) - 5;
 		good.settings.scale_down_stabilization_s = (int64_t)rng_below(&rng, 60);
 		for (int i = 0; i < 5; i++)
@@ -454,7 +442,7 @@ main(void)
 		cmocka_unit_test(between_two_thresholds_nothing_moves),
 		cmocka_unit_test(a_missing_metric_stops_scale_in_only),
 		cmocka_unit_test(a_missing_proposal_stops_scale_in_only),
-		cmocka_unit_test(change_needs_n_of_m_ticks),
+		cmocka_unit_test(scale_in_needs_consecutive_votes),
 		cmocka_unit_test(votes_equal_brute_force),
 		cmocka_unit_test(scale_in_stops_before_triggering_scale_out),
 		cmocka_unit_test(

@@ -121,7 +121,6 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(min_bad_calls, 0, 10)
 	ANY(up_tolerance, 0, 60)
 	ANY(down_tolerance, 0, 60)
-	ANY(up_votes, 1, 4)
 	ANY(down_votes, 1, 4)
 	ANY(scale_in_check, 0, 2)
 	ANY(scale_up_stabilization_s, 0, 300)
@@ -142,7 +141,6 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(zero, SCALE_ZERO_ALLOWED, 2)
 	ANY(block_scale_out, 0, 2)
 #undef ANY
-	s->up_votes = MAX(s->up_votes, 1);
 	s->down_votes = MAX(s->down_votes, 1);
 	s->progress_s = MAX(s->progress_s, 1);
 }

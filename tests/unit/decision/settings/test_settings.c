@@ -180,8 +180,6 @@ static const struct {
 	    "schedule[0]", "\"from\"" },
 	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },
 	{ ROW_TARGET, "{\"min\": 5, \"max\": 2}", "min must not exceed max", "" },
-	{ ROW_TARGET, "{\"down_votes\": 3, \"down_ticks\": 2}",
-	    "down_votes must not exceed down_ticks", "" },
 	{ ROW_CIRCUIT, "{\"open_ms\": 2000, \"max_open_ms\": 1000}",
 	    "open_ms must not exceed max_open_ms", "" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": -1}]}", "schedule[0].min", "0" },
@@ -237,30 +235,6 @@ inconsistent_values_are_rejected(void **state)
 	}
 }
 
-/* Setting only the votes raises the ticks to match. */
-static void
-votes_without_ticks_mean_consecutive_ticks(void **state)
-{
-	struct setting_layer *votes = layer(false,
-	    "{\"up_votes\": 3, \"down_votes\": 8}");
-	struct setting_layer *fewer = layer(ROW_TARGET, "{\"down_votes\": 2}");
-	struct setting_layer *ticks = layer(ROW_TARGET, "{\"up_ticks\": 1}");
-	struct scale_settings s;
-
-	UNUSED(state);
-	scale_settings_init(&s);
-	scale_settings_apply(&s, votes);
-	assert_int_equal(s.up_ticks, 3);
-	assert_int_equal(s.down_ticks, 8);
-	scale_settings_apply(&s, fewer);
-	scale_settings_apply(&s, ticks);
-	assert_int_equal(s.up_ticks, 1);
-	assert_int_equal(s.down_ticks, 8);
-	setting_layer_free(votes);
-	setting_layer_free(fewer);
-	setting_layer_free(ticks);
-}
-
 static void
 a_list_has_a_limit(void **state)
 {
@@ -290,7 +264,6 @@ main(void)
 		cmocka_unit_test(lists_are_replaced_as_a_whole),
 		cmocka_unit_test(errors_give_position_and_suggestion),
 		cmocka_unit_test(inconsistent_values_are_rejected),
-		cmocka_unit_test(votes_without_ticks_mean_consecutive_ticks),
 		cmocka_unit_test(a_list_has_a_limit),
 	};
 
