@@ -160,7 +160,6 @@ enum {
 	SCALE_SLOTS_MAX = 32, /* Stored recommendations or scaling events. */
 	SCALE_SLOTS_PER_WINDOW = 30, /* A slot spans window / this. */
 	SCALE_HISTORY_MAX = 5, /* Past decisions that the policy sees. */
-	SCALE_REVERSALS_MAX = 16, /* Stored changes of direction. */
 	SCALE_WHAT_IF_MAX = 8, /* Hypothetical evaluations before one scale-in. */
 };
 
@@ -347,8 +346,7 @@ struct scale_memory {
 	struct scale_delay delay;
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	int direction; /* Last change: 1 up, -1 down, 0 none yet. */
-	int64_t reversals[SCALE_REVERSALS_MAX]; /* Oldest first. */
-	unsigned n_reversals;
+	int64_t reversed_ns; /* Last change of direction; 0 = never. */
 	/* In observe mode: whether the other autoscaler agrees, since when, and
 	 * the earlier totals of agreement and disagreement. */
 	bool compared, agrees;

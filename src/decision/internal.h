@@ -43,10 +43,6 @@ void events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
 uint64_t events_sum(const struct scale_event *events, unsigned n_events,
     int64_t now_ns, int64_t period_ns);
 
-/* Records a change of the count for flap detection; `direction` is 1 or -1. */
-void flaps_add(struct scale_memory *memory, int direction, int64_t now_ns,
-    int64_t period_ns);
-
 /* Settings */
 
 struct setting_set { /* One numeric setting of a layer. */

@@ -79,7 +79,7 @@ test_traffic_drop_delays_scale_in if {
 		results[i].desired == 4
 	}
 	some line in results[40].trace
-	startswith(line, "traffic_drop 4 ")
+	startswith(line, "cooldown 4 ")
 	results[96].desired == 1
 }
 

@@ -5,7 +5,7 @@
  * tick waits at most ROUND_MS; a query that is unanswered by then has no
  * result. A new leader that catches up on a tick queries the same time and gets
  * the same results. Identical queries are deduplicated. The request rate is
- * also queried for BEFORE_S earlier, so the traffic drop guard needs no stored
+ * also queried for BEFORE_S earlier, so the cooldown guard needs no stored
  * state.
  *
  * Each region has one queue per server, and a free slot goes to the queue with the fewest
@@ -27,7 +27,7 @@ enum {
 	ROUND_MS = 3000,
 	QUERY_TIMEOUT_MS = 2500, /* timeout of one query */
 	RESPONSE_BYTES_MAX = 256 << 10, /* of one response */
-	BEFORE_S = 60, /* lookback of the traffic drop guard */
+	BEFORE_S = 60, /* lookback for a drop in traffic */
 	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 };

@@ -157,22 +157,20 @@ add_history(struct builder *builder, const struct scale_memory *m)
 		add(builder, "history", value_array(rows, m->n_history));
 }
 
-/* Encodes [direction, time...]. */
+/* Encodes [direction, time of the last reversal]. */
 static void
-add_reversals(struct builder *builder, const struct scale_memory *m)
+add_direction(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *items = arena_array(builder->arena, m->n_reversals + 1,
-	    sizeof(*items));
+	struct value *items = arena_array(builder->arena, 2, sizeof(*items));
 
 	items[0] = value_int(m->direction);
-	for (unsigned i = 0; i < m->n_reversals; i++)
-		items[i + 1] = value_int(m->reversals[i]);
+	items[1] = value_int(m->reversed_ns);
 	if (m->direction != 0)
-		add(builder, "turns", value_array(items, m->n_reversals + 1));
+		add(builder, "turns", value_array(items, 2));
 }
 
 static void
-reversals_read(struct value list, struct scale_memory *m)
+direction_read(struct value list, struct scale_memory *m)
 {
 	int64_t n;
 
@@ -180,10 +178,8 @@ reversals_read(struct value list, struct scale_memory *m)
 	    !value_to_int64(list.items[0], &n) || (n != 1 && n != -1))
 		return;
 	m->direction = (int)n;
-	for (uint32_t i = 1; i < list.len && m->n_reversals <
-	    SCALE_REVERSALS_MAX; i++)
-		m->reversals[m->n_reversals++] = number(&list.items[i],
-		    INT64_MAX);
+	if (list.len > 1)
+		m->reversed_ns = number(&list.items[list.len - 1], INT64_MAX);
 }
 
 /* Encodes [agrees, since, agreed, differed]. */
@@ -322,7 +318,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_slots(&builder, m);
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
-	add_reversals(&builder, m);
+	add_direction(&builder, m);
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
 	add_u64(&builder, "zero", (uint64_t)m->idle_ns);
@@ -406,7 +402,7 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	}
 	lists_read(map, ret);
 	metric_state_read(map, ret);
-	reversals_read(get_list(map, "turns"), ret);
+	direction_read(get_list(map, "turns"), ret);
 	compared_read(get_list(map, "compared"), ret);
 	return OK;
 }

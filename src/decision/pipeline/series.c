@@ -38,7 +38,7 @@ evidence_read(struct target_ctx *d)
 }
 
 /* Derives the current request rate, and the highest rate of the last minute,
- * for the traffic drop guard. */
+ * for the cooldown guard. */
 static void
 rates_read(struct series *s, struct target_ctx *d)
 {

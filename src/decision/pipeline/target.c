@@ -76,7 +76,7 @@ rates_are_queried(struct target_ctx *d)
 	return value_defined(now);
 }
 
-/* Reads the current and the earlier request rate for the traffic drop guard.
+/* Reads the current and the earlier request rate for the cooldown guard.
  * They have one-second resolution regardless of the settings. A restarted
  * controller uses the data that it has. */
 static void

@@ -61,19 +61,21 @@ memory_end(struct scale_memory *m, const struct scale_input *in,
 {
 	int64_t period = MAX(in->settings->up_period_s,
 	    in->settings->down_period_s) * NS_PER_S;
+	int direction = d->desired > in->desired ? 1 : -1;
 
 	memset(m->cause, 0, sizeof(m->cause));
 	memcpy(m->cause, d->cause, MIN(strlen(d->cause), sizeof(m->cause) - 1));
 	if (d->desired == in->desired)
 		return;
-	if (d->desired > in->desired)
+	if (direction > 0)
 		events_add(m->ups, &m->n_ups, d->desired - in->desired,
 		    in->tick_ns, period);
 	else
 		events_add(m->downs, &m->n_downs, in->desired - d->desired,
 		    in->tick_ns, period);
-	flaps_add(m, d->desired > in->desired ? 1 : -1, in->tick_ns,
-	    in->settings->flap_period_s * NS_PER_S);
+	if (m->direction == -direction)
+		m->reversed_ns = in->tick_ns;
+	m->direction = direction;
 	m->scaled_ns = in->tick_ns;
 	m->progress_ns = 0;
 	m->progress = 0;

@@ -1,6 +1,6 @@
 /* The scaling guards that apply regardless of evidence, in the order of
- * guard.def: stabilization window, rate limits, flap damping, cooldown, scale
- * to zero, schedules, bounds and overrides. */
+ * guard.def: stabilization window, rate limits, cooldown, scale to zero,
+ * schedules, bounds and overrides. */
 #include <math.h>
 
 #include "decision/internal.h"
@@ -222,108 +222,57 @@ guard_rates(struct guard_ctx *g)
 		limit_down(g);
 }
 
-/* Flap damping */
-
-/* A scale-in that reverses direction needs budget for itself and for a
- * following scale-out, which is never blocked. The budget therefore always
- * holds. */
-void
-guard_flaps(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct scale_memory *m = g->memory;
-	int64_t begin = in->tick_ns - S_TO_NS(in->settings->flap_period_s);
-	int64_t n = 0;
-
-	if (g->n >= in->desired || m->direction <= 0)
-		return;
-	for (unsigned i = 0; i < m->n_reversals; i++)
-		n += m->reversals[i] > begin;
-	if (n + 2 > in->settings->flap_reversals &&
-	    in->settings->flap_period_s != 0)
-		guard_keep(g, arena_printf(g->arena, "%lld of %lld changes of "
-		    "direction in %lld s; one is reserved for scale-out",
-		    (long long)n, (long long)in->settings->flap_reversals,
-		    (long long)in->settings->flap_period_s));
-}
-
-void
-flaps_add(struct scale_memory *m, int direction, int64_t now_ns,
-    int64_t period_ns)
-{
-	unsigned kept = 0;
-
-	for (unsigned i = 0; i < m->n_reversals; i++)
-		if (m->reversals[i] > now_ns - period_ns)
-			m->reversals[kept++] = m->reversals[i];
-	m->n_reversals = kept;
-	if (direction == -m->direction) {
-		if (kept == SCALE_REVERSALS_MAX) {
-			memmove(m->reversals, m->reversals + 1,
-			    (kept - 1) * sizeof(*m->reversals));
-			m->n_reversals = kept - 1;
-		}
-		m->reversals[m->n_reversals++] = now_ns;
-	}
-	m->direction = direction;
-}
-
 /* Cooldown */
 
+/* Traffic has dropped if it lost DROP_PERCENT within a minute. A loss of fewer
+ * than DROP_CALLS calls in DROP_S seconds may be random. */
+enum { DROP_PERCENT = 60, DROP_S = 10, DROP_CALLS = 20 };
+
+/* An outage of the callers looks like low demand, and the load returns all at
+ * once. Repeated drops are the target's normal pattern, so each cooldown is
+ * followed by an equally long time without one. */
+static void
+record_drop(const struct scale_input *in, struct scale_memory *m)
+{
+	const struct decision_evidence *e = &in->evidence;
+	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
+	double lost_rate = e->rate_before - e->rate;
+
+	if (drop_ns != 0 && (m->dropped_ns == 0 || in->tick_ns - m->dropped_ns >= 2 * drop_ns) &&
+	    lost_rate * DROP_S >= DROP_CALLS && lost_rate * 100 >= e->rate_before * DROP_PERCENT)
+		m->dropped_ns = in->tick_ns;
+}
+
+/* Keeps the count for `cooldown_s` after an event, unless another cooldown lasts
+ * longer. An `event_ns` of 0 means that the event has not occurred. */
+static void
+cool_down(struct guard_ctx *g, const char *event, int64_t event_ns, int64_t cooldown_s)
+{
+	int64_t age_ns = g->input->tick_ns - event_ns;
+
+	if (event_ns == 0 || age_ns >= S_TO_NS(cooldown_s) ||
+	    event_ns + S_TO_NS(cooldown_s) <= g->until_ns)
+		return;
+	g->until_ns = event_ns + S_TO_NS(cooldown_s);
+	guard_keep(g, arena_printf(g->arena, "%s %lld s ago, cooldown is %lld s", event,
+	    (long long)(age_ns / NS_PER_S), (long long)cooldown_s));
+}
+
+/* Scale-out is never blocked, so the cooldown after a reversal allows two changes
+ * of direction per flap_period_s. */
 void
 guard_cooldown(struct guard_ctx *g)
 {
-	const struct scale_input *in = g->input;
-	int64_t scaled = g->memory->scaled_ns;
-
-	if (g->n >= in->desired || scaled == 0 ||
-	    in->tick_ns - scaled >= S_TO_NS(in->settings->cooldown_s))
-		return;
-	g->until_ns = scaled + S_TO_NS(in->settings->cooldown_s);
-	guard_keep(g, arena_printf(g->arena, "last change %lld s ago, cooldown "
-	    "is %lld s",
-	    (long long)((in->tick_ns - scaled) / NS_PER_S),
-	    (long long)in->settings->cooldown_s));
-}
-
-/* Sudden traffic drop */
-
-/* A drop of fewer than DROP_CALLS calls in DROP_S seconds may be random. */
-enum { DROP_S = 10, DROP_CALLS = 20 };
-
-static bool
-calls_fell(const struct scale_input *in)
-{
-	const struct decision_evidence *e = &in->evidence;
-	double lost_rate = e->rate_before - e->rate;
-
-	return lost_rate * DROP_S >= DROP_CALLS &&
-	    lost_rate * 100 >= e->rate_before * (double)in->settings->drop_percent;
-}
-
-/* An outage of the callers looks like low demand, and the load returns all at
- * once. Repeated drops are the target's normal pattern, so each block is
- * followed by an equally long time without one. */
-void
-guard_traffic_drop(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	int64_t drop_ns = S_TO_NS(in->settings->drop_s);
+	const struct scale_settings *s = g->input->settings;
 	struct scale_memory *m = g->memory;
-	int64_t age_ns = in->tick_ns - m->dropped_ns;
 
-	if (drop_ns != 0 && (m->dropped_ns == 0 || age_ns >= 2 * drop_ns) &&
-	    calls_fell(in)) {
-		m->dropped_ns = in->tick_ns;
-		age_ns = 0;
-	}
-	if (m->dropped_ns == 0 || age_ns >= drop_ns || g->n >= in->desired)
+	record_drop(g->input, m);
+	if (g->n >= g->input->desired)
 		return;
-	g->until_ns = m->dropped_ns + drop_ns;
-	guard_keep(g, arena_printf(g->arena, "traffic fell by %lld%% within a "
-	    "minute %lld s ago; waiting %lld s",
-	    (long long)in->settings->drop_percent,
-	    (long long)(age_ns / NS_PER_S), (long long)in->settings->drop_s));
+	cool_down(g, "last change", m->scaled_ns, s->cooldown_s);
+	if (m->direction > 0)
+		cool_down(g, "scale-in reversed", m->reversed_ns, s->flap_period_s);
+	cool_down(g, "traffic dropped", m->dropped_ns, s->drop_s);
 }
 
 /* Scale to zero */

@@ -369,14 +369,9 @@ spec:
                     description: 'minimum length of the scale-in stabilization window (ticks); default 1'
                     maximum: 32
                     minimum: 1
-                  drop_percent:
-                    type: integer
-                    description: 'loss of traffic within a minute that counts as a sudden drop (%); default 60'
-                    maximum: 100
-                    minimum: 1
                   drop_s:
                     type: integer
-                    description: 'time after a sudden drop during which scale-in is blocked; 0 = none (s); default 0'
+                    description: 'time after a sudden drop in traffic during which scale-in is blocked; 0 = none (s); default 0'
                     maximum: 3600
                     minimum: 0
                   emulate:
@@ -400,14 +395,9 @@ spec:
                     minimum: 10
                   flap_period_s:
                     type: integer
-                    description: 'period of flap_reversals; 0 = no limit (s); default 0'
+                    description: 'time after a scale-out that reverses a scale-in during which scale-in is blocked (s); default 0'
                     maximum: 86400
                     minimum: 0
-                  flap_reversals:
-                    type: integer
-                    description: 'changes of direction allowed per flap_period_s (reversals); default 2'
-                    maximum: 16
-                    minimum: 2
                   freeze_s:
                     type: integer
                     description: 'time after a related circuit closes during which scale-in is blocked (s); default 60'

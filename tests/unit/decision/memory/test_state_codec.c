@@ -41,10 +41,7 @@ random_memory(struct rng *rng)
 	if (rng_below(rng, 2) == 0)
 		m.trial = (struct scale_trial){ 6, "error_rate", 1, 2, 3, 4, 5 };
 	m.direction = (int)rng_below(rng, 3) - 1;
-	m.n_reversals = m.direction == 0 ? 0 :
-	    (unsigned)rng_below(rng, SCALE_REVERSALS_MAX + 1);
-	for (unsigned i = 0; i < m.n_reversals; i++)
-		m.reversals[i] = (int64_t)i + 5;
+	m.reversed_ns = m.direction == 0 ? 0 : (int64_t)rng_below(rng, 9);
 	m.compared = rng_below(rng, 2) == 0;
 	m.agrees = m.compared && rng_below(rng, 2) == 0;
 	m.compared_ns = m.compared ? (int64_t)rng_below(rng, 9) : 0;
@@ -77,8 +74,7 @@ state_round_trips(void **state)
 		assert_int_equal(back.readied[0].n, 2);
 		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));
 		assert_int_equal(back.direction, m.direction);
-		assert_memory_equal(back.reversals, m.reversals,
-		    sizeof(m.reversals));
+		assert_int_equal(back.reversed_ns, m.reversed_ns);
 		assert_int_equal(back.compared, m.compared);
 		assert_int_equal(back.agrees, m.agrees);
 		assert_true(value_eq(scale_memory_value(arena, &back), v));
@@ -102,7 +98,7 @@ largest_state_fits_in_a_decision(void **state)
 		.has_last = true, .last = SCALE_REPLICAS_MAX,
 		.n_slots = SCALE_SLOTS_MAX, .n_ups = SCALE_SLOTS_MAX,
 		.n_downs = SCALE_SLOTS_MAX, .n_history = SCALE_HISTORY_MAX,
-		.direction = 1, .n_reversals = SCALE_REVERSALS_MAX,
+		.direction = 1, .reversed_ns = INT64_MAX,
 		.compared = true, .compared_ns = INT64_MAX };
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
@@ -114,8 +110,6 @@ largest_state_fits_in_a_decision(void **state)
 		m.ups[i] = m.downs[i] = (struct scale_event){ INT64_MAX,
 			UINT32_MAX };
 	}
-	for (unsigned i = 0; i < SCALE_REVERSALS_MAX; i++)
-		m.reversals[i] = INT64_MAX;
 	value_to_msgpack(scale_memory_value(arena, &m), &bytes);
 	assert_in_range(bytes.len, 1, 2048);
 	buf_fini(&bytes);

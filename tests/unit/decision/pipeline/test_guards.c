@@ -120,8 +120,7 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
 		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
-	assert_memory_equal(line_of(&w, "traffic_drop"), "traffic_drop 4 "
-	    "(traffic fell by 60%", 25);
+	assert_memory_equal(line_of(&w, "cooldown"), "cooldown 4 (traffic dropped", 27);
 	fixture_fini(&w);
 }
 
@@ -177,7 +176,7 @@ restarted_controller_detects_a_drop(void **state)
 	}
 	window_store_tick(w.fleet, fixture_now(&w));
 	assert_int_equal(decide(&w, 4), 4);
-	assert_string_equal(w.result.guard, "traffic_drop");
+	assert_string_equal(w.result.guard, "cooldown");
 	fixture_fini(&w);
 }
 
@@ -208,8 +207,8 @@ drop_is_detected_in_queried_rate(void **state)
 			if (agents != 0)
 				report(&w, 60, 0, 0, 0);
 			assert_int_equal(decide(&w, 6), cases[i].desired);
-			assert_int_equal(strncmp(line_of(&w, "traffic_drop"),
-			    "traffic_drop 6 (traffic fell by 60%", 25) == 0, i == 0);
+			assert_int_equal(strncmp(line_of(&w, "cooldown"),
+			    "cooldown 6 (traffic dropped", 27) == 0, i == 0);
 			fixture_fini(&w);
 		}
 }

@@ -1,4 +1,4 @@
-/* Tests of the rate, flap, schedule, zero, freeze and traffic drop guards. */
+/* Tests of the rate, cooldown, schedule, zero and freeze guards. */
 #include "unit/decision/scaling/fixture.h"
 
 enum { ROUNDS = 200, TICKS = 200 };
@@ -71,13 +71,12 @@ scale_in_reserves_flap_budget_for_scale_out(void **state)
 	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.flap_period_s = 600;
-	b.settings.flap_reversals = 2;
 	assert_int_equal(propose_count(&b, 12), 12);
 	assert_int_equal(propose_count(&b, 11), 11); /* The first reversal. */
 	assert_int_equal(propose_count(&b, 10), 10); /* The same direction. */
 	assert_int_equal(propose_count(&b, 12), 12); /* The second reversal, which is never blocked. */
 	assert_int_equal(propose_count(&b, 11), 12);
-	assert_string_equal(b.decision.cause, "flaps");
+	assert_string_equal(b.decision.cause, "cooldown");
 	b.input.tick_ns += S(560);
 	assert_int_equal(propose_count(&b, 11), 12); /* One reversal is still in the period. */
 	b.input.tick_ns += S(30);
@@ -101,7 +100,6 @@ the_flap_budget_is_never_exceeded(void **state)
 		bench_init(&b, 50);
 		period_s = 10 + (int64_t)rng_below(&rng, 900);
 		b.settings.flap_period_s = period_s;
-		b.settings.flap_reversals = 2 + (int64_t)rng_below(&rng, 6);
 		for (unsigned i = 0; i < TICKS; i++) {
 			uint32_t before = b.input.desired, after;
 			int to;
@@ -119,8 +117,7 @@ the_flap_budget_is_never_exceeded(void **state)
 			for (unsigned k = i; k < n; k++)
 				in_period += reversals[k] <
 				    reversals[i] + period_s;
-			assert_true(in_period <=
-			    (unsigned)b.settings.flap_reversals);
+			assert_true(in_period <= 2);
 		}
 		assert_true(moves > 0);
 		bench_fini(&b);
@@ -333,14 +330,31 @@ traffic_drop_blocks_scale_in(void **state)
 	assert_int_equal(propose_count(&b, 8), 8); /* A small decrease is not a drop. */
 	rates(&b, 100, 5);
 	assert_int_equal(propose_count(&b, 2), 8);
-	assert_trace(&b, "raw 2 → traffic_drop 8 (traffic fell by 60% within a "
-	    "minute 0 s ago; waiting 420 s) → final 8");
+	assert_trace(&b, "raw 2 → cooldown 8 (traffic dropped 0 s ago, cooldown is 420 s) → "
+	    "final 8");
 	rates(&b, 0, 0);
 	for (int i = 1; i < 42; i++)
 		assert_int_equal(propose_count(&b, 2), 8);
 	assert_int_equal(propose_count(&b, 9), 9); /* Scale-out is never blocked. */
 	assert_int_equal(propose_count(&b, 2), 2);
 	bench_fini(&b);
+}
+
+static void
+longest_cooldown_is_reported(void **state)
+{
+	UNUSED(state);
+	for (int64_t cooldown_s = 60; cooldown_s <= 600; cooldown_s *= 10) {
+		struct bench b;
+
+		bench_init(&b, 8);
+		b.settings.cooldown_s = cooldown_s;
+		rates(&b, 100, 5);
+		assert_int_equal(propose_count(&b, 9), 9);
+		assert_int_equal(propose_count(&b, 2), 9);
+		assert_int_equal(b.decision.until_ns, b.memory.scaled_ns + S(MAX(cooldown_s, 420)));
+		bench_fini(&b);
+	}
 }
 
 /* A job that calls briefly every minute is this target's normal pattern. */
@@ -392,6 +406,7 @@ main(void)
 		cmocka_unit_test(an_open_circuit_freezes_scale_in),
 		cmocka_unit_test(agreement_is_a_share_of_the_time),
 		cmocka_unit_test(traffic_drop_blocks_scale_in),
+		cmocka_unit_test(longest_cooldown_is_reported),
 		cmocka_unit_test(
 		    repeated_drops_block_half_of_the_time),
 		cmocka_unit_test(small_absolute_decrease_is_not_a_drop),
