@@ -41,10 +41,6 @@ enum {
 struct scale_metric { /* One entry of the `metrics` setting. */
 	struct str name;
 	bool inverse; /* The value doubles when the replicas are halved. */
-	bool optional; /* The other metrics decide if this one is absent. */
-	bool has_above, has_below;
-	double above; /* Scale-out requires one metric above this threshold. */
-	double below; /* Scale-in requires every metric below this threshold. */
 };
 struct scale_floor { /* A scheduled minimum for a time of day. */
 	struct tz *tz;

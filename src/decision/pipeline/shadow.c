@@ -19,9 +19,7 @@ enum {
 static bool
 metrics_equal(const struct scale_metric *a, const struct scale_metric *b)
 {
-	return str_eq(a->name, b->name) && a->inverse == b->inverse && a->optional == b->optional &&
-	    a->has_above == b->has_above && a->has_below == b->has_below &&
-	    (!a->has_above || a->above == b->above) && (!a->has_below || a->below == b->below);
+	return str_eq(a->name, b->name) && a->inverse == b->inverse;
 }
 
 static bool

@@ -1,7 +1,5 @@
 /* The scaling guards that check the evidence for a proposal, in the order of
- * guard.def. They include the tolerance (deadband), and separate scale-in and
- * scale-out thresholds (hysteresis).
- * limit_guards.c has those that apply regardless of evidence.
+ * guard.def. limit_guards.c has those that apply regardless of evidence.
  *
  * "Desired" is the current decision and "observed" the actual size. A proposal
  * below the desired count is a scale-in, and one above it a scale-out. */
@@ -330,7 +328,7 @@ guard_windows(struct guard_ctx *g)
 		    short_window);
 }
 
-/* Tolerance and thresholds */
+/* Tolerance */
 
 /* Keeps the count if the ratio is within tolerance of the observed or the
  * desired size. During a rolling update the same load on more instances gives a
@@ -357,75 +355,17 @@ is_close_to_one(struct guard_ctx *g)
 	return true;
 }
 
-/* Permits scale-in only if every required metric is present and below its threshold. */
-static void
-check_scale_in(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct setting_metrics *metrics = &in->settings->metrics;
-
-	for (size_t i = 0; i < metrics->n; i++) {
-		const struct scale_metric *m = &metrics->rows[i];
-		double d;
-
-		if (!in->metric(in->ctx, m->name, &d)) {
-			if (m->optional)
-				continue;
-			guard_keep(g, arena_printf(g->arena,
-			    STR_FMT " is missing", STR_ARG(m->name)));
-			return;
-		}
-		if (m->has_below && !(d < m->below)) {
-			guard_keep(g, arena_printf(g->arena,
-			    STR_FMT " is %.6g, not below %.6g",
-			    STR_ARG(m->name), d, m->below));
-			return;
-		}
-	}
-}
-
-/* Permits scale-out only if some present metric is above its threshold. Missing
- * metrics do not block it. */
-static void
-check_scale_out(struct guard_ctx *g)
-{
-	const struct scale_input *in = g->input;
-	const struct setting_metrics *metrics = &in->settings->metrics;
-	const struct scale_metric *blocking = NULL;
-	double value = 0, d;
-
-	for (size_t i = 0; i < metrics->n; i++) {
-		const struct scale_metric *m = &metrics->rows[i];
-
-		if (!m->has_above || !in->metric(in->ctx, m->name, &d))
-			continue;
-		if (d > m->above)
-			return;
-		blocking = m;
-		value = d;
-	}
-	if (blocking != NULL)
-		guard_keep(g, arena_printf(g->arena,
-		    STR_FMT " is %.6g, not above %.6g", STR_ARG(blocking->name),
-		    value, blocking->above));
-}
-
 void
-guard_thresholds(struct guard_ctx *g)
+guard_tolerance(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
-	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired ||
-	    is_close_to_one(g) || in->metric == NULL)
+	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired || is_close_to_one(g))
 		return;
 	/* An overload can make replicas unready, and must not remove them. */
 	if (g->n < in->desired && in->proposal.has_ratio &&
 	    in->proposal.ratio > 1 && serving_replicas(in) < current_replicas(in))
 		guard_keep(g, "the ready replicas are overloaded");
-	else if (g->n < in->desired)
-		check_scale_in(g);
-	else
-		check_scale_out(g);
 }
 
 /* Scale-in check */

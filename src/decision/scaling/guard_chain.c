@@ -243,7 +243,7 @@ block_direction(struct guard_ctx *g)
 uint32_t
 scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
 {
-	static guard_function *const lasting[] = { guard_significance, guard_thresholds,
+	static guard_function *const lasting[] = { guard_significance, guard_tolerance,
 		guard_scale_in_check, block_direction, guard_zero,
 		guard_fallback, guard_schedule, guard_bounds };
 	struct scale_memory copy = *memory;

@@ -1,5 +1,5 @@
 /* Parses the list-valued settings: metrics, schedule and expects. An error
- * message starts with the position in the list, as in ["cpu_avg"].below: ... */
+ * message starts with the position in the list, as in ["cpu_avg"].inverse: ... */
 #include <math.h>
 
 #include "decision/internal.h"
@@ -73,7 +73,7 @@ size_check(struct value v, enum value_tag tag, const char *expected,
 	return OK;
 }
 
-/* -- metrics: {NAME: {inverse, optional, above, below}} ------------------- */
+/* -- metrics: {NAME: {inverse}} ------------------------------------------- */
 
 static enum err
 flag_read(struct value row, const char *name, bool *ret, struct diag *diag)
@@ -88,26 +88,10 @@ flag_read(struct value row, const char *name, bool *ret, struct diag *diag)
 }
 
 static enum err
-limit_read(struct value row, const char *name, bool *ret_has, double *ret,
-    struct diag *diag)
-{
-	struct value v = get(row, name);
-
-	*ret_has = value_defined(v);
-	if (!*ret_has)
-		return OK;
-	*ret = value_to_double(v);
-	if (!value_is_number(v) || !isfinite(*ret))
-		return err_set(diag, ERR_INVAL, ".%s: expected a number", name);
-	return OK;
-}
-
-static enum err
 metric_read(struct setting_layer *layer, const struct value_pair *pair,
     struct scale_metric *ret, struct diag *diag)
 {
-	static const char *const names[] = { "inverse", "optional", "above",
-		"below" };
+	static const char *const names[] = { "inverse" };
 	const struct keys keys = { names, ARRAY_LEN(names) };
 	struct value row = pair->val;
 	enum err e = name_read(layer, pair->key, &ret->name, diag);
@@ -116,18 +100,6 @@ metric_read(struct setting_layer *layer, const struct value_pair *pair,
 		e = keys_check(row, &keys, diag);
 	if (e == OK)
 		e = flag_read(row, "inverse", &ret->inverse, diag);
-	if (e == OK)
-		e = flag_read(row, "optional", &ret->optional, diag);
-	if (e == OK)
-		e = limit_read(row, "above", &ret->has_above, &ret->above,
-		    diag);
-	if (e == OK)
-		e = limit_read(row, "below", &ret->has_below, &ret->below,
-		    diag);
-	if (e == OK && ret->has_above && ret->has_below &&
-	    ret->below > ret->above)
-		e = err_set(diag, ERR_INVAL, ": \"below\" must not exceed "
-		    "\"above\"");
 	return e;
 }
 

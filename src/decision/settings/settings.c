@@ -256,7 +256,7 @@ settings_apply(void *settings, const struct setting_layer *layer)
 
 /* CPU utilization is inversely proportional to the replica count. */
 static const struct scale_metric default_metrics[] = {
-	{ .name = { "cpu_avg", 7 }, .inverse = true, .optional = true },
+	{ .name = { "cpu_avg", 7 }, .inverse = true },
 };
 
 static const struct scale_settings scale_initial = {

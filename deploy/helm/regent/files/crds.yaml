@@ -410,22 +410,13 @@ spec:
                     minimum: -1
                   metrics:
                     type: object
-                    description: 'per-metric thresholds, and whether a metric is inverse to the size'
+                    description: 'for each metric, whether it is inverse to the size'
                     additionalProperties:
                       type: object
                       properties:
-                        above:
-                          type: number
-                          description: Scale-out requires at least one metric above its threshold.
-                        below:
-                          type: number
-                          description: Scale-in requires every metric below its threshold.
                         inverse:
                           type: boolean
                           description: The value doubles when the replicas are halved.
-                        optional:
-                          type: boolean
-                          description: 'If true, the other metrics decide when this one is absent. Otherwise its absence blocks scale-in.'
                     maxProperties: 32
                   min_bad_calls:
                     type: integer

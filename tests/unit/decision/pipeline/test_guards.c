@@ -257,19 +257,23 @@ expected_proposals_that_are_missing_hold_scale_in(void **state)
 }
 
 static void
-thresholds_of_metrics_come_from_the_bundle(void **state)
+count_is_kept_between_the_thresholds_of_a_policy(void **state)
 {
-	struct fixture w;
+	static const struct {
+		double cpu;
+		uint32_t desired;
+	} cases[] = { { 0.25, 5 }, { 0.35, 6 }, { 0.65, 7 } };
 
 	UNUSED(state);
-	fixture_init(&w, SCALING "desired_replicas := 2", NOW(", \"metrics\": "
-	    "{\"cpu_avg\": {\"below\": 0.3, \"above\": 0.6}}"),
-	    ROW("6", ""));
-	report(&w, 60, 0, 0, 0.35);
-	assert_int_equal(decide(&w, 6), 6);
-	assert_string_equal(line_of(&w, "thresholds"),
-	    "thresholds 6 (cpu_avg is 0.35, not below 0.3)");
-	fixture_fini(&w);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		fixture_init(&w, SCALING "desired_replicas := 5 if input.metrics.cpu_avg < 0.3\n"
+		    "desired_replicas := 7 if input.metrics.cpu_avg > 0.6", NOW(""), ROW("6", ""));
+		report(&w, 60, 0, 0, cases[i].cpu);
+		assert_int_equal(decide(&w, 6), cases[i].desired);
+		fixture_fini(&w);
+	}
 }
 
 /* Circuits */
@@ -584,7 +588,7 @@ main(void)
 		cmocka_unit_test(scale_in_is_projected_through_the_policy),
 		cmocka_unit_test(
 		    expected_proposals_that_are_missing_hold_scale_in),
-		cmocka_unit_test(thresholds_of_metrics_come_from_the_bundle),
+		cmocka_unit_test(count_is_kept_between_the_thresholds_of_a_policy),
 		cmocka_unit_test(both_ends_of_an_open_circuit_are_frozen),
 		cmocka_unit_test(a_target_is_found_by_its_name_too),
 		cmocka_unit_test(

@@ -134,8 +134,8 @@ settings_are_checked_alike(void **state)
 		{ "{}", true },
 		{ "{\"targets\": {\"*\": {\"prefer\": \"cost\","
 		  " \"scale_down_stabilization_s\": 60, \"expects\": [\"cpu\"],"
-		  " \"metrics\": {\"cpu_avg\": {\"inverse\": true,"
-		  " \"below\": 0.3}}, \"schedule\": [{\"zone\": \"UTC\","
+		  " \"metrics\": {\"cpu_avg\": {\"inverse\": true}},"
+		  " \"schedule\": [{\"zone\": \"UTC\","
 		  " \"days\": [\"mon\"], \"from\": \"08:00\", \"to\":"
 		  " \"18:00\", \"min\": 3}]}},"
 		  " \"circuits\": {\"*\": {\"permits\": 3}}}",

@@ -1,4 +1,4 @@
-/* Tests of the window, threshold, vote, scale-in check and fallback guards. */
+/* Tests of the guards that check the evidence for a proposal, and of the fallback. */
 #include "fixture.h"
 
 enum { ROUNDS = 200, TICKS = 100 };
@@ -107,7 +107,7 @@ absolute_scale_out_is_never_delayed(void **state)
 	}
 }
 
-/* Thresholds */
+/* Tolerance and missing evidence */
 
 static void
 each_direction_has_its_tolerance(void **state)
@@ -129,33 +129,10 @@ each_direction_has_its_tolerance(void **state)
 	p.has_ratio = true;
 	p.ratio = 0.65;
 	assert_int_equal(decide(&b, p), 10);
-	assert_string_equal(b.decision.cause, "thresholds");
+	assert_string_equal(b.decision.cause, "tolerance");
 	p.replicas = 6;
 	p.ratio = 0.55;
 	assert_int_equal(decide(&b, p), 6);
-	bench_fini(&b);
-}
-
-static const struct scale_metric band[] = { { .name = { "cpu_avg", 7 },
-	.has_above = true, .has_below = true, .above = 0.7, .below = 0.4 } };
-
-static void
-between_two_thresholds_nothing_moves(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 10);
-	b.settings.metrics = (struct setting_metrics){ band, 1 };
-	b.cpu_avg = 0.5;
-	assert_int_equal(propose_count(&b, 8), 10);
-	assert_string_equal(b.decision.cause, "thresholds");
-	assert_int_equal(propose_count(&b, 12), 10);
-	assert_string_equal(b.decision.cause, "thresholds");
-	b.cpu_avg = 0.39;
-	assert_int_equal(propose_count(&b, 8), 8);
-	b.cpu_avg = 0.71;
-	assert_int_equal(propose_count(&b, 12), 12);
 	bench_fini(&b);
 }
 
@@ -163,19 +140,15 @@ between_two_thresholds_nothing_moves(void **state)
 static void
 a_missing_metric_stops_scale_in_only(void **state)
 {
-	struct scale_metric optional = band[0];
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 10);
-	b.settings.metrics = (struct setting_metrics){ band, 1 };
-	b.cpu_avg = -1;
+	b.input.evidence.missing_metrics = "cpu_avg is missing";
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_trace(&b, "raw 8 → thresholds 10 (cpu_avg is missing) → "
-	    "final 10");
+	assert_trace(&b, "raw 8 → freshness 10 (cpu_avg is missing) → final 10");
 	assert_int_equal(propose_count(&b, 12), 12);
-	optional.optional = true;
-	b.settings.metrics = (struct setting_metrics){ &optional, 1 };
+	b.input.evidence.missing_metrics = NULL;
 	assert_int_equal(propose_count(&b, 8), 8);
 	bench_fini(&b);
 }
@@ -439,7 +412,6 @@ main(void)
 		cmocka_unit_test(short_window_decides_during_scale_out),
 		cmocka_unit_test(absolute_scale_out_is_never_delayed),
 		cmocka_unit_test(each_direction_has_its_tolerance),
-		cmocka_unit_test(between_two_thresholds_nothing_moves),
 		cmocka_unit_test(a_missing_metric_stops_scale_in_only),
 		cmocka_unit_test(a_missing_proposal_stops_scale_in_only),
 		cmocka_unit_test(scale_in_needs_consecutive_votes),

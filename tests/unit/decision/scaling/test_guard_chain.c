@@ -91,7 +91,7 @@ a_ratio_close_to_one_changes_nothing(void **state)
 	p.has_ratio = true;
 	p.ratio = 1.1;
 	assert_int_equal(decide(&b, p), 20);
-	assert_string_equal(b.decision.cause, "thresholds");
+	assert_string_equal(b.decision.cause, "tolerance");
 	p = number(23);
 	p.has_ratio = true;
 	p.ratio = 1.11;

@@ -153,11 +153,7 @@ metrics_any(struct fixture *f, struct rng *rng)
 
 	for (size_t i = 0; i < ARRAY_LEN(f->metrics); i++)
 		f->metrics[i] = (struct scale_metric){ .name = names[i],
-			.inverse = rng_below(rng, 2) == 0,
-			.optional = rng_below(rng, 2) == 0,
-			.has_above = rng_below(rng, 2) == 0,
-			.has_below = rng_below(rng, 2) == 0,
-			.above = 0.6, .below = 0.5 };
+			.inverse = rng_below(rng, 2) == 0 };
 	if (rng_below(rng, 2) == 0)
 		f->b.settings.metrics = (struct setting_metrics){ f->metrics,
 			1 + rng_below(rng, ARRAY_LEN(f->metrics)) };
@@ -196,6 +192,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 	for (size_t i = 0; i < ARRAY_LEN(f->values); i++)
 		f->values[i] = !good && rng_below(rng, 4) == 0 ? -1 :
 		    rng_double(rng);
+	evidence->missing_metrics = f->values[0] < 0 ? "cpu_avg is missing" : NULL;
 }
 
 /* Some replicas drain, some are new, and some do not exist yet. */
@@ -262,11 +259,8 @@ is_evident(const struct fixture *f)
 	const struct scale_settings *s = &f->b.settings;
 	const struct decision_evidence *e = &f->b.input.evidence;
 
-	for (size_t i = 0; i < s->metrics.n; i++)
-		if (!s->metrics.rows[i].optional && f->values[i] < 0)
-			return false;
-	return e->warm && e->failed_queries == 0 && e->agents_now != 0 &&
-	    e->coverage * 100 >= (double)s->min_coverage &&
+	return e->warm && e->failed_queries == 0 && e->missing_metrics == NULL &&
+	    e->agents_now != 0 && e->coverage * 100 >= (double)s->min_coverage &&
 	    e->samples >= (uint64_t)s->min_samples && !f->missing;
 }
 

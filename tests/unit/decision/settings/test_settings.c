@@ -119,7 +119,7 @@ static void
 lists_are_replaced_as_a_whole(void **state)
 {
 	struct setting_layer *wide = layer(ROW_TARGET, "{\"metrics\": {"
-	    "\"rps\": {\"inverse\": true, \"above\": 9.5, \"below\": 3}},"
+	    "\"rps\": {\"inverse\": true}},"
 	    " \"expects\": [\"a\", \"b\"]}");
 	struct setting_layer *narrow = layer(ROW_TARGET, "{\"expects\": [\"c\"],"
 	    " \"schedule\": [{\"zone\": \"Europe/Berlin\", \"days\":"
@@ -135,10 +135,7 @@ lists_are_replaced_as_a_whole(void **state)
 	scale_settings_apply(&s, narrow);
 	assert_int_equal(s.metrics.n, 1);
 	assert_true(str_eq(s.metrics.rows[0].name, STR("rps")));
-	assert_true(s.metrics.rows[0].inverse && s.metrics.rows[0].has_above);
-	assert_true(s.metrics.rows[0].above > 9.4);
-	assert_true(s.metrics.rows[0].below < 3.1);
-	assert_false(s.metrics.rows[0].optional);
+	assert_true(s.metrics.rows[0].inverse);
 	assert_int_equal(s.expects.n, 1);
 	assert_true(str_eq(s.expects.rows[0], STR("c")));
 	assert_int_equal(s.schedule.n, 1);
@@ -169,10 +166,6 @@ static const struct {
 	    "metrics[\"cpu\"]", "\"inverse\"" },
 	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"inverse\": 1}}}",
 	    "metrics[\"cpu\"].inverse", "true or false" },
-	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"above\": \"1\"}}}",
-	    "metrics[\"cpu\"].above", "number" },
-	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"above\": 1, \"below\": 2}}}",
-	    "metrics[\"cpu\"]", "below" },
 	{ ROW_TARGET, "{\"metrics\": {\"\": {}}}", "metrics", "name" },
 	{ ROW_TARGET, "{\"expects\": \"cpu\"}", "expects", "list" },
 	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "name" },
