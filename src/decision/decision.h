@@ -249,9 +249,10 @@ struct scale_input {
 	uint32_t allowance;
 	struct decision_evidence evidence;
 	struct scale_proposal proposal;
-	/* Reasons that block scale-in and scale-out, or NULL: an open circuit
-	 * upstream or downstream of the target. */
-	const char *freeze_in, *freeze_out;
+	/* Describes an open circuit upstream or downstream of the target, which
+	 * blocks scale-in, or is NULL. */
+	const char *freeze_in;
+	const char *freeze_out; /* Describes a dependency's open circuit, or is NULL. */
 	/* Evaluates the policy again. If it is NULL, no guard corrects the proposal. */
 	struct scale_proposal (*propose)(void *ctx,
 	    const struct scale_variant *variant);

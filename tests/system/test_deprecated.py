@@ -61,7 +61,7 @@ def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
     for old, new in aliases("SETTING"):
         kind = "circuit" if new == "max_ejection_percent" else "target"
         key = f"eu/shop/{'circuit' if kind == 'circuit' else 'deployment'}/web"
-        value = "on" if old in ("veto_out", "what_if") else \
+        value = "on" if old == "what_if" else \
             "5m" if old.endswith("_s") else 5
         bounds = {"min": 1, "max": 5} if kind == "target" else {"service": "web"}
         for name in old, new:

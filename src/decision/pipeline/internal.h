@@ -423,8 +423,8 @@ struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
     const struct scale_settings *settings);
 /* Returns the circuit's mode. An override takes precedence over shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
-/* Finds the reasons that block scale-in and scale-out of the target. Each is
- * NULL if nothing does. */
+/* Describes the circuit that blocks scale-in of the target, and the open circuit
+ * of a dependency. Each result is NULL if there is none. */
 void freeze_find(const struct object *object,
     const struct scale_settings *settings, const char **ret_in,
     const char **ret_out);

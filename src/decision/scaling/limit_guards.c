@@ -490,14 +490,10 @@ guard_freeze(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 
-	if (g->n < in->desired && in->freeze_in != NULL) {
-		g->n = MAX(g->n, MIN(in->desired, in->max));
-		g->reason = in->freeze_in;
-	} else if (g->n > in->desired && in->freeze_out != NULL &&
-	    in->settings->block_scale_out != 0) {
-		g->n = MIN(g->n, MAX(in->desired, in->min));
-		g->reason = in->freeze_out;
-	}
+	if (g->n >= in->desired || in->freeze_in == NULL)
+		return;
+	g->n = MAX(g->n, MIN(in->desired, in->max));
+	g->reason = in->freeze_in;
 }
 
 /* The group's maximum takes precedence over everything that delays a scale-in,

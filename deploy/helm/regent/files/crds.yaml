@@ -331,10 +331,6 @@ spec:
                     description: "deviation from this hour's baseline that is flagged as an anomaly; 0 = never (%); default 50"
                     maximum: 10000
                     minimum: 0
-                  block_scale_out:
-                    type: string
-                    description: "block scale-out while a dependency's circuit is open; default \"off\""
-                    enum: ['off', 'on']
                   cooldown_s:
                     type: integer
                     description: 'time after any change during which scale-in is blocked (s); default 0'

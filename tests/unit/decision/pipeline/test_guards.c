@@ -363,19 +363,16 @@ a_target_is_found_by_its_name_too(void **state)
 }
 
 static void
-scale_out_behind_a_circuit_is_vetoed_on_request(void **state)
+open_circuit_of_a_dependency_allows_scale_out(void **state)
 {
 	struct fixture w;
 
 	UNUSED(state);
-	fixture_init(&w, SCALING "desired_replicas := 9",
-	    NOW(", \"block_scale_out\": \"on\""),
+	fixture_init(&w, SCALING "desired_replicas := 9", NOW(""),
 	    ROW("6", ", \"depends_on\": [\"" CIRCUIT "\"]"));
 	circuit_set(&w, "\"state\": \"open\", \"opens\": 1, \"since\": 0");
 	report(&w, 60, 0, 0, 0);
-	assert_int_equal(decide(&w, 6), 6);
-	assert_string_equal(line_of(&w, "freeze"),
-	    "freeze 6 (circuit " CIRCUIT " is open)");
+	assert_int_equal(decide(&w, 6), 9);
 	fixture_fini(&w);
 }
 
@@ -592,7 +589,7 @@ main(void)
 		cmocka_unit_test(both_ends_of_an_open_circuit_are_frozen),
 		cmocka_unit_test(a_target_is_found_by_its_name_too),
 		cmocka_unit_test(
-		    scale_out_behind_a_circuit_is_vetoed_on_request),
+		    open_circuit_of_a_dependency_allows_scale_out),
 		cmocka_unit_test(
 		    an_observed_scaler_is_compared_and_written_once),
 		cmocka_unit_test(scale_out_that_does_not_help_stops),

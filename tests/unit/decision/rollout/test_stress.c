@@ -203,8 +203,7 @@ open_dependency_freezes_the_target(void **state)
 
 	UNUSED(state);
 	CHECK(&setup, { "", "6", .to = "1 if input.circuits.pay.state == \"open\"\nelse := 6" },
-	    { "open circuit", "6", "60 if input.circuits.pay.state == \"open\"\nelse := 6",
-		.data = TARGETS("\"block_scale_out\": \"off\"") });
+	    { "open circuit", "6", "60 if input.circuits.pay.state == \"open\"\nelse := 6" });
 }
 
 static void

@@ -139,7 +139,6 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(min_coverage, 0, 100)
 	ANY(min_samples, 0, 100)
 	ANY(zero, SCALE_ZERO_ALLOWED, 2)
-	ANY(block_scale_out, 0, 2)
 #undef ANY
 	s->down_votes = MAX(s->down_votes, 1);
 	s->progress_s = MAX(s->progress_s, 1);

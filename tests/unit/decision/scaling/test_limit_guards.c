@@ -261,17 +261,13 @@ an_open_circuit_freezes_scale_in(void **state)
 	assert_int_equal(propose_count(&b, 2), 5);
 	assert_trace(&b, "raw 2 → freeze 5 (circuit payments is open) → "
 	    "final 5");
-	/* Scale-out is allowed unless block_scale_out is on. */
-	assert_int_equal(propose_count(&b, 7), 7);
-	b.settings.block_scale_out = 1;
-	assert_int_equal(propose_count(&b, 9), 7);
-	assert_string_equal(b.decision.cause, "freeze");
+	assert_int_equal(propose_count(&b, 7), 7); /* Scale-out is allowed. */
 	/* The spec's bounds still apply. */
 	b.input.max = 4;
 	assert_int_equal(propose_count(&b, 2), 4);
 	b.input.max = 100;
 	b.input.min = 6;
-	assert_int_equal(propose_count(&b, 9), 6);
+	assert_int_equal(propose_count(&b, 2), 6);
 	bench_fini(&b);
 }
 
