@@ -213,6 +213,14 @@ spec:
                       description: 'target for the average over the pods; cores or bytes for a resource'
                       exclusiveMinimum: true
                       minimum: 0
+                    drain:
+                      type: string
+                      description: 'time in which to work off the metric, a backlog of calls, beside the forecast load'
+                      maxLength: 32
+                      minLength: 1
+                    forecast:
+                      type: boolean
+                      description: 'forecast this metric instead of the calls; needs per_replica or utilization'
                     ifEmpty:
                       type: number
                       description: 'value of a query that succeeds without a number (default: the metric is missing)'
@@ -266,8 +274,8 @@ spec:
                     rule: 'has(self.resource) != has(self.name)'
                   - message: 'specify at most one of: resource, query, pods, object, external, scrape'
                     rule: '[has(self.resource), has(self.query), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() <= 1'
-                  - message: 'specify exactly one of: utilization, average, perReplica, value'
-                    rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value)].filter(x, x).size() == 1 || has(self.scrape) && has(self.name) && self.name == "request_rate"'
+                  - message: 'specify exactly one of: utilization, average, perReplica, value, drain'
+                    rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value), has(self.drain)].filter(x, x).size() == 1 || has(self.scrape) && has(self.name) && self.name == "request_rate"'
                   - message: 'container is only valid with: resource'
                     rule: '!has(self.container) || [has(self.resource)].filter(x, x).size() > 0'
                   - message: 'server is only valid with: query'
@@ -282,6 +290,10 @@ spec:
                     rule: '!has(self.perReplica) || [has(self.resource), has(self.pods)].filter(x, x).size() == 0'
                   - message: 'value is not valid with: resource, pods, scrape'
                     rule: '!has(self.value) || [has(self.resource), has(self.pods), has(self.scrape)].filter(x, x).size() == 0'
+                  - message: 'drain is not valid with: resource, pods, object, external, scrape'
+                    rule: '!has(self.drain) || [has(self.resource), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() == 0'
+                  - message: 'forecast is not valid with: pods'
+                    rule: '!has(self.forecast) || [has(self.pods)].filter(x, x).size() == 0'
                   - message: 'activation is not valid with: resource'
                     rule: '!has(self.activation) || [has(self.resource)].filter(x, x).size() == 0'
                 maxItems: 16
