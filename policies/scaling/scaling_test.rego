@@ -145,10 +145,11 @@ test_metric_may_have_the_name_of_a_recommendation if {
 	desired({"metrics": [{"name": "forecast", "per_replica": 1}], "slo": slo}, {"forecast": 2}, forecast) == 7
 }
 
-test_cpu_is_used_until_capacity_is_known if {
+test_cpu_only_adds_replicas_until_capacity_is_known if {
 	learning := {"forecast": {"load": 100, "summary": "capacity is unknown"}}
-	desired({}, {"cpu_avg": 0.35, "p99_latency_ms": 50}, learning) == 5
-	reasons({}, {"cpu_avg": 1 / 3}, learning) == {"sized by CPU: 33.3% with a target of 70%"}
+	desired({}, {"cpu_avg": 0.35, "p99_latency_ms": 50}, learning) == 10
+	desired({}, {"cpu_avg": 0.91, "p99_latency_ms": 50}, learning) == 13
+	reasons({}, {"cpu_avg": 5 / 6}, learning) == {"sized by CPU: 83.3% with a target of 70%"}
 }
 
 test_errors_block_scale_in_and_add_nothing if {
@@ -159,7 +160,7 @@ test_errors_block_scale_in_and_add_nothing if {
 }
 
 test_latency_alone_takes_limited_steps if {
-	every latency, replicas in {100: 9, 200: 10, 500: 10, 501: 12, 60000: 17} {
+	every latency, replicas in {100: 10, 200: 10, 500: 10, 501: 12, 60000: 17} {
 		desired({"slo": slo}, {"p99_latency_ms": latency}, {}) == replicas
 	}
 	desired({}, {"p99_latency_ms": 900}, {}) == 10

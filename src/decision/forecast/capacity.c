@@ -87,10 +87,13 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 	if (in_trial)
 		return;
 	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
-	if (c->is_initial_tested != 0)
+	/* Someone else's size cannot be tested, so it gets the full headroom. */
+	if (s->is_passive)
+		c->initial = (struct record){ 0 };
+	if (c->is_initial_tested != 0 || s->is_passive)
 		return;
 	/* A size that needed no test, or had too few calls for one, must still follow the load. */
-	c->is_initial_tested = o->steady_steps > INITIAL_STEPS && !s->is_passive;
+	c->is_initial_tested = o->steady_steps > INITIAL_STEPS;
 	c->initial = (struct record){ o->demand / o->load.size,
 		c->is_initial_tested != 0 ? c->latency_s : 0 };
 }
@@ -242,9 +245,6 @@ capacity_estimate(const struct capacity *c, const struct observation *o,
 		ret->per_replica = KNEE_WITHOUT_SLO;
 		return;
 	}
-	/* Someone else runs the target at this rate, and no trial can call it into question. */
-	if (s->is_passive)
-		rate = MAX(rate, capacity_limit(c));
 	if (rate == 0)
 		return;
 	ret->basis = FORECAST_BY_THROUGHPUT;

@@ -372,7 +372,7 @@ trial_outlasts_the_range_of_a_histogram(void **state)
 {
 	struct arena *arena = arena_new();
 	struct fixture w;
-	uint32_t size = 10;
+	uint32_t size = 10, before = 0;
 
 	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("10", ", \"histogram\": \"x[4m]\", "
@@ -385,9 +385,10 @@ trial_outlasts_the_range_of_a_histogram(void **state)
 		    "{\"" KEY "\": {\"request_rate\": 200, "
 		    "\"" PIPELINE_RATE_BEFORE "\": 200, \"error_rate\": 0, "
 		    "\"p99_latency_ms\": %d}}", t < 6 ? 250 : 2500));
+		before = t <= 6 ? size : before;
 		size = decide(&w, size);
 	}
-	assert_in_range(size, 15, 16);
+	assert_int_equal(size, 2 * before);
 	mem_free(w.observed.forecaster);
 	fixture_fini(&w);
 	arena_free(arena);

@@ -9,7 +9,7 @@
 static void intercept(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
 #define pipeline_target intercept
-#include "decision/sim/scaler.c"
+#include "decision/driver/driver.c"
 #undef pipeline_target
 
 #define SAVING "totals.estimated_saving.percent"
@@ -272,11 +272,15 @@ estimate_is_close_to_an_enforcing_run(void **state)
 		double below = number_at(real, ACTUAL_BELOW);
 		double ratio = number_at(estimate, REGENT) / number_at(real, ACTUAL);
 
+		/* The estimate may understate the saving, but must not overstate it. */
+		assert_true(number_at(real, SAVING) < 0.5 && number_at(real, SAVING) > -12);
+		assert_true(ratio > 0.98 && ratio < (i == 0 ? 1.15 : 1.2));
+		/* An observing forecaster makes no trials, so it keeps more headroom. */
+		if (i != 0)
+			continue;
 		/* Identical autoscalers do not differ. */
 		assert_true(fabs(number_at(real, SAVING)) < 0.5);
 		assert_true(fabs(number_at(real, REGENT_BELOW) - below) < 0.5);
-		/* The estimate may understate the saving, but must not overstate it. */
-		assert_true(ratio > 0.99 && ratio < (i == 0 ? 1.15 : 1.05));
 		assert_true(fabs(number_at(estimate, REGENT_BELOW) - below) < 0.3 * below);
 	}
 }

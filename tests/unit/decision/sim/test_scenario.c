@@ -65,7 +65,10 @@ errors_name_the_key(void **state)
 		{ "scenarios: {a: {agents: 2.5}}",
 		    "scenarios.a.agents: must be an integer from 1 to 1000" },
 		{ "scenarios: {a: {timeout_s: 61}}",
-		    "scenarios.a.timeout_s: must be from 0.05 to 60" },
+		    "scenarios.a: a load above 100000, or a timeout_s or slower_s above 60, "
+		    "needs the key workers" },
+		{ "scenarios: {a: {timeout_s: 3601}}",
+		    "scenarios.a.timeout_s: must be from 0.05 to 3600" },
 		{ "scenarios: {a: {load: true}}",
 		    "scenarios.a.load: must be a number" },
 		{ "scenarios: {a: {events: [{}, {hang: 1}]}}",
