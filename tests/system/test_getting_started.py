@@ -1,10 +1,13 @@
 """Tests `regent init` against a real Prometheus, and `regent cluster bootstrap`."""
+import collections
 import contextlib
+import math
 import os
 import re
 import shlex
 import shutil
 import subprocess
+import threading
 import time
 
 import pytest
@@ -20,7 +23,8 @@ def histogram(name, labels, count, bound):
     """Returns a histogram whose observations are all between `bound` / 2 and `bound`."""
     return (f'{name}_bucket{{{labels},le="{bound / 2}"}} 0\n'
             f'{name}_bucket{{{labels},le="{bound}"}} {count}\n'
-            f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n')
+            f'{name}_bucket{{{labels},le="+Inf"}} {count}\n{name}_count{{{labels}}} {count}\n'
+            f'{name}_sum{{{labels}}} {count * bound * 0.75}\n')
 
 
 class Exporter(HttpServer):
@@ -30,8 +34,14 @@ class Exporter(HttpServer):
 
     @property
     def body(self):
-        n = int((time.monotonic() - self.start) * 100)
-        return "".join([
+        return "".join(self.series(int((time.monotonic() - self.start) * 100))).encode()
+
+    @body.setter
+    def body(self, _):
+        pass
+
+    def series(self, n):
+        return [
             histogram("http_request_duration_seconds", 'job="checkout",code="200"', 3 * n, 0.2),
             histogram("http_request_duration_seconds", 'job="checkout",code="503"', n, 0.2),
             histogram("http_client_request_duration_seconds", 'job="checkout"', n, 9),
@@ -48,11 +58,52 @@ class Exporter(HttpServer):
             histogram("http_request_duration_seconds", f'job="{"/" * 300}idle"', 5, 1),
             histogram("backup_duration_seconds", 'job="backup"', n, 9),
             histogram("prometheus_http_request_duration_seconds", 'job="prometheus"', n, 1),
-        ]).encode()
+        ]
 
-    @body.setter
-    def body(self, _):
-        pass
+
+class ProxyExporter(Exporter):
+    """Exports services that see no errors, and proxies that see a quarter of the calls fail."""
+
+    def series(self, n):
+        own = [histogram("http_request_duration_seconds", labels + ',code="200"', 3 * n, 0.2)
+               for labels in ('job="haproxied"', 'job="envoyed"', 'job="routed"', 'job="unused"',
+                              'job="ingressed",namespace="a"', 'job="ingressed",namespace="b"',
+                              'job="twin",namespace="a"', 'job="twin",namespace="b"')]
+        return own + [line for code, count in ((200, 3 * n), (504, n)) for line in (
+            *(f'haproxy_backend_http_responses_total{{job="lb",proxy="{name}",'
+              f'code="{code // 100}xx"}} {0 if name == "unused" else count}\n'
+              for name in ("haproxied", "unused", "twin")),
+            'envoy_cluster_upstream_rq_xx{job="edge",envoy_cluster_name="envoyed",'
+            f'envoy_response_code_class="{code // 100}"}} {count}\n',
+            histogram("traefik_service_request_duration_seconds",
+                      f'job="traefik",service="routed@docker",code="{code}"', count, 2),
+            histogram("nginx_ingress_controller_request_duration_seconds",
+                      'job="ingress",namespace="nginx",service="controller",exported_namespace="a",'
+                      f'exported_service="ingressed",status="{code}"', count, 2),
+            *(histogram("istio_request_duration_milliseconds",
+                        f'job="pods",namespace="a",app="meshed",reporter="{reporter}",'
+                        'destination_workload_namespace="a",'
+                        f'destination_canonical_service="{name}",response_code="{code}"', count, ms)
+              for reporter, name, ms in (("destination", "meshed", 2000), ("source", "db", 9000))),
+        )] + [histogram("envoy_cluster_upstream_rq_time",
+                        'job="edge",envoy_cluster_name="envoyed"', 3 * n, 2000)]
+
+
+class StallingExporter(Exporter):
+    """Exports one service, whose scrapes wait while `is_free` is not set."""
+
+    def __init__(self, content_type):
+        self.is_free = threading.Event()
+        self.is_free.set()
+        super().__init__(content_type)
+
+    def series(self, n):
+        self.is_free.wait(120)
+        return [histogram("http_request_duration_seconds", 'code="200"', n, 8)]
+
+    def close(self):
+        self.is_free.set()
+        super().close()
 
 
 @contextlib.contextmanager
@@ -66,19 +117,26 @@ def running(folder, *args):
         process.assert_no_crash()
 
 
-@pytest.fixture(scope="module")
-def prometheus(tmp_path_factory):
-    home, port = tmp_path_factory.mktemp("prometheus"), free_port()
-    with contextlib.closing(Exporter("text/plain; version=0.0.4")) as exporter:
+@contextlib.contextmanager
+def scraping(home, exporter_class, *other_ports):
+    """Runs an exporter and a Prometheus that has scraped it. Yields the exporter and the URL."""
+    port = free_port()
+    with contextlib.closing(exporter_class("text/plain; version=0.0.4")) as exporter:
         config = write(str(home), "prometheus.yml", yaml.dump({
             "global": {"scrape_interval": "1s"},
             "scrape_configs": [{"job_name": "all", "honor_labels": True, "static_configs": [
-                {"targets": [f"127.0.0.1:{exporter.port}"]}]}]}))
+                {"targets": [f"127.0.0.1:{n}" for n in (exporter.port, *other_ports)]}]}]}))
         with running(home, "prometheus", "--config.file", config, "--storage.tsdb.path",
                      home / "data", "--web.listen-address", f"127.0.0.1:{port}"):
-            query = "/api/v1/query?query=count_over_time(http_requests_total%5B1m%5D)%3E3"
-            wait_until(lambda: "cart" in (http_get(port, query)[1] or ""), 120, "four scrapes")
-            yield f"http://127.0.0.1:{port}"
+            query = "/api/v1/query?query=sum_over_time(up%5B1m%5D)%3E3"
+            wait_until(lambda: "instance" in (http_get(port, query)[1] or ""), 120, "four scrapes")
+            yield exporter, f"http://127.0.0.1:{port}"
+
+
+@pytest.fixture(scope="module")
+def prometheus(tmp_path_factory):
+    with scraping(tmp_path_factory.mktemp("prometheus"), Exporter) as (_, url):
+        yield url
 
 
 def regent(*args):
@@ -120,15 +178,18 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
             "--controllers", f"127.0.0.1:{port}", "--http-address", "", "--scale-directory", scaled,
             "--observe-command", "/bin/echo", '{"replicas": 1}'):
         def explains(name, pattern):
-            wait_until(lambda: re.search(pattern, client("explain", "target", name).out), 60, pattern)
+            wait_until(lambda: re.search(pattern, client("explain", "target", name).out), 60,
+                       lambda: f"{pattern} in {client('explain', 'target', name).out}")
 
         path.write_text(path.read_text().replace("500ms", "50ms"))
         client("apply", "-f", project)
-        explains("checkout", r"errors 25%, p99 199 ms, [\d.]+ requests/s \(promql, \d+s ago\)")
-        explains("cart", "errors 50%, p99 19.9 ms")
-        explains("Ann-s--api-", "errors 0%, p99 398 ms")
+        # The exporter overrides the label `job`, so no scrape matches. That is not a problem.
+        explains("checkout", r"errors 25%, mean 150 ms, p99 199 ms, [\d.]+ requests/s "
+                 r"\(promql, \d+s ago\)\n(?!Missing)")
+        explains("cart", "errors 50%, mean 15 ms, p99 19.9 ms")
+        explains("Ann-s--api-", "errors 0%, mean 300 ms, p99 398 ms")
         explains("checkout", r"in observe mode, would run \d+ replicas \(1 running")
-        explains("resizer", "errors 100%, p99 1.99 ms")
+        explains("resizer", "errors 100%, mean 1.5 ms, p99 1.99 ms")
         Exporter.resizer_is_up = False
         explains("resizer", r"p99 1.99 ms \(promql.*\nMissing: +request_rate")
         wait_until(lambda: "idle error_rate: no requests" in run_regent(
@@ -139,6 +200,60 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
         result = scaled / "local/shop/deployment/checkout.json"
         wait_until(lambda: result.exists() and yaml.safe_load(result.read_text())["desired"] > 1,
                    90, "the agent scales out")
+
+
+def wait_metrics(client, name, holds):
+    """Waits until the metrics in a target's input satisfy `holds`."""
+    metrics = collections.defaultdict(lambda: math.nan)
+
+    def check():
+        now = client("explain", "target", name, "--json").json().get("now") or {}
+        metrics.clear()
+        metrics.update(now.get("input", {}).get("metrics", {}))
+        return holds(metrics)
+    wait_until(check, 60, lambda: f"other metrics of {name} than {dict(metrics)}")
+
+
+@needs_prometheus
+def test_init_prefers_the_metrics_of_a_proxy(project):
+    with scraping(project.parent, ProxyExporter) as (_, url):
+        regent("init", project, "--prometheus", url)
+        with controller(project, free_port()) as client:
+            client("apply", "-f", project)
+            for name, errors, mean_ms in (
+                    ("haproxied", 0.25, 150), ("envoyed", 0.25, 1500), ("routed", 0.25, 1500),
+                    ("a/deployment/ingressed", 0.25, 1500), ("meshed", 0.25, 1500),
+                    ("b/deployment/ingressed", 0, 150), ("a/deployment/twin", 0, 150),
+                    ("unused", 0, 150)):
+                wait_metrics(client, name, lambda m: m["request_rate"] > 0 and (
+                    m["error_rate"], m["mean_latency_ms"]) == pytest.approx((errors, mean_ms)))
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    assert not [key for key in targets if "docker" in key]
+    assert "haproxy_" in targets["local/shop/deployment/haproxied"]["queries"]["request_rate"]
+
+
+@needs_prometheus
+def test_scrape_that_times_out_is_reported_with_its_duration(project):
+    with scraping(project.parent, StallingExporter, free_port()) as (exporter, url):
+        regent("init", project, "--prometheus", url)
+        with controller(project, free_port()) as client:
+            client("apply", "-f", project)
+            wait_metrics(client, "all", lambda m: m["request_rate"] > 0 and
+                         m["mean_latency_ms"] == pytest.approx(6000) and
+                         m["scrape_duration_ms"] < 500)
+            assert re.search(r"scrape\s+[\d.]+\s+ms", client("explain", "target", "all").out)
+            exporter.is_free.clear()
+            # The port without a replica must not halve the timeout of 1 s.
+            wait_metrics(client, "all", lambda m: "request_rate" not in m and
+                         m["scrape_duration_ms"] >= 990)
+
+
+@needs_prometheus
+def test_init_proposes_an_slo_that_slow_calls_can_meet(project):
+    with scraping(project.parent, StallingExporter) as (_, url):
+        regent("init", project, "--prometheus", url)
+    target, = yaml.safe_load((project / "targets.yaml").read_text())["targets"].values()
+    assert target["slo"] == {"p99_latency": "30000ms"}
 
 
 def test_project_passes_its_workflow_and_keeps_its_state(project, monkeypatch):

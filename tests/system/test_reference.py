@@ -186,6 +186,7 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     generated = re.findall(r"<li><code>(.*?)</code> \(", run_regent("help", "--html").out)
     known = {name.removesuffix("_bucket").rpartition(".")[2] for name in generated}
     known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
+    known |= set(re.findall(r'"(\w+)"', read("src/api/row/builtin_metrics.def")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
     known |= set(re.findall(r'"(\w+)"', read("src/cli/backtest/simulate_trace.c")))
     for topic, path in PAGES.items():

@@ -78,10 +78,10 @@ rate_of(struct arena *arena, const struct request_histogram *h, const char *suff
 /* After the last exporter has died, rate() fades out over its range, like a falling load.
  * An instant selector is empty from the first failed scrape on. */
 const char *
-request_histogram_rate(struct arena *arena, const struct request_histogram *h)
+request_histogram_rate(struct arena *arena, const struct request_histogram *h, const char *suffix)
 {
-	return arena_printf(arena, "sum(%s) and count(" STR_FMT "_count{" STR_FMT "})",
-	    rate_of(arena, h, "_count", ""), STR_ARG(h->name), STR_ARG(h->matchers));
+	return arena_printf(arena, "sum(%s) and count(" STR_FMT "%s{" STR_FMT "})",
+	    rate_of(arena, h, suffix, ""), STR_ARG(h->name), suffix, STR_ARG(h->matchers));
 }
 
 /* A series of errors exists only after the first error, so its absence means 0. Without
@@ -99,10 +99,10 @@ request_histogram_errors(struct arena *arena, const struct request_histogram *h,
 	struct buf errors = { 0 };
 	const char *query;
 
-	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
-		if (only == NULL || only == l)
-			buf_printf(&errors, "%s%s", errors.len == 0 ? "" : " or ", rate_of(arena,
-			    h, suffix, arena_printf(arena, "%s=~\"%s\",", l->name, l->errors)));
+	for (const struct status_label *l = only != NULL ? only : request_status_labels;
+	    only != NULL ? l == only : l->name != NULL; l++)
+		buf_printf(&errors, "%s%s", errors.len == 0 ? "" : " or ", rate_of(arena, h, suffix,
+		    arena_printf(arena, "%s=~\"%s\",", l->name, l->errors)));
 	query = error_ratio(arena, buf_cstr(&errors), rate_of(arena, h, suffix, ""));
 	buf_fini(&errors);
 	return query;

@@ -25,8 +25,9 @@ extern const struct status_label {
 MUST_CHECK enum err request_histogram_parse(struct str selector,
     struct request_histogram *ret, struct diag *diag);
 
-/* Returns PromQL for requests per second, in `arena`. */
-const char *request_histogram_rate(struct arena *arena, const struct request_histogram *h);
+/* Returns PromQL for the requests per second in the counter NAME + `suffix`, in `arena`. */
+const char *request_histogram_rate(struct arena *arena, const struct request_histogram *h,
+    const char *suffix);
 /* Returns PromQL for the fraction of server errors in the counter NAME + `suffix`. It
  * reads the status from `only`, or from all known labels if that is NULL. */
 const char *request_histogram_errors(struct arena *arena, const struct request_histogram *h,

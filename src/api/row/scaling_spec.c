@@ -86,7 +86,7 @@ with_histogram(struct arena *arena, const struct row_target_spec *spec, struct v
 	if (spec->histogram.len == 0 || request_histogram_parse(spec->histogram, &h, NULL) != OK)
 		return queries;
 	queries = with_derived(arena, spec, queries, STR("request_rate"),
-	    request_histogram_rate(arena, &h));
+	    request_histogram_rate(arena, &h, "_count"));
 	queries = with_derived(arena, spec, queries, STR("error_rate"),
 	    request_histogram_errors(arena, &h, "_count", NULL));
 	queries = with_derived(arena, spec, queries, STR("mean_latency_ms"),

@@ -64,6 +64,8 @@ add_metric(struct str name, double value, struct buf *out)
 		{ "slow_rate", "slow ", "%", 100 },
 		{ "rejected_rate", "rejected ", "%", 100 },
 		{ "p99_latency_ms", "p99 ", " ms", 1 },
+		{ "mean_latency_ms", "mean ", " ms", 1 },
+		{ "scrape_duration_ms", "scrape ", " ms", 1 },
 		{ "cpu_avg", "CPU ", "%", 100 },
 		{ "memory_avg", "memory ", "%", 100 },
 	};

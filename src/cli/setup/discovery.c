@@ -1,4 +1,8 @@
-/* One query lists the candidate metrics by service. Further queries measure each service. */
+/* One query lists the candidate metrics by service, and one the upstreams of each kind of proxy.
+ * Further queries measure each service.
+ *
+ * A proxy's metrics are preferred to the service's own. They include the time in a socket
+ * backlog and the calls that time out there, and overload does not delay their scrapes. */
 #include "cli/setup/discovery.h"
 
 #include <stdlib.h>
@@ -22,6 +26,30 @@ enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
 static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name",
 	"app", "application", "service_name", "service" };
 
+/* The metrics that a proxy has for each upstream service. */
+struct proxy {
+	const char *title;
+	const char *name_label, *space_label; /* The latter may be NULL. */
+	const char *matchers; /* Further ones, with a trailing comma. */
+	const char *histogram; /* NULL if it has none. */
+	const char *counter; /* Of all responses; NULL if the histogram counts them. */
+	struct status_label status; /* Of the counter. */
+};
+
+/* The first proxy that knows a service is used. */
+static const struct proxy proxies[] = {
+	{ "Istio", "destination_canonical_service", "destination_workload_namespace",
+	    "reporter=\"destination\",", "istio_request_duration_milliseconds", NULL, { 0 } },
+	{ "ingress-nginx", "service", "namespace", "",
+	    "nginx_ingress_controller_request_duration_seconds", NULL, { 0 } },
+	{ "Traefik", "service", NULL, "", "traefik_service_request_duration_seconds", NULL, { 0 } },
+	/* Envoy's histogram omits the calls that time out. */
+	{ "Envoy", "envoy_cluster_name", NULL, "", "envoy_cluster_upstream_rq_time",
+	    "envoy_cluster_upstream_rq_xx", { "envoy_response_code_class", "5" } },
+	{ "HAProxy", "proxy", NULL, "", NULL, "haproxy_backend_http_responses_total",
+	    { "code", "5xx" } },
+};
+
 struct session {
 	struct arena *arena;
 	const char *url;
@@ -35,10 +63,18 @@ struct session {
 /* The metrics of one service. */
 struct candidate {
 	const char *matchers;
-	struct value labels;
+	const char *name, *space; /* `space` is NULL without that label. */
 	struct str histogram, counter;
 	int score;
 	const struct status_label *histogram_status, *counter_status;
+	const struct proxy *proxy; /* NULL if none knows the service. */
+	const char *proxy_matchers;
+	bool is_duplicate; /* These are a proxy's series about another candidate. */
+};
+
+struct candidates {
+	struct candidate **items;
+	size_t n;
 };
 
 /* Queries */
@@ -81,11 +117,24 @@ query(struct session *s, const char *text, double *ret, struct diag *diag)
 	    err_set(diag, ERR_IO, "%s", reason);
 }
 
+/* Runs a query, and returns the array of its series. */
+static enum err
+query_series(struct session *s, const char *text, struct value *ret, struct diag *diag)
+{
+	double unused;
+	enum err e = query(s, text, &unused, diag);
+
+	if (e == OK)
+		e = value_from_json(s->arena, s->reply.body, &json_limits_default, ret, diag);
+	if (e == OK)
+		*ret = show_value_at(*ret, "data.result");
+	return e;
+}
+
 static enum err
 list_series(struct session *s, struct value *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
-	double unused;
 	enum err e;
 
 	buf_add_c(&text, "count by (__name__");
@@ -95,12 +144,8 @@ list_series(struct session *s, struct value *ret, struct diag *diag)
 		buf_printf(&text, ",%s", l->name);
 	buf_add_c(&text, ") ({__name__=~\"" HISTOGRAMS "|" COUNTERS "\",__name__!~\"" IGNORED
 	    "\",le=~\"[+]Inf|\"})");
-	e = query(s, buf_cstr(&text), &unused, diag);
+	e = query_series(s, buf_cstr(&text), ret, diag);
 	buf_fini(&text);
-	if (e == OK)
-		e = value_from_json(s->arena, s->reply.body, &json_limits_default, ret, diag);
-	if (e == OK)
-		*ret = show_value_at(*ret, "data.result");
 	return e;
 }
 
@@ -115,6 +160,14 @@ get_label(struct arena *arena, struct value labels, const char *name)
 	    arena_strndup(arena, value.text, value.len);
 }
 
+static void
+add_matcher(struct buf *text, const char *name, const char *value)
+{
+	buf_printf(text, "%s%s=", text->len == 0 || text->data[text->len - 1] == ',' ? "" : ",",
+	    name);
+	value_to_json(value_string_c(value), JSON_COMPACT, text);
+}
+
 static const char *
 service_matchers(struct arena *arena, struct value labels)
 {
@@ -124,10 +177,8 @@ service_matchers(struct arena *arena, struct value labels)
 	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++) {
 		const char *value = get_label(arena, labels, service_labels[i]);
 
-		if (value == NULL)
-			continue;
-		buf_printf(&text, "%s%s=", text.len == 0 ? "" : ",", service_labels[i]);
-		value_to_json(value_string_c(value), JSON_COMPACT, &text);
+		if (value != NULL)
+			add_matcher(&text, service_labels[i], value);
 	}
 	matchers = arena_strdup(arena, buf_cstr(&text));
 	buf_fini(&text);
@@ -170,6 +221,91 @@ consider(struct arena *arena, struct candidate *c, const char *name, struct valu
 	}
 }
 
+/* Finding each service's proxy */
+
+/* Adds a matcher for a label of the proxy, and returns its value or NULL. Prometheus prepends
+ * "exported_" to a label that the scrape target also has. */
+static const char *
+match_label(struct arena *arena, struct value labels, const char *name, struct buf *matchers)
+{
+	const char *exported, *value;
+
+	if (name == NULL)
+		return NULL;
+	exported = arena_printf(arena, "exported_%s", name);
+	if (get_label(arena, labels, exported) != NULL)
+		name = exported;
+	value = get_label(arena, labels, name);
+	if (value != NULL)
+		add_matcher(matchers, name, value);
+	return value;
+}
+
+/* Compares names without Traefik's provider, as in "checkout@docker". */
+static bool
+is_upstream(const struct candidate *c, const char *name, const char *space)
+{
+	struct str upstream = str_from(name, strcspn(name, "@"));
+
+	return str_eq(str_from(c->name, strcspn(c->name, "@")), upstream) &&
+	    (space == NULL || c->space == NULL || strcmp(space, c->space) == 0);
+}
+
+/* Assigns an upstream to the service of its name, unless several have that name. The proxy's
+ * own series can look like such a service, and count only if there is no other. */
+static void
+assign_upstream(struct arena *arena, const struct proxy *proxy, struct value labels,
+    struct candidates all)
+{
+	struct candidate *owner = NULL, *mirror = NULL;
+	struct buf text = { 0 };
+	const char *name, *space;
+	size_t owners = 0;
+
+	buf_add_c(&text, proxy->matchers);
+	space = match_label(arena, labels, proxy->space_label, &text);
+	name = match_label(arena, labels, proxy->name_label, &text);
+	for (size_t i = 0; name != NULL && i < all.n; i++) {
+		struct candidate *c = all.items[i];
+
+		if (c->histogram.len == 0 || !is_upstream(c, name, space))
+			continue;
+		if (request_histogram_is_proxy(c->histogram)) {
+			mirror = c;
+		} else {
+			owner = c;
+			owners++;
+		}
+	}
+	if (owners == 1 && mirror != NULL)
+		mirror->is_duplicate = true;
+	if (owners == 0 && space != NULL)
+		owner = mirror;
+	if (owners <= 1 && owner != NULL && owner->proxy == NULL) {
+		owner->proxy = proxy;
+		owner->proxy_matchers = arena_strdup(arena, buf_cstr(&text));
+	}
+	buf_fini(&text);
+}
+
+static enum err
+find_upstreams(struct session *s, const struct proxy *proxy, struct candidates all,
+    struct diag *diag)
+{
+	const char *name = proxy->name_label;
+	const char *space = proxy->space_label != NULL ? proxy->space_label : name;
+	struct value series = VALUE_UNDEF;
+	/* An upstream that has never had a call is not the way to the service. */
+	enum err e = query_series(s, arena_printf(s->arena,
+	    "count by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0)", name, name, space, space,
+	    proxy->histogram != NULL ? proxy->histogram : proxy->counter,
+	    proxy->histogram != NULL ? "_count" : "", proxy->matchers), &series, diag);
+
+	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
+		assign_upstream(s->arena, proxy, show_value_at(series.items[i], "metric"), all);
+	return e;
+}
+
 /* Measuring a service */
 
 /* A rate needs several samples, so the range grows with the scrape interval. */
@@ -187,34 +323,57 @@ choose_range(struct session *s, const char *series, struct str *ret, struct diag
 	return e;
 }
 
+/* Takes the rate and the errors from a counter of the proxy. */
+static enum err
+use_proxy_counter(struct session *s, const struct candidate *c, struct service *ret,
+    struct diag *diag)
+{
+	struct request_histogram h = { .name = str_from_c(c->proxy->counter),
+		.matchers = str_from_c(c->proxy_matchers) };
+	enum err e = choose_range(s, arena_printf(s->arena, "%s{%s}", c->proxy->counter,
+	    c->proxy_matchers), &h.range, diag);
+
+	ret->rate_query = request_histogram_rate(s->arena, &h, "");
+	ret->error_query = request_histogram_errors(s->arena, &h, "", &c->proxy->status);
+	return e;
+}
+
 static enum err
 measure(struct session *s, const struct candidate *c, struct service *ret, struct diag *diag)
 {
 	struct arena *arena = s->arena;
 	struct request_histogram h = { c->histogram, str_from_c(c->matchers), STR("4m") };
-	const char *series = arena_printf(arena, STR_FMT "_count{%s}", STR_ARG(h.name),
-	    c->matchers);
-	const char *p99 = request_histogram_p99(arena, &h);
-	/* The median keeps a recent overload out of the proposed SLO. */
-	enum err e = query(s, arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s",
-	    p99, p99), &ret->p99_ms, diag);
+	enum err e = query(s, arena_printf(arena, "count(count by (instance) (" STR_FMT
+	    "_count{%s}))", STR_ARG(h.name), c->matchers), &ret->instances, diag);
+	const char *p99;
 
+	if (c->proxy != NULL && c->proxy->histogram != NULL) {
+		h.name = str_from_c(c->proxy->histogram);
+		h.matchers = str_from_c(c->proxy_matchers);
+	}
+	p99 = request_histogram_p99(arena, &h);
+	/* The median keeps a recent overload out of the proposed SLO. */
 	if (e == OK)
-		e = query(s, arena_printf(arena, "count(count by (instance) (%s))", series),
-		    &ret->instances, diag);
+		e = query(s, arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s",
+		    p99, p99), &ret->p99_ms, diag);
 	if (e == OK)
-		e = choose_range(s, series, &h.range, diag);
+		e = choose_range(s, arena_printf(arena, STR_FMT "_count{" STR_FMT "}",
+		    STR_ARG(h.name), STR_ARG(h.matchers)), &h.range, diag);
 	if (e == OK)
-		e = query(s, request_histogram_rate(arena, &h), &ret->rate, diag);
-	for (size_t i = ARRAY_LEN(service_labels); ret->name == NULL && i-- > 0;)
-		ret->name = get_label(arena, c->labels, service_labels[i]);
-	ret->space = get_label(arena, c->labels, "namespace");
-	ret->histogram = arena_printf(arena, STR_FMT "{%s}%s", STR_ARG(h.name), c->matchers,
+		e = query(s, request_histogram_rate(arena, &h, "_count"), &ret->rate, diag);
+	ret->name = c->name;
+	ret->space = c->space;
+	ret->proxy = c->proxy != NULL ? c->proxy->title : NULL;
+	ret->histogram = arena_printf(arena, STR_FMT "{" STR_FMT "}%s", STR_ARG(h.name),
+	    STR_ARG(h.matchers),
 	    str_eq_c(h.range, "1m") ? "" : arena_printf(arena, "[" STR_FMT "]", STR_ARG(h.range)));
-	ret->has_errors = c->histogram_status != NULL || c->counter_status != NULL;
+	ret->has_errors = c->proxy != NULL || c->histogram_status != NULL ||
+	    c->counter_status != NULL;
 	h.name = c->counter;
-	if (ret->has_errors && c->histogram_status == NULL)
+	if (c->proxy == NULL && ret->has_errors && c->histogram_status == NULL)
 		ret->error_query = request_histogram_errors(arena, &h, "", c->counter_status);
+	if (e == OK && c->proxy != NULL && c->proxy->counter != NULL)
+		e = use_proxy_counter(s, c, ret, diag);
 	return e;
 }
 
@@ -243,7 +402,10 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 			continue;
 		if (c == NULL) {
 			c = arena_zalloc(s->arena, sizeof(*c));
-			*c = (struct candidate){ .matchers = matchers, .labels = labels };
+			c->matchers = matchers;
+			c->space = get_label(s->arena, labels, "namespace");
+			for (size_t k = ARRAY_LEN(service_labels); c->name == NULL && k-- > 0;)
+				c->name = get_label(s->arena, labels, service_labels[k]);
 			map_put(&known, str_from_c(matchers), c);
 			avec_push(s->arena, &all, c);
 		}
@@ -252,10 +414,12 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 	map_fini(&known);
 	if (all.n != 0)
 		qsort(all.items, all.n, sizeof(*all.items), by_matchers);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(proxies); i++)
+		e = find_upstreams(s, &proxies[i], (struct candidates){ all.items, all.n }, diag);
 	for (size_t i = 0; e == OK && i < all.n; i++) {
 		const struct candidate *c = all.items[i];
 
-		if (c->histogram.len == 0)
+		if (c->histogram.len == 0 || c->is_duplicate)
 			continue;
 		if (ret->n == DISCOVERY_SERVICES_MAX || c->histogram.len +
 		    strlen(c->matchers) + strlen("{}[4m]") > REQUEST_HISTOGRAM_MAX)

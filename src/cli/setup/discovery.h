@@ -13,7 +13,8 @@ struct discovery_source {
 struct service {
 	const char *name, *space; /* Label values; `space` is NULL without that label. */
 	const char *histogram; /* A selector for the target's spec. */
-	const char *error_query; /* Needed if only a counter has the status; otherwise NULL. */
+	const char *rate_query, *error_query; /* NULL unless a counter is the better source. */
+	const char *proxy; /* The kind of proxy that measures the calls, or NULL. */
 	bool has_errors; /* The error rate can be measured. */
 	double instances, rate, p99_ms; /* 0 if unknown. The latency is an hour's median. */
 };

@@ -63,7 +63,8 @@ to_name(struct arena *arena, const char *text)
 static unsigned
 propose_slo_ms(double p99_ms)
 {
-	static const unsigned steps[] = { 100, 250, 500, 1000, 2500, 5000 };
+	static const unsigned steps[] = { 100, 250, 500, 1000, 2500, 5000, 10000, 30000, 60000,
+		120000, 300000, 600000 };
 	size_t i = 0;
 
 	while (i + 1 < ARRAY_LEN(steps) && steps[i] < 2 * p99_ms)
@@ -95,12 +96,17 @@ add_service(struct project *p, const struct service *service)
 		return;
 	buf_printf(&p->targets, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
 	if (service->error_query != NULL)
-		buf_printf(&p->targets, "    queries: {error_rate: %s}\n",
+		buf_printf(&p->targets, "    queries:\n      error_rate: %s\n",
 		    scaffold_quote(arena, service->error_query));
+	if (service->rate_query != NULL)
+		buf_printf(&p->targets, "      request_rate: %s\n",
+		    scaffold_quote(arena, service->rate_query));
 	buf_printf(&p->report, "Found %s: %u instance%s, %.1f requests/s", name, instances,
 	    instances == 1 ? "" : "s", service->rate);
 	if (service->p99_ms > 0)
 		buf_printf(&p->report, ", p99 %.0f ms", service->p99_ms);
+	if (service->proxy != NULL)
+		buf_printf(&p->report, "; using the metrics of %s", service->proxy);
 	buf_add_c(&p->report, service->has_errors ? "\n" :
 	    "; its metrics have no status label, so errors are not counted\n");
 }
