@@ -6,11 +6,11 @@ group_live() {
 }
 
 # live_rows SCRIPT ARGUMENT...: runs a script of tests/bench that prints the arguments of
-# `row`, with ROUNDS rounds (default: 5).
+# `row`.
 live_rows() {
 	local name=$1 fields
 	log "running $name; its log is $build/$name.log"
-	builddir=$build python3 "$top/tests/bench/$name.py" --rounds "${ROUNDS:-5}" "${@:2}" \
+	builddir=$build python3 "$top/tests/bench/$name.py" "${@:2}" \
 		>"$name.out" 2>"$name.log" || fail "$name failed: $(tail -n 5 "$name.log")"
 	while read -r -a fields; do
 		row live "${fields[@]}"
@@ -24,7 +24,8 @@ group_live_breakers() {
 	prepare_go caller
 	prepare_go dependency
 	# shellcheck disable=SC2086 # BREAKER_FLAGS is a list of words.
-	live_rows bench_breakers --no-compile --timeline 5 ${BREAKER_FLAGS:-}
+	live_rows bench_breakers --rounds "${ROUNDS:-5}" --no-compile --timeline 5 \
+		${BREAKER_FLAGS:-}
 }
 
 # Measures the retry budget of the client libraries and of Envoy, and the overhead of the
@@ -37,22 +38,35 @@ group_live_clients() {
 	"$top/contrib/peers" envoy python_client node_client java_client ||
 		fail "cannot install the peers"
 	# shellcheck disable=SC2086 # CLIENT_FLAGS is a list of words.
-	live_rows bench_clients ${CLIENT_FLAGS:-}
+	live_rows bench_clients --rounds "${ROUNDS:-5}" ${CLIENT_FLAGS:-}
+}
+
+group_live_scaling() {
+	PATH=$PATH:/usr/sbin
+	"$top/contrib/setup" haproxy python3-aiohttp python3-gunicorn \
+		python3-prometheus-client >&2 || fail "contrib/setup failed"
+	prepare regent regentd regent-agent
+	live_ramp
+	live_stock_servers
+}
+
+# Autoscales gunicorn and aiohttp with the targets that `regent init` writes, for about 17
+# minutes. STOCK_FLAGS is passed on, as in STOCK_FLAGS='--only gunicorn-step --scrape-proxy'.
+live_stock_servers() {
+	log "the timelines will be in $build/stock-servers"
+	# shellcheck disable=SC2086 # STOCK_FLAGS is a list of words.
+	live_rows bench_stock_servers --seed "${SEED:-1}" ${STOCK_FLAGS:-}
 }
 
 # Autoscales real processes behind HAProxy through a load ramp
 # (tests/bench/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
 # wait, and take about 12 minutes. LIVE_FLAGS is passed on, as in
 # LIVE_FLAGS='--bundle DIR' to measure another policy than the built-in one.
-group_live_scaling() {
+live_ramp() {
 	local peers=${PEERS:-$top/build/peers} vegeta run pid
 	peers=$(realpath -m "$peers")
-	PATH=$PATH:/usr/sbin
-	command -v haproxy >/dev/null || install haproxy
-	command -v prometheus >/dev/null || install prometheus
 	PEERS=$peers "$top/contrib/peers" vegeta || fail "cannot install vegeta"
 	vegeta=("$peers"/vegeta-*)
-	prepare regent regentd regent-agent
 	trap stop_all EXIT
 	for run in $(seq "$rounds"); do
 		# shellcheck disable=SC2086 # LIVE_FLAGS is a list of words.
