@@ -121,7 +121,8 @@ tests_bench_bench_closed_loop_SOURCES = tests/bench/bench_closed_loop.c
 tests_bench_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_harm
-EXTRA_DIST += tests/bench/harm/summary.py
+EXTRA_DIST += tests/bench/harm/summary.py tests/bench/harm/test_services.py
+TESTS += tests/bench/harm/test_services.py
 tests_bench_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/harm/generator.c \
 	tests/bench/harm/harm.h tests/bench/harm/properties.c
 tests_bench_bench_harm_LDADD = $(DECISION_LIBS)

@@ -134,7 +134,7 @@ def test_trace_is_scored_for_each_scaler(folder):
         assert {"replica_hours", "violating_percent", "reversals_per_day"} <= set(figures)
         assert figures["reversals_per_day"] > 0
     assert scalers["hpa"]["violating_percent"] <= 5
-    assert 1 < scalers["regent"]["replica_hours"] / scalers["optimal"]["replica_hours"] < 2
+    assert 1 < scalers["regent"]["replica_hours"] / scalers["optimal"]["replica_hours"] < 2.25
     page = simulate(folder, *words, "-o", "html").stdout
     assert page.count("<svg ") == 3 and "src=" not in page and "href=" not in page
     assert f"{scalers['hpa']['replica_hours']:.1f}" in page

@@ -188,7 +188,9 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known |= set(re.findall(r"\w+", read("src/decision/scaling/guard.def")))
     known |= set(re.findall(r'"(\w+)"', read("src/api/row/builtin_metrics.def")))
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
-    known |= set(re.findall(r'"(\w+)"', read("src/cli/backtest/simulate_trace.c")))
+    for path in ("src/cli/backtest/simulate_trace.c", "src/api/row/request_histogram.c",
+                 "src/decision/pipeline/forecast_input.c"):
+        known |= set(re.findall(r'"(\w+)"', read(path)))
     for topic, path in PAGES.items():
         named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))
         assert set(named) <= known, topic

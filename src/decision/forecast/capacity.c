@@ -13,6 +13,8 @@
 enum {
 	CPU_COST_STEPS = 2 * STEPS_PER_MINUTE,
 	INITIAL_STEPS = 20 * STEPS_PER_MINUTE, /* Twice the longest delay of the initial test. */
+	/* A reading of few calls is already long, and would lag twice. */
+	LATENCY_STEPS_MAX = 2 * STEPS_PER_MINUTE,
 	QUEUES_MIN = 4, /* Fewer workers wait almost as long at a shared queue. */
 	/* An untested ceiling and knee grow by a factor of e in these times. */
 	CEILING_STEPS = 3 * STEPS_PER_HOUR,
@@ -93,7 +95,7 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 	if (c->is_initial_tested != 0 || s->is_passive)
 		return;
 	/* A size that needed no test, or had too few calls for one, must still follow the load. */
-	c->is_initial_tested = o->steady_steps > INITIAL_STEPS;
+	c->is_initial_tested = o->steps > INITIAL_STEPS;
 	c->initial = (struct record){ o->demand / o->load.size,
 		c->is_initial_tested != 0 ? c->latency_s : 0 };
 }
@@ -107,7 +109,7 @@ learn_queue(struct capacity *c, const struct observation *o, bool in_trial)
 	struct record was = c->settled, now = { o->recent.good / o->ready, o->latency_s };
 	double added = now.rate - was.rate, noise = 3 * reading_error(&o->recent);
 
-	if (c->queued_rate != 0)
+	if (c->queued_rate != 0 && !in_trial)
 		c->queued_rate = MAX(o->recent.good / o->recent.size, 1e-9);
 	/* The wait that a scale-in adds must not lower the limit, or the size would oscillate. */
 	if (c->sees_queue != 0 && o->ready < c->settled_size && !in_trial &&
@@ -162,7 +164,7 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 		/* A larger jump may be a wait, and begins a trial that finds out. */
 		blend(&c->latency_s, c->latency_s == 0 ? o->latency_s :
 		    MIN(o->latency_s, SLOW_FACTOR * c->latency_s),
-		    has_jumped ? 1 : MIN(3 * r->steps, o->usual.steps));
+		    has_jumped ? 1 : MIN(3 * r->steps, LATENCY_STEPS_MAX));
 	}
 	learn_records(c, o, s, in_trial);
 	learn_queue(c, o, in_trial);

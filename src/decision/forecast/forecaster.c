@@ -194,6 +194,19 @@ size_for_load(const struct forecaster *f, const struct forecast_sample *s, struc
 	return needed;
 }
 
+/* Returns the replicas that may be needed if few calls have made the load look low. The usual
+ * headroom covers an error of 10%. */
+static double
+uncertain_need(const struct forecaster *f, double needed)
+{
+	const struct reading *r = &f->observation.load;
+
+	if (f->control.signal != FORECAST_REQUEST_RATE || r->steps == 0 ||
+	    f->capacity.probe.rate != 0)
+		return 0;
+	return floor(needed * (2 - MEAN_TOLERANCE + 2 * reading_error(r)));
+}
+
 /* Adds hysteresis. A surplus that lasts is removed, however small it is. */
 static double
 choose_replicas(const struct forecaster *f, const struct forecast *out, double needed,
@@ -321,7 +334,8 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 	if (f->running && get_load(f, s) >= 0 && fabs(age) <= GAP_STEPS_MAX) {
 		needed = size_for_load(f, s, &out);
 		if (needed >= 0)
-			replicas = choose_replicas(f, &out, needed, s->desired);
+			replicas = MAX(choose_replicas(f, &out, needed, s->desired),
+			    MIN(uncertain_need(f, needed), s->desired));
 		else if (s->backlog > 0)
 			replicas = MAX(replicas, 1);
 	} else if (out.activity != FORECAST_RELIEVES) {

@@ -105,6 +105,7 @@ struct observation {
 	double ready; /* In the last sample; 0 = there was none. */
 	double largest, largest_steps; /* The largest size within the lag, and its expiry. */
 	double mean_size; /* Over the lag. */
+	double steps; /* Since the first sample. */
 	double steady_steps; /* Since the size last changed. */
 	double shrunk_steps; /* Since the size last fell; 0 = never. */
 	double period_sum, period_steps, period_mean, periods; /* Of the load, by minute. */

@@ -127,6 +127,8 @@ track_backlog(struct observation *o, const struct forecast_sample *s)
 	if (s->backlog >= 0 && o->backlog >= 0)
 		blend(&o->backlog_growth, (s->backlog - o->backlog) / FORECAST_STEP_S,
 		    MAX(o->load.steps + o->lag_steps / 2, STEPS_PER_MINUTE / 2));
+	if (s->backlog == 0)
+		o->backlog_growth = 0;
 	o->backlog = s->backlog;
 }
 
@@ -142,6 +144,7 @@ observation_add(struct observation *o, const struct forecast_sample *s, double s
 		o->backlog = s->backlog;
 		return;
 	}
+	o->steps++;
 	track_size(o, s, service_s);
 	if (differs(offered, reading_offered(&o->recent), sample_span_s(s)))
 		o->recent.steps = 0;

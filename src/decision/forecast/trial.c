@@ -37,6 +37,7 @@ enum {
 #define ROUND_S 200.0 /* Each such time that a step takes adds 1 to the factor of the next. */
 #define BLIND_GROWTH_MAX 12.0 /* A fourfold load whose calls are each tried three times. */
 #define AT_LIMIT_SHARE 0.94 /* Halfway between the highest planned load and the limit. */
+#define HELD_SHARE 0.87 /* A step must raise the goodput by 15% to count as having helped. */
 #define SLOW_MIN_S 0.01 /* A smaller rise of latency may be the network's. */
 #define STALL_S 1.0 /* A scrape normally takes milliseconds, and times out after ten seconds. */
 #define IMPROVED 0.8 /* A metric that falls to this share has responded. */
@@ -115,8 +116,7 @@ is_at_limit(const struct capacity *c, const struct observation *o, const struct 
 	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
 	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN || reading_failed(r) > FAILED_MOST ||
 	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE ||
-	    (c->is_initial_tested == 0 && o->steady_steps < IDLE_TEST_STEPS &&
-	    has_idle_worker(c, r)))
+	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS && has_idle_worker(c, r)))
 		return false;
 	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
 	    r->good / r->size > IMPROVED * capacity_limit(c));
@@ -246,6 +246,9 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 		c->initial = (struct record){ MIN(after, t->first_good * t->first_good / after) /
 			t->first_size, o != NULL ? o->latency_s : 0 };
 		c->is_initial_tested = 1;
+		/* Unlike a record, this rate is not the highest of many, and needs no discount. */
+		if (t->symptom == AT_LIMIT && t->has_helped == 0 && c->initial.rate > c->best.rate)
+			c->best = c->initial;
 	}
 	if (o != NULL && reading_failed(&o->recent) <= FAILED_MOST) {
 		c->latency_s = o->latency_s;
@@ -325,7 +328,8 @@ end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
 	    reading_failed(&o->recent) : 0;
 	t->normal.slow = MAX(reading_slow(&o->recent), reading_slow(&t->before));
 	if (t->normal.failed < FAILED_MOST && t->symptom == OVERLOADED)
-		c->held = (struct record){ MIN(t->before.good, o->recent.good) / t->before.size,
+		c->held = (struct record){
+			HELD_SHARE * MIN(t->before.good, o->recent.good) / t->before.size,
 			o->latency_s };
 	if (c->held.rate != 0 || t->normal.failed > FAILED_FEW)
 		t->retry_steps = t->retry_delay = MIN(t->retry_delay, HOLD_STEPS_MAX);
@@ -374,9 +378,14 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 {
 	double large = MIN(OVERLOAD_STEP + t->round_steps * FORECAST_STEP_S / ROUND_S, STEP_MAX);
 
+	if (e.follows && s->backlog >= 0 && o->backlog_growth <= 0)
+		return 0;
+	/* Throughput also rises while a backlog drains, and while a late average catches up. */
+	if (e.follows &&
+	    (e.is_faster || e.is_ending || (symptom <= AT_LIMIT && t->symptom > AT_LIMIT)))
+		return 1.5;
 	if (e.follows)
-		return e.is_faster || e.is_ending ? 1.5 :
-		    t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
+		return t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
 	if (t->arrived_steps <= delay_steps(o) || symptom == HEALTHY)
 		return 0;
 	if (e.is_blind)

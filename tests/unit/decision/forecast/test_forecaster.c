@@ -285,7 +285,7 @@ concurrent_service_without_cpu_is_probed(void **state)
 		uint32_t replicas, min, max;
 		double rate;
 		bool has_proxy;
-	} cases[] = { { 40, 7, 20, 300, true }, { 40, 30, 46, 300, false }, { 1, 2, 2, 35, false },
+	} cases[] = { { 40, 7, 22, 300, true }, { 40, 30, 46, 300, false }, { 1, 2, 2, 35, false },
 		{ 1, 1, 1, 1, false } };
 
 	UNUSED(state);
@@ -545,14 +545,15 @@ range_average_does_not_compound_faults(void **state)
 		before = p.service.peak = p.service.desired;
 		p.service.dependency_s = 2;
 		run_scraped(&p, 45, 15 * MINUTE);
-		assert_in_range(p.service.desired, 6, 3 * before);
+		assert_in_range(p.service.desired, 6, 4 * before);
 		for (int k = 0; k < 30; k++) {
 			p.service.dependency_s = 0;
 			run_scraped(&p, 45, 8 * MINUTE);
 			p.service.dependency_s = 2;
 			run_scraped(&p, 45, 2 * MINUTE);
 		}
-		assert_in_range(p.service.peak, 6, 6 * before);
+		/* A trial doubles the size twice, and a coincidence can halve the limit once. */
+		assert_in_range(p.service.peak, 6, 9 * before);
 		mem_free(p.service.forecaster);
 	}
 }

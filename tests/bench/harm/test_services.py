@@ -1,0 +1,58 @@
+"""Default autoscaling on a fixed sample of the harm benchmark, and on services that it once drove
+into an outage. The simulation is deterministic."""
+
+import json
+import os
+import subprocess
+
+import pytest
+import summary
+
+BUILD = os.path.abspath(os.environ.get("builddir", "."))
+SAMPLE = 20
+HIDDEN = {"server_metrics": 1, "hidden_queue": 1, "hidden_drops": 1}
+SCRAPED = {**HIDDEN, "scrape_s": 15, "queued_scrapes": 1}
+EVENT_MINUTE, MINUTES = 15, 60
+
+# Each service has its keys, its event, and the most replicas that it may end with.
+SERVICES = {
+    "waits on I/O": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100, "cpu": 0.15},
+                     {}, 12),
+    "model server with idle CPU": ({"workers": 16, "instances": 14, "call_s": 8, "load": 19,
+                                    "cpu": 0.05, "timeout_s": 60, "start_s": 420}, {}, 20),
+    "jobs of five minutes": ({"workers": 1, "instances": 9, "call_s": 300, "load": 0.02,
+                              "timeout_s": 3600, "queue_s": 3600}, {}, 14),
+    "slower release": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100},
+                       {"capacity": 1 / 3}, 30),
+    "slower release behind a backlog": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100,
+                                         **HIDDEN}, {"capacity": 1 / 3}, 30),
+    "step behind a backlog": ({"workers": 2, "instances": 2, "call_s": 0.2, "load": 8, **HIDDEN},
+                              {"load": 5.6}, 10),
+    "step that stalls the scrapes": ({"workers": 2, "instances": 2, "call_s": 0.2, "load": 8,
+                                      **SCRAPED}, {"load": 5.6}, 15),
+}
+
+
+def test_sample_violates_no_property():
+    verdicts = summary.run(f"{BUILD}/tests/bench/bench_harm", 1, SAMPLE)
+    assert len(verdicts) == SAMPLE
+    assert not [(v["name"], v[name]) for v in verdicts for name in summary.PROPERTIES if v[name]]
+    figures = summary.summarize(verdicts)
+    assert figures["failed.regent"] < figures["failed.fixed"] / 5, figures
+
+
+@pytest.mark.parametrize("name", SERVICES)
+def test_service_is_served_at_a_bounded_cost(name, tmp_path):
+    keys, event, most = SERVICES[name]
+    target = {"min": 1, "max": 100}
+    if "scrape_s" in keys:
+        target["histogram"] = "http_request_duration_seconds[60s]"
+    # An overload may last 5 minutes plus two start-up times.
+    scenario = {"timeout_s": 5, "queue_s": 30, "length_s": 60 * MINUTES, "to_s": 60 * MINUTES,
+                "from_s": 60 * (EVENT_MINUTE + 6) if event else 0, "target": target, **keys,
+                "events": [{"from_s": 60 * EVENT_MINUTE, **event}]}
+    (tmp_path / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
+    output = subprocess.check_output([f"{BUILD}/regent", "simulate", tmp_path / "s.yaml", "--json"])
+    result = json.loads(output)["policies"][0]
+    sizes = [keys["instances"]] + [decision["is"] for decision in result["decisions"]]
+    assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
