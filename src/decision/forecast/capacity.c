@@ -52,9 +52,11 @@ double
 capacity_limit_at(const struct capacity *c, double latency_s)
 {
 	double worker = latency_s > 0 ? 1 / (latency_s + OVERHEAD_S) : 0;
-	double limit = MAX(MAX(recorded_rate(c, latency_s), worker),
-	    QUEUE_SHARE * (c->queued_rate + worker));
+	double limit = MAX(recorded_rate(c, latency_s), worker), queue = c->queued_rate + worker;
 
+	/* A record stands while the wait in a replica's own queue explains the latency. */
+	if (c->queued_rate != 0)
+		limit = MAX(limit, bounded(c->best.rate, QUEUE_SHARE * queue, queue));
 	return c->ceiling != 0 ? MIN(limit, c->ceiling) : limit;
 }
 
