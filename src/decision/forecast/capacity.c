@@ -30,6 +30,7 @@ enum {
  * the limit by up to 17% (Pollaczek-Khinchine). */
 #define QUEUE_SHARE 0.85
 #define WAIT_FACTOR_MAX 1.67 /* An M/M/1 queue's latency from 50% to 70% utilization. */
+#define STALE_SHARE 0.8 /* A limit that is this far off is still above the planned load. */
 /* The initial rate is kept up to this share of the limit. The rest is the least excess that
  * stands out from the hysteresis (invariant 3). */
 #define INITIAL_UTILIZATION_MAX 0.87
@@ -88,8 +89,16 @@ learn_records(struct capacity *c, const struct observation *o, const struct fore
 		c->slower = now;
 	if (c->ceiling != 0)
 		c->ceiling = MAX(c->ceiling * (1 + 1.0 / CEILING_STEPS), in_trial ? 0 : now.rate);
-	if (in_trial)
+	if (in_trial && o->steady_steps < o->steps)
 		return;
+	/* The time that calls have since saved may have held no worker, and would then mask a
+	 * later slowdown. */
+	if (!in_trial && c->sees_queue == 0 && o->usual.in_service > 0) {
+		double latency_s = MAX(c->latency_s, o->usual.in_service / o->usual.completed);
+
+		c->best.latency_s = MIN(c->best.latency_s, latency_s / STALE_SHARE);
+		c->slower.latency_s = MIN(c->slower.latency_s, latency_s / STALE_SHARE);
+	}
 	c->workers = MAX(c->workers, now.rate * MIN(now.latency_s, c->latency_s));
 	/* Someone else's size cannot be tested, so it gets the full headroom. */
 	if (s->is_passive)
@@ -170,10 +179,12 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	}
 	learn_records(c, o, s, in_trial);
 	learn_queue(c, o, in_trial);
-	/* These two describe calls that have since become much faster. */
+	/* This knee describes calls that have since become much faster. */
 	if (c->latency_s < c->knees.throughput.latency_s / 2)
 		c->knees.throughput = (struct record){ 0 };
-	if (c->latency_s < c->held.latency_s / 2)
+	/* A verdict ends when calls are fast again, or slower than in its trial. */
+	if (!in_trial && (c->held.rate < STALE_SHARE * record_rate(c->best, c->latency_s) ||
+	    STALE_SHARE * c->latency_s > c->held.latency_s))
 		c->held = (struct record){ 0 };
 	/* CPU is prompt, so it matches late call counts only at a steady size. */
 	if (o->steady_steps >= o->lag_steps - 1 || o->lag_steps < 2)

@@ -65,6 +65,7 @@ enum forecast_activity {
 	FORECAST_TESTS_LIMIT, /* More replicas show whether throughput is at its limit. */
 	FORECAST_RELIEVES, /* More replicas are tried against failures or latency. */
 	FORECAST_NO_HELP, /* They did not help, and are tried again later. */
+	FORECAST_RESTORES, /* Without a load, it returns to the size before its scale-ins. */
 	FORECAST_PROBES, /* Fewer replicas show whether each can serve more. */
 	FORECAST_UNKNOWN_LIMIT, /* No safe experiment can show that. */
 };

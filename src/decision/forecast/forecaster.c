@@ -6,6 +6,7 @@
 
 enum {
 	GAP_STEPS_MAX = STEPS_PER_MINUTE, /* A shorter gap repeats the next sample. */
+	BLIND_STEPS_MAX = 5 * STEPS_PER_MINUTE, /* Outlasts a restart of the monitoring. */
 	STARTUP_DEFAULT_S = 60,
 	REACTION_STEPS = 3, /* A step to measure, one to decide and one to apply. */
 	SURPLUS_STEPS = 15 * STEPS_PER_MINUTE, /* Gains 1% to 2% on the load traces. */
@@ -186,25 +187,27 @@ size_for_load(const struct forecaster *f, const struct forecast_sample *s, struc
 	    s->cpu * s->ready / CPU_SATURATED > needed;
 	if (out->cpu_decides)
 		needed = s->cpu * s->ready / CPU_SATURATED;
-	/* Without calls, nothing would show that a scale-in was too deep. Only a utilization
-	 * that the replicas have had is then known to be safe. */
-	if (out->signal == FORECAST_CPU && f->capacity.best.rate > 0)
-		needed = MAX(needed, MIN(f->trial.undo_size,
-		    out->load / utilization(f) / f->capacity.best.rate));
 	return needed;
 }
 
-/* Returns the replicas that may be needed if few calls have made the load look low. The usual
- * headroom covers an error of 10%. */
+/* Returns the size below which the metrics cannot justify a scale-in. */
 static double
-uncertain_need(const struct forecaster *f, double needed)
+scale_in_floor(const struct forecaster *f, double needed)
 {
 	const struct reading *r = &f->observation.load;
+	double workers = 0;
 
-	if (f->control.signal != FORECAST_REQUEST_RATE || r->steps == 0 ||
-	    f->capacity.probe.rate != 0)
+	/* Without calls, workers that wait for a dependency look like a falling load. */
+	if (f->control.signal == FORECAST_CPU)
+		return f->trial.undo_size;
+	if (f->control.signal == FORECAST_METRIC || r->steps == 0 || f->capacity.probe.rate != 0)
 		return 0;
-	return floor(needed * (2 - MEAN_TOLERANCE + 2 * reading_error(r)));
+	/* Long calls must rarely wait for a worker (square-root staffing; see probe.c). */
+	if (f->capacity.latency_s >= LONG_CALL_S)
+		workers = r->in_service + 2 * sqrt(r->in_service);
+	/* Few calls can make the load look low. The usual headroom covers an error of 10%. */
+	return MAX(floor(needed * (2 - MEAN_TOLERANCE + 2 * reading_error(r))),
+	    round(MIN(workers / MAX(f->capacity.workers, 1), f->trial.undo_size)));
 }
 
 /* Adds hysteresis. A surplus that lasts is removed, however small it is. */
@@ -264,9 +267,8 @@ learn_capacity(struct forecaster *f, const struct forecast_sample *s)
 	struct trial *t = &f->trial;
 
 	if (f->control.signal == FORECAST_CPU) {
-		f->capacity.best.rate = MAX(f->capacity.best.rate, s->cpu);
-		t->undo_size = MAX(t->undo_size, s->ready);
-		f->is_limit_unknown = s->ready > 1 && f->capacity.best.rate < UTILIZATION_FIRST_DAY;
+		t->undo_size = t->undo_size == 0 ? s->ready : MIN(t->undo_size, s->desired);
+		f->is_limit_unknown = s->ready > 1 && s->ready <= t->undo_size && s->cpu < CPU_BUSY;
 	}
 	if (!observes_calls(f, s))
 		return;
@@ -335,11 +337,15 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 		needed = size_for_load(f, s, &out);
 		if (needed >= 0)
 			replicas = MAX(choose_replicas(f, &out, needed, s->desired),
-			    MIN(uncertain_need(f, needed), s->desired));
+			    MIN(scale_in_floor(f, needed), s->desired));
 		else if (s->backlog > 0)
 			replicas = MAX(replicas, 1);
 	} else if (out.activity != FORECAST_RELIEVES) {
-		return false;
+		if (age < BLIND_STEPS_MAX || s->ready == 0 ||
+		    round(f->trial.undo_size) <= s->desired)
+			return false;
+		out.activity = FORECAST_RESTORES;
+		least = round(f->trial.undo_size);
 	}
 	if (f->trial.replicas != 0)
 		least = MAX(least, s->desired);

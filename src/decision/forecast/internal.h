@@ -231,6 +231,7 @@ bool probe_step(struct capacity *c, const struct observation *o,
 struct normal { /* What a service shows that needs no more replicas. */
 	double latency_s, scrape_s;
 	double failed, slow; /* Shares that more replicas did not lower. */
+	double background; /* A small share of failures that outlasts such a verdict. */
 	double load; /* Offered calls per second. */
 };
 struct trial {

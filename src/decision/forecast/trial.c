@@ -26,6 +26,7 @@ enum {
 	RELAPSE_STEPS = 3 * STEPS_PER_MINUTE, /* From a scale-in to a symptom that it caused. */
 	RELIEF_STEPS = 15 * STEPS_PER_MINUTE, /* From a trial to the scale-in that ends it. */
 	NORMAL_STEPS = 30 * STEPS_PER_MINUTE, /* A slower rise of latency is not a symptom. */
+	BACKGROUND_STEPS = 6 * STEPS_PER_HOUR, /* Costs a few trials a day. */
 	LIMIT_CALLS_MIN = 40, /* With fewer, noise exceeds what a step could show. */
 };
 #define SMALL_STEP 1.25 /* The least growth that stands out from the noise of a load. */
@@ -58,7 +59,7 @@ exceeds(double share, double normal, double calls)
 static bool
 is_failing(const struct trial *t, const struct reading *r)
 {
-	return exceeds(reading_failed(r), t->normal.failed, r->calls);
+	return exceeds(reading_failed(r), MAX(t->normal.failed, t->normal.background), r->calls);
 }
 
 static bool
@@ -95,6 +96,15 @@ serves_its_limit(const struct capacity *c, const struct observation *o, const st
 	    AT_LIMIT_SHARE * limit;
 }
 
+/* Returns true if load does not explain a few failures. Most services have some, and trials
+ * against them would go on to the target's max. */
+static bool
+has_ample_replicas(const struct trial *t, const struct capacity *c, const struct observation *o)
+{
+	return reading_failed(&o->recent) < 1 - IMPROVED && o->ready >= round(t->undo_size) &&
+	    OVERLOAD_STEP * o->demand / o->ready < record_rate(c->best, c->latency_s);
+}
+
 /* Behind a hidden queue every worker is busy, so a replica has a whole number of calls in
  * service, less the workers' overhead. */
 static bool
@@ -109,13 +119,15 @@ has_idle_worker(const struct capacity *c, const struct reading *r)
 /* The initial size is tested unless it is clearly below the limit. An idle worker only delays
  * that test, because replicas may differ in their workers. */
 static bool
-is_at_limit(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
+is_at_limit(const struct trial *t, const struct capacity *c, const struct observation *o,
+    const struct forecast_sample *s)
 {
 	const struct reading *r = &o->load;
 
 	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
 	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN || reading_failed(r) > FAILED_MOST ||
-	    r->good / r->size < c->held.rate / AT_LIMIT_SHARE ||
+	    (c->held.rate != 0 && t->retry_steps > 0 &&
+	    r->good / r->size < c->held.rate / IMPROVED) ||
 	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS && has_idle_worker(c, r)))
 		return false;
 	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
@@ -131,12 +143,12 @@ find_symptom(const struct trial *t, const struct capacity *c, const struct obser
 	if (o == NULL)
 		return HEALTHY;
 	/* Replicas that fail what exceeds their limit are shedding load. */
-	if (is_failing(t, &o->recent))
+	if (is_failing(t, &o->recent) && !has_ample_replicas(t, c, o))
 		return reading_failed(&o->recent) > 1 - IMPROVED &&
 		    serves_its_limit(c, o, &o->recent) ? OVERLOADED : DEGRADED;
 	if (misses_slo(t, &o->recent))
 		return DEGRADED;
-	return is_at_limit(c, o, s) ? AT_LIMIT : HEALTHY;
+	return is_at_limit(t, c, o, s) ? AT_LIMIT : HEALTHY;
 }
 
 static void
@@ -239,6 +251,8 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 {
 	t->last_replicas = t->replicas;
 	t->replicas = 0;
+	if (o != NULL && t->symptom == DEGRADED && t->has_helped == 0)
+		t->normal.background = MIN(reading_failed(&o->usual), FAILED_FEW);
 	if (c->is_initial_tested == 0) {
 		double after = o != NULL && o->load.good > 0 ? o->load.good : INFINITY;
 
@@ -259,6 +273,17 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 		c->best.latency_s = MIN(c->best.latency_s, c->latency_s);
 		c->slower.latency_s = MIN(c->slower.latency_s, c->latency_s);
 	}
+}
+
+/* Keeps the load per replica from before the last step. A saturated dependency slows the calls
+ * in proportion to the replicas, so following their latency would add replicas without end. */
+static void
+hold(struct trial *t, struct capacity *c, const struct observation *o)
+{
+	c->held.rate = MAX(c->held.rate,
+	    HELD_SHARE * MIN(t->before.good, o->recent.good) / t->before.size);
+	c->held.latency_s = o->latency_s;
+	t->retry_steps = t->retry_delay = HOLD_STEPS_MAX;
 }
 
 /* Returns how far a relapse may lower the limit. Only replicas that held the throughput back
@@ -285,7 +310,9 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	struct record *knee = &c->knees.throughput;
 
 	end(t, c, o);
-	if (t->symptom == AT_LIMIT && t->has_helped == 0)
+	if (c->held.rate != 0)
+		hold(t, c, o);
+	if (c->held.rate != 0 || (t->symptom == AT_LIMIT && t->has_helped == 0))
 		return;
 	if (t->before_latency_s > SLOW_FACTOR * c->latency_s && t->is_relapse == 0 &&
 	    t->before.good / t->before.size > AT_LIMIT_SHARE * capacity_limit(c))
@@ -297,11 +324,13 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	/* An overload or a sudden slowdown violates the SLO at any load. */
 	if (t->symptom == OVERLOADED)
 		c->knees.throughput = t->first_knees.throughput;
-	c->initial = c->held = (struct record){ 0 };
+	c->initial = (struct record){ 0 };
 	c->probe_delay = STEPS_PER_DAY;
 	t->normal.failed = 0;
 	t->ended_steps = 1;
-	if (t->is_relapse == 0 || t->symptom == AT_LIMIT)
+	if (t->is_relapse == 0 || t->symptom == AT_LIMIT ||
+	    (t->has_helped == 0 && t->symptom == DEGRADED &&
+	    reading_slow(&t->before) <= SLO_SLOW_SHARE))
 		return;
 	least = lowest_blamed_rate(t, c, o);
 	if (t->symptom == OVERLOADED || reading_failed(&t->before) > SLO_SLOW_SHARE)
@@ -327,17 +356,17 @@ end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
 	t->normal.failed = reading_failed(&o->recent) > SLO_SLOW_SHARE ?
 	    reading_failed(&o->recent) : 0;
 	t->normal.slow = MAX(reading_slow(&o->recent), reading_slow(&t->before));
-	if (t->normal.failed < FAILED_MOST && t->symptom == OVERLOADED)
-		c->held = (struct record){
-			HELD_SHARE * MIN(t->before.good, o->recent.good) / t->before.size,
-			o->latency_s };
-	if (c->held.rate != 0 || t->normal.failed > FAILED_FEW)
+	if (t->normal.failed < FAILED_MOST && (t->symptom == OVERLOADED || c->held.rate != 0))
+		hold(t, c, o);
+	if (t->normal.failed > FAILED_FEW)
 		t->retry_steps = t->retry_delay = MIN(t->retry_delay, HOLD_STEPS_MAX);
 }
 
 struct effect { /* Of the last step. */
 	bool follows; /* Throughput has grown like the size. */
+	bool gains; /* Throughput has grown. */
 	bool is_faster;
+	bool is_slower; /* Latency has grown like the size, as behind a saturated dependency. */
 	bool is_ending; /* Few calls still fail, and fewer than before. */
 	bool improves;
 	bool is_blind; /* More replicas could help without any metric showing it yet. */
@@ -364,8 +393,12 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	    work > MAX(1.1 + noise, growth * (0.9 - noise / 2));
 	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s;
 	e.is_ending = reading_failed(r) < MIN(IMPROVED * reading_failed(b), 2 * FAILED_FEW);
-	e.improves = e.follows || e.is_faster || gain > 1.15 + noise ||
-	    reading_failed(r) < (IMPROVED - noise) * reading_failed(b);
+	e.gains = e.follows || gain > 1.15 + noise;
+	e.is_slower = !e.gains &&
+	    o->latency_s > MAX(sqrt(growth), 1.1 + noise) * t->before_latency_s;
+	e.improves = e.gains || e.is_faster ||
+	    (!e.is_slower && reading_failed(r) < IMPROVED * reading_failed(b) &&
+	    reading_failed(b) - reading_failed(r) > 1.5 * noise * sqrt(reading_failed(b)));
 	e.is_blind = reading_failed(r) > FAILED_MOST && (is_slow(t, o, s) ||
 	    r->cpu / s->ready > MAX(IMPROVED * b->cpu / b->size, 0.1));
 	return e;
@@ -378,7 +411,8 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 {
 	double large = MIN(OVERLOAD_STEP + t->round_steps * FORECAST_STEP_S / ROUND_S, STEP_MAX);
 
-	if (e.follows && s->backlog >= 0 && o->backlog_growth <= 0)
+	if (e.follows && (s->backlog >= 0 ? o->backlog_growth <= 0 :
+	    symptom == HEALTHY && t->symptom > AT_LIMIT))
 		return 0;
 	/* Throughput also rises while a backlog drains, and while a late average catches up. */
 	if (e.follows &&
@@ -412,6 +446,8 @@ judge(struct trial *t, struct capacity *c, const struct observation *o,
 
 	t->has_helped = MAX(t->has_helped, e.improves);
 	t->was_saturated = MAX(t->was_saturated, e.follows);
+	if (t->arrived_steps > delay_steps(o) ? e.gains || e.is_faster : e.follows)
+		c->held = (struct record){ 0 };
 	if (factor != 0 && s->ready > t->before.size) {
 		t->symptom = MAX(t->symptom, symptom);
 		t->rounds++;
@@ -428,6 +464,8 @@ judge(struct trial *t, struct capacity *c, const struct observation *o,
 		}
 		if (e.improves)
 			remember(t, o, s);
+		if (e.is_slower && t->was_saturated == 0)
+			t->before.size = t->first_size;
 		end_unrelieved(t, c, o, s);
 	}
 }
@@ -482,11 +520,10 @@ trial_step(struct trial *t, struct capacity *c, const struct observation *o,
 
 	t->undo_size = t->undo_size == 0 ? s->ready : t->undo_size;
 	blend(&t->undo_size, MIN(s->ready, t->undo_size), STEPS_PER_DAY);
+	blend(&t->normal.background, 0, BACKGROUND_STEPS);
 	t->ended_steps += t->ended_steps > 0;
-	if (t->retry_steps > 0 && --t->retry_steps <= 0) {
+	if (t->retry_steps > 0 && --t->retry_steps <= 0)
 		t->normal.failed = t->normal.slow = t->normal.scrape_s = 0;
-		c->held = (struct record){ 0 };
-	}
 	if (o != NULL && (t->normal.latency_s == 0 || t->normal.load == 0))
 		learn_normal(&t->normal, o, s);
 	symptom = find_symptom(t, c, o, s);

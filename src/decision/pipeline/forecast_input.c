@@ -154,6 +154,7 @@ static const struct {
 	[FORECAST_RELIEVES] = { "relieving", "; trying more replicas against failures or latency" },
 	[FORECAST_NO_HELP] = { "no_help",
 	    "; more replicas did not help, and are tried again later" },
+	[FORECAST_RESTORES] = { "restoring", "; undoing the scale-ins until it is known again" },
 	[FORECAST_PROBES] = { "probing", "; trying whether fewer replicas are enough" },
 	[FORECAST_UNKNOWN_LIMIT] = { "unknown_limit", "; a replica's true limit may be higher" },
 };
@@ -196,7 +197,8 @@ summarize(struct arena *arena, const struct forecast *f)
 	if (f->load >= 0)
 		add_terms(&text, f);
 	else
-		buf_add_c(&text, "the load is unknown, and its metrics stopped under overload");
+		buf_add_c(&text, f->activity == FORECAST_RESTORES ? "the load is unknown" :
+		    "the load is unknown, and its metrics stopped under overload");
 	if (f->cpu_decides)
 		buf_add_c(&text, ", but the current CPU usage needs more");
 	if (f->budget_unmet)
