@@ -244,6 +244,7 @@ struct trial {
 	struct record first_best;
 	struct reading before; /* At the size before the last step. */
 	double before_latency_s;
+	double has_stalled; /* Scrapes have, since the last step was taken. */
 	double rounds; /* Steps that have been judged. */
 	double round_steps, arrived_steps; /* Since the last step was taken, and was ready. */
 	double healthy_steps; /* Since the last symptom. */

@@ -128,7 +128,8 @@ is_at_limit(const struct trial *t, const struct capacity *c, const struct observ
 	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN || reading_failed(r) > FAILED_MOST ||
 	    (c->held.rate != 0 && t->retry_steps > 0 &&
 	    r->good / r->size < c->held.rate / IMPROVED) ||
-	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS && has_idle_worker(c, r)))
+	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS &&
+	    has_idle_worker(c, &o->usual)))
 		return false;
 	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
 	    r->good / r->size > IMPROVED * capacity_limit(c));
@@ -203,7 +204,7 @@ begin(struct trial *t, const struct capacity *c, const struct observation *o,
 	t->first_knees = c->knees;
 	t->first_best = c->best;
 	t->symptom = HEALTHY;
-	t->has_helped = t->was_saturated = t->first_good = 0;
+	t->has_helped = t->was_saturated = t->has_stalled = t->first_good = 0;
 	t->rounds = t->round_steps = t->arrived_steps = 0;
 }
 
@@ -391,7 +392,8 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	work = is_failing(t, r) ? gain : MIN(gain, r->completed / MAX(b->completed, 1e-9));
 	e.follows = b->good > 0 && growth > 1.1 &&
 	    work > MAX(1.1 + noise, growth * (0.9 - noise / 2));
-	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s;
+	e.is_faster = o->latency_s < (IMPROVED - noise / 2) * t->before_latency_s ||
+	    (t->has_stalled != 0 && s->scrape_s >= 0 && !scrapes_stall(t, s));
 	e.is_ending = reading_failed(r) < MIN(IMPROVED * reading_failed(b), 2 * FAILED_FEW);
 	e.gains = e.follows || gain > 1.15 + noise;
 	e.is_slower = !e.gains &&
@@ -411,10 +413,12 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 {
 	double large = MIN(OVERLOAD_STEP + t->round_steps * FORECAST_STEP_S / ROUND_S, STEP_MAX);
 
-	if (e.follows && (s->backlog >= 0 ? o->backlog_growth <= 0 :
-	    symptom == HEALTHY && t->symptom > AT_LIMIT))
-		return 0;
 	/* Throughput also rises while a backlog drains, and while a late average catches up. */
+	if (e.follows && symptom == HEALTHY &&
+	    (s->backlog >= 0 ? o->backlog_growth <= 0 : t->symptom > AT_LIMIT))
+		return 0;
+	if (e.follows && s->backlog >= 0 && o->backlog_growth <= 0)
+		return SMALL_STEP;
 	if (e.follows &&
 	    (e.is_faster || e.is_ending || (symptom <= AT_LIMIT && t->symptom > AT_LIMIT)))
 		return 1.5;
@@ -451,7 +455,7 @@ judge(struct trial *t, struct capacity *c, const struct observation *o,
 	if (factor != 0 && s->ready > t->before.size) {
 		t->symptom = MAX(t->symptom, symptom);
 		t->rounds++;
-		t->healthy_steps = t->round_steps = t->arrived_steps = 0;
+		t->healthy_steps = t->round_steps = t->arrived_steps = t->has_stalled = 0;
 		remember(t, o, s);
 		if (o != NULL)
 			t->before.good *= s->ready / MIN(o->mean_size, s->ready);
@@ -491,6 +495,7 @@ advance(struct trial *t, struct capacity *c, const struct observation *o,
 
 	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_waiting) ?
 	    t->healthy_steps + 1 : 0;
+	t->has_stalled = MAX(t->has_stalled, scrapes_stall(t, s));
 	if (has_worsened)
 		t->round_steps = t->arrived_steps = 0;
 	if (has_worsened || (is_waiting && symptom != HEALTHY && t->arrived_steps == 0))

@@ -31,6 +31,18 @@ SERVICES = {
     "step that stalls the scrapes": ({"workers": 2, "instances": 2, "call_s": 0.2, "load": 8,
                                       **SCRAPED}, {"load": 5.6}, 15),
 }
+SMALL = {"workers": 2, "instances": 2, "call_s": 0.3, "load": 6, "timeout_s": 10, **HIDDEN}
+
+
+def simulate(folder, scenario):
+    (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
+    output = subprocess.check_output([f"{BUILD}/regent", "simulate", folder / "s.yaml", "--json"])
+    return json.loads(output)["policies"][0]
+
+
+def simulate_hours(folder, hours, keys, *events):
+    return simulate(folder, {"timeout_s": 5, "length_s": 3600 * hours, "to_s": 3600 * hours,
+                             "target": {"min": 1, "max": 60}, "events": events, **keys})
 
 
 def test_sample_violates_no_property():
@@ -51,8 +63,26 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
     scenario = {"timeout_s": 5, "queue_s": 30, "length_s": 60 * MINUTES, "to_s": 60 * MINUTES,
                 "from_s": 60 * (EVENT_MINUTE + 6) if event else 0, "target": target, **keys,
                 "events": [{"from_s": 60 * EVENT_MINUTE, **event}]}
-    (tmp_path / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
-    output = subprocess.check_output([f"{BUILD}/regent", "simulate", tmp_path / "s.yaml", "--json"])
-    result = json.loads(output)["policies"][0]
+    result = simulate(tmp_path, scenario)
     sizes = [keys["instances"]] + [decision["is"] for decision in result["decisions"]]
     assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
+
+
+@pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
+def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
+    result = simulate_hours(tmp_path, 4, SMALL, {"from_s": 1800, **event})
+    assert result["replica_hours"] < 4 * (5 if "fails" in event else 15), result["replica_hours"]
+
+
+@pytest.mark.parametrize("keys, events", [
+    pytest.param(HIDDEN, [{"from_s": 0, "to_s": 1800, "slower_s": 0.4},
+                          {"from_s": 10800, "capacity": 0.4}], id="earlier latency"),
+    pytest.param({"scrape_s": 15, "cpu": 0.95}, [{"from_s": 10800, "blocks_s": 0.6}],
+                 id="blocked workers with only CPU"),
+    pytest.param({}, [{"from_s": 9000, "no_metrics": 1}, {"from_s": 10800, "load": 3}],
+                 id="load returns without metrics"),
+])
+def test_scale_in_does_not_hide_a_later_overload(keys, events, tmp_path):
+    service = {"workers": 4, "instances": 8, "call_s": 0.2, "load": 100, "from_s": 11400, **keys}
+    fall = {"from_s": 3600, "load": 0.3, "over_s": 3600}
+    assert simulate_hours(tmp_path, 4, service, fall, *events)["good"] > 0.995
