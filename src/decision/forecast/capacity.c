@@ -237,6 +237,16 @@ capacity_learn_knees(struct capacity *c, const struct observation *o,
 	knee->rate = MAX(knee->rate * (1 + 1.0 / KNEE_STEPS), KNEE_MIN * capacity_limit(c));
 }
 
+/* Returns the rate at which a replica's own queue meets the SLO, or INFINITY if hardly any does.
+ * The p99 of an M/M/1 queue is 4.6 divided by its spare rate. */
+static double
+queue_knee(const struct capacity *c, double slo_s)
+{
+	double limit = c->queued_rate + 1 / (c->latency_s + OVERHEAD_S), knee = limit - 4.6 / slo_s;
+
+	return knee > KNEE_MIN * limit ? knee : INFINITY;
+}
+
 /* The estimate */
 
 double
@@ -266,6 +276,8 @@ capacity_estimate(const struct capacity *c, const struct observation *o,
 	ret->per_replica = rate / utilization;
 	if (c->knees.throughput.rate != 0)
 		ret->per_replica = MIN(ret->per_replica, c->knees.throughput.rate);
+	if (c->queued_rate != 0 && s->slo_s > 0 && s->cpu < KNEE_MIN)
+		ret->per_replica = MIN(ret->per_replica, queue_knee(c, s->slo_s));
 	if (c->busy > 0 && s->cpu >= 0 && c->knees.cpu * c->served / c->busy < ret->per_replica) {
 		ret->basis = FORECAST_BY_CPU;
 		ret->per_replica = c->knees.cpu * c->served / c->busy;

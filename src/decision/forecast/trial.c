@@ -239,6 +239,8 @@ take_first_step(struct trial *t, const struct capacity *c, enum symptom symptom)
 		grow(t, unproven_factor(t, SMALL_STEP));
 	}
 	/* Slower calls have lowered the throughput, but not the demand. */
+	if (symptom == AT_LIMIT && t->normal.latency_s > 0)
+		shortfall = MIN(shortfall, t->before_latency_s / t->normal.latency_s);
 	if (symptom != DEGRADED && reading_failed(b) < FAILED_MOST &&
 	    shortfall * (0.9 - 2 * reading_error(b)) > 1)
 		grow(t, MIN(shortfall * LIMIT_STEP, STEP_MAX));
@@ -388,6 +390,9 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	growth = o->mean_size / b->size;
 	noise = sqrt(2) * (reading_error(r) + (b->good > 0 ? reading_error(b) : 0));
 	gain = r->good / MAX(b->good, 1e-9);
+	/* Without a symptom, the longer reading is the better baseline. */
+	if (t->symptom == AT_LIMIT && t->rounds == 0)
+		gain = MIN(gain, r->good / MAX(t->first_good, 1e-9));
 	/* Failures that have ended leave no sign that the new replicas are saturated too. */
 	work = is_failing(t, r) ? gain : MIN(gain, r->completed / MAX(b->completed, 1e-9));
 	e.follows = b->good > 0 && growth > 1.1 &&

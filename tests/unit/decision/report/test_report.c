@@ -274,8 +274,9 @@ estimate_is_close_to_an_enforcing_run(void **state)
 
 		/* The estimate may understate the saving, but must not overstate it. */
 		assert_true(number_at(real, SAVING) < 0.5 && number_at(real, SAVING) > -12);
-		assert_true(ratio > 0.98 && ratio < (i == 0 ? 1.15 : 1.2));
-		/* An observing forecaster makes no trials, so it keeps more headroom. */
+		assert_true(ratio < (i == 0 ? 1.15 : 1.2));
+		/* An observing forecaster keeps more headroom, but omits the cost of its trials. */
+		assert_true(ratio > (i == 0 ? 0.99 : 0.95));
 		if (i != 0)
 			continue;
 		/* Identical autoscalers do not differ. */

@@ -140,7 +140,7 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "metrics[0]: utilization: expected a percentage from 1 to "
 		    "10000, such as 70" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":1}"),
-		    "metrics[0]: a named metric takes either per_replica or value" },
+		    "metrics[0]: a named metric takes either per_replica or value or drain" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":null}"),
 		    "metrics[0]: per_replica has no value" },
 		{ METRICS("{\"name\":\"a\",\"per_replica\":0}"),
