@@ -185,6 +185,7 @@ struct capacity {
 	double served, busy; /* Two-minute means of calls/s and of summed CPU. */
 	double last_cpu;
 	struct record probe; /* The mean rate of the current scale-in experiment; 0 = none. */
+	double probed_size; /* At which an experiment has concluded, until that size changes. */
 	double probe_steps; /* Since its last step, or since the last experiment. */
 	double probe_delay; /* Steps between experiments. */
 };

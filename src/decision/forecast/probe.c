@@ -89,6 +89,7 @@ conclude_probe(struct capacity *c, const struct observation *o, const struct for
 		return;
 	if (is_busy && c->is_initial_tested != 0)
 		c->initial = served;
+	c->probed_size = s->ready;
 	end_probe(c);
 }
 
@@ -112,6 +113,8 @@ probe_step(struct capacity *c, const struct observation *o, const struct forecas
 	    s->cpu >= 0.9 * utilization * c->knees.cpu;
 
 	c->probe_steps++;
+	if (c->probed_size != s->ready || s->desired <= s->ready)
+		c->probed_size = 0;
 	if (!is_healthy || s->is_passive || s->is_tail_latency || c->latency_s == 0 ||
 	    o->demand == 0 || c->ceiling != 0 || c->knees.throughput.rate != 0 ||
 	    c->held.rate != 0 || c->queued_rate != 0 || is_disturbed(c, o)) {

@@ -125,7 +125,8 @@ is_at_limit(const struct trial *t, const struct capacity *c, const struct observ
 	const struct reading *r = &o->load;
 
 	if (s->is_passive || s->backlog >= 0 || s->stated_capacity > 0 || c->sees_queue != 0 ||
-	    c->probe.rate != 0 || r->calls < LIMIT_CALLS_MIN || reading_failed(r) > FAILED_MOST ||
+	    c->probe.rate != 0 || c->probed_size != 0 || r->calls < LIMIT_CALLS_MIN ||
+	    reading_failed(r) > FAILED_MOST ||
 	    (c->held.rate != 0 && t->retry_steps > 0 &&
 	    r->good / r->size < c->held.rate / IMPROVED) ||
 	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS &&
