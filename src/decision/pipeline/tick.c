@@ -81,6 +81,7 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	    arena);
 	result->evidence.missing_metrics = copy_text(
 	    result->evidence.missing_metrics, arena);
+	result->evidence.missing_agents = copy_text(result->evidence.missing_agents, arena);
 	result->evidence.query_error = copy_text(result->evidence.query_error, arena);
 	result->actuator = value_copy(arena, result->actuator);
 	result->sample.reason = copy_text(result->sample.reason, arena);
