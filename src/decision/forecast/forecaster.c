@@ -297,6 +297,7 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	f->seen_step = step;
 	if (s->completed < 0 && s->ready != 0 && signal != FORECAST_CPU)
 		trial_step(&f->trial, &f->capacity, NULL, s);
+	f->blind_steps = get_load(f, s) < 0 && f->control.step != 0 ? f->blind_steps + 1 : 0;
 	if (get_load(f, s) < 0)
 		return;
 	gap = step - (int64_t)bounded(f->control.step, 0, 0x1p52);
@@ -341,7 +342,7 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 		else if (s->backlog > 0)
 			replicas = MAX(replicas, 1);
 	} else if (out.activity != FORECAST_RELIEVES) {
-		if (age < BLIND_STEPS_MAX || s->ready == 0 ||
+		if (f->blind_steps < BLIND_STEPS_MAX || s->ready == 0 ||
 		    round(f->trial.undo_size) <= s->desired)
 			return false;
 		out.activity = FORECAST_RESTORES;

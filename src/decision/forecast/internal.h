@@ -280,6 +280,7 @@ struct forecaster {
 	/* The rest is not checkpointed. */
 	struct observation observation;
 	int64_t seen_step; /* The last step that had a sample. */
+	unsigned blind_steps; /* Consecutive steps without a load, after one with a load. */
 	unsigned surplus_steps; /* Consecutive steps that needed fewer replicas. */
 	bool running; /* The model's short-term state is valid. */
 	bool is_limit_unknown; /* The last result of probe_step(). */

@@ -238,6 +238,27 @@ missing_load_is_a_gap_and_not_zero(void **state)
 	mem_free(s.forecaster);
 }
 
+/* A new leader's checkpoint is minutes old, which must not count as time without metrics. */
+static void
+lasting_gap_undoes_the_scale_ins(void **state)
+{
+	struct service s = service_new(40);
+
+	UNUSED(state);
+	run(&s, 300, HOUR);
+	assert_in_range(s.desired, 7, 15);
+	s.has_calls = false;
+	s.step += 10 * MINUTE;
+	for (int i = 1; i <= 6 * MINUTE; i++) {
+		serve(&s, 300);
+		forecaster_observe(s.forecaster, &s.sample);
+		assert_int_equal(forecaster_recommend(s.forecaster, &s.sample, &s.forecast),
+		    i >= 5 * MINUTE);
+	}
+	assert_in_range(s.forecast.replicas, 38, 40);
+	mem_free(s.forecaster);
+}
+
 /* Each case starts oversized, and must then follow a fivefold step. */
 static void
 any_reported_signal_sizes_the_target(void **state)
@@ -584,6 +605,7 @@ main(void)
 		cmocka_unit_test(checkpoint_keeps_the_profiles),
 		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
 		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
+		cmocka_unit_test(lasting_gap_undoes_the_scale_ins),
 		cmocka_unit_test(any_reported_signal_sizes_the_target),
 		cmocka_unit_test(concurrent_service_without_cpu_is_probed),
 		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
