@@ -79,7 +79,11 @@ class Node:
         never resent, so a stall can lower the count, and the calls are then repeated.
         """
         def is_counted():
-            make_calls(name := self.circuit())
+            name = self.circuit()
+            created = int(time.time())
+            wait_until(lambda: time.time() >= created + 1, 5,
+                       "the circuit's window begins, at the next whole second")
+            make_calls(name)
             end = time.monotonic() + 10 * SLOW
             while (seen := self.metrics(name).get("samples", 0)) < expected and \
                     time.monotonic() < end:
