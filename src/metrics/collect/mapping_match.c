@@ -3,6 +3,8 @@
 
 #include <math.h>
 
+#define CUT_MAX 0.999 /* Of a bucket's range. Rounding must not swap its ends. */
+
 size_t
 rule_matches_find(const struct mapping_rules *rules,
     const struct exposition_sample *s, struct buf *to,
@@ -73,19 +75,59 @@ add_overflow(const struct mapping_rule *rule, double bound, uint64_t n, double s
 	return update_add_range(rule, duration, duration, n, builder);
 }
 
+static double
+cumulative_increase(const struct bucket *b, bool reset)
+{
+	return reset ? b->now : b->now - b->last;
+}
+
+/* The sum says little about the few slowest calls, which decide the p99. Buckets above the p90
+ * therefore keep their whole range, as in Prometheus' histogram_quantile(). */
+static bool
+is_tail(double below, double total)
+{
+	return below >= 0.9 * total;
+}
+
+/* Returns the share of each bucket's range to cut off, so that the calls add up to `sum`. It is
+ * positive for the lower end and negative for the upper one. It is 0 if the sum is unknown,
+ * contradicts the buckets, or includes calls above the highest bound. */
+static double
+find_cut(const struct bucket *buckets, size_t n, double sum)
+{
+	bool reset = buckets_were_reset(buckets, n);
+	double total = n == 0 ? 0 : cumulative_increase(&buckets[n - 1], reset);
+	double below = 0, low = 0, middles = 0, slack = 0, movable = 0;
+
+	for (size_t i = 0; i < n && buckets[i].le != INFINITY; i++) {
+		double count = cumulative_increase(&buckets[i], reset) - below;
+		double half_width = (buckets[i].le - low) / 2;
+
+		middles += count * (low + half_width);
+		slack += count * half_width;
+		movable += is_tail(below, total) ? 0 : count * half_width;
+		below += count;
+		low = buckets[i].le;
+	}
+	if (below != total || !(fabs(sum - middles) < slack) || !(movable > 0))
+		return 0;
+	return (sum - middles) / movable;
+}
+
 bool
 buckets_to_update(const struct bucket *buckets, size_t n, double sum,
     const struct rule_match *match, struct update_builder *builder)
 {
 	bool reset = buckets_were_reset(buckets, n);
-	double below = 0, low = 0;
+	double below = 0, low = 0, cut = find_cut(buckets, n, sum);
 
 	sum *= match->unit_factor;
 	update_begin_histogram(match->rule, match->to, builder);
 	for (size_t i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];
-		double upto = reset ? b->now : b->now - b->last;
-		double high = b->le * match->unit_factor;
+		double upto = cumulative_increase(b, reset), high = b->le * match->unit_factor;
+		double removed = is_tail(below, cumulative_increase(&buckets[n - 1], reset)) ? 0 :
+		    MIN(fabs(cut), CUT_MAX) * (high - low);
 		uint64_t count;
 
 		if (upto < below || upto - below > (double)METRIC_COUNT_MAX ||
@@ -95,7 +137,8 @@ buckets_to_update(const struct bucket *buckets, size_t n, double sum,
 		if (b->le == INFINITY)
 			return i + 1 == n &&
 			    add_overflow(match->rule, low, count, sum, builder);
-		if (!update_add_range(match->rule, low, high, count, builder))
+		if (!update_add_range(match->rule, cut > 0 ? low + removed : low,
+		    cut < 0 ? high - removed : high, count, builder))
 			return false;
 		sum -= (double)count * high;
 		below = upto;

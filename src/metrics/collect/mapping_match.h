@@ -34,7 +34,8 @@ struct bucket {
  * false if the buckets are inconsistent.
  *
  * `sum` is the total duration of the new calls, or NAN if it is unknown. It gives
- * the duration of those above the highest finite bound. */
+ * the duration of those above the highest finite bound, or else places the calls
+ * within their buckets so that their mean is right. */
 bool buckets_to_update(const struct bucket *buckets, size_t n, double sum,
     const struct rule_match *match, struct update_builder *builder);
 /* Applies counter_trend_accept() to the histogram's total count. */

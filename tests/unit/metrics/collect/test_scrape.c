@@ -553,6 +553,35 @@ calls_above_the_last_bucket_take_their_mean(void **state)
 	assert_in_range(p99_of("", "", "d_ms", 0, 0), 51, 53);
 }
 
+/* The calls take 5 to 10 s, except for `slow` of 100, which take up to 20 s. */
+static void
+expect_latency(int slow, int sum, double mean_s, double p99_s)
+{
+	struct arena *arena = arena_new();
+	struct fixture *f = fixture_new("  - {match: d, target: a, signal: calls}\n");
+	const struct hist *latency;
+
+	for (int i = 1; i <= 2; i++)
+		feed(f, arena_printf(arena, "d_bucket{le=\"5\"} 0\nd_bucket{le=\"10\"} %d\n"
+		    "d_bucket{le=\"20\"} %d\nd_bucket{le=\"+Inf\"} %d\nd_sum %d\n",
+		    i * (100 - slow), i * 100, i * 100, i * sum));
+	latency = &recorder_get(&f->recorder, "a")->latency;
+	assert_float_equal(hist_mean(latency) / 1e6, mean_s, 0.02 * mean_s);
+	assert_float_equal(hist_quantile(latency, 0.99) / 1e6, p99_s, 0.1 * p99_s);
+	fixture_free(f);
+	arena_free(arena);
+}
+
+static void
+mean_follows_the_sum_within_a_bucket(void **state)
+{
+	UNUSED(state);
+	expect_latency(0, 520, 5.2, 5.4);
+	expect_latency(0, 980, 9.8, 10);
+	expect_latency(5, 600, 6, 18); /* The tail keeps its range. */
+	expect_latency(0, 100, 7.5, 10); /* This sum contradicts the buckets. */
+}
+
 static void
 vanished_series_is_lost_until_it_returns(void **state)
 {
@@ -616,6 +645,7 @@ main(void)
 		cmocka_unit_test(old_and_repeated_timestamps_are_no_samples),
 		cmocka_unit_test(declared_unit_applies_unless_the_rule_has_one),
 		cmocka_unit_test(calls_above_the_last_bucket_take_their_mean),
+		cmocka_unit_test(mean_follows_the_sum_within_a_bucket),
 		cmocka_unit_test(vanished_series_is_lost_until_it_returns),
 		cmocka_unit_test(vanished_series_is_eventually_forgotten),
 	};
