@@ -6,13 +6,27 @@
 
 #include "decision/forecast/internal.h"
 
-/* The smoothing lengths and the weights of the spread in this file were fitted on the load traces
- * of `contrib/bench traces`. */
+/* The means span the time scales of load roughly geometrically, and the regression chooses among
+ * them. Their lengths are therefore not critical. */
+#define LEVEL_STEPS 2.5 /* Halves the Poisson noise of a step, and lags by 15 s. */
 enum {
+	TREND_STEPS = 2 * STEPS_PER_MINUTE, /* About the default horizon. */
+	RECENT_MINUTES = 15, /* About the longest horizon. */
+	PEAK_STEPS = 10 * STEPS_PER_MINUTE, /* Twice the HPA's scale-down window. */
+	PROFILE_DAYS = 5, /* A working week. A day's noise then falls to a third. */
+	PROFILE_HOURS = 24, /* Averages the daily pattern out of the hourly one. */
+	REGRESSION_DAYS = 3, /* Outlasts a weekend. */
+	HISTOGRAM_DAYS = 7, /* A budget of 0.1% then rests on ten errors. */
+	ERROR_SLOT_MINUTES = 5, /* Errors are noisier than loads, so a slot has more samples. */
+	RIDGE = 10, /* Gives a weight the prior deviation 1 / sqrt(10), or about 0.3. */
+	WEIGHT_MAX = 100, /* Only contains numerical trouble. */
+	NOISE_ERRORS = 3, /* A larger deviation is not noise (the three-sigma rule). */
 	REFIT_MINUTES = 15, /* The weights change only over days. */
 	FIRST_PROVISION_BUCKET = 8, /* Just below the expected peak; see bucket_edge(). */
 };
 #define SHARP_RISE 1.15 /* Of x in a minute. The load then rises by more than COLD_HEADROOM. */
+#define RAMP_GROWTH_MAX 1.75 /* With the usual headroom, the HPA's limit of doubling per step. */
+#define INITIAL_ERROR 0.05 /* Of x, which is the HPA's tolerance of 10% of the load. */
 
 /* Profile slots: IEEE 754 binary16 without subnormals or infinities */
 
@@ -54,7 +68,8 @@ slot_or(uint16_t slot, double fallback)
 
 /* Learning */
 
-/* Returns the upper bound of an error bucket: -1.9 to 31 spreads. */
+/* Returns the upper bound of an error bucket: -1.9 to 31 spreads. The polynomial keeps the
+ * buckets narrow near 0, and reaches a heavy tail without exp(). */
 static double
 bucket_edge(int bucket)
 {
@@ -72,7 +87,7 @@ fit_weights(struct load_model *m)
 
 	for (int i = 0; i < FEATURES; i++) {
 		for (int j = 0; j < FEATURES; j++)
-			a[i][j] = m->stats.xx[i][j] + (i == j ? 10 : 0);
+			a[i][j] = m->stats.xx[i][j] + (i == j ? RIDGE : 0);
 		a[i][FEATURES] = m->stats.xy[i];
 	}
 	for (int i = 0; i < FEATURES; i++)
@@ -85,15 +100,15 @@ fit_weights(struct load_model *m)
 	for (int i = 0; i < FEATURES; i++) {
 		double weight = a[i][FEATURES] / a[i][i];
 
-		m->weight[i] = isfinite(weight) ? bounded(weight, -100, 100) : 0;
+		m->weight[i] = isfinite(weight) ? bounded(weight, -WEIGHT_MAX, WEIGHT_MAX) : 0;
 	}
 }
 
-/* Ages the regression (three days) and the error histogram (seven), and refits. */
+/* Ages the regression and the error histogram, and refits. */
 static void
 refit(struct load_model *m)
 {
-	double keep = 1 - (double)REFIT_MINUTES / (3 * MINUTES_PER_DAY), total = 1e-9;
+	double keep = 1 - (double)REFIT_MINUTES / (REGRESSION_DAYS * MINUTES_PER_DAY), total = 1e-9;
 
 	for (int i = 0; i < FEATURES; i++) {
 		for (int j = 0; j < FEATURES; j++)
@@ -103,7 +118,7 @@ refit(struct load_model *m)
 	fit_weights(m);
 	for (int b = ERROR_BUCKETS; b-- > 0;) {
 		m->above[b] = (float)total;
-		m->errors.count[b] *= 1 - (float)REFIT_MINUTES / (7 * MINUTES_PER_DAY);
+		m->errors.count[b] *= 1 - (float)REFIT_MINUTES / (HISTOGRAM_DAYS * MINUTES_PER_DAY);
 		total += m->errors.count[b];
 	}
 	for (int b = 0; b < ERROR_BUCKETS; b++)
@@ -116,14 +131,15 @@ minutes_learned(const struct load_model *m)
 	return floor(m->stats.steps / STEPS_PER_MINUTE);
 }
 
-/* Learns from the prediction of `minute`, whose horizon has passed. */
+/* Learns from the prediction of `minute`, whose horizon has passed. An overestimate counts half,
+ * because only underestimates need headroom. */
 static void
 score(struct load_model *m, const struct prediction *p, int64_t minute)
 {
 	double error = p->actual - p->expected, z = error / p->spread;
 	double size = error > 0 ? error : -error / 2, age = minutes_learned(m);
 	/* Huber weights make outliers count less. */
-	double trust = 1 / ((double)p->spread * p->spread) / MAX(1, fabs(z) / 3);
+	double trust = 1 / ((double)p->spread * p->spread) / MAX(1, fabs(z) / NOISE_ERRORS);
 	int b = 0;
 
 	while (b < ERROR_BUCKETS - 1 && bucket_edge(b) < z)
@@ -134,12 +150,13 @@ score(struct load_model *m, const struct prediction *p, int64_t minute)
 			m->stats.xx[i][j] += trust * p->feature[i] * p->feature[j];
 		m->stats.xy[i] += trust * p->feature[i] * (p->actual - p->level);
 	}
-	blend(&m->stats.error_15m, size, 15);
+	blend(&m->stats.error_15m, size, RECENT_MINUTES);
 	blend(&m->stats.error_1d, size, MIN(age + 10, MINUTES_PER_DAY));
-	slot_blend(&m->profiles.error_daily[minute % MINUTES_PER_DAY / 5], size,
-	    MIN(floor(age / MINUTES_PER_DAY) * 5 + (double)(minute % 5) + 1, 25));
+	slot_blend(&m->profiles.error_daily[minute % MINUTES_PER_DAY / ERROR_SLOT_MINUTES], size,
+	    MIN(floor(age / MINUTES_PER_DAY) * ERROR_SLOT_MINUTES +
+	    (double)(minute % ERROR_SLOT_MINUTES) + 1, PROFILE_DAYS * ERROR_SLOT_MINUTES));
 	slot_blend(&m->profiles.error_hourly[minute % 60], size,
-	    MIN(floor(age / 60) + 1, 48));
+	    MIN(floor(age / 60) + 1, 2 * PROFILE_HOURS));
 }
 
 static void
@@ -148,19 +165,19 @@ update_means(struct load_model *m, double load, double x)
 	m->recent[2] = m->recent[1];
 	m->recent[1] = m->recent[0];
 	m->recent[0] = x;
-	blend(&m->level, x, 2.5);
-	blend(&m->mean_2m, x, 12);
-	blend(&m->mean_15m, x, 90);
-	blend(&m->stats.mean_1h, x, 360);
-	blend(&m->peak_10m, m->mean_15m, 60);
+	blend(&m->level, x, LEVEL_STEPS);
+	blend(&m->mean_2m, x, TREND_STEPS);
+	blend(&m->mean_15m, x, RECENT_MINUTES * STEPS_PER_MINUTE);
+	blend(&m->stats.mean_1h, x, STEPS_PER_HOUR);
+	blend(&m->peak_10m, m->mean_15m, PEAK_STEPS);
 	m->peak_10m = MAX(m->peak_10m, x);
-	blend(&m->stats.typical, load, MIN(m->stats.steps + 1, 3 * STEPS_PER_DAY));
+	blend(&m->stats.typical, load, MIN(m->stats.steps + 1, REGRESSION_DAYS * STEPS_PER_DAY));
 }
 
 static bool
 rises_sharply(const struct load_model *m, double from, double to)
 {
-	return from != 0 && to > SHARP_RISE * from + 3 * m->stats.error_1d;
+	return from != 0 && to > SHARP_RISE * from + NOISE_ERRORS * m->stats.error_1d;
 }
 
 /* The regression treats a step that happens once a day as an outlier. A sharp rise of the profile
@@ -187,9 +204,9 @@ update_profiles(struct load_model *m, int64_t minute)
 	double age = minutes_learned(m);
 
 	m->hourly_last = slot_get(*hourly);
-	update_daily(m, minute, MIN(floor(age / MINUTES_PER_DAY) + 1, 5));
+	update_daily(m, minute, MIN(floor(age / MINUTES_PER_DAY) + 1, PROFILE_DAYS));
 	slot_blend(hourly, m->minute_mean - m->stats.mean_1h,
-	    MIN(floor(age / 60) + 1, 24));
+	    MIN(floor(age / 60) + 1, PROFILE_HOURS));
 }
 
 void
@@ -201,10 +218,10 @@ load_model_resume(struct load_model *m, double load, int64_t gap_steps)
 	m->recent[0] = m->recent[1] = m->recent[2] = x;
 	m->daily_last = m->hourly_last = m->last_minute_mean = 0;
 	memset(m->pending, 0, sizeof(m->pending));
-	if (m->stats.steps == 0 || gap_steps > 60 * STEPS_PER_MINUTE)
+	if (m->stats.steps == 0 || gap_steps > STEPS_PER_HOUR)
 		m->stats.mean_1h = x;
 	if (m->stats.steps == 0) {
-		m->stats.error_15m = m->stats.error_1d = 0.05 * x;
+		m->stats.error_15m = m->stats.error_1d = INITIAL_ERROR * x;
 		/* The prior is heavy-tailed, and worth about an hour of errors. */
 		for (int b = 0; b < ERROR_BUCKETS; b++)
 			m->errors.count[b] =
@@ -242,13 +259,15 @@ seasons_ahead(const struct load_model *m, int64_t step, unsigned horizon)
 }
 
 /* Estimates the prediction error from the recent errors, and from those at this
- * time of the day and of the hour. */
+ * time of the day and of the hour. The weights have no derivation: they were fitted on the load
+ * traces of `contrib/bench traces`. Only their ratios matter, because the headroom comes from
+ * the observed distribution of error / spread. */
 static double
 estimate_spread(const struct load_model *m, const struct seasons *s, int64_t minute)
 {
-	enum { SLOTS = MINUTES_PER_DAY / 5 };
+	enum { SLOTS = MINUTES_PER_DAY / ERROR_SLOT_MINUTES };
 	const uint16_t *daily = m->profiles.error_daily;
-	int64_t slot = minute / 5 + SLOTS;
+	int64_t slot = minute / ERROR_SLOT_MINUTES + SLOTS;
 	double usual = m->stats.error_1d + 1e-9, at_this_time = usual, spread;
 	double earlier_peak = s->has_daily ? MIN(m->peak_10m, s->daily) : m->peak_10m;
 
@@ -350,9 +369,10 @@ ramp_peak(const struct load_model *m, unsigned horizon)
 {
 	double slope = MIN(m->recent[0] - m->recent[1], m->recent[1] - m->recent[2]);
 
-	if (slope < 3 * m->stats.error_1d)
+	if (slope < NOISE_ERRORS * m->stats.error_1d)
 		return 0;
-	return MIN(squared(m->recent[0] + slope * horizon), 1.75 * squared(m->recent[0]));
+	return MIN(squared(m->recent[0] + slope * horizon),
+	    RAMP_GROWTH_MAX * squared(m->recent[0]));
 }
 
 void
