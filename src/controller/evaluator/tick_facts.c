@@ -102,6 +102,8 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 		    "a trial with more did not lower the failures or latency");
 	facts->limit_unknown = result->spec.self_tuning && result->desired > result->spec.min &&
 	    value_eq(activity, value_string_c("unknown_limit"));
+	facts->overloaded = result->spec.self_tuning &&
+	    value_eq(activity, value_string_c("overloaded"));
 	set_text(facts, FACT_ANOMALY, result->anomaly);
 	set_str(facts, FACT_AGENT, result->actuator.tag == VALUE_STRING ?
 	    value_str(result->actuator) : STR(""));

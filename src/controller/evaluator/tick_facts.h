@@ -27,7 +27,7 @@ struct tick_facts { /* all zeros is empty */
 	bool warm; /* the metric windows are full */
 	bool has_metrics, has_source_error;
 	bool had_all_metrics; /* at some tick of this leader */
-	bool stuck, budget_unmet, limit_unknown;
+	bool stuck, budget_unmet, limit_unknown, overloaded;
 
 	/* Circuits */
 	enum breaker_mode mode;

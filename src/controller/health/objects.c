@@ -89,7 +89,7 @@ check_metrics(const struct object_check *s)
 		    s->name);
 		lost.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_MISSING_METRICS]);
-		if (strstr(lost.cause, " from promql ") != NULL) {
+		if (!facts->overloaded && strstr(lost.cause, " from promql ") != NULL) {
 			lost.remedy = "Start the exporter, or correct the query. "
 			    "regent doctor asks Prometheus which of them is at fault.";
 			lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,
@@ -107,6 +107,9 @@ check_metrics(const struct object_check *s)
 	} else {
 		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
 	}
+	if (facts->overloaded)
+		lost.remedy = "The overload probably stalls the scrapes. If the metrics do not "
+		    "return with more replicas, check their source.";
 	if (source_error != NULL)
 		problem_add_private_cause(s->scan, &lost, s->object->group->region, source_error);
 	/* Until its windows are full, a restarted controller may have missed the samples. */
@@ -161,6 +164,13 @@ check_size(const struct object_check *s)
 {
 	char *const *texts = s->facts->texts;
 
+	if (s->facts->overloaded)
+		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_OVERLOADED,
+		    .hold_s = s->tick_s,
+		    .summary = arena_printf(s->arena, "%s seems to be overloaded", s->name),
+		    .cause = arena_printf(s->arena, "Its calls or scrapes wait, or its throughput "
+			"was at a limit. The policy recommends %u replicas.", s->step->proposed),
+		    .remedy = "If more replicas do not end this, check its dependencies." });
 	if (texts[FACT_NO_HELP] != NULL)
 		object_problem_add(s, (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
 		    .hold_s = s->tick_s,

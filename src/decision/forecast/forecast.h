@@ -63,7 +63,8 @@ enum forecast_basis {
 enum forecast_activity {
 	FORECAST_STEADY,
 	FORECAST_TESTS_LIMIT, /* More replicas show whether throughput is at its limit. */
-	FORECAST_RELIEVES, /* More replicas are tried against failures or latency. */
+	FORECAST_RELIEVES, /* More replicas are tried against failures or a missed SLO. */
+	FORECAST_OVERLOADED, /* They are tried because calls wait, or have raised the throughput. */
 	FORECAST_NO_HELP, /* They did not help, and are tried again later. */
 	FORECAST_RESTORES, /* Without a load, it returns to the size before its scale-ins. */
 	FORECAST_PROBES, /* Fewer replicas show whether each can serve more. */

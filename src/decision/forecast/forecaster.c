@@ -341,7 +341,7 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 			    MIN(scale_in_floor(f, needed), s->desired));
 		else if (s->backlog > 0)
 			replicas = MAX(replicas, 1);
-	} else if (out.activity != FORECAST_RELIEVES) {
+	} else if (out.activity != FORECAST_RELIEVES && out.activity != FORECAST_OVERLOADED) {
 		if (f->blind_steps < BLIND_STEPS_MAX || s->ready == 0 ||
 		    round(f->trial.undo_size) <= s->desired)
 			return false;

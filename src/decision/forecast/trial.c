@@ -558,7 +558,9 @@ trial_floor(const struct trial *t, enum forecast_activity *ret_activity)
 	    t->normal.scrape_s > STALL_S;
 
 	if (t->replicas != 0) {
-		*ret_activity = t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
+		*ret_activity = t->symptom == OVERLOADED || t->was_saturated != 0 ?
+		    FORECAST_OVERLOADED :
+		    t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
 		return t->replicas;
 	}
 	*ret_activity = is_failing ? FORECAST_NO_HELP : FORECAST_STEADY;

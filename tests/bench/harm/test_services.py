@@ -68,6 +68,13 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
     assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
 
 
+@pytest.mark.parametrize("name", ["step behind a backlog", "waits on I/O"])
+def test_only_an_overload_is_reported_as_one(name, tmp_path):
+    keys, event, _ = SERVICES[name]
+    decisions = simulate_hours(tmp_path, 1, keys, {"from_s": 900, **event})["decisions"]
+    assert any("seem to wait" in d["reason"] for d in decisions) == bool(event), decisions
+
+
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
 def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
     result = simulate_hours(tmp_path, 4, SMALL, {"from_s": 1800, **event})

@@ -259,6 +259,21 @@ causes_are_all_listed_but_not_their_effects(void **state)
 }
 
 static void
+hidden_overload_is_a_problem_and_explains_lost_metrics(void **state)
+{
+	UNUSED(state);
+	target.spec.self_tuning = true;
+	assert_string_equal(after(100), "");
+	target.input = json(m.f, "{\"metrics\":{\"request_rate\":10},"
+	    "\"forecast\":{\"activity\":\"overloaded\"}}");
+	assert_string_equal(after(1), "target_overloaded");
+	target.evidence.n_missing_metrics = 1;
+	target.evidence.missing_metrics = "request_rate from promql is missing";
+	assert_string_equal(after(1), "target_overloaded metrics_lost");
+	assert_false(report_has("Start the exporter"));
+}
+
+static void
 maximum_is_a_problem_only_if_more_is_needed(void **state)
 {
 	UNUSED(state);
@@ -438,6 +453,7 @@ main(void)
 		TEST(only_a_recovery_is_sent_as_resolved),
 		TEST(few_samples_are_not_lost_metrics),
 		TEST(causes_are_all_listed_but_not_their_effects),
+		TEST(hidden_overload_is_a_problem_and_explains_lost_metrics),
 		TEST(maximum_is_a_problem_only_if_more_is_needed),
 		TEST(other_region_of_an_agent_needs_a_role_there),
 		TEST(reached_quota_is_listed_until_a_row_is_deleted),
