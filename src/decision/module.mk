@@ -21,6 +21,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/decision.h \
 	src/decision/driver/driver.c \
 	src/decision/driver/driver.h \
+	src/decision/driver/service.c \
+	src/decision/driver/service.h \
 	src/decision/forecast/capacity.c \
 	src/decision/forecast/observation.c \
 	src/decision/forecast/probe.c \

@@ -23,6 +23,13 @@ struct entry {
 	char key[];
 };
 
+static void
+entry_free(struct entry *entry)
+{
+	report_comparison_fini(&entry->comparison);
+	mem_free(entry);
+}
+
 static struct report_comparison *
 get_comparison(struct rollup_recorder *recorder, struct str key)
 {
@@ -52,7 +59,7 @@ rollup_recorder_reset(struct rollup_recorder *recorder)
 	struct map_entry *slot;
 
 	for (size_t i = 0; (slot = map_next(&recorder->targets, &i)) != NULL;)
-		mem_free(slot->data);
+		entry_free(slot->data);
 	map_fini(&recorder->targets);
 	*recorder = (struct rollup_recorder){ 0 };
 }
@@ -127,7 +134,7 @@ close_interval(struct rollup_recorder *recorder, struct tick_job *job, int64_t n
 			rollups[n++].to_s = recorder->to_s;
 		} else if (recorder->to_s != recorder->from_s) {
 			IGNORE_RESULT(map_delete(&recorder->targets, slot->key));
-			mem_free(entry);
+			entry_free(entry);
 		}
 	}
 	if (n != 0)

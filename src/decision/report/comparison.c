@@ -7,39 +7,6 @@
 
 #include "decision/report/report.h"
 
-/* Past sizes */
-
-static void
-log_size(struct size_log *log, uint32_t size, int64_t now_s)
-{
-	if (size == log->size)
-		return;
-	if (log->n_past == SIZE_LOG_MAX) {
-		log->past[1].size = MIN(log->past[0].size, log->past[1].size);
-		log->n_past--;
-		memmove(log->past, log->past + 1, log->n_past * sizeof(*log->past));
-	}
-	log->past[log->n_past].end_s = now_s;
-	log->past[log->n_past++].size = log->size;
-	log->size = size;
-}
-
-struct range {
-	uint32_t low, high;
-};
-
-static struct range
-sizes_since(const struct size_log *log, int64_t since_s)
-{
-	struct range range = { log->size, log->size };
-
-	for (unsigned i = log->n_past; i-- > 0 && log->past[i].end_s > since_s;) {
-		range.low = MIN(range.low, log->past[i].size);
-		range.high = MAX(range.high, log->past[i].size);
-	}
-	return range;
-}
-
 /* The model */
 
 /* Times one real scale-out at a time, and keeps a moving average. */
@@ -72,10 +39,10 @@ model_workloads(const struct report_comparison *c, const struct observe_sample *
 {
 	int64_t measured = c->rollup.n[ROLLUP_STARTUP_S];
 	int64_t started_s = now_s - (measured != 0 ? measured - 1 : STARTUP_ASSUMED_S);
-	uint32_t due = sizes_since(&c->actual, started_s).low, failed;
+	uint32_t due = replica_set_range(&c->actual, started_s).low, failed;
 
 	*actual = (struct workload){ s->actual, s->ready_known ? s->ready : MIN(s->ready, due) };
-	*regent = (struct workload){ s->regent, sizes_since(&c->regent, started_s).low };
+	*regent = (struct workload){ s->regent, replica_set_range(&c->regent, started_s).low };
 	if (actual->ready >= due)
 		return;
 	/* The platform did not deliver these replicas. They are no cost that Regent
@@ -92,7 +59,7 @@ model_workloads(const struct report_comparison *c, const struct observe_sample *
 static int64_t
 estimate_needed(struct report_comparison *c, const struct observe_sample *s, int64_t now_s)
 {
-	struct range ready = sizes_since(&c->ready, now_s - s->window_s);
+	struct size_range ready = replica_set_range(&c->ready, now_s - s->window_s);
 
 	c->need = MIN(MAX(c->need, s->need_per_ready * MAX(ready.low, 1)),
 	    s->need_per_ready * MAX(ready.high, 1));
@@ -119,23 +86,33 @@ report_comparison_begin(struct report_comparison *c, int64_t from_s)
 		.reason = STR(""), .n[ROLLUP_STARTUP_S] = c->rollup.n[ROLLUP_STARTUP_S] };
 }
 
+void
+report_comparison_fini(struct report_comparison *c)
+{
+	replica_set_fini(&c->actual);
+	replica_set_fini(&c->ready);
+	replica_set_fini(&c->regent);
+}
+
 static void
 record_sizes(struct report_comparison *c, const struct observe_sample *s, int64_t tick_s,
     int64_t period_s)
 {
 	if (c->sampled_s == 0 || tick_s <= c->sampled_s) {
-		c->actual = (struct size_log){ .size = s->actual };
-		c->ready = (struct size_log){ .size = s->ready };
-		c->regent = (struct size_log){ .size = s->regent };
+		report_comparison_fini(c);
+		c->actual.size = s->actual;
+		c->ready.size = s->ready;
+		c->regent.size = s->regent;
 	}
 	if (s->ready_known && tick_s == c->sampled_s + period_s)
 		measure_startup(c, s, tick_s);
 	else
 		c->ordered = 0;
 	c->sampled_s = tick_s;
-	log_size(&c->actual, s->actual, tick_s);
-	log_size(&c->ready, s->ready, tick_s);
-	log_size(&c->regent, s->regent, tick_s);
+	/* The start-up time and the window vary, so the sets cover the longest ones. */
+	replica_set_resize(&c->actual, s->actual, tick_s, STARTUP_MAX_S);
+	replica_set_resize(&c->ready, s->ready, tick_s, WINDOW_MAX_S);
+	replica_set_resize(&c->regent, s->regent, tick_s, STARTUP_MAX_S);
 }
 
 void

@@ -8,6 +8,7 @@
  * Nothing does I/O or reads a clock. An object belongs to one thread at a time. */
 #pragma once
 
+#include "decision/driver/service.h"
 #include "decision/pipeline/pipeline.h"
 
 /* Rollups */
@@ -57,23 +58,13 @@ bool rollup_decode(struct str record, rollup_fn *fn, void *data);
 enum {
 	STARTUP_ASSUMED_S = 60, /* Until a start has been measured. */
 	STARTUP_MAX_S = 900, /* A slower start is a failure, not a measurement. */
-	SIZE_LOG_MAX = 32, /* Beyond this, the oldest sizes are merged. */
-};
-
-struct size_log { /* The recent values of a replica count. */
-	uint32_t size;
-	unsigned n_past;
-	struct {
-		int64_t end_s;
-		uint32_t size;
-	} past[SIZE_LOG_MAX]; /* Oldest first. */
 };
 
 struct report_comparison { /* All zeros is a target without samples. */
 	struct rollup rollup; /* The open interval. */
 	char reason[ROLLUP_REASON_MAX];
 	int64_t sampled_s; /* The last covered tick; 0 = none. */
-	struct size_log actual, ready, regent;
+	struct replica_set actual, ready, regent;
 	uint32_t ordered; /* The real scale-out that is being timed; 0 = none. */
 	int64_t ordered_s;
 	double need; /* The last estimate from averages per replica. */
@@ -81,6 +72,9 @@ struct report_comparison { /* All zeros is a target without samples. */
 
 /* Starts an empty interval at `from_s`. The key and the model are kept. */
 void report_comparison_begin(struct report_comparison *comparison, int64_t from_s);
+
+/* Frees the past sizes. */
+void report_comparison_fini(struct report_comparison *comparison);
 
 /* Adds the `period_s` seconds that end at `tick_s` to the open interval. */
 void report_comparison_add(struct report_comparison *comparison,

@@ -95,7 +95,7 @@ fluid_service_init(struct fluid_service *s,
 	double needed = load->offered / SIM_TRACE_CAPACITY / INITIAL_UTILIZATION;
 
 	*s = (struct fluid_service){ .options = options };
-	s->replicas = s->ready = (unsigned)MIN(ceil(needed) + 1,
+	s->replicas.size = s->replicas.ready = (unsigned)MIN(ceil(needed) + 1,
 	    SIM_TRACE_REPLICAS_MAX);
 }
 
@@ -104,22 +104,16 @@ fluid_service_resize(struct fluid_service *s, unsigned replicas)
 {
 	int64_t startup_s = s->options->startup_s;
 
-	replicas = MIN(MAX(replicas, 1), (unsigned)SIM_TRACE_REPLICAS_MAX);
-	while (s->replicas < replicas)
-		s->ready_s[s->replicas++] = s->now_s + startup_s -
-		    startup_s % SIM_TRACE_STEP_S;
-	s->replicas = replicas;
-	s->ready = MIN(s->ready, replicas);
-	while (s->ready < replicas && s->ready_s[s->ready] <= s->now_s)
-		s->ready++;
+	replica_set_resize(&s->replicas, MIN(MAX(replicas, 1), (unsigned)SIM_TRACE_REPLICAS_MAX),
+	    s->now_s, startup_s - startup_s % SIM_TRACE_STEP_S);
 }
 
 struct sim_trace_step
 fluid_service_step(struct fluid_service *s, const struct trace_load *load)
 {
 	struct sim_trace_step step = { .at_s = s->now_s, .offered = load->offered,
-		.replicas = s->replicas, .ready = s->ready };
-	double capacity = (double)s->ready * SIM_TRACE_CAPACITY;
+		.replicas = s->replicas.size, .ready = s->replicas.ready };
+	double capacity = (double)s->replicas.ready * SIM_TRACE_CAPACITY;
 	double idle = 1 - MIN(step.offered / capacity, 1);
 	double queued = MAX(s->backlog +
 	    (step.offered - capacity) * SIM_TRACE_STEP_S, 0);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "decision/driver/driver.h"
+#include "decision/driver/service.h"
 #include "decision/sim/sim.h"
 #include "metrics/window/metric_buckets.h"
 
@@ -149,9 +150,8 @@ void trace_load_next(struct trace_load *load);
 struct fluid_service {
 	const struct sim_trace_options *options;
 	int64_t now_s;
-	unsigned replicas, ready;
+	struct replica_set replicas;
 	double backlog; /* Queued requests. */
-	int64_t ready_s[SIM_TRACE_REPLICAS_MAX]; /* Oldest replica first. */
 };
 
 /* Initializes a service that can carry the first step of `load`. */

@@ -16,14 +16,14 @@ enum {
 struct instance {
 	double free_ms; /* When its queue is drained. */
 	double work_ms; /* Work accepted, and not yet counted as utilization. */
-	int64_t ready_ms;
 };
 
 struct service {
 	const struct sim_scenario *scenario;
 	int64_t now_ms, measured_ms;
 	struct instance items[SIM_INSTANCES_MAX]; /* Oldest first. */
-	unsigned n, ready, turn;
+	struct replica_set replicas;
+	unsigned turn;
 	unsigned desired; /* A rolling update adds surge instances. */
 	/* The effects of the current events. */
 	double rate; /* Calls per millisecond per instance. */
@@ -38,28 +38,15 @@ service_new(const struct sim_scenario *scenario)
 	struct service *s = mem_zalloc(sizeof(*s));
 
 	s->scenario = scenario;
-	s->n = s->ready = s->desired = (unsigned)scenario->instances;
+	s->replicas.size = s->replicas.ready = s->desired = (unsigned)scenario->instances;
 	return s;
 }
 
 void
 service_free(struct service *service)
 {
+	replica_set_fini(&service->replicas);
 	mem_free(service);
-}
-
-/* Sets the number of instances. The newest ones are removed first. */
-static void
-resize(struct service *s, unsigned n)
-{
-	n = MIN(n, (unsigned)SIM_INSTANCES_MAX);
-	for (; s->n < n; s->n++)
-		s->items[s->n] = (struct instance){ .ready_ms = s->now_ms +
-		    (int64_t)(s->scenario->start_s * 1000) };
-	s->n = n;
-	s->ready = MIN(s->ready, n);
-	while (s->ready < n && s->items[s->ready].ready_ms <= s->now_ms)
-		s->ready++;
 }
 
 static void
@@ -95,6 +82,7 @@ service_advance(struct service *s, int64_t now_ms)
 {
 	const struct sim_scenario *scenario = s->scenario;
 	double capacity = scenario->capacity, surge = 0;
+	unsigned n;
 
 	s->now_ms = now_ms;
 	s->slower_ms = s->fails = 0;
@@ -105,7 +93,11 @@ service_advance(struct service *s, int64_t now_ms)
 		    &capacity, &surge);
 	s->rate = MAX(capacity, 0.001) / 1000;
 	/* Round the surge up, as a Deployment does. */
-	resize(s, s->desired + (unsigned)(s->desired * surge + 0.999999));
+	n = MIN(s->desired + (unsigned)(s->desired * surge + 0.999999),
+	    (unsigned)SIM_INSTANCES_MAX);
+	for (unsigned i = s->replicas.size; i < n; i++)
+		s->items[i] = (struct instance){ 0 };
+	replica_set_resize(&s->replicas, n, now_ms, (int64_t)(scenario->start_s * 1000));
 }
 
 void
@@ -127,7 +119,7 @@ fails(const struct service *s, const struct call *call, struct rng *rng)
 void
 service_pick(const struct service *s, struct call *call, unsigned n_skipped)
 {
-	call->instance = (uint16_t)((s->turn + n_skipped) % MAX(s->ready, 1));
+	call->instance = (uint16_t)((s->turn + n_skipped) % MAX(s->replicas.ready, 1));
 }
 
 bool
@@ -139,7 +131,7 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 	double latency = LATENCY_MS + LATENCY_JITTER_MS * rng_double(rng);
 	double size = 0.5 + rng_double(rng);
 
-	if (s->ready == 0) {
+	if (s->replicas.ready == 0) {
 		*ret_ms = (int64_t)latency;
 		return false;
 	}
@@ -168,21 +160,21 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 unsigned
 service_replicas(const struct service *service)
 {
-	return service->n;
+	return service->replicas.size;
 }
 
 unsigned
 service_ready(const struct service *service)
 {
-	return service->ready;
+	return service->replicas.ready;
 }
 
 double
 service_take_utilization(struct service *s)
 {
-	double busy_ms = 0, all_ms = (double)(s->now_ms - s->measured_ms) * s->ready;
+	double busy_ms = 0, all_ms = (double)(s->now_ms - s->measured_ms) * s->replicas.ready;
 
-	for (unsigned i = 0; i < s->ready; i++) {
+	for (unsigned i = 0; i < s->replicas.ready; i++) {
 		struct instance *at = &s->items[i];
 		double queued_ms = MAX(at->free_ms - (double)s->now_ms, 0);
 
@@ -197,5 +189,5 @@ double
 service_capacity(const struct service *service)
 {
 	return service->refuses || service->hangs ? 0 :
-	    service->ready * service->rate * 1000;
+	    service->replicas.ready * service->rate * 1000;
 }

@@ -116,32 +116,35 @@ run_to_end(struct run *r, struct trace_scaler scaler,
 	int64_t scored_s = r->load.trace->length_s - o->warm_up_s;
 	struct score score = {
 		.samples = 1 + LATENCY_SAMPLES_MIN * SIM_TRACE_STEP_S / MAX(scored_s, 60) };
+	enum err e = OK;
 
 	rng_seed(&score.rng, o->seed);
 	while (r->service.now_s < r->load.trace->length_s) {
 		struct sim_trace_step step = fluid_service_step(&r->service,
 		    &r->load);
 		unsigned desired;
-		enum err e = scaler.decide(scaler.state, &step, &desired, diag);
 
+		e = scaler.decide(scaler.state, &step, &desired, diag);
 		if (e != OK)
-			return e;
+			break;
 		fluid_service_resize(&r->service, desired);
 		if (step.at_s / 60 >= o->warm_up_s / 60)
-			score_step(&score, &step, r->service.replicas);
+			score_step(&score, &step, r->service.replicas.size);
 		if (o->step != NULL)
 			o->step(o->ctx, &step);
 		trace_load_next(&r->load);
 	}
-	*ret = score_result(&score);
-	return OK;
+	if (e == OK)
+		*ret = score_result(&score);
+	replica_set_fini(&r->service.replicas);
+	return e;
 }
 
 static enum err
 run_regent(struct run *r, struct sim_trace_result *ret, struct diag *diag)
 {
 	struct trace_agent *agent = trace_agent_new(r->options,
-	    r->service.replicas);
+	    r->service.replicas.size);
 	enum err e = run_to_end(r,
 	    (struct trace_scaler){ trace_agent_decide, agent }, ret, diag);
 
@@ -226,7 +229,7 @@ run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options,
 	struct run r;
 
 	run_init(&r, trace, options);
-	h.model = sim_hpa_new(r.service.replicas, SIM_TRACE_REPLICAS_MAX,
+	h.model = sim_hpa_new(r.service.replicas.size, SIM_TRACE_REPLICAS_MAX,
 	    HPA_STABILIZATION_S);
 	IGNORE_RESULT(run_to_end(&r, (struct trace_scaler){ hpa_decide, &h },
 	    &result, NULL));

@@ -64,8 +64,7 @@ struct worker_model {
 	struct {
 		double share, mean_s; /* The calls that wait, and their mean wait. */
 	} formula;
-	unsigned replicas, ready;
-	int64_t ready_s[REPLICAS_MAX]; /* Oldest replica first. */
+	struct replica_set replicas;
 	struct cohort queue[QUEUE_SLOTS]; /* By the second of arrival. */
 	int64_t oldest_s; /* Earlier cohorts are empty. */
 	double waiting; /* Calls in the cohorts. */
@@ -215,7 +214,7 @@ schedule_results(struct worker_model *m, struct calls calls, double wait_s, doub
 static double
 total_workers(const struct worker_model *m)
 {
-	return m->ready * m->scenario->workers;
+	return m->replicas.ready * m->scenario->workers;
 }
 
 /* Computes the wait that the seconds of the simulation do not resolve. It uses Sakasegawa's
@@ -342,18 +341,6 @@ trim_queue(struct worker_model *m)
 
 /* Advancing time */
 
-static void
-resize(struct worker_model *m, unsigned replicas)
-{
-	replicas = MIN(MAX(replicas, 1), (unsigned)REPLICAS_MAX);
-	while (m->replicas < replicas)
-		m->ready_s[m->replicas++] = m->now_s + (int64_t)m->scenario->start_s;
-	m->replicas = replicas;
-	m->ready = MIN(m->ready, replicas);
-	while (m->ready < replicas && m->ready_s[m->ready] <= m->now_s)
-		m->ready++;
-}
-
 static struct conditions
 apply_events(const struct worker_model *m)
 {
@@ -395,8 +382,10 @@ worker_model_step(struct worker_model *m, unsigned desired)
 	struct cohort *cohort = &m->queue[m->now_s % QUEUE_SLOTS];
 	size_t slot = (size_t)(m->now_s % WHEEL_SLOTS);
 
-	resize(m, desired);
-	m->second = (struct worker_second){ .replicas = m->replicas, .ready = m->ready };
+	replica_set_resize(&m->replicas, MIN(MAX(desired, 1), (unsigned)REPLICAS_MAX), m->now_s,
+	    (int64_t)m->scenario->start_s);
+	m->second = (struct worker_second){ .replicas = m->replicas.size,
+		.ready = m->replicas.ready };
 	m->measured.n = 0;
 	cohort->calls = arrive(m);
 	cohort->arrived = cohort->calls.n;
@@ -424,13 +413,13 @@ worker_model_new(const struct sim_scenario *scenario, uint64_t seed)
 	struct worker_model *m = mem_zalloc(sizeof(*m));
 
 	m->scenario = scenario;
-	m->replicas = m->ready = (unsigned)scenario->instances;
+	m->replicas.size = m->replicas.ready = (unsigned)scenario->instances;
 	rng_seed(&m->arrival_rng, seed);
 	rng_seed(&m->service_rng, rng_mix(seed));
 	/* The service has been running, so its first calls do not find it empty. */
 	m->begin_s = (int64_t)(2 * scenario->call_s);
 	while (m->now_s < m->begin_s)
-		worker_model_step(m, m->replicas);
+		worker_model_step(m, m->replicas.size);
 	return m;
 }
 
@@ -440,5 +429,6 @@ worker_model_free(struct worker_model *m)
 	for (size_t i = 0; i < WHEEL_SLOTS; i++)
 		vec_fini(&m->wheel[i]);
 	vec_fini(&m->measured);
+	replica_set_fini(&m->replicas);
 	mem_free(m);
 }

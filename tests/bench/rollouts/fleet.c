@@ -138,7 +138,7 @@ serve_target(struct fleet *f, struct fleet_object *o, double rate, struct respon
 	uint64_t n = draw_count(&o->rng, rate, rate);
 
 	if (f->now_s % SIM_TRACE_STEP_S == 0) {
-		if (o->service.replicas != o->observed.requested)
+		if (o->service.replicas.size != o->observed.requested)
 			o->observed.since_ns = f->now_s * NS_PER_S;
 		fluid_service_resize(&o->service, o->observed.requested);
 		o->step = fluid_service_step(&o->service, &(struct trace_load){ .offered = rate,
@@ -294,8 +294,8 @@ void
 fleet_decide(struct fleet_object *o, const struct pipeline_tick *tick, struct arena *arena,
     struct pipeline_result *ret)
 {
-	o->observed.replicas = o->service.replicas;
-	o->observed.ready = o->service.ready;
+	o->observed.replicas = o->service.replicas.size;
+	o->observed.ready = o->service.replicas.ready;
 	o->observed.at_ns = tick->tick_ns;
 	driver_tick(&o->driver, tick, &o->observed, arena, ret);
 	o->observed.requested = o->driver.desired;
@@ -358,7 +358,7 @@ fleet_init(struct fleet *f, struct value config, struct arena *arena)
 			.latency_ms = fleet_number(v, "latency_ms"),
 			.has_cpu = wire_get(v, "cpu").tag == VALUE_TRUE,
 			.seed = rng_mix((uint64_t)fleet_number(config, "seed") * FLEET_OBJECTS_MAX + i),
-			.service = { .options = &service_options, .replicas = replicas, .ready = replicas },
+			.service = { .options = &service_options, .replicas = { replicas, replicas } },
 			.observed = { .known = true, .ready_known = true, .requested_known = true,
 			    .requested = replicas, .forecaster = forecaster_new() } };
 		driver_init(&f->objects[i].driver, replicas != 0 ? ROW_TARGET : ROW_CIRCUIT, key,

@@ -180,8 +180,8 @@ record_history(struct player *p)
 	window_store_write_block(f->windows, &(struct block_span){ f->now_s - WINDOW_INTERVAL_S,
 	    WINDOW_INTERVAL_S, WINDOW_INTERVAL_S }, false, &p->blocks);
 	for (const struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
-		const struct value size[] = { value_int(o->service.replicas),
-			value_int(o->service.ready) };
+		const struct value size[] = { value_int(o->service.replicas.size),
+			value_int(o->service.replicas.ready) };
 		struct value key = value_string_c(o->key);
 
 		if (o->driver.kind != ROW_TARGET)

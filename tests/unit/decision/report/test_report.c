@@ -68,6 +68,7 @@ finish(void)
 
 	assert_int_equal(report_finish(t.report, t.arena, &report, NULL), OK);
 	report_free(t.report);
+	report_comparison_fini(&t.comparison);
 	return report;
 }
 
@@ -238,8 +239,8 @@ observe(const struct sim_trace *trace, const char *observing, const char *enforc
 	struct fluid_service service;
 
 	fluid_service_init(&service, &options, &load);
-	observer = trace_agent_new(&options, service.replicas);
-	enforcer = trace_agent_new(&options, service.replicas);
+	observer = trace_agent_new(&options, service.replicas.size);
+	enforcer = trace_agent_new(&options, service.replicas.size);
 	begin(0, trace->length_s);
 	while (service.now_s < trace->length_s) {
 		struct sim_trace_step step = fluid_service_step(&service, &load);
@@ -248,6 +249,7 @@ observe(const struct sim_trace *trace, const char *observing, const char *enforc
 		fluid_service_resize(&service, decide(enforcer, &step, "enforce", enforcing));
 		trace_load_next(&load);
 	}
+	replica_set_fini(&service.replicas);
 	trace_agent_free(observer);
 	trace_agent_free(enforcer);
 	return finish();

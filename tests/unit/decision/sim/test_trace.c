@@ -79,7 +79,7 @@ overload_is_queued_then_dropped_until_replicas_start(void **state)
 	step = fluid_service_step(&service, &load);
 	assert_true(step.ready == 2 && step.served == 100 && step.dropped == 0);
 	assert_true(step.slow == 1 && step.cpu == 1);
-	while (service.ready == 2) {
+	while (service.replicas.ready == 2) {
 		step = fluid_service_step(&service, &load);
 		fluid_service_resize(&service, 10);
 	}
@@ -87,6 +87,7 @@ overload_is_queued_then_dropped_until_replicas_start(void **state)
 	assert_int_equal(service.now_s, defaults.startup_s);
 	step = fluid_service_step(&service, &load);
 	assert_true(step.served == 150 + 300 / SIM_TRACE_STEP_S);
+	replica_set_fini(&service.replicas);
 }
 
 /* The expected figures come from an independent implementation of the model. */
