@@ -107,7 +107,6 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/settings/settings.def \
 	src/decision/sim/baseline_breakers.c \
 	src/decision/sim/breaker.c \
-	src/decision/sim/fluid_model.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \
 	src/decision/sim/object_state.c \
@@ -122,6 +121,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/simulate_builtin.c \
 	src/decision/sim/trace.c \
 	src/decision/sim/trace_agent.c \
+	src/decision/sim/trace_model.c \
 	src/decision/sim/trace_run.c \
 	src/decision/sim/worker_metrics.c \
 	src/decision/sim/worker_model.c \

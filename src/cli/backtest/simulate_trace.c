@@ -61,7 +61,7 @@ figure_value(const struct run *run, const struct figure *figure)
 /* Simulation */
 
 static void
-on_step(void *ctx, const struct sim_trace_step *step)
+on_step(void *ctx, const struct fluid_step *step)
 {
 	struct run *run = ctx;
 	int64_t at = step->at_s / run->point_s;

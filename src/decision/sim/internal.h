@@ -2,7 +2,6 @@
 #pragma once
 
 #include "decision/driver/driver.h"
-#include "decision/driver/service.h"
 #include "decision/sim/sim.h"
 #include "metrics/window/metric_buckets.h"
 
@@ -127,7 +126,7 @@ struct sim_signals worker_metrics_signals(const struct worker_metrics *metrics);
 MUST_CHECK enum err worker_run(const struct sim_scenario *scenario,
     const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
-/* The fluid model of a trace run (fluid_model.c) */
+/* The load and the service of a trace run (trace_model.c) */
 
 struct trace_load { /* Generates the offered load, step by step. */
 	const struct sim_trace *trace;
@@ -147,26 +146,13 @@ struct trace_load trace_load_init(const struct sim_trace *trace,
 /* Generates the next step. The last step of the trace repeats. */
 void trace_load_next(struct trace_load *load);
 
-struct fluid_service {
-	const struct sim_trace_options *options;
-	int64_t now_s;
-	struct replica_set replicas;
-	double backlog; /* Queued requests. */
-};
-
-/* Initializes a service that can carry the first step of `load`. */
-void fluid_service_init(struct fluid_service *service,
-    const struct sim_trace_options *options, const struct trace_load *load);
-/* Serves the current step of `load` and advances the time. */
-struct sim_trace_step fluid_service_step(struct fluid_service *service,
-    const struct trace_load *load);
-/* Starts replicas, or stops the newest ones at once. */
-void fluid_service_resize(struct fluid_service *service, unsigned replicas);
+/* Returns a service that can carry `offered` requests per second. */
+struct fluid_service trace_service_init(const struct sim_trace_options *options, double offered);
 
 /* An autoscaler in a trace run. */
 struct trace_scaler {
 	/* Sets *ret_desired at the end of `step`. */
-	enum err (*decide)(void *state, const struct sim_trace_step *step,
+	enum err (*decide)(void *state, const struct fluid_step *step,
 	    unsigned *ret_desired, struct diag *diag);
 	void *state;
 };
@@ -182,7 +168,7 @@ struct trace_agent *trace_agent_new(const struct sim_trace_options *options,
 void trace_agent_free(struct trace_agent *agent);
 /* Reports a step and runs the ticks in it. It implements trace_scaler.decide. */
 MUST_CHECK enum err trace_agent_decide(void *agent,
-    const struct sim_trace_step *step, unsigned *ret_desired, struct diag *diag);
+    const struct fluid_step *step, unsigned *ret_desired, struct diag *diag);
 
 /* Breakers and autoscalers */
 

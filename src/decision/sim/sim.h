@@ -31,6 +31,7 @@
  *       --scaler regent --scaler hpa */
 #pragma once
 
+#include "decision/driver/service.h"
 #include "decision/pipeline/pipeline.h"
 
 /* Scenarios */
@@ -217,7 +218,7 @@ MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
 /* Running a load trace
  *
  * Weeks of load are too many calls to simulate one by one, so a trace runs
- * through a fluid model of the service (fluid_model.c). Regent's side is the
+ * through the fluid model of driver/service.h. Regent's side is the
  * same as in a scenario. */
 
 enum {
@@ -226,7 +227,6 @@ enum {
 	SIM_DAYS_MAX = 366, /* Duration of a trace. A scenario has the same limit. */
 	SIM_TRACE_STEP_S = 5, /* Time resolution of the model. */
 	SIM_TRACE_CAPACITY = 50, /* Requests per second of one replica. */
-	SIM_TRACE_REPLICAS_MAX = 2000,
 	SIM_TRACE_STARTUP_MAX_S = 3600,
 };
 
@@ -254,17 +254,6 @@ enum sim_trace_scaler {
 	SIM_TRACE_SCALERS,
 };
 
-struct sim_trace_step { /* The service during one step. */
-	int64_t at_s; /* Start of the step. */
-	double offered, served, dropped; /* Requests per second. */
-	double slow; /* Share of the requests that miss the SLO or are dropped. */
-	double cpu; /* Measured utilization of the ready replicas. */
-	/* A request waits for the backlog, and then for an exponentially
-	 * distributed time with mean `response_s`. */
-	double backlog_s, response_s;
-	unsigned replicas, ready;
-};
-
 struct sim_trace_options {
 	int64_t startup_s; /* Time until a new replica serves. */
 	int64_t warm_up_s; /* Initial period that is not scored. */
@@ -278,7 +267,7 @@ struct sim_trace_options {
 	const struct pipeline_policy *policy; /* As in struct sim_run_options. */
 	const char *key;
 	/* Optional. Called for each step, in order. */
-	void (*step)(void *ctx, const struct sim_trace_step *step);
+	void (*step)(void *ctx, const struct fluid_step *step);
 	void *ctx;
 };
 

@@ -27,7 +27,7 @@ target_spec(struct arena *arena, const struct sim_trace_options *options)
 {
 	const char *text = arena_printf(arena, "{\"min\": 1, \"max\": %d, \"slo\": "
 	    "{\"p99_latency\": \"%" PRId64 "ms\", \"budget\": \"%.10g%%\"}}",
-	    SIM_TRACE_REPLICAS_MAX, options->latency_ms, options->budget * 100);
+	    FLUID_REPLICAS_MAX, options->latency_ms, options->budget * 100);
 	struct diag diag = { 0 };
 	struct value spec = VALUE_UNDEF;
 
@@ -72,7 +72,7 @@ trace_agent_free(struct trace_agent *a)
 /* Distributes the unmeasured requests over the step's latency distribution, and
  * returns the number of pairs. Randomized rounding keeps the tail unbiased. */
 static size_t
-measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
+measure_latency(struct trace_agent *a, const struct fluid_step *step,
     struct hist_pair pairs[HIST_BUCKETS])
 {
 	double all = (double)a->unmeasured, dither = rng_double(&a->sim.rng);
@@ -96,7 +96,7 @@ measure_latency(struct trace_agent *a, const struct sim_trace_step *step,
 }
 
 enum err
-trace_agent_decide(void *agent, const struct sim_trace_step *step,
+trace_agent_decide(void *agent, const struct fluid_step *step,
     unsigned *ret_desired, struct diag *diag)
 {
 	struct trace_agent *a = agent;

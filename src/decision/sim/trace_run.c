@@ -42,7 +42,7 @@ struct score {
 /* Estimates the latency distribution by stratified sampling. Each sample is
  * weighted by the requests of its step. */
 static void
-score_latency(struct score *s, const struct sim_trace_step *step)
+score_latency(struct score *s, const struct fluid_step *step)
 {
 	for (int64_t i = 0; i < s->samples; i++) {
 		double slower = ((double)i + (1 - rng_double(&s->rng))) /
@@ -55,7 +55,7 @@ score_latency(struct score *s, const struct sim_trace_step *step)
 }
 
 static void
-score_step(struct score *s, const struct sim_trace_step *step, unsigned desired)
+score_step(struct score *s, const struct fluid_step *step, unsigned desired)
 {
 	int direction = (desired > step->replicas) - (desired < step->replicas);
 
@@ -105,7 +105,7 @@ run_init(struct run *r, const struct sim_trace *trace,
 {
 	r->options = options;
 	r->load = trace_load_init(trace, options);
-	fluid_service_init(&r->service, options, &r->load);
+	r->service = trace_service_init(options, r->load.offered);
 }
 
 static enum err
@@ -120,8 +120,8 @@ run_to_end(struct run *r, struct trace_scaler scaler,
 
 	rng_seed(&score.rng, o->seed);
 	while (r->service.now_s < r->load.trace->length_s) {
-		struct sim_trace_step step = fluid_service_step(&r->service,
-		    &r->load);
+		struct fluid_step step = fluid_service_step(&r->service, r->load.offered,
+		    r->load.cpu_error);
 		unsigned desired;
 
 		e = scaler.decide(scaler.state, &step, &desired, diag);
@@ -162,7 +162,7 @@ struct optimal {
 };
 
 static enum err
-optimal_decide(void *state, const struct sim_trace_step *step,
+optimal_decide(void *state, const struct fluid_step *step,
     unsigned *ret_desired, struct diag *diag)
 {
 	struct optimal *o = state;
@@ -170,7 +170,7 @@ optimal_decide(void *state, const struct sim_trace_step *step,
 	UNUSED(diag);
 	o->needed[(size_t)(step->at_s / SIM_TRACE_STEP_S) % o->lead] =
 	    (unsigned)MIN(ceil(o->future.offered / o->per_replica),
-		SIM_TRACE_REPLICAS_MAX);
+		FLUID_REPLICAS_MAX);
 	trace_load_next(&o->future);
 	*ret_desired = 0;
 	for (size_t i = 0; i < o->lead; i++)
@@ -201,7 +201,7 @@ struct hpa {
 };
 
 static enum err
-hpa_decide(void *state, const struct sim_trace_step *step,
+hpa_decide(void *state, const struct fluid_step *step,
     unsigned *ret_desired, struct diag *diag)
 {
 	struct hpa *h = state;
@@ -229,7 +229,7 @@ run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options,
 	struct run r;
 
 	run_init(&r, trace, options);
-	h.model = sim_hpa_new(r.service.replicas.size, SIM_TRACE_REPLICAS_MAX,
+	h.model = sim_hpa_new(r.service.replicas.size, FLUID_REPLICAS_MAX,
 	    HPA_STABILIZATION_S);
 	IGNORE_RESULT(run_to_end(&r, (struct trace_scaler){ hpa_decide, &h },
 	    &result, NULL));

@@ -1,4 +1,4 @@
-/* The services of the simulated fleet. A target is the fluid model of decision/sim. A
+/* The services of the simulated fleet. A target is the service of a trace run. A
  * circuit's agents admit calls as in decision/sim/breaker.c, and apply its timeout. Every
  * call is reported in the second in which it began. */
 #include "fleet.h"
@@ -141,8 +141,7 @@ serve_target(struct fleet *f, struct fleet_object *o, double rate, struct respon
 		if (o->service.replicas.size != o->observed.requested)
 			o->observed.since_ns = f->now_s * NS_PER_S;
 		fluid_service_resize(&o->service, o->observed.requested);
-		o->step = fluid_service_step(&o->service, &(struct trace_load){ .offered = rate,
-		    .cpu_error = 1 + 0.02 * draw_normal(&o->rng) });
+		o->step = fluid_service_step(&o->service, rate, 1 + 0.02 * draw_normal(&o->rng));
 	}
 	r.fixed_ms += o->step.backlog_s * 1000;
 	r.mean_ms = o->step.response_s * 1000;
@@ -358,9 +357,10 @@ fleet_init(struct fleet *f, struct value config, struct arena *arena)
 			.latency_ms = fleet_number(v, "latency_ms"),
 			.has_cpu = wire_get(v, "cpu").tag == VALUE_TRUE,
 			.seed = rng_mix((uint64_t)fleet_number(config, "seed") * FLEET_OBJECTS_MAX + i),
-			.service = { .options = &service_options, .replicas = { replicas, replicas } },
+			.service = trace_service_init(&service_options, 0),
 			.observed = { .known = true, .ready_known = true, .requested_known = true,
 			    .requested = replicas, .forecaster = forecaster_new() } };
+		f->objects[i].service.replicas = (struct replica_set){ replicas, replicas };
 		driver_init(&f->objects[i].driver, replicas != 0 ? ROW_TARGET : ROW_CIRCUIT, key,
 		    wire_get(row, "spec"), replicas);
 	}

@@ -40,7 +40,7 @@ struct fleet_object {
 	double load_noise, health_noise; /* Autocorrelated, with variance 1. */
 	/* A target. */
 	struct fluid_service service;
-	struct sim_trace_step step;
+	struct fluid_step step;
 	struct pipeline_observed observed;
 	/* A circuit. */
 	const struct pipeline_policy *policy; /* The agents' version. */

@@ -53,12 +53,51 @@ range_covers_only_the_startup_time(void **state)
 	replica_set_fini(&set);
 }
 
+static void
+overload_without_a_backlog_is_dropped_at_once(void **state)
+{
+	struct fluid_service service = { .step_s = 5, .capacity = 8, .idle_min = 0.125,
+		.replicas = { 2, 2 } };
+	struct fluid_step step = fluid_service_step(&service, 20, 1);
+
+	UNUSED(state);
+	assert_true(step.served == 16 && step.dropped == 4 && step.cpu == 1);
+	assert_true(step.backlog_s == 0 && step.response_s == 1);
+	step = fluid_service_step(&service, 8, 1);
+	assert_true(step.served == 8 && step.dropped == 0 && step.cpu == 0.5);
+	assert_true(step.response_s == 0.25);
+}
+
+static void
+every_request_is_served_dropped_or_queued(void **state)
+{
+	struct fluid_service service = { .step_s = 5, .startup_s = 30, .capacity = 50,
+		.backlog_max_s = 3, .idle_min = 0.02, .replicas = { 4, 4 } };
+	double queued = 0;
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 1000; i++) {
+		struct fluid_step step = fluid_service_step(&service, 200 * rng_double(&rng), 1);
+
+		queued += (step.offered - step.served - step.dropped) * 5;
+		assert_float_equal(queued, service.backlog, 1e-3);
+		assert_true(step.ready >= 1 && step.served <= step.ready * 50 + 1e-9);
+		assert_true(service.backlog <= step.ready * 50 * 3);
+		fluid_service_resize(&service, (unsigned)rng_below(&rng, 8));
+	}
+	replica_set_fini(&service.replicas);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_replica_is_ready_after_its_own_startup),
 		cmocka_unit_test(range_covers_only_the_startup_time),
+		cmocka_unit_test(overload_without_a_backlog_is_dropped_at_once),
+		cmocka_unit_test(every_request_is_served_dropped_or_queued),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

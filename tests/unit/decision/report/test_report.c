@@ -213,7 +213,7 @@ intercept(const struct pipeline_tick *tick, struct value row,
 }
 
 static unsigned
-decide(struct trace_agent *agent, const struct sim_trace_step *step, const char *mode,
+decide(struct trace_agent *agent, const struct fluid_step *step, const char *mode,
     const char *goal)
 {
 	struct arena *arena = arena_new();
@@ -236,14 +236,13 @@ observe(const struct sim_trace *trace, const char *observing, const char *enforc
 		.budget = 0.01, .mean_replicas = 20, .seed = 1, .policy = pipeline_default_policy() };
 	struct trace_load load = trace_load_init(trace, &options);
 	struct trace_agent *observer, *enforcer;
-	struct fluid_service service;
+	struct fluid_service service = trace_service_init(&options, load.offered);
 
-	fluid_service_init(&service, &options, &load);
 	observer = trace_agent_new(&options, service.replicas.size);
 	enforcer = trace_agent_new(&options, service.replicas.size);
 	begin(0, trace->length_s);
 	while (service.now_s < trace->length_s) {
-		struct sim_trace_step step = fluid_service_step(&service, &load);
+		struct fluid_step step = fluid_service_step(&service, load.offered, load.cpu_error);
 
 		decide(observer, &step, "observe", observing);
 		fluid_service_resize(&service, decide(enforcer, &step, "enforce", enforcing));

@@ -68,24 +68,21 @@ invalid_trace_is_rejected_with_its_line(void **state)
 static void
 overload_is_queued_then_dropped_until_replicas_start(void **state)
 {
-	struct trace_load load = { .offered = 1, .cpu_error = 1 };
-	struct fluid_service service;
-	struct sim_trace_step step;
+	struct fluid_service service = trace_service_init(&defaults, 1);
+	struct fluid_step step;
 
 	UNUSED(state);
-	fluid_service_init(&service, &defaults, &load);
 	fluid_service_resize(&service, 10);
-	load.offered = 150;
-	step = fluid_service_step(&service, &load);
+	step = fluid_service_step(&service, 150, 1);
 	assert_true(step.ready == 2 && step.served == 100 && step.dropped == 0);
 	assert_true(step.slow == 1 && step.cpu == 1);
 	while (service.replicas.ready == 2) {
-		step = fluid_service_step(&service, &load);
+		step = fluid_service_step(&service, 150, 1);
 		fluid_service_resize(&service, 10);
 	}
 	assert_true(step.dropped == 50 && step.backlog_s == 3);
 	assert_int_equal(service.now_s, defaults.startup_s);
-	step = fluid_service_step(&service, &load);
+	step = fluid_service_step(&service, 150, 1);
 	assert_true(step.served == 150 + 300 / SIM_TRACE_STEP_S);
 	replica_set_fini(&service.replicas);
 }
