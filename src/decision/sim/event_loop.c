@@ -47,8 +47,7 @@ struct run {
 	int64_t recovering_s; /* End of the last event; 0 after the recovery. */
 	double next; /* Expected calls until the next arrival. */
 	uint32_t calls;
-	unsigned desired, changes, reversals;
-	bool increased; /* Direction of the last change. */
+	unsigned desired;
 };
 
 static struct sim_second *
@@ -113,7 +112,7 @@ admitted(struct run *r, struct call *call)
 		service_pick(r->service, call, n_skipped);
 		allowed = rule == NULL || rule->admits(r->rule, call);
 	} while (!allowed && call->instance_only &&
-	    ++n_skipped < service_ready(r->service));
+	    ++n_skipped < service_replicas(r->service)->ready);
 	return allowed;
 }
 
@@ -266,18 +265,6 @@ run_slot(struct run *r)
 		call_once(r);
 }
 
-static void
-count_change(struct run *r, unsigned previous)
-{
-	bool rises = r->desired > previous;
-
-	if (r->desired == previous)
-		return;
-	r->reversals += r->changes != 0 && rises != r->increased;
-	r->changes++;
-	r->increased = rises;
-}
-
 /* Runs the breaker and the autoscaler at the start of a second. */
 static enum err
 second_begin(struct run *r, int64_t at_s, struct diag *diag)
@@ -290,19 +277,17 @@ second_begin(struct run *r, int64_t at_s, struct diag *diag)
 
 	service_advance(r->service, r->loop.now_ms);
 	r->loop.cpu = service_take_utilization(r->service);
-	*now = (struct sim_second){ 0 };
+	*now = (struct sim_second){ .replicas = service_replicas(r->service)->size,
+		.ready = service_replicas(r->service)->ready };
 	if (o->breaker != NULL && o->breaker->second != NULL)
 		e = o->breaker->second(r->rule, at_s, &note, diag);
 	buf_clear(&r->notes[at_s % SECONDS]);
 	buf_add_c(&r->notes[at_s % SECONDS], note);
 	if (e == OK && o->scaler != NULL)
-		e = o->scaler->second(r->scaler, at_s,
-		    service_replicas(r->service), service_ready(r->service),
-		    &r->desired, diag);
-	count_change(r, previous);
+		e = o->scaler->second(r->scaler, at_s, now->replicas, now->ready, &r->desired,
+		    diag);
+	sim_count_change(&r->result, previous, r->desired);
 	service_set_desired(r->service, r->desired);
-	now->replicas = service_replicas(r->service);
-	now->ready = service_ready(r->service);
 	now->desired = r->desired;
 	now->capacity = service_capacity(r->service);
 	return e;
@@ -374,8 +359,6 @@ compute_result(const struct run *r, struct sim_run_result *ret)
 	const struct totals *t = &r->totals;
 
 	*ret = r->result;
-	ret->changes = r->changes;
-	ret->reversals = r->reversals;
 	if (rule != NULL && rule->opened != NULL)
 		ret->opened = rule->opened(r->rule);
 	ret->good = t->good / MAX(s->possible > 0 ? s->possible *
@@ -399,7 +382,7 @@ run_begin(struct run *r)
 	rng_seed(&r->loop.rng, rng_mix(o->seed + 2));
 	r->recovering_s = last_event_end_s(r->loop.scenario);
 	r->service = service_new(r->loop.scenario);
-	r->desired = service_replicas(r->service);
+	r->desired = service_replicas(r->service)->size;
 	r->next = draw_exponential(&r->arrival_rng);
 	if (o->breaker != NULL)
 		r->rule = o->breaker->begin(&r->loop);

@@ -64,11 +64,8 @@ bool service_serve(struct service *service, struct call *call, struct rng *rng,
     int64_t *ret_ms);
 /* Sets the desired number of instances. */
 void service_set_desired(struct service *service, unsigned replicas);
-/* Returns the number of instances, including starting ones. */
-unsigned service_replicas(const struct service *service);
-
-/* Returns the number of instances that serve calls. */
-unsigned service_ready(const struct service *service);
+/* Returns the instances, which the service owns. */
+const struct replica_set *service_replicas(const struct service *service);
 /* Returns the share of the time since the previous call in which the ready
  * instances were working. */
 double service_take_utilization(struct service *service);
@@ -206,6 +203,9 @@ struct sim_scaler {
 };
 
 extern const struct sim_scaler scaler_hpa, scaler_regent;
+
+/* Counts a change of the desired replicas in `result`, unless the counts are equal. */
+void sim_count_change(struct sim_run_result *result, unsigned previous, unsigned desired);
 
 /* Returns the reporter of the state that scaler_regent.begin() created. */
 struct reporter *scaler_regent_reporter(void *scaler);

@@ -3,6 +3,16 @@
 #include "decision/sim/internal.h"
 
 void
+sim_count_change(struct sim_run_result *result, unsigned previous, unsigned desired)
+{
+	if (desired == previous)
+		return;
+	result->changes++;
+	result->reversals += result->direction == (desired > previous ? -1 : 1);
+	result->direction = desired > previous ? 1 : -1;
+}
+
+void
 sim_report_add(struct sim_report *report, const struct sim_decision *decision)
 {
 	struct sim_decision copy = *decision;

@@ -157,16 +157,10 @@ service_serve(struct service *s, struct call *call, struct rng *rng,
 	return true;
 }
 
-unsigned
+const struct replica_set *
 service_replicas(const struct service *service)
 {
-	return service->replicas.size;
-}
-
-unsigned
-service_ready(const struct service *service)
-{
-	return service->replicas.ready;
+	return &service->replicas;
 }
 
 double

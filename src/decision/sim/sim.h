@@ -206,6 +206,7 @@ struct sim_run_result {
 	double replica_hours;
 	unsigned changes; /* Changes of the desired count. */
 	unsigned reversals; /* Changes that reversed the direction. */
+	int direction; /* Of the last change. */
 	unsigned opened; /* Openings of the circuit. */
 };
 

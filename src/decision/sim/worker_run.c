@@ -10,7 +10,6 @@ struct run {
 	void *scaler; /* NULL unless it is Regent. */
 	struct worker_second last;
 	unsigned desired;
-	int direction; /* Of the last change. */
 	double retries, good, failed, lost; /* Fractions that are not yet counted. */
 	struct { /* Sums over the measured period. */
 		double calls, attempts, good, ended;
@@ -72,7 +71,6 @@ decide(struct run *r, int64_t at_s, struct diag *diag)
 	const struct sim_run_options *o = r->sim.options;
 	unsigned before = r->desired;
 	enum err e = OK;
-	int direction;
 
 	if (r->scaler != NULL) {
 		e = scaler_regent.second(r->scaler, at_s, r->last.replicas, r->last.ready,
@@ -82,12 +80,7 @@ decide(struct run *r, int64_t at_s, struct diag *diag)
 
 		r->desired = o->baseline(o->ctx, at_s, &signals, r->desired);
 	}
-	direction = (r->desired > before) - (r->desired < before);
-	if (direction != 0) {
-		r->result.changes++;
-		r->result.reversals += direction == -r->direction;
-		r->direction = direction;
-	}
+	sim_count_change(&r->result, before, r->desired);
 	return e;
 }
 

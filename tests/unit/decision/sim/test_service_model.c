@@ -91,17 +91,17 @@ new_instances_serve_after_their_start(void **state)
 	service_advance(service, 0);
 	service_set_desired(service, 5);
 	service_advance(service, 10);
-	assert_int_equal(service_replicas(service), 5);
-	assert_int_equal(service_ready(service), 2);
+	assert_int_equal(service_replicas(service)->size, 5);
+	assert_int_equal(service_replicas(service)->ready, 2);
 	/* Starting instances are removed first. */
 	service_set_desired(service, 3);
 	service_advance(service, 1000);
 	service_set_desired(service, 4);
 	service_advance(service, 2000);
 	service_advance(service, 30010);
-	assert_int_equal(service_ready(service), 3);
+	assert_int_equal(service_replicas(service)->ready, 3);
 	service_advance(service, 32000);
-	assert_int_equal(service_ready(service), 4);
+	assert_int_equal(service_replicas(service)->ready, 4);
 	service_free(service);
 	arena_free(arena);
 }
@@ -116,12 +116,12 @@ an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 
 	UNUSED(state);
 	service_advance(service, 9990);
-	assert_int_equal(service_replicas(service), 7);
+	assert_int_equal(service_replicas(service)->size, 7);
 	service_advance(service, 10000);
-	assert_int_equal(service_replicas(service), 9); /* Rounded up. */
-	assert_int_equal(service_ready(service), 7);
+	assert_int_equal(service_replicas(service)->size, 9); /* Rounded up. */
+	assert_int_equal(service_replicas(service)->ready, 7);
 	service_advance(service, 20000);
-	assert_int_equal(service_replicas(service), 7);
+	assert_int_equal(service_replicas(service)->size, 7);
 	service_free(service);
 	arena_free(arena);
 }
