@@ -219,8 +219,8 @@ MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
 /* Running a load trace
  *
  * Weeks of load are too many calls to simulate one by one, so a trace runs
- * through the fluid model of driver/service.h. Regent's side is the
- * same as in a scenario. */
+ * through the fluid model of driver/service.h. Regent's side is the same as in
+ * a scenario. */
 
 enum {
 	SIM_TRACE_FILE_MAX = 32 << 20, /* Bytes of a trace file. */
