@@ -93,6 +93,22 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     assert replay.code == 0, replay
 
 
+def test_workloads_that_share_pods_are_not_scaled(plane, fleet, web):
+    canary = f"default/{web.namespace}/deployment/canary"
+    plane.deployment(web.namespace, "canary", 1, selector={"matchExpressions": [
+        {"key": "app", "operator": "In", "values": ["web", "canary"]}]})
+    fleet.regent_json("target", "put", canary, "-", stdin=json.dumps({
+        "min": 1, "max": 9, "actuator": {"agent": "kubernetes"}}))
+    web.set_cpu(0.7, 0.7)
+    web.put(CPU)
+    web.wait("workload: AmbiguousSelector", canary)
+    web.set_cpu(3.5, 3.5)
+    web.wait("3.5")
+    web.assert_stays(2)
+    fleet.regent_json("target", "delete", canary)
+    web.wait_size(10)
+
+
 def test_missing_request_is_explained_and_blocks_only_scale_in(plane, fleet, web):
     create_pod(plane, web.namespace, "web", "bare", containers=[container("logger")])
     web.set_cpu(0.01, 0.01)

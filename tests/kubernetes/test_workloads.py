@@ -229,6 +229,7 @@ def test_leaving_observe_mode_keeps_the_live_size(plane, namespace, target):
     path = plane.deployment(namespace, "web", 4)
     web = target(mode="observe", max=2)
     web.wait("2 desired, 4 requested")
+    web.wait_problem("NoAutoscaler", "no HPA or ScaledObject")
     web.put(mode="enforce", max=20)
     web.wait_applied(4)
     assert generation(plane, path) == 1

@@ -31,6 +31,7 @@ struct workload_entry {
 	bool parked; /* Zero replicas are Regent's doing. */
 	bool dirty; /* `public` must be computed again. */
 	bool polled; /* It depends on state that has no change notification. */
+	char *shares_pods_with; /* The key of another autoscaled workload, or NULL. */
 	int64_t stalled_ns; /* Since when a StatefulSet should create a pod; monotonic, or 0. */
 
 	struct resource_watch *watch; /* NULL until the kind is resolved. */
@@ -71,6 +72,7 @@ struct workloads {
 	struct create_failures create_failures;
 	VEC(struct workloads_subscriber) subscribers;
 	struct net_timer *flush_timer, *poll_timer;
+	unsigned n_polls;
 };
 
 /* -- workloads.c ---------------------------------------------------------- */

@@ -371,6 +371,12 @@ pod_cache_free(struct pod_cache *cache)
 
 /* Selection */
 
+bool
+pod_cache_is_started(const struct pod_cache *cache)
+{
+	return cache->informer != NULL;
+}
+
 /* Returns the shortest posting list that has every match, or NULL if there is none. */
 static const struct posting_list *
 candidates_find(const struct pod_cache *cache, struct arena *arena, const char *namespace,

@@ -56,6 +56,9 @@ const char *pod_resource_name(enum pod_resource resource);
 struct pod_cache *pod_cache_new(struct k8s_client *client, const char *namespaces);
 void pod_cache_free(struct pod_cache *cache); /* Accepts NULL. */
 
+/* Returns true once a selection has started the informer. */
+bool pod_cache_is_started(const struct pod_cache *cache);
+
 /* Lists the pods of a namespace that match `selector`, in the string syntax. The
  * list is in `arena`, and the pods are valid until the caller returns to the
  * event loop. Returns ERR_BUSY before the first list is complete, the informer's

@@ -129,6 +129,10 @@ check_ownership(struct evaluation *ev)
 	if (entry->enforce && alias != NULL)
 		report(ev, "Conflict", "the target %s names the same workload, so neither scales "
 		    "it: delete one of them", alias);
+	if (entry->enforce && entry->shares_pods_with != NULL)
+		report(ev, "AmbiguousSelector", "the workload of %s selects some of the same pods, "
+		    "so Regent scales neither: give them distinct selectors",
+		    entry->shares_pods_with);
 	if (entry->enforce && state->requested == 0 && !entry->parked)
 		report(ev, "ScalingDisabled", "the workload was scaled to 0, which disables "
 		    "autoscaling: scale it up to resume, or set the target's min to 0");
@@ -182,6 +186,19 @@ check_progress(struct evaluation *ev, const struct workload_object *object)
 		    object->deadline_exceeded);
 }
 
+static void
+check_unmanaged(struct evaluation *ev)
+{
+	const struct workload_entry *entry = ev->entry;
+	const struct workload *state = &ev->state;
+
+	if (!entry->enforce && state->autoscaler[0] == '\0' && state->requested != 0 &&
+	    find_alias(entry) == NULL &&
+	    autoscalers_status(entry->workloads->autoscalers, state->namespace, NULL) == OK)
+		report(ev, "NoAutoscaler", "Regent only observes this workload, and no HPA or "
+		    "ScaledObject scales it: set the target's mode to enforce, or create one");
+}
+
 /* Replaces an owned string, or NULL, with a copy of `text`. Returns true if it differs. */
 static bool
 assign(const char **field, struct str text)
@@ -209,6 +226,7 @@ workload_state_update(struct workload_entry *entry)
 		read_counts(&ev, object);
 		check_ownership(&ev);
 		check_progress(&ev, object);
+		check_unmanaged(&ev);
 	}
 #define X(field) changed |= assign(&state->field, str_from_c(ev.state.field));
 	STRINGS(X)

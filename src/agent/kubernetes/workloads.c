@@ -1,8 +1,12 @@
 /* The set of tracked workloads. Events only mark entries as dirty, and a timer updates
  * them and notifies the subscribers, so a burst of events causes one notification. */
 #include "agent/kubernetes/internal.h"
+#include "agent/kubernetes/pods.h"
 
-enum { POLL_MS = 1000 }; /* Polling reads caches, not the API server. */
+enum {
+	POLL_MS = 1000, /* Polling reads caches, not the API server. */
+	SHARED_PODS_POLLS = 5, /* That check visits every pod; once per default tick suffices. */
+};
 
 static void
 on_flush(void *data)
@@ -24,12 +28,66 @@ on_flush(void *data)
 	}
 }
 
+/* Adds the entry's pods to `owners`, by UID. If another workload has one of them, it enters
+ * each one's key in `partners` under that of the other. */
+static void
+claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners,
+    struct map *partners)
+{
+	const struct workload *state = &entry->public;
+	struct pod_list pods;
+
+	if (!state->observed || (!entry->enforce && state->autoscaler[0] == '\0') ||
+	    entry->reference == NULL ||
+	    pod_cache_select(agent_kubernetes_pods(entry->workloads->kubernetes), arena,
+		state->namespace, state->selector, &pods, NULL) != OK)
+		return;
+	for (size_t i = 0; i < pods.n; i++) {
+		struct workload_entry *other = pods.items[i]->uid[0] == '\0' ? NULL :
+		    map_put(owners, str_from_c(pods.items[i]->uid), entry);
+
+		if (other == NULL || strcmp(other->reference, entry->reference) == 0)
+			continue;
+		IGNORE_RESULT(map_put(partners, str_from_c(state->key), other));
+		IGNORE_RESULT(map_put(partners, str_from_c(other->public.key), entry));
+	}
+}
+
+/* Workloads that select the same pods would each scale for the load of both. That cannot
+ * happen while no target reads pods, so the check does not start their informer. */
+static void
+check_shared_pods(struct workloads *workloads)
+{
+	struct map owners = { 0 }, partners = { 0 };
+	struct arena *arena;
+	struct map_entry *e;
+
+	if (!pod_cache_is_started(agent_kubernetes_pods(workloads->kubernetes)))
+		return;
+	arena = arena_new();
+	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL; arena_reset(arena))
+		claim_pods(e->data, arena, &owners, &partners);
+	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;) {
+		const struct workload_entry *partner = map_get(&partners, e->key);
+		struct workload_entry *entry = e->data;
+
+		entry->dirty |= partner != NULL || entry->shares_pods_with != NULL;
+		mem_free(entry->shares_pods_with);
+		entry->shares_pods_with = partner == NULL ? NULL : mem_strdup(partner->public.key);
+	}
+	map_fini(&owners);
+	map_fini(&partners);
+	arena_free(arena);
+}
+
 static void
 on_poll(void *data)
 {
 	struct workloads *workloads = data;
 	struct map_entry *e;
 
+	if (workloads->n_polls++ % SHARED_PODS_POLLS == 0)
+		check_shared_pods(workloads);
 	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;) {
 		struct workload_entry *entry = e->data;
 
@@ -96,6 +154,7 @@ workloads_untrack(struct workloads *workloads, struct str key)
 	scale_fini(entry);
 	resource_watch_release(entry);
 	workload_state_fini(&entry->public);
+	mem_free(entry->shares_pods_with);
 	mem_free(entry);
 }
 

@@ -35,8 +35,9 @@ struct workload {
 
 	/* The most important problem, as the reason and message of a condition. Both are
 	 * "" if there is none, and during the first read. The reasons are InvalidTarget,
-	 * UnknownKind, Forbidden, APIError, WorkloadNotFound, Conflict, ScalingDisabled,
-	 * ReplicaFailure, Unschedulable and ProgressDeadlineExceeded. */
+	 * UnknownKind, Forbidden, APIError, WorkloadNotFound, Conflict, AmbiguousSelector,
+	 * ScalingDisabled, ReplicaFailure, Unschedulable, ProgressDeadlineExceeded and
+	 * NoAutoscaler. */
 	const char *reason, *message;
 };
 

@@ -151,8 +151,8 @@ static bool
 has_problem(const struct workload *w, const char *type)
 {
 	static const char *const types[][2] = { { "ScalingDisabled", "Paused" },
-		{ "ReplicaFailure", "Limited" }, { "Unschedulable", "Limited" },
-		{ "ProgressDeadlineExceeded", "Limited" } };
+		{ "NoAutoscaler", "Paused" }, { "ReplicaFailure", "Limited" },
+		{ "Unschedulable", "Limited" }, { "ProgressDeadlineExceeded", "Limited" } };
 
 	for (size_t i = 0; i < ARRAY_LEN(types); i++)
 		if (strcmp(w->reason, types[i][0]) == 0)
