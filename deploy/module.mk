@@ -9,7 +9,8 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regent-agent.postrm deploy/debian/regent-agent.yaml \
 	deploy/debian/regent.install deploy/debian/regentd.examples \
 	deploy/debian/regentd.install deploy/debian/regentd.postrm \
-	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom
+	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom \
+	deploy/debian/version-bounds
 EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/kubernetes
 dist_check_SCRIPTS += deploy/check-units
 TESTS += deploy/check-units

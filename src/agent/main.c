@@ -8,6 +8,7 @@
 #include "agent/sync/sync.h"
 #include "base/log_output.h"
 #include "base/redact.h"
+#include "net/net.h"
 
 enum { STATUS_OK = 0, STATUS_FAILED = 1, STATUS_USAGE = 2 };
 
@@ -47,8 +48,8 @@ run(const struct agent_config *config, struct config_reloader *reloader)
 {
 	struct diag diag = { 0 };
 
-	return agent_run(config, reloader, &diag) == OK ? STATUS_OK :
-	    print_error(&diag, STATUS_FAILED);
+	return sp_check_library(&diag) == OK && agent_run(config, reloader, &diag) == OK ?
+	    STATUS_OK : print_error(&diag, STATUS_FAILED);
 }
 
 static int

@@ -424,9 +424,12 @@ start_reclaimer(struct replica *replica, void *data)
 static enum err
 start(struct controller *c, struct diag *diag)
 {
-	enum err e = credentials_open(&c->credentials, &c->rt,
-	    on_credentials_reloaded, c, diag);
+	enum err e = cluster_check_libraft(diag);
 
+	if (e == OK)
+		e = sp_check_library(diag);
+	if (e == OK)
+		e = credentials_open(&c->credentials, &c->rt, on_credentials_reloaded, c, diag);
 	if (e == OK)
 		e = replica_open(&c->rt, start_reclaimer, c, &c->replica, diag);
 	if (e == OK)

@@ -52,6 +52,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/io_shim_rules.c \
 	src/storage/raft/io_shim_rules.def \
 	src/storage/raft/libraft.h \
+	src/storage/raft/libraft_version.c \
 	src/storage/raft/log_verify.c \
 	src/storage/raft/log_verify.h \
 	src/storage/raft/member_file.c \

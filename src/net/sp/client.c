@@ -521,3 +521,16 @@ sp_client_close(struct sp_client *client)
 	net_timer_free(client->redial_timer);
 	sp_endpoint_close(client->endpoint, teardown);
 }
+
+enum err
+sp_check_library(struct diag *diag)
+{
+	char built[32];
+
+	snprintf(built, sizeof(built), "%d.%d.", NNG_MAJOR_VERSION, NNG_MINOR_VERSION);
+	if (str_starts_with(str_from_c(nng_version()), str_from_c(built)))
+		return OK;
+	return err_set(diag, ERR_UNSUPPORTED, "nng %s is loaded, but this program was built for "
+	    "%sx: install that version, or a build of Regent for this system", nng_version(),
+	    built);
+}

@@ -58,3 +58,7 @@ struct sp_client_status {
 
 /* Returns the status, which is valid until the loop runs again. */
 const struct sp_client_status *sp_client_status(const struct sp_client *client);
+
+/* Returns ERR_UNSUPPORTED unless the loaded nng has the minor version that this program was built
+ * with. The workarounds for its defects depend on that, and its soname does not change. */
+MUST_CHECK enum err sp_check_library(struct diag *diag);

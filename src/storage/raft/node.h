@@ -301,3 +301,7 @@ int64_t cluster_staleness_ms(struct cluster *cluster);
  * uninitialized. Stores the address that the member would listen on. */
 MUST_CHECK enum err cluster_check_options(const struct cluster_options *options,
     const char *name, struct net_address *ret_listen, struct diag *diag);
+
+/* Returns ERR_UNSUPPORTED if the loaded libraft reports another release than the one whose
+ * private state this program reads. */
+MUST_CHECK enum err cluster_check_libraft(struct diag *diag);

@@ -364,6 +364,25 @@ server_is_reachable_by_another_name(void **state)
 	round_trip(dial_rpc(w.agent));
 }
 
+static char loaded_version[32];
+
+/* Replaces the library's function. */
+const char *
+nng_version(void)
+{
+	return loaded_version;
+}
+
+static void
+other_minor_version_of_nng_is_refused(void **state)
+{
+	UNUSED(state);
+	snprintf(loaded_version, sizeof(loaded_version), "1.%d.99", NNG_MINOR_VERSION);
+	assert_int_equal(sp_check_library(NULL), OK);
+	snprintf(loaded_version, sizeof(loaded_version), "1.%d0.0", NNG_MINOR_VERSION);
+	assert_int_equal(sp_check_library(NULL), ERR_UNSUPPORTED);
+}
+
 static void
 addresses_are_validated(void **state)
 {
@@ -939,6 +958,7 @@ main(void)
 #endif
 		PLAIN(server_is_reachable_by_another_name),
 		PLAIN(addresses_are_validated),
+		cmocka_unit_test(other_minor_version_of_nng_is_refused),
 		TLS(only_agents_of_the_cluster_are_admitted),
 		TLS(client_accepts_only_a_member),
 		TLS(connections_per_agent_are_limited),
