@@ -43,6 +43,10 @@ check_identity(struct agent_config config, struct buf *summary, struct diag *dia
 	struct enrollment_plan plan;
 	enum err e = agent_plan_enrollment(arena, &config, &plan, diag);
 
+	if (plan.has_certificate) { /* It serves even if the token does not. */
+		e = OK;
+		plan.url = NULL;
+	}
 	/* The certificate that enrollment brings will permit remote addresses. */
 	if (e == OK && plan.url != NULL) {
 		config.pki_dir = "";

@@ -70,6 +70,28 @@ check_disk(const struct node *node, struct node_problems *out)
 	    .command = "regent help sizing" });
 }
 
+static void
+check_issuer(const struct node *node, int64_t now_ns, struct node_problems *out)
+{
+	bool expired = now_ns >= node->status.issuer_until;
+	char until[RFC3339_MAX];
+
+	if (node->member == 0 || node->status.issuer_until <= 0 ||
+	    !(expired || node->status.issuer_expiring))
+		return;
+	clock_format_rfc3339(node->status.issuer_until, until);
+	add(out, &(struct node_problem){ .instance = STR("issuer"),
+	    .type = expired ? PROBLEM_CERTIFICATE_EXPIRED : PROBLEM_CERTIFICATE_EXPIRING,
+	    .summary = arena_printf(out->arena, "The issuer of %s %s",
+		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
+	    .cause = arena_printf(out->arena, "Every agent that it has enrolled or renewed is "
+		"refused %s %s.", expired ? "since" : "after", until),
+	    .remedy = expired ? "Create a new issuer in its pki-dir. Then restart each refused "
+		"agent with a new join token." : "Create a new issuer in its pki-dir. It needs no "
+		"restart, and agents renew their certificates within two days.",
+	    .command = "regent pki issuer CA_DIR PKI_DIR" });
+}
+
 void
 node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out)
 {
@@ -80,6 +102,7 @@ node_check_certificate(const struct node *node, int64_t now_ns, struct node_prob
 	bool expired = now_ns >= node->status.certificate_until;
 	char until[RFC3339_MAX];
 
+	check_issuer(node, now_ns, out);
 	if (node->status.certificate_until <= 0 || !(expired || node->status.certificate_expiring))
 		return;
 	clock_format_rfc3339(node->status.certificate_until, until);

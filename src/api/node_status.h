@@ -16,6 +16,8 @@ enum {
 	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
+	FIELD(issuer_until, I64, OPTIONAL, "expiry of a member's issuer; absent without one") \
+	FIELD(issuer_expiring, BOOL, OPTIONAL, "the issuer is due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
 	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
@@ -55,7 +57,7 @@ const char *node_name(const struct node *node, struct arena *arena);
 /* Returns true if the disk is low or full. */
 bool node_disk_is_low(const struct node_status *status);
 
-/* Adds the problem of a certificate that is expiring, or expired at `now_ns`. */
+/* Adds the problem of a certificate or issuer that is expiring, or expired at `now_ns`. */
 void node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out);
 
 /* Adds the problems of the certificate, disk, configuration, sources and unknown objects. */

@@ -11,8 +11,10 @@ enum { RELOAD_ERROR_BYTES_MAX = 300 };
 struct value
 host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena)
 {
-	struct value_pair *pairs = arena_array(arena, 5, sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, 7, sizeof(*pairs));
 	struct statvfs disk;
+	int64_t until_ns;
+	bool is_expiring;
 	size_t n = 0;
 
 	if (data_dir != NULL && statvfs(data_dir, &disk) == 0) {
@@ -29,6 +31,12 @@ host_status_read(const char *data_dir, const struct pki *pki, struct arena *aren
 			value_int(pki_until_ns(pki)) };
 		pairs[n++] = (struct value_pair){ value_string_c("certificate_expiring"),
 			value_bool(pki_needs_renewal(pki, clock_wall_ns())) };
+	}
+	if (pki != NULL && pki_issuer_expiry(pki, clock_wall_ns(), &until_ns, &is_expiring)) {
+		pairs[n++] = (struct value_pair){ value_string_c("issuer_until"),
+			value_int(until_ns) };
+		pairs[n++] = (struct value_pair){ value_string_c("issuer_expiring"),
+			value_bool(is_expiring) };
 	}
 	if (config_reload_error()[0] != '\0') {
 		char *error = arena_printf(arena, "%.*s", RELOAD_ERROR_BYTES_MAX,

@@ -137,6 +137,37 @@ def enroll(fleet, identifier, folder):
     return agent
 
 
+def test_new_token_replaces_a_revoked_certificate(fleet, tmp_path):
+    install_issuer(fleet, "1d")
+    agent = enroll(fleet, "revoked", tmp_path)
+    key = (tmp_path / "pki/key.pem").read_text()
+
+    def restart(secret):
+        agent.stop()
+        agent.argv[-1] = secret
+        wait_in_sync(agent.start())
+
+    restart(agent.argv[-1])
+    assert agent.log_text().count("enrolled and stored") == 1
+    # A token that cannot be used must not keep a working agent from starting.
+    restart("http://127.0.0.1:1#" + "0" * len(agent.argv[-1].split("#")[1]))
+    assert "cannot enroll again" in agent.log_text()
+    assert (tmp_path / "pki/key.pem").read_text() == key
+    fleet.regent_json("agent", "delete", "eu/revoked")
+    restart(token(fleet, "eu/revoked"))
+    assert (tmp_path / "pki/key.pem").read_text() != key
+
+
+def test_expiry_of_the_issuer_is_reported(fleet):
+    def is_reported():
+        return "The issuer of controller 1" in fleet.regent("status").out
+
+    install_issuer(fleet, "2s")
+    wait_until(is_reported, 60, "status names the issuer")
+    install_issuer(fleet, "1d")
+    wait_until(lambda: not is_reported(), 60, "the new issuer resolves the problem")
+
+
 def test_issued_chains_pass_strict_verification(fleet, tmp_path):
     home = pathlib.Path(fleet.home)
     install_issuer(fleet, "1d")

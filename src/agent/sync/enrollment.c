@@ -4,7 +4,8 @@
  * and sends a certificate signing request (CSR) before it does anything else.
  * net/pki/enrollment.c describes the mutual authentication. While no controller
  * responds it retries with exponential backoff, which is safe because the key
- * stays on disk. Once a certificate exists, the token is ignored.
+ * stays on disk. A token that the agent has not used replaces an existing certificate,
+ * because the agent cannot tell whether that was revoked.
  *
  * An enrolled certificate is renewed in the last third of its lifetime, over
  * the session that it authenticates. */
@@ -22,6 +23,8 @@ enum {
 	/* Renew after this age too, because renewal also delivers new CAs. */
 	RENEWAL_AGE_S = 24 * 3600,
 };
+
+#define USED_TOKEN "token.sha256" /* In the PKI directory. */
 
 #define ENROLL_RESPONSE(FIELD) \
 	FIELD(certificate, STR, OPTIONAL, "certificate chain in PEM") \
@@ -62,8 +65,10 @@ handle_response(const struct agent_config *config, struct arena *arena,
 
 static enum err
 enroll_with_retries(const struct agent_config *config, struct arena *arena,
-    const char *url, const struct pki_token *token, struct diag *diag)
+    const struct enrollment_plan *plan, struct diag *diag)
 {
+	const struct pki_token *token = &plan->token;
+	const char *url = plan->url;
 	char proof[PKI_TOKEN_SIGNATURE_HEX];
 	struct buf request = { 0 }, body = { 0 };
 	unsigned delay_s = RETRY_MIN_S;
@@ -86,7 +91,7 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 
 		e = handle_response(config, scratch, token, &reply, diag);
 		arena_free(scratch);
-		if (e != ERR_BUSY)
+		if (e != ERR_BUSY || plan->has_certificate)
 			break;
 		log_warn(
 		    "cannot enroll yet, retrying: delay=%us url=%s error=%s",
@@ -118,6 +123,56 @@ read_token_file(struct arena *arena, struct agent_config *config, struct diag *d
 	return e;
 }
 
+/* Enrolls with a new key, since the old one may be the reason for a revocation. The new files
+ * stay in a subdirectory until all are copied, so the next start repeats an interrupted copy. */
+static enum err
+replace_certificate(struct agent_config config, struct arena *arena,
+    const struct enrollment_plan *plan, struct diag *diag)
+{
+	static const char *const names[] = { "key.pem", "ca.pem", "cert.pem" };
+	const char *folder = config.pki_dir;
+	enum err e;
+
+	config.pki_dir = arena_printf(arena, "%s/new", folder);
+	e = enroll_with_retries(&config, arena, plan, diag);
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++) {
+		struct buf text = { 0 };
+
+		e = file_read(arena_printf(arena, "%s/%s", config.pki_dir, names[i]), PKI_FILE_MAX,
+		    &text, diag);
+		if (e == OK)
+			e = file_write_atomic(arena_printf(arena, "%s/%s", folder, names[i]),
+			    text.data, text.len, diag);
+		buf_fini(&text);
+	}
+	return e == OK ? file_remove_tree(config.pki_dir, diag) : e;
+}
+
+static bool
+is_token_used(struct arena *arena, const char *folder, const struct pki_token *token)
+{
+	char digest[SHA256_HEX_SIZE];
+	struct buf text = { 0 };
+	bool is_used;
+
+	sha256_hex(token, sizeof(*token), digest);
+	is_used = file_read(arena_printf(arena, "%s/" USED_TOKEN, folder), sizeof(digest), &text,
+	    NULL) == OK && str_eq_c(buf_str(&text), digest);
+	buf_fini(&text);
+	return is_used;
+}
+
+static enum err
+mark_token_used(struct arena *arena, const char *folder, const struct pki_token *token,
+    struct diag *diag)
+{
+	char digest[SHA256_HEX_SIZE];
+
+	sha256_hex(token, sizeof(*token), digest);
+	return file_write_atomic(arena_printf(arena, "%s/" USED_TOKEN, folder), digest,
+	    strlen(digest), diag);
+}
+
 enum err
 agent_plan_enrollment(struct arena *arena, struct agent_config *config,
     struct enrollment_plan *plan, struct diag *diag)
@@ -129,12 +184,14 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 	struct diag error = { 0 };
 	const char *secret;
 
-	*plan = (struct enrollment_plan){ .has_token = has_token };
 	if (config->pki_dir[0] == '\0' &&
 	    (has_token ||
 		(default_dir[0] != '\0' && pki_has_certificate(default_dir))))
 		config->pki_dir = default_dir;
-	if (!has_token || (config->pki_dir[0] != '\0' && pki_has_certificate(config->pki_dir)))
+	*plan = (struct enrollment_plan){ .has_certificate = config->pki_dir[0] != '\0' &&
+	    pki_has_certificate(config->pki_dir) };
+	if (!has_token ||
+	    (plan->has_certificate && from_file && access(config->join_token_file, F_OK) != 0))
 		return OK;
 	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "join-token: no directory for "
@@ -146,6 +203,8 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 	    &error) != OK)
 		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
 		    "expected URL#SECRET, as printed by regent agent token");
+	if (plan->has_certificate && is_token_used(arena, config->pki_dir, &plan->token))
+		return OK;
 	plan->url = arena_printf(arena, "%.*s/v1/enroll",
 	    (int)(secret - config->join_token), config->join_token);
 	return OK;
@@ -156,18 +215,22 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 {
 	struct enrollment_plan plan;
 	struct diag error = { 0 };
-	enum err e = agent_plan_enrollment(arena, config, &plan, diag);
+	enum err e = agent_plan_enrollment(arena, config, &plan, &error);
 
-	if (e != OK || !plan.has_token)
-		return e;
-	if (plan.url == NULL) {
-		log_info("ignoring the join token because a certificate exists; remove its "
-		    "directory to enroll again: path=%s", config->pki_dir);
+	if (e == OK && plan.url == NULL)
 		return OK;
-	}
-	if (enroll_with_retries(config, arena, plan.url, &plan.token, &error) != OK)
-		return err_set(diag, error.code, "cannot enroll: %s", error.text);
-	log_info("enrolled and stored the certificate: path=%s", config->pki_dir);
+	if (e == OK)
+		e = plan.has_certificate ? replace_certificate(*config, arena, &plan, &error) :
+		    enroll_with_retries(config, arena, &plan, &error);
+	if (e == OK)
+		e = mark_token_used(arena, config->pki_dir, &plan.token, &error);
+	if (e == OK)
+		log_info("enrolled and stored the certificate: path=%s", config->pki_dir);
+	else if (plan.has_certificate)
+		log_warn("cannot enroll again; starting with the existing certificate: error=%s",
+		    error.text);
+	else
+		return err_set(diag, e, "cannot enroll: %s", error.text);
 	return OK;
 }
 

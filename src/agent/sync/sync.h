@@ -66,7 +66,7 @@ void agent_sync_cancel_commands(struct agent_sync *sync);
 struct value agent_sync_status(const struct agent_sync *sync, struct arena *arena);
 
 struct enrollment_plan {
-	bool has_token;
+	bool has_certificate;
 	const char *url; /* NULL if the agent need not enroll. */
 	struct pki_token token;
 };
@@ -78,8 +78,9 @@ MUST_CHECK enum err agent_plan_enrollment(struct arena *arena, struct agent_conf
 /* Returns the agent's NODE_STATUS (api/node_status.h), allocated in `arena`. */
 struct value agent_sync_node_status(const struct agent_sync *sync, struct arena *arena);
 
-/* Obtains the first certificate if there is a join token and no certificate yet. Runs
- * before the agent starts, and blocks until a controller grants or denies the request.
+/* Obtains a certificate if there is a join token that the agent has not used. Runs before
+ * the agent starts. Without a certificate, it blocks until a controller grants or denies the
+ * request. With one, it tries once, and a failure is only logged.
  * May point `config->pki` to the default directory, allocated in `arena`. */
 MUST_CHECK enum err agent_enroll(struct arena *arena, struct agent_config *config,
     struct diag *diag);

@@ -315,11 +315,15 @@ pki_until_ns(const struct pki *pki)
 }
 
 bool
+pki_period_is_ending(int64_t from_ns, int64_t until_ns, int64_t wall_ns)
+{
+	return wall_ns >= until_ns || until_ns - wall_ns < (until_ns - from_ns) / 5;
+}
+
+bool
 pki_needs_renewal(const struct pki *pki, int64_t wall_ns)
 {
-	int64_t from = pki->current->from_ns, until = pki->current->until_ns;
-
-	return wall_ns >= until || until - wall_ns < (until - from) / 5;
+	return pki_period_is_ending(pki->current->from_ns, pki->current->until_ns, wall_ns);
 }
 
 bool

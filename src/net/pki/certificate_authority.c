@@ -510,6 +510,31 @@ pki_has_issuer(const struct pki *pki)
 	return pki_exists_in(pki->folder, ISSUER_CERT);
 }
 
+bool
+pki_issuer_expiry(const struct pki *pki, int64_t wall_ns, int64_t *ret_until_ns,
+    bool *ret_needs_renewal)
+{
+	STACK_OF(X509) *certs = NULL;
+	char path[PKI_PATH_BYTES];
+	struct buf text = { 0 };
+	bool found = pki->self.kind == PKI_MEMBER &&
+	    pki_read_file(pki->folder, ISSUER_CERT, path, &text, NULL) == OK &&
+	    pki_read_certs(path, &text, &certs, NULL) == OK;
+
+	if (found) {
+		const X509 *cert = sk_X509_value(certs, 0);
+
+		*ret_until_ns = pki_time_ns(X509_get0_notAfter(cert));
+		/* Backdating is no part of the lifetime that the operator chose. */
+		*ret_needs_renewal = pki_period_is_ending(
+		    pki_cert_issued_ns(cert, pki_time_ns(X509_get0_notBefore(cert))),
+		    *ret_until_ns, wall_ns);
+	}
+	sk_X509_pop_free(certs, X509_free);
+	buf_fini(&text);
+	return found;
+}
+
 /* Appends the agent's certificate and then the issuer's, as PEM. */
 static void
 add_chain(X509 *cert, const struct authority *issuer, struct buf *out)

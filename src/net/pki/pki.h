@@ -238,6 +238,10 @@ MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region,
     int64_t valid_ns, const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
 bool pki_has_issuer(const struct pki *pki);
+/* Reads the issuer's expiry in Unix nanoseconds, and applies the rule of pki_needs_renewal().
+ * Returns false unless the program is a member with a readable issuer. */
+bool pki_issuer_expiry(const struct pki *pki, int64_t wall_ns, int64_t *ret_until_ns,
+    bool *ret_needs_renewal);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
 void pki_authority_fingerprint(const struct pki *pki,
     unsigned char out[PKI_FINGERPRINT_SIZE]);

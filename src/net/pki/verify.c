@@ -79,8 +79,8 @@ pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
 	return e;
 }
 
-static int64_t
-time_ns(const ASN1_TIME *time)
+int64_t
+pki_time_ns(const ASN1_TIME *time)
 {
 	struct tm tm;
 	int64_t s;
@@ -101,7 +101,7 @@ pki_pem_until_ns(const char *pem)
 
 	buf_printf(&text, "%s\n", pem);
 	if (pki_read_certs("", &text, &certs, NULL) == OK)
-		until_ns = time_ns(X509_get0_notAfter(sk_X509_value(certs, 0)));
+		until_ns = pki_time_ns(X509_get0_notAfter(sk_X509_value(certs, 0)));
 	sk_X509_pop_free(certs, X509_free);
 	buf_fini(&text);
 	return until_ns;
@@ -156,8 +156,8 @@ pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
 	for (int i = 0; i < sk_X509_num(chain); i++) {
 		const X509 *link = sk_X509_value(chain, i);
 
-		from = MAX(from, time_ns(X509_get0_notBefore(link)));
-		until = MIN(until, time_ns(X509_get0_notAfter(link)));
+		from = MAX(from, pki_time_ns(X509_get0_notBefore(link)));
+		until = MIN(until, pki_time_ns(X509_get0_notAfter(link)));
 	}
 	*ret_from_ns = from;
 	*ret_until_ns = until;
@@ -204,7 +204,7 @@ pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
 	}
 	pki_cert_key(cert, identity.key);
 	identity.issued_ns = pki_cert_issued_ns(cert,
-	    time_ns(X509_get0_notBefore(cert)));
+	    pki_time_ns(X509_get0_notBefore(cert)));
 	peer = mem_alloc(sizeof(*peer));
 	*peer = (struct pki_peer){ .identity = identity, .until_ns = until,
 		.chain = X509_STORE_CTX_get1_chain(ctx),
