@@ -87,6 +87,7 @@ refresh_targets(void *data)
 	}
 	net_timer_stop(agent->refresh_timer);
 	actuator_refresh(agent->actuator);
+	agent_sync_claim_leases(agent->sync);
 	cpu_ns = clock_thread_ns() - cpu_ns;
 	agent->next_refresh_ns = clock_mono_ns() +
 	    MIN(REFRESH_PAUSE_FACTOR * cpu_ns, REFRESH_PAUSE_MAX_MS * NS_PER_MS);

@@ -10,10 +10,12 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/internal.h \
 	src/agent/actuator/journal.c \
 	src/agent/actuator/kubernetes_backend.c \
+	src/agent/actuator/lease.c \
 	src/agent/actuator/observer.c \
 	src/agent/actuator/pool_backend.c \
 	src/agent/actuator/reconciler.c \
 	src/agent/actuator/run_queue.c \
+	src/agent/actuator/takeover.c \
 	src/agent/agent.c \
 	src/agent/agent.h \
 	src/agent/preflight.c \

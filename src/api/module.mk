@@ -73,6 +73,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/descriptors.c \
 	src/api/row/recorded_inputs.def \
 	src/api/row/target.def \
+	src/api/row/target_lease.c \
 	src/api/row/target_size.c \
 	src/api/row/target_spec.def \
 	src/api/row/test_scenario.def \

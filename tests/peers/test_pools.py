@@ -170,6 +170,26 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
         assert [site.pid(0) for site in sites] == pids and not sites[0].pid(1)
 
 
+def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    with Site("haproxy", "command", free_port()) as site:
+        agent = fleet.agent("node-1", "eu", "--pools", json.dumps([site.pool]),
+                            "--observe-interval", "500", hook=())
+        try:
+            scale(fleet, site, 2)
+            site.wait_serving(0, 1)
+            agent.wait_log("replicas=2")
+            fleet.any().kill()
+            agent.wait_metric("regent_agent_leases", lambda count: count == 0)
+            pid = site.pid(1)
+            os.kill(pid, signal.SIGKILL)
+            wait_until(lambda: site.pid(1) not in (None, pid), 90, "the replica is replaced")
+            subprocess.Popen(site.pool["command"].format(port=site.ports[2]).split())
+            site.wait_serving(0, 1, 2)
+        finally:
+            agent.kill()
+
+
 # -- The hook alone --
 
 @pytest.fixture

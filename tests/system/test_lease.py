@@ -3,12 +3,13 @@ fails, and no revision is actuated twice or out of order.
 """
 import json
 import os
+import shutil
 import signal
 import time
 
 import pytest
 from conftest import running_fleet
-from fleet import OK, FAST_ELECTION, wait_until
+from fleet import OK, FAST_ELECTION, assert_always, wait_until, write
 
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.
@@ -101,7 +102,7 @@ def test_only_lease_holder_actuates(fleet):
     wait_until(lambda: {a["agent"]: a for a in fleet.regent_json("agent", "list")}
                [holder(fleet, "l1")].get("leases") == 1, 20, "agent list shows the lease")
     text = fleet.regent("explain", "target", KEY.format("l1")).out
-    assert f"lease: held by {holder(fleet, 'l1')}, token {token}" in text, text
+    assert f"lease: held by {holder(fleet, 'l1')}, granted at revision {token}" in text, text
 
 
 def resize_each(fleet, region, sizes):
@@ -275,3 +276,102 @@ def test_new_holder_corrects_drift(fleet):
                "the workload has 6 replicas again")
     assert hook_runs(log, "begin")[-1][0] != first.id
     assert_once_and_in_order(log)
+
+
+# -- Named actuators ----------------------------------------------------------
+
+
+class Platform:
+    """One workload that several agents scale and observe, and that notices drift in a second."""
+
+    def __init__(self, fleet):
+        self.fleet, self.key = fleet, KEY.format("eu")
+        self.log, self.path = write(fleet.home, "runs", ""), write(fleet.home, "size", "")
+        self.set_size(2)
+
+    def agent(self, agent_id, **kwargs):
+        script = ('read line; echo "begin $0 $line" >>"$1"; echo "$line" | sed '
+                  '\'s/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/\' >"$2.$0"; mv "$2.$0" "$2"')
+        os.symlink(self.path, os.path.join(self.fleet.home, agent_id + ".observed"))
+        return self.fleet.agent(agent_id, "eu", **kwargs,
+                                hook=("/bin/sh", "-c", script, agent_id, self.log, self.path))
+
+    def put(self, agent_id, **spec):
+        self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(
+            {"min": 1, "max": 50, "hook_ms": 3000, "actuator": {"agent": agent_id},
+             "settings": {"progress_s": 1}, **spec}))
+
+    def set_size(self, size):
+        os.replace(write(self.fleet.home, "size.new", json.dumps({"replicas": size})), self.path)
+
+    def size(self):
+        with open(self.path, encoding="utf-8") as file:
+            return json.load(file)["replicas"]
+
+    def wait_run(self, agent_id, size):
+        wait_until(lambda: [run[::2] for run in hook_runs(self.log, "begin")][-1:] ==
+                   [(agent_id, size)] and self.size() == size, 60,
+                   lambda: f"{agent_id} sets {size}: {hook_runs(self.log, 'begin')}")
+
+    def tokens(self):
+        with open(self.log, encoding="utf-8") as file:
+            return [json.loads(line.split(" ", 2)[2])["token"] for line in file]
+
+
+def test_former_actuator_that_is_cut_off_stops_scaling(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    platform = Platform(fleet)
+    old = platform.agent("n1", proxied=True)
+    platform.agent("n2")
+    platform.put("n1", min=3)
+    platform.wait_run("n1", 3)
+    for proxy in old.proxies.values():
+        proxy.blackhole()
+    platform.put("n2", min=12)
+    platform.wait_run("n2", 12)
+    assert old.metric("regent_agent_leases") == 0
+    assert_always(lambda: platform.size() == 12, 3, "the former actuator leaves the size alone")
+    assert platform.tokens() == sorted(platform.tokens())
+
+
+def test_size_set_during_an_outage_is_kept_and_adopted(make_fleet):
+    fleet = make_fleet(1, *FAST_OPTIONS)
+    platform = Platform(fleet)
+    agent = platform.agent("n1")
+    platform.put("n1", min=6)
+    platform.wait_run("n1", 6)
+    fleet.any().kill()
+    agent.wait_metric("regent_agent_leases", lambda count: count == 0)
+    platform.set_size(15)
+    agent.wait_log("size was changed while this agent had no lease")
+    fleet.start()
+    platform.wait_run("n1", 15)
+    assert row(fleet, "eu")["desired"] == 15
+    sizes = [size for _, _, size in hook_runs(platform.log, "begin")]
+    assert sizes == sorted(sizes)
+
+
+def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
+    fleet = make_fleet(1, *FAST_OPTIONS)
+    platform, controller, backup = Platform(fleet), fleet.any(), str(tmp_path / "backup")
+    for agent_id in ("n1", "n2"):
+        platform.agent(agent_id)
+    platform.put("n1", min=3)
+    platform.wait_run("n1", 3)
+    assert fleet.regent("backup", backup).code == OK
+    for size in range(4, 30):  # The revisions of the move are far beyond the backup.
+        platform.put("n2", min=3, max=size)
+    # The former actuator reports that it has stopped, so its lease need not expire.
+    platform.put("n2", min=5, hook_ms=600000)
+    platform.wait_run("n2", 5)
+    platform.put("n1", min=6)
+    platform.wait_run("n1", 6)
+    controller.stop()
+    shutil.rmtree(controller.folder)
+    controller.init()
+    fleet.start()
+    assert fleet.regent("restore", backup, "--yes").code == OK
+    before = platform.tokens()
+    resize(fleet, "eu", 7)
+    platform.wait_run("n1", 7)
+    assert platform.tokens() == sorted(platform.tokens()) and platform.tokens()[-1] > before[-1]

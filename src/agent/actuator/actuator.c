@@ -1,5 +1,5 @@
-/* Tracks which targets are assigned to this agent, maintains their leases, and builds
- * the actuator's part of the reports. */
+/* Tracks which targets are assigned to this agent, and builds the actuator's part of the
+ * reports. */
 #include "agent/actuator/internal.h"
 #include "agent/kubernetes/kubernetes.h"
 
@@ -12,12 +12,6 @@ enum {
 	OBSERVATION_REPEAT_MAX_S = 5,
 	SCALE_DELAY_MAX_MS = 60000,
 };
-
-static struct value
-token_value(const struct managed_target *target, struct arena *arena)
-{
-	return target->leased ? wire_u64(arena, target->token) : VALUE_UNDEF;
-}
 
 /* Returns a copy of `text`, or undefined if it is empty. */
 static struct value
@@ -69,7 +63,7 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    .desired = wire_u64(arena, target->last_run.decision.desired),
 		    .revision = wire_u64(arena, target->last_run.decision.revision),
 		    .time = value_int(target->last_run.time_ns),
-		    .token = token_value(target, arena),
+		    .token = wire_u64(arena, target->token),
 		    .observe_error = target->observe_error == NULL ? VALUE_UNDEF :
 			text_value(arena, target->observe_error),
 		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
@@ -138,8 +132,8 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		    .replicas = wire_u64(arena, target->observed),
 		    .requested = requested_value(target, arena),
 		    .ready = target_ready_value(target, arena),
-		    .takeover = target->kube.takeover == 0 ? VALUE_UNDEF :
-			wire_u64(arena, target->kube.takeover),
+		    .takeover = target->takeover.id == 0 ? VALUE_UNDEF :
+			wire_u64(arena, target->takeover.id),
 		    .yielded = target->kube.workload != NULL && target->kube.workload->yielded ?
 			value_bool(true) : VALUE_UNDEF,
 		    .delegated = target->kube.workload != NULL && target->kube.workload->follows ?
@@ -147,7 +141,7 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		    .rolling = target->kube.rolling ? value_bool(true) : VALUE_UNDEF,
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),
-		    .token = token_value(target, arena)));
+		    .token = wire_u64(arena, target->token)));
 	}
 	return value_array(list, n);
 }
@@ -170,7 +164,7 @@ actuator_collect_observations(struct actuator *actuator, struct arena *arena)
 		    value_string_c("time"), VALUE_NIL));
 		/* The leader adopts a size only from a report of the last second. */
 		bool adopted = target->size == ROW_SIZE_CONFIRMED &&
-		    target->kube.takeover == target->kube.decided_takeover;
+		    target->takeover.id == target->takeover.decided_id;
 
 		if (adopted && hash == target->reported_hash &&
 		    (actuator->round + i) % period != 0 &&
@@ -203,14 +197,10 @@ get_target(struct actuator *actuator, struct str key)
 	return target;
 }
 
-/* Returns true if the row names this agent as actuator or lease holder. */
 static bool
 is_assigned(const struct actuator *actuator, const struct row_target *row)
 {
-	return str_eq_c(value_defined(row->spec.actuator.labels) ?
-		row->lease.agent :
-		row->spec.actuator.agent,
-	    actuator->runtime->config->id);
+	return str_eq_c(row_target_lease(row).agent, actuator->runtime->config->id);
 }
 
 /* Removes the targets that are no longer assigned. One with a scale run in
@@ -225,37 +215,17 @@ drop_unassigned(struct actuator *actuator)
 	while ((e = map_next(&actuator->targets, &i)) != NULL) {
 		struct managed_target *target = e->data;
 
-		if (target->assigned || target->scaling)
+		if (target->assigned)
+			continue;
+		target->claimed = false;
+		target->lease_until_ns = 0;
+		if (target->scaling)
 			continue;
 		IGNORE_RESULT(map_delete(&actuator->targets, e->key));
 		if (!state_cache_target(actuator->cache, str_from_c(target->key))->known)
 			journal_remove(target);
 		reconciler_close_target(target);
 	}
-}
-
-/* Copies the row's lease. After a token change, another holder may have scaled
- * the target. */
-static void
-update_lease(struct managed_target *target, const struct row_target *row)
-{
-	struct replica_decision applied = {
-		.timeline = state_cache_timeline(target->actuator->cache),
-		.revision = row->last_actuation.revision,
-		.desired = row->last_actuation.desired,
-	};
-	uint64_t token;
-
-	target->leased = value_defined(row->spec.actuator.labels);
-	token = target->leased ? row->lease.token : row->fence;
-	target->hold_ms = row->lease.hold_ms;
-	if (token != target->token) {
-		target->token = token;
-		target->lease_until_ns = 0;
-		target->dirty = true;
-		target->applied_here = false;
-	}
-	target->applied_by_any = applied;
 }
 
 bool
@@ -265,57 +235,6 @@ actuator_can_scale(const struct actuator *actuator)
 
 	return config->kubernetes || config->scale_command.n != 0 || actuator->pools.n != 0 ||
 	    backend_has_directory(config);
-}
-
-struct value
-actuator_lease_claims(struct actuator *actuator, struct arena *arena)
-{
-	const struct map *targets = &actuator->targets;
-	struct value *list = arena_array(arena, targets->n, sizeof(*list));
-	uint64_t timeline = state_cache_timeline(actuator->cache);
-	struct map_entry *e;
-	size_t i = 0, n = 0, n_leases = 0;
-
-	while ((e = map_next(targets, &i)) != NULL) {
-		const struct managed_target *target = e->data;
-		bool same_timeline = target->applied.timeline == timeline;
-
-		if (!target->assigned || !target->leased)
-			continue;
-		n_leases += clock_boot_ns() < target->lease_until_ns;
-		list[n++] = wire_object(arena,
-		    WIRE_FIELDS(lease_renewal, .key = value_string_c(target->key),
-			.token = wire_u64(arena, target->token),
-			.revision = wire_u64(arena,
-			    same_timeline ? target->applied.revision : 0),
-			.desired = wire_u64(arena, target->applied.desired),
-			.lost = same_timeline && !target->applied_here &&
-				reconciler_has_drifted(target) ?
-			    value_bool(true) :
-			    VALUE_UNDEF));
-	}
-	metric_set(actuator->runtime->metrics, METRIC_LEASES, NULL, NULL,
-	    (double)n_leases);
-	return value_array(list, n);
-}
-
-void
-actuator_confirm_leases(struct actuator *actuator, struct value leases,
-    int64_t requested_ns)
-{
-	for (uint32_t i = 0; leases.tag == VALUE_ARRAY && i < leases.len; i++) {
-		struct wire_granted_lease granted;
-		struct managed_target *target;
-
-		wire_granted_lease_read(leases.items[i], &granted);
-		target = map_get(&actuator->targets, granted.key);
-		if (target == NULL || !target->leased ||
-		    target->token != granted.token)
-			continue;
-		target->lease_until_ns = MAX(target->lease_until_ns,
-		    requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS);
-		reconciler_run(target);
-	}
 }
 
 /* Returns the revision of a `target set` override, or 0. */
@@ -359,7 +278,8 @@ actuator_refresh(struct actuator *actuator)
 			.revision = row->revision,
 			.desired = row->desired,
 		};
-		update_lease(target, row);
+		target->takeover.decided_id = row->takeover;
+		lease_refresh(target, row);
 		pool_backend_refresh(target);
 		if (actuator->workloads != NULL)
 			kubernetes_backend_refresh(target, row);
@@ -368,6 +288,7 @@ actuator_refresh(struct actuator *actuator)
 		reconciler_run(target);
 	}
 	drop_unassigned(actuator);
+	actuator->revision = state_cache_revision(actuator->cache);
 }
 
 struct actuator *

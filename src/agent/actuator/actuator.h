@@ -13,13 +13,11 @@
  *     another run has started in between.
  *  4. A failed run is retried with exponential backoff. A newer decision does not
  *     wait for the backoff.
- *  5. For a target that selects its actuator by labels, no run starts without the
- *     lease: the cached row names this agent, and the leader confirmed the fencing
- *     token for a request sent less than WIRE_LEASE_GIVE_UP_MS ago, including time
- *     in suspend. The child process checks the deadline again just before exec,
- *     because the agent may have stalled. Under a new token the journal proves
- *     nothing, and the row records what other holders applied. The lease on the agent
- *     ID protects targets that name the agent in the same way.
+ *  5. No run starts without the lease: the cached row names this agent, and the leader
+ *     confirmed that for a request sent less than WIRE_LEASE_GIVE_UP_MS ago, including
+ *     time in suspend. The child process checks the deadline again just before exec,
+ *     because the agent may have stalled. Under a new lease the journal proves
+ *     nothing, and the row records what other holders applied.
  *  6. A desired count is never reported as observed, and an old observation is never
  *     reported as new.
  *  7. A count that is unknown or outdated (enum row_size) never runs. A provisional
@@ -29,7 +27,10 @@
  *  9. A Kubernetes workload is written only while it is observed and has no other
  *     autoscaler, and never with a decision from before Regent took it over.
  * 10. No platform maintains a pool, so each observation also applies the latest decision
- *     if a scale run could. It therefore never overlaps a scale run. */
+ *     if a scale run could. It therefore never overlaps a scale run. Otherwise it only
+ *     replaces replicas that have exited, which needs no lease.
+ * 11. A size that someone set while this agent had no lease is not overwritten by a
+ *     decision that did not start from it (takeover.c). */
 #pragma once
 
 #include "agent/state/agent_state.h"
@@ -109,10 +110,22 @@ bool actuator_observing_is_late(const struct actuator *actuator);
 struct value actuator_collect_results(struct actuator *actuator,
     struct arena *arena);
 
-/* Returns a claim for each lease that the state cache assigns to this agent, with the
- * last applied revision (0 if none in this timeline). Borrows from `arena` and
- * `actuator`. */
-struct value actuator_lease_claims(struct actuator *actuator, struct arena *arena);
+/* Returns claims for the leases that the state cache assigns to this agent, with the
+ * last applied revision (0 if none in this timeline). If they exceed one message, the
+ * next call continues. `only_new` omits those that were claimed before. Borrows from
+ * `arena` and `actuator`. */
+struct value actuator_lease_claims(struct actuator *actuator, bool only_new,
+    struct arena *arena);
+
+/* Returns true if a lease has not been claimed yet. */
+bool actuator_has_new_claims(const struct actuator *actuator);
+
+/* Returns a revision such that no run is in progress, or will start, under a lease that
+ * had ended by then. The next holder need not wait for such a lease to expire. */
+uint64_t actuator_settled_revision(const struct actuator *actuator);
+
+/* Returns the number of leases that are confirmed now. */
+size_t actuator_count_leases(const struct actuator *actuator);
 
 /* Extends the leases that the leader confirmed for a request sent at `requested_ns`
  * (clock_boot_ns), and starts the runs that waited for them. */

@@ -35,7 +35,7 @@ target_ready_value(const struct managed_target *target, struct arena *arena)
 
 /* Appends the JSON document that a command receives on standard input. */
 static void
-encode_input(const struct managed_target *target, struct buf *out)
+encode_input(const struct managed_target *target, uint64_t desired, struct buf *out)
 {
 	struct actuator *actuator = target->actuator;
 	struct arena *arena = arena_new();
@@ -50,7 +50,7 @@ encode_input(const struct managed_target *target, struct buf *out)
 	clock_format_rfc3339(clock_wall_ns(), time);
 	value_to_json(wire_object(arena, WIRE_FIELDS(scale,
 	    .target = value_string_c(target->key),
-	    .desired = wire_u64(arena, target->latest.desired),
+	    .desired = wire_u64(arena, desired),
 	    .previous = target->applied.revision != 0 ?
 		wire_u64(arena, target->applied.desired) : VALUE_UNDEF,
 	    .observed = target->has_observed ?
@@ -58,7 +58,7 @@ encode_input(const struct managed_target *target, struct buf *out)
 	    .ready = target_ready_value(target, arena),
 	    .revision = wire_u64(arena, target->latest.revision),
 	    .timeline = wire_u64(arena, target->latest.timeline),
-	    .token = wire_u64(arena, target->token),
+	    .token = wire_u64(arena, target->fence),
 	    .reason = row_text(reason),
 	    .time = value_string_c(time))), JSON_COMPACT, out);
 	buf_add_byte(out, '\n');
@@ -83,7 +83,7 @@ backend_write_file(struct managed_target *target, struct diag *diag)
 	char *slash;
 	enum err e = OK;
 
-	encode_input(target, &text);
+	encode_input(target, target->latest.desired, &text);
 	if (file_path(target, &path)) {
 		slash = strrchr(buf_cstr(&path), '/');
 		*slash = '\0';
@@ -112,15 +112,15 @@ scale_timeout_ms(const struct managed_target *target)
 
 	if (spec_ms != 0)
 		ms = MIN(ms, spec_ms);
-	return target->leased ? MIN(ms, target->hold_ms - MIN(target->hold_ms,
-	    (uint64_t)WIRE_LEASE_GIVE_UP_MS)) : ms;
+	return MIN(ms, target->hold_ms - MIN(target->hold_ms, (uint64_t)WIRE_LEASE_GIVE_UP_MS));
 }
 
 enum err
-backend_start(struct managed_target *target, bool scale, int64_t until_ns,
+backend_start(struct managed_target *target, enum backend_action action,
     hook_fn *on_done, struct hook **ret, struct diag *diag)
 {
 	const struct agent_config *agent_config = target->actuator->runtime->config;
+	bool scale = action == BACKEND_SCALE;
 	unsigned ms = (unsigned)(scale ? scale_timeout_ms(target) :
 					 agent_config->hook_ms);
 	struct hook_config config = {
@@ -128,7 +128,7 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
 			agent_config->scale_command.items :
 			agent_config->observe_command.items),
 		.timeout_ms = ms,
-		.until_ns = until_ns,
+		.until_ns = scale ? target->lease_until_ns : 0,
 		.discard_output = scale,
 		.fn = on_done,
 		.owner = target,
@@ -138,9 +138,11 @@ backend_start(struct managed_target *target, bool scale, int64_t until_ns,
 
 	if (target->kube.workload != NULL)
 		return kubernetes_backend_scale(target, &config, diag);
-	encode_input(target, &input);
+	/* A restart must not carry out a decision that has not been applied. */
+	encode_input(target, action != BACKEND_RESTART ? target->latest.desired :
+	    MIN(target->latest.desired, target->applied.desired), &input);
 	config.input = buf_str(&input);
-	e = target->pool.config != NULL ? pool_backend_start(target, scale, config, ret, diag) :
+	e = target->pool.config != NULL ? pool_backend_start(target, action, config, ret, diag) :
 	    hook_run(target->actuator->runtime->loop, &config, ret, diag);
 	buf_fini(&input);
 	return e;

@@ -7,7 +7,17 @@
 #include "agent/config/pools.h"
 #include "agent/kubernetes/workloads.h"
 
-enum { STDERR_LOG_MAX = 3500 }; /* Bytes of a command's standard error to log. */
+enum {
+	STDERR_LOG_MAX = 3500, /* Bytes of a command's standard error to log. */
+	TAKEOVER_NONCE_BITS = 20, /* The part of a takeover ID that changes each time. */
+};
+
+/* What a command of the back end is asked to do. */
+enum backend_action {
+	BACKEND_OBSERVE,
+	BACKEND_SCALE,
+	BACKEND_RESTART, /* Observe a pool, and replace the replicas that have exited. */
+};
 
 struct replica_decision {
 	uint64_t timeline, revision, desired;
@@ -16,8 +26,6 @@ struct replica_decision {
 /* A target's state in the Kubernetes back end. All zeros with other back ends. */
 struct kubernetes_target {
 	const struct workload *workload;
-	uint64_t takeover; /* The current takeover ID; 0 while Regent has no control. */
-	uint64_t decided_takeover; /* The ID on which the latest decision is based. */
 	bool needs_new_id; /* The next takeover cannot continue that of the row. */
 	bool may_wake; /* The row allows scaling up from zero. */
 	bool rolling; /* A rolling update explains the number of pods. */
@@ -26,6 +34,16 @@ struct kubernetes_target {
 	uint64_t reason_hash, message_hash, autoscaler_hash; /* To detect changes. */
 	hook_fn *on_scaled;
 	uint64_t scaled_from; /* The requested count when the write started. */
+};
+
+/* The handshake by which the leader starts from the live size (takeover.c). */
+struct takeover {
+	uint64_t id; /* 0 before the first one, and while Regent has no control. */
+	uint64_t decided_id; /* The ID on which the latest decision is based. */
+	bool unchecked; /* The size may have been changed while there was no lease. */
+	bool awaits_observation; /* None has ended since the lease was gained. */
+	bool has_known_size;
+	uint64_t known_size; /* A live size that needs no further takeover. */
 };
 
 /* A target assigned to this agent. It outlives the actuator while a command runs. */
@@ -44,12 +62,12 @@ struct managed_target {
 	struct replica_decision latest; /* The decision to apply. */
 	struct replica_decision applied_by_any; /* Last applied by any lease holder. */
 
-	bool leased; /* The target selects its actuator by labels. */
-	int64_t lease_until_ns; /* No run starts after this time (clock_boot_ns). */
+	uint64_t token; /* Identifies the lease, to which `applied` and `dirty` refer. */
 	uint64_t hold_ms; /* Duration of the lease. */
-	/* Fencing token for `applied` and `dirty`: the lease's token, or the row's
-	 * fence if the target names its actuator. */
-	uint64_t token;
+	bool claimed; /* The leader has been asked to confirm it. */
+	int64_t lease_until_ns; /* No run starts after this time (clock_boot_ns). */
+	uint64_t fence; /* The highest fencing token that a leader has issued. */
+	struct takeover takeover;
 
 	struct replica_decision applied; /* Its revision is 0 if there is none. */
 	bool applied_here; /* This agent applied it, under `token`. */
@@ -117,6 +135,9 @@ struct actuator {
 	struct run_queue scale_queue, observe_queue;
 	uint64_t round; /* Calls of actuator_collect_observations(). */
 	size_t results_cursor; /* Where in `targets` the next run results begin. */
+	size_t claims_cursor; /* Where in `targets` the next renewals begin. */
+	bool has_new_claims;
+	uint64_t revision; /* Of the state cache at the last refresh. */
 };
 
 /* -- journal.c ------------------------------------------------------------ */
@@ -130,6 +151,29 @@ void journal_save(const struct managed_target *target);
 
 /* Deletes the journal file of a deleted target, unless it is durable. */
 void journal_remove(const struct managed_target *target);
+
+/* -- lease.c -------------------------------------------------------------- */
+
+/* Copies the row's lease, which must name this agent. */
+void lease_refresh(struct managed_target *target, const struct row_target *row);
+
+/* Returns true if the lease allows a run to start now (invariant 5). */
+bool lease_is_confirmed(const struct managed_target *target);
+
+/* -- takeover.c ----------------------------------------------------------- */
+
+/* Starts a takeover under a new ID, with `identity` as its upper bits. */
+void takeover_begin(struct managed_target *target, uint64_t identity);
+
+/* Starts a takeover if the last observation shows a size that someone set while this
+ * agent had no lease. */
+void takeover_check_size(struct managed_target *target);
+
+/* Records that a scale run starts, which makes the observed size Regent's concern. */
+void takeover_on_run(struct managed_target *target);
+
+/* Returns true while no decision may run, because it may not start from the live size. */
+bool takeover_is_pending(const struct managed_target *target);
 
 /* -- run_queue.c ---------------------------------------------------------- */
 
@@ -160,12 +204,11 @@ bool backend_has_observer(const struct managed_target *target);
 /* Returns true if scale-directory is configured. */
 bool backend_has_directory(const struct agent_config *config);
 
-/* Starts a scale run if `scale` is true, and an observation otherwise. Nothing is
- * changed after `until_ns` (clock_boot_ns; 0 for no deadline). `on_done` receives the
- * target as its owner, and is not called after an error. Kubernetes leaves `*ret`
- * unchanged. */
-MUST_CHECK enum err backend_start(struct managed_target *target, bool scale,
-    int64_t until_ns, hook_fn *on_done, struct hook **ret, struct diag *diag);
+/* Starts a scale run or an observation. BACKEND_SCALE changes nothing once the lease has
+ * expired. `on_done` receives the target as its owner, and is not called after an error.
+ * Kubernetes leaves `*ret` unchanged. */
+MUST_CHECK enum err backend_start(struct managed_target *target, enum backend_action action,
+    hook_fn *on_done, struct hook **ret, struct diag *diag);
 
 /* Writes the latest decision below scale-directory. Returns ERR_INVAL if the key would
  * escape that directory. */
@@ -200,7 +243,7 @@ MUST_CHECK enum err kubernetes_backend_scale(struct managed_target *target,
 void pool_backend_refresh(struct managed_target *target);
 
 /* Starts the pool hook with the input, the deadlines and the callback of `run`. */
-MUST_CHECK enum err pool_backend_start(struct managed_target *target, bool scale,
+MUST_CHECK enum err pool_backend_start(struct managed_target *target, enum backend_action action,
     struct hook_config run, struct hook **ret, struct diag *diag);
 
 /* Records the problem that an observation found. Ignores a target without a pool. */
@@ -209,9 +252,9 @@ void pool_backend_handle_result(struct managed_target *target, const struct hook
 /* -- observer.c ----------------------------------------------------------- */
 
 /* Starts an observation, unless one is in progress or no observer is configured.
- * `on_done` must pass its result to observer_handle_result(). With `scale`, it also
- * maintains the target's pool, unless `until_ns` has passed (see backend_start()). */
-void observer_start(struct managed_target *target, bool scale, int64_t until_ns,
+ * `on_done` must pass its result to observer_handle_result(). Only a pool takes an
+ * `action` other than BACKEND_OBSERVE. */
+void observer_start(struct managed_target *target, enum backend_action action,
     hook_fn *on_done);
 
 /* Records the count that an observation returned, or logs why it failed. */

@@ -2,7 +2,7 @@
  * last applied decision, so that a restart does not apply it again.
  *
  * The file holds one line: the format version 1, then timeline, revision, desired
- * replicas, the dirty flag, the fencing token and the converged flag.
+ * replicas, the dirty flag, the lease's token, the converged flag and the fencing token.
  *
  * With Kubernetes the file only has to survive a crash of the process. Scaling is
  * idempotent and always observed there, so thousands of fsyncs would buy nothing. */
@@ -21,8 +21,8 @@ journal_load(struct managed_target *target, const char *directory)
 	struct buf path = { 0 }, text = { 0 };
 	struct replica_decision applied;
 	char hex[SHA256_HEX_SIZE];
-	/* Older files lack the last two fields. */
-	uint64_t token = 0;
+	/* Older files lack the last fields. */
+	uint64_t token = 0, fence = 0;
 	int dirty, converged = 0;
 
 	target->journal_durable = !target->actuator->runtime->config->kubernetes;
@@ -34,11 +34,12 @@ journal_load(struct managed_target *target, const char *directory)
 	if (target->journal_path != NULL &&
 	    file_read(target->journal_path, JOURNAL_BYTES_MAX, &text, NULL) == OK &&
 	    sscanf(buf_cstr(&text),
-		"1 %" SCNu64 " %" SCNu64 " %" SCNu64 " %d %" SCNu64 " %d",
+		"1 %" SCNu64 " %" SCNu64 " %" SCNu64 " %d %" SCNu64 " %d %" SCNu64,
 		&applied.timeline, &applied.revision, &applied.desired, &dirty,
-		&token, &converged) >= 4) {
+		&token, &converged, &fence) >= 4) {
 		target->applied = applied;
 		target->token = token;
+		target->fence = fence;
 		target->dirty = dirty != 0;
 		target->applied_here = true;
 	}
@@ -75,10 +76,11 @@ journal_save(const struct managed_target *target)
 
 	if (target->journal_path == NULL)
 		return;
-	buf_printf(&text, "1 %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %" PRIu64 " %d\n",
+	buf_printf(&text,
+	    "1 %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %" PRIu64 " %d %" PRIu64 "\n",
 	    target->applied.timeline, target->applied.revision,
 	    target->applied.desired, target->dirty, target->token,
-	    target->drift.converged);
+	    target->drift.converged, target->fence);
 	if ((target->journal_durable ?
 	    file_write_atomic(target->journal_path, text.data, text.len, &diag) :
 	    write_unsynced(target->journal_path, buf_str(&text), &diag)) != OK)

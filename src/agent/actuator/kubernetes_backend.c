@@ -2,18 +2,15 @@
  * only after a takeover handshake with the leader.
  *
  * Whenever Regent gains control of a workload (it is new or recreated, its HPA is gone,
- * or its target leaves observe mode), the agent reports a new takeover ID. The leader
- * then continues from the reported size, and returns the ID with its decisions. A decision
- * with another ID is stale and never runs. The upper bits of an ID identify the workload,
- * so an agent that restarts or receives the lease can keep the ID in the target's row. */
+ * or its target leaves observe mode), the agent starts a takeover (takeover.c). The upper
+ * bits of its ID identify the workload, so an agent that restarts or receives the lease
+ * can keep the ID in the target's row. */
 #include "agent/actuator/internal.h"
 
 #include <stdlib.h>
 
-enum { /* An ID fits the 53 bits that every JSON reader preserves. */
-	IDENTITY_HEX_DIGITS = 7,
-	NONCE_BITS = 20,
-};
+/* An ID fits the 53 bits that every JSON reader preserves. */
+enum { IDENTITY_HEX_DIGITS = 7 };
 
 /* Returns a nonzero hash of the object and the autoscaler that applies its decisions. */
 static uint64_t
@@ -30,25 +27,23 @@ static void
 update_takeover(struct managed_target *target)
 {
 	struct kubernetes_target *kube = &target->kube;
+	struct takeover *takeover = &target->takeover;
 	uint64_t identity;
 
 	if (!target->enforce || kube->workload->yielded) {
-		kube->takeover = 0;
+		takeover->id = 0;
 		kube->needs_new_id = true;
 		return;
 	}
 	if (!kube->workload->observed)
 		return;
 	identity = workload_identity(kube->workload);
-	if (kube->takeover >> NONCE_BITS == identity)
+	if (takeover->id >> TAKEOVER_NONCE_BITS == identity)
 		return;
-	if (!kube->needs_new_id && kube->decided_takeover >> NONCE_BITS == identity) {
-		kube->takeover = kube->decided_takeover;
-	} else {
-		kube->takeover = identity << NONCE_BITS |
-		    (uint64_t)(clock_wall_ns() / NS_PER_MS) % (1u << NONCE_BITS);
-		target->dirty = true;
-	}
+	if (!kube->needs_new_id && takeover->decided_id >> TAKEOVER_NONCE_BITS == identity)
+		takeover->id = takeover->decided_id;
+	else
+		takeover_begin(target, identity);
 	kube->needs_new_id = true;
 }
 
@@ -65,11 +60,10 @@ kubernetes_backend_refresh(struct managed_target *target, const struct row_targe
 {
 	struct kubernetes_target *kube = &target->kube;
 
-	kube->decided_takeover = row->takeover;
 	kube->may_wake = row->spec.min == 0 || row->desired == 0 ||
 	    target->override_revision != 0 || row->spec.paused_replicas != UINT64_MAX;
 	track(target);
-	if (!target->enforce || kube->takeover == 0)
+	if (!target->enforce || target->takeover.id == 0)
 		update_takeover(target);
 }
 
@@ -147,14 +141,11 @@ bool
 kubernetes_backend_may_scale(const struct managed_target *target)
 {
 	const struct actuator_supervisor *supervisor = &target->actuator->supervisor;
-	const struct kubernetes_target *kube = &target->kube;
 
 	if (supervisor->may_scale != NULL &&
 	    !supervisor->may_scale(supervisor->arg, str_from_c(target->key)))
 		return false;
-	/* The count of `target set` does not depend on an earlier size. */
-	return kube->workload->writable &&
-	    (kube->takeover == kube->decided_takeover || target->override_revision != 0);
+	return target->kube.workload->writable;
 }
 
 static void

@@ -78,7 +78,11 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	    MIN(counts->ready, counts->replicas);
 	target->observed_ns = clock_wall_ns();
 	target->observed_mono_ns = clock_mono_ns();
-	if (!overlapped && !target->scaling && target->applied.revision != 0 &&
+	target->takeover.awaits_observation = false;
+	if (overlapped || target->scaling)
+		return;
+	takeover_check_size(target);
+	if (target->applied.revision != 0 &&
 	    drift_observe(&target->drift, observer_size(target), target->applied.desired,
 	    target_progress_s(target), target->observed_mono_ns))
 		journal_save(target);
@@ -108,6 +112,7 @@ observer_handle_result(struct managed_target *target,
 	struct diag diag = { 0 };
 
 	target->observer_ran = true;
+	target->takeover.awaits_observation = false;
 	pool_backend_handle_result(target, result);
 	if (result->e != OK)
 		log_line(failure_log_level(target),
@@ -130,7 +135,7 @@ observer_handle_result(struct managed_target *target,
 }
 
 void
-observer_start(struct managed_target *target, bool scale, int64_t until_ns, hook_fn *on_done)
+observer_start(struct managed_target *target, enum backend_action action, hook_fn *on_done)
 {
 	struct diag diag = { 0 };
 
@@ -143,11 +148,11 @@ observer_start(struct managed_target *target, bool scale, int64_t until_ns, hook
 	    !run_queue_enter(&target->actuator->observe_queue, target))
 		return;
 	target->overlapped = target->scaling;
-	target->observing = backend_start(target, scale, until_ns, on_done,
-	    &target->observer, &diag) == OK;
+	target->observing = backend_start(target, action, on_done, &target->observer, &diag) == OK;
 	if (target->observing)
 		return;
 	run_queue_leave(&target->actuator->observe_queue, target);
+	target->takeover.awaits_observation = false;
 	set_error(target, diag.text);
 	log_line(failure_log_level(target),
 	    "cannot start the observer: target=%s error=%s", target->key, diag.text);

@@ -57,10 +57,12 @@ start_hook(uv_loop_t *loop, const struct hook_config *run, struct hook **ret, st
 }
 
 enum err
-pool_backend_start(struct managed_target *target, bool scale, struct hook_config run,
-    struct hook **ret, struct diag *diag)
+pool_backend_start(struct managed_target *target, enum backend_action action,
+    struct hook_config run, struct hook **ret, struct diag *diag)
 {
-	const char *argv[] = { target->actuator->pools.hook, scale ? "scale" : "observe",
+	static const char *const names[] = { [BACKEND_OBSERVE] = "observe",
+		[BACKEND_SCALE] = "scale", [BACKEND_RESTART] = "restart" };
+	const char *argv[] = { target->actuator->pools.hook, names[action],
 		target->pool.config->json, NULL };
 	enum err e;
 

@@ -206,8 +206,7 @@ may_run(const struct managed_target *target)
 	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
 	    !target->pool.unresolved && (target->pool.config == NULL || !target->observing) &&
 	    (target->kube.workload == NULL || kubernetes_backend_may_scale(target)) &&
-	    (target->leased ? clock_boot_ns() < target->lease_until_ns :
-	    connectivity_owns_id(target->actuator->connectivity));
+	    lease_is_confirmed(target) && !takeover_is_pending(target);
 }
 
 /* Adopts a newer decision that another lease holder applied, so that it needs
@@ -254,13 +253,6 @@ needs_run(struct managed_target *target)
 	    reconciler_has_drifted(target);
 }
 
-static int64_t
-run_deadline_ns(const struct managed_target *target)
-{
-	return target->leased ? target->lease_until_ns :
-	    connectivity_id_lease_until(target->actuator->connectivity);
-}
-
 static void
 start_run(struct managed_target *target)
 {
@@ -288,11 +280,11 @@ start_run(struct managed_target *target)
 	/* The lease may have expired during the journal write. */
 	if (!may_run(target))
 		return;
+	takeover_on_run(target);
 	if (backend_has_directory(target->actuator->runtime->config))
 		e = backend_write_file(target, &diag);
 	if (e == OK && has_scaler)
-		e = backend_start(target, true, run_deadline_ns(target), on_scale_done,
-		    &hook, &diag);
+		e = backend_start(target, BACKEND_SCALE, on_scale_done, &hook, &diag);
 	target->scaling = e == OK && has_scaler;
 	if (e != OK) {
 		record_start_failure(target, &diag);
@@ -369,14 +361,25 @@ on_observation_done(void *owner, const struct hook_result *result)
 	reconciler_run(target);
 }
 
+/* Returns what an observation may do besides counting (invariant 10). */
+static enum backend_action
+observation_action(const struct managed_target *target)
+{
+	if (target->pool.config == NULL || awaits_refresh(target) ||
+	    is_newer(&target->applied, &target->latest))
+		return BACKEND_OBSERVE;
+	if (may_run(target))
+		return BACKEND_SCALE;
+	return target->enforce && target->applied.revision != 0 && !awaits_adoption(target) &&
+	    !connectivity_id_is_taken(target->actuator->connectivity) ?
+	    BACKEND_RESTART : BACKEND_OBSERVE;
+}
+
 void
 reconciler_observe(struct managed_target *target)
 {
 	if (target->kube.workload != NULL)
 		kubernetes_backend_observe(target);
-	else if (target->pool.config != NULL && may_run(target) && !awaits_refresh(target) &&
-	    !is_newer(&target->applied, &target->latest))
-		observer_start(target, true, run_deadline_ns(target), on_observation_done);
 	else
-		observer_start(target, false, 0, on_observation_done);
+		observer_start(target, observation_action(target), on_observation_done);
 }

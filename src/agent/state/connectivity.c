@@ -21,7 +21,6 @@ struct connectivity {
 	int64_t leader_seen_ns; /* The last time at which a leader certainly existed (monotonic). */
 	int64_t leader_ms; /* From the last heartbeat; -1 if unknown. */
 	int64_t id_lease_until_ns; /* End of the lease on the agent ID (clock_boot_ns). */
-	bool ever_connected; /* A controller has sent a message to this process. */
 	bool id_taken; /* The leader reported that another process holds the ID. */
 	struct sp_client_status controllers[AGENT_CONTROLLERS_MAX];
 };
@@ -111,12 +110,6 @@ connectivity_set_status(struct connectivity *connectivity, size_t controller,
 /* -- Lease on the agent ID -------------------------------------------------- */
 
 void
-connectivity_on_message(struct connectivity *connectivity)
-{
-	connectivity->ever_connected = true;
-}
-
-void
 connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
     int64_t requested_ns)
 {
@@ -131,20 +124,10 @@ connectivity_id_is_taken(const struct connectivity *connectivity)
 	return connectivity->id_taken;
 }
 
-int64_t
-connectivity_id_lease_until(const struct connectivity *connectivity)
-{
-	return clock_boot_ns() >= connectivity->id_lease_until_ns ? 0 :
-	    connectivity->id_lease_until_ns;
-}
-
 bool
 connectivity_owns_id(const struct connectivity *connectivity)
 {
-	return clock_boot_ns() < connectivity->id_lease_until_ns ||
-	    (!connectivity->id_taken &&
-		(!connectivity->ever_connected ||
-		    connectivity_is_disconnected(connectivity)));
+	return clock_boot_ns() < connectivity->id_lease_until_ns;
 }
 
 /* -- Heartbeats ------------------------------------------------------------- */

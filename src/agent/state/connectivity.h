@@ -21,13 +21,9 @@ bool connectivity_has_leader(const struct connectivity *connectivity);
  * controller-timeout, which leaves time to fail over to another one. */
 bool connectivity_is_disconnected(const struct connectivity *connectivity);
 
-/* Returns true if this process may scale the targets that name its agent ID. The
- * leader grants the ID to one process at a time. An agent that is disconnected, or
- * has not reached a controller yet, continues unless it knows of a duplicate. */
+/* Returns true if this process holds the lease on its agent ID, which the leader grants
+ * to one process at a time. */
 bool connectivity_owns_id(const struct connectivity *connectivity);
-
-/* Returns when the lease on the ID ends (clock_boot_ns), or 0 if none is held. */
-int64_t connectivity_id_lease_until(const struct connectivity *connectivity);
 
 /* Returns true if the leader last reported that another process holds the ID. */
 bool connectivity_id_is_taken(const struct connectivity *connectivity);
@@ -47,9 +43,6 @@ void connectivity_set_status(struct connectivity *connectivity, size_t controlle
 
 /* Records that the subscription has dialed a controller. */
 void connectivity_on_dial(struct connectivity *connectivity);
-
-/* Records that a controller has sent any message to this process. */
-void connectivity_on_message(struct connectivity *connectivity);
 
 /* Records a heartbeat from a controller that reached the leader `leader_ms` ago. */
 void connectivity_on_heartbeat(struct connectivity *connectivity,

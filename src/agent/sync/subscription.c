@@ -64,7 +64,7 @@ struct subscription {
 	uint64_t rejected_revision; /* The revision that failed validation, or 0. */
 	char rejection[DIAG_TEXT_MAX];
 	int64_t lease_requested_ns; /* When the pending lease request was sent (clock_boot_ns). */
-	bool owns_id; /* As of the last check. */
+	bool renewal_is_due; /* A poll has passed since the leases were last renewed. */
 	bool duplicate_id; /* A controller sees two agents with this ID. */
 	bool awaits_old_lease; /* The previous process's lease on the ID has not expired yet. */
 	int64_t duplicate_logged_ns; /* Monotonic; 0 if never logged. */
@@ -254,7 +254,6 @@ on_caught_up(struct subscription *sub, struct str bytes)
 {
 	struct wire_caught_up decoded = { .code = STR("") };
 
-	connectivity_on_message(sub->sync->connectivity);
 	if (!collect_page(sub, bytes, &decoded)) {
 		/* The next heartbeat triggers a retry. It resumes if the controller was
 		 * only busy, and restarts otherwise. */
@@ -320,6 +319,7 @@ on_registered(struct subscription *sub, struct str bytes)
 			    STR_ARG(reason_or_default(decoded.text)));
 	}
 	arena_free(arena);
+	agent_sync_claim_leases(sub->sync);
 }
 
 static struct value
@@ -460,17 +460,6 @@ handle_id_lease(struct subscription *sub, bool taken, bool awaits_old_lease)
 		set_duplicate_id(sub, true);
 }
 
-/* Resumes reconciliation when this process gains the agent ID. */
-static void
-check_id_ownership(struct subscription *sub)
-{
-	bool owns_id = connectivity_owns_id(sub->sync->connectivity);
-
-	if (owns_id && !sub->owns_id)
-		actuator_refresh(sub->sync->actuator);
-	sub->owns_id = owns_id;
-}
-
 static void
 on_leased(struct subscription *sub, struct str bytes)
 {
@@ -490,33 +479,34 @@ on_leased(struct subscription *sub, struct str bytes)
 		    decoded.holder_is_stale);
 		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
 		    sub->lease_requested_ns);
-		check_id_ownership(sub);
 	}
 	arena_free(arena);
+	agent_sync_claim_leases(sub->sync);
 }
 
-/* Renews the leases on the agent ID and on targets. An agent that can scale
- * sends this every second, which also makes it a candidate for unassigned
- * targets. */
-static void
-request_leases(struct subscription *sub)
+/* Also renews the leases on the agent ID and on targets, if that is due. An agent that can
+ * scale does so every second, which makes it a candidate for unassigned targets too. */
+void
+agent_sync_claim_leases(struct agent_sync *sync)
 {
-	struct agent_sync *sync = sub->sync;
-	struct arena *arena = arena_new();
-	const struct wire_field *fields = WIRE_FIELDS(lease,
+	struct subscription *sub = sync->subscription;
+	struct arena *arena;
+
+	if (!sub->registered || sub->requests[REQUEST_LEASE].pending ||
+	    !actuator_can_scale(sync->actuator) ||
+	    (!sub->renewal_is_due && !actuator_has_new_claims(sync->actuator)))
+		return;
+	arena = arena_new();
+	sub->lease_requested_ns = clock_boot_ns();
+	send_request(sub, REQUEST_LEASE, WIRE_LEASE, WIRE_FIELDS(lease,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
-	    .leases = actuator_lease_claims(sync->actuator, arena),
+	    .leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
+	    .settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .exclusive =
-		value_bool(connectivity_id_lease_until(sync->connectivity) !=
-		    0));
-
-	/* A lease runs from the time of its request, so keep that of a pending one. */
-	if (!sub->requests[REQUEST_LEASE].pending)
-		sub->lease_requested_ns = clock_boot_ns();
-	send_request(sub, REQUEST_LEASE, WIRE_LEASE, fields, on_leased);
+	    .exclusive = value_bool(connectivity_owns_id(sync->connectivity))), on_leased);
+	sub->renewal_is_due = false;
 	arena_free(arena);
 }
 
@@ -686,7 +676,6 @@ handle_message(struct subscription *sub, const struct wire_message *message)
 	wire_tick_read(message->fields, &decoded);
 	if (!is_relevant(sub, &decoded))
 		return;
-	connectivity_on_message(sub->sync->connectivity);
 	wire_publish_read(message->fields, &published);
 	if (message->type == WIRE_TICK)
 		handle_heartbeat(sub, &decoded);
@@ -794,7 +783,9 @@ agent_sync_poll(struct agent_sync *sync)
 	connectivity_poll(sync->connectivity);
 	check_in_poll(sync, sub->controller,
 	    sub->rejected_revision == 0 ? NULL : sub->rejection);
-	check_id_ownership(sub);
+	metric_set(sync->runtime->metrics, METRIC_LEASES, NULL, NULL,
+	    (double)actuator_count_leases(sync->actuator));
+	sub->renewal_is_due = true;
 	if (!connectivity_has_leader(sync->connectivity) &&
 	    now - sub->dialed_ns > failover_timeout_ns(sub)) {
 		fail_over(sub);
@@ -808,8 +799,7 @@ agent_sync_poll(struct agent_sync *sync)
 		    (int64_t)(REGISTER_INTERVAL_S +
 			sync->runtime->epoch % REGISTER_INTERVAL_S))
 		request_registration(sub);
-	else if (actuator_can_scale(sync->actuator))
-		request_leases(sub);
+	agent_sync_claim_leases(sync);
 	if (certificate_renewal_is_due(sync))
 		request_certificate(sub);
 	if (sub->acked != state_cache_revision(sync->cache) ||

@@ -32,6 +32,10 @@ void agent_sync_register_again(struct agent_sync *sync);
  * certificate. Call once per second. */
 void agent_sync_poll(struct agent_sync *sync);
 
+/* Asks the leader to confirm the leases that the actuator has not claimed yet, so that
+ * they need not wait for the next poll. Call after actuator_refresh(). */
+void agent_sync_claim_leases(struct agent_sync *sync);
+
 /* Flushes the buckets of past seconds to the controllers and the local breakers. With
  * `last`, also flushes the current second and marks the report as the final one. */
 void agent_sync_report(struct agent_sync *sync, bool last);

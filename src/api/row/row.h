@@ -240,6 +240,10 @@ ROW_KINDS(K)
  * all fields that this needs, and read the row's `size` instead. */
 enum row_size row_target_size(const struct row_target *target);
 
+/* Returns the lease of a target; its agent is empty if nobody holds it. The lease of a
+ * named actuator follows from the spec, so that it costs no write. */
+struct row_lease row_target_lease(const struct row_target *target);
+
 /* Returns true if a count with this basis may be applied or published. */
 static inline bool
 row_size_is_usable(enum row_size size)

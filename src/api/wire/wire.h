@@ -113,7 +113,8 @@ MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes,
 enum {
 	WIRE_LEASE_GIVE_UP_MS = 5000,
 	WIRE_LEASE_SLACK_MS = 3000,
-	/* The limits per agent. All of its claims must fit one message. */
+	WIRE_LEASE_HOOK_MS = 30000, /* the hook timeout of a target without `hook_ms` */
+	/* The limits of one message, and of the leases that an agent wins by its labels. */
 	WIRE_LEASES_MAX = 5000,
 	WIRE_LEASE_KEY_BYTES_MAX = 640 << 10, /* all keys together */
 };
@@ -288,8 +289,8 @@ enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 	FIELD##_AS(timeline, "generation", U64, REQUIRED, \
 	    "increases when a backup is restored; compare revisions only " \
 	    "within one") \
-	FIELD(token, U64, REQUIRED, "fencing token; increases when another " \
-	    "agent takes over the target") \
+	FIELD(token, U64, REQUIRED, "fencing token; never decreases, and " \
+	    "increases when another agent takes over the target") \
 	FIELD(reason, STR, OPTIONAL, "one-line reason for the decision") \
 	FIELD(time, STR, REQUIRED, "current time, RFC 3339")
 

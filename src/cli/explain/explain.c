@@ -399,7 +399,7 @@ explain_lease(const struct row_target *target, struct buf *out)
 	}
 	buf_add_c(out, "lease: held by ");
 	show_text(value_string(lease->agent), out);
-	buf_printf(out, ", token %llu, since ",
+	buf_printf(out, ", granted at revision %llu, since ",
 	    (unsigned long long)lease->token);
 	show_time(value_int(lease->since), out);
 	if (target->last_actuation.known) {

@@ -12,7 +12,7 @@ enum {
 
 struct actuation {
 	char *key, *agent, *json;
-	uint64_t token; /* lease token; 0 if the target names its agent */
+	uint64_t token; /* of the agent's lease */
 	bool failed, has_problem;
 	int64_t reported_ns; /* monotonic */
 	size_t bytes; /* length of `json` */

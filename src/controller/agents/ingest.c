@@ -73,15 +73,15 @@ is_actuator(void *arg, struct str key, struct str agent_key, uint64_t token)
 	struct arena *arena = arena_new();
 	struct value row = VALUE_UNDEF;
 	struct row_target target;
+	struct row_lease lease;
 	bool matches;
 
 	if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
 		NULL) != OK)
 		row = VALUE_UNDEF;
 	row_target_read(row, &target);
-	matches = value_defined(target.spec.actuator.labels) ?
-	    str_eq(target.lease.agent, agent) && target.lease.token == token :
-	    agent.len != 0 && str_eq(target.spec.actuator.agent, agent);
+	lease = row_target_lease(&target);
+	matches = lease.known && str_eq(lease.agent, agent) && lease.token == token;
 	arena_free(arena);
 	return matches && str_is_below(key, region_key_region(agent_key));
 }

@@ -1,6 +1,5 @@
-/* Leases with fencing tokens, which elect one agent as the actuator of a target
- * that selects agents by label (leader election among agents, safe against
- * split brain).
+/* Leases with fencing tokens, which make one agent at a time the actuator of a
+ * target (leader election among agents, safe against split brain).
  *
  * Only the leader grants and confirms leases. Candidate agents ask every
  * second, and may start an actuation only shortly after a confirmation; wire.h
@@ -19,6 +18,7 @@
 enum {
 	LEASES_POLL_MS = 500,
 	RECORDS_MAX = 256, /* actuation records per request; the next one repeats the rest */
+	LOOKUPS_MAX = 256, /* rows read per request; the next scan finds the rest */
 };
 
 struct lease_service {
@@ -28,6 +28,7 @@ struct lease_service {
 	struct net_timer *timer;
 	struct lessor lessor;
 	bool scanning;
+	struct scan *last_scan; /* the last one that succeeded, or NULL */
 };
 
 struct proposal { /* a command in flight */
@@ -192,6 +193,36 @@ respond_id_in_use(struct request *request, bool waits)
 	    .holder_is_stale = waits ? value_bool(true) : VALUE_UNDEF)), 0);
 }
 
+/* Reads the rows of leases that are newer than the last scan, so that their holder
+ * does not wait for the next. */
+static void
+look_up_new(struct request *request, const struct lessee *lessee, struct value list)
+{
+	struct lease_service *leases = request->service;
+	struct state_view *view;
+
+	if (replica_open_view(leases->replica, &view, NULL) != OK)
+		return;
+	for (uint32_t i = 0, n = 0; i < list.len && n < LOOKUPS_MAX; i++) {
+		struct wire_lease_renewal claim;
+		struct row_target target;
+		struct value row;
+
+		wire_lease_renewal_read(list.items[i], &claim);
+		if (lessor_knows(&leases->lessor, lessee, &claim) ||
+		    !str_is_below(claim.key, lessee->row.region))
+			continue;
+		n++;
+		if (state_get(view, STATE_TABLE_TARGET, claim.key, request->arena, &row,
+		    NULL) != OK)
+			continue;
+		row_target_read(row, &target);
+		if (target.spec.actuator.known)
+			lessor_merge_row(&leases->lessor, &target, clock_mono_ns());
+	}
+	state_view_close(view);
+}
+
 /* Returns the claims that are still valid, and records their actuations. */
 static struct value
 confirm_all(struct request *request, const struct lessee *lessee,
@@ -202,13 +233,13 @@ confirm_all(struct request *request, const struct lessee *lessee,
 	    sizeof(*granted));
 	size_t n = 0, n_records = 0;
 
+	look_up_new(request, lessee, list);
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_lease_renewal claim;
 		struct lease_target *leased;
 
 		wire_lease_renewal_read(list.items[i], &claim);
-		leased = lessor_confirm(&leases->lessor, lessee, claim.key,
-		    claim.token, clock_mono_ns());
+		leased = lessor_confirm(&leases->lessor, lessee, &claim, clock_mono_ns());
 		if (leased == NULL)
 			continue;
 		if (n_records < RECORDS_MAX)
@@ -216,7 +247,8 @@ confirm_all(struct request *request, const struct lessee *lessee,
 		granted[n++] = wire_object(request->arena,
 		    WIRE_FIELDS(granted_lease,
 		    .key = value_string(claim.key),
-		    .token = wire_u64(request->arena, claim.token)));
+		    .token = wire_u64(request->arena, claim.token),
+		    .fence = wire_u64(request->arena, leased->fence)));
 	}
 	return value_array(granted, n);
 }
@@ -264,26 +296,11 @@ run_lease_request(struct request *request)
 		return;
 	}
 	lessee->hook_ms = msg.hook_ms;
+	lessee->settled = current ? msg.settled : 0;
 	request_done(request, wire_object(request->arena,
 	    WIRE_FIELDS(leased, .leases = current ?
 		confirm_all(request, lessee, msg.leases) :
 		value_array(NULL, 0))), 0);
-}
-
-uint64_t
-lease_service_count(const struct lease_service *leases, struct str agent)
-{
-	struct str region = region_key_region(agent), id = region_key_name(agent);
-	struct map_entry *e;
-	uint64_t n = 0;
-
-	for (size_t i = 0;
-	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
-		const struct lease_target *leased = e->data;
-
-		n += str_eq_c(id, leased->agent) && str_is_below(e->key, region);
-	}
-	return n;
 }
 
 /* Scanning targets, on a worker */
@@ -292,23 +309,74 @@ struct scan {
 	struct lease_service *leases;
 	uint64_t number, epoch;
 	struct arena *arena;
-	VEC(struct row_target) targets; /* those that select agents by label */
+	VEC(struct row_target) targets; /* those with an actuator */
+	struct map counts; /* REGION/ID to the number of its leases */
 	struct diag diag;
 	bool failed;
 };
 
 static void
+scan_free(struct scan *scan)
+{
+	if (scan == NULL)
+		return;
+	map_fini(&scan->counts);
+	arena_free(scan->arena);
+	mem_free(scan);
+}
+
+uint64_t
+lease_service_count(const struct lease_service *leases, struct str agent)
+{
+	const uint64_t *n = leases->last_scan == NULL ? NULL :
+	    map_get(&leases->last_scan->counts, agent);
+
+	return n == NULL ? 0 : *n;
+}
+
+static struct str
+scan_copy(struct scan *scan, struct str text)
+{
+	return text.len == 0 ? STR("") : str_from_c(arena_strndup(scan->arena, text.p, text.len));
+}
+
+static void
+scan_count(struct scan *scan, struct str agent)
+{
+	uint64_t *n = map_get(&scan->counts, agent);
+
+	if (n == NULL) {
+		n = arena_zalloc(scan->arena, sizeof(*n));
+		IGNORE_RESULT(map_put(&scan->counts, scan_copy(scan, agent), n));
+	}
+	(*n)++;
+}
+
+/* Copies only the fields that the lessor reads, because a row is large. */
+static void
 scan_row(void *data, struct value row, struct arena *arena)
 {
 	struct scan *scan = data;
-	struct row_target target;
+	struct row_target target, copy;
+	struct row_lease lease;
 
 	UNUSED(arena);
 	row_target_read(row, &target);
-	if (!value_defined(target.spec.actuator.labels))
+	if (!target.spec.actuator.known)
 		return;
-	row_target_read(value_copy(scan->arena, row), &target);
-	avec_push(scan->arena, &scan->targets, target);
+	row_target_read(VALUE_UNDEF, &copy);
+	copy.key = scan_copy(scan, target.key);
+	copy.fence = target.fence;
+	copy.changed.revision = target.changed.revision;
+	copy.changed.time = target.changed.time;
+	copy.last_actuation.revision = target.last_actuation.revision;
+	copy.spec.hook_ms = target.spec.hook_ms;
+	row_actuator_read(value_copy(scan->arena, target.spec.actuator.raw), &copy.spec.actuator);
+	row_lease_read(value_copy(scan->arena, target.lease.raw), &copy.lease);
+	avec_push(scan->arena, &scan->targets, copy);
+	lease = row_target_lease(&copy);
+	if (lease.known)
+		scan_count(scan, OBJECT_AGENT_KEY(copy.key, lease.agent));
 }
 
 static void
@@ -333,14 +401,15 @@ scan_done(void *data)
 	struct scan *scan = data;
 
 	scan->leases->scanning = false;
-	if (scan->failed)
+	if (scan->failed) {
 		log_error("cannot scan leases: error=%s", scan->diag.text);
-	else
-		lessor_scan_end(&scan->leases->lessor, scan->number,
-		    scan->epoch, scan->targets.items, scan->targets.n,
-		    clock_mono_ns());
-	arena_free(scan->arena);
-	mem_free(scan);
+		scan_free(scan);
+		return;
+	}
+	lessor_scan_end(&scan->leases->lessor, scan->number, scan->epoch,
+	    scan->targets.items, scan->targets.n, clock_mono_ns());
+	scan_free(scan->leases->last_scan);
+	scan->leases->last_scan = scan;
 }
 
 static void
@@ -361,8 +430,7 @@ scan_start(struct lease_service *leases)
 	scan->arena = arena_new();
 	if (net_pool_submit(leases->rt->pool, scan_run, scan_done, scan) !=
 	    OK) {
-		arena_free(scan->arena);
-		mem_free(scan); /* the pool is full; the next poll retries */
+		scan_free(scan); /* the pool is full; the next poll retries */
 		return;
 	}
 	leases->scanning = true;
@@ -384,6 +452,8 @@ grant_leases(struct lease_service *leases)
 	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct lease_target *leased = e->data;
 
+		if (!leased->elected)
+			continue;
 		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key,
 		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
 		if (leased->over_limit)

@@ -1,5 +1,5 @@
-/* The lease service, which elects one agent as the actuator of each target that
- * selects agents by label. Call all functions on the event loop thread.
+/* The lease service, which entitles one agent at a time to scale each target.
+ * Call all functions on the event loop thread.
  * An agent is named by its key, REGION/ID. */
 #pragma once
 

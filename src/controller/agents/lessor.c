@@ -6,6 +6,9 @@
 
 #include "base/region_key.h"
 
+/* A claim cannot raise fencing tokens beyond what every JSON reader preserves. */
+#define CLAIMED_FENCE_MAX (UINT64_C(1) << 52)
+
 static void
 lessee_free(struct lessee *lessee)
 {
@@ -17,10 +20,12 @@ lessee_free(struct lessee *lessee)
 static void
 target_free(struct lessor *lessor, struct lease_target *target)
 {
-	lessor->on_remove(target->key, lessor->data);
+	if (target->elected)
+		lessor->on_remove(target->key, lessor->data);
 	arena_free(target->arena);
 	mem_free(target->key);
 	mem_free(target->agent);
+	mem_free(target->former.agent);
 	mem_free(target);
 }
 
@@ -32,7 +37,77 @@ set_holder(struct lease_target *target, struct str agent, uint64_t token,
 	target->agent = mem_memdup0(agent.p, agent.len);
 	target->token = token;
 	target->confirmed_ns = now_ns;
-	target->moving = false;
+	target->expires_ns = INT64_MIN;
+	target->moving = target->has_fence = false;
+}
+
+/* Returns when a holder that is confirmed at `now_ns` must have stopped acting. */
+static int64_t
+expiry_ns(const struct lessor *lessor, uint64_t hold_ms, int64_t now_ns)
+{
+	return now_ns + NS_PER_MS *
+	    (int64_t)(hold_ms + WIRE_LEASE_SLACK_MS + 2 * lessor->election_ms);
+}
+
+/* Former holders (invariant 6) */
+
+static void
+forget_former(struct lease_target *target)
+{
+	mem_free(target->former.agent);
+	target->former.agent = NULL;
+	target->former.assumed = false;
+}
+
+/* Returns true if a former holder may still act, and forgets it otherwise. */
+static bool
+former_may_act(const struct lessor *lessor, struct lease_target *target, int64_t now_ns)
+{
+	const struct former_holder *former = &target->former;
+	const struct lessee *lessee;
+
+	if (former->agent == NULL)
+		return false;
+	lessee = map_get(&lessor->lessees,
+	    OBJECT_AGENT_KEY(str_from_c(target->key), str_from_c(former->agent)));
+	if (now_ns > former->expires_ns || (lessee != NULL && lessee->settled >= former->revision))
+		forget_former(target);
+	return former->agent != NULL;
+}
+
+/* Makes the holder a former one, which learns of that at `revision`. */
+static void
+retire_holder(const struct lessor *lessor, struct lease_target *target, uint64_t revision,
+    int64_t now_ns)
+{
+	struct former_holder *former = &target->former;
+
+	if (now_ns <= target->expires_ns) {
+		/* Of two agents that may act, the word of neither suffices. */
+		bool is_only = !former_may_act(lessor, target, now_ns) ||
+		    strcmp(former->agent, target->agent) == 0;
+
+		forget_former(target);
+		former->agent = mem_strdup(is_only ? target->agent : "");
+		former->expires_ns = MAX(former->expires_ns, target->expires_ns);
+	}
+	former->assumed = false;
+	former->revision = revision;
+}
+
+/* Allows for the holder from before a recent change of the actuator, which an earlier
+ * leader may have confirmed until its next scan. */
+static void
+assume_former(const struct lessor *lessor, struct lease_target *target,
+    const struct row_target *row, int64_t now_ns)
+{
+	int64_t age_ns = MAX(lessor->polled_wall_ns - row->changed.time, 0);
+
+	if (row->fence == 0 || row->lease.known)
+		return;
+	target->former = (struct former_holder){ .agent = mem_strdup(""), .assumed = true,
+		.expires_ns = expiry_ns(lessor, 2 * LESSOR_SCAN_MS + WIRE_LEASE_GIVE_UP_MS +
+		    target->hook_ms, now_ns - age_ns), .revision = UINT64_MAX };
 }
 
 /* Leadership */
@@ -67,6 +142,7 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
 		lessor->ready_ns = now_ns +
 		    NS_PER_MS * (int64_t)(2 * lessor->election_ms);
 	lessor->polled_ns = now_ns;
+	lessor->polled_wall_ns = wall_ns;
 	if (term == lessor->term)
 		return;
 	lessor->term = term;
@@ -151,18 +227,55 @@ lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch)
 		lessee->last_seen_ns = 0;
 }
 
+bool
+lessor_knows(const struct lessor *lessor, const struct lessee *lessee,
+    const struct wire_lease_renewal *claim)
+{
+	const struct lease_target *target = map_get(&lessor->targets, claim->key);
+
+	return target != NULL && target->agent[0] != '\0' &&
+	    strcmp(target->agent, lessee->agent) == 0 && target->token == claim->token;
+}
+
+static bool
+is_eligible(const struct lessee *lessee, const struct lease_target *target)
+{
+	struct str key = str_from_c(target->key);
+
+	return target->elected ? state_lease_eligible(&lessee->row, key, &target->actuator) :
+	    lessee->row.known && str_is_below(key, lessee->row.region);
+}
+
+/* Invariant 7. */
+static void
+issue_fence(const struct lessor *lessor, struct lease_target *target, uint64_t claimed)
+{
+	if (!target->has_fence)
+		target->fence = MAX(target->fence + 1,
+		    (uint64_t)(MAX(lessor->polled_wall_ns, 0) / NS_PER_MS));
+	target->has_fence = true;
+	target->fence = MAX(target->fence, MIN(claimed, CLAIMED_FENCE_MAX));
+}
+
 struct lease_target *
 lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
-    struct str key, uint64_t token, int64_t now_ns)
+    const struct wire_lease_renewal *claim, int64_t now_ns)
 {
-	struct lease_target *target = map_get(&lessor->targets, key);
+	struct lease_target *target = map_get(&lessor->targets, claim->key);
 
-	if (target == NULL || target->moving || target->token == 0 ||
-	    strcmp(target->agent, lessee->agent) != 0 ||
-	    target->token != token || !state_lease_eligible(&lessee->row,
-	    str_from_c(target->key), &target->actuator))
+	if (!lessor_knows(lessor, lessee, claim) || target->moving ||
+	    !is_eligible(lessee, target))
+		return NULL;
+	/* An earlier leader that confirmed this lease has waited for the one before it. */
+	if (claim->held && target->former.assumed)
+		forget_former(target);
+	/* An agent never overlaps its own runs. */
+	if (former_may_act(lessor, target, now_ns) &&
+	    strcmp(target->former.agent, lessee->agent) != 0)
 		return NULL;
 	target->confirmed_ns = now_ns;
+	target->expires_ns = MAX(target->expires_ns, expiry_ns(lessor, target->hold_ms, now_ns));
+	issue_fence(lessor, target, claim->fence);
 	return target;
 }
 
@@ -171,7 +284,7 @@ lessor_should_record(const struct lease_target *target, uint64_t revision,
     bool *lost)
 {
 	*lost = *lost && revision == target->done && revision > target->lost;
-	return (revision > target->done || *lost) && !target->moving;
+	return target->elected && (revision > target->done || *lost) && !target->moving;
 }
 
 void
@@ -238,8 +351,7 @@ best_lessee(const struct lessor *lessor, struct lease_target *target,
 		struct lessee *lessee = e->data;
 
 		if (now_ns - lessee->last_seen_ns >= LESSOR_LIVE_MS * NS_PER_MS ||
-		    !state_lease_eligible(&lessee->row, str_from_c(target->key),
-		    &target->actuator))
+		    !is_eligible(lessee, target))
 			continue;
 		has_candidate = true;
 		if (has_room(lessee, target) && (best == NULL ||
@@ -251,16 +363,12 @@ best_lessee(const struct lessor *lessor, struct lease_target *target,
 	return best;
 }
 
-/* Returns true if the holder must have stopped acting by now. */
+/* Returns true if the target needs an election, and nobody can still act on it. */
 static bool
-is_expired(const struct lessor *lessor, const struct lease_target *target,
-    int64_t now_ns)
+is_vacant(const struct lessor *lessor, struct lease_target *target, int64_t now_ns)
 {
-	uint64_t ms = target->hold_ms + WIRE_LEASE_SLACK_MS +
-	    2 * lessor->election_ms;
-
-	return target->token == 0 ||
-	    now_ns - target->confirmed_ns > (int64_t)ms * NS_PER_MS;
+	return target->elected && !target->busy && now_ns > target->expires_ns &&
+	    !former_may_act(lessor, target, now_ns);
 }
 
 /* Removes silent agents and counts the leases of the others. */
@@ -282,7 +390,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
 		struct lease_target *target = e->data;
-		struct lessee *lessee = map_get(&lessor->lessees,
+		struct lessee *lessee = !target->elected ? NULL : map_get(&lessor->lessees,
 		    OBJECT_AGENT_KEY(e->key, str_from_c(target->busy ?
 		    target->grantee : target->agent)));
 
@@ -305,8 +413,7 @@ lessor_grants(struct lessor *lessor, int64_t now_ns,
 	for (size_t i = 0; n < LESSOR_GRANTS_MAX &&
 	    (e = map_next(&lessor->targets, &i)) != NULL;) {
 		struct lease_target *target = e->data;
-		struct lessee *lessee = target->busy ||
-		    !is_expired(lessor, target, now_ns) ? NULL :
+		struct lessee *lessee = !is_vacant(lessor, target, now_ns) ? NULL :
 		    best_lessee(lessor, target, now_ns);
 
 		if (lessee == NULL)
@@ -343,6 +450,7 @@ lessor_granted(const struct lessor *lessor, struct lease_target *target,
 		return;
 	set_holder(target, str_from_c(agent), token, now_ns);
 	target->hold_ms = hold_ms;
+	target->expires_ns = expiry_ns(lessor, hold_ms, now_ns);
 }
 
 /* Scans */
@@ -377,34 +485,62 @@ target_new(struct lessor *lessor, struct str key, int64_t now_ns)
 	target->key = mem_memdup0(key.p, key.len);
 	target->agent = mem_memdup0("", 0);
 	target->confirmed_ns = now_ns;
+	target->expires_ns = target->former.expires_ns = INT64_MIN;
 	IGNORE_RESULT(map_put(&lessor->targets, str_from(target->key, key.len),
 	    target));
 	return target;
 }
 
 static void
+set_actuator(struct lessor *lessor, struct lease_target *target, struct value labels)
+{
+	if (target->elected && !value_defined(labels))
+		lessor->on_remove(target->key, lessor->data);
+	target->elected = value_defined(labels);
+	arena_free(target->arena);
+	target->arena = target->elected ? arena_new() : NULL;
+	target->actuator.labels = target->elected ? value_copy(target->arena, labels) : labels;
+}
+
+static struct lease_target *
 merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
     int64_t now_ns)
 {
 	struct lease_target *target = map_get(&lessor->targets, row->key);
+	struct row_lease lease = row_target_lease(row);
+	bool is_first_scan = lessor->scanned == 0;
 
 	if (target == NULL)
 		target = target_new(lessor, row->key, now_ns);
 	target->last_scan = number;
 	if (target->busy || number <= target->granted)
-		return;
-	if (row->lease.token != target->token) {
-		set_holder(target, row->lease.agent, row->lease.token, now_ns);
+		return target;
+	set_actuator(lessor, target, row->spec.actuator.labels);
+	target->hold_ms = lease.hold_ms;
+	target->hook_ms = row->spec.hook_ms == 0 ? WIRE_LEASE_HOOK_MS : row->spec.hook_ms;
+	if (lease.token != target->token || !str_eq_c(lease.agent, target->agent) ||
+	    target->removed) {
+		target->removed = false;
+		retire_holder(lessor, target, MAX(row->fence, row->changed.revision), now_ns);
+		set_holder(target, lease.agent, lease.token, now_ns);
 		target->done = 0;
+		/* Invariant 2. An elected holder also needs time to claim its lease. */
+		if (lease.known && (is_first_scan || target->elected))
+			target->expires_ns = expiry_ns(lessor, lease.hold_ms, now_ns);
 	}
-	target->hold_ms = row->lease.hold_ms;
-	target->hook_ms = row->spec.hook_ms == 0 ? LESSOR_HOOK_MS :
-	    row->spec.hook_ms;
+	if (is_first_scan)
+		assume_former(lessor, target, row, now_ns);
 	target->done = MAX(target->done, row->last_actuation.revision);
-	arena_free(target->arena);
-	target->arena = arena_new();
-	row_actuator_read(value_copy(target->arena, row->spec.actuator.raw),
-	    &target->actuator);
+	return target;
+}
+
+void
+lessor_merge_row(struct lessor *lessor, const struct row_target *row, int64_t now_ns)
+{
+	struct lease_target *target = merge_row(lessor, lessor->scans + 1, row, now_ns);
+
+	/* A scan in progress has an older state, so it neither changes nor removes it. */
+	target->granted = target->last_scan = lessor->scans;
 }
 
 void
@@ -421,6 +557,13 @@ lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
 		struct lease_target *target = e->data;
 
 		if (target->last_scan == number || target->busy)
+			continue;
+		/* The target may return with another actuator while this one still acts. */
+		retire_holder(lessor, target, UINT64_MAX, now_ns);
+		set_holder(target, STR(""), 0, now_ns);
+		set_actuator(lessor, target, VALUE_UNDEF);
+		target->removed = true;
+		if (former_may_act(lessor, target, now_ns))
 			continue;
 		IGNORE_RESULT(map_delete(&lessor->targets, e->key));
 		target_free(lessor, target);

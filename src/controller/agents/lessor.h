@@ -2,6 +2,10 @@
  * and for assigning each agent ID to one process. It does no I/O and is not
  * thread-safe; the caller passes in times and rows.
  *
+ * Every target with an actuator has a lease (row_target_lease()). The lessor elects
+ * the holder if the spec has labels, and otherwise the spec names it. Only an
+ * election writes to the log.
+ *
  * Invariants:
  * 1. Once a grant has been proposed, the previous holder is never confirmed
  *    again.
@@ -15,10 +19,16 @@
  *    long, and counts as a duplicate only if its predecessor sends another
  *    request.
  * 5. All of this is soft state. The replicated state is protected because each
- *    grant names the token that it replaces (compare-and-swap). */
+ *    grant names the token that it replaces (compare-and-swap).
+ * 6. When a spec ends a lease, no other agent is confirmed until that lease has
+ *    expired, or its holder reports that it has stopped.
+ * 7. A fencing token is the leader's time in milliseconds when it first confirms
+ *    a holder, and at least any token that it has heard of. A revision would not
+ *    do: a recovery or a restore can lose revisions that a hook has seen. */
 #pragma once
 
 #include "api/row/row.h"
+#include "api/wire/wire.h"
 #include "storage/state/state.h"
 
 enum {
@@ -31,40 +41,53 @@ enum {
 	LESSOR_LATE_MS = 500, /* maximum delay of a dead process's last request */
 	LESSOR_PAUSE_MS = 1000, /* a longer gap between polls counts as a pause */
 	LESSOR_AGENTS_MAX = 20000,
-	LESSOR_HOOK_MS = 30000, /* default actuation timeout */
 };
 
 struct lessee { /* an agent that can hold leases */
 	char *key; /* REGION/ID */
 	const char *agent; /* the ID within `key` */
-	int64_t last_seen_ns; /* last request; all times but leader_since_wall_ns are monotonic */
+	int64_t last_seen_ns; /* last request; all times but *_wall_ns are monotonic */
 	uint64_t epoch; /* the process that owns the ID, or 0 */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
 	uint64_t hook_ms; /* the agent's actuation timeout */
-	unsigned leases; /* held as of the current poll */
+	uint64_t settled; /* it has stopped acting under leases that ended by this revision */
+	unsigned leases; /* won by election, as of the current poll */
 	size_t key_bytes; /* of those leases */
 	struct arena *arena; /* holds `row` */
 	struct row_agent row;
 };
 
-struct lease_target { /* a target that selects its actuator by label */
+struct former_holder { /* an agent that may still act under a lease that a spec ended */
+	char *agent; /* NULL if there is none; "" if it is unknown */
+	bool assumed; /* the lease ended under an earlier leader */
+	int64_t expires_ns;
+	uint64_t revision; /* at which the agent can know that the lease has ended */
+};
+
+struct lease_target { /* a target that has an actuator, or recently had one */
 	char *key, *agent; /* `agent` is the holder, or "" */
+	bool removed; /* the target or its actuator was deleted */
+	bool elected; /* the spec selects the actuator by labels */
 	uint64_t token, hold_ms, done;
 	uint64_t hook_ms; /* actuation timeout from the target's spec */
 	uint64_t lost; /* newest revision whose actuation was lost */
 	struct arena *arena; /* holds `actuator` */
 	struct row_actuator actuator;
 	int64_t confirmed_ns;
+	int64_t expires_ns; /* the holder has stopped acting by then */
+	struct former_holder former;
+	uint64_t fence; /* the highest fencing token */
+	bool has_fence; /* this leader has issued it to the current holder */
 	uint64_t last_scan; /* number of the last scan that found the target */
-	uint64_t granted; /* scans up to this number predate the last grant */
+	uint64_t granted; /* scans up to this number predate the last grant or lookup */
 	bool over_limit; /* it needs a holder, and every candidate is at its limit */
 	bool busy; /* a grant is in flight */
 	char grantee[STATE_NAME_MAX + 1]; /* the agent of that grant */
 	bool moving; /* a grant was proposed since the token was read */
 };
 
-/* Is called before a target is removed from the lessor. */
+/* Is called when the lessor stops electing a target's holder. */
 typedef void lessor_remove_fn(const char *key, void *data);
 
 struct lessor {
@@ -75,6 +98,7 @@ struct lessor {
 	bool leading;
 	uint64_t term; /* in which this member leads, or 0 */
 	int64_t polled_ns, ready_ns; /* last poll, and end of the wait of invariant 3 */
+	int64_t polled_wall_ns;
 	int64_t leader_since_ns, leader_since_wall_ns; /* when the leadership last changed */
 	uint64_t epoch; /* incremented when the leadership changes */
 	uint64_t scans, scanned; /* numbers of the last started and last finished scans */
@@ -86,7 +110,7 @@ struct lessor {
 void lessor_init(struct lessor *lessor, unsigned election_ms, int64_t now_ns,
     lessor_remove_fn *on_remove, void *data);
 
-/* Removes all agents and targets, calling the removal callback for each target. */
+/* Removes all agents and targets, calling the removal callback. */
 void lessor_fini(struct lessor *lessor);
 /* Reports the term in which this member leads, or 0. Call twice a second. A
  * change of term discards all state, because another leader may have confirmed
@@ -116,11 +140,15 @@ enum lessor_id lessor_claim_id(struct lessor *lessor, struct lessee *lessee,
 /* Frees the ID at once, after process `epoch` has shut down cleanly. */
 void lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch);
 
-/* Renews the lease and returns the target if the agent still holds it under
- * `token`. Returns NULL otherwise. */
+/* Renews the lease and returns the target, with the fencing token to use, if the
+ * agent holds it and no former holder can still act. Returns NULL otherwise. */
 struct lease_target *lessor_confirm(struct lessor *lessor,
-    const struct lessee *lessee, struct str key, uint64_t token,
+    const struct lessee *lessee, const struct wire_lease_renewal *claim,
     int64_t now_ns);
+/* Returns true if the lessor knows the claimed lease. Otherwise the row may be newer
+ * than the last scan. */
+bool lessor_knows(const struct lessor *lessor, const struct lessee *lessee,
+    const struct wire_lease_renewal *claim);
 /* Returns true if the actuation of `revision`, or with `*lost` its loss, has
  * not been recorded yet. Clears `*lost` if it does not apply. */
 bool lessor_should_record(const struct lease_target *target, uint64_t revision,
@@ -165,7 +193,9 @@ bool lessor_scan_due(const struct lessor *lessor, int64_t now_ns,
 /* Notes the start of a scan. */
 void lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision,
     uint64_t timeline);
-/* Merges the label-selected targets that scan `number` found. Ignores a scan
+/* Merges a row that was read just now. The lessor must be ready. */
+void lessor_merge_row(struct lessor *lessor, const struct row_target *row, int64_t now_ns);
+/* Merges the targets with an actuator that scan `number` found. Ignores a scan
  * from another `epoch`. */
 void lessor_scan_end(struct lessor *lessor, uint64_t number, uint64_t epoch,
     const struct row_target *rows, size_t n, int64_t now_ns);

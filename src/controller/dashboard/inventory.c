@@ -266,8 +266,7 @@ index_targets(struct agents_job *agents, struct state_view *view)
 			struct str agent;
 
 			row_target_read(page.rows.items[i], &row);
-			agent = row.spec.actuator.agent.len != 0 ? row.spec.actuator.agent :
-			    row.lease.agent;
+			agent = row_target_lease(&row).agent;
 			if (agent.len == 0)
 				continue;
 			details = get_details(agents, OBJECT_AGENT_KEY(row.key, agent));

@@ -639,7 +639,7 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 {
 	const struct row_target *target = d->object.target;
 	const struct row_actuator *actuator = &target->spec.actuator;
-	struct str agent = actuator->agent.len != 0 ? actuator->agent : target->lease.agent;
+	struct str agent = row_target_lease(target).agent;
 	double budget;
 
 	ret->calls = d->windows->long_window.sums.requests;

@@ -1,4 +1,4 @@
-/* Actuation leases with fencing tokens. Of the agents that match a target's
+/* Elected actuation leases. Of the agents that match a target's
  * label selector, only the lease holder may scale it. The target's row holds
  * `lease` (holder and token) and `done` (the last action carried out).
  *

@@ -176,14 +176,15 @@ handle_registration(struct fake_controller *fake, struct sp_request *reply)
 	    { NULL, VALUE_UNDEF } });
 }
 
-/* Grants the agent ID unless the test has set `id_taken`. */
+/* Grants the agent ID and confirms all claims, unless the test has set `id_taken`. */
 static void
-handle_lease(struct fake_controller *fake, struct sp_request *reply)
+handle_lease(struct fake_controller *fake, struct value request, struct sp_request *reply)
 {
 	const struct fixture *fixture = fake->fixture;
 
 	fake_respond(reply, WIRE_LEASED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
+	    { "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
 	    { "taken", value_bool(fixture->id_taken) },
 	    { "waits", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
 }
@@ -212,7 +213,7 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 		if (!fixture->no_leader)
 			handle_registration(fake, reply);
 	} else if (message.type == WIRE_LEASE) {
-		handle_lease(fake, reply);
+		handle_lease(fake, message.fields, reply);
 	} else {
 		handle_ack(fake, reply);
 	}
@@ -407,6 +408,7 @@ on_state_changed(void *arg)
 	struct fixture *fixture = arg;
 
 	actuator_refresh(fixture->actuator);
+	agent_sync_claim_leases(fixture->sync);
 	shm_publisher_refresh(fixture->breakers);
 	envoy_refresh(fixture->envoy);
 	bundle_cache_refresh(fixture->bundles);

@@ -1,6 +1,7 @@
 agent_tests = \
 	tests/unit/agent/actuator/test_drift \
 	tests/unit/agent/actuator/test_exec_hook \
+	tests/unit/agent/actuator/test_lease \
 	tests/unit/agent/actuator/test_reconciler \
 	tests/unit/agent/api/test_opa_api \
 	tests/unit/agent/api/test_request_policy \
@@ -22,6 +23,7 @@ agent_tests = \
 check_PROGRAMS += $(agent_tests)
 TESTS += $(agent_tests)
 EXTRA_DIST += \
+	tests/unit/agent/actuator/common.h \
 	tests/unit/agent/fixture.h
 
 tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
@@ -29,6 +31,10 @@ tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT
 tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_actuator_test_lease_SOURCES = \
+	tests/unit/agent/actuator/test_lease.c tests/unit/agent/fixture.c
+tests_unit_agent_actuator_test_lease_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
+	$(TEST_LIBS)
 tests_unit_agent_actuator_test_reconciler_SOURCES = \
 	tests/unit/agent/actuator/test_reconciler.c tests/unit/agent/fixture.c
 tests_unit_agent_actuator_test_reconciler_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \

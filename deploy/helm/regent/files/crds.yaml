@@ -114,7 +114,7 @@ spec:
                 description: 'Prometheus histogram of request durations, as NAME{LABELS}; it supplies request_rate, error_rate and p99_latency_ms'
               hookMs:
                 type: integer
-                description: 'timeout of the scale hook in ms (default with a label selector: 30000)'
+                description: 'timeout of the scale hook in ms (default: 30000)'
                 maximum: 600000
                 minimum: 100
               labels:

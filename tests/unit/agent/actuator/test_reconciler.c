@@ -1,90 +1,9 @@
 /* Tests the actuator: which decisions run and when, leases, observations and
  * drift correction. The commands are real shell processes. */
-#include "unit/agent/fixture.h"
+#include "unit/agent/actuator/common.h"
 
 #include <stdlib.h>
 #include <unistd.h>
-
-#define KEY "eu/shop/deployment/checkout"
-
-static char *scale_argv[5], *observe_argv[5];
-
-static struct config_list
-shell(struct fixture *fixture, char *argv[5], const char *script)
-{
-	argv[0] = arena_strdup(fixture->arena, "sh");
-	argv[1] = arena_strdup(fixture->arena, "-c");
-	argv[2] = arena_strdup(fixture->arena, script);
-	argv[3] = arena_strdup(fixture->arena, fixture->config.data_dir);
-	argv[4] = NULL;
-	return (struct config_list){ (const char **)(uintptr_t)argv, 4 };
-}
-
-/* Starts an agent whose scale-command appends its input to a file and then runs
- * `then`. */
-static void
-begin(struct fixture *fixture, const char *then)
-{
-	fixture_start(fixture, 0);
-	fixture_directory(fixture);
-	fixture->config.scale_command = shell(fixture, scale_argv,
-	    arena_printf(fixture->arena, "cat >>%s/runs; %s",
-	    fixture->config.data_dir, then));
-	fixture_open(fixture);
-}
-
-static void
-decide(struct fixture *fixture, uint64_t revision, uint64_t desired,
-    const char *spec)
-{
-	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
-	    "\"desired\":%d,\"revision\":%d,\"reason\":\"busy\","
-	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}%s}}}]", (int)desired,
-	    (int)revision, spec));
-	actuator_refresh(fixture->actuator);
-}
-
-/* Reads the documents that the command has received, and returns their number. */
-static size_t
-runs(struct fixture *fixture, struct value items[16])
-{
-	struct buf text = { 0 };
-	const char *path = arena_printf(fixture->arena, "%s/runs",
-	    fixture->config.data_dir);
-	size_t n = 0, from = 0;
-	ptrdiff_t end;
-
-	if (file_read(path, 1 << 16, &text, NULL) != OK)
-		return 0;
-	while ((end = str_find(buf_str(&text), STR("\n"), from)) >= 0) {
-		text.data[end] = '\0';
-		assert_true(n < 16);
-		items[n++] = fixture_json(fixture, text.data + from);
-		from = (size_t)end + 1;
-	}
-	buf_fini(&text);
-	return n;
-}
-
-static size_t wanted;
-
-static bool
-has_wanted_runs(struct fixture *fixture)
-{
-	struct value items[16];
-
-	return runs(fixture, items) >= wanted;
-}
-
-static void
-wait_runs(struct fixture *fixture, size_t n, struct value items[16])
-{
-	wanted = n;
-	fixture_run_until(fixture, has_wanted_runs);
-	fixture_run_for(fixture, 200); /* Let the run end, and catch unexpected further runs. */
-	assert_int_equal(runs(fixture, items), n);
-}
 
 static void
 the_hook_gets_the_decision(void **state)
@@ -243,27 +162,6 @@ lease(struct fixture *fixture, uint64_t revision, uint64_t desired,
 	actuator_refresh(fixture->actuator);
 }
 
-/* Confirms the lease for a request that was sent `ago_ms` ago. */
-static void
-confirm(struct fixture *fixture, uint64_t token, int64_t ago_ms)
-{
-	actuator_confirm_leases(fixture->actuator,
-	    fixture_json(fixture,
-		arena_printf(fixture->arena,
-		    "[{\"key\":\"" KEY "\",\"token\":%d}]", (int)token)),
-	    clock_boot_ns() - ago_ms * NS_PER_MS);
-}
-
-static uint64_t
-claimed_revision(struct fixture *fixture)
-{
-	struct value list = actuator_lease_claims(fixture->actuator,
-	    fixture->arena);
-
-	assert_int_equal(list.len, 1);
-	return wire_u64_or(list.items[0], "revision", 99);
-}
-
 static void
 no_run_starts_without_valid_lease(void **state)
 {
@@ -280,14 +178,14 @@ no_run_starts_without_valid_lease(void **state)
 	assert_int_equal(claimed_revision(&fixture), 0);
 	confirm(&fixture, 20, 0);
 	wait_runs(&fixture, 1, items);
-	assert_int_equal(wire_u64_or(items[0], "token", 0), 20);
+	assert_int_equal(wire_u64_or(items[0], "token", 0), 20 + FENCE);
 	assert_int_equal(claimed_revision(&fixture), 4);
 	/* A confirmation after the lease has moved has no effect. */
 	lease(&fixture, 5, 8, "a2", 21, "");
 	confirm(&fixture, 20, 0);
 	fixture_run_for(&fixture, 300);
 	assert_int_equal(runs(&fixture, items), 1);
-	assert_int_equal(actuator_lease_claims(fixture.actuator, fixture.arena)
+	assert_int_equal(actuator_lease_claims(fixture.actuator, false, fixture.arena)
 			     .len,
 	    0);
 	/* Confirmations of older tokens do not validate a new lease. */
@@ -403,12 +301,6 @@ regained_lease_waits_for_running_command(void **state)
 	fixture_stop(&fixture);
 }
 
-static bool
-was_observed(struct fixture *fixture)
-{
-	return actuator_observations(fixture->actuator, fixture->arena).len == 1;
-}
-
 static void
 observation_is_reported_instead_of_desired(void **state)
 {
@@ -438,7 +330,7 @@ publish_size(struct fixture *fixture, int revision, const char *size)
 	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
 	    "\"desired\":2,\"revision\":%d,\"size\":\"%s\","
 	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]", revision, size));
-	actuator_refresh(fixture->actuator);
+	refresh_with_lease(fixture);
 }
 
 static void
@@ -613,7 +505,7 @@ drift_is_corrected_after_restart(void **state)
 static bool
 claim_reports_drift(struct fixture *fixture)
 {
-	struct value list = actuator_lease_claims(fixture->actuator,
+	struct value list = actuator_lease_claims(fixture->actuator, false,
 	    fixture->arena);
 
 	return list.len == 1 && wire_bool_or(list.items[0], "lost", false);
@@ -658,7 +550,7 @@ override_with_applied_count_runs_once(void **state)
 	for (int revision = 5; revision < 8; revision++) {
 		fixture_set_state(&fixture, (uint64_t)revision,
 		    arena_printf(fixture.arena, override_row, revision));
-		actuator_refresh(fixture.actuator);
+		refresh_with_lease(&fixture);
 		wait_runs(&fixture, 2, items);
 	}
 	assert_int_equal(wire_u64_or(items[1], "revision", 0), 5);
@@ -808,8 +700,8 @@ only_unchanged_confirmed_sizes_are_reported_less_often(void **state)
 	fixture_open(&fixture);
 	for (int i = 0; i < TARGETS; i++)
 		buf_printf(&rows, "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
-		    "\"desired\":1,\"revision\":1,\"decided\":{},%s"
-		    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}", i == 0 ? '[' : ',', i,
+		    "\"desired\":%d,\"revision\":1,\"decided\":{},%s"
+		    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}", i == 0 ? '[' : ',', i, i,
 		    i == 0 ? "\"size\":\"unknown\"," : "");
 	buf_add_byte(&rows, ']');
 	fixture_set_state(&fixture, 1, buf_cstr(&rows));

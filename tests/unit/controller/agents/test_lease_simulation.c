@@ -193,8 +193,9 @@ request_lease(struct sim *sim, size_t agent)
 		return;
 	for (size_t i = 0; i < TARGETS; i++)
 		if (str_eq_c(sim->rows[i].lease.agent, name) &&
-		    lessor_confirm(&member->lessor, lessee, sim->rows[i].key,
-		    sim->rows[i].lease.token, sim->now_ns) != NULL)
+		    lessor_confirm(&member->lessor, lessee, &(struct wire_lease_renewal){
+		    .key = sim->rows[i].key, .token = sim->rows[i].lease.token },
+		    sim->now_ns) != NULL)
 			act(sim, i, agent);
 }
 

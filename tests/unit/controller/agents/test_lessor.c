@@ -12,6 +12,7 @@ enum {
 };
 #define WALL_NS (1700000000 * NS_PER_S) /* wall clock at monotonic time 0 */
 #define PAY "eu/shop/deployment/pay"
+#define CLAIM(...) (&(struct wire_lease_renewal){ __VA_ARGS__ })
 
 struct env {
 	struct lessor lessor;
@@ -168,8 +169,8 @@ acquire(struct env *w, const char *name)
 static bool
 confirm(struct env *w, const char *name, uint64_t token)
 {
-	return lessor_confirm(&w->lessor, agent(w, name), STR(PAY), token,
-	    w->now_ns) != NULL;
+	return lessor_confirm(&w->lessor, agent(w, name),
+	    CLAIM(.key = STR(PAY), .token = token), w->now_ns) != NULL;
 }
 
 /* Choosing a holder */
@@ -344,7 +345,7 @@ confirmation_needs_holder_and_token(void **state)
 	assert_false(confirm(w, "a", 0));
 	assert_false(confirm(w, "b", token));
 	assert_null(lessor_confirm(&w->lessor, agent(w, "a"),
-	    STR("eu/shop/deployment/none"), token, w->now_ns));
+	    CLAIM(.key = STR("eu/shop/deployment/none"), .token = token), w->now_ns));
 }
 
 static void
@@ -364,8 +365,8 @@ a_holder_whose_labels_changed_is_not_confirmed(void **state)
 	struct lessee *changed = agent_with(w, "a", "{\"region\":\"eu\","
 	    "\"labels\":{\"role\":\"web\"},\"actuates\":[\"*\"]}");
 
-	assert_null(lessor_confirm(&w->lessor, changed, STR(PAY), token,
-	    w->now_ns));
+	assert_null(lessor_confirm(&w->lessor, changed,
+	    CLAIM(.key = STR(PAY), .token = token), w->now_ns));
 	assert_true(confirm(w, "a", token));
 }
 
@@ -443,7 +444,7 @@ spec_limits_the_actuation_timeout(void **state)
 	agent(w, "a")->hook_ms = UINT32_MAX;
 	assert_int_equal(grants(w), 1);
 	assert_int_equal(w->grants[0].hold_ms,
-	    WIRE_LEASE_GIVE_UP_MS + LESSOR_HOOK_MS);
+	    WIRE_LEASE_GIVE_UP_MS + WIRE_LEASE_HOOK_MS);
 }
 
 /* Leader changes */
@@ -537,6 +538,154 @@ results_from_another_term_are_ignored(void **state)
 	scan(w);
 	assert_non_null(find_target(w, PAY));
 	assert_null(lessor_target(&w->lessor, epoch, STR(PAY)));
+}
+
+/* Named actuators */
+
+/* Replaces the row of PAY, as a change of its spec does. Returns the token of its lease. */
+static uint64_t
+put_actuator(struct env *w, const char *actuator, bool is_new)
+{
+	uint64_t revision = ++w->revision;
+
+	row_target_read(json(w->arena, "{\"key\":\"" PAY "\",\"fence\":%d,\"changed\":{"
+	    "\"revision\":%d,\"time\":%lld},\"spec\":{\"hook_ms\":%d,\"actuator\":%s}}",
+	    is_new ? 0 : (int)revision, (int)revision, (long long)(WALL_NS + w->now_ns),
+	    HOOK_MS, actuator), &w->rows[0]);
+	w->n_rows = 1;
+	scan(w);
+	return w->rows[0].fence;
+}
+
+#define NAMED(id) "{\"agent\":\"" id "\"}"
+
+static void
+named_agent_is_confirmed_without_a_write(void **state)
+{
+	struct env *w = *state;
+	bool lost = false;
+
+	put_actuator(w, NAMED("a"), true);
+	claim_id(w, "a", 1);
+	assert_true(confirm(w, "a", 0));
+	assert_false(confirm(w, "b", 0));
+	assert_null(lessor_confirm(&w->lessor, agent_with(w, "a", "{}"), CLAIM(.key = STR(PAY)),
+	    w->now_ns)); /* The agent was deleted. */
+	assert_false(lessor_should_record(find_target(w, PAY), 9, &lost));
+	advance(w, 2 * OVER_MS);
+	claim_id(w, "a", 1);
+	assert_int_equal(grants(w), 0);
+	lead(w, true);
+	assert_true(confirm(w, "a", 0));
+}
+
+/* Invariant 6. */
+static void
+moved_target_waits_for_a_silent_holder(void **state)
+{
+	struct env *w = *state;
+	uint64_t token;
+
+	assert_true(confirm(w, "a", acquire(w, "a")));
+	put_actuator(w, NAMED("typo"), false);
+	token = put_actuator(w, NAMED("b"), false);
+	advance(w, OVER_MS);
+	assert_false(confirm(w, "a", token));
+	assert_false(confirm(w, "b", token));
+	advance(w, 1);
+	assert_true(confirm(w, "b", token));
+	put_actuator(w, "{\"labels\":{}}", false);
+	advance(w, OVER_MS);
+	claim_id(w, "c", 1);
+	assert_int_equal(grants(w), 0);
+	advance(w, 1);
+	assert_int_equal(grants(w), 1);
+}
+
+static void
+moved_target_does_not_wait_for_a_holder_that_has_stopped(void **state)
+{
+	struct env *w = *state;
+	uint64_t token;
+
+	put_actuator(w, NAMED("typo"), true);
+	assert_true(confirm(w, "a", put_actuator(w, NAMED("a"), false)));
+	token = put_actuator(w, NAMED("b"), false);
+	agent(w, "a")->settled = token - 1;
+	assert_false(confirm(w, "b", token));
+	agent(w, "a")->settled = token;
+	assert_true(confirm(w, "b", token));
+}
+
+static void
+recreated_target_waits_for_its_former_holder(void **state)
+{
+	struct env *w = *state;
+
+	put_actuator(w, NAMED("a"), true);
+	assert_true(confirm(w, "a", 0));
+	w->n_rows = 0;
+	scan(w);
+	assert_false(confirm(w, "a", 0));
+	put_actuator(w, NAMED("b"), true);
+	assert_false(confirm(w, "b", 0));
+	agent(w, "a")->settled = w->revision;
+	assert_true(confirm(w, "b", 0));
+}
+
+static void
+new_leader_waits_only_for_an_unfinished_move(void **state)
+{
+	struct env *w = *state;
+	uint64_t token = put_actuator(w, NAMED("b"), false);
+
+	lead(w, true);
+	assert_false(confirm(w, "b", token));
+	assert_non_null(lessor_confirm(&w->lessor, agent(w, "b"),
+	    CLAIM(.key = STR(PAY), .token = token, .held = true), w->now_ns));
+	advance(w, OVER_MS + 2 * LESSOR_SCAN_MS);
+	lead(w, true);
+	assert_true(confirm(w, "b", token));
+}
+
+static void
+looked_up_row_outlasts_an_older_scan(void **state)
+{
+	struct env *w = *state;
+	struct row_target row;
+
+	row_target_read(json(w->arena, "{\"key\":\"" PAY "2\",\"spec\":{\"actuator\":"
+	    NAMED("a") "}}"), &row);
+	lessor_scan_begin(&w->lessor, w->now_ns, w->revision, 1);
+	lessor_merge_row(&w->lessor, &row, w->now_ns);
+	lessor_scan_end(&w->lessor, w->lessor.scans, w->lessor.epoch, w->rows, 1, w->now_ns);
+	assert_non_null(lessor_confirm(&w->lessor, agent(w, "a"), CLAIM(.key = row.key),
+	    w->now_ns));
+	scan(w);
+	assert_false(lessor_knows(&w->lessor, agent(w, "a"), CLAIM(.key = row.key)));
+}
+
+/* Invariant 7. */
+static void
+fencing_token_increases_when_revisions_are_lost(void **state)
+{
+	struct env *w = *state;
+	uint64_t ahead = (uint64_t)(WALL_NS / NS_PER_MS) * 2, fence;
+
+	assert_true(confirm(w, "a", put_actuator(w, NAMED("a"), false)));
+	fence = find_target(w, PAY)->fence;
+	w->revision = 0; /* The cluster is recovered from an earlier state. */
+	w->term++;
+	advance(w, 500);
+	put_actuator(w, NAMED("b"), true);
+	assert_true(confirm(w, "b", 0));
+	assert_true(find_target(w, PAY)->fence > fence);
+	/* An earlier leader's clock was ahead. */
+	assert_int_equal(lessor_confirm(&w->lessor, agent(w, "b"),
+	    CLAIM(.key = STR(PAY), .fence = ahead), w->now_ns)->fence, ahead);
+	agent(w, "b")->settled = UINT32_MAX;
+	assert_true(confirm(w, "a", put_actuator(w, NAMED("a"), false)));
+	assert_int_equal(find_target(w, PAY)->fence, ahead + 1);
 }
 
 /* Agent IDs */
@@ -794,6 +943,13 @@ main(void)
 		WITH_ENV(duplicate_agent_id_is_rejected),
 		WITH_ENV(restart_is_not_a_duplicate_id),
 		WITH_ENV(id_is_released_after_silence),
+		WITH_ENV(named_agent_is_confirmed_without_a_write),
+		WITH_ENV(moved_target_waits_for_a_silent_holder),
+		WITH_ENV(moved_target_does_not_wait_for_a_holder_that_has_stopped),
+		WITH_ENV(recreated_target_waits_for_its_former_holder),
+		WITH_ENV(new_leader_waits_only_for_an_unfinished_move),
+		WITH_ENV(looked_up_row_outlasts_an_older_scan),
+		WITH_ENV(fencing_token_increases_when_revisions_are_lost),
 		WITH_ENV(goodbye_releases_the_id),
 		WITH_ENV(new_leader_grants_only_undisputed_ids),
 		WITH_ENV(number_of_agents_is_limited),

@@ -1,0 +1,94 @@
+/* The takeover handshake, by which the leader continues from a target's live size.
+ *
+ * The agent reports a new takeover ID with its observations. The leader then starts from
+ * the reported size, and returns the ID with its decisions. A decision with another ID is
+ * stale and never runs.
+ *
+ * An agent that gains or regains a lease takes over only if the size was changed meanwhile.
+ * Otherwise the decisions already start from it, and a leader change would cost every
+ * target a write, a tick and its stabilization window. */
+#include "agent/actuator/internal.h"
+
+#include <inttypes.h>
+
+void
+takeover_begin(struct managed_target *target, uint64_t identity)
+{
+	struct takeover *takeover = &target->takeover;
+	uint64_t nonce = (uint64_t)(clock_wall_ns() / NS_PER_MS), previous = takeover->id;
+
+	do
+		takeover->id = identity << TAKEOVER_NONCE_BITS |
+		    nonce++ % (1u << TAKEOVER_NONCE_BITS);
+	while (takeover->id == 0 || takeover->id == previous ||
+	    takeover->id == takeover->decided_id);
+	target->dirty = true;
+}
+
+static void
+remember_size(struct managed_target *target)
+{
+	target->takeover.has_known_size = target->has_observed;
+	target->takeover.known_size = observer_size(target);
+}
+
+/* Returns true if someone else has chosen the observed size. Missing replicas that were not
+ * asked to go may have crashed, or still be starting. They are drift, which keeps capacity. */
+static bool
+is_foreign_size(const struct managed_target *target)
+{
+	uint64_t size = observer_size(target);
+
+	if (target->takeover.has_known_size && size == target->takeover.known_size)
+		return false;
+	return target->requested != ACTUATOR_READY_UNKNOWN ? size != target->latest.desired :
+	    size > target->latest.desired;
+}
+
+/* Returns true if the leader would keep a count that ignores the live size. */
+static bool
+needs_handshake(const struct managed_target *target)
+{
+	return target->enforce && target->size == ROW_SIZE_CONFIRMED &&
+	    target->override_revision == 0 &&
+	    (target->kube.workload == NULL || target->takeover.id != 0);
+}
+
+void
+takeover_check_size(struct managed_target *target)
+{
+	struct takeover *takeover = &target->takeover;
+	bool confirmed = lease_is_confirmed(target), unchecked = takeover->unchecked;
+
+	takeover->unchecked = !confirmed;
+	if (target->applied.revision != 0 && observer_size(target) == target->applied.desired) {
+		takeover->has_known_size = false;
+	} else if (!needs_handshake(target)) {
+		remember_size(target);
+	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
+		log_info("size was changed while this agent had no lease, so scaling continues "
+		    "from it: target=%s observed=%" PRIu64 " desired=%" PRIu64, target->key,
+		    observer_size(target), target->latest.desired);
+		remember_size(target);
+		takeover_begin(target, takeover->id >> TAKEOVER_NONCE_BITS);
+	}
+}
+
+void
+takeover_on_run(struct managed_target *target)
+{
+	target->takeover.unchecked = false;
+	remember_size(target);
+}
+
+bool
+takeover_is_pending(const struct managed_target *target)
+{
+	const struct takeover *takeover = &target->takeover;
+
+	/* The count of `target set` does not depend on an earlier size. */
+	if (target->override_revision != 0)
+		return false;
+	return (takeover->awaits_observation && backend_has_observer(target)) ||
+	    (takeover->id != 0 && takeover->id != takeover->decided_id);
+}

@@ -1,0 +1,16 @@
+/* Determines who holds a target's lease, however its actuator is selected. */
+#include "api/row/row.h"
+#include "api/wire/wire.h"
+
+struct row_lease
+row_target_lease(const struct row_target *target)
+{
+	const struct row_target_spec *spec = &target->spec;
+
+	if (value_defined(spec->actuator.labels))
+		return target->lease;
+	return (struct row_lease){ .known = spec->actuator.agent.len != 0,
+		.raw = VALUE_UNDEF, .agent = spec->actuator.agent, .token = target->fence,
+		.hold_ms = WIRE_LEASE_GIVE_UP_MS +
+		    (spec->hook_ms == 0 ? WIRE_LEASE_HOOK_MS : spec->hook_ms) };
+}

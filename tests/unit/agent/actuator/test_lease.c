@@ -1,0 +1,168 @@
+/* Tests the lease of a named actuator, and the takeover when it gains the lease. */
+#include "unit/agent/actuator/common.h"
+
+static void
+named_agent_needs_a_confirmed_lease(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	publish(&fixture, 4, 7, "");
+	assert_true(actuator_has_new_claims(fixture.actuator));
+	assert_int_equal(claimed_revision(&fixture), 0);
+	assert_false(actuator_has_new_claims(fixture.actuator));
+	fixture_run_for(&fixture, 100);
+	assert_int_equal(runs(&fixture, items), 0);
+	refresh_with_lease(&fixture);
+	wait_runs(&fixture, 1, items);
+	fixture_stop(&fixture);
+}
+
+static bool
+has_applied(struct fixture *fixture)
+{
+	return claimed_revision(fixture) != 0;
+}
+
+static struct value
+observe_counts(struct fixture *fixture, uint64_t requested, uint64_t replicas)
+{
+	assert_true(actuator_record_replicas(fixture->actuator, STR(KEY), requested, replicas,
+	    ACTUATOR_READY_UNKNOWN));
+	return actuator_observations(fixture->actuator, fixture->arena).items[0];
+}
+
+/* Applies 7 replicas, and restarts the agent, which ends its lease. */
+static void
+begin_without_lease(struct fixture *fixture)
+{
+	begin(fixture, "true");
+	decide(fixture, 4, 7, "");
+	fixture_run_until(fixture, has_applied);
+	fixture_close(fixture);
+	fixture_open(fixture);
+	publish(fixture, 4, 7, "");
+}
+
+static void
+size_set_without_lease_starts_a_takeover(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+	uint64_t first, id;
+
+	UNUSED(state);
+	begin_without_lease(&fixture);
+	first = wire_u64_or(observe_counts(&fixture, 3, 7), "takeover", 0);
+	assert_int_not_equal(first, 0);
+	id = wire_u64_or(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 15), "takeover", 0);
+	assert_int_not_equal(id, first);
+	decide(&fixture, 5, 6, ""); /* This decision does not start from 15. */
+	assert_int_equal(wire_u64_or(observe_counts(&fixture, 15, 15), "takeover", 0), id);
+	fixture_set_state(&fixture, 6, arena_printf(fixture.arena,
+	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{\"desired\":16,"
+	    "\"revision\":6,\"takeover\":%d,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]",
+	    (int)id));
+	refresh_with_lease(&fixture);
+	wait_runs(&fixture, 2, items);
+	assert_int_equal(wire_u64_or(items[1], "desired", 0), 16);
+	fixture_stop(&fixture);
+}
+
+static void
+unchanged_size_and_lost_replicas_need_no_takeover(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin_without_lease(&fixture);
+	assert_false(value_defined(wire_get(observe_counts(&fixture, 7, 7), "takeover")));
+	assert_false(value_defined(wire_get(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 0),
+	    "takeover")));
+	refresh_with_lease(&fixture);
+	observe_counts(&fixture, 7, 7);
+	/* Under the lease, a change is drift. */
+	assert_false(value_defined(wire_get(observe_counts(&fixture, 15, 15), "takeover")));
+	fixture_stop(&fixture);
+}
+
+static void
+gained_lease_waits_for_an_observation(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin_without_lease(&fixture);
+	fixture.config.observe_command = shell(&fixture, observe_argv,
+	    "echo '{\"replicas\":15}'");
+	decide(&fixture, 5, 6, "");
+	fixture_run_until(&fixture, was_observed);
+	fixture_run_for(&fixture, 100);
+	assert_int_equal(runs(&fixture, items), 1);
+	fixture_stop(&fixture);
+}
+
+static bool
+is_settled(struct fixture *fixture)
+{
+	return actuator_settled_revision(fixture->actuator) == 5;
+}
+
+static void
+former_holder_settles_when_its_run_has_ended(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	decide(&fixture, 4, 7, "");
+	fixture_set_state(&fixture, 5, "[{\"kind\":\"target\",\"key\":\"" KEY "\","
+	    "\"value\":{\"desired\":3,\"revision\":5,\"fence\":5,\"spec\":{"
+	    "\"actuator\":{\"agent\":\"a2\"}}}}]");
+	actuator_refresh(fixture.actuator);
+	assert_int_equal(actuator_settled_revision(fixture.actuator), 0);
+	fixture_run_until(&fixture, is_settled);
+	fixture_stop(&fixture);
+}
+
+static void
+claims_beyond_one_message_take_turns(void **state)
+{
+	struct buf rows = { 0 };
+	struct fixture fixture;
+
+	UNUSED(state);
+	fixture_start(&fixture, 0);
+	fixture_open(&fixture);
+	for (int i = 0; i < WIRE_LEASES_MAX + 3; i++)
+		buf_printf(&rows, "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
+		    "\"desired\":1,\"revision\":1,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}",
+		    i == 0 ? '[' : ',', i);
+	buf_add_byte(&rows, ']');
+	fixture_set_state(&fixture, 1, buf_cstr(&rows));
+	actuator_refresh(fixture.actuator);
+	for (int round = 0; round < 4; round++)
+		assert_int_equal(actuator_lease_claims(fixture.actuator, false, fixture.arena).len,
+		    round % 2 == 0 ? WIRE_LEASES_MAX : 3);
+	assert_int_equal(actuator_lease_claims(fixture.actuator, true, fixture.arena).len, 0);
+	buf_fini(&rows);
+	fixture_stop(&fixture);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(named_agent_needs_a_confirmed_lease),
+		cmocka_unit_test(size_set_without_lease_starts_a_takeover),
+		cmocka_unit_test(unchanged_size_and_lost_replicas_need_no_takeover),
+		cmocka_unit_test(gained_lease_waits_for_an_observation),
+		cmocka_unit_test(former_holder_settles_when_its_run_has_ended),
+		cmocka_unit_test(claims_beyond_one_message_take_turns),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
