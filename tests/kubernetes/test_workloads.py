@@ -333,8 +333,8 @@ def test_hpa_follows_the_documented_cpu_target(plane, fleet, namespace, target, 
 
 
 def test_kubectl_hook_scales_and_observes(plane, namespace):
-    def hook(action, desired=0):
-        line = {"target": f"eu/{namespace}/deployment/web", "desired": desired}
+    def hook(action, desired=0, token=9):
+        line = {"target": f"eu/{namespace}/deployment/web", "desired": desired, "token": token}
         return plane.run(os.path.join(SOURCE, "contrib/integrations/hooks/kubectl"), action,
                          stdin=json.dumps(line, separators=(",", ":")) + "\n", check=False)
     assert hook("observe").returncode != 0
@@ -343,3 +343,6 @@ def test_kubectl_hook_scales_and_observes(plane, namespace):
         assert hook("scale", size).returncode == 0
         counts = dict.fromkeys(["requested", "replicas", "ready"], size)
         wait_until(lambda: json.loads(hook("observe").stdout) == counts, 60, counts)
+    assert "fencing token 8 is older than 9" in hook("scale", 3, token=8).stderr
+    assert json.loads(hook("observe").stdout)["requested"] == 0
+    assert hook("scale", 1, token=10).returncode == 0

@@ -47,11 +47,11 @@ esac
 """
 
 
-def run(hook, *args, desired=0, path=None):
+def run(hook, *args, desired=0, token=9, path=None):
     """Runs a hook and returns its stdout."""
-    line = {"target": KEY, "desired": desired, "revision": 7, "token": 0,
+    line = {"target": KEY, "desired": desired, "revision": 7, "token": token,
             "reason": REASON}
-    env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}"}
+    env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}", "STATE_DIRECTORY": f"{path}/state"}
     return subprocess.run(
         [os.path.join(TOP, "contrib", "integrations", "hooks", hook), *args], env=env,
         input=json.dumps(line, separators=(",", ":")) + "\n", text=True,
@@ -63,12 +63,17 @@ def install_fake(folder, name, text):
 
 
 def assert_scales(hook, *args, **kwargs):
-    """Asserts that the hook scales out, in, to the same size, to zero and back."""
+    """Asserts that the hook scales out, in, to the same size, to zero and back, and
+    that it refuses an older fencing token."""
     for size in (3, 12, 2, 2, 0, 1):
         run(hook, "scale", *args, desired=size, **kwargs)
         counts = json.loads(run(hook, "observe", *args, **kwargs))
         assert counts.pop("requested", size) == size
         assert counts == {"replicas": size, "ready": size}
+    with pytest.raises(subprocess.CalledProcessError):
+        run(hook, "scale", *args, desired=5, token=8, **kwargs)
+    assert json.loads(run(hook, "observe", *args, token=8, **kwargs))["replicas"] == 1
+    run(hook, "scale", *args, desired=1, token=10, **kwargs)
 
 
 def assert_observe_fails(hook, **kwargs):

@@ -203,9 +203,9 @@ def hook_config(site):
                         "ready_timeout": 0, "drain_timeout": 1}
 
 
-def start_hook(site, desired):
-    config = hook_config(site)
-    with open(write(site.folder, "input", json.dumps({"desired": desired})), "rb") as stdin:
+def start_hook(site, desired, token=0):
+    config, request = hook_config(site), {"desired": desired, "token": token}
+    with open(write(site.folder, "input", json.dumps(request)), "rb") as stdin:
         return subprocess.Popen([program("pool-hook"), "scale", json.dumps(config)], stdin=stdin,
                                 stdout=subprocess.PIPE, start_new_session=True)
 
@@ -229,6 +229,12 @@ def test_replica_survives_a_killed_hook_and_drain_has_a_deadline(site):
     _, response = hold_request(site, 0)
     scale_until(site, 0, lambda _: not site.pid(0))
     assert response.result() == 502
+
+
+def test_older_fencing_token_is_refused(site):
+    for desired, token, status in (0, 9, 0), (1, 8, 1), (0, 9, 0):
+        with start_hook(site, desired, token) as hook:
+            assert hook.wait(60) == status
 
 
 def test_reused_pid_and_unrelated_port_are_left_alone(site):
