@@ -21,6 +21,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/kv/key.c \
 	src/storage/kv/store.c \
 	src/storage/kv/store.h \
+	src/storage/kv/stored_row.c \
 	src/storage/kv/table.def \
 	src/storage/raft/applier.c \
 	src/storage/raft/applier.h \

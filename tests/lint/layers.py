@@ -108,7 +108,7 @@ LIBRARY_OWNERS = {
     "seccomp.h": ["daemon"],
     "snappy-c.h": ["metrics/collect"],
     "yaml.h": ["value/yaml"],
-    "zlib.h": ["net/http"],
+    "zlib.h": ["net/http", "storage/kv"],
     "zstd.h": ["storage/history"],
 }
 

@@ -1,8 +1,10 @@
 """Tests recovery from lost, stale and corrupt data directories, clock skew and lost members.
 No acknowledged write may be lost, and no member may diverge undetected.
 """
+import contextlib
 import glob
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -38,6 +40,33 @@ def copy_data_dir(c):
 def restore_data_dir(c, old):
     shutil.rmtree(c.folder)
     shutil.copytree(old, c.folder)
+
+
+def scaled_to(agent):
+    return [call["desired"] for call in agent.hook_calls()]
+
+
+def test_damaged_row_is_not_used_and_the_state_is_rebuilt(make_fleet):
+    fleet = make_fleet(1)
+    c, agent = fleet.any(), fleet.agent("n1", "eu")
+    c.regent_json("target", "put", KEY, "-",
+                  stdin="min: 30\nmax: 77\nreplicas: 30\nactuator: {agent: n1}\n")
+    wait_until(lambda: scaled_to(agent), 60, "the agent scales the target")
+
+    def damage_stops_controller():  # A concurrent write can replace the damaged copy.
+        with open(os.path.join(c.folder, "state", "db", "data.mdb"), "r+b", buffering=0) as db:
+            pages = db.read(8 << 20)
+            for good, bad in (b"\xa3max\x4d", b"\xa3max\x0d"), (b"\xa3min\x1e", b"\xa3min\x06"):
+                for match in re.finditer(re.escape(good), pages):
+                    os.pwrite(db.fileno(), bad, match.start())
+        return c.regent("target", "show", KEY).code != OK
+    with contextlib.suppress(FileNotFoundError):  # The controller has set the file aside.
+        wait_until(damage_stops_controller, 30, "the damage is detected")
+    wait_until(lambda: not c.is_running(), 30, "the controller exits")
+    c.wait_log("has a damaged row")
+    fleet.start()
+    assert c.regent_json("target", "show", KEY)["spec"]["max"] == 77
+    assert set(scaled_to(agent)) == {30}
 
 
 def test_stale_data_dir_loses_no_write(make_fleet):

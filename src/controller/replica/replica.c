@@ -22,6 +22,7 @@
 struct replica {
 	const struct runtime *rt;
 	struct state *state;
+	bool verified; /* the state passed the check at startup; constant from then on */
 	struct cluster *cluster;
 	struct history_writer *history; /* NULL if history is disabled */
 	VEC(struct replica_subscriber) subscribers;
@@ -556,12 +557,32 @@ on_crash(int number)
 	_exit(EXIT_FAILURE);
 }
 
+/* Exits before a damaged row is used, on any thread. The next start finds no database,
+ * and rebuilds it from the Raft log. */
+static void
+on_damage(const char *reason, void *data)
+{
+	const struct replica *replica = data;
+	struct diag diag = { 0 };
+	char dir[PATH_MAX];
+
+	if (!replica->verified)
+		return;
+	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", replica->rt->config->data_dir));
+	if (store_set_aside(dir, &diag) == OK)
+		log_error("the database is damaged, and the next start rebuilds it from the Raft "
+		    "log; check this machine's disk and memory: path=%s", dir);
+	else
+		log_error("cannot set the damaged database aside: error=%s", diag.text);
+	die(reason, data);
+}
+
 static enum err
 open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
     struct diag *diag)
 {
 	struct store_options store = { .map_bytes = replica->rt->config->db_max_mib
-		    << 20, .growable = true };
+		    << 20, .growable = true, .on_damage = on_damage, .data = replica };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
 	char reason[DIAG_TEXT_MAX];
@@ -579,6 +600,7 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
 		e = verify_state(replica, ret_index, diag);
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &before[i], NULL));
+	replica->verified = e == OK;
 	if (e != ERR_CORRUPT)
 		return e;
 	IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));

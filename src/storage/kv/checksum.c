@@ -61,7 +61,7 @@ stamp_write(MDB_txn *txn, const struct store_env *env,
 
 	stamp_encode(stamp, &bytes);
 	value = (MDB_val){ bytes.len, bytes.data };
-	rc = mdb_put(txn, env->tables[STORE_META], &key, &value, 0);
+	rc = stored_row_put(txn, env, STORE_META, key, value, 0);
 	buf_fini(&bytes);
 	return rc == 0 ? OK : store_failed(diag, "write the stamp", rc);
 }

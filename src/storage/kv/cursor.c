@@ -2,6 +2,8 @@
 #include "storage/kv/internal.h"
 
 struct store_cursor {
+	const struct store *store;
+	enum store_table table;
 	MDB_cursor *cursor;
 	struct store_key prefix;
 	MDB_cursor_op step; /* MDB_NEXT or MDB_PREV */
@@ -42,6 +44,10 @@ seek_first(struct store_cursor *cursor, const struct store_key *from, bool backw
 		return mdb_cursor_get(cursor->cursor, &k, &v,
 		    backward ? MDB_LAST : MDB_FIRST);
 	k = (MDB_val){ start->len, (void *)(uintptr_t)start->bytes };
+	rc = stored_row_check_position(mdb_cursor_txn(cursor->cursor), &cursor->store->env,
+	    cursor->table, &k);
+	if (rc != 0)
+		return rc;
 	rc = mdb_cursor_get(cursor->cursor, &k, &v, MDB_SET_RANGE);
 	if (!backward)
 		return rc;
@@ -63,6 +69,8 @@ store_cursor_open(struct store_txn *txn, enum store_table table,
 		return err_set(diag, ERR_LIMIT, "a key of table %s is too long",
 		    store_table_name(table));
 	cursor = mem_zalloc(sizeof(*cursor));
+	cursor->store = txn->store;
+	cursor->table = table;
 	if (prefix != NULL)
 		cursor->prefix = *prefix;
 	cursor->step = backward ? MDB_PREV : MDB_NEXT;
@@ -75,7 +83,7 @@ store_cursor_open(struct store_txn *txn, enum store_table table,
 	}
 	if (rc != 0 && rc != MDB_NOTFOUND) {
 		store_cursor_close(cursor);
-		return store_failed(diag, "scan", rc);
+		return store_read_failed(txn->store, table, rc, diag);
 	}
 	*ret_cursor = cursor;
 	return OK;
@@ -92,6 +100,8 @@ store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
 		rc = mdb_cursor_get(cursor->cursor, &k, &v,
 		    cursor->started ? MDB_GET_CURRENT : cursor->step);
 	cursor->started = false;
+	if (rc == 0)
+		rc = stored_row_verify(cursor->table, &k, &v);
 	if (rc == 0 && (k.mv_size < cursor->prefix.len ||
 	    memcmp(k.mv_data, cursor->prefix.bytes, cursor->prefix.len) != 0))
 		rc = MDB_NOTFOUND;
@@ -100,7 +110,7 @@ store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
 		return err_set(diag, ERR_NOTFOUND, "no more rows");
 	}
 	if (rc != 0)
-		return store_failed(diag, "scan", rc);
+		return store_read_failed(cursor->store, cursor->table, rc, diag);
 	*ret_key = str_from(k.mv_data, k.mv_size);
 	*ret_value = str_from(v.mv_data, v.mv_size);
 	return OK;

@@ -210,8 +210,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 		return OK; /* verify only */
 	k = (MDB_val){ key.len, (void *)(uintptr_t)key.p };
 	v = (MDB_val){ value.len, (void *)(uintptr_t)value.p };
-	rc = mdb_put(loader->txn, loader->env->tables[table], &k, &v,
-	    MDB_APPEND);
+	rc = stored_row_put(loader->txn, loader->env, table, k, v, MDB_APPEND);
 	if (rc == MDB_KEYEXIST)
 		return err_set(diag, ERR_CORRUPT,
 		    "the state dump has unsorted rows in table %s",

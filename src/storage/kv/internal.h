@@ -62,6 +62,11 @@ struct store_txn {
 /* Reports an LMDB error as ERR_CORRUPT or ERR_IO. */
 enum err store_failed(struct diag *diag, const char *action, int rc);
 
+/* Reports an LMDB error of a read like store_failed(), and calls `on_damage` if it is
+ * ERR_CORRUPT. */
+enum err store_read_failed(const struct store *store, enum store_table table, int rc,
+    struct diag *diag);
+
 /* Opens the environment at `path` and creates any missing tables. */
 MUST_CHECK enum err env_open(const char *path,
     const struct store_options *options, struct store_env *ret_env,
@@ -102,3 +107,24 @@ void stamp_add(struct store_stamp *stamp, enum store_table table,
 /* Subtracts a row from the stamp's hash, row count and size. */
 void stamp_remove(struct store_stamp *stamp, enum store_table table,
     struct str key, struct str value, struct buf *scratch);
+
+/* stored_row.c. These functions return LMDB result codes, with MDB_CORRUPTED for a
+ * damaged row. */
+
+/* Writes a row with its checksum. `flags` are those of mdb_put(). */
+int stored_row_put(MDB_txn *txn, const struct store_env *env, enum store_table table,
+    MDB_val key, MDB_val value, unsigned flags);
+
+/* Gets a verified value without its checksum, or verifies that there is none. */
+int stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table,
+    MDB_val key, MDB_val *ret_value);
+
+/* Verifies a row that a cursor returned, and removes the checksum from `value`. */
+int stored_row_verify(enum store_table table, const MDB_val *key, MDB_val *value);
+
+/* Verifies that a search for `key` ends at the right place. */
+int stored_row_check_position(MDB_txn *txn, const struct store_env *env, enum store_table table,
+    const MDB_val *key);
+
+/* Rewrites all rows of a table that was written without checksums. */
+int stored_rows_add_checksums(MDB_txn *txn, const struct store_env *env, enum store_table table);

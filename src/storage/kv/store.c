@@ -13,6 +13,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -43,6 +44,19 @@ store_failed(struct diag *diag, const char *action, int rc)
 	    "store: cannot %s: %s", action, mdb_strerror(rc));
 }
 
+enum err
+store_read_failed(const struct store *store, enum store_table table, int rc, struct diag *diag)
+{
+	struct diag damage = { 0 };
+
+	if (store_failed(diag, "read", rc) != ERR_CORRUPT)
+		return ERR_IO;
+	err_set(&damage, ERR_CORRUPT, "table %s has a damaged row or page", table_names[table]);
+	if (store->options.on_damage != NULL)
+		store->options.on_damage(damage.text, store->options.data);
+	return err_set(diag, ERR_CORRUPT, "%s", damage.text);
+}
+
 /* Environment */
 
 /* Adds all rows of a table to `sum`. Returns an LMDB result code. */
@@ -57,7 +71,8 @@ sum_table(MDB_txn *txn, const struct store_env *env, enum store_table table,
 
 	if (rc != 0)
 		return rc;
-	while ((rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
+	while ((rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0 &&
+	    (rc = stored_row_verify(table, &key, &value)) == 0)
 		stamp_add(sum, table, str_from(key.mv_data, key.mv_size),
 		    str_from(value.mv_data, value.mv_size), &scratch);
 	mdb_cursor_close(cursor);
@@ -81,13 +96,39 @@ recount(MDB_txn *txn, const struct store_env *env, struct store_stamp *stamp,
 	return stamp_write(txn, env, stamp, diag);
 }
 
+/* Validates the stamp, or writes the first one, and converts an older database. Its
+ * stamp has no checksum if its rows have none. */
 static enum err
-env_tables(struct store_env *env, struct diag *diag)
+env_stamp(MDB_txn *txn, const struct store_env *env, struct diag *diag)
 {
 	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
 	struct store_stamp stamp = { 0 };
-	enum err e = OK;
+	int rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
+	bool has_checksums = rc == 0 && value.mv_size != STAMP_SIZE, is_old;
+	enum err e;
+
+	if (rc == MDB_NOTFOUND)
+		return stamp_write(txn, env, &stamp, diag);
+	if (has_checksums)
+		rc = stored_row_verify(STORE_META, &key, &value);
+	if (rc != 0)
+		return store_failed(diag, "read the stamp", rc);
+	is_old = stamp_is_old(str_from(value.mv_data, value.mv_size));
+	e = stamp_decode(str_from(value.mv_data, value.mv_size), &stamp, diag);
+	if (e != OK)
+		return e;
+	for (int i = 0; !has_checksums && rc == 0 && i < STORE__COUNT; i++)
+		rc = stored_rows_add_checksums(txn, env, (enum store_table)i);
+	if (rc != 0)
+		return store_failed(diag, "add checksums", rc);
+	return is_old ? recount(txn, env, &stamp, diag) : OK;
+}
+
+static enum err
+env_tables(struct store_env *env, struct diag *diag)
+{
 	MDB_txn *txn;
+	enum err e;
 	int rc;
 
 	rc = mdb_txn_begin(env->env, NULL, 0, &txn);
@@ -96,20 +137,11 @@ env_tables(struct store_env *env, struct diag *diag)
 	for (int i = 0; rc == 0 && i < STORE__COUNT; i++)
 		rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE,
 		    &env->tables[i]);
-	if (rc == 0)
+	e = rc == 0 ? env_stamp(txn, env, diag) : OK;
+	if (rc == 0 && e == OK)
 		rc = sum_table(txn, env, STORE_DEDUP, &env->dedup.committed);
-	if (rc == 0)
-		rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
-	if (rc == 0)
-		e = stamp_decode(str_from(value.mv_data, value.mv_size), &stamp,
-		    diag);
-	else if (rc == MDB_NOTFOUND)
-		e = stamp_write(txn, env, &stamp, diag);
-	else
+	if (rc != 0)
 		e = store_failed(diag, "open the tables", rc);
-	if (rc == 0 && e == OK &&
-	    stamp_is_old(str_from(value.mv_data, value.mv_size)))
-		e = recount(txn, env, &stamp, diag);
 	if (e != OK) {
 		mdb_txn_abort(txn);
 		return e;
@@ -276,6 +308,17 @@ store_close(struct store *store)
 	mem_free(store);
 }
 
+enum err
+store_set_aside(const char *dir, struct diag *diag)
+{
+	char *from = path_join(dir, "db/data.mdb"), *to = path_join(dir, "damaged.mdb");
+	enum err e = rename(from, to) == 0 ? OK : err_errno(diag, from);
+
+	mem_free(from);
+	mem_free(to);
+	return e;
+}
+
 /* Transactions */
 
 /* Begins the LMDB transaction and selects the dedup sum of the state that it
@@ -340,9 +383,9 @@ txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
 		mem_free(txn);
 		return store_failed(diag, "begin", rc);
 	}
-	rc = mdb_get(txn->txn, store->env.tables[STORE_META], &key, &value);
+	rc = stored_row_get(txn->txn, &store->env, STORE_META, key, &value);
 	if (rc != 0)
-		e = store_failed(diag, "read the stamp", rc);
+		e = store_read_failed(store, STORE_META, rc, diag);
 	else
 		e = stamp_decode(str_from(value.mv_data, value.mv_size),
 		    &txn->stamp, diag);
@@ -594,12 +637,12 @@ store_get(struct store_txn *txn, enum store_table table,
 
 	if (key->bad || key->len == 0)
 		return bad_key(table, diag);
-	rc = mdb_get(txn->txn, txn->store->env.tables[table], &k, &v);
+	rc = stored_row_get(txn->txn, &txn->store->env, table, k, &v);
 	if (rc == MDB_NOTFOUND)
 		return err_set(diag, ERR_NOTFOUND, "no such row in table %s",
 		    table_names[table]);
 	if (rc != 0)
-		return store_failed(diag, "read", rc);
+		return store_read_failed(txn->store, table, rc, diag);
 	*ret_value = str_from(v.mv_data, v.mv_size);
 	return OK;
 }
@@ -625,7 +668,7 @@ store_put(struct store_txn *txn, enum store_table table,
 		return bad_key(table, diag);
 	else if (e != ERR_NOTFOUND)
 		return err_set(diag, e, "store: cannot read before a write");
-	rc = mdb_put(txn->txn, txn->store->env.tables[table], &k, &v, 0);
+	rc = stored_row_put(txn->txn, &txn->store->env, table, k, v, 0);
 	if (rc != 0)
 		return store_failed(diag, "write", rc);
 	account_add(txn, table, key_str(key), value);

@@ -10,8 +10,9 @@
  * promptly. Once half of the map has been used, each write first waits for all
  * views to close.
  *
- * ERR_IO and ERR_CORRUPT mean that the disk or the map failed, and a server
- * must exit. */
+ * Every read verifies the row's checksum (stored_row.c), so a damaged row is never
+ * returned. ERR_IO and ERR_CORRUPT mean that the disk or the map failed, and a
+ * server must exit. */
 #pragma once
 
 #include <stdbool.h>
@@ -88,6 +89,9 @@ struct store_options {
 	bool growable; /* may exceed `map_bytes`, up to STORE_MAP_DEFAULT */
 	bool sparse; /* skip preallocation (simulations only) */
 	bool no_sync; /* skip fsync (simulations only) */
+	/* Called on the reading thread before a read returns ERR_CORRUPT. May be NULL. */
+	void (*on_damage)(const char *reason, void *data);
+	void *data;
 };
 
 /* Opens or creates the database in `dir`/db and removes the remains of an
@@ -99,6 +103,10 @@ MUST_CHECK enum err store_open(const char *dir,
     struct diag *diag);
 /* Closes the store, which must have no open views or transactions. Accepts NULL. */
 void store_close(struct store *store);
+
+/* Renames the database file of the store in `dir` to "damaged.mdb", so that the next
+ * store_open() starts empty. An open store keeps using the old file. Any thread may call it. */
+MUST_CHECK enum err store_set_aside(const char *dir, struct diag *diag);
 
 struct store_stamp {
 	uint64_t index, term; /* of the last applied entry; 0, 0 = none */

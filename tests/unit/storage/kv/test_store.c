@@ -515,6 +515,131 @@ low_space_write_waits_for_old_views(void **state)
 	remove_dir(dir);
 }
 
+static void
+count_damage(const char *reason, void *data)
+{
+	UNUSED(reason);
+	++*(unsigned *)data;
+}
+
+/* Overwrites the first byte of every copy of `text` in the file of an open store. */
+static void
+damage_file(const char *dir, struct str text, char byte)
+{
+	struct buf path = { 0 }, bytes = { 0 };
+	FILE *file;
+
+	buf_printf(&path, "%s/db/data.mdb", dir);
+	assert_int_equal(file_read(buf_cstr(&path), small.map_bytes + 1, &bytes, NULL), OK);
+	file = fopen(buf_cstr(&path), "r+");
+	assert_non_null(file);
+	for (ptrdiff_t at = 0; (at = str_find(buf_str(&bytes), text, (size_t)at)) >= 0; at++) {
+		assert_int_equal(fseek(file, at, SEEK_SET), 0);
+		assert_int_equal(fputc(byte, file), byte);
+	}
+	assert_int_equal(fclose(file), 0);
+	buf_fini(&path);
+	buf_fini(&bytes);
+}
+
+/* Reads a row by its key and by a scan. Both must find it intact, or report the damage. */
+static void
+read_intact_or_corrupt(struct store_txn *view, const char *name, unsigned *n_corrupt)
+{
+	struct store_key key = key_of(name);
+	struct store_cursor *cursor = NULL;
+	struct str found, value;
+	enum err e = store_get(view, STORE_TARGET, &key, &value, NULL);
+
+	assert_true(e == ERR_CORRUPT || (e == OK && str_eq_c(value, "intact")));
+	*n_corrupt += e == ERR_CORRUPT;
+	e = store_cursor_open(view, STORE_TARGET, &key, NULL, false, &cursor, NULL);
+	if (e == OK)
+		e = store_cursor_next(cursor, &found, &value, NULL);
+	assert_true(e == ERR_CORRUPT || (e == OK && str_eq_c(value, "intact")));
+	*n_corrupt += e == ERR_CORRUPT;
+	store_cursor_close(cursor);
+}
+
+/* There are enough rows for a branch page, whose keys the prefixes also hit. */
+static void
+damaged_row_is_neither_returned_nor_absent(void **state)
+{
+	enum { ROWS = 600 };
+	static const struct {
+		const char *text;
+		char byte;
+	} cases[] = { { "intact", 'x' }, { "row-300", 'a' }, { "row-300", 'z' },
+		{ "row-000", 'z' }, { "row-599", 'a' }, { "row-1", 'a' }, { "row-2", 'z' } };
+	char name[16];
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		unsigned n_reported = 0, n_corrupt = 0;
+		const struct store_options options = { .map_bytes = STORE_MAP_MIN, .no_sync = true,
+			.on_damage = count_damage, .data = &n_reported };
+		char *dir = temporary_dir();
+		struct store_txn *txn;
+		struct store *store;
+
+		assert_int_equal(store_open(dir, &options, &store, NULL), OK);
+		assert_int_equal(store_begin(store, &txn, NULL), OK);
+		for (int k = 0; k < ROWS; k++) {
+			snprintf(name, sizeof(name), "row-%03d", k);
+			put(txn, STORE_TARGET, name, "intact");
+		}
+		assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
+		damage_file(dir, str_from_c(cases[i].text), cases[i].byte);
+		assert_int_equal(store_view(store, &txn, NULL), OK);
+		for (int k = 0; k < ROWS; k++) {
+			snprintf(name, sizeof(name), "row-%03d", k);
+			read_intact_or_corrupt(txn, name, &n_corrupt);
+		}
+		assert_true(n_corrupt > 0);
+		assert_int_equal(n_reported, n_corrupt);
+		store_abort(txn);
+		store_close(store);
+		remove_dir(dir);
+	}
+}
+
+/* Writes the rows without checksums, as earlier versions did. */
+static void
+database_without_checksums_is_converted(void **state)
+{
+	char *dir = temporary_dir(), text[3000];
+	struct store *store = open_store(dir);
+	struct store_stamp before = { 0 }, after;
+	struct buf bytes = { 0 };
+	MDB_txn *txn;
+
+	UNUSED(state);
+	memset(text, 'v', sizeof(text));
+	assert_int_equal(mdb_txn_begin(store->env.env, NULL, 0, &txn), 0);
+	for (uint32_t i = 0; i < 1000; i++) {
+		struct str key = str_from((const char *)&i, sizeof(i));
+		size_t len = i * 7 % sizeof(text);
+
+		stamp_add(&before, STORE_TARGET, key, str_from(text, len), &bytes);
+		assert_int_equal(mdb_put(txn, store->env.tables[STORE_TARGET],
+		    &(MDB_val){ sizeof(i), &i }, &(MDB_val){ len, text }, 0), 0);
+	}
+	buf_clear(&bytes);
+	stamp_encode(&before, &bytes);
+	assert_int_equal(mdb_put(txn, store->env.tables[STORE_META],
+	    &(MDB_val){ 5, (char[]){ "stamp" } }, &(MDB_val){ bytes.len, bytes.data }, 0), 0);
+	assert_int_equal(mdb_txn_commit(txn), 0);
+	for (int round = 0; round < 2; round++) {
+		store_close(store);
+		store = open_store(dir);
+		after = stamp_of(store);
+		assert_memory_equal(&before, &after, sizeof(before));
+	}
+	buf_fini(&bytes);
+	store_close(store);
+	remove_dir(dir);
+}
+
 int
 main(void)
 {
@@ -522,6 +647,8 @@ main(void)
 		cmocka_unit_test(defragmentation_stays_within_half_of_map),
 		cmocka_unit_test(
 		    low_space_write_waits_for_old_views),
+		cmocka_unit_test(damaged_row_is_neither_returned_nor_absent),
+		cmocka_unit_test(database_without_checksums_is_converted),
 		cmocka_unit_test(rows_persist_across_reopen),
 		cmocka_unit_test(abort_discards_writes),
 		cmocka_unit_test(
