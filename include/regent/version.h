@@ -9,7 +9,7 @@
 #define REGENT_PROTOCOL_PEER 3 /* Between controllers. */
 
 #define REGENT_FORMAT_MESSAGE 1 /* Message encoding. */
-#define REGENT_FORMAT_ENTRY 25 /* Raft log entry. */
+#define REGENT_FORMAT_ENTRY 26 /* Raft log entry. */
 #define REGENT_FORMAT_ROW 1 /* Table row. */
 #define REGENT_FORMAT_SNAPSHOT 2 /* Logical dump of all tables. */
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */

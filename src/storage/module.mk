@@ -101,6 +101,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/query.c \
 	src/storage/state/notify/receivers.c \
 	src/storage/state/notify/receivers.h \
+	src/storage/state/recovery/recover.c \
 	src/storage/state/region_quota.c \
 	src/storage/state/region_quota.h \
 	src/storage/state/restore.c \

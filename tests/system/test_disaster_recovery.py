@@ -178,6 +178,34 @@ def test_offline_recover_rebuilds_cluster_from_last_member(make_fleet):
         has_target, fleet.controllers.values())), 60, "all members have the target")
 
 
+def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
+    """The workload keeps its size, and no revision is used twice."""
+    fleet = make_fleet(3)
+    agent, leader, survivor = fleet.agent("n1", "eu"), fleet.leader(), fleet.followers()[0]
+    leader.regent_json("target", "put", KEY, "-", stdin="min: 1\nmax: 50\nactuator: {agent: n1}")
+    leader.regent_json("target", "set", KEY, "2")
+    wait_until(lambda: scaled_to(agent) == [2], 60, "2 replicas run")
+    leader.regent_json("target", "resume", KEY)
+    wait_until(lambda: "pin" not in survivor.regent_json("target", "show", KEY), 30,
+               "the survivor has the target")
+    survivor.stop()
+    fleet.leader().regent_json("target", "set", KEY, "4")
+    wait_until(lambda: scaled_to(agent) == [2, 4], 60, "4 replicas run")
+    before = agent.feed()
+    for c in fleet.controllers.values():
+        c.kill()
+    subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
+                   capture_output=True, timeout=60)
+    survivor.start()
+    wait_until(lambda: agent.feed().get("timeline", 0) > before["timeline"], 60, agent.feed)
+    assert agent.feed()["revision"] > before["revision"]
+    wait_until(lambda: survivor.regent_json("target", "show", KEY)["desired"] == 4, 60,
+               "the target continues from its observed size")
+    survivor.regent_json("target", "set", KEY, "15")
+    wait_until(lambda: scaled_to(agent)[-1] == 15, 60, "15 replicas run")
+    assert set(scaled_to(agent)[1:]) == {4, 15}
+
+
 def test_corrupt_vote_file_is_reported_and_fixed_by_rejoin(make_fleet):
     fleet = make_fleet(3)
     third = fleet.controllers[3]

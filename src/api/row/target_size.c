@@ -2,8 +2,8 @@
  * always stores a count, so this tells a decision from a placeholder. */
 #include "api/row/row.h"
 
-/* Returns true if a restore recreated the target after its last decision. That
- * fences it without a change by a user. */
+/* Returns true if a restore recreated the target, or the cluster was recovered,
+ * after its last decision. Both fence it without a change by a user. */
 static bool
 is_recreated(const struct row_target *target)
 {

@@ -18,6 +18,7 @@
 #include "controller/replica/history_writer.h"
 #include "controller/runtime/region_limits.h"
 #include "net/pki/deny_list.h"
+#include "storage/state/args.h"
 
 struct replica {
 	const struct runtime *rt;
@@ -460,6 +461,34 @@ on_clock(int64_t ahead_ns, void *data)
 }
 
 static void
+on_recovery_applied(enum err e, const struct state_result *result, void *data)
+{
+	UNUSED(data);
+	if (e == OK && result->code == OK)
+		log_info("started a new timeline after the recovery: revision=%llu",
+		    (unsigned long long)result->revision);
+	else
+		log_error("cannot start a new timeline: error=%s",
+		    e == OK ? result->text : err_text(e));
+}
+
+/* Tells agents that the history they know has ended. After a crash this may be repeated,
+ * which is harmless. */
+static void
+propose_recovery(struct replica *replica)
+{
+	struct arena *arena = arena_new();
+	const struct state_command command = { .kind = STATE_RECOVER,
+		.args = wire_object(arena, ARGS_FIELDS(recover,
+		    .member = wire_u64(arena, replica->rt->config->id))) };
+	struct diag diag = { 0 };
+
+	if (replica_submit(replica, &command, on_recovery_applied, NULL, &diag) != OK)
+		log_error("cannot start a new timeline: error=%s", diag.text);
+	arena_free(arena);
+}
+
+static void
 on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 {
 	static const char *const names[] = { "follower", "candidate",
@@ -472,6 +501,8 @@ on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 	    role == CLUSTER_LEADER);
 	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
 	    (double)term);
+	if (role == CLUSTER_LEADER && cluster_is_recovering(replica->cluster))
+		propose_recovery(replica);
 }
 
 static void

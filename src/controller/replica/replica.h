@@ -107,7 +107,7 @@ MUST_CHECK enum err replica_open_view(const struct replica *replica,
 /* Returns the last applied revision. */
 uint64_t replica_revision(const struct replica *replica);
 
-/* Returns the timeline of the state, which changes when a backup is restored. */
+/* Returns the timeline of the state, which a restore or a recovery changes. */
 uint64_t replica_timeline(const struct replica *replica);
 
 /* Returns the size limit of the state in bytes. */

@@ -435,6 +435,12 @@ cluster_hand_over(struct cluster *cluster, net_fn *done, void *data)
 
 /* Forced recovery */
 
+bool
+cluster_is_recovering(const struct cluster *cluster)
+{
+	return cluster->member.recovery_pending;
+}
+
 enum err
 cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 {

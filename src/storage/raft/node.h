@@ -250,6 +250,10 @@ MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id,
 MUST_CHECK enum err cluster_force_recovery_online(struct cluster *cluster,
     struct diag *diag);
 
+/* Returns true from a forced recovery until the log records it. A command that is
+ * proposed when this member becomes the leader is committed before that. */
+bool cluster_is_recovering(const struct cluster *cluster);
+
 enum cluster_suffrage {
 	CLUSTER_VOTER,
 	CLUSTER_LEARNER, /* replicates the log without voting */

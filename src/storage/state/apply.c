@@ -63,6 +63,7 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_AUDIT] = apply_audit,
 	[STATE_REWIND] = apply_rewind,
 	[STATE_RESTORE] = apply_restore,
+	[STATE_RECOVER] = apply_recover,
 };
 
 /* The quota is at most half of the LMDB map. At 100% of the quota, new objects

@@ -98,6 +98,7 @@ static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
 	[STATE_PUT_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
 	[STATE_DELETE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
 	[STATE_NOTE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
+	[STATE_RECOVER] = STATE_ENTRY_RECOVER,
 };
 
 enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
@@ -180,8 +181,8 @@ state_command_format(const struct state_command *c)
 	struct args_common common;
 
 	args_common_read(c->args, &common);
-	if (introduced_in[c->kind] == STATE_ENTRY_NOTIFICATIONS || has_histogram(c))
-		return STATE_ENTRY_NOTIFICATIONS;
+	if (introduced_in[c->kind] >= STATE_ENTRY_NOTIFICATIONS || has_histogram(c))
+		return MAX(introduced_in[c->kind], (unsigned)STATE_ENTRY_NOTIFICATIONS);
 	if (rollout_has_verdict_args(c) || value_defined(common.review))
 		return STATE_ENTRY_ROLLOUT_VERDICTS;
 	if (has_call_policy(c))
@@ -656,8 +657,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		    diag) : e;
 	case STATE_PUT_DATA:
 		return check_document(c->args, diag);
-	case STATE_PULL_DATA:
-	case STATE_PULL_BUNDLE:
+	case STATE_PULL_DATA: case STATE_PULL_BUNDLE:
 		return check_pull(c, diag);
 	case STATE_DELETE_DATA: case STATE_NOTE_PULL:
 	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
@@ -666,8 +666,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return check_rows(c->args, diag);
 	case STATE_REGISTER_AGENT:
 		return check_agent(common, diag);
-	case STATE_PUT_KEY:
-	case STATE_DELETE_KEY:
+	case STATE_PUT_KEY: case STATE_DELETE_KEY:
 		if (c->kind == STATE_PUT_KEY)
 			e = check_key(c->args, diag);
 		return e == OK ? check_key_name(common, diag) : e;
@@ -685,6 +684,8 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 		return check_rewind(c->args, diag);
 	case STATE_RESTORE:
 		return check_restore(c->args, diag);
+	case STATE_RECOVER:
+		break;
 	}
 	return OK;
 }

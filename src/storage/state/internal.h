@@ -268,7 +268,7 @@ command_fn apply_approve_rollout, apply_set_region;
 command_fn apply_decide, apply_register_agent;
 command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
 command_fn apply_lease_target, apply_done_target;
-command_fn apply_rewind, apply_restore;
+command_fn apply_rewind, apply_restore, apply_recover;
 command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
 command_fn apply_put_revocation, apply_delete_revocation;
 command_fn apply_put_token, apply_use_token;

@@ -52,6 +52,7 @@ enum {
 	STATE_ENTRY_CALL_POLICY = 23, /* breaker strategies, timeouts and retries */
 	STATE_ENTRY_ROLLOUT_VERDICTS = 24, /* also staging settings and document versions */
 	STATE_ENTRY_NOTIFICATIONS = 25, /* also the histogram of a target */
+	STATE_ENTRY_RECOVER = 26, /* the timeline after a forced recovery */
 	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */
@@ -75,6 +76,7 @@ enum {
 	STATE_DEDUP_S = 600, /* lifetime of a client's watermark */
 	STATE_DEDUP_WATERMARKS_MAX = 40000, /* watermarks */
 	STATE_FEED_REVISIONS_MAX = 10000,
+	STATE_RECOVERY_REVISIONS = 1000000000, /* skipped; more than a survivor can have missed */
 	STATE_DROP_ROWS = 64, /* eviction batch size */
 	STATE_HISTORY_MIN = 256, /* rows kept per history table when space is low */
 	STATE_ROWS_MAX = 4096, /* decisions per command */

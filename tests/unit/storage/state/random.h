@@ -280,10 +280,13 @@ random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}", region,
 		    kind == STATE_PUT_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
 	if (kind == STATE_NOTE_RECEIVER)
-		return json(f, "{\"region\":\"*\",\"name\":\"r\",\"created\":%d,\"delivery\":{},"
-		    "\"incidents\":[{\"number\":1%s}]}",
-		    (int)wire_u64_or(row_of(f, STATE_TABLE_RECEIVER, "*/r"), "created", 0),
+		return json(f, "{\"region\":\"*\",\"name\":\"r\",\"created\":%llu,"
+		    "\"delivery\":{},\"incidents\":[{\"number\":1%s}]}",
+		    (unsigned long long)wire_u64_or(row_of(f, STATE_TABLE_RECEIVER, "*/r"),
+			"created", 0),
 		    rng_below(rng, 2) ? ",\"problem\":{}" : "");
+	if (kind == STATE_RECOVER)
+		return json(f, "{\"member\":1}");
 	if (kind == STATE_AUDIT)
 		return json(f, "{\"event\":\"e\"}");
 	if (kind == STATE_RESTORE) /* placeholder; random_entry() handles restores */
@@ -373,7 +376,7 @@ random_command(struct fixture *f, struct rng *rng)
 	case STATE_DELETE_KEY: case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
 	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
 	case STATE_PUT_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_NOTE_RECEIVER:
-	case STATE_REWIND: case STATE_AUDIT: case STATE_RESTORE:
+	case STATE_REWIND: case STATE_AUDIT: case STATE_RESTORE: case STATE_RECOVER:
 		args = random_other(f, rng, kind, region);
 		break;
 	}

@@ -224,6 +224,26 @@ decision_and_spec_update_keep_lease(void **state)
 	assert_int_equal(wire_u64_or(target(f), "fence", 0), revision(f));
 }
 
+/* The lost members may have granted later tokens, and restored a backup. */
+static void
+recovery_skips_tokens_and_timelines_that_were_lost(void **state)
+{
+	struct fixture *f = *state;
+	struct state_status before;
+
+	begin(f);
+	assert_int_equal(lease(f, "a1", 0), OK);
+	assert_int_equal(done(f, token(f), revision(f)), OK);
+	before = status_of(f);
+	f->now += 60 * NS_PER_S;
+	does(f, STATE_RECOVER, json(f, "{\"member\":2}"));
+	assert_true(status_of(f).timeline > before.timeline + 1);
+	assert_true(token(f) > before.revision + STATE_RECOVERY_REVISIONS);
+	assert_text(wire_get(target(f), "lease"), "agent", "a1");
+	assert_false(value_defined(wire_get(target(f), "done")));
+	assert_int_equal(done(f, token(f), revision(f)), OK);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int
@@ -236,6 +256,7 @@ main(void)
 		T(only_holder_advances_last_action),
 		T(undone_action_gets_new_revision),
 		T(decision_and_spec_update_keep_lease),
+		T(recovery_skips_tokens_and_timelines_that_were_lost),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
