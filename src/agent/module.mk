@@ -113,6 +113,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/bundle_cache.h \
 	src/agent/state/connectivity.c \
 	src/agent/state/connectivity.h \
+	src/agent/state/digest_log.h \
 	src/agent/state/input_status.c \
 	src/agent/state/input_status.h \
 	src/agent/state/state_cache.c \
@@ -121,6 +122,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/state_file.h \
 	src/agent/sync/check_in.c \
 	src/agent/sync/commands.c \
+	src/agent/sync/divergence.c \
 	src/agent/sync/enrollment.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \

@@ -97,6 +97,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/shm/shm.h \
 	src/api/shm/circuit_table.c \
 	src/api/wire/backup_format.c \
+	src/api/wire/change_digest.c \
 	src/api/wire/field.c \
 	src/api/wire/nested_map.def \
 	src/api/wire/message.def \

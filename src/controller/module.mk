@@ -5,6 +5,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/agents/cert_issuer.h \
 	src/controller/agents/check_in.c \
 	src/controller/agents/conflicts.c \
+	src/controller/agents/digests.c \
 	src/controller/agents/enrollment.c \
 	src/controller/agents/enrollment.h \
 	src/controller/agents/gc.c \

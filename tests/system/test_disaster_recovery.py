@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, is_sanitized,
-                   wait_until)
+                   wait_until, write)
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"
@@ -281,6 +281,47 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     c.regent_json("circuit", "force", key, "open")
     wait_until(lambda: agent.circuit("pay").get("state") == "open", 30,
                "the agent sees the override")
+
+
+def test_agents_reload_after_the_only_disk_is_put_back(make_fleet, tmp_path):
+    """The timeline stays the same. One agent is then ahead, and another one has a different
+    state at the same revision. Documents are used because no decision publishes them again.
+    """
+    def put(region, path, number):
+        return c.regent_json("data", "put", path, "-", "--region", region, "--create-region",
+                             stdin=str(number))["revision"]
+
+    def wait_document(region, number):
+        wait_until(lambda: agents[region].get("/v1/data/external/n").get("result") == number, 60,
+                   f"the agent in {region} has {number}")
+    fleet = make_fleet(1)
+    c = fleet.any()
+    write(str(tmp_path), "policy.rego", "package circuit_breaker\n\nopen := false\n")
+    c.regent_json("bundle", "push", str(tmp_path), "--region", "*")
+    agents = {region: fleet.agent(region, region) for region in ("ahead", "differs", "intact")}
+    for region in agents:
+        put(region, "n", 1)
+        wait_document(region, 1)
+    c.stop()
+    old = copy_data_dir(c)
+    fleet.start()
+    lost = put("differs", "n", 2)
+    put("ahead", "n", 2)
+    for region in "differs", "ahead":
+        wait_document(region, 2)
+    agents["differs"].stop()
+    c.stop()
+    restore_data_dir(c, old)
+    fleet.start()
+    for number in range(lost):  # The agent will be sent only this document.
+        if put("differs", "other", number) > lost:
+            break
+    agents["differs"].start()
+    agents["ahead"].wait_log("is ahead of the cluster's")
+    agents["differs"].wait_log("differs from the cluster's")
+    for region in agents:
+        wait_document(region, 1)
+    assert "reloading" not in agents["intact"].log_text()
 
 
 def test_skewed_member_clock_does_not_expire_override(make_fleet):

@@ -9,6 +9,7 @@
 
 #include <unistd.h>
 
+#include "agent/state/digest_log.h"
 #include "agent/state/state_file.h"
 #include "api/row/call_settings.h"
 #include "base/name_validation.h"
@@ -24,6 +25,7 @@ struct row {
 	unsigned idle_s;
 	struct arena *arena;
 	struct value value; /* As published. */
+	uint64_t digest; /* Of `value`. */
 	struct value view; /* As it applies to this agent's zone. */
 	/* The decoded `view`. Each is NULL for rows of another kind. */
 	struct row_circuit *circuit;
@@ -46,6 +48,7 @@ struct state_cache {
 	char *zone; /* NULL if the agent has no zone. */
 	struct str default_namespace; /* Borrowed; empty if there is none. */
 	uint64_t timeline, revision;
+	struct digest_log digests;
 	struct map rows; /* Row ID to struct row. */
 	/* Maps each key suffix after a slash to its row, or to `ambiguous`. */
 	struct map suffixes[N_INDEXED_KINDS];
@@ -82,6 +85,7 @@ clear_rows(struct state_cache *cache)
 	struct map_entry *e;
 	size_t i = 0;
 
+	cache->digests.sum = cache->digests.n = 0;
 	index_clear(cache);
 	while ((e = map_next(&cache->rows, &i)) != NULL)
 		if (((const struct row *)e->data)->parent_id_len == 0)
@@ -334,6 +338,7 @@ delete_row(struct state_cache *cache, struct str id)
 
 	if (row == NULL)
 		return;
+	cache->digests.sum -= row->digest;
 	index_clear(cache); /* The index borrows its keys from the rows. */
 	cache->index_stale = true;
 	row_free(row);
@@ -369,6 +374,9 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 	arena_free(row->arena);
 	row->arena = arena;
 	row->value = value_copy(arena, value);
+	cache->digests.sum -= row->digest;
+	row->digest = wire_change_digest(kind, key, value);
+	cache->digests.sum += row->digest;
 	row_set_view(row, zone_view(cache, kind, row->value, arena));
 	if (is_new) {
 		index_add(cache, row);
@@ -524,7 +532,7 @@ instances_refresh(struct state_cache *cache)
 }
 
 static void
-apply_changes(struct state_cache *cache, struct value changes)
+apply_changes(struct state_cache *cache, struct value changes, uint64_t revision)
 {
 	uint32_t i;
 
@@ -535,6 +543,8 @@ apply_changes(struct state_cache *cache, struct value changes)
 		put_row(cache, change.kind, change.key, change.value);
 	}
 	instances_refresh(cache);
+	cache->revision = revision;
+	digest_log_record(&cache->digests, revision);
 	cache->dirty = true;
 }
 
@@ -553,8 +563,7 @@ state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
 		return STATE_CACHE_GAP;
 	if (!validate_changes(cache, changes, false, diag))
 		return STATE_CACHE_REJECTED;
-	apply_changes(cache, changes);
-	cache->revision = revision;
+	apply_changes(cache, changes, revision);
 	return STATE_CACHE_APPLIED;
 }
 
@@ -582,11 +591,10 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 		return STATE_CACHE_REJECTED;
 	if (snapshot)
 		clear_rows(cache);
-	apply_changes(cache, changes);
+	apply_changes(cache, changes, revision);
 	memcpy(cache->cluster, cluster.p, cluster.len);
 	cache->cluster[cluster.len] = '\0';
 	cache->timeline = timeline;
-	cache->revision = revision;
 	return STATE_CACHE_APPLIED;
 }
 
@@ -650,6 +658,12 @@ uint64_t
 state_cache_revision(const struct state_cache *cache)
 {
 	return cache->revision;
+}
+
+bool
+state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret)
+{
+	return digest_log_find(&cache->digests, revision, ret);
 }
 
 size_t
@@ -920,9 +934,8 @@ restore_snapshot(struct state_cache *cache, const struct state_snapshot *snapsho
 	    !validate_changes(cache, snapshot->rows, true, NULL))
 		return false;
 	cache->timeline = snapshot->timeline;
-	cache->revision = snapshot->revision;
 	memcpy(cache->cluster, snapshot->cluster.p, snapshot->cluster.len);
-	apply_changes(cache, snapshot->rows);
+	apply_changes(cache, snapshot->rows, snapshot->revision);
 	cache->dirty = false;
 	return true;
 }

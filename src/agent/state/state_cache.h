@@ -1,8 +1,8 @@
 /* The agent's local replica of its region's state, in memory and on disk.
  *
  * A change is applied only if it continues the cached state: (timeline,
- * revision) never decreases, and a gap requires a catch-up. The last known good
- * state is saved atomically, so that the agent can start without a controller.
+ * revision) decreases only by a rewind, and a gap requires a catch-up. The last known
+ * good state is saved atomically, so that the agent can start without a controller.
  *
  * Returned rows and keys are valid until the next change. The functions are not
  * thread-safe. */
@@ -54,6 +54,10 @@ uint64_t state_cache_timeline(const struct state_cache *cache);
 
 /* Returns the last applied revision, or 0 if there is none. */
 uint64_t state_cache_revision(const struct state_cache *cache);
+
+/* Gets the digest that the rows had at `revision` (wire_change_digest()). Returns false
+ * unless one of the recent updates since the last snapshot ended at that revision. */
+bool state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret);
 
 /* Returns the number of rows that a save writes. */
 size_t state_cache_size(const struct state_cache *cache);

@@ -52,6 +52,33 @@ struct value check_in_members(const struct agent_sync *sync);
 /* Sends pending and future commands to this controller. Borrows `address`. */
 void commands_dial(struct agent_sync *sync, const char *address);
 
+/* -- divergence.c --------------------------------------------------------- */
+
+struct feed_position {
+	uint64_t timeline, revision;
+};
+
+struct divergence { /* Initialize it with zeros. All times are monotonic. */
+	bool differs, ahead; /* The findings. */
+	int64_t ahead_ns; /* Since when controllers have been behind `ahead_at`, or 0. */
+	struct feed_position ahead_at, controller_at;
+	int64_t next_compare_ns;
+};
+
+/* Compares the cache with a heartbeat of its own cluster and region. */
+void divergence_on_heartbeat(struct divergence *self, const struct state_cache *cache,
+    const struct wire_tick *tick, int64_t now_ns);
+
+/* Returns true if the cached state must be replaced. */
+bool divergence_needs_snapshot(const struct divergence *self, const struct state_cache *cache);
+
+/* Returns true if a snapshot at this position is recent enough to replace it. */
+bool divergence_accepts(const struct divergence *self, const struct state_cache *cache,
+    struct feed_position snapshot);
+
+/* Records that such a snapshot has been applied. */
+void divergence_on_snapshot(struct divergence *self, int64_t now_ns);
+
 /* -- enrollment.c --------------------------------------------------------- */
 
 /* Returns true if the certificate should be renewed now. Each check postpones the next

@@ -14,7 +14,8 @@
  * those that need a leader cannot crowd out the others.
  *
  * Messages from another cluster or an older timeline are ignored and do not
- * count as contact. */
+ * count as contact. A cache that has left the cluster's history is reloaded
+ * (divergence.c). */
 #include "agent/sync/internal.h"
 #include "regent/version.h"
 
@@ -79,6 +80,7 @@ struct subscription {
 	struct value cursor; /* Continuation token for the next page. */
 	bool reloading; /* The catch-up requests a snapshot, whatever the cache has. */
 	uint64_t reload_revision; /* The cache's revision when that started. */
+	struct divergence divergence;
 	unsigned failovers; /* Failovers since the last contact with a leader. */
 };
 
@@ -163,7 +165,7 @@ finish_reload(struct agent_sync *sync)
 		log_warn("cannot save the reloaded state: error=%s", diag.text);
 	actuator_refresh(sync->actuator); /* `on_change` may have deferred it. */
 	actuator_rewind(sync->actuator);
-	check_in_on_snapshot(sync);
+	divergence_on_snapshot(&sync->subscription->divergence, clock_mono_ns());
 }
 
 /* Applies the collected pages of a complete catch-up response. */
@@ -174,9 +176,12 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	struct diag diag = { 0 };
 	uint64_t revision = state_cache_revision(sync->cache);
 	/* A snapshot that a publication has overtaken is requested again. */
-	bool rewind = sub->reloading && decoded->snapshot &&
+	bool revoked = sub->reloading && decoded->snapshot &&
 	    check_in_needs_snapshot(sync, sub->controller) &&
 	    (revision == sub->reload_revision || revision <= decoded->revision);
+	bool rewind = revoked || (decoded->snapshot &&
+	    divergence_accepts(&sub->divergence, sync->cache,
+		(struct feed_position){ decoded->timeline, decoded->revision }));
 
 	if (rewind)
 		state_cache_rewind(sync->cache);
@@ -190,6 +195,8 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 		sync->on_change(sync->on_change_arg);
 		if (rewind)
 			finish_reload(sync);
+		if (revoked)
+			check_in_on_snapshot(sync);
 		break;
 	case STATE_CACHE_STALE: /* A publication arrived first. */
 		mark_ready(sub);
@@ -285,12 +292,14 @@ request_catch_up(struct subscription *sub)
 	arena_free(arena);
 }
 
-/* Starts or resumes replacing a state that a revoked member may have sent. */
+/* Starts or resumes replacing a state that has diverged, or that a revoked member may
+ * have sent. */
 static void
 poll_reload(struct subscription *sub)
 {
 	if (sub->requests[REQUEST_CATCH_UP].pending || sub->rejected_revision != 0 ||
-	    !check_in_needs_snapshot(sub->sync, sub->controller))
+	    (!check_in_needs_snapshot(sub->sync, sub->controller) &&
+	    !divergence_needs_snapshot(&sub->divergence, sub->sync->cache)))
 		return;
 	if (!sub->reloading) {
 		discard_pages(sub);
@@ -674,6 +683,10 @@ handle_message(struct subscription *sub, const struct wire_message *message)
 	struct wire_publish published;
 
 	wire_tick_read(message->fields, &decoded);
+	if (message->type == WIRE_TICK &&
+	    !state_cache_is_foreign(sub->sync->cache, decoded.cluster))
+		divergence_on_heartbeat(&sub->divergence, sub->sync->cache, &decoded,
+		    clock_mono_ns());
 	if (!is_relevant(sub, &decoded))
 		return;
 	wire_publish_read(message->fields, &published);

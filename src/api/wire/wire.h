@@ -374,6 +374,10 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 const struct wire_field *wire_fields(const char *const names[],
     const void *values, struct wire_field ret[WIRE_FIELDS_MAX + 1]);
 
+/* Returns the digest of a row in the change feed. That of a region is the sum of its
+ * rows' digests, modulo 2^64. */
+uint64_t wire_change_digest(struct str kind, struct str key, struct value row);
+
 /* Backups */
 
 /* Header of a backup file (backup_format.c). */

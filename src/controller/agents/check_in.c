@@ -47,13 +47,13 @@ find_conflict(const struct agent_server *server, struct arena *arena,
 		return arena_printf(arena, "It follows controller %" PRIu64 ", which "
 		    "is not a member.", msg->member);
 	if (msg->timeline > timeline)
-		return "It has a newer timeline from another controller, and refuses "
-		    "updates. Check its controllers, and empty its data directory.";
+		return "It has a newer timeline from another controller. It reloads its state "
+		    "within 30 s, unless that one still runs: check its controllers.";
 	if (msg->timeline == timeline &&
 	    msg->revision > replica_revision(server->replica))
 		return arena_printf(arena, "It has revision %" PRIu64 " from another "
-		    "controller, and refuses older ones. Check its controllers, and "
-		    "empty its data directory.", msg->revision);
+		    "controller. It reloads its state within 30 s, unless that one still "
+		    "runs: check its controllers.", msg->revision);
 	return msg->refusal.len == 0 ? NULL :
 	    arena_printf(arena, "It refuses " STR_FMT, STR_ARG(msg->refusal));
 }

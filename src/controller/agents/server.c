@@ -44,6 +44,7 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
     struct state_view *view, struct str region, struct str stream,
     struct value ancestors, struct diag *diag)
 {
+	const struct state_feed_digest *digest = digests_get(server, region);
 	uint64_t revision = 0;
 	enum err e = state_stream_revision(view, stream, &revision, diag);
 
@@ -58,7 +59,10 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 		.leader_ms = value_int(cluster_leader_contact_ms(
 		    replica_cluster(server->replica))),
 		.time = value_int(clock_wall_ns()),
-		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors));
+		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors,
+		.digest = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->digest),
+		.digest_revision = digest == NULL ? VALUE_UNDEF :
+		    wire_u64(arena, digest->revision)));
 	return OK;
 }
 
@@ -120,6 +124,7 @@ on_timer(void *data)
 		log_error("cannot publish heartbeat: error=%s", diag.text);
 	state_view_close(view);
 	arena_free(arena);
+	digests_poll(server);
 	ingest_poll(server);
 }
 

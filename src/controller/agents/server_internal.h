@@ -41,6 +41,10 @@ struct agent_server {
 	int64_t last_published_ns;
 	struct ratelimited_warning dropped_warning;
 
+	/* Digests of the regions. */
+	struct digest_pass *digests; /* the last complete pass, or NULL */
+	int64_t digests_due_ns; /* monotonic; INT64_MAX during a pass */
+
 	/* Report ingestion. */
 	struct state_view *view; /* open while reports are ingested */
 	struct queued_report *backlog, **backlog_end; /* FIFO */
@@ -65,6 +69,13 @@ void publisher_flush(void *data);
 
 /* Drops the batches. Agents detect the gap and fetch the changes. */
 void publisher_close(struct agent_server *server);
+
+/* Starts computing the digests of all feeds if that is due. Call once per second. */
+void digests_poll(struct agent_server *server);
+
+/* Returns a recent digest of `region`, valid until the loop runs again. Returns NULL if
+ * there is none, or if this member may lack committed changes. */
+const struct state_feed_digest *digests_get(const struct agent_server *server, struct str region);
 
 /* Returns the sender for a certificate's identity, which is NULL without TLS. */
 struct agent_peer agent_peer_from(const struct pki_identity *identity);

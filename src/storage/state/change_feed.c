@@ -14,6 +14,7 @@
 enum {
 	FEED_COMPACT_MAX = 256, /* rows compacted per entry; more than an entry adds */
 	FEED_NAMES_MAX = 40000, /* larger deltas are sent as a snapshot */
+	DIGEST_PAGE_BYTES = 256 << 10, /* bounds the memory for a digest */
 };
 static_assert((int)FEED_COMPACT_MAX > (int)STATE_REGIONS_MAX, "one revision's "
     "rows must fit a batch");
@@ -798,5 +799,51 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 			.changes = value_array(page.changes.items,
 			    page.changes.n) };
 	buf_fini(&page.bytes);
+	return e;
+}
+
+/* Digests */
+
+/* A snapshot lists a document twice if the region overrides a global one. */
+static uint64_t
+page_digest(struct value changes)
+{
+	struct map documents = { 0 };
+	uint64_t sum = 0;
+
+	for (uint32_t i = 0; i < changes.len; i++) {
+		struct wire_change change;
+
+		wire_change_read(changes.items[i], &change);
+		if (!str_eq_c(change.kind, "data") ||
+		    map_put(&documents, change.key, &documents) == NULL)
+			sum += wire_change_digest(change.kind, change.key, change.value);
+	}
+	map_fini(&documents);
+	return sum;
+}
+
+enum err
+state_feed_digest(struct state_view *view, struct str region, struct state_feed_digest *ret,
+    struct diag *diag)
+{
+	struct state_feed_query query = { .region = region, .cursor = VALUE_UNDEF,
+		.bytes = DIGEST_PAGE_BYTES };
+	struct arena *cursors = arena_new(), *rows = arena_new();
+	struct state_feed feed;
+	uint64_t sum = 0;
+	enum err e;
+
+	while ((e = state_feed(view, &query, rows, &feed, diag)) == OK) {
+		sum += page_digest(feed.changes);
+		if (!value_defined(feed.cursor)) {
+			*ret = (struct state_feed_digest){ feed.timeline, feed.revision, sum };
+			break;
+		}
+		query.cursor = value_copy(cursors, feed.cursor);
+		arena_reset(rows);
+	}
+	arena_free(cursors);
+	arena_free(rows);
 	return e;
 }

@@ -586,6 +586,14 @@ MUST_CHECK enum err state_feed(struct state_view *view,
     const struct state_feed_query *query, struct arena *arena,
     struct state_feed *ret, struct diag *diag);
 
+struct state_feed_digest {
+	uint64_t timeline, revision; /* the position of the region's stream */
+	uint64_t digest; /* the sum of wire_change_digest() over a snapshot */
+};
+/* Computes the digest that a subscriber of `region` must have. Reads all its rows. */
+MUST_CHECK enum err state_feed_digest(struct state_view *view, struct str region,
+    struct state_feed_digest *ret, struct diag *diag);
+
 struct state_change_query {
 	struct str region; /* empty = all */
 	uint64_t after; /* only above this revision */

@@ -206,6 +206,67 @@ older_timeline_is_ignored(void **state)
 	fixture_stop(&fixture);
 }
 
+/* Passes a heartbeat at second `at_s` to the detector, and returns its verdict. */
+static bool
+diverges(struct fixture *fixture, struct divergence *divergence, struct wire_tick tick, int at_s)
+{
+	divergence_on_heartbeat(divergence, fixture->cache, &tick, at_s * NS_PER_S);
+	return divergence_needs_snapshot(divergence, fixture->cache);
+}
+
+static void
+only_a_current_controller_rewinds_the_state(void **state)
+{
+	const struct wire_tick lagging = { .timeline = 1, .revision = 3,
+		.digest_revision = UINT64_MAX };
+	const struct wire_tick behind = { .timeline = 1, .revision = 3, .digest_revision = 3 };
+	const struct wire_tick level = { .timeline = 1, .revision = 5, .digest_revision = 3 };
+	const struct wire_tick older = { .timeline = 0, .revision = 9, .digest_revision = 9 };
+	struct divergence divergence = { .differs = false };
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, 1);
+	assert_false(diverges(&fixture, &divergence, lagging, 1));
+	assert_false(diverges(&fixture, &divergence, lagging, 100));
+	assert_false(diverges(&fixture, &divergence, behind, 101));
+	assert_false(diverges(&fixture, &divergence, level, 102));
+	assert_false(diverges(&fixture, &divergence, behind, 110));
+	assert_true(diverges(&fixture, &divergence, behind, 115));
+	assert_false(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 2 }));
+	assert_true(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 3 }));
+	divergence_on_snapshot(&divergence, 115 * NS_PER_S);
+	assert_false(diverges(&fixture, &divergence, older, 120));
+	assert_false(diverges(&fixture, &divergence, older, 130));
+	assert_true(diverges(&fixture, &divergence, older, 135));
+	fixture_stop(&fixture);
+}
+
+static void
+digest_is_compared_at_its_own_revision(void **state)
+{
+	struct wire_tick tick = { .timeline = 1, .revision = 8, .digest_revision = 5 };
+	struct divergence divergence = { .differs = false };
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, 1);
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 5, 8,
+	    fixture_json(&fixture, CHANGE("null")), NULL), STATE_CACHE_APPLIED);
+	tick.digest = wire_change_digest(STR("circuit"), STR(PAYMENTS),
+	    fixture_json(&fixture, CLOSED_ROW));
+	assert_false(diverges(&fixture, &divergence, tick, 1));
+	tick.digest_revision = 8;
+	assert_true(diverges(&fixture, &divergence, tick, 2));
+	assert_false(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 7 }));
+	assert_true(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 8 }));
+	divergence_on_snapshot(&divergence, 2 * NS_PER_S);
+	assert_false(diverges(&fixture, &divergence, tick, 3)); /* It has just been reloaded. */
+	tick.digest = 0; /* No row is left. */
+	assert_false(diverges(&fixture, &divergence, tick, 100));
+	fixture_stop(&fixture);
+}
+
 static void
 foreign_cluster_is_ignored(void **state)
 {
@@ -557,6 +618,8 @@ main(void)
 		cmocka_unit_test(
 		    invalid_update_is_rejected_and_reported),
 		cmocka_unit_test(older_timeline_is_ignored),
+		cmocka_unit_test(only_a_current_controller_rewinds_the_state),
+		cmocka_unit_test(digest_is_compared_at_its_own_revision),
 		cmocka_unit_test(foreign_cluster_is_ignored),
 		cmocka_unit_test(
 		    leaderless_controller_causes_failover),

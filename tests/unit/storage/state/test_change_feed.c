@@ -78,6 +78,27 @@ present(struct fixture *f, struct value all)
 }
 
 static void
+assert_same_digest(struct fixture *f, const struct follower *follower)
+{
+	struct value rows = present(f, follower->all);
+	struct state_view *view = view_of(f);
+	struct state_feed_digest want;
+	uint64_t sum = 0;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct str name = value_str(rows.pairs[i].key);
+		size_t space = (size_t)str_find(name, STR(" "), 0);
+
+		sum += wire_change_digest(str_from(name.p, space),
+		    str_from(name.p + space + 1, name.len - space - 1), rows.pairs[i].val);
+	}
+	assert_int_equal(state_feed_digest(view, str_from_c(follower->region), &want, NULL), OK);
+	state_view_close(view);
+	assert_int_equal(want.revision, follower->revision);
+	assert_int_equal(want.digest, sum);
+}
+
+static void
 assert_up_to_date(struct fixture *f, const struct follower *follower)
 {
 	struct follower fresh = { .region = follower->region };
@@ -90,6 +111,7 @@ assert_up_to_date(struct fixture *f, const struct follower *follower)
 	assert_string_equal(buf_cstr(&have), buf_cstr(&want));
 	buf_fini(&have);
 	buf_fini(&want);
+	assert_same_digest(f, follower);
 }
 
 static void
@@ -465,6 +487,21 @@ old_revisions_are_compacted(void **state)
 	assert_up_to_date(f, &away);
 }
 
+static void
+digest_covers_all_pages_and_each_document_once(void **state)
+{
+	struct fixture *f = *state;
+	struct follower follower = { .region = "eu" };
+
+	for (int i = 0; i < 1200; i++)
+		put_target(f, arena_printf(f->arena, "eu/a/deployment/%060d", i), 1, 9);
+	puts_document(f, "*", "limits", "1");
+	puts_document(f, "eu", "limits", "2");
+	assert_true(value_defined(apply_page(f, &follower, VALUE_UNDEF, 256 << 10)));
+	catch_up(f, &follower);
+	assert_same_digest(f, &follower);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int
@@ -482,6 +519,7 @@ main(void)
 		T(feed_has_revision_of_user_change),
 		T(unknown_position_gets_snapshot),
 		T(old_revisions_are_compacted),
+		T(digest_covers_all_pages_and_each_document_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
