@@ -40,6 +40,7 @@ static const char *const unreachable[GUARD__COUNT] = {
 	    "a partial snapshot advertise an empty log",
 	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
 	    "at a conflicting entry",
+	[GUARD_LOST_LOG] = "it only prevents delays",
 #else
 	[GUARD_NOOP] = "this core commits safely; the no-op only tells the "
 	    "owner that the leader is ready",

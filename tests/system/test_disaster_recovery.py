@@ -12,6 +12,7 @@ import subprocess
 import pytest
 from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, is_sanitized,
                    wait_until, write)
+from wire import Admin
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"
@@ -140,6 +141,24 @@ def test_lost_data_dir_is_rebuilt_after_init(make_fleet):
     one.kill()  # Member 3 is now needed for a quorum.
     wait_until(lambda: healthy(third) and has_target(third), 30,
                "two members form a quorum")
+
+
+def test_lost_member_gets_the_log_right_after_the_snapshot(make_fleet):
+    """The leader remembers what the member acknowledged before it lost its disk. It would
+    give up waiting for more than that only after 30 s.
+    """
+    fleet = make_fleet(3, "--snapshot-entries", "128")
+    leader, lost = fleet.leader(), fleet.followers()[0]
+    with Admin(leader.socket, seconds=30 * SLOW) as session:
+        for number in range(200):
+            session.write("target put", key=KEY, spec={"min": 1, "max": 1 + number})
+    fleet.wait_converged()
+    lost.kill()
+    shutil.rmtree(lost.folder)
+    lost.init()
+    lost.start(wait=False)
+    wait_until(lambda: "installed snapshot" in lost.log_text(), 60, "the snapshot arrives")
+    wait_until(lambda: "votes again" in lost.log_text(), 20, "the member catches up")
 
 
 def test_majority_data_loss_logs_recovery_command(make_fleet):

@@ -382,6 +382,30 @@ defer_timeout_now(struct raft_shim *shim, const struct raft_message *message)
 	return true;
 }
 
+/* Lowers the match index of a follower that rejects entries to what it still has. The core
+ * ignores acknowledgments below that index. For a follower that lost its disk, 0.22 would
+ * never send entries again, and 0.15 would wait for its snapshot to time out. */
+static void
+forget_lost_entries(struct raft_shim *shim, const struct raft_message *message)
+{
+	const struct raft_append_entries_result *result = &message->append_entries_result;
+	const struct raft *raft = shim_core(shim);
+	raft_index last;
+
+	if (raft->state != RAFT_LEADER || result->term != raft->current_term ||
+	    result->rejected == 0)
+		return;
+	last = MIN(result->last_log_index, result->rejected - 1);
+	for (unsigned i = 0; i < raft->configuration.n; i++) {
+		struct raft_progress *progress = &raft->leader_state.progress[i];
+
+		if (raft->configuration.servers[i].id == message->server_id &&
+		    progress->match_index > last &&
+		    shim_rule_fires(shim, GUARD_LOST_LOG))
+			progress->match_index = last;
+	}
+}
+
 /* Applies the rules for incoming messages. Returns true if the message must not
  * reach the core. */
 static bool
@@ -411,6 +435,7 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 	case RAFT_INSTALL_SNAPSHOT:
 		return filter_install_snapshot(shim, message);
 	case RAFT_APPEND_ENTRIES_RESULT:
+		forget_lost_entries(shim, message);
 		return raft->state == RAFT_LEADER &&
 		    message->append_entries_result.rejected == 0 &&
 		    message->append_entries_result.term <= raft->current_term &&

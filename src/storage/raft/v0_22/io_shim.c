@@ -123,23 +123,6 @@ reload_configuration(struct raft_shim *shim)
 
 /* Leaders */
 
-/* Lowers the follower's match index to what it still has. Otherwise the core
- * would never send entries again to a follower that lost its disk. */
-static void
-forget_lost_entries(struct raft_shim *shim, raft_id from, raft_index last)
-{
-	const struct raft *raft = shim_core(shim);
-
-	for (unsigned i = 0; i < raft->configuration.n; i++) {
-		struct raft_progress *progress = &raft->leader_state.progress[i];
-
-		if (raft->configuration.servers[i].id == from &&
-		    progress->match_index > last &&
-		    shim_rule_fires(shim, GUARD_LOST_LOG))
-			progress->match_index = last;
-	}
-}
-
 static void
 save_early_ack(struct early_acks *acks, struct early_ack ack)
 {
@@ -163,10 +146,7 @@ correct_result(struct raft_shim *shim, raft_id from,
 
 	if (raft->state != RAFT_LEADER || result->term != raft->current_term)
 		return;
-	if (result->rejected != 0) {
-		forget_lost_entries(shim, from,
-		    MIN(result->last_log_index, result->rejected - 1));
-	} else if (result->last_log_index > raft->last_stored &&
+	if (result->rejected == 0 && result->last_log_index > raft->last_stored &&
 	    shim_rule_fires(shim, GUARD_LEADER_STORED)) {
 		/* A majority of followers would let the store get ahead of the
 		 * leader's own log. */
