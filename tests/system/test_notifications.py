@@ -6,6 +6,7 @@ import contextlib
 import json
 import shutil
 import socket
+import subprocess
 import time
 
 import pytest
@@ -195,6 +196,22 @@ def test_alertmanager_fires_and_resolves(fleet, webhook, tmp_path):
         wait_page("RegentOverride", "resolved")
     finally:
         process.kill()
+
+
+def test_recovery_and_rebuild_end_the_incidents_that_they_lose(make_fleet, webhook, tmp_path):
+    fleet, backup = make_fleet(2, *FAST_ELECTION), str(tmp_path / "backup")
+    hook, (survivor, lost) = webhook(fleet, "oncall").add(), fleet.controllers.values()
+    survivor.regent_json("backup", backup)
+    lost.kill()
+    survivor.stop()
+    subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
+                   capture_output=True, timeout=60)
+    survivor.start()
+    hook.wait("incidents_lost", "resolved")
+    survivor.stop()
+    make_fleet(1).regent_json("restore", backup, "--yes")
+    hook.wait("incidents_lost", "resolved", "resolved")
+    assert any(message["text"].startswith("[no longer tracked] ") for message in hook.messages())
 
 
 def test_regional_receiver_is_scoped_and_restored(fleet, webhook, tmp_path):

@@ -93,6 +93,8 @@ add_incident(const struct message *message, const struct incident *incident, str
 
 	if (resolved && value_defined(wire_get(incident->row.problem, "agent_gone")))
 		buf_add_c(out, "[no longer tracked: the agent is gone]");
+	else if (str_eq_c(problem->type, INCIDENTS_LOST_TYPE))
+		buf_add_c(out, "[no longer tracked]");
 	else if (resolved)
 		buf_printf(out, "[resolved after %lldm%02llds]", seconds / 60, seconds % 60);
 	else

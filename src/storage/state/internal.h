@@ -314,6 +314,10 @@ MUST_CHECK enum err receiver_check(struct value row, struct diag *diag);
 /* Deletes the incidents whose receiver no longer exists. */
 MUST_CHECK enum err incidents_delete_orphans(struct apply *a);
 
+/* Queues one end for all incidents that the receiver with this key may have been sent, but
+ * that the state has lost. */
+MUST_CHECK enum err incidents_end_lost(struct apply *a, const struct store_key *receiver);
+
 /* Revocations */
 
 /* Returns ERR_INVAL unless `subject` is a valid subject of the deny list. */

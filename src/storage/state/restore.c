@@ -511,6 +511,27 @@ put_ancestors(struct restore *r)
 
 /* Command handler */
 
+/* A receiver that is missing from the current state has lost its incidents. */
+static enum err
+end_lost_incidents(struct restore *r)
+{
+	struct str rest = r->backup.rows, current;
+	struct backup_row row;
+	enum err e = OK;
+
+	while (e == OK && backup_next(&rest, &row)) {
+		struct store_key key = { 0 };
+
+		if (row.table != STORE_RECEIVER)
+			continue;
+		store_key_add_bytes(&key, row.key.p, row.key.len);
+		e = store_get(r->a->txn, STORE_RECEIVER, &key, &current, r->a->diag);
+		if (e == ERR_NOTFOUND)
+			e = incidents_end_lost(r->a, &key);
+	}
+	return e;
+}
+
 static enum err
 replace(struct restore *r)
 {
@@ -529,6 +550,8 @@ replace(struct restore *r)
 	size_t n;
 	enum err e = store_count(a->txn, STORE_AGENT, &r->n_agents, a->diag);
 
+	if (e == OK)
+		e = end_lost_incidents(r);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(old); i++)
 		e = rows_delete(a, old[i].table, NULL, old[i].filter, r, &n);
 	if (e == OK)

@@ -156,6 +156,26 @@ incidents_delete_orphans(struct apply *a)
 	return rows_delete(a, STORE_INCIDENT, NULL, select_orphan, a, &n);
 }
 
+/* The incident has already ended, so only its end is delivered. No other has the number 0. */
+enum err
+incidents_end_lost(struct apply *a, const struct store_key *receiver)
+{
+	struct value problem = wire_object(a->arena, (struct wire_field[]){
+	    { "id", value_string_c(INCIDENTS_LOST_TYPE) },
+	    { "type", value_string_c(INCIDENTS_LOST_TYPE) },
+	    { "severity", value_string_c("info") },
+	    { "summary", value_string_c("The cluster was restored or recovered. Earlier incidents "
+		"that regent status does not list are over") },
+	    { "command", value_string_c("regent status") },
+	    { NULL, VALUE_UNDEF } });
+	enum err e = incident_write(a, *receiver, wire_object(a->arena, (struct wire_field[]){
+	    { "number", value_int(0) }, { "problem", problem },
+	    { "started", value_int(a->time) }, { "ended", value_int(a->time) },
+	    { "announced", value_bool(true) }, { NULL, VALUE_UNDEF } }));
+
+	return e == ERR_LIMIT ? OK : e;
+}
+
 enum err
 receiver_check(struct value row, struct diag *diag)
 {

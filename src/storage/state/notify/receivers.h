@@ -9,6 +9,9 @@ enum {
 	INCIDENT_BYTES_MAX = 4 << 10, /* encoded */
 };
 
+/* The type of the incident that ends all those which a restore or a recovery has lost. */
+#define INCIDENTS_LOST_TYPE "incidents_lost"
+
 /* A row of STATE_TABLE_RECEIVER. It also has the fields of api/row/authorship.def. */
 #define RECEIVER_ROW(FIELD) \
 	FIELD(region, STR, REQUIRED, "region, or * for all regions and the cluster") \

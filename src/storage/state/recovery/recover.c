@@ -6,7 +6,8 @@
  * 2. The revision skips ahead, like etcd's --bump-revision. No revision, and thus no
  *    fencing token, is issued twice.
  * 3. Targets are fenced like those that a restore recreates. They continue from their
- *    observed size, because the stored count may be out of date. */
+ *    observed size, because the stored count may be out of date.
+ * 4. Receivers are told that incidents may have been lost. */
 #include "storage/state/internal.h"
 
 /* Rewrites the row with this key. */
@@ -38,6 +39,14 @@ restart_stream(struct apply *a, const struct store_key *key, struct str bytes, s
 	UNUSED(arena);
 	(void)store_key_read_str(&rest, &region);
 	return stream_restore(a, region, stream_deleted_version(bytes));
+}
+
+static enum err
+notify_receiver(struct apply *a, const struct store_key *key, struct str bytes, struct arena *arena)
+{
+	UNUSED(bytes);
+	UNUSED(arena);
+	return incidents_end_lost(a, key);
 }
 
 /* Opens a cursor for each row, because none may be open during a write. */
@@ -83,6 +92,8 @@ apply_recover(struct apply *a, const struct state_command *c, struct value *ret)
 	e = rewrite_rows(a, STORE_TARGET, fence_target);
 	if (e == OK)
 		e = rewrite_rows(a, STORE_STREAM, restart_stream);
+	if (e == OK)
+		e = rewrite_rows(a, STORE_RECEIVER, notify_receiver);
 	if (e != OK) /* A partial recovery cannot be undone. */
 		return a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
 	*ret = ROW_WRITE(a->arena, result, .timeline = wire_u64(a->arena, *timeline));
