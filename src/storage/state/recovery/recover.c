@@ -4,7 +4,7 @@
  *
  * 1. A new timeline makes agents fetch a snapshot.
  * 2. The revision skips ahead, like etcd's --bump-revision. No revision, and thus no
- *    fencing token, is issued twice.
+ *    lease token, is issued twice.
  * 3. Targets are fenced like those that a restore recreates. They continue from their
  *    observed size, because the stored count may be out of date.
  * 4. Receivers are told that incidents may have been lost. */
