@@ -2,7 +2,7 @@
  * (hot reload) and warns before the certificate expires. */
 #include "base/base.h"
 #include "daemon/daemon.h"
-#include "net/net.h"
+#include "net/io/background_task.h"
 
 enum {
 	POLL_INTERVAL_MS = 2000,
@@ -15,6 +15,9 @@ struct daemon_credentials {
 	void (*on_reload)(const struct pki *pki, void *data);
 	void *data;
 	int64_t warn_ns; /* Wall-clock time of the next warning. */
+	struct net_task *reader; /* Owns the next two fields while it runs. */
+	enum err e;
+	struct diag diag;
 };
 
 static void
@@ -38,19 +41,26 @@ warn_if_expiring(struct daemon_credentials *credentials)
 }
 
 static void
-poll_pki_dir(void *data)
+read_pki_dir(void *data)
 {
 	struct daemon_credentials *credentials = data;
-	struct diag diag = { 0 };
-	bool changed;
 
-	if (pki_reload(credentials->pki, &changed, &diag) != OK) {
+	credentials->diag = (struct diag){ 0 };
+	credentials->e = pki_prepare_reload(credentials->pki, &credentials->diag);
+}
+
+static void
+on_pki_dir_read(void *data)
+{
+	struct daemon_credentials *credentials = data;
+
+	if (credentials->e != OK) {
 		char text[DIAG_FILE_MAX + DIAG_TEXT_MAX];
 
-		diag_format(&diag, text, sizeof(text));
+		diag_format(&credentials->diag, text, sizeof(text));
 		log_error("cannot reload the certificate; keeping the previous "
 		    "one: error=%s", text);
-	} else if (changed) {
+	} else if (pki_commit_reload(credentials->pki)) {
 		char until[RFC3339_MAX];
 
 		clock_format_rfc3339(pki_until_ns(credentials->pki), until);
@@ -58,6 +68,14 @@ poll_pki_dir(void *data)
 		credentials->warn_ns = 0;
 		credentials->on_reload(credentials->pki, credentials->data);
 	}
+}
+
+static void
+poll_pki_dir(void *data)
+{
+	struct daemon_credentials *credentials = data;
+
+	net_task_start(credentials->reader);
 	warn_if_expiring(credentials);
 }
 
@@ -71,6 +89,7 @@ daemon_credentials_new(uv_loop_t *loop, struct pki *pki,
 	credentials->pki = pki;
 	credentials->on_reload = on_change;
 	credentials->data = data;
+	credentials->reader = net_task_new(loop, read_pki_dir, on_pki_dir_read, credentials);
 	credentials->timer = net_timer_new(loop, poll_pki_dir, credentials);
 	net_timer_start(credentials->timer, POLL_INTERVAL_MS, POLL_INTERVAL_MS);
 	on_change(pki, data);
@@ -84,6 +103,7 @@ daemon_credentials_free(struct daemon_credentials *credentials)
 	if (credentials == NULL)
 		return;
 	net_timer_free(credentials->timer);
+	net_task_free(credentials->reader);
 	mem_free(credentials);
 }
 

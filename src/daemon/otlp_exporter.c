@@ -18,6 +18,7 @@
 #include "net/http/client.h"
 #include "net/http/gzip.h"
 #include "net/http/header_file.h"
+#include "net/io/background_task.h"
 #include "net/net.h"
 #include "regent/version.h"
 
@@ -32,11 +33,17 @@ struct otlp_exporter {
 	char *service, *instance;
 	const struct metrics *metrics;
 	struct http_client *client;
-	struct http_trust trust;
 	struct net_timer *timer;
 	int64_t now_ns; /* Timestamp of the current export. */
 	struct metric_iter at; /* First series of the next request. */
 	unsigned failures;
+	/* Reads the credentials before each export, and meanwhile owns the fields below. */
+	struct net_task *reader;
+	struct http_trust trust;
+	struct buf header_text;
+	const char *headers[HTTP_HEADERS_MAX + 1];
+	enum err read_error;
+	struct diag read_diag;
 };
 
 /* Encoding */
@@ -266,34 +273,55 @@ on_response(void *data, const struct http_reply *reply)
 static void
 send_batch(struct otlp_exporter *export)
 {
-	const char *headers[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
 	const struct otlp_resource resource = { export->service, export->instance };
 	struct http_call_options request = { .url = export->config.url,
-		.headers = headers,
+		.headers = export->headers,
 		.fn = on_response,
 		.owner = export };
-	struct buf body = { 0 }, text = { 0 };
+	struct buf body = { 0 };
 	struct diag diag = { 0 };
-	enum err e;
 
 	if (otlp_encode_metrics(export->metrics, &resource, export->now_ns,
 		&export->at, &body) == 0) {
 		schedule_export(export);
 	} else {
 		gzip_compress(&body);
-		http_trust_find(&export->trust, export->config.pki);
 		request.body = buf_str(&body);
 		request.ca_file = export->trust.ca;
 		request.certificate = export->trust.certificate;
 		request.key = export->trust.key;
-		e = http_header_file_read(export->config.headers, &text, headers, &diag);
-		if (e == OK)
-			e = http_call(export->client, &request, NULL, &diag);
-		if (e != OK)
+		if (http_call(export->client, &request, NULL, &diag) != OK)
 			fail(export, diag.text);
 	}
 	buf_fini(&body);
-	buf_fini(&text);
+}
+
+static void
+read_credentials(void *data)
+{
+	const char *const fixed[HTTP_HEADERS_MAX + 1] = { FIXED_HEADERS };
+	struct otlp_exporter *export = data;
+
+	memcpy(export->headers, fixed, sizeof(fixed));
+	buf_clear(&export->header_text);
+	export->read_diag = (struct diag){ 0 };
+	http_trust_find(&export->trust, export->config.pki);
+	export->read_error = http_header_file_read(export->config.headers, &export->header_text,
+	    export->headers, &export->read_diag);
+}
+
+static void
+on_credentials_read(void *data)
+{
+	struct otlp_exporter *export = data;
+
+	if (export->read_error != OK) {
+		fail(export, export->read_diag.text);
+		return;
+	}
+	export->now_ns = clock_wall_ns();
+	export->at = (struct metric_iter){ 0 };
+	send_batch(export);
 }
 
 static void
@@ -301,9 +329,7 @@ start_export(void *data)
 {
 	struct otlp_exporter *export = data;
 
-	export->now_ns = clock_wall_ns();
-	export->at = (struct metric_iter){ 0 };
-	send_batch(export);
+	net_task_start(export->reader);
 }
 
 enum err
@@ -342,6 +368,7 @@ otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
 	export->instance = mem_strdup(resource->instance);
 	export->metrics = metrics;
 	export->client = http_client_new(loop);
+	export->reader = net_task_new(loop, read_credentials, on_credentials_read, export);
 	export->timer = net_timer_new(loop, start_export, export);
 	schedule_export(export);
 	*ret = export;
@@ -354,7 +381,9 @@ otlp_exporter_free(struct otlp_exporter *export)
 	if (export == NULL)
 		return;
 	net_timer_free(export->timer);
+	net_task_free(export->reader);
 	http_client_free(export->client);
+	buf_fini(&export->header_text);
 	http_trust_fini(&export->trust);
 	mem_free(export->service);
 	mem_free(export->instance);

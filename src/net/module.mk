@@ -36,6 +36,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/server_tls.h \
 	src/net/io/address.c \
 	src/net/io/address.h \
+	src/net/io/background_task.c \
+	src/net/io/background_task.h \
 	src/net/io/conn_limit.c \
 	src/net/io/conn_limit.h \
 	src/net/io/datagram.c \

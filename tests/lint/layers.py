@@ -70,7 +70,7 @@ PUBLIC_HEADERS = {
     "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h",
             "net/http/header_file.h", "net/io/conn_limit.h", "net/io/datagram.h",
-            "net/io/fd_budget.h", "daemon/otlp_config_keys.def"],
+            "net/io/background_task.h", "net/io/fd_budget.h", "daemon/otlp_config_keys.def"],
     "rego": ["rego/rego.h", "rego/tool.h", "rego/host/host.h", "rego/builtin/jwk.h",
              "rego/syntax/parse.h"],
     "opa": ["opa/bundle/bundle.h", "opa/bundle/manifest.def", "opa/server/config_keys.def",

@@ -448,7 +448,7 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
     struct grpc_server **ret, struct diag *diag)
 {
 	struct grpc_server *server = mem_zalloc(sizeof(*server));
-	enum err e = http_listener_open(&server->listener, &config->listener,
+	enum err e = http_listener_open(&server->listener, loop, &config->listener,
 	    &server->fd, diag);
 
 	if (e != OK) {

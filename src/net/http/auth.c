@@ -15,6 +15,7 @@
 
 #include "net/http/origin_check.h"
 #include "net/http/bearer_tokens.h"
+#include "net/io/background_task.h"
 #include "net/net.h"
 
 enum { LISTEN_BACKLOG = 128 };
@@ -99,8 +100,46 @@ listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
 	    address.len, diag);
 }
 
+struct token_reloader {
+	struct net_task *task; /* Owns the result while it runs. */
+	struct tokens *tokens;
+	void (*on_reload)(const struct diag *diag);
+	enum err e;
+	struct diag diag;
+};
+
+static void
+read_tokens(void *data)
+{
+	struct token_reloader *reloader = data;
+
+	reloader->diag = (struct diag){ 0 };
+	reloader->e = tokens_prepare_reload(reloader->tokens, &reloader->diag);
+}
+
+static void
+on_tokens_read(void *data)
+{
+	struct token_reloader *reloader = data;
+
+	if ((reloader->e != OK || tokens_commit_reload(reloader->tokens)) &&
+	    reloader->on_reload != NULL)
+		reloader->on_reload(&reloader->diag);
+}
+
+static void
+watch_tokens(struct http_listener *listener, uv_loop_t *loop)
+{
+	struct token_reloader *reloader = mem_zalloc(sizeof(*reloader));
+
+	reloader->tokens = listener->tokens;
+	reloader->on_reload = listener->config.on_tokens_reload;
+	reloader->task = net_task_new(loop, read_tokens, on_tokens_read, reloader);
+	listener->reloader = reloader;
+}
+
 enum err
-http_listener_open(struct http_listener *listener,
+http_listener_open(struct http_listener *listener, uv_loop_t *loop,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag)
 {
 	int fd = -1;
@@ -114,6 +153,8 @@ http_listener_open(struct http_listener *listener,
 	/* Some handlers require a token from local clients too. */
 	if (e == OK && config->tokens != NULL && config->tokens[0] != '\0')
 		e = tokens_open(config->tokens, &listener->tokens, diag);
+	if (listener->tokens != NULL)
+		watch_tokens(listener, loop);
 	if (e == OK)
 		*ret_fd = fd;
 	else if (fd >= 0)
@@ -144,6 +185,9 @@ http_listener_close(struct http_listener *listener)
 	if (listener->unix_path != NULL)
 		IGNORE_RESULT(unlink(listener->unix_path));
 	mem_free(listener->unix_path);
+	if (listener->reloader != NULL)
+		net_task_free(listener->reloader->task);
+	mem_free(listener->reloader);
 	tokens_free(listener->tokens);
 	*listener = (struct http_listener){ 0 };
 }
@@ -151,12 +195,8 @@ http_listener_close(struct http_listener *listener)
 void
 http_listener_poll(struct http_listener *listener)
 {
-	struct diag diag = { 0 };
-	bool changed;
-
-	if (listener->tokens != NULL && (tokens_reload(listener->tokens, &changed,
-	    &diag) != OK || changed) && listener->config.on_tokens_reload != NULL)
-		listener->config.on_tokens_reload(&diag);
+	if (listener->reloader != NULL)
+		net_task_start(listener->reloader->task);
 }
 
 /* -- Authentication -------------------------------------------------------- */

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <sys/types.h>
+#include <uv.h>
 
 #include "base/base.h"
 #include "net/pki/pki.h"
@@ -74,6 +75,7 @@ struct http_listener_config {
 	void *owner; /* passed to `role` and to handlers */
 };
 
+struct token_reloader;
 struct tokens;
 
 struct http_listener { /* Zero-initialize before opening. */
@@ -83,13 +85,14 @@ struct http_listener { /* Zero-initialize before opening. */
 	bool remote; /* reachable from other hosts */
 	bool secure; /* uses TLS */
 	struct tokens *tokens; /* NULL without a token file */
+	struct token_reloader *reloader; /* likewise */
 };
 
 /* Starts listening and loads the token file. The caller owns the socket, and
  * must close the listener even after an error. The pointers in `config` must
  * outlive it. Returns ERR_DENIED for a non-loopback address without `pki` or
  * `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err http_listener_open(struct http_listener *listener,
+MUST_CHECK enum err http_listener_open(struct http_listener *listener, uv_loop_t *loop,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag);
 
 /* Validates the address, unless it is empty, and the token file as http_listener_open()
@@ -99,7 +102,7 @@ MUST_CHECK enum err http_listener_check(const struct http_listener_config *confi
 
 /* Frees the tokens and unlinks the Unix socket. */
 void http_listener_close(struct http_listener *listener);
-/* Reloads the token file if it changed. Call this about once a second. */
+/* Reloads the token file in the background if it changed. Call this about once a second. */
 void http_listener_poll(struct http_listener *listener);
 
 /* Determines the role from the listener type and the Authorization header.

@@ -20,7 +20,9 @@ struct list {
 struct tokens {
 	char *path;
 	struct list list;
+	/* Only the reload functions use these. */
 	struct file_watch watch;
+	struct list *next; /* may be NULL */
 };
 
 static const struct {
@@ -143,25 +145,36 @@ tokens_free(struct tokens *tokens)
 {
 	if (tokens == NULL)
 		return;
+	mem_free(tokens->next);
 	mem_free(tokens->path);
 	mem_free(tokens);
 }
 
 enum err
-tokens_reload(struct tokens *tokens, bool *ret_changed, struct diag *diag)
+tokens_prepare_reload(struct tokens *tokens, struct diag *diag)
 {
 	struct list list = { .n = 0 };
 	enum err e;
 
-	*ret_changed = false;
 	if (!file_watch_poll(&tokens->watch, file_stamp(tokens->path, 0)))
 		return OK;
 	e = read_list(tokens->path, &list, diag);
 	if (e != OK)
 		return e;
-	tokens->list = list;
-	*ret_changed = true;
+	mem_free(tokens->next);
+	tokens->next = memcpy(mem_alloc(sizeof(list)), &list, sizeof(list));
 	return OK;
+}
+
+bool
+tokens_commit_reload(struct tokens *tokens)
+{
+	if (tokens->next == NULL)
+		return false;
+	tokens->list = *tokens->next;
+	mem_free(tokens->next);
+	tokens->next = NULL;
+	return true;
 }
 
 /* -- Lookup ---------------------------------------------------------------- */

@@ -18,10 +18,12 @@ struct tokens;
 MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret,
     struct diag *diag);
 void tokens_free(struct tokens *tokens); /* Accepts NULL. */
-/* Reloads the file once it has changed and stayed stable for two calls. If it
- * is invalid, keeps the old tokens and returns the error once. */
-MUST_CHECK enum err tokens_reload(struct tokens *tokens, bool *ret_changed,
-    struct diag *diag);
+/* Reads the file once it has changed and stayed stable for two calls. If it is
+ * invalid, returns the error once. It may run on another thread, beside lookups. */
+MUST_CHECK enum err tokens_prepare_reload(struct tokens *tokens, struct diag *diag);
+/* Switches to the tokens that tokens_prepare_reload() has read. Returns false if
+ * there are none. */
+bool tokens_commit_reload(struct tokens *tokens);
 /* Returns the role of `secret`, or HTTP_ANONYMOUS if it is unknown. `*ret_line`
  * is its line in the file, or 0. */
 enum http_role tokens_role(const struct tokens *tokens, struct str secret,

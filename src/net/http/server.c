@@ -894,7 +894,7 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 		server->streams.quota.max = MIN(config->streams_max,
 		    server->conns.max / HTTP_CONNECTIONS_PER_STREAM);
 	server->conns.limit_warning.log = config->listener.on_overload;
-	e = http_listener_open(&server->listener, &config->listener, &fd, diag);
+	e = http_listener_open(&server->listener, loop, &config->listener, &fd, diag);
 	if (server->listener.remote)
 		server->conns.host_max = MAX(server->conns.max *
 		    LIMIT_HOST_SHARE / 100, 1u);

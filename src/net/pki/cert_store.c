@@ -262,20 +262,20 @@ pki_close(struct pki *pki)
 	if (pki == NULL)
 		return;
 	credentials_free(pki->current);
+	credentials_free(pki->next);
 	deny_list_unref(pki->deny_list);
 	mem_free(pki->folder);
 	mem_free(pki);
 }
 
 enum err
-pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
+pki_prepare_reload(struct pki *pki, struct diag *diag)
 {
 	char old_uri[PKI_URI_MAX], new_uri[PKI_URI_MAX];
 	struct pki_identity self;
 	struct credentials *c;
 	enum err e;
 
-	*ret_changed = false;
 	if (!file_watch_poll(&pki->watch, stamp(pki->folder)))
 		return OK;
 	e = load(pki->folder, pki->deny_list, &c, &self, diag);
@@ -289,11 +289,21 @@ pki_reload(struct pki *pki, bool *ret_changed, struct diag *diag)
 		    "certificate of %s, but this program runs as %s: restart "
 		    "it to change its identity", pki->folder, new_uri, old_uri);
 	}
-	credentials_free(pki->current);
-	pki->current = c;
-	pki->loads++;
-	*ret_changed = true;
+	credentials_free(pki->next);
+	pki->next = c;
 	return OK;
+}
+
+bool
+pki_commit_reload(struct pki *pki)
+{
+	if (pki->next == NULL)
+		return false;
+	credentials_free(pki->current);
+	pki->current = pki->next;
+	pki->next = NULL;
+	pki->loads++;
+	return true;
 }
 
 const struct pki_identity *

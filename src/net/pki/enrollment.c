@@ -219,6 +219,12 @@ pki_request(const char *folder, struct buf *request, struct diag *diag)
 	return e;
 }
 
+void
+pki_renewal_request(const struct pki *pki, struct buf *request)
+{
+	add_request(pki->current->pkey, request);
+}
+
 /* Returns the CA with the pinned fingerprint, or NULL. The other certificates
  * are untrusted. */
 static X509 *

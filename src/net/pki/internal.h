@@ -15,7 +15,9 @@ struct pki {
 	struct credentials *current;
 	struct deny_list *deny_list;
 	uint64_t loads; /* incremented on each successful load */
+	/* Only the reload functions use these, and pki_prepare_reload() writes no others. */
 	struct file_watch watch; /* watches the three files */
+	struct credentials *next; /* may be NULL */
 };
 
 /* The result of one load of the directory. */

@@ -79,11 +79,14 @@ bool pki_has_certificate(const char *folder);
 
 /* Frees the credentials, after all sessions that use them. Accepts NULL. */
 void pki_close(struct pki *pki);
-/* Reloads the files once they have changed and stayed stable for two calls,
- * which avoids reading half a rotation. Call this every few seconds. If they
- * are invalid, keeps the old ones and returns the error once. */
-MUST_CHECK enum err pki_reload(struct pki *pki, bool *ret_changed,
-    struct diag *diag);
+/* Reads the files once they have changed and stayed stable for two calls, which
+ * avoids reading half a rotation. Call this every few seconds. If they are invalid,
+ * returns the error once. It may run on another thread, beside any function other
+ * than itself, pki_commit_reload() and pki_close(). */
+MUST_CHECK enum err pki_prepare_reload(struct pki *pki, struct diag *diag);
+/* Switches to the files that pki_prepare_reload() has read. Returns false if there
+ * are none. */
+bool pki_commit_reload(struct pki *pki);
 
 /* Returns the program's own identity, valid until pki_close(). */
 const struct pki_identity *pki_self(const struct pki *pki);
@@ -283,6 +286,8 @@ MUST_CHECK enum err pki_proof_check(struct str proof, const char *region,
 /* Appends a PEM CSR for the key in `folder`, generating the key if needed. */
 MUST_CHECK enum err pki_request(const char *folder, struct buf *request,
     struct diag *diag);
+/* Appends a PEM CSR for the key that is in use. */
+void pki_renewal_request(const struct pki *pki, struct buf *request);
 /* Verifies an issued certificate and stores it in `folder` for pki_open(). With
  * a token, only the pinned CA is trusted. Without one, all `authorities` are,
  * so they must come from an authenticated member. Returns ERR_DENIED or

@@ -286,6 +286,21 @@ decision_log_count_lost(struct decision_logger *ledger, const char *fmt, ...)
 	UNUSED(fmt);
 }
 
+struct net_pool *
+net_pool_new(uv_loop_t *loop, unsigned n_threads, unsigned queue_max)
+{
+	UNUSED(loop);
+	UNUSED(n_threads);
+	UNUSED(queue_max);
+	return NULL;
+}
+
+void
+net_pool_close(struct net_pool *pool)
+{
+	UNUSED(pool);
+}
+
 enum err
 net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 {

@@ -125,21 +125,20 @@ reload_accepts_only_valid_file(void **state)
 {
 	struct tokens *tokens;
 	struct diag diag = { 0 };
-	bool changed;
 
 	write_tokens(*state, VIEWER_LINE);
 	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
 	write_tokens(*state, "caller aaaaaaaaaaaaaaaaaaaa\n");
-	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
-	assert_false(changed); /* The file is not yet known to be stable. */
-	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
-	assert_true(changed);
+	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
+	assert_false(tokens_commit_reload(tokens)); /* The file is not yet known to be stable. */
+	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
+	assert_true(tokens_commit_reload(tokens));
 	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
 	    HTTP_ANONYMOUS);
 	write_tokens(*state, "nonsense\n");
-	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
-	assert_int_equal(tokens_reload(tokens, &changed, &diag), ERR_INVAL);
-	assert_int_equal(tokens_reload(tokens, &changed, &diag), OK);
+	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
+	assert_int_equal(tokens_prepare_reload(tokens, &diag), ERR_INVAL);
+	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
 	assert_int_equal(get_role(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
 	    HTTP_CALLER);
 	tokens_free(tokens);

@@ -210,17 +210,15 @@ frames_round_trip_over_mutual_tls(void **state)
 static void
 recheck_fails_after_ca_change(void **state)
 {
-	bool changed = false;
-
 	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
 	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
 	certs_issue(*state, "theirs", "member/2", CERT_YEAR_NS / 2, "two");
-	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);
+	assert_int_equal(pki_prepare_reload(w.two, NULL), OK);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), OK);
-	assert_int_equal(pki_reload(w.two, &changed, NULL), OK);
-	assert_true(changed);
+	assert_int_equal(pki_prepare_reload(w.two, NULL), OK);
+	assert_true(pki_commit_reload(w.two));
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), ERR_DENIED);
 	assert_int_equal(net_stream_recheck(w.client.stream, NULL), ERR_DENIED);
 	assert_int_equal(net_stream_recheck(w.server.stream, NULL), OK);

@@ -152,38 +152,37 @@ reload_waits_for_stable_valid_files(void **state)
 {
 	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
-	bool changed = true;
 	int64_t until;
 	struct pki *pki;
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 4, "one");
 	pki = certs_open(certs, "one");
 	until = pki_until_ns(pki);
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_false(changed);
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_false(pki_commit_reload(pki));
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_false(changed);
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_true(changed);
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_false(pki_commit_reload(pki));
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_true(pki_commit_reload(pki));
 	assert_true(pki_until_ns(pki) > until);
 
 	/* An invalid update is reported once and changes nothing. */
 	until = pki_until_ns(pki);
 	assert_int_equal(unlink(certs_path(certs, "one/key.pem")), 0);
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_NOTFOUND);
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_false(changed);
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_int_equal(pki_prepare_reload(pki, &diag), ERR_NOTFOUND);
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_false(pki_commit_reload(pki));
 	assert_true(pki_until_ns(pki) == until);
 
 	/* A reload cannot change the identity. */
 	certs_issue(certs, "ours", "member/2", CERT_YEAR_NS / 2, "two");
 	copy(certs, "two/key.pem", "one/key.pem");
 	copy(certs, "two/cert.pem", "one/cert.pem");
-	assert_int_equal(pki_reload(pki, &changed, &diag), OK);
-	assert_int_equal(pki_reload(pki, &changed, &diag), ERR_CONFLICT);
+	assert_int_equal(pki_prepare_reload(pki, &diag), OK);
+	assert_int_equal(pki_prepare_reload(pki, &diag), ERR_CONFLICT);
 	assert_true(pki_self(pki)->member == 1);
 	pki_close(pki);
 }
