@@ -305,7 +305,6 @@ on_stop_signal(void *data)
 	agent_ingest_stop(agent->ingest);
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, true);
-	daemon_set_shutdown_step("save the state");
 	agent_state_save(agent->state);
 	daemon_set_shutdown_step("deliver the last reports");
 	agent->stop_deadline_ns = clock_mono_ns() + STOP_TIMEOUT_MS * NS_PER_MS;

@@ -98,6 +98,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/pod_metrics/pod_scraper.c \
 	src/agent/pod_metrics/series_totals.c \
 	src/agent/pod_metrics/series_totals.h \
+	src/agent/runtime/file_writer.c \
+	src/agent/runtime/file_writer.h \
 	src/agent/runtime/runtime.c \
 	src/agent/runtime/runtime.h \
 	src/agent/server/grpc.c \

@@ -7,6 +7,7 @@ enum {
 	DISK_LOW_MIB = 512,
 	DISK_LOW_PERCENT = 10, /* Both must apply, or a small volume would always be low. */
 	DISK_FULL_MIB = 16, /* The next segments of the Raft log would not fit. */
+	DISK_STALLED_S = 30,
 	CHECKS_MAX = 128, /* per list; more do not fit an honest status */
 };
 
@@ -68,6 +69,22 @@ check_disk(const struct node *node, struct node_problems *out)
 		"An agent that cannot save its state restarts from an older one."),
 	    .remedy = "Free space on the file system of its data-dir, or enlarge it.",
 	    .command = "regent help sizing" });
+}
+
+static void
+check_disk_wait(const struct node *node, struct node_problems *out)
+{
+	if (node->status.disk_wait_s < DISK_STALLED_S)
+		return;
+	add(out, &(struct node_problem){ .type = PROBLEM_AGENT_DISK_STALLED,
+	    .summary = arena_printf(out->arena, "The disk of %s does not respond",
+		node_name(node, out->arena)),
+	    .cause = arena_printf(out->arena, "An operation has been waiting for %" PRIu64 " s. "
+		"The agent works from memory, and would restart from an older state.",
+		node->status.disk_wait_s),
+	    .remedy = "Repair or unfreeze the file system of its data-dir. Do not restart the "
+		"agent before that.",
+	    .command = "regent help failure-modes" });
 }
 
 static void
@@ -188,6 +205,7 @@ node_check_all(const struct node *node, int64_t now_ns, struct node_problems *ou
 {
 	node_check_certificate(node, now_ns, out);
 	check_disk(node, out);
+	check_disk_wait(node, out);
 	check_reload(node, out);
 	check_sources(node, out);
 	check_unknown(node, out);

@@ -14,6 +14,7 @@ enum {
 #define NODE_STATUS(FIELD) \
 	FIELD(disk_free, U64, OPTIONAL, "bytes available in the data directory") \
 	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
+	FIELD(disk_wait_s, U64, OPTIONAL, "age of an agent's unfinished disk operation") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
 	FIELD(issuer_until, I64, OPTIONAL, "expiry of a member's issuer; absent without one") \

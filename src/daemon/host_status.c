@@ -8,24 +8,37 @@
 
 enum { RELOAD_ERROR_BYTES_MAX = 300 };
 
-struct value
-host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena)
+struct host_disk
+host_disk_measure(const char *dir)
 {
-	struct value_pair *pairs = arena_array(arena, 7, sizeof(*pairs));
 	struct statvfs disk;
+	uint64_t blocks;
+
+	if (dir == NULL || statvfs(dir, &disk) != 0)
+		return (struct host_disk){ 0 };
+	/* Without a free inode, no space can be used. Some file systems count none. */
+	blocks = disk.f_files != 0 && disk.f_favail == 0 ? 0 : disk.f_bavail;
+	return (struct host_disk){ .free_bytes = blocks * disk.f_frsize,
+		.size_bytes = (uint64_t)disk.f_blocks * disk.f_frsize };
+}
+
+struct value
+host_status_describe(struct host_disk disk, const struct pki *pki, struct arena *arena)
+{
+	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
 	int64_t until_ns;
 	bool is_expiring;
 	size_t n = 0;
 
-	if (data_dir != NULL && statvfs(data_dir, &disk) == 0) {
-		/* Without a free inode, no space can be used. Some file systems count none. */
-		uint64_t blocks = disk.f_files != 0 && disk.f_favail == 0 ? 0 : disk.f_bavail;
-
+	if (disk.size_bytes != 0) {
 		pairs[n++] = (struct value_pair){ value_string_c("disk_free"),
-			value_int((int64_t)(blocks * disk.f_frsize)) };
+			value_int((int64_t)disk.free_bytes) };
 		pairs[n++] = (struct value_pair){ value_string_c("disk_size"),
-			value_int((int64_t)((uint64_t)disk.f_blocks * disk.f_frsize)) };
+			value_int((int64_t)disk.size_bytes) };
 	}
+	if (disk.wait_ns >= NS_PER_S)
+		pairs[n++] = (struct value_pair){ value_string_c("disk_wait_s"),
+			value_int(disk.wait_ns / NS_PER_S) };
 	if (pki != NULL) {
 		pairs[n++] = (struct value_pair){ value_string_c("certificate_until"),
 			value_int(pki_until_ns(pki)) };
@@ -47,4 +60,10 @@ host_status_read(const char *data_dir, const struct pki *pki, struct arena *aren
 			value_string_c(error) };
 	}
 	return value_object_from(pairs, n);
+}
+
+struct value
+host_status_read(const char *data_dir, const struct pki *pki, struct arena *arena)
+{
+	return host_status_describe(host_disk_measure(data_dir), pki, arena);
 }

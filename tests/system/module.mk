@@ -30,6 +30,7 @@ system_tests = \
 	tests/system/test_volumes.py \
 	tests/system/test_upgrade.py \
 	tests/system/test_member_mtls.py \
+	tests/system/test_agent_disk.py \
 	tests/system/test_agent_mtls.py \
 	tests/system/test_feed.py \
 	tests/system/test_https_auth.py \

@@ -302,6 +302,10 @@ actuator_open(const struct agent_runtime *runtime,
 	actuator->cache = agent_state_cache(state);
 	actuator->bundles = agent_state_bundles(state);
 	actuator->connectivity = agent_state_connectivity(state);
+	actuator->journal_writer = agent_state_writer(state);
+	journal_open(actuator);
+	if (backend_has_directory(config))
+		actuator->directory_writer = file_writer_new(runtime->loop);
 	actuator->arena = arena_new();
 	MUST(pools_parse(actuator->arena, config, &actuator->pools, NULL) == OK);
 	if (kubernetes != NULL) {
@@ -335,6 +339,8 @@ actuator_close(struct actuator *actuator)
 	while ((e = map_next(&actuator->targets, &i)) != NULL)
 		reconciler_close_target(e->data);
 	map_fini(&actuator->targets);
+	file_writer_close(actuator->directory_writer);
+	journal_close(actuator);
 	run_queue_fini(&actuator->scale_queue);
 	run_queue_fini(&actuator->observe_queue);
 	if (actuator->workloads != NULL)

@@ -8,7 +8,8 @@
  * Invariants:
  *  1. A decision never runs after a newer one, ordered by (timeline, revision).
  *  2. An applied decision is not applied again, even after a restart. The journal
- *     holds the last one, and whether another run has started since.
+ *     holds the last one, and whether another run has started since. A run waits for
+ *     that record only briefly, so after a crash on a slow disk it may be repeated.
  *  3. A decision for the replica count that was applied last needs no run, unless
  *     another run has started in between.
  *  4. A failed run is retried with exponential backoff. A newer decision does not

@@ -77,27 +77,20 @@ file_path(const struct managed_target *target, struct buf *path)
 }
 
 enum err
-backend_write_file(struct managed_target *target, struct diag *diag)
+backend_write_file(struct managed_target *target, file_written_fn *on_done, struct diag *diag)
 {
 	struct buf path = { 0 }, text = { 0 };
-	char *slash;
-	enum err e = OK;
 
-	encode_input(target, target->latest.desired, &text);
-	if (file_path(target, &path)) {
-		slash = strrchr(buf_cstr(&path), '/');
-		*slash = '\0';
-		e = file_make_dirs(path.data, diag);
-		*slash = '/';
-	} else {
-		e = err_set(diag, ERR_INVAL, "the target's key is not a valid "
-		    "file name");
+	if (!file_path(target, &path)) {
+		buf_fini(&path);
+		return err_set(diag, ERR_INVAL, "the target's key is not a valid file name");
 	}
-	if (e == OK)
-		e = file_write_atomic(path.data, text.data, text.len, diag);
-	buf_fini(&path);
-	buf_fini(&text);
-	return e;
+	target->file_path = buf_take(&path);
+	encode_input(target, target->latest.desired, &text);
+	file_writer_submit(target->actuator->directory_writer, (struct file_write){
+	    .path = target->file_path, .mode = FILE_WRITE_WITH_PARENTS, .content = text,
+	    .until_ns = target->lease_until_ns, .done = on_done, .owner = target });
+	return OK;
 }
 
 /* Returns the timeout of a scale run. It honors the target's spec, and ends

@@ -52,6 +52,8 @@ struct managed_target {
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
 	bool journal_durable; /* The journal must survive a power loss. */
+	bool awaits_journal; /* It has a slot for a run, which `retry` starts. */
+	char *file_path; /* The file in scale-directory that is being written, or NULL. */
 	bool closing; /* Freed when its last command has ended. */
 
 	/* Copied from the target's row. */
@@ -127,6 +129,9 @@ struct actuator {
 	const struct connectivity *connectivity;
 
 	struct map targets; /* Key to struct managed_target. */
+	struct map journal_lines; /* By path; see journal.c. */
+	struct file_writer *journal_writer; /* Borrowed; NULL without a data directory. */
+	struct file_writer *directory_writer; /* NULL without scale-directory. */
 	struct workloads *workloads; /* NULL without Kubernetes. */
 	struct arena *arena; /* Holds `pools`. */
 	struct pool_configs pools;
@@ -142,12 +147,24 @@ struct actuator {
 
 /* -- journal.c ------------------------------------------------------------ */
 
+/* Reads all journal files. Blocks. */
+void journal_open(struct actuator *actuator);
+
+/* Frees the lines in memory. */
+void journal_close(struct actuator *actuator);
+
 /* Sets the target's journal path and restores its last applied decision. A missing or
  * unreadable file is ignored, so the decision is applied once more. */
 void journal_load(struct managed_target *target, const char *directory);
 
-/* Writes the target's journal file atomically. A failure is only logged. */
-void journal_save(const struct managed_target *target);
+/* Queues a write of the target's journal file. A failure is only logged. */
+void journal_save(struct managed_target *target);
+
+/* Returns true until the queued writes of the target's journal file have ended. */
+bool journal_is_pending(const struct managed_target *target);
+
+/* Lets the queued writes end without the target, which is about to be freed. */
+void journal_detach(const struct managed_target *target);
 
 /* Deletes the journal file of a deleted target, unless it is durable. */
 void journal_remove(const struct managed_target *target);
@@ -210,9 +227,10 @@ bool backend_has_directory(const struct agent_config *config);
 MUST_CHECK enum err backend_start(struct managed_target *target, enum backend_action action,
     hook_fn *on_done, struct hook **ret, struct diag *diag);
 
-/* Writes the latest decision below scale-directory. Returns ERR_INVAL if the key would
- * escape that directory. */
-MUST_CHECK enum err backend_write_file(struct managed_target *target,
+/* Starts writing the latest decision below scale-directory, and sets `file_path`, which
+ * `on_done` must free. The deadline and the owner are as for backend_start(). Returns
+ * ERR_INVAL if the key would escape that directory. */
+MUST_CHECK enum err backend_write_file(struct managed_target *target, file_written_fn *on_done,
     struct diag *diag);
 
 /* Returns the observed number of ready replicas, or undefined if it is unknown. */

@@ -3,24 +3,85 @@
  *
  * The file holds one line: the format version 1, then timeline, revision, desired
  * replicas, the dirty flag, the lease's token, the converged flag and the fencing token.
+ * What follows that line is ignored. The files are read at the start and written in the
+ * background, and a target that is assigned later gets its line from memory.
  *
  * With Kubernetes the file only has to survive a crash of the process. Scaling is
  * idempotent and always observed there, so thousands of fsyncs would buy nothing. */
 #include "agent/actuator/internal.h"
 
-#include <fcntl.h>
+#include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
-enum { JOURNAL_BYTES_MAX = 256 };
+#define PREFIX "done-"
+
+enum {
+	JOURNAL_BYTES_MAX = 256,
+	NAME_DIGITS = 32,
+	LINES_MAX = 2 * STATE_CACHE_ROWS_MAX, /* In memory. The oldest is dropped. */
+};
+
+/* Stores the path and the line in one allocation, each with its terminator. */
+static void
+remember(struct actuator *actuator, const char *path, struct str line)
+{
+	struct map *lines = &actuator->journal_lines;
+	struct buf entry = { 0 };
+	char *owned;
+
+	mem_free(map_delete(lines, str_from_c(path)));
+	if (lines->n == LINES_MAX)
+		mem_free(map_delete(lines, map_next(lines, &(size_t){ 0 })->key));
+	buf_add(&entry, path, strlen(path) + 1);
+	buf_add_str(&entry, line);
+	owned = mem_memdup0(entry.data, entry.len);
+	IGNORE_RESULT(map_put(lines, str_from_c(owned), owned));
+	buf_fini(&entry);
+}
+
+void
+journal_open(struct actuator *actuator)
+{
+	const char *directory = actuator->runtime->config->data_dir;
+	DIR *dir = directory[0] == '\0' ? NULL : opendir(directory);
+	struct buf path = { 0 }, text = { 0 };
+	const struct dirent *entry;
+
+	if (dir == NULL)
+		return;
+	while ((entry = readdir(dir)) != NULL) {
+		if (!str_starts_with(str_from_c(entry->d_name), STR(PREFIX)) ||
+		    strlen(entry->d_name) != strlen(PREFIX) + NAME_DIGITS)
+			continue;
+		buf_clear(&path);
+		buf_clear(&text);
+		buf_printf(&path, "%s/%s", directory, entry->d_name);
+		if (file_read_regular(buf_cstr(&path), JOURNAL_BYTES_MAX, &text, NULL) == OK)
+			remember(actuator, buf_cstr(&path), buf_str(&text));
+	}
+	closedir(dir);
+	buf_fini(&path);
+	buf_fini(&text);
+}
+
+void
+journal_close(struct actuator *actuator)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&actuator->journal_lines, &i)) != NULL;)
+		mem_free(entry->data);
+	map_fini(&actuator->journal_lines);
+}
 
 void
 journal_load(struct managed_target *target, const char *directory)
 {
-	struct buf path = { 0 }, text = { 0 };
+	struct buf path = { 0 };
 	struct replica_decision applied;
 	char hex[SHA256_HEX_SIZE];
+	const char *entry = NULL;
 	/* Older files lack the last fields. */
 	uint64_t token = 0, fence = 0;
 	int dirty, converged = 0;
@@ -28,12 +89,12 @@ journal_load(struct managed_target *target, const char *directory)
 	target->journal_durable = !target->actuator->runtime->config->kubernetes;
 	if (directory[0] != '\0') {
 		sha256_hex(target->key, strlen(target->key), hex);
-		buf_printf(&path, "%s/done-%.32s", directory, hex);
+		buf_printf(&path, "%s/" PREFIX "%.*s", directory, NAME_DIGITS, hex);
+		entry = map_get(&target->actuator->journal_lines, buf_str(&path));
 		target->journal_path = buf_take(&path);
 	}
-	if (target->journal_path != NULL &&
-	    file_read(target->journal_path, JOURNAL_BYTES_MAX, &text, NULL) == OK &&
-	    sscanf(buf_cstr(&text),
+	if (entry != NULL &&
+	    sscanf(entry + strlen(entry) + 1,
 		"1 %" SCNu64 " %" SCNu64 " %" SCNu64 " %d %" SCNu64 " %d %" SCNu64,
 		&applied.timeline, &applied.revision, &applied.desired, &dirty,
 		&token, &converged, &fence) >= 4) {
@@ -44,35 +105,37 @@ journal_load(struct managed_target *target, const char *directory)
 		target->applied_here = true;
 	}
 	drift_reset(&target->drift, converged != 0, clock_mono_ns());
-	buf_fini(&text);
-}
-
-/* Replaces the first line with one write. What follows that line is never read. */
-static enum err
-write_unsynced(const char *path, struct str line, struct diag *diag)
-{
-	int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
-	enum err e;
-
-	if (fd < 0)
-		return err_errno(diag, "open");
-	e = file_write_all(fd, line.p, line.len, diag);
-	IGNORE_RESULT(close(fd));
-	return e;
 }
 
 void
 journal_remove(const struct managed_target *target)
 {
-	if (target->journal_path != NULL && !target->journal_durable)
-		IGNORE_RESULT(unlink(target->journal_path));
+	struct actuator *actuator = target->actuator;
+
+	if (target->journal_path == NULL || target->journal_durable)
+		return;
+	mem_free(map_delete(&actuator->journal_lines, str_from_c(target->journal_path)));
+	file_writer_submit(actuator->journal_writer,
+	    (struct file_write){ .path = target->journal_path, .mode = FILE_WRITE_REMOVE });
+}
+
+static void
+on_written(void *owner, const struct diag *error)
+{
+	struct managed_target *target = owner;
+
+	if (error != NULL)
+		log_warn("cannot write the journal, so a restart may repeat the last "
+		    "decision: target=%s path=%s error=%s", target->key,
+		    target->journal_path, error->text);
+	if (target->awaits_journal && !journal_is_pending(target))
+		net_timer_start(target->retry, 0, 0);
 }
 
 void
-journal_save(const struct managed_target *target)
+journal_save(struct managed_target *target)
 {
 	struct buf text = { 0 };
-	struct diag diag = { 0 };
 
 	if (target->journal_path == NULL)
 		return;
@@ -81,11 +144,22 @@ journal_save(const struct managed_target *target)
 	    target->applied.timeline, target->applied.revision,
 	    target->applied.desired, target->dirty, target->token,
 	    target->drift.converged, target->fence);
-	if ((target->journal_durable ?
-	    file_write_atomic(target->journal_path, text.data, text.len, &diag) :
-	    write_unsynced(target->journal_path, buf_str(&text), &diag)) != OK)
-		log_warn("cannot write the journal, so a restart may repeat the last "
-		    "decision: target=%s path=%s error=%s", target->key,
-		    target->journal_path, diag.text);
-	buf_fini(&text);
+	remember(target->actuator, target->journal_path, buf_str(&text));
+	file_writer_submit(target->actuator->journal_writer, (struct file_write){
+	    .path = target->journal_path, .content = text, .done = on_written, .owner = target,
+	    .mode = target->journal_durable ? FILE_WRITE_ATOMIC : FILE_WRITE_UNSYNCED });
+}
+
+bool
+journal_is_pending(const struct managed_target *target)
+{
+	return target->journal_path != NULL &&
+	    file_writer_is_pending(target->actuator->journal_writer, target->journal_path);
+}
+
+void
+journal_detach(const struct managed_target *target)
+{
+	if (target->journal_path != NULL)
+		file_writer_detach(target->actuator->journal_writer, target->journal_path);
 }

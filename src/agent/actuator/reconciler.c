@@ -5,6 +5,9 @@
 
 #include <inttypes.h>
 
+/* Longest delay of a run by its journal record. Capacity matters more than the record. */
+enum { JOURNAL_WAIT_MS = 1000 };
+
 /* Removes what the actuator and the metrics know about the target. */
 static void
 detach_target(struct managed_target *target)
@@ -14,6 +17,13 @@ detach_target(struct managed_target *target)
 
 	run_queue_leave(&target->actuator->scale_queue, target);
 	run_queue_leave(&target->actuator->observe_queue, target);
+	journal_detach(target);
+	if (target->file_path != NULL) {
+		file_writer_detach(target->actuator->directory_writer, target->file_path);
+		mem_free(target->file_path);
+		target->file_path = NULL;
+		target->scaling = false;
+	}
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
 		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
 		    target->key, results[i]);
@@ -50,13 +60,18 @@ is_newer(const struct replica_decision *a, const struct replica_decision *b)
 	    (a->timeline == b->timeline && a->revision > b->revision);
 }
 
+static void resume_run(struct managed_target *target);
+
 static void
 on_retry_timer(void *data)
 {
 	struct managed_target *target = data;
 
 	target->backing_off = false;
-	reconciler_run(target);
+	if (target->awaits_journal)
+		resume_run(target);
+	else
+		reconciler_run(target);
 }
 
 struct managed_target *
@@ -134,7 +149,7 @@ on_scale_done(void *owner, const struct hook_result *result)
 	struct managed_target *target = owner;
 
 	target->scaling = false;
-	if (result->e == OK)
+	if (result->e == OK && !target->closing)
 		mark_applied(target);
 	/* The target was only kept until this run ended. */
 	if (!target->closing && !target->assigned)
@@ -253,15 +268,51 @@ needs_run(struct managed_target *target)
 	    reconciler_has_drifted(target);
 }
 
+/* Starts writing the file in scale-directory if `on_written` is set, or else the scaler. */
+static void
+start_step(struct managed_target *target, file_written_fn *on_written)
+{
+	struct hook *hook; /* Unused, because a scale run is never killed. */
+	struct diag diag = { 0 };
+	enum err e = on_written != NULL ?
+	    backend_write_file(target, on_written, &diag) :
+	    backend_start(target, BACKEND_SCALE, on_scale_done, &hook, &diag);
+
+	target->scaling = e == OK;
+	target->overlapped = true;
+	if (e != OK)
+		record_start_failure(target, &diag);
+}
+
+/* The scaler follows, unless the count or the authority has changed during the write. */
+static void
+on_file_written(void *owner, const struct diag *error)
+{
+	struct managed_target *target = owner;
+
+	mem_free(target->file_path);
+	target->file_path = NULL;
+	if (!target->assigned || (error == NULL ? !backend_has_scaler(target) :
+	    error->code == ERR_CANCELLED)) {
+		on_scale_done(target, &(struct hook_result){ .errors = STR(""),
+		    .e = error == NULL && !backend_has_scaler(target) ? OK : ERR_CANCELLED });
+		return;
+	}
+	target->scaling = false;
+	if (error != NULL)
+		record_start_failure(target, error);
+	else if (may_run(target) && target->token == target->running_token &&
+	    target->latest.desired == target->running.desired)
+		start_step(target, NULL);
+	if (target->scaling)
+		return;
+	run_queue_leave(&target->actuator->scale_queue, target);
+	reconciler_run(target);
+}
+
 static void
 start_run(struct managed_target *target)
 {
-	const struct hook_result written = { .e = OK, .errors = STR("") };
-	bool has_scaler = backend_has_scaler(target);
-	struct hook *hook; /* Unused, because a scale run is never killed. */
-	struct diag diag = { 0 };
-	enum err e = OK;
-
 	if (!is_newer(&target->latest, &target->applied)) {
 		log_info("correcting drift: target=%s observed=%" PRIu64 " desired=%" PRIu64,
 		    target->key, observer_size(target), target->latest.desired);
@@ -273,26 +324,8 @@ start_run(struct managed_target *target)
 	target->running_token = target->token;
 	target->backing_off = false;
 	net_timer_stop(target->retry);
-	if (!target->dirty) {
-		target->dirty = true;
-		journal_save(target);
-	}
-	/* The lease may have expired during the journal write. */
-	if (!may_run(target))
-		return;
 	takeover_on_run(target);
-	if (backend_has_directory(target->actuator->runtime->config))
-		e = backend_write_file(target, &diag);
-	if (e == OK && has_scaler)
-		e = backend_start(target, BACKEND_SCALE, on_scale_done, &hook, &diag);
-	target->scaling = e == OK && has_scaler;
-	if (e != OK) {
-		record_start_failure(target, &diag);
-	} else if (!has_scaler) {
-		mark_applied(target);
-		record_result(target, &written);
-	}
-	target->overlapped = true;
+	start_step(target, target->actuator->directory_writer != NULL ? on_file_written : NULL);
 }
 
 /* Returns true if the row has changed, and actuator_refresh() is still to come. */
@@ -305,18 +338,40 @@ awaits_refresh(const struct managed_target *target)
 	return !row->known || row->revision != target->latest.revision;
 }
 
+static bool
+is_due(struct managed_target *target)
+{
+	adopt_applied(target);
+	return may_run(target) && needs_run(target) && !awaits_refresh(target);
+}
+
+/* Continues with the slot that reconciler_run() has taken. The decision or the lease may
+ * have changed during the journal write. */
+static void
+resume_run(struct managed_target *target)
+{
+	target->awaits_journal = false;
+	if (is_due(target))
+		start_run(target);
+	if (!target->scaling)
+		run_queue_leave(&target->actuator->scale_queue, target);
+}
+
 void
 reconciler_run(struct managed_target *target)
 {
-	struct run_queue *queue = &target->actuator->scale_queue;
-
-	adopt_applied(target);
-	if (!may_run(target) || !needs_run(target) || awaits_refresh(target) ||
-	    !run_queue_enter(queue, target))
+	if (target->awaits_journal || !is_due(target) ||
+	    !run_queue_enter(&target->actuator->scale_queue, target))
 		return;
-	start_run(target);
-	if (!target->scaling)
-		run_queue_leave(queue, target);
+	if (!target->dirty) {
+		target->dirty = true;
+		journal_save(target);
+		target->awaits_journal = journal_is_pending(target);
+	}
+	if (target->awaits_journal)
+		net_timer_start(target->retry, JOURNAL_WAIT_MS, 0);
+	else
+		resume_run(target);
 }
 
 /* Makes a decision older than all others if it cannot have led to `latest`. */

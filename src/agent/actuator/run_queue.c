@@ -1,5 +1,5 @@
 /* Bounds the scale runs and the observations in progress. Further targets wait in
- * order of arrival. Starting a run can block on the disk and on fork(), so only a few
+ * order of arrival. Starting a run can block on fork() and exec(), so only a few
  * start before the event loop gets its turn. */
 #include "agent/actuator/internal.h"
 #include "net/io/fd_budget.h"

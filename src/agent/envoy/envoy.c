@@ -31,6 +31,7 @@ envoy_free(struct envoy *envoy)
 	if (envoy == NULL)
 		return;
 	envoy_stop(envoy);
+	file_writer_close(envoy->file_writer);
 	net_pool_close(envoy->authz_pool);
 	arena_free(envoy->spare_arena);
 	for (size_t i = 0; (e = map_next(&envoy->unknown_circuits, &i)) != NULL;)

@@ -24,6 +24,8 @@ struct envoy {
 	struct ratelimited_warning policy_warning;
 	unsigned inline_skips; /* Requests that go straight to a worker. */
 	struct rtds *rtds; /* NULL after envoy_stop(). */
+	struct file_writer *file_writer; /* NULL without envoy-runtime-file. */
+	bool write_failed; /* The last write of that file failed. */
 };
 
 /* One ext_authz request and its policy evaluation. */

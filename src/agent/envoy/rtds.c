@@ -48,7 +48,6 @@ struct rtds {
 	int64_t unused_ns; /* Monotonic time from which rtds_is_unused() holds. */
 	struct layer layer;
 	uint64_t version;
-	bool write_failed; /* The last file write failed. */
 };
 
 /* -- Layer ------------------------------------------------------------------ */
@@ -396,16 +395,26 @@ rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call)
 
 /* -- File ------------------------------------------------------------------- */
 
-/* Replaces the file with a world-readable one. Envoy runs as another user and
- * only notices a rename. */
 static void
-write_file(const struct envoy *envoy)
+on_file_written(void *owner, const struct diag *error)
+{
+	struct envoy *envoy = owner;
+
+	if (error != NULL && !envoy->write_failed)
+		log_error("cannot write envoy-runtime-file: path=%s error=%s",
+		    envoy->runtime->config->envoy_runtime_file, error->text);
+	envoy->write_failed = error != NULL;
+}
+
+/* Replaces the file with a world-readable one. Envoy runs as another user and
+ * only notices a rename. The first write blocks, because Envoy needs the file to start. */
+static void
+write_file(struct envoy *envoy)
 {
 	struct rtds *rtds = envoy->rtds;
 	const char *path = envoy->runtime->config->envoy_runtime_file;
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
-	bool failed;
 
 	if (!has_file(envoy))
 		return;
@@ -414,11 +423,15 @@ write_file(const struct envoy *envoy)
 	    "\"layer\":{", (unsigned long long)rtds->version);
 	buf_add_str(&text, buf_str(&rtds->layer.json));
 	buf_add_c(&text, "}}]}\n");
-	failed = file_write_public(path, text.data, text.len, &diag) != OK;
-	if (failed && !rtds->write_failed)
-		log_error("cannot write envoy-runtime-file: path=%s error=%s",
-		    path, diag.text);
-	rtds->write_failed = failed;
+	if (envoy->file_writer != NULL) {
+		file_writer_submit(envoy->file_writer, (struct file_write){ .path = path,
+		    .mode = FILE_WRITE_PUBLIC, .content = text, .done = on_file_written,
+		    .owner = envoy });
+		return;
+	}
+	if (file_write_public(path, text.data, text.len, &diag) != OK)
+		on_file_written(envoy, &diag);
+	envoy->file_writer = file_writer_new(envoy->runtime->loop);
 	buf_fini(&text);
 }
 
@@ -437,7 +450,7 @@ rtds_refresh(struct envoy *envoy)
 void
 rtds_poll(struct envoy *envoy)
 {
-	if (rtds_is_shedding(envoy) && (rebuild_layer(envoy) || envoy->rtds->write_failed))
+	if (rtds_is_shedding(envoy) && (rebuild_layer(envoy) || envoy->write_failed))
 		write_file(envoy);
 	broadcast_layers(envoy, false);
 }

@@ -2,6 +2,9 @@
  * saving with rate-limited error logging. */
 #include "agent/state/agent_state.h"
 
+#include "daemon/host_status.h"
+#include "net/io/background_task.h"
+
 enum {
 	SAVE_ERROR_LOG_INTERVAL_S = 60,
 	/* A save writes all rows, so a large region is saved less often. */
@@ -10,6 +13,7 @@ enum {
 };
 
 struct agent_state {
+	const struct agent_runtime *runtime;
 	struct state_cache *cache;
 	struct bundle_cache *bundles;
 	struct connectivity *connectivity;
@@ -18,7 +22,27 @@ struct agent_state {
 	bool synced;
 	size_t unsaved_s;
 	int64_t save_error_logged_ns; /* Monotonic; 0 while saving succeeds. */
+	struct file_writer *writer; /* NULL without a data directory, like `probe`. */
+	struct net_task *probe; /* Owns `probed` while it runs. */
+	int64_t probe_started_ns; /* Monotonic. */
+	struct host_disk probed, disk;
 };
+
+static void
+probe_disk(void *data)
+{
+	struct agent_state *state = data;
+
+	state->probed = host_disk_measure(state->runtime->config->data_dir);
+}
+
+static void
+on_disk_probed(void *data)
+{
+	struct agent_state *state = data;
+
+	state->disk = state->probed;
+}
 
 enum err
 agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
@@ -44,8 +68,14 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 		log_info("starting from saved state: revision=%llu",
 		    (unsigned long long)state_cache_revision(cache));
 	state = mem_zalloc(sizeof(*state));
+	state->runtime = runtime;
 	state->cache = cache;
-	state->bundles = bundle_cache_new(runtime, cache);
+	if (state_cache_path(cache) != NULL) {
+		state->writer = file_writer_new(runtime->loop);
+		state->probe = net_task_new(runtime->loop, probe_disk, on_disk_probed, state);
+		state->disk = host_disk_measure(config->data_dir);
+	}
+	state->bundles = bundle_cache_new(runtime, cache, state->writer);
 	state->connectivity = connectivity_new(runtime);
 	state->buckets = buckets_new();
 	state->inputs = input_status_new(cache);
@@ -62,6 +92,8 @@ agent_state_close(struct agent_state *state)
 	buckets_free(state->buckets);
 	connectivity_free(state->connectivity);
 	bundle_cache_free(state->bundles);
+	file_writer_close(state->writer); /* The cache holds the directory's lock. */
+	net_task_free(state->probe);
 	state_cache_close(state->cache);
 	mem_free(state);
 }
@@ -96,6 +128,24 @@ agent_state_inputs(const struct agent_state *state)
 	return state->inputs;
 }
 
+struct file_writer *
+agent_state_writer(const struct agent_state *state)
+{
+	return state->writer;
+}
+
+struct value
+agent_state_host_status(const struct agent_state *state, struct arena *arena)
+{
+	struct host_disk disk = state->disk;
+
+	if (state->writer != NULL)
+		disk.wait_ns = file_writer_wait_ns(state->writer);
+	if (state->probe != NULL && net_task_is_running(state->probe))
+		disk.wait_ns = MAX(disk.wait_ns, clock_mono_ns() - state->probe_started_ns);
+	return host_status_describe(disk, state->runtime->pki, arena);
+}
+
 void
 agent_state_mark_synced(struct agent_state *state)
 {
@@ -127,32 +177,50 @@ agent_state_poll(struct agent_state *state)
 	input_status_poll(state->inputs);
 	state_cache_expire_instances(state->cache, has_recent_calls,
 	    state->buckets);
+	if (state->probe != NULL && !net_task_is_running(state->probe)) {
+		state->probe_started_ns = clock_mono_ns();
+		net_task_start(state->probe);
+	}
 }
 
 void
 agent_state_checkpoint(struct agent_state *state)
 {
 	if (++state->unsaved_s < MIN(state_cache_size(state->cache) / SAVE_ROWS_PER_S,
-	    (size_t)SAVE_INTERVAL_MAX_S))
+	    (size_t)SAVE_INTERVAL_MAX_S) || state->writer == NULL ||
+	    file_writer_is_pending(state->writer, state_cache_path(state->cache)))
 		return;
 	state->unsaved_s = 0;
 	agent_state_save(state);
 }
 
-void
-agent_state_save(struct agent_state *state)
+static void
+on_saved(void *owner, const struct diag *error)
 {
+	struct agent_state *state = owner;
 	int64_t now_ns = clock_mono_ns(), logged_ns = state->save_error_logged_ns;
-	struct diag diag = { 0 };
 
-	if (state_cache_save(state->cache, &diag) == OK) {
+	if (error == NULL) {
 		if (logged_ns != 0)
 			log_info("saving the state succeeds again");
 		state->save_error_logged_ns = 0;
 	} else if (logged_ns == 0 ||
 	    now_ns - logged_ns > SAVE_ERROR_LOG_INTERVAL_S * NS_PER_S) {
 		log_error("cannot save the state, so a restart would use an older "
-		    "one: path=%s error=%s", diag.file, diag.text);
+		    "one: path=%s error=%s", error->file, error->text);
 		state->save_error_logged_ns = now_ns;
 	}
+}
+
+void
+agent_state_save(struct agent_state *state)
+{
+	struct file_write request = { .path = state_cache_path(state->cache),
+		.mode = FILE_WRITE_ATOMIC, .done = on_saved, .owner = state };
+
+	if (state->writer == NULL ||
+	    (!state_cache_is_dirty(state->cache) && state->save_error_logged_ns == 0))
+		return;
+	state_cache_encode(state->cache, &request.content);
+	file_writer_submit(state->writer, request);
 }

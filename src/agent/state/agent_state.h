@@ -7,8 +7,9 @@
  * - the status of the metric inputs;
  * - the metric buckets that have not been reported yet.
  *
- * The first two persist in the data directory. A rejected update leaves the last
- * known good version in place. Call all functions on the event loop thread. */
+ * The first two persist in the data directory, through its background writer. A rejected
+ * update leaves the last known good version in place. Call all functions on the event loop
+ * thread. */
 #pragma once
 
 #include "metrics/window/metric_buckets.h"
@@ -24,7 +25,7 @@ struct agent_state;
 MUST_CHECK enum err agent_state_open(const struct agent_runtime *runtime,
     struct agent_state **ret, struct diag *diag);
 
-/* Frees the state without saving it. Accepts NULL. */
+/* Waits for the queued writes, and frees the state without saving it again. Accepts NULL. */
 void agent_state_close(struct agent_state *state);
 
 /* Returns the state cache, which lives as long as `state`. */
@@ -42,6 +43,12 @@ struct buckets *agent_state_buckets(const struct agent_state *state);
 /* Returns the status of the inputs, which lives as long as `state`. */
 struct input_status *agent_state_inputs(const struct agent_state *state);
 
+/* Returns the writer for all files in the data directory, or NULL if there is none. */
+struct file_writer *agent_state_writer(const struct agent_state *state);
+
+/* Returns the disk, certificate and reload fields of the node status, in `arena`. */
+struct value agent_state_host_status(const struct agent_state *state, struct arena *arena);
+
 /* Records that the state cache has caught up with a controller. */
 void agent_state_mark_synced(struct agent_state *state);
 
@@ -51,11 +58,12 @@ bool agent_state_is_synced(const struct agent_state *state);
 /* Returns true if there is a state to enforce, from disk or from a controller. */
 bool agent_state_is_ready(const struct agent_state *state);
 
-/* Retries bundle downloads and expires idle instances. Call once per second. */
+/* Retries bundle downloads, expires idle instances and measures the disk. Call once per
+ * second. */
 void agent_state_poll(struct agent_state *state);
 
-/* Writes the state cache to disk if it changed. Logs a failure once per minute. */
+/* Queues a write of the state cache if it changed. Logs a failure once per minute. */
 void agent_state_save(struct agent_state *state);
 
-/* Calls agent_state_save() if a save is due. Call once per second. */
+/* Calls agent_state_save() if a save is due and the last has ended. Call once per second. */
 void agent_state_checkpoint(struct agent_state *state);

@@ -3,8 +3,9 @@
  *
  * Each file is identified by its SHA-256 digest. It is read from the data
  * directory, or else downloaded in chunks from the controller. A worker
- * verifies the files, compiles them together and stores them. The last known
- * good bundle stays active until a new set is complete and compiles.
+ * verifies the files and compiles them together. The last known good bundle
+ * stays active until a new set is complete and compiles. The set is stored only
+ * then, so that a stalled disk delays no change of policy.
  *
  * Documents above POLICY_EXTERNAL_MAX bytes are not downloaded. The policy
  * could return anything without them, so it is then not evaluated at all and
@@ -12,7 +13,6 @@
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "agent/state/bundle_cache.h"
 
@@ -32,6 +32,7 @@ struct file {
 	struct buf bytes; /* The content received so far. */
 	bool missing; /* The file must be downloaded. */
 	bool fetched; /* The file was downloaded and must be stored. */
+	bool stored; /* The data directory should have the file. */
 };
 
 /* The files that are compiled together. */
@@ -48,6 +49,8 @@ struct bundle_cache {
 	bundle_fetch_fn *fetch; /* NULL while there is no subscription. */
 	void *fetch_arg;
 	struct net_pool *pool; /* One thread that reads, verifies and compiles. */
+	struct file_writer *writer; /* NULL without a data directory. */
+	struct map stored; /* Owns the paths of the files that are stored or queued. */
 	struct compiled_bundle *current; /* The last known good bundle, or NULL. */
 	/* ID of the file set to load; "" if there is no bundle. */
 	char wanted[SHA256_HEX_SIZE];
@@ -378,7 +381,7 @@ load_file(const char *directory, struct file *file, struct diag *diag)
 		return digest_matches(file->sha256, buf_str(&file->bytes)) ? OK :
 		    err_set(diag, ERR_CORRUPT,
 		    "a downloaded file does not match its digest");
-	file->missing = !stored_path(directory, file, &path) ||
+	file->missing = !file->stored || !stored_path(directory, file, &path) ||
 	    file_read(buf_cstr(&path), BUNDLE_ARCHIVE_BYTES_MAX, &file->bytes,
 	    diag) != OK ||
 	    !digest_matches(file->sha256, buf_str(&file->bytes));
@@ -386,20 +389,6 @@ load_file(const char *directory, struct file *file, struct diag *diag)
 		buf_clear(&file->bytes);
 	buf_fini(&path);
 	return OK;
-}
-
-static void
-store_file(const char *directory, const struct file *file)
-{
-	struct buf path = { 0 };
-	struct diag diag = { 0 };
-
-	if (file->fetched && stored_path(directory, file, &path) &&
-	    file_write_atomic(buf_cstr(&path), file->bytes.data,
-	    file->bytes.len, &diag) != OK)
-		log_warn("cannot store a policy file: path=%s error=%s", diag.file,
-		    diag.text);
-	buf_fini(&path);
 }
 
 static void
@@ -418,36 +407,94 @@ job_run(void *data)
 	if (job->e == OK)
 		job->e = compile(job->cache->runtime->config, set,
 		    &job->compiled, &job->diag);
-	for (i = 0; job->e == OK && i < set->n; i++)
-		store_file(job->directory, &set->files[i]);
 }
 
-/* Deletes the stored files that are not in `set`. */
+/* Adds the path to the set, which takes it. */
 static void
-remove_unused_files(const char *directory, const struct file_set *set)
+add_path(struct map *paths, struct buf *path)
 {
-	DIR *dir = directory[0] == '\0' ? NULL : opendir(directory);
-	struct dirent *entry;
-	size_t i;
+	char *owned;
+
+	if (map_has(paths, buf_str(path))) {
+		buf_fini(path);
+		return;
+	}
+	owned = buf_take(path);
+	IGNORE_RESULT(map_put(paths, str_from_c(owned), owned));
+}
+
+static void
+find_stored_files(struct bundle_cache *cache)
+{
+	const char *directory = cache->runtime->config->data_dir;
+	DIR *dir = cache->writer == NULL ? NULL : opendir(directory);
+	const struct dirent *entry;
 
 	while (dir != NULL && (entry = readdir(dir)) != NULL) {
-		const char *name = entry->d_name, *sha256;
 		struct buf path = { 0 };
 
-		if (strncmp(name, "bundle-", 7) != 0 &&
-		    strncmp(name, "data-", 5) != 0)
+		if (strncmp(entry->d_name, "bundle-", 7) != 0 &&
+		    strncmp(entry->d_name, "data-", 5) != 0)
 			continue;
-		sha256 = strchr(name, '-') + 1;
-		for (i = 0; i < set->n; i++)
-			if (strcmp(set->files[i].sha256, sha256) == 0)
-				break;
-		buf_printf(&path, "%s/%s", directory, name);
-		if (i == set->n)
-			IGNORE_RESULT(unlink(buf_cstr(&path)));
-		buf_fini(&path);
+		buf_printf(&path, "%s/%s", directory, entry->d_name);
+		add_path(&cache->stored, &path);
 	}
 	if (dir != NULL)
 		closedir(dir);
+}
+
+static void
+on_stored(void *owner, const struct diag *error)
+{
+	UNUSED(owner);
+	if (error != NULL)
+		log_warn("cannot store a policy file: path=%s error=%s", error->file,
+		    error->text);
+}
+
+/* Stores the downloaded files of `set`, and deletes the stored files that are not in it. */
+static void
+store_files(struct bundle_cache *cache, const struct file_set *set)
+{
+	struct map unused = cache->stored;
+	struct map_entry *entry;
+
+	cache->stored = (struct map){ 0 };
+	for (size_t i = 0; i < set->n; i++) {
+		const struct file *file = &set->files[i];
+		struct file_write request = { .mode = FILE_WRITE_ATOMIC, .done = on_stored };
+		struct buf path = { 0 };
+
+		if (!stored_path(cache->runtime->config->data_dir, file, &path))
+			break;
+		if (!map_has(&cache->stored, buf_str(&path)) &&
+		    (file->fetched || !map_has(&unused, buf_str(&path)))) {
+			request.path = buf_cstr(&path);
+			buf_add_str(&request.content, buf_str(&file->bytes));
+			file_writer_submit(cache->writer, request);
+		}
+		mem_free(map_delete(&unused, buf_str(&path)));
+		add_path(&cache->stored, &path);
+	}
+	for (size_t i = 0; (entry = map_next(&unused, &i)) != NULL;) {
+		file_writer_submit(cache->writer,
+		    (struct file_write){ .path = entry->data, .mode = FILE_WRITE_REMOVE });
+		mem_free(entry->data);
+	}
+	map_fini(&unused);
+}
+
+/* Returns true if the file can be read without waiting for the writer. */
+static bool
+is_stored(const struct bundle_cache *cache, const struct file *file)
+{
+	struct buf path = { 0 };
+	bool stored = stored_path(cache->runtime->config->data_dir, file, &path) &&
+	    map_has(&cache->stored, buf_str(&path)) &&
+	    !file_writer_is_pending(cache->writer, buf_cstr(&path));
+
+	buf_fini(&path);
+	return stored;
 }
 
 static void advance(struct bundle_cache *cache);
@@ -497,7 +544,7 @@ job_done(void *data)
 		record_attempt(cache, set->id, "");
 		log_info("loaded policy: bundle=%.12s documents=%zu", sha256,
 		    set->n - 1);
-		remove_unused_files(job->directory, set);
+		store_files(cache, set);
 	} else if (job->e != ERR_NOTFOUND) {
 		record_attempt(cache, set->id, job->diag.text);
 		log_warn("cannot load policy, keeping the last good one: "
@@ -522,6 +569,8 @@ job_start(struct bundle_cache *cache)
 	job->cache = cache;
 	job->directory = cache->runtime->config->data_dir;
 	job->files = cache->files;
+	for (size_t i = 0; i < job->files->n; i++)
+		job->files->files[i].stored = is_stored(cache, &job->files->files[i]);
 	cache->files = NULL;
 	cache->busy = true;
 	MUST(net_pool_submit(cache->pool, job_run, job_done, job) == OK);
@@ -646,12 +695,14 @@ bundle_cache_current(const struct bundle_cache *cache)
 
 struct bundle_cache *
 bundle_cache_new(const struct agent_runtime *runtime,
-    const struct state_cache *state_cache)
+    const struct state_cache *state_cache, struct file_writer *writer)
 {
 	struct bundle_cache *cache = mem_zalloc(sizeof(*cache));
 
 	cache->runtime = runtime;
 	cache->state_cache = state_cache;
+	cache->writer = writer;
+	find_stored_files(cache);
 	cache->pool = net_pool_new(runtime->loop, 1, POLICY_QUEUE);
 	bundle_cache_refresh(cache);
 	return cache;
@@ -668,6 +719,8 @@ bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch,
 void
 bundle_cache_free(struct bundle_cache *cache)
 {
+	struct map_entry *entry;
+
 	if (cache == NULL)
 		return;
 	cache->busy = true; /* Start no further job. */
@@ -675,6 +728,9 @@ bundle_cache_free(struct bundle_cache *cache)
 	file_set_free(cache->files);
 	cache->files = NULL;
 	net_pool_close(cache->pool);
+	for (size_t i = 0; (entry = map_next(&cache->stored, &i)) != NULL;)
+		mem_free(entry->data);
+	map_fini(&cache->stored);
 	compiled_bundle_unref(cache->current);
 	mem_free(cache);
 }

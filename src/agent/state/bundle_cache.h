@@ -5,6 +5,7 @@
 
 #include <stdatomic.h>
 
+#include "agent/runtime/file_writer.h"
 #include "agent/runtime/runtime.h"
 #include "agent/state/state_cache.h"
 #include "api/wire/wire.h"
@@ -58,9 +59,9 @@ struct bundle_cache;
 typedef void bundle_fetch_fn(void *arg, const char *sha256, uint64_t offset);
 
 /* Creates the cache and starts loading the bundle that `state_cache` names. Borrows
- * both arguments. */
+ * the arguments. `writer` is NULL without a data directory. */
 struct bundle_cache *bundle_cache_new(const struct agent_runtime *runtime,
-    const struct state_cache *state_cache);
+    const struct state_cache *state_cache, struct file_writer *writer);
 
 /* Waits for a running compilation and frees the cache. Accepts NULL. */
 void bundle_cache_free(struct bundle_cache *cache);

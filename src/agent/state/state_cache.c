@@ -907,22 +907,27 @@ snapshot_rows(const struct state_cache *cache, struct arena *arena)
 	return value_array(rows, n);
 }
 
-enum err
-state_cache_save(struct state_cache *cache, struct diag *diag)
+const char *
+state_cache_path(const struct state_cache *cache)
 {
-	struct arena *arena;
-	enum err e;
+	return cache->path;
+}
 
-	if (!cache->dirty || cache->path == NULL)
-		return OK;
-	arena = arena_new();
-	e = state_file_write(cache->path, &(struct state_snapshot){
-	    str_from_c(cache->cluster), cache->timeline, cache->revision,
-	    snapshot_rows(cache, arena) }, diag);
-	if (e == OK)
-		cache->dirty = false;
+bool
+state_cache_is_dirty(const struct state_cache *cache)
+{
+	return cache->dirty;
+}
+
+void
+state_cache_encode(struct state_cache *cache, struct buf *file)
+{
+	struct arena *arena = arena_new();
+
+	state_file_encode(&(struct state_snapshot){ str_from_c(cache->cluster),
+	    cache->timeline, cache->revision, snapshot_rows(cache, arena) }, file);
+	cache->dirty = false;
 	arena_free(arena);
-	return e;
 }
 
 /* Fills an empty cache from a snapshot. Returns false if the snapshot is invalid. */

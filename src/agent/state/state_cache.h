@@ -133,6 +133,11 @@ bool state_cache_next_target(const struct state_cache *cache, size_t *i,
 bool state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
     struct str *ret_key, struct value *ret_row);
 
-/* Writes the whole state to disk atomically if it has changed. Blocks during
- * the write. */
-MUST_CHECK enum err state_cache_save(struct state_cache *cache, struct diag *diag);
+/* Returns the path of the state file, or NULL without persistence. */
+const char *state_cache_path(const struct state_cache *cache);
+
+/* Returns true if the state has changed since it was loaded or last encoded. */
+bool state_cache_is_dirty(const struct state_cache *cache);
+
+/* Appends the content of the state file, which the caller must write. */
+void state_cache_encode(struct state_cache *cache, struct buf *file);

@@ -33,14 +33,12 @@ format_header(struct str body, char header[HEADER_MAX])
 	    REGENT_FORMAT_AGENT_STATE, hex);
 }
 
-enum err
-state_file_write(const char *path, const struct state_snapshot *snapshot,
-    struct diag *diag)
+void
+state_file_encode(const struct state_snapshot *snapshot, struct buf *file)
 {
 	struct arena *arena = arena_new();
-	struct buf body = { 0 }, file = { 0 };
+	struct buf body = { 0 };
 	char header[HEADER_MAX];
-	enum err e;
 
 	value_to_msgpack(wire_object(arena, (struct wire_field[]){
 	    { "cluster", value_string(snapshot->cluster) },
@@ -48,13 +46,10 @@ state_file_write(const char *path, const struct state_snapshot *snapshot,
 	    { "revision", wire_u64(arena, snapshot->revision) },
 	    { "rows", snapshot->rows },
 	    { NULL, VALUE_UNDEF } }), &body);
-	buf_add(&file, header, format_header(buf_str(&body), header));
-	buf_add_str(&file, buf_str(&body));
-	e = file_write_atomic(path, file.data, file.len, diag);
+	buf_add(file, header, format_header(buf_str(&body), header));
+	buf_add_str(file, buf_str(&body));
 	buf_fini(&body);
-	buf_fini(&file);
 	arena_free(arena);
-	return e;
 }
 
 static bool

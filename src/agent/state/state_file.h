@@ -9,9 +9,8 @@ struct state_snapshot {
 	struct value rows; /* Array of {kind, key, value}. */
 };
 
-/* Replaces the file at `path` atomically. Blocks until the write has finished. */
-MUST_CHECK enum err state_file_write(const char *path,
-    const struct state_snapshot *snapshot, struct diag *diag);
+/* Appends the content of the file for `snapshot`. */
+void state_file_encode(const struct state_snapshot *snapshot, struct buf *file);
 
 /* Reads a snapshot into `arena`. Returns ERR_NOTFOUND if there is no file, ERR_LIMIT
  * if it exceeds `bytes_max`, and ERR_CORRUPT if its checksum, format version or

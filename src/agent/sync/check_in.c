@@ -128,10 +128,21 @@ merge_revoked(struct agent_sync *sync, struct arena *arena, struct value receive
 }
 
 static void
+on_saved(void *owner, const struct diag *error)
+{
+	struct check_in *self = owner;
+
+	if (error == NULL)
+		return;
+	self->unsaved = true;
+	log_warn_ratelimited(&self->save_warning, "cannot save the deny list: "
+	    "path=%s error=%s", buf_cstr(&self->path), error->text);
+}
+
+static void
 save(struct agent_sync *sync, struct arena *arena)
 {
 	struct check_in *self = sync->check_in;
-	struct diag diag = { 0 };
 	struct buf text = { 0 };
 
 	if (!self->unsaved || self->path.len == 0)
@@ -141,12 +152,10 @@ save(struct agent_sync *sync, struct arena *arena)
 	    { "suspect", value_string_c(self->suspect) },
 	    { "revoked", pki_deny_list_get(sync->runtime->pki) },
 	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &text);
-	self->unsaved = file_write_atomic(buf_cstr(&self->path), text.data, text.len,
-	    &diag) != OK;
-	if (self->unsaved)
-		log_warn_ratelimited(&self->save_warning, "cannot save the deny list: "
-		    "path=%s error=%s", buf_cstr(&self->path), diag.text);
-	buf_fini(&text);
+	self->unsaved = false;
+	file_writer_submit(agent_state_writer(sync->state), (struct file_write){
+	    .path = buf_cstr(&self->path), .mode = FILE_WRITE_ATOMIC, .content = text,
+	    .done = on_saved, .owner = self });
 }
 
 /* A damaged file does not stop the agent, because applications depend on it. */
@@ -337,6 +346,9 @@ check_in_open(struct agent_sync *sync)
 void
 check_in_close(struct agent_sync *sync)
 {
+	if (sync->check_in->path.len != 0)
+		file_writer_detach(agent_state_writer(sync->state),
+		    buf_cstr(&sync->check_in->path));
 	buf_fini(&sync->check_in->path);
 	mem_free(sync->check_in);
 	sync->check_in = NULL;

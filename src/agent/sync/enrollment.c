@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "agent/sync/internal.h"
+#include "net/io/background_task.h"
 
 enum {
 	RETRY_MIN_S = 2, /* Initial backoff, doubled after each attempt. */
@@ -236,12 +237,65 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 
 /* -- Renewal ---------------------------------------------------------------- */
 
+struct renewal {
+	struct net_task *task; /* Owns the other fields while it runs. */
+	const struct agent_config *config; /* Only keys that no reload changes are used. */
+	struct buf certificate, authorities;
+	enum err e;
+	struct diag diag;
+};
+
+/* The certificate watcher then finds the new files. */
+static void
+install_certificate(void *data)
+{
+	struct renewal *renewal = data;
+	const struct agent_config *config = renewal->config;
+
+	renewal->diag = (struct diag){ 0 };
+	renewal->e = pki_install_certificate(config->pki_dir, config->region, config->id, NULL,
+	    buf_str(&renewal->certificate), buf_str(&renewal->authorities), &renewal->diag);
+}
+
+static void
+on_certificate_installed(void *data)
+{
+	const struct renewal *renewal = data;
+
+	if (renewal->e != OK)
+		log_warn("cannot renew the certificate: error=%s", renewal->diag.text);
+}
+
+void
+certificate_renewal_open(struct agent_sync *sync)
+{
+	if (sync->runtime->pki == NULL)
+		return;
+	sync->renewal = mem_zalloc(sizeof(*sync->renewal));
+	sync->renewal->config = sync->runtime->config;
+	sync->renewal->task = net_task_new(sync->runtime->loop, install_certificate,
+	    on_certificate_installed, sync->renewal);
+}
+
+void
+certificate_renewal_close(struct agent_sync *sync)
+{
+	if (sync->renewal == NULL)
+		return;
+	net_task_free(sync->renewal->task);
+	buf_fini(&sync->renewal->certificate);
+	buf_fini(&sync->renewal->authorities);
+	mem_free(sync->renewal);
+	sync->renewal = NULL;
+}
+
 bool
 certificate_renewal_is_due(struct agent_sync *sync)
 {
 	int64_t now_ns = clock_mono_ns(), left_ns, age_ns;
 
-	if (sync->runtime->pki == NULL || now_ns < sync->next_renewal_check_ns)
+	if (sync->renewal == NULL || net_task_is_running(sync->renewal->task) ||
+	    now_ns < sync->next_renewal_check_ns)
 		return false;
 	left_ns = pki_until_ns(sync->runtime->pki) - clock_wall_ns();
 	age_ns = clock_wall_ns() - pki_from_ns(sync->runtime->pki);
@@ -255,14 +309,16 @@ void
 certificate_renewal_finish(struct agent_sync *sync,
     const struct wire_certified *response)
 {
-	struct diag diag = { 0 };
+	struct renewal *renewal = sync->renewal;
 
-	if (!str_eq_c(response->code, "OK"))
+	if (!str_eq_c(response->code, "OK")) {
 		log_warn("cannot renew the certificate: error=" STR_FMT,
 		    STR_ARG(response->text));
-	else if (pki_install_certificate(sync->runtime->config->pki_dir,
-		     sync->runtime->config->region, sync->runtime->config->id,
-		     NULL, response->certificate, response->authorities,
-		     &diag) != OK)
-		log_warn("cannot renew the certificate: error=%s", diag.text);
+	} else if (!net_task_is_running(renewal->task)) {
+		buf_clear(&renewal->certificate);
+		buf_add_str(&renewal->certificate, response->certificate);
+		buf_clear(&renewal->authorities);
+		buf_add_str(&renewal->authorities, response->authorities);
+		net_task_start(renewal->task);
+	}
 }

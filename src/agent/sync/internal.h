@@ -5,6 +5,7 @@
 
 struct agent_sync {
 	const struct agent_runtime *runtime;
+	struct agent_state *state;
 	struct state_cache *cache;
 	struct bundle_cache *bundles;
 	struct connectivity *connectivity;
@@ -19,6 +20,7 @@ struct agent_sync {
 	struct reporter *reporter;
 	struct waker *waker;
 	struct check_in *check_in;
+	struct renewal *renewal; /* NULL without credentials. */
 	struct command_client *commands; /* NULL until the first command. */
 	int64_t command_seq;
 	const char *followed; /* The address of the subscription's controller. */
@@ -81,11 +83,17 @@ void divergence_on_snapshot(struct divergence *self, int64_t now_ns);
 
 /* -- enrollment.c --------------------------------------------------------- */
 
+/* Starts the thread that stores renewed certificates. */
+void certificate_renewal_open(struct agent_sync *sync);
+
+/* Waits until a renewed certificate is stored, and ends that thread. */
+void certificate_renewal_close(struct agent_sync *sync);
+
 /* Returns true if the certificate should be renewed now. Each check postpones the next
  * one, which limits the rate of attempts. */
 bool certificate_renewal_is_due(struct agent_sync *sync);
 
-/* Stores the renewed certificate from a controller's response, or logs the failure. */
+/* Starts storing the certificate from a controller's response. A failure is logged. */
 void certificate_renewal_finish(struct agent_sync *sync,
     const struct wire_certified *response);
 

@@ -4,7 +4,6 @@
  * A report stays queued until the controller acknowledges it. */
 #include "agent/sync/internal.h"
 #include "api/node_status.h"
-#include "daemon/host_status.h"
 
 enum {
 	QUEUE_MAX = 60, /* Reports queued per controller. */
@@ -185,7 +184,7 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 		    { "silent_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
 	}
 	return input_status_describe(sync->inputs, value_object_with(arena,
-	    host_status_read(runtime->config->data_dir, runtime->pki, arena),
+	    agent_state_host_status(sync->state, arena),
 	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),
 	    arena);
 }

@@ -155,14 +155,12 @@ mark_ready(struct subscription *sub)
 	admission_on_synced(sync->breakers);
 }
 
-/* The snapshot must reach the disk before the need for it is forgotten there. */
+/* The snapshot must reach the disk before the need for it is forgotten there. The writer
+ * keeps that order. */
 static void
 finish_reload(struct agent_sync *sync)
 {
-	struct diag diag = { 0 };
-
-	if (state_cache_save(sync->cache, &diag) != OK)
-		log_warn("cannot save the reloaded state: error=%s", diag.text);
+	agent_state_save(sync->state);
 	actuator_refresh(sync->actuator); /* `on_change` may have deferred it. */
 	actuator_rewind(sync->actuator);
 	divergence_on_snapshot(&sync->subscription->divergence, clock_mono_ns());
@@ -541,15 +539,11 @@ request_certificate(struct subscription *sub)
 {
 	const struct agent_config *config = sub->sync->runtime->config;
 	struct buf request = { 0 };
-	struct diag diag = { 0 };
 
-	if (pki_request(config->pki_dir, &request, &diag) != OK)
-		log_warn("cannot renew the certificate: error=%s", diag.text);
-	else
-		send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
-		    WIRE_FIELDS(certify,
-		    .agent = value_string_c(config->id),
-		    .request = value_string(buf_str(&request))), on_certified);
+	pki_renewal_request(sub->sync->runtime->pki, &request);
+	send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
+	    WIRE_FIELDS(certify, .agent = value_string_c(config->id),
+	    .request = value_string(buf_str(&request))), on_certified);
 	buf_fini(&request);
 }
 

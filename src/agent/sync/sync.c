@@ -3,12 +3,13 @@
 
 struct agent_sync *
 agent_sync_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
+    struct agent_state *state, struct breakers *breakers,
     struct actuator *actuator, agent_sync_fn *on_change, void *arg)
 {
 	struct agent_sync *sync = mem_zalloc(sizeof(*sync));
 
 	sync->runtime = runtime;
+	sync->state = state;
 	sync->cache = agent_state_cache(state);
 	sync->bundles = agent_state_bundles(state);
 	sync->connectivity = agent_state_connectivity(state);
@@ -19,6 +20,7 @@ agent_sync_open(const struct agent_runtime *runtime,
 	sync->on_change = on_change;
 	sync->on_change_arg = arg;
 	check_in_open(sync);
+	certificate_renewal_open(sync);
 	subscription_open(sync);
 	reporter_open(sync);
 	waker_open(sync);
@@ -35,6 +37,7 @@ agent_sync_close(struct agent_sync *sync)
 	subscription_close(sync);
 	waker_close(sync);
 	reporter_close(sync);
+	certificate_renewal_close(sync);
 	check_in_close(sync);
 	mem_free(sync);
 }

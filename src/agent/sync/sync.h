@@ -16,7 +16,7 @@ typedef void agent_sync_fn(void *arg);
 /* Opens the sockets, starts dialing, and registers as the bundle cache's fetcher.
  * `on_change` runs after each change of the state cache. Borrows its dependencies. */
 struct agent_sync *agent_sync_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
+    struct agent_state *state, struct breakers *breakers,
     struct actuator *actuator, agent_sync_fn *on_change, void *arg);
 
 /* Closes the sockets and discards unsent reports. Accepts NULL. */

@@ -19,6 +19,7 @@ agent_tests = \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/operator/test_fair_queue \
 	tests/unit/agent/sync/test_subscription \
+	tests/unit/agent/test_stalled_disk \
 	tests/unit/agent/test_program
 check_PROGRAMS += $(agent_tests)
 TESTS += $(agent_tests)
@@ -96,6 +97,10 @@ tests_unit_agent_sync_test_subscription_SOURCES = tests/unit/agent/sync/test_sub
 	tests/unit/agent/fixture.c
 tests_unit_agent_sync_test_subscription_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
+tests_unit_agent_test_stalled_disk_SOURCES = tests/unit/agent/test_stalled_disk.c \
+	tests/unit/agent/fixture.c
+tests_unit_agent_test_stalled_disk_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_test_stalled_disk_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=file_write_atomic
 tests_unit_agent_test_program_SOURCES = tests/unit/agent/test_program.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_test_program_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) $(TEST_LIBS)

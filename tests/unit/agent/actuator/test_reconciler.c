@@ -42,7 +42,8 @@ decisions_run_one_at_a_time_and_the_newest_wins(void **state)
 	UNUSED(state);
 	begin(&fixture, "sleep 0.3");
 	decide(&fixture, 4, 7, "");
-	fixture_run_for(&fixture, 100);
+	wanted = 1;
+	fixture_run_until(&fixture, has_wanted_runs);
 	for (i = 5; i < 10; i++)
 		decide(&fixture, (uint64_t)i, (uint64_t)i + 10, "");
 	wait_runs(&fixture, 2, items);
@@ -597,6 +598,12 @@ only_result(struct fixture *fixture)
 	return hooks.items[0];
 }
 
+static bool
+failed_to_start(struct fixture *fixture)
+{
+	return metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS, KEY, "not_started") >= 1;
+}
+
 static void
 start_failure_is_reported(void **state)
 {
@@ -611,6 +618,7 @@ start_failure_is_reported(void **state)
 	fixture_directory(&fixture);
 	fixture_open(&fixture);
 	decide(&fixture, 4, 7, "");
+	fixture_run_until(&fixture, failed_to_start);
 	hook = only_result(&fixture);
 	assert_true(str_eq_c(wire_str_or(hook, "result", STR("")),
 	    "not_started"));
@@ -649,14 +657,28 @@ scale_command_output_is_unlimited(void **state)
 }
 
 static bool
-file_exists(struct fixture *fixture)
+has_wanted_successes(struct fixture *fixture)
 {
-	struct buf text = { 0 };
-	bool exists = file_read(arena_printf(fixture->arena, "%s/out/" KEY ".json",
-	    fixture->config.data_dir), 4096, &text, NULL) == OK;
+	return metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS, KEY, "ok") >=
+	    (double)wanted;
+}
 
-	buf_fini(&text);
-	return exists;
+static void
+scale_command_runs_after_the_file_is_written(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	fixture_start(&fixture, 0);
+	fixture.config.scale_directory = fixture_directory(&fixture);
+	fixture.config.scale_command = shell(&fixture, scale_argv,
+	    "cat \"$0/" KEY ".json\" >>\"$0/runs\"");
+	fixture_open(&fixture);
+	decide(&fixture, 4, 7, "");
+	wait_runs(&fixture, 1, items);
+	assert_int_equal(wire_u64_or(items[0], "desired", 0), 7);
+	fixture_stop(&fixture);
 }
 
 static void
@@ -673,9 +695,12 @@ decision_is_written_to_scale_directory(void **state)
 	    fixture_directory(&fixture));
 	fixture_open(&fixture);
 	decide(&fixture, 4, 7, "");
-	fixture_run_until(&fixture, file_exists);
+	wanted = 1;
+	fixture_run_until(&fixture, has_wanted_successes);
 	decide(&fixture, 5, 9, ",\"mode\":\"observe\"");
 	decide(&fixture, 6, 8, "");
+	wanted = 2;
+	fixture_run_until(&fixture, has_wanted_successes);
 	assert_int_equal(file_read(arena_printf(fixture.arena, "%s/" KEY
 	    ".json", fixture.config.scale_directory), 4096, &text, &diag), OK);
 	v = fixture_json(&fixture, buf_cstr(&text));
@@ -743,6 +768,7 @@ main(void)
 		cmocka_unit_test(start_failure_is_reported),
 		cmocka_unit_test(scale_command_output_is_unlimited),
 		cmocka_unit_test(decision_is_written_to_scale_directory),
+		cmocka_unit_test(scale_command_runs_after_the_file_is_written),
 		cmocka_unit_test(
 		    only_targets_that_name_this_agent_and_enforce_are_set),
 		cmocka_unit_test(no_run_starts_without_valid_lease),

@@ -1,5 +1,5 @@
 /* Tests the Envoy runtime layer, as written to envoy-runtime-file. */
-#include "agent/envoy/rtds.h"
+#include "agent/envoy/internal.h"
 #include "unit/agent/fixture.h"
 
 #define ROW(name, fields) \
@@ -22,12 +22,21 @@ begin(struct fixture *fixture)
 	fixture_open(fixture);
 }
 
+static bool
+is_written(struct fixture *fixture)
+{
+	return !file_writer_is_pending(fixture->envoy->file_writer,
+	    fixture->config.envoy_runtime_file);
+}
+
 static void
-expect(const struct fixture *fixture, const char *layer)
+expect(struct fixture *fixture, const char *layer)
 {
 	struct buf text = { 0 };
 	char wanted[512];
 
+	if (fixture->envoy != NULL)
+		fixture_run_until(fixture, is_written);
 	assert_int_equal(file_read(fixture->config.envoy_runtime_file, 1 << 20,
 	    &text, NULL), OK);
 	snprintf(wanted, sizeof(wanted), "\"name\":\"regent\",\"layer\":{%s}}]}\n",

@@ -37,6 +37,18 @@ reopen(struct cache_fixture *fixture)
 }
 
 static void
+save(struct cache_fixture *fixture)
+{
+	struct buf file = { 0 };
+
+	assert_true(state_cache_is_dirty(fixture->cache));
+	state_cache_encode(fixture->cache, &file);
+	assert_int_equal(file_write_atomic(state_cache_path(fixture->cache), file.data, file.len,
+	    NULL), OK);
+	buf_fini(&file);
+}
+
+static void
 begin(struct cache_fixture *fixture)
 {
 	struct diag diag = { 0 };
@@ -48,7 +60,7 @@ begin(struct cache_fixture *fixture)
 	assert_int_equal(state_cache_apply_catch_up(fixture->cache, STR("c0ffee"),
 			     2, 9, true, json(fixture, ROWS), &diag),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_save(fixture->cache, &diag), OK);
+	save(fixture);
 }
 
 static void
@@ -273,7 +285,7 @@ an_agent_sees_the_state_of_its_zone(void **state)
 	assert_int_equal(permits, 1);
 	/* The file holds all zones. */
 	state_cache_set_zone(fixture.cache, "m");
-	assert_int_equal(state_cache_save(fixture.cache, NULL), OK);
+	save(&fixture);
 	assert_int_equal(reopen(&fixture), OK);
 	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
 	    "open");
