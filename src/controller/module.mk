@@ -109,6 +109,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/handlers/watch.c \
 	src/controller/health/actuators.c \
 	src/controller/health/agents.c \
+	src/controller/health/handover.c \
+	src/controller/health/handover.h \
 	src/controller/health/health.c \
 	src/controller/health/health.h \
 	src/controller/health/internal.h \

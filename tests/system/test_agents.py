@@ -350,6 +350,28 @@ def test_agent_fails_over_from_partitioned_controller(make_fleet, role, partitio
         assert row["mode"] == "forced_open"
 
 
+def test_leader_that_hears_no_agent_hands_over(make_fleet):
+    fleet = make_fleet(3)
+    deaf = fleet.leader()
+    key = "h1/shop/deployment/web"
+    put_target(fleet, key, min=1, max=9, replicas=2, actuator={"agent": "h1-1"},
+               metrics=[{"name": "queue", "per_replica": 10}])
+    agent = fleet.agent("h1-1", "h1", proxied=True)
+    agent.proxies[deaf.id].cut()
+    agent.observe(2)
+
+    def has_grown():
+        agent.post("/v1/signals", {"target": "web", "gauges": {"queue": 90}})
+        return any(size > 2 for size in hook_sizes(agent))
+    wait_until(has_grown, 90, "the target is scaled out")
+    assert fleet.leader() is not deaf
+    # The operator's transfer reaches the other members, which do not undo it.
+    former = fleet.leader()
+    fleet.regent_json("cluster", "transfer-leader", str(deaf.id))
+    wait_until(lambda: fleet.leader() is not deaf, 60, "the leader hands over again")
+    assert fleet.leader() is not former
+
+
 # -- Operation without controllers --------------------------------------------
 
 

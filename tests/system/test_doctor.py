@@ -406,6 +406,8 @@ def outcomes(request, fleet):
     with running_fleet(3, validity="1d") as second, \
             concurrent.futures.ThreadPoolExecutor(len(SCENARIOS)) as together, \
             concurrent.futures.ThreadPoolExecutor(1) as in_turn:
+        # After a transfer, the agents of a single region do not move the leadership.
+        fleet.regent_json("cluster", "transfer-leader")
         follower = fleet.followers()[0]
         yield {name: in_turn.submit(function, second, second.controllers[1]) if exclusive
                else together.submit(function, fleet, follower)

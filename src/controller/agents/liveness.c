@@ -130,6 +130,7 @@ liveness_admit_report(struct agent_registry *registry, struct str agent,
 		    "It exceeds the rate limit of %d reports per second.", LIMIT_REPORTS);
 		return false;
 	}
+	liveness->reported_ns = now_ns;
 	track_epoch(registry, liveness, epoch);
 	return true;
 }
@@ -269,6 +270,35 @@ liveness_count(const struct agent_registry *registry, unsigned within_ms,
 		*ret_reporting += now - liveness->last_ns <
 		    within_ms * NS_PER_MS;
 	}
+}
+
+struct value
+liveness_count_by_region(const struct agent_registry *registry, unsigned within_ms,
+    struct arena *arena)
+{
+	int64_t now_ns = clock_mono_ns();
+	VEC(struct value_pair) pairs = { 0 };
+	struct map counts = { 0 };
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&registry->liveness, &i)) != NULL;) {
+		const struct agent_liveness *liveness = entry->data;
+		struct str region = region_key_region(entry->key);
+
+		if (!liveness->left && liveness->reported_ns != 0 &&
+		    now_ns - liveness->reported_ns < within_ms * NS_PER_MS)
+			IGNORE_RESULT(map_put(&counts, region,
+			    (void *)((uintptr_t)map_get(&counts, region) + 1)));
+	}
+	for (size_t i = 0; (entry = map_next(&counts, &i)) != NULL;) {
+		struct value_pair pair = {
+			value_string_c(arena_strndup(arena, entry->key.p, entry->key.len)),
+			value_int((int64_t)(uintptr_t)entry->data) };
+
+		avec_push(arena, &pairs, pair);
+	}
+	map_fini(&counts);
+	return value_object_from(pairs.items, pairs.n);
 }
 
 const struct agent_liveness *

@@ -25,6 +25,7 @@ enum {
 struct agent_liveness {
 	char *agent;
 	int64_t last_ns; /* time of the last message */
+	int64_t reported_ns; /* time of the last admitted report, or 0 */
 	bool left; /* the agent has shut down cleanly */
 	uint64_t revision,
 	    refused; /* last applied and last rejected revision */
@@ -103,6 +104,12 @@ void liveness_mark_duplicate_id(struct agent_registry *registry,
  * a message within `within_ms`, in the regions that `access` can read. */
 void liveness_count(const struct agent_registry *registry, unsigned within_ms,
     const struct state_access *access, size_t *ret_known, size_t *ret_reporting);
+
+/* Returns an object in `arena` that maps each region to the number of its running agents
+ * whose last report arrived within `within_ms`. Other messages do not count, because
+ * members forward some of them. */
+struct value liveness_count_by_region(const struct agent_registry *registry, unsigned within_ms,
+    struct arena *arena);
 
 /* Records by how many seconds the agent's clock is ahead, and logs when a skew
  * begins or ends. */

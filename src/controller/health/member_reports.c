@@ -2,6 +2,7 @@
  * responds with an error, and so has no report. */
 #include "controller/health/member_reports.h"
 
+#include "controller/health/handover.h"
 #include "controller/health/internal.h"
 #include "daemon/host_status.h"
 
@@ -9,6 +10,7 @@ enum {
 	POLL_MS = 2000,
 	POLL_TIMEOUT_MS = 5000,
 	REPORT_TTL_POLLS = 8, /* The problems in an older report no longer count. */
+	FRESH_POLLS = 2, /* A member with an older report is no successor. */
 	DUE_POLLS = 10, /* A member must apply an entry within one to two times this. */
 	PROBLEMS_MAX = 200, /* per report */
 };
@@ -16,6 +18,8 @@ enum {
 #define REPORT(FIELD) \
 	FIELD(node, MAP, REQUIRED, "its NODE_STATUS") \
 	FIELD(reads, MAP, OPTIONAL, "target key -> Unix time at which an HPA or KEDA read it") \
+	FIELD(agents, MAP, OPTIONAL, "region -> number of agents whose reports arrive") \
+	FIELD(transferred_s, ANY, OPTIONAL, "time since it gave up leadership; -1 = never") \
 	FIELD(problems, LIST, REQUIRED, "WIRE_PROBLEM items, with the fields below")
 WIRE_STRUCT(report, REPORT)
 
@@ -40,6 +44,7 @@ struct member_reports {
 	unsigned n_polls;
 	uint64_t due_index, next_due_index;
 	struct ratelimited_warning limit_warning;
+	struct handover handover;
 };
 
 /* Responding */
@@ -52,6 +57,12 @@ encode_problem(struct problem problem, struct arena *arena)
 	    (struct wire_field[]){ { "instance", wire_text(problem.instance) },
 		{ "delay_s", value_int(problem.delay_s) }, { "hold_s", value_int(problem.hold_s) },
 		{ NULL, VALUE_UNDEF } }));
+}
+
+static struct value
+count_agents(const struct member_reports *reports, struct arena *arena)
+{
+	return liveness_count_by_region(reports->sources->registry, HEALTH_AGENT_TIMEOUT_MS, arena);
 }
 
 static void
@@ -78,6 +89,9 @@ run_member_health(struct request *request)
 	request_done(request, wire_object(arena, (struct wire_field[]){
 	    { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
 	    { "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
+	    { "agents", count_agents(reports, arena) },
+	    { "transferred_s", value_int(cluster_transferred_s(
+		replica_cluster(request->replica))) },
 	    { "problems", value_array(items.items, items.n) }, { NULL, VALUE_UNDEF } }), 0);
 }
 
@@ -155,6 +169,60 @@ merge_reads(struct status_cache *cache, struct value reads)
 }
 
 static void
+on_handed_over(enum err e, void *data)
+{
+	struct member_reports *reports = data;
+
+	if (e == OK)
+		handover_record(&reports->handover, clock_mono_ns());
+	else
+		log_warn("cannot transfer leadership: error=%s", err_text(e));
+}
+
+static struct handover_member
+describe_follower(const struct member_reports *reports, const struct cluster_member *member)
+{
+	struct handover_member follower = { member->id, VALUE_UNDEF, -1 };
+	int i = find_slot(reports, member->id);
+	const struct slot *slot;
+	struct value transferred;
+
+	if (i < 0)
+		return follower;
+	slot = &reports->slots[i];
+	transferred = slot->report.transferred_s;
+	if (transferred.tag == VALUE_INT && transferred.i >= 0 && transferred.i < INT32_MAX)
+		follower.transferred_s = transferred.i + (int64_t)slot->age * POLL_MS / 1000;
+	if (slot->age < FRESH_POLLS && member->suffrage == CLUSTER_VOTER && !member->rejoining &&
+	    member->differs_at == 0 && member->applied_index >= reports->due_index)
+		follower.agents = slot->report.agents;
+	return follower;
+}
+
+static void
+poll_handover(struct member_reports *reports, struct cluster *cluster,
+    const struct cluster_status *status)
+{
+	struct handover_member members[CLUSTER_MEMBERS_MAX];
+	struct arena *arena = arena_new();
+	struct diag diag = { 0 };
+	uint64_t successor;
+
+	members[0] = (struct handover_member){ status->id, status->role == CLUSTER_LEADER ?
+		count_agents(reports, arena) : VALUE_UNDEF, cluster_transferred_s(cluster) };
+	for (size_t i = 1; i < status->n_members; i++)
+		members[i] = describe_follower(reports, &status->members[i]);
+	successor = handover_poll(&reports->handover, members, status->n_members, clock_mono_ns());
+	arena_free(arena);
+	if (successor == 0)
+		return;
+	log_warn("transferring leadership to a member that receives the reports of more agents: "
+	    "member=%llu", (unsigned long long)successor);
+	if (cluster_transfer(cluster, successor, on_handed_over, reports, &diag) != OK)
+		log_warn("cannot transfer leadership: error=%s", diag.text);
+}
+
+static void
 on_timer(void *data)
 {
 	struct member_reports *reports = data;
@@ -170,6 +238,7 @@ on_timer(void *data)
 		reports->due_index = reports->next_due_index;
 		reports->next_due_index = status.applied_index;
 	}
+	poll_handover(reports, cluster, &status);
 	MUST(wire_encode_fields(WIRE_FORWARD, WIRE_FIELDS(forward,
 	    .cmd = value_string_c("member health"), .principal = value_string_c("health"),
 	    .role = value_string_c("admin")), STR(""), &bytes, NULL) == OK);

@@ -50,6 +50,7 @@ struct transfer {
 	struct raft_transfer req; /* may outlive the callback */
 	struct net_timer *timer;
 	unsigned ticks;
+	int64_t succeeded_ns; /* of the last one (monotonic), or 0 */
 	cluster_changed_fn *done; /* NULL if none is in progress */
 	void *data;
 };

@@ -375,7 +375,17 @@ transfer_check(void *data)
 		return;
 	net_timer_stop(transfer->timer);
 	transfer->done = NULL;
+	if (moved)
+		transfer->succeeded_ns = clock_mono_ns();
 	done(moved ? OK : ERR_TIMEOUT, transfer->data);
+}
+
+int64_t
+cluster_transferred_s(const struct cluster *cluster)
+{
+	int64_t succeeded_ns = cluster->transfer.succeeded_ns;
+
+	return succeeded_ns == 0 ? -1 : (clock_mono_ns() - succeeded_ns) / NS_PER_S;
 }
 
 enum err

@@ -242,6 +242,8 @@ MUST_CHECK enum err cluster_add(struct cluster *cluster,
 /* Removes another member. To remove the leader, transfer leadership first. */
 MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id,
     cluster_changed_fn *done, void *data, struct diag *diag);
+/* Returns the seconds since this process last transferred leadership, or -1 if never. */
+int64_t cluster_transferred_s(const struct cluster *cluster);
 /* Transfers leadership to `id`, or to the best candidate if it is 0. `done`
  * gets ERR_TIMEOUT if no other member takes over. */
 MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id,

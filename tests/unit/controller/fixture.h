@@ -164,6 +164,13 @@ cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 	return change_members(&(struct cluster_peer){ .id = id }, done, data);
 }
 
+int64_t
+cluster_transferred_s(const struct cluster *cluster)
+{
+	UNUSED(cluster);
+	return -1;
+}
+
 enum err
 cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 {

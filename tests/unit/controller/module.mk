@@ -19,6 +19,7 @@ controller_tests = \
 	tests/unit/controller/evaluator/test_status_cache \
 	tests/unit/controller/handlers/test_handlers \
 	tests/unit/controller/notify/test_outbox \
+	tests/unit/controller/health/test_handover \
 	tests/unit/controller/health/test_health \
 	tests/unit/controller/replica/test_history_writer \
 	tests/unit/controller/rollout/test_backtest \
@@ -69,6 +70,7 @@ tests_unit_controller_evaluator_test_status_cache_LDADD = $(CONTROLLER_LIBS) $(T
 tests_unit_controller_handlers_test_handlers_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_handlers_test_handlers_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=lease_service_count
+tests_unit_controller_health_test_handover_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_health_test_health_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_health_test_health_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_mono_ns
 tests_unit_controller_replica_test_history_writer_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -1,0 +1,165 @@
+/* Tests when a leader hands over, in a model of three members. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "controller/health/handover.h"
+
+enum { N = 3, POLL_S = 2 };
+
+static struct {
+	struct arena *arena;
+	struct handover handovers[N];
+	struct value agents[N];
+	int64_t now_s, transferred_s[N]; /* 0 = never */
+	size_t leader;
+	unsigned n_transfers;
+} m;
+
+static int
+setup(void **state)
+{
+	UNUSED(state);
+	memset(&m, 0, sizeof(m));
+	m.arena = arena_new();
+	m.now_s = 1;
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	arena_free(m.arena);
+	return 0;
+}
+
+/* Sets what the leader and the two members after it hear. */
+static void
+hear(const char *leader, const char *next, const char *third)
+{
+	const char *texts[N] = { leader, next, third };
+
+	for (size_t i = 0; i < N; i++)
+		assert_int_equal(value_from_json(m.arena, str_from_c(texts[i]), NULL,
+		    &m.agents[(m.leader + i) % N], NULL), OK);
+}
+
+static void
+transfer(size_t to)
+{
+	m.transferred_s[m.leader] = m.now_s;
+	m.leader = to;
+	m.n_transfers++;
+}
+
+static void
+run(int64_t seconds)
+{
+	for (; seconds > 0; seconds -= POLL_S) {
+		struct handover_member members[N];
+		uint64_t id;
+
+		m.now_s += POLL_S;
+		for (size_t i = 0; i < N; i++) {
+			size_t k = (m.leader + i) % N;
+
+			members[i] = (struct handover_member){ k + 1, m.agents[k],
+				m.transferred_s[k] == 0 ? -1 : m.now_s - m.transferred_s[k] };
+		}
+		id = handover_poll(&m.handovers[m.leader], members, N, m.now_s * NS_PER_S);
+		if (id == 0)
+			continue;
+		handover_record(&m.handovers[m.leader], m.now_s * NS_PER_S);
+		transfer((size_t)id - 1);
+	}
+}
+
+static void
+follower_that_hears_most_takes_over_once(void **state)
+{
+	UNUSED(state);
+	hear("{}", "{\"eu\":6}", "{\"eu\":9}");
+	run(8);
+	assert_int_equal(m.n_transfers, 0);
+	run(2);
+	assert_int_equal(m.leader, 2);
+	run(7200);
+	assert_int_equal(m.n_transfers, 1);
+}
+
+static void
+small_brief_or_balanced_differences_change_nothing(void **state)
+{
+	UNUSED(state);
+	hear("{\"eu\":7}", "{\"eu\":10}", "null");
+	run(60);
+	hear("{\"eu\":1}", "{\"us\":1000}", "{}");
+	run(60);
+	for (int i = 0; i < 10; i++) {
+		hear("{}", "{\"eu\":1}", "{\"eu\":1}");
+		run(8);
+		hear("{\"eu\":1}", "{\"eu\":1}", "{\"eu\":1}");
+		run(2);
+	}
+	assert_int_equal(m.n_transfers, 0);
+}
+
+static void
+one_region_moves_leadership_once_per_hour(void **state)
+{
+	UNUSED(state);
+	for (int s = 0; s < 3000; s += POLL_S) {
+		hear("{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1,\"evil\":1000}",
+		    "{\"eu\":1,\"us\":1,\"evil\":1000}");
+		run(POLL_S);
+	}
+	assert_int_equal(m.n_transfers, 1);
+	/* It cannot keep a leader in place that the other regions do not reach. */
+	hear("{\"evil\":1000}", "{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1}");
+	run(10);
+	assert_int_equal(m.n_transfers, 2);
+}
+
+static void
+operators_transfer_is_not_reversed(void **state)
+{
+	UNUSED(state);
+	hear("{\"eu\":3}", "{}", "{}");
+	transfer(1);
+	run(HANDOVER_HOLD_S / 2);
+	assert_int_equal(m.leader, 1);
+	hear("{}", "{\"eu\":2}", "{\"eu\":3}"); /* The third member may take over. */
+	run(10);
+	assert_int_equal(m.leader, 2);
+}
+
+static void
+loss_that_follows_the_leader_is_rate_limited(void **state)
+{
+	UNUSED(state);
+	for (int s = 0; s < HANDOVER_HOLD_S; s += POLL_S) {
+		hear("{}", "{\"eu\":1}", "{\"eu\":1}");
+		run(POLL_S);
+	}
+	assert_int_equal(m.n_transfers, N * HANDOVER_BURST);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(follower_that_hears_most_takes_over_once),
+		TEST(small_brief_or_balanced_differences_change_nothing),
+		TEST(one_region_moves_leadership_once_per_hour),
+		TEST(operators_transfer_is_not_reversed),
+		TEST(loss_that_follows_the_leader_is_rate_limited),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
