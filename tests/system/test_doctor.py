@@ -274,6 +274,7 @@ def agent_clock_skewed(fleet, c):
 @scenario
 def agent_certificate_expired(fleet, c):
     agent = start_agent(fleet, "cert")
+    agent.wait_log("started regent-agent")  # It cannot start from half a rotation.
 
     def shorten_and_list():  # The agent must get to report the date while it can connect.
         until_ns = agent.get("/health").get("node", {}).get("certificate_until", 0)
