@@ -37,6 +37,8 @@ def test_agents_with_one_id_in_two_regions_are_unrelated(request, kind):
         scale(region, 4)
     scale("us", 8)
     for region, agent in agents.items():
+        wait_until(lambda r=region: "leases" in fleet.regent_json("agent", "show", f"{r}/scaler"),
+                   60, "the lease is counted")
         row = fleet.regent_json("agent", "show", f"{region}/scaler")
         assert (row["region"], row["leases"], row["heard"].get("twin")) == (region, 1, None)
         agent.stop()

@@ -340,6 +340,7 @@ def test_size_set_during_an_outage_is_kept_and_adopted(make_fleet):
     agent = platform.agent("n1")
     platform.put("n1", min=6)
     platform.wait_run("n1", 6)
+    agent.wait_metric("regent_agent_leases", lambda count: count == 1)
     fleet.any().kill()
     agent.wait_metric("regent_agent_leases", lambda count: count == 0)
     platform.set_size(15)

@@ -72,6 +72,10 @@ scaling_continues_and_files_catch_up(void **state)
 	stalled = true;
 	fixture_set_state(&fixture, 4, TARGET(4, 7));
 	actuator_refresh(fixture.actuator);
+	/* A request from the future makes the lease outlast the test. */
+	actuator_confirm_leases(fixture.actuator,
+	    fixture_json(&fixture, "[{\"key\":\"eu/shop/deployment/web\",\"token\":0}]"),
+	    clock_boot_ns() + 3600 * NS_PER_S);
 	assert_false(blocked_the_loop);
 	fixture_run_until(&fixture, has_scaled);
 	fixture_run_until(&fixture, reports_a_wait);

@@ -1,6 +1,8 @@
 /* Tests the lease of a named actuator, and the takeover when it gains the lease. */
 #include "unit/agent/actuator/common.h"
 
+#include <unistd.h>
+
 static void
 named_agent_needs_a_confirmed_lease(void **state)
 {
@@ -117,13 +119,17 @@ former_holder_settles_when_its_run_has_ended(void **state)
 	struct fixture fixture;
 
 	UNUSED(state);
-	begin(&fixture, "true");
+	begin(&fixture, "while [ -e $0/runs ]; do sleep 0.05; done");
 	decide(&fixture, 4, 7, "");
+	wanted = 1;
+	fixture_run_until(&fixture, has_wanted_runs);
 	fixture_set_state(&fixture, 5, "[{\"kind\":\"target\",\"key\":\"" KEY "\","
 	    "\"value\":{\"desired\":3,\"revision\":5,\"fence\":5,\"spec\":{"
 	    "\"actuator\":{\"agent\":\"a2\"}}}}]");
 	actuator_refresh(fixture.actuator);
 	assert_int_equal(actuator_settled_revision(fixture.actuator), 0);
+	assert_int_equal(unlink(arena_printf(fixture.arena, "%s/runs", fixture.config.data_dir)),
+	    0);
 	fixture_run_until(&fixture, is_settled);
 	fixture_stop(&fixture);
 }
