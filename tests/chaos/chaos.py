@@ -23,25 +23,16 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "system")]
 
 import linearizability  # noqa: E402
 import wire  # noqa: E402
+from cluster_run import REQUEST_TIMEOUT_S, Run, Violation  # noqa: E402
 from faults import FAULTS, RECOVERY_TIMEOUT_S  # noqa: E402
-from fleet import (OK, FAST_ELECTION, SLOW, Fleet, release_ports,  # noqa: E402
-                   is_sanitized, program, wait_until)
+from fleet import OK, FAST_ELECTION, SLOW, release_ports, wait_until  # noqa: E402
 from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op  # noqa: E402
 
 CLIENTS, KEYS = 7, 4
 READERS = 2  # Read-only clients, which never wait for a missing leader.
-REQUEST_TIMEOUT_S = 2  # Per request; the client then tries another member.
 RETRY_TIMEOUT_S = 20  # How long a retrying client tries to learn the outcome of a write.
 PAUSE_S = 0.03  # The maximum pause between two operations of a client.
-FAULT_DURATION_S = 0.3, 4  # The minimum and the maximum.
-EXIT_START_FAILED = 1  # Expected only after a disk fault.
-EXIT_RESTART = 75  # A storage error: the process exits and expects a restart.
 NOT_APPLIED = "BUSY", "NOLEADER", "NOTLEADER"
-LIBRARY = program("tests/chaos/.libs/disk_faults.so")
-
-
-class Violation(Exception):
-    """The cluster violated a safety property."""
 
 
 class Client:
@@ -146,124 +137,17 @@ class Client:
             self.last_read[key] = value, new_revision
 
 
-class Run:
-    """One chaos run: a cluster, its clients and a fault schedule."""
+class StoreRun(Run):
+    """A run in which clients read and write the replicated store."""
 
     def __init__(self, seed, log):
-        self.seed, self.rng = seed, random.Random(f"{seed} faults")
-        self.output, self.started = log, time.monotonic()
+        super().__init__(seed, log, (*FAST_ELECTION, "--snapshot-entries", "512",
+                                     "--scaling-interval", "600000"))
         self.history, self.values = [], itertools.count(1)
-        self.stopping, self.affected, self.broken = threading.Event(), set(), set()
-        self.last_member_id, self.counts = 3, {}
-        self.preload = not is_sanitized()
-        self.options = (*FAST_ELECTION, "--snapshot-entries", "512",
-                        "--scaling-interval", "600000")
-        self.fleet = Fleet(3, *self.options, proxied=True, validity="1d")
-        for member in self.controllers():
-            self.prepare(member)
-
-    def log(self, text):
-        """Logs `text` with the time since the start of the run."""
-        self.output(f"{time.monotonic() - self.started:7.1f} s  {text}")
-
-    # -- Interface for faults -------------------------------------------------
 
     @staticmethod
     def key(name):
         return f"eu/chaos/deployment/k{name}"
-
-    def controllers(self):
-        return list(self.fleet.controllers.values())
-
-    def prepare(self, member):
-        if self.preload:
-            member.env = {"LD_PRELOAD": LIBRARY,
-                          "CHAOS_DISK": member.folder + ".disk"}
-        self.set_disk(member, "")
-
-    def set_disk(self, member, mode):
-        """Sets the member's disk fault mode with an atomic rename."""
-        if mode:
-            self.broken.add(member.id)
-        path = member.folder + ".disk"
-        with open(path + ".new", "w", encoding="ascii") as file:
-            file.write(mode)
-        os.rename(path + ".new", path)
-
-    def pick_member(self):
-        free = [c for c in self.controllers() if c.id not in self.affected]
-        member = self.rng.choice(free)
-        self.affected.add(member.id)
-        self.log(f"  member {member.id}")
-        return member
-
-    def start(self, member):
-        if not member.is_running():
-            member.start(wait=False)
-
-    def add(self, member):
-        self.prepare(member)
-        member.start()
-        self.fleet.controllers[member.id] = member
-
-    def remove(self, member):
-        del self.fleet.controllers[member.id]
-        member.assert_no_crash()
-
-    def request(self, *args):
-        member = self.rng.choice([c for c in self.controllers() if c.is_running()])
-        return member.regent(*args, timeout=f"{REQUEST_TIMEOUT_S * SLOW:.0f}s")
-
-    def wait_healthy(self):
-        """Waits until all members are up, voting and consistent."""
-        def is_cluster_healthy():
-            self.restart_exited()
-            return self.request("cluster", "status").code == OK
-        wait_until(is_cluster_healthy, RECOVERY_TIMEOUT_S,
-                   lambda: self.request("cluster", "status"))
-
-    def restart_exited(self):
-        """Restarts members that exited on a storage error, as a service manager would."""
-        for member in self.controllers():
-            if member.is_running() or member.process is None:
-                continue
-            status = member.process.returncode
-            if status != EXIT_RESTART and \
-                    (status != EXIT_START_FAILED or member.id not in self.broken):
-                raise Violation(f"{member.name} exited with status {status}")
-            self.log(f"member {member.id} exited on a storage error")
-            member.start(wait=False)
-
-    # -- Execution ------------------------------------------------------------
-
-    def schedule(self, faults):
-        """Yields batches of one or two faults forever, in rounds of shuffled order."""
-        while True:
-            remaining = [fault for fault in self.rng.sample(faults, len(faults))
-                         if self.preload or not fault.preload]
-            while remaining:
-                batch = [remaining.pop()]
-                if remaining and not batch[0].exclusive and not remaining[-1].exclusive and \
-                        self.rng.random() < 0.4:
-                    batch.append(remaining.pop())
-                yield batch
-
-    def inject(self, batch):
-        self.affected = set()
-        if batch[0].exclusive:
-            self.wait_healthy()
-        active = []
-        for fault in batch:
-            self.log(fault.description)
-            self.counts[fault.description] = self.counts.get(fault.description, 0) + 1
-            active.append(fault.inject(self))
-            next(active[-1])
-        time.sleep(self.rng.uniform(*FAULT_DURATION_S))
-        for fault in active:
-            next(fault, None)
-        self.restart_exited()
-        self.broken.clear()
-        time.sleep(self.rng.uniform(0, FAULT_DURATION_S[0]))
 
     def execute(self, seconds, faults):
         self.fleet.start()
@@ -327,14 +211,9 @@ class Run:
                 "unknown": sum(op.outcome == UNKNOWN for op in writes),
                 "faults": sum(self.counts.values())}
 
-
-def save_artifacts(run, folder):
-    """Saves the history and the logs for debugging."""
-    os.makedirs(folder, exist_ok=True)
-    linearizability.save(run.history, os.path.join(folder, "history"))
-    for process in run.controllers():
-        if os.path.exists(process.log):
-            shutil.copy(process.log, folder)
+    def save(self, folder):
+        super().save(folder)
+        linearizability.save(self.history, os.path.join(folder, "history"))
 
 
 def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print):
@@ -342,14 +221,14 @@ def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print):
     the logs are saved in `artifacts_dir`.
     """
     log(f"seed {seed}")
-    run = Run(seed, log)
+    run = StoreRun(seed, log)
     try:
         run.execute(seconds, faults or FAULTS)
         run.check()
     finally:
         run.stopping.set()
         if artifacts_dir is not None:
-            save_artifacts(run, artifacts_dir)
+            run.save(artifacts_dir)
         run.fleet.close()
     log(str(run.stats()))
     return run.stats()

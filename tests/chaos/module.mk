@@ -4,6 +4,7 @@ chaos_tests = tests/chaos/test_chaos.py tests/chaos/test_linearizability.py
 TESTS += $(chaos_tests)
 EXTRA_DIST += $(chaos_tests) \
 	tests/chaos/chaos.py \
+	tests/chaos/cluster_run.py \
 	tests/chaos/faults.py \
 	tests/chaos/linearizability.py \
 	tests/chaos/porcupine/go.mod \
