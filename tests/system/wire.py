@@ -1,4 +1,5 @@
 """Minimal client for the admin and peer protocols, to send frames that `regent` never sends."""
+import json
 import os
 import re
 import socket
@@ -109,9 +110,10 @@ class Reader:
         texts = {0xd9: ">B", 0xda: ">H", 0xdb: ">I"}
         if head in texts:
             return self.read_bytes(self.number(texts[head])).decode()
-        if head == 0xc7:  # An extension type: an integer wider than 64 bits.
-            size, _ = self.number(">B"), self.number(">b")
-            return int(self.read_bytes(size))
+        if head == 0xc7 or 0xd4 <= head <= 0xd8:  # An extension type: a number as text.
+            size = self.number(">B") if head == 0xc7 else 1 << (head - 0xd4)
+            self.number(">b")
+            return json.loads(self.read_bytes(size))
         lists = {0xdc: (">H", self.items), 0xdd: (">I", self.items),
                  0xde: (">H", self.pairs), 0xdf: (">I", self.pairs)}
         form, read = lists[head]
