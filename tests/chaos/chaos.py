@@ -5,6 +5,8 @@ The members are real processes with certificates. The clients' history must be l
 and all members must converge on a state that contains every acknowledged write. Latency is
 not checked. The seed determines the faults, the affected members and the durations, but not
 the scheduling of the processes.
+
+With --agents, agents and an operator take the place of the clients; see end_to_end.py.
 """
 import argparse
 import glob
@@ -24,6 +26,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "system")]
 import linearizability  # noqa: E402
 import wire  # noqa: E402
 from cluster_run import REQUEST_TIMEOUT_S, Run, Violation  # noqa: E402
+from end_to_end import ALL_FAULTS, EndToEndRun  # noqa: E402
 from faults import FAULTS, RECOVERY_TIMEOUT_S  # noqa: E402
 from fleet import OK, FAST_ELECTION, SLOW, release_ports, wait_until  # noqa: E402
 from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op  # noqa: E402
@@ -154,10 +157,7 @@ class StoreRun(Run):
         clients = [Client(self, number) for number in range(CLIENTS)]
         for client in clients:
             client.thread.start()
-        end = time.monotonic() + seconds
-        for batch in self.schedule(faults):
-            if time.monotonic() > end:
-                break
+        for batch in self.schedule(faults, seconds):
             self.inject(batch)
             for client in clients:
                 if client.failure is not None:
@@ -216,25 +216,30 @@ class StoreRun(Run):
         linearizability.save(self.history, os.path.join(folder, "history"))
 
 
-def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print):
+def run_seed(seed, seconds, faults=None, artifacts_dir=None, log=print, kind=StoreRun):
     """Executes one run and returns its statistics, or raises on a violation. The history and
     the logs are saved in `artifacts_dir`.
     """
     log(f"seed {seed}")
-    run = StoreRun(seed, log)
+    run = kind(seed, log)
     try:
         run.execute(seconds, faults or FAULTS)
         run.check()
+    except Violation as e:
+        run.log(f"VIOLATION: {e}")
+        raise
     finally:
         run.stopping.set()
-        if artifacts_dir is not None:
-            run.save(artifacts_dir)
-        run.fleet.close()
+        try:
+            if artifacts_dir is not None:
+                run.save(artifacts_dir)
+        finally:
+            run.close()
     log(str(run.stats()))
     return run.stats()
 
 
-def run_seeds(args, faults):
+def run_seeds(args, faults, kind):
     """Runs consecutive seeds for args.hours and returns the number of failures."""
     end, seed, failed, total = time.monotonic() + args.hours * 3600, \
         args.seed, 0, {}
@@ -242,7 +247,8 @@ def run_seeds(args, faults):
         artifacts_dir = os.path.join(args.keep, str(seed))
         release_ports()
         try:
-            for description, n in run_seed(seed, args.seconds, faults, artifacts_dir).items():
+            stats = run_seed(seed, args.seconds, faults, artifacts_dir, kind=kind)
+            for description, n in stats.items():
                 total[description] = total.get(description, 0) + n
             shutil.rmtree(artifacts_dir)
         except Exception as e:
@@ -256,23 +262,39 @@ def run_seeds(args, faults):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--agents", action="store_true",
+                        help="check agents and an operator's actions, instead of the store")
     parser.add_argument("--hours", type=float, default=0,
                         help="run consecutive seeds for this many hours")
     parser.add_argument("--seed", type=int, default=1, help="seed of the first run")
-    parser.add_argument("--seconds", type=float, default=120,
-                        help="duration of fault injection per run (%(default)s)")
+    parser.add_argument("--seconds", type=float,
+                        help="duration of fault injection per run (120, or 600 with --agents)")
+    parser.add_argument("--once", action="store_true",
+                        help="inject each fault once per run, however long that takes")
     parser.add_argument("--fault", action="append", metavar="WORDS",
                         help="inject only faults whose description contains WORDS")
+    parser.add_argument("--without", action="append", default=[], metavar="WORDS",
+                        help="omit the faults whose description contains WORDS")
+    parser.add_argument("--list", action="store_true", help="list the selected faults")
     parser.add_argument("--keep", default="chaos", metavar="FOLDER",
                         help="directory for histories and logs (%(default)s)")
     args = parser.parse_args()
     # Exit through the finally blocks, which stop the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    faults = [f for f in FAULTS if not args.fault or
-              any(text in f.description for text in args.fault)]
+    kind, faults, seconds = (EndToEndRun, ALL_FAULTS, 600) if args.agents else \
+        (StoreRun, FAULTS, 120)
+    if args.once or args.seconds is None:
+        args.seconds = None if args.once else seconds
+    faults = [f for f in faults if any(text in f.description for text in args.fault or [""])
+              and not any(text in f.description for text in args.without)]
+    if not faults:
+        parser.error("no fault is selected: see --list")
+    if args.list:
+        print("\n".join(fault.description for fault in faults))
+        return 0
     if args.hours:
-        return 1 if run_seeds(args, faults) else 0
-    run_seed(args.seed, args.seconds, faults, args.keep)
+        return 1 if run_seeds(args, faults, kind) else 0
+    run_seed(args.seed, args.seconds, faults, args.keep, kind=kind)
     return 0
 
 

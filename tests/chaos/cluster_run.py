@@ -1,5 +1,6 @@
 """The base of every chaos run: three members behind proxies, and a seeded fault schedule."""
 import glob
+import math
 import os
 import random
 import shutil
@@ -28,6 +29,7 @@ class Run:
         self.output, self.started = log, time.monotonic()
         self.stopping, self.affected, self.broken = threading.Event(), set(), set()
         self.last_member_id, self.counts = 3, {}
+        self.impaired = set()  # The IDs of the processes whose disk has a fault now.
         self.preload = not is_sanitized()
         self.options = options
         self.fleet = Fleet(3, *self.options, proxied=True, validity="1d")
@@ -53,6 +55,9 @@ class Run:
         """Sets the member's disk fault mode with an atomic rename."""
         if mode:
             self.broken.add(member.id)
+            self.impaired.add(member.id)
+        else:
+            self.impaired.discard(member.id)
         path = member.folder + ".disk"
         with open(path + ".new", "w", encoding="ascii") as file:
             file.write(mode)
@@ -91,9 +96,9 @@ class Run:
         wait_until(is_cluster_healthy, RECOVERY_TIMEOUT_S,
                    lambda: self.request("cluster", "status"))
 
-    def restart_exited(self):
+    def restart_exited(self, members=None):
         """Restarts members that exited on a storage error, as a service manager would."""
-        for member in self.controllers():
+        for member in self.controllers() if members is None else members:
             if member.is_running() or member.process is None:
                 continue
             status = member.process.returncode
@@ -105,8 +110,11 @@ class Run:
 
     # -- Execution ------------------------------------------------------------
 
-    def schedule(self, faults):
-        """Yields batches of one or two faults forever, in rounds of shuffled order."""
+    def schedule(self, faults, seconds):
+        """Yields batches of one or two faults for `seconds`, in rounds of shuffled order. With
+        None, it yields one round.
+        """
+        end = math.inf if seconds is None else time.monotonic() + seconds
         while True:
             remaining = [fault for fault in self.rng.sample(faults, len(faults))
                          if self.preload or not fault.preload]
@@ -115,7 +123,11 @@ class Run:
                 if remaining and not batch[0].exclusive and not remaining[-1].exclusive and \
                         self.rng.random() < 0.4:
                     batch.append(remaining.pop())
+                if time.monotonic() > end:
+                    return
                 yield batch
+            if seconds is None:
+                return
 
     def inject(self, batch):
         self.affected = set()
@@ -147,3 +159,6 @@ class Run:
         os.makedirs(folder, exist_ok=True)
         for path in glob.glob(os.path.join(self.fleet.home, "*.log")):
             shutil.copy(path, folder)
+
+    def close(self):
+        self.fleet.close()

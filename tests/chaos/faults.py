@@ -220,6 +220,7 @@ class Fault(NamedTuple):
     exclusive: bool = False  # Needs a healthy majority, so no other fault may overlap.
     quick: bool = True  # Needs no long recovery; used by the short test.
     preload: bool = False  # Needs the disk_faults library in LD_PRELOAD.
+    long: bool = False  # With agents, it always outlasts the time limits of the invariants.
 
 
 FAULTS = [

@@ -1,16 +1,25 @@
 # tests/chaos: fault injection into real processes, with a linearizability check; see
 # chaos.py. The library injects disk faults through LD_PRELOAD.
-chaos_tests = tests/chaos/test_chaos.py tests/chaos/test_linearizability.py
+chaos_tests = tests/chaos/test_chaos.py tests/chaos/test_invariants.py \
+	tests/chaos/test_linearizability.py
 TESTS += $(chaos_tests)
 EXTRA_DIST += $(chaos_tests) \
+	tests/chaos/agent_faults.py \
 	tests/chaos/chaos.py \
 	tests/chaos/cluster_run.py \
+	tests/chaos/end_to_end.py \
 	tests/chaos/faults.py \
+	tests/chaos/invariants.py \
 	tests/chaos/linearizability.py \
+	tests/chaos/monitor.py \
+	tests/chaos/operator_actions.py \
+	tests/chaos/pool.py \
 	tests/chaos/porcupine/go.mod \
 	tests/chaos/porcupine/go.sum \
 	tests/chaos/porcupine/main.go \
-	tests/chaos/porcupine/run
+	tests/chaos/porcupine/run \
+	tests/chaos/scale_hook \
+	tests/chaos/workloads.py
 
 check_LTLIBRARIES = tests/chaos/disk_faults.la
 tests_chaos_disk_faults_la_SOURCES = tests/chaos/disk_faults.c

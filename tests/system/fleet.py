@@ -565,8 +565,8 @@ class Fleet:
                 getattr(c.proxies[other.id], action)()
                 getattr(other.proxies[c.id], action)()
 
-    def agent(self, identifier, region, *options, proxied=False, hook=None, env=None):
-        """Creates and starts an agent.
+    def agent(self, identifier, region, *options, proxied=False, hook=None, env=None, start=True):
+        """Creates an agent, and starts it unless `start` is false.
 
         With `proxied`, agent.proxies maps each controller ID to a proxy. If it is a path such
         as "/rpc", faults affect only the connections to that path. `hook` is a scale command
@@ -577,13 +577,13 @@ class Fleet:
             only = b"" if proxied is True else f"GET {proxied}".encode()
             proxies = {i: self.proxy(c.agent_port, only) for i, c in self.controllers.items()}
             endpoints = [f"127.0.0.1:{proxy.port}" for proxy in proxies.values()]
-        if self.validity is not None and "--pki-dir" not in options:
+        if self.validity is not None and {"--pki-dir", "--join-token-file"}.isdisjoint(options):
             options = (*options, "--pki-dir",
                        self.issue(f"agent/{region}/{identifier}", self.validity))
         agent = Agent(self.home, identifier, region, endpoints, options, hook)
         agent.proxies, agent.env = proxies, env or {}
         self.agents[identifier] = agent
-        return agent.start()
+        return agent.start() if start else agent
 
     def endpoints(self):
         """Returns the address at which each controller serves agents."""

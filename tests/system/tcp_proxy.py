@@ -77,6 +77,10 @@ class Proxy:
         for direction in directions or (UPSTREAM, DOWNSTREAM):
             self.forwarding[direction].clear()
 
+    def is_forwarding(self):
+        """Returns True if data passes in both directions."""
+        return self.open and all(event.is_set() for event in self.forwarding)
+
     def resume(self):
         for event in self.forwarding:
             event.set()
