@@ -1,4 +1,4 @@
-/* Disk fault injection: an LD_PRELOAD library that intercepts a controller's
+/* Disk fault injection: an LD_PRELOAD library that intercepts a daemon's
  * write and sync calls.
  *
  * The file named by CHAOS_DISK holds the current mode and may change at any
@@ -85,6 +85,18 @@ is_healthy(void)
 	return mode[0] == '\0';
 }
 
+/* Returns true for a file from memfd_create(), which no disk can delay. */
+static bool
+is_in_memory(int fd)
+{
+	static const char prefix[] = "/memfd:";
+	char path[32], name[sizeof(prefix) - 1];
+
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+	return readlink(path, name, sizeof(name)) == (ssize_t)sizeof(name) &&
+	    memcmp(name, prefix, sizeof(name)) == 0;
+}
+
 /* Synchronous writes, as LMDB uses them. */
 
 /* Defines a wrapper for `name` that injects the fault before the real call. */
@@ -96,6 +108,8 @@ is_healthy(void)
 \
 		if (real == NULL) \
 			real = (type(*) params)dlsym(RTLD_NEXT, #name); \
+		if (is_healthy() || is_in_memory(fd)) \
+			return real args; \
 		return inject_fault() ? real args : -1; \
 	}
 INTERCEPT(int, fsync, (int fd), (fd))
