@@ -270,21 +270,28 @@ class EndToEndRun(Run):
                 raise Violation(f"invariant 5: the remedy `{command}` fails: {result}")
         return problems
 
+    def notifications(self):
+        """Returns the status and the incident of each notification, oldest first."""
+        messages = [json.loads(body) for _, body in list(self.receiver.posted)]
+        return [(message["status"], row) for message in messages for row in message["incidents"]]
+
     def open_incidents(self):
         """Returns the incidents whose start the receiver got, but not their end."""
-        incidents = {"firing": {}, "resolved": {}, "test": {}}
-        for _, body in list(self.receiver.posted):
-            message = json.loads(body)
-            incidents[message["status"]] |= {row["id"]: row for row in message.get("incidents", ())}
-        # A member that restarts sends no end for the quorum that it has missed.
-        return [f"{row['type']}: {row['summary']}" for key, row in incidents["firing"].items()
-                if key not in incidents["resolved"] and row["type"] != "no_leader"]
+        started, ended = {}, set()
+        for status, row in self.notifications():
+            if row["type"] == "incidents_lost":  # It stands for the ends that a recovery has lost.
+                ended.update(started)
+            elif status == "resolved":
+                ended.add(row["id"])
+            elif row["type"] != "no_leader":  # A member that restarts sends no end for this.
+                started[row["id"]] = f"{row['type']}: {row['summary']}"
+        return [text for key, text in started.items() if key not in ended]
 
     def finish(self):
         """Follows every remedy until `regent status` lists nothing, and all incidents have ended."""
         self.log("fault injection finished")
         self.wait_healthy()
-        self.wait(lambda: any(text.startswith("override") for text in self.open_incidents()),
+        self.wait(lambda: any(row["type"] == "override" for _, row in self.notifications()),
                   "the webhook receives the start of an override")
         self.follow_remedies(("info",))
         self.wait(lambda: self.follow_remedies() == [] or self.pause(4),
