@@ -179,6 +179,7 @@ def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
             scale(fleet, site, 2)
             site.wait_serving(0, 1)
             agent.wait_log("replicas=2")
+            agent.wait_metric("regent_agent_leases", lambda count: count == 1)
             fleet.any().kill()
             agent.wait_metric("regent_agent_leases", lambda count: count == 0)
             pid = site.pid(1)

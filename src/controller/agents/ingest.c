@@ -203,7 +203,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	}
 	wire_report_read(message.fields, &msg);
 	agent = AGENT_KEY(report.region, report.agent);
-	if (!liveness_admit_report(server->registry, agent, report.epoch,
+	if (!liveness_admit_report(server->registry, agent, report.epoch, report.seq,
 		clock_mono_ns())) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited",
 		    NULL, 1);

@@ -120,7 +120,7 @@ track_epoch(struct agent_registry *registry, struct agent_liveness *liveness,
 
 bool
 liveness_admit_report(struct agent_registry *registry, struct str agent,
-    uint64_t epoch, int64_t now_ns)
+    uint64_t epoch, uint64_t seq, int64_t now_ns)
 {
 	struct agent_liveness *liveness = liveness_touch(registry, agent, now_ns);
 
@@ -130,7 +130,11 @@ liveness_admit_report(struct agent_registry *registry, struct str agent,
 		    "It exceeds the rate limit of %d reports per second.", LIMIT_REPORTS);
 		return false;
 	}
-	liveness->reported_ns = now_ns;
+	liveness->repeats = liveness->reported_ns != 0 && epoch == liveness->epoch &&
+	    seq == liveness->seq;
+	if (!liveness->repeats)
+		liveness->reported_ns = now_ns;
+	liveness->seq = seq;
 	track_epoch(registry, liveness, epoch);
 	return true;
 }

@@ -25,7 +25,9 @@ enum {
 struct agent_liveness {
 	char *agent;
 	int64_t last_ns; /* time of the last message */
-	int64_t reported_ns; /* time of the last admitted report, or 0 */
+	int64_t reported_ns; /* time of the last new report, or 0 */
+	uint64_t seq; /* of that report */
+	bool repeats; /* it has been sent again, so the acknowledgment did not arrive */
 	bool left; /* the agent has shut down cleanly */
 	uint64_t revision,
 	    refused; /* last applied and last rejected revision */
@@ -77,10 +79,10 @@ liveness_find(const struct agent_registry *registry, struct str agent);
 struct str liveness_find_region(const struct agent_registry *registry, struct str id,
     uint64_t epoch);
 
-/* Records a report from process `epoch`. Returns false if the agent exceeds its
+/* Records report `seq` of process `epoch`. Returns false if the agent exceeds its
  * report rate. */
 bool liveness_admit_report(struct agent_registry *registry, struct str agent,
-    uint64_t epoch, int64_t now_ns);
+    uint64_t epoch, uint64_t seq, int64_t now_ns);
 
 /* Returns the next record, or NULL after the last. Start with `*i` at 0. */
 const struct agent_liveness *liveness_next(const struct agent_registry *registry, size_t *i);

@@ -44,7 +44,9 @@ add(struct health_scan *scan, const struct agent_liveness *agent, struct problem
 static bool
 is_silent(const struct agent_liveness *agent)
 {
-	return clock_mono_ns() - agent->last_ns >= HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
+	/* An agent that receives nothing keeps sending its oldest report, and no newer one. */
+	return clock_mono_ns() - (agent->repeats ? agent->reported_ns : agent->last_ns) >=
+	    HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
 }
 
 /* An agent with an expired certificate cannot connect, but its last status has the date. */

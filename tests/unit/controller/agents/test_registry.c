@@ -109,14 +109,14 @@ reports_are_rate_limited(void **state)
 	int n = 0, more = 0;
 
 	while (n < 10000 &&
-	    liveness_admit_report(w->registry, STR("a"), 1, S(100)))
+	    liveness_admit_report(w->registry, STR("a"), 1, 0, S(100)))
 		n++;
 	assert_in_range(n, 60, 1000);
 	while (more < 10000 &&
-	    liveness_admit_report(w->registry, STR("a"), 1, S(101)))
+	    liveness_admit_report(w->registry, STR("a"), 1, 0, S(101)))
 		more++;
 	assert_int_equal(more, LIMIT_REPORTS);
-	assert_true(liveness_admit_report(w->registry, STR("b"), 1, S(101)));
+	assert_true(liveness_admit_report(w->registry, STR("b"), 1, 0, S(101)));
 }
 
 static void
@@ -142,18 +142,18 @@ alternating_epochs_mark_a_duplicate_id(void **state)
 	int64_t now = S(100);
 
 	for (int i = 0; i < 4; i++) {
-		liveness_admit_report(w->registry, STR("a"), 1, now += S(1));
-		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 1, 0, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 2, 0, now += S(1));
 	}
 	assert_true(has_duplicate_id(w));
 	/* One of the two processes stops. */
 	for (int i = 0; i < 29; i++) {
-		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 2, 0, now += S(1));
 		liveness_expire(w->registry, now);
 		assert_true(has_duplicate_id(w));
 	}
 	for (int i = 0; i < 3; i++)
-		liveness_admit_report(w->registry, STR("a"), 2, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), 2, 0, now += S(1));
 	liveness_expire(w->registry, now);
 	assert_false(has_duplicate_id(w));
 }
@@ -166,11 +166,11 @@ restart_is_not_a_duplicate_id(void **state)
 	int64_t now = S(100);
 
 	for (uint64_t epoch = 1; epoch < 50; epoch++) {
-		liveness_admit_report(w->registry, STR("a"), epoch,
+		liveness_admit_report(w->registry, STR("a"), epoch, 0,
 		    now += S(1));
-		liveness_admit_report(w->registry, STR("a"), epoch + 1,
+		liveness_admit_report(w->registry, STR("a"), epoch + 1, 0,
 		    now += S(1));
-		liveness_admit_report(w->registry, STR("a"), epoch,
+		liveness_admit_report(w->registry, STR("a"), epoch, 0,
 		    now += S(1));
 		assert_false(has_duplicate_id(w));
 	}
@@ -184,7 +184,7 @@ slow_alternation_is_not_a_duplicate_id(void **state)
 
 	for (int i = 0; i < 50; i++)
 		liveness_admit_report(w->registry, STR("a"),
-		    1 + (uint64_t)i % 2, now += S(10));
+		    1 + (uint64_t)i % 2, 0, now += S(10));
 	assert_false(has_duplicate_id(w));
 }
 

@@ -204,6 +204,21 @@ report_certificate(int64_t valid_s)
 }
 
 static void
+agent_that_only_repeats_a_report_is_down(void **state)
+{
+	UNUSED(state);
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
+	for (uint64_t i = 0; i < 12; i++) {
+		assert_true(liveness_admit_report(m.registry, STR("eu/n1"), 1, MIN(i, 6),
+		    clock_mono_ns()));
+		after(5);
+		if (i <= 6)
+			assert_false(report_has("agent_down"));
+	}
+	assert_true(report_has("agent_down"));
+}
+
+static void
 only_a_recovery_is_sent_as_resolved(void **state)
 {
 	struct outbox outbox = { 0 };
@@ -450,6 +465,7 @@ main(void)
 		TEST(queried_error_rate_is_weighed_by_the_request_rate),
 		TEST(new_target_has_time_for_its_first_metrics),
 		TEST(restarted_leader_waits_for_reports),
+		TEST(agent_that_only_repeats_a_report_is_down),
 		TEST(only_a_recovery_is_sent_as_resolved),
 		TEST(few_samples_are_not_lost_metrics),
 		TEST(causes_are_all_listed_but_not_their_effects),
