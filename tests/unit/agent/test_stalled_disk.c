@@ -86,11 +86,11 @@ scaling_continues_and_files_catch_up(void **state)
 	fixture_close(&fixture);
 	fixture_open(&fixture);
 	assert_int_equal(state_cache_revision(fixture.cache), 5);
-	/* The journal shows that this revision needs no run. */
+	/* The journal has the revision that ran. */
 	assert_true(actuator_record_replicas(fixture.actuator, STR("eu/shop/deployment/web"),
 	    7, 7, 7));
 	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator,
-	    fixture.arena).items[0], "revision", 0), 5);
+	    fixture.arena).items[0], "revision", 0), 4);
 	fixture_stop(&fixture);
 }
 
