@@ -14,7 +14,8 @@
 #include "daemon/sandbox.h"
 
 enum {
-	DRY_RUN_NICE = 10, /* lower priority than real ticks */
+	/* Half the CPU share of a tick. With less, a busy host would hold an urgent change. */
+	DRY_RUN_NICE = 3,
 	DRY_RUN_MS_MAX = 20000, /* and at most 3/4 of the client's remaining time */
 };
 

@@ -5,17 +5,6 @@
 
 #include "controller/bundles/validate.h"
 
-#include <unistd.h>
-
-/* Replaces libc's function. At its low priority, a dry run would reach its time limit whenever
- * other tests keep the machine busy. */
-int
-nice(int increment)
-{
-	UNUSED(increment);
-	return 0;
-}
-
 /* Returns an archive whose policy sets desired_replicas to the expression
  * `replicas`. */
 static inline struct str
