@@ -1,9 +1,11 @@
 """Tests backup and restore, into the original cluster and into a new one."""
+import json
 import os
 import stat
 import threading
 
-from fleet import OK, REFUSED, make_bundle, wait_until, write
+from fleet import OK, REFUSED, SLOW, make_bundle, wait_until, write
+from wire import Admin
 
 CIRCUIT, TARGET = "eu/shop/circuit/pay", "eu/shop/deployment/web"
 
@@ -72,6 +74,54 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     assert new.regent("circuit", "force", CIRCUIT, "closed").code == OK
     wait_until(lambda: agent.peek("pay").get("state") == "closed", 60,
                lambda: f"the agent follows the new cluster: {agent.feed()}")
+
+
+def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
+    """The backup shares no data with the state, so both must be stored beside the upload."""
+    fleet, file, mib = make_fleet(3, "--db-max-size", "16"), str(tmp_path / "backup"), 1 << 20
+    quota, paths = 6 * mib, [f"d{i}" for i in range(8)]
+
+    def request(cmd, body=b"", **args):
+        with Admin(fleet.leader().socket, seconds=60 * SLOW) as admin:
+            return admin.request(cmd, body, timeout_ms=60000, **args)
+
+    def fill(letter):
+        for path in paths:
+            fleet.regent("data", "delete", path, "--region", "eu", "--purge")
+            response = request("data put", json.dumps(path + letter * 680000).encode(),
+                               region="eu", path=path)
+            assert response["code"] == "OK", response
+        assert 0.9 * quota < fleet.leader().status()["bytes"] < quota
+
+    def letters(member):
+        return {member.regent_json("data", "show", path, "--region", "eu")["document"][-1]
+                for path in (paths[0], paths[-1])}
+
+    fill("a")
+    fleet.regent_json("backup", file)
+    fill("b")
+    contents, audit = read(file), fleet.regent_json("audit", "list")
+
+    # The upload is complete, but a damaged one is refused, and its client goes away.
+    for offset in range(0, len(contents), mib):
+        response = request("restore put", contents[offset:offset + mib], offset=offset)
+        assert response["code"] == "OK", response
+    assert request("restore", sha256="1" * 64, size=len(contents))["code"] == "CONFLICT"
+    for member in fleet.controllers.values():
+        member.kill()
+    fleet.start()
+    assert letters(fleet.leader()) == {"b"} and fleet.regent_json("audit", "list") == audit
+    assert fleet.leader().status()["bytes"] < quota
+    fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin="service: pay\n")
+
+    absent = fleet.followers()[0]
+    absent.stop()
+    result = fleet.leader().regent("restore", file, timeout=f"{60 * SLOW:.0f}s")
+    assert result.code == OK, result
+    absent.start()
+    fleet.wait_converged(60)
+    assert letters(absent) == {"a"} and fleet.leader().status()["bytes"] < quota
+    fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin="service: pay\n")
 
 
 def test_backup_keeps_fifo_and_symlink(dev, tmp_path):

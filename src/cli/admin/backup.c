@@ -271,8 +271,7 @@ confirm_restore(const struct call *call, const struct wire_backup *header)
 
 /* Uploads the backup in chunks. The upload alone does not change the state. */
 static enum exit_code
-upload_chunks(struct client *client, struct arena *arena, struct str file,
-    const char *sha256)
+upload_chunks(struct client *client, struct arena *arena, struct str file)
 {
 	struct client_response response;
 	enum exit_code code = EXIT_OK;
@@ -282,7 +281,6 @@ upload_chunks(struct client *client, struct arena *arena, struct str file,
 		arena_reset(arena);
 		code = request(client, "restore put", wire_object(arena,
 		    (struct wire_field[]){
-			{ "sha256", value_string_c(sha256) },
 			{ "offset", wire_u64(arena, at) },
 			{ NULL, VALUE_UNDEF } }), str_from(file.p + at,
 		    MIN(file.len - at, (size_t)RESTORE_CHUNK_BYTES)), &response);
@@ -329,7 +327,7 @@ restore(const struct call *call, struct str file)
 
 	sha256_hex(file.p, file.len, sha256);
 	if (code == EXIT_OK)
-		code = upload_chunks(client, arena, file, sha256);
+		code = upload_chunks(client, arena, file);
 	if (code == EXIT_OK)
 		code = request(client, "restore", wire_object(arena,
 		    (struct wire_field[]){

@@ -27,8 +27,7 @@ enum {
 
 #define BACKUP_ARGS(FIELD) \
 	FIELD(backup, U64, OPTIONAL, "backup number on this member") \
-	FIELD(offset, U64, OPTIONAL, "in bytes") \
-	FIELD(sha256, STR, OPTIONAL, "digest of the whole backup")
+	FIELD(offset, U64, OPTIONAL, "in bytes")
 RPC_ARGS(backup_args, BACKUP_ARGS)
 
 /* A backup that is being created or downloaded. */
@@ -281,8 +280,7 @@ upload_chunk(struct request *request)
 	const struct backup_args args = get_backup_args(request);
 
 	blob_upload_start(request->replica, request->arena, request->principal,
-	    &(struct blob_range){ arena_strndup(request->arena,
-	    args.sha256.p, args.sha256.len), request->body,
+	    &(struct blob_range){ STATE_RESTORE_BLOB, request->body,
 	    args.offset / STATE_CHUNK_SIZE, STR("") }, on_chunk_stored, request);
 }
 
@@ -293,10 +291,8 @@ run_restore_put(struct request *request)
 {
 	const struct backup_args args = get_backup_args(request);
 
-	if (args.sha256.len != SHA256_HEX_SIZE - 1 || request->body.len == 0 ||
-	    args.offset % STATE_CHUNK_SIZE != 0)
-		request_fail(request, ERR_INVAL, "invalid backup chunk: check "
-		    "sha256, offset and body");
+	if (request->body.len == 0 || args.offset % STATE_CHUNK_SIZE != 0)
+		request_fail(request, ERR_INVAL, "invalid backup chunk: check offset and body");
 	else if (args.offset == 0)
 		require_member_format(request, STATE_ENTRY_NOTIFICATIONS, upload_chunk);
 	else

@@ -38,7 +38,7 @@ reserve_bytes(const struct replica *replica)
 		IGNORE_RESULT(state_status(view, &status, NULL));
 		state_view_close(view);
 	}
-	return LOG_RESERVE_BYTES + STATE_COPIES * status.bytes;
+	return LOG_RESERVE_BYTES + STATE_COPIES * (status.bytes + status.restore_bytes);
 }
 
 static void

@@ -21,6 +21,11 @@
 
 #include "storage/kv/internal.h"
 
+/* The address space of a growable store. The restore of a backup holds the old state, the
+ * upload and the new state at once, which is nearly the default map. Fragmentation adds to
+ * that, and a full map would stop every member. */
+#define ADDRESS_SPACE ((uint64_t)STORE_MAP_DEFAULT * (sizeof(size_t) > 4 ? 8 : 1))
+
 static const char *const table_names[STORE__COUNT] = {
 #define X(ident, name, key, action) [STORE_##ident] = name,
 #include "storage/kv/table.def"
@@ -191,7 +196,7 @@ env_open(const char *path, const struct store_options *options,
 	rc = mdb_env_set_maxdbs(env.env, STORE__COUNT);
 	if (rc == 0)
 		rc = mdb_env_set_mapsize(env.env, MAX(options->map_bytes,
-		    options->growable ? (uint64_t)STORE_MAP_DEFAULT : 0));
+		    options->growable ? ADDRESS_SPACE : 0));
 	if (rc == 0)
 		rc = mdb_env_open(env.env, path, flags, 0600);
 	if (rc != 0)

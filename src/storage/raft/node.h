@@ -27,7 +27,7 @@ enum {
 	CLUSTER_ENTRY_MAX = 512 << 10, /* bytes of one entry */
 	CLUSTER_REQUEST_MAX = 8 << 20, /* bytes of a request or response */
 	CLUSTER_REQUESTS_MAX = 1024, /* outstanding per peer and direction */
-	CLUSTER_SNAPSHOT_MAX = 320 << 20,
+	CLUSTER_SNAPSHOT_MAX = 640 << 20, /* a state at 150% of its quota, and a backup */
 	CLUSTER_ID_SIZE = 16,
 	CLUSTER_ERROR_MAX = 200, /* bytes of a connection error */
 	CLUSTER_NAME_MAX = 64, /* bytes of a cluster's name */

@@ -66,6 +66,19 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_RECOVER] = apply_recover,
 };
 
+uint64_t
+quota_used_bytes(struct store_txn *txn)
+{
+	return store_stamp(txn)->bytes - restore_blob_bytes(txn);
+}
+
+/* The first comparison usually saves a read. */
+static bool
+usage_reaches(const struct apply *a, uint64_t bytes)
+{
+	return store_stamp(a->txn)->bytes >= bytes && quota_used_bytes(a->txn) >= bytes;
+}
+
 /* The quota is at most half of the LMDB map. At 100% of the quota, new objects
  * are refused. From 125%, overrides and decisions evict the oldest history
  * rows. From 150%, only commands that free space run. The last quarter of the
@@ -73,7 +86,13 @@ static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 bool
 quota_is_critical(const struct apply *a)
 {
-	return store_stamp(a->txn)->bytes >= a->quota + a->quota / 4;
+	return usage_reaches(a, a->quota + a->quota / 4);
+}
+
+uint64_t
+quota_hard_limit(const struct apply *a)
+{
+	return a->quota + a->quota / 2;
 }
 
 static bool
@@ -82,21 +101,18 @@ quota_allows(struct apply *a, const struct state_command *c)
 	/* A full database must not prevent a backup, which needs an audit record. */
 	if (c->kind == STATE_AUDIT && c->audit_retention_s != 0)
 		return true;
-	return store_stamp(a->txn)->bytes < a->quota + a->quota / 2 ||
-	    command_frees_space(c->kind);
+	return !usage_reaches(a, quota_hard_limit(a)) || command_frees_space(c->kind);
 }
 
 enum err
 quota_check(struct apply *a)
 {
-	const struct store_stamp *stamp = store_stamp(a->txn);
-
-	if (stamp->bytes < a->quota)
+	if (!usage_reaches(a, a->quota))
 		return OK;
 	return err_set(a->diag, ERR_LIMIT,
 	    "database space exceeded (%llu KiB used, quota %llu KiB): delete "
 	    "unused objects or raise --db-max-size on all controllers",
-	    (unsigned long long)stamp->bytes >> 10,
+	    (unsigned long long)quota_used_bytes(a->txn) >> 10,
 	    (unsigned long long)a->quota >> 10);
 }
 
@@ -199,7 +215,9 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	a->revision = a->counters.n[COUNTER_REVISION] + 1;
 	a->time = MAX((int64_t)a->counters.n[COUNTER_TIME] + 1, entry.now);
 	a->quota = entry.quota;
-	e = apply_commands(a, &entry, results);
+	e = restore_blob_expire(a);
+	if (e == OK)
+		e = apply_commands(a, &entry, results);
 	if (e != OK)
 		return e;
 	if (a->changed)
@@ -266,7 +284,7 @@ state_apply(struct state *state, uint64_t index, uint64_t term,
 	} else if (e == OK) {
 		a.txn = state->txn;
 		e = apply_entry(&a, entry, results);
-		state_grow(state, store_stamp(a.txn)->bytes, a.quota);
+		state_grow(state, quota_used_bytes(a.txn), a.quota);
 		state->index = index;
 		state->term = term;
 	}

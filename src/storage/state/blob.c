@@ -2,7 +2,11 @@
  *
  * A blob is named by its SHA-256 and stored in chunks. A blob without
  * references is an upload in progress; uploads are limited in number and
- * expire. */
+ * expire.
+ *
+ * A backup must be uploaded beside a state that may be full, without stopping decisions or
+ * evicting history. STATE_RESTORE_BLOB is therefore exempt from the quota. Its `size` is
+ * the space of its chunks. */
 #include <stdio.h>
 
 #include "storage/state/args.h"
@@ -22,11 +26,10 @@ blob_drop(struct apply *a, struct str sha256)
 	    rows_delete(a, STORE_BLOB, &prefix, NULL, NULL, &n);
 }
 
-/* Garbage-collects expired uploads, and the oldest one if there are too many.
- * The table scan is bounded by regions and versions, and runs only when an
- * upload starts. */
-static enum err
-uploads_gc(struct apply *a)
+/* The table scan is bounded by regions and versions, and runs only when an upload starts
+ * and in a restore. */
+enum err
+uploads_gc(struct apply *a, int64_t time)
 {
 	struct row_blob uploads[STATE_UPLOADS_MAX + 1];
 	size_t n = 0, oldest = 0;
@@ -56,8 +59,7 @@ uploads_gc(struct apply *a)
 		return e;
 	e = OK;
 	for (size_t i = 0; e == OK && i < n; i++)
-		if ((n >= STATE_UPLOADS_MAX && i == oldest) ||
-		    uploads[i].time < a->time - STATE_UPLOAD_S * NS_PER_S)
+		if ((n >= STATE_UPLOADS_MAX && i == oldest) || uploads[i].time < time)
 			e = blob_drop(a, uploads[i].sha256);
 	return e;
 }
@@ -85,6 +87,52 @@ blob_get(struct apply *a, struct str sha256, struct row_blob *ret)
 	return e;
 }
 
+static int64_t
+upload_expiry_time(const struct apply *a)
+{
+	return a->time - STATE_UPLOAD_S * NS_PER_S;
+}
+
+uint64_t
+restore_blob_bytes(struct store_txn *txn)
+{
+	struct store_key key = key_from_text(STR(STATE_RESTORE_BLOB));
+	struct value row = VALUE_UNDEF;
+	struct row_blob blob;
+	struct arena *arena;
+	struct str bytes;
+
+	/* A read of a damaged row ends the member (store_options.on_damage). */
+	if (store_get(txn, STORE_UPLOAD, &key, &bytes, NULL) != OK)
+		return 0;
+	arena = arena_new();
+	IGNORE_RESULT(row_decode(arena, bytes, &row, NULL));
+	row_blob_read(row, &blob);
+	arena_free(arena);
+	return blob.size + store_row_size(key.len, bytes.len);
+}
+
+enum err
+restore_blob_expire(struct apply *a)
+{
+	struct row_blob blob;
+	enum err e = blob_get(a, STR(STATE_RESTORE_BLOB), &blob);
+
+	if (e == OK && blob.time < upload_expiry_time(a))
+		return blob_drop(a, blob.sha256);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
+/* A backup's rows need more space than its file, so a larger one could not be restored. */
+static enum err
+check_backup_offset(struct apply *a, uint64_t chunk)
+{
+	if (chunk * STATE_CHUNK_SIZE < a->quota)
+		return OK;
+	return err_set(a->diag, ERR_LIMIT, "the backup is larger than the quota of %llu KiB: "
+	    "raise --db-max-size on all controllers", (unsigned long long)a->quota >> 10);
+}
+
 enum err
 apply_put_chunk(struct apply *a, const struct state_command *c,
     struct value *ret)
@@ -93,10 +141,13 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
 	struct store_key chunk_key;
 	struct row_blob blob;
 	struct str old;
+	uint64_t size;
+	bool is_backup;
 	enum err e;
 
 	UNUSED(ret);
 	args_put_chunk_read(c->args, &args);
+	is_backup = str_eq_c(args.sha256, STATE_RESTORE_BLOB);
 	e = blob_get(a, args.sha256, &blob);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
@@ -108,11 +159,13 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
 		return OK;
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	e = quota_check(a);
+	size = blob.size + store_row_size(chunk_key.len, c->body.len) -
+	    (e == OK ? store_row_size(chunk_key.len, old.len) : 0);
+	e = is_backup ? check_backup_offset(a, args.chunk) : quota_check(a);
 	if (e == OK && !blob.known)
-		e = uploads_gc(a);
+		e = uploads_gc(a, upload_expiry_time(a));
 	if (e == OK)
-		e = upload_put(a, args.sha256, 0, 0);
+		e = upload_put(a, args.sha256, 0, is_backup ? size : 0);
 	if (e == OK)
 		e = store_put(a->txn, STORE_BLOB, &chunk_key, c->body, a->diag);
 	if (e == OK)
@@ -205,13 +258,4 @@ blob_restore(struct apply *a, struct str key, struct str data)
 		e = upload_put(a, str_from_c(hex), 0, 0);
 	return e == OK ? store_put(a->txn, STORE_BLOB, &row, data, a->diag) :
 	    e;
-}
-
-enum err
-blob_delete_if_unused(struct apply *a, struct str sha256)
-{
-	struct row_blob blob;
-	enum err e = blob_get(a, sha256, &blob);
-
-	return e == OK && blob.refs == 0 ? blob_drop(a, sha256) : e;
 }

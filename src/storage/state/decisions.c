@@ -390,7 +390,7 @@ forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
 	if (e != OK)
 		return e == ERR_NOTFOUND ? OK : e;
 	e = store_get(a->txn, STORE_FORECAST, &key, &bytes, a->diag);
-	if (e == ERR_NOTFOUND && store_stamp(a->txn)->bytes > a->quota / 2) {
+	if (e == ERR_NOTFOUND && quota_used_bytes(a->txn) > a->quota / 2) {
 		*ret_reason = "the database is more than half full";
 		return OK;
 	}

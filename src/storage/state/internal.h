@@ -223,6 +223,10 @@ MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
 /* Gets {sha256, size} of the document that a region sees at `path`, or null. */
 MUST_CHECK enum err data_public(struct store_txn *txn, struct str region,
     struct str path, struct arena *arena, struct value *ret, struct diag *diag);
+/* Returns the bytes that count toward the quota. */
+uint64_t quota_used_bytes(struct store_txn *txn);
+/* Returns the usage from which only commands that free space run. */
+uint64_t quota_hard_limit(const struct apply *a);
 /* Returns ERR_LIMIT if the state has reached its quota. */
 MUST_CHECK enum err quota_check(struct apply *a);
 /* Returns ERR_LIMIT if the quota is reached or `table` has `max` rows. `label`
@@ -357,8 +361,14 @@ MUST_CHECK enum err blob_unref(struct apply *a, struct str sha256);
 /* Stores a chunk from a backup without referencing it. Chunks must arrive in order. */
 MUST_CHECK enum err blob_restore(struct apply *a, struct str key,
     struct str data);
-/* Deletes the blob if it is unreferenced. */
-MUST_CHECK enum err blob_delete_if_unused(struct apply *a, struct str sha256);
+/* Deletes the unreferenced blobs that were last written before `time`, and the oldest one
+ * if there are too many. */
+MUST_CHECK enum err uploads_gc(struct apply *a, int64_t time);
+
+/* Returns the bytes that STATE_RESTORE_BLOB occupies, or 0. */
+uint64_t restore_blob_bytes(struct store_txn *txn);
+/* Deletes STATE_RESTORE_BLOB if it has not been written for STATE_UPLOAD_S. */
+MUST_CHECK enum err restore_blob_expire(struct apply *a);
 
 /* Backups */
 

@@ -206,7 +206,7 @@ check_new_bytes(const struct check *c, uint64_t added)
 {
 	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT,
 		STORE_VERSION, STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
-	uint64_t total = store_stamp(c->view->txn)->bytes, share;
+	uint64_t total = quota_used_bytes(c->view->txn), share;
 	struct usage usage = prune_uploads(c);
 	enum err e = OK;
 

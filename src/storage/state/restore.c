@@ -1,6 +1,6 @@
 /* The restore command, which atomically replaces the configuration with a
- * backup in one log entry. The backup is uploaded beforehand as an unreferenced
- * blob.
+ * backup in one log entry. The backup is uploaded beforehand as
+ * STATE_RESTORE_BLOB.
  *
  * 1. Bundles, activations, documents, roles, keys, specs and overrides become
  *    exactly those of the backup.
@@ -550,6 +550,8 @@ replace(struct restore *r)
 	size_t n;
 	enum err e = store_count(a->txn, STORE_AGENT, &r->n_agents, a->diag);
 
+	if (e == OK) /* The backup is in memory, and other uploads would take its space. */
+		e = uploads_gc(a, INT64_MAX);
 	if (e == OK)
 		e = end_lost_incidents(r);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(old); i++)
@@ -567,19 +569,47 @@ replace(struct restore *r)
 	return e == OK ? put_ancestors(r) : e;
 }
 
-/* Checks the space needed. A copy-on-write commit holds both old and new rows,
- * and the map has room for twice the quota. */
+/* Returns true if a restore keeps the table's current rows. */
+static bool
+is_kept(enum store_table table)
+{
+	if (table == STORE_AGENT || table == STORE_REVOCATION)
+		return true;
+	for (size_t i = 0; i < BACKUP_TABLES; i++)
+		if (backup_tables[i] == table)
+			return false;
+	return table != STORE_META && table != STORE_UPLOAD && table != STORE_OVERRIDE &&
+	    table != STORE_FORECAST;
+}
+
+/* Adds a row's size to the sum at `data`, and deletes nothing. */
+static enum err
+count_row(void *data, struct str key, struct str bytes, bool *ret_delete)
+{
+	*(uint64_t *)data += store_row_size(key.len, bytes.len);
+	*ret_delete = false;
+	return OK;
+}
+
+/* Checks that the backup fits the quota, and that decisions can be committed afterward. */
 static enum err
 check_restore_space(struct restore *r)
 {
-	uint64_t now = store_stamp(r->a->txn)->bytes, more = r->backup.map_bytes;
+	struct apply *a = r->a;
+	uint64_t kept = 0, needed = r->backup.map_bytes;
+	enum err e = OK;
+	size_t n;
 
-	if (more <= r->a->quota && now + more <= 2 * r->a->quota)
-		return OK;
-	return err_set(r->a->diag, ERR_LIMIT, "not enough space to restore: "
-	    "the backup needs %llu KiB in addition to the %llu KiB in use; "
-	    "remove unused bundles or raise --db-max-size on all controllers",
-	    (unsigned long long)more >> 10, (unsigned long long)now >> 10);
+	for (enum store_table table = 0; e == OK && (int)table < STORE__COUNT; table++)
+		if (is_kept(table))
+			e = rows_delete(a, table, NULL, count_row, &kept, &n);
+	if (e != OK || (needed <= a->quota && kept + needed < quota_hard_limit(a)))
+		return e;
+	return err_set(a->diag, ERR_LIMIT, "not enough space to restore: the backup needs "
+	    "%llu KiB, and the audit log and other history %llu KiB, with a quota of %llu KiB; "
+	    "raise --db-max-size on all controllers, or restore into a new cluster",
+	    (unsigned long long)needed >> 10, (unsigned long long)kept >> 10,
+	    (unsigned long long)a->quota >> 10);
 }
 
 static enum err
@@ -587,16 +617,22 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
     struct buf *file)
 {
 	struct apply *a = r->a;
-	enum err e = blob_check(a, sha256, size);
+	char found[SHA256_HEX_SIZE];
+	enum err e = OK;
 
 	for (uint32_t i = 0; e == OK && file->len < size; i++) {
-		struct store_key key = key_from_chunk(sha256, i);
+		struct store_key key = key_from_chunk(STR(STATE_RESTORE_BLOB), i);
 		struct str chunk_data;
 
 		e = store_get(a->txn, STORE_BLOB, &key, &chunk_data, a->diag);
 		if (e == OK)
 			buf_add_str(file, chunk_data);
 	}
+	if (e == OK)
+		sha256_hex(file->data, file->len, found);
+	if (e == ERR_NOTFOUND || (e == OK && !str_eq_c(sha256, found)))
+		return err_set(a->diag, e == OK ? ERR_CONFLICT : e, "the upload of the backup is "
+		    "incomplete, or another restore has replaced it: try again");
 	if (e == OK)
 		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup,
 		    a->diag);
@@ -634,8 +670,6 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 		goto out;
 	advance_counters(&r);
 	e = replace(&r);
-	if (e == OK)
-		e = blob_delete_if_unused(a, args.sha256);
 	if (e != OK) { /* a partial restore cannot be undone */
 		e = a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
 		goto out;

@@ -51,7 +51,7 @@ state_open(const char *dir, const struct store_options *options,
 	*ret_state = mem_zalloc(sizeof(**ret_state));
 	(*ret_state)->store = store;
 	/* The file has the size that an earlier run was configured with or grew to. */
-	state_grow(*ret_state, store_stamp(view)->bytes, map_quota(store_file_bytes(store)));
+	state_grow(*ret_state, quota_used_bytes(view), map_quota(store_file_bytes(store)));
 	store_abort(view);
 	return OK;
 }
@@ -81,17 +81,21 @@ state_map_bytes(struct state *state)
 enum err
 state_restore(struct state *state, struct str dump, struct diag *diag)
 {
-	struct store_stamp stamp;
-	enum err e = store_dump_stamp(dump, &stamp, diag);
+	struct store_txn *view = NULL;
+	uint64_t bytes = 0;
+	enum err e;
 
 	assert(state->txn == NULL);
-	if (e == OK)
-		e = store_restore(state->store, dump, diag);
+	e = store_restore(state->store, dump, diag);
+	/* Without a free view, the next entry makes the map grow. */
+	if (e == OK && store_view(state->store, &view, NULL) == OK)
+		bytes = quota_used_bytes(view);
+	store_abort(view);
 	/* A snapshot does not record the leader's quota. Grow now if the local quota would
 	 * stop decisions, and otherwise with the next entry. Add little room, because
 	 * this quota applies to the cluster if this member becomes the leader. */
-	if (e == OK && stamp.bytes >= state_quota(state) / 2 * 3)
-		state_grow(state, stamp.bytes, MIN(stamp.bytes / 3 * 4, (uint64_t)STATE_QUOTA_MAX));
+	if (bytes >= state_quota(state) / 2 * 3)
+		state_grow(state, bytes, MIN(bytes / 3 * 4, (uint64_t)STATE_QUOTA_MAX));
 	return e;
 }
 
@@ -171,7 +175,8 @@ state_status(struct state_view *view, struct state_status *ret,
 		.timeline = view->counters.n[COUNTER_TIMELINE],
 		.time = (int64_t)view->counters.n[COUNTER_TIME],
 		.rows = stamp->rows,
-		.bytes = stamp->bytes,
+		.bytes = quota_used_bytes(view->txn),
+		.restore_bytes = restore_blob_bytes(view->txn),
 		.digest = state_digest(view->txn),
 	};
 	hex_encode(hash, SHA256_SIZE, ret->hash);

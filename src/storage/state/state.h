@@ -365,7 +365,8 @@ struct state_status {
 	uint64_t index, term; /* last applied entry */
 	uint64_t revision, timeline;
 	int64_t time; /* commit time of the last entry */
-	uint64_t rows, bytes;
+	uint64_t rows, bytes; /* `bytes` count toward the quota */
+	uint64_t restore_bytes; /* of STATE_RESTORE_BLOB, which do not */
 	char hash[SHA256_HEX_SIZE];
 	uint64_t digest; /* prefix of `hash` */
 };
@@ -608,6 +609,10 @@ MUST_CHECK enum err state_changes(struct state_view *view,
     struct value *ret, uint64_t *ret_revision, struct diag *diag);
 
 /* Backups */
+
+/* The name under which put_chunk stores a backup for the restore command, in place of a
+ * digest. This blob does not count toward the quota, and there is only one. */
+#define STATE_RESTORE_BLOB "0000000000000000000000000000000000000000000000000000000000000000"
 
 /* Receives the next bytes of a backup. */
 typedef enum err state_sink_fn(const void *p, size_t len, void *data,

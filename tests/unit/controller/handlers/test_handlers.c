@@ -598,7 +598,7 @@ later_restore_chunks_skip_the_version_check(void **state)
 {
 	UNUSED(state);
 	send_command(arena_printf(m.f->arena, "{\"cmd\":\"restore put\",\"args\":"
-	    "{\"sha256\":\"%064d\",\"offset\":%d}}", 7, STATE_CHUNK_SIZE),
+	    "{\"offset\":%d}}", STATE_CHUNK_SIZE),
 	    STR("bytes"));
 	assert_int_equal(m.sent.len, 0);
 	assert_int_equal(m.n_log, 1);

@@ -394,7 +394,7 @@ random_restore(struct fixture *f, struct str commands[2])
 	assert_true(file.len <= STATE_CHUNK_SIZE);
 	sha256_hex(file.p, file.len, hex);
 	commands[0] = command(f, STATE_PUT_CHUNK,
-	    json(f, "{\"sha256\":\"%s\",\"chunk\":0}", hex), file, "", 0);
+	    json(f, "{\"sha256\":\"" STATE_RESTORE_BLOB "\",\"chunk\":0}"), file, "", 0);
 	commands[1] = command(f, STATE_RESTORE,
 	    json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex, file.len), STR(""),
 	    "", 0);

@@ -9,7 +9,7 @@ restore(struct fixture *f, struct str file)
 	sha256_hex(file.p, file.len, hex);
 	for (size_t at = 0; at < file.len; at += STATE_CHUNK_SIZE)
 		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-		    "{\"sha256\":\"%s\",\"chunk\":%zu}", hex,
+		    "{\"sha256\":\"%s\",\"chunk\":%zu}", STATE_RESTORE_BLOB,
 		    at / STATE_CHUNK_SIZE), str_from(file.p + at,
 		    MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))->code, OK);
 	return apply(f, STATE_RESTORE, json(f, "{\"sha256\":\"%s\","
@@ -370,6 +370,28 @@ oversized_row_is_refused(void **state)
 	}
 }
 
+static void
+abandoned_upload_is_bounded_and_expires(void **state)
+{
+	enum { LAST = TEST_QUOTA / STATE_CHUNK_SIZE - 1 };
+	struct fixture *f = *state;
+	struct str chunk = str_from(arena_zalloc(f->arena, STATE_CHUNK_SIZE), STATE_CHUNK_SIZE);
+	uint64_t bytes;
+
+	put_circuit(f, PAYMENTS);
+	bytes = status_of(f).bytes;
+	for (int i = 0; i <= LAST + 1; i++)
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
+		    "{\"sha256\":\"%s\",\"chunk\":%d}", STATE_RESTORE_BLOB, i), chunk)->code,
+		    i <= LAST ? OK : ERR_LIMIT);
+	assert_int_equal(status_of(f).bytes, bytes);
+	put_target(f, CHECKOUT, 2, 10);
+	assert_true(status_of(f).restore_bytes > TEST_QUOTA);
+	f->now += (STATE_UPLOAD_S + 1) * NS_PER_S;
+	put_target(f, CHECKOUT, 2, 11);
+	assert_int_equal(status_of(f).restore_bytes, 0);
+}
+
 int
 main(void)
 {
@@ -383,6 +405,7 @@ main(void)
 		T(invalid_backup_is_refused),
 		T(forged_backup_never_stops_a_member),
 		T(oversized_row_is_refused),
+		T(abandoned_upload_is_bounded_and_expires),
 #undef T
 	};
 

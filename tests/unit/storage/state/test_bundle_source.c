@@ -89,7 +89,7 @@ backup_includes_source(void **state)
 	sha256_hex(file.p, file.len, hex);
 	does(f, STATE_STOP_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-	    "{\"sha256\":\"%s\",\"chunk\":0}", hex), file)->code, OK);
+	    "{\"sha256\":\"%s\",\"chunk\":0}", STATE_RESTORE_BLOB), file)->code, OK);
 	does(f, STATE_RESTORE, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
 	    file.len));
 	assert_text(wire_get(row(f), "pull"), "url", "http://x/");
