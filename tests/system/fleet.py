@@ -6,6 +6,7 @@ condition instead of sleeping.
 """
 import contextlib
 import fcntl
+import glob
 import http.client
 import http.server
 import json
@@ -54,6 +55,20 @@ def is_sanitized():
     """Returns True for an ASan or TSan build, which does not allow LD_PRELOAD."""
     with open(program("regentd"), "rb") as file:
         return re.search(b"__[at]san_init", file.read()) is not None
+
+
+def skewed_clock(offset):
+    """Returns the environment of a process whose wall clock is off by `offset`, such as "+3h".
+    Skips the test if that is not possible.
+    """
+    import pytest  # The benchmarks use this module without it.
+    library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if is_sanitized():
+        pytest.skip("a sanitizer build does not allow LD_PRELOAD")
+    if not library:
+        pytest.skip("faketime is not installed")
+    return {"LD_PRELOAD": library[0], "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 
 def scaled_count(count):

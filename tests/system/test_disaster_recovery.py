@@ -2,7 +2,6 @@
 No acknowledged write may be lost, and no member may diverge undetected.
 """
 import contextlib
-import glob
 import os
 import re
 import shutil
@@ -10,7 +9,7 @@ import signal
 import subprocess
 
 import pytest
-from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, is_sanitized,
+from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock,
                    wait_until, write)
 from wire import Admin
 
@@ -344,17 +343,11 @@ def test_agents_reload_after_the_only_disk_is_put_back(make_fleet, tmp_path):
 
 
 def test_skewed_member_clock_does_not_expire_override(make_fleet):
-    library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if not library:
-        pytest.skip("faketime is not installed")
-    if is_sanitized():
-        pytest.skip("a sanitizer build does not allow LD_PRELOAD")
+    ahead = skewed_clock("+3h")
     fleet = make_fleet(3)
     third, key = fleet.controllers[3], "eu/a/circuit/pay"
     third.stop()
-    third.env = {"LD_PRELOAD": library[0], "FAKETIME": "+3h",
-                 "DONT_FAKE_MONOTONIC": "1",
-                 "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    third.env = ahead
     third.start()
     wait_until(lambda: "direction=ahead" in third.log_text(), 30,
                "the member logs its clock skew")

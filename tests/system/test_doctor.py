@@ -6,7 +6,6 @@ cluster, each in its own region. Those of controllers take turns on a second one
 """
 import concurrent.futures
 import contextlib
-import glob
 import json
 import os
 import re
@@ -17,8 +16,8 @@ import time
 
 import pytest
 from conftest import running_fleet
-from fleet import (FAILED, NOTFOUND, OK, Agent, HttpServer, Process, free_port, is_sanitized,
-                   run_regent, wait_until, write)
+from fleet import (FAILED, NOTFOUND, OK, Agent, HttpServer, Process, free_port, run_regent,
+                   skewed_clock, wait_until, write)
 from wire import Admin
 
 SCENARIOS = {}  # Maps each name to (function, whether it breaks a controller).
@@ -92,16 +91,6 @@ def restart(process, env):
     process.kill()
     process.env = env
     process.start()
-
-
-def skewed(offset):
-    library = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if is_sanitized():
-        pytest.skip("a sanitizer build does not allow LD_PRELOAD")
-    if not library:
-        pytest.skip("faketime is not installed")
-    return {"LD_PRELOAD": library[0], "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 
 def use_small_disk(process, size, spare_mib):
@@ -266,7 +255,7 @@ def agent_disk_full(fleet, c):
 
 @scenario
 def agent_clock_skewed(fleet, c):
-    agent = start_agent(fleet, "clock", env=skewed("-650"))
+    agent = start_agent(fleet, "clock", env=skewed_clock("-650"))
     with reported(c, "agent_clock_skew", r"6\d\d s behind", "NTP", region="clock"):
         restart(agent, {})
 
@@ -345,7 +334,7 @@ def quorum_lost(fleet, c):
 
 @controller_scenario
 def member_clock_skewed(fleet, c):
-    restart(fleet.controllers[2], skewed("+650"))
+    restart(fleet.controllers[2], skewed_clock("+650"))
     with reported(c, "clock_skew", r"6\d\d s ahead", "NTP", member="2"):
         restart(fleet.controllers[2], {})
 

@@ -5,11 +5,12 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import time
 
 import pytest
 from conftest import running_fleet
-from fleet import OK, FAST_ELECTION, assert_always, wait_until, write
+from fleet import OK, FAST_ELECTION, assert_always, skewed_clock, wait_until, write
 
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.
@@ -376,3 +377,47 @@ def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
     resize(fleet, "eu", 7)
     platform.wait_run("n1", 7)
     assert platform.tokens() == sorted(platform.tokens()) and platform.tokens()[-1] > before[-1]
+
+
+def test_fencing_token_increases_after_a_clock_is_set_back(make_fleet, tmp_path):
+    """Each step has a new leader and a new agent, so neither knows the earlier tokens."""
+    ahead = skewed_clock("+1h")
+    fleet = make_fleet(3, *FAST_OPTIONS)
+    platform, survivor, backup = Platform(fleet), fleet.any(), str(tmp_path / "backup")
+
+    def stop():
+        for controller in fleet.controllers.values():
+            if controller.is_running():
+                controller.stop()
+
+    def restart(env, erase=False):
+        stop()
+        for controller in fleet.controllers.values():
+            controller.env = env
+            if erase:
+                shutil.rmtree(controller.folder)
+                controller.init()
+        fleet.start()
+
+    def scale_with_new_agent(size):
+        before, agent = platform.tokens(), platform.agent(f"n{size}")
+        platform.put(agent.id, min=size, hook_ms=1000)
+        platform.wait_run(agent.id, size)
+        assert platform.tokens()[-1] > max(before, default=0)
+        agent.stop()
+
+    restart(ahead, erase=True)
+    scale_with_new_agent(3)
+    restart({})
+    scale_with_new_agent(4)
+    fleet.wait_converged()
+    stop()
+    subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
+                   capture_output=True, timeout=60)
+    survivor.start()
+    fleet.leader()
+    fleet.regent_json("backup", backup)
+    scale_with_new_agent(5)
+    restart({}, erase=True)
+    assert fleet.regent("restore", backup, "--yes").code == OK
+    scale_with_new_agent(6)

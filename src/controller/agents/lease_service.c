@@ -296,6 +296,7 @@ run_lease_request(struct request *request)
 		return;
 	}
 	lessee->hook_ms = msg.hook_ms;
+	lessee->timeline = msg.timeline;
 	lessee->settled = current ? msg.settled : 0;
 	request_done(request, wire_object(request->arena,
 	    WIRE_FIELDS(leased, .leases = current ?

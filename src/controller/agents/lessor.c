@@ -9,6 +9,9 @@
 /* A claim cannot raise fencing tokens beyond what every JSON reader preserves. */
 #define CLAIMED_FENCE_MAX (UINT64_C(1) << 52)
 
+/* A timeline begins as a time in milliseconds, which has far fewer revisions than this. */
+enum { FENCES_PER_TIMELINE = 1000 };
+
 static void
 lessee_free(struct lessee *lessee)
 {
@@ -248,12 +251,12 @@ is_eligible(const struct lessee *lessee, const struct lease_target *target)
 
 /* Invariant 7. */
 static void
-issue_fence(const struct lessor *lessor, struct lease_target *target, uint64_t claimed)
+issue_fence(struct lease_target *target, uint64_t timeline, uint64_t claimed)
 {
 	if (!target->has_fence)
-		target->fence = MAX(target->fence + 1,
-		    (uint64_t)(MAX(lessor->polled_wall_ns, 0) / NS_PER_MS));
+		target->fence++;
 	target->has_fence = true;
+	target->fence = MAX(target->fence, timeline * FENCES_PER_TIMELINE + target->token);
 	target->fence = MAX(target->fence, MIN(claimed, CLAIMED_FENCE_MAX));
 }
 
@@ -275,7 +278,7 @@ lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
 		return NULL;
 	target->confirmed_ns = now_ns;
 	target->expires_ns = MAX(target->expires_ns, expiry_ns(lessor, target->hold_ms, now_ns));
-	issue_fence(lessor, target, claim->fence);
+	issue_fence(target, lessee->timeline, claim->fence);
 	return target;
 }
 

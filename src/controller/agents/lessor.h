@@ -22,9 +22,11 @@
  *    grant names the token that it replaces (compare-and-swap).
  * 6. When a spec ends a lease, no other agent is confirmed until that lease has
  *    expired, or its holder reports that it has stopped.
- * 7. A fencing token is the leader's time in milliseconds when it first confirms
- *    a holder, and at least any token that it has heard of. A revision would not
- *    do: a recovery or a restore can lose revisions that a hook has seen. */
+ * 7. A fencing token is the timeline in microseconds plus the revision that began the
+ *    lease. Neither decreases within a cluster, whatever the clocks show. The timeline
+ *    orders a new cluster after a lost one, and a recovery or a restore skips the
+ *    revisions that it may have lost. If all state is lost, only holders remember
+ *    tokens, so a token is also at least any that was claimed. */
 #pragma once
 
 #include "api/row/row.h"
@@ -51,6 +53,7 @@ struct lessee { /* an agent that can hold leases */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
 	uint64_t hook_ms; /* the agent's actuation timeout */
+	uint64_t timeline; /* of its claims */
 	uint64_t settled; /* it has stopped acting under leases that ended by this revision */
 	unsigned leases; /* won by election, as of the current poll */
 	size_t key_bytes; /* of those leases */

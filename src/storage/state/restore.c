@@ -9,7 +9,8 @@
  *    load.
  * 3. Agent registrations are merged. History tables are not restored.
  * 4. Revisions, the timeline, permit generations and bundle versions only
- *    increase. The new timeline makes agents fetch a snapshot.
+ *    increase. The new timeline makes agents fetch a snapshot. Another cluster
+ *    skips the revisions that followed the backup, as a recovery does.
  * 5. The deny list is merged. With `check_revoked`, a role that this cluster has
  *    since revoked or lowered stays so, as an exception to rule 1. */
 #include "storage/state/args.h"
@@ -29,6 +30,7 @@ struct restore {
 	struct apply *a;
 	struct arena *arena; /* lives for the whole restore */
 	struct backup backup;
+	bool descends; /* the current state descends from the backup's */
 	uint64_t revision; /* revision of the restored rows */
 	uint64_t n_agents;
 	VEC(struct newest) newest;
@@ -144,28 +146,37 @@ check_added_key(void *data, struct str key, struct str bytes, bool *ret_delete)
 	return OK;
 }
 
+/* This state descends from the backup's if it has the same timeline, or was restored
+ * from the same cluster before. */
+static enum err
+find_descent(struct restore *r)
+{
+	struct state_view view = { .txn = r->a->txn };
+	struct value ancestors;
+	enum err e = state_ancestor_clusters(&view, r->arena, &ancestors, r->a->diag);
+
+	r->descends = r->a->counters.n[COUNTER_TIMELINE] == r->backup.header.timeline;
+	for (uint32_t i = 0; e == OK && i < ancestors.len; i++)
+		r->descends |= value_eq(ancestors.items[i],
+		    value_string(r->backup.header.cluster));
+	return e;
+}
+
 /* Compares the backup with the current state. A missing role counts as revoked only
- * if this state descends from the backup's: it has the same timeline, or it was
- * restored from the same cluster before. */
+ * if this state descends from the backup's. */
 static enum err
 check_revoked(struct restore *r, bool restore_roles)
 {
-	struct state_view view = { .txn = r->a->txn };
-	bool descends = r->a->counters.n[COUNTER_TIMELINE] == r->backup.header.timeline;
 	struct str rest = r->backup.rows;
 	struct backup_row row;
-	struct value ancestors;
 	size_t n;
-	enum err e = state_ancestor_clusters(&view, r->arena, &ancestors, r->a->diag);
+	enum err e = OK;
 
-	for (uint32_t i = 0; e == OK && i < ancestors.len; i++)
-		descends |= value_eq(ancestors.items[i],
-		    value_string(r->backup.header.cluster));
-	if (!descends)
+	if (!r->descends)
 		add_warning(r, "this cluster did not write the backup, and cannot know "
 		    "which roles and certificates were revoked after it: review "
 		    "regent role list and regent pki revocations");
-	while (e == OK && descends && backup_next(&rest, &row))
+	while (e == OK && r->descends && backup_next(&rest, &row))
 		if (row.table == STORE_GRANT || row.table == STORE_KEY)
 			e = check_revoked_row(r, &row, restore_roles);
 	if (e == OK)
@@ -646,7 +657,8 @@ advance_counters(struct restore *r)
 	struct apply *a = r->a;
 	uint64_t *n = a->counters.n;
 
-	a->revision = MAX(a->revision, header->revision) + 1;
+	a->revision = MAX(a->revision,
+	    header->revision + (r->descends ? 0 : STATE_RECOVERY_REVISIONS)) + 1;
 	r->revision = a->revision;
 	a->time = MAX(a->time, header->time + 1);
 	n[COUNTER_TIMELINE] = MAX(n[COUNTER_TIMELINE], header->timeline) + 1;
@@ -664,6 +676,8 @@ apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
 
 	args_restore_read(c->args, &args);
 	e = restore_read(&r, args.sha256, args.size, &file);
+	if (e == OK)
+		e = find_descent(&r);
 	if (e == OK && args.check_revoked)
 		e = check_revoked(&r, args.restore_roles);
 	if (e != OK)

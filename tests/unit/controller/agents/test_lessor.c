@@ -670,17 +670,19 @@ static void
 fencing_token_increases_when_revisions_are_lost(void **state)
 {
 	struct env *w = *state;
-	uint64_t ahead = (uint64_t)(WALL_NS / NS_PER_MS) * 2, fence;
+	uint64_t ahead = UINT64_C(1) << 50, fence;
 
+	w->revision = 500;
 	assert_true(confirm(w, "a", put_actuator(w, NAMED("a"), false)));
 	fence = find_target(w, PAY)->fence;
-	w->revision = 0; /* The cluster is recovered from an earlier state. */
+	w->revision = 0; /* A new cluster has a later timeline. */
 	w->term++;
 	advance(w, 500);
 	put_actuator(w, NAMED("b"), true);
+	agent(w, "b")->timeline = 1;
 	assert_true(confirm(w, "b", 0));
 	assert_true(find_target(w, PAY)->fence > fence);
-	/* An earlier leader's clock was ahead. */
+	/* The lost cluster was created while a clock was ahead. */
 	assert_int_equal(lessor_confirm(&w->lessor, agent(w, "b"),
 	    CLAIM(.key = STR(PAY), .fence = ahead), w->now_ns)->fence, ahead);
 	agent(w, "b")->settled = UINT32_MAX;

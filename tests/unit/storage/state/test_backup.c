@@ -392,6 +392,24 @@ abandoned_upload_is_bounded_and_expires(void **state)
 	assert_int_equal(status_of(f).restore_bytes, 0);
 }
 
+static void
+only_another_cluster_skips_revisions(void **state)
+{
+	struct fixture *f = *state, *other = fixture_new();
+	struct state_backup made;
+	struct str file;
+
+	fill(f);
+	file = backup_of(f, &made);
+	other->now = f->now - 60 * NS_PER_S;
+	must_restore(other, file);
+	assert_true(status_of(other).revision > made.revision + STATE_RECOVERY_REVISIONS);
+	fixture_free(other);
+	for (int i = 0; i < 2; i++)
+		must_restore(f, file);
+	assert_true(status_of(f).revision < STATE_RECOVERY_REVISIONS);
+}
+
 int
 main(void)
 {
@@ -406,6 +424,7 @@ main(void)
 		T(forged_backup_never_stops_a_member),
 		T(oversized_row_is_refused),
 		T(abandoned_upload_is_bounded_and_expires),
+		T(only_another_cluster_skips_revisions),
 #undef T
 	};
 
