@@ -15,6 +15,7 @@
 #include "agent/preflight.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
+#include "daemon/cert_files.h"
 #include "daemon/preflight.h"
 #include "net/io/fd_budget.h"
 #include "regent/version.h"
@@ -56,6 +57,17 @@ struct agent {
 };
 
 /* Runs once when the watcher starts, and again after each certificate rotation. */
+static void
+list_cert_files(struct cert_files *files, const void *data)
+{
+	const struct agent_config *config = data;
+
+	if (config->kubernetes)
+		cert_files_add(files, "kubernetes-ca-file", config->kubernetes_ca, CERT_FILE_CA);
+	cert_files_add_trust(files, "otlp-pki", str_from_c(config->otlp.pki));
+	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));
+}
+
 static void
 on_certificate_loaded(const struct pki *pki, void *data)
 {
@@ -209,6 +221,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	else
 		log_info("running without credentials (--pki-dir), so "
 		    "controllers are not authenticated");
+	cert_files_watch(&agent->loop, list_cert_files, config);
 	e = agent_state_open(runtime, &agent->state, diag);
 	if (e == OK)
 		e = breakers_open(runtime, agent->state, &agent->breakers, diag);
@@ -252,6 +265,7 @@ agent_close(struct agent *agent)
 	net_timer_free(agent->stop_timer);
 	net_timer_free(agent->refresh_timer);
 	daemon_credentials_free(agent->cert_watcher);
+	cert_files_unwatch();
 	agent_listeners_close(agent->listeners);
 	operator_free(agent->operator);
 	agent_sync_close(agent->sync);

@@ -24,6 +24,7 @@ node_status_parse(struct value value)
 	struct node_status status;
 
 	node_status_read(value, &status);
+	status.expiring = bounded_list(status.expiring);
 	status.controllers = bounded_list(status.controllers);
 	status.sources = bounded_list(status.sources);
 	status.unknown = bounded_list(status.unknown);
@@ -87,54 +88,90 @@ check_disk_wait(const struct node *node, struct node_problems *out)
 	    .command = "regent help failure-modes" });
 }
 
+struct expiry {
+	struct str instance;
+	int64_t until_ns;
+	const char *subject, *effect; /* "The SUBJECT of NODE expires soon. EFFECT after TIME." */
+	const char *note; /* follows the effect */
+	const char *remedy, *command;
+};
+
 static void
-check_issuer(const struct node *node, int64_t now_ns, struct node_problems *out)
-{
-	bool expired = now_ns >= node->status.issuer_until;
-	char until[RFC3339_MAX];
-
-	if (node->member == 0 || node->status.issuer_until <= 0 ||
-	    !(expired || node->status.issuer_expiring))
-		return;
-	clock_format_rfc3339(node->status.issuer_until, until);
-	add(out, &(struct node_problem){ .instance = STR("issuer"),
-	    .type = expired ? PROBLEM_CERTIFICATE_EXPIRED : PROBLEM_CERTIFICATE_EXPIRING,
-	    .summary = arena_printf(out->arena, "The issuer of %s %s",
-		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
-	    .cause = arena_printf(out->arena, "Every agent that it has enrolled or renewed is "
-		"refused %s %s.", expired ? "since" : "after", until),
-	    .remedy = expired ? "Create a new issuer in its pki-dir. Then restart each refused "
-		"agent with a new join token." : "Create a new issuer in its pki-dir. It needs no "
-		"restart, and agents renew their certificates within two days.",
-	    .command = "regent pki issuer CA_DIR PKI_DIR" });
-}
-
-void
-node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out)
+add_expiry(const struct node *node, int64_t now_ns, const struct expiry *expiry,
+    struct node_problems *out)
 {
 	static const enum problem_type types[2][2] = {
 		{ PROBLEM_AGENT_CERTIFICATE_EXPIRING, PROBLEM_AGENT_CERTIFICATE_EXPIRED },
 		{ PROBLEM_CERTIFICATE_EXPIRING, PROBLEM_CERTIFICATE_EXPIRED },
 	};
-	bool expired = now_ns >= node->status.certificate_until;
+	bool expired = now_ns >= expiry->until_ns;
 	char until[RFC3339_MAX];
 
-	check_issuer(node, now_ns, out);
-	if (node->status.certificate_until <= 0 || !(expired || node->status.certificate_expiring))
+	if (expiry->until_ns <= 0)
 		return;
-	clock_format_rfc3339(node->status.certificate_until, until);
+	clock_format_rfc3339(expiry->until_ns, until);
 	add(out, &(struct node_problem){ .type = types[node->member != 0][expired],
-	    .summary = arena_printf(out->arena, "The certificate of %s %s",
+	    .instance = expiry->instance,
+	    .summary = arena_printf(out->arena, "The %s of %s %s", expiry->subject,
 		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
-	    .cause = arena_printf(out->arena, "New connections are refused %s %s, when the "
-		"certificate or its CA %s. Only those opened with an earlier certificate can stay.",
-		expired ? "since" : "after", until, expired ? "expired" : "expires"),
-	    .remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
-	    .command = node->member != 0 ?
-		arena_printf(out->arena, "regent pki issue CA_DIR member/%" PRIu64
-		    " PKI_DIR --host HOST", node->member) :
-		arena_printf(out->arena, "regent pki issue CA_DIR agent/" STR_FMT "/" STR_FMT
-		    " PKI_DIR", STR_ARG(node->region), STR_ARG(node->agent)) });
+	    .cause = arena_printf(out->arena, "%s %s %s%s.", expiry->effect,
+		expired ? "since" : "after", until, expiry->note),
+	    .remedy = expiry->remedy, .command = expiry->command });
+}
+
+static struct expiry
+own_expiry(const struct node *node, int64_t now_ns, struct arena *arena)
+{
+	return (struct expiry){ .until_ns = node->status.certificate_until,
+		.subject = "certificate", .effect = "New connections are refused",
+		.note = arena_printf(arena, ", when the certificate or its CA %s. Only those "
+		    "opened with an earlier certificate can stay",
+		    now_ns >= node->status.certificate_until ? "expired" : "expires"),
+		.remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
+		.command = node->member != 0 ?
+		    arena_printf(arena, "regent pki issue CA_DIR member/%" PRIu64
+			" PKI_DIR --host HOST", node->member) :
+		    arena_printf(arena, "regent pki issue CA_DIR agent/" STR_FMT "/" STR_FMT
+			" PKI_DIR", STR_ARG(node->region), STR_ARG(node->agent)) };
+}
+
+static struct expiry
+file_expiry(const struct node_certificate *file, int64_t now_ns, struct arena *arena)
+{
+	if (str_eq_c(file->name, "issuer"))
+		return (struct expiry){ .instance = file->name, .until_ns = file->until,
+			.subject = "issuer", .note = "",
+			.effect = "Every agent that it has enrolled or renewed is refused",
+			.remedy = now_ns >= file->until ? "Create a new issuer in its pki-dir. "
+			    "Then restart each refused agent with a new join token." :
+			    "Create a new issuer in its pki-dir. It needs no restart, and agents "
+			    "renew their certificates within two days.",
+			.command = "regent pki issuer CA_DIR PKI_DIR" };
+	return (struct expiry){ .instance = file->path, .until_ns = file->until,
+		.subject = arena_printf(arena, STR_FMT " certificate", STR_ARG(file->name)),
+		.effect = arena_printf(arena, "Connections that rely on " STR_FMT " fail",
+		    STR_ARG(file->path)), .note = "",
+		.remedy = str_eq_c(file->name, "front-proxy") ?
+		    "Replace that file, and restart the controller." : "Replace that file.",
+		.command = "regent help tls" };
+}
+
+void
+node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out)
+{
+	struct expiry expiry;
+
+	for (uint32_t i = 0; i < node->status.expiring.len; i++) {
+		struct node_certificate file;
+
+		node_certificate_read(node->status.expiring.items[i], &file);
+		expiry = file_expiry(&file, now_ns, out->arena);
+		add_expiry(node, now_ns, &expiry, out);
+	}
+	if (now_ns < node->status.certificate_until && !node->status.certificate_expiring)
+		return;
+	expiry = own_expiry(node, now_ns, out->arena);
+	add_expiry(node, now_ns, &expiry, out);
 }
 
 static void

@@ -10,15 +10,15 @@ enum {
 	NODE_UNREACHED_S = 10, /* without an acknowledgment, a controller is unreachable */
 };
 
-/* Unknown fields are ignored. The lists hold node_check items, and only agents have them. */
+/* Unknown fields are ignored. `expiring` holds node_certificate items. The other lists hold
+ * node_check items, and only agents have them. */
 #define NODE_STATUS(FIELD) \
 	FIELD(disk_free, U64, OPTIONAL, "bytes available in the data directory") \
 	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
 	FIELD(disk_wait_s, U64, OPTIONAL, "age of an agent's unfinished disk operation") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
-	FIELD(issuer_until, I64, OPTIONAL, "expiry of a member's issuer; absent without one") \
-	FIELD(issuer_expiring, BOOL, OPTIONAL, "the issuer is due for renewal") \
+	FIELD(expiring, LIST, OPTIONAL, "other certificate files that are due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
 	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
@@ -31,6 +31,12 @@ WIRE_STRUCT(node_status, NODE_STATUS)
 	FIELD(error, STR, OPTIONAL, "absent if it works") \
 	FIELD(silent_s, U64, OPTIONAL, "time since a controller acknowledged a report")
 WIRE_STRUCT(node_check, NODE_CHECK)
+
+#define NODE_CERTIFICATE(FIELD) \
+	FIELD(name, STR, REQUIRED, "configuration key, or \"issuer\"") \
+	FIELD(path, STR, REQUIRED, "file on that node") \
+	FIELD(until, I64, REQUIRED, "expiry")
+WIRE_STRUCT(node_certificate, NODE_CERTIFICATE)
 
 struct node { /* a member, or else an agent */
 	uint64_t member;
@@ -58,7 +64,7 @@ const char *node_name(const struct node *node, struct arena *arena);
 /* Returns true if the disk is low or full. */
 bool node_disk_is_low(const struct node_status *status);
 
-/* Adds the problem of a certificate or issuer that is expiring, or expired at `now_ns`. */
+/* Adds the problems of the certificates and CAs that are expiring, or expired at `now_ns`. */
 void node_check_certificate(const struct node *node, int64_t now_ns, struct node_problems *out);
 
 /* Adds the problems of the certificate, disk, configuration, sources and unknown objects. */

@@ -43,6 +43,7 @@
 #include "controller/server/server.h"
 #include "controller/windows/promql_queries.h"
 #include "controller/windows/windows.h"
+#include "daemon/cert_files.h"
 #include "daemon/confinement.h"
 #include "daemon/reload.h"
 #include "net/io/fd_budget.h"
@@ -253,6 +254,7 @@ on_leadership_transferred(void *data)
 
 	daemon_set_shutdown_step("stop serving requests");
 	c->rt.stopping = true;
+	cert_files_unwatch();
 	peer_health_stop(c->peer_health);
 	health_stop(c->health);
 	evaluator_stop(c->evaluator);
@@ -421,6 +423,25 @@ start_reclaimer(struct replica *replica, void *data)
 	c->reclaimer = disk_reclaimer_start(&c->rt, replica);
 }
 
+static void
+list_cert_files(struct cert_files *files, const void *data)
+{
+	const struct controller_config *config = data;
+	struct buf issuer = { 0 };
+
+	if (config->pki_dir[0] != '\0')
+		buf_printf(&issuer, "%s/" PKI_ISSUER_CERT, config->pki_dir);
+	cert_files_add(files, "issuer", buf_cstr(&issuer), CERT_FILE_ISSUER);
+	buf_fini(&issuer);
+	cert_files_add(files, "front-proxy", config->front_proxy, CERT_FILE_CA_AT_START);
+	cert_files_add(files, "oidc-ca-file", config->oidc.ca_file, CERT_FILE_CA);
+	cert_files_add_trust(files, "otlp-pki", str_from_c(config->otlp.pki));
+	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));
+	cert_files_add_trust(files, "audit-log-pki", str_from_c(config->audit_log.pki));
+	for (size_t i = 0; i < config->prometheus.n; i++)
+		cert_files_add_trust(files, "prometheus-pki", config->prometheus.items[i].pki);
+}
+
 static enum err
 start(struct controller *c, struct diag *diag)
 {
@@ -436,6 +457,7 @@ start(struct controller *c, struct diag *diag)
 		e = audit_export_start(&c->rt, c->replica, &c->audit_export, diag);
 	if (e != OK)
 		return e;
+	cert_files_watch(c->rt.loop, list_cert_files, c->rt.config);
 	c->peer_health = peer_health_start(&c->rt, c->replica);
 	c->rpc = rpc_new(&c->rt, c->replica);
 	e = start_agent_services(c, diag);

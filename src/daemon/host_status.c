@@ -4,6 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "base/utf8.h"
+#include "daemon/cert_files.h"
 #include "daemon/reload.h"
 
 enum { RELOAD_ERROR_BYTES_MAX = 300 };
@@ -26,8 +27,7 @@ struct value
 host_status_describe(struct host_disk disk, const struct pki *pki, struct arena *arena)
 {
 	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
-	int64_t until_ns;
-	bool is_expiring;
+	struct value expiring = cert_files_describe(clock_wall_ns(), arena);
 	size_t n = 0;
 
 	if (disk.size_bytes != 0) {
@@ -45,12 +45,8 @@ host_status_describe(struct host_disk disk, const struct pki *pki, struct arena 
 		pairs[n++] = (struct value_pair){ value_string_c("certificate_expiring"),
 			value_bool(pki_needs_renewal(pki, clock_wall_ns())) };
 	}
-	if (pki != NULL && pki_issuer_expiry(pki, clock_wall_ns(), &until_ns, &is_expiring)) {
-		pairs[n++] = (struct value_pair){ value_string_c("issuer_until"),
-			value_int(until_ns) };
-		pairs[n++] = (struct value_pair){ value_string_c("issuer_expiring"),
-			value_bool(is_expiring) };
-	}
+	if (expiring.len != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("expiring"), expiring };
 	if (config_reload_error()[0] != '\0') {
 		char *error = arena_printf(arena, "%.*s", RELOAD_ERROR_BYTES_MAX,
 		    config_reload_error());

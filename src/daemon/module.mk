@@ -1,5 +1,7 @@
 noinst_LTLIBRARIES += src/daemon/libdaemon.la
 src_daemon_libdaemon_la_SOURCES = \
+	src/daemon/cert_files.c \
+	src/daemon/cert_files.h \
 	src/daemon/cert_reload.c \
 	src/daemon/config.c \
 	src/daemon/daemon.h \

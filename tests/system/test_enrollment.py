@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import ssl
 import subprocess
@@ -166,6 +167,27 @@ def test_expiry_of_the_issuer_is_reported(fleet):
     wait_until(is_reported, 60, "status names the issuer")
     install_issuer(fleet, "1d")
     wait_until(lambda: not is_reported(), 60, "the new issuer resolves the problem")
+
+
+def test_expiry_of_other_certificate_files_is_reported(make_fleet, tmp_path):
+    def write_ca(name, validity):
+        shutil.rmtree(tmp_path / name, ignore_errors=True)
+        assert run_regent("pki", "init", str(tmp_path / name), "--valid", validity).code == OK
+        return str(tmp_path / name)
+
+    def reported():
+        return set(re.findall(r"The (\S+) certificate of (\w+)", fleet.regent("status").out))
+
+    fleet = make_fleet(1, "--front-proxy", write_ca("proxy", "2s") + "/ca.pem",
+                       "--otlp-pki", write_ca("otlp", "2s"), validity="1d")
+    fleet.agent("n1", "eu", "--decision-log-pki", write_ca("log", "2s"))
+    expected = {("front-proxy", "controller"), ("otlp-pki", "controller"),
+                ("decision-log-pki", "agent")}
+    wait_until(lambda: reported() == expected, 60, reported)
+    for name in ("proxy", "otlp", "log"):
+        write_ca(name, "1d")
+    # Only a restart loads the front proxy's CA.
+    wait_until(lambda: reported() == {("front-proxy", "controller")}, 60, reported)
 
 
 def test_issued_chains_pass_strict_verification(fleet, tmp_path):

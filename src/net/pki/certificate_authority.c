@@ -14,7 +14,6 @@
 
 #define CA_CERT "ca.pem"
 #define CA_KEY "ca-key.pem"
-#define ISSUER_CERT "issuer.pem"
 #define ISSUER_KEY "issuer-key.pem"
 
 enum {
@@ -496,7 +495,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 	if (e == OK)
 		e = file_make_dirs(folder, diag);
 	if (e == OK)
-		e = write_pair(folder, ISSUER_KEY, key, ISSUER_CERT, cert,
+		e = write_pair(folder, ISSUER_KEY, key, PKI_ISSUER_CERT, cert,
 		    diag);
 	X509_free(cert);
 	EVP_PKEY_free(key);
@@ -507,32 +506,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 bool
 pki_has_issuer(const struct pki *pki)
 {
-	return pki_exists_in(pki->folder, ISSUER_CERT);
-}
-
-bool
-pki_issuer_expiry(const struct pki *pki, int64_t wall_ns, int64_t *ret_until_ns,
-    bool *ret_needs_renewal)
-{
-	STACK_OF(X509) *certs = NULL;
-	char path[PKI_PATH_BYTES];
-	struct buf text = { 0 };
-	bool found = pki->self.kind == PKI_MEMBER &&
-	    pki_read_file(pki->folder, ISSUER_CERT, path, &text, NULL) == OK &&
-	    pki_read_certs(path, &text, &certs, NULL) == OK;
-
-	if (found) {
-		const X509 *cert = sk_X509_value(certs, 0);
-
-		*ret_until_ns = pki_time_ns(X509_get0_notAfter(cert));
-		/* Backdating is no part of the lifetime that the operator chose. */
-		*ret_needs_renewal = pki_period_is_ending(
-		    pki_cert_issued_ns(cert, pki_time_ns(X509_get0_notBefore(cert))),
-		    *ret_until_ns, wall_ns);
-	}
-	sk_X509_pop_free(certs, X509_free);
-	buf_fini(&text);
-	return found;
+	return pki_exists_in(pki->folder, PKI_ISSUER_CERT);
 }
 
 /* Appends the agent's certificate and then the issuer's, as PEM. */
@@ -566,7 +540,7 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 	enum err e = pki_read_request(request_text, &request, diag);
 
 	if (e == OK)
-		e = authority_read(pki->folder, ISSUER_CERT, ISSUER_KEY,
+		e = authority_read(pki->folder, PKI_ISSUER_CERT, ISSUER_KEY,
 		    &issuer, diag);
 	if (e == OK) {
 		snprintf(identity.cluster, sizeof(identity.cluster), "%s",

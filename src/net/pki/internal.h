@@ -77,8 +77,6 @@ MUST_CHECK enum err pki_read_chain(struct str chain, STACK_OF(X509) * certs,
     struct diag *diag);
 /* Returns a certificate's time in Unix nanoseconds, or 0 if it is invalid. */
 int64_t pki_time_ns(const ASN1_TIME *time);
-/* Returns true if less than a fifth of the period remains at `wall_ns`. */
-bool pki_period_is_ending(int64_t from_ns, int64_t until_ns, int64_t wall_ns);
 /* Returns true if `uri` is a path below `issuer`. */
 bool pki_is_below(const char *uri, const char *issuer);
 

@@ -100,6 +100,15 @@ int64_t pki_pem_until_ns(const char *pem);
 /* Returns true if less than a fifth of the validity period remains. */
 bool pki_needs_renewal(const struct pki *pki, int64_t wall_ns);
 
+struct pki_period { /* Unix nanoseconds; all zeros if unknown */
+	int64_t from_ns, until_ns;
+};
+/* Reads the validity period of a PEM file. A chain ends with the certificate that expires
+ * first, and a bundle of CAs with the one that expires last. Can block. Thread-safe. */
+struct pki_period pki_file_period(const char *path, bool is_bundle);
+/* Returns true if less than a fifth of the period remains at `wall_ns`. */
+bool pki_period_is_ending(int64_t from_ns, int64_t until_ns, int64_t wall_ns);
+
 /* Returns true if the certificate is valid for the DNS name `host`. */
 bool pki_has_host(const struct pki *pki, struct str host);
 
@@ -234,6 +243,8 @@ MUST_CHECK enum err pki_issue(const char *authority, const char *name,
 
 /* -- Agent enrollment ------------------------------------------------------ */
 
+#define PKI_ISSUER_CERT "issuer.pem"
+
 /* Creates an intermediate CA for agents as issuer.pem and issuer-key.pem in a
  * member's `folder`. A NULL `region` covers all regions. Returns
  * ERR_UNSUPPORTED if the root forbids intermediates. */
@@ -241,10 +252,6 @@ MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region,
     int64_t valid_ns, const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
 bool pki_has_issuer(const struct pki *pki);
-/* Reads the issuer's expiry in Unix nanoseconds, and applies the rule of pki_needs_renewal().
- * Returns false unless the program is a member with a readable issuer. */
-bool pki_issuer_expiry(const struct pki *pki, int64_t wall_ns, int64_t *ret_until_ns,
-    bool *ret_needs_renewal);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
 void pki_authority_fingerprint(const struct pki *pki,
     unsigned char out[PKI_FINGERPRINT_SIZE]);

@@ -92,6 +92,31 @@ pki_time_ns(const ASN1_TIME *time)
 	return s >= INT64_MAX / NS_PER_S ? INT64_MAX : s * NS_PER_S;
 }
 
+struct pki_period
+pki_file_period(const char *path, bool is_bundle)
+{
+	enum { BUNDLE_BYTES_MAX = 4 << 20 }; /* A system's bundle has about 200 KiB. */
+	struct pki_period period = { 0 };
+	STACK_OF(X509) *certs = NULL;
+	struct buf text = { 0 };
+
+	if (file_read_regular(path, BUNDLE_BYTES_MAX, &text, NULL) == OK && text.len != 0)
+		IGNORE_RESULT(pki_read_certs(path, &text, &certs, NULL));
+	for (int i = 0; i < sk_X509_num(certs); i++) {
+		const X509 *cert = sk_X509_value(certs, i);
+		int64_t until_ns = pki_time_ns(X509_get0_notAfter(cert));
+
+		if (i != 0 && (until_ns > period.until_ns) != is_bundle)
+			continue;
+		/* Backdating is no part of the lifetime that the operator chose. */
+		period.from_ns = pki_cert_issued_ns(cert, pki_time_ns(X509_get0_notBefore(cert)));
+		period.until_ns = until_ns;
+	}
+	sk_X509_pop_free(certs, X509_free);
+	buf_fini(&text);
+	return period;
+}
+
 int64_t
 pki_pem_until_ns(const char *pem)
 {
