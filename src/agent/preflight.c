@@ -5,6 +5,7 @@
 #include "daemon/preflight.h"
 #include "kubernetes/client/client.h"
 #include "metrics/collect/collect.h"
+#include "net/net.h"
 
 /* `config` has the effective pki-dir. */
 static enum err
@@ -42,19 +43,16 @@ check_identity(struct agent_config config, struct buf *summary, struct diag *dia
 	struct arena *arena = arena_new();
 	struct enrollment_plan plan;
 	enum err e = agent_plan_enrollment(arena, &config, &plan, diag);
+	bool needs_enrollment = !plan.has_certificate && plan.url != NULL;
 
-	if (plan.has_certificate) { /* It serves even if the token does not. */
-		e = OK;
-		plan.url = NULL;
-	}
 	/* The certificate that enrollment brings will permit remote addresses. */
-	if (e == OK && plan.url != NULL) {
+	if (needs_enrollment) {
 		config.pki_dir = "";
 		config.insecure = true;
 	}
 	if (e == OK)
 		e = check_connections(&config, arena, summary, diag);
-	if (e == OK && plan.url != NULL && summary != NULL)
+	if (e == OK && needs_enrollment && summary != NULL)
 		buf_add_c(summary, " It enrolls at its first start.");
 	arena_free(arena);
 	return e;
@@ -64,9 +62,11 @@ enum err
 agent_preflight(const struct agent_config *config, struct buf *summary, struct diag *diag)
 {
 	struct decision_log_config log = config->log;
-	enum err e = check_identity(*config, summary, diag);
+	enum err e = sp_check_library(diag);
 
 	log.directory = config->data_dir;
+	if (e == OK)
+		e = check_identity(*config, summary, diag);
 	if (e == OK)
 		e = preflight_directory("data-dir", config->data_dir, diag);
 	if (e == OK)

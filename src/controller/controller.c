@@ -445,10 +445,8 @@ list_cert_files(struct cert_files *files, const void *data)
 static enum err
 start(struct controller *c, struct diag *diag)
 {
-	enum err e = cluster_check_libraft(diag);
+	enum err e = controller_check_libraries(diag);
 
-	if (e == OK)
-		e = sp_check_library(diag);
 	if (e == OK)
 		e = credentials_open(&c->credentials, &c->rt, on_credentials_reloaded, c, diag);
 	if (e == OK)

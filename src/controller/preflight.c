@@ -77,12 +77,22 @@ describe_disk(const struct controller_config *config, struct buf *summary)
 }
 
 enum err
+controller_check_libraries(struct diag *diag)
+{
+	enum err e = cluster_check_libraft(diag);
+
+	return e == OK ? sp_check_library(diag) : e;
+}
+
+enum err
 controller_preflight(const struct controller_config *config, struct buf *summary,
     struct diag *diag)
 {
 	struct pki *pki = NULL;
-	enum err e = preflight_for_key("pki-dir", credentials_load(config, &pki, diag), diag);
+	enum err e = controller_check_libraries(diag);
 
+	if (e == OK)
+		e = preflight_for_key("pki-dir", credentials_load(config, &pki, diag), diag);
 	if (summary != NULL)
 		describe_disk(config, summary);
 	if (e == OK)

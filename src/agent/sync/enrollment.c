@@ -149,29 +149,56 @@ replace_certificate(struct agent_config config, struct arena *arena,
 	return e == OK ? file_remove_tree(config.pki_dir, diag) : e;
 }
 
-static bool
-is_token_used(struct arena *arena, const char *folder, const struct pki_token *token)
-{
+struct used_token { /* the file that records which token was used */
+	const char *path;
 	char digest[SHA256_HEX_SIZE];
-	struct buf text = { 0 };
-	bool is_used;
+};
 
-	sha256_hex(token, sizeof(*token), digest);
-	is_used = file_read(arena_printf(arena, "%s/" USED_TOKEN, folder), sizeof(digest), &text,
-	    NULL) == OK && str_eq_c(buf_str(&text), digest);
+static struct used_token
+used_token(struct arena *arena, const char *folder, const struct pki_token *token)
+{
+	struct used_token used = { .path = arena_printf(arena, "%s/" USED_TOKEN, folder) };
+
+	sha256_hex(token, sizeof(*token), used.digest);
+	return used;
+}
+
+static bool
+is_token_used(struct used_token used)
+{
+	struct buf text = { 0 };
+	bool is_used = file_read(used.path, sizeof(used.digest), &text, NULL) == OK &&
+	    str_eq_c(buf_str(&text), used.digest);
+
 	buf_fini(&text);
 	return is_used;
 }
 
 static enum err
-mark_token_used(struct arena *arena, const char *folder, const struct pki_token *token,
+mark_token_used(struct used_token used, struct diag *diag)
+{
+	return file_write_atomic(used.path, used.digest, strlen(used.digest), diag);
+}
+
+/* Sets the plan's token, and its URL unless the token has been used. */
+static enum err
+plan_token(struct arena *arena, struct agent_config *config, struct enrollment_plan *plan,
     struct diag *diag)
 {
-	char digest[SHA256_HEX_SIZE];
+	const char *secret;
 
-	sha256_hex(token, sizeof(*token), digest);
-	return file_write_atomic(arena_printf(arena, "%s/" USED_TOKEN, folder), digest,
-	    strlen(digest), diag);
+	if (config->join_token_file[0] != '\0' && read_token_file(arena, config, diag) != OK)
+		return ERR_INVAL;
+	secret = strchr(config->join_token, '#');
+	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &plan->token, NULL) != OK)
+		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
+		    "expected URL#SECRET, as printed by regent agent token");
+	if (plan->has_certificate &&
+	    is_token_used(used_token(arena, config->pki_dir, &plan->token)))
+		return OK;
+	plan->url = arena_printf(arena, "%.*s/v1/enroll",
+	    (int)(secret - config->join_token), config->join_token);
+	return OK;
 }
 
 enum err
@@ -182,8 +209,6 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 	bool has_token = from_file || config->join_token[0] != '\0';
 	const char *default_dir = config->data_dir[0] == '\0' ? "" :
 	    arena_printf(arena, "%s/pki", config->data_dir);
-	struct diag error = { 0 };
-	const char *secret;
 
 	if (config->pki_dir[0] == '\0' &&
 	    (has_token ||
@@ -197,17 +222,9 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 	if (config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "join-token: no directory for "
 		    "the certificate: set --pki-dir or --data-dir");
-	if (from_file && read_token_file(arena, config, diag) != OK)
-		return ERR_INVAL;
-	secret = strchr(config->join_token, '#');
-	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &plan->token,
-	    &error) != OK)
-		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
-		    "expected URL#SECRET, as printed by regent agent token");
-	if (plan->has_certificate && is_token_used(arena, config->pki_dir, &plan->token))
-		return OK;
-	plan->url = arena_printf(arena, "%.*s/v1/enroll",
-	    (int)(secret - config->join_token), config->join_token);
+	if (!plan->has_certificate)
+		return plan_token(arena, config, plan, diag);
+	plan->token_error.code = plan_token(arena, config, plan, &plan->token_error);
 	return OK;
 }
 
@@ -218,13 +235,17 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 	struct diag error = { 0 };
 	enum err e = agent_plan_enrollment(arena, config, &plan, &error);
 
+	if (plan.token_error.code != OK) {
+		error = plan.token_error;
+		e = error.code;
+	}
 	if (e == OK && plan.url == NULL)
 		return OK;
 	if (e == OK)
 		e = plan.has_certificate ? replace_certificate(*config, arena, &plan, &error) :
 		    enroll_with_retries(config, arena, &plan, &error);
 	if (e == OK)
-		e = mark_token_used(arena, config->pki_dir, &plan.token, &error);
+		e = mark_token_used(used_token(arena, config->pki_dir, &plan.token), &error);
 	if (e == OK)
 		log_info("enrolled and stored the certificate: path=%s", config->pki_dir);
 	else if (plan.has_certificate)

@@ -73,6 +73,7 @@ struct enrollment_plan {
 	bool has_certificate;
 	const char *url; /* NULL if the agent need not enroll. */
 	struct pki_token token;
+	struct diag token_error; /* With a certificate, an invalid token is not fatal. */
 };
 
 /* Runs the part of agent_enroll() that neither connects nor writes. */
