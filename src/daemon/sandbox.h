@@ -15,6 +15,9 @@
  * there. */
 typedef void sandbox_fn(void *data, struct buf *out);
 
+/* Half the CPU share of a tick. With less, a busy host would hold up a change or a rollout. */
+enum { SANDBOX_NICE_BACKGROUND = 3 };
+
 struct sandbox_limits {
 	unsigned wall_ms, cpu_s;
 	int nice; /* Added to the scheduling niceness. */

@@ -14,8 +14,6 @@
 #include "daemon/sandbox.h"
 
 enum {
-	/* Half the CPU share of a tick. With less, a busy host would hold an urgent change. */
-	DRY_RUN_NICE = 3,
 	DRY_RUN_MS_MAX = 20000, /* and at most 3/4 of the client's remaining time */
 };
 
@@ -231,7 +229,7 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
     struct diag *diag)
 {
 	const struct sandbox_limits limits = { .wall_ms = ctx->ms,
-		.cpu_s = DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, .nice = DRY_RUN_NICE };
+		.cpu_s = DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, .nice = SANDBOX_NICE_BACKGROUND };
 	enum sandbox_result end = SANDBOX_DEADLOCKED;
 	struct value pair = VALUE_UNDEF;
 	struct buf output = { 0 };

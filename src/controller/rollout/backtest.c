@@ -25,7 +25,6 @@ enum {
 	REPLAY_CPU_S = 60, /* CPU time in total; the partial result then counts */
 	REPLAY_MS = 600000, /* wall-clock limit of the process */
 	REPLAY_LAST_S = 120, /* the replay stops this long before that limit */
-	REPLAY_NICE = 10,
 };
 
 /* The input of one backtest. */
@@ -329,7 +328,7 @@ static void
 start_sandbox(void *data)
 {
 	static const struct sandbox_limits limits = { .wall_ms = REPLAY_MS,
-		.cpu_s = REPLAY_CPU_S + REPLAY_HISTORY_S, .nice = REPLAY_NICE };
+		.cpu_s = REPLAY_CPU_S + REPLAY_HISTORY_S, .nice = SANDBOX_NICE_BACKGROUND };
 	struct backtester *backtester = data;
 	const struct backtest_job *job;
 	struct diag diag = { 0 };
