@@ -143,13 +143,17 @@ record_limits(struct agent_server *server, struct str region, struct value names
 static void
 reject_report(struct agent_server *server, const struct agent_peer *peer, const char *error)
 {
+	struct agent_liveness *liveness;
+
 	log_debug("rejected report: error=%s", error);
 	metric_add(server->rt->metrics, METRIC_REPORTS, "refused", NULL, 1);
-	if (peer->authenticated)
-		liveness_mark_ignored(liveness_touch(server->registry,
-		    AGENT_KEY(str_from_c(peer->region), str_from_c(peer->agent)), clock_mono_ns()),
-		    "Upgrade the controllers before the agents, and check the agent's `id` and "
-		    "`region`.", "A report is invalid: %s", error);
+	if (!peer->authenticated)
+		return;
+	liveness = liveness_touch(server->registry,
+	    AGENT_KEY(str_from_c(peer->region), str_from_c(peer->agent)), clock_mono_ns());
+	liveness->reported_ns = liveness->last_ns; /* Its problem is not that it is down. */
+	liveness_mark_ignored(liveness, "Upgrade the controllers before the agents, and check "
+	    "the agent's `id` and `region`.", "A report is invalid: %s", error);
 }
 
 /* Updates what the health model knows about the sender. */

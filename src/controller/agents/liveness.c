@@ -34,6 +34,8 @@ liveness_touch(struct agent_registry *registry, struct str agent,
 		IGNORE_RESULT(map_put(&registry->liveness,
 		    str_from(liveness->agent, agent.len), liveness));
 	}
+	if (liveness->reported_ns == 0 || liveness->left)
+		liveness->reported_ns = now_ns;
 	liveness->last_ns = now_ns;
 	liveness->left = false;
 	return liveness;
@@ -130,9 +132,7 @@ liveness_admit_report(struct agent_registry *registry, struct str agent,
 		    "It exceeds the rate limit of %d reports per second.", LIMIT_REPORTS);
 		return false;
 	}
-	liveness->repeats = liveness->reported_ns != 0 && epoch == liveness->epoch &&
-	    seq == liveness->seq;
-	if (!liveness->repeats)
+	if (epoch != liveness->epoch || seq != liveness->seq)
 		liveness->reported_ns = now_ns;
 	liveness->seq = seq;
 	track_epoch(registry, liveness, epoch);
@@ -255,11 +255,16 @@ agent_registry_describe(const struct agent_registry *registry,
 		{ NULL, VALUE_UNDEF } });
 }
 
+bool
+liveness_is_reporting(const struct agent_liveness *liveness, unsigned within_ms)
+{
+	return clock_mono_ns() - liveness->reported_ns < within_ms * NS_PER_MS;
+}
+
 void
 liveness_count(const struct agent_registry *registry, unsigned within_ms,
     const struct state_access *access, size_t *ret_known, size_t *ret_reporting)
 {
-	int64_t now = clock_mono_ns();
 	struct map_entry *entry;
 
 	*ret_known = *ret_reporting = 0;
@@ -271,8 +276,7 @@ liveness_count(const struct agent_registry *registry, unsigned within_ms,
 		    state_path_scope(str_from_c(liveness->agent)).region))
 			continue;
 		++*ret_known;
-		*ret_reporting += now - liveness->last_ns <
-		    within_ms * NS_PER_MS;
+		*ret_reporting += liveness_is_reporting(liveness, within_ms);
 	}
 }
 
@@ -280,7 +284,6 @@ struct value
 liveness_count_by_region(const struct agent_registry *registry, unsigned within_ms,
     struct arena *arena)
 {
-	int64_t now_ns = clock_mono_ns();
 	VEC(struct value_pair) pairs = { 0 };
 	struct map counts = { 0 };
 	struct map_entry *entry;
@@ -289,8 +292,8 @@ liveness_count_by_region(const struct agent_registry *registry, unsigned within_
 		const struct agent_liveness *liveness = entry->data;
 		struct str region = region_key_region(entry->key);
 
-		if (!liveness->left && liveness->reported_ns != 0 &&
-		    now_ns - liveness->reported_ns < within_ms * NS_PER_MS)
+		if (!liveness->left && liveness->epoch != 0 &&
+		    liveness_is_reporting(liveness, within_ms))
 			IGNORE_RESULT(map_put(&counts, region,
 			    (void *)((uintptr_t)map_get(&counts, region) + 1)));
 	}

@@ -25,9 +25,8 @@ enum {
 struct agent_liveness {
 	char *agent;
 	int64_t last_ns; /* time of the last message */
-	int64_t reported_ns; /* time of the last new report, or 0 */
+	int64_t reported_ns; /* time of the last new report, or else of its start */
 	uint64_t seq; /* of that report */
-	bool repeats; /* it has been sent again, so the acknowledgment did not arrive */
 	bool left; /* the agent has shut down cleanly */
 	uint64_t revision,
 	    refused; /* last applied and last rejected revision */
@@ -102,8 +101,12 @@ void liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy,
 void liveness_mark_duplicate_id(struct agent_registry *registry,
     struct agent_liveness *liveness);
 
-/* Counts the agents that have not shut down cleanly, and those among them that sent
- * a message within `within_ms`, in the regions that `access` can read. */
+/* Returns true if a new report has arrived within `within_ms`. A repeated one does not
+ * count, because an agent that receives nothing keeps sending its oldest report. */
+bool liveness_is_reporting(const struct agent_liveness *liveness, unsigned within_ms);
+
+/* Counts the agents that have not shut down cleanly, and those among them that have
+ * reported within `within_ms`, in the regions that `access` can read. */
 void liveness_count(const struct agent_registry *registry, unsigned within_ms,
     const struct state_access *access, size_t *ret_known, size_t *ret_reporting);
 

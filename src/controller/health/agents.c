@@ -41,14 +41,6 @@ add(struct health_scan *scan, const struct agent_liveness *agent, struct problem
 	problem_add(scan, &problem);
 }
 
-static bool
-is_silent(const struct agent_liveness *agent)
-{
-	/* An agent that receives nothing keeps sending its oldest report, and no newer one. */
-	return clock_mono_ns() - (agent->repeats ? agent->reported_ns : agent->last_ns) >=
-	    HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
-}
-
 /* An agent with an expired certificate cannot connect, but its last status has the date. */
 static void
 add_silent(struct health_scan *scan, const struct agent_liveness *agent)
@@ -63,7 +55,7 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);
 	add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DOWN, .delay_s = SILENT_DELAY_S,
-	    .since_s = scan->now_s - (clock_mono_ns() - agent->last_ns) / NS_PER_S,
+	    .since_s = scan->now_s - (clock_mono_ns() - agent->reported_ns) / NS_PER_S,
 	    .summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
 	    .cause = arena_printf(scan->arena, "It has crashed, its host is down, or it cannot "
 		"connect to the agent port of controller %" PRIu64 " (%s).", scan->cluster.id,
@@ -115,7 +107,8 @@ health_check_agent_connections(struct health_scan *scan)
 		struct node_problems found = { .arena = scan->arena };
 		struct node node;
 
-		if (agent->n_reached >= n_up || agent->left || is_silent(agent))
+		if (agent->n_reached >= n_up || agent->left ||
+		    !liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS))
 			continue;
 		node = agent_node_with_status(scan, agent);
 		node_check_controllers(&node, n_up, NODE_UNREACHED_S, &found);
@@ -209,7 +202,7 @@ health_check_agents(struct health_scan *scan)
 	for (size_t i = 0; (agent = liveness_next(scan->sources->registry, &i)) != NULL;) {
 		if (agent->left)
 			continue;
-		if (is_silent(agent)) {
+		if (!liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS)) {
 			add_silent(scan, agent);
 			continue;
 		}

@@ -382,7 +382,7 @@ health_agent_is_gone(const struct health *health, const struct wire_problem *pro
 		return false;
 	agent = liveness_find(health->sources.registry, AGENT_KEY(problem->region, problem->agent));
 	return agent == NULL || agent->left ||
-	    clock_mono_ns() - agent->last_ns >= HEALTH_AGENT_TIMEOUT_MS * NS_PER_MS;
+	    !liveness_is_reporting(agent, HEALTH_AGENT_TIMEOUT_MS);
 }
 
 bool

@@ -206,6 +206,8 @@ report_certificate(int64_t valid_s)
 static void
 agent_that_only_repeats_a_report_is_down(void **state)
 {
+	size_t known, reporting;
+
 	UNUSED(state);
 	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	for (uint64_t i = 0; i < 12; i++) {
@@ -216,6 +218,9 @@ agent_that_only_repeats_a_report_is_down(void **state)
 			assert_false(report_has("agent_down"));
 	}
 	assert_true(report_has("agent_down"));
+	liveness_count(m.registry, 10000, NULL, &known, &reporting);
+	assert_int_equal(known, 1);
+	assert_int_equal(reporting, 0);
 }
 
 static void
