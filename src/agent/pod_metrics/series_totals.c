@@ -128,6 +128,7 @@ bool
 series_totals_latency(const struct series_totals *before, struct series_totals *now,
     struct update_builder *ret)
 {
+	struct bucket_increase increase;
 	struct mapping_rule rule = LATENCY_RULE;
 
 	if (now->buckets.n == 0 || now->buckets.n != before->buckets.n)
@@ -139,6 +140,7 @@ series_totals_latency(const struct series_totals *before, struct series_totals *
 		if (bucket->le != before->buckets.items[i].le || bucket->now < bucket->last)
 			return false;
 	}
-	return buckets_to_update(now->buckets.items, now->buckets.n, now->sum - before->sum,
+	increase = buckets_increase(now->buckets.items, now->buckets.n, now->sum - before->sum);
+	return buckets_to_update(&increase,
 	    &(struct rule_match){ .rule = &rule, .unit_factor = now->unit_factor }, ret);
 }

@@ -93,9 +93,8 @@ is_tail(double below, double total)
  * positive for the lower end and negative for the upper one. It is 0 if the sum is unknown,
  * contradicts the buckets, or includes calls above the highest bound. */
 static double
-find_cut(const struct bucket *buckets, size_t n, double sum)
+find_cut(const struct bucket *buckets, size_t n, bool reset, double sum)
 {
-	bool reset = buckets_were_reset(buckets, n);
 	double total = n == 0 ? 0 : cumulative_increase(&buckets[n - 1], reset);
 	double below = 0, low = 0, middles = 0, slack = 0, movable = 0;
 
@@ -114,14 +113,24 @@ find_cut(const struct bucket *buckets, size_t n, double sum)
 	return (sum - middles) / movable;
 }
 
-bool
-buckets_to_update(const struct bucket *buckets, size_t n, double sum,
-    const struct rule_match *match, struct update_builder *builder)
+struct bucket_increase
+buckets_increase(const struct bucket *buckets, size_t n, double sum)
 {
 	bool reset = buckets_were_reset(buckets, n);
-	double below = 0, low = 0, cut = find_cut(buckets, n, sum);
 
-	sum *= match->unit_factor;
+	return (struct bucket_increase){ .buckets = buckets, .n = n, .reset = reset, .sum = sum,
+		.cut = find_cut(buckets, n, reset, sum) };
+}
+
+bool
+buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
+    struct update_builder *builder)
+{
+	const struct bucket *buckets = increase->buckets;
+	double below = 0, low = 0, cut = increase->cut, sum = increase->sum * match->unit_factor;
+	bool reset = increase->reset;
+	size_t n = increase->n;
+
 	update_begin_histogram(match->rule, match->to, builder);
 	for (size_t i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];

@@ -29,15 +29,23 @@ struct bucket {
 	int64_t time_ms; /* Timestamp of `now`, if buckets arrive separately. */
 };
 
-/* Builds a latency update from the buckets' increase since `last`. If any
- * bucket decreased, the histogram was reset and all of `now` counts. Returns
- * false if the buckets are inconsistent.
+struct bucket_increase { /* What all rules that match a histogram share. */
+	const struct bucket *buckets;
+	size_t n;
+	bool reset;
+	double sum, cut;
+};
+
+/* Measures the buckets' increase since `last`. If any bucket decreased, the histogram was
+ * reset and all of `now` counts. The result borrows the buckets.
  *
  * `sum` is the total duration of the new calls, or NAN if it is unknown. It gives
  * the duration of those above the highest finite bound, or else places the calls
  * within their buckets so that their mean is right. */
-bool buckets_to_update(const struct bucket *buckets, size_t n, double sum,
-    const struct rule_match *match, struct update_builder *builder);
+struct bucket_increase buckets_increase(const struct bucket *buckets, size_t n, double sum);
+/* Builds a latency update. Returns false if the buckets are inconsistent. */
+bool buckets_to_update(const struct bucket_increase *increase, const struct rule_match *match,
+    struct update_builder *builder);
 /* Applies counter_trend_accept() to the histogram's total count. */
 bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
     struct counter_trend *trend);

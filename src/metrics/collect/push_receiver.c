@@ -333,6 +333,8 @@ get_bucket(struct push *push, struct series *series, double le)
 static void
 histogram_end(struct push *push, struct series *series, double sum)
 {
+	struct bucket_increase increase = buckets_increase(series->buckets.items,
+	    series->buckets.n, sum);
 	bool known = series->complete_ms != 0 &&
 	    series->time_ms - series->complete_ms <= PUSH_GAP_MS;
 	unsigned seconds = spread_s(push, series, series->complete_ms,
@@ -347,8 +349,7 @@ histogram_end(struct push *push, struct series *series, double sum)
 	}
 	for (i = 0; known && i < series->n_matches; i++) {
 		push_charge_buckets(push, series->buckets.n);
-		if (buckets_to_update(series->buckets.items, series->buckets.n,
-		    sum, &series->matches[i], &push->builder))
+		if (buckets_to_update(&increase, &series->matches[i], &push->builder))
 			emit(push, series, seconds);
 		else
 			push_reject_sample(push);

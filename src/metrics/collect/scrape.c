@@ -399,7 +399,8 @@ static void
 histogram_end(struct scrape *scrape, struct histogram *h)
 {
 	double sum = h->sum_round == scrape->round ? h->sum : NAN;
-	double increase = buckets_sum_increase(h->buckets, h->n, h->sum_last, sum);
+	struct bucket_increase increase = buckets_increase(h->buckets, h->n,
+	    buckets_sum_increase(h->buckets, h->n, h->sum_last, sum));
 	struct period period;
 	bool known = get_period(scrape, h->time_last_ms, h->time_ms, &period) &&
 	    h->n_last == h->n;
@@ -410,8 +411,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 		known = false;
 	}
 	for (i = 0; known && i < h->n_matches; i++) {
-		if (buckets_to_update(h->buckets, h->n, increase, &h->matches[i],
-		    &scrape->builder))
+		if (buckets_to_update(&increase, &h->matches[i], &scrape->builder))
 			scrape_emit(scrape, period);
 		else
 			scrape_count(scrape, SAMPLE_BAD);
