@@ -289,13 +289,14 @@ static void
 on_file_written(void *owner, const struct diag *error)
 {
 	struct managed_target *target = owner;
+	bool is_complete = error == NULL && !backend_has_scaler(target);
+	bool is_canceled = !target->assigned || (error != NULL && error->code == ERR_CANCELLED);
 
 	mem_free(target->file_path);
 	target->file_path = NULL;
-	if (!target->assigned || (error == NULL ? !backend_has_scaler(target) :
-	    error->code == ERR_CANCELLED)) {
+	if (is_complete || is_canceled) {
 		on_scale_done(target, &(struct hook_result){ .errors = STR(""),
-		    .e = error == NULL && !backend_has_scaler(target) ? OK : ERR_CANCELLED });
+		    .e = is_complete ? OK : ERR_CANCELLED });
 		return;
 	}
 	target->scaling = false;

@@ -1,9 +1,9 @@
-/* Compares the agents that the leader hears with those of each follower, region by region. */
+/* Compares the agents that report to the leader with those of each follower, region by region. */
 #include "controller/health/handover.h"
 
 struct tally {
 	int64_t n_regions, n_for, n_against;
-	int64_t n_agents; /* that the follower hears */
+	int64_t n_agents; /* that report to the follower */
 };
 
 static int64_t

@@ -2,8 +2,8 @@
  * I/O, and times are monotonic.
  *
  * Each region has one vote, however many agents it has. It votes for a follower if the leader
- * hears at least a third fewer of its agents than that follower does, and against in the
- * opposite case. A follower needs more votes for it than against it.
+ * receives reports from at least a third fewer of its agents than that follower does, and
+ * against in the opposite case. A follower needs more votes for it than against it.
  *
  * These rules prevent flapping:
  * 1. The difference must last for HANDOVER_CONFIRM_POLLS polls.

@@ -1,6 +1,6 @@
 /* Makes what only one member knows visible on all: each member polls the others for
- * their node status, the problems of health_check_self() and the agents that they hear.
- * A leader that hears too few of those transfers its leadership (handover.h). */
+ * their node status, the problems of health_check_self() and the agents that report to them.
+ * A leader that receives reports from too few of those transfers its leadership (handover.h). */
 #pragma once
 
 #include "controller/health/health.h"

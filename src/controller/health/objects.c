@@ -89,12 +89,6 @@ check_metrics(const struct object_check *s)
 		    s->name);
 		lost.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
 		    texts[FACT_MISSING_METRICS]);
-		if (!facts->overloaded && strstr(lost.cause, " from promql ") != NULL) {
-			lost.remedy = "Start the exporter, or correct the query. "
-			    "regent doctor asks Prometheus which of them is at fault.";
-			lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,
-			    STR_ARG(s->object->group->region));
-		}
 	} else if (lacks_all_metrics(s)) {
 		lost.summary = arena_printf(s->arena, "%s has no metrics", s->name);
 		lost.cause = "No agent or query delivers any, so its size cannot follow its load.";
@@ -107,9 +101,16 @@ check_metrics(const struct object_check *s)
 	} else {
 		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
 	}
-	if (facts->overloaded)
+	if (facts->overloaded) {
 		lost.remedy = "The overload probably stalls the scrapes. If the metrics do not "
 		    "return with more replicas, check their source.";
+	} else if (texts[FACT_MISSING_METRICS] != NULL &&
+	    strstr(lost.cause, " from promql ") != NULL) {
+		lost.remedy = "Start the exporter, or correct the query. "
+		    "regent doctor asks Prometheus which of them is at fault.";
+		lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,
+		    STR_ARG(s->object->group->region));
+	}
 	if (source_error != NULL)
 		problem_add_private_cause(s->scan, &lost, s->object->group->region, source_error);
 	/* Until its windows are full, a restarted controller may have missed the samples. */

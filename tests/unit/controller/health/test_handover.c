@@ -37,9 +37,9 @@ teardown(void **state)
 	return 0;
 }
 
-/* Sets what the leader and the two members after it hear. */
+/* Sets the agents that report to the leader and to the two members after it. */
 static void
-hear(const char *leader, const char *next, const char *third)
+set_reporting(const char *leader, const char *next, const char *third)
 {
 	const char *texts[N] = { leader, next, third };
 
@@ -82,7 +82,7 @@ static void
 follower_that_hears_most_takes_over_once(void **state)
 {
 	UNUSED(state);
-	hear("{}", "{\"eu\":6}", "{\"eu\":9}");
+	set_reporting("{}", "{\"eu\":6}", "{\"eu\":9}");
 	run(8);
 	assert_int_equal(m.n_transfers, 0);
 	run(2);
@@ -95,14 +95,14 @@ static void
 small_brief_or_balanced_differences_change_nothing(void **state)
 {
 	UNUSED(state);
-	hear("{\"eu\":7}", "{\"eu\":10}", "null");
+	set_reporting("{\"eu\":7}", "{\"eu\":10}", "null");
 	run(60);
-	hear("{\"eu\":1}", "{\"us\":1000}", "{}");
+	set_reporting("{\"eu\":1}", "{\"us\":1000}", "{}");
 	run(60);
 	for (int i = 0; i < 10; i++) {
-		hear("{}", "{\"eu\":1}", "{\"eu\":1}");
+		set_reporting("{}", "{\"eu\":1}", "{\"eu\":1}");
 		run(8);
-		hear("{\"eu\":1}", "{\"eu\":1}", "{\"eu\":1}");
+		set_reporting("{\"eu\":1}", "{\"eu\":1}", "{\"eu\":1}");
 		run(2);
 	}
 	assert_int_equal(m.n_transfers, 0);
@@ -113,13 +113,13 @@ one_region_moves_leadership_once_per_hour(void **state)
 {
 	UNUSED(state);
 	for (int s = 0; s < 3000; s += POLL_S) {
-		hear("{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1,\"evil\":1000}",
+		set_reporting("{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1,\"evil\":1000}",
 		    "{\"eu\":1,\"us\":1,\"evil\":1000}");
 		run(POLL_S);
 	}
 	assert_int_equal(m.n_transfers, 1);
 	/* It cannot keep a leader in place that the other regions do not reach. */
-	hear("{\"evil\":1000}", "{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1}");
+	set_reporting("{\"evil\":1000}", "{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1}");
 	run(10);
 	assert_int_equal(m.n_transfers, 2);
 }
@@ -128,11 +128,11 @@ static void
 operators_transfer_is_not_reversed(void **state)
 {
 	UNUSED(state);
-	hear("{\"eu\":3}", "{}", "{}");
+	set_reporting("{\"eu\":3}", "{}", "{}");
 	transfer(1);
 	run(HANDOVER_HOLD_S / 2);
 	assert_int_equal(m.leader, 1);
-	hear("{}", "{\"eu\":2}", "{\"eu\":3}"); /* The third member may take over. */
+	set_reporting("{}", "{\"eu\":2}", "{\"eu\":3}"); /* The third member may take over. */
 	run(10);
 	assert_int_equal(m.leader, 2);
 }
@@ -142,7 +142,7 @@ loss_that_follows_the_leader_is_rate_limited(void **state)
 {
 	UNUSED(state);
 	for (int s = 0; s < HANDOVER_HOLD_S; s += POLL_S) {
-		hear("{}", "{\"eu\":1}", "{\"eu\":1}");
+		set_reporting("{}", "{\"eu\":1}", "{\"eu\":1}");
 		run(POLL_S);
 	}
 	assert_int_equal(m.n_transfers, N * HANDOVER_BURST);
