@@ -56,7 +56,6 @@ struct agent {
 	void *progress_arg;
 };
 
-/* Runs once when the watcher starts, and again after each certificate rotation. */
 static void
 list_cert_files(struct cert_files *files, const void *data)
 {
@@ -68,6 +67,7 @@ list_cert_files(struct cert_files *files, const void *data)
 	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));
 }
 
+/* Runs once when the watcher starts, and again after each certificate rotation. */
 static void
 on_certificate_loaded(const struct pki *pki, void *data)
 {
