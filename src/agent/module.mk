@@ -118,6 +118,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/digest_log.h \
 	src/agent/state/input_status.c \
 	src/agent/state/input_status.h \
+	src/agent/state/row_view.c \
+	src/agent/state/row_view.h \
 	src/agent/state/state_cache.c \
 	src/agent/state/state_cache.h \
 	src/agent/state/state_file.c \

@@ -69,6 +69,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/rollout_step.def \
 	src/api/row/row.h \
 	src/api/row/status.def \
+	src/api/row/stop.c \
+	src/api/row/stop.h \
 	src/api/row/sub_breakers.def \
 	src/api/row/descriptors.c \
 	src/api/row/recorded_inputs.def \

@@ -201,7 +201,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	oidc opa opa-server operations overrides policies ports rbac report retention rollout security \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
-	queue-workers retries
+	queue-workers retries uninstall
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
 	errors feed hook input limits manifest metrics rollout-analysis scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)

@@ -553,6 +553,7 @@ struct breaker_input {
 	uint64_t tripped_failures; /* The sum of their consecutive failures. */
 	unsigned expected_agents; /* Agents that are expected to report this circuit. */
 	bool local; /* Each agent runs its own breaker; nothing is decided here. */
+	bool stopped; /* An emergency stop covers the circuit. */
 	bool per_instance; /* Covers one instance; callers have alternatives. */
 	/* Evaluates the policy over the window or, with `sudden`, over the last
 	 * BREAKER_SUDDEN_S. Returns POLICY_DEFINED if there is a verdict.

@@ -127,8 +127,8 @@ def check_authority(run, samples):
 
 def circuit_differs(row, answer):
     """Returns True if an agent's answer to a check contradicts the circuit's committed row."""
-    if row["mode"] in ("forced_open", "forced_closed"):
-        return answer.get("allow") != (row["mode"] == "forced_closed")
+    if row["mode"] in ("forced_open", "forced_closed", "stopped"):
+        return answer.get("allow") != (row["mode"] != "forced_open")
     return not answer or (answer.get("state") == "closed") != (row["state"] == "closed")
 
 

@@ -92,6 +92,32 @@ def scale_during_outage(run):
         yield
 
 
+def emergency_stop(run):
+    """Stops Regent, scales by hand, and loses the leader and an agent meanwhile."""
+    scope = run.rng.choice((["--all"], ["--region", "eu"], ["--namespace", "shop"]))
+    run.command("circuit", "force", circuit_key(FORCED), "open")
+    run.forced = "open"
+    run.command("target", "pause", *scope)
+    run.command("circuit", "force", *scope, "closed")
+    run.pause(AUTHORITY_S)  # Covers the delivery, and the hooks that had started.
+    for name, bounds in BOUNDS.items():
+        run.load[name] = run.rng.randint(*bounds)
+    scale_by_hand(run, len(BOUNDS))
+    frozen = {name: workload.read() for name, workload in run.workloads.items()}
+    for process in run.pick_role(True), run.pick_agent():
+        process.kill()
+        process.start()
+    run.wait_healthy()
+    yield
+    run.wait(lambda: all(agent.peek(FORCED).get("allow") for agent in run.agents()),
+             "every agent allows calls during the emergency stop")
+    for name, workload in run.workloads.items():
+        if workload.read() != frozen[name]:
+            raise Violation(f"{name} was scaled during an emergency stop")
+    run.command("target", "resume", *scope)
+    run.command("circuit", "release", *scope)
+
+
 def crash_replica_during_outage(run):
     site, size = pool.Pool(run.fleet), run.rng.randint(2, pool.REPLICAS_MAX)
     run.cleanups.callback(site.close)
@@ -282,6 +308,7 @@ OPERATOR_ACTIONS = [
           exclusive=True, long=True),
     Fault(crash_replica_during_outage, "a pool's replica crashes during an outage",
           exclusive=True),
+    Fault(emergency_stop, "an emergency stop is started and ended", exclusive=True),
     Fault(restore, "a backup is restored", exclusive=True),
     Fault(recover, "the cluster is recovered from one member", exclusive=True),
     Fault(damage(change_bounds, True), "a row changes in the leader's database",

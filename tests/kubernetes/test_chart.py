@@ -401,6 +401,8 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     upgraded.wait(lambda: not any(pod.thread.is_alive()
                                   for pod in list(upgraded.runner.pods.values())), "no pods")
     assert "finalizers" not in plane.get(TARGET)["metadata"]
+    assert plane.request("GET", "/apis/apiregistration.k8s.io/v1/apiservices/"
+                         "v1beta1.external.metrics.k8s.io")[0] == 404
     upgraded.install("--set", "controller.config.scaling-interval=2s")
     assert "ann" in upgraded.regent("role", "list")
     assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before

@@ -121,6 +121,22 @@ def test_missing_permissions_are_named(plane, fleet, namespace, target):
     agent.stop()
 
 
+def test_emergency_stop_leaves_manual_scaling_alone(plane, fleet, namespace, target):
+    path = plane.deployment(namespace, "web", 3)
+    web = target(settings={"progress_s": 1})
+    web.wait_applied(3)
+    fleet.regent_json("target", "pause", "--namespace", namespace)
+    web.wait("emergency stop")
+    resize(plane, path, 8)
+    by_hand = generation(plane, path)
+    web.put(min=5)
+    web.wait("8 requested")
+    fleet.wait_ticks("scale", 2)
+    fleet.regent_json("target", "resume", "--namespace", namespace)
+    web.wait_applied(8)
+    assert generation(plane, path) == by_hand
+
+
 def test_custom_resource_is_scaled_once_its_crd_exists(plane, namespace, target):
     pool = target(kind="pool", min=3)
     pool.wait_problem("UnknownKind", "pool")

@@ -8,6 +8,7 @@ import json
 import math
 import os
 import runpy
+import shutil
 import signal
 import socket
 import subprocess
@@ -168,6 +169,38 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
             {"min": 3, "max": 3, "replicas": 3, "actuator": {"agent": "node-1"}}))
         wait_explained(fleet, namesake, "names this target uniquely")
         assert [site.pid(0) for site in sites] == pids and not sites[0].pid(1)
+
+
+@pytest.mark.parametrize("proxy", ["haproxy", "nginx"])
+def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
+    """Follows the steps of uninstall.md that need no packages."""
+    fleet, port = make_fleet(0, "--scaling-interval", "1000"), free_port()
+    with Site(proxy, "command", port) as site:
+        agent = fleet.agent("node-1", "eu", "--http-address", f"127.0.0.1:{port}", "--pools",
+                            json.dumps([site.pool]), "--observe-interval", "1s", hook=())
+        scale(fleet, site, 2)
+        site.wait_serving(0, 1)
+        agent.wait_log("replicas=2")
+        fleet.regent_json("target", "pause", "--all")
+        fleet.regent_json("circuit", "force", "--all", "closed")
+        scale(fleet, site, 1)
+        wait_until(lambda: "emergency stop" in fleet.regent_json(
+            "target", "show", site.key)["reason"], 30, "a decision under the stop")
+        crashed = site.pid(0)
+        os.kill(crashed, signal.SIGKILL)
+        wait_until(lambda: site.pid(0) not in (None, crashed), 60, "the replica is replaced")
+        site.wait_serving(0, 1)
+        pids = [site.pid(0), site.pid(1)]
+        with load_without_failures(site):
+            if proxy == "haproxy":
+                write(site.folder, "haproxy.cfg", site.blocks("haproxy")[0] +
+                      f"    server second 127.0.0.1:{site.ports[1]} check\n")
+                reload_haproxy(site)
+            agent.stop()
+            fleet.any().stop()
+            shutil.rmtree(agent.folder)
+            site.wait_serving(0, 1)
+        assert [site.pid(0), site.pid(1)] == pids
 
 
 def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):

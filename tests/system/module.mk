@@ -22,6 +22,7 @@ system_tests = \
 	tests/system/test_decision_log.py \
 	tests/system/test_ext_authz.py \
 	tests/system/test_overrides.py \
+	tests/system/test_emergency_stop.py \
 	tests/system/test_audit.py \
 	tests/system/test_backup.py \
 	tests/system/test_bundle_signatures.py \

@@ -264,6 +264,24 @@ def grant(fleet, user, role, region=None):
     fleet.wait_converged()
 
 
+def test_operator_stops_only_its_namespace(fleet):
+    fleet.regent_json("target", "put", "halt/a/deployment/web", "-", stdin=SPEC)
+    fleet.regent_json("role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a")
+    own, other = (("--region", "halt", "--namespace", name) for name in "ab")
+    for scope in other, own[:2]:
+        fleet.regent_json("target", "pause", *scope)
+    for scope in ("--all",), own[:2], own[2:], other:
+        for command in (("target", "pause"), ("target", "resume"), ("circuit", "force", "closed")):
+            result = remote(fleet, "nia", *command, *scope)
+            assert result.code != OK and "requires the role operator" in result.err, result
+    assert remote(fleet, "nia", "target", "pause", *own).code == OK
+    stops = remote(fleet, "nia", "status", "--json").json()["stops"]
+    assert {stop["key"] for stop in stops} == {"halt/*/*/*", "halt/a/*/*"}
+    assert "takes precedence" in remote(fleet, "nia", "target", "resume", *own).out
+    for scope in other, own[:2]:
+        fleet.regent_json("target", "resume", *scope)
+
+
 def test_role_applies_only_in_its_region(fleet, tmp_path):
     key, other_key = "eu/a/deployment/roles", "us/a/deployment/roles"
     for k in (key, other_key):

@@ -265,6 +265,7 @@ actuator_refresh(struct actuator *actuator)
 	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
 		struct managed_target *target = is_assigned(actuator, row) ?
 		    get_target(actuator, key) : NULL;
+		bool resumed;
 
 		if (target == NULL)
 			continue;
@@ -279,11 +280,12 @@ actuator_refresh(struct actuator *actuator)
 			.desired = row->desired,
 		};
 		target->takeover.decided_id = row->takeover;
+		resumed = takeover_refresh_stop(target, row);
 		lease_refresh(target, row);
 		pool_backend_refresh(target);
 		if (actuator->workloads != NULL)
 			kubernetes_backend_refresh(target, row);
-		if (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran)
+		if (resumed || (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran))
 			reconciler_observe(target);
 		reconciler_run(target);
 	}

@@ -31,7 +31,9 @@
  *     if a scale run could. It therefore never overlaps a scale run. Otherwise it only
  *     replaces replicas that have exited, which needs no lease.
  * 11. A size that someone set while this agent had no lease is not overwritten by a
- *     decision that did not start from it (takeover.c). */
+ *     decision that did not start from it (takeover.c).
+ * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
+ *     set during it, unless the target has an override of its own. */
 #pragma once
 
 #include "agent/state/agent_state.h"

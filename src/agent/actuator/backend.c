@@ -108,6 +108,15 @@ scale_timeout_ms(const struct managed_target *target)
 	return MIN(ms, target->hold_ms - MIN(target->hold_ms, (uint64_t)WIRE_LEASE_GIVE_UP_MS));
 }
 
+/* A restart must not carry out a decision that has not been applied. During an emergency
+ * stop, that includes a smaller count, which a pool would reach as its replicas exit. */
+static uint64_t
+restart_count(const struct managed_target *target)
+{
+	return target->stopped ? target->applied.desired :
+	    MIN(target->latest.desired, target->applied.desired);
+}
+
 enum err
 backend_start(struct managed_target *target, enum backend_action action,
     hook_fn *on_done, struct hook **ret, struct diag *diag)
@@ -131,9 +140,8 @@ backend_start(struct managed_target *target, enum backend_action action,
 
 	if (target->kube.workload != NULL)
 		return kubernetes_backend_scale(target, &config, diag);
-	/* A restart must not carry out a decision that has not been applied. */
-	encode_input(target, action != BACKEND_RESTART ? target->latest.desired :
-	    MIN(target->latest.desired, target->applied.desired), &input);
+	encode_input(target, action == BACKEND_RESTART ? restart_count(target) :
+	    target->latest.desired, &input);
 	config.input = buf_str(&input);
 	e = target->pool.config != NULL ? pool_backend_start(target, action, config, ret, diag) :
 	    hook_run(target->actuator->runtime->loop, &config, ret, diag);

@@ -41,7 +41,8 @@ struct takeover {
 	uint64_t id; /* 0 before the first one, and while Regent has no control. */
 	uint64_t decided_id; /* The ID on which the latest decision is based. */
 	bool unchecked; /* The size may have been changed while there was no lease. */
-	bool awaits_observation; /* None has ended since the lease was gained. */
+	bool after_stop; /* The size has not been checked since an emergency stop ended. */
+	bool awaits_observation; /* None has ended since the lease was gained, or that end. */
 	bool has_known_size;
 	uint64_t known_size; /* A live size that needs no further takeover. */
 };
@@ -59,6 +60,7 @@ struct managed_target {
 	/* Copied from the target's row. */
 	bool assigned; /* The row names this agent. */
 	bool enforce; /* The target is not in observe mode. */
+	bool stopped; /* An emergency stop covers it. */
 	enum row_size size; /* The basis of `latest`. */
 	uint64_t override_revision; /* Revision of the last `target set`, or 0. */
 	struct replica_decision latest; /* The decision to apply. */
@@ -185,6 +187,10 @@ void takeover_begin(struct managed_target *target, uint64_t identity);
 /* Starts a takeover if the last observation shows a size that someone set while this
  * agent had no lease. */
 void takeover_check_size(struct managed_target *target);
+
+/* Copies the row's emergency stop. Returns true if one has ended, so that the target must
+ * be observed. */
+bool takeover_refresh_stop(struct managed_target *target, const struct row_target *row);
 
 /* Records that a scale run starts, which makes the observed size Regent's concern. */
 void takeover_on_run(struct managed_target *target);

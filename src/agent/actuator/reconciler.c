@@ -217,7 +217,7 @@ awaits_adoption(const struct managed_target *target)
 static bool
 may_run(const struct managed_target *target)
 {
-	return target->assigned && target->enforce && !target->scaling &&
+	return target->assigned && target->enforce && !target->stopped && !target->scaling &&
 	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
 	    !target->pool.unresolved && (target->pool.config == NULL || !target->observing) &&
 	    (target->kube.workload == NULL || kubernetes_backend_may_scale(target)) &&
@@ -241,7 +241,7 @@ adopt_applied(struct managed_target *target)
 bool
 reconciler_has_drifted(const struct managed_target *target)
 {
-	return target->applied.revision != 0 && target->enforce &&
+	return target->applied.revision != 0 && target->enforce && !target->stopped &&
 	    target->drift.min_distance != 0 && observer_is_fresh(target) &&
 	    !is_newer(&target->latest, &target->applied) &&
 	    drift_needs_correction(&target->drift, target_progress_s(target),
@@ -336,7 +336,8 @@ awaits_refresh(const struct managed_target *target)
 	const struct row_target *row = state_cache_target(target->actuator->cache,
 	    str_from_c(target->key));
 
-	return !row->known || row->revision != target->latest.revision;
+	return !row->known || row->revision != target->latest.revision ||
+	    row->stop.known != target->stopped;
 }
 
 static bool
@@ -426,7 +427,8 @@ observation_action(const struct managed_target *target)
 		return BACKEND_OBSERVE;
 	if (may_run(target))
 		return BACKEND_SCALE;
-	return target->enforce && target->applied.revision != 0 && !awaits_adoption(target) &&
+	return target->enforce && target->applied.revision != 0 &&
+	    (target->stopped || !awaits_adoption(target)) &&
 	    !connectivity_id_is_taken(target->actuator->connectivity) ?
 	    BACKEND_RESTART : BACKEND_OBSERVE;
 }

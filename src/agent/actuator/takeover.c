@@ -45,13 +45,41 @@ is_foreign_size(const struct managed_target *target)
 	    size > target->latest.desired;
 }
 
+static bool
+can_take_over(const struct managed_target *target)
+{
+	return target->enforce && target->override_revision == 0 &&
+	    (target->kube.workload == NULL || target->takeover.id != 0);
+}
+
 /* Returns true if the leader would keep a count that ignores the live size. */
 static bool
 needs_handshake(const struct managed_target *target)
 {
-	return target->enforce && target->size == ROW_SIZE_CONFIRMED &&
-	    target->override_revision == 0 &&
-	    (target->kube.workload == NULL || target->takeover.id != 0);
+	return target->size == ROW_SIZE_CONFIRMED && can_take_over(target);
+}
+
+static void
+take_over(struct managed_target *target, const char *when)
+{
+	log_info("size was changed %s, so scaling continues from it: target=%s observed=%" PRIu64
+	    " desired=%" PRIu64, when, target->key, observer_size(target), target->latest.desired);
+	remember_size(target);
+	takeover_begin(target, target->takeover.id >> TAKEOVER_NONCE_BITS);
+}
+
+bool
+takeover_refresh_stop(struct managed_target *target, const struct row_target *row)
+{
+	bool ended = target->stopped && !row->stop.known;
+
+	target->stopped = row->stop.known;
+	if (ended) {
+		target->takeover.after_stop = !row->override.known;
+		target->takeover.awaits_observation = true;
+		target->overlapped = true; /* An observation in progress may be too old. */
+	}
+	return ended;
 }
 
 void
@@ -59,18 +87,23 @@ takeover_check_size(struct managed_target *target)
 {
 	struct takeover *takeover = &target->takeover;
 	bool confirmed = lease_is_confirmed(target), unchecked = takeover->unchecked;
+	bool after_stop = takeover->after_stop;
 
+	if (target->stopped)
+		return;
 	takeover->unchecked = !confirmed;
-	if (target->applied.revision != 0 && observer_size(target) == target->applied.desired) {
+	takeover->after_stop = false;
+	/* The leader may have missed a short stop, or adopted an observation from its middle. */
+	if (after_stop && can_take_over(target) &&
+	    observer_size(target) != target->latest.desired) {
+		take_over(target, "during an emergency stop");
+	} else if (target->applied.revision != 0 &&
+	    observer_size(target) == target->applied.desired) {
 		takeover->has_known_size = false;
 	} else if (!needs_handshake(target)) {
 		remember_size(target);
 	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
-		log_info("size was changed while this agent had no lease, so scaling continues "
-		    "from it: target=%s observed=%" PRIu64 " desired=%" PRIu64, target->key,
-		    observer_size(target), target->latest.desired);
-		remember_size(target);
-		takeover_begin(target, takeover->id >> TAKEOVER_NONCE_BITS);
+		take_over(target, "while this agent had no lease");
 	}
 }
 
@@ -90,5 +123,6 @@ takeover_is_pending(const struct managed_target *target)
 	if (target->override_revision != 0)
 		return false;
 	return (takeover->awaits_observation && backend_has_observer(target)) ||
+	    (takeover->after_stop && observer_is_fresh(target)) ||
 	    (takeover->id != 0 && takeover->id != takeover->decided_id);
 }

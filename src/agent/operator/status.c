@@ -4,6 +4,7 @@
  * with other changes, but do not cause a write. */
 #include "agent/kubernetes/workloads.h"
 #include "agent/operator/internal.h"
+#include "api/row/stop.h"
 #include "decision/pipeline/pipeline.h"
 
 enum { CONDITIONS_MAX = 4 };
@@ -144,6 +145,15 @@ add_override(struct status_ctx *c, const struct row_override *override, const ch
 	    override->note.len == 0 ? "" : ": ", STR_ARG(override->note), undo, c->r->key));
 }
 
+static void
+add_stop(struct status_ctx *c, const struct row_override *stop)
+{
+	add_notable(c, "Paused", "True", "Override", arena_printf(c->arena, "emergency stop by "
+	    STR_FMT "%s" STR_FMT "; `%s` ends this", STR_ARG(stop->user),
+	    stop->note.len == 0 ? "" : ": ", STR_ARG(stop->note),
+	    stop_end_command(c->arena, stop->key)));
+}
+
 /* -- Kinds ------------------------------------------------------------------ */
 
 /* Returns true if the workload has a problem that belongs in the condition `type`. */
@@ -179,7 +189,9 @@ add_target_conditions(struct status_ctx *c, const struct row_target *row,
 {
 	const struct resource *r = c->r;
 
-	if (scaling_spec_is_paused(&row->spec))
+	if (row->stop.known)
+		add_stop(c, &row->stop);
+	else if (scaling_spec_is_paused(&row->spec))
 		add_notable(c, "Paused", "True", "Spec", "paused by the spec");
 	else if (row->override.known)
 		add_override(c, &row->override,
@@ -238,7 +250,9 @@ circuit_fields(struct status_ctx *c)
 
 	if (c->n_conditions == 0)
 		add_condition(c, "Ready", "True", "Synced", "the spec is in effect");
-	if (row->override.known)
+	if (row->stop.known)
+		add_stop(c, &row->stop);
+	else if (row->override.known)
 		add_override(c, &row->override, "forced", "circuit release");
 	else
 		add_condition(c, "Paused", "False", "Active", "the policy decides");

@@ -3,17 +3,19 @@
  * An update is validated completely before any of it is applied, because a
  * partial update would expose a state that never existed. Each row is stored
  * and saved as the controller sent it. Readers get a derived view: a zonal
- * circuit shows the state of this agent's zone, and each requested instance has
- * its own row. The rest of the agent therefore needs no knowledge of zones. */
+ * circuit shows the state of this agent's zone, each requested instance has its
+ * own row, and a circuit under an emergency stop is forced closed. The rest of the
+ * agent therefore needs no knowledge of zones or of stopped circuits. */
 #include "agent/state/state_cache.h"
 
 #include <unistd.h>
 
 #include "agent/state/digest_log.h"
+#include "agent/state/row_view.h"
 #include "agent/state/state_file.h"
 #include "api/row/call_settings.h"
+#include "api/row/stop.h"
 #include "base/name_validation.h"
-#include "metrics/window/window.h"
 #include "api/wire/wire.h"
 
 struct row {
@@ -26,7 +28,7 @@ struct row {
 	struct arena *arena;
 	struct value value; /* As published. */
 	uint64_t digest; /* Of `value`. */
-	struct value view; /* As it applies to this agent's zone. */
+	struct value view; /* As it applies to this agent (row_view.h). */
 	/* The decoded `view`. Each is NULL for rows of another kind. */
 	struct row_circuit *circuit;
 	struct row_target *target;
@@ -124,40 +126,6 @@ state_cache_close(struct state_cache *cache)
 
 /* -- Updates ---------------------------------------------------------------- */
 
-/* Returns `row` with the breaker state of a zone or instance. An undefined
- * `part` is closed. */
-static struct value
-with_state(struct value row, struct value part, struct arena *arena)
-{
-	const struct value none = value_object_from(NULL, 0);
-	struct row_breaker_state breaker;
-
-	row_breaker_state_read(part, &breaker);
-	return ROW_REWRITE(arena, row, breaker_state,
-	    .state = row_enum_value(ROW_ENUM_state, (int)breaker.state),
-	    .since = value_int(breaker.since),
-	    .opens = wire_u64(arena, breaker.opens),
-	    .open_until = value_int(breaker.open_until),
-	    .generation = wire_u64(arena, breaker.generation),
-	    .permits = breaker.permits.known ? breaker.permits.raw : none,
-	    .frozen = value_defined(breaker.frozen) ? breaker.frozen : none);
-}
-
-/* Returns the row as it applies to this agent. A zonal circuit gets the state
- * of the agent's zone, and is closed if that zone is not listed. */
-static struct value
-zone_view(const struct state_cache *cache, struct str kind, struct value row,
-    struct arena *arena)
-{
-	struct row_circuit circuit;
-
-	if (cache->zone == NULL || !str_eq_c(kind, "circuit"))
-		return row;
-	row_circuit_read(row, &circuit);
-	return circuit.spec.scope != ROW_ZONE ? row : with_state(row,
-	    value_get(circuit.zones, value_string_c(cache->zone)), arena);
-}
-
 /* Replaces the policy's call settings in the decoded row by those that callers get. */
 static void
 merge_call_settings(struct row *row)
@@ -166,6 +134,8 @@ merge_call_settings(struct row *row)
 
 	row->circuit->settings = call_settings_merge(row->arena, row->circuit->spec.raw,
 	    row->circuit->settings, &diag);
+	if (row->circuit->stop.known)
+		row->circuit->settings = row_view_unlimited(row->circuit->settings, row->arena);
 	if (diag.code != OK && row->parent_id_len == 0)
 		log_warn("cannot deliver a call setting: circuit=%s error=%s",
 		    row->id + strlen("circuit "), diag.text);
@@ -190,27 +160,56 @@ row_set_view(struct row *row, struct value view)
 	}
 }
 
-/* Returns the view of one instance. It shows the service's circuit if that has
- * an override, or is the only one that is not closed; otherwise it shows the
- * instance's own state. */
+/* Returns the widest emergency stop that covers an object, or undefined. */
 static struct value
-instance_view(struct value row, struct str key, struct str name,
-    struct arena *arena)
+find_stop(const struct state_cache *cache, struct str key)
 {
-	struct row_circuit parent;
-	struct row_breaker_state instance;
-	struct value part;
+	struct value stop = VALUE_UNDEF;
+	struct buf candidate = { 0 };
 
-	row_circuit_read(row, &parent);
-	part = value_get(parent.instances, value_string(name));
-	row_breaker_state_read(part, &instance);
-	if (parent.mode != ROW_AUTO ||
-	    (parent.state != ROW_CLOSED && instance.state == ROW_CLOSED))
-		return value_object_with(arena, row, value_string_c("owner"),
-		    value_string(key));
-	return value_object_with(arena, with_state(row, part, arena),
-	    value_string_c("generation"),
-	    value_int((int64_t)(METRIC_INSTANCE_GEN_MIN + instance.generation)));
+	for (unsigned i = 0; i < STOP_SCOPES && !value_defined(stop); i++) {
+		buf_clear(&candidate);
+		stop_write_covering_key(key, i, &candidate);
+		stop = state_cache_get(cache, "stop", buf_str(&candidate));
+	}
+	buf_fini(&candidate);
+	return stop;
+}
+
+/* Stores a copy of `value`, which may be the row's own, and derives the view. */
+static void
+row_set_value(const struct state_cache *cache, struct row *row, struct value value)
+{
+	struct str id = str_from_c(row->id);
+	bool is_circuit = str_starts_with(id, STR("circuit "));
+	struct arena *previous = row->arena;
+	struct value view, stop = VALUE_UNDEF;
+
+	row->arena = arena_new();
+	view = row->value = value_copy(row->arena, value);
+	arena_free(previous);
+	if (is_circuit)
+		view = row_view_zone(view, cache->zone, row->arena);
+	if (is_circuit || str_starts_with(id, STR("target ")))
+		stop = find_stop(cache, str_from_c(strchr(row->id, ' ') + 1));
+	if (value_defined(stop))
+		view = row_view_stopped(view, is_circuit ? ROW_CIRCUIT : ROW_TARGET,
+		    value_copy(row->arena, stop), row->arena);
+	row_set_view(row, view);
+}
+
+/* Derives the views of all targets and circuits again, but not those of instances. */
+static void
+views_refresh(struct state_cache *cache)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&cache->rows, &i)) != NULL;) {
+		struct row *row = e->data;
+
+		if (row->parent_id_len == 0 && (row->circuit != NULL || row->target != NULL))
+			row_set_value(cache, row, row->value);
+	}
 }
 
 /* Rebuilds an instance row from its circuit. Returns false if the circuit is
@@ -229,7 +228,7 @@ instance_refresh(struct state_cache *cache, struct row *row)
 		row->arena = arena_new();
 	arena_reset(row->arena);
 	key = str_from_c(row->id + strlen("circuit "));
-	row_set_view(row, instance_view(value_copy(row->arena, parent->view),
+	row_set_view(row, row_view_instance(value_copy(row->arena, parent->view),
 	    str_from(key.p, row->parent_id_len - strlen("circuit ")),
 	    str_from_c(row->id + row->parent_id_len + 1), row->arena));
 	return true;
@@ -350,7 +349,6 @@ static void
 put_row(struct state_cache *cache, struct str kind, struct str key,
     struct value value)
 {
-	struct arena *arena;
 	struct buf id = { 0 };
 	struct row *row;
 	bool is_new, was_qualified;
@@ -370,14 +368,10 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 		IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
 	}
 	buf_fini(&id);
-	arena = arena_new();
-	arena_free(row->arena);
-	row->arena = arena;
-	row->value = value_copy(arena, value);
 	cache->digests.sum -= row->digest;
 	row->digest = wire_change_digest(kind, key, value);
 	cache->digests.sum += row->digest;
-	row_set_view(row, zone_view(cache, kind, row->value, arena));
+	row_set_value(cache, row, value);
 	if (is_new) {
 		index_add(cache, row);
 	} else if (is_qualified(row) != was_qualified) {
@@ -534,14 +528,17 @@ instances_refresh(struct state_cache *cache)
 static void
 apply_changes(struct state_cache *cache, struct value changes, uint64_t revision)
 {
-	uint32_t i;
+	bool stops_changed = false;
 
-	for (i = 0; i < changes.len; i++) {
+	for (uint32_t i = 0; i < changes.len; i++) {
 		struct wire_change change;
 
 		wire_change_read(changes.items[i], &change);
 		put_row(cache, change.kind, change.key, change.value);
+		stops_changed |= str_eq_c(change.kind, "stop");
 	}
+	if (stops_changed)
+		views_refresh(cache);
 	instances_refresh(cache);
 	cache->revision = revision;
 	digest_log_record(&cache->digests, revision);
@@ -630,20 +627,9 @@ state_cache_accept_successor(struct state_cache *cache, struct str cluster,
 void
 state_cache_set_zone(struct state_cache *cache, const char *zone)
 {
-	struct map_entry *e;
-	size_t i = 0;
-
 	mem_free(cache->zone);
 	cache->zone = zone == NULL ? NULL : mem_memdup0(zone, strlen(zone));
-	while ((e = map_next(&cache->rows, &i)) != NULL) {
-		struct row *row = e->data;
-
-		if (row->parent_id_len != 0)
-			continue;
-		row_set_view(row, zone_view(cache, str_from(e->key.p,
-		    (size_t)str_find(e->key, STR(" "), 0)), row->value,
-		    row->arena));
-	}
+	views_refresh(cache);
 }
 
 /* -- Lookups ---------------------------------------------------------------- */

@@ -45,17 +45,13 @@ run_circuit_delete(const struct call *call)
 static enum exit_code
 run_circuit_force(const struct call *call)
 {
-	return resource_call_and_print(call, "circuit force", (struct wire_field[]){
-	    { "key", value_string_c(call->args[0]) },
-	    { "state", value_string_c(call->args[1]) },
-	    { "for_ns", resource_override_duration(call) },
-	    { NULL, VALUE_UNDEF } });
+	return resource_override(call, ROW_CIRCUIT, value_string_c(call->args[call->n_args - 1]));
 }
 
 static enum exit_code
 run_circuit_release(const struct call *call)
 {
-	return resource_call_for_key(call, "circuit release");
+	return resource_override(call, ROW_CIRCUIT, VALUE_UNDEF);
 }
 
 #define run_explain_circuit resource_explain
@@ -67,9 +63,9 @@ RESOURCE_COMMAND(circuit_list, "circuit list", "", 0, "List circuits", resource_
 RESOURCE_COMMAND(circuit_show, "circuit show", "KEY", 1, "Show a circuit", resource_read_table);
 RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
     resource_delete_table);
-RESOURCE_COMMAND(circuit_force, "circuit force", "KEY open|closed", 2,
-    "Override a circuit to be open or closed", resource_override_table);
-RESOURCE_COMMAND(circuit_release, "circuit release", "KEY", 1,
-    "Remove a circuit's override", resource_change_table);
+RESOURCE_STOP_COMMAND(circuit_force, "circuit force", "[KEY] open|closed", 2,
+    "Force a circuit open or closed, or allow the calls of many", resource_stop_table);
+RESOURCE_STOP_COMMAND(circuit_release, "circuit release", "[KEY]", 1,
+    "Remove a circuit's override, or end an emergency stop", resource_end_stop_table);
 RESOURCE_COMMAND(explain_circuit, "explain circuit", "KEY", 1,
     "Explain why a circuit is open or closed", resource_explain_table);

@@ -1,6 +1,7 @@
 /* Request building and output shared by the resource commands: common flags,
  * key suffix resolution, paged lists and spec files. */
 #include "cli/admin/resource.h"
+#include "api/row/stop.h"
 #include "cli/explain/explain.h"
 #include "cli/client/key_match.h"
 #include "rego/tool.h"
@@ -20,6 +21,13 @@
 #define OPTION_FORCE \
 	{ "force", 0, OPTION_FLAG, AT(force), NULL, \
 		"Proceed even if a Kubernetes custom resource manages the object", NULL }
+
+#define OPTIONS_STOP \
+	{ "all", 0, OPTION_FLAG, AT(all), NULL, "Emergency stop of all regions", NULL }, \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Emergency stop of this region", \
+		NULL }, \
+	{ "namespace", 0, OPTION_TEXT, AT(space), "NAME", \
+		"Emergency stop of this namespace, in --region or else in all regions", NULL }
 
 const struct resource_options resource_defaults = { .override_ns = -1,
 	.if_revision = UINT64_MAX, .confirm = { .change = UINT64_MAX },
@@ -55,6 +63,12 @@ const struct option resource_delete_table[] = { CLIENT_OPTIONS,
 const struct option resource_override_table[] = { CLIENT_OPTIONS, OPTION_FOR,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
+const struct option resource_stop_table[] = { CLIENT_OPTIONS, OPTIONS_STOP, OPTION_FOR,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
+const struct option resource_end_stop_table[] = { CLIENT_OPTIONS, OPTIONS_STOP,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+
 struct value
 resource_args(const struct call *call, const struct wire_field extra[])
 {
@@ -84,14 +98,22 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	return wire_object(call->arena, fields);
 }
 
+static bool
+has_key(const struct call *call)
+{
+	const char *arguments = call->command->arguments;
+
+	return strncmp(arguments, "KEY", 3) == 0 || (strncmp(arguments, "[KEY]", 5) == 0 &&
+	    (size_t)call->n_args == (size_t)call->command->args_max);
+}
+
 /* Returns true if the command's KEY may be abbreviated. Put and delete require
  * the full key. */
 static bool
-accepts_key_suffix(const struct command *command)
+accepts_key_suffix(const struct call *call)
 {
-	return strncmp(command->arguments, "KEY", 3) == 0 &&
-	    strstr(command->name, " put") == NULL &&
-	    strstr(command->name, " delete") == NULL;
+	return has_key(call) && strstr(call->command->name, " put") == NULL &&
+	    strstr(call->command->name, " delete") == NULL;
 }
 
 enum exit_code
@@ -103,7 +125,7 @@ resource_call(const struct call *call, const char *cmd,
 	enum exit_code code = EXIT_OK;
 	const char *key = call->n_args == 0 ? "" : call->args[0];
 
-	if (accepts_key_suffix(call->command)) {
+	if (accepts_key_suffix(call)) {
 		code = key_expand(&options->client, call->arena, call->args[0],
 		    key_list_request(call->command), &key);
 		args = value_object_with(call->arena, args,
@@ -114,8 +136,7 @@ resource_call(const struct call *call, const char *cmd,
 		    STR(""), ret);
 	/* Suggest keys only if the key can be the cause. A rejected request
 	 * with a complete key failed for another reason. */
-	if (strncmp(call->command->arguments, "KEY", 3) == 0 &&
-	    strstr(call->command->name, " put") == NULL &&
+	if (has_key(call) && strstr(call->command->name, " put") == NULL &&
 	    (code == EXIT_NOTFOUND ||
 		(code == EXIT_REFUSED && !key_is_complete(key))))
 		key_print_suggestions(&options->client, call->arena, call->args[0],
@@ -156,6 +177,33 @@ resource_call_for_key(const struct call *call, const char *cmd)
 	return resource_call_and_print(call, cmd, (struct wire_field[]){
 	    { "key", value_string_c(call->args[0]) },
 	    { NULL, VALUE_UNDEF } });
+}
+
+enum exit_code
+resource_override(const struct call *call, enum row_object kind, struct value state)
+{
+	const struct resource_options *options = call->options;
+	bool scoped = options->region != NULL || options->space != NULL;
+	struct resource_options unscoped = *options;
+	struct call request = *call;
+	struct buf key = { 0 };
+	enum exit_code code;
+
+	if (has_key(call) + options->all + scoped != 1)
+		return command_usage(call->command, "name one object with KEY, or the scope of an "
+		    "emergency stop with either --all, or --region and --namespace");
+	if (has_key(call))
+		buf_add_c(&key, call->args[0]);
+	else
+		stop_write_key(kind, str_from_c(options->region != NULL ? options->region : "*"),
+		    str_from_c(options->space != NULL ? options->space : "*"), &key);
+	unscoped.region = unscoped.space = NULL; /* The key carries them. */
+	request.options = &unscoped;
+	code = resource_call_and_print(&request, call->command->name, (struct wire_field[]){
+	    { "key", value_string(buf_str(&key)) }, { "state", state },
+	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
+	buf_fini(&key);
+	return code;
 }
 
 enum { SPEC_BYTES_MAX = 1 << 20 };

@@ -7,6 +7,7 @@
  * exit code. Results are allocated in the call's arena. */
 #pragma once
 
+#include "api/row/row.h"
 #include "cli/admin/confirm.h"
 #include "cli/client/client.h"
 #include "cli/rego/signing_options.h"
@@ -18,7 +19,7 @@ struct resource_options {
 	uint64_t version, limit;
 	uint64_t if_revision; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */
-	bool no_activate, new_region, force;
+	bool no_activate, new_region, force, all;
 	int64_t every_ns; /* polling interval of a bundle source */
 	bool stop, verbose;
 	struct signing_options signing; /* for bundle push and signing keys */
@@ -59,17 +60,30 @@ extern const struct option resource_scoped_change_table[];
 extern const struct option resource_put_table[];
 extern const struct option resource_delete_table[];
 extern const struct option resource_override_table[];
+extern const struct option resource_stop_table[];
+extern const struct option resource_end_stop_table[];
 
 /* Defines command_<ident>, which takes `n` arguments and calls run_<ident>. */
 #define RESOURCE_COMMAND(ident, words, arguments_, n, summary_, table) \
 	RESOURCE_COMMAND_ABOUT(ident, words, arguments_, n, summary_, table, NULL)
 
 #define RESOURCE_COMMAND_ABOUT(ident, words, arguments_, n, summary_, table, about_) \
+	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n, n, summary_, table, about_)
+
+/* The same for an override command, whose KEY is absent for an emergency stop. */
+#define RESOURCE_STOP_COMMAND(ident, words, arguments_, n, summary_, table) \
+	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, \
+	    "With --all, --region or --namespace instead of KEY, it starts or ends an " \
+	    "emergency stop. Meanwhile Regent changes no size (target pause) or rejects no " \
+	    "call (circuit force closed) in that scope, also of new objects. Their own " \
+	    "overrides apply again afterwards. See regent help overrides.")
+
+#define RESOURCE_COMMAND_RANGE(ident, words, arguments_, min, max, summary_, table, about_) \
 	const struct command command_##ident = { \
 		.name = words, \
 		.arguments = arguments_, \
-		.args_min = n, \
-		.args_max = n, \
+		.args_min = min, \
+		.args_max = max, \
 		.summary = summary_, \
 		.about = about_, \
 		.options = table, \
@@ -95,6 +109,11 @@ enum exit_code resource_call_and_print(const struct call *call, const char *cmd,
 
 /* Sends `cmd` for the key in the first argument and prints the result. */
 enum exit_code resource_call_for_key(const struct call *call, const char *cmd);
+
+/* Sends the override command of a RESOURCE_STOP_COMMAND, for its KEY or for the emergency
+ * stop that the flags select, and prints the result. `state` may be undefined. */
+enum exit_code resource_override(const struct call *call, enum row_object kind,
+    struct value state);
 
 /* Fetches the pages of the list `cmd`, up to --limit rows, and prints them. */
 enum exit_code resource_list(const struct call *call, const char *cmd,

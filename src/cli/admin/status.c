@@ -20,6 +20,7 @@ struct status_options {
 	FIELD(history, MAP, OPTIONAL, "extent of its decision history") \
 	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
 	FIELD(active, ANY, REQUIRED, "active bundles") \
+	FIELD(stops, LIST, OPTIONAL, "emergency stops") \
 	FIELD##_AS(overrides, "held", ANY, REQUIRED, "objects with an override") \
 	FIELD##_AS(overrides_truncated, "held_more", BOOL, OPTIONAL, \
 	    "the list of overrides is truncated")
@@ -150,6 +151,10 @@ print_text(const struct member_status *status, const struct report *report,
 		cluster_summary_write(response, &out);
 	}
 	buf_add_byte(&out, '\n');
+	for (uint32_t i = 0; value_defined(status->stops) && i < status->stops.len; i++) {
+		buf_add_c(&out, "= ");
+		stop_lines(status->stops.items[i], "    ", &out);
+	}
 	add_problems(report, &out);
 	add_overrides(status, &out);
 	add_bundles_and_member(status, &out);

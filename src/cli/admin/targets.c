@@ -11,9 +11,10 @@ run_target_put(const struct call *call)
 	return resource_put(call, "target put");
 }
 
-/* Returns the rows with "unknown" for each desired count that is a placeholder. */
+/* Returns the rows with "unknown" for each desired count that is a placeholder, and with an
+ * emergency stop in place of the override. */
 static struct value
-without_placeholders(struct arena *arena, struct value rows)
+for_display(struct arena *arena, struct value rows)
 {
 	struct value *items = arena_array(arena, rows.len, sizeof(*items));
 
@@ -25,6 +26,9 @@ without_placeholders(struct arena *arena, struct value rows)
 		if (row_target_size(&target) == ROW_SIZE_UNKNOWN)
 			items[i] = value_object_with(arena, items[i],
 			    value_string_c("desired"), value_string_c("unknown"));
+		if (target.stop.known)
+			items[i] = ROW_REWRITE(arena, items[i], target, .override =
+			    ROW_WRITE(arena, override, .kind = value_string_c("stop")));
 	}
 	return value_array(items, rows.len);
 }
@@ -52,7 +56,7 @@ run_target_list(const struct call *call)
 
 	if (code == EXIT_OK)
 		show_rows(&options->client, options->client.json ? rows.all :
-		    without_placeholders(call->arena, rows.all), columns);
+		    for_display(call->arena, rows.all), columns);
 	return code;
 }
 
@@ -71,9 +75,7 @@ run_target_delete(const struct call *call)
 static enum exit_code
 run_target_pause(const struct call *call)
 {
-	return resource_call_and_print(call, "target pause", (struct wire_field[]){
-	    { "key", value_string_c(call->args[0]) },
-	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
+	return resource_override(call, ROW_TARGET, VALUE_UNDEF);
 }
 
 static enum exit_code
@@ -92,12 +94,7 @@ run_target_set(const struct call *call)
 	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
 }
 
-static enum exit_code
-run_target_resume(const struct call *call)
-{
-	return resource_call_for_key(call, "target resume");
-}
-
+#define run_target_resume run_target_pause
 #define run_explain_target resource_explain
 
 RESOURCE_COMMAND(target_put, "target put", "KEY FILE", 2,
@@ -107,11 +104,11 @@ RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_lis
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
     resource_delete_table);
-RESOURCE_COMMAND(target_pause, "target pause", "KEY", 1,
-    "Override a target to keep its current replica count", resource_override_table);
+RESOURCE_STOP_COMMAND(target_pause, "target pause", "[KEY]", 1,
+    "Keep a target's replica count, or stop the scaling of many", resource_stop_table);
 RESOURCE_COMMAND(target_set, "target set", "KEY N", 2,
     "Override a target to run N replicas", resource_override_table);
-RESOURCE_COMMAND(target_resume, "target resume", "KEY", 1,
-    "Remove a target's override and resume autoscaling", resource_change_table);
+RESOURCE_STOP_COMMAND(target_resume, "target resume", "[KEY]", 1,
+    "Remove a target's override, or end an emergency stop", resource_end_stop_table);
 RESOURCE_COMMAND(explain_target, "explain target", "KEY", 1,
     "Explain a target's replica count, and what limits it", resource_explain_table);

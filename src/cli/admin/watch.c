@@ -74,6 +74,8 @@ write_summary(const struct change *change, struct buf *out)
 		if (circuit.mode != ROW_AUTO)
 			buf_printf(out, ", %s",
 			    row_enum_name(ROW_ENUM_mode, (int)circuit.mode));
+	} else if (str_eq_c(change->kind, "stop")) {
+		buf_add_c(out, "in effect");
 	} else if (str_eq_c(change->kind, "bundle")) {
 		row_active_read(change->value, &active);
 		buf_printf(out, "version %" PRIu64 " active", active.version);

@@ -1,6 +1,7 @@
 /* Formats `regent explain` output: overrides, the current evaluation, the last
  * decision with its rule results and guard trace, and the actuator status. */
 #include "api/row/call_settings.h"
+#include "api/row/stop.h"
 #include "cli/explain/internal.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -16,12 +17,47 @@
 	    "a circuit's override")
 WIRE_STRUCT(object_state, OBJECT_STATE)
 #define OVERRIDE(FIELD) \
+	FIELD(key, STR, OPTIONAL, "scope of an emergency stop") \
 	FIELD(kind, STR, OPTIONAL, "pause or set") \
 	FIELD##_AS(user, "by", ANY, REQUIRED, "user") \
 	FIELD(time, ANY, REQUIRED, "start time") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(note, ANY, OPTIONAL, "reason")
 WIRE_STRUCT(override, OVERRIDE)
+
+static void
+add_author(const struct override *override, struct buf *out)
+{
+	show_text(override->user, out);
+	buf_add_c(out, " since ");
+	show_time(override->time, out);
+	if (value_defined(override->until)) {
+		buf_add_c(out, " until ");
+		show_time(override->until, out);
+	}
+	if (value_defined(override->note)) {
+		buf_add_c(out, ": ");
+		show_text(override->note, out);
+	}
+	buf_add_byte(out, '\n');
+}
+
+void
+stop_lines(struct value stop, const char *indent, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct override override;
+
+	override_read(stop, &override);
+	buf_add_c(out, "Emergency stop of ");
+	show_text(value_string_c(stop_scope_text(arena, override.key)), out);
+	buf_add_c(out, " by ");
+	add_author(&override, out);
+	buf_add_c(out, indent);
+	show_text(value_string_c(stop_end_command(arena, override.key)), out);
+	buf_add_byte(out, '\n');
+	arena_free(arena);
+}
 
 void
 override_line(struct value row, struct buf *out)
@@ -50,18 +86,7 @@ override_line(struct value row, struct buf *out)
 		}
 		buf_add_c(out, " by ");
 	}
-	show_text(override.user, out);
-	buf_add_c(out, " since ");
-	show_time(override.time, out);
-	if (value_defined(override.until)) {
-		buf_add_c(out, " until ");
-		show_time(override.until, out);
-	}
-	if (value_defined(override.note)) {
-		buf_add_c(out, ": ");
-		show_text(override.note, out);
-	}
-	buf_add_byte(out, '\n');
+	add_author(&override, out);
 }
 
 #define DECISION(FIELD) \

@@ -6,6 +6,10 @@
 /* Appends a line that describes the override of a target or circuit row, such
  * as "KEY 5: paused by ann since ... until ...: incident 42". */
 void override_line(struct value row, struct buf *out);
+
+/* Appends a line that describes an emergency stop, and one with `indent` and the command
+ * that ends it. */
+void stop_lines(struct value stop, const char *indent, struct buf *out);
 /* Appends a decision as one line: time, key, "before -> after" and reason. */
 void decision_line(struct value row, struct buf *out);
 /* Returns a decision's new replica count or effective circuit state, or

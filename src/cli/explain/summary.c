@@ -181,9 +181,14 @@ add_limit(struct summary *s, const struct row_target *target)
 {
 	enum row_size size = row_target_size(target);
 
-	if (!row_size_is_usable(size))
+	if (target->stop.known) {
+		stop_lines(target->stop.raw, "to end it: ", &s->line);
+		if (!target->override.known)
+			return;
+	} else if (!row_size_is_usable(size)) {
 		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size), size == ROW_SIZE_UNKNOWN ?
 		    " (its agent must count the replicas; see regent doctor)" : "");
+	}
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);
@@ -264,6 +269,8 @@ summarize_circuit(struct summary *s)
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");
+	if (circuit.stop.known)
+		stop_lines(circuit.stop.raw, "to end it: ", &s->line);
 	if (circuit.override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);

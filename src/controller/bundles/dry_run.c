@@ -211,6 +211,7 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 
 	if (e != OK)
 		return e;
+	state_view_ignore_stops(view);
 	if (str_eq_c(ctx->options->region, "*"))
 		e = state_regions(view, ctx->arena, &regions, diag);
 	for (uint32_t i = 0; e == OK && i < regions.len; i++)

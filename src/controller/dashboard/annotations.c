@@ -1,5 +1,6 @@
 /* Timeline annotations from the audit log. They mark recent operator changes on
  * the charts, because most incidents start with one. */
+#include "api/row/stop.h"
 #include "controller/dashboard/internal.h"
 #include "controller/evaluator/status_cache.h"
 
@@ -43,7 +44,8 @@ short_text(struct arena *arena, struct str key, const char *label,
 	audit_args_read(args, &audit_args);
 	while (name > 0 && key.p[name - 1] != '/')
 		name--;
-	key = str_from(key.p + name, key.len - name);
+	key = stop_is_key(key) ? str_from_c(stop_scope_text(arena, key)) :
+	    str_from(key.p + name, key.len - name);
 	if (audit_args.version != 0)
 		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key),
 		    label, (unsigned long long)audit_args.version);

@@ -162,6 +162,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	bool is_circuit = object->kind == ROW_CIRCUIT;
 	struct row_circuit circuit;
 	struct row_target target;
+	const struct row_override *stop = is_circuit ? &circuit.stop : &target.stop;
 
 	read_object_row(ctx, object, &target, &circuit);
 	return wire_object(arena,
@@ -183,7 +184,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 			VALUE_UNDEF :
 			wire_u64(arena, target.spec.max) },
 		{ "held",
-		    override_value(arena,
+		    override_value(arena, stop->known ? stop :
 			is_circuit ? &circuit.override : &target.override) },
 		{ "guard", row_text(str_from_c(step->guard)) },
 		{ "state",

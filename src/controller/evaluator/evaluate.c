@@ -10,6 +10,7 @@
 #include "controller/replica/history_writer.h"
 #include "controller/rollout/driver.h"
 #include "decision/pipeline/group_budget.h"
+#include "storage/state/args.h"
 
 /* The cached policy of a region. Only the tick's worker uses it. */
 struct region {
@@ -347,7 +348,27 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view,
 				tick, job->stores_verdicts, job->arena, commands),
 			    k = 0;
 		     k < n; k++)
-			avec_push(job->arena, &job->rollouts, commands[k]);
+			avec_push(job->arena, &job->commands, commands[k]);
+	}
+}
+
+/* Any decide command removes expired emergency stops, but a quiet tick proposes none. */
+static void
+expire_stops(struct tick_job *job, struct state_view *view)
+{
+	struct value rows = value_array(NULL, 0);
+
+	IGNORE_RESULT(state_list(view, STATE_TABLE_STOP, NULL, job->arena, &rows, NULL));
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_override stop;
+
+		row_override_read(rows.items[i], &stop);
+		if (stop.until > clock_wall_ns())
+			continue;
+		avec_push(job->arena, &job->commands, ((struct state_command){ .kind = STATE_DECIDE,
+		    .args = wire_object(job->arena, ARGS_FIELDS(decide,
+			.rows = value_array(NULL, 0))) }));
+		return;
 	}
 }
 
@@ -484,6 +505,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	if (e == OK && job->tick_ns != 0) {
 		collect_cpu_usage(job);
 		store_documents(job);
+		expire_stops(job, view);
 		if (targets && job->woken.n == 0) {
 			evaluate_rollouts(job, view, tick);
 			sweep_forecasters(job->evaluator, job->number);

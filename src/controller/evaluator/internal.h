@@ -35,7 +35,7 @@ struct tick_job {
 	VEC(struct tick_outcome) outcomes;
 	VEC(struct str) skipped; /* keys skipped by the CPU budget */
 	VEC(struct region_usage) usage;
-	VEC(struct state_command) rollouts; /* commands that advance rollouts */
+	VEC(struct state_command) commands; /* they advance rollouts or expire stops */
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
 	VEC(struct value) rollups; /* records of the targets in observe mode */
 	uint64_t term; /* 0 unless this member leads */

@@ -256,31 +256,31 @@ propose_all(struct tick_job *job)
 }
 
 static void
-on_rollout_done(enum err e, const struct state_result *result, void *data)
+on_command_done(enum err e, const struct state_result *result, void *data)
 {
 	struct tick_job *job = data;
 
 	if (e != OK || result->code != OK)
-		log_info("cannot advance rollout, will retry: error=%s", e != OK ?
+		log_info("cannot advance rollout or expire stop, will retry: error=%s", e != OK ?
 		    err_text(e) : result->text);
 	job->proposing--;
 	tick_job_finish(job);
 }
 
 static void
-propose_rollouts(struct tick_job *job)
+propose_commands(struct tick_job *job)
 {
 	struct str principal = runtime_principal(job->evaluator->rt,
 	    job->arena);
 	enum err e;
 
-	for (size_t i = 0; i < job->rollouts.n; i++) {
-		job->rollouts.items[i].principal = principal;
+	for (size_t i = 0; i < job->commands.n; i++) {
+		job->commands.items[i].principal = principal;
 		job->proposing++;
 		e = replica_submit(job->evaluator->replica,
-		    &job->rollouts.items[i], on_rollout_done, job, NULL);
+		    &job->commands.items[i], on_command_done, job, NULL);
 		if (e != OK)
-			on_rollout_done(e, NULL, job);
+			on_command_done(e, NULL, job);
 	}
 }
 
@@ -400,7 +400,7 @@ tick_job_propose(struct tick_job *job)
 	if (job->committed)
 		propose_all(job);
 	if (job->committed)
-		propose_rollouts(job);
+		propose_commands(job);
 	if (job->committed)
 		propose_forecasts(job);
 	if (job->committed && job->stores_rollups)

@@ -1,13 +1,15 @@
 /* Admin commands for circuit breakers: put, list, show, delete and overrides. */
 #include "controller/handlers/internal.h"
 
-/* Shows the effective state, with any override applied. */
+/* Shows the effective state, with any override or emergency stop applied. */
 static struct value
 circuit_view(struct request *request, struct value row)
 {
-	return row.tag == VALUE_OBJECT ?
-	    pipeline_circuit_for_display(request->arena, row) :
-	    row;
+	if (row.tag != VALUE_OBJECT)
+		return row;
+	row = pipeline_circuit_for_display(request->arena, row);
+	return !value_defined(wire_get(row, "stop")) ? row :
+	    ROW_REWRITE(request->arena, row, circuit, .mode = value_string_c("stopped"));
 }
 
 static void

@@ -180,7 +180,7 @@ static void
 run_status(struct request *request)
 {
 	struct state_list_query some = { .limit = OVERRIDES_LISTED_MAX };
-	struct value active = VALUE_UNDEF, status, failed, conflicts, changes;
+	struct value active = VALUE_UNDEF, status, failed, conflicts, changes, stops;
 	struct state_page overrides;
 	struct state_view *view;
 	struct diag diag = { 0 };
@@ -199,6 +199,8 @@ run_status(struct request *request)
 		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some,
 		    request->arena, &overrides, &diag);
 	if (e == OK)
+		e = state_list(view, STATE_TABLE_STOP, NULL, request->arena, &stops, &diag);
+	if (e == OK)
 		e = state_held_changes(view, request->arena, &changes, &diag);
 	if (e == OK)
 		e = source_list_failures(request, view, &failed, &diag);
@@ -207,6 +209,9 @@ run_status(struct request *request)
 		status = value_object_with(request->arena, status,
 		    value_string_c("active"),
 		    active);
+		if (stops.len != 0)
+			status = value_object_with(request->arena, status,
+			    value_string_c("stops"), stops);
 		if (changes.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("changes_held"), changes);

@@ -2,6 +2,7 @@
  * start time, hysteresis and order. */
 #include <stdlib.h>
 
+#include "api/row/stop.h"
 #include "controller/health/internal.h"
 
 enum {
@@ -67,7 +68,8 @@ scope_is_visible(struct str scope, const struct state_access *access)
 bool
 problem_is_visible(const struct problem *problem, const struct state_access *access)
 {
-	return scope_is_visible(get_scope(problem), access);
+	return stop_is_key(problem->key) ? state_access_overlaps(access, problem->key) :
+	    scope_is_visible(get_scope(problem), access);
 }
 
 /* Tracking */

@@ -1,6 +1,7 @@
 /* Health checks of targets and circuits, from the facts of their latest tick. */
 #include <math.h>
 
+#include "api/row/stop.h"
 #include "controller/health/object_check.h"
 
 enum {
@@ -214,7 +215,7 @@ add_open_circuit(const struct object_check *s)
 	IGNORE_RESULT(state_get(s->scan->view, STATE_TABLE_CIRCUIT, str_from_c(s->object->key),
 	    s->arena, &row, NULL));
 	row_circuit_read(row, &circuit);
-	if (circuit.mode != ROW_AUTO)
+	if (circuit.mode != ROW_AUTO || circuit.stop.known)
 		return; /* It was forced after the latest tick. */
 	row_status_read(circuit.status, &status);
 	committed = status.incident.known && status.incident.end == 0;
@@ -260,6 +261,31 @@ check_circuit(const struct object_check *s)
 
 /* Overrides come from the state, so that they appear before the next tick. */
 static void
+add_override_problem(struct health_scan *scan, const struct row_override *override,
+    struct problem problem)
+{
+	problem.type = PROBLEM_OVERRIDE;
+	problem.since_s = override->time / NS_PER_S;
+	problem.until_s = override->until == INT64_MAX ? 0 : override->until / NS_PER_S;
+	problem.cause = arena_printf(scan->arena, "By " STR_FMT "%s" STR_FMT,
+	    STR_ARG(override->user), override->note.len == 0 ? "" : ": ", STR_ARG(override->note));
+	problem.remedy = "End the override when it is no longer needed.";
+	problem_add(scan, &problem);
+}
+
+static void
+add_stop(struct health_scan *scan, struct value row)
+{
+	struct row_override stop;
+
+	row_override_read(row, &stop);
+	add_override_problem(scan, &stop, (struct problem){ .key = stop.key,
+	    .summary = arena_printf(scan->arena, "Emergency stop of %s",
+		stop_scope_text(scan->arena, stop.key)),
+	    .command = stop_end_command(scan->arena, stop.key) });
+}
+
+static void
 add_override(struct health_scan *scan, struct value row)
 {
 	struct arena *arena = scan->arena;
@@ -275,17 +301,12 @@ add_override(struct health_scan *scan, struct value row)
 	name = strrchr(key, '/') + 1;
 	forced = circuit.mode != ROW_AUTO;
 	override = forced ? &circuit.override : &target.override;
-	problem_add(scan, &(struct problem){ .type = PROBLEM_OVERRIDE, .key = target.key,
-	    .since_s = override->time / NS_PER_S,
-	    .until_s = override->until == INT64_MAX ? 0 : override->until / NS_PER_S,
+	add_override_problem(scan, override, (struct problem){ .key = target.key,
 	    .summary = forced ? arena_printf(arena, "%s is forced %s", name,
 		    circuit.mode == ROW_FORCED_OPEN ? "open" : "closed") :
 		arena_printf(arena, "%s is %s %llu", name,
 		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
 		    (unsigned long long)target.desired),
-	    .cause = arena_printf(arena, "By " STR_FMT "%s" STR_FMT, STR_ARG(override->user),
-		override->note.len == 0 ? "" : ": ", STR_ARG(override->note)),
-	    .remedy = "End the override when it is no longer needed.",
 	    .command = arena_printf(arena, "regent %s %s",
 		forced ? "circuit release" : "target resume", key) });
 }
@@ -331,5 +352,6 @@ health_check_objects(struct health_scan *scan)
 	map_fini(&s.source_errors);
 	map_fini(&s.agent_rows);
 	map_fini(&s.agents_by_id);
+	health_check_table(scan, STATE_TABLE_STOP, add_stop);
 	health_check_table(scan, STATE_TABLE_OVERRIDE, add_override);
 }

@@ -1,6 +1,7 @@
 /* Turns the list of current problems into incidents with one start and one end
  * (edge detection with hysteresis), and batches their messages. */
 #include "controller/notify/outbox.h"
+#include "api/row/stop.h"
 
 enum {
 	TEXT_MAX = 600, /* bytes of each text, so that a row fits INCIDENT_BYTES_MAX */
@@ -90,9 +91,9 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	const struct problem_type_info *type = &problem_types[problem->type];
 	bool same_region = str_eq(receiver->region, problem->region);
 	bool about_itself = same_region && str_eq(receiver->name, problem->instance);
-	struct state_key key;
+	bool everywhere = stop_is_key(problem->key) && str_eq_c(problem->region, "*");
 
-	if (!same_region && !str_eq_c(receiver->region, "*"))
+	if (!same_region && !everywhere && !str_eq_c(receiver->region, "*"))
 		return false;
 	if (problem->type == PROBLEM_RECEIVER_OVERFLOW)
 		return about_itself;
@@ -102,7 +103,7 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	if (problem->type == PROBLEM_OVERRIDE)
 		return has_category(receiver, type->category) ||
 		    (has_category(receiver, CATEGORY_CIRCUIT) &&
-		    state_object_key(problem->key, ROW_CIRCUIT, &key, NULL) == OK);
+		    stop_kind(problem->key) == ROW_CIRCUIT);
 	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
 }
 

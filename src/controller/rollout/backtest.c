@@ -248,6 +248,7 @@ read_region(struct backtest_job *job, struct backtester *backtester,
 
 	job->region = active->region;
 	job->rollout = active->rollout;
+	state_view_ignore_stops(view);
 	e = read_policies(job, view, active, diag);
 	if (e == OK)
 		e = table_read_all(view, STATE_TABLE_TARGET, job->region,

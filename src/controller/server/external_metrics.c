@@ -117,6 +117,10 @@ desired_read(struct value row, uint64_t *ret, struct diag *diag)
 		return err_set(diag, ERR_REFUSED, STR_FMT " is in mode "
 		    "observe, so its decisions must not be applied: set mode "
 		    "enforce", STR_ARG(target.key));
+	/* The HPA keeps the size while its metric fails, also one that was set by hand. */
+	if (target.stop.known)
+		return err_set(diag, ERR_REFUSED, STR_FMT " is under an emergency stop: see "
+		    "`regent status`", STR_ARG(target.key));
 	if (status.yielded)
 		return err_set(diag, ERR_REFUSED, "Regent does not control the workload of "
 		    STR_FMT ": run `regent explain target " STR_FMT "` for the reason",

@@ -296,6 +296,11 @@ breaker_decide(struct arena *arena, const struct breaker_input *input,
 
 	*ret = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
 		.limited_by = "", .reason = "" };
+	/* The end of a stop writes no circuit, so an open state would return with it. */
+	if (input->stopped && breaker->state != ROW_CLOSED) {
+		breaker_close(&m, "an emergency stop allows all calls");
+		breaker->forced_closed_ns = 0;
+	}
 	if (breaker->mode == BREAKER_FORCED_CLOSED &&
 	    breaker->forced_closed_ns == 0 && breaker->state != ROW_CLOSED)
 		breaker->forced_closed_ns = input->tick_ns;

@@ -198,7 +198,7 @@ breaker_read(struct circuit_ctx *d, struct diag *diag)
 
 	b->state = state->state;
 	b->mode = circuit_mode(row);
-	if (d->object.override_ended != NULL)
+	if (d->object.override_ended != NULL && !row->stop.known)
 		b->mode = row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW :
 		    BREAKER_AUTO;
 	/* A zone without stored state is as old as the circuit. */
@@ -284,6 +284,7 @@ init_breaker_input(struct circuit_ctx *d)
 	d->in.demands = demands;
 	d->in.ctx = d;
 	d->in.local = d->object.circuit->spec.scope == ROW_AGENT;
+	d->in.stopped = d->object.stop->known;
 	circuit_window_read(d);
 	d->evaluated = &d->stats;
 	if (d->breaker.state == ROW_CLOSED && !d->in.local)

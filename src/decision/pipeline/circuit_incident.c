@@ -151,6 +151,7 @@ recorded_state(const struct breaker_set *set)
 
 	row_status_read(row.status, &status);
 	row.mode = ROW_AUTO;
+	row.stop.known = false;
 	return status.state.len != 0 ? status.state :
 	    str_from_c(state_name(circuit_effective_state(&row)));
 }

@@ -87,7 +87,8 @@ struct object {
 	uint64_t revision, version;
 	const struct row_change *changed;
 	const struct row_last_decision *decided;
-	const struct row_override *override; /* The active override, or NULL. */
+	const struct row_override *override; /* The stop, or else the active override, or NULL. */
+	const struct row_override *stop; /* The emergency stop; not `known` if there is none. */
 	const char *override_ended; /* Describes an override that expired at this tick, or NULL. */
 	/* For a per-zone circuit: the zone being evaluated ("" = agents without
 	 * a zone), and the state of all zones. */
@@ -124,6 +125,8 @@ int64_t object_tick_s(const struct object *object);
 
 /* Returns true if an operator set an override since the last decision. */
 bool object_has_new_override(const struct object *object);
+/* Returns true if a target has an unexpired override besides any emergency stop. */
+bool target_has_own_override(const struct object *object);
 /* Describes the active override: user, expiry and note. */
 const char *object_override_text(const struct object *object);
 
@@ -421,7 +424,8 @@ struct value history_value(struct arena *arena,
 /* Returns input.spec, which borrows from `spec`. */
 struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
     const struct scale_settings *settings);
-/* Returns the circuit's mode. An override takes precedence over shadow mode. */
+/* Returns the circuit's mode. A stop takes precedence over an override, and that over
+ * shadow mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
 /* Describes the circuit that blocks scale-in of the target, and the open circuit
  * of a dependency. Each result is NULL if there is none. */

@@ -27,6 +27,8 @@ worst_state(const struct row_circuit *row)
 enum breaker_mode
 circuit_mode(const struct row_circuit *row)
 {
+	if (row->stop.known)
+		return BREAKER_FORCED_CLOSED;
 	switch (row->mode) {
 	case ROW_FORCED_OPEN:
 		return BREAKER_FORCED_OPEN;

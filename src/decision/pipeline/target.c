@@ -433,8 +433,9 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	target_size_begin(d, observed->at_ns);
 	if (object->override != NULL) {
 		in->override = object_override_text(object);
-		in->override_unbounded = object->override->unbounded;
-		in->override_replicas = clamp_replicas(object->override->replicas);
+		in->override_unbounded = object->override->unbounded || object->stop->known;
+		in->override_replicas = object->stop->known ? in->desired :
+		    clamp_replicas(object->override->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
 	target_apply_allowance(d);
@@ -466,6 +467,17 @@ optional_text(const char *mark)
 	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
 }
 
+/* Returns the start of the override that the count belongs to, or 0. A target's own
+ * override keeps its count during an emergency stop. */
+static int64_t
+override_time(const struct object *object)
+{
+	if (object->override == NULL)
+		return 0;
+	return target_has_own_override(object) ? object->target->override.time :
+	    object->override->time;
+}
+
 static struct value
 status_value(const struct target_ctx *d, const struct scale_decision *decision)
 {
@@ -478,7 +490,7 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .query_error = d->has_query_error ? value_bool(true) : VALUE_UNDEF,
 	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
 	    .override_time = d->object.override != NULL ?
-		value_int(d->object.override->time) : VALUE_UNDEF,
+		value_int(override_time(&d->object)) : VALUE_UNDEF,
 	    .requested = d->in.requested_known ? value_int(d->in.requested) :
 						 VALUE_UNDEF,
 	    .observed = d->in.observed_known ? value_int(d->in.existing) :
@@ -530,7 +542,7 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 		buf_printf(&text, "; %s", d->in.evidence.missing_metrics);
 	if (object->override_ended != NULL)
 		buf_printf(&text, "; %s", object->override_ended);
-	if (!row_size_is_usable(d->size))
+	if (!row_size_is_usable(d->size) && !object->stop->known)
 		buf_printf(&text, "; %s", pipeline_size_text(d->size));
 	if (decision->stuck)
 		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
@@ -563,8 +575,7 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 	    (object->decided->known && d->size != d->before.size) ||
 	    d->takeover != d->before.takeover ||
 	    object->decided->revision < object->target->fence ||
-	    d->before.override_time !=
-		(object->override != NULL ? object->override->time : 0);
+	    d->before.override_time != override_time(object);
 }
 
 /* Builds the row. A decision is recorded if the count, the limiting guard, the

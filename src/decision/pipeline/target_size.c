@@ -92,6 +92,12 @@ read_restore(struct target_ctx *d)
 	in->restore.reason = restore.reason;
 }
 
+bool
+target_has_own_override(const struct object *object)
+{
+	return object->target->override.known && object->override_ended == NULL;
+}
+
 void
 target_size_begin(struct target_ctx *d, int64_t reported_ns)
 {
@@ -106,13 +112,16 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 		if (d->size != ROW_SIZE_UNKNOWN)
 			d->size = ROW_SIZE_OUTDATED;
 	}
-	if (object->override != NULL) {
-		if (object->override->kind == ROW_OVERRIDE_SET)
+	if (target_has_own_override(object)) {
+		if (object->target->override.kind == ROW_OVERRIDE_SET)
 			d->size = ROW_SIZE_CONFIRMED;
 		return;
 	}
-	if (object->override_ended != NULL && d->size != ROW_SIZE_UNKNOWN)
+	/* During an emergency stop, people set the size. */
+	if ((object->override_ended != NULL || object->stop->known) && d->size != ROW_SIZE_UNKNOWN)
 		d->size = ROW_SIZE_OUTDATED;
+	if (object->stop->known)
+		return;
 	/* Actuators report an unconfirmed size every second. An older report may be
 	 * from before the target was deleted, or its agent stopped. */
 	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
@@ -172,7 +181,8 @@ bool
 pipeline_can_wake(const struct row_target *target)
 {
 	return target->known && target->desired == 0 && target->spec.max != 0 &&
-	    !target->override.known && rate_activation(&target->spec) == 0;
+	    !target->override.known && !target->stop.known &&
+	    rate_activation(&target->spec) == 0;
 }
 
 const char *

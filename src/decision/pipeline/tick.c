@@ -1,4 +1,5 @@
 /* The tick schedule, and the per-tick context that targets and circuits share. */
+#include "api/row/stop.h"
 #include "decision/pipeline/internal.h"
 
 #include <assert.h>
@@ -206,6 +207,9 @@ key_split(struct object *object)
 static const char *
 override_name(const struct object *object, const struct row_override *override)
 {
+	if (override->key.len != 0)
+		return arena_printf(object->arena, "emergency stop of %s",
+		    stop_scope_text(object->arena, override->key));
 	if (object->circuit != NULL)
 		return object->circuit->mode == ROW_FORCED_OPEN ?
 		    "forced open" : "forced closed";
@@ -233,11 +237,23 @@ override_text(const struct object *object, const struct row_override *override,
 	return line;
 }
 
+/* Returns true if an emergency stop began or ended above a circuit that is forced open. */
+static bool
+is_forced_state_outdated(const struct object *object)
+{
+	struct row_status recorded;
+
+	row_status_read(object->status, &recorded);
+	return object->circuit != NULL && object->circuit->mode == ROW_FORCED_OPEN &&
+	    str_eq_c(recorded.state, object->stop->known ? "open" : "closed");
+}
+
 bool
 object_has_new_override(const struct object *object)
 {
 	return object->override != NULL &&
-	    object->changed->revision > object->decided->revision;
+	    (object->changed->revision > object->decided->revision ||
+		is_forced_state_outdated(object));
 }
 
 const char *
@@ -247,7 +263,7 @@ object_override_text(const struct object *object)
 }
 
 /* Parses the key and the override. An override expires at the first tick after
- * its end. */
+ * its end, also during an emergency stop, which takes its place. */
 static bool
 object_begin(struct object *object, int64_t decided_ns)
 {
@@ -264,6 +280,8 @@ object_begin(struct object *object, int64_t decided_ns)
 		    override_text(object, object->override, false));
 		object->override = NULL;
 	}
+	if (object->stop->known)
+		object->override = object->stop;
 	return true;
 }
 
@@ -274,7 +292,7 @@ object_begin(struct object *object, int64_t decided_ns)
 	.settings = (row)->spec.settings, .labels = (row)->spec.labels, \
 	.service = (row)->spec.service, .status = (row)->status, \
 	.revision = (row)->revision, .version = (row)->version, \
-	.changed = &(row)->changed, .decided = &(row)->decided
+	.changed = &(row)->changed, .decided = &(row)->decided, .stop = &(row)->stop
 
 bool
 object_init_target(struct object *object, const struct pipeline_tick *tick,
@@ -347,6 +365,8 @@ object_row(struct object *object, bool memory_only,
 	    tick->active.activation);
 	if (object->override_ended != NULL)
 		row.override_expired = value_bool(true);
+	if (object->stop->known)
+		row.stop = value_int(object->stop->time);
 	if (external != NULL && external[0] != '\0')
 		row.external = value_string_c(arena_strdup(object->arena,
 		    external));

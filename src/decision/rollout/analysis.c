@@ -23,6 +23,7 @@ enum {
 struct tracked_object {
 	struct rollout_object object;
 	int64_t seen_s, sampled_s;
+	bool stopped; /* An emergency stop covers it, so it shows nothing about the candidate. */
 	enum { STRESS_NOT_RUN, STRESS_RUN_IDLE, STRESS_RUN } stress;
 	char key[];
 };
@@ -229,14 +230,19 @@ rollout_analysis_compare(struct rollout_analysis *a, const struct pipeline_resul
     struct pipeline_tick *tick, struct arena *arena)
 {
 	const struct comparison_subject *subject = &a->subject;
-	struct comparison_status status = comparison_observe(a->comparison, subject, result, tick,
-	    arena);
 	struct tracked_object *tracked = track(a, subject->key);
 	struct rollout_object *object = &tracked->object;
+	struct comparison_status status;
 
 	tracked->seen_s = tick->tick_ns / NS_PER_S;
 	object->kind = subject->kind;
 	object->treated = subject->treated;
+	tracked->stopped = value_defined(wire_get(subject->row, "stop"));
+	if (tracked->stopped) {
+		tick->shadow = NULL;
+		return;
+	}
+	status = comparison_observe(a->comparison, subject, result, tick, arena);
 	if (result->guard == NULL && subject->kind == ROW_TARGET)
 		return; /* It was not decided. */
 	object->enforced = is_enforced(subject, result);
@@ -258,7 +264,7 @@ struct findings { /* Of all checks at one tick. */
 	struct row_rollout row; /* With this tick's comparison. */
 	struct arena *arena;
 	struct rollout_objects objects;
-	size_t n_unstressed;
+	size_t n_unstressed, n_stopped;
 	enum row_verdict decisions, stress; /* Passed if a user has overruled them. */
 	const char *decisions_text;
 	struct str stress_text;
@@ -279,6 +285,7 @@ list_objects(struct rollout_analysis *a, struct findings *f)
 			mem_free(tracked);
 			continue;
 		}
+		f->n_stopped += tracked->stopped;
 		f->n_unstressed += tracked->object.step.seconds != 0 &&
 		    needs_stress_test(a, tracked);
 		avec_push(f->arena, &f->objects, &tracked->object);
@@ -399,6 +406,10 @@ judge_evidence(struct rollout_analysis *a, struct findings *f, const char **ret_
 
 	if (a->ticks < ROLLOUT_TICKS_MIN)
 		return ROW_VERDICT_PENDING;
+	if (f->n_stopped != 0) {
+		f->row.comparison.waiting_for = value_string_c("the end of an emergency stop");
+		return ROW_VERDICT_PENDING;
+	}
 	f->row.comparison.waiting_for = wire_text_c(missing.text);
 	if (!missing.suspect)
 		a->unsuspected_s = a->seconds;
@@ -425,7 +436,7 @@ may_choose_canary(const struct rollout_analysis *a, const struct findings *f,
 	const struct row_rollout_rules *rules = &f->row.rules;
 
 	if (value_defined(rules->canary) || value_defined(rules->canary_labels) ||
-	    rules->canary_s == 0)
+	    rules->canary_s == 0 || f->n_stopped != 0)
 		return false;
 	if (f->row.step == ROW_STEP_SHADOW)
 		return verdict == ROW_VERDICT_PASSED;
@@ -442,7 +453,9 @@ rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *t
 
 	list_objects(a, &f);
 	a->judged_s = tick->tick_ns / NS_PER_S;
-	a->seconds += (uint64_t)(tick->period_ns / NS_PER_S);
+	/* A step must not run out, or pass, while objects cannot show the candidate's effect. */
+	if (f.n_stopped == 0)
+		a->seconds += (uint64_t)(tick->period_ns / NS_PER_S);
 	a->ticks++;
 	run_checks(a, tick, &f);
 	*ret = (struct rollout_judgment){ .verdict = ROW_VERDICT_FAILED,

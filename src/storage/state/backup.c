@@ -17,6 +17,7 @@ const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
 	STORE_PULL, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY, STORE_RECEIVER,
+	STORE_STOP,
 };
 
 struct writer {
@@ -411,6 +412,16 @@ verify_source(struct verifier *v, struct value value, struct store_key *ret)
 }
 
 static enum err
+verify_stop(struct verifier *v, struct value value, struct store_key *ret)
+{
+	struct row_override row;
+
+	row_override_read(value, &row);
+	*ret = key_from_stop(row.key);
+	return stop_key_check(row.key, v->diag);
+}
+
+static enum err
 verify_agent(struct verifier *v, struct value value, struct store_key *ret)
 {
 	struct row_agent row;
@@ -513,6 +524,7 @@ static const struct {
 	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
 	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
 	[STORE_RECEIVER] = { RECEIVERS_MAX, "receiver", verify_receiver, NULL },
+	[STORE_STOP] = { STATE_STOPS_MAX, "emergency stop", verify_stop, NULL },
 };
 
 enum { ROW_GROWTH_MAX = 64 }; /* bytes by which a restore may grow a row */

@@ -1,7 +1,7 @@
 /* Change feed from which agents synchronize. Each region's stream is a chain of
  * revisions, each listing its predecessor and the objects that it changed. A
  * bundle change in "*" appears in every region without its own bundle, and a
- * document change in every region.
+ * document or an emergency stop in every region.
  *
  * A subscriber at revision r catches up through a delta: the chain is walked
  * back to r and the current value of each listed object is sent once. If
@@ -207,6 +207,8 @@ change_value(struct store_txn *txn, struct str region,
 		key = value_string(region);
 	} else if (str_eq_c(str_from_c(change->kind), "data")) {
 		e = data_public(txn, region, change->key, arena, &row, diag);
+	} else if (str_eq_c(str_from_c(change->kind), "stop")) {
+		e = stop_get(txn, change->key, arena, &row, diag);
 	} else {
 		e = state_key_parse(change->key, &parts, diag);
 		if (e != OK)
@@ -265,7 +267,7 @@ affects_region(struct apply *a, const struct change *change, struct str region,
 	*ret = str_eq(change->region, region);
 	if (*ret || !str_eq_c(change->region, "*"))
 		return OK;
-	if (str_eq_c(str_from_c(change->kind), "data")) {
+	if (!str_eq_c(str_from_c(change->kind), "bundle")) {
 		*ret = true;
 		return OK;
 	}
@@ -658,18 +660,34 @@ snapshot_documents(struct feed_page *page, struct str from)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
-/* Adds the bundle and documents, which are few and always fit in one page.
+/* Adds the emergency stops stored under region `from`. */
+static enum err
+snapshot_stops(struct feed_page *page, struct str from)
+{
+	struct value rows;
+	enum err e = stop_list(page->view->txn, from, page->arena, &rows, page->diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.len; i++)
+		e = snapshot_object(page, &(struct change){ .kind = "stop",
+		    .key = wire_str_or(rows.items[i], "key", STR("")) });
+	return e;
+}
+
+/* Adds the bundle, documents and stops, which are few and always fit in one page.
  * Duplicate documents are harmless. */
 static enum err
 snapshot_policy(struct feed_page *page)
 {
 	const struct change bundle = { .kind = "bundle", .key = page->region };
+	const struct str regions[] = { STR("*"), page->region };
+	size_t n_regions = str_eq_c(page->region, "*") ? 1 : 2;
 	enum err e = snapshot_object(page, &bundle);
 
-	if (e == OK)
-		e = snapshot_documents(page, STR("*"));
-	if (e == OK && !str_eq_c(page->region, "*"))
-		e = snapshot_documents(page, page->region);
+	for (size_t i = 0; e == OK && i < n_regions; i++) {
+		e = snapshot_documents(page, regions[i]);
+		if (e == OK)
+			e = snapshot_stops(page, regions[i]);
+	}
 	return e;
 }
 

@@ -141,6 +141,22 @@ table_rewind(struct apply *a, enum store_table table, const struct args_rewind *
 	return e;
 }
 
+static enum err
+stops_rewind(struct apply *a, const struct args_rewind *r)
+{
+	struct value rows, result;
+	enum err e = stop_list(a->txn, STR(""), a->arena, &rows, a->diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_override stop;
+
+		row_override_read(rows.items[i], &stop);
+		if (stop.time > r->to)
+			e = stop_put(a, stop.key, shift_times(a, r, stop.raw), &result);
+	}
+	return e;
+}
+
 enum err
 apply_rewind(struct apply *a, const struct state_command *c, struct value *ret)
 {
@@ -152,6 +168,8 @@ apply_rewind(struct apply *a, const struct state_command *c, struct value *ret)
 	e = table_rewind(a, STORE_TARGET, &r);
 	if (e == OK)
 		e = table_rewind(a, STORE_CIRCUIT, &r);
+	if (e == OK)
+		e = stops_rewind(a, &r);
 	if (e != OK)
 		return e;
 	a->time = r.to;

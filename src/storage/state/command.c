@@ -622,7 +622,6 @@ static enum err
 check_semantics(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
-	struct state_key key;
 	enum err e = OK;
 
 	switch (c->kind) {
@@ -645,16 +644,14 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 			e = check_pin(c->args, diag);
 		if (c->kind == STATE_LEASE_TARGET)
 			e = check_lease(c->args, diag);
-		return e == OK ? state_object_key(common->key, ROW_TARGET, &key,
-		    diag) : e;
+		return e == OK ? command_key_check(c, ROW_TARGET, diag) : e;
 	case STATE_FORCE_CIRCUIT:
 	case STATE_PUT_CIRCUIT:
 	case STATE_DELETE_CIRCUIT:
 	case STATE_RELEASE_CIRCUIT:
 		if (c->kind == STATE_FORCE_CIRCUIT)
 			e = check_force(c->args, diag);
-		return e == OK ? state_object_key(common->key, ROW_CIRCUIT, &key,
-		    diag) : e;
+		return e == OK ? command_key_check(c, ROW_CIRCUIT, diag) : e;
 	case STATE_PUT_DATA:
 		return check_document(c->args, diag);
 	case STATE_PULL_DATA: case STATE_PULL_BUNDLE:

@@ -16,9 +16,10 @@ struct decision_ctx { /* the decision being applied */
 	bool memory_only, override_expired;
 	struct state_key parts;
 	struct store_key key;
-	struct value object; /* the object's current row */
-	struct row_target target; /* `object`, decoded, if it is a target */
-	struct row_circuit circuit; /* `object`, decoded, if it is a circuit */
+	struct value object; /* the object's stored row */
+	struct value evaluated; /* `object` as ticks read it, with its emergency stop */
+	struct row_target target; /* `evaluated`, decoded, if it is a target */
+	struct row_circuit circuit; /* `evaluated`, decoded, if it is a circuit */
 	struct row_active active; /* the region's active bundle */
 };
 
@@ -49,11 +50,13 @@ check_target(const struct decision_ctx *d, bool overridden)
 	uint64_t desired = d->row.desired == UINT64_MAX ? target->desired :
 	    d->row.desired;
 
+	if (target->stop.known && desired != target->desired)
+		return "an emergency stop keeps the replica count";
 	if (overridden && desired != target->desired &&
 	    desired != target->override.replicas)
 		return "an override sets a different replica count";
 	if ((desired < target->spec.min || desired > target->spec.max) &&
-	    !(overridden && target->override.unbounded))
+	    !(overridden && target->override.unbounded) && !target->stop.known)
 		return "the count is outside of the target's min and max";
 	if (value_defined(d->row.circuit))
 		return "a target's decision contains a circuit state";
@@ -110,7 +113,8 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 		reason = check_sub_breakers(args.zones);
 	if (reason == NULL)
 		reason = check_sub_breakers(args.instances);
-	if (reason == NULL && overridden && (value_defined(args.zones) ||
+	/* An emergency stop closes the breakers, whatever the circuit's own override. */
+	if (reason == NULL && overridden && !d->circuit.stop.known && (value_defined(args.zones) ||
 	    value_defined(args.instances) || args.state.p != NULL))
 		reason = "an override is in effect";
 	return reason;
@@ -135,6 +139,8 @@ stale_reason(const struct decision_ctx *d)
 	if (d->row.revision !=
 	    (d->kind == ROW_CIRCUIT ? d->circuit.revision : d->target.revision))
 		return "the object changed after the evaluation";
+	if (d->row.stop != (d->kind == ROW_CIRCUIT ? d->circuit.stop.time : d->target.stop.time))
+		return "an emergency stop began or ended after the evaluation";
 	if (d->row.activation !=
 	    (is_canary(d) ? d->active.rollout.activation :
 			    d->active.activation))
@@ -317,15 +323,18 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 	d.key = key_from_object(&d.parts);
 	e = row_get(a->txn, object_table(d.kind), &d.key, a->arena, &d.object,
 	    a->diag);
+	d.evaluated = d.object;
+	if (e == OK)
+		e = stop_add_to_object(a->txn, a->arena, &d.evaluated, a->diag);
 	if (e == OK)
 		e = active_get(a->txn, d.parts.region, a->arena, &active,
 		    a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (d.kind == ROW_CIRCUIT)
-		row_circuit_read(d.object, &d.circuit);
+		row_circuit_read(d.evaluated, &d.circuit);
 	else
-		row_target_read(d.object, &d.target);
+		row_target_read(d.evaluated, &d.target);
 	row_active_read(active, &d.active);
 	*ret = d;
 	return OK;
@@ -339,7 +348,7 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 {
 	struct buf object = { 0 }, decision = { 0 };
 	struct state_decision committed = { .decision = VALUE_UNDEF,
-		.object_before = d->object,
+		.object_before = d->evaluated,
 		.recorded_inputs = d->recorded_inputs,
 		.key = d->row.key,
 		.position = a->n_decisions };
@@ -449,6 +458,8 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 	}
 	if (e == OK)
 		e = trim_decisions(a);
+	if (e == OK)
+		e = stops_expire(a);
 	*ret = ROW_WRITE(a->arena, decisions,
 	    .applied = value_int((int64_t)n_applied),
 	    .dropped = value_array(stale, n));

@@ -287,6 +287,40 @@ struct value override_clear(struct apply *a, struct value object,
 MUST_CHECK enum err override_index_update(struct apply *a,
     const struct store_key *key, bool overridden);
 
+/* Emergency stops (stop.c). `key` is that of a stop, unless stated otherwise. */
+
+struct store_key key_from_stop(struct str key);
+/* Validates the key of a stop. Returns ERR_INVAL. */
+MUST_CHECK enum err stop_key_check(struct str key, struct diag *diag);
+/* Validates the key of a command on a target or circuit, which an override command may
+ * replace by that of a stop. Returns ERR_INVAL. */
+MUST_CHECK enum err command_key_check(const struct state_command *c, enum row_object kind,
+    struct diag *diag);
+/* Gets one stop. Returns ERR_NOTFOUND. */
+MUST_CHECK enum err stop_get(struct store_txn *txn, struct str key, struct arena *arena,
+    struct value *ret, struct diag *diag);
+/* Lists the stops that are stored under `region`, or all if it is empty. */
+MUST_CHECK enum err stop_list(struct store_txn *txn, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag);
+/* Sets the field `stop` of an object's row, if one covers it. Never store the result. */
+MUST_CHECK enum err stop_add_to_object(struct store_txn *txn, struct arena *arena,
+    struct value *row, struct diag *diag);
+/* Starts or replaces a stop. Returns ERR_NOTFOUND for an unknown region, or ERR_LIMIT. */
+MUST_CHECK enum err stop_put(struct apply *a, struct str key, struct value override,
+    struct value *ret);
+/* Ends a stop. Returns ERR_REFUSED if there is none with this key. */
+MUST_CHECK enum err stop_end(struct apply *a, struct str key, struct value *ret);
+/* Ends the stops whose time is up. */
+MUST_CHECK enum err stops_expire(struct apply *a);
+/* Builds the result of an override command on an object or a stop, with a warning if a
+ * stop covers it. */
+MUST_CHECK enum err override_result(struct apply *a, struct str key, struct value *ret);
+/* Returns ERR_REFUSED with `reason`, and names the stop that covers `key`, if any. */
+MUST_CHECK enum err override_refuse(struct apply *a, struct str key, const char *reason);
+/* Determines whether a region and a namespace, which may be "*", have an object. */
+MUST_CHECK enum err scope_has_object(struct apply *a, enum row_object kind,
+    const struct state_key *scope, bool *ret);
+
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
     struct arena *arena, struct value *ret, struct diag *diag);
@@ -372,7 +406,7 @@ MUST_CHECK enum err restore_blob_expire(struct apply *a);
 
 /* Backups */
 
-enum { BACKUP_TABLES = 15 };
+enum { BACKUP_TABLES = 16 };
 extern const enum store_table backup_tables[BACKUP_TABLES];
 
 struct backup_row {
@@ -435,6 +469,7 @@ struct state_view {
 	const struct state_access *access; /* NULL if the view is not restricted */
 	struct store_txn *txn;
 	struct counters counters;
+	bool ignores_stops;
 };
 
 /* Determines whether the name of `key`, without a namespace, already refers to an

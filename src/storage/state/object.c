@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "api/row/scaling_spec.h"
+#include "api/row/stop.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -359,6 +360,8 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_pin_target_read(c->args, &args);
+	if (stop_is_key(args.key))
+		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
 	e = object_get(a, args.key, ROW_TARGET, &o);
 	if (e != OK)
 		return e;
@@ -384,9 +387,7 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .override = hold, .desired = wire_u64(a->arena, replicas),
 	    .changed = changed_by(a)));
-	if (e == OK)
-		*ret = key_and_revision(a, o.text);
-	return e;
+	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 enum err
@@ -398,6 +399,8 @@ apply_release_target(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_release_target_read(c->args, &args);
+	if (stop_is_key(args.key))
+		return stop_end(a, args.key, ret);
 	e = object_get(a, args.key, ROW_TARGET, &o);
 	if (e != OK)
 		return e;
@@ -406,14 +409,12 @@ apply_release_target(struct apply *a, const struct state_command *c,
 	if (scaling_spec_is_paused(&o.target.spec))
 		return paused_by_spec(a, &o);
 	if (!o.target.override.known)
-		return err_set(a->diag, ERR_REFUSED,
-		    STR_FMT " is neither paused nor set", STR_ARG(o.text));
+		return override_refuse(a, o.text, arena_printf(a->arena,
+		    STR_FMT " is neither paused nor set", STR_ARG(o.text)));
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .desired = wire_u64(a->arena, clamp(o.target.desired, &o.target.spec)),
 	    .override = VALUE_NIL, .changed = changed_by(a)));
-	if (e == OK)
-		*ret = key_and_revision(a, o.text);
-	return e;
+	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 /* Circuits */
@@ -480,6 +481,8 @@ apply_force_circuit(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_force_circuit_read(c->args, &args);
+	if (stop_is_key(args.key))
+		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
 	e = object_get(a, args.key, ROW_CIRCUIT, &o);
 	if (e != OK)
 		return e;
@@ -491,9 +494,7 @@ apply_force_circuit(struct apply *a, const struct state_command *c,
 	    .mode = value_string_c(row_enum_name(ROW_ENUM_mode, mode)),
 	    .override = hold,
 	    .changed = changed_by(a)));
-	if (e == OK)
-		*ret = key_and_revision(a, o.text);
-	return e;
+	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 enum err
@@ -506,14 +507,16 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_release_circuit_read(c->args, &args);
+	if (stop_is_key(args.key))
+		return stop_end(a, args.key, ret);
 	e = object_get(a, args.key, ROW_CIRCUIT, &o);
 	if (e != OK)
 		return e;
 	if (!value_defined(o.row))
 		return no_object(a, &o, "circuit");
 	if (o.circuit.mode == ROW_AUTO)
-		return err_set(a->diag, ERR_REFUSED, STR_FMT " is not forced",
-		    STR_ARG(o.text));
+		return override_refuse(a, o.text, arena_printf(a->arena,
+		    STR_FMT " is not forced", STR_ARG(o.text)));
 	/* Calls succeeded while the circuit was forced closed. Keep it closed
 	 * until the breaker has evaluated them, rather than returning to an
 	 * outdated open state. */
@@ -522,9 +525,7 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
 	    .mode = value_string(STR("auto")), .override = VALUE_NIL,
 	    .changed = changed_by(a)));
-	if (e == OK)
-		*ret = key_and_revision(a, o.text);
-	return e;
+	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 /* Restore from a backup */

@@ -25,6 +25,7 @@ static const struct {
 	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
 	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
 	[STATE_TABLE_RECEIVER] = { STORE_RECEIVER, "receiver", true },
+	[STATE_TABLE_STOP] = { STORE_STOP, "emergency stop", true },
 };
 
 /* Parses the text form of a row's key. */
@@ -61,6 +62,9 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_REVOCATION:
 		*ret = key_from_revocation(text);
 		return OK;
+	case STATE_TABLE_STOP:
+		*ret = key_from_stop(text);
+		return OK;
 	case STATE_TABLE_OVERRIDE:
 		e = state_key_parse(text, &parts, diag);
 		if (e == OK)
@@ -94,6 +98,21 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	return OK;
 }
 
+void
+state_view_ignore_stops(struct state_view *view)
+{
+	view->ignores_stops = true;
+}
+
+static enum err
+add_stop(struct state_view *view, enum state_table table, struct arena *arena, struct value *row,
+    struct diag *diag)
+{
+	if (view->ignores_stops || (table != STATE_TABLE_TARGET && table != STATE_TABLE_CIRCUIT))
+		return OK;
+	return stop_add_to_object(view->txn, arena, row, diag);
+}
+
 enum err
 state_get(struct state_view *view, enum state_table table, struct str text,
     struct arena *arena, struct value *ret, struct diag *diag)
@@ -116,7 +135,7 @@ state_get(struct state_view *view, enum state_table table, struct str text,
 		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s",
 		    tables[table].label,
 		    (int)MIN(text.len, (size_t)STATE_KEY_TEXT_MAX), text.p);
-	return e;
+	return e == OK ? add_stop(view, table, arena, ret, diag) : e;
 }
 
 /* Lists */
@@ -131,8 +150,10 @@ list_row(struct state_view *view, enum state_table table, struct str key,
 	struct store_key object = { 0 };
 	enum err e;
 
-	if (table != STATE_TABLE_OVERRIDE)
-		return row_decode(arena, bytes, ret, diag);
+	if (table != STATE_TABLE_OVERRIDE) {
+		e = row_decode(arena, bytes, ret, diag);
+		return e == OK ? add_stop(view, table, arena, ret, diag) : e;
+	}
 	for (int i = 0; i < 3; i++) /* region, namespace, kind */
 		(void)store_key_read_str(&rest, &part);
 	store_key_add_bytes(&object, key.p, key.len);
@@ -155,6 +176,8 @@ is_visible(const struct state_view *view, enum state_table table,
 	if (table == STATE_TABLE_TARGET || table == STATE_TABLE_CIRCUIT ||
 	    table == STATE_TABLE_OVERRIDE)
 		return state_access_can_read(view->access, ref->key);
+	if (table == STATE_TABLE_STOP)
+		return state_access_overlaps(view->access, ref->key);
 	if (table == STATE_TABLE_GRANT) {
 		row_grant_read(ref->raw, &grant);
 		if (q->space.len != 0 && !str_eq(q->space, grant.space))
@@ -599,6 +622,24 @@ static bool
 part_matches(struct str part, struct str pattern)
 {
 	return str_eq_c(pattern, "*") || str_eq(part, pattern);
+}
+
+enum err
+scope_has_object(struct apply *a, enum row_object kind, const struct state_key *scope, bool *ret)
+{
+	struct state_view view = { .txn = a->txn };
+	struct find find;
+	enum err e = find_open(&find, &view, kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
+	    STATE_TABLE_TARGET, scope->region, scope->space, a->diag);
+
+	if (e != OK)
+		return e;
+	do
+		e = find_step(&find, a->diag);
+	while (e == OK && !part_matches(find.at.space, scope->space));
+	store_cursor_close(find.cursor);
+	*ret = e == OK;
+	return e == ERR_NOTFOUND ? OK : e;
 }
 
 static unsigned

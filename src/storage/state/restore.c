@@ -12,7 +12,9 @@
  *    increase. The new timeline makes agents fetch a snapshot. Another cluster
  *    skips the revisions that followed the backup, as a recovery does.
  * 5. The deny list is merged. With `check_revoked`, a role that this cluster has
- *    since revoked or lowered stays so, as an exception to rule 1. */
+ *    since revoked or lowered stays so, as an exception to rule 1.
+ * 6. Emergency stops are merged, because a restore is often part of an incident. */
+#include "api/row/stop.h"
 #include "storage/state/args.h"
 #include "storage/state/data_history.h"
 #include "storage/state/internal.h"
@@ -402,6 +404,25 @@ put_revocation(struct restore *r, const struct backup_row *row, struct value val
 	return copy_row(r, row);
 }
 
+static enum err
+put_stop(struct restore *r, const struct backup_row *row, struct value value)
+{
+	struct row_override saved;
+	uint64_t n = 0;
+	enum err e;
+
+	row_override_read(value, &saved);
+	e = get_current(r, row, r->a->arena, &value);
+	if (e == OK)
+		e = store_count(r->a->txn, STORE_STOP, &n, r->a->diag);
+	if (e != OK || value_defined(value) || !override_in_effect(&saved, r->a->time))
+		return e;
+	add_warning(r, arena_printf(r->a->arena, "the backup's emergency stop of %s %s",
+	    stop_scope_text(r->a->arena, saved.key), n < STATE_NAMESPACE_STOPS_MAX ?
+	    "is in effect again" : "is not restored, because there are too many"));
+	return n < STATE_NAMESPACE_STOPS_MAX ? copy_row(r, row) : OK;
+}
+
 /* Restores one row, whose decoded form is `value`. */
 static enum err
 put_row(struct restore *r, const struct backup_row *row, struct value value)
@@ -428,6 +449,8 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 		return put_grant(r, row);
 	case STORE_REVOCATION:
 		return put_revocation(r, row, value);
+	case STORE_STOP:
+		return put_stop(r, row, value);
 	case STORE_ACTIVE:
 		return put_active(r, row, value);
 	case STORE_TARGET:

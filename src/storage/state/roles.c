@@ -220,6 +220,15 @@ state_access_can_read(const struct state_access *access, struct str path)
 	return state_access_role(access, scope.region, scope.space) != STATE_NO_ROLE;
 }
 
+bool
+state_access_overlaps(const struct state_access *access, struct str stop_key)
+{
+	const struct state_key scope = state_path_scope(stop_key);
+
+	return highest_role(access, str_eq_c(scope.region, "*") ? NULL : &scope.region,
+	    str_eq_c(scope.space, "*") ? NULL : &scope.space) != STATE_NO_ROLE;
+}
+
 void
 state_view_restrict(struct state_view *view, const struct state_access *access)
 {

@@ -15,8 +15,8 @@
  * 1. The same entries produce the same state hash on every member.
  * 2. An entry at or below the applied index changes nothing.
  * 3. A decision applies only if neither the object nor its region's activation
- *    has changed since it was computed. It never contradicts an override. A
- *    rollout's candidate controls only the canary.
+ *    has changed since it was computed. It never contradicts an override or an
+ *    emergency stop. A rollout's candidate controls only the canary.
  * 4. Storing a bundle version never prunes the active version, the rollback
  *    target or the two newest versions.
  * 5. History tables (decisions, audit log, change feed, cached results) stay
@@ -88,6 +88,8 @@ enum {
 	STATE_OBJECT_MAX = 36 << 10, /* bytes of an object's row after a decision */
 	STATE_OVERRIDE_MIN_S = 1, /* duration of an override */
 	STATE_OVERRIDE_MAX_S = 30 * 24 * 3600,
+	STATE_NAMESPACE_STOPS_MAX = 256, /* with their notes, they fit a page of the feed */
+	STATE_STOPS_MAX = STATE_NAMESPACE_STOPS_MAX + 2 * (STATE_REGIONS_MAX + 1),
 	STATE_LEASE_MS_MAX = 3600 * 1000, /* longest lease */
 	STATE_DATA_MAX = 1 << 20, /* bytes of a document */
 	STATE_DATA_DOCS_MAX = 256, /* documents of all regions */
@@ -376,7 +378,8 @@ MUST_CHECK enum err state_status(struct state_view *view,
     struct state_status *ret, struct diag *diag);
 
 /* Tables that can be queried. The files in api/row define their rows.
- * STATE_TABLE_OVERRIDE lists the targets and circuits that have an override. */
+ * STATE_TABLE_OVERRIDE lists the targets and circuits that have an override.
+ * Rows of targets and circuits come with the emergency stop that covers them. */
 enum state_table {
 	STATE_TABLE_TARGET, /* by key */
 	STATE_TABLE_CIRCUIT, /* by key */
@@ -395,6 +398,7 @@ enum state_table {
 	STATE_TABLE_PULL, /* by region; rows are read as documents */
 	STATE_TABLE_FORECAST, /* by target key */
 	STATE_TABLE_RECEIVER, /* by "region/name"; see receivers.h */
+	STATE_TABLE_STOP, /* by the key of the stop; rows are overrides */
 };
 
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */
@@ -511,6 +515,9 @@ int state_access_any_role(const struct state_access *access, struct str region);
  * object key. */
 bool state_access_can_read(const struct state_access *access, struct str path);
 
+/* Returns true if a role covers any part of the scope of an emergency stop. */
+bool state_access_overlaps(const struct state_access *access, struct str stop_key);
+
 /* Returns the region and namespace of such a path, without validating them. */
 struct state_key state_path_scope(struct str path);
 
@@ -519,6 +526,10 @@ struct state_key state_path_scope(struct str path);
  * cursors never name a hidden one. Lookups by key are not affected. Borrows
  * `access`. */
 void state_view_restrict(struct state_view *view, const struct state_access *access);
+
+/* Makes the view return targets and circuits without their emergency stops, for
+ * simulations of what a policy will do once those have ended. */
+void state_view_ignore_stops(struct state_view *view);
 
 /* Gets the version that a rollback of `active` may activate: `wanted` if it is
  * on the rollback stack, or the top of the stack if `wanted` is 0. Returns
@@ -574,7 +585,7 @@ struct state_feed {
 	bool snapshot; /* the pages form a full snapshot */
 	struct value cursor; /* cursor of the next page; undefined on the last */
 	/* Array of {kind, key, value}. The kind is "bundle" (keyed by region),
-	 * "data" (keyed by path, with value {sha256, size}), "target" or
+	 * "data" (keyed by path, with value {sha256, size}), "stop", "target" or
 	 * "circuit". A null value means deleted. Controller-only fields are
 	 * omitted. A later event for an object supersedes an earlier one. */
 	struct value changes;

@@ -92,6 +92,8 @@ current_value(struct state_view *view, const struct feed_row *feed_row,
 		    ret, diag);
 	if (str_eq_c(event->kind, "bundle")) {
 		e = active_get(view->txn, feed_row->region, arena, ret, diag);
+	} else if (str_eq_c(event->kind, "stop")) {
+		e = stop_get(view->txn, event->key, arena, ret, diag);
 	} else {
 		e = state_key_parse(event->key, &parts, diag);
 		if (e != OK)
@@ -149,6 +151,15 @@ changes_end(struct changes *changes)
 	return value_array(changes->v.items, n);
 }
 
+static bool
+is_visible(const struct state_view *view, const struct row_change_event *event, struct str region)
+{
+	if (str_eq_c(event->kind, "stop"))
+		return state_access_overlaps(view->access, event->key);
+	return state_access_can_read(view->access, str_eq_c(event->kind, "target") ||
+	    str_eq_c(event->kind, "circuit") ? event->key : region);
+}
+
 static enum err
 changes_add(struct state_view *view, const struct feed_row *feed_row,
     struct arena *arena, struct changes *changes, struct diag *diag)
@@ -162,8 +173,7 @@ changes_add(struct state_view *view, const struct feed_row *feed_row,
 		enum err e;
 
 		row_change_event_read(list.items[i], &event);
-		if (!state_access_can_read(view->access, str_eq_c(event.kind, "target") ||
-		    str_eq_c(event.kind, "circuit") ? event.key : feed_row->region))
+		if (!is_visible(view, &event, feed_row->region))
 			continue;
 		e = current_value(view, feed_row, &event, arena, &current, diag);
 		if (e != OK)

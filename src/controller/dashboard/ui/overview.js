@@ -29,7 +29,7 @@ function renderAxis() {
 }
 
 function renderAlert(alert, i) {
-	const to = alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region :
+	const to = alert.key?.endsWith('/*') ? '#/' : alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region :
 		alert.agent || /^agent/.test(alert.type) ? '#/agents' : alert.status === 'missing' ? '#/cluster' : '';
 	const title = alert.title + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
 	return html`<li data-n="${i}" class="${i === selected && 'selected'}">

@@ -17,6 +17,7 @@
  *
  * The first command with a retention period enables these rules. Before that,
  * the log keeps the newest STATE_AUDIT_MAX records. */
+#include "api/row/stop.h"
 #include "base/region_key.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
@@ -189,6 +190,8 @@ account_of(struct apply *a, const struct state_command *c)
 		account.region = common.region;
 	else if (common.key.len != 0 && state_key_parse(common.key, &key, NULL) == OK)
 		account.region = key.region;
+	else if (stop_is_key(common.key) && stop_key_check(common.key, NULL) == OK)
+		account.region = state_path_scope(common.key).region;
 	/* A denied request must not use the space of the region that it names. */
 	group = str_eq_c(common.event, "refused") ? STR(":denied") : account.region;
 	if (!c->rbac_enforced && is_automatic(c)) {

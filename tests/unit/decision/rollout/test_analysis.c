@@ -11,9 +11,10 @@ struct step_result {
 	double error_rate;
 };
 
-/* `shrunk` is each second's report once the candidate has removed replicas. */
+/* `shrunk` is each second's report once the candidate has removed replicas. `fields` are
+ * added to the target's row. */
 static struct step_result
-run_step(struct metric_sums usual, struct metric_sums shrunk)
+run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *fields)
 {
 	struct rollout_analysis *analysis = rollout_analysis_new();
 	struct rollout_judgment judgment = { .verdict = ROW_VERDICT_PENDING };
@@ -27,8 +28,8 @@ run_step(struct metric_sums usual, struct metric_sums shrunk)
 	baseline = w.policy;
 	assert_int_equal(fixture_policy_try(&w, "package scaling\ndesired_replicas := 7", "{}",
 	    NULL), OK);
-	w.row = fixture_json(&w, "{\"key\": \"" CANARY "\", \"desired\": 10, "
-	    "\"spec\": {\"min\": 1, \"max\": 50}}");
+	w.row = fixture_json(&w, arena_printf(w.arena, "{\"key\": \"" CANARY "\", "
+	    "\"desired\": 10, \"spec\": {\"min\": 1, \"max\": 50}%s}", fields));
 	row_rollout_read(fixture_json(&w, "{\"step\": \"canary\", "
 	    "\"release\": {\"canary_s\": 60}}"), &rollout);
 	for (int t = -7; t < 100 && judgment.verdict == ROW_VERDICT_PENDING; t++) {
@@ -63,7 +64,24 @@ run_step(struct metric_sums usual, struct metric_sums shrunk)
 	return result;
 }
 
+static struct step_result
+run_step(struct metric_sums usual, struct metric_sums shrunk)
+{
+	return run_step_with(usual, shrunk, "");
+}
+
 static const struct metric_sums healthy = { .requests = 100 };
+
+static void
+step_waits_during_an_emergency_stop(void **state)
+{
+	struct step_result r = run_step_with(healthy, healthy,
+	    ", \"stop\": {\"key\": \"*/*/*/*\", \"by\": \"ann\", \"time\": 1}");
+
+	UNUSED(state);
+	assert_int_equal(r.verdict, ROW_VERDICT_PENDING);
+	assert_int_equal(r.shrunk_s, 0);
+}
 
 static void
 late_harm_fails_without_asking_a_person(void **state)
@@ -105,6 +123,7 @@ main(void)
 		cmocka_unit_test(late_harm_fails_without_asking_a_person),
 		cmocka_unit_test(outcomes_describe_the_time_at_the_new_size),
 		cmocka_unit_test(few_calls_extend_the_step),
+		cmocka_unit_test(step_waits_during_an_emergency_stop),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -237,6 +237,122 @@ duration_is_one_second_to_thirty_days(void **state)
 	}
 }
 
+/* Emergency stops */
+
+#define ALL_TARGETS "*/*/*/*"
+#define SHOP_TARGETS "eu/production/*/*"
+
+static struct value
+key_args(struct fixture *f, const char *key, const char *more)
+{
+	return json(f, "{\"key\":\"%s\"%s}", key, more);
+}
+
+static struct value
+stop_of(struct fixture *f, const char *key)
+{
+	return wire_get(row_of(f, STATE_TABLE_TARGET, key), "stop");
+}
+
+/* Returns the fields by which a decision names the stop that covers the target. */
+static const char *
+under_stop(struct fixture *f, const char *more)
+{
+	return arena_printf(f->arena, ",\"stop\":%llu%s",
+	    (unsigned long long)wire_u64_or(stop_of(f, CHECKOUT), "time", 0), more);
+}
+
+static void
+stop_covers_its_scope_and_writes_no_object(void **state)
+{
+	struct fixture *f = *state;
+	struct value before;
+
+	put_target(f, CHECKOUT, 1, 10);
+	put_circuit(f, PAYMENTS);
+	pin(f, ",\"replicas\":7");
+	before = target(f);
+	does(f, STATE_PIN_TARGET, key_args(f, SHOP_TARGETS, ""));
+	assert_int_equal(f->results->n_streams, 1);
+	assert_int_equal(f->results->streams[0].changes.len, 1);
+	put_target(f, "eu/production/job/later", 1, 10);
+	put_target(f, "eu/staging/job/later", 1, 10);
+	put_target(f, "us/production/job/later", 1, 10);
+	assert_text(stop_of(f, "eu/production/job/later"), "key", SHOP_TARGETS);
+	assert_false(value_defined(stop_of(f, "eu/staging/job/later")));
+	assert_false(value_defined(stop_of(f, "us/production/job/later")));
+	assert_false(value_defined(wire_get(row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS), "stop")));
+
+	does(f, STATE_PIN_TARGET, key_args(f, ALL_TARGETS, ""));
+	does(f, STATE_RELEASE_TARGET, key_args(f, SHOP_TARGETS, ""));
+	assert_int_equal(wire_get(f->results->items[0].value, "warnings").len, 1);
+	assert_int_equal(apply(f, STATE_RELEASE_TARGET, key_args(f, SHOP_TARGETS, ""))->code,
+	    ERR_REFUSED);
+	assert_text(stop_of(f, CHECKOUT), "key", ALL_TARGETS);
+	does(f, STATE_RELEASE_TARGET, key_args(f, ALL_TARGETS, ""));
+	assert_true(value_eq(target(f), before));
+}
+
+static void
+decision_applies_only_under_its_stop(void **state)
+{
+	struct fixture *f = *state;
+	const char *during;
+
+	put_target(f, CHECKOUT, 1, 10);
+	does(f, STATE_PIN_TARGET, key_args(f, ALL_TARGETS, ""));
+	during = under_stop(f, "");
+	assert_string_not_equal(decide(f, target(f), 1, ""), "");
+	assert_string_not_equal(decide(f, target(f), 1, under_stop(f, ",\"desired\":5")), "");
+	assert_string_equal(decide(f, target(f), 1, during), "");
+	assert_true(value_defined(wire_get(f->results->decided[0].object_before, "stop")));
+	does(f, STATE_RELEASE_TARGET, key_args(f, ALL_TARGETS, ""));
+	assert_false(value_defined(stop_of(f, CHECKOUT)));
+	assert_string_not_equal(decide(f, target(f), 2, during), "");
+	assert_string_equal(decide(f, target(f), 2, ",\"desired\":5"), "");
+}
+
+static void
+invalid_stop_is_rejected(void **state)
+{
+	static const struct {
+		enum state_command_kind kind;
+		const char *key, *more;
+	} cases[] = {
+		{ STATE_PIN_TARGET, ALL_TARGETS, ",\"replicas\":3" },
+		{ STATE_PIN_TARGET, ALL_TARGETS, ",\"if_revision\":3" },
+		{ STATE_PIN_TARGET, "eu/*", "" },
+		{ STATE_PIN_TARGET, "eu/shop/deployment/*", "" },
+		{ STATE_PIN_TARGET, "*/*/circuit/*", "" },
+		{ STATE_DELETE_TARGET, ALL_TARGETS, "" },
+		{ STATE_FORCE_CIRCUIT, "*/*/circuit/*", ",\"state\":\"open\"" },
+	};
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct buf bytes = { 0 };
+
+		assert_int_equal(state_command_encode(&(struct state_command){
+		    .kind = cases[i].kind, .args = key_args(f, cases[i].key, cases[i].more) },
+		    &bytes, &f->diag), ERR_INVAL);
+		buf_fini(&bytes);
+	}
+	assert_int_equal(apply(f, STATE_PIN_TARGET, key_args(f, "typo/*/*/*", ""))->code,
+	    ERR_NOTFOUND);
+}
+
+static void
+stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 1, 10);
+	for (int i = 0; i <= STATE_NAMESPACE_STOPS_MAX; i++)
+		assert_int_equal(apply(f, STATE_PIN_TARGET, key_args(f, arena_printf(f->arena,
+		    "eu/n%d/*/*", i), ""))->code, i < STATE_NAMESPACE_STOPS_MAX ? OK : ERR_LIMIT);
+	does(f, STATE_PIN_TARGET, key_args(f, "eu/*/*/*", ""));
+}
+
 int
 main(void)
 {
@@ -251,6 +367,10 @@ main(void)
 		T(circuit_override_expires),
 		T(deleted_object_leaves_override_index),
 		T(duration_is_one_second_to_thirty_days),
+		T(stop_covers_its_scope_and_writes_no_object),
+		T(decision_applies_only_under_its_stop),
+		T(invalid_stop_is_rejected),
+		T(stops_of_namespaces_cannot_prevent_a_wider_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

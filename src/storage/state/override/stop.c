@@ -1,0 +1,252 @@
+/* Emergency stops (api/row/stop.h). The override commands write them when their key is
+ * that of a stop.
+ *
+ * 1. Starting or ending a stop writes one row, and leaves the objects' overrides alone.
+ * 2. Stops are independent of each other. An object is stopped while any covers it.
+ * 3. A decision applies only under the stop under which it was computed (decisions.c).
+ * 4. A stop is in effect as long as its row exists. The first decide command after its end
+ *    time deletes it, so no reader needs a clock. */
+#include "api/row/stop.h"
+#include "storage/state/args.h"
+#include "storage/state/internal.h"
+
+struct store_key
+key_from_stop(struct str key)
+{
+	return key_from_pair(state_path_scope(key).region, key);
+}
+
+enum err
+stop_key_check(struct str key, struct diag *diag)
+{
+	const struct state_key scope = state_path_scope(key);
+	struct buf expected = { 0 };
+	enum err e = state_name_check(scope.region, "region", true, diag);
+
+	if (e == OK)
+		e = state_name_check(scope.space, "namespace", true, diag);
+	if (e != OK)
+		return e;
+	stop_write_key(stop_kind(key), scope.region, scope.space, &expected);
+	if (!str_eq(key, buf_str(&expected)))
+		e = err_set(diag, ERR_INVAL, "the key of this emergency stop must be %s",
+		    buf_cstr(&expected));
+	buf_fini(&expected);
+	return e;
+}
+
+enum err
+command_key_check(const struct state_command *c, enum row_object kind, struct diag *diag)
+{
+	struct args_force_circuit force;
+	struct args_pin_target pin; /* The other commands share its key and if_revision. */
+	struct state_key parts;
+
+	args_pin_target_read(c->args, &pin);
+	if (!stop_is_key(pin.key) || stop_kind(pin.key) != kind ||
+	    (c->kind != STATE_PIN_TARGET && c->kind != STATE_RELEASE_TARGET &&
+		c->kind != STATE_FORCE_CIRCUIT && c->kind != STATE_RELEASE_CIRCUIT))
+		return state_object_key(pin.key, kind, &parts, diag);
+	args_force_circuit_read(c->args, &force);
+	if (pin.replicas != UINT64_MAX || str_eq_c(force.state, "open"))
+		return err_set(diag, ERR_INVAL, "an emergency stop can only pause targets or "
+		    "force circuits closed: name one object");
+	if (pin.if_revision != UINT64_MAX)
+		return err_set(diag, ERR_INVAL, "if_revision applies only to one object");
+	return stop_key_check(pin.key, diag);
+}
+
+/* Reading */
+
+enum err
+stop_get(struct store_txn *txn, struct str key, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	const struct store_key stored = key_from_stop(key);
+
+	return row_get(txn, STORE_STOP, &stored, arena, ret, diag);
+}
+
+/* Gets the widest stop that covers an object or a stop, or undefined. */
+static enum err
+find_covering(struct store_txn *txn, struct str key, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	struct buf candidate = { 0 };
+	uint64_t n = 0;
+	enum err e = store_count(txn, STORE_STOP, &n, diag);
+
+	*ret = VALUE_UNDEF;
+	for (unsigned i = 0; e == OK && n != 0 && i < STOP_SCOPES && !value_defined(*ret); i++) {
+		buf_clear(&candidate);
+		stop_write_covering_key(key, i, &candidate);
+		e = stop_get(txn, buf_str(&candidate), arena, ret, diag);
+		e = e == ERR_NOTFOUND ? OK : e;
+	}
+	buf_fini(&candidate);
+	return e;
+}
+
+enum err
+stop_add_to_object(struct store_txn *txn, struct arena *arena, struct value *row,
+    struct diag *diag)
+{
+	struct value stop;
+	enum err e = find_covering(txn, wire_str_or(*row, "key", STR("")), arena, &stop, diag);
+
+	if (e == OK && value_defined(stop))
+		*row = ROW_REWRITE(arena, *row, object_common, .stop = stop);
+	return e;
+}
+
+enum err
+stop_list(struct store_txn *txn, struct str region, struct arena *arena, struct value *ret,
+    struct diag *diag)
+{
+	struct state_view view = { .txn = txn };
+
+	return state_list(&view, STATE_TABLE_STOP, &(struct state_list_query){ .region = region },
+	    arena, ret, diag);
+}
+
+/* Commands */
+
+/* Gets a sentence about the stop that covers `key`, or "" if there is none. */
+static enum err
+describe_covering(struct apply *a, struct str key, const char **ret)
+{
+	struct row_override stop;
+	struct value row;
+	enum err e = find_covering(a->txn, key, a->arena, &row, a->diag);
+
+	row_override_read(row, &stop);
+	*ret = !stop.known ? "" : arena_printf(a->arena, "the emergency stop of %s by " STR_FMT
+	    " takes precedence until it ends (`%s`)", stop_scope_text(a->arena, stop.key),
+	    STR_ARG(stop.user), stop_end_command(a->arena, stop.key));
+	return e;
+}
+
+static struct value
+result_with_warning(struct apply *a, struct str key, const char *warning)
+{
+	const struct value text = value_string_c(warning);
+
+	return ROW_WRITE(a->arena, result, .key = value_string(key),
+	    .revision = wire_u64(a->arena, a->revision),
+	    .warnings = warning[0] == '\0' ? VALUE_UNDEF :
+		value_array(arena_memdup(a->arena, &text, sizeof(text)), 1));
+}
+
+enum err
+override_result(struct apply *a, struct str key, struct value *ret)
+{
+	const char *covering;
+	enum err e = describe_covering(a, key, &covering);
+
+	*ret = result_with_warning(a, key, covering);
+	return e;
+}
+
+enum err
+override_refuse(struct apply *a, struct str key, const char *reason)
+{
+	const char *covering;
+	enum err e = describe_covering(a, key, &covering);
+
+	return e != OK ? e : err_set(a->diag, ERR_REFUSED, "%s%s%s", reason,
+	    covering[0] == '\0' ? "" : "; ", covering);
+}
+
+static void
+publish(struct apply *a, struct str key)
+{
+	feed_record_change(a, state_path_scope(key).region, "stop", key);
+}
+
+/* Checks that a new stop names a region that exists, and that there is room. Only the stops
+ * of namespaces are limited, so that they cannot prevent a wider one. */
+static enum err
+admit(struct apply *a, const struct state_key *scope)
+{
+	const struct store_key stream = key_from_text(scope->region);
+	struct str bytes;
+	uint64_t n = 0;
+	enum err e = store_count(a->txn, STORE_STOP, &n, a->diag);
+
+	if (e == OK && n >= STATE_NAMESPACE_STOPS_MAX && !str_eq_c(scope->space, "*"))
+		return err_set(a->diag, ERR_LIMIT, "there are %d emergency stops already: "
+		    "end one, or stop the whole region", STATE_NAMESPACE_STOPS_MAX);
+	if (e != OK)
+		return e;
+	if (str_eq_c(scope->region, "*")) {
+		/* The stream serves regions that have none yet. If there is no room for it,
+		 * there is none for such a region either. */
+		e = stream_ensure(a, scope->region);
+		return e == ERR_LIMIT ? OK : e;
+	}
+	e = store_get(a->txn, STORE_STREAM, &stream, &bytes, a->diag);
+	return e != ERR_NOTFOUND ? e : err_set(a->diag, e, "there is no region " STR_FMT
+	    ": see `regent region list`", STR_ARG(scope->region));
+}
+
+enum err
+stop_put(struct apply *a, struct str key, struct value override, struct value *ret)
+{
+	const struct state_key scope = state_path_scope(key);
+	const struct store_key stored = key_from_stop(key);
+	struct value previous;
+	bool covers = false;
+	enum err e = stop_get(a->txn, key, a->arena, &previous, a->diag);
+
+	if (e == ERR_NOTFOUND)
+		e = admit(a, &scope);
+	if (e == OK)
+		e = scope_has_object(a, stop_kind(key), &scope, &covers);
+	if (e == OK)
+		e = row_put(a->txn, STORE_STOP, &stored, ROW_REWRITE(a->arena, override, override,
+		    .key = value_string(key)), a->diag);
+	if (e != OK)
+		return e;
+	publish(a, key);
+	*ret = result_with_warning(a, key, covers ? "" :
+	    "no object is in this scope yet: check the names");
+	return OK;
+}
+
+static enum err
+stop_remove(struct apply *a, struct str key)
+{
+	const struct store_key stored = key_from_stop(key);
+	enum err e = store_delete(a->txn, STORE_STOP, &stored, a->diag);
+
+	if (e == OK)
+		publish(a, key);
+	return e;
+}
+
+enum err
+stop_end(struct apply *a, struct str key, struct value *ret)
+{
+	enum err e = stop_remove(a, key);
+
+	if (e == ERR_NOTFOUND)
+		return override_refuse(a, key, arena_printf(a->arena, "there is no emergency "
+		    "stop of %s (see `regent status`)", stop_scope_text(a->arena, key)));
+	return e == OK ? override_result(a, key, ret) : e;
+}
+
+enum err
+stops_expire(struct apply *a)
+{
+	struct value rows;
+	enum err e = stop_list(a->txn, STR(""), a->arena, &rows, a->diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_override stop;
+
+		row_override_read(rows.items[i], &stop);
+		if (!override_in_effect(&stop, a->time))
+			e = stop_remove(a, stop.key);
+	}
+	return e;
+}

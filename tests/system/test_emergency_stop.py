@@ -1,0 +1,179 @@
+"""Tests the emergency stop with real controllers and agents: what it freezes and allows, what
+it survives, and what follows its end.
+"""
+import json
+import os
+
+import pytest
+from conftest import running_fleet
+from fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, http_get, wait_until,
+                   write)
+
+DELIVERY_S = 2 * SLOW
+# Appends the request to a log, and then sets the size unless the file `broken` exists.
+HOOK = '''tee -a "$0" | sed 's/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/' >"$1.new" &&
+[ ! -e "$1.broken" ] && mv "$1.new" "$1"'''
+
+
+@pytest.fixture(scope="module")
+def fleet():
+    with running_fleet(3, "--scaling-interval", "1000") as fleet:
+        yield fleet
+
+
+def put(fleet, kind, key, **spec):
+    fleet.regent_json(kind, "put", key, "-", stdin=json.dumps(spec))
+    return key
+
+
+def start_workload(fleet, region, *options):
+    """Returns an agent whose one workload has 4 replicas, and that target's key."""
+    base = os.path.join(fleet.home, region)
+    write(fleet.home, region + ".observed", '{"replicas": 4}')
+    key = put(fleet, "target", f"{region}/shop/deployment/web", min=2, max=20,
+              actuator={"agent": region}, settings={"progress_s": 1})
+    agent = fleet.agent(region, region, *options,
+                        hook=("/bin/sh", "-c", HOOK, base + ".hook-log", base + ".observed"))
+    wait_until(agent.hook_calls, 60, "the agent applies the observed size")
+    return agent, key
+
+
+def size(agent):
+    with open(agent.observed_file, encoding="utf-8") as file:
+        return json.load(file)["replicas"]
+
+
+def show(fleet, key):
+    return fleet.regent_json("target", "show", key)
+
+
+def wait_delivered(agent, result):
+    wait_until(lambda: agent.feed().get("revision", 0) >= result["revision"], DELIVERY_S,
+               "the agent has the change")
+
+
+def assert_replays_exactly(fleet):
+    assert fleet.leader().regent_json("replay", "--exact")["differ"] == 0
+
+
+def test_sizes_freeze_and_continue_from_the_live_size(fleet):
+    agent, key = start_workload(fleet, "e1")
+    wait_delivered(agent, fleet.regent_json("target", "pause", "--all", "--note", "incident 42"))
+    calls = agent.hook_calls()
+    agent.observe(9)
+    put(fleet, "target", key, min=6, max=20, actuator={"agent": "e1"}, settings={"progress_s": 1})
+    for command in ("status",), ("explain", "target", key):
+        text = fleet.regent(*command).out
+        assert "incident 42" in text and "regent target resume --all" in text, text
+    wait_until(lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out, 30,
+               "the stop is among the problems, which the dashboard and notifications show")
+    assert "*/*/*/*" in fleet.regent("audit", "list").out
+    result = fleet.regent("target", "resume", key)
+    assert result.code == REFUSED and "regent target resume --all" in result.err, result
+    status, text = http_get(fleet.leader().http, "/apis/external.metrics.k8s.io/v1beta1/"
+                            "namespaces/shop/regent_desired_replicas?"
+                            "labelSelector=target%3Dweb,region%3De1")
+    assert status >= 400 and "emergency stop" in text, text
+
+    leader = fleet.leader()
+    for process in leader, agent:
+        process.kill()
+        process.start()
+    wait_until(lambda: any(row.get("leases") for row in fleet.regent_json("agent", "list")
+                           if row["agent"] == "e1"), 60, "the agent has its lease again")
+    fleet.wait_ticks("scale", 4)
+    assert agent.hook_calls() == calls
+
+    fleet.regent_json("target", "resume", "--all")
+    wait_until(lambda: agent.hook_calls() != calls, 30, "scaling continues")
+    assert {call["desired"] for call in agent.hook_calls()[len(calls):]} == {9}
+    assert_replays_exactly(fleet)
+
+
+def test_stop_between_two_ticks_keeps_a_smaller_size(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "5000")
+    agent, key = start_workload(fleet, "e2")
+    fleet.wait_ticks("scale", 1)
+    wait_delivered(agent, fleet.regent_json("target", "pause", "--region", "e2"))
+    agent.observe(3)
+    fleet.regent_json("target", "resume", "--region", "e2")
+    wait_until(lambda: show(fleet, key)["desired"] == 3, 30, "the live size is adopted")
+    assert size(agent) == 3
+
+
+def test_own_override_returns_unless_it_has_expired(fleet):
+    agent, key = start_workload(fleet, "e3")
+    scope = "--region", "e3", "--namespace", "shop"
+    broken = write(fleet.home, "e3.observed.broken", "")
+    fleet.regent_json("target", "set", key, "7")
+    wait_until(lambda: agent.hook_calls()[-1]["desired"] == 7, 30, "a scale run fails")
+    wait_delivered(agent, fleet.regent_json("target", "pause", *scope))
+    fleet.wait_ticks("scale", 1)
+    os.remove(broken)
+    assert_always(lambda: size(agent) == 4, 3, "the run is not retried")
+    fleet.regent_json("target", "resume", *scope)
+    wait_until(lambda: size(agent) == 7, 30, "the override applies")
+
+    wait_delivered(agent, fleet.regent_json("target", "pause", *scope, "--for", "3s"))
+    agent.observe(12)
+    wait_until(lambda: size(agent) == 7, 60, "the override returns when the stop expires")
+    assert "stop" not in show(fleet, key)
+
+    fleet.regent_json("target", "pause", *scope)
+    assert "takes precedence" in fleet.regent("target", "set", key, "3", "--for", "1s").out
+    wait_until(lambda: "pin" not in show(fleet, key), 30, "the override expires")
+    fleet.regent_json("target", "resume", *scope)
+    wait_until(lambda: show(fleet, key)["desired"] == 7, 30, "the live size is adopted")
+    assert 3 not in [call["desired"] for call in agent.hook_calls()]
+    assert_replays_exactly(fleet)
+
+
+def test_all_calls_pass_and_forced_circuit_returns(fleet):
+    forced = put(fleet, "circuit", "e4/shop/circuit/pay", service="pay", max_concurrency=1)
+    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", open_ms=600000,
+                  strategy="threshold")
+    agent = fleet.agent("e4", "e4", hook=())
+    fleet.regent_json("circuit", "force", forced, "open")
+
+    def fail(name):
+        agent.outcomes({"circuit": name, "ok": False, "duration_ms": 5, "count": 50})
+        return agent.circuit(name)
+    wait_until(lambda: fail("search") and fleet.regent_json("circuit", "show", tripped)["state"]
+               == "open" and agent.circuit("pay").get("allow") is False, 60, "both reject calls")
+
+    wait_delivered(agent, fleet.regent_json("circuit", "force", "--all", "closed"))
+    put(fleet, "circuit", "e4/new/circuit/later", service="later")
+    wait_until(lambda: agent.circuit("later"), 30, "the agent has the new circuit")
+    assert_always(lambda: all(fail(name)["allow"] for name in ("pay", "search", "later")), 4,
+                  "failing calls are allowed")
+    assert agent.circuit("pay")["settings"]["max_concurrency"] == 1000000
+    assert fleet.regent_json("circuit", "show", tripped)["machine"] == "closed"
+    newcomer = fleet.agent("e4-b", "e4", hook=())
+    wait_until(lambda: newcomer.circuit("pay"), 30, "a new agent has the state")
+    assert newcomer.circuit("pay")["allow"]
+
+    wait_delivered(agent, fleet.regent_json("circuit", "release", "--all"))
+    answer = agent.circuit("pay")
+    assert not answer["allow"] and answer["settings"]["max_concurrency"] == 1
+    wait_until(lambda: not fail("search")["allow"], 60, "the breaker works again")
+    assert_replays_exactly(fleet)
+
+
+def test_restore_keeps_stops_and_adds_those_of_the_backup(fleet, tmp_path):
+    put(fleet, "target", "e5/shop/deployment/web", min=1, max=2)
+    fleet.regent_json("target", "pause", "--region", "e5")
+    assert fleet.regent("backup", str(tmp_path / "backup")).code == OK
+    fleet.regent_json("target", "resume", "--region", "e5")
+    fleet.regent_json("circuit", "force", "--region", "e5", "closed")
+    assert fleet.regent("restore", str(tmp_path / "backup"), "--yes").code == OK
+    stops = fleet.regent("status", "--json").json()["stops"]
+    assert {stop["key"] for stop in stops} == {"e5/*/*/*", "e5/*/circuit/*"}
+
+
+def test_mistaken_scope_is_reported(fleet):
+    key = put(fleet, "target", "e6/shop/deployment/web", min=1, max=2)
+    for args in (), (key, "--region", "e6"), ("--all", "--namespace", "shop"):
+        assert fleet.regent("target", "pause", *args).code == USAGE
+    assert fleet.regent("target", "pause", "--region", "typo").code == NOTFOUND
+    assert fleet.regent("circuit", "force", "--all", "open").code == REFUSED
+    assert "no object" in fleet.regent("target", "pause", "--namespace", "typo").out
