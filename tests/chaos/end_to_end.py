@@ -231,9 +231,12 @@ class EndToEndRun(Run):
         self.monitor.sample()
         super().inject(batch)
 
-    def hold(self, batch):
+    def choose_duration(self, batch):
         long = self.rng.random() < LONG_FAULT_SHARE or any(fault.long for fault in batch)
-        seconds = self.rng.uniform(*(LONG_FAULT_S if long else SHORT_FAULT_S))
+        return self.rng.uniform(*(LONG_FAULT_S if long else SHORT_FAULT_S))
+
+    def hold(self, batch):
+        seconds = self.choose_duration(batch)
         end = time.monotonic() + seconds
         self.log(f"  for {seconds:.0f} s")
         self.pause(self.rng.uniform(0, SHORT_FAULT_S[0]))

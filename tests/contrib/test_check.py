@@ -21,6 +21,7 @@ AC_OUTPUT
 """
 # Each test writes its own tests.mk, so that all can share one run of autoreconf.
 MAKEFILE_AM = """TESTS =
+ci_tests = $(TOY_CI_TESTS)
 -include $(srcdir)/tests.mk
 all-local:
 \ttest -z "$$TOY_BUILD_FAILS"
@@ -110,6 +111,13 @@ def test_ci_rejects_a_skip_that_is_not_listed(toy):
         "unlisted": "echo 'skipped: no opa'; exit 77"}, "--ci", "test")
     assert (status, last) == (1, "0 passed, 1 failed, 1 skipped")
     assert "FAILED test unlisted: skip is not in allowed-skips: no opa" in output
+
+
+def test_only_ci_runs_the_additional_tests(toy):
+    write_script(toy / "additional.test", "exit 0")
+    for arguments, count in (["test"], 1), (["--ci", "test"], 2):
+        _, last, _ = check(toy, {"plain": "exit 0"}, *arguments, TOY_CI_TESTS="additional.test")
+        assert last == f"{count} passed, 0 failed, 0 skipped"
 
 
 def test_failed_build_fails_the_stages_that_need_it(toy):

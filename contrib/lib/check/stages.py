@@ -227,9 +227,11 @@ def build_gcc(options):
         "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else [])
 
 
-def test(_options):
+def test(options):
     """Run the unit, system, integration and lint tests."""
-    yield from run_tests("gcc")
+    # The additional tests start first, because they take long and mostly wait.
+    additional = make_variable("gcc", "ci_tests") if options.ci else []
+    yield from run_tests("gcc", additional + make_variable("gcc", "TESTS"))
 
 
 def rego(options):

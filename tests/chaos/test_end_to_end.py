@@ -1,0 +1,46 @@
+"""A short run of `contrib/chaos --agents`, for `contrib/check --ci`. It takes about four
+minutes, most of them idle. CHAOS_SEED selects the seed.
+"""
+import os
+
+# The machine is busy with other tests. The harness computes its limits when it is imported.
+os.environ.setdefault("SYSTEM_TEST_SLOW", "2")
+
+import chaos  # noqa: E402
+from end_to_end import ALL_FAULTS, EndToEndRun  # noqa: E402
+from operator_actions import move_from_isolated_agent  # noqa: E402
+
+# The seconds for which each fault lasts. An agent that lacks authority would undo a change as
+# drift after about 17 s.
+DURATIONS_S = {
+    "a target is moved from a cut-off agent": 40,  # The successor scales after about 17 s.
+    "workloads are scaled by hand during an outage": 24,
+    "the cluster is recovered from one member": 5,
+    "all agents are cut off from the leader": 16,  # It outlasts the leader's metric window.
+    "a row changes in the leader's database": 5,
+    "an agent's disk is slow": 8,
+}
+
+
+class ShortRun(EndToEndRun):
+    """Ends each fault as soon as it has had its effect, however long the limits are."""
+
+    def choose_duration(self, batch):
+        return max(DURATIONS_S[fault.description] for fault in batch)
+
+    def hold(self, batch):
+        if batch[0].inject is move_from_isolated_agent:
+            # Without further commands, the two agents keep disagreeing about the size.
+            self.pause(self.choose_duration(batch))
+            return
+        super().hold(batch)
+        if batch[0].long and self.monitor.observe_world().can_decide(list(self.fleet.agents)):
+            clock = self.monitor.clock
+            self.wait(lambda: self.monitor.clock > clock, "invariant 4: decisions resume")
+
+
+def test_agents_enforce_only_what_the_cluster_decided(tmp_path):
+    faults = {fault.description: fault for fault in ALL_FAULTS}
+    chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), None,
+                   [faults[description] for description in DURATIONS_S], str(tmp_path),
+                   kind=ShortRun)
