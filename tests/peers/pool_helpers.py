@@ -37,7 +37,7 @@ class Site(Process):
         self.pool = {key: value for key, value in (first["pools"][0] | second["pools"][0]).items()
                      if key not in unused}
         if proxy == "haproxy":
-            self.argv = [program, "-W", "-db", "-n", "200", "-f",
+            self.argv = [program, "-W", "-S", f"{folder}/master", "-db", "-n", "200", "-f",
                          write(folder, "haproxy.cfg", self.blocks("haproxy")[0])]
         else:
             servers, http = self.blocks("nginx")

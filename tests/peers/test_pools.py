@@ -5,7 +5,6 @@ contrib/lib/deb/pool_test covers the packaged unit and its privileges.
 import concurrent.futures
 import contextlib
 import json
-import math
 import os
 import runpy
 import shutil
@@ -13,11 +12,10 @@ import signal
 import socket
 import subprocess
 import threading
-import time
 import types
 
 import pytest
-from fleet import SLOW, assert_always, free_port, http_get, program, wait_until, write
+from fleet import assert_always, free_port, http_get, program, wait_until, write
 from pool_helpers import Site, systemd
 
 
@@ -92,19 +90,20 @@ def observe_then_scale_out(fleet, site):
         site.wait_serving(0, 1, 2)
 
 
-def reload_haproxy(site):
-    """Repeats the signal until it has an effect, because a new master may lose it."""
-    loads = site.log_text().count("Loading success")
-    sent = -math.inf
+def master_responds(site):
+    with socket.socket(socket.AF_UNIX) as master, contextlib.suppress(OSError):
+        master.settimeout(60)
+        master.connect(f"{site.folder}/master")
+        master.sendall(b"show proc\n")
+        return master.recv(1)
+    return False
 
-    def has_begun():
-        nonlocal sent
-        begun = "Reloading HAProxy" in site.log_text()
-        if not begun and time.monotonic() > sent + 5 * SLOW:
-            sent = time.monotonic()
-            site.send(signal.SIGUSR2)
-        return begun
-    wait_until(has_begun, 60, "HAProxy begins to reload")
+
+def reload_haproxy(site):
+    # The workers serve while the master still executes itself again, and ignores the signal.
+    wait_until(lambda: master_responds(site), 60, "HAProxy's master has started")
+    loads = site.log_text().count("Loading success")
+    site.send(signal.SIGUSR2)
     wait_until(lambda: site.log_text().count("Loading success") > loads, 60, "the reload")
 
 

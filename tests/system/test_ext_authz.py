@@ -197,18 +197,11 @@ def test_slow_evaluation_is_denied_before_the_proxy_times_out(agent):
 
 
 def post(agent, path, content_type, body, encoding="gzip"):
-    """Returns the status. After a 503, it retries as a sender would: on a slow host, the last
-    request may have used up the receivers' share of the event loop."""
-    payload = gzip.compress(body) if encoding == "gzip" else body
-
-    def attempt():
-        connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30 * SLOW)
-        with contextlib.closing(connection):
-            connection.request("POST", path, payload,
-                               {"Content-Type": content_type, "Content-Encoding": encoding})
-            status = connection.getresponse().status
-            return status != 503 and status
-    return wait_until(attempt, 60, "the agent admits the request")
+    connection = http.client.HTTPConnection("127.0.0.1", agent.http, timeout=30 * SLOW)
+    with contextlib.closing(connection):
+        connection.request("POST", path, gzip.compress(body) if encoding == "gzip" else body,
+                           {"Content-Type": content_type, "Content-Encoding": encoding})
+        return connection.getresponse().status
 
 
 def zeros(n):
@@ -251,10 +244,10 @@ def memory_mib(agent, name):
 def test_decompression_bomb_takes_bounded_memory(agent, name):
     # Sanitizers reserve terabytes of address space, and distort the resident size.
     measurable = memory_mib(agent, "VmSize") < 1 << 20
-    if measurable:
-        agent.kill()  # A restart resets the peak.
-        agent.start()
-        wait_for_policy(agent)
+    # A restart resets the peak, and the receivers' time budget, which the last bomb may have spent.
+    agent.kill()
+    agent.start()
+    wait_for_policy(agent)
     before = memory_mib(agent, "VmHWM")
     as_expected = BOMBS[name](agent)
     growth = memory_mib(agent, "VmHWM") - before
