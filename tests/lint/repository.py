@@ -1,9 +1,9 @@
-"""Lint rules for the repository: committed files, the tarball, stale paths."""
+"""Lint rules for the repository: committed files, the tarball, stale references."""
 import os
 import re
 import subprocess
 
-from sources import Skip, TOP, exists, lines, tracked_files
+from sources import Skip, TOP, exists, lines, read, tracked_files
 
 GENERATED = re.compile(
     r"(^(configure|config\.h(\.in)?|Makefile|aclocal\.m4|libtool)"
@@ -13,6 +13,9 @@ GENERATED = re.compile(
 SOURCE_PATH = re.compile(r"(?:(?<![\w./-])|(?<=top/))"
                          r"(?:src|tests|contrib|deploy|policies)/[\w./-]*\w"
                          r"(?![\w./-]*[*$<{%\w])")
+
+FAILURE_MODES = "src/docs/guides/failure-modes.md"
+TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
 
 
 def no_generated_file_is_committed():
@@ -69,8 +72,22 @@ def scripts_name_existing_paths():
                     yield f"{path}:{number}: {name} does not exist"
 
 
+def each_failure_mode_names_existing_tests():
+    """Covers each paragraph and list item."""
+    for block in re.split(r"\n\n|\n(?=\* )", read(FAILURE_MODES).strip()):
+        references = TEST_REFERENCE.findall(block)
+        if len(references) != block.count("<!--") or \
+                not references and not block.startswith("#"):
+            yield f"{FAILURE_MODES}: \"{block[:50]}...\" must end with lines of the form " \
+                  "<!-- test: tests/FILE::NAME -->"
+        for path, name in references:
+            if not exists(path) or not re.search(rf"^(def )?{name}\(", read(path), re.M):
+                yield f"{FAILURE_MODES}: {path} has no test {name}"
+
+
 RULES = [
     no_generated_file_is_committed,
     make_dist_ships_every_committed_file,
     scripts_name_existing_paths,
+    each_failure_mode_names_existing_tests,
 ]

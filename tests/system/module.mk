@@ -21,6 +21,7 @@ system_tests = \
 	tests/system/test_data_documents.py \
 	tests/system/test_decision_log.py \
 	tests/system/test_ext_authz.py \
+	tests/system/test_failure_modes.py \
 	tests/system/test_overrides.py \
 	tests/system/test_emergency_stop.py \
 	tests/system/test_audit.py \

@@ -64,6 +64,7 @@ def test_damaged_row_is_not_used_and_the_state_is_rebuilt(make_fleet):
         wait_until(damage_stops_controller, 30, "the damage is detected")
     wait_until(lambda: not c.is_running(), 30, "the controller exits")
     c.wait_log("has a damaged row")
+    assert os.path.isfile(os.path.join(c.folder, "state", "damaged.mdb"))
     fleet.start()
     assert c.regent_json("target", "show", KEY)["spec"]["max"] == 77
     assert set(scaled_to(agent)) == {30}
@@ -271,6 +272,7 @@ def test_member_without_quorum_serves_only_stale_reads(make_fleet):
         c.kill()
     assert one.regent("status").code == NOLEADER  # Even if it has not stepped down yet.
     wait_until(lambda: not healthy(one), 30, "the member reports itself unhealthy")
+    assert one.regent("target", "set", KEY, "8", timeout="2s").code != OK
     result = one.regent("target", "show", KEY)
     assert result.code == NOLEADER and "--stale" in result.err, result
     result = one.regent("target", "show", KEY, "--stale")

@@ -261,6 +261,14 @@ def agent_clock_skewed(fleet, c):
 
 
 @scenario
+def agent_clock_is_over_a_day_behind(fleet, c):
+    agent = start_agent(fleet, "past", env=skewed_clock("-25h"))
+    wait_until(lambda: "not yet valid" in agent.log_text(), 120, agent.log_text)
+    assert not agent.feed().get("in_sync")
+    agent.kill()
+
+
+@scenario
 def agent_certificate_expired(fleet, c):
     agent = start_agent(fleet, "cert")
     agent.wait_log("started regent-agent")  # It cannot start from half a rotation.

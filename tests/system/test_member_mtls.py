@@ -59,7 +59,8 @@ def test_certificate_expiry_is_in_status_and_metrics(fleet):
         assert c.status()["certificate_until"] > time.strftime("%Y-%m-%d")
         end = c.metric("regent_certificate_end_time_seconds")
         assert 80000 < end - time.time() < 90000
-        assert c.metric("regent_certificate_start_time_seconds") < time.time()
+        backdated_s = time.time() - c.metric("regent_certificate_start_time_seconds")
+        assert 86400 <= backdated_s < 90000
 
 
 def test_untrusted_peer_is_rejected(fleet):

@@ -85,7 +85,7 @@ def test_every_schema_property_has_a_description():
 def test_every_page_is_listed_and_rendered_in_every_form():
     html = run_regent("help", "--html").out
     listed = run_regent("help").out
-    assert html.startswith("<!DOCTYPE html>") and "<!-- table" not in html
+    assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|test)", html)
     assert "The full list is generated" not in html
     for topic, path in PAGES.items():
         title = read(path).splitlines()[0].removeprefix("# ")

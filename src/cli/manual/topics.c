@@ -7,6 +7,7 @@
 #include "cli/manual/markdown.h"
 #include "regent/version.h"
 
+#define TEST_PREFIX "<!-- test: "
 #define TABLE_PREFIX "<!-- table: "
 #define TABLE_SUFFIX " -->"
 
@@ -77,12 +78,23 @@ load_contents(struct arena *arena)
 	return manual;
 }
 
+/* Returns true for a comment that names the test of a statement. It may be part of a list item. */
+static bool
+is_test_reference(struct str line)
+{
+	return str_starts_with(line, STR(TEST_PREFIX)) ||
+	    str_starts_with(line, STR("  " TEST_PREFIX));
+}
+
+/* Inserts the generated tables, and drops the names of tests, which a search must not find. */
 static void
-expand_tables(struct str text, struct str command_reference, struct buf *out)
+preprocess(struct str text, struct str command_reference, struct buf *out)
 {
 	while (text.len > 0) {
 		struct str line = markdown_next_line(&text), name;
 
+		if (is_test_reference(line))
+			continue;
 		if (!str_starts_with(line, STR(TABLE_PREFIX))) {
 			buf_printf(out, STR_FMT "\n", STR_ARG(line));
 			continue;
@@ -110,7 +122,7 @@ manual_load(struct arena *arena, struct str command_reference)
 		struct topic *topic = &manual->topics.items[i];
 
 		buf_clear(&text);
-		expand_tables(topic_file_text(arena_printf(arena, "%s.md",
+		preprocess(topic_file_text(arena_printf(arena, "%s.md",
 		    topic->name)), command_reference, &text);
 		topic->markdown = str_from_c(arena_strdup(arena, buf_cstr(&text)));
 	}

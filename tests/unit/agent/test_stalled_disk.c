@@ -173,7 +173,7 @@ long_wait_is_a_problem(void **state)
 
 	UNUSED(state);
 	node_check_all(&(struct node){ .region = STR("eu"), .agent = STR("a1"),
-	    .status.disk_wait_s = 6 }, 0, &found);
+	    .status.disk_wait_s = 29 }, 0, &found);
 	assert_int_equal(found.list.n, 0);
 	node_check_all(&(struct node){ .region = STR("eu"), .agent = STR("a1"),
 	    .status.disk_wait_s = 30 }, 0, &found);

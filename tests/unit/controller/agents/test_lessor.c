@@ -445,6 +445,8 @@ spec_limits_the_actuation_timeout(void **state)
 	assert_int_equal(grants(w), 1);
 	assert_int_equal(w->grants[0].hold_ms,
 	    WIRE_LEASE_GIVE_UP_MS + WIRE_LEASE_HOOK_MS);
+	/* With the default timeouts, a lease therefore moves after 40 s. */
+	assert_int_equal(OVER_MS - HOOK_MS + WIRE_LEASE_HOOK_MS, 40000);
 }
 
 /* Leader changes */

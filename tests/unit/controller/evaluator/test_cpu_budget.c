@@ -70,6 +70,19 @@ slow_policy_is_throttled_round_robin(void **state)
 	end(&budget);
 }
 
+static void
+region_gets_500_ms_per_tick(void **state)
+{
+	struct cpu_budget budget = { 0 };
+
+	UNUSED(state);
+	assert_string_equal(tick(&budget, 260 * NS_PER_MS, BEGIN_NS), "ab");
+	end(&budget);
+	budget = (struct cpu_budget){ 0 };
+	assert_string_equal(tick(&budget, 240 * NS_PER_MS, BEGIN_NS), "abc");
+	end(&budget);
+}
+
 /* Keys arrive in store order, which differs from byte order. */
 static void
 resumption_skips_no_object(void **state)
@@ -127,6 +140,7 @@ main(void)
 		cmocka_unit_test(fast_policy_evaluates_all_objects),
 		cmocka_unit_test(
 		    slow_policy_is_throttled_round_robin),
+		cmocka_unit_test(region_gets_500_ms_per_tick),
 		cmocka_unit_test(resumption_skips_no_object),
 		cmocka_unit_test(many_fast_objects_stay_within_budget),
 	};

@@ -92,6 +92,18 @@ follower_that_hears_most_takes_over_once(void **state)
 }
 
 static void
+leader_that_receives_a_third_fewer_hands_over(void **state)
+{
+	UNUSED(state);
+	set_reporting("{\"eu\":201}", "{\"eu\":300}", "{}");
+	run(60);
+	assert_int_equal(m.n_transfers, 0);
+	set_reporting("{\"eu\":200}", "{\"eu\":300}", "{}");
+	run(10);
+	assert_int_equal(m.leader, 1);
+}
+
+static void
 small_brief_or_balanced_differences_change_nothing(void **state)
 {
 	UNUSED(state);
@@ -112,7 +124,7 @@ static void
 one_region_moves_leadership_once_per_hour(void **state)
 {
 	UNUSED(state);
-	for (int s = 0; s < 3000; s += POLL_S) {
+	for (int s = 0; s < 3600; s += POLL_S) {
 		set_reporting("{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1,\"evil\":1000}",
 		    "{\"eu\":1,\"us\":1,\"evil\":1000}");
 		run(POLL_S);
@@ -130,7 +142,7 @@ operators_transfer_is_not_reversed(void **state)
 	UNUSED(state);
 	set_reporting("{\"eu\":3}", "{}", "{}");
 	transfer(1);
-	run(HANDOVER_HOLD_S / 2);
+	run(580);
 	assert_int_equal(m.leader, 1);
 	set_reporting("{}", "{\"eu\":2}", "{\"eu\":3}"); /* The third member may take over. */
 	run(10);
@@ -141,11 +153,16 @@ static void
 loss_that_follows_the_leader_is_rate_limited(void **state)
 {
 	UNUSED(state);
-	for (int s = 0; s < HANDOVER_HOLD_S; s += POLL_S) {
+	for (int s = 0; s < 600; s += POLL_S) {
 		set_reporting("{}", "{\"eu\":1}", "{\"eu\":1}");
 		run(POLL_S);
 	}
-	assert_int_equal(m.n_transfers, N * HANDOVER_BURST);
+	assert_int_equal(m.n_transfers, N * 2);
+	for (int s = 0; s < 600; s += POLL_S) {
+		set_reporting("{}", "{\"eu\":1}", "{\"eu\":1}");
+		run(POLL_S);
+	}
+	assert_int_equal(m.n_transfers, N * 3);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -155,6 +172,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(follower_that_hears_most_takes_over_once),
+		TEST(leader_that_receives_a_third_fewer_hands_over),
 		TEST(small_brief_or_balanced_differences_change_nothing),
 		TEST(one_region_moves_leadership_once_per_hour),
 		TEST(operators_transfer_is_not_reversed),

@@ -461,6 +461,18 @@ member_that_lags_or_diverges_is_listed(void **state)
 	assert_string_equal(after(1), "");
 }
 
+static void
+member_clock_is_listed_beyond_two_seconds(void **state)
+{
+	UNUSED(state);
+	m.get_status = get_status_with_peer;
+	peer = (struct cluster_member){ .id = 2, .connected = true, .clock_ms = 1900 };
+	assert_string_equal(after(60), "");
+	peer.clock_ms = 2100;
+	IGNORE_RESULT(after(1));
+	assert_string_equal(after(60), "clock_skew");
+}
+
 int
 main(void)
 {
@@ -479,6 +491,7 @@ main(void)
 		TEST(other_region_of_an_agent_needs_a_role_there),
 		TEST(reached_quota_is_listed_until_a_row_is_deleted),
 		TEST(member_that_lags_or_diverges_is_listed),
+		TEST(member_clock_is_listed_beyond_two_seconds),
 		TEST(truncated_report_has_every_type),
 		TEST(ticks_stall_only_on_the_leader),
 		TEST(slow_applier_is_not_stalled),

@@ -22,7 +22,7 @@ commit(struct fixture *f, struct value checkpoint)
 	    value_string_c("forecasts"), value_array(&checkpoint, 1)));
 }
 
-/* Runs a leader for one checkpoint interval, and returns its checkpoint. */
+/* Runs a leader for ten minutes, and returns its only checkpoint. */
 static struct value
 lead(struct fixture *f)
 {
@@ -31,7 +31,7 @@ lead(struct fixture *f)
 	struct value checkpoint = VALUE_UNDEF, row;
 	struct forecasters set = { 0 };
 
-	for (int s = 0; s <= FORECAST_CHECKPOINT_S; s += FORECAST_STEP_S) {
+	for (int s = 0; s <= 600; s += FORECAST_STEP_S) {
 		sample.time_s = BEGIN_S + s;
 		forecaster_observe(acquire(f, &set, 1), &sample);
 		row = forecasters_checkpoint(&set, STR(CHECKOUT), sample.time_s, f->arena);

@@ -45,6 +45,10 @@ static const struct {
 	    PIPELINE_OUT_OF_FUEL },
 	{ "desired_replicas := count(numbers.range(1, 1e15))",
 	    PIPELINE_OUT_OF_FUEL },
+	/* This takes few steps, but 100 MB. */
+	{ "s := concat(\"\", [\"0123456789\" | some _ in numbers.range(1, 1000)])\n"
+	  "desired_replicas := count(replace(s, \"\", s)) % 7",
+	    PIPELINE_OUT_OF_FUEL },
 	{ "proposals := \"x\"", PIPELINE_UNUSABLE },
 	{ "proposals := {\"a\": \"x\"}", PIPELINE_UNUSABLE },
 	{ "ratio := -1", PIPELINE_UNUSABLE },

@@ -66,30 +66,33 @@ without_a_policy_the_defaults_are_kept(void **state)
 static void
 window_with_a_gap_blocks_scale_in(void **state)
 {
+	/* The controller misses `length_s` seconds of the minute, from `from_s`. */
+	static const struct {
+		int64_t from_s, length_s;
+		bool warm;
+	} gaps[] = { { 0, 0, true }, { 0, 6, true }, { 0, 7, false }, { 15, 14, false } };
 	struct fixture w;
 	int64_t s;
 	size_t i;
 
 	UNUSED(state);
-	for (i = 0; i < 2; i++) {
+	for (i = 0; i < ARRAY_LEN(gaps); i++) {
 		fixture_init(&w, SOURCE, "{}",
 		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, "
 		    "\"spec\": {\"min\": 1, \"max\": 9}}");
 		w.observed = (struct pipeline_observed){ true, 5,
 			w.tick.tick_ns };
 		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
-		/* The whole minute, or all but fifteen seconds. */
-		for (s = fixture_now(&w) - 60; s <= fixture_now(&w); s++)
-			if (i == 0 || s < fixture_now(&w) - 45 ||
-			    s >= fixture_now(&w) - 30)
-				window_store_tick(w.fleet, s);
+		for (s = 0; s < 60; s++)
+			if (s < gaps[i].from_s || s >= gaps[i].from_s + gaps[i].length_s)
+				window_store_tick(w.fleet, fixture_now(&w) - 59 + s);
 		pipeline_target(&w.tick, w.row, &w.observed, w.arena,
 		    &w.result);
-		assert_int_equal(w.result.evidence.warm, i == 0);
+		assert_int_equal(w.result.evidence.warm, gaps[i].warm);
 		assert_int_equal(w.result.proposed, 1);
 		/* With evidence, a different guard limits the count. */
 		assert_int_equal(w.result.desired, 5);
-		if (i == 0)
+		if (gaps[i].warm)
 			assert_string_not_equal(w.result.guard, "freshness");
 		else
 			assert_string_equal(w.result.guard, "freshness");

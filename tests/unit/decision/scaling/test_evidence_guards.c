@@ -295,9 +295,8 @@ without_evidence_for_long_the_fallback_holds(void **state)
 	UNUSED(state);
 	bench_init(&b, 3);
 	b.settings.fallback_replicas = 6;
-	b.settings.fallback_s = 60;
 	b.input.evidence.agents_now = 0;
-	for (int i = 0; i < 6; i++)
+	for (int s = 0; s < 180; s += PERIOD_S)
 		assert_int_equal(propose_count(&b, 1), 3);
 	assert_int_equal(propose_count(&b, 1), 6);
 	assert_string_equal(b.decision.cause, "fallback");
@@ -305,7 +304,7 @@ without_evidence_for_long_the_fallback_holds(void **state)
 	b.input.evidence.agents_now = 3;
 	assert_int_equal(propose_count(&b, 3), 3);
 	b.input.evidence.agents_now = 0;
-	for (int i = 0; i < 6; i++)
+	for (int s = 0; s < 180; s += PERIOD_S)
 		assert_int_equal(propose_count(&b, 1), 3);
 	/* A count above the fallback is kept. */
 	b.input.desired = 9;

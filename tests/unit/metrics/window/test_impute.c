@@ -43,7 +43,7 @@ missing_agent_is_imputed_at_its_mean(void **state)
 	calls(store, "b", BEGIN, OUTAGE - 70, 10);
 	calls(store, "b", OUTAGE - 70, OUTAGE, 50);
 	assert_int_equal(rate(store, 60, OUTAGE, true), 150);
-	for (int s = 1; s < WINDOW_EXPECTED_S; s++) {
+	for (int s = 1; s < 600; s++) {
 		calls(store, "a", OUTAGE + s - 1, OUTAGE + s, 100);
 		assert_int_equal(rate(store, 60, OUTAGE + s, false),
 		    100 + (50 * MAX(60 - s, 0) + 30) / 60);
@@ -53,10 +53,8 @@ missing_agent_is_imputed_at_its_mean(void **state)
 		assert_int_equal(rate(store, 10, OUTAGE + s, true), 150);
 	}
 	/* The agent is no longer expected. */
-	calls(store, "a", OUTAGE + WINDOW_EXPECTED_S - 1,
-	    OUTAGE + WINDOW_EXPECTED_S + 1, 100);
-	assert_int_equal(rate(store, 60, OUTAGE + WINDOW_EXPECTED_S + 1, true),
-	    100);
+	calls(store, "a", OUTAGE + 599, OUTAGE + 601, 100);
+	assert_int_equal(rate(store, 60, OUTAGE + 601, true), 100);
 	window_store_free(store);
 }
 

@@ -142,6 +142,12 @@ median_clock_is_used(void **state)
 	set_clock(3, -HOURS_3 + 50);
 	assert_int_equal(hash_check_clock_offset_ns(&agree),
 	    (-HOURS_3 + 50) * NS_PER_MS);
+	/* Less than a second is tolerated. */
+	set_clock(2, 999);
+	set_clock(3, 1000);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
+	set_clock(2, 1000);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), NS_PER_S);
 }
 
 static void

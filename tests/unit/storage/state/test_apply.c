@@ -575,6 +575,13 @@ large_target(struct fixture *f, int i)
 }
 
 static struct str
+scale_to_seven(struct fixture *f, int i)
+{
+	UNUSED(i);
+	return command(f, STATE_DECIDE, decision(f, revision_of(f), 0, 10, 7), STR(""), "", 0);
+}
+
+static struct str
 small_change(struct fixture *f, int i)
 {
 	return command(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS
@@ -590,6 +597,7 @@ full_state_never_fills_the_map(void **state)
 	int n = 0;
 
 	put_circuit(f, PAYMENTS);
+	put_target(f, CHECKOUT, 1, 10);
 	while (apply_many(f, n, 50, large_target) == OK) {
 		n += 50;
 		assert_true(n < 100000);
@@ -597,6 +605,8 @@ full_state_never_fills_the_map(void **state)
 	assert_true(n > 500);
 	for (int i = 0; i < 30; i++)
 		assert_int_equal(apply_many(f, i * 700, 700, small_change), OK);
+	assert_int_equal(apply_many(f, 0, 1, scale_to_seven), OK);
+	assert_int_equal(desired_of(f), 7);
 }
 
 static void
