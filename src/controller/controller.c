@@ -169,12 +169,15 @@ run_rejoin(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = replica_rejoin(config, diag);
 
-	if (e == OK)
-		printf("Member %llu will resynchronize from the leader at its "
-		    "next start, and vote once it has caught up. Its old "
-		    "data is in %s/before.\n",
-		    (unsigned long long)config->id, config->data_dir);
-	return e;
+	if (e != OK)
+		return e;
+	printf("Member %llu will resynchronize from the leader at its next start, and vote once "
+	    "it has caught up. ", (unsigned long long)config->id);
+	if (cluster_has_previous_data(config->data_dir))
+		printf("Its old data is in %s/before.\n", config->data_dir);
+	else
+		printf("If all other members are empty too, they form a new cluster.\n");
+	return OK;
 }
 
 static enum err
@@ -185,7 +188,7 @@ run_recover(const struct controller_config *config, struct diag *diag)
 	if (e == OK)
 		printf("The state of member %llu is now authoritative. Start "
 		    "it, and it leads alone. Other members resynchronize "
-		    "from it after `regentd rejoin`, or after `regentd init` "
+		    "from it after `regentd rejoin`, also "
 		    "on a new disk. Remove those that will not return with "
 		    "`regent cluster remove`.\n", (unsigned long long)config->id);
 	return e;

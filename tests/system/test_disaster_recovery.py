@@ -179,6 +179,35 @@ def test_majority_data_loss_logs_recovery_command(make_fleet):
         has_target, fleet.controllers.values())), 60, "all members have the target")
 
 
+def test_empty_members_form_a_cluster_only_if_all_are_empty(make_fleet):
+    def restart_empty(members):
+        for c in members:
+            c.kill()
+        for c in members:
+            shutil.rmtree(c.folder)
+            subprocess.run([c.argv[0], "rejoin", *c.argv[1:]], check=True, timeout=60)
+            c.start(wait=False)
+    fleet = make_fleet(3)
+    one, *others = fleet.controllers.values()
+    restart_empty([one, *others])
+    wait_until(lambda: is_cluster_healthy(fleet), 60, "a new cluster")
+    fleet.regent_json("target", "put", KEY, "-", stdin=SPEC)
+    wait_until(lambda: has_target(one), 10, "the member has the target")
+    agent = fleet.agent("n1", "eu")
+    revision = wait_until(lambda: agent.feed().get("revision"), 30, "the agent has the target")
+    one.kill()
+    restart_empty(others)
+    for c in others:
+        c.wait_log("too many members are resynchronizing")
+    agent.wait_log("failing over")
+    assert agent.feed()["revision"] >= revision
+    one.start()
+    one.wait_log("too many members are resynchronizing")
+    assert one.regent("cluster", "recover").code == OK
+    wait_until(lambda: is_cluster_healthy(fleet) and all(map(
+        has_target, fleet.controllers.values())), 60, "all members have the target")
+
+
 def test_offline_recover_rebuilds_cluster_from_last_member(make_fleet):
     fleet = make_fleet(3)
     one, *others = fleet.controllers.values()

@@ -217,7 +217,7 @@ const struct config_program controller_program = {
 	    "directory, which is required before the first start. regentd "
 	    "join initializes it for a member that is added to a running "
 	    "cluster with regent cluster add. regentd rejoin makes a member "
-	    "with a damaged disk resynchronize from the others; its old data "
+	    "with a damaged or new disk resynchronize from the others; its old data "
 	    "is moved to the subdirectory `before`. If a majority is "
 	    "permanently lost, run regent cluster recover against a "
 	    "surviving member, or regentd recover while it is stopped. That "

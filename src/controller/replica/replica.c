@@ -641,7 +641,9 @@ open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
 enum err
 replica_rejoin(const struct controller_config *config, struct diag *diag)
 {
-	return cluster_rejoin(config->data_dir, config->id,
+	enum err e = file_make_dirs(config->data_dir, diag);
+
+	return e != OK ? e : cluster_rejoin(config->data_dir, config->id,
 	    config->cluster_name, config->members, config->n_members, "state",
 	    diag);
 }

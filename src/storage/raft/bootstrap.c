@@ -301,6 +301,12 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 }
 
 bool
+cluster_has_previous_data(const char *dir)
+{
+	return exists(dir, "before/member") || exists(dir, "before/raft");
+}
+
+bool
 cluster_must_rejoin(const char *dir)
 {
 	struct member member;

@@ -595,6 +595,7 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	}
 	if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
+		cluster->rejoin.is_new = !cluster_has_previous_data(options->dir);
 		cluster_log(cluster, LOG_WARN, "this member is "
 		    "resynchronizing and will not vote until it has caught up");
 	}

@@ -59,6 +59,8 @@ bool cluster_is_initialized(const char *dir);
 MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id,
     const char *name, const struct cluster_peer peers[], size_t n_peers,
     const char *state, struct diag *diag);
+/* Returns true if cluster_rejoin() or cluster_join() has moved a member's files aside. */
+bool cluster_has_previous_data(const char *dir);
 /* Returns true if cluster_rejoin() must run before the member starts, because
  * it lost data or diverged. */
 bool cluster_must_rejoin(const char *dir);

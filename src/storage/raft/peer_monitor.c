@@ -49,9 +49,12 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 	cluster->member.phase = MEMBER_HEALTHY;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	cluster_log(cluster, LOG_INFO,
-	    "this member has caught up and votes again: index=%" PRIu64,
-	    cluster->applied);
+	if (raft_last_index(&cluster->raft) <= 1)
+		cluster_log(cluster, LOG_INFO, "all members are empty, so they form a new cluster");
+	else
+		cluster_log(cluster, LOG_INFO,
+		    "this member has caught up and votes again: index=%" PRIu64,
+		    cluster->applied);
 }
 
 /* Advances the hash check's complete index if the apply queue is empty. */

@@ -65,10 +65,24 @@ has_caught_up(const struct raft *raft, const struct rejoin_peer others[], size_t
 	    shim_term_at(raft, raft->commit_index) == raft->current_term;
 }
 
+/* Returns true if no member has more than the initial configuration, at index 1. */
+static bool
+all_are_empty(const struct raft *raft, const struct rejoin_peer others[], size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (!others[i].received || others[i].last_index > 1)
+			return false;
+	return n != 0 && raft->last_stored <= 1;
+}
+
 bool
 rejoin_step(struct rejoin *rejoin, const struct raft *raft,
     const struct rejoin_peer others[], size_t n)
 {
+	if (rejoin->phase != REJOIN_DONE && rejoin->is_new && all_are_empty(raft, others, n)) {
+		rejoin->phase = REJOIN_DONE;
+		return true;
+	}
 	switch (rejoin->phase) {
 	case REJOIN_DONE:
 		return false;

@@ -14,7 +14,11 @@
  *    lost vote.
  *
  * With two members, or after a forced recovery, it may vote for the sole
- * survivor, because no newer log exists. */
+ * survivor, because no newer log exists.
+ *
+ * A member that never had data cannot tell a new cluster from a lost disk. It votes at
+ * once if every other member reports an empty log too. A majority would not do: it could
+ * replace the cluster of a survivor that is down. */
 #pragma once
 
 #include <stdbool.h>
@@ -36,10 +40,11 @@ struct rejoin {
 	enum { REJOIN_DONE, REJOIN_AWAIT_TERMS, REJOIN_CATCHING_UP } phase;
 	raft_term term; /* messages of earlier terms are dropped */
 	raft_id vote_for; /* the only candidate allowed, or 0 */
+	bool is_new; /* the rejoin began in an empty directory */
 };
 
 /* Advances the rejoin, given all other members. Returns true on completion; the
- * caller must then persist a vote for rejoin_leader() and the new phase. */
+ * caller must then persist a vote for rejoin_leader(), if any, and the new phase. */
 bool rejoin_step(struct rejoin *rejoin, const struct raft *raft,
     const struct rejoin_peer others[], size_t n);
 /* Returns the leader that this follower follows, or 0. */
