@@ -54,7 +54,7 @@
 # Look up targets and circuits only in this namespace, unless their name includes another.
 #default-namespace:
 
-# Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone.
+# Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone. Agents with the same label failover take turns at syncing custom resources.
 #labels: [zone=a, role=scaler]
 
 # Run this command to set a target's replica count. Reloadable.

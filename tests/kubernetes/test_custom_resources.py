@@ -115,7 +115,7 @@ def to_lua(value):
 @pytest.fixture(scope="module")
 def k8s(plane):
     with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s", "--pull-allowlist",
-                       "127.0.0.1", "--resource-agents", "eu/other,k8s/kubernetes",
+                       "127.0.0.1", "--resource-agents", "eu/other,k8s/kubernetes,k8s/g-1",
                        validity="1d") as fleet:
         yield Cluster(plane, fleet)
 
@@ -268,6 +268,22 @@ def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespac
     controller = k8s.fleet.any()
     wait_until(lambda: not controller.regent_json("bundle", "source", "list"), 60, "polling stops")
     assert controller.regent_json("bundle", "show", "--region", "k8s")["version"] == version + 1
+
+
+def test_agent_outside_resource_agents_cannot_become_active(k8s, plane, namespace):
+    """It could otherwise take the leases of a failover group by naming it in a label."""
+    key = f"k8s/{namespace}/deployment/web"
+    plane.deployment(namespace, "web", 2)
+    k8s.fleet.regent_json("target", "put", key, "-",
+                          stdin="{min: 1, max: 3, actuator: {labels: {failover: g}}}")
+    outsider, member = (k8s.fleet.agent(name, "k8s", *plane.agent_flags(), "--labels", "failover=g",
+                                        hook=(), start=False) for name in ("g-9", "g-1"))
+    outsider.start()
+    assert_always(lambda: "lease" not in k8s.row(key), 2, "the outsider gets no lease")
+    member.start()
+    assert wait_until(lambda: k8s.row(key).get("lease"), 60, "a lease")["agent"] == "g-1"
+    outsider.stop()
+    member.stop()
 
 
 def test_outage_of_controllers_is_shown_and_changes_catch_up(k8s, plane, namespace):

@@ -184,6 +184,19 @@ def test_scraped_histogram_supplies_an_slo(web, exporter):
     wait_until(lambda: web.plane.replicas(web.path) > 2, 90, web.explain)
 
 
+def test_agent_that_may_have_lost_its_lease_counts_no_calls(plane, fleet, web, exporter):
+    """They would be added to those that the next holder counts."""
+    agent = fleet.agent("elected", "default", *plane.agent_flags(), "--labels", "role=scaler",
+                        proxied="/rpc", hook=())
+    web.put({"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
+            actuator={"labels": {"role": "scaler"}}, slo={"p99_latency": "1s"}, min=2)
+    wait_until(lambda: web.metrics().get("request_rate", 0) > 150, 120, web.explain)
+    agent.proxies[1].blackhole()
+    wait_until(lambda: not web.metrics().get("request_rate"), 60, web.explain)
+    agent.proxies[1].heal()
+    agent.stop()
+
+
 def test_only_the_workloads_own_pods_are_scraped(plane, web, exporter):
     for pod in web.pods:
         plane.call("DELETE", pod, {"gracePeriodSeconds": 0})

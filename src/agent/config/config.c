@@ -2,6 +2,7 @@
  * flags, --help and the man page all come from one table. */
 #include "agent/config/config.h"
 #include "agent/config/pools.h"
+#include "api/row/row.h"
 #include "base/name_validation.h"
 #include "regent/circuit.h"
 #include "metrics/collect/collect.h"
@@ -76,7 +77,8 @@ static const struct config_key agent_keys[] = {
 	    "name includes another."),
 	KEY_WITH_EXAMPLE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
 	    "Set labels, as NAME=VALUE, by which targets select their "
-	    "actuator. The label zone sets the agent's zone."),
+	    "actuator. The label zone sets the agent's zone. Agents with the same "
+	    "label failover take turns at syncing custom resources."),
 	KEY_WITH_EXAMPLE("scale-command", WORDS, scale_command, 0, 0,
 	    "/usr/local/bin/scale",
 	    "Run this command to set a target's replica count.", CONFIG_RELOADABLE),
@@ -361,6 +363,19 @@ check_pools(const struct agent_config *config, struct diag *diag)
 	return e;
 }
 
+static enum err
+check_resources(const struct agent_config *config, struct diag *diag)
+{
+	const char *group = agent_failover_group(config);
+
+	if (config->kubernetes_resources && !config->kubernetes)
+		return err_set(diag, ERR_INVAL, "kubernetes-resources: requires kubernetes");
+	if (group != NULL && !row_agent_fits_group(str_from_c(config->id), str_from_c(group)))
+		return err_set(diag, ERR_INVAL, "labels: " ROW_LABEL_FAILOVER "=%s requires an id "
+		    "such as %s-1", group, group);
+	return OK;
+}
+
 enum err
 agent_config_check(const struct agent_config *config, struct diag *diag)
 {
@@ -373,10 +388,10 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		e = check_name("controllers", NULL, diag);
 	if (e == OK)
 		e = check_namespaces(config, diag);
+	if (e == OK)
+		e = check_resources(config, diag);
 	if (e != OK)
 		return e;
-	if (config->kubernetes_resources && !config->kubernetes)
-		return err_set(diag, ERR_INVAL, "kubernetes-resources: requires kubernetes");
 	if (!log_format_parse(config->log_format, &format))
 		return err_set(diag, ERR_INVAL,
 		    "log-format: %s is neither text nor json",
@@ -436,10 +451,10 @@ agent_cluster_circuit(const struct agent_config *config, struct str cluster)
 	return cluster;
 }
 
-const char *
-agent_zone(const struct agent_config *config)
+/* Returns the value of a label, or NULL. `name` includes the equals sign. */
+static const char *
+label_value(const struct agent_config *config, const char *name)
 {
-	static const char name[] = "zone=";
 	const struct config_list *labels = &config->labels;
 
 	for (size_t i = 0; i < labels->n; i++)
@@ -447,4 +462,16 @@ agent_zone(const struct agent_config *config)
 		    labels->items[i][strlen(name)] != '\0')
 			return labels->items[i] + strlen(name);
 	return NULL;
+}
+
+const char *
+agent_zone(const struct agent_config *config)
+{
+	return label_value(config, "zone=");
+}
+
+const char *
+agent_failover_group(const struct agent_config *config)
+{
+	return label_value(config, ROW_LABEL_FAILOVER "=");
 }

@@ -71,6 +71,9 @@ struct str agent_cluster_circuit(const struct agent_config *config,
 /* Returns the value of the agent's `zone` label, or NULL if it has none. */
 const char *agent_zone(const struct agent_config *config);
 
+/* Returns the name of the agent's failover group, or NULL if it has none. */
+const char *agent_failover_group(const struct agent_config *config);
+
 /* Writes the distinct kubernetes-namespaces to the empty buffer `out`, separated by
  * commas. Returns ERR_INVAL for an invalid name. */
 MUST_CHECK enum err agent_config_namespaces(const struct agent_config *config, struct buf *out,

@@ -45,7 +45,7 @@ claim_manager(const struct resource_type *type, struct str key)
 	    &state_cache_target(type->op->cache, key)->managed_by :
 	    &state_cache_circuit(type->op->cache, key)->managed_by;
 
-	return str_eq_c(manager->agent, type->op->config->id) ? manager : NULL;
+	return str_eq_c(manager->agent, type->op->manager) ? manager : NULL;
 }
 
 bool
@@ -169,7 +169,7 @@ send_command(struct claim *claim, bool is_put)
 		    { "new_region", value_bool(true) },
 		    { "managed_by", ROW_WRITE(arena, manager, .resource = value_string_c(r->id),
 			.uid = value_string_c(r->uid), .generation = wire_u64(arena, r->generation),
-			.agent = value_string_c(op->config->id)) });
+			.agent = value_string_c(op->manager)) });
 	else
 		args = OBJECT(arena, { "key", key },
 		    { "managed_by", claim_manager(claim->type, value_str(key))->raw });
@@ -207,11 +207,11 @@ claim_rows(struct kube_operator *op)
 	struct str key;
 
 	for (size_t i = 0; state_cache_next_target(op->cache, &i, &key, &target);)
-		if (str_eq_c(target->managed_by.agent, op->config->id))
+		if (str_eq_c(target->managed_by.agent, op->manager))
 			IGNORE_RESULT(claim_get(&op->types[KIND_TARGET], key));
 	/* The cache also has a row NAME@INSTANCE for each instance of a circuit. */
 	for (size_t i = 0; state_cache_next_circuit(op->cache, &i, &key, &circuit);)
-		if (str_eq_c(circuit->managed_by.agent, op->config->id) &&
+		if (str_eq_c(circuit->managed_by.agent, op->manager) &&
 		    str_find(key, STR("@"), 0) < 0)
 			IGNORE_RESULT(claim_get(&op->types[KIND_CIRCUIT], key));
 }

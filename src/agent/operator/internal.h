@@ -103,6 +103,10 @@ struct bundle_sync {
 
 struct kube_operator {
 	const struct agent_config *config;
+	const char *group; /* The failover group, or NULL. */
+	const char *manager; /* Owns the rows: the group, or else this agent's ID. */
+	bool on_standby; /* As of the last pass. Always false without a group. */
+	int64_t passed_ns; /* Time of the last pass (clock_boot_ns). */
 	struct state_cache *cache;
 	struct connectivity *connectivity;
 	struct k8s_client *client;
@@ -159,6 +163,10 @@ void resources_close(struct kube_operator *op);
 /* Gives each key to its oldest resource, within the limit of each namespace. */
 void resources_elect(struct kube_operator *op);
 
+/* Forgets what this agent has concluded about the resources, because another one may have
+ * handled them since. */
+void resources_forget_results(struct kube_operator *op);
+
 /* Records the controllers' response to the resource's spec, and when to send it again.
  * `invalid` is the reason for an error in the content. */
 void resource_set_result(struct resource *r, enum err e, const char *text, const char *invalid);
@@ -204,6 +212,9 @@ uint64_t status_inputs(const struct resource *r);
  * pending, and if the difference is not worth a write. */
 struct value status_build(const struct resource *r, struct value old, struct arena *arena);
 
+/* Returns true if the status says that no controller can be reached. */
+bool status_shows_outage(struct value status);
+
 /* Returns a Kubernetes timestamp, which has whole seconds, in `arena`. */
 struct value status_time(struct arena *arena, int64_t wall_ns);
 
@@ -219,10 +230,13 @@ void status_writer_run(struct kube_operator *op);
 void status_writer_add_event(struct resource *r, bool warning, struct str reason,
     struct str message);
 
-/* Cancels the resource's requests, and frees its Events. */
+/* Cancels the resource's requests, and frees its Events. The resource remains usable. */
 void status_writer_remove(struct resource *r);
 
 /* -- operator.c ----------------------------------------------------------- */
+
+/* Returns false if another process writes the statuses and Events, or may have begun to. */
+bool operator_owns_statuses(const struct kube_operator *op);
 
 /* Returns true if the state cache is current, and this process may change the region. */
 bool operator_may_write(const struct kube_operator *op);

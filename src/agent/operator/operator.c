@@ -7,10 +7,26 @@ enum {
 	POLL_REFUSED_S = 5,
 };
 
+/* Returns true if this process has stood still for so long that another may be active. */
+static bool
+was_paused(const struct kube_operator *op)
+{
+	return clock_boot_ns() - op->passed_ns > WIRE_LEASE_GIVE_UP_MS * NS_PER_MS &&
+	    !connectivity_owns_id(op->connectivity);
+}
+
+/* An agent stays active while it has no leader, so that one agent reports the outage. */
+bool
+operator_owns_statuses(const struct kube_operator *op)
+{
+	return op->group == NULL ? !connectivity_id_is_taken(op->connectivity) :
+	    !op->on_standby && connectivity_is_active(op->connectivity) && !was_paused(op);
+}
+
 bool
 operator_may_write(const struct kube_operator *op)
 {
-	return op->authorized && agent_sync_is_current(op->sync) &&
+	return op->authorized && operator_owns_statuses(op) && agent_sync_is_current(op->sync) &&
 	    connectivity_has_leader(op->connectivity) && connectivity_owns_id(op->connectivity);
 }
 
@@ -150,10 +166,25 @@ on_scaled(void *arg, struct str key, uint64_t from, uint64_t to, const char *err
 /* -- Lifecycle -------------------------------------------------------------- */
 
 static void
+update_role(struct kube_operator *op)
+{
+	bool was_on_standby = op->on_standby;
+
+	if (was_paused(op))
+		connectivity_set_active(op->connectivity, false);
+	op->passed_ns = clock_boot_ns();
+	op->on_standby = !connectivity_is_active(op->connectivity);
+	if (was_on_standby && !op->on_standby)
+		resources_forget_results(op);
+}
+
+static void
 run_pass(void *data)
 {
 	struct kube_operator *op = data;
 
+	if (op->group != NULL)
+		update_role(op);
 	/* The election needs the rows, which show the incumbents. */
 	if (op->needs_election && agent_sync_is_current(op->sync))
 		resources_elect(op);
@@ -168,13 +199,15 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
     struct agent_kubernetes *kubernetes, const struct pod_metrics *pod_metrics,
     struct actuator *actuator, struct agent_sync *sync)
 {
+	const char *group = agent_failover_group(runtime->config);
 	struct kube_operator *op;
 
 	if (!runtime->config->kubernetes_resources)
 		return NULL;
 	op = mem_alloc(sizeof(*op));
 	*op = (struct kube_operator){ .config = runtime->config, .cache = agent_state_cache(state),
-		.connectivity = agent_state_connectivity(state),
+		.group = group, .manager = group != NULL ? group : runtime->config->id,
+		.on_standby = group != NULL, .connectivity = agent_state_connectivity(state),
 		.client = agent_kubernetes_client(kubernetes),
 		.workloads = agent_kubernetes_workloads(kubernetes), .actuator = actuator,
 		.pod_metrics = pod_metrics, .sync = sync, .next_event = runtime->epoch,

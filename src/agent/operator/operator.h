@@ -9,6 +9,8 @@
  * 2. A row is deleted only if its resource is known to be gone, never after an error.
  * 3. A workload is not scaled once its resource is gone, even without controllers.
  * 4. A rejected spec leaves the resource's last accepted one in effect.
+ * 5. Of the agents in a failover group, only the active one writes. The others watch the
+ *    resources, so that they can take over at once.
  *
  * Call all functions on the event loop thread. */
 #pragma once

@@ -8,6 +8,7 @@
 #include "agent/operator/internal.h"
 #include "api/rollout_state.h"
 #include "base/jws.h"
+#include "base/region_key.h"
 #include "opa/bundle/bundle.h"
 
 enum {
@@ -260,6 +261,19 @@ reconcile_url(const struct bundle_ctx *c)
 		describe_progress(c, c->source.sha256);
 }
 
+/* Returns true if the principal is this agent, or another one of its failover group. */
+static bool
+is_own_user(const struct bundle_ctx *c, struct str user)
+{
+	const struct kube_operator *op = c->op;
+	struct str id = region_key_name(user);
+
+	return str_eq_c(region_key_region(user),
+	    arena_printf(c->arena, "agent:%s", op->config->region)) &&
+	    (op->group == NULL ? str_eq_c(id, op->config->id) :
+	    row_agent_fits_group(id, str_from_c(op->group)));
+}
+
 void
 policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_status *state)
 {
@@ -284,8 +298,7 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 		c.note = arena_printf(c.arena, "%s, uid %s, generation %llu", b->owner->id,
 		    b->owner->uid, (unsigned long long)b->owner->generation);
 		(b->config_map != NULL ? reconcile_config_map : reconcile_url)(&c);
-	} else if (str_eq_c(c.source.source.user, arena_printf(c.arena, "agent:%s/%s",
-	    op->config->region, op->config->id)) && (b->deleted ||
+	} else if (is_own_user(&c, c.source.source.user) && (b->deleted ||
 	    k8s_informer_status(op->types[KIND_BUNDLE].informer, STR(""), NULL) == OK)) {
 		send_command(&c, "bundle pull stop", value_object_from(NULL, 0), STR(""));
 	}

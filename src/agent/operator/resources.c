@@ -148,6 +148,13 @@ resource_free(struct resource *r)
 	mem_free(r);
 }
 
+static struct value
+actuator_spec(const struct kube_operator *op, struct arena *arena)
+{
+	return value_nest(arena, op->group == NULL ? STR("agent") :
+	    STR("labels/" ROW_LABEL_FAILOVER), value_string_c(op->manager));
+}
+
 static void
 resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 {
@@ -163,7 +170,7 @@ resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 	r->sync_retry = (struct retry){ 0 };
 	if (r->type->kind != KIND_BUNDLE && custom_resource_to_spec(arena,
 	    r->type->kind == KIND_TARGET ? CUSTOM_RESOURCE_TARGET : CUSTOM_RESOURCE_CIRCUIT,
-	    object, key, str_from_c(config->id), &key, &spec, &diag) != OK) {
+	    object, key, actuator_spec(r->type->op, arena), &key, &spec, &diag) != OK) {
 		cause_set(&r->invalid, "InvalidSpec", "%s", diag.text);
 		return;
 	}
@@ -198,6 +205,11 @@ on_upsert(void *owner, struct str key, struct value object)
 		resource_set_spec(r, object, arena);
 	r->generation = generation;
 	r->compared = 0;
+	/* Only an agent that reaches the leader retracts an outage, so this one is cut off. */
+	if (type->op->group != NULL && !connectivity_owns_id(type->op->connectivity) &&
+	    status_shows_outage(stored_json_get(arena, r->status)) &&
+	    !status_shows_outage(k8s_field(object, "status")))
+		connectivity_set_active(type->op->connectivity, false);
 	stored_json_set(&r->status, k8s_field(object, "status"), RESOURCE_STATUS_MAX);
 	arena_free(arena);
 }
@@ -265,6 +277,28 @@ resources_close(struct kube_operator *op)
 	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;)
 		resource_free(entry->data);
 	map_fini(&op->resources);
+}
+
+void
+resources_forget_results(struct kube_operator *op)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
+		struct resource *r = entry->data;
+		struct cause *causes[] = { &r->rejected, &r->signals, &r->limit,
+			&r->scale_failure };
+
+		for (size_t k = 0; k < ARRAY_LEN(causes); k++)
+			cause_clear(causes[k]);
+		status_writer_remove(r);
+		r->sync_retry = r->status_retry = (struct retry){ 0 };
+		r->scaled_ns = 0;
+		r->compared = 0;
+		r->elected = false; /* The rows show which of two equals has won. */
+	}
+	cause_clear(&op->bundle.state);
+	op->needs_election = true;
 }
 
 /* -- Election --------------------------------------------------------------- */

@@ -9,6 +9,8 @@
 
 enum { CONDITIONS_MAX = 4 };
 
+#define REASON_OUTAGE "ControllersUnreachable"
+
 struct status_ctx {
 	const struct resource *r;
 	const struct kube_operator *op;
@@ -61,6 +63,13 @@ status_find_condition(struct value status, struct str type)
 		if (str_eq(k8s_string(conditions.items[i], "type"), type))
 			return conditions.items[i];
 	return VALUE_UNDEF;
+}
+
+bool
+status_shows_outage(struct value status)
+{
+	return str_eq_c(k8s_string(status_find_condition(status, STR("Ready")), "reason"),
+	    REASON_OUTAGE);
 }
 
 struct value
@@ -131,7 +140,7 @@ add_sync_failure(struct status_ctx *c)
 	}
 	if (!connectivity_is_disconnected(c->op->connectivity))
 		return false;
-	add_notable(c, "Ready", "Unknown", "ControllersUnreachable", "the agent cannot reach a "
+	add_notable(c, "Ready", "Unknown", REASON_OUTAGE, "the agent cannot reach a "
 	    "controller that has a leader, so no decisions are made and changes wait");
 	return true;
 }

@@ -225,7 +225,7 @@ send_writes(struct kube_operator *op)
 	struct arena *arena = arena_new();
 	struct fair_item *item;
 
-	while (op->n_writes < WRITES_MAX && op->write_budget > 0 &&
+	while (op->n_writes < WRITES_MAX && op->write_budget > 0 && operator_owns_statuses(op) &&
 	    (item = fair_queue_pop(&op->writes)) != NULL) {
 		struct resource *r = CONTAINER_OF(item, struct resource, item);
 		struct resource_event *event = next_event(r);
@@ -244,8 +244,7 @@ status_writer_run(struct kube_operator *op)
 {
 	struct map_entry *entry;
 
-	/* Another process with this agent ID writes the statuses. */
-	if (connectivity_id_is_taken(op->connectivity))
+	if (!operator_owns_statuses(op))
 		return;
 	op->write_budget = WRITES_PER_S;
 	for (size_t i = 0; (entry = map_next(&op->resources, &i)) != NULL;) {
@@ -263,7 +262,8 @@ status_writer_remove(struct resource *r)
 	fair_queue_remove(&r->type->op->writes, &r->item);
 	r->type->op->n_writes -= r->call != NULL;
 	k8s_call_cancel(r->call);
-	mem_free(r->replaced);
+	r->call = NULL;
+	stored_json_set(&r->replaced, VALUE_UNDEF, 0);
 	while (r->events.n > 0)
 		event_free(vec_pop(&r->events));
 	vec_fini(&r->events);

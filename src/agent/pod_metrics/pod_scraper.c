@@ -64,12 +64,16 @@ update_emit(struct pod_scraper *scraper, const struct metric_update *update)
 	const struct agent_state *state = scraper->source->poll.metrics->state;
 	struct buckets *buckets = agent_state_buckets(state);
 	struct str key = str_from_c(scraper->source->target->key);
+	const struct row_target *row = state_cache_target(agent_state_cache(state), key);
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	struct arena *arena = arena_new();
+	struct arena *arena;
 	struct diag diag;
 
-	key = pipeline_metric_key(arena, key,
-	    state_cache_target(agent_state_cache(state), key)->spec.service);
+	/* The lease may have moved. Queued buckets would later be added to the new holder's. */
+	if (row->lease.known && !connectivity_owns_id(agent_state_connectivity(state)))
+		return;
+	arena = arena_new();
+	key = pipeline_metric_key(arena, key, row->spec.service);
 	if (update->counts_calls)
 		buckets_mark_counted(buckets, key, true, now_s);
 	if (update->overflow_index != 0)

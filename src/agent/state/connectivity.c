@@ -22,6 +22,7 @@ struct connectivity {
 	int64_t leader_ms; /* From the last heartbeat; -1 if unknown. */
 	int64_t id_lease_until_ns; /* End of the lease on the agent ID (clock_boot_ns). */
 	bool id_taken; /* The leader reported that another process holds the ID. */
+	bool active; /* In the agent's failover group. */
 	struct sp_client_status controllers[AGENT_CONTROLLERS_MAX];
 };
 
@@ -128,6 +129,21 @@ bool
 connectivity_owns_id(const struct connectivity *connectivity)
 {
 	return clock_boot_ns() < connectivity->id_lease_until_ns;
+}
+
+bool
+connectivity_is_active(const struct connectivity *connectivity)
+{
+	return connectivity->active;
+}
+
+void
+connectivity_set_active(struct connectivity *connectivity, bool active)
+{
+	if (active != connectivity->active)
+		log_info("role in the failover group changed: role=%s",
+		    active ? "active" : "standby");
+	connectivity->active = active;
 }
 
 /* -- Heartbeats ------------------------------------------------------------- */

@@ -28,6 +28,13 @@ bool connectivity_owns_id(const struct connectivity *connectivity);
 /* Returns true if the leader last reported that another process holds the ID. */
 bool connectivity_id_is_taken(const struct connectivity *connectivity);
 
+/* Returns true if the leader last reported that this agent is the active one of its failover
+ * group. That is certain only while connectivity_owns_id(). */
+bool connectivity_is_active(const struct connectivity *connectivity);
+
+/* Records whether this agent is the active one of its failover group. */
+void connectivity_set_active(struct connectivity *connectivity, bool active);
+
 /* Returns the age of the controller's last contact with the leader in milliseconds,
  * as of its last heartbeat, or -1 if that is unknown. */
 int64_t connectivity_leader_ms(const struct connectivity *connectivity);

@@ -484,6 +484,7 @@ on_leased(struct subscription *sub, struct str bytes)
 	if (str_eq_c(decoded.code, "OK")) {
 		handle_id_lease(sub, decoded.held_by_duplicate,
 		    decoded.holder_is_stale);
+		connectivity_set_active(sub->sync->connectivity, decoded.active);
 		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
 		    sub->lease_requested_ns);
 	}
@@ -512,6 +513,7 @@ agent_sync_claim_leases(struct agent_sync *sync)
 	    .leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
 	    .settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
+	    .active = connectivity_is_active(sync->connectivity) ? value_bool(true) : VALUE_UNDEF,
 	    .exclusive = value_bool(connectivity_owns_id(sync->connectivity))), on_leased);
 	sub->renewal_is_due = false;
 	arena_free(arena);

@@ -244,6 +244,14 @@ enum row_size row_target_size(const struct row_target *target);
  * named actuator follows from the spec, so that it costs no write. */
 struct row_lease row_target_lease(const struct row_target *target);
 
+/* The label that names an agent's failover group. One agent of a group at a time syncs
+ * custom resources and wins leases (controller/agents/lessor.h). */
+#define ROW_LABEL_FAILOVER "failover"
+
+/* Returns true if agent `id` may belong to the failover group: its ID is GROUP-SUFFIX. A
+ * certificate vouches for an ID, but not for labels. */
+bool row_agent_fits_group(struct str id, struct str group);
+
 /* Returns true if a count with this basis may be applied or published. */
 static inline bool
 row_size_is_usable(enum row_size size)

@@ -14,3 +14,10 @@ row_target_lease(const struct row_target *target)
 		.hold_ms = WIRE_LEASE_GIVE_UP_MS +
 		    (spec->hook_ms == 0 ? WIRE_LEASE_HOOK_MS : spec->hook_ms) };
 }
+
+bool
+row_agent_fits_group(struct str id, struct str group)
+{
+	return group.len != 0 && id.len > group.len && str_starts_with(id, group) &&
+	    id.p[group.len] == '-';
+}

@@ -222,7 +222,8 @@ resource_check(struct run *run, struct item *item)
 	struct state_key parts;
 
 	if (custom_resource_to_spec(arena, item->kind, resource, str_from_c(importer->region),
-		str_from_c(importer->agent), &item->key, &item->spec, &diag) != OK ||
+		value_nest(arena, STR("agent"), value_string_c(importer->agent)), &item->key,
+		&item->spec, &diag) != OK ||
 	    state_object_key(item->key, kind->row, &parts, &diag) != OK ||
 	    kind->check(item->spec, &diag) != OK ||
 	    pipeline_check_spec(kind->row, item->spec, &diag) != OK)

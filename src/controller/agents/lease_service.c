@@ -298,10 +298,12 @@ run_lease_request(struct request *request)
 	lessee->hook_ms = msg.hook_ms;
 	lessee->timeline = msg.timeline;
 	lessee->settled = current ? msg.settled : 0;
-	request_done(request, wire_object(request->arena,
-	    WIRE_FIELDS(leased, .leases = current ?
-		confirm_all(request, lessee, msg.leases) :
-		value_array(NULL, 0))), 0);
+	/* Any agent can give itself the label, and would then displace the real ones. */
+	if (controller_config_has_resource_agent(leases->rt->config, str_from_c(lessee->key)))
+		lessor_claim_group(&leases->lessor, lessee, msg.active, clock_mono_ns());
+	request_done(request, wire_object(request->arena, WIRE_FIELDS(leased,
+	    .leases = current ? confirm_all(request, lessee, msg.leases) : value_array(NULL, 0),
+	    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)), 0);
 }
 
 /* Scanning targets, on a worker */

@@ -214,11 +214,42 @@ lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
 		if (!sole && lessee->row.first < lessor->leader_since_wall_ns)
 			return LESSOR_ID_UNKNOWN;
 	}
-	if (epoch != lessee->epoch)
+	if (epoch != lessee->epoch) {
 		lessee->next = 0;
+		lessee->active = false;
+	}
 	lessee->epoch = epoch;
 	lessee->last_seen_ns = now_ns;
 	return LESSOR_ID_GRANTED;
+}
+
+static struct str
+failover_group(const struct lessee *lessee)
+{
+	return wire_str_or(lessee->row.labels, ROW_LABEL_FAILOVER, STR(""));
+}
+
+void
+lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active,
+    int64_t now_ns)
+{
+	struct str group = failover_group(lessee);
+	struct map_entry *e;
+
+	if (lessee->active || !row_agent_fits_group(str_from_c(lessee->agent), group) ||
+	    (!was_active && now_ns - lessor->leader_since_ns <= LESSOR_ID_MS * NS_PER_MS))
+		return;
+	for (size_t i = 0; (e = map_next(&lessor->lessees, &i)) != NULL;) {
+		struct lessee *other = e->data;
+
+		if (!other->active || !str_eq(other->row.region, lessee->row.region) ||
+		    !str_eq(failover_group(other), group))
+			continue;
+		if (now_ns - other->last_seen_ns <= LESSOR_ID_MS * NS_PER_MS)
+			return;
+		other->active = false;
+	}
+	lessee->active = true;
 }
 
 void
@@ -245,8 +276,10 @@ is_eligible(const struct lessee *lessee, const struct lease_target *target)
 {
 	struct str key = str_from_c(target->key);
 
-	return target->elected ? state_lease_eligible(&lessee->row, key, &target->actuator) :
-	    lessee->row.known && str_is_below(key, lessee->row.region);
+	if (!target->elected)
+		return lessee->row.known && str_is_below(key, lessee->row.region);
+	return (lessee->active || failover_group(lessee).len == 0) &&
+	    state_lease_eligible(&lessee->row, key, &target->actuator);
 }
 
 /* Invariant 7. */

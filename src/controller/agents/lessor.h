@@ -26,7 +26,10 @@
  *    lease. Neither decreases within a cluster, whatever the clocks show. The timeline
  *    orders a new cluster after a lost one, and a recovery or a restore skips the
  *    revisions that it may have lost. If all state is lost, only holders remember
- *    tokens, so a token is also at least any that was claimed. */
+ *    tokens, so a token is also at least any that was claimed.
+ * 8. Of the agents in a failover group (ROW_LABEL_FAILOVER), only the active one wins
+ *    or renews elected leases. It stays active until it has been silent for
+ *    LESSOR_ID_MS. Its leases then expire like any others. */
 #pragma once
 
 #include "api/row/row.h"
@@ -52,6 +55,7 @@ struct lessee { /* an agent that can hold leases */
 	uint64_t epoch; /* the process that owns the ID, or 0 */
 	uint64_t next; /* the process that waits for the ID, or 0 */
 	int64_t next_ns; /* time of that process's first request */
+	bool active; /* in its failover group */
 	uint64_t hook_ms; /* the agent's actuation timeout */
 	uint64_t timeline; /* of its claims */
 	uint64_t settled; /* it has stopped acting under leases that ended by this revision */
@@ -140,6 +144,11 @@ enum lessor_id {
  * leader has no earlier owner. */
 enum lessor_id lessor_claim_id(struct lessor *lessor, struct lessee *lessee,
     uint64_t epoch, bool sole, int64_t now_ns);
+/* Makes an agent that owns its ID the active one of its failover group, unless another is.
+ * `was_active` is the agent's own word, which a new leader prefers. Does nothing for an
+ * agent without a group. */
+void lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active,
+    int64_t now_ns);
 /* Frees the ID at once, after process `epoch` has shut down cleanly. */
 void lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch);
 

@@ -321,6 +321,7 @@ on_lease_response(struct request *request, enum err code, const char *text,
 	respond(call, WIRE_LEASED,
 	    WIRE_FIELDS(leased, .code = value_string_c(err_name(code)),
 		.text = wire_text_c(text), .leases = msg.leases,
+		.active = msg.active ? value_bool(true) : VALUE_UNDEF,
 		.held_by_duplicate = msg.held_by_duplicate ? value_bool(true) :
 							     VALUE_UNDEF,
 		.holder_is_stale = msg.holder_is_stale ? value_bool(true) :

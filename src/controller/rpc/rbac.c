@@ -249,9 +249,10 @@ load_agent_access(struct request *request, struct str agent,
 	if (!allowed)
 		return err_set(diag, ERR_DENIED, "agents may not run %s", request->command->name);
 	if (request->command->scope == SCOPE_KEY &&
-	    !str_eq(manager->agent, region_key_name(agent)))
-		return err_set(diag, ERR_DENIED, "managed_by must name agent " STR_FMT,
-		    STR_ARG(agent));
+	    !str_eq(manager->agent, region_key_name(agent)) &&
+	    !row_agent_fits_group(region_key_name(agent), manager->agent))
+		return err_set(diag, ERR_DENIED, "managed_by must name agent " STR_FMT
+		    " or its failover group", STR_ARG(agent));
 	avec_push(request->access_arena, &access->grants,
 	    ((struct row_grant){ .region = region_key_region(agent), .role = ROW_AUTHOR }));
 	return OK;

@@ -187,7 +187,7 @@ dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec
 
 enum err
 custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
-    struct value resource, struct str region, struct str agent, struct str *ret_key,
+    struct value resource, struct str region, struct value actuator, struct str *ret_key,
     struct value *ret_spec, struct diag *diag)
 {
 	bool target = kind == CUSTOM_RESOURCE_TARGET;
@@ -215,9 +215,8 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
 	e = dependencies_qualify(arena, prefix, &spec, diag);
 	if (e != OK)
 		return e;
-	if (target && agent.len != 0)
-		spec = value_object_with(arena, spec, value_string_c("actuator"),
-		    value_nest(arena, STR("agent"), value_string(agent)));
+	if (target && value_defined(actuator))
+		spec = value_object_with(arena, spec, value_string_c("actuator"), actuator);
 	*ret_key = str_from_c(arena_printf(arena, "%s/" STR_FMT "/" STR_FMT, prefix,
 	    STR_ARG(key_kind), STR_ARG(name)));
 	*ret_spec = spec;

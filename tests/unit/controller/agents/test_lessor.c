@@ -122,8 +122,7 @@ agent(struct env *w, const char *name)
 static enum lessor_id
 claim_id(struct env *w, const char *name, uint64_t epoch)
 {
-	return lessor_claim_id(&w->lessor, agent(w, name), epoch, false,
-	    w->now_ns);
+	return lessor_claim_id(&w->lessor, agent(w, name), epoch, false, w->now_ns);
 }
 
 static size_t
@@ -151,8 +150,7 @@ commit(struct env *w, const struct lessor_grant *grant)
 				.agent = str_from_c(agent_id), .token = token,
 				.hold_ms = grant->hold_ms };
 	lessor_proposed(grant->target);
-	lessor_granted(&w->lessor, grant->target, agent_id, token,
-	    grant->hold_ms, w->now_ns);
+	lessor_granted(&w->lessor, grant->target, agent_id, token, grant->hold_ms, w->now_ns);
 }
 
 /* Grants the lease of PAY to `name` and returns its token. */
@@ -171,6 +169,45 @@ confirm(struct env *w, const char *name, uint64_t token)
 {
 	return lessor_confirm(&w->lessor, agent(w, name),
 	    CLAIM(.key = STR(PAY), .token = token), w->now_ns) != NULL;
+}
+
+static struct lessee *
+ask_in_group(struct env *w, const char *name, bool was_active)
+{
+	struct lessee *lessee = agent_with(w, name, "{\"region\":\"eu\",\"labels\":{\"role\":"
+	    "\"scaler\",\"failover\":\"k\"},\"actuates\":[\"*\"]}");
+
+	assert_true(lessor_claim_id(&w->lessor, lessee, 1, true, w->now_ns) == LESSOR_ID_GRANTED);
+	lessor_claim_group(&w->lessor, lessee, was_active, w->now_ns);
+	return lessee;
+}
+
+static void
+only_the_active_agent_of_a_group_holds_leases(void **state)
+{
+	struct env *w = *state;
+
+	assert_false(ask_in_group(w, "node-1", true)->active);
+	assert_int_equal(grants(w), 0);
+	assert_true(ask_in_group(w, "k-1", false)->active);
+	assert_false(ask_in_group(w, "k-2", true)->active);
+	assert_int_equal(grants(w), 1);
+	assert_string_equal(w->grants[0].lessee->agent, "k-1");
+	commit(w, &w->grants[0]);
+	advance(w, LESSOR_ID_MS);
+	assert_false(ask_in_group(w, "k-2", false)->active);
+	advance(w, 500);
+	assert_true(ask_in_group(w, "k-2", false)->active);
+	assert_null(lessor_confirm(&w->lessor, ask_in_group(w, "k-1", true),
+	    CLAIM(.key = STR(PAY), .token = w->revision), w->now_ns));
+	assert_int_equal(grants(w), 0);
+	advance(w, OVER_MS - LESSOR_ID_MS);
+	assert_true(ask_in_group(w, "k-2", true)->active);
+	assert_int_equal(grants(w), 1);
+	assert_string_equal(w->grants[0].lessee->agent, "k-2");
+	lead(w, true); /* A new leader keeps the active agent. */
+	assert_false(ask_in_group(w, "k-1", false)->active);
+	assert_true(ask_in_group(w, "k-2", true)->active);
 }
 
 /* Choosing a holder */
@@ -416,8 +453,7 @@ older_scan_does_not_undo_a_grant(void **state)
 	lessor_scan_begin(&w->lessor, w->now_ns, w->revision, 1);
 	number = w->lessor.scans;
 	token = acquire(w, "a");
-	lessor_scan_end(&w->lessor, number, w->lessor.epoch, &before, 1,
-	    w->now_ns);
+	lessor_scan_end(&w->lessor, number, w->lessor.epoch, &before, 1, w->now_ns);
 	assert_true(confirm(w, "a", token));
 	assert_int_equal(grants(w), 0);
 }
@@ -443,8 +479,7 @@ spec_limits_the_actuation_timeout(void **state)
 	claim_id(w, "a", 1);
 	agent(w, "a")->hook_ms = UINT32_MAX;
 	assert_int_equal(grants(w), 1);
-	assert_int_equal(w->grants[0].hold_ms,
-	    WIRE_LEASE_GIVE_UP_MS + WIRE_LEASE_HOOK_MS);
+	assert_int_equal(w->grants[0].hold_ms, WIRE_LEASE_GIVE_UP_MS + WIRE_LEASE_HOOK_MS);
 	/* With the default timeouts, a lease therefore moves after 40 s. */
 	assert_int_equal(OVER_MS - HOOK_MS + WIRE_LEASE_HOOK_MS, 40000);
 }
@@ -873,8 +908,7 @@ scans_follow_changes_with_a_rate_limit(void **state)
 	assert_false(lessor_scan_due(lessor, w->now_ns, w->revision, 1));
 	assert_true(lessor_scan_due(lessor, w->now_ns, w->revision + 1, 1));
 	assert_true(lessor_scan_due(lessor, w->now_ns, w->revision, 2));
-	assert_false(lessor_scan_due(lessor, w->now_ns - 1, w->revision + 1,
-	    1));
+	assert_false(lessor_scan_due(lessor, w->now_ns - 1, w->revision + 1, 1));
 	lead(w, false);
 	w->now_ns += (LESSOR_FOLLOWER_SCAN_MS - 1) * NS_PER_MS;
 	assert_false(lessor_scan_due(lessor, w->now_ns, w->revision + 1, 1));
@@ -924,23 +958,17 @@ main(void)
 		WITH_ENV(leases_per_agent_are_limited),
 		WITH_ENV(grants_are_spread_and_limited_per_poll),
 		WITH_ENV(choice_is_independent_of_request_order),
-		WITH_ENV(
-		    lease_moves_only_after_it_has_expired),
-		WITH_ENV(
-		    confirmation_needs_holder_and_token),
+		WITH_ENV(lease_moves_only_after_it_has_expired),
+		WITH_ENV(confirmation_needs_holder_and_token),
 		WITH_ENV(ungranted_lease_is_not_confirmed),
 		WITH_ENV(a_holder_whose_labels_changed_is_not_confirmed),
-		WITH_ENV(
-		    holder_is_not_confirmed_after_a_new_grant),
-		WITH_ENV(
-		    timed_out_grant_is_learned_from_the_row),
+		WITH_ENV(holder_is_not_confirmed_after_a_new_grant),
+		WITH_ENV(timed_out_grant_is_learned_from_the_row),
 		WITH_ENV(older_scan_does_not_undo_a_grant),
 		WITH_ENV(confirmation_expires),
 		WITH_ENV(spec_limits_the_actuation_timeout),
-		WITH_ENV(
-		    new_leader_waits_a_full_lease_period),
-		WITH_ENV(
-		    reelection_between_polls_resets_the_lessor),
+		WITH_ENV(new_leader_waits_a_full_lease_period),
+		WITH_ENV(reelection_between_polls_resets_the_lessor),
 		WITH_ENV(no_grant_before_leadership_and_scan),
 		WITH_ENV(paused_leader_waits_two_election_timeouts),
 		WITH_ENV(results_from_another_term_are_ignored),
@@ -955,17 +983,16 @@ main(void)
 		WITH_ENV(looked_up_row_outlasts_an_older_scan),
 		WITH_ENV(fencing_token_increases_when_revisions_are_lost),
 		WITH_ENV(goodbye_releases_the_id),
+		WITH_ENV(only_the_active_agent_of_a_group_holds_leases),
 		WITH_ENV(new_leader_grants_only_undisputed_ids),
 		WITH_ENV(number_of_agents_is_limited),
 		WITH_ENV(actuation_is_recorded_once),
 		WITH_ENV(lost_actuation_is_recorded_once),
 		WITH_ENV(outgoing_holder_records_nothing),
 		WITH_ENV(stored_actuation_is_not_recorded_again),
-		WITH_ENV(
-		    scans_follow_changes_with_a_rate_limit),
+		WITH_ENV(scans_follow_changes_with_a_rate_limit),
 		WITH_ENV(leadership_change_triggers_a_scan),
-		WITH_ENV(
-		    deleted_target_is_removed_after_its_grant),
+		WITH_ENV(deleted_target_is_removed_after_its_grant),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
