@@ -6,7 +6,7 @@ controller:
   config: {scaling-interval: 2s}
   nodeSelector: {kubernetes.io/os: linux}
   extraEnv: [{name: TZ, value: UTC}]
-rbac: {namespaces: [shop]}
+rbac: {namespaces: [shop, team]}
 certificates: {operators: [ann]}
 prometheus:
   url: https://prometheus.example

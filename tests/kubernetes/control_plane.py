@@ -63,13 +63,7 @@ class ControlPlane(ApiClient):
         self.write_credentials()
         self.start_api_server()
         self.spawn("fake-node", sys.executable, f"{HERE}/fake_node.py", self.folder)
-        node = self.create({
-            "apiVersion": "v1", "kind": "Node",
-            "metadata": {"name": "node-1", "labels": {"kubernetes.io/hostname": "node-1",
-                                                      "kubernetes.io/os": "linux"}},
-            "status": {"capacity": {"cpu": "100000", "memory": "100Ti", "pods": "100000"},
-                       "conditions": [{"type": "Ready", "status": "True"}]}})
-        self.patch(node, {"spec": {"taints": None}})
+        self.node("node-1")
         self.register_metrics_apis()
         if controllers:
             common = [f"--kubeconfig={self.env['KUBECONFIG']}", "--secure-port=0",
@@ -181,6 +175,17 @@ class ControlPlane(ApiClient):
         return self.run("helm", *args).stdout
 
     # -- Objects --------------------------------------------------------------
+
+    def node(self, name):
+        """Creates a ready node, and returns its path."""
+        path = self.create({
+            "apiVersion": "v1", "kind": "Node",
+            "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name,
+                                                  "kubernetes.io/os": "linux"}},
+            "status": {"capacity": {"cpu": "100000", "memory": "100Ti", "pods": "100000"},
+                       "conditions": [{"type": "Ready", "status": "True"}]}})
+        self.patch(path, {"spec": {"taints": None}})
+        return path
 
     def namespace(self, name=None):
         """Creates a namespace in which pods can be created at once, and returns its name."""

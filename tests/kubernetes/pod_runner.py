@@ -70,6 +70,7 @@ class Pod:
         self.log = write(self.folder, "log", "")
         self.sandbox = self.ready = self.exit_status = self.started_at = self.stopped_at = None
         self.env, self.restarts, self.terminating = {}, 0, False
+        self.process, self.is_lost = None, False
         self.thread = spawn(self.run)
 
     def log_text(self):
@@ -78,6 +79,35 @@ class Pod:
 
     def is_ready(self):
         return self.ready and not self.terminating
+
+    # -- Faults ---------------------------------------------------------------
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """Stops the pod without closing its connections, as a failed node does."""
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
+    @contextlib.contextmanager
+    def cut_off(self):
+        """Drops the pod's traffic with other pods. It still reaches the API server."""
+        self.runner.network.run(f"ip link set pod{self.number} nomaster")
+        try:
+            yield
+        finally:
+            self.runner.network.run(f"ip link set pod{self.number} master br")
+
+    def lose_volume(self):
+        """Kills the pod, and deletes it together with its volume claim."""
+        self.is_lost = True
+        self.process.kill()
+        claim, = (v["persistentVolumeClaim"]["claimName"] for v in self.spec["volumes"]
+                  if "persistentVolumeClaim" in v)
+        self.api.delete(f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/{claim}")
+        self.api.delete(self.path)
 
     # -- Environment and volumes ----------------------------------------------
 
@@ -249,7 +279,7 @@ class Pod:
         argv = [re.sub(r"\$\((\w+)\)", lambda match: self.env.get(match[1], match[0]), word)
                 for word in self.container["command"] + self.container.get("args", [])]
         with open(self.log, "ab") as log:
-            process = self.popen(argv, stdout=log, stderr=log)
+            process = self.process = self.popen(argv, stdout=log, stderr=log)
         self.started_at = time.monotonic()
         while process.poll() is None and not self.terminating:
             ready = self.probes_pass()
@@ -270,7 +300,7 @@ class Pod:
             api_server = Forwarder(self.sandbox.socket(), ("127.0.0.1", 443),
                                    lambda: socket.create_connection(("127.0.0.1", self.api.port)))
             code = self.run_container()
-            while self.spec["restartPolicy"] == "Always" and not self.terminating:
+            while self.spec["restartPolicy"] == "Always" and not (self.terminating or self.is_lost):
                 self.restarts += 1
                 self.set_status()
                 time.sleep(min(self.restarts, 5))
@@ -298,11 +328,14 @@ class PodRunner:
         self.network.run("ip link add name br address 02:00:00:00:00:01 up type bridge",
                          "ip address add 10.244.0.1/16 dev br", "ip link set lo up")
         self.server = kubelet_api.serve(plane, self.find)
-        plane.patch(NODE, {"metadata": {"labels": {"pod-runner": "true"}}})
-        plane.patch(f"{NODE}/status", {"status": {
+        self.serve_node(NODE)
+        self.thread = spawn(self.run)
+
+    def serve_node(self, path):
+        self.plane.patch(path, {"metadata": {"labels": {"pod-runner": "true"}}})
+        self.plane.patch(f"{path}/status", {"status": {
             "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
             "daemonEndpoints": {"kubeletEndpoint": {"Port": self.server.server_port}}}})
-        self.thread = spawn(self.run)
 
     def find(self, namespace, prefix):
         """Returns the newest pod whose name starts with `prefix`, or None."""

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import json
 import os
+import re
 import ssl
 import subprocess
 import time
@@ -14,7 +15,7 @@ import linux_namespace
 import pod_runner
 import pytest
 from control_plane import find_program
-from fleet import CRASHED, SOURCE, program, run_regent, wait_until
+from fleet import CRASHED, SLOW, SOURCE, program, run_regent, wait_until
 
 CONTROLLERS = pod_runner.CONTROLLERS
 MANAGER_FLAGS = ["--horizontal-pod-autoscaler-sync-period=2s"]
@@ -29,6 +30,8 @@ SECRETS = "/api/v1/namespaces/regent/secrets"
 WEB = "/apis/apps/v1/namespaces/shop/deployments/web"
 TARGET = "/apis/regent.example/v1alpha1/namespaces/shop/scalingtargets/web"
 MEMBERS = [f"regent-controller-{n}" for n in (1, 2, 3)]
+AGENTS = [f"regent-agent-{n}" for n in (1, 2)]
+KEY = "default/shop/deployment/web"
 
 
 # -- Rendering ----------------------------------------------------------------
@@ -127,7 +130,7 @@ class Cluster:
 
     def wait_ready(self, replaced=()):
         self.wait(lambda: all(pod and pod not in replaced and pod.is_ready()
-                              for pod in map(self.pod, [*MEMBERS, "regent-agent"])), "ready pods")
+                              for pod in map(self.pod, MEMBERS + AGENTS)), "ready pods")
 
     def install(self, *args):
         result = self.plane.run("helm", "install", "regent", CHART, "-n", "regent",
@@ -138,6 +141,30 @@ class Cluster:
     def regent(self, *args):
         """Runs regent in a controller's pod, and returns its output."""
         return self.pod(MEMBERS[0]).output("regent", *args)
+
+    def lease(self):
+        return json.loads(self.regent("target", "show", KEY, "--json"))["lease"]
+
+    def active_agent(self):
+        """Returns the pod that holds the workload's lease."""
+        return self.pod(self.lease()["agent"].replace("kubernetes", "regent-agent"))
+
+    def agent_logs(self):
+        return "".join(self.pod(name).log_text() for name in AGENTS)
+
+    def events(self, reason):
+        """Returns how often the ScalingTargets in shop have had an Event with this reason."""
+        return sum(event["count"] for event in self.plane.get(
+            "/api/v1/namespaces/shop/events?fieldSelector=involvedObject.kind=ScalingTarget,"
+            f"reason={reason}")["items"])
+
+    def wait_status(self, replicas):
+        """Waits until the ScalingTarget is ready at this size."""
+        def check():
+            status = self.plane.get(TARGET)["status"]
+            return status.get("currentReplicas") == replicas and any(
+                (c["type"], c["status"]) == ("Ready", "True") for c in status["conditions"])
+        self.wait(check, "the status")
 
     def secret(self, name, key):
         return base64.b64decode(self.plane.get(f"{SECRETS}/{name}")["data"][key]).decode()
@@ -203,12 +230,13 @@ def installed(plane):
 
 
 def test_each_pod_has_only_its_own_key(installed):
-    for name, identity in zip([*MEMBERS, "regent-agent"],
-                              ["member/1", "member/2", "member/3", "agent/default/kubernetes"]):
+    for name, identity in zip(MEMBERS + AGENTS, [
+            "member/1", "member/2", "member/3",
+            "agent/default/kubernetes-1", "agent/default/kubernetes-2"]):
         pod = installed.pod(name)
         assert identity in pod.output("regent", "pki", "show", "/secrets/pki")
         assert pod.output("find", "/secrets", "-name", "*.key") == "/secrets/pki/tls.key\n"
-        assert any("projected" in v for v in pod.spec["volumes"]) == (name == "regent-agent")
+        assert any("projected" in v for v in pod.spec["volumes"]) == (name in AGENTS)
 
 
 def is_allowed(plane, account, verb, group, resource, namespace, name=""):
@@ -233,9 +261,10 @@ def test_roles_are_minimal(installed, plane):
     assert "scalingtargets" in admin and "policybundles" not in admin
 
 
-def test_disruption_budget_allows_one_eviction(installed, plane):
-    path = "/apis/policy/v1/namespaces/regent/poddisruptionbudgets/regent-controller"
-    installed.wait(lambda: {"currentHealthy": 3, "disruptionsAllowed": 1}.items() <=
+@pytest.mark.parametrize("component, pods", [("controller", 3), ("agent", 2)])
+def test_disruption_budget_allows_one_eviction(installed, plane, component, pods):
+    path = f"/apis/policy/v1/namespaces/regent/poddisruptionbudgets/regent-{component}"
+    installed.wait(lambda: {"currentHealthy": pods, "disruptionsAllowed": 1}.items() <=
                    plane.get(path)["status"].items(), "the budget")
 
 
@@ -245,8 +274,8 @@ def test_certificates_are_renewed_only_when_due(installed):
     assert status == 0 and set(output.split()[1::2]) == {"unchanged"}
     # A third of this period is more than even the CA has left.
     status, output = installed.renew("--valid=12000d")
-    assert status == 1 and "expires soon" in output and output.count("updated") == 4
-    for pod in map(installed.pod, [*MEMBERS, "regent-agent"]):
+    assert status == 1 and "expires soon" in output and output.count("updated") == 5
+    for pod in map(installed.pod, MEMBERS + AGENTS):
         installed.wait(lambda: "loaded new credentials" in pod.log_text(), "a reload")
     assert installed.secret("regent-ca", "tls.key") == ca
 
@@ -290,18 +319,69 @@ def test_agent_scales_and_records_events_with_its_role(enforcing, plane):
     enforcing.wait(lambda: plane.get("/api/v1/namespaces/shop/events?fieldSelector="
                                      "involvedObject.kind=ScalingTarget")["items"], "an Event")
     assert enforcing.resizes() == 1
-    assert "forbidden" not in enforcing.pod("regent-agent").log_text().lower()
+    assert "forbidden" not in enforcing.agent_logs().lower()
+
+
+# -- Failure of an agent ------------------------------------------------------
+
+def test_standby_scales_within_30_s_of_a_node_failure(enforcing):
+    enforcing.wait(lambda: enforcing.events("ScaledUp") == 1, "the first Event")
+    failed, start = enforcing.active_agent(), time.monotonic()
+    with failed.frozen():
+        enforcing.scale_with_load(8)
+        print(f"scaled after {time.monotonic() - start:.1f} s")
+        # The old lease must run out first: 10 s, and 5 s for clock errors and elections.
+        assert 10 < time.monotonic() - start < 30 * SLOW
+        assert enforcing.lease()["hold_ms"] == 10000
+        enforcing.wait_status(8)
+    enforcing.wait(lambda: "standby" in failed.log_text(), "the old agent's return")
+    enforcing.wait(lambda: enforcing.events("ScaledUp") == 2, "the second Event")
+    assert enforcing.active_agent() is not failed
+
+
+def test_agent_that_is_cut_off_stops_writing(enforcing):
+    """It still reaches the API server, and cannot tell its state from an outage."""
+    failed, before = enforcing.active_agent(), enforcing.events("ScaledUp")
+    log_start, outages = len(failed.log_text()), enforcing.events("ControllersUnreachable")
+    with failed.cut_off():
+        enforcing.scale_with_load(10)
+        enforcing.wait(lambda: "standby" in failed.log_text()[log_start:], "the old agent")
+        enforcing.wait_status(10)
+        enforcing.wait(lambda: enforcing.events("ScaledUp") == before + 1, "the Event")
+        assert enforcing.events("ControllersUnreachable") == outages + 1
+    assert "scaled target" not in failed.log_text()[log_start:]
+    enforcing.wait_ready()
+
+
+@pytest.fixture(scope="module")
+def drained(enforcing, plane):
+    """Moves both agents from the only node to a new one."""
+    enforcing.old_agents = list(map(enforcing.pod, AGENTS))
+    enforcing.runner.serve_node(plane.node("node-2"))
+    plane.kubectl("drain", "node-1", "--delete-emptydir-data",
+                  "--pod-selector=app.kubernetes.io/component=agent")
+    enforcing.wait_ready(replaced=enforcing.old_agents)
+    plane.kubectl("uncordon", "node-1")
+    return enforcing
+
+
+def test_drain_evicts_one_agent_at_a_time(drained):
+    first, second = sorted((old.stopped_at, drained.pod(name).started_at)
+                           for name, old in zip(AGENTS, drained.old_agents))
+    assert first[1] < second[0]
 
 
 # -- Upgrade ------------------------------------------------------------------
 
 @pytest.fixture(scope="module")
-def upgraded(enforcing, plane):
-    enforcing.old_members = list(map(enforcing.pod, MEMBERS))
-    old_agent, ca = enforcing.pod("regent-agent"), enforcing.secret("regent-ca", "tls.key")
+def upgraded(enforcing, drained, plane):
+    enforcing.old_members = list(map(drained.pod, MEMBERS))
+    enforcing.old_resizes = enforcing.resizes()
+    old_agents, ca = list(map(enforcing.pod, AGENTS)), enforcing.secret("regent-ca", "tls.key")
+    plane.namespace("team")
     plane.delete("/apis/apiregistration.k8s.io/v1/apiservices/v1beta1.external.metrics.k8s.io")
     plane.helm("upgrade", "regent", CHART, "-n", "regent", *ALL_OPTIONS)
-    enforcing.wait_ready(replaced=[*enforcing.old_members, old_agent])
+    enforcing.wait_ready(replaced=enforcing.old_members + old_agents)
     enforcing.wait(lambda: enforcing.pod("regent-node-agent").is_ready(), "the node agent")
     assert enforcing.secret("regent-ca", "tls.key") == ca
     return enforcing
@@ -312,10 +392,11 @@ def test_upgrade_restarts_one_member_at_a_time_and_keeps_sizes(upgraded, plane):
     outages = sorted((old.stopped_at, upgraded.pod(old.name).started_at)
                      for old in upgraded.old_members)
     assert all(first[1] < second[0] for first, second in itertools.pairwise(outages))
-    assert upgraded.resizes() == 1
+    assert upgraded.resizes() == upgraded.old_resizes
+    assert {upgraded.pod(name).spec["nodeName"] for name in AGENTS} == {"node-1", "node-2"}
     assert not is_allowed(plane, "agent", "list", "", "pods", "default")
-    upgraded.scale_with_load(8)
-    assert "forbidden" not in upgraded.pod("regent-agent").log_text().lower()
+    upgraded.scale_with_load(12)
+    assert "forbidden" not in upgraded.agent_logs().lower()
 
 
 def test_service_monitors_can_scrape(upgraded, plane):
@@ -371,8 +452,9 @@ def test_hpa_follows_through_the_api_service(upgraded, plane):
 
 def test_agent_only_release_syncs_its_region(upgraded, plane):
     create_restricted_namespace(plane, "eu")
-    plane.create(plane.get(f"{SECRETS}/regent-agent-eu") | {
-        "metadata": {"namespace": "eu", "name": "regent-agent-eu"}})
+    for name in "regent-agent-eu-1", "regent-agent-eu-2":
+        plane.create(plane.get(f"{SECRETS}/{name}") | {
+            "metadata": {"namespace": "eu", "name": name}})
     manifests = template(*AGENT_ONLY, "-n", "eu", "--set", "crds.install=false",
                          "--set", "rbac.namespaces={%s}" % plane.namespace("billing"))
     plane.kubectl("apply", "-f", "-", stdin=manifests)
@@ -394,6 +476,63 @@ def test_policy_bundle_is_read_from_a_config_map(upgraded, plane):
     upgraded.wait(lambda: plane.get(path).get("status", {}).get("version"), "the bundle")
 
 
+# -- Failures of the cluster --------------------------------------------------
+
+def test_deleted_namespace_takes_its_targets_along(upgraded, plane):
+    """The agents' Role is deleted with it, and the deletion queries Regent's APIService."""
+    plane.deployment("team", "api", 1)
+    for kind, spec in [("ScalingTarget", {"scaleTargetRef": {"name": "api"}, "maxReplicas": 3}),
+                       ("Circuit", {"service": "api"})]:
+        plane.create({"apiVersion": "regent.example/v1alpha1", "kind": kind, "spec": spec,
+                      "metadata": {"namespace": "team", "name": "api"}})
+
+    def count():
+        return sum("default/team/" in upgraded.regent(kind, "list", "--json")
+                   for kind in ("target", "circuit"))
+    upgraded.wait(lambda: count() == 2, "the objects")
+    plane.delete("/api/v1/namespaces/team")
+    upgraded.wait(lambda: plane.request("GET", "/api/v1/namespaces/team")[0] == 404, "the deletion")
+    upgraded.wait(lambda: count() == 0, "no objects")
+
+
+def test_api_server_outage_is_reported_and_changes_nothing(upgraded, plane):
+    def status():
+        return upgraded.pod(MEMBERS[0]).output("sh", "-c", "regent status || true")
+    before = upgraded.resizes()
+    plane.processes["apiserver"].kill()
+    try:
+        upgraded.wait(lambda: "APIError" in status(), "the problem")
+    finally:
+        plane.wait_ready()
+    upgraded.wait(lambda: "APIError" not in status(), "the end of the problem")
+    assert upgraded.resizes() == before
+    upgraded.scale_with_load(14)
+    upgraded.wait_status(14)
+
+
+def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
+    """The survivor is down while the StatefulSets start the empty members."""
+    survivor, *lost = map(upgraded.pod, MEMBERS)
+    upgraded.regent("role", "grant", "bob", "viewer")
+    upgraded.regent("role", "list")  # The survivor has applied the grant.
+    before = upgraded.resizes()
+    with survivor.frozen():
+        for pod in lost:
+            pod.lose_volume()
+        upgraded.wait(lambda: all(pod not in lost and "too many members are resync" in pod.log_text()
+                                  for pod in map(upgraded.pod, MEMBERS[1:])), "the empty members")
+    show, recover, check = re.search(
+        r"### Recover with Helm.*?```sh\n(.*?)\n```", read("src/docs/guides/disaster-recovery.md"),
+        re.S)[1].split("\n")
+    upgraded.wait(lambda: plane.run("sh", "-c", show, check=False).stdout.count(
+        "is resynchronizing") == 2, "the survivor's view")
+    plane.run("sh", "-c", recover)
+    upgraded.wait(lambda: plane.run("sh", "-c", check, check=False).returncode == 0, "recovery")
+    assert "bob" in upgraded.pod(MEMBERS[2]).output("regent", "role", "list")
+    assert upgraded.resizes() == before
+    upgraded.scale_with_load(17)
+
+
 def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     before = upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")
     upgraded.regent("role", "grant", "ann", "viewer")
@@ -406,4 +545,4 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     upgraded.install("--set", "controller.config.scaling-interval=2s")
     assert "ann" in upgraded.regent("role", "list")
     assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before
-    upgraded.scale_with_load(11)
+    upgraded.scale_with_load(20)

@@ -47,7 +47,7 @@ controller:
     type: LoadBalancer
     annotations: {}
     loadBalancerSourceRanges: []
-  # The regions of agent-only installations. Their agents get a certificate, and may
+  # The regions of agent-only installations. Their agents get certificates, and may
   # sync custom resources.
   remoteRegions: []
   # Further keys of regentd's configuration file.
@@ -59,7 +59,7 @@ controller:
   # agent, nodeAgents and certificates accept the remaining keys too.
   nodeSelector: {}
   tolerations: []
-  affinity: {} # By default, controllers prefer separate nodes and zones.
+  affinity: {} # By default, controllers and agents prefer separate nodes and zones.
   topologySpreadConstraints: []
   priorityClassName: ""
   podLabels: {}
@@ -68,15 +68,22 @@ controller:
   extraVolumes: []
   extraVolumeMounts: []
 
-# The agent that reads metrics, scales workloads and syncs custom resources.
+# The agents that read metrics, scale workloads and sync custom resources.
 agent:
   enabled: true
+  # With 2, one agent is active, and the other takes over if it fails.
+  replicas: 2
+  podDisruptionBudget:
+    enabled: true
   # For an agent-only installation: the address of every controller, as HOST[:PORT].
   controllers: []
-  # A Secret with the certificate of agent/REGION/kubernetes, instead of an issued one.
+  # Instead of issued certificates, use the Secrets with this name and the suffixes -1 and
+  # -2. They hold those of agent/REGION/kubernetes-1 and -2.
   existingSecret: ""
   # Further keys of regent-agent's configuration file.
-  config: {}
+  config:
+    # Limits a request to scale. A lease moves 10 s plus this time after its holder fails.
+    hook-timeout: 5s
   resources:
     requests: {cpu: 100m, memory: 128Mi}
 

@@ -1,19 +1,24 @@
 #!/bin/sh
 # Starts this pod's controller, and initializes its volume first if that is new.
-# The first $INITIAL_REPLICAS members founded the cluster, and their addresses determine
-# its ID. Later members must join it, or they could form a second one.
+#
+# A new volume may replace a lost one. After `regentd init`, a majority of empty members would
+# form a new cluster; after `regentd rejoin`, they do so only if all members are empty. Members
+# beyond the first $INITIAL_REPLICAS wait until they are added.
 set -eu
 set -- --config /etc/regent/regentd.yaml --id "$MEMBER_ID" "$@"
+if [ "$MEMBER_ID" -gt "$INITIAL_REPLICAS" ]; then
+	setup=join last=$MEMBER_ID
+elif [ "$REPLICAS" -eq 1 ]; then
+	setup=init last=1
+else
+	setup=rejoin last=$REPLICAS
+fi
 id=1
-while [ "$id" -le "$INITIAL_REPLICAS" ] || [ "$id" -le "$MEMBER_ID" ]; do
+while [ "$id" -le "$last" ]; do
 	set -- "$@" --peers "$id=${SERVICE%%.*}-$id-0.$SERVICE:7414"
 	id=$((id + 1))
 done
 if [ ! -e /var/lib/regentd/state/member ]; then
-	if [ "$MEMBER_ID" -le "$INITIAL_REPLICAS" ]; then
-		regentd init "$@"
-	else
-		regentd join "$@"
-	fi
+	regentd "$setup" "$@"
 fi
 exec regentd "$@"

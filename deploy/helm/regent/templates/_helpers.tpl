@@ -45,6 +45,36 @@ argocd.argoproj.io/sync-options: Delete=false,Prune=false
 {{- end -}}
 {{- end }}
 
+{{/* The numbers of the scaling agents, separated by spaces. */}}
+{{- define "regent.agentNumbers" -}}
+{{ seq (int .Values.agent.replicas) }}
+{{- end }}
+
+{{/* Spreads a component's pods, but lets them share a node if there is no other. Takes (list ROOT COMPONENT). */}}
+{{- define "regent.antiAffinity" -}}
+podAntiAffinity:
+  preferredDuringSchedulingIgnoredDuringExecution:
+  {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+  - weight: 100
+    podAffinityTerm:
+      topologyKey: {{ . }}
+      labelSelector:
+        matchLabels: {{- include "regent.selector" $ | nindent 10 }}
+  {{- end }}
+{{- end }}
+
+{{/* Lets a drain evict one of a component's pods at a time. Takes (list ROOT COMPONENT NAME REPLICAS). */}}
+{{- define "regent.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "regent.metadata" . }}
+spec:
+  # Each pod has its own workload. maxUnavailable would miscount while one of them has no pod.
+  minAvailable: {{ sub (last .) 1 }}
+  selector:
+    matchLabels: {{- include "regent.selector" . | nindent 6 }}
+{{- end }}
+
 {{/* The configuration that all agents share. */}}
 {{- define "regent.agentConfig" -}}
 region: {{ .Values.region | quote }}
@@ -115,15 +145,19 @@ TEXT is YAML with `metadata`, `spec`, `container`, and `secrets`, which maps fol
 {{- $names := list (print "member/" (add1 $i)) $host $service (print $service ".svc") (print $service ".svc.cluster.local") "localhost" }}
 {{ $name }}-controller-{{ add1 $i }}: {{ concat $names $.Values.certificates.extraHosts | toJson }}
 {{- end }}
-{{- range .Values.controller.remoteRegions }}
-{{ $name }}-agent-{{ . }}: [agent/{{ . }}/kubernetes, regent-agent]
+{{- range $region := .Values.controller.remoteRegions }}
+{{- range list 1 2 }}
+{{ $name }}-agent-{{ $region }}-{{ . }}: [agent/{{ $region }}/kubernetes-{{ . }}, regent-agent]
+{{- end }}
 {{- end }}
 {{- range concat .Values.certificates.operators (.Values.keda.enabled | ternary (list "keda") list) | uniq }}
 {{ $name }}-operator-{{ . }}: [operator/{{ . }}]
 {{- end }}
 {{- end }}
 {{- if and .Values.agent.enabled (not .Values.agent.existingSecret) }}
-{{ $name }}-agent: [agent/{{ .Values.region }}/kubernetes, regent-agent]
+{{- range include "regent.agentNumbers" . | splitList " " }}
+{{ $name }}-agent-{{ . }}: [agent/{{ $.Values.region }}/kubernetes-{{ . }}, regent-agent]
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -1,27 +1,33 @@
 {{- define "regent.agentFile" -}}
-{{- $config := dict "id" "kubernetes" "kubernetes" true "kubernetes-resources" true -}}
+{{- $config := dict "kubernetes" true "kubernetes-resources" true -}}
+{{- $labels := dict "labels" (append (.Values.agent.config.labels | default list) "failover=kubernetes") -}}
 {{- with .Values.rbac.namespaces }}{{ $_ := set $config "kubernetes-namespaces" . }}{{ end -}}
 {{- if .Values.serviceMonitor.enabled }}{{ $_ := set $config "http-tokens" "/secrets/tokens/tokens" }}{{ end -}}
-{{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.agent.config | toYaml }}
+{{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.agent.config $labels | toYaml }}
 {{- end }}
 
+{{- /* Takes (list ROOT NUMBER). */}}
 {{- define "regent.agentPod" -}}
+{{- $number := last . }}
+{{- with first . }}
 {{- $name := print (include "regent.name" .) "-agent" }}
 metadata:
+  labels: {regent.example/agent: "{{ $number }}"}
   annotations: {checksum/config: {{ include "regent.agentFile" . | sha256sum | quote }}}
 secrets:
-  pki: {{ .Values.agent.existingSecret | default $name | quote }}
+  pki: {{ print (.Values.agent.existingSecret | default $name) "-" $number | quote }}
   {{- if .Values.serviceMonitor.enabled }}
   tokens: {{ include "regent.name" . }}-tokens-agent
   {{- end }}
 spec:
   serviceAccountName: {{ $name }}
+  affinity: {{- include "regent.antiAffinity" (list . "agent") | nindent 4 }}
   volumes:
   - {name: state, emptyDir: {}}
   - {name: config, configMap: {name: {{ $name }}}}
   - {name: tmp, emptyDir: {}}
 container:
-  command: [regent-agent, --config, /etc/regent/regent-agent.yaml]
+  command: [regent-agent, --config, /etc/regent/regent-agent.yaml, --id, kubernetes-{{ $number }}]
   ports:
   - {name: http, containerPort: 7420}
   {{- include "regent.probes" . | nindent 2 }}
@@ -30,9 +36,11 @@ container:
   - {name: config, mountPath: /etc/regent, readOnly: true}
   - {name: tmp, mountPath: /tmp}
 {{- end }}
+{{- end }}
 
 {{- if .Values.agent.enabled }}
-{{- $metadata := include "regent.metadata" (list $ "agent" (print (include "regent.name" .) "-agent")) }}
+{{- $name := print (include "regent.name" .) "-agent" }}
+{{- $metadata := include "regent.metadata" (list $ "agent" $name) }}
 apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
@@ -42,17 +50,27 @@ kind: ConfigMap
 {{ $metadata }}
 data:
   regent-agent.yaml: | {{- include "regent.agentFile" . | nindent 4 }}
+{{- range $number := include "regent.agentNumbers" . | splitList " " }}
 ---
+# Each agent has its own Deployment, because it has its own ID and key.
 apiVersion: apps/v1
 kind: Deployment
-{{ $metadata }}
+{{ include "regent.metadata" (list $ "agent" (print $name "-" $number)) }}
 spec:
   replicas: 1
   # In a rolling update, the new pod would wait for the old one with the same ID.
   strategy: {type: Recreate}
   selector:
     matchLabels: {{- include "regent.selector" (list $ "agent") | nindent 6 }}
-  template: {{- include "regent.pod" (list $ "agent" .Values.agent (include "regent.agentPod" .)) | nindent 4 }}
+      regent.example/agent: "{{ $number }}"
+  template: {{- include "regent.pod" (list $ "agent" $.Values.agent (include "regent.agentPod" (list $ $number))) | nindent 4 }}
+{{- end }}
+{{- if .Values.agent.podDisruptionBudget.enabled }}
+---
+{{ include "regent.disruptionBudget" (list $ "agent" $name .Values.agent.replicas) }}
+  # An agent that is not ready scales nothing, so it must not block a drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+{{- end }}
 {{- if .Values.serviceMonitor.enabled }}
 ---
 apiVersion: v1

@@ -10,7 +10,7 @@ http-tokens: /secrets/tokens/tokens
 log-format: json
 resource-agents:
 {{- range prepend .Values.controller.remoteRegions .Values.region }}
-- {{ . }}/kubernetes
+- {{ . }}/kubernetes-1,{{ . }}/kubernetes-2
 {{- end }}
 {{- if .Values.keda.enabled }}
 grpc-address: "{{ .Values.listenAddress }}:7416"
@@ -71,16 +71,7 @@ spec:
   serviceAccountName: {{ $name }}-controller
   automountServiceAccountToken: false
   terminationGracePeriodSeconds: {{ add $wait 30 }}
-  affinity:
-    podAntiAffinity:
-      preferredDuringSchedulingIgnoredDuringExecution:
-      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-      - weight: 100
-        podAffinityTerm:
-          topologyKey: {{ . }}
-          labelSelector:
-            matchLabels: {{- include "regent.selector" (list $root "controller") | nindent 14 }}
-      {{- end }}
+  affinity: {{- include "regent.antiAffinity" (list $root "controller") | nindent 4 }}
   volumes:
   - {name: config, configMap: {name: {{ $name }}-controller}}
   - {name: run, emptyDir: {}}
@@ -90,6 +81,8 @@ container:
   env:
   - {name: MEMBER_ID, value: "{{ $id }}"}
   - {name: SERVICE, value: {{ $name }}-controller.{{ .Release.Namespace }}.svc}
+  - name: REPLICAS
+    valueFrom: {configMapKeyRef: {name: {{ $name }}-controller, key: replicas}}
   - name: INITIAL_REPLICAS
     valueFrom: {configMapKeyRef: {name: {{ $name }}-bootstrap, key: initialReplicas}}
   {{- if .Values.externalMetrics.enabled }}
@@ -130,6 +123,8 @@ apiVersion: v1
 kind: ConfigMap
 {{ include "regent.metadata" (list $ "controller" $name) }}
 data: {{- include "regent.controllerFiles" . | nindent 2 }}
+  # This is outside the pods' checksum, so that a change restarts no member.
+  replicas: {{ quote $values.replicas }}
 ---
 # These values identify the Raft cluster, so they last as long as its volumes.
 apiVersion: v1
@@ -170,13 +165,6 @@ spec:
 {{- end }}
 {{- if $values.podDisruptionBudget.enabled }}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-{{ include "regent.metadata" (list $ "controller" $name) }}
-spec:
-  # maxUnavailable would miscount while one of the StatefulSets has no pod.
-  minAvailable: {{ sub $values.replicas 1 }}
-  selector:
-    matchLabels: {{- include "regent.selector" (list $ "controller") | nindent 6 }}
+{{ include "regent.disruptionBudget" (list $ "controller" $name $values.replicas) }}
 {{- end }}
 {{- end }}

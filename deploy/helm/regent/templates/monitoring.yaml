@@ -4,7 +4,7 @@
     "controller" (dict "enabled" .Values.controller.enabled "port" "metrics" "tokens" "tokens"
         "ca" (print $name "-controller-1") "host" (print $name "." .Release.Namespace ".svc"))
     "agent" (dict "enabled" .Values.agent.enabled "port" "metrics" "tokens" "tokens-agent"
-        "ca" (.Values.agent.existingSecret | default (print $name "-agent")) "host" "regent-agent")
+        "ca" (print (.Values.agent.existingSecret | default (print $name "-agent")) "-1") "host" "regent-agent")
     "node-agent" (dict "enabled" .Values.nodeAgents.enabled "port" "https" "tokens" "tokens-node-agent"
         "ca" (print $name "-node-issuer") "host" "regent-agent") }}
 {{- range $component, $_ := $monitors }}
