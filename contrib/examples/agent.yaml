@@ -36,7 +36,7 @@
 # Authorize OPA REST API requests with the bundle's data.system.authz.allow, like OPA's --authorization=basic. A bearer token is input.identity. Without a bundle, every request is rejected.
 #authorization: false
 
-# Read bearer tokens for remote applications from this file, one ROLE TOKEN per line. A viewer can read; a caller can also check circuits and report.
+# Read bearer tokens for remote applications from this file, one ROLE TOKEN [NAMESPACE] per line. A viewer can read; a caller can also check circuits and report. NAMESPACE limits the token to that namespace.
 #http-tokens:
 
 # Accept these names in the Host header, in addition to the names of this host and its certificate.

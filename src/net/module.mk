@@ -29,6 +29,8 @@ src_net_libnet_la_SOURCES = \
 	src/net/http/origin_check.c \
 	src/net/http/origin_check.h \
 	src/net/http/response.c \
+	src/net/http/routes.c \
+	src/net/http/routes.h \
 	src/net/http/server.c \
 	src/net/http/response_stream.c \
 	src/net/http/response_stream.h \

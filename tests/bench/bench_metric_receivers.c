@@ -138,7 +138,7 @@ ingest_body(const struct receiver *to, struct buf *request, int64_t now_ms)
 	struct diag diag = { 0 };
 
 	MUST((to->otlp != NULL ? otlp_ingest(to->otlp, &body, now_ms, &diag) :
-	    remote_write_ingest(to->remote, body.bytes, now_ms, &diag)) == OK);
+	    remote_write_ingest(to->remote, body.bytes, STR(""), now_ms, &diag)) == OK);
 }
 
 static void

@@ -53,9 +53,9 @@ on_cancel(struct grpc_call *call)
 }
 
 static const struct grpc_method methods[] = {
-	{ "/E", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/K", HTTP_CALLER, false, hold_call, NULL, on_cancel, "" },
-	{ "/S", HTTP_CALLER, true, hold_call, NULL, on_cancel, "" },
+	{ "/E", HTTP_CALL, false, echo, NULL, NULL, "" },
+	{ "/K", HTTP_CALL, false, hold_call, NULL, on_cancel, "" },
+	{ "/S", HTTP_CALL, true, hold_call, NULL, on_cancel, "" },
 };
 
 static void
@@ -65,10 +65,9 @@ wake(void *data)
 }
 
 static void
-identify(void *data, struct str authorization, struct http_principal *ret)
+identify(void *data, struct http_principal *ret)
 {
 	UNUSED(data);
-	UNUSED(authorization);
 	*ret = (struct http_principal){ .same_host = true };
 }
 
@@ -85,7 +84,7 @@ run_session(const uint8_t *data, size_t size, size_t chunk_size)
 		.listener = &local_listener,
 		.calls = &calls,
 		.wake = wake,
-		.get_principal = identify };
+		.get_peer = identify };
 	struct grpc_session *session = grpc_session_new(&owner);
 	struct buf out = { 0 };
 	bool ok = grpc_session_read(session, preface, sizeof(preface));

@@ -51,10 +51,10 @@ post_body(struct agent_ingest *ingest, const struct agent_state *state,
 	must(value_from_json(arena, str_from_c(rows), NULL, &v, &diag) == OK);
 	must(state_cache_apply_catch_up(agent_state_cache(state), STR("c0ffee"),
 		 1, 2, true, v, &diag) == STATE_CACHE_APPLIED);
-	if (push_api_handle_outcomes(ingest, arena, body, 10 * NS_PER_S, &v,
+	if (push_api_handle_outcomes(ingest, arena, STR(""), body, 10 * NS_PER_S, &v,
 		&diag) == OK)
 		check_buckets(agent_state_buckets(state), arena);
-	if (push_api_handle_signals(ingest, arena, body, 10 * NS_PER_S, &v,
+	if (push_api_handle_signals(ingest, arena, STR(""), body, 10 * NS_PER_S, &v,
 		&diag) == OK)
 		check_buckets(agent_state_buckets(state), arena);
 	arena_free(arena);

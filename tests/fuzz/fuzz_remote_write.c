@@ -23,7 +23,7 @@ post(struct remote *remote, struct str body, int64_t now_ms)
 {
 	struct diag diag = { 0 };
 
-	if (remote_write_ingest(remote, body, now_ms, &diag) != OK)
+	if (remote_write_ingest(remote, body, STR(""), now_ms, &diag) != OK)
 		must(diag.text[0] != '\0');
 	remote_write_poll(remote, now_ms + 1000);
 }

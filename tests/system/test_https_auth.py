@@ -82,7 +82,7 @@ def test_anonymous_client_gets_only_health(fleet, listeners):
         wait_until(lambda p=listener: p.status("/health") == 200, 20,
                    "the daemon is healthy")
         status, text, _ = listener.request("/metrics")
-        assert status == 401 and "certificate or token" in text
+        assert status == 401 and "token that permits" in text
         assert listener.status("/metrics", "z" * 20) == 401
     assert "feed" not in listeners[1].request("/health")[1]
     assert "feed" in listeners[1].request("/health", VIEWER)[1]
@@ -187,8 +187,8 @@ def test_client_certificates_map_to_roles(fleet, listeners):
     assert controller.status("/metrics", pki=ann) == 200
     assert controller.status("/metrics",
                              pki=fleet.issue("agent/eu/n1")) == 401
-    assert agent.status("/metrics", pki=ann) == 200
-    assert agent.status("/v1/circuits/x", pki=ann) == 403
+    status, text, _ = agent.request("/metrics", pki=ann)
+    assert status == 401 and "need a bearer token" in text
 
 
 def test_tokens_map_to_roles_and_are_reloaded(fleet, listeners):

@@ -18,11 +18,10 @@ HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 @pytest.fixture(scope="module")
 def fleet():
     """One controller and one agent. Listeners use TLS only on non-loopback addresses."""
-    ports = {name: free_port() for name in ("https", "grpc", "agent_https", "agent_grpc")}
+    ports = {name: free_port() for name in ("https", "grpc", "agent_grpc")}
     with running_fleet(1, "--http-address", f"0.0.0.0:{ports['https']}",
                        "--grpc-address", f"0.0.0.0:{ports['grpc']}", validity="1d") as instance:
-        agent = instance.agent("n1", "eu", "--http-address", f"0.0.0.0:{ports['agent_https']}",
-                               "--grpc-address", f"0.0.0.0:{ports['agent_grpc']}")
+        agent = instance.agent("n1", "eu", "--grpc-address", f"0.0.0.0:{ports['agent_grpc']}")
         wait_until(lambda: "started regent-agent" in agent.log_text(), 30, "the agent listens")
         instance.ports = ports
         yield instance

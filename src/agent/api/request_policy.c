@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "agent/api/internal.h"
+#include "base/scoped_name.h"
 
 enum {
 	BODY_BYTES_MAX = 64 << 10, /* Bytes of the request body. */
@@ -325,11 +326,10 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 		diag_format(&diag, text, sizeof(text));
 		http_fail(response, 400, "%s", text);
 	} else if (!admission_check(api->breakers,
-		       state_cache_instance_name(arena, name,
-			   decoded.instance),
+		       state_cache_instance_name(arena,
+			   scoped_name(arena, request->namespace, name), decoded.instance),
 		       decoded.key, now_ns, &admission)) {
-		http_fail(response, 404, "circuit " STR_FMT " is "
-		    "unknown or its name is ambiguous", STR_ARG(name));
+		agent_response_fail_unknown(request, name, response);
 	} else {
 		admission.counted = decoded.counted;
 		row = state_cache_circuit(api->cache, admission.key);

@@ -50,3 +50,15 @@ agent_response_write_admission(struct metrics *metrics, struct breakers *breaker
 	admission_record(breakers, arena, result);
 	agent_response_count(metrics, response);
 }
+
+void
+agent_response_fail_unknown(const struct http_request *request, struct str name,
+    struct http_response *response)
+{
+	if (request->namespace.len == 0)
+		http_fail(response, 404, "circuit " STR_FMT " is unknown or its name is ambiguous",
+		    STR_ARG(name));
+	else
+		http_fail(response, 404, "circuit " STR_FMT " is unknown in the namespace " STR_FMT
+		    ", to which the token is limited", STR_ARG(name), STR_ARG(request->namespace));
+}

@@ -20,3 +20,7 @@ struct value agent_response_admission_value(const struct breakers *breakers,
 void agent_response_write_admission(struct metrics *metrics,
     struct breakers *breakers, struct arena *arena,
     const struct admission_result *result, struct http_response *response);
+
+/* Sets the 404 for a circuit that the request's client cannot find under `name`. */
+void agent_response_fail_unknown(const struct http_request *request, struct str name,
+    struct http_response *response);

@@ -58,8 +58,8 @@ static const struct config_key agent_keys[] = {
 	    "is rejected."),
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens for remote applications from this file, one "
-	    "ROLE TOKEN per line. A viewer can read; a caller can also check "
-	    "circuits and report."),
+	    "ROLE TOKEN [NAMESPACE] per line. A viewer can read; a caller can also check "
+	    "circuits and report. NAMESPACE limits the token to that namespace."),
 	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
 	    "node-1.example",
 	    "Accept these names in the Host header, in addition to the names "

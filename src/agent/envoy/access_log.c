@@ -331,10 +331,10 @@ account_settings(struct envoy *envoy, struct str key, const struct access_log_en
 
 /* Converts an entry to an outcome. Returns false if the entry must not be counted. */
 static bool
-entry_to_outcome(struct envoy *envoy, struct arena *arena,
+entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct access_log_entry *entry, struct reported_outcome *ret)
 {
-	struct str name = entry_circuit(envoy, arena, entry), key;
+	struct str name = scoped_name(arena, namespace, entry_circuit(envoy, arena, entry)), key;
 
 	/* An agent counted a denied request when it denied it. */
 	if (!entry->complete || name.len == 0 || entry->denied ||
@@ -350,7 +350,7 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena,
 
 /* Decodes all entries before counting any of them. */
 static enum err
-ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
+ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, struct arena *arena,
     struct diag *diag)
 {
 	struct proto in = proto_from(entries);
@@ -370,7 +370,7 @@ ingest_entries(struct envoy *envoy, struct str entries, struct arena *arena,
 		if (!access_log_decode_entry(f.bytes, &entry))
 			return err_set(diag, ERR_SYNTAX, "invalid access log "
 			    "entry");
-		if (!entry_to_outcome(envoy, arena, &entry, &outcome))
+		if (!entry_to_outcome(envoy, arena, namespace, &entry, &outcome))
 			continue;
 		avec_push(arena, &outcomes, outcome);
 		/* If Envoy rejected a call that the agent had admitted, the first outcome
@@ -408,7 +408,7 @@ access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
 			entries = f.bytes;
 	e = in.malformed ? err_set(&diag, ERR_SYNTAX,
 	    "invalid StreamAccessLogsMessage") :
-	    ingest_entries(envoy, entries, arena, &diag);
+	    ingest_entries(envoy, call->namespace, entries, arena, &diag);
 	if (e == ERR_BUSY)
 		grpc_throttle(call);
 	else if (e != OK)

@@ -100,6 +100,17 @@ proxy_log_unknown(struct envoy *envoy, struct str name)
 	    STR_ARG(name));
 }
 
+struct str
+proxy_scoped_name(struct envoy *envoy, struct arena *arena, struct str namespace, struct str name)
+{
+	struct str scoped = scoped_name(arena, namespace, name);
+
+	if (scoped.len == 0 && name.len != 0)
+		proxy_log_unknown(envoy, str_from_c(arena_printf(arena,
+		    STR_FMT " namespace=" STR_FMT, STR_ARG(name), STR_ARG(namespace))));
+	return scoped;
+}
+
 static void
 add_header(struct arena *arena, struct opa_authz_result *ruling, const char *name,
     const char *value)
@@ -168,7 +179,7 @@ deny(struct arena *arena, const struct admission_result *admission,
 }
 
 void
-ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
+ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct opa_envoy_route *request, struct opa_authz_result *ruling)
 {
 	struct str name = request->circuit.len != 0 ? request->circuit :
@@ -179,6 +190,7 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
 
 	if (ruling->denied)
 		return; /* A request that the policy denied must not consume a permit. */
+	name = proxy_scoped_name(envoy, arena, namespace, name);
 	if (!proxy_admit(envoy, arena, name, request->key, &admission))
 		return;
 	if (admission.allow)
@@ -218,7 +230,7 @@ ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
 		grpc_end(call, GRPC_UNAVAILABLE, NO_POLICY);
 		return;
 	}
-	eval = authz_eval_new(envoy);
+	eval = authz_eval_new(envoy, call->namespace);
 	eval->message = str_from(arena_strndup(eval->arena, message.p, message.len),
 	    message.len);
 	eval->respond = respond_grpc;
@@ -321,7 +333,7 @@ ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
 		agent_response_count(envoy->runtime->metrics, response);
 		return;
 	}
-	eval = authz_eval_new(envoy);
+	eval = authz_eval_new(envoy, request->namespace);
 	eval->message = opa_envoy_encode_request(eval->arena, request,
 	    str_from_c(target + strlen(HTTP_PREFIX)));
 	eval->respond = respond_http;

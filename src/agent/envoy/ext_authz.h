@@ -9,8 +9,9 @@
 #include "opa/envoy/envoy.h"
 
 /* Checks the request's circuit as for a real call, and updates `ruling` with data from
- * `arena`. `ruling` holds the policy's decision, or is zeroed; a denial stays. */
-void ext_authz_check_circuit(struct envoy *envoy, struct arena *arena,
+ * `arena`. `ruling` holds the policy's decision, or is zeroed; a denial stays. Unless
+ * `namespace` is empty, the circuits of all others are unknown. */
+void ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct opa_envoy_route *request, struct opa_authz_result *ruling);
 
 /* Returns the status that conveys a ruling over HTTP. A denial is never 2xx, which

@@ -30,7 +30,7 @@ authz_eval_is_ready(const struct envoy *envoy)
 }
 
 struct authz_eval *
-authz_eval_new(struct envoy *envoy)
+authz_eval_new(struct envoy *envoy, struct str namespace)
 {
 	struct arena *arena = envoy->spare_arena != NULL ? envoy->spare_arena :
 							   arena_new();
@@ -39,6 +39,9 @@ authz_eval_new(struct envoy *envoy)
 	envoy->spare_arena = NULL;
 	eval->envoy = envoy;
 	eval->arena = arena;
+	if (namespace.len != 0)
+		eval->namespace = str_from(arena_memdup(arena, namespace.p, namespace.len),
+		    namespace.len);
 	return eval;
 }
 
@@ -114,7 +117,8 @@ eval_finish(struct authz_eval *eval)
 		log_warn_ratelimited(&envoy->policy_warning,
 		    "denied a proxy's request after an error: error=%s", eval->diag.text);
 	}
-	ext_authz_check_circuit(envoy, eval->arena, &eval->request, &eval->ruling);
+	ext_authz_check_circuit(envoy, eval->arena, eval->namespace, &eval->request,
+	    &eval->ruling);
 }
 
 /* Evaluates the policy on the event loop under low limits, which saves the handoff to
@@ -214,7 +218,8 @@ authz_eval_start(struct authz_eval *eval, int64_t deadline_ns)
 		return false;
 	}
 	if (!is_enabled(envoy)) {
-		ext_authz_check_circuit(envoy, eval->arena, &eval->request, &eval->ruling);
+		ext_authz_check_circuit(envoy, eval->arena, eval->namespace, &eval->request,
+		    &eval->ruling);
 		return false;
 	}
 	eval->policy = compiled_bundle_ref(bundle_cache_current(envoy->bundles));

@@ -18,7 +18,8 @@ enum { PERMILLE = 1000, NGINX_CLIENT_CLOSED = 499 };
 
 /* -- Checks ----------------------------------------------------------------- */
 
-/* Returns the request's circuit, or "" after failing the response. */
+/* Returns the request's circuit, or "" for one of another namespace. Without a circuit, fails
+ * the response and leaves it without an arena. */
 static struct str
 begin_response(struct envoy *envoy, const struct http_request *request,
     struct http_response *response)
@@ -32,6 +33,7 @@ begin_response(struct envoy *envoy, const struct http_request *request,
 		response->status = 204;
 		response->content_type = NULL;
 		response->arena = arena_new();
+		name = proxy_scoped_name(envoy, response->arena, request->namespace, name);
 	}
 	agent_response_count(envoy->runtime->metrics, response);
 	return name;
@@ -89,14 +91,14 @@ proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
 	int64_t now_ns = clock_wall_ns();
 	const struct row_circuit *row;
 
-	if (name.len == 0)
+	if (arena == NULL)
 		return;
 	row = state_cache_find_circuit(envoy->cache, name, &key);
 	if (row->known) {
 		state = admission_peek(envoy->breakers, key, row, now_ns);
 		settings = proxy_settings_read(&state);
 		proxy_settings_warn(envoy, PROXY_HAPROXY, key, &settings);
-	} else {
+	} else if (name.len != 0) {
 		proxy_log_unknown(envoy, name);
 	}
 	/* The probe is not tracked as in flight, because HAProxy may get no request for it. */

@@ -7,6 +7,7 @@
 #include "agent/envoy/retry_budget.h"
 #include "agent/envoy/rtds.h"
 #include "agent/ingest/push_api.h"
+#include "base/scoped_name.h"
 
 struct envoy {
 	const struct agent_runtime *runtime;
@@ -34,6 +35,7 @@ struct authz_eval {
 	struct arena *arena; /* Backs all fields; NULL once the response owns it. */
 	struct opa_envoy_route request;
 	struct str message; /* The CheckRequest. */
+	struct str namespace; /* The only one that the proxy may use; empty for all. */
 	/* Sends a deferred response, at most once and on the event loop. After a timeout,
 	 * the ruling has no headers and a worker may still use the arena. */
 	void (*respond)(struct authz_eval *eval, const struct opa_authz_result *ruling);
@@ -54,8 +56,8 @@ struct authz_eval {
 /* Returns false if authz-decision is configured and no policy is loaded. */
 bool authz_eval_is_ready(const struct envoy *envoy);
 
-/* Allocates an evaluation, reusing the spare arena if there is one. */
-struct authz_eval *authz_eval_new(struct envoy *envoy);
+/* Allocates an evaluation, reusing the spare arena if there is one. Copies `namespace`. */
+struct authz_eval *authz_eval_new(struct envoy *envoy, struct str namespace);
 
 /* Frees an evaluation and keeps its arena for reuse if it is small. */
 void authz_eval_free(struct authz_eval *eval);
@@ -102,6 +104,10 @@ void proxy_circuits_prune(struct envoy *envoy, bool all);
 /* Checks and counts one request. Returns false for an unknown circuit or an empty name. */
 bool proxy_admit(struct envoy *envoy, struct arena *arena, struct str name, struct str caller,
     struct admission_result *ret);
+
+/* Returns the scoped_name() of a proxy's circuit, and logs one of another namespace. */
+struct str proxy_scoped_name(struct envoy *envoy, struct arena *arena, struct str namespace,
+    struct str name);
 
 /* Logs each unknown circuit name once. */
 void proxy_log_unknown(struct envoy *envoy, struct str name);

@@ -10,6 +10,8 @@
  * The layer named "limits/CLUSTER" is for an Envoy that also uses ext_authz. It holds
  * only that cluster's limits and backoff, so that requests are not shed twice.
  *
+ * A proxy whose token is limited to a namespace gets a layer of that namespace's circuits.
+ *
  * Each update carries the whole layer, and an absent key means no limit. Over
  * gRPC the layer has a TTL, so that no open circuit outlives the agent. Envoy
  * applies no TTL to a file. These protobuf fields are used:
@@ -47,6 +49,7 @@ struct rtds {
 	size_t n_shedding; /* Watchers of `layer`. */
 	int64_t unused_ns; /* Monotonic time from which rtds_is_unused() holds. */
 	struct layer layer;
+	struct arena *scratch;
 	uint64_t version;
 };
 
@@ -119,12 +122,23 @@ is_limits_layer(struct str name)
 	return str_starts_with(name, STR(LIMITS_PREFIX));
 }
 
+/* Finds a circuit for a proxy that is limited to `namespace`, unless that is empty. The key is
+ * valid until the next call. */
+static const struct row_circuit *
+find_circuit(struct envoy *envoy, struct str namespace, struct str name, struct str *ret_key)
+{
+	arena_reset(envoy->rtds->scratch);
+	return state_cache_find_circuit(envoy->cache,
+	    scoped_name(envoy->rtds->scratch, namespace, name), ret_key);
+}
+
 static void
-build_limits_layer(struct envoy *envoy, struct str name, struct layer *layer)
+build_limits_layer(struct envoy *envoy, struct str namespace, struct str name,
+    struct layer *layer)
 {
 	size_t skip = strlen(LIMITS_PREFIX);
 	struct str cluster = str_from(name.p + skip, name.len - skip), key;
-	const struct row_circuit *row = state_cache_find_circuit(envoy->cache,
+	const struct row_circuit *row = find_circuit(envoy, namespace,
 	    agent_cluster_circuit(envoy->runtime->config, cluster), &key);
 	struct admission_result admission;
 	struct call_settings settings;
@@ -148,7 +162,7 @@ build_limits_layer(struct envoy *envoy, struct str name, struct layer *layer)
 }
 
 static void
-add_cluster(struct envoy *envoy, struct str cluster, struct str key,
+add_cluster(struct envoy *envoy, struct layer *layer, struct str cluster, struct str key,
     const struct row_circuit *row)
 {
 	struct admission_result admission = admission_peek(envoy->breakers, key,
@@ -157,15 +171,14 @@ add_cluster(struct envoy *envoy, struct str cluster, struct str key,
 	struct call_settings settings = proxy_settings_read(&admission);
 
 	if (percent != 0)
-		add_entry(&envoy->rtds->layer, "upstream.maintenance_mode.", cluster, "",
-		    percent);
-	add_limits(&envoy->rtds->layer, cluster, &settings);
+		add_entry(layer, "upstream.maintenance_mode.", cluster, "", percent);
+	add_limits(layer, cluster, &settings);
 }
 
 /* Adds all clusters. A cluster belongs to the circuit that envoy-clusters
  * assigns, or else to the only circuit with its name. */
 static void
-add_all_clusters(struct envoy *envoy)
+add_all_clusters(struct envoy *envoy, struct str namespace, struct layer *layer)
 {
 	const struct config_list *clusters =
 	    &envoy->runtime->config->envoy_clusters;
@@ -178,9 +191,9 @@ add_all_clusters(struct envoy *envoy)
 		    agent_cluster_circuit(envoy->runtime->config, cluster).p !=
 			circuit.p)
 			continue;
-		row = state_cache_find_circuit(envoy->cache, circuit, &key);
+		row = find_circuit(envoy, namespace, circuit, &key);
 		if (row->known)
-			add_cluster(envoy, cluster, key, row);
+			add_cluster(envoy, layer, cluster, key, row);
 	}
 	for (size_t i = 0;
 	     state_cache_next_circuit(envoy->cache, &i, &key, &row);) {
@@ -193,8 +206,8 @@ add_all_clusters(struct envoy *envoy)
 		if (str_find(key, STR("@"), 0) < 0 &&
 		    agent_cluster_circuit(envoy->runtime->config, cluster).p ==
 			cluster.p &&
-		    state_cache_find_circuit(envoy->cache, cluster, &found) == row)
-			add_cluster(envoy, cluster, key, row);
+		    find_circuit(envoy, namespace, cluster, &found) == row)
+			add_cluster(envoy, layer, cluster, key, row);
 	}
 }
 
@@ -229,7 +242,7 @@ rebuild_layer(struct envoy *envoy)
 
 	rtds->layer.json = (struct buf){ 0 };
 	buf_clear(&rtds->layer.proto);
-	add_all_clusters(envoy);
+	add_all_clusters(envoy, STR(""), &rtds->layer);
 	changed = !str_eq(buf_str(&before), buf_str(&rtds->layer.json));
 	rtds->version += changed;
 	buf_fini(&before);
@@ -269,22 +282,44 @@ encode_resource(const struct layer *entries, struct str version, struct str name
 	proto_end(out, ttl);
 }
 
+static void
+layer_fini(struct layer *layer)
+{
+	buf_fini(&layer->json);
+	buf_fini(&layer->proto);
+}
+
+/* Returns the layer of all clusters in `namespace`. `built` holds those of this update, so that
+ * a namespace costs one pass over the circuits, however many proxies it has. */
+static const struct layer *
+get_layer(struct envoy *envoy, struct str namespace, struct map *built)
+{
+	struct layer *layer = namespace.len == 0 ? &envoy->rtds->layer : map_get(built, namespace);
+
+	if (layer == NULL) {
+		layer = mem_zalloc(sizeof(*layer));
+		add_all_clusters(envoy, namespace, layer);
+		IGNORE_RESULT(map_put(built, namespace, layer));
+	}
+	return layer;
+}
+
 /* Sends the whole layer. An xDS heartbeat without the resource does not renew
  * the TTL in Envoy. */
 static void
-send_layer(struct envoy *envoy, struct watcher *watcher, bool only_if_changed)
+send_layer(struct envoy *envoy, struct watcher *watcher, struct map *built, bool only_if_changed)
 {
-	const struct layer *layer = &envoy->rtds->layer;
 	struct layer limits = { 0 };
+	const struct layer *layer = &limits;
 	struct buf out = { 0 }, text = { 0 };
 	struct str version;
 	size_t any, inner;
 	uint64_t hash;
 
-	if (is_limits_layer(watcher->name)) {
-		build_limits_layer(envoy, watcher->name, &limits);
-		layer = &limits;
-	}
+	if (is_limits_layer(watcher->name))
+		build_limits_layer(envoy, watcher->call->namespace, watcher->name, &limits);
+	else
+		layer = get_layer(envoy, watcher->call->namespace, built);
 	hash = hash_bytes(buf_str(&layer->json).p, layer->json.len);
 	buf_printf(&text, "%llu", (unsigned long long)hash);
 	version = buf_str(&text);
@@ -300,17 +335,25 @@ send_layer(struct envoy *envoy, struct watcher *watcher, bool only_if_changed)
 		watcher->sent_hash = hash;
 		IGNORE_RESULT(grpc_send(watcher->call, buf_str(&out)));
 	}
-	buf_fini(&limits.json);
-	buf_fini(&limits.proto);
+	layer_fini(&limits);
 	buf_fini(&out);
 	buf_fini(&text);
 }
 
+/* Sends their layers to the watchers from the newest up to, but not including, `end`. */
 static void
-broadcast_layers(struct envoy *envoy, bool only_if_changed)
+send_layers(struct envoy *envoy, const struct watcher *end, bool only_if_changed)
 {
-	for (struct watcher *w = envoy->rtds->watchers; w != NULL; w = w->next)
-		send_layer(envoy, w, only_if_changed);
+	struct map built = { 0 };
+	struct map_entry *e;
+
+	for (struct watcher *w = envoy->rtds->watchers; w != end; w = w->next)
+		send_layer(envoy, w, &built, only_if_changed);
+	for (size_t i = 0; (e = map_next(&built, &i)) != NULL;) {
+		layer_fini(e->data);
+		mem_free(e->data);
+	}
+	map_fini(&built);
 }
 
 bool
@@ -373,7 +416,7 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	rtds->n_shedding += !is_limits_layer(name);
 	rtds->unused_ns = INT64_MAX;
 	call->data = watcher;
-	send_layer(envoy, watcher, false);
+	send_layers(envoy, watcher->next, false);
 }
 
 void
@@ -444,7 +487,7 @@ rtds_refresh(struct envoy *envoy)
 		return;
 	if (rtds_is_shedding(envoy) && rebuild_layer(envoy))
 		write_file(envoy);
-	broadcast_layers(envoy, true);
+	send_layers(envoy, NULL, true);
 }
 
 void
@@ -452,13 +495,14 @@ rtds_poll(struct envoy *envoy)
 {
 	if (rtds_is_shedding(envoy) && (rebuild_layer(envoy) || envoy->write_failed))
 		write_file(envoy);
-	broadcast_layers(envoy, false);
+	send_layers(envoy, NULL, false);
 }
 
 void
 rtds_open(struct envoy *envoy)
 {
 	envoy->rtds = mem_zalloc(sizeof(*envoy->rtds));
+	envoy->rtds->scratch = arena_new();
 	envoy->rtds->unused_ns = clock_mono_ns() + RTDS_TTL_S * NS_PER_S;
 	/* Start from the clock, so that no version of an earlier process is reused. */
 	envoy->rtds->version = (uint64_t)clock_wall_ns();
@@ -476,8 +520,8 @@ rtds_close(struct envoy *envoy)
 	buf_clear(&rtds->layer.json);
 	rtds->version++;
 	write_file(envoy);
-	buf_fini(&rtds->layer.json);
-	buf_fini(&rtds->layer.proto);
+	layer_fini(&rtds->layer);
+	arena_free(rtds->scratch);
 	mem_free(rtds);
 	envoy->rtds = NULL;
 }

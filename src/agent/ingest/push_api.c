@@ -8,6 +8,7 @@
 
 #include "api/row/scaling_spec.h"
 #include "base/name_validation.h"
+#include "base/scoped_name.h"
 
 #define OUTCOME_FIELDS(FIELD) \
 	FIELD(circuit, STR, OPTIONAL, "circuit that guarded the call") \
@@ -231,6 +232,7 @@ static const char limit_reason[] = "the agent has reached its limit of circuits 
     "and targets, of gauges or sources, or of calls in this second";
 
 struct push_counts {
+	struct str namespace; /* The sender's; empty for all. */
 	uint64_t accepted, stale, dropped;
 	bool full;
 	struct value unknown[PUSH_API_UNKNOWN_MAX];
@@ -303,22 +305,19 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
     struct push_counts *counts)
 {
 	struct outcome outcome = posted->outcome;
-	struct str key;
+	struct str name = scoped_name(arena, counts->namespace, posted->name), key;
 	const struct row_target *target = NULL;
 	bool known, counted;
 
 	if (posted->object == ROW_CIRCUIT) {
 		known = state_cache_find_circuit(ingest->cache,
-		    state_cache_instance_name(arena, posted->name,
-			posted->instance),
-		    &key)
-			    ->known;
+		    state_cache_instance_name(arena, name, posted->instance), &key)->known;
 	} else {
-		target = state_cache_find_target(ingest->cache, posted->name, &key);
+		target = state_cache_find_target(ingest->cache, name, &key);
 		known = target->known;
 	}
 	if (!known) {
-		input_status_add_unknown(ingest->inputs, posted->object, posted->name);
+		input_status_add_unknown(ingest->inputs, posted->object, name);
 		count_unknown(counts, posted->name);
 		return;
 	}
@@ -378,13 +377,14 @@ push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
 
 enum err
 push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
-    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
+    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct push_counts *counts = arena_zalloc(arena, sizeof(*counts));
 	struct reported_outcome *posted;
 	size_t n;
 	enum err e = parse_outcomes(arena, body, &posted, &n, diag);
 
+	counts->namespace = namespace;
 	if (e == OK)
 		e = count_outcomes(ingest, arena, posted, n, now_ns, counts,
 		    diag);
@@ -583,7 +583,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 
 enum err
 push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
-    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
+    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct gauges gauges;
 	struct ignored_parts ignored;
@@ -594,6 +594,7 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
 		e = rate_limiter_acquire(&ingest->limiter, 1, now_ns, diag);
 	if (e != OK)
 		return e;
+	gauges.target = scoped_name(arena, namespace, gauges.target);
 	counted = count_signals(ingest, arena, &gauges, now_ns, &ignored);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    counted ? 0 : 1);

@@ -21,7 +21,7 @@ static void
 handle_otlp(struct grpc_call *call, struct str message)
 {
 	struct agent_listeners *listeners = call->owner;
-	const struct push_body body = { message, "", false };
+	const struct push_body body = { message, "", false, call->namespace };
 	struct buf response = { 0 };
 	struct diag diag = { 0 };
 	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest),
@@ -70,17 +70,17 @@ handle_rtds_cancel(struct grpc_call *call)
 
 static const struct grpc_method methods[] = {
 	GRPC_HEALTH(handle_health),
-	{ "/envoy.service.auth.v3.Authorization/Check", HTTP_CALLER, false,
+	{ "/envoy.service.auth.v3.Authorization/Check", HTTP_CALL_IN_NAMESPACE, false,
 	    handle_check, NULL, ext_authz_handle_cancel,
 	    "Authorize a request for a proxy.", opa_envoy_deny_oversized },
 	{ "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs",
-	    HTTP_CALLER, true, handle_access_log, NULL, NULL,
+	    HTTP_CALL_IN_NAMESPACE, true, handle_access_log, NULL, NULL,
 	    "Report the outcomes of proxied requests." },
 	{ "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
-	    HTTP_CALLER, false, handle_otlp, NULL, NULL,
+	    HTTP_CALL_IN_NAMESPACE, false, handle_otlp, NULL, NULL,
 	    "Send OpenTelemetry metrics (OTLP) to `sources`." },
 	{ "/envoy.service.runtime.v3.RuntimeDiscoveryService/StreamRuntime",
-	    HTTP_VIEWER, true, handle_rtds_request, NULL, handle_rtds_cancel,
+	    HTTP_READ_IN_NAMESPACE, true, handle_rtds_request, NULL, handle_rtds_cancel,
 	    "Subscribe to the share of each cluster's requests that a proxy "
 	    "must reject." },
 };

@@ -1,7 +1,7 @@
 /* The agent's HTTP routes: circuit checks and metric pushes for applications,
  * and /metrics and /health for operators. Local clients use loopback or a Unix
- * socket. Remote applications need a bearer token, because they have no
- * certificates.
+ * socket. Remote clients need a bearer token. A certificate grants nothing, because
+ * it proves only a name, and an agent does not know the roles of users.
  *
  * Responses come from the state cache and never wait for a controller. An
  * unknown circuit yields 404 and no guess, because only the application knows
@@ -13,6 +13,7 @@
 #include "agent/envoy/ext_authz.h"
 #include "agent/envoy/http_proxies.h"
 #include "agent/ingest/push_api.h"
+#include "base/scoped_name.h"
 #include "metrics/collect/collect.h"
 
 /* -- Circuits --------------------------------------------------------------- */
@@ -68,7 +69,8 @@ serve_circuit(void *owner, const struct http_request *request,
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
 	struct str name = state_cache_instance_name(arena,
-	    str_from_c(request->rest), query_or_none(request, "instance"));
+	    scoped_name(arena, request->namespace, str_from_c(request->rest)),
+	    query_or_none(request, "instance"));
 	struct admission_result admission;
 
 	if (http_query(request, "look") != NULL ?
@@ -78,8 +80,7 @@ serve_circuit(void *owner, const struct http_request *request,
 		agent_response_write_admission(listeners->runtime->metrics,
 		    listeners->breakers, arena, &admission, response);
 	} else {
-		http_fail(response, 404, "circuit %s is unknown or its name is "
-		    "ambiguous", request->rest);
+		agent_response_fail_unknown(request, str_from_c(request->rest), response);
 		agent_response_count(listeners->runtime->metrics, response);
 	}
 	arena_free(arena);
@@ -97,11 +98,12 @@ serve_circuits(void *owner, const struct http_request *request,
 	struct str key;
 	size_t i = 0;
 
-	UNUSED(request);
 	while (state_cache_next_circuit(listeners->cache, &i, &key, &row)) {
-		struct admission_result admission =
-		    admission_peek(listeners->breakers, key, row, now_ns);
+		struct admission_result admission;
 
+		if (scoped_name(arena, request->namespace, key).len == 0)
+			continue;
+		admission = admission_peek(listeners->breakers, key, row, now_ns);
 		avec_push(arena, &list,
 		    agent_response_admission_value(listeners->breakers, arena,
 			&admission));
@@ -127,7 +129,7 @@ serve_watch(void *owner, const struct http_request *request,
 
 /* -- Metric ingestion ------------------------------------------------------- */
 
-typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena,
+typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena, struct str namespace,
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 static void
@@ -139,7 +141,7 @@ serve_push(struct agent_listeners *listeners, push_fn *fn,
 	char text[512];
 	struct value result;
 
-	switch (fn(listeners->ingest, arena, request->body, clock_wall_ns(),
+	switch (fn(listeners->ingest, arena, request->namespace, request->body, clock_wall_ns(),
 	    &result, &diag)) {
 	case OK:
 		agent_response_write_json(response, result);
@@ -199,10 +201,8 @@ serve_remote_write(void *owner, const struct http_request *request,
 	} else {
 		response->status = 204;
 		set_collector_status(collector_set_remote_write(
-					 agent_ingest_collectors(listeners
-								     ->ingest),
-					 request->body, &diag),
-		    &diag, response);
+		    agent_ingest_collectors(listeners->ingest), request->body,
+		    request->namespace, &diag), &diag, response);
 	}
 	agent_response_count(listeners->runtime->metrics, response);
 }
@@ -214,7 +214,7 @@ serve_otlp(void *owner, const struct http_request *request,
 	struct agent_listeners *listeners = owner;
 	const struct push_body body = { request->body,
 		http_header(request, "Content-Encoding"),
-		strstr(http_header(request, "Content-Type"), "json") != NULL };
+		strstr(http_header(request, "Content-Type"), "json") != NULL, request->namespace };
 	struct diag diag = { 0 };
 	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest),
 	    &body, &response->body, &diag);
@@ -328,54 +328,46 @@ serve_opa(void *owner, const struct http_request *request,
 	"Authorize a request for a proxy: 200 or 429. The header " \
 	"x-regent-circuit or authz-routes selects the circuit."
 static const struct http_route serve_routes[] = {
-	{ "GET", "/v1/circuits", HTTP_VIEWER, serve_circuits,
+	{ "GET", "/v1/circuits", HTTP_READ_IN_NAMESPACE, serve_circuits,
 	    "List all "
 	    "circuits." },
-	{ "POST", "/v1/circuits/*", HTTP_CALLER, serve_check,
+	{ "POST", "/v1/circuits/*", HTTP_CALL_IN_NAMESPACE, serve_check,
 	    "Check one request against circuit and policy: .../NAME/check with "
 	    "{\"request\": ..., \"key\": ...}." },
-	{ "GET", "/v1/circuits/*", HTTP_CALLER, serve_circuit,
+	{ "GET", "/v1/circuits/*", HTTP_CALL_IN_NAMESPACE, serve_circuit,
 	    "Check whether a call may proceed, acquiring a permit if needed. "
 	    "?key= names the caller, ?instance= the instance; ?look only "
 	    "reads the state." },
-	{ "GET", "/v1/watch", HTTP_VIEWER, serve_watch,
+	{ "GET", "/v1/watch", HTTP_READ_IN_NAMESPACE, serve_watch,
 	    "Stream the state of ?circuits=NAME,NAME as lines of JSON." },
-	{ "POST", "/v1/outcomes", HTTP_CALLER, serve_outcomes,
+	{ "POST", "/v1/outcomes", HTTP_CALL_IN_NAMESPACE, serve_outcomes,
 	    "Report call outcomes (schema/outcomes.json)." },
-	{ "POST", "/v1/signals", HTTP_CALLER, serve_signals,
+	{ "POST", "/v1/signals", HTTP_CALL_IN_NAMESPACE, serve_signals,
 	    "Report a target's utilization and gauges (schema/signals.json)." },
-	{ "POST", "/api/v1/write", HTTP_CALLER, serve_remote_write,
+	{ "POST", "/api/v1/write", HTTP_CALL_IN_NAMESPACE, serve_remote_write,
 	    "Send Prometheus remote write 1.0 data to `sources`." },
-	{ "POST", "/v1/metrics", HTTP_CALLER, serve_otlp,
+	{ "POST", "/v1/metrics", HTTP_CALL_IN_NAMESPACE, serve_otlp,
 	    "Send OpenTelemetry metrics (OTLP) to `sources`." },
-	{ "*", "/v1/authz", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
-	{ "*", "/v1/authz/", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
-	{ "*", "/v1/authz/*", HTTP_CALLER, serve_ext_authz, AUTHZ_HELP, true },
-	{ "GET", "/v1/proxy/nginx", HTTP_CALLER, serve_nginx,
+	{ "*", "/v1/authz", HTTP_CALL_IN_NAMESPACE, serve_ext_authz, AUTHZ_HELP, true },
+	{ "*", "/v1/authz/", HTTP_CALL_IN_NAMESPACE, serve_ext_authz, AUTHZ_HELP, true },
+	{ "*", "/v1/authz/*", HTTP_CALL_IN_NAMESPACE, serve_ext_authz, AUTHZ_HELP, true },
+	{ "GET", "/v1/proxy/nginx", HTTP_CALL_IN_NAMESPACE, serve_nginx,
 	    "Check one request against ?circuit= for nginx (see regent integrate)." },
-	{ "GET", "/v1/proxy/haproxy", HTTP_CALLER, serve_haproxy,
+	{ "GET", "/v1/proxy/haproxy", HTTP_CALL_IN_NAMESPACE, serve_haproxy,
 	    "Return the state of ?circuit= for HAProxy (see regent integrate)." },
-	OPA_ROUTES(HTTP_VIEWER, serve_opa),
-	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics,
+	/* Policies and documents belong to the region, and a query can read all of them. */
+	OPA_ROUTES(HTTP_READ, serve_opa),
+	{ "GET", "/metrics", HTTP_READ, serve_metrics,
 	    "Return the agent's metrics as OpenMetrics." },
-	{ "GET", "/openapi.json", HTTP_VIEWER, serve_openapi,
+	{ "GET", "/openapi.json", HTTP_READ_IN_NAMESPACE, serve_openapi,
 	    "Return the OpenAPI document of these routes." },
-	{ "GET", "/health", HTTP_ANONYMOUS, serve_health,
+	{ "GET", "/health", HTTP_PUBLIC, serve_health,
 	    "Return 200 once the agent has a state to enforce." },
 };
 
 /* Applications of any user may connect, as on loopback. Connecting to a Unix
  * socket requires write permission. */
 enum { SOCKET_MODE = 0666 };
-
-/* Grants read access to every certificate of the cluster except those of other
- * agents. */
-static enum http_role
-certificate_role(void *owner, const struct pki_identity *identity)
-{
-	UNUSED(owner);
-	return identity->kind == PKI_AGENT ? HTTP_ANONYMOUS : HTTP_VIEWER;
-}
 
 struct http_listener_config
 agent_auth_config(struct agent_listeners *listeners, const char *address)
@@ -385,7 +377,6 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 		.insecure = listeners->runtime->config->insecure,
 		.pki = listeners->runtime->pki,
 		.tokens = listeners->runtime->config->http_tokens,
-		.role = certificate_role,
 		.hosts = listeners->runtime->config->http_hosts.items,
 		.n_hosts = listeners->runtime->config->http_hosts.n,
 		.on_tokens_reload = daemon_log_token_reload,

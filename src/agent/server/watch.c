@@ -7,6 +7,7 @@
 #include "agent/server/watch.h"
 
 #include "base/name_validation.h"
+#include "base/scoped_name.h"
 
 enum {
 	HEARTBEAT_MS = 800, /* With SCAN_IDLE_MS, this stays below the promised second. */
@@ -16,16 +17,21 @@ enum {
 };
 
 struct watched_circuit {
-	char *name;
+	char *name; /* Confined to the client's namespace. */
 	unsigned n_watches;
 	struct buf status; /* JSON without the countdown, which is not a change. */
 	int64_t retry_after_ms;
 	uint64_t changed_at; /* The set's version at the last change. */
 };
 
+struct watch_entry {
+	struct watched_circuit *circuit;
+	char *alias; /* The name that the client used, or NULL if it is the circuit's. */
+};
+
 struct watch {
 	struct http_stream *stream;
-	VEC(struct watched_circuit *) circuits;
+	VEC(struct watch_entry) circuits;
 	uint64_t version; /* The set's version at the last comparison. */
 	int64_t sent_ns; /* Monotonic. */
 };
@@ -102,8 +108,9 @@ static void
 watch_fini(struct circuit_watches *watches, struct watch *watch)
 {
 	for (size_t i = 0; i < watch->circuits.n; i++) {
-		struct watched_circuit *circuit = watch->circuits.items[i];
+		struct watched_circuit *circuit = watch->circuits.items[i].circuit;
 
+		mem_free(watch->circuits.items[i].alias);
 		if (--circuit->n_watches != 0)
 			continue;
 		IGNORE_RESULT(map_delete(&watches->circuits, str_from_c(circuit->name)));
@@ -120,11 +127,13 @@ watch_write_snapshot(const struct watch *watch, struct buf *out)
 {
 	buf_add_c(out, "{\"circuits\":{");
 	for (size_t i = 0; i < watch->circuits.n; i++) {
-		const struct watched_circuit *circuit = watch->circuits.items[i];
+		const struct watched_circuit *circuit = watch->circuits.items[i].circuit;
+		const char *alias = watch->circuits.items[i].alias;
 
 		if (i != 0)
 			buf_add_byte(out, ',');
-		value_to_json(value_string_c(circuit->name), JSON_COMPACT, out);
+		value_to_json(value_string_c(alias != NULL ? alias : circuit->name), JSON_COMPACT,
+		    out);
 		if (circuit->status.len == 0) {
 			buf_add_c(out, ":null");
 			continue;
@@ -143,7 +152,7 @@ watch_update(struct circuit_watches *watches, struct watch *watch, int64_t now_n
 
 	if (watch->version != watches->version)
 		for (size_t i = 0; i < watch->circuits.n && !due; i++)
-			due = watch->circuits.items[i]->changed_at > watch->version;
+			due = watch->circuits.items[i].circuit->changed_at > watch->version;
 	/* A snapshot replaces all earlier ones, so none is queued behind another. The
 	 * server's write deadline drops a client that has stopped reading. */
 	if (due && http_stream_is_behind(watch->stream))
@@ -235,23 +244,18 @@ circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX], size_t *
 	return OK;
 }
 
-void
-circuit_watches_serve(struct circuit_watches *watches, const struct http_request *request,
-    struct http_response *response)
+static void
+watch_start(struct circuit_watches *watches, struct arena *arena, const struct str *names,
+    size_t n, const struct http_request *request, struct http_response *response)
 {
-	const char *list = http_query(request, "circuits");
 	struct watch watch = { .sent_ns = clock_mono_ns() };
-	struct str names[WATCH_NAMES_MAX];
-	struct diag diag = { 0 };
-	struct arena *arena;
-	size_t n = 0, total = watches->circuits.n;
+	struct str scoped[WATCH_NAMES_MAX];
+	size_t total = watches->circuits.n;
 
-	if (circuit_watch_parse(str_from_c(list == NULL ? "" : list), names, &n, &diag) != OK) {
-		http_fail(response, 400, "%s", diag.text);
-		return;
+	for (size_t i = 0; i < n; i++) {
+		scoped[i] = scoped_name(arena, request->namespace, names[i]);
+		total += !map_has(&watches->circuits, scoped[i]);
 	}
-	for (size_t i = 0; i < n; i++)
-		total += !map_has(&watches->circuits, names[i]);
 	if (total > WATCH_CIRCUITS_MAX) {
 		http_fail(response, 503, "an agent serves watches for at most %d different "
 		    "names: use more agents", WATCH_CIRCUITS_MAX);
@@ -261,19 +265,38 @@ circuit_watches_serve(struct circuit_watches *watches, const struct http_request
 	watch.stream = http_stream(request, response);
 	if (watch.stream == NULL)
 		return;
-	arena = arena_new();
 	for (size_t i = 0; i < n; i++) {
-		struct watched_circuit *circuit = circuit_acquire(watches, names[i]);
+		struct watch_entry entry = { circuit_acquire(watches, scoped[i]),
+			str_eq(scoped[i], names[i]) ? NULL :
+			    mem_memdup0(names[i].p, names[i].len) };
 
-		circuit_refresh(watches, arena, circuit);
-		vec_push(&watch.circuits, circuit);
+		circuit_refresh(watches, arena, entry.circuit);
+		vec_push(&watch.circuits, entry);
 	}
-	arena_free(arena);
 	watch.version = watches->version;
 	response->content_type = "application/x-ndjson";
 	watch_write_snapshot(&watch, &response->body);
 	vec_push(&watches->streams, watch);
 	IGNORE_RESULT(uv_prepare_start(&watches->before_sleep, on_before_sleep));
+}
+
+void
+circuit_watches_serve(struct circuit_watches *watches, const struct http_request *request,
+    struct http_response *response)
+{
+	const char *list = http_query(request, "circuits");
+	struct str names[WATCH_NAMES_MAX];
+	struct diag diag = { 0 };
+	struct arena *arena;
+	size_t n = 0;
+
+	if (circuit_watch_parse(str_from_c(list == NULL ? "" : list), names, &n, &diag) != OK) {
+		http_fail(response, 400, "%s", diag.text);
+		return;
+	}
+	arena = arena_new();
+	watch_start(watches, arena, names, n, request, response);
+	arena_free(arena);
 }
 
 struct circuit_watches *

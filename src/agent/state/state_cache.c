@@ -16,6 +16,7 @@
 #include "api/row/call_settings.h"
 #include "api/row/stop.h"
 #include "base/name_validation.h"
+#include "base/scoped_name.h"
 #include "api/wire/wire.h"
 
 struct row {
@@ -54,6 +55,7 @@ struct state_cache {
 	struct map rows; /* Row ID to struct row. */
 	/* Maps each key suffix after a slash to its row, or to `ambiguous`. */
 	struct map suffixes[N_INDEXED_KINDS];
+	struct arena *index_arena; /* Owns the keys of `suffixes` that omit the kind. */
 	struct map logged_names; /* Owns each ambiguous "KIND NAME" that was logged. */
 	VEC(struct row *) instances; /* The instance rows, which are also in `rows`. */
 	struct row_circuit no_circuit; /* Returned for unknown keys. */
@@ -79,6 +81,7 @@ index_clear(struct state_cache *cache)
 {
 	for (size_t k = 0; k < N_INDEXED_KINDS; k++)
 		map_fini(&cache->suffixes[k]);
+	arena_reset(cache->index_arena);
 }
 
 static void
@@ -119,6 +122,7 @@ state_cache_close(struct state_cache *cache)
 	map_fini(&cache->rows);
 	if (cache->lock >= 0)
 		IGNORE_RESULT(close(cache->lock));
+	arena_free(cache->index_arena);
 	mem_free(cache->zone);
 	mem_free(cache->path);
 	mem_free(cache);
@@ -288,29 +292,30 @@ needs_namespace(const struct state_cache *cache, const struct row *row)
 	    !str_is_below(str_from_c(slash + 1), cache->default_namespace);
 }
 
+static const struct row *
+index_put(struct map *suffixes, struct str name, const struct row *row)
+{
+	return map_put(suffixes, name,
+	    (void *)(uintptr_t)(map_has(suffixes, name) ? &ambiguous : row));
+}
+
 static void
 index_add(struct state_cache *cache, const struct row *row)
 {
-	struct str rest = str_from_c(row->id);
-	size_t k = kind_index(str_from(rest.p,
-	    (size_t)str_find(rest, STR(" "), 0)));
-	ptrdiff_t slash;
+	size_t k = kind_index(str_from(row->id, strcspn(row->id, " ")));
+	const char *slash = strchr(row->id, '/');
 
-	if (k == N_INDEXED_KINDS || cache->index_stale)
+	if (k == N_INDEXED_KINDS || cache->index_stale || slash == NULL)
 		return;
-	while ((slash = str_find(rest, STR("/"), 0)) >= 0) {
-		struct map *suffixes = &cache->suffixes[k];
-		const struct row *other;
+	index_put(&cache->suffixes[k], scoped_name(cache->index_arena,
+	    str_from(slash + 1, strcspn(slash + 1, "/")), str_from_c(strrchr(slash, '/') + 1)),
+	    row);
+	for (; slash != NULL; slash = needs_namespace(cache, row) ? NULL : strchr(slash + 1, '/')) {
+		struct str name = str_from_c(slash + 1);
+		const struct row *other = index_put(&cache->suffixes[k], name, row);
 
-		rest = str_from(rest.p + slash + 1,
-		    rest.len - (size_t)slash - 1);
-		other = map_get(suffixes, rest);
 		if (other != NULL)
-			log_ambiguous_name(cache, row, other, rest);
-		IGNORE_RESULT(map_put(suffixes, rest,
-		    (void *)(uintptr_t)(other != NULL ? &ambiguous : row)));
-		if (needs_namespace(cache, row))
-			break;
+			log_ambiguous_name(cache, row, other, name);
 	}
 }
 
@@ -961,6 +966,7 @@ state_cache_open(const char *dir, const char *region, struct state_cache **ret,
 	enum err e = OK;
 
 	cache->lock = -1;
+	cache->index_arena = arena_new();
 	row_circuit_read(VALUE_UNDEF, &cache->no_circuit);
 	row_target_read(VALUE_UNDEF, &cache->no_target);
 	if (dir[0] != '\0') {

@@ -100,7 +100,7 @@ struct value state_cache_get(const struct state_cache *cache, const char *kind,
     struct str key);
 /* Finds a circuit by its key or by a unique suffix after a slash, in constant
  * time, and stores its full key. The `known` field of the result is false if
- * there is no unique match.
+ * there is no unique match. The results of scoped_name() are accepted too.
  *
  * For a circuit with `each: instance`, the first lookup of "NAME@INSTANCE"
  * creates a row for that instance. While the service's own circuit limits

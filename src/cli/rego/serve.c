@@ -245,24 +245,24 @@ refuse_api(void *owner, const struct http_request *request, struct http_response
 }
 
 static const struct http_route serve_routes[] = {
-	{ "GET", "/metrics", HTTP_VIEWER, handle_probe, "OpenMetrics." },
-	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API." },
-	{ "GET", "/health/*", HTTP_CALLER, handle_probe, "OPA's Health API." },
-	{ "*", "/", HTTP_CALLER, handle_api, "OPA's REST API." },
-	{ "*", "/*", HTTP_CALLER, handle_api, "OPA's REST API." },
+	{ "GET", "/metrics", HTTP_READ, handle_probe, "OpenMetrics." },
+	{ "GET", "/health", HTTP_PUBLIC, handle_probe, "OPA's Health API." },
+	{ "GET", "/health/*", HTTP_CALL, handle_probe, "OPA's Health API." },
+	{ "*", "/", HTTP_CALL, handle_api, "OPA's REST API." },
+	{ "*", "/*", HTTP_CALL, handle_api, "OPA's REST API." },
 };
 
 static const struct http_route diagnostic_routes[] = {
-	{ "GET", "/metrics", HTTP_ANONYMOUS, handle_probe, "OpenMetrics.", true },
-	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API.", true },
-	{ "GET", "/health/*", HTTP_ANONYMOUS, handle_probe, "OPA's Health API.", true },
+	{ "GET", "/metrics", HTTP_PUBLIC, handle_probe, "OpenMetrics.", true },
+	{ "GET", "/health", HTTP_PUBLIC, handle_probe, "OPA's Health API.", true },
+	{ "GET", "/health/*", HTTP_PUBLIC, handle_probe, "OPA's Health API.", true },
 };
 
 /* For HTTPS without access control, which is how Kubernetes calls an admission webhook. */
 static const struct http_route webhook_routes[] = {
-	{ "GET", "/health", HTTP_ANONYMOUS, handle_probe, "OPA's Health API." },
-	{ "POST", "/", HTTP_CALLER, handle_api, "The default decision." },
-	{ "*", "/*", HTTP_ANONYMOUS, refuse_api, "Returns 403." },
+	{ "GET", "/health", HTTP_PUBLIC, handle_probe, "OPA's Health API." },
+	{ "POST", "/", HTTP_CALL, handle_api, "The default decision." },
+	{ "*", "/*", HTTP_PUBLIC, refuse_api, "Returns 403." },
 };
 
 /* Returns the address of all interfaces, including IPv6 if sockets are dual-stack. */

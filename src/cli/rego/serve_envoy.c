@@ -135,7 +135,7 @@ on_health(struct grpc_call *call, struct str message)
 }
 
 static const struct grpc_method methods[] = {
-	{ .path = "/envoy.service.auth.v3.Authorization/Check", .role = HTTP_CALLER,
+	{ .path = "/envoy.service.auth.v3.Authorization/Check", .permission = HTTP_CALL,
 	    .on_message = on_check, .on_cancel = on_cancel,
 	    .on_oversized = on_oversized },
 	GRPC_HEALTH(on_health),

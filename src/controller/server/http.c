@@ -156,33 +156,33 @@ serve_enrollment(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/", HTTP_ANONYMOUS, serve_page,
+	{ "GET", "/", HTTP_PUBLIC, serve_page,
 	    "Serve the dashboard." },
-	{ "GET", "/favicon.ico", HTTP_ANONYMOUS, dashboard_serve_icon,
+	{ "GET", "/favicon.ico", HTTP_PUBLIC, dashboard_serve_icon,
 	    "Serve "
 	    "the dashboard's icon." },
-	{ "GET", "/v1/oidc", HTTP_ANONYMOUS, serve_oidc,
+	{ "GET", "/v1/oidc", HTTP_PUBLIC, serve_oidc,
 	    "Get the settings for signing in to the dashboard." },
-	{ "GET", "/metrics", HTTP_VIEWER, serve_metrics, "OpenMetrics." },
-	{ "GET", "/v1/regent/*", HTTP_VIEWER, serve_dashboard,
+	{ "GET", "/metrics", HTTP_READ, serve_metrics, "OpenMetrics." },
+	{ "GET", "/v1/regent/*", HTTP_READ, serve_dashboard,
 	    "Read dashboard data." },
-	{ "POST", "/v1/regent/actions/*", HTTP_VIEWER, serve_dashboard_action,
+	{ "POST", "/v1/regent/actions/*", HTTP_READ, serve_dashboard_action,
 	    "Perform an operator action." },
-	{ "GET", "/v1/keda/*", HTTP_VIEWER, desired_serve_keda,
+	{ "GET", "/v1/keda/*", HTTP_READ, desired_serve_keda,
 	    "Get a target's desired replicas, for KEDA." },
-	{ "GET", "/apis/external.metrics.k8s.io", HTTP_VIEWER,
+	{ "GET", "/apis/external.metrics.k8s.io", HTTP_READ,
 	    desired_serve_group, "Describe the External Metrics API group." },
-	{ "GET", "/apis/external.metrics.k8s.io/v1beta1", HTTP_VIEWER,
+	{ "GET", "/apis/external.metrics.k8s.io/v1beta1", HTTP_READ,
 	    desired_serve_resources, "List the external metrics." },
 	{ "GET", "/apis/external.metrics.k8s.io/v1beta1/namespaces/*",
-	    HTTP_VIEWER, desired_serve_metric,
+	    HTTP_READ, desired_serve_metric,
 	    "Get a target's desired replicas, for the HPA." },
-	OPA_ROUTES(HTTP_VIEWER, serve_opa_api),
-	{ "GET", "/bundles/*", HTTP_VIEWER, serve_bundle,
+	OPA_ROUTES(HTTP_READ, serve_opa_api),
+	{ "GET", "/bundles/*", HTTP_READ, serve_bundle,
 	    "Download a region's active bundle as REGION.tar.gz." },
-	{ "POST", "/v1/enroll", HTTP_ANONYMOUS, serve_enrollment,
+	{ "POST", "/v1/enroll", HTTP_PUBLIC, serve_enrollment,
 	    "Enroll an agent with a join token." },
-	{ "GET", "/health", HTTP_ANONYMOUS, serve_health,
+	{ "GET", "/health", HTTP_PUBLIC, serve_health,
 	    "Return 200 if there is a leader; always with ?live." },
 };
 
@@ -204,18 +204,22 @@ get_http_role(void *owner, const struct pki_identity *identity)
 }
 
 static enum err
-authenticate_token(void *owner, struct str token, struct http_user *ret,
+authenticate_token(void *owner, struct str token, struct http_principal *client,
     struct diag *diag)
 {
 	const struct api_server *server = owner;
 	struct rpc_principal principal;
-	enum err e = oidc_authenticate(server->rt->oidc, token, ret, diag);
+	struct http_user user;
+	enum err e = oidc_authenticate(server->rt->oidc, token, &user, diag);
 
 	if (e != OK)
 		return e;
-	principal_from_user(ret, &principal);
-	return rbac_require_any_role(server->replica, &principal, diag) == OK ?
-	    OK : ERR_REFUSED;
+	principal_from_user(&user, &principal);
+	if (rbac_require_any_role(server->replica, &principal, diag) != OK)
+		return ERR_REFUSED;
+	client->role = HTTP_VIEWER;
+	client->user = memcpy(mem_alloc(sizeof(user)), &user, sizeof(user));
+	return OK;
 }
 
 /* Builds the advertised URL. For a wildcard address it uses this member's peer host. */

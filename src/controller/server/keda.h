@@ -37,5 +37,5 @@ void keda_on_cancel(struct grpc_call *call);
 	KEDA_METHOD("StreamIsActive", keda_stream_is_active, keda_on_cancel, \
 	    "Stream changes of IsActive.")
 #define KEDA_METHOD(name, handler, on_cancel, help) \
-	{ "/externalscaler.ExternalScaler/" name, HTTP_VIEWER, false, handler, \
+	{ "/externalscaler.ExternalScaler/" name, HTTP_READ, false, handler, \
 	    NULL, on_cancel, help }

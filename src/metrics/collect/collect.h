@@ -76,6 +76,7 @@ struct push_body { /* The body of a push request. */
 	struct str bytes;
 	const char *encoding; /* "gzip", "identity" or "". */
 	bool is_json; /* False for Protocol Buffers. */
+	struct str namespace; /* The only one that the sender may report for; empty for all. */
 };
 
 struct collector_set;
@@ -99,9 +100,9 @@ void collector_set_close(struct collector_set *sources);
 /* Ingests a Prometheus remote write 1.0 request. Returns ERR_NOTFOUND if the
  * collector is not configured, and ERR_BUSY if the client should retry later.
  * After ERR_INVAL, ERR_SYNTAX or ERR_LIMIT, the samples before the error have
- * been ingested. */
+ * been ingested. `namespace` is as in struct push_body. */
 MUST_CHECK enum err collector_set_remote_write(struct collector_set *sources,
-    struct str body, struct diag *diag);
+    struct str body, struct str namespace, struct diag *diag);
 
 /* Ingests an OTLP metrics request, with the errors of
  * collector_set_remote_write(). Appends the response, which reports rejected

@@ -355,7 +355,7 @@ collector_set_otlp(struct collector_set *sources, const struct push_body *body,
 
 enum err
 collector_set_remote_write(struct collector_set *sources, struct str body,
-    struct diag *diag)
+    struct str namespace, struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
 	enum err e = admit_push(sources, sources->remote != NULL,
@@ -363,8 +363,8 @@ collector_set_remote_write(struct collector_set *sources, struct str body,
 
 	if (e != OK)
 		return e;
-	e = remote_write_ingest(sources->remote, body, clock_wall_ns() / NS_PER_MS,
-	    diag);
+	e = remote_write_ingest(sources->remote, body, namespace,
+	    clock_wall_ns() / NS_PER_MS, diag);
 	sources->spent_ns += clock_mono_ns() - now_ns;
 	return e;
 }

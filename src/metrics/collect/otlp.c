@@ -482,7 +482,7 @@ otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
 	struct buf plain = { 0 }, message = { 0 };
 	enum err e = decompress_body(body->bytes, body->encoding, &plain, diag);
 
-	push_begin(otlp->push, now_ms);
+	push_begin(otlp->push, body->namespace, now_ms);
 	if (e == OK && body->is_json)
 		e = otlp_from_json(buf_str(&plain), &message, diag);
 	if (e == OK)

@@ -6,6 +6,7 @@
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
+#include "base/scoped_name.h"
 
 enum { DELTAS_KEPT = 8 }; /* Delta timestamps remembered for deduplication. */
 
@@ -35,6 +36,7 @@ struct push {
 	const char *source;
 	int64_t started_ms; /* Series that start later count from zero. */
 	int64_t now_ms; /* Arrival time of the current request. */
+	struct str namespace; /* Of the current request's sender; empty for all. */
 	size_t n; /* Samples in the current request. */
 	size_t n_rejected;
 	bool is_rejected; /* The current sample was rejected. */
@@ -43,7 +45,7 @@ struct push {
 	struct smoother *smoother;
 	struct map series;
 	size_t n_buckets; /* Over all series. */
-	struct buf to;
+	struct buf to, key; /* Scratch space. */
 	struct update_builder builder;
 };
 
@@ -83,11 +85,41 @@ series_free(struct push *push, struct series *series)
 	mem_free(series);
 }
 
+/* Each namespace has its own series, because a sender could otherwise change the baseline of
+ * another one's by using the same labels. Leaves the whole key in `push->key`. */
 static struct series *
 series_find(struct push *push, struct str key)
 {
 	push->key_bytes += key.len;
-	return map_get(&push->series, key);
+	buf_clear(&push->key);
+	buf_add_str(&push->key, push->namespace);
+	buf_add_byte(&push->key, '/');
+	buf_add_str(&push->key, key);
+	return map_get(&push->series, buf_str(&push->key));
+}
+
+/* Confines the matches to the sender's namespace. Returns the number that remain. */
+static size_t
+confine_matches(const struct push *push, struct rule_match *matches, size_t n)
+{
+	struct arena *arena;
+	size_t kept = 0;
+
+	if (push->namespace.len == 0 || n == 0)
+		return n;
+	arena = arena_new();
+	for (size_t i = 0; i < n; i++) {
+		struct rule_match match = matches[i];
+		struct str to = scoped_name(arena, push->namespace, match.to);
+
+		if (to.len != 0) {
+			matches[kept] = match;
+			matches[kept++].to = str_from(mem_memdup0(to.p, to.len), to.len);
+		}
+		rule_matches_fini(&match, 1);
+	}
+	arena_free(arena);
+	return kept;
 }
 
 /* Finds or creates a series. Returns NULL if no rule matches, at the limit, or
@@ -98,7 +130,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 	struct series *series = series_find(push, s->series);
 	bool is_histogram = s->type == EXPOSE_FULL_HISTOGRAM;
 	struct rule_match matches[RULE_MATCHES_MAX];
-	size_t n;
+	size_t n, n_found;
 
 	if (series != NULL && series->is_histogram != is_histogram) {
 		push_reject_sample(push);
@@ -106,18 +138,18 @@ get_series(struct push *push, const struct exposition_sample *s)
 	}
 	if (series != NULL)
 		return series;
-	n = rule_matches_find(&push->rules, s, &push->to, matches);
+	n_found = rule_matches_find(&push->rules, s, &push->to, matches);
+	n = confine_matches(push, matches, n_found);
 	if (n == 0 || push->series.n == PUSH_SERIES_MAX) {
 		rule_matches_fini(matches, n);
-		if (n == 0)
+		if (n_found == 0)
 			collector_count(push->owner, push->source, SAMPLE_UNUSED);
 		else
-			reject(push, SAMPLE_LIMIT);
+			reject(push, n == 0 ? SAMPLE_UNKNOWN : SAMPLE_LIMIT);
 		return NULL;
 	}
 	series = mem_zalloc(sizeof(*series) + n * sizeof(*matches));
-	series->key = str_from(mem_memdup0(s->series.p, s->series.len),
-	    s->series.len);
+	series->key = str_from(mem_memdup0(push->key.data, push->key.len), push->key.len);
 	series->received_ms = push->now_ms;
 	series->is_histogram = is_histogram;
 	series->n_matches = n;
@@ -481,11 +513,12 @@ push_poll(struct push *push, int64_t now_ms)
 /* -- Requests -- */
 
 void
-push_begin(struct push *push, int64_t now_ms)
+push_begin(struct push *push, struct str namespace, int64_t now_ms)
 {
 	if (push->started_ms == 0)
 		push->started_ms = now_ms;
 	push->now_ms = now_ms;
+	push->namespace = namespace;
 	push->n = push->key_bytes = push->n_rejected = push->n_read = 0;
 }
 
@@ -545,5 +578,6 @@ push_close(struct push *push)
 	map_fini(&push->series);
 	smoother_free(push->smoother);
 	buf_fini(&push->to);
+	buf_fini(&push->key);
 	mem_free(push);
 }

@@ -41,8 +41,9 @@ MUST_CHECK enum err push_open(struct arena *arena, struct value config,
 /* Frees the receiver, which may be NULL. */
 void push_close(struct push *push);
 
-/* Starts a request received at `now_ms`. */
-void push_begin(struct push *push, int64_t now_ms);
+/* Starts a request received at `now_ms`. Unless `namespace` is empty, its samples count only
+ * for objects of that namespace. Borrows `namespace` until the request's last sample. */
+void push_begin(struct push *push, struct str namespace, int64_t now_ms);
 /* Starts the next sample. Returns ERR_LIMIT if the request has exceeded a budget. */
 MUST_CHECK enum err push_next_sample(struct push *push, struct diag *diag);
 /* Charges `n_buckets` to the request's budget. */

@@ -152,15 +152,15 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 }
 
 enum err
-remote_write_ingest(struct remote *remote, struct str body, int64_t now_ms,
-    struct diag *diag)
+remote_write_ingest(struct remote *remote, struct str body, struct str namespace,
+    int64_t now_ms, struct diag *diag)
 {
 	struct buf plain = { 0 };
 	struct proto_field f;
 	struct proto in;
 	enum err e = decompress_body(body, "snappy", &plain, diag);
 
-	push_begin(remote->push, now_ms);
+	push_begin(remote->push, namespace, now_ms);
 	in = proto_from(buf_str(&plain));
 	while (e == OK && proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(1))

@@ -15,6 +15,6 @@ void remote_write_close(struct remote *remote);
 /* Ingests a Snappy-compressed WriteRequest received at `now_ms`. After
  * ERR_SYNTAX or ERR_LIMIT, the samples before the error have been ingested. */
 MUST_CHECK enum err remote_write_ingest(struct remote *remote, struct str body,
-    int64_t now_ms, struct diag *diag);
+    struct str namespace, int64_t now_ms, struct diag *diag);
 /* Emits smoothed counts and expires idle series. Call it every second. */
 void remote_write_poll(struct remote *remote, int64_t now_ms);

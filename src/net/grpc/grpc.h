@@ -19,6 +19,8 @@ enum {
 	GRPC_CONNECTIONS_MAX = 256,
 	GRPC_CALLS_MAX = 1000, /* concurrent calls per connection */
 	GRPC_CALLS_ALL_MAX = 16000, /* concurrent calls per server */
+	/* Calls per connection that wait for an identity provider, and so have no quota yet. */
+	GRPC_WAITING_MAX = 32,
 	GRPC_MESSAGE_MAX = 4 << 20, /* bytes, before and after decompression */
 	GRPC_HEADERS_MAX = 16 << 10, /* total bytes of the recognized headers */
 };
@@ -43,22 +45,23 @@ enum grpc_status {
 struct grpc_call {
 	void *owner; /* from the listener's configuration */
 	void *data; /* for the handler; initially NULL */
-	enum http_role role; /* the client's role */
+	struct str namespace; /* the only one that the client may use; empty for all */
 	int64_t deadline_ns; /* monotonic, enforced by the server; INT64_MAX for none */
 };
 
-/* Stores the client's identity in `ret`. */
+/* Stores the client's identity in `ret`, which is valid as long as the call. */
 void grpc_get_principal(const struct grpc_call *call, struct http_principal *ret);
 
 /* An entry in a server's method table. */
 struct grpc_method {
 	const char *path; /* "/package.Service/Method" */
-	enum http_role role; /* minimum role */
+	enum http_permission permission;
 	bool client_streaming; /* client streaming */
 	void (*on_message)(struct grpc_call *call, struct str message);
 	/* Called when a streaming client half-closes. If NULL, that ends the call. */
 	void (*on_half_close)(struct grpc_call *call);
-	/* Called when the client disconnects or the deadline passes. May be NULL. */
+	/* Called when the client disconnects or loses its permission, or the deadline passes.
+	 * May be NULL. */
 	void (*on_cancel)(struct grpc_call *call);
 	const char *help; /* description for the manual */
 	/* Ends a unary call whose message exceeds GRPC_MESSAGE_MAX. If NULL, the
@@ -81,7 +84,7 @@ void grpc_respond(struct grpc_call *call, struct str message);
 /* Method table entry for the gRPC health checking protocol. `fn` must call
  * grpc_respond_health(). */
 #define GRPC_HEALTH(fn) \
-	{ "/grpc.health.v1.Health/Check", HTTP_ANONYMOUS, false, fn, NULL, NULL, \
+	{ "/grpc.health.v1.Health/Check", HTTP_PUBLIC, false, fn, NULL, NULL, \
 	    "Report health, like GET /health." }
 /* Responds to a health check with SERVING or NOT_SERVING. */
 void grpc_respond_health(struct grpc_call *call, bool healthy);
@@ -95,10 +98,13 @@ struct grpc_config {
 struct grpc_server;
 
 /* Starts listening. The pointers in `config` must outlive the server. Fails
- * like http_listener_open(). */
+ * like http_listener_open() and http_permission_check(). */
 MUST_CHECK enum err grpc_server_new(uv_loop_t *loop,
     const struct grpc_config *config, struct grpc_server **ret,
     struct diag *diag);
+/* Authorizes the calls again for which `authenticate` returned ERR_BUSY. Call it outside any
+ * handler. Accepts NULL. */
+void grpc_server_resume(struct grpc_server *server);
 /* Cancels all calls, sends GOAWAY and closes the server. Memory is freed in the
  * next loop iteration. Accepts NULL. */
 void grpc_server_free(struct grpc_server *server);

@@ -278,14 +278,13 @@ conn_ready(uv_poll_t *poll, int status, int events)
 
 /* conn_poll() closes the connection if its certificate becomes invalid. */
 static void
-conn_get_principal(void *data, struct str authorization, struct http_principal *ret)
+conn_get_peer(void *data, struct http_principal *ret)
 {
 	const struct conn *conn = data;
 	const struct pki_peer *peer = conn->tls == NULL ? NULL :
 	    pki_session_peer(conn->tls);
 
-	http_listener_get_principal(&conn->server->listener, conn->fd,
-	    authorization, ret);
+	http_listener_get_peer(&conn->server->listener, conn->fd, ret);
 	ret->certified = peer != NULL;
 	if (peer != NULL)
 		ret->identity = *pki_peer_identity(peer);
@@ -347,7 +346,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 		.listener = &server->listener,
 		.calls = &server->calls,
 		.wake = conn_wake,
-		.get_principal = conn_get_principal,
+		.get_peer = conn_get_peer,
 		.data = conn };
 	const int on = 1;
 
@@ -448,9 +447,14 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
     struct grpc_server **ret, struct diag *diag)
 {
 	struct grpc_server *server = mem_zalloc(sizeof(*server));
-	enum err e = http_listener_open(&server->listener, loop, &config->listener,
-	    &server->fd, diag);
+	enum err e = OK;
 
+	for (size_t i = 0; e == OK && i < config->n_methods; i++)
+		e = http_permission_check(config->methods[i].permission, config->methods[i].path,
+		    diag);
+	if (e == OK)
+		e = http_listener_open(&server->listener, loop, &config->listener, &server->fd,
+		    diag);
 	if (e != OK) {
 		http_listener_close(&server->listener);
 		mem_free(server);
@@ -473,6 +477,13 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 	    uv_timer_start(&server->timer, server_poll, POLL_MS, POLL_MS) == 0);
 	*ret = server;
 	return OK;
+}
+
+void
+grpc_server_resume(struct grpc_server *server)
+{
+	for (struct conn *c = server == NULL ? NULL : server->conns; c != NULL; c = c->next)
+		grpc_session_resume(c->session);
 }
 
 void

@@ -57,7 +57,8 @@ struct call {
 	int32_t stream;
 	const struct grpc_method *method; /* NULL until the call is authorized */
 	struct quota_holder *quota_holder; /* quota slot; NULL until the call is authorized */
-	enum http_role token; /* role of the bearer token */
+	const struct grpc_method *waiting; /* set until an identity provider has answered */
+	struct http_grant grant;
 	struct buf headers; /* concatenated values; freed after dispatch */
 	struct {
 		size_t at, len;
@@ -81,7 +82,7 @@ struct grpc_session {
 	struct grpc_session_owner owner;
 	nghttp2_session *h2;
 	struct call *calls;
-	size_t n_calls, partial, unread;
+	size_t n_calls, n_waiting, partial, unread;
 	int64_t progress_ns; /* time of the last output progress */
 	bool busy; /* inside a session function, whose caller will flush */
 	bool established;
@@ -259,7 +260,7 @@ static void
 call_consume(struct call *call, size_t len)
 {
 	call->withheld += len;
-	if (call->throttled || call->withheld == 0)
+	if (call->throttled || call->waiting != NULL || call->withheld == 0)
 		return;
 	/* This fails if the stream has just closed. */
 	IGNORE_RESULT(nghttp2_session_consume_stream(call->session->h2, call->stream,
@@ -366,41 +367,41 @@ find_method(const struct grpc_session *session, struct str path)
 void
 grpc_get_principal(const struct grpc_call *base, struct http_principal *ret)
 {
-	const struct call *call = (const struct call *)base;
-	const struct grpc_session_owner *owner = &call->session->owner;
-
-	owner->get_principal(owner->data, STR(""), ret);
-	ret->token = call->token;
+	*ret = ((const struct call *)base)->grant.principal;
 }
 
-/* Authorizes the call and acquires a quota slot. On failure, ends the call and
- * returns false. */
-static bool
-authorize_call(struct call *call, const struct grpc_method *method)
+/* Authorizes the call and acquires a quota slot. Sets `method` or `waiting`, or ends the call. */
+static void
+authorize_call(struct call *call, const struct grpc_method *method, struct str authorization)
 {
-	const struct grpc_session_owner *owner = &call->session->owner;
-	const struct http_listener_config *config = &owner->listener->config;
-	struct str authorization = get_header(call, HEADER_AUTHORIZATION);
-	struct http_principal principal;
+	struct grpc_session *session = call->session;
+	const struct grpc_session_owner *owner = &session->owner;
+	struct http_principal peer;
+	struct diag diag = { 0 };
+	enum err e;
 
-	owner->get_principal(owner->data, authorization, &principal);
-	call->token = principal.token;
-	if (!http_listener_get_role(owner->listener, authorization,
-		&call->base.role))
-		call->base.role = principal.certified && config->role != NULL ?
-		    config->role(config->owner, &principal.identity) :
-		    HTTP_ANONYMOUS;
-	if (call->base.role >= method->role) {
-		call->quota_holder = quota_acquire(owner->calls, &principal);
-		if (call->quota_holder == NULL)
-			call_end(call, GRPC_RESOURCE_EXHAUSTED,
-			    "too many concurrent calls");
-		return call->quota_holder != NULL;
+	owner->get_peer(owner->data, &peer);
+	e = http_authorize(owner->listener, &peer, authorization, method->permission,
+	    &call->grant, &diag);
+	if (e == ERR_BUSY && session->n_waiting < GRPC_WAITING_MAX) {
+		call->waiting = method;
+		session->n_waiting++;
+		return;
 	}
-	call_end(call, call->base.role == HTTP_ANONYMOUS ?
-	    GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "remote clients "
-	    "need a certificate or token that permits this call");
-	return false;
+	if (e == OK)
+		call->quota_holder = quota_acquire(owner->calls, &call->grant.principal);
+	if (call->quota_holder == NULL) {
+		http_grant_fini(&call->grant);
+		call_end(call, e == OK ? GRPC_RESOURCE_EXHAUSTED :
+		    e == ERR_BUSY || e == ERR_IO ? GRPC_UNAVAILABLE :
+		    e == ERR_REFUSED ? GRPC_PERMISSION_DENIED : GRPC_UNAUTHENTICATED,
+		    e == OK ? "too many concurrent calls" : diag.text);
+		return;
+	}
+	call->method = method;
+	call->base.namespace = str_from_c(call->grant.principal.namespace);
+	if (method->client_streaming)
+		call->since_ns = 0; /* A unary call stays on the clock until its message. */
 }
 
 /* Validates and routes a call after its headers have arrived. */
@@ -428,13 +429,11 @@ call_begin(struct call *call)
 	    !str_eq_c(encoding, "gzip"))
 		call_end(call, GRPC_UNIMPLEMENTED,
 		    "unsupported message encoding: use gzip or identity");
-	if (call->ended || !authorize_call(call, method))
+	if (call->ended)
 		return;
-	call->method = method;
-	if (method->client_streaming)
-		call->since_ns = 0; /* A unary call stays on the clock until its message. */
 	if (timeout_ns != INT64_MAX)
 		call->base.deadline_ns = clock_mono_ns() + timeout_ns;
+	authorize_call(call, method, get_header(call, HEADER_AUTHORIZATION));
 }
 
 /* -- Messages -------------------------------------------------------------- */
@@ -518,10 +517,12 @@ call_deliver(struct call *call)
 static void
 call_receive(struct call *call, const void *bytes, size_t len)
 {
-	if (call->ended || call->method == NULL)
+	if (call->ended || (call->method == NULL && call->waiting == NULL))
 		return;
 	buf_add(&call->in, bytes, len);
 	call->session->partial += len;
+	if (call->waiting != NULL)
+		return; /* It gets no further flow-control credit. */
 	if (call->method->client_streaming)
 		call_deliver(call);
 	else if (call->in.len <= PREFIX + GRPC_MESSAGE_MAX)
@@ -673,7 +674,9 @@ call_free(struct call *call)
 	if (call->next != NULL)
 		call->next->link = call->link;
 	quota_release(session->owner.calls, call->quota_holder);
+	http_grant_fini(&call->grant);
 	session->n_calls--;
+	session->n_waiting -= call->waiting != NULL;
 	session->partial -= call->in.len;
 	session->unread -= call->out.len - call->out_at;
 	buf_fini(&call->headers);
@@ -775,6 +778,51 @@ grpc_session_write(struct grpc_session *session, struct buf *out)
 	session->busy = false;
 }
 
+/* Authorizes a waiting call, and catches up with what it has received since. */
+static void
+call_retry(struct call *call)
+{
+	const struct grpc_method *method = call->waiting;
+	struct http_grant first = call->grant;
+
+	call->waiting = NULL;
+	call->session->n_waiting--;
+	authorize_call(call, method, buf_str(&first.authorization));
+	http_grant_fini(&first);
+	if (call->method == NULL)
+		return;
+	call_consume(call, 0);
+	if (method->client_streaming)
+		call_deliver(call);
+	if (call->half_closed)
+		call_half_close(call);
+}
+
+void
+grpc_session_resume(struct grpc_session *session)
+{
+	if (session->n_waiting == 0)
+		return;
+	session->busy = true;
+	for (struct call *call = session->calls; call != NULL; call = call->next)
+		if (call->waiting != NULL && !call->ended)
+			call_retry(call);
+	session->busy = false;
+	session_wake(session);
+}
+
+static bool
+call_is_permitted(struct call *call, int64_t now_ns)
+{
+	const struct grpc_session_owner *owner = &call->session->owner;
+	struct http_principal peer;
+
+	if (call->ended || call->method == NULL || !http_grant_is_due(&call->grant, now_ns))
+		return true;
+	owner->get_peer(owner->data, &peer);
+	return http_grant_renew(owner->listener, &peer, &call->grant);
+}
+
 /* Returns the reason why the call has timed out, or NULL. */
 static const char *
 call_timeout_reason(const struct call *call, int64_t now_ns)
@@ -798,6 +846,9 @@ grpc_session_poll(struct grpc_session *session, int64_t now_ns)
 
 		if (reason != NULL)
 			call_cancel(call, GRPC_DEADLINE_EXCEEDED, reason);
+		else if (!call_is_permitted(call, now_ns))
+			call_cancel(call, GRPC_PERMISSION_DENIED,
+			    "the client's credentials no longer permit this call");
 		call->throttled = false;
 		call_consume(call, 0);
 	}

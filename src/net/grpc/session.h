@@ -13,9 +13,8 @@ struct grpc_session_owner {
 	struct client_quota *calls; /* shared by all sessions */
 	/* Signals new output. The callback must schedule the write, not perform it. */
 	void (*wake)(void *data);
-	/* Identifies the client, given its Authorization header. */
-	void (*get_principal)(void *data, struct str authorization,
-	    struct http_principal *ret);
+	/* Gets what the connection proves about the client. */
+	void (*get_peer)(void *data, struct http_principal *ret);
 	void *data;
 };
 
@@ -28,8 +27,10 @@ void grpc_session_free(struct grpc_session *session); /* Accepts NULL. */
 bool grpc_session_read(struct grpc_session *session, const void *bytes, size_t len);
 /* Appends up to about 64 KiB of pending output. */
 void grpc_session_write(struct grpc_session *session, struct buf *out);
-/* Ends expired calls; call it about once a second. Returns false if the client
- * has stopped reading its output. */
+/* Implements grpc_server_resume() for one connection. */
+void grpc_session_resume(struct grpc_session *session);
+/* Ends the calls that have expired or lost their permission; call it about once a second.
+ * Returns false if the client has stopped reading its output. */
 bool grpc_session_poll(struct grpc_session *session, int64_t now_ns);
 /* Cancels all calls and queues GOAWAY. */
 void grpc_session_stop(struct grpc_session *session);

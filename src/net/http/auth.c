@@ -1,5 +1,5 @@
 /* HTTP and gRPC authentication by bearer token, client certificate or Unix peer
- * credentials.
+ * credentials, and authorization by the route's permission.
  *
  * Local clients are trusted and use plaintext. Remote clients use TLS and need
  * a role, which comes from their token or from the program's mapping of their
@@ -201,56 +201,6 @@ http_listener_poll(struct http_listener *listener)
 
 /* -- Authentication -------------------------------------------------------- */
 
-enum http_role
-http_listener_token_role(const struct http_listener *listener,
-    struct str authorization, unsigned *ret_line)
-{
-	*ret_line = 0;
-	return listener->tokens == NULL ||
-	    !str_starts_with(authorization, STR(BEARER)) ? HTTP_ANONYMOUS :
-	    tokens_role(listener->tokens, str_from(authorization.p +
-	    strlen(BEARER), authorization.len - strlen(BEARER)), ret_line);
-}
-
-bool
-http_listener_get_role(const struct http_listener *listener,
-    struct str authorization, enum http_role *ret)
-{
-	unsigned line;
-
-	if (!listener->remote || (!listener->secure && listener->tokens == NULL &&
-	    listener->config.authenticate == NULL))
-		*ret = HTTP_CALLER;
-	else if (!listener->secure || (listener->tokens != NULL &&
-	    str_starts_with(authorization, STR(BEARER))))
-		*ret = http_listener_token_role(listener, authorization, &line);
-	else if (listener->config.external != NULL)
-		*ret = listener->tokens == NULL ? HTTP_CALLER : HTTP_ANONYMOUS;
-	else
-		return false;
-	return true;
-}
-
-enum err
-http_listener_authenticate(const struct http_listener *listener,
-    struct str authorization, struct http_user **ret, struct diag *diag)
-{
-	const struct http_listener_config *config = &listener->config;
-	struct http_user user;
-	unsigned line;
-	enum err e;
-
-	if (config->authenticate == NULL ||
-	    !str_starts_with(authorization, STR(BEARER)) ||
-	    http_listener_token_role(listener, authorization, &line) != HTTP_ANONYMOUS)
-		return ERR_NOTFOUND;
-	e = config->authenticate(config->owner, str_from(authorization.p +
-	    strlen(BEARER), authorization.len - strlen(BEARER)), &user, diag);
-	if (e == OK)
-		*ret = memcpy(mem_alloc(sizeof(user)), &user, sizeof(user));
-	return e;
-}
-
 /* Writes the peer's numeric address without the port, or "". */
 static void
 format_peer_host(int fd, char out[], size_t size)
@@ -265,21 +215,151 @@ format_peer_host(int fd, char out[], size_t size)
 }
 
 void
-http_listener_get_principal(const struct http_listener *listener, int fd,
-    struct str authorization, struct http_principal *ret)
+http_listener_get_peer(const struct http_listener *listener, int fd,
+    struct http_principal *ret)
 {
 	struct ucred user = { .uid = (uid_t)-1 };
 	socklen_t len = sizeof(user);
 
 	*ret = (struct http_principal){ .same_host = !listener->remote };
-	ret->token = http_listener_token_role(listener, authorization,
-	    &ret->token_line);
-	if (listener->remote && !listener->secure)
+	if (listener->remote)
 		format_peer_host(fd, ret->remote_host, sizeof(ret->remote_host));
 	ret->local = listener->unix_path != NULL &&
 	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &user, &len) == 0;
 	ret->uid = ret->local ? user.uid : (uid_t)-1;
 }
+
+/* Returns the role of a client that no identity provider has vouched for. */
+static enum http_role
+get_role(const struct http_listener *listener, const struct http_principal *principal,
+    bool has_bearer)
+{
+	const struct http_listener_config *config = &listener->config;
+
+	if (!listener->remote ||
+	    (!listener->secure && listener->tokens == NULL && config->authenticate == NULL))
+		return HTTP_CALLER;
+	if (!listener->secure || (listener->tokens != NULL && has_bearer))
+		return principal->token;
+	if (config->external != NULL)
+		return listener->tokens == NULL ? HTTP_CALLER : HTTP_ANONYMOUS;
+	if (principal->front_proxy)
+		return HTTP_VIEWER;
+	return principal->certified && config->role != NULL ?
+	    config->role(config->owner, &principal->identity) : HTTP_ANONYMOUS;
+}
+
+/* Completes the grant's principal. A public route never waits for an identity provider. */
+static enum err
+authenticate(const struct http_listener *listener, struct str authorization,
+    struct http_grant *grant, struct diag *diag)
+{
+	const struct http_listener_config *config = &listener->config;
+	struct http_principal *principal = &grant->principal;
+	bool has_bearer = str_starts_with(authorization, STR(BEARER));
+	enum err e = ERR_NOTFOUND;
+
+	if (principal->expired)
+		return OK;
+	if (has_bearer) {
+		struct str secret = str_from(authorization.p + strlen(BEARER),
+		    authorization.len - strlen(BEARER));
+		struct diag cause = { 0 };
+
+		if (listener->tokens != NULL)
+			tokens_identify(listener->tokens, secret, principal);
+		if (principal->token == HTTP_ANONYMOUS && config->authenticate != NULL &&
+		    grant->permission != HTTP_PUBLIC)
+			e = config->authenticate(config->owner, secret, principal, &cause);
+		if (e != ERR_NOTFOUND || principal->token != HTTP_ANONYMOUS)
+			buf_add_str(&grant->authorization, authorization);
+		if (e != ERR_NOTFOUND)
+			return e == OK ? OK : err_set(diag, e, "%s", cause.text);
+	}
+	principal->role = get_role(listener, principal, has_bearer);
+	return OK;
+}
+
+/* -- Authorization --------------------------------------------------------- */
+
+static const struct {
+	enum http_role role;
+	bool in_namespace;
+} permissions[] = {
+	[HTTP_PUBLIC] = { HTTP_ANONYMOUS, false },
+	[HTTP_READ] = { HTTP_VIEWER, false },
+	[HTTP_CALL] = { HTTP_CALLER, false },
+	[HTTP_READ_IN_NAMESPACE] = { HTTP_VIEWER, true },
+	[HTTP_CALL_IN_NAMESPACE] = { HTTP_CALLER, true },
+};
+
+enum err
+http_permission_check(enum http_permission permission, const char *path, struct diag *diag)
+{
+	return permission != HTTP_UNDECLARED && (size_t)permission < ARRAY_LEN(permissions) ?
+	    OK : err_set(diag, ERR_INVAL, "route %s declares no permission", path);
+}
+
+enum err
+http_authorize(const struct http_listener *listener, const struct http_principal *peer,
+    struct str authorization, enum http_permission permission, struct http_grant *grant,
+    struct diag *diag)
+{
+	struct http_principal *principal = &grant->principal;
+	enum err e;
+
+	*grant = (struct http_grant){ .principal = *peer, .permission = permission,
+		.checked_ns = clock_mono_ns() };
+	e = authenticate(listener, authorization, grant, diag);
+	if (e != OK)
+		return e;
+	if (principal->namespace[0] != '\0' && !permissions[permission].in_namespace) {
+		principal->role = principal->token = HTTP_ANONYMOUS;
+		return permission == HTTP_PUBLIC ? OK : err_set(diag, ERR_REFUSED,
+		    "the token is limited to the namespace %s, but this request covers all "
+		    "namespaces", principal->namespace);
+	}
+	if (principal->role >= permissions[permission].role)
+		return OK;
+	if (principal->role != HTTP_ANONYMOUS)
+		return err_set(diag, ERR_REFUSED, "this request requires the caller role");
+	return err_set(diag, ERR_DENIED, "remote clients need a %s that permits this request",
+	    listener->config.role != NULL ? "certificate or token" : "bearer token");
+}
+
+void
+http_grant_fini(struct http_grant *grant)
+{
+	mem_free(grant->principal.user);
+	buf_fini(&grant->authorization);
+	*grant = (struct http_grant){ .permission = HTTP_UNDECLARED };
+}
+
+bool
+http_grant_is_due(const struct http_grant *grant, int64_t now_ns)
+{
+	return now_ns - grant->checked_ns >= HTTP_RECHECK_S * NS_PER_S;
+}
+
+bool
+http_grant_renew(const struct http_listener *listener, const struct http_principal *peer,
+    struct http_grant *grant)
+{
+	const struct http_principal *old = &grant->principal;
+	struct http_grant next;
+	enum err e = http_authorize(listener, peer, buf_str(&grant->authorization),
+	    grant->permission, &next, NULL);
+	/* A local client keeps its role without the token, but not what the token added. */
+	bool is_same = strcmp(next.principal.namespace, old->namespace) == 0 &&
+	    (next.principal.token == HTTP_ANONYMOUS) == (old->token == HTTP_ANONYMOUS) &&
+	    (next.principal.user == NULL) == (old->user == NULL);
+
+	grant->checked_ns = next.checked_ns;
+	http_grant_fini(&next);
+	return e == ERR_BUSY || (e == OK && is_same);
+}
+
+/* -- Origin ---------------------------------------------------------------- */
 
 /* Returns true if `host` is an accepted name of this server. */
 static bool

@@ -10,6 +10,7 @@ struct token {
 	unsigned char digest[SHA256_SIZE];
 	enum http_role role;
 	unsigned line;
+	char namespace[NAME_ID_BYTES + 1];
 };
 
 struct list {
@@ -71,12 +72,34 @@ next_line(struct str *text)
 	return line;
 }
 
+/* Parses the rest of the line into the list's next token. A token has one scope, because a
+ * second line must not widen the first unnoticed. */
+static MUST_CHECK enum err
+read_namespace(struct str line, struct list *list, struct diag *diag)
+{
+	struct token *token = &list->items[list->n];
+	struct str namespace = next_word(&line);
+
+	if (next_word(&line).len != 0 ||
+	    (namespace.len != 0 && !name_is_valid(NAME_ID, namespace)))
+		return err_set(diag, ERR_INVAL, "only one namespace may follow the token");
+	memcpy(token->namespace, namespace.p, namespace.len);
+	token->namespace[namespace.len] = '\0';
+	for (const struct token *other = list->items; other != token; other++)
+		if (memcmp(other->digest, token->digest, sizeof(token->digest)) == 0 &&
+		    strcmp(other->namespace, token->namespace) != 0)
+			return err_set(diag, ERR_INVAL, "line %u has this token with another "
+			    "scope: use one token for each namespace", other->line);
+	return OK;
+}
+
 /* Parses one line. Error messages never include the token. */
 static MUST_CHECK enum err
 read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 {
 	struct str name = next_word(&line), secret = next_word(&line);
 	struct token *token = &list->items[list->n];
+	enum err e;
 
 	if (name.len == 0 || *name.p == '#')
 		return OK;
@@ -88,17 +111,16 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 		if (str_eq_c(name, roles[i].name))
 			token->role = roles[i].role;
 	if (token->role == HTTP_ANONYMOUS)
-		return err_set(diag, ERR_INVAL, "expected ROLE TOKEN, where "
+		return err_set(diag, ERR_INVAL, "expected ROLE TOKEN [NAMESPACE], where "
 		    "ROLE is viewer or caller");
 	if (secret.len < TOKEN_BYTES_MIN || secret.len > TOKEN_BYTES_MAX)
 		return err_set(diag, ERR_INVAL, "a token must have %d to %d "
 		    "characters", TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
-	if (next_word(&line).len != 0)
-		return err_set(diag, ERR_INVAL, "unexpected text after the token");
 	sha256_bytes(secret.p, secret.len, token->digest);
 	token->line = row;
-	list->n++;
-	return OK;
+	e = read_namespace(line, list, diag);
+	list->n += e == OK;
+	return e;
 }
 
 static MUST_CHECK enum err
@@ -179,21 +201,19 @@ tokens_commit_reload(struct tokens *tokens)
 
 /* -- Lookup ---------------------------------------------------------------- */
 
-enum http_role
-tokens_role(const struct tokens *tokens, struct str secret, unsigned *ret_line)
+void
+tokens_identify(const struct tokens *tokens, struct str secret, struct http_principal *principal)
 {
 	unsigned char digest[SHA256_SIZE];
-	enum http_role role = HTTP_ANONYMOUS;
 
-	*ret_line = 0;
 	sha256_bytes(secret.p, secret.len, digest);
 	for (size_t i = 0; i < tokens->list.n; i++) {
 		const struct token *token = &tokens->list.items[i];
 
 		if (CRYPTO_memcmp(digest, token->digest, sizeof(digest)) != 0)
 			continue;
-		role = MAX(role, token->role);
-		*ret_line = token->line;
+		principal->token = MAX(principal->token, token->role);
+		principal->token_line = token->line;
+		memcpy(principal->namespace, token->namespace, sizeof(token->namespace));
 	}
-	return role;
 }

@@ -13,7 +13,7 @@ enum {
 
 struct tokens;
 
-/* Loads a file of "ROLE TOKEN" lines and '#' comments. Returns ERR_DENIED if
+/* Loads a file of "ROLE TOKEN [NAMESPACE]" lines and '#' comments. Returns ERR_DENIED if
  * other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
 MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret,
     struct diag *diag);
@@ -24,11 +24,6 @@ MUST_CHECK enum err tokens_prepare_reload(struct tokens *tokens, struct diag *di
 /* Switches to the tokens that tokens_prepare_reload() has read. Returns false if
  * there are none. */
 bool tokens_commit_reload(struct tokens *tokens);
-/* Returns the role of `secret`, or HTTP_ANONYMOUS if it is unknown. `*ret_line`
- * is its line in the file, or 0. */
-enum http_role tokens_role(const struct tokens *tokens, struct str secret,
-    unsigned *ret_line);
-/* Works like tokens_role() on an Authorization header. The listener need not
- * have tokens. */
-enum http_role http_listener_token_role(const struct http_listener *listener,
-    struct str authorization, unsigned *ret_line);
+/* Sets the principal's `token`, `token_line` and `namespace` if `secret` is in the file. */
+void tokens_identify(const struct tokens *tokens, struct str secret,
+    struct http_principal *principal);

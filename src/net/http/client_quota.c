@@ -42,6 +42,10 @@ get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s", principal->user->name));
 		return true;
 	}
+	if (principal->namespace[0] != '\0') {
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "namespace %s", principal->namespace));
+		return true;
+	}
 	if (principal->certified)
 		pki_identity_write(&principal->identity, out);
 	else if (principal->token != HTTP_ANONYMOUS)

@@ -36,13 +36,14 @@ struct http_request {
 	const char *rest; /* text matched by the route's trailing '*', or "" */
 	struct str body;
 	enum http_role role; /* the client's role */
+	struct str namespace; /* the only one that the client may use; empty for all */
 	void *state; /* private to the server */
 };
 
 /* Returns the raw path and query, such as "/a%2Fb?c=d". */
 const char *http_target(const struct http_request *request);
 
-/* Stores the client's identity in `ret`. */
+/* Stores the client's identity in `ret`, which is valid as long as the request. */
 void http_get_principal(const struct http_request *request,
     struct http_principal *ret);
 
@@ -112,8 +113,8 @@ struct http_stream;
  * `response`. If the stream quota is used up, sets a 503 and returns NULL. */
 struct http_stream *http_stream(const struct http_request *request,
     struct http_response *response);
-/* Queues more data. Returns false if the client has disconnected or is
- * HTTP_STREAM_BYTES behind; the caller must then end the stream. */
+/* Queues more data. Returns false if the client has disconnected, has lost the route's
+ * permission or is HTTP_STREAM_BYTES behind; the caller must then end the stream. */
 bool http_stream_send(struct http_stream *stream, struct str bytes);
 /* Returns true if the client is connected and earlier data is still queued. */
 bool http_stream_is_behind(const struct http_stream *stream);
@@ -126,7 +127,7 @@ void http_stream_end(struct http_stream *stream);
 struct http_route {
 	const char *method;
 	const char *path;
-	enum http_role role; /* minimum role */
+	enum http_permission permission;
 	http_fn *fn;
 	const char *help; /* description for the manual */
 	bool any_host; /* skip the Host and Origin checks, for proxies */
@@ -148,7 +149,7 @@ struct http_server;
 
 /* Starts listening. An unknown path gets 404, a wrong method 405 and an
  * oversized body 413. The pointers in `config` must outlive the server. Fails
- * like http_listener_open(). */
+ * like http_listener_open() and http_permission_check(). */
 MUST_CHECK enum err http_server_new(uv_loop_t *loop,
     const struct http_config *config, struct http_server **ret,
     struct diag *diag);
@@ -156,6 +157,9 @@ MUST_CHECK enum err http_server_new(uv_loop_t *loop,
  * one. Accepts NULL. */
 MUST_CHECK enum err http_server_reload_tls(struct http_server *server,
     struct diag *diag);
+/* Authorizes the requests again for which `authenticate` returned ERR_BUSY. Call it outside
+ * any handler. Accepts NULL. */
+void http_server_resume(struct http_server *server);
 /* Closes the server. Memory is freed in the next loop iteration. Accepts NULL. */
 void http_server_free(struct http_server *server);
 /* Returns true if the server uses TLS. */

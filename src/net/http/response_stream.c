@@ -14,6 +14,7 @@
 struct http_stream {
 	struct streams *streams; /* NULL once libmicrohttpd has released it */
 	struct MHD_Connection *connection;
+	struct http_grant *grant; /* valid while `streams` is */
 	struct quota_holder *holder; /* quota slot; NULL once released */
 	struct buf bytes;
 	size_t sent; /* bytes of `bytes` already sent */
@@ -64,18 +65,19 @@ streams_sweep(struct streams *streams)
 
 struct http_stream *
 stream_new(struct streams *streams, struct MHD_Connection *connection,
-    const struct http_principal *principal)
+    struct http_grant *grant)
 {
 	struct http_stream *stream;
 	struct quota_holder *holder;
 
 	if (streams->quota.n >= streams->quota.max * LIMIT_CLIENT_SHARE / 100)
 		streams_sweep(streams);
-	holder = quota_acquire(&streams->quota, principal);
+	holder = quota_acquire(&streams->quota, &grant->principal);
 	if (holder == NULL)
 		return NULL;
 	stream = mem_zalloc(sizeof(*stream));
 	stream->holder = holder;
+	stream->grant = grant;
 	stream->streams = streams;
 	stream->connection = connection;
 	stream->next = streams->newest;
@@ -186,6 +188,20 @@ http_stream_end(struct http_stream *stream)
 	}
 	stream_wake(stream);
 	stream->streams->run(stream->streams->server);
+}
+
+void
+streams_recheck(struct streams *streams)
+{
+	int64_t now_ns = clock_mono_ns();
+
+	for (struct http_stream *s = streams->newest; s != NULL; s = s->next) {
+		if (s->ended || !http_grant_is_due(s->grant, now_ns) ||
+		    streams->renew(streams->server, s->connection, s->grant))
+			continue;
+		s->ended = true;
+		stream_wake(s);
+	}
 }
 
 void

@@ -4,8 +4,8 @@
  * The loop runs libmicrohttpd when its epoll descriptor is readable, on a timer
  * for timeouts, and again when a run leaves work behind. libmicrohttpd's own
  * timeout restarts with every byte, so connection_tracker.c enforces the real
- * deadlines. handshake_throttle.c paces TLS handshakes, and auth.c determines
- * the role that each route checks. */
+ * deadlines. handshake_throttle.c paces TLS handshakes, and auth.c decides
+ * whether a client has a route's permission. */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
@@ -20,8 +20,8 @@
 #include "net/http/handshake_throttle.h"
 #include "net/http/header_budget.h"
 #include "net/http/response_stream.h"
+#include "net/http/routes.h"
 #include "net/http/server_tls.h"
-#include "net/http/bearer_tokens.h"
 #include "net/http/connection_tracker.h"
 #include "net/io/fd_budget.h"
 #include "net/net.h"
@@ -57,7 +57,8 @@ struct http_server {
 /* State of one request. */
 struct request_state {
 	char *target;
-	struct http_user *user; /* verified once, so that all checks agree */
+	struct http_grant grant; /* resolved once, so that all checks agree */
+	bool awaits_identity; /* deferred until http_server_resume() */
 	bool has_headers; /* the headers have arrived */
 	struct buf body;
 	bool too_large, over_budget;
@@ -81,33 +82,6 @@ struct http_deferred {
 
 static void http_run_soon(void *data);
 
-/* Returns true if the route's path matches, and sets `*ret_rest` to the text
- * matched by '*'. */
-static bool
-route_matches(const struct http_route *route, const char *path,
-    const char **ret_rest)
-{
-	size_t len = strlen(route->path);
-
-	*ret_rest = "";
-	if (len == 0 || route->path[len - 1] != '*')
-		return strcmp(route->path, path) == 0;
-	if (strncmp(route->path, path, len - 1) != 0 || path[len - 1] == '\0')
-		return false;
-	*ret_rest = path + len - 1;
-	return true;
-}
-
-/* HEAD matches a GET route; libmicrohttpd omits the body (RFC 9110, 9.3.2). */
-static bool
-method_matches(const struct http_route *route, const char *method)
-{
-	return strcmp(route->method, method) == 0 ||
-	    strcmp(route->method, "*") == 0 ||
-	    (strcmp(method, MHD_HTTP_METHOD_HEAD) == 0 &&
-	    strcmp(route->method, MHD_HTTP_METHOD_GET) == 0);
-}
-
 /* -- Authorization --------------------------------------------------------- */
 
 static struct str
@@ -130,36 +104,38 @@ get_tls_session(struct MHD_Connection *connection)
 	return info == NULL ? NULL : info->tls_session;
 }
 
-static enum http_role
-get_certificate_role(const struct http_server *server,
-    struct MHD_Connection *connection, struct diag *diag)
+/* Gets what the connection proves. `diag` receives the reason for a refused certificate. */
+static void
+get_peer(const struct http_server *server, struct MHD_Connection *connection,
+    struct http_principal *ret, struct diag *diag)
 {
-	void *session = get_tls_session(connection);
 	const struct http_listener_config *config = &server->listener.config;
-	struct pki_identity identity;
+	void *session = server->tls == NULL ? NULL : get_tls_session(connection);
 
-	if (session != NULL && tls_is_proxy(session, server->config.proxy))
-		return HTTP_VIEWER;
-	if (session == NULL || config->role == NULL ||
-	    http_conn_get_identity(connection, config->pki, &identity, diag) != OK)
-		return HTTP_ANONYMOUS;
-	return config->role(config->owner, &identity);
+	http_listener_get_peer(&server->listener, MHD_get_connection_info(connection,
+	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd, ret);
+	if (session == NULL)
+		return;
+	ret->expired = tls_external_expired(server->tls, session);
+	ret->front_proxy = tls_is_proxy(session, server->config.proxy);
+	ret->certified = config->external == NULL && config->role != NULL &&
+	    http_conn_get_identity(connection, config->pki, &ret->identity, diag) == OK;
+}
+
+static bool
+renew_grant(void *data, struct MHD_Connection *connection, struct http_grant *grant)
+{
+	const struct http_server *server = data;
+	struct http_principal peer;
+
+	get_peer(server, connection, &peer, NULL);
+	return http_grant_renew(&server->listener, &peer, grant);
 }
 
 void
 http_get_principal(const struct http_request *request, struct http_principal *ret)
 {
-	const struct request_state *pending = request->state;
-	const struct http_server *server = pending->server;
-	void *session = get_tls_session(pending->connection);
-
-	http_listener_get_principal(&server->listener, MHD_get_connection_info(
-	    pending->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION), ret);
-	ret->user = pending->user;
-	ret->certified = server->tls != NULL && session != NULL &&
-	    http_conn_get_identity(pending->connection, server->listener.config.pki,
-	    &ret->identity, NULL) == OK;
+	*ret = ((const struct request_state *)request->state)->grant.principal;
 }
 
 void
@@ -185,22 +161,8 @@ http_get_certificate(const struct http_request *request, struct arena *arena)
 	    get_tls_session(pending->connection), arena);
 }
 
-/* Returns the client's role. For HTTP_ANONYMOUS, `diag` may hold the reason. */
-static enum http_role
-get_role(const struct http_server *server, struct MHD_Connection *connection,
-    struct diag *diag)
-{
-	enum http_role role;
-
-	if (tls_external_expired(server->tls, get_tls_session(connection)))
-		return HTTP_ANONYMOUS;
-	return http_listener_get_role(&server->listener, get_header(connection,
-	    MHD_HTTP_HEADER_AUTHORIZATION), &role) ? role :
-	    get_certificate_role(server, connection, diag);
-}
-
-/* Checks the origin and the role. On failure, sets the error response and
- * returns false. */
+/* Checks the origin and the permission. Returns false after it has set the error response or
+ * deferred the request. */
 static bool
 authorize(const struct http_server *server, const struct http_route *route,
     struct http_request *request, struct http_response *response)
@@ -210,68 +172,40 @@ authorize(const struct http_server *server, const struct http_route *route,
 	    &server->listener,
 	    get_header(pending->connection, MHD_HTTP_HEADER_HOST),
 	    get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
-	struct diag diag = { 0 };
+	/* A local proxy passes on the header of its own client, who must not choose its scope. */
+	struct str authorization = route->any_host && !server->listener.remote ? STR("") :
+	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION);
+	struct diag diag = { 0 }, certificate = { 0 };
+	struct http_principal peer;
 	enum err e;
 
 	if (refused != NULL) {
 		http_fail(response, MHD_HTTP_FORBIDDEN, "%s", refused);
 		return false;
 	}
-	e = route->role == HTTP_ANONYMOUS ? ERR_NOTFOUND :
-	    http_listener_authenticate(&server->listener, get_header(pending->connection,
-	    MHD_HTTP_HEADER_AUTHORIZATION), &pending->user, &diag);
-	if (e != OK && e != ERR_NOTFOUND) {
-		http_fail(response, e == ERR_REFUSED ? MHD_HTTP_FORBIDDEN :
-		    MHD_HTTP_UNAUTHORIZED, "%s", diag.text);
-		return false;
-	}
-	request->role = e == OK ? HTTP_VIEWER :
-	    get_role(server, pending->connection, &diag);
-	if (request->role >= route->role)
-		return true;
-	if (request->role == HTTP_ANONYMOUS)
-		http_fail(response, MHD_HTTP_UNAUTHORIZED,
-		    "remote clients need "
-		    "a certificate or token that permits this request%s%s",
-		    diag.code == ERR_DENIED ? ": " : "",
-		    diag.code == ERR_DENIED ? diag.text : "");
-	else
-		http_fail(response, MHD_HTTP_FORBIDDEN,
-		    "this request requires the caller role");
-	return false;
-}
-
-static void
-no_route(const struct http_server *server, const struct http_request *request,
-    struct http_response *response)
-{
-	const char *rest;
-	struct buf methods = { 0 };
-
-	for (size_t i = 0; i < server->config.n_routes; i++) {
-		const struct http_route *route = &server->config.routes[i];
-
-		if (route_matches(route, request->path, &rest))
-			buf_printf(&methods, "%s%s%s", methods.len > 0 ? ", " : "",
-			    route->method,
-			    method_matches(route, MHD_HTTP_METHOD_HEAD) ? ", HEAD" : "");
-	}
-	if (methods.len == 0) {
-		http_fail(response, MHD_HTTP_NOT_FOUND, "no such path: %s",
-		    request->path);
-		return;
-	}
-	http_fail(response, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not support %s",
-	    request->path, request->method);
-	http_allow(response, buf_cstr(&methods));
-	buf_fini(&methods);
+	get_peer(server, pending->connection, &peer, &certificate);
+	http_grant_fini(&pending->grant);
+	e = http_authorize(&server->listener, &peer, authorization, route->permission,
+	    &pending->grant, &diag);
+	request->role = pending->grant.principal.role;
+	request->namespace = str_from_c(pending->grant.principal.namespace);
+	pending->awaits_identity = e == ERR_BUSY;
+	if (e == ERR_BUSY)
+		IGNORE_RESULT(http_defer(request) != NULL);
+	else if (e == ERR_DENIED && certificate.code == ERR_DENIED)
+		http_fail(response, MHD_HTTP_UNAUTHORIZED, "%s: %s", diag.text, certificate.text);
+	else if (e != OK)
+		http_fail(response, e == ERR_IO ?
+		    routes_overload_status(&server->config, request->path) :
+		    e == ERR_REFUSED ? MHD_HTTP_FORBIDDEN : MHD_HTTP_UNAUTHORIZED, "%s", diag.text);
+	return e == OK;
 }
 
 static void
 http_dispatch(struct http_server *server, struct http_request *request,
     struct http_response *response)
 {
-	size_t i;
+	const struct http_route *route;
 
 	if (strlen(request->path) > HTTP_PATH_MAX) {
 		http_fail(response, MHD_HTTP_URI_TOO_LONG,
@@ -283,18 +217,9 @@ http_dispatch(struct http_server *server, struct http_request *request,
 		http_fail(response, MHD_HTTP_BAD_REQUEST, "the URL contains a NUL");
 		return;
 	}
-	for (i = 0; i < server->config.n_routes; i++) {
-		const struct http_route *route = &server->config.routes[i];
-
-		if (!route_matches(route, request->path, &request->rest))
-			continue;
-		if (!method_matches(route, request->method))
-			continue;
-		if (authorize(server, route, request, response))
-			route->fn(server->listener.config.owner, request, response);
-		return;
-	}
-	no_route(server, request, response);
+	route = routes_find(&server->config, request, response);
+	if (route != NULL && authorize(server, route, request, response))
+		route->fn(server->listener.config.owner, request, response);
 }
 
 static void
@@ -446,7 +371,8 @@ http_headers(const struct http_request *request,
     void (*fn)(void *ctx, const char *name, const char *value), void *ctx)
 {
 	const struct request_state *pending = request->state;
-	struct header_reader reader = { fn, ctx, pending->user != NULL };
+	struct header_reader reader = { fn, ctx,
+		pending->grant.principal.user != NULL || request->namespace.len != 0 };
 
 	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND,
 	    header_read, &reader));
@@ -485,6 +411,7 @@ http_defer(const struct http_request *request)
 	assert(pending->deferred == NULL);
 	pending->deferred = mem_zalloc(sizeof(*pending->deferred));
 	pending->deferred->pending = pending;
+	pending->prev = NULL;
 	pending->next = server->deferred;
 	if (pending->next != NULL)
 		pending->next->prev = pending;
@@ -531,10 +458,29 @@ http_deferred_complete(struct http_deferred *deferred,
 	mem_free(deferred);
 }
 
+void
+http_server_resume(struct http_server *server)
+{
+	struct request_state *pending, *next;
+
+	for (pending = server == NULL ? NULL : server->deferred; pending != NULL; pending = next) {
+		struct http_deferred *deferred = pending->deferred;
+
+		next = pending->next;
+		if (!pending->awaits_identity)
+			continue;
+		pending_resume(pending);
+		pending->ready = pending->awaits_identity = false;
+		mem_free(deferred);
+		http_run_soon(server);
+	}
+}
+
 /* Fails all deferred requests with 503 and ends all streams. */
 static void
 abort_deferred(struct http_server *server)
 {
+	http_server_resume(server);
 	while (server->deferred != NULL) {
 		http_response_init(&server->deferred->response);
 		http_fail(&server->deferred->response, MHD_HTTP_SERVICE_UNAVAILABLE,
@@ -549,12 +495,10 @@ struct http_stream *
 http_stream(const struct http_request *request, struct http_response *response)
 {
 	struct request_state *pending = request->state;
-	struct http_principal principal;
 
 	assert(pending->stream == NULL);
-	http_get_principal(request, &principal);
 	pending->stream = stream_new(&pending->server->streams,
-	    pending->connection, &principal);
+	    pending->connection, &pending->grant);
 	if (pending->stream == NULL) {
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
 		    "event stream quota exceeded: at most %u in total, and "
@@ -609,20 +553,6 @@ resolve_path(const char *path, char scratch[ALIASED_PATH_MAX])
 	return scratch;
 }
 
-/* Returns the status for an overloaded server. A proxy that fails open would forward the
- * request after a 5xx, so routes for proxies get 429. */
-static unsigned
-overload_status(const struct http_server *server, const char *path)
-{
-	const char *rest;
-
-	for (size_t i = 0; i < server->config.n_routes; i++)
-		if (server->config.routes[i].any_host &&
-		    route_matches(&server->config.routes[i], path, &rest))
-			return MHD_HTTP_TOO_MANY_REQUESTS;
-	return MHD_HTTP_SERVICE_UNAVAILABLE;
-}
-
 static enum MHD_Result
 handle_request(struct http_server *server, struct MHD_Connection *connection,
     const char *url, const char *method, struct request_state *pending)
@@ -651,7 +581,7 @@ handle_request(struct http_server *server, struct MHD_Connection *connection,
 		http_fail(&response, MHD_HTTP_CONTENT_TOO_LARGE,
 		    "the body is larger than %zu bytes", body_max(server));
 	else if (pending->over_budget)
-		http_fail(&response, overload_status(server, request.path),
+		http_fail(&response, routes_overload_status(&server->config, request.path),
 		    "too many large request bodies in progress");
 	else
 		http_dispatch(server, &request, &response);
@@ -744,7 +674,7 @@ http_completed(void *arg, struct MHD_Connection *connection, void **state,
 	((struct http_server *)arg)->response_bytes -= pending->response_bytes;
 	response_fini(&pending->response);
 	mem_free(pending->target);
-	mem_free(pending->user);
+	http_grant_fini(&pending->grant);
 	mem_free(pending);
 	*state = NULL;
 }
@@ -787,6 +717,7 @@ http_poll(uv_timer_t *timer)
 
 	http_conns_expire(&server->conns, server->listener.config.pki);
 	http_listener_poll(&server->listener);
+	streams_recheck(&server->streams);
 	http_run(server, LIMIT_LOOP_SLICE_MS);
 }
 
@@ -879,10 +810,11 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 {
 	struct http_server *server = mem_zalloc(sizeof(*server));
 	int fd = -1;
-	enum err e;
+	enum err e = OK;
 
 	server->config = *config;
 	server->streams.run = http_run_soon;
+	server->streams.renew = renew_grant;
 	server->streams.server = server;
 	server->streams.quota = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
@@ -894,7 +826,11 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 		server->streams.quota.max = MIN(config->streams_max,
 		    server->conns.max / HTTP_CONNECTIONS_PER_STREAM);
 	server->conns.limit_warning.log = config->listener.on_overload;
-	e = http_listener_open(&server->listener, loop, &config->listener, &fd, diag);
+	for (size_t i = 0; e == OK && i < config->n_routes; i++)
+		e = http_permission_check(config->routes[i].permission, config->routes[i].path,
+		    diag);
+	if (e == OK)
+		e = http_listener_open(&server->listener, loop, &config->listener, &fd, diag);
 	if (server->listener.remote)
 		server->conns.host_max = MAX(server->conns.max *
 		    LIMIT_HOST_SHARE / 100, 1u);

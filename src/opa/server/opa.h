@@ -231,28 +231,28 @@ struct opa_server *opa_server_new(uv_loop_t *loop, unsigned n_threads,
  * Accepts NULL. */
 void opa_server_free(struct opa_server *server);
 /* Route table rows for the whole API except /health itself. */
-#define OPA_ROUTES(role, fn) \
-	{ "*", "/", role, fn, "Evaluate OPA's default decision." }, \
-	    OPA_ROUTE("/v0/data", role, fn, "Evaluate a document for a webhook " \
+#define OPA_ROUTES(permission, fn) \
+	{ "*", "/", permission, fn, "Evaluate OPA's default decision." }, \
+	    OPA_ROUTE("/v0/data", permission, fn, "Evaluate a document for a webhook " \
 	    "(OPA API)."), \
-	    OPA_ROUTE("/v1/data", role, fn, "Read or write a document (OPA " \
+	    OPA_ROUTE("/v1/data", permission, fn, "Read or write a document (OPA " \
 	    "Data API)."), \
-	    OPA_ROUTE("/v1/policies", role, fn, "Access policy modules (OPA " \
+	    OPA_ROUTE("/v1/policies", permission, fn, "Access policy modules (OPA " \
 	    "Policy API)."), \
-	    OPA_ROUTE("/v1/query", role, fn, "Run an ad hoc query (OPA Query " \
+	    OPA_ROUTE("/v1/query", permission, fn, "Run an ad hoc query (OPA Query " \
 	    "API)."), \
-	    OPA_ROUTE("/v1/compile", role, fn, "Partially evaluate a query " \
+	    OPA_ROUTE("/v1/compile", permission, fn, "Partially evaluate a query " \
 	    "(OPA Compile API)."), \
-	    OPA_ROUTE("/v1/config", role, fn, "Return the configuration (OPA " \
+	    OPA_ROUTE("/v1/config", permission, fn, "Return the configuration (OPA " \
 	    "Config API)."), \
-	    OPA_ROUTE("/v1/status", role, fn, "Respond as OPA does without its " \
+	    OPA_ROUTE("/v1/status", permission, fn, "Respond as OPA does without its " \
 	    "status plugin."), \
 	{ \
-		"*", "/health/*", role, fn, "Evaluate a rule of " \
+		"*", "/health/*", permission, fn, "Evaluate a rule of " \
 		    "data.system.health." \
 	}
-#define OPA_ROUTE(path, role, fn, help) \
-	{ "*", path, role, fn, help }, { "*", path "*", role, fn, help }
+#define OPA_ROUTE(path, permission, fn, help) \
+	{ "*", path, permission, fn, help }, { "*", path "*", permission, fn, help }
 
 /* Writes an error in OPA's format to an HTTP response. */
 void opa_serve_error(struct http_response *response, unsigned status,

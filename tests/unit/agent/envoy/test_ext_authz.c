@@ -32,7 +32,7 @@ check(struct fixture *fixture, const char *circuit, const char *host,
 		.host = str_from_c(host), .path = str_from_c(path) };
 	struct opa_authz_result ruling = { 0 };
 
-	ext_authz_check_circuit(fixture->envoy, fixture->arena, &request, &ruling);
+	ext_authz_check_circuit(fixture->envoy, fixture->arena, STR(""), &request, &ruling);
 	return ruling;
 }
 
@@ -250,7 +250,7 @@ policy_denial_consumes_no_permit(void **state)
 	    "[" ROW("payments",
 		"\"state\":\"half_open\","
 		"\"permits\":{\"agents\":{\"a1\":1},\"total\":1,\"probe_ms\":60000}") "]");
-	ext_authz_check_circuit(fixture.envoy, fixture.arena, &request, &ruling);
+	ext_authz_check_circuit(fixture.envoy, fixture.arena, STR(""), &request, &ruling);
 	assert_int_equal(ruling.status, 401);
 	assert_false(check(&fixture, "payments", "", "/").denied);
 	assert_true(check(&fixture, "payments", "", "/").denied);

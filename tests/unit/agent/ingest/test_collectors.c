@@ -137,7 +137,7 @@ pushed_requested_count_is_observed(void **state)
 
 	UNUSED(state);
 	start(&fixture);
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"web\",\"requested\":6,\"replicas\":5}"),
 	    clock_wall_ns(), &response, &diag), OK);
 	observed = actuator_observations(fixture.actuator, fixture.arena).items[0];

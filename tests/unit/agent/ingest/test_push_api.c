@@ -31,7 +31,7 @@ post(struct fixture *fixture, const char *body)
 	struct value response;
 	struct diag diag = { 0 };
 
-	if (push_api_handle_outcomes(fixture->ingest, fixture->arena,
+	if (push_api_handle_outcomes(fixture->ingest, fixture->arena, STR(""),
 		str_from_c(body), 100 * NS_PER_S, &response, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return response;
@@ -208,7 +208,7 @@ invalid_body_names_field_and_counts_nothing(void **state)
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
 		struct value response;
-		enum err e = push_api_handle_outcomes(fixture.ingest, fixture.arena,
+		enum err e = push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 		    str_from_c(bad[i].body), 100 * NS_PER_S, &response, &diag);
 
 		if (e == OK || strstr(diag.text, bad[i].error) == NULL)
@@ -244,17 +244,17 @@ gauges_are_checked_and_counted(void **state)
 	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
 		assert_int_not_equal(push_api_handle_signals(fixture.ingest,
-					 fixture.arena, str_from_c(bad[i]),
+					 fixture.arena, STR(""), str_from_c(bad[i]),
 					 100 * NS_PER_S, &response, &diag),
 		    OK);
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"" TARGET "\",\"cpu\":0.5}"), 100 * NS_PER_S,
 	    &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
 	bucket = flush(&fixture).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.5);
 	assert_false(value_defined(wire_get(bucket, "memory")));
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"" TARGET "\",\"gauges\":{\"depth\":7,"
 	    "\"age\":-1.5}}"), 101 * NS_PER_S, &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
@@ -264,13 +264,13 @@ gauges_are_checked_and_counted(void **state)
 	assert_true(value_to_double(wire_get(bucket, "age")) == -1.5);
 	/* The replica count is dropped, because this agent does not scale the
 	 * target. */
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
 	    &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
 	assert_true(value_defined(wire_get(response, "why")));
 	/* The other fields of such a signal are accepted. */
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
 	    102 * NS_PER_S, &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
@@ -290,14 +290,14 @@ undeclared_gauges_are_listed(void **state)
 
 	UNUSED(state);
 	begin(&fixture);
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
 	    "\"queue_depth\":7}}"), 100 * NS_PER_S, &response, &diag), OK);
 	unknown = wire_get(response, "unknown");
 	assert_int_equal(unknown.len, 1);
 	assert_true(str_eq_c(value_str(unknown.items[0]), "queue_depth"));
 	/* Another target of the service may declare the gauge. */
-	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"checkout\",\"gauges\":{\"depth\":7}}"),
 	    100 * NS_PER_S, &response, &diag), OK);
 	assert_false(value_defined(wire_get(response, "unknown")));
@@ -316,13 +316,13 @@ rate_limit_rejects_excess(void **state)
 	begin(&fixture);
 	fixture.ingest->limiter = (struct rate_limiter){ 100,
 		PUSH_API_PER_S_MAX - 1 };
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 			     body, 100 * NS_PER_S, &response, &diag),
 	    OK);
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 			     body, 100 * NS_PER_S, &response, &diag),
 	    ERR_BUSY);
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena,
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 			     body, 101 * NS_PER_S, &response, &diag),
 	    OK);
 	fixture_stop(&fixture);

@@ -244,7 +244,7 @@ continuous_pushes_are_throttled(void **state)
 	assert_int_equal(e, OK);
 	assert_string_equal(buf_cstr(&response), "{}");
 	buf_fini(&response);
-	assert_int_equal(collector_set_remote_write(f->collectors, STR(""), &diag),
+	assert_int_equal(collector_set_remote_write(f->collectors, STR(""), STR(""), &diag),
 	    ERR_NOTFOUND);
 	mem_free(text);
 	fixture_free(f);

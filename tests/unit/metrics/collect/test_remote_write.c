@@ -73,7 +73,7 @@ post(struct fixture *f)
 
 	assert_int_equal(snappy_compress(buf_cstr(&f->request),
 	    f->request.len, body, &len), SNAPPY_OK);
-	e = remote_write_ingest(f->remote, str_from(body, len), f->now_ms,
+	e = remote_write_ingest(f->remote, str_from(body, len), STR(""), f->now_ms,
 	    &diag);
 	mem_free(body);
 	return e;
@@ -336,7 +336,7 @@ invalid_requests_are_rejected(void **state)
 	size_t i;
 
 	UNUSED(state);
-	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), T0,
+	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), STR(""), T0,
 	    &diag), ERR_SYNTAX);
 	buf_add_c(&f->request, "\x0a\x05zz");
 	assert_int_equal(post(f), ERR_SYNTAX);

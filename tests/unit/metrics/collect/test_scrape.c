@@ -36,7 +36,7 @@ serve(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/metrics", HTTP_ANONYMOUS, serve, "" },
+	{ "GET", "/metrics", HTTP_PUBLIC, serve, "" },
 };
 
 static struct fixture *

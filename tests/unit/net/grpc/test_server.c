@@ -58,8 +58,8 @@ on_cancel(struct grpc_call *call)
 }
 
 static const struct grpc_method methods[] = {
-	{ "/t.T/Echo", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/t.T/Keep", HTTP_CALLER, false, hold_call, NULL, on_cancel, "" },
+	{ "/t.T/Echo", HTTP_CALL, false, echo, NULL, NULL, "" },
+	{ "/t.T/Keep", HTTP_CALL, false, hold_call, NULL, on_cancel, "" },
 };
 
 static int
@@ -371,7 +371,7 @@ slow_handshakes_are_throttled(void **state)
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
 	scenario.listener.pki = certs_open(certs, "m1");
 	atomic_store(&is_slow, true);
-	client_expect(serve(&scenario), GRPC_UNAUTHENTICATED, "certificate", NULL);
+	client_expect(serve(&scenario), GRPC_UNAUTHENTICATED, "token", NULL);
 	atomic_store(&is_slow, false);
 	assert_true(last_ns != 0);
 	client_fini(&scenario.client);

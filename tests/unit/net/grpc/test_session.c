@@ -52,10 +52,10 @@ refuse(struct grpc_call *call, struct str message)
 }
 
 static const struct grpc_method methods[] = {
-	{ "/t.T/Echo", HTTP_CALLER, false, echo, NULL, NULL, "" },
-	{ "/t.T/Keep", HTTP_CALLER, false, hold_call, NULL, gone, "" },
-	{ "/t.T/Refuse", HTTP_CALLER, false, refuse, NULL, NULL, "" },
-	{ "/t.T/Talk", HTTP_CALLER, true, hold_call, last, gone, "" },
+	{ "/t.T/Echo", HTTP_CALL, false, echo, NULL, NULL, "" },
+	{ "/t.T/Keep", HTTP_CALL, false, hold_call, NULL, gone, "" },
+	{ "/t.T/Refuse", HTTP_CALL, false, refuse, NULL, NULL, "" },
+	{ "/t.T/Talk", HTTP_CALL, true, hold_call, last, gone, "" },
 };
 
 static void
@@ -65,10 +65,9 @@ wake(void *data)
 }
 
 static void
-fake_get_principal(void *data, struct str authorization, struct http_principal *ret)
+fake_get_peer(void *data, struct http_principal *ret)
 {
 	UNUSED(data);
-	UNUSED(authorization);
 	*ret = (struct http_principal){ .same_host = true };
 }
 
@@ -80,7 +79,7 @@ setup(void **state)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct grpc_session_owner owner = { .config = &config,
 		.listener = &f->listener, .calls = &f->calls, .wake = wake,
-		.get_principal = fake_get_principal, .data = f };
+		.get_peer = fake_get_peer, .data = f };
 
 	f->listener.loopback = true;
 	f->calls = (struct client_quota){ .resource = "calls", .max = 10 };

@@ -18,11 +18,11 @@
 static enum http_role
 get_role(const struct tokens *tokens, struct str secret)
 {
-	unsigned line;
-	enum http_role role = tokens_role(tokens, secret, &line);
+	struct http_principal principal = { 0 };
 
-	assert_int_equal(line != 0, role != HTTP_ANONYMOUS);
-	return role;
+	tokens_identify(tokens, secret, &principal);
+	assert_int_equal(principal.token_line != 0, principal.token != HTTP_ANONYMOUS);
+	return principal.token;
 }
 
 static int
@@ -81,7 +81,10 @@ parse_error_has_line_but_no_token(void **state)
 		VIEWER_LINE "admin 0123456789abcdef",
 		VIEWER_LINE "viewer short",
 		VIEWER_LINE "viewer",
-		VIEWER_LINE "viewer 0123456789abcdef 0123456789abcdef",
+		VIEWER_LINE "viewer 0123456789abcdef shop", /* It has another scope above. */
+		VIEWER_LINE "viewer 0123456789abcdeg shop blog",
+		VIEWER_LINE "viewer 0123456789abcdeg eu/shop",
+		VIEWER_LINE "viewer 0123456789abcdeg *",
 	};
 	struct tokens *tokens;
 

@@ -102,11 +102,11 @@ serve_later(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/later/*", HTTP_ANONYMOUS, serve_later, "" },
-	{ "POST", "/echo/*", HTTP_ANONYMOUS, echo, "" },
-	{ "GET", "/echo/*", HTTP_ANONYMOUS, echo, "" },
-	{ "PUT", "/echo/*", HTTP_ANONYMOUS, echo, "" },
-	{ "GET", "/large", HTTP_ANONYMOUS, serve_large, "" },
+	{ "GET", "/later/*", HTTP_PUBLIC, serve_later, "" },
+	{ "POST", "/echo/*", HTTP_PUBLIC, echo, "" },
+	{ "GET", "/echo/*", HTTP_PUBLIC, echo, "" },
+	{ "PUT", "/echo/*", HTTP_PUBLIC, echo, "" },
+	{ "GET", "/large", HTTP_PUBLIC, serve_large, "" },
 };
 
 static void

@@ -171,18 +171,18 @@ complete_too_early(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/v1/hurry", HTTP_ANONYMOUS, complete_too_early,
+	{ "GET", "/v1/hurry", HTTP_PUBLIC, complete_too_early,
 	    "Misuses deferral." },
-	{ "POST", "/v1/echo", HTTP_CALLER, echo, "Echoes." },
-	{ "GET", "/v1/things/*", HTTP_VIEWER, echo,
+	{ "POST", "/v1/echo", HTTP_CALL, echo, "Echoes." },
+	{ "GET", "/v1/things/*", HTTP_READ, echo,
 	    "Echoes the rest of the path." },
-	{ "GET", "/v1/asked", HTTP_CALLER, echo, "Accepts any Host.", true },
-	{ "GET", "/v1/follow", HTTP_VIEWER, serve_stream, "Streams." },
-	{ "GET", "/v1/dress", HTTP_VIEWER, serve_with_headers, "Has headers." },
-	{ "GET", "/v1/refuse", HTTP_ANONYMOUS, refuse, "Refuses." },
-	{ "GET", "/v1/fill", HTTP_VIEWER, serve_large, "Is long." },
-	{ "GET", "/v1/turn", HTTP_VIEWER, count_request, "Counts." },
-	{ "GET", "/v1/dawdle", HTTP_VIEWER, count_request_slowly,
+	{ "GET", "/v1/asked", HTTP_CALL, echo, "Accepts any Host.", true },
+	{ "GET", "/v1/follow", HTTP_READ, serve_stream, "Streams." },
+	{ "GET", "/v1/dress", HTTP_READ, serve_with_headers, "Has headers." },
+	{ "GET", "/v1/refuse", HTTP_PUBLIC, refuse, "Refuses." },
+	{ "GET", "/v1/fill", HTTP_READ, serve_large, "Is long." },
+	{ "GET", "/v1/turn", HTTP_READ, count_request, "Counts." },
+	{ "GET", "/v1/dawdle", HTTP_READ, count_request_slowly,
 	    "Counts, slowly." },
 };
 
@@ -659,6 +659,21 @@ a_wrong_address_is_refused(void **state)
 }
 
 static void
+route_without_permission_does_not_start(void **state)
+{
+	const struct http_route route = { .method = "GET", .path = "/new", .fn = echo };
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
+		.routes = &route, .n_routes = 1 };
+	struct http_server *server;
+	uv_loop_t loop;
+
+	UNUSED(state);
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(http_server_new(&loop, &config, &server, NULL), ERR_INVAL);
+	assert_int_equal(uv_loop_close(&loop), 0);
+}
+
+static void
 completing_inside_handler_aborts(void **state)
 {
 	const struct rlimit none = { 0 };
@@ -722,6 +737,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_request_reaches_its_route),
+		cmocka_unit_test(route_without_permission_does_not_start),
 		cmocka_unit_test(errors_have_status_body_and_headers),
 		cmocka_unit_test(response_has_headers_and_compression),
 		cmocka_unit_test(stream_delivers_all_chunks),

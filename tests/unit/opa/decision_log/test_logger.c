@@ -57,7 +57,7 @@ collect(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "POST", "/c/logs", HTTP_ANONYMOUS, collect, "" },
+	{ "POST", "/c/logs", HTTP_PUBLIC, collect, "" },
 };
 
 static int
