@@ -57,7 +57,8 @@ class Provider(HttpServer):
     def token(self, key="good", header=None, **changes):
         """Returns a token of an author in eu. A claim that is None is left out."""
         claims = {"iss": self.url, "aud": "regent", "exp": time.time() + 3600,
-                  "email": "ann@example.com", "groups": ["x", "EU team"], **changes}
+                  "email": "ann@example.com", "email_verified": True, "groups": ["x", "EU team"],
+                  **changes}
         text = encode({"alg": "RS256", "kid": key, **(header or {})}) + "." + \
             encode({name: value for name, value in claims.items() if value is not None})
         return text + "." + encode(
@@ -138,8 +139,9 @@ class Session(wire.Admin):
 
 def test_group_role_survives_forwarding_and_is_audited(fleet, provider):
     for region, code in (("eu", OK), ("us", REFUSED)):
-        result = cli(fleet, provider.token(aud=["other", "regent"]), "target", "pause",
-                     f"{region}/shop/deployment/web", "--for", "1h")
+        token = provider.token(header={"typ": "JWT"}, aud=["other", "regent"], azp="regent",
+                               typ="ID", token_use="id")
+        result = cli(fleet, token, "target", "pause", f"{region}/shop/deployment/web", "--for", "1h")
         assert result.code == code, result
     audit = fleet.regent("audit", "list").out
     assert "oidc:ann@example.com" in audit and "group:EU team" in audit
@@ -172,10 +174,16 @@ def test_http_results_follow_the_groups_of_each_token(fleet, provider):
     ({"iss": "https://other.example"}, "issuer"),
     ({"aud": "regent2"}, "audience"),
     ({"aud": None}, "audience"),
+    ({"aud": ["other", "regent"]}, "azp"),
+    ({"azp": "other"}, "another client"),
+    *[({"header": {"typ": kind}}, "another type") for kind in ("at+jwt", "logout+jwt", 1)],
+    *[(claim, "another type") for claim in (
+        {"typ": "Bearer"}, {"token_use": "access"}, {"events": {}})],
     ({"exp": 1}, "expired"),
     ({"exp": None}, "exp claim"),
     ({"exp": "9000000000"}, "exp claim"),
     ({"nbf": 1e300}, "not valid yet"),
+    ({"email_verified": None}, "verified"),
     ({"email_verified": False}, "verified"),
     ({"email_verified": "false"}, "verified"),
     *[({"email": name}, "user name") for name in (None, "a\nb", "a\0b", "a" * 121)],

@@ -6,6 +6,7 @@
 
 #include <openssl/evp.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include "rego/builtin/jwk.h"
 #include "storage/state/state.h"
@@ -116,13 +117,42 @@ get_list(struct value claims, const char *name)
 static enum err
 check_audience(const char *audience, struct value claims, struct diag *diag)
 {
-	struct value list = get_list(claims, "aud");
+	struct value list = get_list(claims, "aud"), party = get_member(claims, "azp");
 
+	/* Another client of the provider could otherwise act as each of its users. */
+	if (value_defined(party) ? !value_eq(party, value_string_c(audience)) : list.len > 1)
+		return err_set(diag, ERR_DENIED, "the token was issued to another client, or has "
+		    "several audiences and no azp claim: request one for the client %s", audience);
 	for (uint32_t i = 0; i < list.len; i++)
 		if (value_eq(list.items[i], value_string_c(audience)))
 			return OK;
 	return err_set(diag, ERR_DENIED, "the token is for another audience: "
 	    "request one for the client %s", audience);
+}
+
+/* Returns true if the member `name` is absent, or equals `expected` in any case. */
+static bool
+is_absent_or(struct value object, const char *name, const char *expected)
+{
+	struct str text = oidc_get_string(object, name);
+
+	return !value_defined(get_member(object, name)) ||
+	    (text.len == strlen(expected) && strncasecmp(text.p, expected, text.len) == 0);
+}
+
+/* A provider signs access, refresh and logout tokens with the same keys. They differ in the
+ * header (RFC 8725, 3.11), or in the claims typ (Keycloak), token_use (Cognito) and events
+ * (OpenID Connect Back-Channel Logout 1.0, 2.4). */
+static enum err
+check_type(struct value header, struct value claims, struct diag *diag)
+{
+	if ((is_absent_or(header, "typ", "JWT") ||
+	    is_absent_or(header, "typ", "application/jwt")) &&
+	    is_absent_or(claims, "typ", "ID") && is_absent_or(claims, "token_use", "id") &&
+	    !value_defined(get_member(claims, "events")))
+		return OK;
+	return err_set(diag, ERR_DENIED, "the token is of another type, such as an access token: "
+	    "send the ID token");
 }
 
 static enum err
@@ -158,10 +188,9 @@ read_name(const char *claim, struct value claims, struct http_user *user,
 		return err_set(diag, ERR_DENIED, "the token's claim %s must be "
 		    "a user name of 1 to %d bytes without control characters",
 		    claim, STATE_OIDC_NAME_MAX);
-	if (strcmp(claim, "email") == 0 && value_defined(verified) &&
-	    verified.tag != VALUE_TRUE)
-		return err_set(diag, ERR_DENIED,
-		    "the provider has not verified the token's email address");
+	if (strcmp(claim, "email") == 0 && verified.tag != VALUE_TRUE)
+		return err_set(diag, ERR_DENIED, "the provider has not verified the token's email "
+		    "address: send email_verified, or choose another oidc-username-claim");
 	IGNORE_RESULT(snprintf(user->name, sizeof(user->name),
 	    STATE_OIDC_PREFIX STR_FMT, STR_ARG(name)));
 	return OK;
@@ -298,6 +327,8 @@ oidc_token_verify(const struct oidc_config *config, const struct oidc_keys *keys
 	else
 		e = err_set(diag, ERR_NOTFOUND, "the token is not an ID token "
 		    "of the issuer %s", config->issuer);
+	if (e == OK)
+		e = check_type(jwt.header, jwt.claims, diag);
 	if (e == OK)
 		e = oidc_claims_verify(config, jwt.claims, now_ns, ret, diag);
 	arena_free(arena);
