@@ -20,6 +20,7 @@ system_tests = \
 	tests/system/test_bundle_sources.py \
 	tests/system/test_data_documents.py \
 	tests/system/test_decision_log.py \
+	tests/system/test_agent_tenancy.py \
 	tests/system/test_ext_authz.py \
 	tests/system/test_failure_modes.py \
 	tests/system/test_overrides.py \
@@ -68,6 +69,7 @@ EXTRA_DIST += $(system_tests) \
 	tests/system/agent_client.py \
 	tests/system/conftest.py \
 	tests/system/fleet.py \
+	tests/system/tls_client.py \
 	tests/system/tls_flood.py \
 	tests/system/tcp_proxy.py \
 	tests/system/wire.py

@@ -1,0 +1,300 @@
+"""Tests that credentials for one namespace have no effect on another through an agent, and
+that a removed token ends its streams.
+
+The tests read the agent's HTTP routes and gRPC methods from the source. A route that admits
+such credentials needs an entry in PROBES; every other one must refuse them.
+"""
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import struct
+import time
+
+import pytest
+import wire
+from conftest import running_fleet
+from fleet import FAST_ELECTION, SLOW, free_port, wait_until, write
+from test_tenancy import POLICY, archive, find_in_source, http_requests
+from tls_client import TlsClient, field, varint
+
+# The victim's namespace extends the attacker's, to catch comparisons by prefix.
+MARKERS = (b"shop2", b"vault", b"ledger", b"secret")
+TOKENS = {"caller": "caller " + "a" * 16 + " shop", "viewer": "viewer " + "v" * 16 + " shop",
+          "victim": "caller " + "b" * 16 + " shop2", "monitor": "viewer " + "m" * 16,
+          "leaver": "viewer " + "l" * 16, "mover": "viewer " + "x" * 16 + " shop2"}
+CHECK = "/envoy.service.auth.v3.Authorization/Check"
+ACCESS_LOG = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs"
+OTLP = "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export"
+RTDS = "/envoy.service.runtime.v3.RuntimeDiscoveryService/StreamRuntime"
+RULES = {"rules": [{"match": "calls", "target": "${name}", "signal": "requests"},
+                   {"match": "calls", "circuit": "${name}", "signal": "failures"}]}
+
+
+def read_routes():
+    """Returns {(method, path): permission} of the agent. The method of gRPC is "gRPC"."""
+    routes = {}
+    for table in find_in_source(r"struct (?:http_route|grpc_method) \w+\[\] = \{(.*?)\n\};",
+                                "agent/*/*.c"):
+        rows = re.findall(r'\{\s*(?:"([^"]+)",\s*)?"([^"]+)",\s*HTTP_(\w+)', table)
+        macros = re.findall(r"^\t(\w+)\((\w+)", table, re.M)
+        assert len(rows) + len(macros) == len(re.findall(r"^\t[{\w]", table, re.M))
+        routes |= {(method or "gRPC", path): permission for method, path, permission in rows}
+        for macro, argument in macros:
+            paths = {"GRPC_HEALTH": [("gRPC", "/grpc.health.v1.Health/Check")], "OPA_ROUTES": [
+                ("*", path) for path in find_in_source(r'(?:OPA_ROUTE\(|"\*", )"([^"]+)"',
+                                                       "opa/server/opa.h")]}[macro]
+            routes |= dict.fromkeys(paths, argument[5:] if macro == "OPA_ROUTES" else "PUBLIC")
+    return routes
+
+
+def remote_write(name, ahead_ms=0):
+    now_ms = int(time.time() * 1000) + ahead_ms
+    raw = field(1, field(1, field(1, "__name__"), field(2, "calls")),
+                field(1, field(1, "name"), field(2, name)),
+                *(field(2, field(1, float(ms % 10**9)), field(2, ms))
+                  for ms in (now_ms - 1000, now_ms)))
+    return varint(len(raw)) + bytes([60 << 2, len(raw) - 1]) + raw  # One Snappy literal.
+
+
+def otlp(name):
+    point = field(7, field(1, "name"), field(2, field(1, name))) + field(4, 1000.0) + \
+        struct.pack("<BQBQ", 2 << 3 | 1, time.time_ns() - 10**9, 3 << 3 | 1, time.time_ns())
+    delta_sum = field(7, field(1, point), field(2, 1), field(3, 1))
+    return field(1, field(2, field(2, field(1, "calls"), delta_sum)))
+
+
+def outcomes(name):
+    return [json.dumps({"outcomes": [{kind: name, "ok": False, "count": 1000}]})
+            for kind in ("circuit", "target")]
+
+
+def authz(path):
+    return lambda name: [("GET", path, None, {"x-regent-circuit": name})]
+
+
+# For each route, the requests that read or change the circuit or target with a given name.
+PROBES = {
+    ("GET", "/v1/circuits"): lambda name: [("GET", "/v1/circuits")],
+    ("GET", "/openapi.json"): lambda name: [("GET", "/openapi.json")],
+    ("POST", "/v1/circuits/*"): lambda name: [("POST", f"/v1/circuits/{name}/check", "{}")],
+    ("GET", "/v1/circuits/*"): lambda name: [
+        ("GET", f"/v1/circuits/{name}{query}") for query in ("", "?look", "?instance=i")],
+    ("GET", "/v1/watch"): lambda name: [("GET", f"/v1/watch?circuits={name}")],
+    ("POST", "/v1/outcomes"): lambda name: [("POST", "/v1/outcomes", b) for b in outcomes(name)],
+    ("POST", "/v1/signals"): lambda name: [
+        ("POST", "/v1/signals", json.dumps({"target": name, "cpu": 0.9}))],
+    ("POST", "/api/v1/write"): lambda name: [("POST", "/api/v1/write", remote_write(name))],
+    ("POST", "/v1/metrics"): lambda name: [("POST", "/v1/metrics", otlp(name))],
+    **{("*", path): authz(path.replace("*", "x"))
+       for path in ("/v1/authz", "/v1/authz/", "/v1/authz/*")},
+    ("GET", "/v1/proxy/nginx"): lambda name: [("GET", f"/v1/proxy/nginx?circuit={name}")],
+    ("GET", "/v1/proxy/haproxy"): lambda name: [("GET", f"/v1/proxy/haproxy?circuit={name}")],
+    ("gRPC", CHECK): lambda name: [
+        (CHECK, field(1, field(10, field(1, "circuit"), field(2, name))))],
+    ("gRPC", ACCESS_LOG): lambda name: [(ACCESS_LOG, field(2, field(
+        1, field(1, field(15, name)), field(4, field(1, field(1, 500))))))],
+    ("gRPC", OTLP): lambda name: [(OTLP, otlp(name))],
+    ("gRPC", RTDS): lambda name: [(RTDS, field(3, layer)) for layer in ("all", f"limits/{name}")],
+}
+WITHOUT_NAME = [("GET", "/v1/circuits"), ("GET", "/openapi.json")]
+# Their responses do not depend on the name. Each gets its own circuit, to show its effect.
+ONE_WAY = {route: f"own{i}" for i, route in enumerate(
+    [("POST", "/api/v1/write"), ("POST", "/v1/metrics"), ("gRPC", ACCESS_LOG), ("gRPC", OTLP)])}
+
+
+def write_tokens(path, lines):
+    os.chmod(write(os.path.dirname(path), "new", "\n".join(lines) + "\n"), 0o600)
+    os.rename(os.path.join(os.path.dirname(path), "new"), path)
+
+
+def populate(root):
+    assert root.request("bundle push", archive(POLICY + '\nword := "secret"\n'), region="eu",
+                        new_region=True, timeout_ms=60000)["code"] == "OK"
+    for space, target, circuits in (("shop", "web", ["pay", *ONE_WAY.values()]),
+                                    ("shop2", "vault", ["ledger", "secret"])):
+        root.write("target put", key=f"eu/{space}/deployment/{target}",
+                   spec={"min": 1, "max": 9, "replicas": 2})
+        for name in circuits:
+            root.write("circuit put", key=f"eu/{space}/circuit/{name}",
+                       spec={"service": name, "max_concurrency": 7})
+    for key in ("eu/shop/circuit/pay", "eu/shop2/circuit/secret"):
+        root.write("circuit force", key=key, state="open")
+    root.write("role grant", who="team", role="admin", region="eu", namespace="shop")
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory):
+    def listen(ports):  # The listeners use TLS on an IPv4-mapped address.
+        return ("--http-address", f"[::ffff:127.0.0.1]:{ports[0]}", "--http-tokens", tokens,
+                "--grpc-address", f"[::ffff:127.0.0.1]:{ports[1]}")
+
+    folder = str(tmp_path_factory.mktemp("agent"))
+    write_tokens(tokens := f"{folder}/tokens", TOKENS.values())
+    ports = {name: (free_port(), free_port()) for name in ("controller", "agent")}
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000",
+                       *listen(ports["controller"]), validity="1d") as fleet, \
+            wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
+        fleet.ports, fleet.tokens = ports, tokens
+        populate(fleet.root)
+        config = write(folder, "agent.yaml",
+                       json.dumps({"sources": {"otlp": RULES, "remote_write": RULES}}))
+        agent = fleet.agent("n1", "eu", "--config", config, *listen(ports["agent"]), hook=())
+        agent.wait_log("started regent-agent")
+        with connect(fleet, "monitor") as monitor:
+            wait_until(lambda: b"secret" in monitor.http("GET", "/v1/data")[1], 60, "the bundle")
+        yield fleet
+        agent.stop()
+
+
+def connect(fleet, who, daemon="agent"):
+    """`who` is a key of TOKENS, the identity in a certificate, or "anonymous"."""
+    return TlsClient(*fleet.ports[daemon], token=who in TOKENS and TOKENS[who].split()[1],
+                     pki="/" in who and fleet.issue(who))
+
+
+def probe(client, route, name):
+    send = client.grpc if route[0] == "gRPC" else client.http
+    return [send(*request) for request in PROBES[route](name)]
+
+
+def measured(fleet, key):
+    """Returns the metrics that the controller has for an object, apart from zeros."""
+    result = fleet.regent_json("explain", "circuit" if "/circuit/" in key else "target", key)
+    return {name: value for name, value in
+            ((result.get("now") or {}).get("input") or {}).get("metrics", {}).items()
+            if value and re.search("request|error|reject|cpu|total", name)}
+
+
+def victim_state(fleet):
+    with connect(fleet, "monitor") as monitor, connect(fleet, "victim") as victim:
+        return (sorted((row["circuit"], row["state"], row["generation"], row.get("own")) for row
+                       in json.loads(victim.open("GET", "/v1/circuits").read())["circuits"]),
+                re.findall(rb"^regent_agent_\w*checks_total.*shop2.*",
+                           monitor.http("GET", "/metrics")[1], re.M),
+                [measured(fleet, f"eu/shop2/{name}")
+                 for name in ("deployment/vault", "circuit/ledger", "circuit/secret")])
+
+
+def victim_names():
+    for name in ("deployment/vault", "circuit/ledger", "circuit/secret"):
+        short = name.split("/")[1]
+        yield from (short, name, f"shop2/{name}", f"eu/shop2/{name}", f"shop2/*/{short}")
+    yield from ("ledger@shop/x", "eu/shop2/circuit/ledger@i", "shop/../shop2/circuit/ledger")
+
+
+def disguise(raw):
+    """Replaces the victim's names by names that do not exist."""
+    for marker in MARKERS:
+        raw = raw.replace(marker, marker[:-1] + b"9")
+    return raw
+
+
+def test_every_route_for_a_namespace_has_a_probe():
+    assert {route for route, permission in read_routes().items()
+            if permission.endswith("IN_NAMESPACE")} == set(PROBES)
+
+
+@pytest.mark.parametrize("who", ["caller", "viewer", "operator/team", "agent/eu/n2", "anonymous"])
+def test_routes_beyond_the_credential_are_refused(fleet, who):
+    allowed = {"caller": ("READ_IN_NAMESPACE", "CALL_IN_NAMESPACE"),
+               "viewer": ("READ_IN_NAMESPACE",)}.get(who, ())
+    with connect(fleet, who) as client:
+        for (method, path), permission in read_routes().items():
+            if permission in allowed:
+                continue
+            status, raw = client.grpc(path, b"") if method == "gRPC" else \
+                client.http(method.replace("*", "GET"), path.replace("*", "x"))
+            assert status in ((0, 200) if permission == "PUBLIC" else (7, 403) if allowed else
+                              (16, 401)), (path, raw)
+            assert not re.search(b"|".join([*MARKERS, b"feed"]), raw), (path, raw)
+
+
+def test_other_namespace_looks_absent_and_stays_unchanged(fleet):
+    """Also shows that each probe has an effect in the attacker's own namespace."""
+    before = victim_state(fleet)
+    for who, prefix in (("viewer", "READ"), ("caller", "")):
+        with connect(fleet, who) as client:
+            routes = [route for route in PROBES if read_routes()[route].startswith(prefix)]
+            for route, name in itertools.product(routes, victim_names()):
+                responses = probe(client, route, name)
+                assert [(status, disguise(raw)) for status, raw in responses] == \
+                    probe(client, route, disguise(name.encode()).decode()), (route, name)
+                assert not [marker for marker in MARKERS for _, raw in responses
+                            if marker in raw and marker not in name.encode()], (route, name)
+    with connect(fleet, "caller") as client:
+        for route in PROBES.keys() - {*WITHOUT_NAME, *ONE_WAY}:
+            own = "web" if "signals" in route[1] else "pay"
+            assert [(status, raw.replace(own.encode(), b"nix"))
+                    for status, raw in probe(client, route, own)] != probe(client, route, "nix")
+        assert b"eu/shop/circuit/pay" in client.http("GET", "/v1/circuits")[1]
+        assert b"maintenance_mode.pay" in client.grpc(RTDS, field(3, "all"))[1]
+        # An agent reports in order, so whatever the attack caused arrives before these.
+        wait_until(lambda: all([probe(client, route, name) and
+                                measured(fleet, f"eu/shop/circuit/{name}")
+                                for route, name in ONE_WAY.items()]), 60, "the own reports count")
+    assert victim_state(fleet) == before
+
+
+def test_equal_labels_do_not_suppress_the_victims_series(fleet):
+    """The attacker's later timestamp would make the victim's samples duplicates."""
+    with connect(fleet, "caller") as attacker, connect(fleet, "victim") as victim:
+        assert attacker.http("POST", "/api/v1/write", remote_write("vault", 500000))[0] == 204
+        wait_until(lambda: victim.http("POST", "/api/v1/write", remote_write("vault")) and
+                   measured(fleet, "eu/shop2/deployment/vault"), 60, "the victim's samples count")
+
+
+def test_controller_refuses_a_token_with_a_namespace(fleet):
+    public = find_in_source(r'"([^"]+)", HTTP_PUBLIC', "controller/server/http.c")
+    with connect(fleet, "caller", "controller") as client:
+        for method, path in {(method, path.split("?")[0]) for method, path, _ in http_requests()}:
+            assert client.http(method, path)[0] == 403 or path in public, path
+        for method in find_in_source(r'KEDA_METHOD\("(\w+)"', "controller/server/keda.h"):
+            assert client.grpc(f"/externalscaler.ExternalScaler/{method}", b"")[0] == 7
+
+
+def test_local_process_needs_no_token(fleet):
+    """A proxy's client cannot escape a circuit by sending the token of another namespace."""
+    def get(path, **headers):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", agent.http)) as local:
+            local.request("GET", path, headers={"x-regent-circuit": "secret", **headers})
+            return local.getresponse().status
+
+    agent = fleet.agent("local", "eu", "--http-tokens", fleet.tokens, hook=())
+    token = {"authorization": "Bearer " + TOKENS["caller"].split()[1]}
+    wait_until(lambda: agent.peek("secret") and "secret" in str(agent.get("/v1/data")), 60,
+               "the agent serves circuits and documents")
+    assert get("/v1/circuits/secret", **token) == 404
+    assert get("/v1/authz", **token) == 429
+    agent.stop()
+
+
+def test_streams_end_when_their_token_is_removed_or_moved(fleet):
+    def open_http(who, daemon, path):
+        response = stack.enter_context(connect(fleet, who, daemon)).open("GET", path)
+        assert response.status == 200
+        return response.read1
+
+    def open_grpc(who, daemon, *request):
+        return stack.enter_context(connect(fleet, who, daemon).open_grpc(*request)).receive
+
+    watch = "/v1/watch?circuits=ledger"
+    keda = ("/externalscaler.ExternalScaler/StreamIsActive",
+            field(1, "vault") + field(2, "shop2"), True)
+    wait_until(lambda: fleet.root.request("target show", key="eu/shop2/deployment/vault")
+               ["result"].get("decided"), 30, "a decision")
+    with contextlib.ExitStack() as stack:
+        ending = [open_http("leaver", "controller", "/v1/regent/events"),
+                  open_grpc("leaver", "controller", *keda)]
+        for who in ("leaver", "mover"):
+            ending += [open_http(who, "agent", watch),
+                       open_grpc(who, "agent", RTDS, field(3, "all"))]
+        assert all(read() for read in ending)
+        staying = open_http("victim", "agent", watch)
+        write_tokens(fleet.tokens, {**TOKENS, "leaver": "", "mover": TOKENS["mover"][:-1]}.values())
+        for read in ending:
+            wait_until(lambda read=read: not read(), 15, "the stream ends")
+        fleet.root.write("circuit force", key="eu/shop2/circuit/ledger", state="open")
+        wait_until(lambda: b'open"' in staying(), 30, "the other watch continues")
