@@ -392,22 +392,26 @@ def test_remote_agent_with_tls_and_token(node, service, tmp_path, request):
         run_in_network_namespace(request.node.name, tmp_path)
         return
     name, port, token = node.circuit("open"), free_port(), os.urandom(16).hex()
-    os.chmod(tokens := write(tmp_path, "tokens", f"caller {token}\n"), 0o600)
+    os.chmod(tokens := write(tmp_path, "tokens", f"caller {token} shop\n"), 0o600)
     pki = node.fleet.issue(f"agent/eu/{name}", host="localhost")
     agent = node.fleet.agent(name, "eu", "--pki-dir", pki, "--http-tokens", tokens,
                              "--http-address", f"0.0.0.0:{port}")
     env = {"REGENT_AGENT_URL": f"https://localhost:{port}", "REGENT_AGENT_TOKEN": token,
            "REGENT_AGENT_CA_FILE": f"{pki}/ca.pem"}
     other = node.fleet.issue(f"agent/eu/{name}", authority="other")
+    token_file = write(tmp_path, "token", "x" * 32)
     with node.start_client(**env) as client, \
-            node.start_client(**{**env, "REGENT_AGENT_TOKEN": "x" * 32}) as unauthorized, \
+            node.start_client(**{**env, "REGENT_AGENT_TOKEN": "",
+                                 "REGENT_AGENT_TOKEN_FILE": token_file}) as rotating, \
             node.start_client(**{**env, "REGENT_AGENT_CA_FILE": f"{other}/ca.pem"}) as untrusting:
         def is_reported():
-            assert unauthorized.call(name, service.url(200)) == [200]
+            assert rotating.call(name, service.url(200)) == [200]
             assert untrusting.call(name, service.url(200)) == [200]
             return client.call(name, service.url(200)) == ["open"] and \
                 node.metrics(name).get("rejected_rate")
         wait_until(is_reported, 60, client.log_text)
+        os.rename(write(tmp_path, "next", token + "\n"), token_file)
+        wait_until(lambda: rotating.call(name, service.url(200)) == ["open"], 60, rotating.log_text)
     agent.stop()
 
 

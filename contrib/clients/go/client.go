@@ -40,6 +40,9 @@ type Config struct {
 	URL string
 	// Token is a bearer token for the agent. The default is $REGENT_AGENT_TOKEN.
 	Token string
+	// TokenFile is read for every request if there is no Token, so that it can be rotated. The
+	// default is $REGENT_AGENT_TOKEN_FILE.
+	TokenFile string
 	// TLS configures connections to an https URL. The default trusts the PEM certificates in the
 	// file $REGENT_AGENT_CA_FILE, or else those of the system.
 	TLS *tls.Config
@@ -74,8 +77,9 @@ func New(config Config) *Client {
 		config.URL = defaultURL
 	}
 	config.URL = strings.TrimRight(config.URL, "/")
-	if config.Token == "" {
+	if config.Token == "" && config.TokenFile == "" {
 		config.Token = os.Getenv("REGENT_AGENT_TOKEN")
+		config.TokenFile = os.Getenv("REGENT_AGENT_TOKEN_FILE")
 	}
 	if config.Logf == nil {
 		config.Logf = log.Printf
@@ -217,8 +221,16 @@ func (c *Client) open(ctx context.Context, path string, body any) (io.ReadCloser
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.config.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.config.Token)
+	token := c.config.Token
+	if token == "" && c.config.TokenFile != "" {
+		text, err := os.ReadFile(c.config.TokenFile)
+		if err != nil {
+			return nil, err
+		}
+		token = strings.TrimSpace(string(text))
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {

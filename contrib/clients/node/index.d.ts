@@ -12,8 +12,11 @@ export function defaultClient(): Client;
 
 /** A connection to an agent. It never keeps the process alive. */
 export class Client {
-  /** The defaults are REGENT_AGENT_URL, REGENT_AGENT_TOKEN and REGENT_AGENT_CA_FILE. */
-  constructor(options?: { url?: string; token?: string; caFile?: string });
+  /**
+   * The defaults are REGENT_AGENT_URL, REGENT_AGENT_TOKEN, REGENT_AGENT_TOKEN_FILE and
+   * REGENT_AGENT_CA_FILE. Without a token, the token file is read for every request.
+   */
+  constructor(options?: { url?: string; token?: string; tokenFile?: string; caFile?: string });
   /** The number of outcomes that could not be reported. */
   readonly dropped: number;
   circuit(name: string): Circuit;

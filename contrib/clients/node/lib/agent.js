@@ -24,9 +24,10 @@ class Agent {
   #protocol;
   #pool;
   #ca;
-  #headers = { 'content-type': 'application/json' };
+  #token;
+  #tokenFile;
 
-  constructor(url, token, caFile) {
+  constructor(url, token, caFile, tokenFile) {
     if (!/^https?:\/\/[^/]/.test(url)) {
       throw new TypeError(`invalid agent URL "${url}": expected http://HOST:PORT`);
     }
@@ -34,7 +35,16 @@ class Agent {
     this.#protocol = url.startsWith('https:') ? https : http;
     this.#pool = new this.#protocol.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
     if (caFile && this.#protocol === https) this.#ca = readFileSync(caFile, 'utf8');
-    if (token) this.#headers.authorization = `Bearer ${token.trim()}`;
+    this.#token = token;
+    this.#tokenFile = tokenFile;
+  }
+
+  #headers() {
+    // Kubernetes replaces the file before its token expires.
+    const token = this.#token || (this.#tokenFile && readFileSync(this.#tokenFile, 'utf8'));
+    const headers = { 'content-type': 'application/json' };
+    if (token) headers.authorization = `Bearer ${token.trim()}`;
+    return headers;
   }
 
   /** Sends a GET, or a POST if there is a body. Rejects unless the status is 2xx. */
@@ -43,7 +53,7 @@ class Agent {
     const response = await new Promise((resolve, reject) => {
       const agent = background ? false : this.#pool;
       const method = data ? 'POST' : 'GET';
-      const options = { method, headers: this.#headers, ca: this.#ca, agent, signal };
+      const options = { method, headers: this.#headers(), ca: this.#ca, agent, signal };
       const request = this.#protocol.request(this.#url + path, options, resolve);
       if (background) request.on('socket', (socket) => socket.unref());
       request.on('error', reject).end(data);

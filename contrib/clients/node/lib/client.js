@@ -29,10 +29,12 @@ class Client {
 
   constructor({
     url = process.env.REGENT_AGENT_URL,
-    token = process.env.REGENT_AGENT_TOKEN,
+    tokenFile,
+    token = tokenFile ? undefined : process.env.REGENT_AGENT_TOKEN,
     caFile = process.env.REGENT_AGENT_CA_FILE,
   } = {}) {
-    this.#agent = new Agent(url || DEFAULT_URL, token, caFile);
+    this.#agent = new Agent(url || DEFAULT_URL, token, caFile,
+      tokenFile || process.env.REGENT_AGENT_TOKEN_FILE);
     this.#reporter = new Reporter(this.#agent);
     this.#watch = new Watch(this.#agent);
     process.on('beforeExit', this.#beforeExit);

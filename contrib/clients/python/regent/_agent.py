@@ -19,15 +19,14 @@ log = logging.getLogger("regent")
 class Agent:
     """A pool of keep-alive connections. It belongs to one process."""
 
-    def __init__(self, url: str, token: str | None, ca_file: str | None) -> None:
+    def __init__(self, url: str, token: str | None, ca_file: str | None,
+                 token_file: str | None) -> None:
         self._url = urlsplit(url)
         if self._url.scheme not in ("http", "https") or not self._url.hostname:
             raise ValueError(f"invalid agent URL {url!r}: expected http://HOST:PORT")
         secure = self._url.scheme == "https"
         self._tls = ssl.create_default_context(cafile=ca_file) if secure else None
-        self._headers = {"Content-Type": "application/json"}
-        if token:
-            self._headers["Authorization"] = f"Bearer {token.strip()}"
+        self._token, self._token_file = token, token_file
         self._idle: deque[http.client.HTTPConnection] = deque()
 
     def connect(self, timeout: float) -> http.client.HTTPConnection:
@@ -51,12 +50,22 @@ class Agent:
         connection.connect()
         return connection
 
+    def _headers(self) -> dict[str, str]:
+        token = self._token
+        if not token and self._token_file:  # Kubernetes replaces the file before it expires.
+            with open(self._token_file, encoding="ascii") as file:
+                token = file.read()
+        headers = {"Content-Type": "application/json"}
+        if token:
+            headers["Authorization"] = f"Bearer {token.strip()}"
+        return headers
+
     def send(self, connection: http.client.HTTPConnection, path: str,
              body: object = None) -> http.client.HTTPResponse:
         """Sends a GET, or a POST if there is a body. Raises unless the status is 2xx."""
         data = None if body is None else json.dumps(body, default=str).encode()
         connection.request("POST" if data else "GET", self._url.path.rstrip("/") + path, data,
-                           self._headers)
+                           self._headers())
         response = connection.getresponse()
         if response.status >= 300:
             detail = response.read(500).decode(errors="replace").strip()

@@ -22,14 +22,17 @@ _default: "Client | None" = None
 class Client:
     """A connection to an agent. Most programs need only the implicit default_client().
 
-    The defaults are REGENT_AGENT_URL, REGENT_AGENT_TOKEN and REGENT_AGENT_CA_FILE.
+    The defaults are REGENT_AGENT_URL, REGENT_AGENT_TOKEN, REGENT_AGENT_CA_FILE and
+    REGENT_AGENT_TOKEN_FILE. Without a token, the token file is read for every request.
     """
 
     def __init__(self, url: str | None = None, token: str | None = None,
-                 ca_file: str | None = None) -> None:
-        self._agent = Agent(url or os.environ.get("REGENT_AGENT_URL") or DEFAULT_URL,
-                            token or os.environ.get("REGENT_AGENT_TOKEN"),
-                            ca_file or os.environ.get("REGENT_AGENT_CA_FILE"))
+                 ca_file: str | None = None, token_file: str | None = None) -> None:
+        if not token and not token_file:
+            token = os.environ.get("REGENT_AGENT_TOKEN")
+            token_file = os.environ.get("REGENT_AGENT_TOKEN_FILE")
+        self._agent = Agent(url or os.environ.get("REGENT_AGENT_URL") or DEFAULT_URL, token,
+                            ca_file or os.environ.get("REGENT_AGENT_CA_FILE"), token_file)
         self._circuits: dict[str, Admission] = {}
         self._targets: dict[str, Target] = {}
         self._warned = False

@@ -23,6 +23,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
@@ -31,14 +32,17 @@ final class Agent {
   final HttpClient http;
   private final String url;
   private final String token;
+  private final Path tokenFile;
+  private final AtomicBoolean warned = new AtomicBoolean();
 
-  Agent(URI url, String token, Path caFile) {
+  Agent(URI url, String token, Path caFile, Path tokenFile) {
     boolean secure = "https".equals(url.getScheme());
     if (url.getHost() == null || !(secure || "http".equals(url.getScheme()))) {
       throw new IllegalArgumentException("invalid agent URL " + url + ": expected http://HOST:PORT");
     }
     this.url = url.toString().replaceAll("/+$", "");
     this.token = token;
+    this.tokenFile = tokenFile;
     HttpClient.Builder builder = HttpClient.newBuilder()
         .version(HttpClient.Version.HTTP_1_1)
         .proxy(HttpClient.Builder.NO_PROXY);
@@ -61,6 +65,14 @@ final class Agent {
     HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(url + path)).timeout(timeout);
     if (token != null) {
       request.header("Authorization", "Bearer " + token.trim());
+    } else if (tokenFile != null) {
+      try { // Kubernetes replaces the file before its token expires.
+        request.header("Authorization", "Bearer " + Files.readString(tokenFile).trim());
+      } catch (IOException | IllegalArgumentException error) {
+        if (!warned.getAndSet(true)) { // The error's message could quote the token.
+          warn("cannot read a token from " + tokenFile + ": " + error.getClass().getSimpleName());
+        }
+      }
     }
     if (body != null) {
       request.header("Content-Type", "application/json").POST(BodyPublishers.ofString(body));

@@ -16,8 +16,8 @@ public final class Regent {
   }
 
   /**
-   * Returns the client that REGENT_AGENT_URL, REGENT_AGENT_TOKEN and REGENT_AGENT_CA_FILE
-   * configure, and creates it on first use.
+   * Returns the client that REGENT_AGENT_URL, REGENT_AGENT_TOKEN, REGENT_AGENT_TOKEN_FILE and
+   * REGENT_AGENT_CA_FILE configure, and creates it on first use.
    */
   public static RegentClient defaultClient() {
     RegentClient client = shared;
@@ -29,7 +29,8 @@ public final class Regent {
       shared = new RegentClient(
           URI.create(env("REGENT_AGENT_URL").orElse("http://127.0.0.1:7420")),
           env("REGENT_AGENT_TOKEN").orElse(null),
-          env("REGENT_AGENT_CA_FILE").map(Path::of).orElse(null));
+          env("REGENT_AGENT_CA_FILE").map(Path::of).orElse(null),
+          env("REGENT_AGENT_TOKEN_FILE").map(Path::of).orElse(null));
     }
     return shared;
   }

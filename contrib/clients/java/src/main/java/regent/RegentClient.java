@@ -22,7 +22,12 @@ public final class RegentClient implements AutoCloseable {
 
   /** Connects in the background. The bearer token and the PEM file of trusted CAs may be null. */
   public RegentClient(URI url, String token, Path caFile) {
-    agent = new Agent(url, token, caFile);
+    this(url, token, caFile, null);
+  }
+
+  /** Without a token, reads {@code tokenFile} for every request. It may be null too. */
+  public RegentClient(URI url, String token, Path caFile, Path tokenFile) {
+    agent = new Agent(url, token, caFile, tokenFile);
     reporter = new Reporter(agent);
     watch = new Watch(agent);
     unlessExiting(() -> Runtime.getRuntime().addShutdownHook(exitHook));

@@ -44,7 +44,7 @@ class CircuitTest {
   private static final String RETRIES = "{'settings': {'max_concurrency': 1, 'retries': {'max': 2,"
       + "'on': ['error', '5xx']}, 'retry_budget': {'min_per_second': 100}}}";
   private static final String TIMEOUT = "{'settings': {'timeout_ms': 100, 'max_concurrency': 1}}";
-  private static final Agent AGENT = new Agent(URI.create("http://127.0.0.1:1"), null, null);
+  private static final Agent AGENT = new Agent(URI.create("http://127.0.0.1:1"), null, null, null);
   private static final Reporter REPORTER = new Reporter(AGENT);
   private static final Tomcat TOMCAT = new Tomcat();
   private static RegentClient client;
