@@ -88,6 +88,9 @@
 # Verify the API server against this CA. Empty uses the system's CAs.
 #kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
 
+# Accept service account tokens for this audience as callers in their own namespace. The agent needs create on tokenreviews. Empty accepts none.
+#kubernetes-audience:
+
 # Sync ScalingTarget, Circuit and PolicyBundle resources into this region. Requires kubernetes, and this agent in the controllers' resource-agents.
 #kubernetes-resources: false
 

@@ -198,7 +198,8 @@ plan_descriptors(const struct agent_config *config)
 	fd_budget_init(OPEN_FILES, (const unsigned[FD_CONSUMER__COUNT]){
 	    [FD_STREAMING_SERVER] = config->socket[0] != '\0' ? 2 : 1,
 	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
-	    [FD_HTTP_CLIENT] = config->kubernetes ? 3 : 1, /* Scrapes, the API server, pods. */
+	    /* Scrapes, the API server, pods, and token reviews. */
+	    [FD_HTTP_CLIENT] = (config->kubernetes ? 3U : 1U) + agent_reviews_tokens(config),
 	    [FD_HOOKS] = !config->kubernetes });
 }
 

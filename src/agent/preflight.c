@@ -80,7 +80,7 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 	if (e == OK)
 		e = preflight_for_key("sources",
 		    collector_set_check(config->sources, config->insecure, diag), diag);
-	if (e == OK && config->kubernetes)
+	if (e == OK && (config->kubernetes || agent_reviews_tokens(config)))
 		e = k8s_client_check_url(config->kubernetes_url, diag);
 	if (e == OK)
 		e = shm_publisher_check(config, diag);

@@ -6,6 +6,7 @@ kubernetes_tests = \
 kubernetes_tests += tests/kubernetes/test_import.py
 kubernetes_tests += tests/kubernetes/test_custom_resources.py
 kubernetes_tests += tests/kubernetes/test_client.py
+kubernetes_tests += tests/kubernetes/test_service_accounts.py
 kubernetes_tests += tests/kubernetes/test_report.py
 kubernetes_tests += tests/kubernetes/test_metrics.py
 TESTS += $(kubernetes_tests)

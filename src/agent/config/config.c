@@ -118,6 +118,9 @@ static const struct config_key agent_keys[] = {
 	    0, "",
 	    "Verify the API server against this CA. Empty uses the "
 	    "system's CAs."),
+	KEY("kubernetes-audience", TEXT, kubernetes_audience, "", 0, 0, "",
+	    "Accept service account tokens for this audience as callers in their own "
+	    "namespace. The agent needs create on tokenreviews. Empty accepts none."),
 	KEY("kubernetes-resources", BOOL, kubernetes_resources, "false", 0, 0, "",
 	    "Sync ScalingTarget, Circuit and PolicyBundle resources into this "
 	    "region. Requires kubernetes, and this agent in the controllers' "
@@ -449,6 +452,12 @@ agent_cluster_circuit(const struct agent_config *config, struct str cluster)
 		    NULL) == OK && str_eq(name, cluster))
 			return circuit;
 	return cluster;
+}
+
+bool
+agent_reviews_tokens(const struct agent_config *config)
+{
+	return config->kubernetes_audience != NULL && config->kubernetes_audience[0] != '\0';
 }
 
 /* Returns the value of a label, or NULL. `name` includes the equals sign. */

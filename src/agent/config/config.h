@@ -28,6 +28,7 @@ struct agent_config {
 	struct config_list labels; /* NAME=VALUE */
 	const char *scale_directory; /* "" or NULL disables it. */
 	const char *kubernetes_url, *kubernetes_token, *kubernetes_ca;
+	const char *kubernetes_audience; /* "" or NULL accepts no service account tokens. */
 	struct config_list kubernetes_namespaces; /* See agent_config_namespaces(). */
 	const char *on_disconnect; /* "hold", "closed" or "local" */
 	const char *log_format;
@@ -67,6 +68,9 @@ MUST_CHECK enum err agent_cluster_read(const char *text, struct str *ret_cluster
  * itself if it is not listed. */
 struct str agent_cluster_circuit(const struct agent_config *config,
     struct str cluster);
+
+/* Returns true if the agent accepts service account tokens. */
+bool agent_reviews_tokens(const struct agent_config *config);
 
 /* Returns the value of the agent's `zone` label, or NULL if it has none. */
 const char *agent_zone(const struct agent_config *config);

@@ -18,17 +18,23 @@ on_discovery_refreshed(void *owner)
 	workloads_invalidate(kubernetes->workloads, NULL);
 }
 
+struct k8s_client_config
+agent_kubernetes_config(const struct agent_runtime *runtime)
+{
+	return (struct k8s_client_config){
+		.url = runtime->config->kubernetes_url,
+		.token_file = runtime->config->kubernetes_token,
+		.ca_file = runtime->config->kubernetes_ca,
+		.metrics = runtime->metrics,
+	};
+}
+
 enum err
 agent_kubernetes_open(const struct agent_runtime *runtime, struct agent_kubernetes **ret,
     struct diag *diag)
 {
 	const struct agent_config *config = runtime->config;
-	const struct k8s_client_config client_config = {
-		.url = config->kubernetes_url,
-		.token_file = config->kubernetes_token,
-		.ca_file = config->kubernetes_ca,
-		.metrics = runtime->metrics,
-	};
+	const struct k8s_client_config client_config = agent_kubernetes_config(runtime);
 	struct agent_kubernetes *kubernetes;
 	struct k8s_client *client = NULL;
 	struct buf namespaces = { 0 };

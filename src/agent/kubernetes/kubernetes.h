@@ -7,9 +7,13 @@
 
 struct agent_kubernetes;
 struct k8s_client;
+struct k8s_client_config;
 struct k8s_discovery;
 struct pod_cache;
 struct workloads;
+
+/* Returns the settings for a client of the configured API server. Borrows from `runtime`. */
+struct k8s_client_config agent_kubernetes_config(const struct agent_runtime *runtime);
 
 /* Creates the component without waiting for the API server. Sets `*ret` to NULL if
  * Kubernetes is not configured. Borrows `runtime`. Returns ERR_INVAL for an invalid

@@ -369,6 +369,15 @@ static const struct http_route serve_routes[] = {
  * socket requires write permission. */
 enum { SOCKET_MODE = 0666 };
 
+static enum err
+review_token(void *owner, struct str token, struct http_principal *principal, struct diag *diag)
+{
+	struct agent_listeners *listeners = owner;
+
+	return token_reviewer_authenticate(listeners->reviewer, token, clock_mono_ns(), principal,
+	    diag);
+}
+
 struct http_listener_config
 agent_auth_config(struct agent_listeners *listeners, const char *address)
 {
@@ -377,6 +386,7 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 		.insecure = listeners->runtime->config->insecure,
 		.pki = listeners->runtime->pki,
 		.tokens = listeners->runtime->config->http_tokens,
+		.authenticate = listeners->reviewer == NULL ? NULL : review_token,
 		.hosts = listeners->runtime->config->http_hosts.items,
 		.n_hosts = listeners->runtime->config->http_hosts.n,
 		.on_tokens_reload = daemon_log_token_reload,

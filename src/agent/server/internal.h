@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/server/listeners.h"
+#include "agent/server/token_review.h"
 #include "agent/server/watch.h"
 #include "net/grpc/grpc.h"
 #include "net/io/datagram.h"
@@ -17,6 +18,7 @@ struct agent_listeners {
 	struct envoy *envoy;
 	const struct agent_sync *sync;
 	struct circuit_watches *watches;
+	struct token_reviewer *reviewer; /* NULL without kubernetes-audience. */
 
 	/* Each server is NULL if its address is not configured. */
 	struct http_server *http, *http_unix;

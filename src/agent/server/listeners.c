@@ -1,5 +1,16 @@
 /* Starts and stops the agent's HTTP and gRPC listeners. */
 #include "agent/server/internal.h"
+#include "agent/kubernetes/kubernetes.h"
+
+static void
+on_token_reviewed(void *owner)
+{
+	struct agent_listeners *listeners = owner;
+
+	http_server_resume(listeners->http);
+	http_server_resume(listeners->http_unix);
+	grpc_server_resume(listeners->grpc);
+}
 
 enum err
 agent_listeners_open(const struct agent_runtime *runtime,
@@ -9,7 +20,8 @@ agent_listeners_open(const struct agent_runtime *runtime,
     struct diag *diag)
 {
 	struct agent_listeners *listeners = mem_zalloc(sizeof(*listeners));
-	enum err e;
+	const struct k8s_client_config kubernetes = agent_kubernetes_config(runtime);
+	enum err e = OK;
 
 	listeners->runtime = runtime;
 	listeners->state = state;
@@ -21,7 +33,13 @@ agent_listeners_open(const struct agent_runtime *runtime,
 	listeners->envoy = envoy;
 	listeners->sync = sync;
 	listeners->watches = circuit_watches_new(runtime->loop, listeners->cache, breakers);
-	e = agent_http_listen(listeners, diag);
+	/* It has its own client, so that applications cannot delay scaling. */
+	if (agent_reviews_tokens(runtime->config))
+		e = token_reviewer_new(runtime->loop, &kubernetes,
+		    runtime->config->kubernetes_audience, on_token_reviewed, listeners,
+		    &listeners->reviewer, diag);
+	if (e == OK)
+		e = agent_http_listen(listeners, diag);
 	if (e == OK)
 		e = agent_grpc_listen(listeners, diag);
 	if (e == OK)
@@ -40,6 +58,7 @@ agent_listeners_close(struct agent_listeners *listeners)
 	http_server_free(listeners->http);
 	http_server_free(listeners->http_unix);
 	grpc_server_free(listeners->grpc);
+	token_reviewer_free(listeners->reviewer);
 	datagram_close(listeners->proxy_log);
 	buf_fini(&listeners->unix_address);
 	mem_free(listeners);

@@ -18,6 +18,7 @@ agent_tests = \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/operator/test_fair_queue \
+	tests/unit/agent/server/test_token_review \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_stalled_disk \
 	tests/unit/agent/test_program
@@ -32,6 +33,7 @@ tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT
 tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
+tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_lease_SOURCES = \
 	tests/unit/agent/actuator/test_lease.c tests/unit/agent/fixture.c
 tests_unit_agent_actuator_test_lease_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \

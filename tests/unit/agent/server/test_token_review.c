@@ -1,0 +1,157 @@
+/* Tests the cache of token reviews over time. tests/kubernetes has the real API server. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+
+#include "agent/server/token_review.h"
+
+/* The claims are {"aud":["regent"],"exp":9000000000}, and the same with "exp":1. */
+#define VALID "e30.eyJhdWQiOlsicmVnZW50Il0sImV4cCI6OTAwMDAwMDAwMH0."
+#define EXPIRED "e30.eyJhdWQiOlsicmVnZW50Il0sImV4cCI6MX0."
+#define ACCEPT(audience, user) \
+	"{\"status\":{\"authenticated\":true,\"audiences\":[\"" audience "\"]," \
+	"\"user\":{\"username\":\"" user "\"}}}"
+#define ACCOUNT "system:serviceaccount:shop:web"
+
+static struct fixture {
+	uv_loop_t loop;
+	struct http_server *server;
+	struct token_reviewer *reviewer;
+	const char *answer; /* NULL for status 500. */
+	unsigned n_results;
+	int64_t now_s;
+	struct http_principal client;
+} f;
+
+static void
+serve(void *owner, const struct http_request *request, struct http_response *response)
+{
+	UNUSED(owner);
+	UNUSED(request);
+	response->status = f.answer == NULL ? 500 : 201;
+	buf_add_c(&response->body, f.answer == NULL ? "{}" : f.answer);
+}
+
+static void
+on_result(void *owner)
+{
+	UNUSED(owner);
+	f.n_results++;
+}
+
+static int
+setup(void **state)
+{
+	static const struct http_route route = { "POST", "/*", HTTP_PUBLIC, serve, "" };
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
+		.routes = &route, .n_routes = 1 };
+	char url[64];
+
+	UNUSED(state);
+	f = (struct fixture){ .answer = ACCEPT("regent", ACCOUNT) };
+	assert_int_equal(uv_loop_init(&f.loop), 0);
+	assert_int_equal(http_server_new(&f.loop, &config, &f.server, NULL), OK);
+	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u",
+	    http_server_port(f.server)));
+	return token_reviewer_new(&f.loop, &(struct k8s_client_config){ .url = url }, "regent",
+	    on_result, NULL, &f.reviewer, NULL) != OK;
+}
+
+static int
+teardown(void **state)
+{
+	UNUSED(state);
+	token_reviewer_free(f.reviewer);
+	http_server_free(f.server);
+	uv_run(&f.loop, UV_RUN_DEFAULT);
+	return uv_loop_close(&f.loop);
+}
+
+static enum err
+authenticate(const char *token)
+{
+	return token_reviewer_authenticate(f.reviewer, str_from_c(token), f.now_s * NS_PER_S,
+	    &f.client, NULL);
+}
+
+/* Expects `first` while the review runs, and returns the result after it. */
+static enum err
+review(const char *token, enum err first)
+{
+	unsigned before = f.n_results;
+
+	assert_int_equal(authenticate(token), first);
+	while (f.n_results == before)
+		uv_run(&f.loop, UV_RUN_ONCE);
+	return authenticate(token);
+}
+
+static void
+token_survives_an_outage_but_not_a_refusal(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(review(VALID, ERR_BUSY), OK);
+	assert_string_equal(f.client.namespace, "shop");
+	f.answer = NULL;
+	f.now_s += REVIEW_REFRESH_S;
+	assert_int_equal(review(VALID, OK), OK);
+	f.now_s += REVIEW_STALE_S;
+	assert_int_equal(review(VALID, ERR_BUSY), OK);
+	f.answer = "{\"status\":{}}";
+	f.now_s += REVIEW_REFRESH_S;
+	assert_int_equal(review(VALID, OK), ERR_DENIED);
+	f.answer = NULL;
+	f.now_s += REVIEW_FAILED_S;
+	assert_int_equal(review(VALID, ERR_DENIED), ERR_IO);
+}
+
+static void
+only_service_accounts_of_the_audience_are_accepted(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(authenticate("e30.e30."), ERR_NOTFOUND);
+	assert_int_equal(authenticate("password"), ERR_NOTFOUND);
+	assert_int_equal(authenticate(EXPIRED), ERR_DENIED);
+	f.answer = ACCEPT("kubernetes", ACCOUNT);
+	assert_int_equal(review(VALID "a", ERR_BUSY), ERR_DENIED);
+	f.answer = ACCEPT("regent", "admin");
+	assert_int_equal(review(VALID "b", ERR_BUSY), ERR_DENIED);
+	f.answer = ACCEPT("regent", "system:serviceaccount::web");
+	assert_int_equal(review(VALID "c", ERR_BUSY), ERR_DENIED);
+}
+
+static void
+forged_tokens_hold_up_only_their_host(void **state)
+{
+	char token[] = VALID "a";
+
+	UNUSED(state);
+	f.answer = "{}";
+	for (int i = 0; i < REVIEW_UNPROVEN_PER_HOST; i++, token[sizeof(token) - 2]++)
+		assert_int_equal(review(token, ERR_BUSY), ERR_DENIED);
+	assert_int_equal(authenticate(token), ERR_IO);
+	f.now_s += REVIEW_FAILED_S - 1;
+	assert_int_equal(authenticate(token), ERR_IO);
+	f.client.remote_host[0] = '1';
+	assert_int_equal(authenticate(token), ERR_BUSY);
+	f.client.remote_host[0] = '\0';
+	f.now_s++;
+	assert_int_equal(authenticate(VALID), ERR_BUSY);
+}
+
+int
+main(void)
+{
+#define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(token_survives_an_outage_but_not_a_refusal),
+		TEST(only_service_accounts_of_the_audience_are_accepted),
+		TEST(forged_tokens_hold_up_only_their_host),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
