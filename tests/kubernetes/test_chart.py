@@ -416,13 +416,21 @@ def test_service_monitors_can_scrape(upgraded, plane):
         assert pod.https_get(port, "/metrics")[0] == 401
 
 
-def test_applications_can_reach_a_node_agent(upgraded):
-    """Uses the host name and the Secrets that the manual names for client libraries."""
+def test_applications_reach_only_their_namespace_through_a_node_agent(upgraded, plane):
+    """Uses the host name, the CA and the audience that the manual names for client libraries."""
+    def get(path):
+        return upgraded.pod("regent-node-agent").https_get(
+            7420, path, context, "regent-node-agent.regent", {"Authorization": f"Bearer {token}"})
+
     context = ssl.create_default_context(cadata=upgraded.secret("regent-node-issuer", "ca.crt"))
-    headers = {"Authorization": "Bearer " + upgraded.secret("regent-tokens-node-agent", "caller")}
-    # Only the role `caller` gets as far as the lookup of the circuit.
-    assert upgraded.pod("regent-node-agent").https_get(
-        7420, "/v1/circuits/none", context, "regent-node-agent.regent", headers)[0] == 404
+    account = plane.create({"apiVersion": "v1", "kind": "ServiceAccount",
+                            "metadata": {"namespace": "shop", "name": "checkout"}})
+    token = plane.call("POST", f"{account}/token",
+                       {"spec": {"audiences": ["regent"]}})["status"]["token"]
+    upgraded.wait(lambda: "unknown in the namespace shop" in get("/v1/circuits/none")[1],
+                  "the token is accepted")
+    assert get("/v1/data")[0] == 403
+    assert "caller" not in plane.get(f"{SECRETS}/regent-tokens-node-agent")["data"]
 
 
 def test_istio_routes_to_a_listener(upgraded, plane):

@@ -89,6 +89,8 @@ agent:
 
 # An agent on every node, which serves circuit checks to applications and proxies.
 # It needs cert-manager and its csi-driver, which gives each pod its own certificate.
+# An application sends a service account token for the audience "regent", and can use
+# only the circuits and targets of its own namespace.
 nodeAgents:
   enabled: false
   # If config has grpc-address, the Service also gets that port.

@@ -1,5 +1,5 @@
 {{- define "regent.nodeAgentFile" -}}
-{{- $config := dict "http-tokens" "/secrets/tokens/tokens" -}}
+{{- $config := dict "http-tokens" "/secrets/tokens/tokens" "kubernetes-audience" "regent" -}}
 {{ mergeOverwrite (include "regent.agentConfig" . | fromYaml) $config .Values.nodeAgents.config | toYaml }}
 {{- end }}
 
@@ -12,7 +12,6 @@ secrets:
   tokens: {{ include "regent.name" . }}-tokens-node-agent
 spec:
   serviceAccountName: {{ $name }}
-  automountServiceAccountToken: false
   volumes:
   - {name: state, emptyDir: {}}
   - {name: config, configMap: {name: {{ $name }}}}
@@ -53,7 +52,10 @@ container:
 apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
-automountServiceAccountToken: false
+{{- if .Values.rbac.create }}
+{{- include "regent.grant" (list $ "node-agent" "" "token-reviews"
+    `[{apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}]`) }}
+{{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap

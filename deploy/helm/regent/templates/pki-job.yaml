@@ -17,7 +17,7 @@
 - --tokens={{ $name }}-tokens-agent=viewer
 {{- end }}
 {{- if .Values.nodeAgents.enabled }}
-- --tokens={{ $name }}-tokens-node-agent=viewer,caller
+- --tokens={{ $name }}-tokens-node-agent=viewer
 {{- end }}
 {{- if .Values.externalMetrics.enabled }}
 - --front-proxy={{ $name }}-front-proxy
