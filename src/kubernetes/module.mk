@@ -4,6 +4,8 @@ src_kubernetes_libkubernetes_la_SOURCES = \
 	src/kubernetes/client/client.h \
 	src/kubernetes/client/discovery.c \
 	src/kubernetes/client/discovery.h \
+	src/kubernetes/client/filter.c \
+	src/kubernetes/client/filter.h \
 	src/kubernetes/client/informer.c \
 	src/kubernetes/client/informer.h \
 	src/kubernetes/client/protocol.c \

@@ -138,6 +138,17 @@ def test_kinds_installed_later_are_found_and_may_be_ambiguous(rig):
     assert rig.plane.replicas(first) == 1
 
 
+def test_event_of_8_mb_is_followed(rig):
+    put_targets(rig, 2, "deployment/app-003", "deployment/escaped")
+    wait_size(rig, rig.paths[3], 2)
+    # The server writes "<" as six bytes.
+    path = rig.plane.deployment(rig.namespace, "escaped", 1, template={
+        "metadata": {"labels": {"app": "escaped"}}, "spec": {"containers": [
+            {"name": "app", "image": "app", "env": [{"name": "X", "value": "<" * 1300000}]}]}})
+    wait_size(rig, path, 2)
+    assert "too large" not in rig.agent.log_text()
+
+
 def test_deep_and_large_objects_do_not_block_a_list(rig):
     rig.plane.create({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -157,8 +168,17 @@ def test_deep_and_large_objects_do_not_block_a_list(rig):
                 "metadata": {"namespace": rig.namespace, "name": name}, "data": data}
     rig.plane.kubectl("create", "--raw", blobs, "-f", "-", stdin=json.dumps(
         blob("deep", ['"]', "NESTED"])).replace('"NESTED"', "[" * 1100 + "]" * 1100))
-    for i in range(50):  # Together they exceed the 64 MiB of one page.
-        rig.plane.create(blob(f"large-{i}", "x" * 1400000))
+    # Together they exceed the 64 MiB of one page.
+    large = [rig.plane.create(blob(f"large-{i}", "x" * 1400000)) for i in range(50)]
     path = rig.plane.create(blob("small", ""))
-    put_targets(rig, 2, "blob/small")
+    put_targets(rig, 2, "blob/small", "blob/large-0")
     wait_size(rig, path, 2)
+    wait_size(rig, large[0], 2)
+
+    # In a watch, and with a field that the agent needs.
+    rig.plane.patch(large[0], {"data": "", "spec": {"selector": {"a": "x" * 300000}}})
+    wait_explained(rig, "blob/large-0", f"blobs {rig.namespace}/large-0 is skipped")
+    put_targets(rig, 3, "blob/small", "blob/large-0")
+    wait_size(rig, path, 3)
+    rig.plane.patch(large[0], {"spec": {"selector": None}})
+    wait_size(rig, large[0], 3)

@@ -137,7 +137,9 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     k8s.wait(path, "InvalidSpec", text="stays in effect", desiredReplicas=4)
     assert k8s.wait_event(namespace, "InvalidSpec")["type"] == "Warning"
     assert plane.replicas(web) == k8s.row(key)["spec"]["min"] == 4
-    plane.patch(path, {"spec": {"metrics": None}})
+    plane.patch(path, {"spec": {"metrics": None, "parameters": {"a": "x" * 300000}}})
+    k8s.wait(path, "InvalidSpec", text=f"{namespace}/web is skipped", desiredReplicas=4)
+    plane.patch(path, {"spec": {"parameters": None}})
     k8s.wait(path, currentReplicas=6)
     k8s.wait_event(namespace, "Synced", count=2)
 

@@ -140,6 +140,30 @@ def test_refused_and_absent_apis_are_explained(plane, fleet, web):
     agent.stop()
 
 
+def test_pods_that_do_not_fit_affect_only_their_namespace(plane, fleet, web):
+    noisy = Workload(plane, fleet, plane.namespace())
+
+    def labeled_pod(name, n):
+        return plane.create({
+            "apiVersion": "v1", "kind": "Pod", "spec": {"containers": [container("app")]},
+            "metadata": {"namespace": noisy.namespace, "name": name,
+                         "labels": {f"{i:x}": "" for i in range(n)}}})
+    for workload in (web, noisy):
+        workload.set_cpu(0.7, 0.7)
+        workload.put(CPU)
+    huge = labeled_pod("huge", 30000)
+    noisy.wait(f"{noisy.namespace}/huge")
+    plane.call("DELETE", huge, {"gracePeriodSeconds": 0})
+    wait_until(lambda: "cpu_avg" in noisy.metrics(), 90, noisy.explain)
+    for i in range(17):  # Each takes 4 of the namespace's 64 MiB.
+        labeled_pod(f"many-{i}", 24000)
+    noisy.wait(f"{noisy.namespace}/many-16")
+    web.set_cpu(1.4, 1.4)
+    web.wait_size(4)
+    fleet.regent("target", "delete", noisy.key)
+    plane.call("DELETE", f"/api/v1/namespaces/{noisy.namespace}/pods", {"gracePeriodSeconds": 0})
+
+
 class Exporter(HttpServer):
     """Serves 100 calls per second, which take 100 to 250 ms and of which a tenth fail."""
 

@@ -173,7 +173,7 @@ autoscalers_new(struct workloads *workloads)
 		watch->kind = &kinds[i];
 		watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
 		    &(struct k8s_informer_config){ .api_version = kinds[i].api_version,
-			.resource = kinds[i].plural,
+			.resource = kinds[i].plural, .fields = autoscaler_object_fields,
 			.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
 			.upsert = on_upsert, .deleted = on_deleted, .synced = on_synced,
 			.error = on_error, .owner = watch });

@@ -4,6 +4,8 @@
 
 enum { MESSAGE_BYTES_MAX = 600 };
 
+static const char *const fields[] = { "involvedObject.uid", "lastTimestamp", "message", NULL };
+
 struct create_failure {
 	char *key, *uid, *time, *message;
 };
@@ -58,7 +60,8 @@ create_failures_find(struct workloads *workloads, const char *namespace, const c
 		    &(struct k8s_informer_config){ .api_version = "v1", .resource = "events",
 			.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
 			.field_selector = "reason=FailedCreate,involvedObject.kind=StatefulSet",
-			.upsert = on_upsert, .deleted = on_deleted, .owner = failures });
+			.fields = fields, .upsert = on_upsert, .deleted = on_deleted,
+			.owner = failures });
 	for (size_t i = 0; (e = map_next(&failures->events, &i)) != NULL;) {
 		const struct create_failure *failure = e->data;
 

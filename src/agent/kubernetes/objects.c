@@ -101,6 +101,11 @@ read_common(struct workload_object *object, struct value from)
 	object->existing = k8s_u64(from, "status.replicas");
 }
 
+const char *const workload_object_fields[] = { "spec.replicas", "spec.selector",
+	"status.replicas", "status.readyReplicas", "status.updatedReplicas",
+	"status.conditions.type", "status.conditions.status", "status.conditions.reason",
+	"status.conditions.message", NULL };
+
 void
 workload_object_read(struct workload_object *object, struct value from)
 {
@@ -127,6 +132,11 @@ workload_object_read_scale(struct workload_object *object, struct value from)
 	object->selector = k8s_strdup(from, "status.selector");
 	return true;
 }
+
+const char *const autoscaler_object_fields[] = { "spec.scaleTargetRef",
+	"spec.metrics.external.metric.name", "spec.triggers.metadata.url",
+	"spec.triggers.metadata.scalerAddress", "metadata.ownerReferences.kind",
+	("metadata.annotations." FOLLOW_ANNOTATION), NULL };
 
 static bool
 follows_regent(struct value autoscaler)

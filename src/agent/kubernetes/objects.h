@@ -25,6 +25,9 @@ struct workload_object {
 	char *replica_failure, *deadline_exceeded; /* Messages of conditions, or NULL. */
 };
 
+/* The paths that workload_object_read() needs, for an informer. */
+extern const char *const workload_object_fields[];
+
 /* Replaces the contents of `object` with the fields of a workload. */
 void workload_object_read(struct workload_object *object, struct value from);
 
@@ -41,6 +44,9 @@ struct autoscaler_object {
 	bool follows; /* It reads Regent's decisions. */
 	bool generated; /* It is the HPA of a ScaledObject. */
 };
+
+/* The paths that autoscaler_object_read() needs, for an informer. */
+extern const char *const autoscaler_object_fields[];
 
 /* Returns the fields of an autoscaler of either kind. */
 struct autoscaler_object autoscaler_object_read(struct value from);

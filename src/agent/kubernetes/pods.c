@@ -139,6 +139,14 @@ label_set_free(struct pod_cache *cache, struct label_set *set)
 
 /* Parsing a pod */
 
+static const char *const pod_fields[] = { "metadata.labels", "metadata.deletionTimestamp",
+	"spec.containers.name", "spec.containers.resources.requests",
+	"spec.initContainers.name", "spec.initContainers.resources.requests",
+	"spec.initContainers.restartPolicy", "spec.resources.requests", "spec.overhead",
+	"spec.hostNetwork", "status.phase", "status.podIP", "status.startTime",
+	"status.conditions.type", "status.conditions.status", "status.conditions.reason",
+	"status.conditions.message", "status.conditions.lastTransitionTime", NULL };
+
 /* A pod whose parts are still in an arena. */
 struct pod_builder {
 	struct arena *arena;
@@ -416,7 +424,8 @@ pod_cache_select(struct pod_cache *cache, struct arena *arena, const char *names
 	if (cache->informer == NULL)
 		cache->informer = k8s_informer_new(cache->client, &(struct k8s_informer_config){
 		    .api_version = "v1", .resource = "pods", .namespaces = cache->namespaces,
-		    .upsert = on_upsert, .deleted = on_deleted, .owner = cache });
+		    .fields = pod_fields, .upsert = on_upsert, .deleted = on_deleted,
+		    .owner = cache });
 	e = k8s_informer_status(cache->informer, str_from_c(namespace), diag);
 	if (e != OK)
 		return e;

@@ -5,6 +5,7 @@
 struct cached_object {
 	char *reference;
 	struct workload_object fields;
+	char *error; /* Why there are no fields, or NULL. */
 };
 
 static void
@@ -13,6 +14,7 @@ cached_object_free(struct cached_object *object)
 	if (object == NULL)
 		return;
 	workload_object_fini(&object->fields);
+	mem_free(object->error);
 	mem_free(object->reference);
 	mem_free(object);
 }
@@ -37,15 +39,28 @@ evict(struct resource_watch *watch, struct str key)
 	return reference;
 }
 
-static void
-on_upsert(void *owner, struct str key, struct value from)
+/* Replaces the object NAMESPACE/NAME with an empty one. */
+static struct cached_object *
+replace(struct resource_watch *watch, struct str key)
 {
-	struct resource_watch *watch = owner;
 	struct cached_object *object = mem_zalloc(sizeof(*object));
 
 	object->reference = evict(watch, key);
-	workload_object_read(&object->fields, from);
 	IGNORE_RESULT(map_put(&watch->objects, str_from_c(object->reference), object));
+	return object;
+}
+
+static void
+on_upsert(void *owner, struct str key, struct value from)
+{
+	workload_object_read(&replace(owner, key)->fields, from);
+}
+
+static void
+on_too_large(void *owner, struct str key, struct value identity, const char *message)
+{
+	UNUSED(identity);
+	replace(owner, key)->error = mem_strdup(message);
 }
 
 static void
@@ -96,10 +111,10 @@ get_watch(struct workloads *workloads, const struct k8s_resource *resource)
 	watch->built_in = strcmp(resource->group, "apps") == 0;
 	watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
 	    &(struct k8s_informer_config){ .api_version = watch->api_version,
-		.resource = watch->plural,
+		.resource = watch->plural, .fields = workload_object_fields,
 		.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
 		.upsert = on_upsert, .deleted = on_deleted, .synced = on_synced,
-		.error = on_error, .owner = watch });
+		.too_large = on_too_large, .error = on_error, .owner = watch });
 	IGNORE_RESULT(map_put(&workloads->watches, str_from_c(watch->id), watch));
 	return watch;
 }
@@ -191,6 +206,8 @@ resource_watch_get(struct workload_entry *entry, const struct workload_object **
 	if (e != OK)
 		return e;
 	object = map_get(&entry->watch->objects, str_from_c(entry->reference));
+	if (object != NULL && object->error != NULL)
+		return err_set(diag, ERR_LIMIT, "%s", object->error);
 	*ret = object == NULL ? NULL : &object->fields;
 	return OK;
 }

@@ -50,6 +50,7 @@ struct resource {
 	char *key; /* NULL if none can be formed. The key of a PolicyBundle is the region. */
 	char *spec, *status; /* JSON or NULL. The spec of a target or circuit is converted. */
 	bool passive; /* The spec forbids scaling. */
+	bool too_large; /* The informer has skipped its spec and status. */
 	bool elected; /* No other resource has a better claim to the key. */
 
 	struct cause invalid; /* The spec cannot be sent. */

@@ -107,6 +107,7 @@ on_config_map_deleted(void *owner, struct str key)
 void
 policy_bundle_set_owner(struct kube_operator *op, struct resource *owner)
 {
+	static const char *const fields[] = { "data", "binaryData", NULL };
 	struct bundle_sync *b = &op->bundle;
 	struct str namespace, name;
 	struct arena *arena;
@@ -128,6 +129,7 @@ policy_bundle_set_owner(struct kube_operator *op, struct resource *owner)
 		    .api_version = "v1", .resource = "configmaps",
 		    .namespaces = arena_strndup(arena, namespace.p, namespace.len),
 		    .field_selector = arena_printf(arena, "metadata.name=" STR_FMT, STR_ARG(name)),
+		    .fields = fields, .fields_max = K8S_OBJECT_MAX,
 		    .upsert = on_config_map, .deleted = on_config_map_deleted, .owner = b });
 	arena_free(arena);
 }

@@ -190,20 +190,36 @@ resource_id(struct arena *arena, const struct resource_type *type, struct str ke
 	return str_from_c(arena_printf(arena, "%s " STR_FMT, type->name, STR_ARG(key)));
 }
 
-static void
-on_upsert(void *owner, struct str key, struct value object)
+/* Returns the resource of an object, which it creates if necessary. */
+static struct resource *
+resource_get(struct resource_type *type, struct str key, struct value object)
 {
-	struct resource_type *type = owner;
 	struct arena *arena = arena_new();
 	struct str id = resource_id(arena, type, key);
 	struct resource *r = map_get(&type->op->resources, id);
-	uint64_t generation = MAX(k8s_u64(object, "metadata.generation"), UINT64_C(1));
 
 	if (r == NULL)
 		r = resource_new(type, id, object);
-	if (generation != r->generation)
+	arena_free(arena);
+	return r;
+}
+
+static uint64_t
+object_generation(struct value object)
+{
+	return MAX(k8s_u64(object, "metadata.generation"), UINT64_C(1));
+}
+
+static void
+on_upsert(void *owner, struct str key, struct value object)
+{
+	struct resource *r = resource_get(owner, key, object);
+	struct arena *arena = arena_new();
+
+	if (object_generation(object) != r->generation || r->too_large)
 		resource_set_spec(r, object, arena);
-	r->generation = generation;
+	r->generation = object_generation(object);
+	r->too_large = false;
 	r->compared = 0;
 	/* Only an agent that reaches the leader retracts an outage, so this one is cut off. */
 	if (type->op->group != NULL && !connectivity_owns_id(type->op->connectivity) &&
@@ -212,6 +228,21 @@ on_upsert(void *owner, struct str key, struct value object)
 		connectivity_set_active(type->op->connectivity, false);
 	stored_json_set(&r->status, k8s_field(object, "status"), RESOURCE_STATUS_MAX);
 	arena_free(arena);
+}
+
+/* Like any resource with an invalid spec, it keeps its row. The status stays as it was
+ * last written, or each write would cause another. */
+static void
+on_too_large(void *owner, struct str key, struct value identity, const char *message)
+{
+	struct resource *r = resource_get(owner, key, identity);
+
+	resource_release(r, false);
+	cause_clear(&r->rejected);
+	cause_set(&r->invalid, "InvalidSpec", "%s", message);
+	r->generation = object_generation(identity);
+	r->too_large = true;
+	r->compared = 0;
 }
 
 static void
@@ -249,6 +280,7 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 void
 resources_open(struct kube_operator *op, const char *namespaces)
 {
+	static const char *const fields[] = { "spec", "status", NULL };
 	static const char *const names[KIND__COUNT][2] = {
 		[KIND_TARGET] = { "ScalingTarget", "scalingtargets" },
 		[KIND_CIRCUIT] = { "Circuit", "circuits" },
@@ -263,6 +295,7 @@ resources_open(struct kube_operator *op, const char *namespaces)
 		type->informer = k8s_informer_new(op->client, &(struct k8s_informer_config){
 		    .api_version = CUSTOM_RESOURCE_API_VERSION, .resource = type->plural,
 		    .namespaces = kind == KIND_BUNDLE ? NULL : namespaces, .upsert = on_upsert,
+		    .fields = fields, .too_large = on_too_large,
 		    .deleted = on_deleted, .synced = on_synced, .error = on_error, .owner = type });
 	}
 }

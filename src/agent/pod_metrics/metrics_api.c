@@ -63,12 +63,13 @@ resources_finish(struct poll *poll, enum err e, struct diag *diag)
 }
 
 static void
-on_usage(void *owner, struct value object)
+on_usage(void *owner, const struct k8s_item *item)
 {
 	struct poll *poll = owner;
 
-	if (arena_bytes(poll->arena) <= READINGS_BYTES_MAX)
-		pod_readings_add_usage(&poll->readings, poll->arena, object);
+	/* A pod without a reading counts as missing. */
+	if (!item->too_large && arena_bytes(poll->arena) <= READINGS_BYTES_MAX)
+		pod_readings_add_usage(&poll->readings, poll->arena, item->object);
 }
 
 static void
@@ -87,11 +88,12 @@ on_usage_listed(void *owner, const struct k8s_response *response)
 void
 resource_poll_start(struct poll *poll)
 {
+	static const char *const fields[] = { "timestamp", "window", "containers", NULL };
 	struct diag diag = { 0 };
 	enum err e = poll_send(poll, &(struct k8s_request){ .verb = K8S_LIST,
 	    .api_version = "metrics.k8s.io/v1beta1", .resource = "pods",
 	    .namespace = CONTAINER_OF(poll, struct polled_namespace, poll)->name,
-	    .item = on_usage, .fn = on_usage_listed }, &diag);
+	    .fields = fields, .item = on_usage, .fn = on_usage_listed }, &diag);
 
 	if (e != OK)
 		resources_finish(poll, e, &diag);

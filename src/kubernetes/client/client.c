@@ -1,5 +1,4 @@
-/* Request queues of the Kubernetes API client, with pagination and the framing
- * of watch streams.
+/* Request queues of the Kubernetes API client, with pagination.
  *
  * Each queue has a congestion window: a 429 shrinks it to one request, and other
  * responses widen it again. Requests are sent only from a timer, which keeps
@@ -11,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kubernetes/client/filter.h"
 #include "kubernetes/client/protocol.h"
 #include "net/http/client.h"
 #include "net/net.h"
@@ -19,6 +19,7 @@ enum {
 	QUEUE_WATCH = K8S_PRIORITIES,
 	QUEUES,
 	RETRY_AFTER_MAX_S = 60,
+	PAGE_ITEMS_MIN = K8S_PAGE_MAX / K8S_OBJECT_MAX, /* fit whatever their size */
 	WINDOW_STEP = 16, /* responses that widen a window by one request */
 };
 
@@ -56,10 +57,11 @@ struct k8s_call {
 	enum k8s_verb verb;
 	struct buf url, accept, body;
 	size_t first_url_len; /* without the continue token */
-	struct buf line; /* the incomplete event of a watch */
+	struct k8s_filter *filter; /* NULL unless it is a list or a watch */
+	size_t received; /* bytes of the current response */
 	char *description, *rbac_advice;
 	int64_t until_ns, sent_ns;
-	unsigned timeout_ms, retries, pages;
+	unsigned timeout_ms, retries, pages, page_items;
 	bool in_use; /* A function on the stack frees the call if it has ended. */
 	k8s_item_fn *item;
 	k8s_response_fn *fn;
@@ -104,7 +106,9 @@ call_release(struct k8s_call *call)
 	buf_fini(&call->url);
 	buf_fini(&call->accept);
 	buf_fini(&call->body);
-	buf_fini(&call->line);
+	if (call->filter != NULL)
+		k8s_filter_fini(call->filter);
+	mem_free(call->filter);
 	mem_free(call->description);
 	mem_free(call->rbac_advice);
 	mem_free(call);
@@ -198,78 +202,93 @@ call_refused(struct k8s_call *call, unsigned status, struct value object)
 }
 
 static void
-handle_event(struct k8s_call *call, struct arena *arena)
+handle_item(struct k8s_call *call, struct arena *arena, struct str json)
 {
+	struct k8s_item item = { .bytes = json.len, .too_large = call->filter->too_large };
 	struct diag diag = { 0 };
-	struct value event;
 
-	if (k8s_object_parse(arena, buf_str(&call->line), &event, &diag) != OK) {
+	if (k8s_object_parse(arena, json, &item.object, &diag) != OK) {
 		call_fail(call, 200, diag.code, diag.text);
-	} else if (str_eq_c(k8s_string(event, "type"), "ERROR")) {
-		unsigned status = (unsigned)MIN(k8s_u64(event, "object.code"), 999u);
+	} else if (str_eq_c(k8s_string(item.object, "type"), "ERROR") && call->verb == K8S_WATCH) {
+		unsigned status = (unsigned)MIN(k8s_u64(item.object, "object.code"), 999u);
 
 		call_count(call, status);
-		call_refused(call, status, k8s_field(event, "object"));
+		call_refused(call, status, k8s_field(item.object, "object"));
 	} else {
-		call->item(call->owner, event);
+		call->item(call->owner, &item);
 	}
 }
 
-/* Splits a watch stream into lines, which do not align with its chunks. */
+/* Queues the list's next request, for a page of `n` items. */
+static void
+request_page(struct k8s_call *call, unsigned n)
+{
+	char limit[sizeof("?limit=000")];
+
+	static_assert(K8S_PAGE_ITEMS >= 100 && K8S_PAGE_ITEMS <= 999, "is replaced in place");
+	call->page_items = MIN(n, (unsigned)K8S_PAGE_ITEMS);
+	IGNORE_RESULT(snprintf(limit, sizeof(limit), "?limit=%03u", call->page_items % 1000));
+	memcpy(strchr(buf_cstr(&call->url), '?'), limit, sizeof(limit) - 1);
+	call_move(call, &call->queue->waiting);
+}
+
+/* A page of large objects can take longer than any timeout. Requests the page again with
+ * few items, or returns false if it has those already. */
+static bool
+shrink_page(struct k8s_call *call)
+{
+	if (call->verb != K8S_LIST || call->page_items == PAGE_ITEMS_MIN)
+		return false;
+	if (call->http != NULL)
+		http_call_cancel(call->http);
+	call->http = NULL;
+	request_page(call, PAGE_ITEMS_MIN);
+	return true;
+}
+
+/* Splits a page or a watch stream into objects, which do not align with its chunks. */
 static void
 on_data(void *owner, struct str data)
 {
 	struct k8s_call *call = owner;
 	struct arena *arena = arena_new();
+	struct diag diag = { 0 };
+	struct str json;
 
 	call->in_use = true;
+	call->received += data.len;
 	while (data.len > 0 && call->list != NULL) {
-		const char *newline = memchr(data.p, '\n', data.len);
-		size_t len = newline != NULL ? (size_t)(newline - data.p) : data.len;
-
-		if (len > K8S_OBJECT_MAX - call->line.len) {
-			call_fail(call, 200, ERR_LIMIT, "an event is too large");
-			break;
-		}
-		buf_add(&call->line, data.p, len);
-		if (newline == NULL)
-			break;
-		if (call->line.len > 0)
-			handle_event(call, arena);
-		buf_fini(&call->line);
+		if (k8s_filter_next(call->filter, &data, &json, &diag) != OK)
+			call_fail(call, 200, diag.code,
+			    arena_printf(arena, "invalid response: %s", diag.text));
+		else if (json.len > 0)
+			handle_item(call, arena, json);
 		arena_reset(arena);
-		data = str_from(newline + 1, data.len - len - 1);
 	}
+	if (call->list != NULL && call->received > K8S_PAGE_MAX)
+		shrink_page(call);
 	arena_free(arena);
 	call_release(call);
 }
 
 static void
-handle_page(struct k8s_call *call, struct arena *arena, struct value page)
+handle_page(struct k8s_call *call, struct value page)
 {
 	struct value items = k8s_field(page, "items");
 	struct str token = k8s_string(page, "metadata.continue");
 
 	/* Taking any other object for an empty list would delete everything. */
-	if (items.tag != VALUE_ARRAY && items.tag != VALUE_NULL) {
-		call_fail(call, 200, ERR_SYNTAX, "the response is not a list");
-		return;
-	}
-	items = k8s_array(page, "items");
-	for (uint32_t i = 0; i < items.len && call->list != NULL; i++)
-		call->item(call->owner, items.items[i]);
-	if (call->list == NULL)
-		return;
-	if (token.len == 0) {
-		call_finish(call, 200, value_object_with(arena, page,
-		    value_string_c("items"), value_array(NULL, 0)), &(struct diag){ 0 });
+	if ((items.tag != VALUE_ARRAY || items.len != 0) && items.tag != VALUE_NULL) {
+		call_fail(call, 200, ERR_SYNTAX, "the response is not a list of objects");
+	} else if (token.len == 0) {
+		call_finish(call, 200, page, &(struct diag){ 0 });
 	} else if (++call->pages == K8S_PAGES_MAX) {
 		call_fail(call, 200, ERR_LIMIT, "the list has too many pages");
 	} else {
 		call->url.len = call->first_url_len;
 		k8s_url_add_parameter(&call->url, "continue", token);
 		call->retries = 0;
-		call_move(call, &call->queue->waiting);
+		request_page(call, call->page_items * (call->received < K8S_PAGE_MAX / 2 ? 2 : 1));
 	}
 }
 
@@ -282,7 +301,8 @@ handle_response(struct k8s_call *call, const struct http_reply *reply)
 	enum err e;
 
 	arena_use_small_blocks(arena);
-	e = k8s_object_parse(arena, reply->body, &object, &diag);
+	e = k8s_object_parse(arena, call->verb == K8S_LIST && reply->status / 100 == 2 ?
+	    buf_str(&call->filter->out) : reply->body, &object, &diag);
 	if (reply->status == 429)
 		call_throttle(call, reply->retry_after_s, object);
 	else if (call->queue->penalty > 0)
@@ -296,41 +316,28 @@ handle_response(struct k8s_call *call, const struct http_reply *reply)
 		call_fail(call, reply->status, e,
 		    arena_printf(arena, "invalid response: %s", diag.text));
 	else if (call->verb == K8S_LIST)
-		handle_page(call, arena, object);
+		handle_page(call, object);
 	else
 		call_finish(call, reply->status, object, &(struct diag){ 0 });
 	arena_free(arena);
-}
-
-/* Lowers the page size of a list until the largest objects fit. Returns false if
- * it is already that low. */
-static bool
-shrink_pages(struct k8s_call *call)
-{
-	char limit[sizeof("?limit=000")];
-	char *query = strchr(buf_cstr(&call->url), '?');
-
-	static_assert(K8S_PAGE_ITEMS >= 100 && K8S_PAGE_ITEMS <= 999, "is replaced in place");
-	IGNORE_RESULT(snprintf(limit, sizeof(limit), "?limit=%03d",
-	    K8S_PAGE_MAX / K8S_OBJECT_MAX));
-	if (memcmp(query, limit, sizeof(limit) - 1) == 0)
-		return false;
-	memcpy(query, limit, sizeof(limit) - 1);
-	return true;
 }
 
 static void
 on_reply(void *owner, const struct http_reply *reply)
 {
 	struct k8s_call *call = owner;
+	/* A caller that sets a timeout wants no second attempt. */
+	bool is_slow = (reply->e == ERR_TIMEOUT || reply->status == 504) && call->timeout_ms == 0;
 
 	call->http = NULL;
 	call->in_use = true;
 	call_count(call, reply->status);
+	if (is_slow && shrink_page(call)) {
+		call_release(call);
+		return;
+	}
 	if (reply->e == OK)
 		handle_response(call, reply);
-	else if (reply->e == ERR_LIMIT && call->verb == K8S_LIST && shrink_pages(call))
-		call_move(call, &call->queue->waiting);
 	else
 		call_fail(call, reply->status, reply->e, reply->text);
 	call_release(call);
@@ -348,14 +355,13 @@ call_send(struct k8s_call *call, struct diag *diag)
 		.method = k8s_verbs[call->verb].method,
 		.body = buf_str(&call->body),
 		.headers = headers,
-		.reply_max = call->verb == K8S_LIST || call->verb == K8S_GET ?
-		    K8S_PAGE_MAX : K8S_OBJECT_MAX,
+		.reply_max = call->verb == K8S_GET ? K8S_PAGE_MAX : K8S_OBJECT_MAX,
 		.timeout_ms = call->timeout_ms != 0 ? call->timeout_ms : K8S_TIMEOUT_MS,
 		.silence_s = call->verb == K8S_WATCH ? K8S_WATCH_SILENCE_S : 0,
 		.ca_file = client->ca_file[0] != '\0' ? client->ca_file : NULL,
 		.until_ns = call->until_ns,
 		.exclusive = true,
-		.data = call->verb == K8S_WATCH ? on_data : NULL,
+		.data = call->filter != NULL ? on_data : NULL,
 		.fn = on_reply,
 		.owner = call,
 	};
@@ -373,6 +379,9 @@ call_send(struct k8s_call *call, struct diag *diag)
 	}
 	headers[n] = k8s_verbs[call->verb].content_type;
 	call->sent_ns = clock_mono_ns();
+	call->received = 0;
+	if (call->filter != NULL)
+		k8s_filter_reset(call->filter);
 	if (e == OK)
 		e = http_call(client->http, &options, &call->http, diag);
 	buf_fini(&token);
@@ -444,6 +453,7 @@ k8s_call(struct k8s_client *client, const struct k8s_request *request,
 	call = mem_alloc(sizeof(*call));
 	*call = (struct k8s_call){ .client = client, .queue = queue, .verb = request->verb,
 		.until_ns = request->until_ns, .timeout_ms = request->timeout_ms,
+		.page_items = K8S_PAGE_ITEMS,
 		.item = request->item, .fn = request->fn, .owner = request->owner };
 	buf_add_c(&call->url, client->url);
 	e = k8s_url_build(request, client->program, &call->url, diag);
@@ -452,6 +462,10 @@ k8s_call(struct k8s_client *client, const struct k8s_request *request,
 		return e;
 	}
 	call->first_url_len = call->url.len;
+	if (watch || request->verb == K8S_LIST) {
+		call->filter = mem_alloc(sizeof(*call->filter));
+		k8s_filter_init(call->filter, request);
+	}
 	buf_printf(&call->accept, "Accept: %s",
 	    k8s_text(request->accept)[0] != '\0' ? request->accept : "application/json");
 	buf_add_str(&call->body, request->body);

@@ -22,8 +22,12 @@ enum {
 	K8S_TIMEOUT_MS = 30000,
 	K8S_WATCH_SILENCE_S = 90, /* a silent watch ends with ERR_TIMEOUT */
 	K8S_RETRIES_MAX = 5, /* per request, after a 429 */
-	K8S_OBJECT_MAX = 4 << 20, /* bytes of a watch event or a write's response */
-	K8S_PAGE_MAX = 64 << 20, /* bytes of any other response, such as a page */
+	/* Bytes of JSON: etcd stores at most 1.5 MiB, and an escape has six bytes. */
+	K8S_OBJECT_MAX = 10 << 20,
+	/* Bytes of the `fields` of one object. A custom resource's spec and status may have
+	 * 32 KiB each, and a pod's fields have about 1 KiB. */
+	K8S_FIELDS_MAX = 256 << 10,
+	K8S_PAGE_MAX = 64 << 20, /* bytes of a GET's response; a larger page is split */
 	K8S_PAGE_ITEMS = 500,
 	K8S_PAGES_MAX = 10000,
 	K8S_DEPTH_MAX = VALUE_DEPTH_MAX, /* JSON nesting */
@@ -81,15 +85,24 @@ struct k8s_response {
 	 * server's reason and, for an RBAC refusal, the missing rule. */
 	const char *error;
 	/* The object, or the Status of a failure; may be undefined then. For a
-	 * list, the last page with empty `items`. */
+	 * list, the metadata of the last page. */
 	struct value object;
 };
 
 /* Receives the result once. `response` is valid until the callback returns. */
 typedef void k8s_response_fn(void *owner, const struct k8s_response *response);
+
+struct k8s_item {
+	struct value object; /* a list's item or a watch event, with the requested fields */
+	size_t bytes; /* of these, as JSON */
+	/* They exceed `fields_max`. Only the name, namespace, uid, resourceVersion,
+	 * generation and creationTimestamp are certain to be present. */
+	bool too_large;
+};
+
 /* Receives one object, which is valid until the callback returns. It may cancel
- * its own call. A list can still fail after some of its items. */
-typedef void k8s_item_fn(void *owner, struct value object);
+ * its own call. A list can repeat items, and can still fail after some of them. */
+typedef void k8s_item_fn(void *owner, const struct k8s_item *item);
 
 struct k8s_request { /* Everything is copied and escaped. NULL and "" mean unset. */
 	enum k8s_verb verb;
@@ -109,6 +122,10 @@ struct k8s_request { /* Everything is copied and escaped. NULL and "" mean unset
 	int64_t until_ns; /* nothing is sent after this clock_boot_ns(); 0 = no limit */
 	unsigned timeout_ms; /* per attempt, queueing apart; 0 = K8S_TIMEOUT_MS */
 	k8s_item_fn *item; /* for K8S_LIST and K8S_WATCH */
+	/* The dotted paths that `item` needs besides an object's identity, up to NULL. A
+	 * path passes through arrays, as in "spec.containers.name". */
+	const char *const *fields;
+	size_t fields_max; /* bytes; 0 = K8S_FIELDS_MAX */
 	k8s_response_fn *fn; /* may be NULL */
 	void *owner;
 };

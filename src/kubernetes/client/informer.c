@@ -16,6 +16,9 @@ enum {
 	WATCH_GRACE_S = 15, /* for the server to end it first */
 	WATCH_HEALTHY_MS = 2000, /* A watch of this age resets the backoff. */
 	RELIST_MS = 15 * 60 * 1000, /* checked when a watch ends */
+	RELIST_SKIPPED_MS = 60 * 1000, /* at the earliest, for objects that may fit now */
+	OBJECT_BYTES_MIN = 1024, /* an object's entries in the informer and in its user */
+	LABEL_BYTES = 160, /* a label's entries in an index, which dwarf its JSON */
 	BACKOFF_MIN_MS = 250,
 	BACKOFF_MAX_MS = 8000,
 	BACKOFF_REFUSED_MAX_MS = 30000, /* A missing CRD or role can be permanent. */
@@ -24,15 +27,28 @@ enum {
 struct known_object {
 	uint64_t uid, version; /* keyed hashes; version 0 forces an upsert */
 	uint64_t list; /* the last list that had the object */
+	size_t bytes; /* charged to its namespace */
+	bool reported; /* The informer's user knows it. */
 	char key[];
+};
+
+/* The objects of one namespace, or of the cluster scope. It exists while there are any. */
+struct namespace_usage {
+	size_t bytes;
+	struct map too_large; /* of struct known_object; the user has no callback for them */
+	char *overflow; /* the key of an object for which there was no room, or NULL */
+	uint64_t overflow_list; /* the last list during or after which that happened */
+	bool incomplete; /* as last reported */
+	char name[];
 };
 
 struct reflector {
 	struct k8s_informer *informer;
 	const char *namespace;
-	struct net_timer *timer; /* runs while there is no call */
+	struct net_timer *timer; /* starts the next call, in place of any current one */
 	struct k8s_call *call;
 	struct map objects; /* of struct known_object */
+	struct map usage; /* of struct namespace_usage */
 	struct buf version; /* where to resume; empty if a list is next */
 	uint64_t lists, listed_ms, started_ms, backoff_ms;
 	bool resync;
@@ -87,6 +103,71 @@ reflector_fail(struct reflector *r, enum err e, const char *message)
 		config->error(config->owner, r->namespace, r->status.code, message);
 }
 
+/* -- Namespaces ------------------------------------------------------------ */
+
+static struct namespace_usage *
+usage_get(struct reflector *r, struct str key)
+{
+	struct str name = str_from(key.p, (size_t)MAX(str_find(key, STR("/"), 0), 0));
+	struct namespace_usage *usage = map_get(&r->usage, name);
+
+	if (usage == NULL) {
+		usage = mem_zalloc(sizeof(*usage) + name.len + 1);
+		memcpy(usage->name, name.p, name.len);
+		map_put(&r->usage, str_from(usage->name, name.len), usage);
+	}
+	return usage;
+}
+
+static void
+usage_free(struct namespace_usage *usage)
+{
+	map_fini(&usage->too_large);
+	mem_free(usage->overflow);
+	mem_free(usage);
+}
+
+static enum err
+describe_too_large(const struct k8s_informer_config *config, struct str key, struct diag *diag)
+{
+	return err_set(diag, ERR_LIMIT, "%s " STR_FMT " is skipped, because the fields that "
+	    "Regent reads exceed %zu KiB: make it smaller, or delete it", config->resource,
+	    STR_ARG(key), (config->fields_max != 0 ? config->fields_max : K8S_FIELDS_MAX) >> 10);
+}
+
+static enum err
+usage_status(const struct reflector *r, const struct namespace_usage *usage, struct diag *diag)
+{
+	size_t i = 0;
+
+	if (usage != NULL && usage->overflow != NULL)
+		return err_set(diag, ERR_LIMIT, "%s %s and others are skipped, because those of "
+		    "its namespace need more than %d MiB: delete some, or use more namespaces",
+		    r->informer->config.resource, usage->overflow, K8S_NAMESPACE_BYTES_MAX >> 20);
+	return usage == NULL || usage->too_large.n == 0 ? OK :
+	    describe_too_large(&r->informer->config, map_next(&usage->too_large, &i)->key, diag);
+}
+
+/* Reports a change of the namespace's status, and frees `usage` if it is empty. */
+static void
+usage_settle(struct reflector *r, struct namespace_usage *usage)
+{
+	const struct k8s_informer_config *config = &r->informer->config;
+	bool incomplete = usage->overflow != NULL || usage->too_large.n != 0;
+	bool changed = incomplete != usage->incomplete && !r->informer->freed;
+	struct diag diag;
+
+	usage->incomplete = incomplete;
+	if (changed && incomplete && config->error != NULL) {
+		diag = (struct diag){ 0 };
+		config->error(config->owner, usage->name, usage_status(r, usage, &diag), diag.text);
+	}
+	if (changed && !incomplete && config->synced != NULL && r->status.code == OK)
+		config->synced(config->owner, usage->name);
+	if (usage->bytes == 0 && !incomplete)
+		usage_free(map_delete(&r->usage, str_from_c(usage->name)));
+}
+
 /* -- Objects --------------------------------------------------------------- */
 
 static uint64_t
@@ -101,18 +182,68 @@ static void
 reflector_delete(struct reflector *r, struct str key)
 {
 	struct known_object *known = map_delete(&r->objects, key);
+	struct namespace_usage *usage;
 
-	if (known != NULL && !r->informer->freed)
+	if (known == NULL)
+		return;
+	usage = usage_get(r, key);
+	usage->bytes -= known->bytes;
+	map_delete(&usage->too_large, key);
+	if (known->reported && !r->informer->freed)
 		r->informer->config.deleted(r->informer->config.owner, key);
+	usage_settle(r, usage);
 	mem_free(known);
 }
 
+/* Charges an object's current size to its namespace. Returns false if there is no room. */
+static bool
+reflector_charge(struct reflector *r, struct namespace_usage *usage, struct str key,
+    size_t before, size_t now)
+{
+	if (usage->bytes - before + now <= K8S_NAMESPACE_BYTES_MAX) {
+		usage->bytes += now - before;
+		return true;
+	}
+	if (usage->overflow == NULL)
+		usage->overflow = mem_memdup0(key.p, key.len);
+	usage->overflow_list = r->lists;
+	return false;
+}
+
+/* Passes a new version of an object to the informer's user. */
 static void
-reflector_upsert(struct reflector *r, struct str key, struct value object)
+reflector_report(struct reflector *r, struct namespace_usage *usage, struct known_object *known,
+    const struct k8s_item *item)
+{
+	const struct k8s_informer_config *config = &r->informer->config;
+	struct str key = str_from_c(known->key);
+
+	map_delete(&usage->too_large, key);
+	if (item->too_large && config->too_large == NULL) {
+		map_put(&usage->too_large, key, known);
+		return;
+	}
+	known->reported = true;
+	if (item->too_large) {
+		struct diag diag = { 0 };
+
+		describe_too_large(config, key, &diag);
+		config->too_large(config->owner, key, item->object, diag.text);
+	} else {
+		config->upsert(config->owner, key, item->object);
+	}
+}
+
+static void
+reflector_upsert(struct reflector *r, struct str key, const struct k8s_item *item)
 {
 	struct known_object *known = map_get(&r->objects, key);
-	uint64_t uid = hash_field(object, "metadata.uid");
-	uint64_t version = hash_field(object, "metadata.resourceVersion");
+	uint64_t uid = hash_field(item->object, "metadata.uid");
+	uint64_t version = hash_field(item->object, "metadata.resourceVersion");
+	struct value labels = k8s_field(item->object, "metadata.labels");
+	size_t bytes = MAX(item->bytes + (labels.tag == VALUE_OBJECT ? labels.len : 0) *
+	    (size_t)LABEL_BYTES, (size_t)OBJECT_BYTES_MIN);
+	struct namespace_usage *usage;
 
 	if (known != NULL && known->uid != uid) {
 		reflector_delete(r, key);
@@ -127,36 +258,61 @@ reflector_upsert(struct reflector *r, struct str key, struct value object)
 		reflector_fail(r, diag.code, diag.text);
 		return;
 	}
-	if (known == NULL) {
-		known = mem_zalloc(sizeof(*known) + key.len + 1);
-		known->uid = uid;
-		memcpy(known->key, key.p, key.len);
-		map_put(&r->objects, str_from(known->key, key.len), known);
-	}
-	known->list = r->lists;
-	if ((version != 0 && known->version == version) || r->informer->freed)
+	if (known != NULL)
+		known->list = r->lists;
+	if ((known != NULL && version != 0 && known->version == version) || r->informer->freed)
 		return;
-	known->version = version;
-	r->informer->config.upsert(r->informer->config.owner, key, object);
+	/* The user may still hold an earlier version of an object that is too large. */
+	if (item->too_large)
+		bytes = known != NULL ? known->bytes : OBJECT_BYTES_MIN;
+	usage = usage_get(r, key);
+	if (reflector_charge(r, usage, key, known != NULL ? known->bytes : 0, bytes)) {
+		if (known == NULL) {
+			known = mem_zalloc(sizeof(*known) + key.len + 1);
+			memcpy(known->key, key.p, key.len);
+			map_put(&r->objects, str_from(known->key, key.len), known);
+		}
+		known->uid = uid;
+		known->version = version;
+		known->list = r->lists;
+		known->bytes = bytes;
+		reflector_report(r, usage, known, item);
+	}
+	usage_settle(r, usage);
+}
+
+/* Objects without room are not remembered, so only a list can find them again. */
+static void
+reflector_relist_if_overflowed(struct reflector *r, struct str namespace)
+{
+	const struct namespace_usage *usage = map_get(&r->usage, namespace);
+	uint64_t age_ms = MIN(now_ms(r) - r->listed_ms, (uint64_t)RELIST_SKIPPED_MS);
+
+	if (usage == NULL || usage->overflow == NULL || r->resync)
+		return;
+	r->resync = true;
+	net_timer_start(r->timer, 1 + RELIST_SKIPPED_MS - age_ms, 0);
 }
 
 /* Applies a change. The reflector may be freed when this returns. */
 static void
-reflector_apply(struct reflector *r, struct value object, bool deleted)
+reflector_apply(struct reflector *r, const struct k8s_item *item, bool deleted)
 {
-	struct str namespace = k8s_string(object, "metadata.namespace");
-	struct str name = k8s_string(object, "metadata.name");
+	struct str namespace = k8s_string(item->object, "metadata.namespace");
+	struct str name = k8s_string(item->object, "metadata.name");
 	struct buf key = { 0 };
 
 	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(namespace),
 	    namespace.len > 0 ? "/" : "", STR_ARG(name));
 	r->informer->in_use = true;
-	if (name.len == 0 || name.p[0] == '\0')
+	if (name.len == 0 || name.p[0] == '\0') {
 		reflector_fail(r, ERR_SYNTAX, "the API server sent an object without a name");
-	else if (deleted)
+	} else if (deleted) {
+		reflector_relist_if_overflowed(r, namespace);
 		reflector_delete(r, str_from_c(buf_cstr(&key)));
-	else
-		reflector_upsert(r, str_from_c(buf_cstr(&key)), object);
+	} else {
+		reflector_upsert(r, str_from_c(buf_cstr(&key)), item);
+	}
 	buf_fini(&key);
 	informer_release(r->informer);
 }
@@ -171,9 +327,9 @@ reflector_set_version(struct reflector *r, struct value object)
 /* -- List ------------------------------------------------------------------ */
 
 static void
-on_list_item(void *owner, struct value object)
+on_list_item(void *owner, const struct k8s_item *item)
 {
-	reflector_apply(owner, object, false);
+	reflector_apply(owner, item, false);
 }
 
 static void
@@ -186,6 +342,15 @@ reflector_synced(struct reflector *r)
 	for (size_t i = 0; (entry = map_next(&r->objects, &i)) != NULL;)
 		if (((struct known_object *)entry->data)->list != r->lists)
 			reflector_delete(r, entry->key);
+	for (size_t i = 0; (entry = map_next(&r->usage, &i)) != NULL;) {
+		struct namespace_usage *usage = entry->data;
+
+		if (usage->overflow == NULL || usage->overflow_list == r->lists)
+			continue;
+		mem_free(usage->overflow);
+		usage->overflow = NULL;
+		usage_settle(r, usage);
+	}
 	r->status.code = OK;
 	r->listed_ms = now_ms(r);
 	net_timer_start(r->timer, 1, 0);
@@ -214,17 +379,18 @@ on_list_end(void *owner, const struct k8s_response *response)
 /* -- Watch ----------------------------------------------------------------- */
 
 static void
-on_watch_event(void *owner, struct value event)
+on_watch_event(void *owner, const struct k8s_item *event)
 {
-	struct str type = k8s_string(event, "type");
-	struct value object = k8s_field(event, "object");
+	struct str type = k8s_string(event->object, "type");
+	struct k8s_item item = { k8s_field(event->object, "object"), event->bytes,
+		event->too_large };
 
 	/* A BOOKMARK looks like an empty object, and only its version counts. */
-	reflector_set_version(owner, object);
+	reflector_set_version(owner, item.object);
 	if (str_eq_c(type, "ADDED") || str_eq_c(type, "MODIFIED"))
-		reflector_apply(owner, object, false);
+		reflector_apply(owner, &item, false);
 	else if (str_eq_c(type, "DELETED"))
-		reflector_apply(owner, object, true);
+		reflector_apply(owner, &item, true);
 }
 
 static void
@@ -274,9 +440,12 @@ reflector_start(void *owner)
 		.namespace = r->namespace, .resource = informer->config.resource,
 		.label_selector = informer->config.label_selector,
 		.field_selector = informer->config.field_selector,
+		.fields = informer->config.fields, .fields_max = informer->config.fields_max,
 		.item = on_list_item, .fn = on_list_end, .owner = r };
 	struct diag diag = { 0 };
 
+	k8s_call_cancel(r->call);
+	r->call = NULL;
 	if (r->resync)
 		reflector_forget_versions(r);
 	if (r->version.len == 0) {
@@ -357,16 +526,29 @@ k8s_informer_free(struct k8s_informer *informer)
 		for (size_t j = 0; (object = map_next(&r->objects, &j)) != NULL;)
 			mem_free(object->data);
 		map_fini(&r->objects);
+		for (size_t j = 0; (object = map_next(&r->usage, &j)) != NULL;)
+			usage_free(object->data);
+		map_fini(&r->usage);
 		buf_fini(&r->version);
 	}
 	map_fini(&informer->reflectors);
 	arena_free(informer->arena);
 }
 
+/* An empty `namespace` stands for all. */
 static enum err
-reflector_status(const struct reflector *r, struct diag *diag)
+reflector_status(const struct reflector *r, struct str namespace, struct diag *diag)
 {
-	return r->status.code == OK ? OK : err_set(diag, r->status.code, "%s", r->status.text);
+	struct map_entry *entry;
+	enum err e = OK;
+
+	if (r->status.code != OK)
+		return err_set(diag, r->status.code, "%s", r->status.text);
+	if (namespace.len > 0)
+		return usage_status(r, map_get(&r->usage, namespace), diag);
+	for (size_t i = 0; e == OK && (entry = map_next(&r->usage, &i)) != NULL;)
+		e = usage_status(r, entry->data, diag);
+	return e;
 }
 
 enum err
@@ -379,12 +561,12 @@ k8s_informer_status(const struct k8s_informer *informer, struct str namespace,
 	if (namespace.len > 0 && !map_has(&informer->reflectors, STR(""))) {
 		const struct reflector *r = map_get(&informer->reflectors, namespace);
 
-		return r != NULL ? reflector_status(r, diag) : err_set(diag, ERR_INVAL,
+		return r != NULL ? reflector_status(r, namespace, diag) : err_set(diag, ERR_INVAL,
 		    "the agent does not watch the namespace " STR_FMT ": add it to "
 		    "kubernetes-namespaces", STR_ARG(namespace));
 	}
 	for (size_t i = 0; e == OK && (entry = map_next(&informer->reflectors, &i)) != NULL;)
-		e = reflector_status(entry->data, diag);
+		e = reflector_status(entry->data, namespace, diag);
 	return e;
 }
 

@@ -1,4 +1,4 @@
-/* Tests the readers for target keys, Kubernetes objects and scraped metrics. */
+/* Tests the filter of lists, and the readers for target keys, Kubernetes objects and scraped metrics. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +8,7 @@
 
 #include "agent/kubernetes/objects.h"
 #include "agent/pod_metrics/series_totals.h"
+#include "kubernetes/client/filter.h"
 #include "kubernetes/resources/quantity.h"
 
 /* Parses JSON that is written with single quotes. */
@@ -164,6 +165,73 @@ scraped_series_are_summed_by_type(void **state)
 	}
 }
 
+/* Filters JSON in which ' is a quote and * is 100,000 bytes, in chunks of `chunk` bytes.
+ * Returns a line per object, which starts with ! if it is too large, and then the rest. */
+static const char *
+filter(struct arena *arena, enum k8s_verb verb, const char *text, size_t chunk)
+{
+	static const char *const fields[] = { "spec.pods.name", "metadata.labels", NULL };
+	struct buf in = { 0 }, out = { 0 };
+	struct k8s_filter f;
+	struct str json;
+
+	for (; *text != '\0'; text++)
+		for (int i = 0; i < (*text == '*' ? 100000 : 1); i++)
+			buf_add_byte(&in, *text == '\'' ? '"' : *text);
+	k8s_filter_init(&f, &(struct k8s_request){ .verb = verb, .fields = fields,
+	    .fields_max = 1000 });
+	for (size_t at = 0; at < in.len; at += chunk) {
+		struct str data = str_from(in.data + at, MIN(chunk, in.len - at));
+
+		while (data.len > 0) {
+			assert_int_equal(k8s_filter_next(&f, &data, &json, NULL), OK);
+			assert_true(f.out.cap < 10000);
+			if (json.len > 0)
+				buf_printf(&out, "%s" STR_FMT "\n", f.too_large ? "!" : "",
+				    STR_ARG(json));
+		}
+	}
+	if (!f.complete)
+		buf_add_str(&out, buf_str(&f.out));
+	for (size_t i = 0; i < out.len; i++)
+		out.data[i] = out.data[i] == '"' ? '\'' : out.data[i];
+	text = arena_strdup(arena, buf_cstr(&out));
+	k8s_filter_fini(&f);
+	buf_fini(&in);
+	buf_fini(&out);
+	return text;
+}
+
+static void
+filter_keeps_needed_fields_or_the_identity(void **state)
+{
+	static const struct {
+		enum k8s_verb verb;
+		const char *in, *out;
+	} cases[] = {
+		{ K8S_LIST, "{'kind': 'L', 'items': [{'*': [{'a': '}]\\''}], 'spec': {'p': '*', "
+		    "'pods': [{'env': '*', 'name': 'a\\\\'}, {'names': 1}]}, 'z': 0}, {}],\n"
+		    "'metadata': {'continue': 'c'}}",
+		    "{'spec':{'pods':[{'name':'a\\\\'},{}]}}\n{}\n"
+		    "{'items':[],'metadata':{'continue':'c'}}" },
+		{ K8S_LIST, "{'items':[{'metadata':{'labels':{'a':'*'},'name':'x'},'spec':{}},"
+		    "{'metadata':{'labels':{'a':'b'}}}]}",
+		    "!{'metadata':{'name':'x'}}\n{'metadata':{'labels':{'a':'b'}}}\n{'items':[]}" },
+		{ K8S_WATCH, "{'object':{'spec':{'pods':[{'name':'*'}]},'metadata':{'uid':'u'}},"
+		    "'type':'ADDED'}\n{'type':'ERROR','object':{'code':410,'kind':'S'}}\n{'ty",
+		    "!{'object':{'metadata':{'uid':'u'}},'type':'ADDED'}\n"
+		    "{'type':'ERROR','object':{'code':410}}\n{'ty" },
+	};
+	struct arena *arena = arena_new();
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		for (size_t chunk = 1; chunk < 1 << 20; chunk *= 31)
+			assert_string_equal(filter(arena, cases[i].verb, cases[i].in, chunk),
+			    cases[i].out);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -171,6 +239,7 @@ main(void)
 		cmocka_unit_test(quantities_round_up_to_thousandths),
 		cmocka_unit_test(selectors_match_and_format),
 		cmocka_unit_test(scraped_series_are_summed_by_type),
+		cmocka_unit_test(filter_keeps_needed_fields_or_the_identity),
 		cmocka_unit_test(key_must_name_a_kubernetes_object),
 		cmocka_unit_test(only_active_conditions_are_problems),
 		cmocka_unit_test(autoscaler_that_reads_regent_follows),
