@@ -156,7 +156,7 @@ def test_agent_cannot_fetch_document_of_other_region(secure):
     assert result["code"] == "NOTFOUND" and b"hunter2" not in body
 
 
-def test_only_the_actuator_reports_observed_replicas(secure):
+def test_only_the_actuator_reports_replicas_and_hook_results(secure):
     c, line = secure.any(), f'regent_target_observed_replicas{{target="{WEB}"}}'
     target(secure)
     with Client(c.agent_port, "/report", secure.issue("agent/eu/n2")) as client:
@@ -164,6 +164,15 @@ def test_only_the_actuator_reports_observed_replicas(secure):
             "key": WEB, "replicas": 9, "revision": 1, "time": 1, "token": 2**62}])) == b"OK"
     agent = secure.agent("n1", "eu")
     wait_until(lambda: c.metric(line) == 2, 30, "the actuator's count is observed")
+
+    def explain():
+        return c.regent("explain", "target", WEB, "--json").out
+    wait_until(lambda: '"ok"' in explain(), 30, explain)
+    with Client(c.agent_port, "/report", secure.issue("agent/eu/n3")) as client:
+        assert client.exchange(report("n3", hooks=[{
+            "key": WEB, "result": "exit", "errors": "forged"}])) == b"OK"
+    secure.wait_ticks("scale", 1)
+    assert "forged" not in explain()
     agent.stop()
 
 

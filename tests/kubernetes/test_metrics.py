@@ -22,7 +22,7 @@ BACKLOG = {"name": "backlog", "external": {"metric": "backlog"}, "per_replica": 
 @pytest.fixture(scope="module")
 def fleet(plane):
     with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000") as fleet:
-        fleet.agent("kubernetes", "default", *plane.agent_flags(), hook=())
+        fleet.scaler = fleet.agent("kubernetes", "default", *plane.agent_flags(), hook=())
         yield fleet
 
 
@@ -80,6 +80,8 @@ def web(plane, fleet, namespace):
 def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     web.set_cpu(0.7, 0.7)
     web.put(CPU)
+    wait_until(lambda: fleet.scaler.post("/v1/signals", {"target": web.key, "cpu": 50})[0] == 200,
+               90, "the agent accepts a report, which must have no effect")
     wait_until(lambda: web.metrics() == {"cpu_avg": 0.7, "memory_avg": 0.25}, 90, web.explain)
     web.set_cpu(3.5, 3.5)
     web.wait_size(10)
@@ -199,12 +201,16 @@ def test_scraped_gauge_scales_and_a_failed_scrape_keeps_the_size(web, exporter):
     web.assert_stays(6)
 
 
-def test_scraped_histogram_supplies_an_slo(web, exporter):
+def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):
     web.put({"name": "request_rate", "scrape": {"port": exporter.port, "metric": "http_seconds"}},
             slo={"p99_latency": "100ms"})
     expected = {"request_rate": 200, "error_rate": 0.1, "p99_latency_ms": 248,
                 "rejected_rate": 0, "slow_rate": 0}
-    wait_until(lambda: web.metrics() == pytest.approx(expected, rel=0.2), 120, web.explain)
+
+    def matches_despite_reports():
+        fleet.scaler.outcomes({"target": web.key, "ok": False, "duration_ms": 9000, "count": 900})
+        return web.metrics() == pytest.approx(expected, rel=0.2)
+    wait_until(matches_despite_reports, 120, web.explain)
     wait_until(lambda: web.plane.replicas(web.path) > 2, 90, web.explain)
 
 

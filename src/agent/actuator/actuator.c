@@ -139,6 +139,7 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		    .delegated = target->kube.workload != NULL && target->kube.workload->follows ?
 			value_bool(true) : VALUE_UNDEF,
 		    .rolling = target->kube.rolling ? value_bool(true) : VALUE_UNDEF,
+		    .sampled = target->kube.workload != NULL ? value_bool(true) : VALUE_UNDEF,
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),
 		    .token = wire_u64(arena, target->token)));

@@ -73,7 +73,7 @@ update_emit(struct pod_scraper *scraper, const struct metric_update *update)
 	if (row->lease.known && !connectivity_owns_id(agent_state_connectivity(state)))
 		return;
 	arena = arena_new();
-	key = pipeline_metric_key(arena, key, row->spec.service);
+	key = str_from_c(arena_printf(arena, STR_FMT "\n" METRIC_ENDPOINT_PODS, STR_ARG(key)));
 	if (update->counts_calls)
 		buckets_mark_counted(buckets, key, true, now_s);
 	if (update->overflow_index != 0)

@@ -68,6 +68,12 @@ scaling_spec_entry(const struct row_target_spec *spec, struct str name)
 	return (struct metric_entry){ .from = METRIC_FROM_AGENTS };
 }
 
+bool
+scaling_spec_scrapes_calls(const struct row_target_spec *spec)
+{
+	return scaling_spec_entry(spec, STR("request_rate")).from == METRIC_FROM_SCRAPE;
+}
+
 /* Adds a query of the histogram, unless the metric has a source of its own. */
 static struct value
 with_derived(struct arena *arena, const struct row_target_spec *spec, struct value queries,
@@ -196,6 +202,9 @@ check_metrics(const struct row_target_spec *spec, struct diag *diag)
 	for (uint32_t i = 0; e == OK && i < spec->metrics.len; i++)
 		e = check_metric(arena, spec, i, diag);
 	arena_free(arena);
+	if (e == OK && spec->service.len != 0 && scaling_spec_scrapes_calls(spec))
+		e = err_set(diag, ERR_INVAL, "metrics: request_rate is scraped, but service takes "
+		    "it from the callers' reports: remove one of them");
 	return e;
 }
 

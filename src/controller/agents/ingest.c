@@ -86,6 +86,22 @@ is_actuator(void *arg, struct str key, struct str agent_key, uint64_t token)
 	return matches && str_is_below(key, region_key_region(agent_key));
 }
 
+/* Returns the hook results of the targets that the agent actuates. */
+static struct value
+own_results(struct agent_server *server, struct arena *arena, struct str agent,
+    struct value hooks)
+{
+	VEC(struct value) own = { 0 };
+	struct wire_hook hook;
+
+	for (uint32_t i = 0; hooks.tag == VALUE_ARRAY && i < hooks.len; i++) {
+		wire_hook_read(hooks.items[i], &hook);
+		if (is_actuator(server, hook.key, agent, hook.token))
+			avec_push(arena, &own, hooks.items[i]);
+	}
+	return value_array(own.items, own.n);
+}
+
 /* Returns true if the spec lets the agent report the target's metrics. */
 static bool
 may_report(const struct row_target *target, struct str agent)
@@ -234,6 +250,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	log_duplicate_scrapes(server, &report);
 	windows_update_observed(server->windows, agent, msg.observed,
 	    clock_wall_ns(), is_actuator, server);
+	msg.hooks = own_results(server, arena, agent, msg.hooks);
 	actuation_status_update(server->registry, &msg,
 	    replica_revision(server->replica), clock_mono_ns());
 	local_breakers_update(server->registry, &msg, clock_mono_ns());

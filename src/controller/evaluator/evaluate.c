@@ -1,6 +1,7 @@
 /* The worker side of a tick: evaluates every target or circuit in one state
  * snapshot against the current metric windows, and caches each region's
  * compiled policy. */
+#include "api/row/scaling_spec.h"
 #include "base/resource_limits.h"
 #include "controller/bundles/validate.h"
 #include "controller/evaluator/cpu_budget.h"
@@ -555,9 +556,14 @@ subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy,
     struct value row, struct arena *arena)
 {
 	struct window_watch watch;
+	struct row_target target;
 
 	if (!pipeline_subscription(policy, walk->kind, row, arena, &watch))
 		return;
+	/* Simulations share the subscription, but have no actuator that scrapes. */
+	row_target_read(walk->kind == ROW_TARGET ? row : VALUE_UNDEF, &target);
+	watch.is_scraped = scaling_spec_scrapes_calls(&target.spec);
+	watch.scraper = row_target_lease(&target).agent;
 	windows_lock(walk->job->evaluator->windows);
 	window_store_watch(windows_store(walk->job->evaluator->windows), &watch);
 	windows_unlock(walk->job->evaluator->windows);

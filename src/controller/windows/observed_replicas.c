@@ -31,6 +31,15 @@ is_verified(const struct observed_replicas *observed, struct str agent,
 	    wall_ns - observed->verified_ns < VERIFIED_TTL_S * NS_PER_S;
 }
 
+/* Empty samples show that Kubernetes is the source before it has delivered any. */
+static void
+reset_samples(struct observed_replicas *observed, bool sampled)
+{
+	buf_fini(&observed->samples);
+	if (sampled)
+		value_to_msgpack(value_object_from(NULL, 0), &observed->samples);
+}
+
 void
 observed_replicas_update(struct map *map, struct str agent, struct value list,
     int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg)
@@ -51,6 +60,9 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		observed = get_or_add(map, report.key);
 		if (observed == NULL)
 			continue; /* the map is full, but later targets may be in it */
+		if (!report.sampled || observed->samples.len == 0 ||
+		    !str_eq_c(agent, observed->agent))
+			reset_samples(observed, report.sampled);
 		if (!verified) {
 			IGNORE_RESULT(snprintf(observed->agent,
 			    sizeof(observed->agent), STR_FMT, STR_ARG(agent)));
@@ -90,7 +102,7 @@ observed_replicas_set_samples(struct map *map, struct str agent, struct value sa
 		observed->samples_ns = wall_ns;
 		if (observed->samples.len > SAMPLES_BYTES_MAX ||
 		    value_depth(samples.pairs[i].val) > 2)
-			buf_fini(&observed->samples);
+			reset_samples(observed, true);
 	}
 }
 

@@ -20,6 +20,19 @@ get_metric(struct value metrics, const char *name)
 	return get_named(metrics, str_from_c(name));
 }
 
+/* Returns a metric of the load. A partial window would teach a load that is too low, but
+ * says nothing about a metric from another source. */
+static double
+get_load(const struct target_ctx *d, struct value metrics, struct str name)
+{
+	const struct window_stats *window = &d->windows->short_window;
+	bool is_partial = window->known && (!window_is_complete(window) ||
+	    window->coverage * 100 < (double)d->settings.min_coverage);
+
+	return is_partial && !value_defined(value_get(d->queried, value_string(name))) ? -1 :
+	    get_named(metrics, name);
+}
+
 /* Reads the entries of `metrics` that state the load and the backlog. A gauge that is reported
  * rarely may be absent from the short window. */
 static void
@@ -30,6 +43,7 @@ sample_entries(struct target_ctx *d, struct value recent, struct forecast_sample
 
 	s->stated_load = s->backlog = -1;
 	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++) {
+		struct value metrics = recent;
 		struct str name;
 		double value;
 
@@ -37,11 +51,11 @@ sample_entries(struct target_ctx *d, struct value recent, struct forecast_sample
 		if (!entry.forecast && entry.drain_s == 0)
 			continue;
 		name = metric_entry_name(d->object.arena, &entry);
-		value = get_named(recent, name);
-		if (value < 0)
-			value = get_named(value_get(d->input, value_string_c("metrics")), name);
+		if (get_named(recent, name) < 0)
+			metrics = value_get(d->input, value_string_c("metrics"));
+		value = get_load(d, metrics, name);
 		if (entry.drain_s != 0) {
-			s->backlog = value;
+			s->backlog = get_named(metrics, name);
 			s->drain_s = (double)entry.drain_s;
 		} else if (value_defined(entry.per_replica)) {
 			s->stated_load = value;
@@ -63,7 +77,7 @@ sample_latency(const struct hist *hist, struct value metrics, struct forecast_sa
 
 	s->latency_s = s->slow_share = -1;
 	if (hist->total != 0) {
-		s->latency_s = hist_mean(hist) / 1e6;
+		s->latency_s = mean_ms > 0 ? mean_ms / 1000 : hist_mean(hist) / 1e6;
 		if (s->slo_s > 0)
 			s->slow_share = hist_share_above(hist, s->slo_s * 1e6);
 		return;
@@ -91,7 +105,7 @@ read_sample(struct target_ctx *d)
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
 		.completed = get_metric(metrics, PIPELINE_RATE),
 		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
-		.cpu = get_metric(metrics, "cpu_avg"),
+		.cpu = get_load(d, metrics, STR("cpu_avg")),
 		.range_s = (unsigned)query_timing(value_get(d->object.queries,
 		    value_string_c(PIPELINE_RATE))).range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
@@ -113,10 +127,7 @@ read_sample(struct target_ctx *d)
 		s.rejected = (double)window->sums.rejected / window->window_s;
 	else if (rejected_share > 0 && s.completed > 0)
 		s.rejected = s.completed * rejected_share / (1 - rejected_share);
-	/* A partial window would teach a load that is too low. */
-	if (window->known && (!window_is_complete(window) ||
-	    window->coverage * 100 < (double)d->settings.min_coverage))
-		s.completed = s.cpu = s.stated_load = -1;
+	s.completed = get_load(d, metrics, STR(PIPELINE_RATE));
 	return s;
 }
 

@@ -224,6 +224,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value baseline;
 	bool has_query_error;
 	struct value queried; /* Query results and samples by name, or undefined. */
+	struct value raw_samples; /* By name; undefined unless Kubernetes runs the workload. */
 	VEC(struct target_sample) samples;
 	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
@@ -298,6 +299,8 @@ void target_size_end(struct target_ctx *target,
 
 /* Decodes pipeline_observed.samples into `arena`. Returns undefined if there are none. */
 struct value samples_decode(struct arena *arena, struct str bytes);
+/* Decodes the samples, and removes from the windows each metric that has another source. */
+void target_select_sources(struct target_ctx *target, const struct pipeline_observed *observed);
 /* Reads the samples, and adds them to the query results and the evidence. */
 void target_read_samples(struct target_ctx *target, const struct pipeline_observed *observed);
 /* Returns `input` with `hpa_replicas`. `means_only` keeps only the counts that would be

@@ -1,22 +1,105 @@
 /* Turns the latest samples from Kubernetes (api/wire/sample.h) into metrics, evidence
  * and input.hpa_replicas. They bypass the windows, since their sources have averaged
- * them already. A query, or CPU and memory that agents report, takes precedence. */
+ * them already.
+ *
+ * Each metric has one source. It is the one that the spec names; `resource` means
+ * Kubernetes if that runs the workload. CPU and memory that the spec does not name come
+ * from Kubernetes if it has a value, and otherwise from reports. */
 #include "decision/pipeline/internal.h"
 #include "decision/scaling/hpa_formula.h"
 
 /* The time within which metrics-server reports a new pod, at its default resolution. */
 enum { SETTLE_S = 120 };
 
+/* Returns true if the spec takes the metric from anywhere but the agents' reports. */
+static bool
+spec_names_source(const struct target_ctx *d, const char *name)
+{
+	struct value list = d->object.target->spec.metrics;
+	struct metric_entry entry;
+
+	if (value_defined(value_get(d->object.queries, value_string_c(name))))
+		return true;
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
+		metric_entry_read(list.items[i], &entry);
+		if (entry.from != METRIC_FROM_AGENTS && metric_entry_has_target(&entry) &&
+		    (entry.from != METRIC_FROM_RESOURCE || value_defined(d->raw_samples)) &&
+		    str_eq_c(metric_entry_name(d->object.arena, &entry), name))
+			return true;
+	}
+	return false;
+}
+
+/* Returns true if an entry of the spec asks for the value that agents report. */
+static bool
+spec_names_reports(const struct target_ctx *d, struct str name)
+{
+	struct metric_entry entry = scaling_spec_entry(&d->object.target->spec, name);
+
+	return entry.name.len != 0 && entry.from == METRIC_FROM_AGENTS;
+}
+
+/* Returns true if reports are not the source of cpu_avg or memory_avg. */
+static bool
+utilization_is_measured(const struct target_ctx *d, const char *name)
+{
+	struct value raw = value_get(d->raw_samples, value_string_c(name));
+	struct wire_sample sample;
+
+	wire_sample_read(raw, &sample);
+	return spec_names_source(d, name) || ((value_is_number(raw) || sample.requests != 0) &&
+	    !spec_names_reports(d, str_from_c(name)));
+}
+
+/* Returns true if the window has none of the metrics that are left to reports. */
+static bool
+has_no_reports(const struct target_ctx *d, const struct window_stats *window)
+{
+	const struct metric_sums *sums = &window->sums;
+
+	return sums->requests + sums->cpu_n + sums->memory_n + window->latency.total == 0 &&
+	    d->memory->reported_s[MEASURE_CALLS] == 0 &&
+	    (window_request_rate(window, false) < 0 || spec_names_source(d, PIPELINE_RATE)) &&
+	    scaling_spec_gauges(d->object.arena, &d->object.target->spec).len == 0;
+}
+
+void
+target_select_sources(struct target_ctx *d, const struct pipeline_observed *observed)
+{
+	const struct object *object = &d->object;
+	struct window_stats *windows[] = { &d->windows->long_window, &d->windows->short_window };
+	bool cpu, memory, latency, unused;
+
+	d->raw_samples = samples_decode(object->arena, observed->samples);
+	if (!value_defined(d->raw_samples))
+		d->raw_samples = wire_get(value_get(object->tick->queried,
+		    value_string(object->key)), PIPELINE_SAMPLED);
+	if (!windows[0]->known || (!value_defined(d->raw_samples) && object->queries.len == 0))
+		return;
+	cpu = utilization_is_measured(d, "cpu_avg");
+	memory = utilization_is_measured(d, "memory_avg");
+	latency = spec_names_source(d, "p99_latency_ms");
+	for (size_t i = 0; i < ARRAY_LEN(windows); i++) {
+		windows[i]->sums.cpu_n *= !cpu;
+		windows[i]->sums.memory_n *= !memory;
+		windows[i]->latency.total *= !latency;
+	}
+	/* Reporters that contribute nothing must not count as evidence, or as its lack. */
+	unused = (cpu || memory || object->queries.len != 0) && has_no_reports(d, windows[0]);
+	for (size_t i = 0; unused && i < ARRAY_LEN(windows); i++) {
+		windows[i]->known = false;
+		windows[i]->coverage = 1;
+	}
+}
+
 static bool
 has_other_source(const struct target_ctx *d, struct str name)
 {
 	const struct metric_sums *sums = &d->windows->long_window.sums;
 
-	if (value_defined(value_get(d->object.queries, value_string(name))))
-		return true;
-	return d->in.emulate == SCALE_EMULATE_OFF &&
-	    ((sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
-	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg")));
+	return value_defined(value_get(d->object.queries, value_string(name))) ||
+	    spec_names_reports(d, name) || (sums->cpu_n != 0 && str_eq_c(name, "cpu_avg")) ||
+	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg"));
 }
 
 static bool
@@ -147,14 +230,10 @@ samples_decode(struct arena *arena, struct str bytes)
 void
 target_read_samples(struct target_ctx *d, const struct pipeline_observed *observed)
 {
-	const struct object *object = &d->object;
-	struct value list = object->target->spec.metrics;
-	struct value all = samples_decode(object->arena, observed->samples);
+	struct value list = d->object.target->spec.metrics;
+	struct value all = d->raw_samples;
 	struct metric_entry entry;
 
-	if (!value_defined(all))
-		all = wire_get(value_get(object->tick->queried, value_string(object->key)),
-		    PIPELINE_SAMPLED);
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
 		if (entry.from != METRIC_FROM_AGENTS && entry.from != METRIC_FROM_QUERY)

@@ -96,7 +96,7 @@ rates_read(struct target_ctx *d, struct str key)
 }
 
 static void
-windows_read(struct target_ctx *d)
+windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	struct object *object = &d->object;
 	const struct pipeline_tick *tick = object->tick;
@@ -114,6 +114,7 @@ windows_read(struct target_ctx *d)
 	if (d->windows->short_window.sums.requests == 0 &&
 	    long_window->sums.requests != 0)
 		d->windows->short_window.latency.total = 0;
+	target_select_sources(d, observed);
 	evidence->warm = window_is_complete(long_window);
 	evidence->samples = long_window->sums.requests != 0 ?
 	    long_window->sums.requests :
@@ -696,7 +697,7 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 		return;
 	}
 	memcpy(&previous, &memory, sizeof(previous));
-	windows_read(&d);
+	windows_read(&d, observed);
 	build_input(&d, observed);
 	target_decide(&d, &decision);
 	if (tick->shadow != NULL)

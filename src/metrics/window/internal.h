@@ -256,6 +256,7 @@ struct series {
 	uint64_t watched;
 	unsigned requested_s[WINDOW_PER_KEY_MAX];
 	size_t n_requested;
+	char *scraper; /* As in struct window_watch; NULL unless the calls are scraped. */
 	struct map *allowlist; /* Allowed agent names; NULL allows the region. */
 	struct watched_gauge gauges[METRIC_GAUGES_MAX],
 	    requested_gauges[METRIC_GAUGES_MAX];

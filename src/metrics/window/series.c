@@ -296,6 +296,7 @@ series_free(struct series *series)
 	latency_free(series);
 	mem_free(series->latency);
 	mem_free(series->flows);
+	mem_free(series->scraper);
 	mem_free(series->samples);
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);

@@ -293,6 +293,22 @@ without_instance(const struct metric_bucket *bucket,
 	return ret;
 }
 
+/* Removes the calls that do not come from the series' one source of them. Rejections
+ * remain, because only callers know those. */
+static void
+remove_foreign_calls(const struct series *series, struct str agent, struct metric_bucket *bucket)
+{
+	struct metric_sums *sums = &bucket->sums;
+
+	if (series == NULL || series->scraper == NULL || (str_eq_c(agent, series->scraper) &&
+	    str_eq_c(bucket->endpoint, METRIC_ENDPOINT_PODS)))
+		return;
+	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
+	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
+	bucket->calls = METRIC_CALLS_UNKNOWN;
+	bucket->is_passive |= sums->cpu_n + sums->memory_n + bucket->n_gauges == 0;
+}
+
 static enum window_add_result
 add_bucket(struct window_store *store, struct agent *agent,
     const struct metric_report *report, const struct metric_bucket *bucket,
@@ -316,7 +332,8 @@ add_bucket(struct window_store *store, struct agent *agent,
 		store->counts.ahead++;
 		at = now_s;
 	}
-	if (bucket->is_passive) {
+	remove_foreign_calls(series, report->agent, &service_bucket);
+	if (service_bucket.is_passive) {
 		if (series != NULL && !series->is_circuit)
 			series_add_rejected(series, bucket->sums.rejected, at);
 		store->counts.accepted++;
@@ -578,6 +595,14 @@ allowlist_update(struct series *series, const struct window_watch *watch,
 	}
 }
 
+static void
+scraper_set(struct series *series, const struct window_watch *watch)
+{
+	mem_free(series->scraper);
+	series->scraper = !watch->is_scraped ? NULL :
+	    mem_memdup0(watch->scraper.len == 0 ? "" : watch->scraper.p, watch->scraper.len);
+}
+
 /* Adds a window to the set and returns the new count. A full set keeps the
  * longest windows. */
 static size_t
@@ -640,6 +665,8 @@ window_store_watch(struct window_store *store, const struct window_watch *watch)
 		    series->n_requested,
 		    MIN(watch->windows_s[i], (unsigned)WINDOW_MAX_S));
 	allowlist_update(series, watch, first);
+	if (first || watch->is_scraped)
+		scraper_set(series, watch);
 	series->by_zone = watch->by_zone || (!first && series->by_zone);
 	series->by_instance = watch->by_instance ||
 	    (!first && series->by_instance);
@@ -660,6 +687,7 @@ window_store_watch_end(struct window_store *store)
 			series->n_requested = series->n_requested_gauges = 0;
 			series->by_zone = series->by_instance = false;
 			allowlist_free(series);
+			scraper_set(series, &(struct window_watch){ .is_scraped = false });
 			store->n_unknown++;
 		}
 		gauges_commit(series);

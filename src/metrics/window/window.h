@@ -57,6 +57,7 @@ enum {
 #define METRIC_NUMBER_MAX 1e15 /* Magnitude of a custom gauge. */
 
 #define METRIC_ENDPOINT_AMBIGUOUS '?'
+#define METRIC_ENDPOINT_PODS "pods" /* The pods that a target's spec scrapes. */
 
 /* Sums over a bucket, an interval or a window. */
 struct metric_sums {
@@ -275,6 +276,10 @@ struct window_watch {
 	/* The agents that may report the key. Empty allows all agents of its region. */
 	const struct str *agents;
 	size_t n_agents;
+	/* Calls and latencies count only from METRIC_ENDPOINT_PODS of the agent `scraper`,
+	 * which is empty while there is none. */
+	bool is_scraped;
+	struct str scraper;
 	/* The custom gauges to keep. Others are dropped. */
 	struct {
 		struct str name;

@@ -98,6 +98,15 @@ only_the_current_actuator_may_send_samples(void **state)
 }
 
 static void
+samples_exist_exactly_while_kubernetes_measures(void **state)
+{
+	struct env *w = *state;
+
+	assert_int_not_equal(report(w, 1, "\"replicas\":4,\"sampled\":true").samples.len, 0);
+	assert_int_equal(report(w, 2, "\"replicas\":4").samples.len, 0);
+}
+
+static void
 latest_report_wins(void **state)
 {
 	struct env *w = *state;
@@ -212,6 +221,7 @@ main(void)
 		WITH_ENV(malformed_entries_are_ignored),
 		WITH_ENV(latest_report_wins),
 		WITH_ENV(only_the_current_actuator_may_send_samples),
+		WITH_ENV(samples_exist_exactly_while_kubernetes_measures),
 		WITH_ENV(change_time_is_set_from_the_first_change),
 		WITH_ENV(old_lease_token_is_ignored),
 		WITH_ENV(only_the_actuator_is_trusted),

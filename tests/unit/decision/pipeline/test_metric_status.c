@@ -530,6 +530,85 @@ samples_follow_the_hpa_unless_data_is_missing(void **state)
 	}
 }
 
+/* Agents report a CPU utilization of 0.25 in every case. */
+static void
+reports_count_only_where_they_are_the_source(void **state)
+{
+#define FAILED "{\"cpu_avg\": {\"source\": 1, \"error\": \"down\"}}"
+#define REPORTED_CPU "{\"name\": \"cpu_avg\", \"value\": 0.5}"
+	static const struct {
+		const char *row, *samples;
+		double cpu; /* Negative if it is missing. */
+	} cases[] = {
+		{ ROW("8", TRACKS(CPU_50, "")), USAGE(4000, 8, ""), 0.5 },
+		{ ROW("8", TRACKS(CPU_50, ", \"metric_delay_s\": 60")), USAGE(4000, 8, ""), 0.5 },
+		{ ROW("8", TRACKS(CPU_50, "")), FAILED, -1 },
+		{ ROW("8", TRACKS(CPU_50, "")), "{}", -1 }, /* Before the first poll. */
+		{ ROW("8", TRACKS(REPORTED_CPU, "")), USAGE(4000, 8, ""), 0.25 },
+		{ ROW("8", ""), USAGE(4000, 8, ""), 0.5 },
+		{ ROW("8", ""), FAILED, 0.25 },
+		{ ROW("8", ", \"queries\": {\"cpu_avg\": \"q\"}"), USAGE(4000, 8, ""), -1 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+		struct value cpu;
+
+		fixture_init(&w, NULL, NULL, cases[i].row);
+		for (int s = 60; s > 0; s--)
+			report(&w, s, CPU);
+		decide_sampled(&w, 8, 8, cases[i].samples);
+		cpu = fixture_get(fixture_get(w.result.input, "metrics"), "cpu_avg");
+		if ((value_defined(cpu) ? value_to_double(cpu) : -1) != cases[i].cpu)
+			fail_msg("case %zu", i);
+		fixture_fini(&w);
+	}
+}
+
+static void
+ignored_report_does_not_block_scale_in(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("8", TRACKS(CPU_50, "")));
+	fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(&w) - 30, .sums = { .cpu_sum = 50, .cpu_n = 1 },
+	    .calls = METRIC_CALLS_UNKNOWN });
+	assert_int_equal(decide_sampled(&w, 8, 8, USAGE(2000, 8, "")), 4);
+	fixture_fini(&w);
+}
+
+/* A single reported call leaves a partial window, with a latency of its own. */
+static void
+report_does_not_change_a_forecast_from_queries(void **state)
+{
+	struct fixture w[2];
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(w); i++) {
+		fixture_init(&w[i], NULL, NULL, ROW("4", ", \"slo\": {\"p99_latency\": \"1s\"}, "
+		    "\"queries\": {\"request_rate\": \"r\", \"p99_latency_ms\": \"p\"}"));
+		w[i].observed.forecaster = forecaster_new();
+		w[i].tick.learn = true;
+		w[i].tick.queried = fixture_json(&w[i],
+		    "{\"" KEY "\": {\"request_rate\": 100, \"p99_latency_ms\": 900}}");
+		for (int t = 0; t < 12; t++) {
+			if (i == 1 && t % 4 == 0)
+				report(&w[i], 5, CALLS | LATENCY);
+			decide(&w[i], 4);
+		}
+	}
+	assert_true(value_defined(fixture_get(fixture_get(w[0].result.input, "forecast"), "load")));
+	assert_true(value_eq(fixture_get(w[0].result.input, "forecast"),
+	    fixture_get(w[1].result.input, "forecast")));
+	for (size_t i = 0; i < ARRAY_LEN(w); i++) {
+		mem_free(w[i].observed.forecaster);
+		fixture_fini(&w[i]);
+	}
+}
+
 static void
 backtest_converts_recorded_samples_to_its_size(void **state)
 {
@@ -566,6 +645,9 @@ main(void)
 		cmocka_unit_test(samples_scale_out_at_every_tick_without_overshoot),
 		cmocka_unit_test(own_policy_gets_the_measured_load_per_ready_replica),
 		cmocka_unit_test(samples_follow_the_hpa_unless_data_is_missing),
+		cmocka_unit_test(reports_count_only_where_they_are_the_source),
+		cmocka_unit_test(ignored_report_does_not_block_scale_in),
+		cmocka_unit_test(report_does_not_change_a_forecast_from_queries),
 		cmocka_unit_test(backtest_converts_recorded_samples_to_its_size),
 		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),
 	};

@@ -423,6 +423,31 @@ region_cannot_take_all_agent_slots(void **state)
 	window_store_free(store);
 }
 
+static void
+scraped_calls_count_only_from_the_scraper(void **state)
+{
+	struct window_store *store = window_store_new();
+	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = { .key = TARGET,
+		.endpoint = STR(METRIC_ENDPOINT_PODS), .start_s = NOW, .sums.requests = 7 } };
+
+	UNUSED(state);
+	window_store_watch_begin(store);
+	window_store_watch(store, &(struct window_watch){ .key = TARGET, .windows_s = { 60 },
+	    .n_windows = 1, .is_scraped = true, .scraper = STR("b") });
+	window_store_watch_end(store);
+	spec.bucket.sums.rejected = 2;
+	send_report(store, &spec, NOW);
+	spec.agent = "b";
+	spec.bucket.sums = (struct metric_sums){ .requests = 5 };
+	send_report(store, &spec, NOW);
+	send_calls(store, "b", TARGET, NOW, 100, 0);
+	send_calls(store, "c", TARGET, NOW, 100, 0);
+	assert_int_equal(total(store, NOW + 1), 5);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->sums.rejected, 2);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->agents_expected, 1);
+	window_store_free(store);
+}
+
 int
 main(void)
 {
@@ -439,6 +464,7 @@ main(void)
 		cmocka_unit_test(each_zone_has_windows_of_its_own),
 		cmocka_unit_test(zone_key_cannot_be_reported_directly),
 		cmocka_unit_test(allowlist_and_region_are_enforced),
+		cmocka_unit_test(scraped_calls_count_only_from_the_scraper),
 		cmocka_unit_test(unwatched_keys_cannot_displace_watched_ones),
 		cmocka_unit_test(clock_that_is_slow_from_the_start_survives_expiry),
 	};

@@ -149,6 +149,10 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "metrics[0]: unknown field \"target\"" },
 		{ SPEC("\"queries\":{\"depth\":\"y\"},\"metrics\":[" DEPTH "]"),
 		    "metrics[0]: depth already has a query under \"queries\"" },
+		{ SPEC("\"service\":\"s\",\"metrics\":[{\"name\":\"request_rate\","
+		    "\"scrape\":{\"port\":80,\"metric\":\"m\"}}]"),
+		    "metrics: request_rate is scraped, but service takes it from the callers' "
+		    "reports: remove one of them" },
 		{ SPEC("\"gauges\":{\"a\":\"sum\",\"b\":\"sum\",\"c\":\"sum\",\"d\":\"sum\","
 		    "\"e\":\"sum\",\"f\":\"sum\",\"g\":\"sum\",\"h\":\"sum\"},"
 		    "\"metrics\":[{\"name\":\"i\",\"value\":1}]"),
