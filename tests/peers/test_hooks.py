@@ -39,17 +39,17 @@ case $1 in
 start) shift && touch "$@" ;;
 stop) shift && rm "$@" ;;
 list-units)
-	for unit in web@*; do
-		echo "$unit loaded active running The shop's web"
+	for unit in $5; do
+		[ ! -e "$unit" ] || echo "$unit loaded active running The shop's web"
 	done
 	;;
 esac
 """
 
 
-def run(hook, *args, desired=0, token=9, path=None):
+def run(hook, *args, desired=0, token=9, path=None, key=KEY):
     """Runs a hook and returns its stdout."""
-    line = {"target": KEY, "desired": desired, "revision": 7, "token": token,
+    line = {"target": key, "desired": desired, "revision": 7, "token": token,
             "reason": REASON}
     env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}", "STATE_DIRECTORY": f"{path}/state"}
     return subprocess.run(
@@ -90,16 +90,19 @@ def test_compose_hook_scales_and_observes(tmp_path):
           "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n")
     assert json.loads(run("compose", "observe", path=tmp_path)) == \
         {"replicas": 4, "ready": 1}
+    for namespace in ("Shop", "sh.op"):  # Compose would take these for the project shop.
+        assert_observe_fails("compose", key=f"eu/{namespace}/deployment/web", path=tmp_path)
     os.remove(tmp_path / "docker.there")
     assert_observe_fails("compose", path=tmp_path)
 
 
 def test_systemd_hook_scales_and_observes(tmp_path):
     install_fake(tmp_path, "systemctl", SYSTEMCTL)
-    write(tmp_path, "systemctl.units/web@blue.service", "not managed by the hook")
+    write(tmp_path, "systemctl.units/shop:web@blue.service", "not managed by the hook")
     assert_scales("systemd", path=tmp_path)
+    run("systemd", "scale", key="eu/blog/deployment/web", path=tmp_path)
     assert sorted(os.listdir(tmp_path / "systemctl.units")) == \
-        ["web@1.service", "web@blue.service"]
+        ["shop:web@1.service", "shop:web@blue.service"]
     shutil.rmtree(tmp_path / "systemctl.units")
     assert_observe_fails("systemd", path=tmp_path)
 

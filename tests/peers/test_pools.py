@@ -202,6 +202,18 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
         assert [site.pid(0), site.pid(1)] == pids
 
 
+def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    with Site("haproxy", "command", free_port()) as site:
+        agent = fleet.agent("shared", "eu", "--pools", json.dumps([site.pool]),
+                            "--scale-namespaces", "*", hook=())
+        first = f"eu/other/pool/{site.name}"
+        fleet.regent_json("target", "put", first, "-", stdin=json.dumps(
+            {"min": 1, "max": 1, "replicas": 1, "actuator": {"agent": "shared"}}))
+        wait_explained(fleet, first, "names this target uniquely")
+        agent.stop()
+
+
 def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1000")
     with Site("haproxy", "command", free_port()) as site:

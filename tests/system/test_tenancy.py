@@ -481,6 +481,43 @@ def test_team_manages_its_namespace(fleet, tmp_path):
         user.write("target put", key=key, spec={**spec, "max": 8})
 
 
+def test_team_can_assign_targets_only_to_agents_that_state_its_namespace(fleet):
+    def put(user, key, actuator, size=2):
+        user.write("target put", key=f"units/{key}",
+                   spec={"min": size, "max": size, "replicas": size, "actuator": actuator})
+
+    def scaled(agent):
+        return {call["target"].removeprefix("units/"): call["desired"]
+                for call in agent.hook_calls()}
+
+    def refused():
+        return {row["key"].removeprefix("units/") for row in
+                fleet.any().regent("status", "--json").json()["problems"]
+                if row["type"] == "actuator_missing" and "scale-namespaces" in row["remedy"]}
+
+    put(fleet.root, "blog/unit/approved", {"agent": "plain"})
+    put(fleet.root, "blog/unit/moved", {"agent": "absent"})
+    plain = fleet.agent("plain", "units", "--labels", "role=any")
+    shops = fleet.agent("shops", "units", "--labels", "role=any", "--scale-namespaces", "shop")
+    with User(fleet, "columnist", "author", region="units", namespace="blog") as blog, \
+            User(fleet, "seller", "author", region="units", namespace="shop") as shop:
+        put(blog, "blog/unit/moved", {"agent": "plain"})
+        put(blog, "blog/unit/web", {"agent": "shops"})
+        put(blog, "blog/unit/labeled", {"labels": {"role": "any"}})
+        put(fleet.root, "blog/unit/moved", {"agent": "plain"}, 3)  # Other edits approve nothing.
+        put(fleet.root, "shop2/unit/web", {"agent": "shops"})
+        put(blog, "blog/unit/approved", {"agent": "plain"}, 3)
+        put(shop, "shop/unit/web", {"agent": "shops"})
+        put(shop, "shop/unit/labeled", {"labels": {"role": "any"}})
+    wait_until(lambda: refused() == {"blog/unit/moved", "blog/unit/web", "blog/unit/labeled",
+                                     "shop2/unit/web"}, 60, refused)
+    expected = {"blog/unit/approved": 3}, {"shop/unit/web": 2, "shop/unit/labeled": 2}
+    wait_until(lambda: (scaled(plain), scaled(shops)) == expected, 60,
+               lambda: (scaled(plain), scaled(shops)))
+    for agent in (plain, shops):
+        agent.stop()
+
+
 def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
     first, second = "eu/one/circuit/db", "eu/two/circuit/db"
     fleet.root.write("circuit put", key=first, spec={"service": "db"})

@@ -198,10 +198,29 @@ get_target(struct actuator *actuator, struct str key)
 	return target;
 }
 
-static bool
-is_assigned(const struct actuator *actuator, const struct row_target *row)
+/* Kubernetes takes the namespace from the key, so one team cannot name another's workload.
+ * A hook or a pool may ignore it. */
+struct value
+actuator_scope(const struct actuator *actuator, struct arena *arena)
 {
-	return str_eq_c(row_target_lease(row).agent, actuator->runtime->config->id);
+	const struct agent_config *config = actuator->runtime->config;
+	const struct config_list *names = &config->scale_namespaces;
+	struct value *list = arena_array(arena, names->n + 1, sizeof(*list));
+
+	list[0] = value_string_c(config->kubernetes || !actuator_can_scale(actuator) ?
+	    config->region : "*");
+	for (size_t i = 0; i < names->n; i++)
+		list[i] = value_string_c(strcmp(names->items[i], "*") == 0 ? config->region :
+		    arena_printf(arena, "%s/%s", config->region, names->items[i]));
+	return value_array(list, MAX(names->n, (size_t)1));
+}
+
+static bool
+is_assigned(const struct actuator *actuator, struct value scope, struct str key,
+    const struct row_target *row)
+{
+	return str_eq_c(row_target_lease(row).agent, actuator->runtime->config->id) &&
+	    row_agent_actuates(scope, key, row->namespace_assigned);
 }
 
 /* Removes the targets that are no longer assigned. One with a scale run in
@@ -256,6 +275,8 @@ size_basis(const struct row_target *row)
 void
 actuator_refresh(struct actuator *actuator)
 {
+	struct arena *arena = arena_new();
+	struct value scope = actuator_scope(actuator, arena);
 	struct map_entry *e;
 	const struct row_target *row;
 	struct str key;
@@ -264,7 +285,7 @@ actuator_refresh(struct actuator *actuator)
 	for (i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
 		((struct managed_target *)e->data)->assigned = false;
 	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
-		struct managed_target *target = is_assigned(actuator, row) ?
+		struct managed_target *target = is_assigned(actuator, scope, key, row) ?
 		    get_target(actuator, key) : NULL;
 		bool resumed;
 
@@ -292,6 +313,7 @@ actuator_refresh(struct actuator *actuator)
 	}
 	drop_unassigned(actuator);
 	actuator->revision = state_cache_revision(actuator->cache);
+	arena_free(arena);
 }
 
 struct actuator *

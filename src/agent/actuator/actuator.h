@@ -87,6 +87,9 @@ void actuator_rewind(struct actuator *actuator);
 /* Returns true if the configuration provides a way to scale targets. */
 bool actuator_can_scale(const struct actuator *actuator);
 
+/* Returns the targets that this agent accepts, as a list for row_agent_actuates(). */
+struct value actuator_scope(const struct actuator *actuator, struct arena *arena);
+
 /* Records a replica count that an application or collector reported. Returns false if
  * the target is not assigned to this agent. `requested` and `ready` may be
  * ACTUATOR_READY_UNKNOWN. */

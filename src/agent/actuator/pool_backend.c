@@ -20,6 +20,17 @@ set_problem(struct managed_target *target, struct str text)
 	target->pool.problem = problem;
 }
 
+/* Returns true if the authors of several namespaces could each create the pool's target. */
+static bool
+is_contested(const struct agent_config *config, const struct pool_config *pool)
+{
+	const struct config_list *names = &config->scale_namespaces;
+	ptrdiff_t slash = str_find(pool->target, STR("/"), 0);
+	bool has_namespace = slash >= 0 && str_find(pool->target, STR("/"), (size_t)slash + 1) >= 0;
+
+	return !has_namespace && (names->n > 1 || (names->n == 1 && names->items[0][0] == '*'));
+}
+
 void
 pool_backend_refresh(struct managed_target *target)
 {
@@ -36,8 +47,9 @@ pool_backend_refresh(struct managed_target *target)
 		if (!pool_name_matches(pool->target, key))
 			continue;
 		/* A namesake in another namespace must not take over the pool. */
-		target->pool.unresolved = !state_cache_find_target(actuator->cache,
-		    pool->target, &found)->known || !str_eq(found, key);
+		target->pool.unresolved = is_contested(config, pool) ||
+		    !state_cache_find_target(actuator->cache, pool->target, &found)->known ||
+		    !str_eq(found, key);
 		target->pool.config = target->pool.unresolved ? NULL : pool;
 	}
 	if (target->pool.unresolved)

@@ -9,6 +9,9 @@
 
 #define KUBE_FILES "/var/run/secrets/kubernetes.io/serviceaccount/"
 
+/* Each takes up to 130 bytes of a registration, and labels need the rest of its 4 KiB. */
+enum { SCALE_NAMESPACES_MAX = 24 };
+
 #define KEY(name, type, field, fallback, min, max, unit, ...) \
 	{ name, CONFIG_##type, offsetof(struct agent_config, field), \
 	    fallback, min, max, unit, __VA_ARGS__ }
@@ -89,6 +92,10 @@ static const struct config_key agent_keys[] = {
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
 	    "{\"replicas\":N,\"ready\":M}.", CONFIG_RELOADABLE),
+	KEY_WITH_EXAMPLE("scale-namespaces", TEXTS, scale_namespaces, 0, 0, "shop, billing",
+	    "Run commands, pools and scale-directory only for the targets of these "
+	    "namespaces, or of all for *. If it is empty, only an author of the whole "
+	    "region can assign a target to this agent."),
 	{ .name = "pools",
 	    .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, pools),
@@ -357,6 +364,26 @@ check_namespaces(const struct agent_config *config, struct diag *diag)
 }
 
 static enum err
+check_scale_namespaces(const struct agent_config *config, struct diag *diag)
+{
+	const struct config_list *list = &config->scale_namespaces;
+	enum err e = OK;
+
+	if (list->n != 0 && config->kubernetes)
+		return err_set(diag, ERR_INVAL, "scale-namespaces: with kubernetes, use "
+		    "kubernetes-namespaces");
+	if (list->n > SCALE_NAMESPACES_MAX)
+		return err_set(diag, ERR_LIMIT, "scale-namespaces: at most %d are allowed: run "
+		    "more agents, or use * with a hook that keeps namespaces apart",
+		    SCALE_NAMESPACES_MAX);
+	for (size_t i = 0; e == OK && i < list->n; i++)
+		if (strcmp(list->items[i], "*") != 0)
+			e = name_check(NAME_ID, str_from_c(list->items[i]),
+			    "entry of scale-namespaces", diag);
+	return e;
+}
+
+static enum err
 check_pools(const struct agent_config *config, struct diag *diag)
 {
 	struct arena *arena = arena_new();
@@ -393,6 +420,8 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		e = check_namespaces(config, diag);
 	if (e == OK)
 		e = check_resources(config, diag);
+	if (e == OK)
+		e = check_scale_namespaces(config, diag);
 	if (e != OK)
 		return e;
 	if (!log_format_parse(config->log_format, &format))

@@ -23,6 +23,7 @@ struct agent_config {
 	const char *shm_dir; /* "" or NULL disables shared memory. */
 	struct config_list circuit_users; /* User names or IDs. */
 	struct config_list scale_command, observe_command;
+	struct config_list scale_namespaces; /* Names, or "*". */
 	struct value pools; /* Parsed by pools.h. */
 	const char *default_namespace;
 	struct config_list labels; /* NAME=VALUE */

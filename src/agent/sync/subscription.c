@@ -353,15 +353,14 @@ request_registration(struct subscription *sub)
 {
 	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
-	const struct value any = value_string_c("*");
 	const struct wire_field *fields = WIRE_FIELDS(enroll,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .program = value_string_c("regent-agent " REGENT_VERSION),
 	    .labels = labels_value(sync, arena),
-	    .actuates = actuator_can_scale(sync->actuator) ? value_array(&any, 1) :
-		VALUE_UNDEF);
+	    .actuates = actuator_can_scale(sync->actuator) ?
+		actuator_scope(sync->actuator, arena) : VALUE_UNDEF);
 
 	sub->registered_ns = clock_mono_ns();
 	send_request(sub, REQUEST_REGISTER, WIRE_ENROLL, fields, on_registered);

@@ -252,6 +252,10 @@ struct row_lease row_target_lease(const struct row_target *target);
  * certificate vouches for an ID, but not for labels. */
 bool row_agent_fits_group(struct str id, struct str group);
 
+/* Returns true if an agent with this list `actuates` accepts the target. Anyone may name
+ * any agent, so the choice of a namespace's author needs an entry that covers the key. */
+bool row_agent_actuates(struct value actuates, struct str key, bool namespace_assigned);
+
 /* Returns true if a count with this basis may be applied or published. */
 static inline bool
 row_size_is_usable(enum row_size size)

@@ -1,4 +1,4 @@
-/* Determines who holds a target's lease, however its actuator is selected. */
+/* Determines who holds a target's lease, however its actuator is selected, and who may. */
 #include "api/row/row.h"
 #include "api/wire/wire.h"
 
@@ -20,4 +20,18 @@ row_agent_fits_group(struct str id, struct str group)
 {
 	return group.len != 0 && id.len > group.len && str_starts_with(id, group) &&
 	    id.p[group.len] == '-';
+}
+
+bool
+row_agent_actuates(struct value actuates, struct str key, bool namespace_assigned)
+{
+	for (uint32_t i = 0; actuates.tag == VALUE_ARRAY && i < actuates.len; i++) {
+		struct str entry = actuates.items[i].tag == VALUE_STRING ?
+		    value_str(actuates.items[i]) : STR("");
+
+		if (str_eq_c(entry, "*") ? !namespace_assigned :
+		    str_eq(key, entry) || str_is_below(key, entry))
+			return true;
+	}
+	return false;
 }

@@ -186,7 +186,7 @@ find_actuator(const struct doctor *doctor, struct str key, const struct row_actu
 		moved = agent;
 		moved.region = region_key_region(key);
 		if (!(str_eq(agent.agent, actuator->agent) ||
-		    state_lease_eligible(&moved, key, actuator)) ||
+		    state_lease_eligible(&moved, key, actuator, false)) ||
 		    !doctor_agent_is_reporting(doctor->agents.items[i]))
 			continue;
 		if (str_eq(agent.region, moved.region))
@@ -228,6 +228,11 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 		doctor_add(doctor, SECTION_ACTUATOR, result,
 		    "Configure one, such as scale-command; see regent help autoscaling.",
 		    STR_FMT ": agent " STR_FMT " has no way to scale",
+		    STR_ARG(key), STR_ARG(agent.agent));
+	else if (!row_agent_actuates(agent.actuates, key, false))
+		doctor_add(doctor, SECTION_ACTUATOR, result,
+		    "Add the namespace to the agent's scale-namespaces, or correct `actuator`.",
+		    STR_FMT ": agent " STR_FMT " does not scale for its namespace",
 		    STR_ARG(key), STR_ARG(agent.agent));
 	else
 		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": agent " STR_FMT " is connected, and "

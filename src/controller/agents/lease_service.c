@@ -370,6 +370,7 @@ scan_row(void *data, struct value row, struct arena *arena)
 	row_target_read(VALUE_UNDEF, &copy);
 	copy.key = scan_copy(scan, target.key);
 	copy.fence = target.fence;
+	copy.namespace_assigned = target.namespace_assigned;
 	copy.changed.revision = target.changed.revision;
 	copy.changed.time = target.changed.time;
 	copy.last_actuation.revision = target.last_actuation.revision;

@@ -279,7 +279,7 @@ is_eligible(const struct lessee *lessee, const struct lease_target *target)
 	if (!target->elected)
 		return lessee->row.known && str_is_below(key, lessee->row.region);
 	return (lessee->active || failover_group(lessee).len == 0) &&
-	    state_lease_eligible(&lessee->row, key, &target->actuator);
+	    state_lease_eligible(&lessee->row, key, &target->actuator, target->namespace_assigned);
 }
 
 /* Invariant 7. */
@@ -552,6 +552,7 @@ merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
 	if (target->busy || number <= target->granted)
 		return target;
 	set_actuator(lessor, target, row->spec.actuator.labels);
+	target->namespace_assigned = row->namespace_assigned;
 	target->hold_ms = lease.hold_ms;
 	target->hook_ms = row->spec.hook_ms == 0 ? WIRE_LEASE_HOOK_MS : row->spec.hook_ms;
 	if (lease.token != target->token || !str_eq_c(lease.agent, target->agent) ||

@@ -75,6 +75,7 @@ struct former_holder { /* an agent that may still act under a lease that a spec 
 struct lease_target { /* a target that has an actuator, or recently had one */
 	char *key, *agent; /* `agent` is the holder, or "" */
 	bool removed; /* the target or its actuator was deleted */
+	bool namespace_assigned; /* as in the row */
 	bool elected; /* the spec selects the actuator by labels */
 	uint64_t token, hold_ms, done;
 	uint64_t hook_ms; /* actuation timeout from the target's spec */

@@ -62,6 +62,13 @@ describe_agent(struct object_check *s, const char *id, struct problem *problem)
 		    STR_FMT ".", id, STR_ARG(region));
 		problem->remedy = "Start the agent, or choose another actuator.";
 		problem->delay_s = RESTART_S;
+	} else if (agent->actuates.len != 0 && !row_agent_actuates(agent->actuates,
+	    str_from_c(s->object->key), s->facts->spec.namespace_assigned)) {
+		problem->cause = arena_printf(s->arena, "Agent %s does not scale for the target's "
+		    "namespace.", id);
+		problem->remedy = "Correct the target's actuator. If it is right, have the agent's "
+		    "owner add the namespace to its scale-namespaces.";
+		return;
 	} else {
 		if (s->facts->spec.enforcing && agent->actuates.len == 0)
 			problem->cause = arena_printf(s->arena, "Agent %s has no scale hook.", id);
@@ -85,9 +92,10 @@ check_missing(struct object_check *s)
 		describe_agent(s, texts[FACT_AGENT], &problem);
 	} else if (texts[FACT_LABELS] != NULL) {
 		problem.cause = arena_printf(s->arena, "No agent in region " STR_FMT " with the "
-		    "labels %s and a scale hook is available.", STR_ARG(s->object->group->region),
-		    texts[FACT_LABELS]);
-		problem.remedy = "Start such an agent, or correct the target's actuator.";
+		    "labels %s and a scale hook is available for this namespace.",
+		    STR_ARG(s->object->group->region), texts[FACT_LABELS]);
+		problem.remedy = "Start such an agent, add the namespace to its scale-namespaces, "
+		    "or correct the target's actuator.";
 		problem.delay_s = RESTART_S + s->tick_s;
 	} else if (s->facts->spec.enforcing && s->step->observed == UINT32_MAX &&
 	    !status_cache_is_read(s->scan->sources->status_cache, str_from_c(s->object->key))) {

@@ -138,7 +138,7 @@ check_actuator(struct request *request, struct state_view *view,
 
 		row_agent_read(rows.items[i], &agent);
 		if (actuator->agent.len == 0 && state_lease_eligible(&agent,
-		    request->routing.key, actuator))
+		    request->routing.key, actuator, false))
 			return;
 		d = str_distance(agent.agent, actuator->agent);
 		if (d < best) {

@@ -298,6 +298,7 @@ struct target_summary { /* The parts of a spec that the health model needs. */
 	double slo_ms; /* 0 without an SLO. */
 	int64_t changed_s; /* Unix time of the latest change by a user. */
 	bool enforcing;
+	bool namespace_assigned; /* As in the row. */
 	bool self_tuning; /* The forecast is the only thing that sizes it. */
 	bool needs_metrics; /* Neither a schedule nor the policy alone sets its size. */
 	bool overridden; /* By an operator, or paused in the spec. */

@@ -661,6 +661,7 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 	ret->spec = (struct target_summary){ .min = d->in.min,
 		.max = MAX(MIN(d->in.max, (uint32_t)d->settings.max), d->in.min),
 		.changed_s = target->changed.time / NS_PER_S, .enforcing = !d->in.observe,
+		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),
 		.needs_metrics = d->in.has_metric_source || (d->settings.schedule.n == 0 &&
 		    d->object.failure == PIPELINE_UNDEFINED),

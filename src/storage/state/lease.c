@@ -89,7 +89,8 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	row_agent_read(row, &agent);
-	if (!state_lease_eligible(&agent, l.text, &l.target.spec.actuator))
+	if (!state_lease_eligible(&agent, l.text, &l.target.spec.actuator,
+	    l.target.namespace_assigned))
 		return err_set(a->diag, ERR_REFUSED,
 		    "the agent's region, "
 		    "labels or hook do not match the actuator of " STR_FMT

@@ -236,6 +236,18 @@ actuator_changed(const struct row_target *target,
 	    (next->known && !value_eq(previous->raw, next->raw));
 }
 
+/* Returns the new value of `namespace_assigned`. Only a change of the actuator sets or
+ * clears it, so that no other edit approves a team's choice or withdraws an operator's. */
+static struct value
+assigned_by(const struct row_target *target, const struct row_target_spec *spec, bool by_namespace)
+{
+	const struct row_actuator *previous = &target->spec.actuator;
+
+	if (previous->known && spec->actuator.known && value_eq(previous->raw, spec->actuator.raw))
+		return VALUE_UNDEF;
+	return by_namespace && spec->actuator.known ? value_bool(true) : VALUE_NIL;
+}
+
 /* Returns the initial replica count of a target. */
 static uint64_t
 initial_replicas(const struct row_target_spec *spec)
@@ -325,6 +337,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .managed_by = manager_or_none(args.managed_by),
 	    .spec = args.spec, .desired = desired,
+	    .namespace_assigned = assigned_by(&o.target, &spec, args.yield_name.tag == VALUE_TRUE),
 	    .override = override_for_spec(a, &o.target, &spec, desired),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
@@ -556,6 +569,7 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
 	    .managed_by = manager_or_none(saved.managed_by.raw),
 	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
+	    .namespace_assigned = saved.namespace_assigned ? value_bool(true) : VALUE_NIL,
 	    .desired = wire_u64(a->arena, saved.override.unbounded ? saved.desired :
 		clamp(keep_count ? current->desired : saved.desired, &saved.spec)),
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,

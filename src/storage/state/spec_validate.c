@@ -515,20 +515,9 @@ state_check_circuit(struct value spec, struct diag *diag)
 
 /* Actuator selection. The CLI uses it too, so it must not depend on the store. */
 
-static bool
-can_actuate(struct value list, struct str key)
-{
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++)
-		if (list.items[i].tag == VALUE_STRING &&
-		    (str_eq_c(value_str(list.items[i]), "*") ||
-		    str_eq(value_str(list.items[i]), key)))
-			return true;
-	return false;
-}
-
 bool
 state_lease_eligible(const struct row_agent *agent, struct str key,
-    const struct row_actuator *actuator)
+    const struct row_actuator *actuator, bool namespace_assigned)
 {
 	struct value want = actuator->labels, have = agent->labels;
 	struct state_key parts;
@@ -536,7 +525,7 @@ state_lease_eligible(const struct row_agent *agent, struct str key,
 	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
 	    state_key_parse(key, &parts, NULL) != OK ||
 	    !str_eq(agent->region, parts.region) ||
-	    !can_actuate(agent->actuates, key))
+	    !row_agent_actuates(agent->actuates, key, namespace_assigned))
 		return false;
 	for (uint32_t i = 0; i < want.len; i++) {
 		const struct value *label = value_object_get(have,

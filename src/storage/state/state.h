@@ -204,7 +204,7 @@ enum { STATE_CANARY_MAX = 256 }; /* keys in the `canary` argument */
 /* Returns true if the agent's region, labels and declared targets qualify it
  * for the target's lease. */
 bool state_lease_eligible(const struct row_agent *agent, struct str key,
-    const struct row_actuator *actuator);
+    const struct row_actuator *actuator, bool namespace_assigned);
 
 /* Commands and entries */
 
