@@ -322,6 +322,10 @@ def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):
                         "--data-dir", project / "data", "--admin-socket", project / "s"],
                        check=True)
         subprocess.run(["sh", "-n", project / host / "install.sh"], check=True)
+    # The package test runs the whole script. This checks that it removes every key.
+    subprocess.run("grep '^rm ' install.sh | sh", shell=True, cwd=project / hosts[0], check=True)
+    assert [path for path in (project / hosts[0]).rglob("*.pem")
+            if "PRIVATE KEY" in path.read_text()] == []
     assert list(project.rglob("ca-key.pem")) == [project / "authority/ca-key.pem"]
     before = (project / "authority/ca-key.pem").read_text()
     for args, error in [(hosts, "exists"), (["a", "A"], "twice"), (["../a"], "invalid host"),
