@@ -134,11 +134,16 @@ request_fail(struct request *request, enum err code, const char *fmt, ...)
 	request_end(request, code, text);
 }
 
+static void audit_denial(struct request *request, const char *text);
+
 void
 request_fail_diag(struct request *request, const struct diag *diag)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX];
 
+	if (diag->code == ERR_DENIED && request->rbac_enforced && request->command != NULL &&
+	    request->command->route == ROUTE_LEADER && request->command->role != ROW_VIEWER)
+		audit_denial(request, diag->text);
 	diag_format(diag, text, sizeof(text));
 	request_end(request, diag->code, text);
 }
@@ -354,6 +359,19 @@ on_audit_done(enum err e, const struct state_result *result, void *data)
 		    err_text(e != OK ? e : result->code));
 }
 
+/* Returns at most `max` bytes of a client's text, which must not make its record invalid. */
+static struct value
+bounded_text(struct arena *arena, struct str text, size_t max)
+{
+	char *copy;
+
+	if (text.len == 0)
+		return VALUE_UNDEF;
+	copy = arena_strndup(arena, text.p, MIN(text.len, max));
+	utf8_sanitize(copy);
+	return value_string_c(copy);
+}
+
 /* Writes a denial to the audit log. The rate limit keeps one client from
  * flooding the replicated log. */
 static void
@@ -365,8 +383,8 @@ audit_denial(struct request *request, const char *text)
 		.rbac_enforced = request->rbac_enforced,
 		.args = wire_object(request->arena, ARGS_FIELDS(audit,
 		    .event = value_string_c("refused"),
-		    .key = wire_text(request->routing.key),
-		    .text = value_string_c(text))),
+		    .key = bounded_text(request->arena, request->routing.key, STATE_KEY_TEXT_MAX),
+		    .text = bounded_text(request->arena, str_from_c(text), STATE_NOTE_MAX))),
 	};
 	struct diag diag = { 0 };
 
@@ -376,7 +394,7 @@ audit_denial(struct request *request, const char *text)
 		log_warn("cannot audit a denied request: error=%s", diag.text);
 }
 
-/* Runs the command if RBAC allows it. Denied writes are audited. */
+/* Runs the command if RBAC allows it. */
 static void
 request_run(struct request *request)
 {
@@ -388,10 +406,6 @@ request_run(struct request *request)
 		return;
 	}
 	log_warn("request denied: error=%s", diag.text);
-	if (diag.code == ERR_DENIED &&
-	    request->command->route == ROUTE_LEADER &&
-	    request->command->role != ROW_VIEWER)
-		audit_denial(request, diag.text);
 	request_fail_diag(request, &diag);
 }
 

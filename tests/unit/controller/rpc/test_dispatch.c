@@ -287,6 +287,24 @@ denied_write_is_audited(void **state)
 	log_apply_all();
 }
 
+static void
+denial_is_audited_whatever_its_length(void **state)
+{
+	struct buf key = { 0 };
+
+	UNUSED(state);
+	m.rbac_enforced = true;
+	buf_add_c(&key, "x"); /* so that the limit falls inside a character */
+	while (key.len < STATE_ARGS_MAX)
+		buf_add_c(&key, "\xc3\xa9");
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"change\",\"args\":{\"key\":\"%s\"}}",
+	    buf_cstr(&key)), STR(""));
+	buf_fini(&key);
+	expect_outcome(ERR_DENIED, NULL);
+	assert_text(logged().args, "event", "refused");
+	log_apply_all();
+}
+
 /* Repeated denials must not flood the audit log. */
 static void
 audit_of_denials_is_rate_limited(void **state)
@@ -544,6 +562,7 @@ main(void)
 		WITH(follower_responds_after_applying_the_write),
 		WITH(malformed_leader_response_is_an_error),
 		WITH(denied_write_is_audited),
+		WITH(denial_is_audited_whatever_its_length),
 		WITH(audit_of_denials_is_rate_limited),
 		WITH(writes_are_authorized_on_the_leader),
 		WITH(request_is_retried_until_a_leader_exists),
