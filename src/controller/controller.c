@@ -518,8 +518,8 @@ apply_reload(void *data, const void *config, struct diag *diag)
 	otlp_exporter_free(c->otlp_exporter);
 	c->otlp_exporter = exporter;
 	c->config->prometheus = next->prometheus;
-	c->config->egress_allowlist = next->egress_allowlist;
-	c->config->notify_egress = next->notify_egress;
+	memcpy(c->config->pull_egress, next->pull_egress, sizeof(next->pull_egress));
+	memcpy(c->config->notify_egress, next->notify_egress, sizeof(next->notify_egress));
 	daemon_configure_log(next->log_format, next->verbose);
 	return OK;
 }

@@ -505,6 +505,17 @@ def test_pull_from_internal_address_is_rejected(fleet):
         server.close()
 
 
+def test_only_an_author_of_all_regions_may_pull_from_a_private_network(fleet):
+    grant(fleet, "rita", "author", "eu")
+    command = ("data", "source", "set", "private", "http://10.77.0.1/", "--region", "eu")
+    result = remote(fleet, "rita", *command)
+    assert result.code == REFUSED and "pull-allowlist" in result.err, result
+    wait_until(lambda: "is a private address" in fleet.any().regent("audit", "list").out, 10,
+               "the attempt is audited")
+    assert remote(fleet, "ann", *command).code == OK
+    fleet.regent_json("data", "delete", "private", "--region", "eu")
+
+
 def test_pull_is_limited_to_allowlist_without_redirects(make_fleet):
     server = HttpServer()
     server.body = b'{"a": 1}'

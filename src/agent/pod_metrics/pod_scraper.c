@@ -2,7 +2,6 @@
  *
  * A spec chooses only the port and the path. The address is always that of a running
  * pod of the workload, so a tenant cannot direct the agent anywhere else. */
-#include <arpa/inet.h>
 #include <math.h>
 
 #include "agent/pod_metrics/internal.h"
@@ -207,18 +206,13 @@ on_reply(void *owner, const struct http_reply *reply)
 static const char *
 address_problem(const struct pod *pod, bool local_cluster)
 {
-	struct in6_addr v6;
-	uint8_t v4[4];
-	bool valid = false;
+	static const struct egress_allowlist policies[] = { [false] = { .fallback = EGRESS_REMOTE },
+		[true] = { .fallback = EGRESS_WITH_HOST } };
 
 	if (pod->host_network)
 		return "it uses the host network, where the port may belong to the node";
-	if (inet_pton(AF_INET, pod->ip, v4) == 1)
-		valid = v4[0] != 0 && (v4[0] != 127 || local_cluster) &&
-		    !(v4[0] == 169 && v4[1] == 254);
-	else if (inet_pton(AF_INET6, pod->ip, &v6) == 1)
-		valid = v6.s6_addr[0] != 0 && !IN6_IS_ADDR_LINKLOCAL(&v6);
-	return valid ? NULL : "its address is missing, loopback or link-local";
+	return egress_allowlist_check(&policies[local_cluster], pod->ip, NULL) == OK ? NULL :
+	    "its address is missing, link-local, reserved or the agent's own";
 }
 
 static void

@@ -443,7 +443,7 @@ start_download(struct source *source, int64_t now_ns)
 		.reply_max = source->kind->reply_max,
 		.timeout_ms = source->kind->timeout_ms,
 		.fn = on_response,
-		.allowlist = &poller->rt->config->egress_allowlist,
+		.allowlist = &poller->rt->config->pull_egress[row->regional],
 		.owner = source,
 	};
 	struct diag diag = { 0 };

@@ -117,9 +117,9 @@ static const struct config_key controller_keys[] = {
 	    "private networks and this host.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
-	    "Allow bundle and data sources only in these networks. By default, "
-	    "everything is allowed except this host, link-local addresses "
-	    "and cloud metadata services.", CONFIG_RELOADABLE),
+	    "Allow bundle and data sources only in these networks. By default, public "
+	    "addresses other than this host's are allowed, and an author of all regions "
+	    "may also use private networks.", CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("pull-tokens", TEXTS, pull_tokens, 0, 0,
 	    "https://bundles.example/ /etc/regent/bundles.token",
 	    "Send bearer tokens to bundle and data sources. Each entry is "
@@ -436,36 +436,37 @@ static void
 set_dev_defaults(struct controller_config *config)
 {
 	static const char *peer = "1=127.0.0.1:1"; /* Never dialed. */
-	static const char *anywhere = "::/0";
 
 	config->anonymous_data_api = true;
 	config->id = 1;
 	if (config->db_max_mib == 1024) /* The default is too much to preallocate. */
 		config->db_max_mib = 64;
-	if (config->pull_allowlist.n == 0) /* Allow local sources. */
-		config->pull_allowlist = (struct config_list){ &anywhere, 1 };
 	/* No other member connects, so any free port works. */
 	config->peers = (struct config_list){ &peer, 1 };
 	if (config->peer_address == NULL)
 		config->peer_address = "127.0.0.1:0";
 }
 
+/* Builds the policy for users of all regions, with `fallback`, and the one for tenants. */
 static enum err
-parse_allowlist(const struct config_list *networks, struct egress_allowlist *allowlist,
-    struct diag *diag)
+parse_allowlist(const char *key, const struct config_list *networks,
+    enum egress_fallback fallback, struct egress_allowlist ret[2], struct diag *diag)
 {
-	enum err e = OK;
+	struct egress_allowlist allowlist = { .fallback = fallback, .key = key };
+	struct diag cause = { 0 };
 
-	for (size_t i = 0; e == OK && i < networks->n; i++)
-		e = egress_allowlist_add(allowlist, networks->items[i], diag);
-	return e;
+	for (size_t i = 0; i < networks->n; i++)
+		if (egress_allowlist_add(&allowlist, networks->items[i], &cause) != OK)
+			return err_set(diag, ERR_INVAL, "%s: %s", key, cause.text);
+	ret[false] = ret[true] = allowlist;
+	ret[true].fallback = EGRESS_PUBLIC;
+	return OK;
 }
 
 enum err
 controller_config_check(struct controller_config *config, struct diag *diag)
 {
 	enum log_format format;
-	struct diag inner = { 0 };
 
 	if (config->dev)
 		set_dev_defaults(config);
@@ -478,10 +479,11 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
 		return err_set(diag, ERR_INVAL, "admin-address: remote clients "
 		    "authenticate with certificates; set --pki-dir");
-	if (parse_allowlist(&config->pull_allowlist, &config->egress_allowlist, &inner) != OK)
-		return err_set(diag, ERR_INVAL, "pull-allowlist: %s", inner.text);
-	if (parse_allowlist(&config->notify_allowlist, &config->notify_egress, &inner) != OK)
-		return err_set(diag, ERR_INVAL, "notify-allowlist: %s", inner.text);
+	if (parse_allowlist("pull-allowlist", &config->pull_allowlist,
+	    config->dev ? EGRESS_WITH_HOST : EGRESS_REMOTE, config->pull_egress, diag) != OK ||
+	    parse_allowlist("notify-allowlist", &config->notify_allowlist, EGRESS_WITH_HOST,
+	    config->notify_egress, diag) != OK)
+		return ERR_INVAL;
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], i, diag) != OK)
 			return ERR_INVAL;

@@ -58,8 +58,8 @@ struct controller_config {
 	/* Derived at startup. */
 	struct cluster_peer members[CLUSTER_MEMBERS_MAX];
 	size_t n_members;
-	struct egress_allowlist egress_allowlist;
-	struct egress_allowlist notify_egress; /* from notify_allowlist */
+	/* From pull_allowlist and notify_allowlist. The index is a row's `regional`. */
+	struct egress_allowlist pull_egress[2], notify_egress[2];
 	struct prometheus_servers prometheus;
 	bool temporary; /* --dev created the data directory. */
 	char **argv; /* The process's arguments, for a restart by exec. */

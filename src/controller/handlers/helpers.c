@@ -172,6 +172,7 @@ check_source(struct request *request, enum state_command_kind kind,
     void (*then)(struct request *request))
 {
 	struct str url = get_create_args(request).url;
+	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR;
 	struct diag diag = { 0 };
 
 	/* The URL appears in listings, the audit log, backups and agents' caches. */
@@ -181,9 +182,9 @@ check_source(struct request *request, enum state_command_kind kind,
 		    "token into the controllers' pull-tokens");
 	} else if (typo_check_region(request, request->routing.region, &diag) != OK ||
 	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
-	    &get_handlers(request)->rt->config->egress_allowlist, &diag) != OK) {
+	    &get_handlers(request)->rt->config->pull_egress[regional], &diag) != OK) {
 		request_fail_diag(request, &diag);
-	} else if (state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR) {
+	} else if (regional) {
 		request->args = value_object_with(request->arena, request->args,
 		    value_string_c("regional"), value_bool(true));
 		require_member_format(request, STATE_ENTRY_SECURITY, then);

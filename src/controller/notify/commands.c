@@ -105,10 +105,8 @@ run_add(struct request *request)
 	    typo_check_region(request, request->routing.region, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (http_url_check_allowlist(url, notifier_allowlist(request->service, regional),
-	    NULL) != OK)
-		request_fail(request, ERR_REFUSED, "notifications to " STR_FMT " are not allowed: "
-		    "add its network to notify-allowlist on every controller",
-		    STR_ARG(webhook.origin));
+	    &diag) != OK)
+		request_fail(request, ERR_REFUSED, "%s", diag.text);
 	else
 		request_propose(request, STATE_PUT_RECEIVER, wire_object(arena,
 		    ARGS_FIELDS(put_receiver, .region = value_string(request_region(request)),

@@ -44,7 +44,6 @@ struct notifier {
 	struct replica *replica;
 	struct health *health;
 	struct http_client *http; /* its own, which slow queries and downloads cannot fill */
-	struct egress_allowlist allowlists[2]; /* by `regional`; calls borrow them */
 	struct net_timer *timer;
 	bool poll_is_near;
 	struct map receivers; /* by key */
@@ -123,13 +122,9 @@ out:
 /* Delivery */
 
 const struct egress_allowlist *
-notifier_allowlist(struct notifier *notifier, bool regional)
+notifier_allowlist(const struct notifier *notifier, bool regional)
 {
-	struct egress_allowlist *allowlist = &notifier->allowlists[regional];
-
-	*allowlist = notifier->rt->config->notify_egress;
-	allowlist->fallback = regional ? EGRESS_PUBLIC : EGRESS_WITH_LOOPBACK;
-	return allowlist;
+	return &notifier->rt->config->notify_egress[regional];
 }
 
 /* Sends `batch`, or a test message if it is NULL. Calls `done` once, possibly at once. */
@@ -171,8 +166,7 @@ record_attempt(struct receiver *receiver, const struct http_reply *reply)
 		IGNORE_RESULT(snprintf(error, sizeof(error), "HTTP status %u%s", reply->status,
 		    reply->status < 400 ? " (redirects are not followed)" : ""));
 	} else {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "%s%s", reply->text,
-		    reply->e == ERR_DENIED ? ": see the controllers' notify-allowlist" : ""));
+		IGNORE_RESULT(snprintf(error, sizeof(error), "%s", reply->text));
 	}
 	utf8_sanitize(error);
 	if (!accepted)

@@ -51,7 +51,7 @@ struct http_call {
 	int64_t until_ns; /* 0 for no deadline */
 	bool too_long, too_late;
 	const struct egress_allowlist *allowlist; /* NULL allows all addresses */
-	char refused[INET6_ADDRSTRLEN]; /* last address that the allowlist rejected */
+	char refused[CURL_ERROR_SIZE]; /* why the allowlist rejected the last address */
 	struct buf body, content_type, etag;
 	char text[CURL_ERROR_SIZE];
 };
@@ -185,8 +185,7 @@ call_report(struct http_call *call, CURLcode code)
 	else if (reply.e == ERR_CANCELLED)
 		reply.text = "the deadline passed before the request was sent";
 	else if (reply.e == ERR_DENIED)
-		IGNORE_RESULT(snprintf(call->text, sizeof(call->text), "%s is "
-		    "not in the allowlist", call->refused));
+		reply.text = call->refused;
 	if (reply.text[0] == '\0' && reply.e != OK)
 		reply.text = call->text[0] != '\0' ? call->text :
 		    curl_easy_strerror(code);
@@ -467,10 +466,14 @@ static curl_socket_t
 on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 {
 	struct http_call *call = owner;
+	char address[INET6_ADDRSTRLEN];
+	struct diag diag = { 0 };
 
 	UNUSED(purpose);
-	if (!egress_allowlist_permits(call->allowlist, &to->addr)) {
-		write_address(&to->addr, call->refused);
+	write_address(&to->addr, address);
+	if (egress_allowlist_check(call->allowlist, address, &diag) != OK) {
+		IGNORE_RESULT(snprintf(call->refused, sizeof(call->refused), "%.*s",
+		    (int)sizeof(call->refused) - 1, diag.text));
 		return CURL_SOCKET_BAD;
 	}
 	return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
@@ -480,33 +483,18 @@ enum err
 http_url_check_allowlist(const char *url,
     const struct egress_allowlist *allowlist, struct diag *diag)
 {
-	struct sockaddr_in v4 = { .sin_family = AF_INET };
-	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
+	struct diag cause = { 0 };
 	CURLU *parts = url_new();
 	char *host = NULL;
 	enum err e = OK;
-	bool allowed = true;
 
 	if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
-		size_t len = strlen(host);
-
-		if (host[0] == '[' && host[len - 1] == ']') {
-			host[len - 1] = '\0';
-			allowed = inet_pton(AF_INET6, host + 1,
-				      &v6.sin6_addr) != 1 ||
-			    egress_allowlist_permits(allowlist,
-				(const struct sockaddr *)&v6);
-		} else if (inet_pton(AF_INET, strcmp(host, "localhost") == 0 ?
-		    "127.0.0.1" : host, &v4.sin_addr) == 1) {
-			allowed = egress_allowlist_permits(allowlist,
-			    (const struct sockaddr *)&v4);
-		}
+		host[strcspn(host, "]")] = '\0';
+		if (egress_allowlist_check(allowlist, strcmp(host, "localhost") == 0 ?
+		    "127.0.0.1" : host + (host[0] == '['), &cause) == ERR_DENIED)
+			e = err_set(diag, ERR_DENIED, "%s", cause.text);
 	}
-	if (!allowed)
-		e = err_set(diag, ERR_DENIED, "%s is not in the controller's "
-		    "pull-allowlist",
-		    host[0] == '[' ? host + 1 : host);
 	curl_free(host);
 	curl_url_cleanup(parts);
 	return e;

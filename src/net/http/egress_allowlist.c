@@ -1,13 +1,18 @@
-/* CIDR matching for the egress allowlist (SSRF protection), and the default
- * deny list. */
+/* CIDR matching and address classes for the egress policy (SSRF protection). */
 #include "net/http/egress_allowlist.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
-enum { V4_BITS = 96 }; /* length of the IPv4-mapped prefix */
+enum {
+	V4_BITS = 96, /* length of the IPv4-mapped prefix */
+	ADDRESS_BITS = 128,
+	DISCARD_PORT = 9, /* for route lookups, which send nothing */
+};
 
 static const unsigned char v4_prefix[12] = { [10] = 0xff, [11] = 0xff };
 
@@ -72,83 +77,157 @@ network_contains(const struct ip_network *network, const unsigned char bytes[16]
 	    (network->bytes[whole] ^ bytes[whole]) >> (8 - rest) == 0);
 }
 
-/* Networks that are denied unless explicitly allowed. */
-static const char *const denied_networks[] = {
-	"0.0.0.0/8", "::/128", /* unspecified */
-	"169.254.0.0/16", "fe80::/10", /* link-local, including most metadata services */
-	"100.100.100.200", "168.63.129.16", "192.0.0.192", /* other metadata services */
-	"fd00:ec2::254", "fd20:ce::254", "224.0.0.0/4", "240.0.0.0/4",
-	"ff00::/8", /* multicast and reserved */
-	NULL,
-};
-static const char *const loopback_networks[] = { "127.0.0.0/8", "::1", NULL };
-static const char *const private_networks[] = { "10.0.0.0/8", "172.16.0.0/12",
-	"192.168.0.0/16", "100.64.0.0/10", "198.18.0.0/15", "fc00::/7", "fec0::/10", NULL };
+enum address_class { CLASS_PUBLIC, CLASS_PRIVATE, CLASS_HOST, CLASS_SPECIAL };
 
-/* Extracts an IPv4 address embedded by NAT64 (64:ff9b::/96), 6to4 (2002::/16)
- * or the IPv4-compatible form ::a.b.c.d. */
+static const char *const class_names[] = {
+	[CLASS_PUBLIC] = "is outside the allowlist",
+	[CLASS_PRIVATE] = "is a private address",
+	[CLASS_HOST] = "is an address of this host",
+	[CLASS_SPECIAL] = "is a link-local, cloud metadata or reserved address",
+};
+
+/* The networks that are not public (RFC 6890). The first match counts. */
+static const struct {
+	const char *network;
+	enum address_class class;
+} classes[] = {
+	{ "127.0.0.0/8", CLASS_HOST }, { "::1", CLASS_HOST },
+	{ "0.0.0.0/8", CLASS_SPECIAL }, { "::", CLASS_SPECIAL }, /* unspecified */
+	/* Link-local networks contain most metadata services. The others follow. */
+	{ "169.254.0.0/16", CLASS_SPECIAL }, { "fe80::/10", CLASS_SPECIAL },
+	{ "100.100.100.200", CLASS_SPECIAL }, { "168.63.129.16", CLASS_SPECIAL },
+	{ "192.0.0.192", CLASS_SPECIAL }, { "fd00:ec2::254", CLASS_SPECIAL },
+	{ "fd20:ce::254", CLASS_SPECIAL },
+	{ "224.0.0.0/3", CLASS_SPECIAL }, { "ff00::/8", CLASS_SPECIAL }, /* multicast, reserved */
+	{ "10.0.0.0/8", CLASS_PRIVATE }, { "172.16.0.0/12", CLASS_PRIVATE },
+	{ "192.168.0.0/16", CLASS_PRIVATE }, { "100.64.0.0/10", CLASS_PRIVATE },
+	{ "198.18.0.0/15", CLASS_PRIVATE }, { "192.0.0.0/24", CLASS_PRIVATE },
+	{ "fc00::/7", CLASS_PRIVATE }, { "fec0::/10", CLASS_PRIVATE },
+	/* Local NAT64 prefixes (RFC 8215) and Teredo can lead to any IPv4 address. */
+	{ "64:ff9b:1::/48", CLASS_PRIVATE }, { "2001::/32", CLASS_PRIVATE },
+};
+
+/* IPv6 networks whose addresses embed an IPv4 address, and its offset in bytes. */
+static const struct {
+	const char *network;
+	size_t offset;
+} embeddings[] = {
+	{ "64:ff9b::/96", 12 }, { "64:ff9b:1::/96", 12 }, /* NAT64 */
+	{ "::ffff:0:0:0/96", 12 }, /* IPv4-translated (RFC 2765) */
+	{ "::/96", 12 }, /* IPv4-compatible */
+	{ "2002::/16", 2 }, /* 6to4 */
+};
+
+static bool
+text_network_contains(const char *text, const unsigned char bytes[16], struct ip_network *ret)
+{
+	MUST(parse_network(text, ret));
+	return network_contains(ret, bytes);
+}
+
 static bool
 get_embedded_v4(const unsigned char bytes[16], unsigned char ret[16])
 {
-	static const unsigned char nat64[12] = { 0, 0x64, 0xff, 0x9b };
-	static const unsigned char old[12] = { 0 };
-	const unsigned char *at = NULL;
-
-	if (memcmp(bytes, nat64, sizeof(nat64)) == 0 ||
-	    (memcmp(bytes, old, sizeof(old)) == 0 && bytes[12] != 0))
-		at = bytes + 12;
-	else if (bytes[0] == 0x20 && bytes[1] == 0x02)
-		at = bytes + 2;
-	if (at == NULL)
-		return false;
-	memcpy(ret, v4_prefix, sizeof(v4_prefix));
-	memcpy(ret + 12, at, 4);
-	return true;
-}
-
-static bool
-is_in_any(const char *const networks[], const unsigned char bytes[16])
-{
+	/* ISATAP (RFC 5214) marks the interface ID, under any prefix. */
+	bool isatap = (bytes[8] & ~3) == 0 && memcmp(bytes + 9, "\0\x5e\xfe", 3) == 0;
+	size_t offset = isatap ? 12 : 0;
 	struct ip_network network;
 
-	for (size_t i = 0; networks[i] != NULL; i++) {
-		MUST(parse_network(networks[i], &network));
-		if (network_contains(&network, bytes))
-			return true;
+	for (size_t i = 0; offset == 0 && i < ARRAY_LEN(embeddings); i++)
+		if (text_network_contains(embeddings[i].network, bytes, &network))
+			offset = embeddings[i].offset;
+	memcpy(ret, v4_prefix, sizeof(v4_prefix));
+	memcpy(ret + 12, bytes + offset, 4);
+	return offset != 0;
+}
+
+/* Returns true if the address is one of this host's, or if that cannot be determined. It asks
+ * the routing table through a UDP socket, because the systemd units forbid the netlink socket
+ * of getifaddrs(). bind() alone would accept any address under ip_nonlocal_bind. */
+static bool
+is_own_address(const unsigned char bytes[16])
+{
+	bool is_v4 = memcmp(bytes, v4_prefix, sizeof(v4_prefix)) == 0, own;
+	struct sockaddr_in v4 = { .sin_family = AF_INET };
+	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6, .sin6_port = htons(DISCARD_PORT) };
+	socklen_t len = sizeof(v6);
+	int fd = socket(is_v4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (fd < 0)
+		return errno != EAFNOSUPPORT;
+	memcpy(&v4.sin_addr, bytes + 12, 4);
+	memcpy(&v6.sin6_addr, bytes, 16);
+	if (!is_v4) { /* IPv6 prefers the destination as its own source (RFC 6724, rule 1). */
+		own = connect(fd, (struct sockaddr *)&v6, len) == 0 &&
+		    (getsockname(fd, (struct sockaddr *)&v6, &len) != 0 ||
+		    memcmp(&v6.sin6_addr, bytes, 16) == 0);
+	} else if (bind(fd, (struct sockaddr *)&v4, sizeof(v4)) != 0) {
+		own = errno != EADDRNOTAVAIL;
+	} else { /* IPv4 has no route from a foreign source. */
+		v4.sin_port = htons(DISCARD_PORT);
+		own = connect(fd, (struct sockaddr *)&v4, sizeof(v4)) == 0;
 	}
-	return false;
+	close(fd);
+	return own;
+}
+
+struct classification {
+	enum address_class class;
+	unsigned bits; /* prefix length of the network that has this class */
+};
+
+static struct classification
+classify(const unsigned char bytes[16])
+{
+	struct classification ret = { CLASS_PUBLIC, 0 };
+	struct ip_network network;
+
+	for (size_t i = 0; ret.class == CLASS_PUBLIC && i < ARRAY_LEN(classes); i++)
+		if (text_network_contains(classes[i].network, bytes, &network))
+			ret = (struct classification){ classes[i].class, network.bits };
+	if (ret.class < CLASS_HOST && is_own_address(bytes))
+		ret = (struct classification){ CLASS_HOST, ADDRESS_BITS };
+	return ret;
 }
 
 static bool
-is_denied(enum egress_fallback fallback, const unsigned char bytes[16])
+permits(const struct egress_allowlist *allowlist, const unsigned char bytes[16],
+    struct classification found)
 {
-	return is_in_any(denied_networks, bytes) ||
-	    (fallback != EGRESS_WITH_LOOPBACK && is_in_any(loopback_networks, bytes)) ||
-	    (fallback == EGRESS_PUBLIC && is_in_any(private_networks, bytes));
+	static const enum address_class highest[] = { [EGRESS_PUBLIC] = CLASS_PUBLIC,
+		[EGRESS_REMOTE] = CLASS_PRIVATE, [EGRESS_WITH_HOST] = CLASS_HOST };
+	bool by_default = found.class <= highest[allowlist->fallback];
+	unsigned bits_min = by_default || found.class == CLASS_PRIVATE ? 0 : found.bits;
+
+	for (size_t i = 0; i < allowlist->n; i++)
+		if (allowlist->networks[i].bits >= bits_min &&
+		    network_contains(&allowlist->networks[i], bytes))
+			return true;
+	return allowlist->n == 0 && by_default;
 }
 
-bool
-egress_allowlist_permits(const struct egress_allowlist *allowlist,
-    const struct sockaddr *to)
+enum err
+egress_allowlist_check(const struct egress_allowlist *allowlist, const char *address,
+    struct diag *diag)
 {
 	unsigned char bytes[16], embedded[16];
+	struct classification found;
+	bool is_v4;
 
-	if (to->sa_family == AF_INET) {
-		memcpy(bytes, v4_prefix, sizeof(v4_prefix));
-		memcpy(bytes + 12, &((const struct sockaddr_in *)(const void *)
-		    to)->sin_addr, 4);
-	} else if (to->sa_family == AF_INET6) {
-		memcpy(bytes, &((const struct sockaddr_in6 *)(const void *)
-		    to)->sin6_addr, 16);
-	} else {
-		return false;
+	if (!parse_address(address, bytes, &is_v4))
+		return err_set(diag, ERR_INVAL, "the address is not an IP address");
+	found = classify(bytes);
+	if (found.class < CLASS_HOST && get_embedded_v4(bytes, embedded)) {
+		struct classification inner = classify(embedded);
+
+		if (inner.class > found.class)
+			found = (struct classification){ inner.class, ADDRESS_BITS };
 	}
-	if (allowlist->n == 0)
-		return !is_denied(allowlist->fallback, bytes) &&
-		    (!get_embedded_v4(bytes, embedded) ||
-		    !is_denied(allowlist->fallback, embedded));
-	for (size_t i = 0; i < allowlist->n; i++)
-		if (network_contains(&allowlist->networks[i], bytes))
-			return true;
-	return false;
+	if (permits(allowlist, bytes, found))
+		return OK;
+	if (allowlist->key == NULL)
+		return err_set(diag, ERR_DENIED, "%s %s", address, class_names[found.class]);
+	return err_set(diag, ERR_DENIED, "%s %s: to allow it, add %s to %s on every controller",
+	    address, class_names[found.class], found.class < CLASS_HOST ? "its network" :
+	    "this address", allowlist->key);
 }

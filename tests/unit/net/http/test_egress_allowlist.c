@@ -4,23 +4,20 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <arpa/inet.h>
 #include <cmocka.h>
-#include <netinet/in.h>
+#include <ifaddrs.h>
+#include <netdb.h>
+#include <string.h>
 
 #include "net/http/http.h"
 
 static bool
 allows(const struct egress_allowlist *reach, const char *address)
 {
-	struct sockaddr_in v4 = { .sin_family = AF_INET };
-	struct sockaddr_in6 v6 = { .sin6_family = AF_INET6 };
+	enum err e = egress_allowlist_check(reach, address, NULL);
 
-	if (inet_pton(AF_INET, address, &v4.sin_addr) == 1)
-		return egress_allowlist_permits(reach,
-		    (const struct sockaddr *)&v4);
-	assert_int_equal(inet_pton(AF_INET6, address, &v6.sin6_addr), 1);
-	return egress_allowlist_permits(reach, (const struct sockaddr *)&v6);
+	assert_true(e == OK || e == ERR_DENIED);
+	return e == OK;
 }
 
 static void
@@ -31,10 +28,11 @@ default_denies_local_and_metadata_addresses(void **state)
 		"255.255.255.255", "::", "::1", "fe80::1", "febf::1",
 		"fd00:ec2::254", "ff02::1", "::ffff:127.0.0.1",
 		"::ffff:169.254.169.254", "64:ff9b::7f00:1",
-		"2002:7f00:1::", "::127.0.0.1" };
-	static const char *const allowed[] = { "10.0.0.1", "192.168.1.1", "8.8.8.8",
+		"2002:7f00:1::", "::127.0.0.1", "::ffff:0:127.0.0.1",
+		"64:ff9b:1::169.254.169.254", "2001:db8::5efe:127.0.0.1" };
+	static const char *const allowed[] = { "10.77.0.1", "192.168.77.1", "8.8.8.8",
 		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1",
-		"fd00::1", "fec0::1", "64:ff9b::808:808" };
+		"fd00::77", "fec0::77", "64:ff9b::808:808" };
 	const struct egress_allowlist reach = { .n = 0 };
 
 	UNUSED(state);
@@ -67,7 +65,57 @@ explicit_list_allows_only_its_networks(void **state)
 	assert_false(allows(&reach, "fd80::1"));
 	reach.n = 0;
 	assert_int_equal(egress_allowlist_add(&reach, "::/0", &diag), OK);
-	assert_true(allows(&reach, "127.0.0.1"));
+	assert_true(allows(&reach, "8.8.8.8"));
+	assert_true(allows(&reach, "10.77.0.1"));
+	assert_false(allows(&reach, "127.0.0.1"));
+	assert_false(allows(&reach, "169.254.169.254"));
+	assert_false(allows(&reach, "64:ff9b::169.254.169.254"));
+	assert_int_equal(egress_allowlist_add(&reach, "169.254.7.0/24", &diag), OK);
+	assert_true(allows(&reach, "169.254.7.7"));
+}
+
+static void
+tenant_may_use_only_public_addresses(void **state)
+{
+	static const char *const denied[] = { "10.77.0.1", "172.31.0.77", "192.168.77.1",
+		"100.64.0.77", "fd00::77", "::ffff:10.77.0.1", "::10.77.0.1", "::ffff:0:10.77.0.1",
+		"64:ff9b::10.77.0.1", "64:ff9b:1:a4d:0:100::", "2002:a4d:1::", "2001::1",
+		"2001:db8::200:5efe:10.77.0.1", "127.0.0.1" };
+	const struct egress_allowlist reach = { .fallback = EGRESS_PUBLIC, .key = "some-key" };
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(denied); i++) {
+		if (egress_allowlist_check(&reach, denied[i], &diag) != ERR_DENIED)
+			fail_msg("%s is allowed", denied[i]);
+		assert_non_null(strstr(diag.text, "some-key"));
+	}
+	assert_true(allows(&reach, "8.8.8.8"));
+	assert_true(allows(&reach, "64:ff9b::8.8.8.8"));
+}
+
+static void
+own_address_needs_its_own_entry(void **state)
+{
+	struct ifaddrs *all;
+	char text[NI_MAXHOST];
+
+	UNUSED(state);
+	assert_int_equal(getifaddrs(&all), 0);
+	for (const struct ifaddrs *each = all; each != NULL; each = each->ifa_next) {
+		struct egress_allowlist reach = { .fallback = EGRESS_REMOTE };
+
+		if (each->ifa_addr == NULL || getnameinfo(each->ifa_addr,
+		    sizeof(struct sockaddr_in6), text, sizeof(text), NULL, 0, NI_NUMERICHOST) != 0)
+			continue;
+		text[strcspn(text, "%")] = '\0';
+		assert_false(allows(&reach, text));
+		assert_int_equal(egress_allowlist_add(&reach, "::/0", NULL), OK);
+		assert_false(allows(&reach, text));
+		assert_int_equal(egress_allowlist_add(&reach, text, NULL), OK);
+		assert_true(allows(&reach, text));
+	}
+	freeifaddrs(all);
 }
 
 static void
@@ -102,7 +150,7 @@ url_with_denied_address_is_rejected(void **state)
 		{ "http://0x7f.1/", ERR_DENIED },
 		{ "https://[::1]/", ERR_DENIED },
 		{ "https://[fe80::1]/", ERR_DENIED },
-		{ "http://10.0.0.1/", OK },
+		{ "http://10.77.0.1/", OK },
 		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
 	const struct egress_allowlist reach = { .n = 0 };
@@ -121,6 +169,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(default_denies_local_and_metadata_addresses),
 		cmocka_unit_test(explicit_list_allows_only_its_networks),
+		cmocka_unit_test(tenant_may_use_only_public_addresses),
+		cmocka_unit_test(own_address_needs_its_own_entry),
 		cmocka_unit_test(invalid_networks_are_rejected),
 		cmocka_unit_test(url_with_denied_address_is_rejected),
 	};
