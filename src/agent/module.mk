@@ -80,8 +80,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/kubernetes/workloads.c \
 	src/agent/kubernetes/workloads.h \
 	src/agent/operator/claims.c \
-	src/agent/operator/fair_queue.c \
-	src/agent/operator/fair_queue.h \
 	src/agent/operator/internal.h \
 	src/agent/operator/operator.c \
 	src/agent/operator/operator.h \

@@ -16,6 +16,8 @@ src_base_libbase_la_SOURCES = \
 	src/base/err.c \
 	src/base/err.def \
 	src/base/err.h \
+	src/base/fair_queue.c \
+	src/base/fair_queue.h \
 	src/base/fair_share.h \
 	src/base/file.c \
 	src/base/file.h \

@@ -4,6 +4,7 @@ they need a control plane of their own, on which only the HPA controller runs.
 import contextlib
 import json
 import os
+import socket
 import threading
 import time
 
@@ -199,6 +200,30 @@ def test_scraped_gauge_scales_and_a_failed_scrape_keeps_the_size(web, exporter):
     exporter.status = 500
     web.wait("cannot scrape pod web-0", "status 500")
     web.assert_stays(6)
+
+
+def test_slow_pods_of_one_namespace_leave_scrape_slots_free(plane, fleet, web, exporter):
+    web.put({"name": "jobs", "average": 10, "scrape": {
+        "port": exporter.port, "metric": "jobs", "selector": "queue in (a,b)"}})
+    web.wait_size(6)
+    slow, scrapes = Workload(plane, fleet, plane.namespace()), []
+
+    def is_open(connection):
+        try:
+            while connection.recv(4096, socket.MSG_DONTWAIT):
+                pass
+        except BlockingIOError:
+            return True
+        return False
+
+    with socket.create_server(("127.0.0.1", 0)) as silent, contextlib.ExitStack() as stack:
+        slow.put(*({"name": f"m{i}", "average": 1, "scrape": {
+            "port": silent.getsockname()[1], "metric": "m"}} for i in range(10)))
+        stack.callback(fleet.regent, "target", "delete", slow.key)
+        silent.settimeout(300)
+        for _ in range(20):  # Each entry scrapes two pods, and may take 6 of the 8 slots.
+            scrapes.append(stack.enter_context(silent.accept()[0]))
+            assert sum(map(is_open, scrapes)) <= 2 * 6
 
 
 def test_scraped_histogram_supplies_an_slo(fleet, web, exporter):

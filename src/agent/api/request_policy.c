@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "agent/api/internal.h"
+#include "base/region_key.h"
 #include "base/scoped_name.h"
 
 enum {
@@ -241,7 +242,8 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 	    { NULL, VALUE_UNDEF } }));
 }
 
-/* Submits the check to the worker. Returns false if the queue is full. */
+/* Submits the check to the worker, where the circuits' namespaces take turns. Returns false
+ * if the namespace has filled its share of the queue. */
 static bool
 check_submit(struct agent_api *api, struct arena *arena,
     const struct http_request *request, const struct admission_result *admission,
@@ -261,7 +263,8 @@ check_submit(struct agent_api *api, struct arena *arena,
 	check->now_ns = now_ns;
 	check->deadline_ns = clock_mono_ns() +
 	    (int64_t)api->runtime->config->policy_timeout_us * NS_PER_US;
-	if (net_pool_submit(queue->pool, check_run, check_done, check) != OK) {
+	if (net_pool_submit_for(queue->pool, region_key_region(region_key_name(admission->key)),
+	    check_run, check_done, check) != OK) {
 		compiled_bundle_unref(check->policy);
 		mem_free(check);
 		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy",

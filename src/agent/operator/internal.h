@@ -1,9 +1,9 @@
 /* Declarations shared by the files of the operator. */
 #pragma once
 
-#include "agent/operator/fair_queue.h"
 #include "agent/operator/operator.h"
 #include "api/row/scaling_spec.h"
+#include "base/fair_queue.h"
 #include "kubernetes/client/informer.h"
 #include "kubernetes/resources/convert.h"
 #include "net/http/http.h"

@@ -7,6 +7,7 @@
 #include "agent/pod_metrics/pod_metrics.h"
 #include "agent/pod_metrics/pod_sample.h"
 #include "api/row/metric_entry.h"
+#include "base/fair_queue.h"
 #include "kubernetes/client/client.h"
 
 enum { POLL_TIMEOUT_MS = 10000 };
@@ -15,8 +16,7 @@ enum { POLL_TIMEOUT_MS = 10000 };
 struct poll {
 	struct pod_metrics *metrics;
 	enum metric_from from;
-	enum { POLL_IDLE, POLL_QUEUED, POLL_RUNNING } state;
-	TAILQ_ENTRY(poll) link;
+	struct fair_item turn;
 	int64_t due_ns, started_ns; /* Monotonic. */
 	size_t cost; /* Pods or requests of the last run. */
 	/* These exist while it runs. */
@@ -46,6 +46,7 @@ struct polled_namespace {
 	struct poll poll;
 	char *name;
 	LIST_HEAD(, polled_target) targets;
+	size_t n_sources[METRIC_FROM__COUNT];
 };
 
 struct polled_target {
@@ -61,7 +62,8 @@ struct polled_target {
 
 /* The polls of one kind of source. A slow kind does not delay the others. */
 struct poll_queue {
-	TAILQ_HEAD(, poll) waiting;
+	struct fair_queue turns; /* It has a lane per namespace. */
+	size_t n_namespaces; /* That have a source of this kind. */
 	unsigned running;
 	size_t cost; /* Of all its polls. */
 	bool starting; /* Prevents recursion when a poll ends at once. */

@@ -1,9 +1,10 @@
-/* Follows the agent's targets, and schedules the polls of their sources in one FIFO
- * queue per kind.
+/* Follows the agent's targets, and schedules the polls of their sources in one queue
+ * per kind. Namespaces take turns, and none gets all slots of a kind that others use too.
  *
  * Polls fall on the same wall-clock grid as the controllers' ticks, which are evaluated
  * two seconds late. A tick therefore sees a sample that was read just before it. */
 #include "agent/pod_metrics/internal.h"
+#include "base/fair_share.h"
 #include "net/http/client.h"
 
 enum {
@@ -31,16 +32,17 @@ static void
 queue_run(struct pod_metrics *metrics, enum metric_from from)
 {
 	struct poll_queue *queue = &metrics->queues[from];
-	struct poll *poll;
+	size_t share = fair_share(kinds[from].concurrency, 0, MAX(queue->n_namespaces, (size_t)1));
+	struct fair_item *turn;
 
 	if (queue->starting)
 		return;
 	queue->starting = true;
 	while (queue->running < kinds[from].concurrency &&
-	    (poll = TAILQ_FIRST(&queue->waiting)) != NULL) {
-		TAILQ_REMOVE(&queue->waiting, poll, link);
+	    (turn = fair_queue_start(&queue->turns, share)) != NULL) {
+		struct poll *poll = CONTAINER_OF(turn, struct poll, turn);
+
 		queue->running++;
-		poll->state = POLL_RUNNING;
 		poll->started_ns = clock_mono_ns();
 		poll->arena = arena_new();
 		kinds[from].start(poll);
@@ -49,12 +51,11 @@ queue_run(struct pod_metrics *metrics, enum metric_from from)
 }
 
 static void
-poll_enqueue_if_due(struct poll *poll, int64_t now_ns)
+poll_enqueue_if_due(struct poll *poll, const struct polled_namespace *namespace, int64_t now_ns)
 {
-	if (poll->state != POLL_IDLE || now_ns < poll->due_ns)
-		return;
-	poll->state = POLL_QUEUED;
-	TAILQ_INSERT_TAIL(&poll->metrics->queues[poll->from].waiting, poll, link);
+	if (now_ns >= poll->due_ns)
+		fair_queue_push(&poll->metrics->queues[poll->from].turns,
+		    str_from_c(namespace->name), &poll->turn);
 }
 
 static void
@@ -62,9 +63,8 @@ poll_reset(struct poll *poll)
 {
 	struct poll_queue *queue = &poll->metrics->queues[poll->from];
 
-	if (poll->state == POLL_QUEUED)
-		TAILQ_REMOVE(&queue->waiting, poll, link);
-	queue->running -= poll->state == POLL_RUNNING;
+	queue->running -= poll->turn.running;
+	fair_queue_remove(&queue->turns, &poll->turn);
 	queue->cost -= poll->cost;
 	k8s_call_cancel(poll->call);
 	map_fini(&poll->readings);
@@ -117,6 +117,8 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 		if (str_eq_c(name, target->sources[i].name))
 			return;
 	target->n_sources++;
+	if (target->namespace->n_sources[entry->from]++ == 0)
+		target->namespace->poll.metrics->queues[entry->from].n_namespaces++;
 	*source = (struct source){ .poll = { target->namespace->poll.metrics, entry->from },
 		.target = target, .name = text_copy(name), .in_spec = in_spec,
 		.has_target = metric_entry_has_target(entry),
@@ -141,6 +143,8 @@ source_fini(struct source *source)
 	char *texts[] = { source->name, source->container, source->metric, source->selector,
 		source->api_version, source->kind, source->object, source->path, source->error };
 
+	if (--source->target->namespace->n_sources[source->poll.from] == 0)
+		source->poll.metrics->queues[source->poll.from].n_namespaces--;
 	pod_scraper_free(source->scraper);
 	poll_reset(&source->poll);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
@@ -293,11 +297,12 @@ on_timer(void *data)
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
 		struct polled_target *target = entry->data;
 
-		poll_enqueue_if_due(&target->namespace->poll, now_ns);
+		poll_enqueue_if_due(&target->namespace->poll, target->namespace, now_ns);
 		for (size_t k = 0; k < target->n_sources; k++) {
 			pod_scraper_count_calls(target->sources[k].scraper);
 			if (target->sources[k].poll.from != METRIC_FROM_RESOURCE)
-				poll_enqueue_if_due(&target->sources[k].poll, now_ns);
+				poll_enqueue_if_due(&target->sources[k].poll, target->namespace,
+				    now_ns);
 		}
 	}
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
@@ -321,7 +326,7 @@ pod_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
-		TAILQ_INIT(&metrics->queues[from].waiting);
+		fair_queue_init(&metrics->queues[from].turns);
 	net_timer_start(metrics->timer, 0, 0);
 	return metrics;
 }
@@ -337,6 +342,8 @@ pod_metrics_free(struct pod_metrics *metrics)
 		target_remove(metrics, entry->data);
 	map_fini(&metrics->targets);
 	map_fini(&metrics->namespaces);
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		fair_queue_fini(&metrics->queues[from].turns);
 	http_client_free(metrics->http);
 	net_timer_free(metrics->timer);
 	mem_free(metrics);

@@ -9,12 +9,15 @@
  * state.
  *
  * Each region has one queue per server, and a free slot goes to the queue with the fewest
- * queries in flight (max-min fairness). Regions share no queries, because a shared one
- * could wait in the queue of a slow region. Credentials are read once per round. */
+ * queries in flight (max-min fairness), and within it to such a namespace. Namespaces share
+ * no queries, because a shared one could wait behind those of a slow namespace. Credentials
+ * are read once per round. */
 #include "controller/windows/promql_queries.h"
 
 #include <stdio.h>
 
+#include "base/fair_queue.h"
+#include "base/fair_share.h"
 #include "base/redact.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
@@ -32,6 +35,11 @@ enum {
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 };
 
+struct query_group { /* the queries of one namespace in a region_queue */
+	struct str space;
+	size_t n_queries;
+};
+
 struct region_queue {
 	struct str region;
 	const struct prometheus_server *server;
@@ -39,15 +47,18 @@ struct region_queue {
 	struct prometheus_credentials credentials;
 	struct diag failure; /* of reading the credentials */
 	VEC(struct query *) queries; /* lookback queries come last */
-	struct map by_text; /* PromQL text -> struct query */
-	size_t n_skipped; /* queries above LIMIT_REGION_QUERIES */
-	size_t next; /* index of the first query not yet sent */
-	size_t n_waiting;
+	struct fair_queue turns; /* unanswered queries, with a lane per namespace */
+	struct query_group *group; /* the namespace that the scan is in */
+	struct map by_text; /* PromQL text -> struct query of `group` */
+	const struct query_group *limited; /* one that exceeds its share of LIMIT_REGION_QUERIES */
+	size_t n_sent, n_waiting;
 };
 
 struct query {
 	struct round *round;
 	struct region_queue *queue;
+	struct query_group *group;
+	struct fair_item turn;
 	struct str text;
 	int64_t at_ns;
 	struct query *before; /* the query BEFORE_S earlier, or NULL */
@@ -77,13 +88,15 @@ struct round {
 	bool done;
 	prometheus_tried_fn *on_tried; /* NULL in the round of a tick */
 	void *arg;
+	struct state_key scope; /* of the target of a trial */
+	LIST_ENTRY(round) link; /* among the trials */
 };
 
 struct prometheus {
 	const struct runtime *rt;
 	struct replica *replica;
 	struct round *round; /* NULL before the first round */
-	unsigned n_trials;
+	LIST_HEAD(, round) trials;
 	struct round *previous; /* supplies the latest results while `round` runs */
 	bool warned; /* the previous round logged a warning */
 };
@@ -104,6 +117,7 @@ get_or_add_queue(struct round *round, struct str region,
 	queue = arena_zalloc(round->arena, sizeof(*queue));
 	queue->region = region;
 	queue->server = server;
+	fair_queue_init(&queue->turns);
 	queue->url = arena_strndup(round->arena, server->url.p, server->url.len);
 	IGNORE_RESULT(prometheus_credentials_read(server, round->arena, &queue->credentials,
 	    &queue->failure));
@@ -111,21 +125,36 @@ get_or_add_queue(struct round *round, struct str region,
 	return queue;
 }
 
-/* Adds a query. Returns NULL if the queue is full. */
+/* Makes `space` the queue's current namespace. The scan visits the namespaces in turn. */
+static void
+enter_namespace(struct round *round, struct region_queue *queue, struct str space)
+{
+	if (queue->group != NULL && str_eq(queue->group->space, space))
+		return;
+	queue->group = arena_zalloc(round->arena, sizeof(*queue->group));
+	queue->group->space = space;
+	map_fini(&queue->by_text);
+}
+
+/* Adds a query. Returns NULL if the namespace has filled its share of the queue. */
 static struct query *
-query_add(struct round *round, struct region_queue *queue, struct str text, int64_t at_ns)
+query_add(struct round *round, struct region_queue *queue, struct query_group *group,
+    struct str text, int64_t at_ns)
 {
 	struct query *query;
 
-	if (queue->queries.n == LIMIT_REGION_QUERIES) {
-		queue->n_skipped++;
+	if (group->n_queries >= fair_share(LIMIT_REGION_QUERIES,
+	    queue->queries.n - group->n_queries, FAIR_ANY_NUMBER)) {
+		queue->limited = group;
 		return NULL;
 	}
 	query = arena_zalloc(round->arena, sizeof(*query));
 	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
-		.queue = queue, .outcome = PROMQL_FAILED,
+		.queue = queue, .group = group, .outcome = PROMQL_FAILED,
 		.error = "not sent in time: there are too many or too slow queries" };
 	avec_push(round->arena, &queue->queries, query);
+	fair_queue_push(&queue->turns, group->space, &query->turn);
+	group->n_queries++;
 	return query;
 }
 
@@ -134,7 +163,7 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
     struct metric_entry entry)
 {
 	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty),
-		NULL, "not sent: the region has too many queries for the server" };
+		NULL, "not sent: the namespace has too many queries for the server" };
 	const struct prometheus_server *server;
 	struct region_queue *queue;
 	struct diag diag = { 0 };
@@ -143,9 +172,10 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
 		binding.error = arena_strdup(round->arena, diag.text);
 	} else {
 		queue = get_or_add_queue(round, region_key_region(key), server);
+		enter_namespace(round, queue, state_path_scope(key).space);
 		binding.query = map_get(&queue->by_text, text);
-		if (binding.query == NULL &&
-		    (binding.query = query_add(round, queue, text, round->tick_ns)) != NULL)
+		if (binding.query == NULL && (binding.query = query_add(round, queue, queue->group,
+		    text, round->tick_ns)) != NULL)
 			IGNORE_RESULT(map_put(&queue->by_text, text, binding.query));
 	}
 	avec_push(round->arena, &round->bindings, binding);
@@ -164,7 +194,7 @@ add_lookback_queries(struct round *round)
 		struct query *query = round->bindings.items[i].query;
 
 		if (is_rate(&round->bindings.items[i]) && query->before == NULL)
-			query->before = query_add(round, query->queue, query->text,
+			query->before = query_add(round, query->queue, query->group, query->text,
 			    query->at_ns - BEFORE_S * NS_PER_S);
 	}
 }
@@ -224,16 +254,17 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		metric_add(prometheus->rt->metrics, METRIC_QUERIES,
 		    promql_result_name(query->outcome), NULL, 1);
 	}
-	if (queue->n_skipped != 0 || queue->next < queue->queries.n)
+	if (queue->limited != NULL || queue->n_sent < queue->queries.n)
 		region_limit_record(prometheus->rt, queue->region, REGION_LIMIT_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
 		    " server=" STR_FMT " error=%s", n_failed, queue->queries.n,
 		    STR_ARG(queue->region), STR_ARG(queue->server->name), error);
-	if (queue->n_skipped != 0 && !prometheus->warned)
-		log_warn("too many Prometheus queries, skipping the rest: max=%d region="
-		    STR_FMT, LIMIT_REGION_QUERIES, STR_ARG(queue->region));
-	return n_failed != 0 || queue->n_skipped != 0;
+	if (queue->limited != NULL && !prometheus->warned)
+		log_warn("too many Prometheus queries, skipping the rest: max=%zu region="
+		    STR_FMT " namespace=" STR_FMT, queue->limited->n_queries,
+		    STR_ARG(queue->region), STR_ARG(queue->limited->space));
+	return n_failed != 0 || queue->limited != NULL;
 }
 
 static void trial_end(struct round *round);
@@ -298,6 +329,7 @@ on_response(void *owner, const struct http_reply *reply)
 	query->call = NULL;
 	round->n_waiting--;
 	query->queue->n_waiting--;
+	fair_queue_remove(&query->queue->turns, &query->turn);
 	if (query->diagnosis == NULL)
 		read_result(query, reply);
 	else
@@ -318,7 +350,7 @@ next_queue(const struct round *round)
 	for (size_t i = 0; i < round->queues.n; i++) {
 		struct region_queue *queue = round->queues.items[i];
 
-		if (queue->next < queue->queries.n &&
+		if (queue->n_sent < queue->queries.n &&
 		    (round->n_waiting < LIMIT_CONCURRENT_QUERIES || queue->n_waiting == 0) &&
 		    (best == NULL || queue->n_waiting < best->n_waiting))
 			best = queue;
@@ -356,14 +388,20 @@ send_text(struct query *query, struct str text)
 }
 
 static void
-query_send(struct query *query)
+send_next(struct region_queue *queue)
 {
-	if (query->queue->failure.code != OK)
+	struct query *query = CONTAINER_OF(fair_queue_start(&queue->turns, SIZE_MAX),
+	    struct query, turn);
+
+	queue->n_sent++;
+	if (queue->failure.code != OK)
 		query->error = "the controller cannot read the server's credentials";
 	else if (send_text(query, query->text))
 		query->error = "no response in time";
 	else
 		query->error = "cannot start the request";
+	if (query->call == NULL)
+		fair_queue_remove(&queue->turns, &query->turn);
 }
 
 static void
@@ -372,9 +410,20 @@ round_send(struct round *round)
 	struct region_queue *queue;
 
 	while (!round->prometheus->rt->stopping && (queue = next_queue(round)) != NULL)
-		query_send(queue->queries.items[queue->next++]);
+		send_next(queue);
 	if (round->n_waiting == 0 && !round->done)
 		round_end(round);
+}
+
+/* With an interval below ROUND_MS, one slow query would put the ticks of all targets further
+ * and further behind. A tick that is a whole round late therefore waits only half an interval. */
+static uint64_t
+round_timeout_ms(const struct round *round)
+{
+	int64_t late_ns = clock_wall_ns() - round->tick_ns - PIPELINE_LATE_S * NS_PER_S;
+
+	return late_ns < ROUND_MS * NS_PER_MS ? ROUND_MS :
+	    MIN(round->prometheus->rt->config->scale_ms / 2, (uint64_t)ROUND_MS);
 }
 
 static void
@@ -388,7 +437,7 @@ round_listed(void *data)
 	}
 	round->deadline = net_timer_new(round->prometheus->rt->loop,
 	    on_round_timeout, round);
-	net_timer_start(round->deadline, ROUND_MS, 0);
+	net_timer_start(round->deadline, round_timeout_ms(round), 0);
 	round_send(round);
 }
 
@@ -397,8 +446,14 @@ round_free(struct round *round)
 {
 	if (round == NULL)
 		return;
-	for (size_t i = 0; i < round->queues.n; i++)
-		map_fini(&round->queues.items[i]->by_text);
+	for (size_t i = 0; i < round->queues.n; i++) {
+		struct region_queue *queue = round->queues.items[i];
+
+		for (size_t k = 0; k < queue->queries.n; k++)
+			fair_queue_remove(&queue->turns, &queue->queries.items[k]->turn);
+		fair_queue_fini(&queue->turns);
+		map_fini(&queue->by_text);
+	}
 	arena_free(round->arena);
 	mem_free(round);
 }
@@ -553,9 +608,27 @@ prometheus_latest(struct prometheus *prometheus, struct arena *arena,
 static void
 trial_end(struct round *round)
 {
-	round->prometheus->n_trials--;
+	LIST_REMOVE(round, link);
 	round->on_tried(round->arg, target_results(round, 0, round->bindings.n, round->arena));
 	round_free(round);
+}
+
+/* Returns true if a further trial is within the shares of its region and namespace. */
+static bool
+trial_fits(const struct prometheus *prometheus, struct state_key scope)
+{
+	uint64_t all = 0, region = 0, own = 0, share;
+	const struct round *round;
+
+	LIST_FOREACH(round, &prometheus->trials, link) {
+		bool same_region = str_eq(round->scope.region, scope.region);
+
+		all++;
+		region += same_region;
+		own += same_region && str_eq(round->scope.space, scope.space);
+	}
+	share = fair_share(TRIALS_MAX, all - region, TRIALS_MAX);
+	return all < TRIALS_MAX && region < share && own < fair_share(share, region - own, share);
 }
 
 /* The round needs no deadline, because all queries of one target are sent at once. */
@@ -565,10 +638,11 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 {
 	struct round *round;
 
-	if (prometheus->n_trials == TRIALS_MAX)
+	if (!trial_fits(prometheus, state_path_scope(key)))
 		return ERR_BUSY;
-	prometheus->n_trials++;
 	round = round_new(prometheus, clock_wall_ns());
+	round->scope = state_path_scope(value_str(value_copy(round->arena, value_string(key))));
+	LIST_INSERT_HEAD(&prometheus->trials, round, link);
 	round->on_tried = done;
 	round->arg = arg;
 	add_target_queries(round, wire_object(round->arena, (struct wire_field[]){

@@ -780,28 +780,26 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 	FIELD(n, U64, OPTIONAL, "client sequence number") \
 	FIELD(ar, U64, OPTIONAL, "audit retention, in seconds") \
 	FIELD(ae, U64, OPTIONAL, "time since the previous audited command, in ms") \
-	FIELD(rb, BOOL, OPTIONAL, "the principal is subject to RBAC")
+	FIELD(rb, BOOL, OPTIONAL, "the principal is subject to RBAC") \
+	FIELD(ns, BOOL, OPTIONAL, "the principal acts for one namespace")
 WIRE_STRUCT(packed, PACKED)
 
 enum err
 state_command_encode(const struct state_command *c, struct buf *out,
     struct diag *diag)
 {
-	struct value_pair pairs[8];
+	struct value_pair pairs[9] = { { value_string_c("a"), c->args } };
 	unsigned char format;
-	size_t begin = out->len, n = 0, len;
+	size_t begin = out->len, n = 1, len;
 	enum err e = check_command(c, diag);
 
 	if (e != OK)
 		return e;
 	pairs[n].key = value_string(STR("c"));
 	pairs[n++].val = value_string_c(commands[c->kind].name);
-	pairs[n].key = value_string(STR("a"));
-	pairs[n++].val = c->args;
-	if (c->principal.len > 0) {
-		pairs[n].key = value_string(STR("by"));
-		pairs[n++].val = value_string(c->principal);
-	}
+	if (c->principal.len > 0)
+		pairs[n++] = (struct value_pair){ value_string_c("by"),
+			value_string(c->principal) };
 	if (c->client.len > 0) {
 		pairs[n].key = value_string(STR("id"));
 		pairs[n++].val = value_string(c->client);
@@ -815,8 +813,9 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n++].val = value_int((int64_t)c->audit_retention_s);
 		pairs[n].key = value_string(STR("ae"));
 		pairs[n++].val = value_int((int64_t)c->audit_elapsed_ms);
-		pairs[n].key = value_string(STR("rb"));
-		pairs[n++].val = value_bool(c->rbac_enforced);
+		pairs[n++] = (struct value_pair){ value_string_c("rb"),
+			value_bool(c->rbac_enforced) };
+		pairs[n++] = (struct value_pair){ value_string_c("ns"), value_bool(c->namespaced) };
 	}
 	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
 	out->data[begin] = (char)format;
@@ -883,6 +882,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 	c.audit_retention_s = packed.ar;
 	c.audit_elapsed_ms = packed.ae;
 	c.rbac_enforced = packed.rb;
+	c.namespaced = packed.ns;
 	e = check_command(&c, diag);
 	if (e == OK)
 		*ret = c;

@@ -1,5 +1,5 @@
-/* Per-region storage quotas. A region's usage is counted by a scan, which runs only when
- * the whole cluster is above LIMIT_REGION_SHARE of the capacity. */
+/* Storage quotas of regions, and of the namespaces within a region's quota. Usage is
+ * counted by a scan, which runs only when the cluster is full enough for a quota to apply. */
 #include "storage/state/region_quota.h"
 
 #include <stdio.h>
@@ -43,6 +43,7 @@ struct check {
 	uint64_t capacity; /* bytes */
 	struct arena *arena;
 	struct diag *diag;
+	struct str space; /* the namespace whose share applies too, or empty */
 	struct map *row_counts; /* region -> uint64_t, for a table that is not by region */
 };
 
@@ -67,11 +68,14 @@ old_versions_size(struct value row, struct map *blobs)
 	return bytes;
 }
 
-/* Adds the region's rows in a table, and the blobs that they refer to, to `usage`. */
+/* Adds the region's rows in a table, and the blobs that they refer to, to `usage`. Unless
+ * `space` is empty, only the rows of that namespace count. */
 static enum err
-add_usage(const struct check *c, enum store_table table, bool by_region, struct usage *usage)
+add_usage(const struct check *c, enum store_table table, bool by_region, struct str space,
+    struct usage *usage)
 {
-	const struct store_key prefix = key_from_text(c->region);
+	const struct store_key prefix = space.len == 0 ? key_from_text(c->region) :
+	    key_from_pair(c->region, space);
 	bool has_blobs = table == STORE_DATA || table == STORE_VERSION ||
 	    table == STORE_DATA_HISTORY;
 	struct store_cursor *cursor = NULL;
@@ -84,6 +88,7 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		struct value value = VALUE_UNDEF;
 		struct row_document row = { .size = 0 }; /* Other rows use the same names. */
 		struct row_token token = { .until = INT64_MAX };
+		struct row_grant grant = { .space = space };
 
 		if (has_blobs || !by_region) {
 			e = row_decode(c->arena, bytes, &value, c->diag);
@@ -91,11 +96,14 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		}
 		if (table == STORE_TOKEN)
 			row_token_read(value, &token);
+		if (table == STORE_GRANT && space.len != 0)
+			row_grant_read(value, &grant);
 		if (token.known && token.until <= clock_wall_ns()) {
 			usage->expired++;
 		} else if (c->row_counts != NULL && map_has(c->row_counts, row.region)) {
 			++*(uint64_t *)map_get(c->row_counts, row.region);
-		} else if (by_region || str_eq(row.region, c->region)) {
+		} else if (by_region || (str_eq(row.region, c->region) &&
+		    str_eq(grant.space, space))) {
 			usage->rows++;
 			usage->bytes += store_row_size(key.len, bytes.len);
 		}
@@ -122,11 +130,23 @@ count_regions(const struct check *c)
 	return n;
 }
 
-/* Returns false if no region can be above its share while all together hold `total`. */
+/* Returns false if no share can be exceeded while all regions together hold `total`. */
 static bool
 is_contended(const struct check *c, uint64_t total, uint64_t capacity)
 {
-	return total > capacity * LIMIT_REGION_SHARE / 100 && count_regions(c) > 1;
+	uint64_t share = capacity * LIMIT_REGION_SHARE / 100;
+
+	if (c->space.len != 0)
+		return total > share * LIMIT_REGION_SHARE / 100;
+	return total > share && count_regions(c) > 1;
+}
+
+/* Returns the quota of a namespace that holds `own` of its region's `used`. Part of the
+ * region's quota stays free even for namespaces that do not exist yet. */
+static uint64_t
+namespace_share(uint64_t region_share, uint64_t used, uint64_t own)
+{
+	return fair_share(region_share, used - MIN(used, own), FAIR_ANY_NUMBER);
 }
 
 /* Sums the reservations of `region`, or of all if it is empty. Only the rows of
@@ -150,21 +170,32 @@ sum_reservations(const struct check *c, struct str region, const struct resource
 static enum err
 check_new_row(const struct check *c, const struct resource *resource)
 {
-	struct usage usage;
+	struct usage usage, own;
 	uint64_t total = 0, share;
 	enum err e = store_count(c->view->txn, resource->store, &total, c->diag);
 
 	total += sum_reservations(c, STR(""), resource).rows;
 	if (e != OK || !is_contended(c, total + 1, resource->max))
 		return e;
-	usage = sum_reservations(c, c->region, resource);
-	e = add_usage(c, resource->store, resource->by_region, &usage);
+	own = usage = sum_reservations(c, c->region, resource);
+	if (resource->by_region && count_regions(c) == 1)
+		usage.rows = total;
+	else
+		e = add_usage(c, resource->store, resource->by_region, STR(""), &usage);
 	share = fair_share(resource->max, total - usage.expired - usage.rows,
 	    count_regions(c));
-	if (e != OK || usage.rows < share)
+	if (e == OK && usage.rows >= share)
+		return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " has reached its quota of "
+		    "%llu %s: delete unused ones", STR_ARG(c->region), (unsigned long long)share,
+		    resource->label);
+	if (e != OK || c->space.len == 0)
 		return e;
-	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " has reached its quota of %llu "
-	    "%s: delete unused ones", STR_ARG(c->region), (unsigned long long)share,
+	e = add_usage(c, resource->store, resource->by_region, c->space, &own);
+	share = namespace_share(share, usage.rows, own.rows);
+	if (e != OK || own.rows < MAX(share, (uint64_t)1))
+		return e;
+	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " has reached its quota of %llu "
+	    "%s: delete unused ones", STR_ARG(c->space), (unsigned long long)share,
 	    resource->label);
 }
 
@@ -201,6 +232,24 @@ prune_uploads(const struct check *c)
 	return usage;
 }
 
+/* Checks the namespace's part of a `region_share` of which `used` bytes are taken. */
+static enum err
+check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_share, uint64_t used)
+{
+	struct usage own = sum_reservations(c, c->region, NULL);
+	enum err e = add_usage(c, STORE_TARGET, true, c->space, &own);
+	uint64_t share;
+
+	if (e == OK)
+		e = add_usage(c, STORE_CIRCUIT, true, c->space, &own);
+	share = namespace_share(region_share, used, own.bytes);
+	if (e != OK || own.bytes + added <= share)
+		return e;
+	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " would exceed its storage quota "
+	    "(%llu KiB used, quota %llu KiB): delete unused objects", STR_ARG(c->space),
+	    (unsigned long long)own.bytes >> 10, (unsigned long long)share >> 10);
+}
+
 static enum err
 check_new_bytes(const struct check *c, uint64_t added)
 {
@@ -213,12 +262,18 @@ check_new_bytes(const struct check *c, uint64_t added)
 	total += sum_reservations(c, STR(""), NULL).bytes;
 	if (!is_contended(c, total + usage.bytes + added, c->capacity))
 		return OK;
+	if (count_regions(c) == 1)
+		return check_namespace_bytes(c, added, c->capacity, total);
 	usage.bytes += sum_reservations(c, c->region, NULL).bytes;
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(tables); i++)
-		e = add_usage(c, tables[i], true, &usage);
+		e = add_usage(c, tables[i], true, STR(""), &usage);
 	share = fair_share(c->capacity, total - MIN(total, usage.bytes), count_regions(c));
-	if (e != OK || usage.bytes + added <= share)
+	if (e != OK)
 		return e;
+	/* History and audit records take space too, and may leave less than the share. */
+	if (usage.bytes + added <= share)
+		return c->space.len == 0 ? OK : check_namespace_bytes(c, added,
+		    MIN(share, c->capacity - MIN(c->capacity, total) + usage.bytes), usage.bytes);
 	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT,
 	    STR_ARG(c->region)));
 	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " would exceed its storage quota "
@@ -325,7 +380,7 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
     const struct state_command *command, uint64_t capacity, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag)
 {
-	struct check c = { quota, view, command->upload_region, capacity, arena, diag, NULL };
+	struct check c = { quota, view, command->upload_region, capacity, arena, diag };
 	const struct resource *resource = NULL;
 	struct value old;
 	struct args_common args;
@@ -338,6 +393,10 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 			resource = &resources[i];
 	if (resource != NULL)
 		c.region = args.key.len != 0 ? region_key_region(args.key) : args.region;
+	if (command->namespaced && resource != NULL)
+		c.space = args.key.len != 0 ? state_path_scope(args.key).space : args.space;
+	if (!name_is_valid(NAME_ID, c.space))
+		c.space = STR("");
 	/* Only a user of all regions can write to "*", which therefore has no quota. */
 	if (!name_is_valid(NAME_ID, c.region))
 		return OK;
@@ -373,13 +432,13 @@ count_by_region(struct check c, const struct resource *resource, struct value re
 		c.region = value_str(regions.items[i]);
 		usage.rows = 0;
 		if (resource->by_region)
-			IGNORE_RESULT(add_usage(&c, resource->store, true, &usage));
+			IGNORE_RESULT(add_usage(&c, resource->store, true, STR(""), &usage));
 		counts[i] = usage.rows;
 		IGNORE_RESULT(map_put(&by_name, c.region, &counts[i]));
 	}
 	c.row_counts = &by_name;
 	if (!resource->by_region)
-		IGNORE_RESULT(add_usage(&c, resource->store, false, &usage));
+		IGNORE_RESULT(add_usage(&c, resource->store, false, STR(""), &usage));
 	map_fini(&by_name);
 	return usage.expired;
 }

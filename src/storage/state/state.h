@@ -221,6 +221,7 @@ struct state_command {
 	/* The principal is subject to RBAC, so the command is refused if its
 	 * share of the audit log is full. */
 	bool rbac_enforced;
+	bool namespaced; /* The principal acts for one namespace, whose share applies too. */
 	/* The leader sets these for an audited command; see audit/retention.c. */
 	uint64_t audit_retention_s; /* 0 until all members support it */
 	uint64_t audit_elapsed_ms; /* since the leader's previous such command */

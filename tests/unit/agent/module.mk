@@ -17,7 +17,6 @@ agent_tests = \
 	tests/unit/agent/ingest/test_push_api \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/state/test_state_cache \
-	tests/unit/agent/operator/test_fair_queue \
 	tests/unit/agent/server/test_token_review \
 	tests/unit/agent/sync/test_subscription \
 	tests/unit/agent/test_stalled_disk \
@@ -94,7 +93,6 @@ tests_unit_agent_state_test_state_cache_SOURCES = tests/unit/agent/state/test_st
 	tests/unit/agent/fixture.c
 tests_unit_agent_state_test_state_cache_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
-tests_unit_agent_operator_test_fair_queue_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_sync_test_subscription_SOURCES = tests/unit/agent/sync/test_subscription.c \
 	tests/unit/agent/fixture.c
 tests_unit_agent_sync_test_subscription_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \

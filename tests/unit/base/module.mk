@@ -1,5 +1,6 @@
 base_tests = \
 	tests/unit/base/test_arena \
+	tests/unit/base/test_fair_queue \
 	tests/unit/base/test_file \
 	tests/unit/base/test_log \
 	tests/unit/base/test_hash_map \
@@ -12,6 +13,7 @@ check_PROGRAMS += $(base_tests)
 TESTS += $(base_tests)
 
 tests_unit_base_test_arena_LDADD = $(BASE_LIBS) $(TEST_LIBS)
+tests_unit_base_test_fair_queue_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_file_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_log_LDADD = $(BASE_LIBS) $(TEST_LIBS)
 tests_unit_base_test_hash_map_LDADD = $(BASE_LIBS) $(TEST_LIBS)

@@ -1,4 +1,4 @@
-/* Retention of the audit log: expiry by age, and a quota per region and account.
+/* Retention of the audit log: expiry by age, and a quota per region, namespace and account.
  *
  * Age is measured in uptime: each audited command carries the monotonic time
  * since the leader's previous one. A wall clock, a rewind or a restore therefore
@@ -7,10 +7,13 @@
  * The log may use half of the state's quota. That pool is divided with dynamic
  * thresholds (Choudhury and Hahne, 1998): a region or an account is full when its
  * size times a weight reaches the free space, so some always remains for others.
- * An account is one user, or one kind of automatic event, in one region.
+ * An account is one user, or one kind of automatic event, in one region. Users whose
+ * role is limited to a namespace divide that namespace's share by the same rule.
  *
  * A command of a user who is subject to RBAC is refused when there is no space.
  * Other commands must not fail, and replace their own account's oldest records.
+ * An override must not fail either. Without space it goes to a small second account
+ * of its user, where it can replace only other such overrides.
  *
  * Changes from custom resources have one account per namespace, which replaces its
  * oldest records too. They are refused only when their whole region is full.
@@ -22,11 +25,16 @@
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
+#define NAMESPACE_MARK "/:namespace/"
+
 enum {
 	WEIGHT_REGION = 1, /* at most half of the pool */
 	WEIGHT_USER = 2, /* at most a third */
+	WEIGHT_DENIED = 8, /* all denied requests: at most a ninth */
 	WEIGHT_AUTOMATIC = 32,
 	RESERVE_PERCENT = 60, /* of the pool, up to which a region can revoke and delete */
+	/* The same for a namespace. It is just above its usual third. */
+	NAMESPACE_RESERVE_PERCENT = 35,
 	REVOKE_DIVISOR = 64, /* this fraction of the state's quota is only for revoking */
 	ACCOUNT_MIN_BYTES = 64 << 10, /* available even in a full region */
 	REPLACED_MAX = 8, /* records of its own account that a new one deletes */
@@ -41,9 +49,27 @@ struct totals {
 
 struct account {
 	struct str region; /* that the record belongs to */
-	struct str name; /* REGION/USER, REGION/:EVENT or :denied/USER */
-	uint64_t weight;
-	bool is_namespace; /* The name is REGION/:resources/NAMESPACE. */
+	struct str name;
+	enum {
+		ACCOUNT_USER, /* REGION/USER, or REGION/:namespace/NAMESPACE/USER */
+		ACCOUNT_AUTOMATIC, /* REGION/:EVENT */
+		ACCOUNT_RESOURCES, /* REGION/:resources/NAMESPACE */
+		ACCOUNT_DENIED, /* :denied/USER */
+		ACCOUNT_OVERRIDES, /* :overrides/USER */
+	} kind;
+};
+
+static const bool is_override[STATE__COMMAND_COUNT] = {
+#define COMMAND(ident, name, audited, description) [STATE_##ident] = false
+#define IS_OVERRIDE || true
+#define ARG(name, type, need, description)
+#define ARG_AS(name, key, type, need, description)
+#define END ,
+#include "storage/state/command.def"
+#undef COMMAND
+#undef ARG
+#undef ARG_AS
+#undef END
 };
 
 /* Rows */
@@ -102,7 +128,7 @@ totals_write(struct apply *a, const struct totals *totals)
 	return index_put(a, key_from_text(STR("totals")), &value);
 }
 
-/* Gets the size of an account or a region. */
+/* Gets the size of an account, a namespace or a region. */
 static enum err
 usage_get(struct apply *a, struct str name, uint64_t *ret)
 {
@@ -177,38 +203,58 @@ is_automatic(const struct state_command *c)
 	    turn.activation != UINT64_MAX || expiry.last != 0;
 }
 
+static struct str
+account_name(struct apply *a, struct str group, const char *mark, struct str holder)
+{
+	return str_from_c(arena_printf(a->arena, STR_FMT "%s" STR_FMT, STR_ARG(group), mark,
+	    STR_ARG(holder)));
+}
+
 static struct account
 account_of(struct apply *a, const struct state_command *c)
 {
-	struct account account = { .region = STR("*"), .weight = WEIGHT_USER };
-	struct str holder = c->principal, group;
+	struct account account = { .region = STR("*"), .kind = ACCOUNT_USER };
 	struct args_common common;
 	struct state_key key;
+	struct str space;
 
 	args_common_read(c->args, &common);
+	space = common.key.len != 0 ? state_path_scope(common.key).space : common.space;
 	if (common.region.len != 0)
 		account.region = common.region;
 	else if (common.key.len != 0 && state_key_parse(common.key, &key, NULL) == OK)
 		account.region = key.region;
 	else if (stop_is_key(common.key) && stop_key_check(common.key, NULL) == OK)
 		account.region = state_path_scope(common.key).region;
-	/* A denied request must not use the space of the region that it names. */
-	group = str_eq_c(common.event, "refused") ? STR(":denied") : account.region;
-	if (!c->rbac_enforced && is_automatic(c)) {
-		account.weight = WEIGHT_AUTOMATIC;
-		holder = common.event.len != 0 ? common.event :
-		    str_from_c(state_command_name(c->kind));
+	if (str_eq_c(common.event, "refused")) {
+		/* A denied request must not use the space of the region that it names. */
+		account.kind = ACCOUNT_DENIED;
+		account.name = account_name(a, STR(":denied"), "/", c->principal);
+	} else if (value_defined(common.managed_by)) {
+		account.kind = ACCOUNT_RESOURCES;
+		account.name = account_name(a, account.region, "/:resources/", space);
+	} else if (!c->rbac_enforced && is_automatic(c)) {
+		account.kind = ACCOUNT_AUTOMATIC;
+		account.name = account_name(a, account.region, "/:", common.event.len != 0 ?
+		    common.event : str_from_c(state_command_name(c->kind)));
+	} else {
+		account.name = account_name(a, !c->namespaced ? account.region :
+		    account_name(a, account.region, NAMESPACE_MARK, space), "/", c->principal);
 	}
-	if (value_defined(common.managed_by)) {
-		account.is_namespace = true;
-		account.weight = WEIGHT_AUTOMATIC;
-		holder = str_from_c(arena_printf(a->arena, "resources/" STR_FMT,
-		    STR_ARG(state_path_scope(common.key).space)));
-	}
-	account.name = str_from_c(arena_printf(a->arena, STR_FMT "/%s" STR_FMT,
-	    STR_ARG(group), account.weight == WEIGHT_AUTOMATIC ? ":" : "",
-	    STR_ARG(holder)));
 	return account;
+}
+
+/* Returns the start of an account's name that names its namespace, or "". */
+static struct str
+namespace_of(struct str account)
+{
+	size_t n = region_key_region(account).len;
+
+	if (!str_starts_with(str_from(account.p + n, account.len - n), STR(NAMESPACE_MARK)))
+		return STR("");
+	n += strlen(NAMESPACE_MARK);
+	return str_from(account.p,
+	    n + region_key_region(str_from(account.p + n, account.len - n)).len);
 }
 
 /* Adds a record to the totals and to its account (`sign` 1), or removes it (-1). */
@@ -234,6 +280,8 @@ charge(struct apply *a, struct totals *totals, const struct row_audit *record,
 	    store_delete(a->txn, STORE_AUDIT_INDEX, &queue, a->diag);
 	if (e == OK)
 		e = usage_add(a, record->account, bytes);
+	if (e == OK && namespace_of(record->account).len != 0)
+		e = usage_add(a, namespace_of(record->account), bytes);
 	return e == OK ? usage_add(a, region_key_region(record->account), bytes) : e;
 }
 
@@ -241,6 +289,14 @@ static uint64_t
 free_bytes(const struct apply *a, const struct totals *totals)
 {
 	return a->quota / 2 - MIN(a->quota / 2, totals->bytes);
+}
+
+/* Returns the free bytes that are not reserved for revoking. A user who fills the pool
+ * through many regions must remain revocable. */
+static uint64_t
+unreserved_bytes(const struct apply *a, const struct totals *totals)
+{
+	return free_bytes(a, totals) - MIN(free_bytes(a, totals), a->quota / REVOKE_DIVISOR);
 }
 
 static bool
@@ -340,38 +396,59 @@ state_audit_verify(struct state_view *view, struct str anchor,
 
 /* Admission */
 
+struct usage { /* in bytes */
+	uint64_t own, space, region; /* `space` is 0 for an account outside a namespace */
+};
+
+static bool
+has_space(const struct apply *a, const struct totals *totals, enum state_command_kind kind,
+    const struct account *account, struct usage used)
+{
+	bool revokes = kind == STATE_REVOKE || kind == STATE_PUT_REVOCATION;
+	uint64_t available = revokes ? free_bytes(a, totals) : unreserved_bytes(a, totals);
+	uint64_t pool = free_bytes(a, totals) + totals->bytes;
+	/* An agent can invent namespaces, so they have no guaranteed minimum. */
+	bool reserve = (used.own < ACCOUNT_MIN_BYTES && account->kind != ACCOUNT_RESOURCES) ||
+	    (command_frees_space(kind) && !is_override[kind] &&
+	    used.region * 100 < pool * RESERVE_PERCENT);
+
+	if (reserve && (revokes || used.space * 100 < pool * NAMESPACE_RESERVE_PERCENT))
+		return available > 0;
+	if (account->kind == ACCOUNT_DENIED)
+		return used.own * WEIGHT_AUTOMATIC < available &&
+		    used.region * WEIGHT_DENIED < available;
+	/* Each level may hold what the levels above it leave of the free space: one
+	 * namespace at most a third of the pool, and one of its users a quarter. */
+	if (used.space != 0)
+		return used.region * WEIGHT_REGION + used.space + used.own < available;
+	return used.own * WEIGHT_USER < available && used.region * WEIGHT_REGION < available;
+}
+
+/* Returns ERR_LIMIT, described in `diag`, if the command's own account is full. */
 static enum err
 check_space(struct apply *a, const struct totals *totals,
-    const struct state_command *c)
+    const struct state_command *c, struct diag *diag)
 {
 	const struct account account = account_of(a, c);
-	uint64_t available = free_bytes(a, totals), own, region;
-	bool reserve;
+	struct usage used = { 0 };
 	struct row_audit oldest;
-	enum err e = usage_get(a, account.name, &own);
+	enum err e = usage_get(a, account.name, &used.own);
 
 	if (e == OK)
-		e = usage_get(a, region_key_region(account.name), &region);
-	if (e != OK)
+		e = usage_get(a, namespace_of(account.name), &used.space);
+	if (e == OK)
+		e = usage_get(a, region_key_region(account.name), &used.region);
+	if (e != OK || has_space(a, totals, c->kind, &account, used))
 		return e;
-	/* An agent can invent namespaces, so they have no guaranteed minimum. */
-	reserve = (own < ACCOUNT_MIN_BYTES && !account.is_namespace) ||
-	    (command_frees_space(c->kind) &&
-	    region * 100 < (available + totals->bytes) * RESERVE_PERCENT);
-	/* A user who fills the pool through many regions must remain revocable. */
-	if (c->kind != STATE_REVOKE && c->kind != STATE_PUT_REVOCATION)
-		available -= MIN(available, a->quota / REVOKE_DIVISOR);
-	if (reserve ? available > 0 :
-	    own * WEIGHT_USER < available && region * WEIGHT_REGION < available)
-		return OK;
 	e = oldest_get(a, &account, &oldest);
 	if (e != OK || is_expired(totals, &oldest))
 		return e;
-	return err_set(a->diag, ERR_LIMIT, "the audit log has no space for "
-	    STR_FMT " in region " STR_FMT " (the user has %llu KiB, the region "
+	return err_set(diag, ERR_LIMIT, "the audit log has no space for "
+	    STR_FMT " in region " STR_FMT " (the user has %llu KiB, %sthe region "
 	    "%llu KiB): wait until records expire, or lower --audit-retention",
-	    STR_ARG(c->principal), STR_ARG(account.region),
-	    (unsigned long long)own >> 10, (unsigned long long)region >> 10);
+	    STR_ARG(c->principal), STR_ARG(account.region), (unsigned long long)used.own >> 10,
+	    used.space == 0 ? "" : arena_printf(a->arena, "the namespace %llu KiB, ",
+	    (unsigned long long)used.space >> 10), (unsigned long long)used.region >> 10);
 }
 
 enum err
@@ -389,10 +466,22 @@ audit_admit(struct apply *a, const struct state_command *c)
 	totals.uptime_ms += c->audit_elapsed_ms;
 	if (e == OK)
 		e = totals_write(a, &totals);
-	return e == OK && c->rbac_enforced ? check_space(a, &totals, c) : e;
+	return e == OK && c->rbac_enforced && !is_override[c->kind] ?
+	    check_space(a, &totals, c, a->diag) : e;
 }
 
 /* Appending */
+
+/* Returns true if an account of `own` bytes must replace its records. */
+static bool
+must_replace(const struct apply *a, const struct totals *totals,
+    const struct account *account, uint64_t own)
+{
+	if (account->kind == ACCOUNT_OVERRIDES)
+		return own > ACCOUNT_MIN_BYTES || unreserved_bytes(a, totals) == 0;
+	return own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) || free_bytes(a, totals) <=
+	    own * (account->kind == ACCOUNT_USER ? WEIGHT_USER : WEIGHT_AUTOMATIC));
+}
 
 /* Deletes the oldest records of an account, or of the log if `account` is NULL,
  * while they are expired or, with `replace`, while the account is full. */
@@ -412,8 +501,7 @@ delete_oldest(struct apply *a, struct totals *totals,
 		e = oldest_get(a, account, &oldest);
 		if (e == OK && replace)
 			e = usage_get(a, account->name, &own);
-		full = own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) ||
-		    own * account->weight >= free_bytes(a, totals));
+		full = replace && must_replace(a, totals, account, own);
 		if (e != OK || !oldest.known || !(full || is_expired(totals, &oldest)))
 			break;
 		key = record_key(oldest.number);
@@ -470,12 +558,21 @@ static enum err
 append_by_age(struct apply *a, struct totals *totals,
     const struct state_command *c, struct value record)
 {
-	const struct account account = account_of(a, c);
+	struct account account = account_of(a, c);
 	struct row_audit row;
-	/* A command in an older format does not show whether RBAC applied. */
-	enum err e = delete_oldest(a, totals, &account,
-	    (!c->rbac_enforced || account.is_namespace) && c->audit_retention_s != 0);
+	enum err e = c->rbac_enforced && is_override[c->kind] ?
+	    check_space(a, totals, c, NULL) : OK;
 
+	if (e == ERR_LIMIT) {
+		account.kind = ACCOUNT_OVERRIDES;
+		account.name = account_name(a, STR(":overrides"), "/", c->principal);
+	} else if (e != OK) {
+		return e;
+	}
+	/* A command in an older format does not show whether RBAC applied. */
+	e = delete_oldest(a, totals, &account, c->audit_retention_s != 0 &&
+	    (!c->rbac_enforced || account.kind == ACCOUNT_RESOURCES ||
+	    account.kind == ACCOUNT_OVERRIDES));
 	if (e == OK)
 		e = delete_oldest(a, totals, NULL, false);
 	record = ROW_REWRITE(a->arena, record, audit,

@@ -5,7 +5,7 @@
 
 enum { TICK_S = 1700000010 };
 
-static struct controller_config config = { .id = 1,
+static struct controller_config config = { .id = 1, .scale_ms = 10000,
 	.prometheus = { { { .name = { "default", 7 }, .url = { "http://prom", 11 } } }, 1 } };
 
 static int
@@ -222,14 +222,14 @@ latest_results_exist_only_on_the_leader(void **state)
 
 #define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)
 
+/* The slow queries are listed first, and include a copy of a fast one. */
 static void
-slow_region_does_not_delay_another(void **state)
+expect_no_delay(const char *slow, const char *fast)
 {
-	UNUSED(state);
 	for (int i = 0; i < 80; i++)
-		does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"%s/a/b/t%d\",\"spec\":"
+		does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"%s/b/t%d\",\"spec\":"
 		    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"%s%d\"}}}",
-		    i < 40 ? "eu" : "us", i, i < 40 ? "slow" : "fast", i));
+		    i < 40 ? slow : fast, i, i < 40 && i != 9 ? "slow" : "fast", i == 9 ? 40 : i));
 	assert_false(ready(TICK_S));
 	run_jobs();
 	for (int i = 0; i < 40; i++) {
@@ -237,14 +237,59 @@ slow_region_does_not_delay_another(void **state)
 		respond_to("fast", 200, number("1"));
 	}
 	while (!ready(TICK_S))
-		respond_to("slow", 200, number("1"));
+		respond_to("query", 200, number("1"));
+}
+
+static void
+slow_region_does_not_delay_another(void **state)
+{
+	UNUSED(state);
+	expect_no_delay("eu/a", "us/a");
+}
+
+static void
+slow_namespace_does_not_delay_another(void **state)
+{
+	UNUSED(state);
+	expect_no_delay("eu/a", "eu/b");
+}
+
+static void
+on_tried(void *arg, struct value results)
+{
+	UNUSED(arg);
+	UNUSED(results);
+}
+
+/* Returns how many trials of the target can start. */
+static int
+start_trials(const char *key)
+{
+	int n = 0;
+
+	while (prometheus_try(m.prometheus, str_from_c(key),
+	    json(m.f, "{\"queries\":{\"a\":\"a\"}}"), on_tried, NULL) == OK)
+		n++;
+	return n;
+}
+
+static void
+trials_leave_room_for_other_namespaces_and_regions(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(start_trials("eu/a/b/c"), 2);
+	assert_int_equal(start_trials("eu/b/b/c"), 1);
+	assert_int_equal(start_trials("eu/c/b/c"), 0);
+	assert_int_equal(start_trials("us/a/b/c"), 1);
+	while (calls_open() != 0)
+		respond_to("query", 200, number("1"));
 }
 
 static void
 exceeded_quota_is_recorded(void **state)
 {
 	UNUSED(state);
-	for (int i = 0; i < 1025; i++) {
+	for (int i = 0; i < 769; i++) {
 		const char *queries = "";
 
 		for (int k = 0; k < 16; k++)
@@ -253,13 +298,18 @@ exceeded_quota_is_recorded(void **state)
 		target(arena_printf(m.f->arena, "t%d", i),
 		    arena_printf(m.f->arena, "{%s}", queries + 1));
 	}
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/z/b/c\",\"spec\":"
+	    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"a\"}}}"));
 	calls.busy = true;
 	assert_false(ready(TICK_S));
 	run_jobs();
 	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu", "queries") > 0);
 	assert_true(str_starts_with(value_str(value_path_c(prometheus_results(m.prometheus,
-	    TICK_S * NS_PER_S, m.f->arena), (const char *const[]){ "eu/shop/deployment/t999",
-	    "m0", NULL })), STR("not sent: the region has too many")));
+	    TICK_S * NS_PER_S, m.f->arena), (const char *const[]){ "eu/shop/deployment/t99",
+	    "m0", NULL })), STR("not sent: the namespace has too many")));
+	assert_true(value_eq(value_path_c(prometheus_results(m.prometheus, TICK_S * NS_PER_S,
+	    m.f->arena), (const char *const[]){ "eu/z/b/c", "a", NULL }),
+	    value_string_c("cannot start the request")));
 }
 
 int
@@ -268,6 +318,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(tick_waits_for_its_results),
 		CASE(slow_region_does_not_delay_another),
+		CASE(slow_namespace_does_not_delay_another),
+		CASE(trials_leave_room_for_other_namespaces_and_regions),
 		CASE(exceeded_quota_is_recorded),
 		CASE(identical_queries_are_deduplicated),
 		CASE(request_rate_has_a_lookback_query),

@@ -2,6 +2,8 @@
  * audit log and quota. */
 #include "common.h"
 
+#include "storage/state/region_quota.h"
+
 /* Builds a decision on CHECKOUT from the current state. */
 static struct value
 decision(struct fixture *f, uint64_t revision, uint64_t activation,
@@ -503,6 +505,39 @@ repeated_registration_updates_only_time(void **state)
 	assert_int_equal(status_of(f).revision, 2);
 }
 
+/* Returns the leader's answer to a grant by an admin of `space`, or of the region. */
+static enum err
+admit_grant(struct fixture *f, const char *space, bool namespaced)
+{
+	const struct state_command c = { .kind = STATE_GRANT, .namespaced = namespaced,
+		.args = json(f, "{\"who\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
+		"\"role\":\"viewer\"}", space) };
+	struct quota_reservation reservation = { 0 };
+	struct state_view *view = view_of(f);
+	struct region_quota quota = { 0 };
+	enum err e = region_quota_check(&quota, view, &c, TEST_QUOTA, f->arena, &reservation,
+	    &f->diag);
+
+	state_view_close(view);
+	return e;
+}
+
+static void
+namespace_cannot_take_all_rows(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i < STATE_GRANTS_MAX * 3 / 4; i++) {
+		if (i == STATE_GRANTS_MAX * 3 / 4 - 1)
+			assert_int_equal(admit_grant(f, "blog", true), OK);
+		does(f, STATE_GRANT, json(f, "{\"who\":\"u%d\",\"region\":\"eu\","
+		    "\"namespace\":\"blog\",\"role\":\"viewer\"}", i));
+	}
+	assert_int_equal(admit_grant(f, "blog", true), ERR_LIMIT);
+	assert_int_equal(admit_grant(f, "blog", false), OK);
+	assert_int_equal(admit_grant(f, "shop", true), OK);
+}
+
 static void
 full_state_refuses_objects_but_allows_overrides(void **state)
 {
@@ -939,6 +974,7 @@ main(void)
 		T(commit_time_is_monotonic),
 		T(audit_log_is_hash_chained),
 		T(repeated_registration_updates_only_time),
+		T(namespace_cannot_take_all_rows),
 		T(full_state_refuses_objects_but_allows_overrides),
 		T(full_state_never_fills_the_map),
 		T(small_map_grows_for_a_snapshot_but_not_for_its_own_entries),

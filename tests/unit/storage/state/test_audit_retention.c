@@ -5,7 +5,8 @@
 
 enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
 
-/* Applies a command as a current leader proposes it. Only root bypasses RBAC. */
+/* Applies a command as a current leader proposes it. Only root bypasses RBAC, and
+ * a user whose name starts with "team" has a role in only one namespace. */
 static enum err
 run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
     enum state_command_kind kind, struct value args)
@@ -13,6 +14,7 @@ run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 	const struct state_command c = { .kind = kind, .args = args,
 		.principal = str_from_c(user),
 		.rbac_enforced = strcmp(user, "root@1") != 0,
+		.namespaced = str_starts_with(str_from_c(user), STR("team")),
 		.audit_retention_s = RETENTION_S,
 		.audit_elapsed_ms = elapsed_s * 1000 };
 	struct buf bytes = { 0 };
@@ -27,20 +29,21 @@ run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 }
 
 static enum err
-change(struct fixture *f, const char *user, const char *region, uint64_t elapsed_s)
+change(struct fixture *f, const char *user, const char *scope, uint64_t elapsed_s)
 {
 	return run_as(f, user, elapsed_s, STATE_PUT_TARGET, json(f,
-	    "{\"key\":\"%s/a/deployment/web\",\"spec\":{\"min\":1,\"max\":%d},"
-	    "\"note\":\"%01000d\"}", region, 2 + (int)f->index, 0));
+	    "{\"key\":\"%s%s/deployment/web\",\"spec\":{\"min\":1,\"max\":%d},"
+	    "\"note\":\"%01000d\"}", scope, strchr(scope, '/') == NULL ? "/a" : "",
+	    2 + (int)f->index, 0));
 }
 
-/* Returns the number of changes that were accepted. */
+/* Returns the number of changes that were accepted. `scope` is REGION[/NAMESPACE]. */
 static unsigned
-flood(struct fixture *f, const char *user, const char *region)
+flood(struct fixture *f, const char *user, const char *scope)
 {
 	unsigned n = 0;
 
-	while (n < FLOOD_MAX && change(f, user, region, 0) == OK)
+	while (n < FLOOD_MAX && change(f, user, scope, 0) == OK)
 		n++;
 	return n;
 }
@@ -86,6 +89,56 @@ flood_of_many_regions_leaves_space_to_revoke(void **state)
 		flood(f, "oli", arena_printf(f->arena, "r%d", i));
 	assert_int_equal(run_as(f, "ann", 0, STATE_PUT_REVOCATION,
 	    json(f, "{\"key\":\"operator/oli\"}")), OK);
+}
+
+static void
+one_namespace_cannot_fill_its_region(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i < 16; i++) {
+		const char *user = arena_printf(f->arena, "team%d", i);
+
+		flood(f, user, "eu/blog");
+		assert_int_equal(f->results->items[0].code, ERR_LIMIT);
+	}
+	assert_non_null(strstr(f->results->items[0].text, "the namespace"));
+	/* Both get more than the minimum of an account, which holds about 30 changes. */
+	assert_true(flood(f, "team-shop", "eu/shop") > 100);
+	assert_true(flood(f, "sre", "eu/blog") > 100);
+	assert_int_equal(change(f, "team0", "eu/blog", RETENTION_S), OK);
+}
+
+static void
+denied_requests_cannot_fill_a_region(void **state)
+{
+	struct fixture *f = *state;
+
+	flood(f, "team0", "eu/blog");
+	for (int i = 0; i < 3; i++)
+		while (run_as(f, arena_printf(f->arena, "team%d", i), 0, STATE_AUDIT, json(f,
+		    "{\"event\":\"refused\",\"text\":\"%01000d\"}", 0)) == OK)
+			;
+	assert_true(flood(f, "sre", "eu/shop") > 200);
+}
+
+static void
+overrides_have_room_and_displace_no_other_change(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t n_changes;
+
+	flood(f, "oli", "eu");
+	flood(f, "ole", "eu");
+	n_changes = verified(f).n;
+	for (int i = 0; i < 200; i++)
+		assert_int_equal(run_as(f, "oli", 0, i % 2 == 0 ? STATE_PIN_TARGET :
+		    STATE_RELEASE_TARGET, json(f, "{\"key\":\"eu/a/deployment/web\",%s"
+		    "\"note\":\"%01000d\"}", i % 2 == 0 ? "\"replicas\":2," : "", 0)), OK);
+	assert_int_equal(verified(f).last + 1, n_changes + 200);
+	assert_true(verified(f).missing >= n_changes);
+	assert_in_range(verified(f).n, n_changes + 20, n_changes + 60);
+	assert_int_equal(change(f, "oli", "eu", 0), ERR_LIMIT);
 }
 
 static void
@@ -166,6 +219,9 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		T(flood_is_refused_and_leaves_space_for_others),
 		T(flood_of_many_regions_leaves_space_to_revoke),
+		T(one_namespace_cannot_fill_its_region),
+		T(denied_requests_cannot_fill_a_region),
+		T(overrides_have_room_and_displace_no_other_change),
 		T(only_elapsed_time_expires_records),
 		T(tampering_is_detected_despite_gaps),
 	};
