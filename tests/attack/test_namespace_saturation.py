@@ -85,7 +85,8 @@ class Teams:
             metrics=[{"name": "jobs", "query": "jobs", "per_replica": 1}]))
         self.prometheus.value += 2
         wait_until(lambda: self.shop.write("target show", key=SHOP)["desired"]
-                   == self.prometheus.value, 60, "shop scales out")
+                   == self.prometheus.value, 60,
+                   lambda: self.fleet.regent("explain", "target", SHOP, "-v").out)
 
 
 @pytest.fixture

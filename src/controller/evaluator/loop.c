@@ -228,6 +228,17 @@ rewind_start(struct evaluator *evaluator, const struct scheduler_step *step,
 	return e == OK;
 }
 
+/* Returns the scaling tick to run in place of `due_ns`. The schedule can skip a tick while its
+ * queries run. If each round takes longer than the interval, no tick would ever get results. */
+static int64_t
+prefer_queried_tick(const struct evaluator *evaluator, int64_t due_ns)
+{
+	int64_t queried_ns = prometheus_latest_ns(evaluator->prometheus);
+
+	return queried_ns > evaluator->scheduler.last_ns[TICK_TARGETS] && queried_ns < due_ns &&
+	    due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ? queried_ns : due_ns;
+}
+
 static bool
 step_start(struct evaluator *evaluator, const struct scheduler_step *step,
     const struct scheduler_now *now)
@@ -277,6 +288,8 @@ on_timer(void *data)
 		log_warn("last decision is in the future, evaluation is "
 		    "suspended; check the clock: ahead_s=%lld",
 		    (long long)(step.by_ns / NS_PER_S));
+	if (step.action == SCHEDULER_TICK && step.kind == TICK_TARGETS)
+		step.tick_ns = prefer_queried_tick(evaluator, step.tick_ns);
 	if (step_start(evaluator, &step, &now))
 		scheduler_begin(&evaluator->scheduler, &step, &now);
 }

@@ -60,13 +60,30 @@ cpu_budget_fini(struct cpu_budget *budget)
 	UNUSED(budget);
 }
 
+static struct {
+	int64_t duration_ns; /* 0 for results at once */
+	int64_t tick_ns, end_ns, latest_ns;
+} queries;
+
+int64_t
+prometheus_latest_ns(const struct prometheus *prometheus)
+{
+	UNUSED(prometheus);
+	if (now_ns >= queries.end_ns)
+		queries.latest_ns = queries.tick_ns;
+	return queries.latest_ns;
+}
+
 bool
 prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 {
 	UNUSED(prometheus);
-	UNUSED(tick_ns);
-	ticks++;
-	return true;
+	if (now_ns >= queries.end_ns && tick_ns != queries.tick_ns) {
+		queries.tick_ns = tick_ns;
+		queries.end_ns = now_ns + queries.duration_ns;
+	}
+	ticks += now_ns >= queries.end_ns;
+	return now_ns >= queries.end_ns;
 }
 
 struct value
@@ -97,9 +114,8 @@ begin(void **state)
 	return 0;
 }
 
-/* Runs the loop for 30 seconds. */
 static void
-run_30_s(void)
+advance_30_s(void)
 {
 	m.replica.revision = status_of(m.f).revision;
 	n_budgeted = ticks = 0;
@@ -110,6 +126,13 @@ run_30_s(void)
 		log_apply_all();
 		m.n_log = m.n_done = 0;
 	}
+}
+
+/* Runs the loop for 30 seconds, in which no tick may be missed. */
+static void
+run_30_s(void)
+{
+	advance_30_s();
 	assert_in_range(ticks, 2, 4);
 }
 
@@ -128,6 +151,17 @@ single_region_is_not_budgeted(void **state)
 	run_30_s();
 	run_30_s();
 	assert_int_equal(n_budgeted, 0);
+}
+
+/* It leaves the ticks behind, and therefore runs last. */
+static void
+queries_longer_than_the_interval_do_not_stop_ticks(void **state)
+{
+	UNUSED(state);
+	now_ns += 2 * PIPELINE_MISSED_S * NS_PER_S; /* The due tick now moves with the clock. */
+	queries.duration_ns = 11 * NS_PER_S;
+	advance_30_s();
+	assert_true(ticks > 0);
 }
 
 /* Many targets */
@@ -456,6 +490,7 @@ main(void)
 		    equivalent_version_is_promoted),
 		cmocka_unit_test(candidate_windows_are_subscribed),
 		cmocka_unit_test(empty_canary_holds_the_rollout),
+		cmocka_unit_test(queries_longer_than_the_interval_do_not_stop_ticks),
 	};
 
 	return cmocka_run_group_tests(tests, begin, member_close);
