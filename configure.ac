@@ -74,7 +74,9 @@ AC_SUBST([DEV_LDFLAGS])
 
 dnl Exploit mitigations. The programs parse untrusted input, so these must not depend on a
 dnl distribution's build flags. CFLAGS and LDFLAGS come later and can override them.
-m4_foreach_w([regent_flag], [-fstack-protector-strong -fstack-clash-protection],
+dnl A compiler accepts at most one of the last two: CET on x86, or BTI and PAC on arm64.
+m4_foreach_w([regent_flag], [-fstack-protector-strong -fstack-clash-protection
+	-fcf-protection=full -mbranch-protection=standard],
 	[REGENT_IF_FLAG(regent_flag, [HARDENING_CFLAGS="$HARDENING_CFLAGS regent_flag"])])
 REGENT_IF_FLAG([-Wl,-z,relro,-z,now], [HARDENING_LDFLAGS=-Wl,-z,relro,-z,now])
 dnl FORTIFY needs optimization, and hides calls from the sanitizers. The check fails if the
