@@ -11,21 +11,6 @@ is_recreated(const struct row_target *target)
 	    target->changed.revision != target->fence;
 }
 
-/* Returns true if a restore wrote the row after its last decision. */
-static bool
-is_restored(const struct row_target *target, const struct row_status *status)
-{
-	uint64_t decided = target->decided.revision;
-
-	if (is_recreated(target))
-		return !target->override.known ||
-		    target->changed.revision < target->fence;
-	/* An existing one takes the backup's count with the backup's override. */
-	return target->override.known &&
-	    target->override.time != status->override_time &&
-	    target->changed.revision < decided && decided < target->revision;
-}
-
 /* Returns true if the count is a recommendation that was only compared with the
  * real size. */
 static bool
@@ -40,12 +25,11 @@ row_target_size(const struct row_target *target)
 {
 	const struct row_override *override = &target->override;
 	struct row_status status;
-	bool restored;
 
 	row_status_read(target->status, &status);
-	restored = is_restored(target, &status);
 	if (override->kind == ROW_OVERRIDE_SET)
-		return restored ? ROW_SIZE_OUTDATED : ROW_SIZE_CONFIRMED;
+		return is_recreated(target) && target->changed.revision < target->fence ?
+		    ROW_SIZE_OUTDATED : ROW_SIZE_CONFIRMED;
 	/* A simulated target has no author, and starts at its real size. */
 	if (!target->decided.known && target->changed.known)
 		return target->spec.replicas != UINT64_MAX ?
@@ -53,8 +37,8 @@ row_target_size(const struct row_target *target)
 	if (status.size == ROW_SIZE_UNKNOWN)
 		return ROW_SIZE_UNKNOWN;
 	/* A pause must not revive the count of a recreated target. */
-	if (restored || (status.override_time != 0 && !override->known) ||
-	    is_recreated(target) || has_left_observe_mode(target, &status))
+	if ((status.override_time != 0 && !override->known) || is_recreated(target) ||
+	    has_left_observe_mode(target, &status))
 		return ROW_SIZE_OUTDATED;
 	return status.size;
 }

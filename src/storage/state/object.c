@@ -543,25 +543,35 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 
 /* Restore from a backup */
 
-/* An existing target keeps its lease if its actuator is unchanged. A recreated
- * target gets the backup's lease with a fresh start time. */
+/* Returns the count of a restored target. That of the backup replaces the current one only if
+ * an operator's `set` is still in effect. */
+static uint64_t
+restored_count(const struct row_target *current, const struct row_target *saved, bool overridden)
+{
+	bool is_set = overridden && saved->override.kind == ROW_OVERRIDE_SET;
+	uint64_t n = is_set || !current->known ? saved->desired : current->desired;
+
+	return overridden && saved->override.unbounded ? n : clamp(n, &saved->spec);
+}
+
+/* An existing target keeps its lease if its actuator is unchanged. A recreated target gets the
+ * backup's holder with a new token, which exceeds those of all later holders. */
 static enum err
 target_restore(struct apply *a, struct object *o, struct value previous)
 {
-	struct value revision = wire_u64(a->arena, a->revision);
-	struct row_target saved;
+	struct value revision = wire_u64(a->arena, a->revision), desired;
 	const struct row_target *current = &o->target;
-	bool reassigned, keep_count;
+	struct row_target saved;
+	bool reassigned, overridden;
 
 	row_target_read(previous, &saved);
 	reassigned = actuator_changed(current, &saved.spec);
-	/* Keep the current count unless either version has an override. */
-	keep_count = current->known && !current->override.known &&
-	    !saved.override.known;
+	overridden = override_in_effect(&saved.override, a->time);
+	desired = wire_u64(a->arena, restored_count(current, &saved, overridden));
 	if (!current->known) {
 		o->row = ROW_REWRITE(a->arena, previous, target,
 		    .lease = saved.lease.known ?
-			ROW_REWRITE(a->arena, saved.lease.raw, lease,
+			ROW_REWRITE(a->arena, saved.lease.raw, lease, .token = revision,
 			    .since = value_int(a->time)) :
 			VALUE_UNDEF,
 		    .fence = revision);
@@ -570,13 +580,15 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 	    .managed_by = manager_or_none(saved.managed_by.raw),
 	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 	    .namespace_assigned = saved.namespace_assigned ? value_bool(true) : VALUE_NIL,
-	    .desired = wire_u64(a->arena, saved.override.unbounded ? saved.desired :
-		clamp(keep_count ? current->desired : saved.desired, &saved.spec)),
+	    .desired = desired,
 	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
 	    .fence = reassigned ? revision : VALUE_UNDEF,
-	    .override = saved.override.known ? saved.override.raw : VALUE_NIL,
-	    .changed = saved.changed.raw));
+	    .override = !overridden ? VALUE_NIL :
+		ROW_REWRITE(a->arena, saved.override.raw, override, .replicas = desired),
+	    /* A new leader derives from this time how long the former actuator may act. */
+	    .changed = !reassigned || !saved.changed.known ? saved.changed.raw :
+		ROW_REWRITE(a->arena, saved.changed.raw, change, .time = value_int(a->time))));
 }
 
 static enum err

@@ -214,9 +214,6 @@ restored_count_is_outdated(void **state)
 		    "\"set\", \"replicas\": 2, \"time\": 5, \"until\": 6}"),
 		/* The target still existed, and had an override. */
 		ROW("2", "\"min\": 1", DECIDED ", \"status\": {\"override_time\": 5}"),
-		/* The target still existed, and the backup has an override. */
-		ROW("2", "\"min\": 1", ", \"decided\": {\"revision\": 5}, \"pin\": "
-		    "{\"kind\": \"set\", \"replicas\": 2, \"time\": 5, \"until\": 6}"),
 	};
 
 	UNUSED(state);

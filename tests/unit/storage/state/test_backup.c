@@ -206,6 +206,44 @@ restore_keeps_current_replicas_and_leases(void **state)
 	    wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease")));
 }
 
+static void
+only_an_unexpired_set_restores_its_count(void **state)
+{
+	static const char *const overrides[] = { "", ",\"replicas\":2,\"for_ns\":1000000000" };
+	struct fixture *f = *state;
+	struct state_backup made;
+	struct row_target target;
+
+	fill(f);
+	for (size_t i = 0; i < ARRAY_LEN(overrides); i++) {
+		struct str file;
+
+		does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"%s}", overrides[i]));
+		file = backup_of(f, &made);
+		does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":8}"));
+		must_restore(f, file); /* Each command takes a second. */
+		row_target_read(row_of(f, STATE_TABLE_TARGET, CHECKOUT), &target);
+		assert_int_equal(target.desired, 8);
+		assert_int_equal(target.override.replicas, i == 0 ? 8 : 0);
+	}
+}
+
+static void
+recreated_lease_has_a_new_token(void **state)
+{
+	struct fixture *f = *state;
+	struct state_backup made;
+	struct row_target target;
+	struct str file;
+
+	fill(f);
+	file = backup_of(f, &made);
+	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"us/a/b/c\"}"));
+	must_restore(f, file);
+	row_target_read(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), &target);
+	assert_int_equal(target.lease.token, target.revision);
+}
+
 static struct state_feed
 feed_since(struct fixture *f, uint64_t timeline, uint64_t revision)
 {
@@ -419,6 +457,8 @@ main(void)
 		T(unfinished_upload_does_not_corrupt_bundle),
 		T(restore_reverts_changes_and_advances_counters),
 		T(restore_keeps_current_replicas_and_leases),
+		T(only_an_unexpired_set_restores_its_count),
+		T(recreated_lease_has_a_new_token),
 		T(agents_get_snapshot_after_restore),
 		T(invalid_backup_is_refused),
 		T(forged_backup_never_stops_a_member),
