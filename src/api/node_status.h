@@ -20,6 +20,7 @@ enum {
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
 	FIELD(expiring, LIST, OPTIONAL, "other certificate files that are due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
+	FIELD(stale, BOOL, OPTIONAL, "an agent does not follow the replicated state") \
 	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
 	FIELD(unknown, LIST, OPTIONAL, "unknown objects for which it has received metrics") \

@@ -140,6 +140,10 @@ void subscription_close(struct agent_sync *sync);
 /* Dials the current controller again. */
 void subscription_redial(struct agent_sync *sync);
 
+/* Returns true if the cached state may lack committed changes: the agent is catching up, has
+ * rejected an update, or receives no heartbeats that vouch for a leader. */
+bool subscription_is_stale(const struct agent_sync *sync);
+
 /* Requests a chunk of a bundle or document. This is a bundle_fetch_fn whose argument is
  * the sync component. */
 void subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset);

@@ -171,7 +171,10 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 	const struct agent_runtime *runtime = sync->runtime;
 	struct value *controllers = arena_array(arena, runtime->n_controllers,
 	    sizeof(*controllers));
+	struct value status = agent_state_host_status(sync->state, arena);
 
+	if (subscription_is_stale(sync))
+		status = value_object_with(arena, status, value_string_c("stale"), value_bool(true));
 	for (size_t i = 0; i < runtime->n_controllers; i++) {
 		unsigned silent_s = sync->reporter->queues[i].silent_s;
 		struct str error = str_from_c(reporter_status(sync, i)->error);
@@ -183,8 +186,7 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 		    { "error", error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) },
 		    { "silent_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
 	}
-	return input_status_describe(sync->inputs, value_object_with(arena,
-	    agent_state_host_status(sync->state, arena),
+	return input_status_describe(sync->inputs, value_object_with(arena, status,
 	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),
 	    arena);
 }

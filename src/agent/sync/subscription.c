@@ -491,8 +491,17 @@ on_leased(struct subscription *sub, struct str bytes)
 	agent_sync_claim_leases(sub->sync);
 }
 
+bool
+subscription_is_stale(const struct agent_sync *sync)
+{
+	return sync->subscription->state != STATE_READY ||
+	    sync->subscription->rejected_revision != 0 ||
+	    connectivity_is_disconnected(sync->connectivity);
+}
+
 /* Also renews the leases on the agent ID and on targets, if that is due. An agent that can
- * scale does so every second, which makes it a candidate for unassigned targets too. */
+ * scale does so every second, which makes it a candidate for unassigned targets too. With a
+ * stale state it claims nothing, because it may have missed a decision or an emergency stop. */
 void
 agent_sync_claim_leases(struct agent_sync *sync)
 {
@@ -500,7 +509,7 @@ agent_sync_claim_leases(struct agent_sync *sync)
 	struct arena *arena;
 
 	if (!sub->registered || sub->requests[REQUEST_LEASE].pending ||
-	    !actuator_can_scale(sync->actuator) ||
+	    !actuator_can_scale(sync->actuator) || subscription_is_stale(sync) ||
 	    (!sub->renewal_is_due && !actuator_has_new_claims(sync->actuator)))
 		return;
 	arena = arena_new();

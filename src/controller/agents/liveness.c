@@ -185,6 +185,7 @@ liveness_set_status(struct agent_liveness *liveness, const struct wire_report *r
 	node_check_all(&node, wall_ns, &problems);
 	liveness->status_has_problem = problems.list.n != 0;
 	arena_free(problems.arena);
+	liveness->is_stale = node.status.stale;
 	liveness->n_reached = node_count_reached(&node.status, NODE_UNREACHED_S);
 	if (offset_s < liveness->offset_s - 1 || offset_s > liveness->offset_s + 1)
 		liveness->n_offsets = 0;

@@ -41,6 +41,7 @@ struct agent_liveness {
 
 	struct buf status; /* its last NODE_STATUS as MessagePack; empty from older agents */
 	bool status_has_problem; /* saves decoding the status of a healthy agent */
+	bool is_stale; /* it does not follow the state, according to that status */
 	size_t n_reached; /* controllers that it reaches, according to that status */
 	int64_t offset_s; /* its clock minus ours, less the delay of that status */
 	unsigned n_offsets; /* consecutive statuses with about this offset */

@@ -88,6 +88,14 @@ check_reports(struct health_scan *scan, const struct agent_liveness *agent)
 		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_IGNORED,
 		    .summary = arena_printf(arena, "Reports of agent %s are ignored", agent->agent),
 		    .cause = agent->ignored, .remedy = agent->ignored_remedy });
+	if (agent->is_stale && scan->cluster.leader_id != 0)
+		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DISCONNECTED,
+		    .instance = STR("feed"), .delay_s = RECONNECT_S,
+		    .summary = arena_printf(arena, "Agent %s receives no updates", agent->agent),
+		    .cause = "Its reports arrive, but it does not follow the feed. It changes no "
+			"size, and its circuits may be outdated.",
+		    .remedy = "Read its log. Let any proxy pass WebSocket connections to /feed, "
+			"or upgrade the agent if it rejects an update." });
 	if (agent->status_has_problem) {
 		const struct node node = agent_node_with_status(scan, agent);
 		struct node_problems found = { .arena = arena };
