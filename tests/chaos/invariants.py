@@ -66,6 +66,7 @@ class Read(NamedTuple):
     decided: dict  # For each target, the counts of the decisions since the previous read.
     circuits: dict  # The row of each circuit.
     complete: bool = True  # False if a restore or a recovery may have erased decisions.
+    stopped: bool = False  # An emergency stop covers the targets.
 
 
 def covering(observations, begin, end):

@@ -132,7 +132,8 @@ class Monitor:
                                                        row.get("lease", {})) if part.get("agent")}
                      for name, row in targets.items()}
         desired = {name: row["desired"] for name, row in targets.items()}
-        self.reads.append(Read(begin, now(), desired, actuators, decided, circuits, complete))
+        self.reads.append(Read(begin, now(), desired, actuators, decided, circuits, complete,
+                               any("stop" in row for row in targets.values())))
 
     # -- Checks ---------------------------------------------------------------
 
@@ -177,10 +178,11 @@ class Monitor:
         """Returns {subject: text} for everything that must not last."""
         answers = {app.agent.id: dict(app.answers) for app in self.run.applications
                    if app.agent.id in world.live - world.revoked}
-        found = invariants.differences(read, sizes, answers)
-        if not found and all(agent.id in answers for agent in self.run.agents()):
+        # During an emergency stop, people set the sizes, and no decision changes one.
+        found = invariants.differences(read, {} if read.stopped else sizes, answers)
+        if not found and not read.stopped and all(agent.id in answers for agent in self.run.agents()):
             self.converged_at = read.begin
-        if self.clock is None or read.desired[CLOCK] <= self.clock:
+        if not read.stopped and (self.clock is None or read.desired[CLOCK] <= self.clock):
             found[STALLED] = "nothing was decided"
         self.clock = read.desired[CLOCK]
         return found | invariants.unmanaged(read, world)
