@@ -3,6 +3,7 @@ it survives, and what follows its end.
 """
 import json
 import os
+import re
 
 import pytest
 from conftest import running_fleet
@@ -65,6 +66,7 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     for command in ("status",), ("explain", "target", key):
         text = fleet.regent(*command).out
         assert "incident 42" in text and "regent target resume --all" in text, text
+    assert re.search("Held by: +Emergency stop", text), text
     wait_until(lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out, 30,
                "the stop is among the problems, which the dashboard and notifications show")
     assert "*/*/*/*" in fleet.regent("audit", "list").out
@@ -126,6 +128,38 @@ def test_own_override_returns_unless_it_has_expired(fleet):
     wait_until(lambda: show(fleet, key)["desired"] == 7, 30, "the live size is adopted")
     assert 3 not in [call["desired"] for call in agent.hook_calls()]
     assert_replays_exactly(fleet)
+
+
+@pytest.mark.parametrize("override", [("pause",), ("set", "4", "--for", "3s")])
+def test_pause_or_expired_count_leaves_a_manual_size(make_fleet, override):
+    fleet = make_fleet(0, "--scaling-interval", "8000")
+    agent, key = start_workload(fleet, "e7")
+    fleet.wait_ticks("scale", 1)
+    fleet.regent_json("target", override[0], key, *override[1:])
+    wait_delivered(agent, fleet.regent_json("target", "pause", "--all", "--for", "3s"))
+    fleet.wait_ticks("circuit", 1)  # A run that the override started has ended.
+    calls = len(agent.hook_calls())
+    agent.observe(12)
+    wait_until(lambda: "stop" not in show(fleet, key), 30, "the stop expires")
+    fleet.wait_ticks("scale", 1)
+    assert {call["desired"] for call in agent.hook_calls()[calls:]} <= {12}
+
+
+def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1000")
+    write(fleet.home, "e8.observed", '{"replicas": 4}')
+    put(fleet, "target", "e8/shop/deployment/web", min=2, max=20, actuator={"agent": "e8"},
+        settings={"progress_s": 1})
+    agent = fleet.agent("e8", "e8", proxied="/feed")
+    wait_until(agent.hook_calls, 60, "the agent applies the observed size")
+    for proxy in agent.proxies.values():
+        proxy.blackhole()
+    fleet.regent_json("target", "pause", "--all")
+    wait_until(lambda: "receives no updates" in fleet.regent("status").out, 60,
+               "status names the agent")
+    calls = agent.hook_calls()
+    agent.observe(12)
+    assert_always(lambda: agent.hook_calls() == calls, 4, "the manual size is not drift")
 
 
 def test_all_calls_pass_and_forced_circuit_returns(fleet):

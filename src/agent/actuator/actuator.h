@@ -22,7 +22,8 @@
  *  6. A desired count is never reported as observed, and an old observation is never
  *     reported as new.
  *  7. A count that is unknown or outdated (enum row_size) never runs. A provisional
- *     one runs only if there is nothing to observe, or the observation agrees.
+ *     one runs only if there is nothing to observe, or the observation agrees. While
+ *     observations fail, it must not be below the last one.
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
  *     again under the same token. Another lease holder first requests a new revision.
  *  9. A Kubernetes workload is written only while it is observed and has no other
@@ -33,7 +34,7 @@
  * 11. A size that someone set while this agent had no lease is not overwritten by a
  *     decision that did not start from it (takeover.c).
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
- *     set during it, unless the target has an override of its own. */
+ *     set during it, unless a `target set` is still in effect. */
 #pragma once
 
 #include "agent/state/agent_state.h"

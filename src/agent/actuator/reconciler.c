@@ -210,7 +210,9 @@ awaits_adoption(const struct managed_target *target)
 		return observer_size(target) != target->latest.desired &&
 		    (observer_size(target) != 0 || target->applied.revision == 0 ||
 			target->applied.desired != 0);
-	return !target->observer_ran && backend_has_observer(target);
+	/* The guards did not start from the live size, so they cannot have limited a scale-in. */
+	return backend_has_observer(target) && (!target->observer_ran ||
+	    (target->has_observed && target->latest.desired < observer_size(target)));
 }
 
 /* Returns true if a run may start now. */
@@ -428,7 +430,7 @@ observation_action(const struct managed_target *target)
 	if (may_run(target))
 		return BACKEND_SCALE;
 	return target->enforce && target->applied.revision != 0 &&
-	    (target->stopped || !awaits_adoption(target)) &&
+	    ((target->stopped && target->size == ROW_SIZE_OUTDATED) || !awaits_adoption(target)) &&
 	    !connectivity_id_is_taken(target->actuator->connectivity) ?
 	    BACKEND_RESTART : BACKEND_OBSERVE;
 }

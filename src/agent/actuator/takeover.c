@@ -71,11 +71,15 @@ take_over(struct managed_target *target, const char *when)
 bool
 takeover_refresh_stop(struct managed_target *target, const struct row_target *row)
 {
-	bool ended = target->stopped && !row->stop.known;
+	/* An override that expired under the stop stays in the row until the next tick. */
+	bool stopped = row->stop.known || (target->stopped && row->override.known &&
+	    row->override.until <= clock_wall_ns());
+	bool ended = target->stopped && !stopped;
 
-	target->stopped = row->stop.known;
+	target->stopped = stopped;
 	if (ended) {
-		target->takeover.after_stop = !row->override.known;
+		drift_reset(&target->drift, target->drift.converged, clock_mono_ns());
+		target->takeover.after_stop = true;
 		target->takeover.awaits_observation = true;
 		target->overlapped = true; /* An observation in progress may be too old. */
 	}

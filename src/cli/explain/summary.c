@@ -183,8 +183,6 @@ add_limit(struct summary *s, const struct row_target *target)
 
 	if (target->stop.known) {
 		stop_lines(target->stop.raw, "to end it: ", &s->line);
-		if (!target->override.known)
-			return;
 	} else if (!row_size_is_usable(size)) {
 		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size), size == ROW_SIZE_UNKNOWN ?
 		    " (its agent must count the replicas; see regent doctor)" : "");
@@ -192,6 +190,8 @@ add_limit(struct summary *s, const struct row_target *target)
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);
+	} else if (target->stop.known) {
+		/* No guard applies. */
 	} else if (value_is_number(s->now.proposed) && target->desired == target->spec.min &&
 	    value_to_double(s->now.proposed) < (double)target->spec.min) {
 		/* An earlier guard may hold the size too, but its end would change nothing. */

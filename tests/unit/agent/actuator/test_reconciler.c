@@ -370,6 +370,32 @@ provisional_count_gives_way_to_an_observation(void **state)
 	fixture_stop(&fixture);
 }
 
+static bool
+observation_is_stale(struct fixture *fixture)
+{
+	return actuator_observations(fixture->actuator, fixture->arena).len == 0;
+}
+
+static void
+provisional_count_is_not_below_the_last_observation(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	fixture.config.observe_ms = 100;
+	fixture.config.observe_command = shell(&fixture, observe_argv,
+	    "mkdir \"$0/once\" && echo '{\"replicas\":9}'");
+	publish_size(&fixture, 4, "outdated");
+	fixture_run_until(&fixture, was_observed);
+	fixture_run_until(&fixture, observation_is_stale);
+	publish_size(&fixture, 5, "provisional");
+	fixture_run_for(&fixture, 500);
+	assert_int_equal(runs(&fixture, items), 0);
+	fixture_stop(&fixture);
+}
+
 /* The first two observations are out of range. */
 static void
 out_of_range_observation_is_ignored(void **state)
@@ -756,6 +782,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_hook_gets_the_decision),
 		cmocka_unit_test(placeholder_count_never_runs),
+		cmocka_unit_test(provisional_count_is_not_below_the_last_observation),
 		cmocka_unit_test(provisional_count_gives_way_to_an_observation),
 		cmocka_unit_test(
 		    decisions_run_one_at_a_time_and_the_newest_wins),
