@@ -213,7 +213,8 @@ object_generation(struct value object)
 static void
 on_upsert(void *owner, struct str key, struct value object)
 {
-	struct resource *r = resource_get(owner, key, object);
+	struct resource_type *type = owner;
+	struct resource *r = resource_get(type, key, object);
 	struct arena *arena = arena_new();
 
 	if (object_generation(object) != r->generation || r->too_large)

@@ -174,7 +174,8 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 	struct value status = agent_state_host_status(sync->state, arena);
 
 	if (subscription_is_stale(sync))
-		status = value_object_with(arena, status, value_string_c("stale"), value_bool(true));
+		status = value_object_with(arena, status, value_string_c("stale"),
+		    value_bool(true));
 	for (size_t i = 0; i < runtime->n_controllers; i++) {
 		unsigned silent_s = sync->reporter->queues[i].silent_s;
 		struct str error = str_from_c(reporter_status(sync, i)->error);

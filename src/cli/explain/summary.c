@@ -191,7 +191,7 @@ add_limit(struct summary *s, const struct row_target *target)
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);
 	} else if (target->stop.known) {
-		/* No guard applies. */
+		/* No guard applies during the stop. */
 	} else if (value_is_number(s->now.proposed) && target->desired == target->spec.min &&
 	    value_to_double(s->now.proposed) < (double)target->spec.min) {
 		/* An earlier guard may hold the size too, but its end would change nothing. */
