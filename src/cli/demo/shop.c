@@ -318,8 +318,8 @@ start_server(struct shop *shop, const struct http_route *route, struct http_serv
 static enum err
 start(struct shop *shop, struct diag *diag)
 {
-	static const struct http_route order = { .method = "GET", .path = "/", .fn = handle_order },
-	    payment = { .method = "GET", .path = "/", .fn = handle_payment };
+	static const struct http_route order = { "GET", "/", HTTP_PUBLIC, handle_order, "" },
+	    payment = { "GET", "/", HTTP_PUBLIC, handle_payment, "" };
 
 	if (set_replicas(shop, SHOP_REPLICAS_INITIAL, diag) != OK ||
 	    start_server(shop, &order, &shop->checkout, diag) != OK ||
