@@ -419,7 +419,7 @@ resources_elect(struct kube_operator *op)
 		struct resource *r = entry->data;
 
 		/* An incomplete list may lack the older of two resources. */
-		if (r->key != NULL && (r->elected ||
+		if (r->key != NULL && (r->elected || resource_owns_row(r) ||
 		    k8s_informer_status(r->type->informer, str_from_c(r->namespace), NULL) == OK))
 			all[n++] = (struct candidate){ r, is_incumbent(r, arena), i };
 	}

@@ -37,7 +37,10 @@ status_inputs(const struct resource *r)
 		&r->scale_failure, &op->refusal };
 	uint64_t numbers[] = { state_cache_timeline(op->cache),
 		r->type->kind == KIND_TARGET ? state_cache_target(op->cache, key)->revision :
-		state_cache_circuit(op->cache, key)->revision, r->elected,
+		state_cache_circuit(op->cache, key)->revision,
+		/* An emergency stop changes no circuit's revision. */
+		r->type->kind == KIND_CIRCUIT && state_cache_circuit(op->cache, key)->stop.known,
+		r->elected,
 		(uint64_t)r->scaled_ns, connectivity_is_disconnected(op->connectivity),
 		operator_may_write(op), w != NULL && w->observed, w == NULL ? 0 : w->requested,
 		w == NULL ? 0 : w->ready };
