@@ -312,6 +312,8 @@ MUST_CHECK enum err stop_put(struct apply *a, struct str key, struct value overr
 MUST_CHECK enum err stop_end(struct apply *a, struct str key, struct value *ret);
 /* Ends the stops whose time is up. */
 MUST_CHECK enum err stops_expire(struct apply *a);
+/* Creates the missing streams of the regions that have a stop, after a restore. */
+MUST_CHECK enum err stops_ensure_streams(struct apply *a);
 /* Builds the result of an override command on an object or a stop, with a warning if a
  * stop covers it. */
 MUST_CHECK enum err override_result(struct apply *a, struct str key, struct value *ret);

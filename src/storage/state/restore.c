@@ -593,6 +593,8 @@ replace(struct restore *r)
 	if (e == OK)
 		e = put_rows(r);
 	if (e == OK)
+		e = stops_ensure_streams(a);
+	if (e == OK)
 		e = incidents_delete_orphans(a);
 	if (e == OK)
 		e = rows_delete(a, STORE_TARGET, NULL, old_object, r, &n);

@@ -7,6 +7,7 @@
  * 4. A stop is in effect as long as its row exists. The first decide command after its end
  *    time deletes it, so no reader needs a clock. */
 #include "api/row/stop.h"
+#include "base/fair_share.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -163,27 +164,61 @@ publish(struct apply *a, struct str key)
 	feed_record_change(a, state_path_scope(key).region, "stop", key);
 }
 
-/* Checks that a new stop names a region that exists, and that there is room. Only the stops
- * of namespaces are limited, so that they cannot prevent a wider one. */
+/* Only the stops of namespaces are limited, so that they cannot prevent a wider one. */
+static enum err
+check_share(struct apply *a, struct str region)
+{
+	struct value own;
+	uint64_t n = 0;
+	enum err e = store_count(a->txn, STORE_STOP, &n, a->diag);
+
+	if (e == OK)
+		e = stop_list(a->txn, region, a->arena, &own, a->diag);
+	if (e == OK && own.len >= fair_share(STATE_NAMESPACE_STOPS_MAX, n - own.len,
+	    FAIR_ANY_NUMBER))
+		return err_set(a->diag, ERR_LIMIT, "region " STR_FMT " has used its share of the "
+		    "%d emergency stops: end one, or stop the whole region", STR_ARG(region),
+		    STATE_NAMESPACE_STOPS_MAX);
+	return e;
+}
+
+/* The end of a stop reaches agents only through a stream. If there is no room for one, there
+ * is none for the region's objects either. */
+static enum err
+ensure_stream(struct apply *a, struct str region)
+{
+	enum err e = stream_ensure(a, region);
+
+	return e == ERR_LIMIT ? OK : e;
+}
+
+enum err
+stops_ensure_streams(struct apply *a)
+{
+	struct value rows;
+	enum err e = stop_list(a->txn, STR(""), a->arena, &rows, a->diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_override stop;
+
+		row_override_read(rows.items[i], &stop);
+		e = ensure_stream(a, state_path_scope(stop.key).region);
+	}
+	return e;
+}
+
+/* Checks that a new stop names a region that exists, and that there is room. */
 static enum err
 admit(struct apply *a, const struct state_key *scope)
 {
 	const struct store_key stream = key_from_text(scope->region);
 	struct str bytes;
-	uint64_t n = 0;
-	enum err e = store_count(a->txn, STORE_STOP, &n, a->diag);
+	enum err e = str_eq_c(scope->space, "*") ? OK : check_share(a, scope->region);
 
-	if (e == OK && n >= STATE_NAMESPACE_STOPS_MAX && !str_eq_c(scope->space, "*"))
-		return err_set(a->diag, ERR_LIMIT, "there are %d emergency stops already: "
-		    "end one, or stop the whole region", STATE_NAMESPACE_STOPS_MAX);
 	if (e != OK)
 		return e;
-	if (str_eq_c(scope->region, "*")) {
-		/* The stream serves regions that have none yet. If there is no room for it,
-		 * there is none for such a region either. */
-		e = stream_ensure(a, scope->region);
-		return e == ERR_LIMIT ? OK : e;
-	}
+	if (str_eq_c(scope->region, "*")) /* That stream serves regions that have none yet. */
+		return ensure_stream(a, scope->region);
 	e = store_get(a->txn, STORE_STREAM, &stream, &bytes, a->diag);
 	return e != ERR_NOTFOUND ? e : err_set(a->diag, e, "there is no region " STR_FMT
 	    ": see `regent region list`", STR_ARG(scope->region));

@@ -244,6 +244,22 @@ recreated_lease_has_a_new_token(void **state)
 	assert_int_equal(target.lease.token, target.revision);
 }
 
+static void
+stop_of_a_later_region_keeps_its_stream(void **state)
+{
+	struct fixture *f = *state;
+	struct state_backup made;
+	struct str file;
+
+	fill(f);
+	file = backup_of(f, &made);
+	put_target(f, "asia/a/b/later", 1, 2);
+	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"asia/*/*/*\"}"));
+	must_restore(f, file);
+	/* A stop is accepted only for a region that has a stream. */
+	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"asia/a/*/*\"}"));
+}
+
 static struct state_feed
 feed_since(struct fixture *f, uint64_t timeline, uint64_t revision)
 {
@@ -459,6 +475,7 @@ main(void)
 		T(restore_keeps_current_replicas_and_leases),
 		T(only_an_unexpired_set_restores_its_count),
 		T(recreated_lease_has_a_new_token),
+		T(stop_of_a_later_region_keeps_its_stream),
 		T(agents_get_snapshot_after_restore),
 		T(invalid_backup_is_refused),
 		T(forged_backup_never_stops_a_member),

@@ -1,4 +1,5 @@
 /* Tests that operator overrides take precedence over decisions and expire. */
+#include "base/fair_share.h"
 #include "common.h"
 
 enum { SOON_S = 100 };
@@ -344,12 +345,15 @@ invalid_stop_is_rejected(void **state)
 static void
 stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
 {
+	const int share = STATE_NAMESPACE_STOPS_MAX * LIMIT_REGION_SHARE / 100;
 	struct fixture *f = *state;
 
 	put_target(f, CHECKOUT, 1, 10);
-	for (int i = 0; i <= STATE_NAMESPACE_STOPS_MAX; i++)
+	put_target(f, "us/shop/deployment/web", 1, 10);
+	for (int i = 0; i <= share; i++)
 		assert_int_equal(apply(f, STATE_PIN_TARGET, key_args(f, arena_printf(f->arena,
-		    "eu/n%d/*/*", i), ""))->code, i < STATE_NAMESPACE_STOPS_MAX ? OK : ERR_LIMIT);
+		    "eu/n%d/*/*", i), ""))->code, i < share ? OK : ERR_LIMIT);
+	does(f, STATE_PIN_TARGET, key_args(f, "us/shop/*/*", ""));
 	does(f, STATE_PIN_TARGET, key_args(f, "eu/*/*/*", ""));
 }
 
