@@ -482,7 +482,7 @@ def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "h1")
     circuit = Circuit(fleet, "h1", min_volume=50, open_ms=1000,
                       max_open_ms=2000, permits=permits,
-                      settings={"successes": 4, "probe_ms": 60000,
+                      settings={"successes": 4, "probe_ms": 60000, "ramp_s": 0,
                                 "jitter": 0, "trip_failures": 0})
     # The circuit is open for only a second, so poll the counter instead of the state.
     with Traffic(circuit.agents, [BAD]):
