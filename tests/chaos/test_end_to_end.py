@@ -7,7 +7,9 @@ import os
 os.environ.setdefault("SYSTEM_TEST_SLOW", "2")
 
 import chaos  # noqa: E402
+from cluster_run import Run  # noqa: E402
 from end_to_end import ALL_FAULTS, EndToEndRun  # noqa: E402
+from fleet import wait_until  # noqa: E402
 from operator_actions import move_from_isolated_agent  # noqa: E402
 
 # The seconds for which each fault lasts. An agent that lacks authority would undo a change as
@@ -44,3 +46,23 @@ def test_agents_enforce_only_what_the_cluster_decided(tmp_path):
     chaos.run_seed(int(os.environ.get("CHAOS_SEED", "1")), None,
                    [faults[description] for description in DURATIONS_S], str(tmp_path),
                    kind=ShortRun)
+
+
+def test_agent_leaves_a_follower_whose_disk_hangs():
+    run, key = Run(0, print, ()), "eu/shop/circuit/pay"
+    fleet = run.fleet
+    try:
+        fleet.start()
+        fleet.regent_json("circuit", "put", key, "-", stdin='{"service": "pay"}')
+        agent = fleet.agent("n1", "eu", hook=())
+        wait_until(lambda: agent.peek("pay"), 60, "the agent has the circuit")
+        used = fleet.controllers[1 + fleet.endpoints().index(agent.feed()["controller"])]
+        if used is fleet.leader():
+            fleet.regent_json("cluster", "transfer-leader")
+            wait_until(lambda: fleet.leader() is not used, 60, "another member leads")
+        run.set_disk(used, "hang")
+        fleet.leader().regent_json("circuit", "force", key, "open")
+        wait_until(lambda: agent.peek("pay").get("allow") is False, 60, "the agent follows")
+        run.set_disk(used, "")
+    finally:
+        fleet.close()

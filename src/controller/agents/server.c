@@ -38,6 +38,18 @@ agent_server_has_cluster_id(struct agent_server *server)
 
 /* Heartbeat */
 
+/* Returns the age of the last contact with a leader, or that of the state if this member has
+ * fallen behind. A follower whose disk hangs stays in contact, and would keep its agents. */
+static int64_t
+leader_age_ms(struct cluster *cluster)
+{
+	enum { LAG_MAX_MS = 5000 }; /* A slow disk causes less, and would make agents flap. */
+	int64_t contact_ms = cluster_leader_contact_ms(cluster);
+	int64_t stale_ms = cluster_staleness_ms(cluster);
+
+	return contact_ms >= 0 && stale_ms > LAG_MAX_MS ? MAX(contact_ms, stale_ms) : contact_ms;
+}
+
 /* Publishes the revision of `stream` to the feed of `region`. */
 static enum err
 publish_heartbeat(struct agent_server *server, struct arena *arena,
@@ -56,8 +68,7 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 		.region = value_string(stream),
 		.revision = wire_u64(arena, revision),
 		.member = wire_u64(arena, server->rt->config->id),
-		.leader_ms = value_int(cluster_leader_contact_ms(
-		    replica_cluster(server->replica))),
+		.leader_ms = value_int(leader_age_ms(replica_cluster(server->replica))),
 		.time = value_int(clock_wall_ns()),
 		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors,
 		.digest = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->digest),
