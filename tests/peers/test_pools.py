@@ -188,6 +188,11 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
         crashed = site.pid(0)
         os.kill(crashed, signal.SIGKILL)
         wait_until(lambda: site.pid(0) not in (None, crashed), 60, "the replica is replaced")
+        # A run that saw the replica down may still remove it from the proxy. This ends that run.
+        agent.stop()
+        agent.start()
+        wait_until(lambda: proxy != "nginx" or str(site.ports[0]) in
+                   (site.folder / f"{site.name}.conf").read_text(), 60, "nginx lists the replica")
         site.wait_serving(0, 1)
         pids = [site.pid(0), site.pid(1)]
         with load_without_failures(site):
