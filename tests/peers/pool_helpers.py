@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -72,6 +73,14 @@ class Site(Process):
         """Returns the PID of the replica on a port, or None."""
         status, body = http_get(self.ports[index], "/", seconds=60)
         return int(body.split()[1]) if status else None
+
+    def crash(self, index):
+        """Kills a replica, and returns the index of its replacement. That is another one if
+        the hook saw the old port in use just before the replica exited."""
+        before = {self.pid(i) for i in range(len(self.ports))} | {None}
+        os.kill(self.pid(index), signal.SIGKILL)
+        return wait_until(lambda: [i for i in range(len(self.ports)) if self.pid(i) not in before],
+                          90, "the replica is replaced")[0]
 
     def wait_serving(self, *indexes):
         """Waits until exactly these replicas get the requests, and none fails."""

@@ -79,10 +79,16 @@ def layer(path):
         return json.load(file)["resources"][0]["layer"]
 
 
+def wait_written_open(envoy):
+    """The agent writes the file in the background, after it has told Envoy."""
+    wait_until(lambda: layer(envoy.written) == {"upstream.maintenance_mode.payments": 100}, 30,
+               "the runtime file has the open circuit")
+
+
 def test_open_circuit_does_not_outlive_agent(envoy):
     envoy.fleet.regent_json("circuit", "force", KEY, "open", "--for", "1h")
     wait_until(lambda: envoy.status_counts() == {503: 20}, 30, "the circuit is open")
-    assert layer(envoy.written) == {"upstream.maintenance_mode.payments": 100}
+    wait_written_open(envoy)
     with open(envoy.written, encoding="utf-8") as file:
         write(os.path.dirname(envoy.file), "next", file.read())
     envoy.agent.kill()
@@ -94,6 +100,6 @@ def test_open_circuit_does_not_outlive_agent(envoy):
     wait_until(lambda: envoy.status_counts() == {503: 20}, 30, "Envoy loads the file")
     envoy.agent.start()
     wait_until(lambda: envoy.agent.feed().get("in_sync"), 30, "the agent is in sync again")
-    assert layer(envoy.written) != {}
+    wait_written_open(envoy)
     envoy.agent.stop()
     assert layer(envoy.written) == {}

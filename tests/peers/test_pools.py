@@ -185,26 +185,25 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
         scale(fleet, site, 1)
         wait_until(lambda: "emergency stop" in fleet.regent_json(
             "target", "show", site.key)["reason"], 30, "a decision under the stop")
-        crashed = site.pid(0)
-        os.kill(crashed, signal.SIGKILL)
-        wait_until(lambda: site.pid(0) not in (None, crashed), 60, "the replica is replaced")
+        new = site.crash(0)
         # A run that saw the replica down may still remove it from the proxy. This ends that run.
         agent.stop()
         agent.start()
-        wait_until(lambda: proxy != "nginx" or str(site.ports[0]) in
+        wait_until(lambda: proxy != "nginx" or str(site.ports[new]) in
                    (site.folder / f"{site.name}.conf").read_text(), 60, "nginx lists the replica")
-        site.wait_serving(0, 1)
-        pids = [site.pid(0), site.pid(1)]
+        site.wait_serving(new, 1)
+        pids = [site.pid(new), site.pid(1)]
         with load_without_failures(site):
             if proxy == "haproxy":
-                write(site.folder, "haproxy.cfg", site.blocks("haproxy")[0] +
-                      f"    server second 127.0.0.1:{site.ports[1]} check\n")
+                write(site.folder, "haproxy.cfg", site.blocks("haproxy")[0].replace(
+                    f":{site.ports[0]}", f":{site.ports[new]}") +
+                    f"    server second 127.0.0.1:{site.ports[1]} check\n")
                 reload_haproxy(site)
             agent.stop()
             fleet.any().stop()
             shutil.rmtree(agent.folder)
-            site.wait_serving(0, 1)
-        assert [site.pid(0), site.pid(1)] == pids
+            site.wait_serving(new, 1)
+        assert [site.pid(new), site.pid(1)] == pids
 
 
 def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
@@ -231,11 +230,9 @@ def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
             agent.wait_metric("regent_agent_leases", lambda count: count == 1)
             fleet.any().kill()
             agent.wait_metric("regent_agent_leases", lambda count: count == 0)
-            pid = site.pid(1)
-            os.kill(pid, signal.SIGKILL)
-            wait_until(lambda: site.pid(1) not in (None, pid), 90, "the replica is replaced")
-            subprocess.Popen(site.pool["command"].format(port=site.ports[2]).split())
-            site.wait_serving(0, 1, 2)
+            new = site.crash(1)
+            subprocess.Popen(site.pool["command"].format(port=site.ports[3]).split())
+            site.wait_serving(0, new, 3)
         finally:
             agent.kill()
 
