@@ -26,6 +26,22 @@ region_key_name(struct str key)
 	return skip == 0 ? key : str_from(key.p + skip, key.len - skip);
 }
 
+/* Returns the namespace of REGION/NAMESPACE/..., which is empty if `key` has fewer parts. */
+static inline struct str
+region_key_namespace(struct str key)
+{
+	return region_key_region(region_key_name(key));
+}
+
+/* Returns REGION/NAMESPACE of an object's key, or only the region if it has no namespace. */
+static inline struct str
+region_key_scope(struct str key)
+{
+	struct str region = region_key_region(key), space = region_key_namespace(key);
+
+	return space.len == 0 ? region : str_from(key.p, region.len + 1 + space.len);
+}
+
 /* Writes REGION/ID to `buffer`, or only the ID if `region` is empty, and returns it. */
 static inline struct str
 agent_key_write(char buffer[AGENT_KEY_BYTES], struct str region, struct str id)

@@ -263,7 +263,7 @@ check_submit(struct agent_api *api, struct arena *arena,
 	check->now_ns = now_ns;
 	check->deadline_ns = clock_mono_ns() +
 	    (int64_t)api->runtime->config->policy_timeout_us * NS_PER_US;
-	if (net_pool_submit_for(queue->pool, region_key_region(region_key_name(admission->key)),
+	if (net_pool_submit_for(queue->pool, region_key_namespace(admission->key),
 	    check_run, check_done, check) != OK) {
 		compiled_bundle_unref(check->policy);
 		mem_free(check);

@@ -9,12 +9,6 @@ enum {
 
 enum action { ACTION_NONE, ACTION_PUT, ACTION_DELETE };
 
-static struct str
-key_namespace(struct str key)
-{
-	return region_key_region(region_key_name(key));
-}
-
 struct claim *
 claim_get(struct resource_type *type, struct str key)
 {
@@ -80,7 +74,7 @@ claims_allow_scaling(struct kube_operator *op, struct str key)
 	const struct resource_type *type = &op->types[KIND_TARGET];
 	const struct row_manager *manager = claim_manager(type, key);
 	const struct claim *claim = map_get(&op->claims, key);
-	enum err list = k8s_informer_status(type->informer, key_namespace(key), NULL);
+	enum err list = k8s_informer_status(type->informer, region_key_namespace(key), NULL);
 	const struct resource *r;
 
 	if (manager == NULL)
@@ -122,7 +116,7 @@ next_action(const struct claim *claim)
 	if (r != NULL && r->invalid.reason == NULL && r->rejected.reason == NULL)
 		return ACTION_NONE;
 	return claim->deleted ||
-	    k8s_informer_status(claim->type->informer, key_namespace(key), NULL) == OK ?
+	    k8s_informer_status(claim->type->informer, region_key_namespace(key), NULL) == OK ?
 	    ACTION_DELETE : ACTION_NONE;
 }
 
@@ -226,7 +220,8 @@ claims_reconcile(struct kube_operator *op)
 		struct claim *claim = entry->data;
 
 		if (next_action(claim) != ACTION_NONE)
-			fair_queue_push(&op->commands, key_namespace(entry->key), &claim->item);
+			fair_queue_push(&op->commands, region_key_namespace(entry->key),
+			    &claim->item);
 		else if (claim->owner == NULL && is_settled(claim) &&
 		    claim_manager(claim->type, entry->key) == NULL)
 			claim_free(claim);

@@ -1,21 +1,7 @@
 /* Builds and describes the keys of emergency stops. */
 #include "api/row/stop.h"
 
-enum { PART_REGION, PART_NAMESPACE, PART_KIND };
-
-/* Returns "" if the key has too few parts. */
-static struct str
-key_part(struct str key, unsigned index)
-{
-	ptrdiff_t slash;
-
-	for (; (slash = str_find(key, STR("/"), 0)) >= 0; index--) {
-		if (index == 0)
-			return str_from(key.p, (size_t)slash);
-		key = str_from(key.p + slash + 1, key.len - (size_t)slash - 1);
-	}
-	return STR("");
-}
+#include "base/region_key.h"
 
 bool
 stop_is_key(struct str key)
@@ -26,7 +12,9 @@ stop_is_key(struct str key)
 enum row_object
 stop_kind(struct str key)
 {
-	return str_eq_c(key_part(key, PART_KIND), "circuit") ? ROW_CIRCUIT : ROW_TARGET;
+	struct str kind = region_key_region(region_key_name(region_key_name(key)));
+
+	return str_eq_c(kind, "circuit") ? ROW_CIRCUIT : ROW_TARGET;
 }
 
 void
@@ -41,16 +29,14 @@ stop_write_key(enum row_object kind, struct str region, struct str space, struct
 void
 stop_write_covering_key(struct str key, unsigned i, struct buf *out)
 {
-	stop_write_key(stop_kind(key), i % 2 != 0 ? key_part(key, PART_REGION) : STR("*"),
-	    i / 2 != 0 ? key_part(key, PART_NAMESPACE) : STR("*"), out);
+	stop_write_key(stop_kind(key), i % 2 != 0 ? region_key_region(key) : STR("*"),
+	    i / 2 != 0 ? region_key_namespace(key) : STR("*"), out);
 }
 
-/* Returns `prefix` and a part of the key, or "" if that part is "*". */
+/* Returns `prefix` and a part of a key, or "" if that part is "*". */
 static const char *
-part_text(struct arena *arena, const char *prefix, struct str key, unsigned index)
+part_text(struct arena *arena, const char *prefix, struct str part)
 {
-	struct str part = key_part(key, index);
-
 	return str_eq_c(part, "*") ? "" : arena_printf(arena, "%s" STR_FMT, prefix, STR_ARG(part));
 }
 
@@ -58,8 +44,9 @@ const char *
 stop_scope_text(struct arena *arena, struct str key)
 {
 	return arena_printf(arena, "all %ss%s%s", row_enum_name(ROW_ENUM_object,
-	    (int)stop_kind(key)), part_text(arena, " of namespace ", key, PART_NAMESPACE),
-	    part_text(arena, " in region ", key, PART_REGION));
+	    (int)stop_kind(key)),
+	    part_text(arena, " of namespace ", region_key_namespace(key)),
+	    part_text(arena, " in region ", region_key_region(key)));
 }
 
 const char *
@@ -68,6 +55,6 @@ stop_end_command(struct arena *arena, struct str key)
 	return arena_printf(arena, "regent %s%s%s%s",
 	    stop_kind(key) == ROW_CIRCUIT ? "circuit release" : "target resume",
 	    str_starts_with(key, STR("*/*/")) ? " --all" : "",
-	    part_text(arena, " --region ", key, PART_REGION),
-	    part_text(arena, " --namespace ", key, PART_NAMESPACE));
+	    part_text(arena, " --region ", region_key_region(key)),
+	    part_text(arena, " --namespace ", region_key_namespace(key)));
 }

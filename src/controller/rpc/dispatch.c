@@ -170,18 +170,6 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 		request_done(request, result->value, result->revision);
 }
 
-/* Returns true if only a role in one namespace, or a custom resource, allows the request. */
-static bool
-is_namespaced(const struct request *request)
-{
-	const struct request_routing *args = &request->routing;
-	struct str region = request->command->scope == SCOPE_KEY ?
-	    state_path_scope(args->key).region : args->region;
-
-	return value_defined(value_get(request->args, value_string_c("managed_by"))) ||
-	    state_access_role(request->access, region, STR("")) < (int)request->command->role;
-}
-
 void
 request_propose(struct request *request, enum state_command_kind kind,
     struct value args)
@@ -191,7 +179,7 @@ request_propose(struct request *request, enum state_command_kind kind,
 		.args = args,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.namespaced = request->access != NULL && is_namespaced(request),
+		.namespaced = rbac_is_namespaced(request),
 		.client = request->client,
 		.seq = request->seq,
 	};

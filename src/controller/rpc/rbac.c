@@ -356,6 +356,21 @@ check_dependencies(const struct request *request, struct value raw_spec,
 	return OK;
 }
 
+bool
+rbac_is_namespaced(const struct request *request)
+{
+	const struct request_routing *args = &request->routing;
+	struct str region;
+
+	if (request->access == NULL)
+		return false;
+	region = request->command->scope == SCOPE_KEY ? state_path_scope(args->key).region :
+	    args->region;
+	/* An agent writes a custom resource on behalf of its namespace. */
+	return value_defined(value_get(request->args, value_string_c("managed_by"))) ||
+	    state_access_role(request->access, region, STR("")) < (int)request->command->role;
+}
+
 /* Applications may omit the namespace of a name. Only an author of the whole region
  * may make that ambiguous, because it cuts off another team's metrics and checks. */
 static enum err
@@ -364,9 +379,7 @@ protect_short_names(struct request *request, struct diag *diag)
 	struct state_key key;
 	enum err e = state_key_parse(request->routing.key, &key, diag);
 
-	/* An agent writes a custom resource on behalf of its namespace. */
-	if (e == OK && (value_defined(value_get(request->args, value_string_c("managed_by"))) ||
-	    state_access_role(request->access, key.region, STR("")) < (int)ROW_AUTHOR))
+	if (e == OK && rbac_is_namespaced(request))
 		request->args = value_object_with(request->arena, request->args,
 		    value_string_c("yield_name"), value_bool(true));
 	return e;

@@ -57,7 +57,7 @@ watch_circuit(const struct pipeline_tick *tick, struct value value,
 }
 
 static bool
-watch_target(const struct pipeline_tick *tick, struct value value,
+watch_target(const struct pipeline_tick *tick, struct value value, bool live,
     struct arena *arena, struct window_watch *watch)
 {
 	struct scale_settings settings;
@@ -74,7 +74,25 @@ watch_target(const struct pipeline_tick *tick, struct value value,
 	watch->windows_s[watch->n_windows++] =
 	    (unsigned)settings.short_window_s;
 	watch_gauges(scaling_spec_gauges(arena, &row.spec), watch);
+	watch->is_scraped = live && scaling_spec_scrapes_calls(&row.spec);
+	watch->scraper = row_target_lease(&row).agent;
 	watch_agents(arena, row.spec.agents, watch);
+	return true;
+}
+
+static bool
+subscribe(const struct pipeline_policy *policy, enum row_object kind, struct value row,
+    bool live, struct arena *arena, struct window_watch *ret)
+{
+	const struct pipeline_active active = { .policy = policy };
+	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0,
+	    &active);
+	struct window_watch watch = { .n_windows = 0 };
+
+	if (!(kind == ROW_CIRCUIT ? watch_circuit(&tick, row, arena, &watch) :
+	    watch_target(&tick, row, live, arena, &watch)))
+		return false;
+	*ret = watch;
 	return true;
 }
 
@@ -82,14 +100,12 @@ bool
 pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind,
     struct value row, struct arena *arena, struct window_watch *ret)
 {
-	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0,
-	    &active);
-	struct window_watch watch = { .n_windows = 0 };
+	return subscribe(policy, kind, row, false, arena, ret);
+}
 
-	if (!(kind == ROW_CIRCUIT ? watch_circuit : watch_target)(&tick, row,
-	    arena, &watch))
-		return false;
-	*ret = watch;
-	return true;
+bool
+pipeline_live_subscription(const struct pipeline_policy *policy, enum row_object kind,
+    struct value row, struct arena *arena, struct window_watch *ret)
+{
+	return subscribe(policy, kind, row, true, arena, ret);
 }

@@ -575,3 +575,7 @@ struct str pipeline_metric_key(struct arena *arena, struct str key,
 bool pipeline_subscription(const struct pipeline_policy *policy,
     enum row_object kind, struct value row, struct arena *arena,
     struct window_watch *ret);
+/* Does the same for a cluster, where scraped calls count only from the target's actuator.
+ * A simulation has none. */
+bool pipeline_live_subscription(const struct pipeline_policy *policy, enum row_object kind,
+    struct value row, struct arena *arena, struct window_watch *ret);
