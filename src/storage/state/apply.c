@@ -81,8 +81,8 @@ usage_reaches(const struct apply *a, uint64_t bytes)
 
 /* The quota is at most half of the LMDB map. At 100% of the quota, new objects
  * are refused. From 125%, overrides and decisions evict the oldest history
- * rows. From 150%, only commands that free space run. The last quarter of the
- * map is reserved for copy-on-write pages. */
+ * rows, and overrides store no note. From 150%, only overrides and commands that
+ * free space run. The rest of the map is reserved for them and for copy-on-write pages. */
 bool
 quota_is_critical(const struct apply *a)
 {
@@ -101,7 +101,8 @@ quota_allows(struct apply *a, const struct state_command *c)
 	/* A full database must not prevent a backup, which needs an audit record. */
 	if (c->kind == STATE_AUDIT && c->audit_retention_s != 0)
 		return true;
-	return !usage_reaches(a, quota_hard_limit(a)) || command_frees_space(c->kind);
+	return command_is_override(c->kind) || command_frees_space(c->kind) ||
+	    !usage_reaches(a, quota_hard_limit(a));
 }
 
 enum err
@@ -284,7 +285,8 @@ state_apply(struct state *state, uint64_t index, uint64_t term,
 	} else if (e == OK) {
 		a.txn = state->txn;
 		e = apply_entry(&a, entry, results);
-		state_grow(state, quota_used_bytes(a.txn), a.quota);
+		if (state_quota(state) < a.quota) /* Rarely true, which saves a read. */
+			state_grow(state, quota_used_bytes(a.txn), a.quota);
 		state->index = index;
 		state->term = term;
 	}

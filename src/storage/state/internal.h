@@ -27,6 +27,8 @@ struct entry { /* an entry being parsed */
 
 /* Returns true if the command frees space and may run when the database is full. */
 bool command_frees_space(enum state_command_kind kind);
+/* Returns true if an operator needs the command in an incident, so that it always runs. */
+bool command_is_override(enum state_command_kind kind);
 /* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret,
     struct diag *diag);

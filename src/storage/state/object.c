@@ -179,6 +179,9 @@ object_delete(struct apply *a, const struct state_command *c, enum row_object ki
 static struct value
 new_override(struct apply *a, uint64_t ns, struct str note)
 {
+	/* An override is never refused, so it must stay small. The audit log has the note. */
+	if (quota_is_critical(a))
+		note = STR("");
 	return ROW_WRITE(a->arena, override,
 	    .user = value_string(a->principal), .time = value_int(a->time),
 	    .until = ns == 0 ? VALUE_UNDEF :

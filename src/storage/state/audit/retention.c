@@ -72,6 +72,12 @@ static const bool is_override[STATE__COMMAND_COUNT] = {
 #undef END
 };
 
+bool
+command_is_override(enum state_command_kind kind)
+{
+	return is_override[kind];
+}
+
 /* Rows */
 
 static struct store_key

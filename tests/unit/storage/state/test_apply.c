@@ -538,47 +538,6 @@ namespace_cannot_take_all_rows(void **state)
 	assert_int_equal(admit_grant(f, "shop", true), OK);
 }
 
-static void
-full_state_refuses_objects_but_allows_overrides(void **state)
-{
-	struct fixture *f = *state;
-	struct str c = command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\""
-	    PAYMENTS "\",\"spec\":{\"service\":\"p\"}}"), STR(""), "", 0);
-	struct state_batch batch = { 0 };
-	struct buf bytes = { 0 };
-	uint64_t full;
-
-	for (int i = 0; i < 50; i++)
-		put_circuit(f, arena_printf(f->arena, "eu/a/circuit/c%d", i));
-	put_circuit(f, PAYMENTS);
-	full = status_of(f).bytes;
-	assert_true(state_batch_add(&batch, command(f, STATE_PUT_CIRCUIT,
-	    json(f, "{\"key\":\"eu/a/circuit/new\",\"spec\":{}}"), STR(""),
-	    "", 0)));
-	assert_true(state_batch_add(&batch, c));
-	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"open\"}"),
-	    STR(""), "", 0)));
-	state_batch_finish(&batch, f->now, full, &bytes);
-	apply_entry(f, buf_str(&bytes));
-	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
-	assert_int_equal(f->results->items[1].code, OK);
-	assert_int_equal(f->results->items[2].code, OK);
-	/* Far above the quota, only commands that free space run. */
-	buf_clear(&bytes);
-	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"),
-	    STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_DELETE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\"}"), STR(""), "", 0)));
-	state_batch_finish(&batch, f->now, full / 2, &bytes);
-	apply_entry(f, buf_str(&bytes));
-	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
-	assert_int_equal(f->results->items[1].code, OK);
-	state_batch_fini(&batch);
-	buf_fini(&bytes);
-}
-
 /* Applies many commands from `make` in one entry and returns the first error. */
 static enum err
 apply_many(struct fixture *f, int first, int n,
@@ -975,7 +934,6 @@ main(void)
 		T(audit_log_is_hash_chained),
 		T(repeated_registration_updates_only_time),
 		T(namespace_cannot_take_all_rows),
-		T(full_state_refuses_objects_but_allows_overrides),
 		T(full_state_never_fills_the_map),
 		T(small_map_grows_for_a_snapshot_but_not_for_its_own_entries),
 		T(decisions_are_filtered_by_object_region_and_revision),

@@ -357,6 +357,58 @@ stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
 	does(f, STATE_PIN_TARGET, key_args(f, "eu/*/*/*", ""));
 }
 
+static void
+full_state_refuses_objects_but_allows_overrides(void **state)
+{
+	struct fixture *f = *state;
+	struct str c = command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\""
+	    PAYMENTS "\",\"spec\":{\"service\":\"p\"}}"), STR(""), "", 0);
+	struct state_batch batch = { 0 };
+	struct buf bytes = { 0 };
+	struct row_circuit forced;
+	uint64_t full;
+
+	for (int i = 0; i < 50; i++)
+		put_circuit(f, arena_printf(f->arena, "eu/a/circuit/c%d", i));
+	put_circuit(f, PAYMENTS);
+	full = status_of(f).bytes;
+	assert_true(state_batch_add(&batch, command(f, STATE_PUT_CIRCUIT,
+	    json(f, "{\"key\":\"eu/a/circuit/new\",\"spec\":{}}"), STR(""),
+	    "", 0)));
+	assert_true(state_batch_add(&batch, c));
+	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"open\"}"),
+	    STR(""), "", 0)));
+	state_batch_finish(&batch, f->now, full, &bytes);
+	apply_entry(f, buf_str(&bytes));
+	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
+	assert_int_equal(f->results->items[1].code, OK);
+	assert_int_equal(f->results->items[2].code, OK);
+	/* Far above the quota, only overrides and commands that free space run. */
+	buf_clear(&bytes);
+	assert_true(state_batch_add(&batch, c));
+	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	    json(f, "{\"key\":\"eu/a/circuit/c1\",\"state\":\"open\",\"note\":\"why\"}"),
+	    STR(""), "", 0)));
+	assert_true(state_batch_add(&batch, command(f, STATE_PIN_TARGET,
+	    json(f, "{\"key\":\"*/*/*/*\"}"), STR(""), "", 0)));
+	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"),
+	    STR(""), "", 0)));
+	assert_true(state_batch_add(&batch, command(f, STATE_DELETE_CIRCUIT,
+	    json(f, "{\"key\":\"" PAYMENTS "\"}"), STR(""), "", 0)));
+	state_batch_finish(&batch, f->now, full / 2, &bytes);
+	apply_entry(f, buf_str(&bytes));
+	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
+	for (size_t i = 1; i < f->results->n; i++)
+		assert_int_equal(f->results->items[i].code, OK);
+	row_circuit_read(row_of(f, STATE_TABLE_CIRCUIT, "eu/a/circuit/c1"), &forced);
+	assert_true(forced.override.known);
+	assert_int_equal(forced.override.note.len, 0);
+	state_batch_fini(&batch);
+	buf_fini(&bytes);
+}
+
 int
 main(void)
 {
@@ -375,6 +427,7 @@ main(void)
 		T(decision_applies_only_under_its_stop),
 		T(invalid_stop_is_rejected),
 		T(stops_of_namespaces_cannot_prevent_a_wider_one),
+		T(full_state_refuses_objects_but_allows_overrides),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
