@@ -275,6 +275,35 @@ def test_certificate_is_required_without_oidc(make_fleet, provider):
     wait_until(lambda: "did not return a certificate" in plain.entry.log_text(), 20, "refusal")
 
 
+def test_grpc_follows_the_roles_of_the_token(make_fleet, provider):
+    port = free_port()
+    dev = make_fleet(0, *provider.flags(), "--grpc-address", f"[::ffff:127.0.0.1]:{port}",
+                     validity="1d")
+    dev.regent_json("role", "grant", "group:x", "viewer", "--region", "eu", "--namespace", "shop")
+    for namespace in ("shop", "blog"):
+        dev.regent_json("target", "put", f"eu/{namespace}/deployment/web", "-",
+                        stdin="{min: 1, max: 9}")
+        dev.regent_json("target", "set", f"eu/{namespace}/deployment/web", "2", "--for", "1h")
+
+    def status(token, namespace=""):
+        """Returns the gRPC status of a call of the KEDA scaler. Without a namespace, it has no
+        body, because curl discards a refusal that arrives while it is still sending."""
+        message = b"\x0a\x03web\x12\x04" + namespace.encode() + b"\x1a\x0c\x0a\x06region\x12\x02eu"
+        out = subprocess.run(
+            ["curl", "-sk", "--http2", "-D", "-", "-o", os.devnull, "--noproxy", "*",
+             "-H", "content-type: application/grpc", "-H", "te: trailers",
+             *(("--data-binary", "@-") if namespace else ("-X", "POST")),
+             *(("-H", "authorization: Bearer " + token) if token else ()),
+             f"https://127.0.0.1:{port}/externalscaler.ExternalScaler/IsActive"],
+            input=len(message).to_bytes(5, "big") + message, capture_output=True,
+            timeout=60 * SLOW, check=False).stdout
+        return int(out.partition(b"grpc-status: ")[2].partition(b"\r")[0] or -1)
+    wait_until(lambda: status(provider.token(), "shop") == 0, 30, "OK")
+    assert status(provider.token(), "blog") == 7  # PERMISSION_DENIED
+    assert {status(t) for t in (None, "x", provider.token(iss="x"), provider.token(exp=1))} == {
+        16}  # UNAUTHENTICATED
+
+
 @pytest.mark.parametrize("insecure", [False, True])
 def test_remote_listener_requires_a_token(make_fleet, provider, insecure):
     # The controller treats this form of the loopback address as remote.

@@ -81,6 +81,16 @@ def test_check_rejects(tmp_path, name, keys, error):
     assert result.returncode == 1 and error in result.stderr and not result.stdout, result
 
 
+@pytest.mark.parametrize("names, keys, error", [
+    (["shop", "a/b"], {}, 'entry of scale-namespaces "a/b"'),
+    ([f"n{i}" for i in range(25)], {}, "scale-namespaces: at most 24"),
+    (["shop"], {"kubernetes": True}, "use kubernetes-namespaces"),
+])
+def test_invalid_scale_namespaces_are_refused(tmp_path, names, keys, error):
+    result = check(tmp_path, "regent-agent", {"scale-namespaces": names, **keys})
+    assert result.returncode == 2 and error in result.stderr, result
+
+
 def test_check_verifies_the_identity_beside_a_running_member(secure, tmp_path):
     c = secure.any()
     assert "certificate expires" in run_check(*c.argv).stdout

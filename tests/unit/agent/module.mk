@@ -15,6 +15,7 @@ agent_tests = \
 	tests/unit/agent/envoy/test_rtds \
 	tests/unit/agent/ingest/test_collectors \
 	tests/unit/agent/ingest/test_push_api \
+	tests/unit/agent/kubernetes/test_informer \
 	tests/unit/agent/kubernetes/test_objects \
 	tests/unit/agent/state/test_state_cache \
 	tests/unit/agent/server/test_token_review \
@@ -31,6 +32,8 @@ tests_unit_agent_actuator_test_drift_LDADD = src/libregent/libcircuit.la $(AGENT
 	$(TEST_LIBS)
 tests_unit_agent_actuator_test_exec_hook_LDADD = src/libregent/libcircuit.la $(AGENT_LIBS) \
 	$(TEST_LIBS)
+tests_unit_agent_kubernetes_test_informer_LDADD = src/kubernetes/libkubernetes.la $(UV_LIBS) \
+	$(VALUE_LIBS) $(TEST_LIBS)
 tests_unit_agent_kubernetes_test_objects_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_server_test_token_review_LDADD = $(AGENT_LIBS) $(TEST_LIBS)
 tests_unit_agent_actuator_test_lease_SOURCES = \
