@@ -155,6 +155,16 @@ record_limits(struct agent_server *server, struct str region, struct value names
 				region_limit_record(server->rt, region, known[k]);
 }
 
+static void
+record_full_windows(struct agent_server *server, struct str region, enum window_add_result outcome)
+{
+	struct str scope = window_store_limited_by(windows_store(server->windows), region);
+
+	if (scope.len != 0 || outcome == WINDOW_FULL)
+		region_limit_record(server->rt, scope.len != 0 ? scope : region,
+		    REGION_LIMIT_WINDOWS);
+}
+
 /* Only a certificate can attribute an invalid report to an agent. */
 static void
 reject_report(struct agent_server *server, const struct agent_peer *peer, const char *error)
@@ -243,8 +253,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	}
 	outcome = window_store_add(windows_store(server->windows), &report,
 	    clock_wall_ns() / NS_PER_S);
-	if (outcome == WINDOW_FULL)
-		region_limit_record(server->rt, report.region, REGION_LIMIT_WINDOWS);
+	record_full_windows(server, report.region, outcome);
 	clock_skew_set(server->registry, agent,
 	    window_store_skew(windows_store(server->windows), agent));
 	log_duplicate_scrapes(server, &report);

@@ -1,4 +1,4 @@
-/* CPU throttling of slow regions, with round-robin resumption over their objects. */
+/* CPU throttling of regions and namespaces, with round-robin resumption over their objects. */
 #include "controller/evaluator/cpu_budget.h"
 
 #include "base/resource_limits.h"
@@ -53,10 +53,12 @@ bool
 cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
     int64_t now_ns)
 {
+	int64_t allowance_ns = (int64_t)++budget->n * OBJECT_ALLOWANCE_US * NS_PER_US;
+
+	if (budget->allowance_max_ns != 0)
+		allowance_ns = MIN(allowance_ns, budget->allowance_max_ns);
 	budget->spent_ns += elapsed_ns;
-	budget->n++;
-	if (budget->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS +
-	    budget->n * OBJECT_ALLOWANCE_US * NS_PER_US)
+	if (budget->spent_ns <= LIMIT_REGION_CPU_MS * NS_PER_MS + allowance_ns)
 		return false;
 	budget->suspended = true;
 	budget->suspended_until_ns = now_ns + SUSPEND_FACTOR * budget->spent_ns;

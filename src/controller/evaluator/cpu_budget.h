@@ -1,14 +1,15 @@
-/* Per-region CPU budget, so that one slow policy cannot delay the other regions
- * of a tick (fair scheduling).
+/* The CPU budget of a region or a namespace, so that its slow or numerous objects cannot
+ * delay the others of a tick (fair scheduling).
  *
- * A region that exceeds LIMIT_REGION_CPU_MS is suspended for four times the
+ * One that exceeds LIMIT_REGION_CPU_MS is suspended for four times the
  * time that it used, and then resumes after its last evaluated object. Skipped
  * objects keep their last decision. Not thread-safe. */
 #pragma once
 
 #include "base/base.h"
 
-struct cpu_budget { /* of one region and tick kind; zero-initialize */
+struct cpu_budget { /* of one region or namespace, and tick kind; zero-initialize */
+	int64_t allowance_max_ns; /* limits what its objects add to the budget, unless 0 */
 	uint64_t tick; /* number of the current tick */
 	int64_t spent_ns, suspended_until_ns; /* monotonic */
 	unsigned n; /* objects evaluated in this tick */

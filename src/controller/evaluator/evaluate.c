@@ -1,7 +1,7 @@
 /* The worker side of a tick: evaluates every target or circuit in one state
  * snapshot against the current metric windows, and caches each region's
  * compiled policy. */
-#include "api/row/scaling_spec.h"
+#include "base/fair_share.h"
 #include "base/resource_limits.h"
 #include "controller/bundles/validate.h"
 #include "controller/evaluator/cpu_budget.h"
@@ -13,6 +13,15 @@
 #include "decision/pipeline/group_budget.h"
 #include "storage/state/args.h"
 
+/* With LIMIT_REGION_CPU_MS, this is twice what the maximum of 20,000 targets typically takes. */
+enum { NAMESPACE_ALLOWANCE_MAX_MS = 1500 };
+
+struct namespace_budgets {
+	uint64_t job; /* number of the last job that found an object of the namespace */
+	struct cpu_budget budgets[TICK_KINDS];
+	char scope[]; /* REGION/NAMESPACE */
+};
+
 /* The cached policy of a region. Only the tick's worker uses it. */
 struct region {
 	char *name;
@@ -22,9 +31,11 @@ struct region {
 	struct rollout rollout;
 	struct history_writer *history; /* NULL if history is disabled */
 	uint64_t job; /* number of the last job that used the region */
-	int64_t spent_ns; /* CPU time in the current job */
+	int64_t spent_ns[TICK_KINDS]; /* CPU time in the current tick */
 	bool quiet; /* for an explanation: do not log activations */
 	struct cpu_budget budgets[TICK_KINDS];
+	int64_t costliest_ns[TICK_KINDS]; /* CPU time of the tick's costliest namespace */
+	struct map namespaces; /* REGION/NAMESPACE -> struct namespace_budgets */
 	bool slow_logged;
 	bool recorded; /* the current job recorded the inputs of a decision */
 };
@@ -120,7 +131,50 @@ get_region(const struct tick_job *job, struct state_view *view, struct str name)
 	return region;
 }
 
-/* Evicts the regions in which the job found no object. */
+/* Returns the budgets of an object's namespace. However many objects it has, it leaves the other
+ * namespaces their share of each interval. */
+static struct namespace_budgets *
+get_namespace(const struct tick_job *job, struct region *region, struct str key)
+{
+	struct str scope = region_key_scope(key);
+	struct namespace_budgets *namespace = map_get(&region->namespaces, scope);
+
+	if (namespace == NULL) {
+		namespace = mem_zalloc(sizeof(*namespace) + scope.len + 1);
+		memcpy(namespace->scope, scope.p, scope.len);
+		IGNORE_RESULT(map_put(&region->namespaces, str_from_c(namespace->scope),
+		    namespace));
+		for (size_t k = 0; k < TICK_KINDS; k++) {
+			int64_t share_ns = (int64_t)fair_share((uint64_t)
+			    job->evaluator->scheduler.period_ns[k], 0, FAIR_ANY_NUMBER);
+
+			namespace->budgets[k].allowance_max_ns =
+			    MIN(share_ns - LIMIT_REGION_CPU_MS * NS_PER_MS,
+				NAMESPACE_ALLOWANCE_MAX_MS * NS_PER_MS);
+		}
+	}
+	namespace->job = job->number;
+	return namespace;
+}
+
+static void
+namespaces_sweep(const struct tick_job *job, struct region *region)
+{
+	struct map_entry *entry;
+
+	for (size_t i = 0; (entry = map_next(&region->namespaces, &i)) != NULL;) {
+		struct namespace_budgets *namespace = entry->data;
+
+		if (namespace->job == job->number)
+			continue;
+		IGNORE_RESULT(map_delete(&region->namespaces, entry->key));
+		for (size_t k = 0; k < TICK_KINDS; k++)
+			cpu_budget_fini(&namespace->budgets[k]);
+		mem_free(namespace);
+	}
+}
+
+/* Evicts the regions and namespaces in which the job found no object. */
 static void
 regions_sweep(const struct tick_job *job)
 {
@@ -130,9 +184,11 @@ regions_sweep(const struct tick_job *job)
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
 		struct region *region = entry->data;
 
+		namespaces_sweep(job, region);
 		if (region->job == job->number)
 			continue;
 		IGNORE_RESULT(map_delete(regions, entry->key));
+		map_fini(&region->namespaces);
 		rollout_fini(&region->rollout);
 		pipeline_policy_free(region->policy);
 		for (size_t k = 0; k < TICK_KINDS; k++)
@@ -261,38 +317,66 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	return outcome;
 }
 
-/* Evaluates the object if its region has CPU budget left, and returns true if
- * so. A single region is never throttled. */
+/* Returns true if the budget of `scope` lets the object be evaluated, and otherwise notes
+ * that it is skipped. Waking must not move the budget's place in the rotation. */
+static bool
+check_budget(struct tick_job *job, struct cpu_budget *budget, struct str scope, struct str key)
+{
+	if (job->woken.n != 0 ? clock_mono_ns() >= budget->suspended_until_ns :
+	    cpu_budget_allows(budget, job->number, key, clock_mono_ns()))
+		return true;
+	avec_push(job->arena, &job->skipped, key);
+	if (job->throttled.n == 0 || !str_eq(vec_last(&job->throttled), scope))
+		avec_push(job->arena, &job->throttled, scope);
+	return false;
+}
+
+static void
+charge_budget(struct region *region, struct cpu_budget *budget, struct str scope, struct str key,
+    int64_t spent_ns)
+{
+	if (!cpu_budget_charge(budget, key, spent_ns, clock_mono_ns()) || region->slow_logged)
+		return;
+	region->slow_logged = true;
+	log_warn("policy exceeds its CPU budget, evaluating its objects in turns: scope=" STR_FMT
+	    " budget_ms=%d", STR_ARG(scope), LIMIT_REGION_CPU_MS);
+}
+
+/* Evaluates the object if its region and namespace have CPU budget left, and returns true if
+ * so. The only region or namespace of a cluster is never throttled. A region is not charged
+ * for its costliest namespace, which could otherwise suspend the others. */
 static bool
 decide_within_budget(struct walk *walk, struct region *region, struct value row,
     struct str key, struct arena *arena)
 {
 	struct tick_job *job = walk->job;
-	struct cpu_budget *budget = &region->budgets[job->kind];
-	bool single = job->evaluator->regions.n == 1;
+	struct cpu_budget *outer = &region->budgets[job->kind];
+	struct cpu_budget *own = &get_namespace(job, region, key)->budgets[job->kind];
+	int64_t *costliest_ns = &region->costliest_ns[job->kind];
+	bool has_regions = job->evaluator->regions.n > 1;
+	bool has_namespaces = has_regions || region->namespaces.n > 1;
 	struct tick_outcome outcome;
-	int64_t begin_ns, spent_ns;
+	int64_t begin_ns, spent_ns, exempt_ns;
 
-	/* Waking must not move the budget's place in the rotation. */
-	if (job->woken.n != 0 && clock_mono_ns() >= budget->suspended_until_ns)
-		single = true;
-	if (!single &&
-	    !cpu_budget_allows(budget, job->number, key, clock_mono_ns())) {
-		avec_push(job->arena, &job->skipped, key);
+	if ((has_regions && !check_budget(job, outer, region_key_region(key), key)) ||
+	    (has_namespaces && !check_budget(job, own, region_key_scope(key), key)))
 		return false;
-	}
 	begin_ns = clock_thread_ns(); /* CPU time, so that a busy host does not count */
 	outcome = decide_one(walk, &region->rollout, row, key, arena);
 	avec_push(job->arena, &job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
-	region->spent_ns += spent_ns;
+	region->spent_ns[job->kind] += spent_ns;
 	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
-	if (single || !cpu_budget_charge(budget, key, spent_ns, clock_mono_ns()) ||
-	    region->slow_logged)
+	if (!has_namespaces || job->woken.n != 0)
 		return true;
-	region->slow_logged = true;
-	log_warn("policy exceeds its CPU budget, evaluating its objects in "
-	    "turns: region=%s budget_ms=%d", region->name, LIMIT_REGION_CPU_MS);
+	charge_budget(region, own, region_key_scope(key), key, spent_ns);
+	if (!has_regions)
+		return true;
+	if (outer->n == 0)
+		*costliest_ns = 0;
+	exempt_ns = MAX(own->spent_ns - *costliest_ns, (int64_t)0);
+	*costliest_ns += exempt_ns;
+	charge_budget(region, outer, region_key_region(key), key, spent_ns - exempt_ns);
 	return true;
 }
 
@@ -307,9 +391,9 @@ collect_cpu_usage(struct tick_job *job)
 		struct region_usage usage = { arena_strdup(job->arena,
 						  region->name),
 			arena_strdup(job->arena, region->external),
-			region->active.version, region->spent_ns };
+			region->active.version, region->spent_ns[job->kind] };
 
-		region->spent_ns = 0;
+		region->spent_ns[job->kind] = 0;
 		if (region->job == job->number)
 			avec_push(job->arena, &job->usage, usage);
 	}
@@ -394,6 +478,9 @@ decide_row(void *data, struct value row, struct arena *arena)
 	    ref.key.len);
 	if (job->kind == TICK_TARGETS)
 		prepare_forecaster(walk, key, arena);
+	if (namespaces_contain(job->waiting, key) ||
+	    (job->waited.len != 0 && !namespaces_contain(job->waited, key)))
+		return; /* another pass evaluates it */
 	evaluated = decide_within_budget(walk, region, row, key, arena);
 	if (job->kind == TICK_TARGETS)
 		group_budgets_add(&walk->groups, job->arena, row,
@@ -503,9 +590,10 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 		decide_row, &walk, diag);
 	if (e == OK)
 		e = limit_groups(&walk, diag);
-	if (e == OK && job->tick_ns != 0) {
-		collect_cpu_usage(job);
+	if (e == OK && job->tick_ns != 0)
 		store_documents(job);
+	if (e == OK && job->tick_ns != 0 && job->waiting.len == 0) {
+		collect_cpu_usage(job);
 		expire_stops(job, view);
 		if (targets && job->woken.n == 0) {
 			evaluate_rollouts(job, view, tick);
@@ -556,14 +644,9 @@ subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy,
     struct value row, struct arena *arena)
 {
 	struct window_watch watch;
-	struct row_target target;
 
-	if (!pipeline_subscription(policy, walk->kind, row, arena, &watch))
+	if (!pipeline_live_subscription(policy, walk->kind, row, arena, &watch))
 		return;
-	/* Simulations share the subscription, but have no actuator that scrapes. */
-	row_target_read(walk->kind == ROW_TARGET ? row : VALUE_UNDEF, &target);
-	watch.is_scraped = scaling_spec_scrapes_calls(&target.spec);
-	watch.scraper = row_target_lease(&target).agent;
 	windows_lock(walk->job->evaluator->windows);
 	window_store_watch(windows_store(walk->job->evaluator->windows), &watch);
 	windows_unlock(walk->job->evaluator->windows);
@@ -576,7 +659,7 @@ static void
 subscribe_row(void *data, struct value row, struct arena *arena)
 {
 	struct walk *walk = data;
-	const struct region *region;
+	struct region *region;
 	struct row_object_ref ref;
 	struct state_key parts;
 
@@ -584,6 +667,7 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 	if (state_key_parse(ref.key, &parts, NULL) != OK)
 		return;
 	region = get_region(walk->job, walk->view, parts.region);
+	IGNORE_RESULT(get_namespace(walk->job, region, ref.key));
 	subscribe_policy(walk, region->policy, row, arena);
 	if (region->rollout.policy != NULL)
 		subscribe_policy(walk, region->rollout.policy, row, arena);

@@ -1,7 +1,12 @@
 /* Private state of the evaluator. A job is one tick: loop.c starts it,
- * evaluate.c runs it on a worker, and propose.c commits its results. */
+ * evaluate.c runs it on a worker, and propose.c commits its results.
+ *
+ * A scaling tick runs in several passes if some namespaces still wait for their queries. Each
+ * pass evaluates and commits the namespaces that have become ready. The last one also does what
+ * concerns the whole tick. Between passes, the job is parked, and circuit ticks run. */
 #pragma once
 
+#include "base/region_key.h"
 #include "controller/evaluator/checkpoint.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/evaluator/scheduler.h"
@@ -29,11 +34,17 @@ struct tick_job {
 	enum tick_kind kind;
 	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
 	int64_t newest_ns; /* latest tick of any row */
-	int64_t started_ns; /* monotonic */
+	int64_t started_ns; /* of this pass; monotonic */
+	int64_t elapsed_ns; /* in all finished passes */
 	struct arena *arena;
 	struct value queried; /* Prometheus results, in `arena` */
+	/* The namespaces that this pass and the previous one leave to a later pass, as from
+	 * prometheus_waiting(). They are empty in the last and in the first pass. */
+	struct value waiting, waited;
 	VEC(struct tick_outcome) outcomes;
+	size_t first_outcome; /* of this pass */
 	VEC(struct str) skipped; /* keys skipped by the CPU budget */
+	VEC(struct str) throttled; /* each region or REGION/NAMESPACE whose budget skipped them */
 	VEC(struct region_usage) usage;
 	VEC(struct state_command) commands; /* they advance rollouts or expire stops */
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
@@ -70,6 +81,7 @@ struct evaluator {
 	struct tick_metrics *gauges;
 	struct checkpointer checkpointer;
 	struct map woken; /* owned keys of the targets that wait to be woken */
+	struct tick_job *parked; /* the scaling tick that is between passes, or NULL */
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
@@ -95,5 +107,15 @@ bool tick_job_should_log(const struct tick_job *job,
     const struct tick_outcome *outcome);
 /* Proposes the job's results. Call on the event loop thread. */
 void tick_job_propose(struct tick_job *job);
-/* Finishes and frees the job if no proposal is in flight. */
+/* If no proposal is in flight, parks the job or, after its last pass, frees it. */
 void tick_job_finish(struct tick_job *job);
+/* Logs and frees the parked job, if there is one, without its remaining passes. */
+void evaluator_drop_parked(struct evaluator *evaluator);
+
+/* Returns true if the object's namespace is among a job's `waiting` or `waited` ones. */
+static inline bool
+namespaces_contain(struct value namespaces, struct str key)
+{
+	return namespaces.len != 0 &&
+	    value_defined(value_get(namespaces, value_string(region_key_scope(key))));
+}

@@ -57,16 +57,41 @@ export_rollouts(struct evaluator *evaluator)
 	arena_free(arena);
 }
 
+/* Ends a tick after its last pass. */
+static void
+complete_tick(struct evaluator *evaluator, const struct tick_job *job)
+{
+	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
+	int64_t tick_s = job->tick_ns / NS_PER_S;
+
+	scheduler_advance(&evaluator->scheduler, job->kind, job->tick_ns, false);
+	metric_add(evaluator->rt->metrics, METRIC_TICKS, tick_names[job->kind], NULL, 1);
+	metric_time(evaluator->rt->metrics, METRIC_TICK_TIME, tick_names[job->kind], NULL,
+	    job->elapsed_ns);
+	for (size_t i = 0; i < job->skipped.n; i++) {
+		tick_metrics_keep(evaluator->gauges, kind, job->skipped.items[i], job->number);
+		status_cache_keep(evaluator->status_cache, job->skipped.items[i], tick_s);
+	}
+	for (size_t i = 0; i < job->throttled.n; i++)
+		region_limit_record(evaluator->rt, job->throttled.items[i], REGION_LIMIT_CPU);
+	for (size_t i = 0; i < job->usage.n; i++)
+		tick_metrics_region(evaluator->gauges, kind, job->usage.items[i].region,
+		    job->number, job->usage.items[i].version, job->usage.items[i].ns);
+	tick_metrics_sweep(evaluator->gauges, kind, job->number);
+	if (kind == ROW_TARGET)
+		export_rollouts(evaluator);
+	status_cache_sweep(evaluator->status_cache, kind, tick_s);
+}
+
 static void
 job_done(void *data)
 {
 	struct tick_job *job = data;
 	struct evaluator *evaluator = job->evaluator;
-	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT :
-	    ROW_TARGET;
-	size_t i;
 
+	job->elapsed_ns += clock_mono_ns() - job->started_ns;
 	if (job->failed) {
+		job->committed = false;
 		log_error("tick failed: error=%s", job->diag.text);
 	} else if (job->watch) {
 		log_debug("updated window subscriptions");
@@ -76,33 +101,10 @@ job_done(void *data)
 		scheduler_advance(&evaluator->scheduler, job->kind,
 		    job->newest_ns, true);
 	} else {
-		scheduler_advance(&evaluator->scheduler, job->kind,
-		    job->tick_ns, false);
-		metric_add(evaluator->rt->metrics, METRIC_TICKS,
-		    tick_names[job->kind], NULL, 1);
-		metric_time(evaluator->rt->metrics, METRIC_TICK_TIME,
-		    tick_names[job->kind], NULL,
-		    clock_mono_ns() - job->started_ns);
-		for (i = 0; i < job->outcomes.n; i++)
+		for (size_t i = job->first_outcome; i < job->outcomes.n; i++)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
-		for (i = 0; i < job->skipped.n; i++) {
-			tick_metrics_keep(evaluator->gauges, kind, job->skipped.items[i],
-			    job->number);
-			region_limit_record(evaluator->rt,
-			    region_key_region(job->skipped.items[i]), REGION_LIMIT_CPU);
-			status_cache_keep(evaluator->status_cache,
-			    job->skipped.items[i], job->tick_ns / NS_PER_S);
-		}
-		for (i = 0; i < job->usage.n; i++)
-			tick_metrics_region(evaluator->gauges, kind,
-			    job->usage.items[i].region, job->number,
-			    job->usage.items[i].version,
-			    job->usage.items[i].ns);
-		tick_metrics_sweep(evaluator->gauges, kind, job->number);
-		if (kind == ROW_TARGET)
-			export_rollouts(evaluator);
-		status_cache_sweep(evaluator->status_cache, kind,
-		    job->tick_ns / NS_PER_S);
+		if (job->waiting.len == 0)
+			complete_tick(evaluator, job);
 		tick_job_propose(job);
 	}
 	tick_job_finish(job);
@@ -142,22 +144,49 @@ on_wake(void *data, struct str key)
 	evaluator_hurry(evaluator);
 }
 
-/* Moves the waiting targets to the job, which uses the last tick's queries. */
+/* Moves the woken targets to the job, which uses the last tick's queries. Those that the parked
+ * tick has not evaluated yet stay. */
 static void
 job_take_woken(struct tick_job *job)
 {
 	struct evaluator *evaluator = job->evaluator;
+	const struct tick_job *parked = evaluator->parked;
 	struct map_entry *entry;
 
-	for (size_t i = 0; (entry = map_next(&evaluator->woken, &i)) != NULL;)
-		avec_push(job->arena, &job->woken,
-		    str_from_c(arena_strdup(job->arena, entry->data)));
-	woken_clear(evaluator);
-	job->queried = prometheus_results(evaluator->prometheus,
-	    evaluator->scheduler.last_ns[TICK_TARGETS], job->arena);
+	for (size_t i = 0; (entry = map_next(&evaluator->woken, &i)) != NULL;) {
+		char *key = entry->data;
+
+		if (parked != NULL && namespaces_contain(parked->waiting, entry->key))
+			continue;
+		avec_push(job->arena, &job->woken, str_from_c(arena_strdup(job->arena, key)));
+		IGNORE_RESULT(map_delete(&evaluator->woken, entry->key));
+		mem_free(key);
+	}
+	if (job->woken.n != 0)
+		job->queried = prometheus_results(evaluator->prometheus, parked != NULL ?
+		    parked->tick_ns : evaluator->scheduler.last_ns[TICK_TARGETS], job->arena);
 }
 
 /* Scheduling */
+
+/* Starts the next pass of the parked tick. */
+static bool
+job_resume(struct evaluator *evaluator)
+{
+	struct tick_job *job = evaluator->parked;
+
+	evaluator->parked = NULL;
+	job->started_ns = clock_mono_ns();
+	job->first_outcome = job->outcomes.n;
+	job->waited = job->waiting;
+	job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
+	job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
+	if (net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
+		return true;
+	job->waiting = job->waited; /* the pool is full; a later poll retries */
+	evaluator->parked = job;
+	return false;
+}
 
 static bool
 job_start(struct evaluator *evaluator, const struct scheduler_step *step)
@@ -183,15 +212,17 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->stores_rollups = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_KUBERNETES);
 	job->term = evaluator->scheduler.term;
-	job->queried = job->kind == TICK_TARGETS && !job->watch ?
-	    prometheus_results(evaluator->prometheus, job->tick_ns,
-		job->arena) :
-	    VALUE_UNDEF;
+	job->queried = job->waiting = job->waited = VALUE_UNDEF;
+	if (step->action == SCHEDULER_TICK && job->kind == TICK_TARGETS) {
+		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
+		job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
+	}
 	if (step->action == SCHEDULER_WAKE)
 		job_take_woken(job);
-	if (net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
+	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) &&
+	    net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
 		return true;
-	arena_free(job->arena); /* the pool is full; the next poll retries */
+	arena_free(job->arena); /* the next poll retries */
 	mem_free(job);
 	return false;
 }
@@ -239,6 +270,26 @@ prefer_queried_tick(const struct evaluator *evaluator, int64_t due_ns)
 	    due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ? queried_ns : due_ns;
 }
 
+/* Starts a pass of the scaling tick if a namespace is ready for it. Otherwise wakes targets that
+ * the tick has already evaluated. A wake must lie before the next tick. */
+static bool
+scaling_start(struct evaluator *evaluator, struct scheduler_step step,
+    const struct scheduler_now *now)
+{
+	const struct tick_job *parked = evaluator->parked;
+
+	step.tick_ns = parked != NULL ? parked->tick_ns :
+	    prefer_queried_tick(evaluator, step.tick_ns);
+	if (prometheus_poll(evaluator->prometheus, step.tick_ns) ||
+	    prometheus_release(evaluator->prometheus, step.tick_ns))
+		return parked != NULL ? job_resume(evaluator) : job_start(evaluator, &step);
+	step.action = SCHEDULER_WAKE;
+	step.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
+	return parked != NULL && now->woken &&
+	    step.tick_ns < parked->tick_ns + evaluator->scheduler.period_ns[TICK_TARGETS] &&
+	    job_start(evaluator, &step);
+}
+
 static bool
 step_start(struct evaluator *evaluator, const struct scheduler_step *step,
     const struct scheduler_now *now)
@@ -249,9 +300,8 @@ step_start(struct evaluator *evaluator, const struct scheduler_step *step,
 	case SCHEDULER_REWIND:
 		return rewind_start(evaluator, step, now);
 	case SCHEDULER_TICK:
-		if (step->kind == TICK_TARGETS &&
-		    !prometheus_poll(evaluator->prometheus, step->tick_ns))
-			return false;
+		if (step->kind == TICK_TARGETS)
+			return scaling_start(evaluator, *step, now);
 		break;
 	case SCHEDULER_SUBSCRIBE:
 	case SCHEDULER_FIND:
@@ -283,13 +333,13 @@ on_timer(void *data)
 	}
 	if (evaluator->rt->stopping)
 		return;
+	if (!evaluator->scheduler.known[TICK_TARGETS]) /* after an election or a rewind */
+		evaluator_drop_parked(evaluator);
 	step = scheduler_next(&evaluator->scheduler, &now);
 	if (step.noticed)
 		log_warn("last decision is in the future, evaluation is "
 		    "suspended; check the clock: ahead_s=%lld",
 		    (long long)(step.by_ns / NS_PER_S));
-	if (step.action == SCHEDULER_TICK && step.kind == TICK_TARGETS)
-		step.tick_ns = prefer_queried_tick(evaluator, step.tick_ns);
 	if (step_start(evaluator, &step, &now))
 		scheduler_begin(&evaluator->scheduler, &step, &now);
 }
@@ -324,6 +374,7 @@ evaluator_stop(struct evaluator *evaluator)
 	net_timer_free(evaluator->timer);
 	evaluator->timer = NULL;
 	windows_on_wake(evaluator->windows, NULL, NULL);
+	evaluator_drop_parked(evaluator);
 	woken_clear(evaluator);
 }
 

@@ -148,6 +148,14 @@ job_log(struct tick_job *job)
 }
 
 void
+evaluator_drop_parked(struct evaluator *evaluator)
+{
+	if (evaluator->parked != NULL)
+		job_log(evaluator->parked);
+	evaluator->parked = NULL;
+}
+
+void
 tick_job_finish(struct tick_job *job)
 {
 	if (job->proposing != 0)
@@ -164,7 +172,10 @@ tick_job_finish(struct tick_job *job)
 	}
 	scheduler_end(&job->evaluator->scheduler);
 	evaluator_hurry(job->evaluator);
-	job_log(job);
+	if (job->waiting.len != 0 && !job->failed && job->evaluator->timer != NULL)
+		job->evaluator->parked = job;
+	else
+		job_log(job);
 }
 
 static void
@@ -229,7 +240,7 @@ propose_all(struct tick_job *job)
 	struct buf bytes = { 0 };
 	size_t i, n = 0;
 
-	for (i = 0; i < job->outcomes.n; i++) {
+	for (i = job->first_outcome; i < job->outcomes.n; i++) {
 		struct value row = job->outcomes.items[i].result.row;
 		struct value recorded_inputs = job->outcomes.items[i].recorded_inputs;
 
@@ -390,23 +401,28 @@ propose_rollups(struct tick_job *job)
 	}
 }
 
+static void
+propose_whole_tick(struct tick_job *job)
+{
+	propose_commands(job);
+	propose_forecasts(job);
+	if (job->stores_rollups)
+		propose_rollups(job);
+	if (job->records_inputs && job->kind == TICK_TARGETS && job->woken.n == 0)
+		propose_checkpoint(job);
+}
+
 void
 tick_job_propose(struct tick_job *job)
 {
+	bool leads = cluster_is_leader(replica_cluster(job->evaluator->replica));
+
 	/* Hold a reference, because a proposal can complete synchronously. */
 	job->proposing = 1;
-	job->committed =
-	    cluster_is_leader(replica_cluster(job->evaluator->replica));
-	if (job->committed)
+	job->committed = leads && (job->committed || job->waited.len == 0);
+	if (leads)
 		propose_all(job);
-	if (job->committed)
-		propose_commands(job);
-	if (job->committed)
-		propose_forecasts(job);
-	if (job->committed && job->stores_rollups)
-		propose_rollups(job);
-	if (job->committed && job->records_inputs && job->kind == TICK_TARGETS &&
-	    job->woken.n == 0)
-		propose_checkpoint(job);
+	if (job->committed && job->waiting.len == 0)
+		propose_whole_tick(job);
 	job->proposing--;
 }

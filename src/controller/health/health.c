@@ -53,10 +53,9 @@ get_severity(const struct problem *problem)
 static struct str
 get_scope(const struct problem *problem)
 {
-	struct state_key parts = state_path_scope(problem->key);
-
-	return problem->key.len == 0 ? problem->region :
-	    str_from(problem->key.p, parts.region.len + 1 + parts.space.len);
+	if (problem->key.len != 0)
+		return region_key_scope(problem->key);
+	return problem->scope.len != 0 ? problem->scope : problem->region;
 }
 
 static bool
@@ -103,6 +102,7 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 	p->id = arena_strdup(arena, p->id);
 	p->key = copy_str(arena, p->key);
 	p->region = copy_str(arena, p->region);
+	p->scope = copy_str(arena, p->scope);
 	p->agent = copy_str(arena, p->agent);
 	p->instance = copy_str(arena, p->instance);
 	p->summary = copy_text(arena, p->summary);

@@ -24,6 +24,7 @@ struct problem {
 	/* The subject. Fields that do not apply are empty or 0. */
 	struct str key; /* of a target or circuit */
 	struct str region; /* also set with `key` and `agent`; "*" needs a global role */
+	struct str scope; /* REGION/NAMESPACE whose users see it, if there is no `key` */
 	struct str agent; /* its ID */
 	uint64_t member;
 	struct str instance; /* tells apart problems of one type and subject */

@@ -21,7 +21,7 @@ static const struct limit {
 	    "Delete unused bundle versions, objects or documents." },
 	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_CPU, "CPU time",
 	    "Its objects are evaluated in turns, so their decisions are late.",
-	    "Make the policy faster, or roll it back." },
+	    "Make the policy faster, roll it back, or delete unused objects." },
 	{ PROBLEM_AGENT_LIMIT_REACHED, REGION_LIMIT_LEASES, "leases per agent",
 	    "Some targets are not scaled.",
 	    "Add an agent with their labels, or select their actuator by ID." },
@@ -37,20 +37,41 @@ static const struct limit {
 };
 
 static void
+add_limit(struct health_scan *scan, struct str region, struct str scope, const struct limit *limit)
+{
+	struct arena *arena = scan->arena;
+	struct str space = region_key_name(scope);
+	bool whole = scope.len == region.len;
+
+	problem_add(scan, &(struct problem){ .type = limit->type, .region = region, .scope = scope,
+	    .instance = str_from_c(whole ? limit->resource :
+		arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->resource)),
+	    .summary = arena_printf(arena, "%s " STR_FMT " exceeds its quota of %s",
+		whole ? "Region" : arena_printf(arena, "Namespace " STR_FMT " of region",
+		    STR_ARG(space)), STR_ARG(region), limit->label),
+	    .cause = limit->cause, .remedy = limit->remedy, .command = "regent help limits" });
+}
+
+/* Adds the limits that the region or its namespaces have exceeded recently. */
+static void
 check_limits(struct health_scan *scan, struct str region)
 {
-	const char *name = arena_strndup(scan->arena, region.p, region.len);
+	const size_t skip = strlen("scope=\"");
+	struct metric_iter at = { .id = METRIC_REGION_LIMITED_AT };
+	struct metric_series series;
 
-	for (const struct limit *limit = limits; limit < limits + ARRAY_LEN(limits); limit++) {
-		if (metric_value(scan->sources->rt->metrics, METRIC_REGION_LIMITED_AT, name,
-		    limit->resource) < (double)(scan->now_s - LIMIT_RECENT_S))
+	while (metric_next(scan->sources->rt->metrics, &at, &series) &&
+	    at.id == METRIC_REGION_LIMITED_AT) {
+		struct str scope = str_from(series.labels.p + skip,
+		    (size_t)str_find(series.labels, STR("\""), skip) - skip);
+
+		if (series.value < (double)(scan->now_s - LIMIT_RECENT_S) ||
+		    !str_eq(state_path_scope(scope).region, region))
 			continue;
-		problem_add(scan, &(struct problem){ .type = limit->type, .region = region,
-		    .instance = str_from_c(limit->resource),
-		    .summary = arena_printf(scan->arena, "Region %s exceeds its quota of %s",
-			name, limit->label),
-		    .cause = limit->cause, .remedy = limit->remedy,
-		    .command = "regent help limits" });
+		for (size_t i = 0; i < ARRAY_LEN(limits); i++)
+			if (str_ends_with(series.labels,
+			    str_from_c(arena_printf(scan->arena, "\"%s\"", limits[i].resource))))
+				add_limit(scan, region, scope, &limits[i]);
 	}
 }
 

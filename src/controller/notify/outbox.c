@@ -2,6 +2,8 @@
  * (edge detection with hysteresis), and batches their messages. */
 #include "controller/notify/outbox.h"
 #include "api/row/stop.h"
+#include "base/fair_share.h"
+#include "base/region_key.h"
 
 enum {
 	TEXT_MAX = 600, /* bytes of each text, so that a row fits INCIDENT_BYTES_MAX */
@@ -130,6 +132,27 @@ capacity_for(const struct problem *problem)
 	    OUTBOX_INCIDENTS_MAX : OUTBOX_INCIDENTS_MAX - OUTBOX_CRITICAL_RESERVE;
 }
 
+/* Returns the number of incidents of an object's namespace, which `counts` keeps. */
+static size_t *
+count_of(struct map *counts, struct str key, struct arena *arena)
+{
+	size_t *n = map_get(counts, region_key_scope(key));
+
+	if (n == NULL) {
+		n = arena_zalloc(arena, sizeof(*n));
+		IGNORE_RESULT(map_put(counts, region_key_scope(key), n));
+	}
+	return n;
+}
+
+/* `own` is the number of incidents of the problem's namespace. Other problems have no share. */
+static bool
+has_room(const struct outbox *outbox, const struct problem *problem, size_t own)
+{
+	return outbox->incidents.n < capacity_for(problem) && (problem->key.len == 0 || own == 0 ||
+	    own < fair_share(capacity_for(problem), outbox->incidents.n - own, FAIR_ANY_NUMBER));
+}
+
 static void
 incident_start(struct outbox *outbox, struct str region, struct problem problem,
     const struct outbox_input *input)
@@ -204,12 +227,15 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
     const struct outbox_input *input)
 {
 	struct map unseen = { 0 }; /* open incidents by problem ID */
+	struct map counts = { 0 };
+	struct arena *arena = arena_new();
 	struct map_entry *entry;
 
 	remove_if(outbox, is_finished);
 	for (size_t i = 0; i < outbox->incidents.n; i++) {
 		struct incident *incident = outbox->incidents.items[i];
 
+		++*count_of(&counts, incident->problem.key, arena);
 		if (incident->row.ended == 0)
 			IGNORE_RESULT(map_put(&unseen, incident->problem.id, incident));
 	}
@@ -222,12 +248,18 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
 			incident->seen_ns = input->mono_ns;
 			incident->inherited = false;
 		} else if (is_responsible(input, problem) && is_subscribed(receiver, problem)) {
-			if (outbox->incidents.n < capacity_for(problem))
+			size_t *own = count_of(&counts, problem->key, arena);
+
+			if (has_room(outbox, problem, *own)) {
 				incident_start(outbox, receiver->region, *problem, input);
-			else
+				++*own;
+			} else {
 				outbox->overflow = true;
+			}
 		}
 	}
+	map_fini(&counts);
+	arena_free(arena);
 	for (size_t i = 0; (entry = map_next(&unseen, &i)) != NULL;)
 		end_if_gone(entry->data, input);
 	map_fini(&unseen);

@@ -1,10 +1,11 @@
-/* Records when a region or its agents exceed a limit, for the health model.
+/* Records when a region, its namespaces or its agents exceed a limit, for the health model.
  * Use it on the event loop thread. */
 #pragma once
 
 #include <stdio.h>
 
 #include "base/name_validation.h"
+#include "base/region_key.h"
 #include "controller/runtime/runtime.h"
 
 /* Values of the label `resource`, besides the WIRE_LIMIT_* of agents. */
@@ -14,13 +15,17 @@
 #define REGION_LIMIT_STORAGE "storage"
 #define REGION_LIMIT_WINDOWS "windows"
 
-/* Notes that `region` has just exceeded its limit for `resource`. */
+/* Notes that `scope`, a region or REGION/NAMESPACE, has just exceeded its limit for
+ * `resource`. */
 static inline void
-region_limit_record(const struct runtime *rt, struct str region, const char *resource)
+region_limit_record(const struct runtime *rt, struct str scope, const char *resource)
 {
-	char name[NAME_ID_BYTES + 1];
+	char name[2 * (NAME_ID_BYTES + 1)];
 
-	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(region)));
+	/* A report can contain any key. */
+	if (!name_is_valid(NAME_ID, region_key_name(scope)))
+		scope = region_key_region(scope);
+	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(scope)));
 	metric_set(rt->metrics, METRIC_REGION_LIMITED_AT, name, resource,
 	    (double)(clock_wall_ns() / NS_PER_S));
 }

@@ -19,7 +19,7 @@ static const struct {
 	bool is_object;
 } owner_labels[] = {
 	{ "target=\"", true }, { "circuit=\"", true }, { "object=\"", true },
-	{ "region=\"", false }, { "document=\"", false },
+	{ "scope=\"", true }, { "region=\"", false }, { "document=\"", false },
 };
 
 /* A series without an owner describes all regions, so it needs a global role. */

@@ -1,8 +1,8 @@
 /* Runs the PromQL queries of all targets before a scaling tick, as instant
  * queries at the tick's nominal time.
  *
- * One round runs at a time. Circuit ticks do not wait for it, and a scaling
- * tick waits at most ROUND_MS; a query that is unanswered by then has no
+ * One round runs at a time. Circuit ticks do not wait for it, and a namespace's targets
+ * wait only for their own queries, at most ROUND_MS; a query that is unanswered by then has no
  * result. A new leader that catches up on a tick queries the same time and gets
  * the same results. Identical queries are deduplicated. The request rate is
  * also queried for BEFORE_S earlier, so the cooldown guard needs no stored
@@ -35,9 +35,14 @@ enum {
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 };
 
+struct round_namespace { /* one that has targets */
+	struct str scope; /* REGION/NAMESPACE */
+	size_t n_open; /* unanswered queries, for all servers */
+};
+
 struct query_group { /* the queries of one namespace in a region_queue */
-	struct str space;
-	size_t n_queries;
+	struct round_namespace *namespace;
+	size_t n_queries, n_open;
 };
 
 struct region_queue {
@@ -83,8 +88,11 @@ struct round {
 	const struct prometheus_servers *servers; /* a copy, because of reloads */
 	VEC(struct region_queue *) queues;
 	VEC(struct binding) bindings; /* sorted by target key */
+	VEC(struct round_namespace *) namespaces;
+	size_t n_released; /* complete namespaces at the last prometheus_release() */
 	size_t n_waiting;
-	struct net_timer *deadline;
+	struct net_timer *deadline; /* NULL unless queries are running */
+	int64_t deadline_ns; /* monotonic */
 	bool done;
 	prometheus_tried_fn *on_tried; /* NULL in the round of a tick */
 	void *arg;
@@ -125,14 +133,14 @@ get_or_add_queue(struct round *round, struct str region,
 	return queue;
 }
 
-/* Makes `space` the queue's current namespace. The scan visits the namespaces in turn. */
+/* Makes the scan's current namespace that of the queue. */
 static void
-enter_namespace(struct round *round, struct region_queue *queue, struct str space)
+enter_namespace(struct round *round, struct region_queue *queue)
 {
-	if (queue->group != NULL && str_eq(queue->group->space, space))
+	if (queue->group != NULL && queue->group->namespace == vec_last(&round->namespaces))
 		return;
 	queue->group = arena_zalloc(round->arena, sizeof(*queue->group));
-	queue->group->space = space;
+	queue->group->namespace = vec_last(&round->namespaces);
 	map_fini(&queue->by_text);
 }
 
@@ -153,8 +161,10 @@ query_add(struct round *round, struct region_queue *queue, struct query_group *g
 		.queue = queue, .group = group, .outcome = PROMQL_FAILED,
 		.error = "not sent in time: there are too many or too slow queries" };
 	avec_push(round->arena, &queue->queries, query);
-	fair_queue_push(&queue->turns, group->space, &query->turn);
+	fair_queue_push(&queue->turns, group->namespace->scope, &query->turn);
 	group->n_queries++;
+	group->n_open++;
+	group->namespace->n_open++;
 	return query;
 }
 
@@ -172,7 +182,7 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
 		binding.error = arena_strdup(round->arena, diag.text);
 	} else {
 		queue = get_or_add_queue(round, region_key_region(key), server);
-		enter_namespace(round, queue, state_path_scope(key).space);
+		enter_namespace(round, queue);
 		binding.query = map_get(&queue->by_text, text);
 		if (binding.query == NULL && (binding.query = query_add(round, queue, queue->group,
 		    text, round->tick_ns)) != NULL)
@@ -199,6 +209,19 @@ add_lookback_queries(struct round *round)
 	}
 }
 
+/* The scan visits the namespaces in turn. */
+static void
+namespace_add(struct round *round, struct str scope)
+{
+	struct round_namespace *namespace;
+
+	if (round->namespaces.n != 0 && str_eq(vec_last(&round->namespaces)->scope, scope))
+		return;
+	namespace = arena_zalloc(round->arena, sizeof(*namespace));
+	namespace->scope = value_str(value_copy(round->arena, value_string(scope)));
+	avec_push(round->arena, &round->namespaces, namespace);
+}
+
 static void
 add_target_queries(void *data, struct value row, struct arena *arena)
 {
@@ -208,6 +231,7 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 	struct str key;
 
 	row_target_read(row, &target);
+	namespace_add(round, region_key_scope(target.key));
 	all = scaling_spec_queries(arena, &target.spec);
 	if (!value_defined(all))
 		return;
@@ -235,6 +259,23 @@ round_list(void *data)
 
 /* Sending the queries, on the event loop */
 
+/* Returns the namespace that has filled the queue, or else that has kept queries from being
+ * sent. A namespace whose queries were skipped may have been left little by that one. */
+static struct str
+heaviest_namespace(const struct region_queue *queue)
+{
+	const struct query_group *heaviest = queue->group;
+
+	for (size_t i = 0; i < queue->queries.n; i++) {
+		const struct query_group *group = queue->queries.items[i]->group;
+
+		if (queue->limited != NULL ? group->n_queries > heaviest->n_queries :
+		    group->n_open > heaviest->n_open)
+			heaviest = group;
+	}
+	return heaviest->namespace->scope;
+}
+
 /* Cancels the unanswered queries. Returns true if any query failed or was skipped. */
 static bool
 queue_end(struct prometheus *prometheus, const struct region_queue *queue)
@@ -255,7 +296,8 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		    promql_result_name(query->outcome), NULL, 1);
 	}
 	if (queue->limited != NULL || queue->n_sent < queue->queries.n)
-		region_limit_record(prometheus->rt, queue->region, REGION_LIMIT_QUERIES);
+		region_limit_record(prometheus->rt, heaviest_namespace(queue),
+		    REGION_LIMIT_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
 		    " server=" STR_FMT " error=%s", n_failed, queue->queries.n,
@@ -263,7 +305,8 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 	if (queue->limited != NULL && !prometheus->warned)
 		log_warn("too many Prometheus queries, skipping the rest: max=%zu region="
 		    STR_FMT " namespace=" STR_FMT, queue->limited->n_queries,
-		    STR_ARG(queue->region), STR_ARG(queue->limited->space));
+		    STR_ARG(queue->region),
+		    STR_ARG(region_key_name(queue->limited->namespace->scope)));
 	return n_failed != 0 || queue->limited != NULL;
 }
 
@@ -319,6 +362,17 @@ read_result(struct query *query, const struct http_reply *reply)
 		query->diagnosis = promql_diagnosis_new(query->round->arena, query->text);
 }
 
+/* A diagnosis gets several responses for one query. */
+static void
+query_close(struct query *query)
+{
+	if (query->turn.lane == NULL)
+		return;
+	fair_queue_remove(&query->queue->turns, &query->turn);
+	query->group->n_open--;
+	query->group->namespace->n_open--;
+}
+
 static void
 on_response(void *owner, const struct http_reply *reply)
 {
@@ -329,7 +383,7 @@ on_response(void *owner, const struct http_reply *reply)
 	query->call = NULL;
 	round->n_waiting--;
 	query->queue->n_waiting--;
-	fair_queue_remove(&query->queue->turns, &query->turn);
+	query_close(query);
 	if (query->diagnosis == NULL)
 		read_result(query, reply);
 	else
@@ -401,7 +455,7 @@ send_next(struct region_queue *queue)
 	else
 		query->error = "cannot start the request";
 	if (query->call == NULL)
-		fair_queue_remove(&queue->turns, &query->turn);
+		query_close(query);
 }
 
 static void
@@ -427,6 +481,13 @@ round_timeout_ms(const struct round *round)
 }
 
 static void
+set_deadline(struct round *round, uint64_t ms)
+{
+	round->deadline_ns = clock_mono_ns() + (int64_t)ms * NS_PER_MS;
+	net_timer_start(round->deadline, ms, 0);
+}
+
+static void
 round_listed(void *data)
 {
 	struct round *round = data;
@@ -437,7 +498,7 @@ round_listed(void *data)
 	}
 	round->deadline = net_timer_new(round->prometheus->rt->loop,
 	    on_round_timeout, round);
-	net_timer_start(round->deadline, round_timeout_ms(round), 0);
+	set_deadline(round, round_timeout_ms(round));
 	round_send(round);
 }
 
@@ -498,6 +559,41 @@ prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 		return true;
 	round_start(prometheus, tick_ns);
 	return prometheus->round->done;
+}
+
+bool
+prometheus_release(struct prometheus *prometheus, int64_t tick_ns)
+{
+	struct round *round = prometheus->round;
+	uint64_t wait_ms = prometheus->rt->config->scale_ms / 2;
+	size_t n = 0;
+
+	if (round == NULL || round->deadline == NULL || round->tick_ns != tick_ns)
+		return false;
+	for (size_t i = 0; i < round->namespaces.n; i++)
+		n += round->namespaces.items[i]->n_open == 0;
+	if (n == round->n_released)
+		return false;
+	round->n_released = n;
+	/* The remaining queries must not delay the next tick of the released namespaces. */
+	if (round->deadline_ns - clock_mono_ns() > (int64_t)wait_ms * NS_PER_MS)
+		set_deadline(round, wait_ms);
+	return true;
+}
+
+struct value
+prometheus_waiting(const struct prometheus *prometheus, struct arena *arena)
+{
+	const struct round *round = prometheus->round;
+	VEC(struct value_pair) pairs = { 0 };
+
+	if (round == NULL || round->deadline == NULL || prometheus->rt->config->prometheus.n == 0)
+		return VALUE_UNDEF;
+	for (size_t i = 0; i < round->namespaces.n; i++)
+		if (round->namespaces.items[i]->n_open != 0)
+			avec_push(arena, &pairs, ((struct value_pair){
+			    value_string(round->namespaces.items[i]->scope), value_bool(true) }));
+	return value_copy(arena, value_object_from(pairs.items, pairs.n));
 }
 
 static struct value
@@ -570,7 +666,8 @@ prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 
 	if (prometheus->rt->config->prometheus.n == 0)
 		return value_string_c(NO_SERVER);
-	if (round == NULL || !round->done || round->tick_ns != tick_ns)
+	if (round == NULL || (!round->done && round->n_released == 0) ||
+	    round->tick_ns != tick_ns)
 		return VALUE_UNDEF;
 	return all_results(round, arena);
 }

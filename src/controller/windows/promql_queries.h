@@ -17,8 +17,16 @@ void prometheus_stop(struct prometheus *prometheus);
  * configured. Starts the tick's queries if no round is running. */
 bool prometheus_poll(struct prometheus *prometheus, int64_t tick_ns);
 
-/* Returns the results for the tick in `arena`, in the format of
- * pipeline_tick.queried, or undefined if there are none. */
+/* Returns true if the tick's queries are still running, but further namespaces have all their
+ * results. The others then get at most half a scaling interval more. */
+bool prometheus_release(struct prometheus *prometheus, int64_t tick_ns);
+
+/* Returns an object in `arena` whose keys are each REGION/NAMESPACE that still waits for
+ * results, or undefined if no queries are running. */
+struct value prometheus_waiting(const struct prometheus *prometheus, struct arena *arena);
+
+/* Returns the results for the tick in `arena`, in the format of pipeline_tick.queried, or
+ * undefined if there are none. Those of a waiting namespace are incomplete. */
 struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
     struct arena *arena);
 

@@ -126,6 +126,7 @@ struct agent {
 	struct skew skew;
 	size_t n_unknown; /* Unwatched keys that this agent created. */
 	size_t bytes; /* Approximate size of its partitions. */
+	struct map namespace_bytes; /* A tally of `bytes` (store.c). */
 	uint32_t number; /* Index in the block being written. */
 };
 
@@ -517,6 +518,8 @@ struct window_store {
 	/* Approximate size of all partitions, and of those of unwatched keys.
 	 * window_store_expire() recomputes both. */
 	size_t bytes, unwatched_bytes;
+	struct map namespace_bytes, namespace_keys, region_keys; /* Tallies (store.c). */
+	const struct map *full_tally; /* That of the share that the last report exceeded. */
 	uint64_t round; /* The current round of watches. */
 	struct window_counters counts;
 	/* Counts of covered seconds (uint64_t), per second and per interval. */

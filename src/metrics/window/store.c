@@ -5,7 +5,9 @@
  * 2. Windows depend on the set of reports, not on their order, except under
  *    clock skew or at a limit.
  * 3. An agent cannot displace watched keys, use all room for unwatched keys, or
- *    exceed its memory quota. A region cannot exceed its share of agents or memory. */
+ *    exceed its memory quota. A region cannot exceed its share of agents, keys or memory.
+ * 4. A namespace cannot exceed its share of its region's keys and memory, nor of an agent's
+ *    memory quota. */
 #include "base/fair_share.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
@@ -18,12 +20,104 @@ struct region_usage {
 	size_t n_agents, bytes;
 };
 
+/* -- Tallies: maps from a region or REGION/NAMESPACE to what it holds of a resource -- */
+
+struct tally_entry {
+	size_t n;
+	char scope[];
+};
+
+static size_t
+tally_get(const struct map *tally, struct str scope)
+{
+	const struct tally_entry *entry = map_get(tally, scope);
+
+	return entry == NULL ? 0 : entry->n;
+}
+
+static size_t *
+tally_at(struct map *tally, struct str scope)
+{
+	struct tally_entry *entry = map_get(tally, scope);
+
+	if (entry == NULL) {
+		entry = mem_zalloc(sizeof(*entry) + scope.len + 1);
+		memcpy(entry->scope, scope.p, scope.len);
+		IGNORE_RESULT(map_put(tally, str_from(entry->scope, scope.len), entry));
+	}
+	return &entry->n;
+}
+
+/* Sets all entries to zero, and frees those that already were. */
+static void
+tally_reset(struct map *tally)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(tally, &i)) != NULL;) {
+		struct tally_entry *entry = e->data;
+
+		if (entry->n != 0) {
+			entry->n = 0;
+			continue;
+		}
+		IGNORE_RESULT(map_delete(tally, e->key));
+		mem_free(entry);
+	}
+}
+
+static void
+tally_fini(struct map *tally)
+{
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(tally, &i)) != NULL;)
+		mem_free(e->data);
+	map_fini(tally);
+}
+
+/* Returns true if the namespace may add `n` to the `used` part of `capacity`. Part of it stays
+ * free even for namespaces that do not exist yet. */
+static bool
+namespace_fits(struct window_store *store, const struct map *tally, struct str scope, size_t n,
+    size_t used, uint64_t capacity)
+{
+	size_t own = tally_get(tally, scope);
+
+	if (own + n <= fair_share(capacity, used - MIN(used, own), FAIR_ANY_NUMBER))
+		return true;
+	store->full_tally = tally;
+	return false;
+}
+
+/* The namespace that was refused may have been left little by a larger one. */
+struct str
+window_store_limited_by(const struct window_store *store, struct str region)
+{
+	struct str largest = STR("");
+	struct map_entry *e;
+	size_t max = 0;
+
+	for (size_t i = 0; store->full_tally != NULL &&
+	    (e = map_next(store->full_tally, &i)) != NULL;) {
+		const struct tally_entry *entry = e->data;
+
+		if (entry->n > max && str_is_below(e->key, region)) {
+			max = entry->n;
+			largest = e->key;
+		}
+	}
+	return largest;
+}
+
 /* Frees an agent, and its region's record if it was the last one. */
 static void
 release_agent(struct window_store *store, struct agent *agent)
 {
 	struct region_usage *region = agent->region;
 
+	store->full_tally = NULL;
+	tally_fini(&agent->namespace_bytes);
 	agent_free(agent);
 	if (--region->n_agents != 0)
 		return;
@@ -61,6 +155,9 @@ window_store_free(struct window_store *store)
 		series_free(e->data);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;)
 		release_agent(store, e->data);
+	tally_fini(&store->namespace_bytes);
+	tally_fini(&store->namespace_keys);
+	tally_fini(&store->region_keys);
 	map_fini(&store->regions);
 	map_fini(&store->keys);
 	map_fini(&store->agents);
@@ -115,6 +212,24 @@ window_store_get_agent(struct window_store *store, struct str name)
 	return agent;
 }
 
+static bool
+key_fits(struct window_store *store, struct str key)
+{
+	size_t used = tally_get(&store->region_keys, region_key_region(key));
+
+	return namespace_fits(store, &store->namespace_keys, region_key_scope(key), 1, used,
+	    fair_share(WINDOW_KEYS_MAX, store->keys.n - MIN(store->keys.n, used),
+		MAX(store->region_keys.n + (used == 0), (size_t)1))) &&
+	    store->keys.n < WINDOW_KEYS_MAX;
+}
+
+static void
+count_key(struct window_store *store, struct str key)
+{
+	++*tally_at(&store->region_keys, region_key_region(key));
+	++*tally_at(&store->namespace_keys, region_key_scope(key));
+}
+
 static struct series *
 put_series(struct window_store *store, struct str key)
 {
@@ -123,7 +238,7 @@ put_series(struct window_store *store, struct str key)
 
 	if (store->round == 0)
 		series_set_windows(series, &keep_s, 1);
-
+	count_key(store, key);
 	IGNORE_RESULT(map_put(&store->keys, str_from(series->key, key.len),
 	    series));
 	return series;
@@ -137,7 +252,7 @@ window_store_get_series(struct window_store *store, struct str key,
 
 	if (series != NULL)
 		return series;
-	if (store->keys.n >= WINDOW_KEYS_MAX || (by != NULL &&
+	if (!key_fits(store, key) || (by != NULL &&
 	    (store->n_unknown >= WINDOW_UNKNOWN_MAX ||
 	    by->n_unknown >= WINDOW_UNKNOWN_PER_AGENT_MAX)))
 		return NULL;
@@ -170,59 +285,110 @@ part_bytes(const struct series *series)
 	    (sizeof(struct shares) + sizeof(struct probe_slot));
 }
 
+/* Returns the memory that the agent's region may use. */
+static uint64_t
+region_bytes_max(const struct window_store *store, const struct agent *agent)
+{
+	return fair_share(LIMIT_WINDOW_BYTES, store->bytes - agent->region->bytes,
+	    store->regions.n);
+}
+
+static void
+count_part(struct window_store *store, const struct series *series, struct agent *agent)
+{
+	struct str scope = region_key_scope(str_from_c(series->key));
+	size_t bytes = part_bytes(series);
+
+	store->bytes += bytes;
+	store->unwatched_bytes += series->watched == 0 ? bytes : 0;
+	agent->bytes += bytes;
+	agent->region->bytes += bytes;
+	*tally_at(&store->namespace_bytes, scope) += bytes;
+	*tally_at(&agent->namespace_bytes, scope) += bytes;
+}
+
 struct part *
 window_store_get_part(struct window_store *store, struct series *series,
     struct agent *agent)
 {
 	struct part *part = map_get(&series->parts, str_from_c(agent->name));
 	size_t bytes = part_bytes(series);
-	bool unwatched = series->watched == 0;
+	struct str scope;
 
 	if (part != NULL)
 		return part;
-	if (store->bytes + bytes > LIMIT_WINDOW_BYTES ||
-	    agent->bytes + bytes > LIMIT_WINDOW_BYTES_AGENT ||
-	    agent->region->bytes + bytes > fair_share(LIMIT_WINDOW_BYTES,
-	    store->bytes - agent->region->bytes, store->regions.n) ||
-	    (unwatched && store->unwatched_bytes + bytes >
-	    LIMIT_WINDOW_BYTES_UNKNOWN))
+	scope = region_key_scope(str_from_c(series->key));
+	/* A share is less than what is free, so these enforce the quotas themselves too. */
+	if (!namespace_fits(store, &agent->namespace_bytes, scope, bytes, agent->bytes,
+		LIMIT_WINDOW_BYTES_AGENT) ||
+	    !namespace_fits(store, &store->namespace_bytes, scope, bytes, agent->region->bytes,
+		region_bytes_max(store, agent)) ||
+	    store->bytes + bytes > LIMIT_WINDOW_BYTES ||
+	    (series->watched == 0 && store->unwatched_bytes + bytes > LIMIT_WINDOW_BYTES_UNKNOWN))
 		return NULL;
 	part = series_part(series, agent);
-	if (part == NULL)
-		return NULL;
-	store->bytes += bytes;
-	agent->bytes += bytes;
-	agent->region->bytes += bytes;
-	store->unwatched_bytes += unwatched ? bytes : 0;
+	if (part != NULL)
+		count_part(store, series, agent);
 	return part;
 }
 
-/* Recomputes memory use, which changes as partitions expire and watches change. */
+/* Recomputes the usage, which changes as partitions expire and watches change. */
 static void
-count_bytes(struct window_store *store)
+count_usage(struct window_store *store)
 {
 	struct map_entry *e, *p;
 
 	store->bytes = store->unwatched_bytes = 0;
-	for (size_t i = 0; (e = map_next(&store->agents, &i)) != NULL;)
-		((struct agent *)e->data)->bytes = 0;
+	tally_reset(&store->namespace_bytes);
+	tally_reset(&store->namespace_keys);
+	tally_reset(&store->region_keys);
+	for (size_t i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
+		struct agent *agent = e->data;
+
+		agent->bytes = agent->region->bytes = 0;
+		tally_reset(&agent->namespace_bytes);
+	}
 	for (size_t i = 0; (e = map_next(&store->keys, &i)) != NULL;) {
 		const struct series *series = e->data;
-		size_t bytes = part_bytes(series);
 
-		store->bytes += series->parts.n * bytes;
-		if (series->watched == 0)
-			store->unwatched_bytes += series->parts.n * bytes;
+		count_key(store, e->key);
 		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;)
-			((struct part *)p->data)->agent->bytes += bytes;
+			count_part(store, series, ((struct part *)p->data)->agent);
 	}
-	for (size_t i = 0; (e = map_next(&store->regions, &i)) != NULL;)
-		((struct region_usage *)e->data)->bytes = 0;
-	for (size_t i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
-		const struct agent *agent = e->data;
+}
 
-		agent->region->bytes += agent->bytes;
+/* A spec can enlarge partitions that were admitted while they were small. Drops those above
+ * the largest share that a namespace can have, and returns true if there were any. */
+static bool
+evict_grown_parts(struct window_store *store)
+{
+	const uint64_t agent_max = fair_share(LIMIT_WINDOW_BYTES_AGENT, 0, FAIR_ANY_NUMBER);
+	struct map_entry *e, *p;
+	bool evicted = false;
+
+	for (size_t i = 0; (e = map_next(&store->keys, &i)) != NULL;) {
+		struct series *series = e->data;
+		struct str scope = region_key_scope(e->key);
+
+		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;) {
+			struct agent *agent = ((struct part *)p->data)->agent;
+			uint64_t region_max = fair_share(region_bytes_max(store, agent), 0,
+			    FAIR_ANY_NUMBER);
+			size_t *of_agent, *of_region;
+
+			if (agent->bytes <= agent_max && agent->region->bytes <= region_max)
+				continue; /* This saves the lookups. */
+			of_agent = tally_at(&agent->namespace_bytes, scope);
+			of_region = tally_at(&store->namespace_bytes, scope);
+			if (*of_agent <= agent_max && *of_region <= region_max)
+				continue;
+			*of_agent -= part_bytes(series);
+			*of_region -= part_bytes(series);
+			series_drop_part(series, p->data);
+			evicted = true;
+		}
 	}
+	return evicted;
 }
 
 /* -- Ingestion -- */
@@ -364,6 +530,7 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 	int64_t skew_s;
 	size_t i;
 
+	store->full_tally = NULL;
 	if (agent == NULL) {
 		store->counts.full += report->n_buckets;
 		return WINDOW_FULL;
@@ -646,7 +813,7 @@ window_store_watch(struct window_store *store, const struct window_watch *watch)
 	size_t i;
 
 	if (series == NULL) {
-		if (store->keys.n >= WINDOW_KEYS_MAX || watch->key.len == 0 ||
+		if (watch->key.len == 0 || !key_fits(store, watch->key) ||
 		    watch->key.len >= METRIC_ZONE_KEY_MAX)
 			return;
 		series = put_series(store, watch->key);
@@ -737,7 +904,9 @@ window_store_expire(struct window_store *store, int64_t now_s)
 		IGNORE_RESULT(map_delete(&store->keys, e->key));
 		series_free(series);
 	}
-	count_bytes(store);
+	count_usage(store);
+	if (evict_grown_parts(store))
+		count_usage(store);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;
 

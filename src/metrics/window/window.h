@@ -222,6 +222,10 @@ enum window_add_result {
  * buckets are shifted to compensate. */
 enum window_add_result window_store_add(struct window_store *store,
     const struct metric_report *report, int64_t now_s);
+/* Call it right after window_store_add(). If the report exceeded a namespace's share, returns
+ * the REGION/NAMESPACE in `region` that holds most of that resource, and otherwise "". The
+ * result is valid until the store changes. */
+struct str window_store_limited_by(const struct window_store *store, struct str region);
 /* An endpoint that two agents scrape. */
 struct duplicate_scrape {
 	const char *endpoint, *agents[2];

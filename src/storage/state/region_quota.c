@@ -149,6 +149,13 @@ namespace_share(uint64_t region_share, uint64_t used, uint64_t own)
 	return fair_share(region_share, used - MIN(used, own), FAIR_ANY_NUMBER);
 }
 
+static void
+note_full_namespace(const struct check *c)
+{
+	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space),
+	    STR_FMT "/" STR_FMT, STR_ARG(c->region), STR_ARG(c->space)));
+}
+
 /* Sums the reservations of `region`, or of all if it is empty. Only the rows of
  * `resource` count, which may be NULL. */
 static struct usage
@@ -194,6 +201,7 @@ check_new_row(const struct check *c, const struct resource *resource)
 	share = namespace_share(share, usage.rows, own.rows);
 	if (e != OK || own.rows < MAX(share, (uint64_t)1))
 		return e;
+	note_full_namespace(c);
 	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " has reached its quota of %llu "
 	    "%s: delete unused ones", STR_ARG(c->space), (unsigned long long)share,
 	    resource->label);
@@ -245,6 +253,7 @@ check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_sha
 	share = namespace_share(region_share, used, own.bytes);
 	if (e != OK || own.bytes + added <= share)
 		return e;
+	note_full_namespace(c);
 	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " would exceed its storage quota "
 	    "(%llu KiB used, quota %llu KiB): delete unused objects", STR_ARG(c->space),
 	    (unsigned long long)own.bytes >> 10, (unsigned long long)share >> 10);

@@ -32,8 +32,9 @@ struct region_quota {
 	struct pending_upload uploads[4 * STATE_UPLOADS_MAX];
 	size_t n_uploads;
 	LIST_HEAD(, quota_reservation) reservations;
-	/* The last region that had too few bytes left. The caller may clear it. */
-	char out_of_space[STATE_NAME_MAX + 1];
+	/* The last region that had too few bytes left, or REGION/NAMESPACE that had too few
+	 * bytes or rows. The caller may clear it. */
+	char out_of_space[2 * (STATE_NAME_MAX + 1)];
 };
 
 /* Returns ERR_LIMIT if `command` would take its region, or the namespace that it acts for,

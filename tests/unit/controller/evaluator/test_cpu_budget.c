@@ -133,6 +133,19 @@ many_fast_objects_stay_within_budget(void **state)
 	end(&budget);
 }
 
+static void
+allowance_of_many_objects_is_limited(void **state)
+{
+	struct cpu_budget budget = { .allowance_max_ns = 250 * NS_PER_MS };
+
+	UNUSED(state);
+	assert_true(cpu_budget_allows(&budget, 1, STR("a"), BEGIN_NS));
+	while (!cpu_budget_charge(&budget, STR("a"), 400 * NS_PER_US, BEGIN_NS))
+		assert_true(budget.n < 10000);
+	assert_int_equal(budget.spent_ns / NS_PER_MS, LIMIT_REGION_CPU_MS + 250);
+	end(&budget);
+}
+
 int
 main(void)
 {
@@ -141,6 +154,7 @@ main(void)
 		cmocka_unit_test(
 		    slow_policy_is_throttled_round_robin),
 		cmocka_unit_test(region_gets_500_ms_per_tick),
+		cmocka_unit_test(allowance_of_many_objects_is_limited),
 		cmocka_unit_test(resumption_skips_no_object),
 		cmocka_unit_test(many_fast_objects_stay_within_budget),
 	};

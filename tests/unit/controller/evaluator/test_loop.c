@@ -63,6 +63,8 @@ cpu_budget_fini(struct cpu_budget *budget)
 static struct {
 	int64_t duration_ns; /* 0 for results at once */
 	int64_t tick_ns, end_ns, latest_ns;
+	bool only_blog; /* the other namespaces have their results at once */
+	int64_t released_ns;
 } queries;
 
 int64_t
@@ -84,6 +86,24 @@ prometheus_poll(struct prometheus *prometheus, int64_t tick_ns)
 	}
 	ticks += now_ns >= queries.end_ns;
 	return now_ns >= queries.end_ns;
+}
+
+bool
+prometheus_release(struct prometheus *prometheus, int64_t tick_ns)
+{
+	UNUSED(prometheus);
+	if (!queries.only_blog || queries.released_ns == tick_ns)
+		return false;
+	queries.released_ns = tick_ns;
+	return true;
+}
+
+struct value
+prometheus_waiting(const struct prometheus *prometheus, struct arena *arena)
+{
+	UNUSED(prometheus);
+	UNUSED(arena);
+	return now_ns >= queries.end_ns ? VALUE_UNDEF : json(m.f, "{\"eu/blog\":true}");
 }
 
 struct value
@@ -115,17 +135,22 @@ begin(void **state)
 }
 
 static void
+advance_200_ms(void)
+{
+	now_ns += 200 * NS_PER_MS;
+	fire_timer();
+	run_jobs();
+	log_apply_all();
+	m.n_log = m.n_done = 0;
+}
+
+static void
 advance_30_s(void)
 {
 	m.replica.revision = status_of(m.f).revision;
 	n_budgeted = ticks = 0;
-	for (int i = 0; i < 150; i++) {
-		now_ns += 200 * NS_PER_MS;
-		fire_timer();
-		run_jobs();
-		log_apply_all();
-		m.n_log = m.n_done = 0;
-	}
+	for (int i = 0; i < 150; i++)
+		advance_200_ms();
 }
 
 /* Runs the loop for 30 seconds, in which no tick may be missed. */
@@ -151,6 +176,43 @@ single_region_is_not_budgeted(void **state)
 	run_30_s();
 	run_30_s();
 	assert_int_equal(n_budgeted, 0);
+}
+
+static int64_t
+evaluated_ns(const char *key)
+{
+	const struct status_object *object = status_cache_find(m.seen, str_from_c(key));
+
+	return object == NULL ? 0 : object->tick_s * NS_PER_S;
+}
+
+static void
+namespace_waits_only_for_its_own_queries(void **state)
+{
+	static const char *const keys[] = { "eu/blog/deployment/x", "eu/shop/deployment/x" };
+	unsigned n_early = 0;
+
+	UNUSED(state);
+	put_target(m.f, keys[0], 1, 9);
+	put_target(m.f, keys[1], 1, 9);
+	run_30_s();
+	assert_true(n_budgeted > 0); /* The namespaces have CPU budgets, too. */
+	queries.only_blog = true;
+	queries.duration_ns = 3 * NS_PER_S;
+	while (n_early < 30 || now_ns < queries.end_ns + NS_PER_S) {
+		advance_200_ms();
+		if (now_ns < queries.end_ns) {
+			assert_int_equal(evaluated_ns(keys[1]), queries.tick_ns);
+			assert_int_equal(evaluated_ns(keys[0]), queries.tick_ns - 10 * NS_PER_S);
+			n_early++;
+		}
+	}
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		assert_int_equal(evaluated_ns(keys[i]), queries.tick_ns);
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", keys[i]));
+	}
+	queries.only_blog = false;
+	queries.duration_ns = 0;
 }
 
 /* It leaves the ticks behind, and therefore runs last. */
@@ -483,6 +545,7 @@ main(void)
 	 * process exits. */
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(single_region_is_not_budgeted),
+		cmocka_unit_test(namespace_waits_only_for_its_own_queries),
 		cmocka_unit_test(many_targets_are_decided_in_little_memory),
 		cmocka_unit_test(
 		    halving_version_is_never_promoted),

@@ -177,6 +177,18 @@ storm_is_batched_and_leaves_room_for_critical_problems(void **state)
 }
 
 static void
+storm_of_one_namespace_leaves_room_for_another(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < 1000; i++)
+		add(PROBLEM_CIRCUIT_OPEN)->key = STR("eu/blog/circuit/c");
+	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+25");
+	assert_true(w.outbox.overflow);
+	add(PROBLEM_METRICS_LOST)->key = STR("eu/shop/deployment/web");
+	EXPECT_AFTER(1, "+1");
+}
+
+static void
 long_texts_fit_a_row(void **state)
 {
 	struct problem *p = add(PROBLEM_QUERY_FAILING);
@@ -241,6 +253,7 @@ main(void)
 		TEST(follower_reports_only_a_lasting_lack_of_a_leader),
 		TEST(restart_of_a_member_is_not_sent),
 		TEST(storm_is_batched_and_leaves_room_for_critical_problems),
+		TEST(storm_of_one_namespace_leaves_room_for_another),
 		TEST(long_texts_fit_a_row),
 		TEST(regional_receiver_learns_nothing_about_other_regions),
 		TEST(chat_text_cannot_mention_or_link),

@@ -254,6 +254,32 @@ slow_namespace_does_not_delay_another(void **state)
 	expect_no_delay("eu/a", "eu/b");
 }
 
+/* A namespace without queries is ready at once. */
+static void
+namespaces_are_released_as_their_results_arrive(void **state)
+{
+	UNUSED(state);
+	put_target(m.f, "eu/none/deployment/web", 1, 9);
+	target("web", "{\"a\":\"fast\"}");
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/blog/b/c\",\"spec\":"
+	    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"slow\"}}}"));
+	assert_false(ready(TICK_S));
+	assert_false(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
+	run_jobs();
+	assert_true(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
+	assert_false(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
+	assert_int_equal(prometheus_waiting(m.prometheus, m.f->arena).len, 2);
+	respond_to("fast", 200, number("1"));
+	assert_true(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
+	assert_true(value_eq(prometheus_waiting(m.prometheus, m.f->arena),
+	    json(m.f, "{\"eu/blog\":true}")));
+	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1},"
+	    "\"eu/blog/b/c\":{\"a\":\"no response in time\"}}");
+	respond_to("slow", 200, number("2"));
+	assert_true(ready(TICK_S));
+	assert_int_equal(prometheus_waiting(m.prometheus, m.f->arena).len, 0);
+}
+
 static void
 on_tried(void *arg, struct value results)
 {
@@ -303,7 +329,8 @@ exceeded_quota_is_recorded(void **state)
 	calls.busy = true;
 	assert_false(ready(TICK_S));
 	run_jobs();
-	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu", "queries") > 0);
+	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu/shop",
+	    "queries") > 0);
 	assert_true(str_starts_with(value_str(value_path_c(prometheus_results(m.prometheus,
 	    TICK_S * NS_PER_S, m.f->arena), (const char *const[]){ "eu/shop/deployment/t99",
 	    "m0", NULL })), STR("not sent: the namespace has too many")));
@@ -319,6 +346,7 @@ main(void)
 		CASE(tick_waits_for_its_results),
 		CASE(slow_region_does_not_delay_another),
 		CASE(slow_namespace_does_not_delay_another),
+		CASE(namespaces_are_released_as_their_results_arrive),
 		CASE(trials_leave_room_for_other_namespaces_and_regions),
 		CASE(exceeded_quota_is_recorded),
 		CASE(identical_queries_are_deduplicated),

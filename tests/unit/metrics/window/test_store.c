@@ -557,6 +557,74 @@ numbers_are_rounded_to_six_digits(void **state)
 	arena_free(arena);
 }
 
+/* Watches `n` targets of a namespace, which are large if they have gauges. */
+static void
+watch_namespace(struct window_store *store, const char *space, int n, size_t n_gauges)
+{
+	struct window_watch watch = { .windows_s = { 60 }, .n_windows = 1, .n_gauges = n_gauges };
+	char key[64];
+
+	for (size_t i = 0; i < n_gauges; i++)
+		watch.gauges[i].name = str_from(&"abcdefgh"[i], 1);
+	for (int i = 0; i < n; i++) {
+		watch.key = str_from(key, (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
+		window_store_watch(store, &watch);
+	}
+}
+
+/* Returns how many of a namespace's first `n` targets one agent can report. */
+static int
+report_namespace(struct window_store *store, const char *space, int n)
+{
+	static uint64_t seq;
+	struct metric_bucket bucket = { .start_s = NOW - 1, .sums = { .requests = 1 } };
+	struct metric_report report = { .agent = STR("n1"), .region = STR("eu"), .epoch = 1,
+		.buckets = &bucket, .n_buckets = 1 };
+	char key[64];
+	int accepted = 0;
+
+	for (int i = 0; i < n; i++) {
+		bucket.key = str_from(key, (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
+		report.seq = ++seq;
+		accepted += window_store_add(store, &report, NOW) == WINDOW_ACCEPTED;
+	}
+	return accepted;
+}
+
+static void
+namespace_that_enlarges_its_windows_leaves_room(void **state)
+{
+	enum { MANY = 6000 }; /* With all gauges, they exceed an agent's quota. */
+	struct window_store *store = window_store_new();
+
+	UNUSED(state);
+	for (size_t n_gauges = 0; n_gauges <= METRIC_GAUGES_MAX; n_gauges += METRIC_GAUGES_MAX) {
+		window_store_watch_begin(store);
+		watch_namespace(store, "blog", MANY, n_gauges);
+		watch_namespace(store, "shop", MANY, METRIC_GAUGES_MAX);
+		window_store_watch_end(store);
+		window_store_expire(store, NOW);
+		assert_int_equal(report_namespace(store, "blog", MANY) == MANY, n_gauges == 0);
+	}
+	assert_in_range(report_namespace(store, "shop", 2000), 500, 1999);
+	assert_true(str_eq_c(window_store_limited_by(store, STR("eu")), "eu/blog"));
+	window_store_free(store);
+}
+
+static void
+namespace_cannot_use_all_keys(void **state)
+{
+	struct window_store *store = window_store_new();
+
+	UNUSED(state);
+	window_store_watch_begin(store);
+	watch_namespace(store, "blog", WINDOW_KEYS_MAX, 0);
+	watch_namespace(store, "shop", 10, 0);
+	window_store_watch_end(store);
+	assert_int_equal(report_namespace(store, "shop", 10), 10);
+	window_store_free(store);
+}
+
 int
 main(void)
 {
@@ -575,6 +643,8 @@ main(void)
 		cmocka_unit_test(unknown_metrics_are_absent),
 		cmocka_unit_test(probes_of_another_generation_do_not_count),
 		cmocka_unit_test(probes_are_read_back),
+		cmocka_unit_test(namespace_that_enlarges_its_windows_leaves_room),
+		cmocka_unit_test(namespace_cannot_use_all_keys),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
