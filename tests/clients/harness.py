@@ -6,14 +6,34 @@ runs the library's own tests. Both exit with 77 if the toolchain is missing.
 A driver answers each line of JSON with one line, and exits normally at the end of its input.
 
   op     arguments                             response
-  state  circuit                               state (or "unknown"), settings
-  call   circuit, url, via, method, count,     results: a status code, "open", "limit",
-         concurrency, metadata, key            "timeout" or "error" for each call
+  state  circuit                               state, source, settings, metrics, events
+  force  circuit, state (null releases it)     nothing: {}
+  call   circuit, url, via, method, count,     results: a status code, "open", "limit", "timeout",
+         concurrency, and the options below    "canceled", "fallback" or "error" for each call
   fork   as for call, but in a forked child    results, or unsupported
   serve  target                                port of /?status=N&sleep_ms=N, with middleware
 
-`via` is "http" for the library's HTTP integration, or "function" for a wrapped function that
-fails unless the status is below 400.
+`metrics` has in_flight, successes, failures, neutral, retries and rejected. `events` lists the
+new states that a listener has received since the driver first used the circuit. A request with
+`now_ms` uses the driver's one local client, and first sets its clock. Calls read the whole body.
+
+  via       the call
+  http      the library's HTTP integration
+  function  a wrapped function that fails unless the status is below 400
+  response  a wrapped function that returns the response, whatever its status
+  nested    a wrapped function that makes an "http" call on the same circuit, and returns the
+            status as a number
+
+  option          meaning
+  metadata, key   for the agent's decision
+  retry           true or false; if absent, the code declares nothing
+  defaults        any of timeout_ms, retries, max_concurrency and slow_ms
+  deadline_ms     the caller's own deadline; its expiry is a "timeout"
+  cancel_ms       the caller cancels after this time
+  failure_status  a classifier makes a response with this status a failure
+  fallback        if true, a fallback returns "fallback"
+  instances       a list of HOST:PORT; the chosen one replaces that of the URL
+  per_host        if true, the HTTP integration uses a circuit per host instead of `circuit`
 """
 import contextlib
 import fcntl
@@ -26,6 +46,7 @@ import select
 import subprocess
 import threading
 import time
+import urllib.parse
 
 import pytest
 from fleet import BUILD, SLOW, SOURCE, Process, wait_until
@@ -103,7 +124,8 @@ class Driver(Process):
         return self.request(op, circuit=circuit, url=url, **{**defaults, **fields})["results"]
 
     def wait_state(self, circuit, state):
-        wait_until(lambda: self.request("state", circuit=circuit)["state"] == state, 60,
+        expected = {"state": state, "source": "agent"}.items()
+        wait_until(lambda: expected <= self.request("state", circuit=circuit).items(), 60,
                    f"the client sees {circuit} as {state}")
 
 
@@ -112,6 +134,7 @@ class Dependency(http.server.ThreadingHTTPServer):
 
     A URL lists the responses to successive requests, and the last one repeats. Each is a
     status, "STATUS+RETRY_AFTER", "reset", or "hang", which responds once `release` is set.
+    "cut" and "stall" send status 200 and part of the body, and then close or wait for `release`.
     """
     request_queue_size = 128
 
@@ -146,6 +169,12 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
             # Some HTTP libraries repeat a request by themselves if they received nothing.
             self.wfile.write(b"broken\r\n\r\n")
             return
+        if status in ("cut", "stall"):
+            with contextlib.suppress(OSError):
+                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx")
+            if status == "stall":
+                self.server.release.wait()
+            return
         if status == "hang":
             self.server.release.wait()
             status = 200
@@ -161,6 +190,49 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *args):
         pass
+
+
+class ScriptedAgent(http.server.ThreadingHTTPServer):
+    """Serves snapshots that a real agent would send only under a long, sustained fault.
+
+    `circuits` maps a name to the fields in which it differs from a closed circuit.
+    """
+
+    def __init__(self, circuits):
+        super().__init__(("127.0.0.1", 0), ScriptedAgentHandler)
+        self.circuits, self.outcomes, self.closed = circuits, [], threading.Event()
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def count(self, circuit, field):
+        return sum(item.get("count", 1) for item in self.outcomes
+                   if item.get("circuit") == circuit and item.get(field))
+
+    def server_close(self):
+        self.closed.set()
+        self.shutdown()
+        super().server_close()
+
+
+class ScriptedAgentHandler(http.server.BaseHTTPRequestHandler):
+    CLOSED = {"state": "closed", "generation": 0, "admit": 100, "probe": False, "reason": "",
+              "retry_after_ms": 0, "settings": {}}
+
+    def do_GET(self):
+        names = urllib.parse.unquote(self.path.partition("=")[2]).split(",")
+        with contextlib.suppress(OSError):
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+            while not self.server.closed.is_set():
+                line = json.dumps({"circuits": {
+                    name: {**self.CLOSED, **self.server.circuits.get(name, {})} for name in names}})
+                self.wfile.write(f"{len(line) + 1:x}\r\n{line}\n\r\n".encode())
+                self.server.closed.wait(0.2)
+
+    def do_POST(self):
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.outcomes += body["outcomes"]
+        with contextlib.suppress(OSError):
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
 
 
 def policy_metrics(fleet, kind, key):

@@ -6,7 +6,7 @@ clients_tests = \
 	tests/clients/test_protocol.py
 TESTS += $(clients_tests)
 EXTRA_DIST += $(clients_tests) tests/clients/conftest.py tests/clients/harness.py \
-	tests/clients/drivers
+	tests/clients/drivers tests/clients/local_breaker.txt
 
 check_PROGRAMS += tests/clients/libregent_driver
 tests_clients_libregent_driver_LDADD = $(CIRCUIT_LIBS)

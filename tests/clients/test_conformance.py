@@ -12,11 +12,12 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
 import pytest
 from fleet import SLOW, assert_always, free_port, http_get, wait_until, write
-from harness import LANGUAGES, Dependency, Driver, build_driver, policy_metrics
+from harness import LANGUAGES, Dependency, Driver, ScriptedAgent, build_driver, policy_metrics
 
 POLICY = """package circuit_breaker
 
@@ -28,6 +29,7 @@ allow if input.request.metadata.role == "admin"
 """
 NO_BUDGET = {"ratio": 1, "min_per_second": 1000}
 ACCEPTED = 'regent_agent_outcomes_total{result="accepted"}'
+DEAD = "127.0.0.1:1"  # Nothing listens on it.
 numbers = itertools.count()
 
 
@@ -62,6 +64,10 @@ class Node:
             self.force(name, forced)
         self.client.wait_state(name, forced or "closed")
         return name
+
+    def local(self):
+        """Returns the driver's arguments for a new circuit of its local client."""
+        return {"circuit": f"local-{next(numbers)}", "now_ms": 0}
 
     def wait_results(self, expected, *args, **fields):
         seen = []
@@ -183,10 +189,19 @@ def test_share_is_admitted_and_keys_are_sticky(node, service):
 def test_unknown_circuit_allows_calls_until_it_is_created(node, service):
     name = f"{node.language}-late"
     assert node.client.call(name, service.url(200), count=3) == [200] * 3
-    assert node.client.request("state", circuit=name)["state"] == "unknown"
+    assert node.client.request("state", circuit=name)["source"] == "local"
     node.put(name)
     node.force(name, "open")
     node.wait_results(["open"], name, service.url(200))
+
+
+def test_first_call_waits_for_the_state(node, service):
+    def is_rejected():
+        node.put(name := f"{node.language}-{next(numbers)}")
+        node.force(name, "open")
+        return node.client.call(name, service.url(200)) == ["open"]
+    # A stall can outlast the wait. A client that does not wait fails all three.
+    assert any(is_rejected() for _ in range(3))
 
 
 # -- Call settings -----------------------------------------------------------------------------
@@ -194,7 +209,8 @@ def test_unknown_circuit_allows_calls_until_it_is_created(node, service):
 @pytest.mark.parametrize("via", ["http", "function"])
 def test_timeout_ends_a_hanging_call(node, service, via):
     name = node.circuit(timeout_ms=100)
-    assert node.client.call(name, service.url("hang"), via=via) == ["timeout"]
+    assert node.client.call(name, service.url("hang"), via=via,
+                            defaults={"timeout_ms": 3600000}) == ["timeout"]
 
 
 def test_settings_change_while_running(node):
@@ -219,8 +235,11 @@ RETRY_CASES = {
         ({"method": "POST"}, [503], 503, 1),
         ({"method": "POST"}, ["reset"], "error", 1),
         ({"method": "PATCH"}, [503], 503, 1),
-        ({"via": "function"}, [500, 200], 200, 2),
-        ({"via": "function"}, [500], "error", 3)]),
+        ({"method": "POST", "retry": True}, [503, 200], 200, 2),
+        ({"retry": False}, [503], 503, 1),
+        ({"via": "function"}, [500], "error", 1),
+        ({"via": "function", "retry": True}, [500, 200], 200, 2),
+        ({"via": "function", "retry": True}, [500], "error", 3)]),
     "5xx": ({"on": ["5xx"]}, [
         ({}, [500, 503, 200], 200, 3),
         ({}, ["reset"], "error", 1)]),
@@ -228,7 +247,7 @@ RETRY_CASES = {
         ({}, [429, "503+0", 200], 200, 3),
         ({}, ["429+3600"], 429, 1),
         ({}, [503], 503, 1)]),
-    "non_idempotent": ({"non_idempotent": True}, [({"method": "POST"}, [503, 200], 200, 2)]),
+    "non_idempotent": ({"non_idempotent": True}, [({"method": "POST"}, [503, 200], 503, 1)]),
 }
 
 
@@ -308,36 +327,181 @@ def test_calls_above_max_concurrency_are_rejected(node, service):
     assert node.client.call(name, service.url(200), count=3, concurrency=3) == [200] * 3
 
 
+def test_limit_from_the_agent_rejects_the_excess_and_stops_retries(node, service):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent uses shared memory")
+    with ScriptedAgent({"busy": {"limit": 1}}) as agent, \
+            node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        def is_limited():
+            client.wait_state("busy", "closed")
+            url, before = service.url("hang"), agent.count("busy", "rejected")
+            service.release.clear()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                results = pool.submit(client.call, "busy", url, count=3, concurrency=3,
+                                      defaults={"max_concurrency": 2})
+                try:
+                    wait_until(lambda: agent.count("busy", "rejected") >= before + 2 or
+                               service.attempts(url) > 1, 60, "the rejections are reported")
+                finally:
+                    service.release.set()
+            return sorted(results.result(), key=str) == [200, "limit", "limit"] and \
+                client.call("busy", service.url(503, 200), defaults={"retries": 1}) == [503]
+        wait_until(is_limited, 60, "the limit applies")
+
+
+# -- Outcomes and the local breaker ------------------------------------------------------------
+
+# Driver arguments, responses, result, and the metrics that are not 0 after the call.
+OUTCOME_CASES = [
+    ({}, [404], 404, {"successes": 1}),
+    ({}, ["cut"], "error", {"failures": 1}),
+    ({"defaults": {"timeout_ms": 200}}, ["stall"], "timeout", {"failures": 1}),
+    ({"defaults": {"retries": 1}}, [503, 200], 200, {"failures": 1, "successes": 1, "retries": 1}),
+    ({"deadline_ms": 100}, ["hang"], "timeout", {"failures": 1}),
+    ({"cancel_ms": 100}, ["hang"], "canceled", {"neutral": 1}),
+    ({"via": "response"}, [503], 503, {"failures": 1}),
+    ({"via": "response", "failure_status": 200}, [200], 200, {"failures": 1}),
+    ({"via": "nested", "defaults": {"max_concurrency": 1}}, [200], 200, {"successes": 1}),
+    ({"via": "nested"}, [503], 503, {"failures": 1}),
+    ({"via": "function", "fallback": True}, [500], "fallback", {"failures": 1}),
+]
+
+
+def test_outcomes(node, service):
+    def observe(fields, responses):
+        local = node.local()
+        result, = node.client.call(url=service.url(*responses), **local, **fields)
+        wait_until(lambda: not node.client.request("state", **local)["metrics"]["in_flight"], 60,
+                   "the call ends")
+        metrics = node.client.request("state", **local)["metrics"]
+        return result, {name: value for name, value in metrics.items() if value}
+
+    for fields, responses, *expected in OUTCOME_CASES:
+        # A stall can end a call before it begins, or make a cancellation look like a deadline.
+        wait_until(lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e, 30,
+                   lambda f=fields, r=responses: f"{f} {r}: {observe(f, r)}")
+
+
+def test_local_breaker_opens_recovers_and_can_be_forced(node, service):
+    name, good = node.local()["circuit"], service.url(200)
+    assert node.client.call(name, service.url(500), count=7, now_ms=0) == [500] * 5 + ["open"] * 2
+    assert node.client.call(name, good, now_ms=249) == ["open"]
+    assert node.client.call(name, good, via="nested", count=2, now_ms=250) == [200] * 2
+    for state, result in (("open", "fallback"), (None, 200)):
+        node.client.request("force", circuit=name, state=state, now_ms=250)
+        assert node.client.call(name, good, via="function", fallback=True, now_ms=250) == [result]
+    wait_until(lambda: node.client.request("state", circuit=name, now_ms=250)["events"] ==
+               ["open", "half_open", "closed", "open", "closed"], 60, "the listener is called")
+    assert node.client.request("state", circuit=name, now_ms=250)["metrics"]["rejected"] == 4
+
+
+def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(node, service):
+    name, url = node.local()["circuit"], service.url("429+3")
+    assert node.client.call(name, url, count=6, key="ann", now_ms=0) == [429] * 6
+    assert node.client.call(name, url, count=6, now_ms=0) == [429] * 5 + ["open"]
+    assert node.client.call(name, url, now_ms=2999) == ["open"]
+    assert node.client.call(name, service.url(200), now_ms=3000) == [200]
+    node.wait_results(["open"] * 3, node.circuit(None, min_volume=10000), url, count=3)
+    assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
+
+
+# -- Instances and hosts -----------------------------------------------------------------------
+
+def test_list_of_instances_avoids_a_dead_one(node):
+    with contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(Dependency()) for _ in range(4)]
+        urls = [server.url(200) for server in servers]
+        instances = [DEAD, *(f"127.0.0.1:{server.server_port}" for server in servers)]
+
+        def errors(name, count, **fields):
+            results = node.client.call(name, urls[0], count=count, instances=instances, **fields)
+            assert set(results) <= {200, "error"}
+            return results.count("error")
+        name = node.local()["circuit"]
+        assert errors(name, 45, now_ms=0) == 5
+        assert [server.attempts(url) for server, url in zip(servers, urls)] == [10] * 4
+        assert errors(name, 10, now_ms=10249, via="function") == 0
+        assert errors(name, 10, now_ms=10250) == 1
+        name, start = node.circuit(None, settings={"trip_failures": 0}), time.monotonic()
+        assert errors(name, 50) <= 5 + (time.monotonic() - start) // 10
+
+
+def test_outlier_that_the_agent_ejects_is_avoided_only_with_a_choice(node, service):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent does not watch instances")
+    url, good = service.url(200), f"127.0.0.1:{service.server_port}"
+    with Dependency() as outlier:
+        bad, bad_url = f"127.0.0.1:{outlier.server_port}", outlier.url(404)
+        outlier.arrivals[url.replace(good, bad)] = []
+        with ScriptedAgent({"pool": {"instances": True},
+                            f"pool@{bad}": {"state": "open", "admit": 0}}) as agent, \
+                node.start_client(REGENT_AGENT_URL=agent.url) as client:
+            def is_avoided():
+                before = service.attempts(url)
+                assert client.call("pool", url, count=4, instances=[bad, good]) == [200] * 4
+                return service.attempts(url) == before + 4 and agent.count(f"pool@{good}", "ok")
+            wait_until(is_avoided, 60, "all calls go to the good instance, and name it")
+            assert client.call("pool", bad_url) == [404]
+
+
+@pytest.mark.parametrize("per_host", [False, True])
+def test_dead_host_costs_no_calls_to_another(node, service, per_host):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent has no HTTP integration")
+    local, urls = node.local(), (service.url(200), f"http://{DEAD}/")
+    results = [node.client.call(url=url, per_host=per_host, **local)[0] for url in urls * 7]
+    assert results == [200, "error"] * 5 + [200, "open"] * 2
+    assert node.client.request("state", **local)["metrics"]["successes"] == (0 if per_host else 7)
+
+
 # -- Life cycle --------------------------------------------------------------------------------
 
-def test_absent_agent_allows_calls(node, service, tmp_path):
-    with node.start_client(REGENT_AGENT_URL=f"http://127.0.0.1:{free_port()}",
+def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
+    with node.start_client(REGENT_AGENT_URL=f"http://{DEAD}",
                            REGENT_CIRCUIT_DIR=str(tmp_path)) as client:
-        assert client.call("payments", service.url(500), count=30) == [500] * 30
+        partial = [500, 200, 500, 200, 200] * 4
+        assert client.call("payments", service.url(*partial), count=20) == partial
+        results = client.call("search", service.url(500), count=30)
+        assert results[:5] == [500] * 5 and "open" in results
 
 
 def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
     name, timed = node.circuit("open"), node.circuit(timeout_ms=100)
     with node.agent_stopped():
         # In shared memory, an operator's override outlives the agent.
-        expected = "open" if node.language == "c" else 500
-        node.wait_results([expected], name, service.url(500))
-        assert node.client.call(name, service.url(500), count=100) == [expected] * 100
+        expected = "open" if node.language == "c" else 200
+        node.wait_results([expected], name, service.url(200))
+        assert node.client.call(name, service.url(200), count=100) == [expected] * 100
         assert node.client.call(timed, service.url("hang")) == ["timeout"]
     node.wait_results(["open"], name, service.url(200))
 
 
-def test_client_survives_agent_restart(node, service):
-    name = node.circuit()
-    node.agent.kill()
-    try:
-        assert node.client.call(name, service.url(200), count=5) == [200] * 5
-    finally:
-        node.agent.start()
+def test_agent_restart_under_load_costs_no_call(node, service):
+    name, url, done = node.circuit(None), service.url(200), threading.Event()
+
+    def load():
+        while not done.wait(0.02):
+            assert node.client.call(name, url, count=8, concurrency=4) == [200] * 8
+
+    def wait_for_calls():
+        goal = service.attempts(url) + 16
+        wait_until(lambda: service.attempts(url) >= goal or calls.done(), 60, "calls arrive")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        calls = pool.submit(load)
+        try:
+            wait_for_calls()
+            node.agent.kill()
+            try:
+                wait_for_calls()
+            finally:
+                node.agent.start()
+            wait_until(lambda: node.agent.metric(ACCEPTED) or calls.done(), 60, "outcomes arrive")
+        finally:
+            done.set()
+    calls.result()
     node.force(name, "open")
     node.wait_results(["open"], name, service.url(200))
-    wait_until(lambda: node.client.call(name, service.url(200)) and node.agent.metric(ACCEPTED),
-               60, "outcomes arrive again")
 
 
 def test_backlog_does_not_grow_with_the_calls(node, service):
