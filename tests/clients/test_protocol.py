@@ -71,6 +71,19 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
         read_until(stream, "new", state="open", admit=0, probe=False, reason="forced open")
 
 
+def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
+    optional = {"passive": True, "slow_ms": 700, "instances": True}
+    put_circuit(dev, "rich", mode="shadow", each="instance", settings={"slow_ms": 700})
+    put_circuit(dev, "plain")
+    with watch(agent, "rich,plain") as stream:
+        read_until(stream, "rich", **optional)
+        assert optional.keys().isdisjoint(read_until(stream, "plain"))
+        dev.regent_json("circuit", "force", "eu/shop/circuit/plain", "closed")
+        read_until(stream, "plain", passive=True)
+        dev.regent_json("circuit", "force", "eu/shop/circuit/rich", "open")
+        assert "passive" not in read_until(stream, "rich", reason="forced open")
+
+
 def test_started_calls_that_hang_count_as_slow(dev, agent):
     put_circuit(dev, "hung", settings={"slow_ms": 500})
     item = {"circuit": "hung", "count": 2000, "generation": 0}

@@ -577,6 +577,7 @@ admission_peek(const struct breakers *breakers, struct str key,
 		.state = breaker_effective(mode, row->state),
 		.allow = true, .reason = "",
 		.generation = row->generation,
+		.passive = mode == BREAKER_SHADOW || mode == BREAKER_FORCED_CLOSED,
 		.settings = row->settings };
 	struct local_breaker_state local = local_breaker_get(breakers, key);
 

@@ -48,6 +48,7 @@ struct admission_result {
 	/* The normalized call settings, or undefined. Like `key`, they are
 	 * valid until the state cache changes. */
 	struct value settings;
+	bool passive; /* Shadow mode or forced closed: clients reject nothing by themselves. */
 	bool counted; /* The call is accounted for elsewhere, or is not made. */
 };
 
@@ -126,6 +127,10 @@ void inflight_end_outcome(struct breakers *breakers, struct str key, struct outc
 
 /* Returns the circuit's slow_ms setting in nanoseconds, or INT64_MAX if it is unset. */
 int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
+
+/* Computes the circuit's slow_ms setting from its spec and the bundle. 0 means unset. */
+int64_t inflight_resolve_slow_ms(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row);
 
 /* -- Local breakers ------------------------------------------------------- */
 

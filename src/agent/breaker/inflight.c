@@ -461,8 +461,8 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 	tracker->cohorts.n = n;
 }
 
-static void
-refresh_settings(const struct breakers *breakers, struct call_tracker *tracker,
+int64_t
+inflight_resolve_slow_ms(const struct breakers *breakers, struct str key,
     const struct row_circuit *row)
 {
 	const struct compiled_bundle *policy =
@@ -470,8 +470,8 @@ refresh_settings(const struct breakers *breakers, struct call_tracker *tracker,
 	struct breaker_settings settings;
 
 	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
-	    str_from_c(tracker->key), row->spec.raw, &settings);
-	tracker->slow_ms = settings.slow_ms;
+	    key, row->spec.raw, &settings);
+	return settings.slow_ms;
 }
 
 void
@@ -507,7 +507,7 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 			}
 			if (now_ns >= tracker->late_until_ns)
 				tracker->late_ns = 0;
-			refresh_settings(breakers, tracker, row);
+			tracker->slow_ms = inflight_resolve_slow_ms(breakers, e->key, row);
 			detect_hung_calls(breakers, tracker, source, now_ns, now_s);
 		}
 	}

@@ -12,6 +12,7 @@
 enum {
 	HEARTBEAT_MS = 800, /* With SCAN_IDLE_MS, this stays below the promised second. */
 	SCAN_IDLE_MS = 100, /* Finds the changes that only the clock causes. */
+	SETTINGS_MS = 1000, /* Resolving a circuit's settings costs too much for every scan. */
 	SCAN_PAUSE_MIN_MS = 2,
 	SCAN_PAUSE_FACTOR = 20, /* Multiple of the CPU time of the last scan. */
 };
@@ -21,6 +22,8 @@ struct watched_circuit {
 	unsigned n_watches;
 	struct buf status; /* JSON without the countdown, which is not a change. */
 	int64_t retry_after_ms;
+	int64_t slow_ms; /* The circuit's setting, or 0. */
+	int64_t settings_due_ns; /* Monotonic. */
 	uint64_t changed_at; /* The set's version at the last change. */
 };
 
@@ -49,7 +52,8 @@ struct circuit_watches {
 };
 
 static struct value
-status_value(struct arena *arena, const struct admission_result *result, bool probe)
+status_value(struct arena *arena, const struct row_circuit *row,
+    const struct admission_result *result, bool probe, int64_t slow_ms)
 {
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
@@ -59,6 +63,9 @@ status_value(struct arena *arena, const struct admission_result *result, bool pr
 	    { "probe", value_bool(probe) },
 	    { "reason", value_string_c(result->reason) },
 	    { "settings", result->settings },
+	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },
+	    { "slow_ms", slow_ms != 0 ? value_int(slow_ms) : VALUE_UNDEF },
+	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 }
 
@@ -79,8 +86,12 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 		bool probe = result.limited &&
 		    admission_has_permit(watches->breakers, key, row, now_ns);
 
-		value_to_json(status_value(arena, &result, probe), JSON_COMPACT,
-		    &watches->scratch);
+		if (clock_mono_ns() >= circuit->settings_due_ns) {
+			circuit->settings_due_ns = clock_mono_ns() + SETTINGS_MS * NS_PER_MS;
+			circuit->slow_ms = inflight_resolve_slow_ms(watches->breakers, key, row);
+		}
+		value_to_json(status_value(arena, row, &result, probe, circuit->slow_ms),
+		    JSON_COMPACT, &watches->scratch);
 		circuit->retry_after_ms = result.retry_after_ms;
 	}
 	if (str_eq(buf_str(&watches->scratch), buf_str(&circuit->status)))
