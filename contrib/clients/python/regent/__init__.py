@@ -2,24 +2,26 @@
 import importlib
 from typing import TYPE_CHECKING
 
-from ._admission import request_context
-from ._call import remaining
-from ._circuit import Circuit, circuit
+from ._admission import Metrics, request_context
+from ._call import instance, remaining
+from ._circuit import PER_HOST, Circuit, circuit
 from ._client import Client, default_client
 from ._errors import CallTimeoutError, CircuitOpenError, ConcurrencyLimitError, RejectedError
 from ._middleware import ASGIMiddleware, WSGIMiddleware
+from ._settings import Defaults
 
 __all__ = [
-    "ASGIMiddleware", "CallTimeoutError", "Circuit", "CircuitOpenError", "Client",
-    "ConcurrencyLimitError", "RejectedError", "WSGIMiddleware", "circuit", "default_client",
-    "remaining", "request_context",
+    "PER_HOST", "ASGIMiddleware", "CallTimeoutError", "Circuit", "CircuitOpenError", "Client",
+    "ConcurrencyLimitError", "Defaults", "Metrics", "RejectedError", "WSGIMiddleware", "circuit",
+    "default_client", "instance", "remaining", "request_context",
 ]
 
-# These are imported on first use, because requests and httpx are optional.
+# These are imported on first use, because requests, httpx and aiohttp are optional.
 _OPTIONAL = {"CircuitAdapter": "._requests", "CircuitTransport": "._httpx",
-             "AsyncCircuitTransport": "._httpx"}
+             "AsyncCircuitTransport": "._httpx", "CircuitMiddleware": "._aiohttp"}
 
 if TYPE_CHECKING:
+    from ._aiohttp import CircuitMiddleware as CircuitMiddleware
     from ._httpx import AsyncCircuitTransport as AsyncCircuitTransport
     from ._httpx import CircuitTransport as CircuitTransport
     from ._requests import CircuitAdapter as CircuitAdapter

@@ -1,18 +1,43 @@
-"""The state of a circuit, and the decision whether to admit a call."""
-import math
+"""The state that all calls through one circuit share."""
 import threading
-from collections.abc import Iterator, Mapping
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, NamedTuple
+from time import monotonic
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from urllib.parse import quote
 
-from ._agent import ERRORS, Agent, log
-from ._errors import RejectedError
-from ._reporter import Counters, Reporter
-from ._retry import Classifier, RetryBudget
+from ._agent import ERRORS, log
+from ._breaker import LocalBreaker, State
+from ._reporter import Counters
+from ._retry import RetryBudget
+from ._settings import Snapshot
+
+if TYPE_CHECKING:
+    from ._call import Call
+    from ._client import Client
 
 CHECK_TIMEOUT_S = 1
+FIRST_LINE_WAIT_S = 1
+INSTANCES_MAX = 256
+INSTANCE_IDLE_MS = 60_000  # An instance that is unused for this long gives up its watch.
+SWEEP_INTERVAL_S = 0.1
+
+Listener = Callable[[State, State], object]
+
+
+class Metrics(NamedTuple):
+    """A circuit in this process. Attempts and rejected calls count from its start."""
+
+    state: State
+    source: Literal["agent", "local"]
+    in_flight: int
+    successes: int
+    failures: int
+    neutral: int
+    retries: int
+    rejected: int
 
 
 class Check(NamedTuple):
@@ -23,7 +48,7 @@ class Check(NamedTuple):
     probe: bool = False
 
 
-_context = ContextVar("regent.request", default=Check())
+request = ContextVar("regent.request", default=Check())
 
 
 @contextmanager
@@ -33,82 +58,146 @@ def request_context(metadata: Mapping[str, object] | None = None, key: str = "")
     While a circuit rejects calls, the policy sees `metadata` as input.request.metadata and can
     make an exception. While it sheds load, calls with the same `key` get the same decision.
     """
-    token = _context.set(Check(metadata, key))
+    token = request.set(Check(metadata, key))
     try:
         yield
     finally:
-        _context.reset(token)
+        request.reset(token)
 
 
-class Snapshot:
-    """One circuit in a line of the watch. It is immutable, and times are in seconds."""
+class Instance:
+    """One instance of a dependency. `remote` is NAME@INSTANCE while that is watched."""
 
-    def __init__(self, fields: Mapping[str, Any]) -> None:
-        self.state: str = fields.get("state", "unknown")
-        self.generation: int | None = fields.get("generation")
-        self.admit = float(fields.get("admit", 100))
-        self.admits_all = self.admit >= 100
-        self.probe = bool(fields.get("probe"))
-        self.reason: str = fields.get("reason") or self.state
-        self.retry_after: float = fields.get("retry_after_ms", 0) / 1000
-        self.settings: dict[str, Any] | None = fields.get("settings")
-        settings = self.settings or {}
-        self.retries: dict[str, Any] = settings.get("retries", {})
-        self.budget: dict[str, float] = settings.get("retry_budget", {})
-        self.max_concurrency = int(settings.get("max_concurrency", 0))
-        self.timeout: float = settings.get("timeout_ms", 0) / 1000 or math.inf
-        self.try_timeout: float = min(
-            self.timeout, self.retries.get("per_try_timeout_ms", 0) / 1000 or math.inf)
+    __slots__ = ("name", "breaker", "remote", "used")
+
+    def __init__(self, name: str) -> None:
+        self.name, self.breaker, self.used = name, LocalBreaker(), 0
+        self.remote: Admission | None = None
 
 
 class Admission:
-    """What all calls through one circuit share. `counters.lock` guards it."""
+    """One name. `lock` guards it, and is taken before the lock of an instance's `remote`."""
 
-    def __init__(self, name: str, agent: Agent, reporter: Reporter) -> None:
-        self.name = name
-        self.snapshot = Snapshot({})
-        self._agent = agent
+    def __init__(self, name: str, client: "Client") -> None:
+        self.name, self.client = name, client
+        self.snapshot = Snapshot({}, live=False)
+        self.breaker = LocalBreaker()
+        self.state: State = "closed"
+        self.listeners: tuple[Listener, ...] = ()
+        self.waiting = False  # For the first line.
+        self.rotation = 0
+        self._instances: OrderedDict[str, Instance] = OrderedDict()
         self._credit = 0.0
         self._probe_denied_at: Snapshot | None = None
         self._warned = False
-        self.reset(reporter)
+        self.reset()
 
-    def reset(self, reporter: Reporter) -> None:
+    def reset(self) -> None:
         """Creates the state that a forked child must not inherit."""
-        self.reporter = reporter
-        self.counters = Counters("circuit", self.name)
+        self.counters = Counters("circuit", self.name, self.sweep)
+        self.lock = self.counters.lock
+        self.totals = dict.fromkeys(Metrics._fields[3:], 0)
         self.budget = RetryBudget()
         self.ready = threading.Event()
         self.probing = False
+        self.unread: dict[Call, float] = {}  # When each ends unless its body is read.
+        self.events: deque[tuple[State, State]] = deque()
+        self._notifying = threading.Lock()
+        self._next_sweep = self._wait_end = 0.0
+
+    # -- State -------------------------------------------------------------------------------
 
     def update(self, fields: Mapping[str, Any] | None) -> None:
         if fields is None and not self._warned:
             self._warned = True
-            log.warning("unknown Regent circuit, allowing all calls: circuit=%s", self.name)
-        self.snapshot = Snapshot(fields or {})
+            log.warning("unknown Regent circuit, using a local breaker: circuit=%s", self.name)
+        self._replace(Snapshot(fields or {}, live=fields is not None))
         self.ready.set()
 
     def disconnect(self) -> None:
-        """Allows all calls, with the last known settings."""
         self.ready.clear()
-        self.snapshot = Snapshot({"settings": self.snapshot.settings})
+        self._replace(Snapshot(self.snapshot.lasting, live=False))
 
-    def plan_check(self, snapshot: Snapshot) -> Check | None:
+    def _replace(self, snapshot: Snapshot) -> None:
+        with self.lock:
+            if not self.breaker.forced and (snapshot.live != self.snapshot.live
+                                            or snapshot.passive or not snapshot.admits_all):
+                self.breaker.force(None)
+            self.snapshot, self.waiting = snapshot, False
+            self.refresh_state()
+        self.notify()
+
+    def force(self, state: State | None) -> None:
+        with self.lock:
+            self.breaker.force(state)
+            self.refresh_state()
+        self.notify()
+
+    def refresh_state(self) -> None:
+        """Queues an event if the state has changed. Call notify() after unlocking."""
+        breaker = self.breaker
+        state = self.snapshot.state if breaker.state == "closed" and not breaker.forced \
+            else breaker.state
+        if state != self.state:
+            self.events.append((self.state, state))
+            self.state = state
+
+    def notify(self) -> None:
+        """Delivers the queued events in order, unless another thread is doing so."""
+        while self.events and self._notifying.acquire(blocking=False):
+            try:
+                if self.events:
+                    old, new = self.events.popleft()
+                    for listener in self.listeners:
+                        try:
+                            listener(old, new)
+                        except Exception:
+                            log.exception("a state listener failed: circuit=%s", self.name)
+            finally:
+                self._notifying.release()
+
+    def metrics(self) -> Metrics:
+        self.sweep()
+        with self.lock:
+            return Metrics(self.state, "agent" if self.snapshot.live else "local",
+                           self.counters.in_flight, **self.totals)
+
+    def sweep(self) -> None:
+        """Ends the calls whose bodies nobody reads. Doing so on use needs no timer."""
+        if self.unread and (now := monotonic()) >= self._next_sweep:
+            self._next_sweep = now + SWEEP_INTERVAL_S
+            for call, end in self.unread.copy().items():
+                if now >= end and self.unread.pop(call, None) is not None:
+                    call.end()
+
+    def must_wait(self) -> bool:
+        """Returns true while calls have to wait for the first line."""
+        watch, now = self.client._watch, monotonic()
+        self._wait_end = self._wait_end or now + FIRST_LINE_WAIT_S
+        if self.waiting and now >= self._wait_end:
+            watch.failing = True
+        if watch.failing:
+            self.waiting = False
+        return self.waiting and not self.breaker.forced
+
+    # -- The agent's decisions ---------------------------------------------------------------
+
+    def plan_check(self) -> Check | None:
         """Returns what to ask the agent, or None if the client decides."""
-        check = _context.get()
+        check, snapshot = request.get(), self.snapshot
         if check.metadata or (check.key and snapshot.admit > 0):
             return check
         if snapshot.probe and not self.probing and snapshot is not self._probe_denied_at:
             return check._replace(probe=True)
         return None
 
-    def decide_locally(self, snapshot: Snapshot, classifier: Classifier) -> None:
-        """Admits `admit` percent of the calls, evenly spaced, and raises for the others."""
-        self._credit += snapshot.admit
+    def take_share(self) -> bool:
+        """Returns true for `admit` percent of the calls, evenly spaced."""
+        self._credit += self.snapshot.admit
         if self._credit < 100:
-            self.counters.rejected += 1
-            raise self.rejection(classifier.open_error, snapshot.reason, snapshot.retry_after)
+            return False
         self._credit -= 100
+        return True
 
     def ask(self, check: Check) -> dict[str, Any] | None:
         """Returns the agent's decision, or None if there is none. It blocks: do not lock."""
@@ -119,7 +208,7 @@ class Admission:
                 body = {"request": {"metadata": dict(check.metadata)}, "key": check.key}
             elif check.key:
                 path += f"?key={quote(check.key, safe='')}"
-            decision: dict[str, Any] = self._agent.request(path, body, CHECK_TIMEOUT_S)
+            decision: dict[str, Any] = self.client._agent.request(path, body, CHECK_TIMEOUT_S)
             return decision if isinstance(decision["allow"], bool) else None
         except ERRORS as error:
             log.debug("cannot check a call: circuit=%s error=%s", self.name, error)
@@ -130,7 +219,33 @@ class Admission:
         self._probe_denied_at = None if allowed else snapshot
         self.probing = False
 
-    def rejection(self, error: type[RejectedError], reason: str,
-                  retry_after: float = 0) -> RejectedError:
-        return error(f"circuit {self.name} rejected the call: {reason}", circuit=self.name,
-                     reason=reason, retry_after=retry_after)
+    # -- Instances ---------------------------------------------------------------------------
+
+    def instance(self, name: str, now: int) -> Instance:
+        """Returns an instance, which then is the most recently used one."""
+        instances = self._instances
+        if instance := instances.get(name):
+            instances.move_to_end(name)
+        else:
+            instance = instances[name] = Instance(name)
+            if len(instances) > INSTANCES_MAX:
+                self._unwatch(instances.popitem(last=False)[1])
+            for other in instances.values():
+                if other.used < now - INSTANCE_IDLE_MS:
+                    self._unwatch(other)
+        instance.used = now
+        if self.snapshot.instances and not instance.remote:
+            instance.remote = self.client._watch_instance(f"{self.name}@{name}")
+        return instance
+
+    def _unwatch(self, instance: Instance) -> None:
+        if instance.remote:
+            self.client._unwatch_instance(instance.remote)
+            instance.remote = None
+
+    def honors_ejections(self, names: Sequence[str]) -> bool:
+        """Returns true if a minority of `names`, or else of all instances, is ejected."""
+        if self.snapshot.passive or self.breaker.forced:
+            return False
+        instances = [self._instances.get(name) for name in names or self._instances]
+        return 2 * sum(1 for i in instances if i and i.breaker.state != "closed") <= len(instances)

@@ -1,21 +1,38 @@
-"""One call through a circuit: admission, attempts, deadline and retries."""
-import asyncio
+"""The bookkeeping of one call: admission, instance, outcomes and retries. None of it blocks."""
 import random
-from collections.abc import Awaitable, Callable
+from asyncio import CancelledError
+from collections.abc import Iterator
 from contextvars import ContextVar
 from math import inf
-from time import monotonic, sleep
-from types import CoroutineType
-from typing import Any, TypeVar
+from time import monotonic
+from typing import Any
 
-from ._admission import CHECK_TIMEOUT_S, Admission, Check
-from ._retry import Classifier, Failure
+from ._admission import Admission, Check, Instance, request
+from ._agent import log
+from ._breaker import RETRY_AFTER_MAX_MS, LocalBreaker
+from ._errors import RejectedError
+from ._outcome import (ERROR, FINAL, NEUTRAL, NOT_SENT, SUCCESS, TIMEOUT, Kind, Outcome,
+                       response_outcome)
+from ._settings import Options
 
-RETRY_AFTER_MAX_S = 10
+EJECTION_MS = 10000
+POLL_INTERVAL_S = 0.002
 TIMER_RESOLUTION_S = 0.001
+REPORTS = {"successes": "ok", "failures": "failed", "neutral": "neutral"}
 
-T = TypeVar("T")
-_deadline = ContextVar("regent.deadline", default=inf)
+current: ContextVar["Call | None"] = ContextVar("regent.call", default=None)
+
+
+def _enclosing(call: "Call | None") -> Iterator["Call"]:
+    """Yields the calls whose functions still run. A task or a forked child can outlive them."""
+    while call:
+        if call.active and call.counters is call.admission.counters:
+            yield call
+        call = call.outer
+
+
+def _deadline(call: "Call | None") -> float:
+    return min((each.deadline for each in _enclosing(call)), default=inf)
 
 
 def remaining() -> float | None:
@@ -23,233 +40,319 @@ def remaining() -> float | None:
 
     The result is always positive, so that it is valid as the timeout of a socket.
     """
-    deadline = _deadline.get()
+    deadline = _deadline(current.get())
     return None if deadline == inf else max(deadline - monotonic(), TIMER_RESOLUTION_S)
 
 
+def instance() -> str | None:
+    """Returns the one of `instances` that the current attempt must use, or None without a list."""
+    call = next(_enclosing(current.get()), None)
+    return call.chosen if call else None
+
+
 class Call:
-    """The bookkeeping that run() and run_async() share. None of its methods block."""
+    """One call. admit() comes first, and apply() must follow whenever `check` is set."""
 
-    __slots__ = ("admission", "classifier", "counters", "snapshot", "check", "generation",
-                 "first_start", "start", "deadline", "retries", "running", "ended")
+    # Most calls never change these.
+    outer: "Call | None" = None  # The call in whose function this one began.
+    owner: "Call | None" = None  # The enclosing call on the same circuit, which has the permit.
+    nested: Outcome | None = None  # Of the last call that this one owns.
+    check: Check | None = None
+    instance: Instance | None = None
+    chosen: str | None = None
+    denied: tuple[str, ...] = ()  # The instances that the agent refused for this attempt.
+    outcome = FINAL  # Of the last attempt. Without one, the call was rejected.
+    retries = 0
+    first_start = answered = 0.0
+    deadline = outer_deadline = inf
+    asked = False  # The agent admitted the attempt.
+    active = False  # The function is executing.
+    running = False  # The attempt has not been counted.
+    admitted = False  # The call has a place in the concurrency limit.
 
-    def __init__(self, admission: Admission, classifier: Classifier) -> None:
-        """Takes a concurrency slot or raises. If `check` is set, apply() must follow."""
-        self.admission = admission
-        self.classifier = classifier
-        self.counters = counters = admission.counters
-        self.snapshot = snapshot = admission.snapshot
-        self.check: Check | None = None
-        self.retries = 0
-        self.running = self.ended = False
-        with counters.lock:
-            if not snapshot.admits_all:
-                self.check = admission.plan_check(snapshot)
-                if not self.check:
-                    admission.decide_locally(snapshot, classifier)
-            if 0 < snapshot.max_concurrency <= counters.in_flight:
-                counters.rejected += 1
-                raise admission.rejection(
-                    classifier.limit_error, f"max_concurrency of {snapshot.max_concurrency} reached")
-            counters.in_flight += 1
-            if self.check:
-                admission.probing |= self.check.probe
-            else:
-                self._begin(snapshot.generation)
+    def __init__(self, admission: Admission, options: Options, kind: Kind) -> None:
+        self.admission = self.subject = admission  # The subject is the name that is reported.
+        self.options, self.kind, self.counters = options, kind, admission.counters
+        if outer := current.get():
+            self.outer = next(_enclosing(outer), None)
+            self.outer_deadline = _deadline(outer)
+            self.owner = next((c for c in _enclosing(outer) if c.admission is admission), None)
+
+    def waits(self) -> Iterator[float]:
+        """Yields pauses until the first line arrives. Polling suits threads and tasks alike."""
+        now = monotonic()
+        end = now + min(self.kind.timeout, self.outer_deadline - now) / 2
+        while not self.owner and self.admission.must_wait() and monotonic() < end:
+            yield POLL_INTERVAL_S
+
+    # -- Admission ---------------------------------------------------------------------------
+
+    def admit(self) -> None:
+        """Begins the first attempt, sets `check`, or raises."""
+        admission = self.admission
+        if self.outer and monotonic() >= self.outer_deadline:
+            raise self.timeout_error()
+        if admission.unread:
+            admission.sweep()
+        try:
+            with admission.lock:
+                self.snapshot = snapshot = admission.snapshot
+                self.limits = self.options.limits(snapshot)
+                if self.owner:
+                    self.chosen = self.owner.chosen
+                    self._choose()
+                else:
+                    self._admit()
+        finally:
+            if admission.events:
+                admission.notify()
+
+    def _admit(self) -> None:
+        admission, breaker, check = self.admission, self.admission.breaker, None
+        if self.kind.address and not self.options.instances:
+            own = admission.instance(self.kind.address, admission.client._clock()).breaker
+            if own.state != "closed" and admission.honors_ejections(()):
+                self._ask_breaker(own, f"instance {self.kind.address} is ejected", report=False)
+        if breaker.state != "closed":
+            self._ask_breaker(breaker, "forced open by the application" if breaker.forced
+                              else "the local breaker is open", report=True)
+        elif not self.snapshot.admits_all and not breaker.forced:
+            check = admission.plan_check()
+            if not check:
+                self._take_share()
+        if self.counters.in_flight >= self.limits.concurrency:
+            raise self._reject(self.kind.limit_error,
+                               f"the limit of {self.limits.concurrency} calls is reached", 0, True)
+        self.counters.in_flight += 1
+        self.admitted = True
+        if check:
+            self._plan(admission, check)
+        else:
+            self._choose()
+
+    def _ask_breaker(self, breaker: LocalBreaker, reason: str, report: bool) -> None:
+        now = self.admission.client._clock()
+        if not breaker.admit(now):
+            delay = 0 if breaker.forced else (breaker.until - now) / 1000
+            raise self._reject(self.kind.open_error, reason, delay, report)
+        self.admission.refresh_state()
+
+    def _take_share(self) -> None:
+        if not self.admission.take_share():
+            snapshot = self.admission.snapshot
+            raise self._reject(self.kind.open_error, snapshot.reason, snapshot.retry_after, True)
+
+    def _reject(self, error: type[RejectedError], reason: str, retry_after: float,
+                report: bool) -> RejectedError:
+        name = self.admission.name
+        self.admission.totals["rejected"] += 1
+        self.counters.rejected += report
+        return error(f"circuit {name} rejected the call: {reason}", circuit=name, reason=reason,
+                     retry_after=retry_after)
+
+    def _plan(self, subject: Admission, check: Check) -> None:
+        self.subject, self.check, self.snapshot = subject, check, subject.snapshot
+        subject.probing |= check.probe
 
     def apply(self, decision: dict[str, Any] | None) -> None:
-        """Starts the first attempt or raises, according to the result of the check."""
-        admission = self.admission
-        with self.counters.lock:
+        """Like admit(), with the result of `check`."""
+        subject, allowed = self.subject, bool(decision and decision["allow"])
+        with self.admission.lock:
             if self.check and self.check.probe:
-                admission.end_probe(self.snapshot, bool(decision and decision["allow"]))
-                self.check = self.check._replace(probe=False)
-            if decision is None:
-                self.check = None
-                admission.decide_locally(admission.snapshot, self.classifier)
-                self._begin(admission.snapshot.generation)
-            elif decision["allow"]:
-                self._begin(decision.get("generation"))
+                subject.end_probe(self.snapshot, allowed)
+            self.check = None
+            if subject is self.admission:
+                if not decision:
+                    self._take_share()
+                elif not allowed:
+                    raise self._reject(self.kind.open_error, decision.get("reason", ""),
+                                       decision.get("retry_after_ms", 0) / 1000, False)
+                self._choose(decision)
+            elif allowed or (not decision and subject.take_share()):
+                self._begin(subject, decision)
             else:
-                raise admission.rejection(self.classifier.open_error, decision.get("reason", ""),
-                                          decision.get("retry_after_ms", 0) / 1000)
+                self.denied += (subject.name,)
+                self._choose()
 
-    def _begin(self, generation: int | None) -> None:
-        self.generation = generation
-        self.running = True
+    def _choose(self, decision: dict[str, Any] | None = None) -> None:
+        """Picks the instance, and begins the attempt or sets `check`."""
+        admission, names = self.admission, self.options.instances
+        if not names and (self.owner or not self.kind.address):
+            return self._begin(admission, decision)
+        names, now = tuple(names), admission.client._clock()  # The application may change them.
+        candidates, first = names or (self.kind.address,), admission.rotation
+        uses_remotes = admission.snapshot.instances and admission.snapshot.admits_all and \
+            not admission.breaker.forced and not decision
+        for position in range(first, first + len(candidates) + 1):
+            self.instance = each = admission.instance(candidates[position % len(candidates)], now)
+            last_resort = position == first + len(candidates)
+            if names:
+                self.chosen, admission.rotation = each.name, position + 1
+                if each.breaker.state != "closed" and not last_resort and \
+                        admission.honors_ejections(names) and not (
+                            now >= each.breaker.until + EJECTION_MS and each.breaker.admit(now)):
+                    continue
+            remote = each.remote
+            if not (uses_remotes and remote and remote.snapshot.live):
+                return self._begin(admission, decision)
+            if remote.snapshot.admits_all:
+                return self._begin(remote, None)
+            if last_resort:
+                return self._begin(remote, None, permitted=False)
+            if remote.name not in self.denied:
+                if not self.owner and (check := remote.plan_check()):
+                    return self._plan(remote, check)
+                if remote.take_share():
+                    return self._begin(remote, None)
+
+    def _begin(self, subject: Admission, decision: dict[str, Any] | None,
+               permitted: bool = True) -> None:
+        self.subject, self.running = subject, True
         self.start = now = monotonic()
-        self.deadline = now + self.snapshot.try_timeout
-        if not self.check:  # The agent counts the attempts that it admits.
-            started = self.counters.started
-            started[generation] = started.get(generation, 0) + 1
-        if self.snapshot.retries and not self.retries:
+        if self.owner:
+            self.deadline = self.owner.deadline
+            return
+        limits = self.limits
+        self.deadline = now + limits.try_timeout
+        if decision:  # The agent counts the attempts that it admits.
+            self.asked, self.generation = True, decision.get("generation")
+        else:
+            self.generation = subject.snapshot.generation if permitted else None
+            subject.counters.start(self.generation)
+        if self.retries:
+            self.admission.totals["retries"] += 1
+            self.deadline = min(self.deadline, self.first_start + limits.timeout)
+        elif limits.retries:
             self.first_start = now
             self.admission.budget.deposit(now)
 
-    def end(self, outcome: str) -> None:
-        """Releases the slot, and records `outcome` if an attempt is still running."""
-        counters = self.counters
-        now = monotonic()
-        self.ended = True
-        with counters.lock:
-            counters.in_flight -= 1
-            if self.running:
-                if now > self.deadline:
-                    outcome = "failed"
-                counters.record(outcome, self.generation, self.retries > 0 and outcome != "neutral",
-                                now - self.start)
-            elif self.check and self.check.probe:
-                self.admission.end_probe(self.snapshot, False)
-        if self.check or outcome == "failed":
-            self.admission.reporter.urgent.set()
+    # -- Outcomes ----------------------------------------------------------------------------
 
-    def fail(self, failure: Failure) -> float | None:
-        """Records a failed attempt. Returns the delay before a retry, or None to give up."""
-        now = monotonic()
+    def timeout_error(self) -> Exception:
+        return self.kind.timeout_error(f"call through circuit {self.admission.name} timed out")
+
+    def is_late(self) -> bool:
+        return monotonic() + TIMER_RESOLUTION_S >= self.deadline
+
+    def judge_result(self, result: Any) -> Outcome:
+        self.answered = monotonic()
+        if self.answered > self.deadline:
+            self.outcome = FINAL
+            return FINAL
+        outcome = response_outcome(result)
+        if not outcome:
+            outcome = SUCCESS
+            if self.nested and self.nested.metric == "failures":
+                outcome = self.nested._replace(condition="")
+        self.outcome = self._classify(result, None, outcome) if self.options.classify else outcome
+        return self.outcome
+
+    def judge_error(self, error: BaseException) -> Outcome:
+        self.answered = now = monotonic()
+        if not isinstance(error, Exception):
+            timed_out = isinstance(error, CancelledError) and (
+                now - self.start >= self.limits.slow
+                or now + TIMER_RESOLUTION_S >= min(self.deadline, self.outer_deadline))
+            self.outcome = FINAL if timed_out else NEUTRAL
+        elif now + TIMER_RESOLUTION_S >= self.outer_deadline:
+            self.outcome = FINAL
+        elif self.is_late():
+            self.outcome = NOT_SENT if self.kind.error(error) is NOT_SENT else TIMEOUT
+        else:
+            self.outcome = self._classify(
+                None, error, NEUTRAL if isinstance(error, RejectedError) else self.kind.error(error))
+        return self.outcome
+
+    def _classify(self, result: Any, error: Exception | None, default: Outcome) -> Outcome:
+        try:
+            verdict = self.options.classify(result, error) if self.options.classify else None
+            return {None: default, "success": SUCCESS, "neutral": NEUTRAL,
+                    "failure": default if default.metric == "failures" else ERROR}[verdict]
+        except Exception:
+            log.exception("a classifier failed or returned an unknown value: circuit=%s",
+                          self.admission.name)
+            return NEUTRAL
+
+    def _count(self) -> None:
+        """Records the outcome of the running attempt, with the lock held."""
+        admission, outcome, snapshot = self.admission, self.outcome, self.admission.snapshot
         self.running = False
+        failed = outcome.metric == "failures"
+        telling = outcome is not NEUTRAL and not (outcome.status == 429 and request.get().key)
+        if telling and self.instance:
+            self._feed(self.instance.breaker, failed)
+        if self.owner:
+            self.owner.nested = outcome
+            return
+        if telling and snapshot.admits_all and not snapshot.passive:
+            self._feed(admission.breaker, failed and (not snapshot.live or outcome.retry_after > 0))
+            if failed or admission.state != "closed":
+                admission.refresh_state()
+        admission.totals[outcome.metric] += 1
+        with self.subject.lock:
+            self.subject.counters.record(
+                "overload" if outcome.status else REPORTS[outcome.metric], self.generation,
+                self.retries > 0 and outcome is not NEUTRAL, self.answered - self.start)
+        if failed or self.asked:
+            admission.client._reporter.urgent.set()
+
+    def _feed(self, breaker: LocalBreaker, failed: bool) -> None:
+        if failed:
+            breaker.failure(self.admission.client._clock(),
+                            int(min(self.outcome.retry_after * 1000, RETRY_AFTER_MAX_MS)))
+        else:
+            breaker.success()
+
+    def end(self) -> None:
+        """Counts a running attempt as last judged, and frees everything. It is idempotent."""
+        admission = self.admission
         with self.counters.lock:
-            self.counters.record("overload" if failure.condition == "overload" else "failed",
-                                 self.generation, self.retries > 0, now - self.start)
-            delay = self._backoff(failure, now)
-        self.admission.reporter.urgent.set()
+            if self.running:
+                self._count()
+            elif self.check and self.check.probe:
+                self.subject.end_probe(self.snapshot, False)
+            self.counters.in_flight -= self.admitted
+            self.admitted, self.check, self.outer = False, None, None
+        if admission.events:
+            admission.notify()
+
+    # -- Retries -----------------------------------------------------------------------------
+
+    def fail(self) -> float | None:
+        """Counts a failed attempt. Returns the delay before a retry, or None to give up."""
+        with self.counters.lock:
+            self._count()
+            delay = self._backoff(monotonic())
+        self.admission.notify()
         return delay
 
-    def fail_with(self, error: Exception) -> tuple[float | None, Exception | None]:
-        """Like fail(). Also returns the timeout to raise instead of `error`, if one expired."""
-        failure = self.classifier.error(error)
-        if monotonic() + TIMER_RESOLUTION_S >= self.deadline:
-            if not failure or failure.condition != "connect_failure":
-                failure = Failure("timeout")
-            return self.fail(failure), self.classifier.timeout_error(
-                f"call through circuit {self.admission.name} timed out")
-        if failure:
-            return self.fail(failure), None
-        self.end("ok")
-        return None, None
+    def _may_retry(self, at: float) -> bool:
+        snapshot = self.admission.snapshot
+        return snapshot.admits_all and snapshot.limit == inf and \
+            self.admission.breaker.state == "closed" and at + TIMER_RESOLUTION_S < min(
+                self.first_start + self.limits.timeout, self.outer_deadline)
 
-    def _backoff(self, failure: Failure, now: float) -> float | None:
-        policy, budget, condition = self.snapshot.retries, self.snapshot.budget, failure.condition
-        if self.retries >= policy.get("max", 0) or not self.admission.snapshot.admits_all:
+    def _backoff(self, now: float) -> float | None:
+        policy, budget, outcome = self.limits.retries, self.limits.budget, self.outcome
+        if self.owner or self.retries >= policy.get("max", 0):
             return None
-        listed = condition in policy["on"] or (
-            condition == "gateway_error" and "5xx" in policy["on"])
-        safe = self.classifier.replayable and (
-            self.classifier.idempotent or condition == "connect_failure"
-            or policy["non_idempotent"])
-        if not listed or not safe or failure.retry_after > RETRY_AFTER_MAX_S:
+        listed = outcome.condition in policy["on"] or (
+            outcome.condition == "gateway_error" and "5xx" in policy["on"])
+        if not listed or not self.kind.may_repeat(self.options.retry, outcome) or \
+                outcome.retry_after * 1000 > RETRY_AFTER_MAX_MS:
             return None
         ceiling_ms = min(policy["backoff_ms"] * 2 ** self.retries, policy["max_backoff_ms"])
-        delay = max(failure.retry_after, random.uniform(0, ceiling_ms / 1000))
-        if now + delay + TIMER_RESOLUTION_S >= self.first_start + self.snapshot.timeout:
-            return None
-        allowed = self.admission.budget.withdraw(now, budget["ratio"], budget["min_per_second"])
+        delay = max(outcome.retry_after, random.uniform(0, ceiling_ms / 1000))
+        allowed = self._may_retry(now + delay) and \
+            self.admission.budget.withdraw(now, budget["ratio"], budget["min_per_second"])
         return delay if allowed else None
 
     def retry(self) -> bool:
-        """Starts the next attempt, unless the circuit opened or time ran out during backoff."""
-        current, deadline = self.admission.snapshot, self.first_start + self.snapshot.timeout
-        if not current.admits_all or monotonic() >= deadline:
-            return False
-        self.retries += 1
-        self.check = None
+        """Like admit(). Returns false if the circuit opened or time ran out during backoff."""
         with self.counters.lock:
-            self._begin(current.generation)
-        self.deadline = min(self.deadline, deadline)
+            if not self._may_retry(monotonic()):
+                return False
+            self.retries += 1
+            self.asked, self.nested, self.denied = False, None, ()
+            self._choose()
         return True
-
-
-def run(admission: Admission, classifier: Classifier, function: Callable[..., T],
-        args: tuple[Any, ...], kwargs: dict[str, Any]) -> T:
-    """Calls `function` in this thread, which must honor remaining() by itself."""
-    call = Call(admission, classifier)
-    try:
-        if call.check:
-            call.apply(admission.ask(call.check))
-        while True:
-            token = _deadline.set(call.deadline) if call.deadline < _deadline.get() else None
-            try:
-                result = function(*args, **kwargs)
-            except Exception as error:
-                delay, timeout = call.fail_with(error)
-                if _retry(call, delay):
-                    continue
-                if timeout:
-                    raise timeout from error
-                raise
-            finally:
-                if token:
-                    _deadline.reset(token)
-            if isinstance(result, CoroutineType):
-                result.close()
-                raise TypeError("the function returned a coroutine: use call_async()")
-            failure = classifier.result(result)
-            if not failure:
-                call.end("ok")
-                return result
-            if not _retry(call, call.fail(failure)):
-                return result
-            result.close()  # type: ignore[attr-defined]  # Only HTTP responses can be failures.
-    finally:
-        if not call.ended:
-            call.end("neutral")
-
-
-async def run_async(admission: Admission, classifier: Classifier,
-                    function: Callable[..., Awaitable[T]], args: tuple[Any, ...],
-                    kwargs: dict[str, Any]) -> T:
-    """Awaits `function`, and cancels it at the deadline."""
-    call = Call(admission, classifier)
-    try:
-        if call.check:
-            call.apply(await _ask_async(admission, call.check))
-        while True:
-            token = _deadline.set(call.deadline) if call.deadline < _deadline.get() else None
-            try:
-                limit = None if call.deadline == inf else call.deadline - monotonic()
-                result = await asyncio.wait_for(function(*args, **kwargs), limit)
-            except Exception as error:
-                delay, timeout = call.fail_with(error)
-                if await _retry_async(call, delay):
-                    continue
-                if timeout:
-                    raise timeout from error
-                raise
-            finally:
-                if token:
-                    _deadline.reset(token)
-            failure = classifier.result(result)
-            if not failure:
-                call.end("ok")
-                return result
-            discard = True  # Cancellation during backoff must also free the connection.
-            try:
-                discard = await _retry_async(call, call.fail(failure))
-                if not discard:
-                    return result
-            finally:
-                if discard:
-                    await result.aclose()  # type: ignore[attr-defined]
-    finally:
-        if not call.ended:
-            call.end("neutral")
-
-
-async def _ask_async(admission: Admission, check: Check) -> dict[str, Any] | None:
-    try:  # The limit includes the wait for a free thread.
-        return await asyncio.wait_for(asyncio.to_thread(admission.ask, check), CHECK_TIMEOUT_S)
-    except asyncio.TimeoutError:
-        return None
-
-
-def _retry(call: Call, delay: float | None) -> bool:
-    if delay is None:
-        return False
-    sleep(delay)
-    return call.retry()
-
-
-async def _retry_async(call: Call, delay: float | None) -> bool:
-    if delay is None:
-        return False
-    await asyncio.sleep(delay)
-    return call.retry()

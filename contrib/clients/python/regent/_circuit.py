@@ -1,14 +1,21 @@
-"""Circuits around functions."""
+"""Handles on circuits."""
 import copy
 import functools
 import inspect
-from collections.abc import Awaitable, Callable
-from typing import Any, ParamSpec, TypeVar, cast
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Literal, ParamSpec, TypeVar, cast
 
-from ._admission import Admission
-from ._call import run, run_async
+from ._admission import Admission, Listener, Metrics
+from ._breaker import State
+from ._call import Call
 from ._client import Client, default_client
-from ._retry import Classifier
+from ._outcome import Classify, HTTPKind, Kind
+from ._run import run, run_async
+from ._settings import Defaults, Options
+
+PER_HOST = "(per host)"
+"""As the name of an HTTP wrapper's circuit, selects one circuit for each host."""
+FUNCTION = Kind()
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -18,14 +25,14 @@ F = TypeVar("F", bound=Callable[..., Any])
 class Circuit:
     """A thread-safe handle on a circuit, which is also a decorator. See circuit()."""
 
-    def __init__(self, admission: Admission, classifier: Classifier) -> None:
+    def __init__(self, admission: Admission, options: Options) -> None:
         self._admission = admission
-        self._classifier = classifier
+        self._options = options
 
     @property
-    def state(self) -> str:
-        """One of "unknown", "closed", "open" and "half_open"."""
-        return self._admission.snapshot.state
+    def state(self) -> State:
+        """The state as this process sees it."""
+        return self._admission.state
 
     @property
     def settings(self) -> dict[str, Any] | None:
@@ -34,39 +41,80 @@ class Circuit:
 
     def ready(self, timeout: float = 1) -> bool:
         """Blocks until the agent has sent the state. Returns false after `timeout` seconds."""
-        return self._admission.ready.wait(timeout)
+        return not self._admission.client._local and self._admission.ready.wait(timeout)
+
+    def metrics(self) -> Metrics:
+        return self._admission.metrics()
+
+    def on_state_change(self, listener: Listener) -> Callable[[], None]:
+        """Calls listener(old, new) at each change. Returns a function that removes it.
+
+        It runs in the thread of a call or of the watch, so it must not block.
+        """
+        admission = self._admission
+
+        def remove() -> None:
+            with admission.lock:
+                admission.listeners = tuple(f for f in admission.listeners if f is not listener)
+
+        with admission.lock:
+            admission.listeners += (listener,)
+        return remove
+
+    def force(self, state: Literal["open", "closed"] | None) -> None:
+        """Holds a state in this process, whatever the agent says. None releases it."""
+        if state not in ("open", "closed", None):
+            raise ValueError(f"cannot force {state!r}: expected 'open', 'closed' or None")
+        self._admission.force(state)
 
     def call(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function or raises RejectedError. It is not interrupted: see remaining()."""
-        return run(self._admission, self._classifier, function, args, kwargs)
+        return run(Call(self._admission, self._options, FUNCTION), function, args, kwargs)
 
     async def call_async(self, function: Callable[P, Awaitable[T]], /, *args: P.args,
                          **kwargs: P.kwargs) -> T:
         """Awaits a function or raises RejectedError. It is canceled at the deadline."""
-        return await run_async(self._admission, self._classifier, function, args, kwargs)
+        return await run_async(Call(self._admission, self._options, FUNCTION), function,
+                               args, kwargs)
 
     def __call__(self, function: F) -> F:
         """Decorates a function or a coroutine function."""
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError("cannot guard a generator: decorate the calls that it makes")
-        admission, classifier = self._admission, self._classifier
+        admission, options = self._admission, self._options
 
         def guarded(*args: Any, **kwargs: Any) -> Any:
-            return run(admission, classifier, function, args, kwargs)
+            return run(Call(admission, options, FUNCTION), function, args, kwargs)
 
         async def guarded_async(*args: Any, **kwargs: Any) -> Any:
-            return await run_async(admission, classifier, function, args, kwargs)
+            return await run_async(Call(admission, options, FUNCTION), function, args, kwargs)
 
         is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
         return cast(F, functools.wraps(function)(guarded_async if is_async else guarded))
 
 
-def circuit(name: str, *, retry: bool = True,
-            is_failure: Callable[[Exception], bool] | None = None,
-            client: Client | None = None) -> Circuit:
+class HTTPGuard:
+    """The handle of an HTTP wrapper."""
+
+    def __init__(self, name: str, client: Client | None, options: Options) -> None:
+        self._client, self._options = client or default_client(), options
+        self._admission = None if name == PER_HOST else self._client._admission(name)
+
+    def call(self, kind: HTTPKind) -> Call:
+        return Call(self._admission or self._client._host(kind.host_name), self._options, kind)
+
+
+def circuit(name: str, *, retry: bool = False, defaults: Defaults | None = None,
+            classify: Classify | None = None, fallback: Callable[[Exception], Any] | None = None,
+            instances: Sequence[str] = (), client: Client | None = None) -> Circuit:
     """Returns a handle on a circuit, without blocking. Handles with one name share its state.
 
-    Pass `retry=False` for a function that is not safe to repeat. An exception for which
-    `is_failure` returns false is raised as usual, but counts as a success.
+    retry      True declares that calls are safe to repeat, and false that they are not.
+    defaults   Settings that apply unless the circuit has them.
+    classify   Gets (result, error) and returns "success", "failure", "neutral", or None for
+               the usual rules.
+    fallback   Gets the error of a rejected or failed call, and returns the result instead.
+    instances  The HOST:PORT addresses to choose from; see instance(). The list may change.
     """
-    return Circuit((client or default_client())._admission(name), Classifier(retry, is_failure))
+    return Circuit((client or default_client())._admission(name),
+                   Options(retry, defaults, classify, instances, fallback))

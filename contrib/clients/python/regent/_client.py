@@ -4,18 +4,24 @@ import multiprocessing.util
 import os
 import re
 import threading
+import time
+import weakref
+from collections import OrderedDict
+from collections.abc import Callable
 
 from ._admission import Admission
 from ._agent import Agent, log
-from ._reporter import Reporter, Target
+from ._reporter import Counters, Reporter, Target
 from ._watch import Watch
 
 DEFAULT_URL = "http://127.0.0.1:7420"
-CIRCUITS_MAX = 256
+CIRCUITS_MAX = 256  # Names in the watch.
+IMPLICIT_MAX = 128  # Hosts and instances among them.
+UNWATCHED_MAX = 1024
 NAME = re.compile(r"[!-+\--~]{1,255}")  # Visible ASCII except the comma.
 
 _lock = threading.RLock()
-_clients: set["Client"] = set()
+_clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
 _default: "Client | None" = None
 
 
@@ -24,6 +30,7 @@ class Client:
 
     The defaults are REGENT_AGENT_URL, REGENT_AGENT_TOKEN, REGENT_AGENT_CA_FILE and
     REGENT_AGENT_TOKEN_FILE. Without a token, the token file is read for every request.
+    The URL "none" selects a local client.
     """
 
     def __init__(self, url: str | None = None, token: str | None = None,
@@ -31,19 +38,37 @@ class Client:
         if not token and not token_file:
             token = os.environ.get("REGENT_AGENT_TOKEN")
             token_file = os.environ.get("REGENT_AGENT_TOKEN_FILE")
-        self._agent = Agent(url or os.environ.get("REGENT_AGENT_URL") or DEFAULT_URL, token,
+        url = url or os.environ.get("REGENT_AGENT_URL") or DEFAULT_URL
+        self._local = url == "none"
+        self._agent = Agent(DEFAULT_URL if self._local else url, token,
                             ca_file or os.environ.get("REGENT_AGENT_CA_FILE"), token_file)
-        self._circuits: dict[str, Admission] = {}
+        self._clock: Callable[[], int] = lambda: time.monotonic_ns() // 1_000_000
+        self._circuits: dict[str, Admission] = {}  # The watched ones.
+        self._implicit: set[str] = set()
+        self._unwatched: OrderedDict[str, Admission] = OrderedDict()
+        self._all: weakref.WeakValueDictionary[str, Admission] = weakref.WeakValueDictionary()
         self._targets: dict[str, Target] = {}
-        self._warned = False
+        self._warned = self._local
         with _lock:
             self._start()
             _clients.add(self)
+        if self._local:
+            return
         atexit.register(self.close)
         # Children of multiprocessing skip atexit, and discard the finalizers of their parent.
         multiprocessing.util.register_after_fork(self, Client._flush_at_child_exit)
         if multiprocessing.parent_process():
             self._flush_at_child_exit()
+
+    @classmethod
+    def local(cls, clock: Callable[[], int] | None = None) -> "Client":
+        """Returns a client without an agent or threads, for example for unit tests.
+
+        `clock` returns the milliseconds by which its breakers wait.
+        """
+        client = cls("none")
+        client._clock = clock or client._clock
+        return client
 
     @property
     def dropped(self) -> int:
@@ -55,7 +80,7 @@ class Client:
         self._reporter.flush()
 
     def close(self) -> None:
-        """Flushes and disconnects. Circuits then allow all calls. It also runs at exit."""
+        """Flushes and disconnects. Local breakers then decide. It also runs at exit."""
         _clients.discard(self)
         atexit.unregister(self.close)
         self._watch.close()
@@ -67,33 +92,74 @@ class Client:
 
     def _start(self) -> None:
         self._reporter = Reporter(self._agent)
-        self._targets = {name: Target(name) for name in self._targets}
-        self._reporter.sources += self._targets.values()
-        for admission in self._circuits.values():
-            admission.reset(self._reporter)
-            self._reporter.sources.append(admission.counters)
         self._watch = Watch(self._agent, self._circuits)
+        self._targets = {name: Target(name) for name in self._targets}
+        for admission in self._all.values():
+            admission.reset()
+        for counters in (*self._targets.values(), *(c.counters for c in self._circuits.values())):
+            self._report(counters)
+        if not self._local:
+            self._reporter.start()
+            self._watch.start()
+
+    def _report(self, counters: Counters) -> None:
+        if not self._local:
+            self._reporter.sources += (counters,)
 
     def _admission(self, name: str) -> Admission:
         with _lock:
-            if name in self._circuits:
-                return self._circuits[name]
-            admission = Admission(_validate(name), self._agent, self._reporter)
-            if len(self._circuits) < CIRCUITS_MAX:
-                self._circuits[name] = admission
-                self._reporter.sources.append(admission.counters)
+            self._implicit.discard(name)
+            return self._circuits.get(name) or self._add(_validate(name), implicit=False)
+
+    def _host(self, name: str) -> Admission:
+        with _lock:
+            return self._circuits.get(name) or self._add(name, implicit=True)
+
+    def _has_room(self, name: str, implicit: bool) -> bool:
+        if len(self._circuits) < CIRCUITS_MAX and NAME.fullmatch(name) and \
+                not (implicit and len(self._implicit) >= IMPLICIT_MAX):
+            return True
+        if not self._warned:
+            self._warned = True
+            log.warning("cannot watch a name, so it has only a local breaker: it must be valid, "
+                        "and the limit is %d names, of which %d are hosts or instances: circuit=%s",
+                        CIRCUITS_MAX, IMPLICIT_MAX, name)
+        return False
+
+    def _add(self, name: str, implicit: bool) -> Admission:
+        admission = self._all[name] = self._all.get(name) or Admission(name, self)
+        self._unwatched.pop(name, None)
+        if self._has_room(name, implicit):
+            if implicit:
+                self._implicit.add(name)
+            admission.waiting = not self._local
+            self._circuits[name] = admission
+            self._report(admission.counters)
+            self._watch.reopen()
+        else:
+            self._unwatched[name] = admission
+            if len(self._unwatched) > UNWATCHED_MAX:
+                self._unwatched.popitem(last=False)
+        return admission
+
+    def _watch_instance(self, name: str) -> Admission | None:
+        with _lock:
+            return self._host(name) if name in self._circuits or self._has_room(name, True) else None
+
+    def _unwatch_instance(self, admission: Admission) -> None:
+        with _lock:
+            if admission.name in self._implicit:
+                self._implicit.remove(admission.name)
+                del self._circuits[admission.name]
+                self._reporter.sources = tuple(
+                    each for each in self._reporter.sources if each is not admission.counters)
                 self._watch.reopen()
-            elif not self._warned:
-                self._warned = True
-                log.error("too many Regent circuits, further ones allow all calls: "
-                          "limit=%d circuit=%s", CIRCUITS_MAX, name)
-            return admission
 
     def _target(self, name: str) -> Target:
         with _lock:
             if name not in self._targets:
                 self._targets[name] = Target(_validate(name))
-                self._reporter.sources.append(self._targets[name])
+                self._report(self._targets[name])
             return self._targets[name]
 
 

@@ -17,7 +17,7 @@ class CircuitOpenError(RejectedError):
 
 
 class ConcurrencyLimitError(RejectedError):
-    """This process already has `max_concurrency` calls in flight."""
+    """This process already has as many calls in flight as the circuit allows."""
 
 
 class CallTimeoutError(TimeoutError):

@@ -1,17 +1,18 @@
 """The transports for httpx."""
-import asyncio
-from collections.abc import AsyncIterator, Iterator
-from time import monotonic
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import contextmanager
+from math import inf
 from typing import Any
 
 import httpx
 
 from . import _errors
-from ._call import remaining, run, run_async
-from ._client import Client, default_client
-from ._retry import Failure, HTTPClassifier
-
-BODY_TIMEOUT = "the response body was not complete at the deadline"
+from ._call import Call, instance, remaining
+from ._circuit import HTTPGuard
+from ._client import Client
+from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome
+from ._run import Body, run, run_async, until
+from ._settings import Defaults, Options
 
 
 class CircuitOpenError(_errors.CircuitOpenError, httpx.TransportError):
@@ -26,80 +27,101 @@ class CallTimeoutError(httpx.TimeoutException, _errors.CallTimeoutError):
     pass
 
 
-class _Classifier(HTTPClassifier):
+class _Request(HTTPKind):
     open_error = CircuitOpenError
     limit_error = ConcurrencyLimitError
     timeout_error = CallTimeoutError
 
     def __init__(self, request: httpx.Request) -> None:
+        url = request.url
         super().__init__(request.method, request.headers,
-                         isinstance(request.stream, httpx.ByteStream))
+                         isinstance(request.stream, httpx.ByteStream), url.scheme, url.host,
+                         url.port)
+        self._request = request
+        self._own = request.extensions.get("timeout", {})
+        self._timeouts = dict(self._own)  # httpcore reads it again for the body.
+        self.timeout = self._own.get("read") or inf
 
-    def error(self, error: Exception) -> Failure:
+    @contextmanager
+    def attempt(self, limit_timeouts: bool) -> Iterator[httpx.Request]:
+        """Yields the request with the attempt's instance and deadline, and then restores it."""
+        request = self._request
+        url, extensions = request.url, request.extensions
+        if limit_timeouts and (left := remaining()):
+            self._timeouts = {phase: min(self._own.get(phase) or left, left)
+                              for phase in ("pool", "connect", "write", "read")}
+            request.extensions = {**extensions, "timeout": self._timeouts}
+        if chosen := instance():
+            address = httpx.URL(f"//{chosen}")
+            request.url = url.copy_with(host=address.host, port=address.port)
+        try:
+            yield request
+        finally:
+            request.url, request.extensions = url, extensions
+
+    def error(self, error: Exception) -> Outcome:
         if isinstance(error, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)):
-            return Failure("connect_failure")
-        return Failure("timeout" if isinstance(error, httpx.TimeoutException) else "error")
+            return NOT_SENT
+        return FINAL if isinstance(error, httpx.TimeoutException) else ERROR
+
+    def deliver(self, result: httpx.Response, call: Call) -> None:
+        if not result.is_closed and self.has_body(result.status_code, result.headers):
+            result.stream = _Stream(result.stream, Body(call))
+        else:
+            self._timeouts["read"] = self._own.get("read")
+            call.end()
 
 
-class _DeadlineStream(httpx.SyncByteStream, httpx.AsyncByteStream):
-    """A response body that must be read within `seconds`."""
-
-    def __init__(self, stream: Any, seconds: float) -> None:
-        self._stream = stream
-        self._deadline = monotonic() + seconds
+class _Stream(httpx.SyncByteStream, httpx.AsyncByteStream):
+    def __init__(self, stream: Any, body: Body) -> None:
+        self._stream, self._body = stream, body
 
     def __iter__(self) -> Iterator[bytes]:
-        for chunk in self._stream:
-            if monotonic() > self._deadline:
-                raise CallTimeoutError(BODY_TIMEOUT)
+        chunks = iter(self._stream)
+        while True:
+            with self._body:
+                self._body.check_deadline()
+                chunk = next(chunks, None)
+            if chunk is None:
+                return
             yield chunk
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
         chunks = aiter(self._stream)
         while True:
-            try:
-                chunk = await asyncio.wait_for(anext(chunks), self._deadline - monotonic())
-            except StopAsyncIteration:
+            with self._body:
+                self._body.check_deadline()
+                chunk = await until(self._body.deadline, anext(chunks, None))
+            if chunk is None:
                 return
-            except asyncio.TimeoutError:
-                raise CallTimeoutError(BODY_TIMEOUT) from None
             yield chunk
 
     def close(self) -> None:
+        self._body.close()
         self._stream.close()
 
     async def aclose(self) -> None:
+        self._body.close()
         await self._stream.aclose()
 
 
-def _limit_body(response: httpx.Response) -> httpx.Response:
-    if left := remaining():
-        response.stream = _DeadlineStream(response.stream, left)
-    return response
-
-
 class CircuitTransport(httpx.BaseTransport):
-    """Sends requests through the circuit `name`, and then through `transport`."""
+    """Sends requests through the circuit `name`, and then through `transport`. See circuit()."""
 
     def __init__(self, name: str, transport: httpx.BaseTransport | None = None, *,
+                 retry: bool | None = None, defaults: Defaults | None = None,
+                 classify: Classify | None = None, instances: Sequence[str] = (),
                  client: Client | None = None) -> None:
-        self._admission = (client or default_client())._admission(name)
+        self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
         self._transport = transport or httpx.HTTPTransport()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        return run(self._admission, _Classifier(request), self._attempt, (request,), {})
+        kind = _Request(request)
+        return run(self._guard.call(kind), self._attempt, (kind,), {})
 
-    def _attempt(self, request: httpx.Request) -> httpx.Response:
-        extensions = request.extensions
-        if left := remaining():
-            own = extensions.get("timeout", {})
-            request.extensions = {**extensions, "timeout": {
-                phase: min(own.get(phase) or left, left)
-                for phase in ("pool", "connect", "write", "read")}}
-        try:
-            return _limit_body(self._transport.handle_request(request))
-        finally:
-            request.extensions = extensions
+    def _attempt(self, kind: _Request) -> httpx.Response:
+        with kind.attempt(limit_timeouts=True) as request:
+            return self._transport.handle_request(request)
 
     def close(self) -> None:
         self._transport.close()
@@ -109,15 +131,19 @@ class AsyncCircuitTransport(httpx.AsyncBaseTransport):
     """The CircuitTransport for httpx.AsyncClient on asyncio."""
 
     def __init__(self, name: str, transport: httpx.AsyncBaseTransport | None = None, *,
+                 retry: bool | None = None, defaults: Defaults | None = None,
+                 classify: Classify | None = None, instances: Sequence[str] = (),
                  client: Client | None = None) -> None:
-        self._admission = (client or default_client())._admission(name)
+        self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
         self._transport = transport or httpx.AsyncHTTPTransport()
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        return await run_async(self._admission, _Classifier(request), self._attempt, (request,), {})
+        kind = _Request(request)
+        return await run_async(self._guard.call(kind), self._attempt, (kind,), {})
 
-    async def _attempt(self, request: httpx.Request) -> httpx.Response:
-        return _limit_body(await self._transport.handle_async_request(request))
+    async def _attempt(self, kind: _Request) -> httpx.Response:
+        with kind.attempt(limit_timeouts=False) as request:
+            return await self._transport.handle_async_request(request)
 
     async def aclose(self) -> None:
         await self._transport.aclose()

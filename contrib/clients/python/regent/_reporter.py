@@ -2,6 +2,7 @@
 import math
 import os
 import threading
+from collections.abc import Callable
 from time import monotonic, sleep
 from typing import Any
 
@@ -26,12 +27,18 @@ FIELDS = {"ok": {"ok": True}, "failed": {"ok": False}, "neutral": {"neutral": Tr
 class Counters:
     """The calls of one circuit or target in this process. Hold `lock` to change them."""
 
-    def __init__(self, kind: str, name: str) -> None:
+    def __init__(self, kind: str, name: str, before_drain: Callable[[], object] = int) -> None:
         self.subject = {kind: name}
+        self._before_drain = before_drain
         self.lock = threading.RLock()  # A finalizer or signal handler may end a call.
         self.in_flight = self.rejected = self.dropped = 0
         self.started: dict[int | None, int] = {}
         self._ended: dict[tuple[str, int | None, bool, int], int] = {}
+
+    def start(self, generation: int | None) -> None:
+        """Counts an attempt that the client admitted itself. It takes the lock."""
+        with self.lock:
+            self.started[generation] = self.started.get(generation, 0) + 1
 
     def record(self, outcome: str, generation: int | None, retry: bool, seconds: float) -> None:
         """Counts an attempt. `outcome` is a key of FIELDS."""
@@ -49,6 +56,7 @@ class Counters:
 
     def drain(self) -> tuple[list[dict[str, Any]], int]:
         """Resets the counts. Returns them as items, and the number of dropped outcomes."""
+        self._before_drain()
         with self.lock:
             started, ended, self.started, self._ended = self.started, self._ended, {}, {}
             rejected, dropped, self.rejected, self.dropped = self.rejected, self.dropped, 0, 0
@@ -107,7 +115,7 @@ class Reporter:
     """Sends each count at most once, so that the agent never counts a call twice."""
 
     def __init__(self, agent: Agent) -> None:
-        self.sources: list[Counters] = []
+        self.sources: tuple[Counters, ...] = ()
         self.urgent = threading.Event()
         self.dropped = 0
         self._agent = agent
@@ -115,6 +123,8 @@ class Reporter:
         self._flush_lock = threading.RLock()
         self._closed = False
         self._next_warning = 0.0
+
+    def start(self) -> None:
         threading.Thread(target=self._run, name="regent-reporter", daemon=True).start()
 
     def close(self) -> None:

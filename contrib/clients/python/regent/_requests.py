@@ -1,16 +1,21 @@
 """The transport adapter for requests."""
 import threading
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
+from urllib.parse import urlsplit
 
 import requests
 import urllib3
 from requests.adapters import HTTPAdapter
 
 from . import _errors
-from ._call import remaining, run
-from ._client import Client, default_client
-from ._retry import Failure, HTTPClassifier
+from ._call import Call, instance, remaining
+from ._circuit import HTTPGuard
+from ._client import Client
+from ._outcome import ERROR, FINAL, NOT_SENT, Classify, HTTPKind, Outcome
+from ._run import Body, run
+from ._settings import Defaults, Options
 
 
 class CircuitOpenError(_errors.CircuitOpenError, requests.ConnectionError):
@@ -25,39 +30,117 @@ class CallTimeoutError(requests.Timeout, _errors.CallTimeoutError):
     pass
 
 
-class _Classifier(HTTPClassifier):
+class _Request(HTTPKind):
     open_error = CircuitOpenError
     limit_error = ConcurrencyLimitError
     timeout_error = CallTimeoutError
 
-    def error(self, error: Exception) -> Failure:
-        reason = getattr(error.args[0], "reason", None) if error.args else None
+    def __init__(self, request: requests.PreparedRequest, stream: bool, timeout: Any) -> None:
+        self.url = url = urlsplit(str(request.url))
+        super().__init__(request.method, request.headers,
+                         request.body is None or isinstance(request.body, (bytes, str)),
+                         url.scheme, url.hostname, url.port)
+        self._stream = stream
+        self._read_timeout = timeout[1] if isinstance(timeout, tuple) else timeout
+        if isinstance(self._read_timeout, (int, float)):
+            self.timeout = self._read_timeout
+
+    def error(self, error: Exception) -> Outcome:
+        cause = error.args[0] if error.args else None
         # This is also the base class of refused connections and DNS failures.
-        if isinstance(reason, urllib3.exceptions.ConnectTimeoutError):
-            return Failure("connect_failure")
-        return Failure("timeout" if isinstance(error, requests.Timeout) else "error")
+        if isinstance(getattr(cause, "reason", None), urllib3.exceptions.ConnectTimeoutError):
+            return NOT_SENT
+        timed_out = isinstance(error, requests.Timeout) or \
+            isinstance(cause, urllib3.exceptions.ReadTimeoutError)
+        return FINAL if timed_out else ERROR
+
+    def deliver(self, result: requests.Response, call: Call) -> None:
+        if self._stream and self.has_body(result.status_code, result.headers):
+            result.raw = _Raw(result.raw, Body(call))
+            return
+        if self._stream:  # The deadline does not apply to a stream of events.
+            with suppress(AttributeError, TypeError, OSError):
+                result.raw.connection.sock.settimeout(self._read_timeout)
+        call.end()
+
+
+class _Raw:
+    """A response of urllib3 whose reads belong to a call."""
+
+    _raw: Any
+    _body: Body
+
+    def __init__(self, raw: Any, body: Body) -> None:
+        vars(self).update(_raw=raw, _body=body)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(self._raw, name, value)
+
+    def __getattr__(self, name: str) -> Any:
+        attribute = getattr(self._raw, name)
+
+        def read(*args: Any, **kwargs: Any) -> Any:
+            with self._body:
+                self._body.check_deadline()
+                data = attribute(*args, **kwargs)
+            if self._raw.isclosed():
+                self._body.close()
+            return data
+
+        return read if name in ("read", "read1", "readinto", "readline", "readlines") else attribute
+
+    def _each(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        while True:
+            with self._body:
+                self._body.check_deadline()
+                chunk = next(chunks, None)
+            if chunk is None:
+                return self._body.close()
+            yield chunk
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self._each(iter(self._raw))
+
+    def stream(self, *args: Any, **kwargs: Any) -> Iterator[bytes]:
+        return self._each(self._raw.stream(*args, **kwargs))
+
+    def __enter__(self) -> "_Raw":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._body.close()
+        self._raw.close()
 
 
 class CircuitAdapter(HTTPAdapter):
-    """Sends requests through the circuit `name`. Other keywords are those of HTTPAdapter."""
+    """Sends requests through the circuit `name`. See circuit() and HTTPAdapter for the keywords."""
 
-    def __init__(self, name: str, *, client: Client | None = None, **kwargs: Any) -> None:
+    def __init__(self, name: str, *, retry: bool | None = None, defaults: Defaults | None = None,
+                 classify: Classify | None = None, instances: Sequence[str] = (),
+                 client: Client | None = None, **kwargs: Any) -> None:
         super().__init__(**kwargs)
-        self._admission = (client or default_client())._admission(name)
+        self._guard = HTTPGuard(name, client, Options(retry, defaults, classify, instances))
 
     def send(self, request: requests.PreparedRequest, stream: bool = False, timeout: Any = None,
              *args: Any, **kwargs: Any) -> requests.Response:
-        send = super().send
+        send, kind = super().send, _Request(request, stream, timeout)
 
         def attempt() -> requests.Response:
-            response = send(request, stream, _limit(timeout), *args, **kwargs)
+            sent = request
+            if chosen := instance():
+                sent = request.copy()
+                sent.url = kind.url._replace(netloc=chosen).geturl()
+                sent.headers.setdefault("Host", kind.url.netloc.rpartition("@")[2])
+            response = send(sent, stream, _limit(timeout), *args, **kwargs)
+            response.request, response.url = request, str(request.url)
             if not stream:
                 _read_body(response)
             return response
 
-        replayable = request.body is None or isinstance(request.body, (bytes, str))
-        classifier = _Classifier(request.method, request.headers, replayable)
-        return run(self._admission, classifier, attempt, (), {})
+        return run(self._guard.call(kind), attempt, (), {})
 
 
 def _limit(timeout: Any) -> Any:

@@ -1,69 +1,8 @@
-"""Classification of results, and the retry budget."""
-import time
+"""The retry budget."""
 from collections import deque
-from collections.abc import Callable, Mapping
-from email.utils import parsedate_to_datetime
-from typing import Any, NamedTuple
-
-from ._errors import CallTimeoutError, CircuitOpenError, ConcurrencyLimitError
 
 BUDGET_WINDOW_S = 10
 BUDGET_SLOT_S = 0.1
-IDEMPOTENT_METHODS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"})
-
-
-class Failure(NamedTuple):
-    """A failed attempt: its condition in `retries.on`, and Retry-After in seconds."""
-
-    condition: str
-    retry_after: float = 0
-
-
-class Classifier:
-    """Defines the failures, retry rules and exceptions of one kind of call."""
-
-    open_error = CircuitOpenError
-    limit_error = ConcurrencyLimitError
-    timeout_error: type[CallTimeoutError] = CallTimeoutError
-    idempotent = True
-
-    def __init__(self, replayable: bool,
-                 is_failure: Callable[[Exception], bool] | None = None) -> None:
-        self.replayable = replayable
-        self._is_failure = is_failure
-
-    def result(self, result: Any) -> Failure | None:
-        return None
-
-    def error(self, error: Exception) -> Failure | None:
-        return Failure("error") if not self._is_failure or self._is_failure(error) else None
-
-
-class HTTPClassifier(Classifier):
-    """Classifies the responses of requests and httpx."""
-
-    def __init__(self, method: str | None, headers: Mapping[str, Any], replayable: bool) -> None:
-        super().__init__(replayable)
-        self.idempotent = method in IDEMPOTENT_METHODS or "Idempotency-Key" in headers
-
-    def result(self, result: Any) -> Failure | None:
-        status = result.status_code
-        if status < 500 and status != 429:
-            return None
-        retry_after = result.headers.get("Retry-After")
-        if status == 429 or retry_after:
-            return Failure("overload", parse_retry_after(retry_after or "0"))
-        return Failure("gateway_error" if 502 <= status <= 504 else "5xx")
-
-
-def parse_retry_after(text: str) -> float:
-    """Returns the seconds of a Retry-After header (RFC 9110, 10.2.3), or 0 if it is invalid."""
-    try:
-        if text.strip().isdigit():
-            return float(text)
-        return max(0, parsedate_to_datetime(text).timestamp() - time.time())
-    except (ValueError, OverflowError):
-        return 0
 
 
 class RetryBudget:

@@ -25,6 +25,9 @@ class Watch:
         self._reopen = threading.Event()
         self._closed = False
         self._backoff = RECONNECT_MIN_S
+        self.failing = False  # Calls then do not wait for a first line.
+
+    def start(self) -> None:
         threading.Thread(target=self._run, name="regent-watch", daemon=True).start()
 
     def reopen(self) -> None:
@@ -57,13 +60,14 @@ class Watch:
                 if self._reopen.is_set():
                     continue
                 if self._backoff == RECONNECT_MIN_S:
-                    log.warning("cannot watch the Regent agent, allowing all calls: %s", error)
-                self._fail_open()
+                    log.warning("cannot watch the Regent agent, using local breakers: %s", error)
+                self._disconnect()
                 self._reopen.wait(self._backoff * random.uniform(0.5, 1))
                 self._backoff = min(self._backoff * 2, RECONNECT_MAX_S)
-        self._fail_open()
+        self._disconnect()
 
-    def _fail_open(self) -> None:
+    def _disconnect(self) -> None:
+        self.failing = True
         for admission in self._circuits.copy().values():
             admission.disconnect()
 
@@ -80,6 +84,7 @@ class Watch:
                     if not line:
                         raise OSError("the agent closed the connection")
                     states = json.loads(line)["circuits"]
+                    self.failing = False
                     for name, admission in circuits.items():
                         admission.update(states.get(name))
                     self._backoff = RECONNECT_MIN_S

@@ -1,27 +1,36 @@
 """Sets states and reads counts directly. The conformance suite covers the agent's protocol."""
 import asyncio
 import contextlib
+import contextvars
+import gc
 import http.server
 import json
 import multiprocessing
+import os
 import pickle
 import queue
 import threading
 import time
+import types
 
+import aiohttp
 import flask
 import httpx
 import pytest
 import regent
 import requests
+from regent._admission import INSTANCES_MAX
+from regent._breaker import LocalBreaker
+from regent._client import IMPLICIT_MAX, UNWATCHED_MAX
+from regent._outcome import parse_retry_after
 from regent._reporter import ENTRIES_MAX, Counters
-from regent._retry import RetryBudget, parse_retry_after
+from regent._retry import RetryBudget
 from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
 RETRIES = {"max_concurrency": 1, "retry_budget": {"ratio": 1, "min_per_second": 100},
-           "retries": {"max": 2, "backoff_ms": 1, "max_backoff_ms": 1, "non_idempotent": False,
+           "retries": {"max": 2, "backoff_ms": 1, "max_backoff_ms": 1,
                        "on": ["connect_failure", "error", "5xx"]}}
 REFUSED = "http://127.0.0.1:1"
 reports = queue.Queue()
@@ -36,9 +45,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if self.path == "/hang":
                 self.rfile.read()
             self.send_response(503 if self.path == "/503" else 200)
+            if self.path == "/cut":
+                self.send_header("Content-Length", "99")
+            if self.path == "/events":
+                self.send_header("Content-Type", "text/event-stream")
             self.end_headers()
             self.wfile.write(body)
-            while self.path == "/drip":
+            while self.path in ("/drip", "/events"):
                 self.wfile.write(b".")
                 time.sleep(0.01)
 
@@ -57,6 +70,7 @@ def client(monkeypatch):
     monkeypatch.setattr("regent._reporter.Reporter._run", lambda self: None)
     with contextlib.closing(regent.Client(REFUSED)) as instance:
         monkeypatch.setattr("regent._client._default", instance)
+        instance._watch.failing = True
         yield instance
 
 
@@ -70,21 +84,37 @@ def drain(counters, **fields):
     return sum(item["count"] for item in counters.drain()[0] if fields.items() <= item.items())
 
 
-def post_requests(url, content=b"", headers=None):
+def post_requests(url, content=b"", headers=None, stream=False, **options):
     with requests.Session() as session:
         session.trust_env = False
-        session.mount("http://", regent.CircuitAdapter("payments"))
-        return session.post(url, data=content, headers=headers)
+        session.mount("http://", regent.CircuitAdapter("payments", **options))
+        return session.post(url, data=content, headers=headers, stream=stream)
 
 
-def post_httpx(url, **options):
-    with httpx.Client(transport=regent.CircuitTransport("payments"), timeout=None) as session:
+def post_requests_streamed(url, **options):
+    response = post_requests(url, stream=True, **options)
+    assert response.content is not None
+    return response
+
+
+def post_aiohttp(url, content=b"", headers=None, **options):
+    async def main():
+        guard = regent.CircuitMiddleware("payments", **options)
+        async with aiohttp.ClientSession(middlewares=[guard]) as session, \
+                session.post(url, data=content, headers=headers) as response:
+            return types.SimpleNamespace(text=await response.text(), url=response.url)
+    return asyncio.run(main())
+
+
+def post_httpx(url, instances=(), **options):
+    transport = regent.CircuitTransport("payments", instances=instances)
+    with httpx.Client(transport=transport, timeout=None) as session:
         return session.post(url, **options)
 
 
-def post_httpx_async(url, **options):
+def post_httpx_async(url, instances=(), **options):
     async def main():
-        transport = regent.AsyncCircuitTransport("payments")
+        transport = regent.AsyncCircuitTransport("payments", instances=instances)
         async with httpx.AsyncClient(transport=transport, timeout=None) as session:
             return await session.post(url, **options)
     return asyncio.run(main())
@@ -92,11 +122,13 @@ def post_httpx_async(url, **options):
 
 @pytest.mark.parametrize("post, transport_error, timeout_error", [
     (post_requests, requests.ConnectionError, requests.Timeout),
+    (post_requests_streamed, requests.ConnectionError, requests.Timeout),
+    (post_aiohttp, aiohttp.ClientConnectionError, aiohttp.ServerTimeoutError),
     (post_httpx, httpx.TransportError, httpx.TimeoutException),
     (post_httpx_async, httpx.TransportError, httpx.TimeoutException)])
 def test_http_library_retries_times_out_and_rejects(admission, url, post, transport_error,
                                                     timeout_error):
-    admission.update({"settings": RETRIES})
+    admission.update({"settings": RETRIES, "passive": True})
     for headers, attempts in (({}, 1), ({"idempotency-key": "1"}, 3)):
         assert post(url + "/503", content=b"body", headers=headers).text == "body"
         assert drain(admission.counters, ok=False) == attempts
@@ -105,9 +137,15 @@ def test_http_library_retries_times_out_and_rejects(admission, url, post, transp
 
     admission.update({"settings": {"timeout_ms": 600_000}})
     assert post(url, content=b"body").text == "body"
+    chosen = post("http://payments/", content=b"body", instances=[url.removeprefix("http://")])
+    assert (chosen.text, str(chosen.url)) == ("body", "http://payments/")
+    assert drain(admission.counters, ok=True) == 2
+    pytest.raises(Exception, post, url + "/cut")
+    assert drain(admission.counters, ok=False) == 1
     admission.update({"settings": {"timeout_ms": 100}})
     for path in ("/hang", "/drip"):
         pytest.raises(timeout_error, post, url + path)
+        assert drain(admission.counters, ok=False) == 1
 
     admission.update({"admit": 0, "probe": True, "retry_after_ms": 3000})
     error = pytest.raises(transport_error, post, url).value
@@ -123,8 +161,9 @@ def test_streamed_body_is_sent_once(admission, post):
 
 
 @pytest.mark.parametrize("options, failures", [
-    ({}, 3), ({"retry": False}, 1), ({"is_failure": lambda error: False}, 0)])
-def test_function_is_retried_unless_excluded(admission, options, failures):
+    ({}, 1), ({"retry": True}, 3), ({"classify": lambda result, error: "success"}, 0),
+    ({"classify": lambda result, error: 1 / 0}, 0)])
+def test_function_is_retried_only_if_declared(admission, options, failures):
     @regent.circuit("payments", **options)
     async def fail():
         raise ValueError
@@ -158,14 +197,126 @@ def test_cancellation_releases_everything_and_checks_do_not_block(admission, sta
     assert drain(admission.counters, neutral=True) == neutral and not admission.probing
 
 
+def test_local_breaker_passes_the_vectors():
+    breaker = LocalBreaker()
+    with open(os.environ["REGENT_VECTORS"], encoding="ascii") as file:
+        lines = [line.split() for line in file if line.strip() and line[0] != "#"]
+    assert lines
+    for operation, now, retry_after, times, admitted, state in lines:
+        function, *args = {
+            "reset": (breaker.force, None), "force_open": (breaker.force, "open"),
+            "force_closed": (breaker.force, "closed"), "admit": (breaker.admit, int(now)),
+            "success": (breaker.success,), "failure": (breaker.failure, int(now), int(retry_after)),
+        }[operation]
+        assert sum(bool(function(*args)) for _ in range(int(times))) == int(admitted)
+        assert breaker.state == state
+
+
+@pytest.mark.parametrize("fields, defaults, lasted, metric", [
+    ({}, {}, 4.9, "neutral"), ({}, {}, 5, "failures"), ({}, {"slow_ms": 2000}, 2, "failures"),
+    ({"slow_ms": 9000}, {"slow_ms": 2000}, 8, "neutral"), ({"slow_ms": 1000}, {}, 1, "failures")])
+def test_cancellation_is_a_failure_after_slow_ms(admission, monkeypatch, fields, defaults, lasted,
+                                                 metric):
+    async def hang():
+        now[0] = lasted
+        await asyncio.Event().wait()
+
+    async def main():
+        task = asyncio.create_task(regent.circuit("payments", defaults=defaults).call_async(hang))
+        await asyncio.sleep(0)
+        await asyncio.wait_for(task, 0.001)
+
+    now = [0]
+    monkeypatch.setattr("regent._call.monotonic", lambda: now[0])
+    admission.update(fields)
+    pytest.raises(asyncio.TimeoutError, asyncio.run, main())
+    assert {name: n for name, n in admission.totals.items() if n} == {metric: 1}
+
+
+def test_timeout_keeps_a_coroutine_in_its_task(admission):
+    variable = contextvars.ContextVar("variable")
+
+    @regent.circuit("payments")
+    async def work():
+        variable.set(asyncio.current_task())
+
+    async def main():
+        await work()
+        assert variable.get() is asyncio.current_task()
+
+    admission.update({"settings": {"timeout_ms": 600_000}})
+    asyncio.run(main())
+
+
+def test_task_shares_a_permit_only_while_the_outer_attempt_runs(client):
+    payments = regent.circuit("payments", defaults={"timeout_ms": 600_000})
+
+    @payments
+    async def outer():
+        await asyncio.create_task(payments.call_async(asyncio.sleep, 0))
+        return asyncio.create_task(later())
+
+    async def later():
+        assert regent.remaining() is None and payments.metrics().successes == 1
+        await payments.call_async(asyncio.sleep, 0)
+
+    async def main():
+        await (await outer())
+
+    asyncio.run(main())
+    assert payments.metrics().successes == 2
+
+
+def test_rejection_by_another_circuit_is_neutral_and_listeners_cannot_fail_a_call(client):
+    inner, outer = regent.circuit("inner"), regent.circuit("outer", fallback=lambda error: 1)
+    inner.on_state_change(lambda old, new: 1 / 0)
+    inner.force("open")
+    pytest.raises(regent.CircuitOpenError, outer.call, inner(int))
+    assert outer.metrics().neutral == 1
+
+
+@pytest.mark.parametrize("ending", ["close", "unread", "abandon", "events"])
+def test_unfinished_body_frees_its_place(admission, url, monkeypatch, ending):
+    monkeypatch.setattr("regent._admission.SWEEP_INTERVAL_S", 0)
+    monkeypatch.setattr("regent._run.UNREAD_BODY_S", 0 if ending == "unread" else 600)
+    response = post_requests(url + ("/events" if ending == "events" else "/drip"), stream=True)
+    if ending in ("close", "abandon"):
+        assert response.raw.read(1) and admission.metrics().in_flight == 1
+    if ending == "close":
+        response.close()
+    if ending == "abandon":
+        del response
+        gc.collect()
+    assert admission.metrics()[2:5] == (0, 1, 0)
+
+
+def test_first_call_waits_once_for_a_silent_agent(client, monkeypatch):
+    monkeypatch.setattr("regent._admission.FIRST_LINE_WAIT_S", 0.05)
+    client._watch.failing, start = False, time.monotonic()
+    assert regent.circuit("first").call(time.monotonic) >= start + 0.05
+    assert not client._admission("second").must_wait()
+
+
+def test_hosts_and_instances_are_bounded(client, admission):
+    admission.update({"instances": True})
+    for i in range(2000):
+        regent.circuit("payments", instances=[f"pod-{i}:80"]).call(int)
+        client._host(f"host-{i}")
+    gc.collect()
+    assert len(admission._instances) == INSTANCES_MAX
+    assert len(client._reporter.sources) == len(client._circuits) <= 1 + IMPLICIT_MAX
+    assert len(client._all) <= 1 + IMPLICIT_MAX + UNWATCHED_MAX
+
+
 def test_multiprocessing_child_gets_new_locks_and_flushes(client, url):
     with contextlib.closing(regent.Client(url)) as own:
+        own._watch.failing = True
         function = regent.circuit("payments", client=own)(lambda: 1)
         function()
         child = multiprocessing.get_context("fork").Process(target=function, daemon=True)
-        counters = own._admission("payments").counters
-        counters.lock = threading.Lock()
-        with counters.lock:
+        admission = own._admission("payments")
+        admission.lock = admission.counters.lock = threading.Lock()
+        with admission.lock:
             child.start()
         assert [item["count"] for item in reports.get(timeout=120)] == [1, 1]
 

@@ -1,0 +1,106 @@
+"""The outcomes of attempts, and how the kinds of calls differ."""
+import time
+from collections.abc import Callable, Mapping
+from email.utils import parsedate_to_datetime
+from math import inf
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+
+from ._errors import CallTimeoutError, CircuitOpenError, ConcurrencyLimitError
+
+if TYPE_CHECKING:
+    from ._call import Call
+
+IDEMPOTENT_METHODS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"})
+DEFAULT_PORTS = {"http": 80, "https": 443, "ws": 80, "wss": 443}
+PLAIN_TYPES = frozenset({type(None), bool, int, float, str, bytes, tuple, list, dict})
+
+Classify = Callable[[Any, Exception | None], Literal["success", "failure", "neutral"] | None]
+
+
+class Outcome(NamedTuple):
+    """How an attempt ended. `condition` is its name in `retries.on`, or empty if it is final."""
+
+    metric: str
+    condition: str = ""
+    retry_after: float = 0  # Seconds.
+    status: int = 0
+
+
+SUCCESS, NEUTRAL, FINAL = Outcome("successes"), Outcome("neutral"), Outcome("failures")
+ERROR, TIMEOUT, NOT_SENT = (Outcome("failures", condition)
+                            for condition in ("error", "timeout", "connect_failure"))
+
+
+class Kind:
+    """A call of a function. The HTTP wrappers override what differs."""
+
+    open_error = CircuitOpenError
+    limit_error = ConcurrencyLimitError
+    timeout_error: type[CallTimeoutError] = CallTimeoutError
+    address = ""  # The HOST:PORT of the URL.
+    timeout = inf  # The caller's own, in seconds.
+
+    def may_repeat(self, declared: bool | None, outcome: Outcome) -> bool:
+        return bool(declared)
+
+    def error(self, error: Exception) -> Outcome:
+        return ERROR
+
+    def deliver(self, result: Any, call: "Call") -> None:
+        """Receives the result that the caller gets, and ends the call now or with its body."""
+        call.end()
+
+
+class HTTPKind(Kind):
+    """One HTTP request. `host_name` is the name of its circuit if there is one per host."""
+
+    def __init__(self, method: str | None, headers: Mapping[str, Any], replayable: bool,
+                 scheme: str, host: str | None, port: int | None) -> None:
+        self._method, self._replayable = method, replayable
+        self._idempotent = method in IDEMPOTENT_METHODS or "Idempotency-Key" in headers
+        host, default = (host or "").lower(), DEFAULT_PORTS.get(scheme)
+        port = port or default
+        self.address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        self.host_name = host if port == default else f"{host}-{port}"
+
+    def may_repeat(self, declared: bool | None, outcome: Outcome) -> bool:
+        if declared is None:
+            declared = self._idempotent or outcome is NOT_SENT
+        return declared and self._replayable
+
+    def has_body(self, status: int, headers: Mapping[str, str]) -> bool:
+        """Returns false if the attempt ends with the headers."""
+        return not (self._method == "HEAD" or status in (101, 204, 304)
+                    or headers.get("Content-Length") == "0"
+                    or headers.get("Content-Type", "").lower().startswith("text/event-stream"))
+
+
+def response_outcome(result: Any) -> Outcome | None:
+    """Returns the outcome of an HTTP response of any library, or None for another value."""
+    if type(result) in PLAIN_TYPES:
+        return None
+    try:
+        headers = getattr(result, "headers", None)
+        if headers is None:
+            return None
+        status = getattr(result, "status_code", None) or result.status
+        if not isinstance(status, int):
+            return None
+        if status != 429 and not 500 <= status <= 599:
+            return SUCCESS
+        retry_after = headers.get("Retry-After") or headers.get("retry-after")
+        if status == 429 or retry_after:
+            return Outcome("failures", "overload", parse_retry_after(str(retry_after)), status)
+    except Exception:  # The attributes of an arbitrary result can raise anything.
+        return None
+    return Outcome("failures", "gateway_error" if 502 <= status <= 504 else "5xx")
+
+
+def parse_retry_after(text: str) -> float:
+    """Returns the seconds of a Retry-After header (RFC 9110, 10.2.3), or 0 if it is invalid."""
+    try:
+        if text.strip().isdigit():
+            return float(text)
+        return max(0, parsedate_to_datetime(text).timestamp() - time.time())
+    except (ValueError, OverflowError):
+        return 0

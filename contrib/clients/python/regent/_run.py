@@ -1,0 +1,198 @@
+"""Executes calls, in the caller's thread or task."""
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from math import inf
+from time import monotonic, sleep
+from types import CoroutineType
+from typing import Any, TypeVar, cast
+
+from ._admission import CHECK_TIMEOUT_S
+from ._call import TIMER_RESOLUTION_S, Call, current
+from ._outcome import NEUTRAL, response_outcome
+
+UNREAD_BODY_S = 1
+
+T = TypeVar("T")
+
+
+def run(call: Call, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]) -> T:
+    """Calls `function`, which must honor remaining() by itself."""
+    try:
+        if call.admission.waiting:
+            for pause in call.waits():
+                sleep(pause)
+        call.admit()
+        while True:
+            while call.check:
+                call.apply(call.subject.ask(call.check))
+            try:
+                token, call.active = current.set(call), True
+                try:
+                    result = function(*args, **kwargs)
+                finally:
+                    call.active = False
+                    current.reset(token)
+            except BaseException as error:
+                call.judge_error(error)
+                late = isinstance(error, Exception) and call.is_late()
+                if call.outcome.condition and _retry(call):
+                    continue
+                if late:
+                    raise call.timeout_error() from error
+                raise
+            if isinstance(result, CoroutineType):
+                result.close()
+                call.judge_result(None)
+                call.outcome = NEUTRAL
+                raise TypeError("the function returned a coroutine: use call_async()")
+            if not (call.judge_result(result).condition and _retry(call)):
+                call.kind.deliver(result, call)
+                return result
+            if response_outcome(result):
+                with suppress(Exception):
+                    cast(Any, result).close()
+    except BaseException as error:
+        call.end()
+        if call.options.fallback and isinstance(error, Exception) and \
+                call.outcome.metric == "failures":
+            return cast(T, call.options.fallback(error))
+        raise
+
+
+async def run_async(call: Call, function: Callable[..., Awaitable[T]], args: tuple[Any, ...],
+                    kwargs: dict[str, Any]) -> T:
+    """Awaits `function`, and cancels it at the deadline."""
+    try:
+        if call.admission.waiting:
+            for pause in call.waits():
+                await asyncio.sleep(pause)
+        call.admit()
+        while True:
+            while call.check:
+                decision = None
+                with suppress(asyncio.TimeoutError):  # This includes the wait for a free thread.
+                    decision = await until(monotonic() + CHECK_TIMEOUT_S,
+                                           asyncio.to_thread(call.subject.ask, call.check))
+                call.apply(decision)
+            try:
+                token, call.active = current.set(call), True
+                try:
+                    result = await until(call.deadline, function(*args, **kwargs))
+                finally:
+                    call.active = False
+                    with suppress(ValueError):  # The garbage collector has another context.
+                        current.reset(token)
+            except BaseException as error:
+                call.judge_error(error)
+                late = isinstance(error, Exception) and call.is_late()
+                if call.outcome.condition and await _retry_async(call):
+                    continue
+                if late:
+                    raise call.timeout_error() from error
+                raise
+            discard = True  # Cancellation during backoff must also free the connection.
+            try:
+                discard = bool(call.judge_result(result).condition) and await _retry_async(call)
+                if not discard:
+                    call.kind.deliver(result, call)
+                    return result
+            finally:
+                if discard and response_outcome(result):
+                    with suppress(Exception):
+                        await _resolve((getattr(result, "aclose", None)
+                                        or cast(Any, result).close)())
+    except BaseException as error:
+        call.end()
+        if call.options.fallback and isinstance(error, Exception) and \
+                call.outcome.metric == "failures":
+            return cast(T, await _resolve(call.options.fallback(error)))
+        raise
+
+
+def _retry(call: Call) -> bool:
+    if (delay := call.fail()) is None:
+        return False
+    sleep(delay)
+    return call.retry()
+
+
+async def _retry_async(call: Call) -> bool:
+    if (delay := call.fail()) is None:
+        return False
+    await asyncio.sleep(delay)
+    return call.retry()
+
+
+async def _resolve(value: Any) -> Any:
+    return await value if inspect.isawaitable(value) else value
+
+
+async def until(deadline: float, awaitable: Awaitable[T]) -> T:
+    """Like asyncio.timeout(), which Python 3.10 lacks. wait_for() would start another task,
+    and the caller would lose its context variables and whatever is bound to its task.
+    """
+    if deadline == inf:
+        return await awaitable
+    task: Any = asyncio.current_task()
+    earlier, expired = getattr(task, "cancelling", int)(), []
+    timer: asyncio.TimerHandle
+
+    def expire() -> None:
+        nonlocal timer
+        if (left := deadline - monotonic()) > 0:  # The clock of a loop can be coarse.
+            timer = task.get_loop().call_later(left, expire)
+        else:
+            expired.append(task.cancel())
+
+    timer = task.get_loop().call_later(deadline - monotonic(), expire)
+    try:
+        try:
+            return await awaitable
+        finally:
+            timer.cancel()
+            only_ours = expired and getattr(task, "uncancel", int)() <= earlier
+    except asyncio.CancelledError:
+        if only_ours:
+            raise asyncio.TimeoutError from None
+        raise
+
+
+class Body:
+    """Ends a call with its response body. Each read happens inside `with body`."""
+
+    def __init__(self, call: Call) -> None:
+        self._call = call
+        self.deadline = min(call.deadline, call.outer_deadline)
+        if call.running and call.outcome.metric == "successes":
+            call.admission.unread[call] = monotonic() + UNREAD_BODY_S
+        else:
+            call.end()
+
+    def __enter__(self) -> None:
+        self._call.admission.unread.pop(self._call, None)
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if error and not isinstance(error, (StopIteration, StopAsyncIteration)):
+            if self._call.running:
+                self._call.judge_error(error)
+                self._call.end()
+            if isinstance(error, Exception) and \
+                    monotonic() + TIMER_RESOLUTION_S >= self.deadline:
+                raise self._call.timeout_error() from error
+
+    def check_deadline(self) -> None:
+        if monotonic() > self.deadline:
+            raise TimeoutError("the response body was not complete at the deadline")
+
+    def close(self) -> None:
+        """Ends the call as a success, unless a read has failed."""
+        call = self._call
+        if call.admission.unread.pop(call, None) is None:
+            call.answered = monotonic()
+        call.end()
+
+    def __del__(self) -> None:
+        if self._call.running:  # A finalizer can run anywhere, so it takes no lock.
+            self._call.admission.unread[self._call] = 0
