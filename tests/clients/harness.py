@@ -135,8 +135,10 @@ class Dependency(http.server.ThreadingHTTPServer):
     A URL lists the responses to successive requests, and the last one repeats. Each is a
     status, "STATUS+RETRY_AFTER", "reset", or "hang", which responds once `release` is set.
     "cut" and "stall" send status 200 and part of the body, and then close or wait for `release`.
+    "flaky" alternates between 500 and 200.
     """
     request_queue_size = 128
+    override = None  # If set, the response to every request.
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), DependencyHandler)
@@ -165,6 +167,7 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
         arrivals = self.server.arrivals[f"http://127.0.0.1:{self.server.server_port}{self.path}"]
         arrivals.append(time.monotonic())
         status, _, retry_after = self.path.split("/")[2:][:len(arrivals)][-1].partition("+")
+        status = self.server.override or status
         if status == "reset":
             # Some HTTP libraries repeat a request by themselves if they received nothing.
             self.wfile.write(b"broken\r\n\r\n")
@@ -175,6 +178,8 @@ class DependencyHandler(http.server.BaseHTTPRequestHandler):
             if status == "stall":
                 self.server.release.wait()
             return
+        if status == "flaky":
+            status = 500 if len(arrivals) % 2 else 200
         if status == "hang":
             self.server.release.wait()
             status = 200

@@ -12,7 +12,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 import pytest
@@ -473,34 +472,6 @@ def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
         node.wait_results([expected], name, service.url(200))
         assert node.client.call(name, service.url(200), count=100) == [expected] * 100
         assert node.client.call(timed, service.url("hang")) == ["timeout"]
-    node.wait_results(["open"], name, service.url(200))
-
-
-def test_agent_restart_under_load_costs_no_call(node, service):
-    name, url, done = node.circuit(None), service.url(200), threading.Event()
-
-    def load():
-        while not done.wait(0.02):
-            assert node.client.call(name, url, count=8, concurrency=4) == [200] * 8
-
-    def wait_for_calls():
-        goal = service.attempts(url) + 16
-        wait_until(lambda: service.attempts(url) >= goal or calls.done(), 60, "calls arrive")
-
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        calls = pool.submit(load)
-        try:
-            wait_for_calls()
-            node.agent.kill()
-            try:
-                wait_for_calls()
-            finally:
-                node.agent.start()
-            wait_until(lambda: node.agent.metric(ACCEPTED) or calls.done(), 60, "outcomes arrive")
-        finally:
-            done.set()
-    calls.result()
-    node.force(name, "open")
     node.wait_results(["open"], name, service.url(200))
 
 

@@ -310,6 +310,13 @@ def simulator(_options):
          os.environ.get("SIM_SEEDS") or "20000"], log))
 
 
+def soak(_options):
+    """Run all client libraries for SOAK_SECONDS, and look for leaks."""
+    limit = int(os.environ.get("SOAK_SECONDS") or 3600) + 900  # As for other tests, to set up.
+    yield from make_check("gcc", ["tests/clients/test_soak.py"], 1,
+                          [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/py"], {})
+
+
 def build_coverage(_options):
     """Build with gcov instrumentation."""
     yield from configure_and_make("coverage",
@@ -422,6 +429,7 @@ STAGES = [
     Stage("build-fuzz", build_fuzz, "autoreconf", background=True),
     Stage("fuzz", fuzz, "build-fuzz", background=True),
     Stage("simulator", simulator, "build", background=True),
+    Stage("soak", soak, "build", uses_peers=True),
     Stage("build-coverage", build_coverage, "autoreconf"),
     Stage("coverage", coverage, "build-coverage", uses_peers=True),
     Stage("build-no-daemons", build_no_daemons, "autoreconf"),
@@ -433,4 +441,4 @@ STAGES = [
 
 DEFAULT_STAGES = ["test", "rego"]
 CI_STAGES = DEFAULT_STAGES + ["asan", "tsan", "fuzz"]
-LONG_STAGES = CI_STAGES + ["simulator", "coverage", "no-daemons", "distcheck", "arm64"]
+LONG_STAGES = CI_STAGES + ["simulator", "soak", "coverage", "no-daemons", "distcheck", "arm64"]
