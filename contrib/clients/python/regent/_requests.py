@@ -1,7 +1,9 @@
 """The transport adapter for requests."""
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from math import inf
+from time import monotonic
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -69,6 +71,7 @@ class _Raw:
 
     _raw: Any
     _body: Body
+    _timer: threading.Timer | None = None
 
     def __init__(self, raw: Any, body: Body) -> None:
         vars(self).update(_raw=raw, _body=body)
@@ -80,23 +83,30 @@ class _Raw:
         attribute = getattr(self._raw, name)
 
         def read(*args: Any, **kwargs: Any) -> Any:
-            with self._body:
-                self._body.check_deadline()
-                data = attribute(*args, **kwargs)
+            data = self._read(lambda: attribute(*args, **kwargs))
             if self._raw.isclosed():
-                self._body.close()
+                self._end()
             return data
 
         return read if name in ("read", "read1", "readinto", "readline", "readlines") else attribute
 
+    def _read(self, function: Callable[[], Any]) -> Any:
+        if not self._timer and self._body.deadline != inf:
+            vars(self)["_timer"] = _interrupt(self._raw, self._body.deadline - monotonic())
+        with self._body:
+            data = function()
+            self._body.check_deadline()  # An interrupted body can look complete.
+        return data
+
+    def _end(self) -> None:
+        self._body.close()
+        if self._timer:
+            self._timer.cancel()
+
     def _each(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
-        while True:
-            with self._body:
-                self._body.check_deadline()
-                chunk = next(chunks, None)
-            if chunk is None:
-                return self._body.close()
+        while (chunk := self._read(lambda: next(chunks, None))) is not None:
             yield chunk
+        self._end()
 
     def __iter__(self) -> Iterator[bytes]:
         return self._each(iter(self._raw))
@@ -111,7 +121,7 @@ class _Raw:
         self.close()
 
     def close(self) -> None:
-        self._body.close()
+        self._end()
         self._raw.close()
 
 
@@ -156,26 +166,29 @@ def _limit(timeout: Any) -> Any:
     return urllib3.Timeout(total=left, connect=connect, read=read)
 
 
+def _interrupt(raw: Any, seconds: float) -> threading.Timer:
+    """Ends the reading of a body after `seconds`. A socket timeout restarts with every byte."""
+    def shut_down() -> None:
+        # The read may have ended, and urllib3 before 2.3 has no shutdown().
+        with suppress(OSError, RuntimeError, ValueError, AttributeError):
+            raw.shutdown()
+
+    timer = threading.Timer(seconds, shut_down)
+    timer.daemon = True
+    timer.start()
+    return timer
+
+
 def _read_body(response: requests.Response) -> bytes | None:
-    """Loads the body by the deadline. A socket timeout would restart with every byte."""
+    """Loads the body by the deadline."""
     left = remaining()
     if left is None:
         return response.content
-    expired = threading.Event()
-
-    def interrupt() -> None:
-        expired.set()
-        # The read may have ended, and urllib3 before 2.3 has no shutdown().
-        with suppress(OSError, RuntimeError, ValueError, AttributeError):
-            response.raw.shutdown()
-
-    timer = threading.Timer(left, interrupt)
-    timer.daemon = True
-    timer.start()
+    deadline, timer = monotonic() + left, _interrupt(response.raw, left)
     try:
         body = response.content
     finally:
         timer.cancel()
-    if expired.is_set():
+    if monotonic() >= deadline:
         raise requests.ReadTimeout("the response body was not complete at the deadline")
     return body
