@@ -8,11 +8,11 @@ import shutil
 import threading
 
 import pytest
-from fleet import program, wait_until
+from fleet import is_sanitized, program, wait_until
 from harness import LANGUAGES, Dependency, Driver, build_driver
 
 ACCEPTED = 'regent_agent_outcomes_total{result="accepted"}'
-PAUSE_MAX_S = 0.9  # Less than any of a client's waits for its agent.
+PAUSE_MAX_S = 2  # A client's timeout for a report, so that waiting for one shows.
 TRIES = 4  # A stall of the machine spoils one measurement.
 numbers = itertools.count()
 
@@ -20,9 +20,10 @@ numbers = itertools.count()
 @pytest.fixture(scope="module", params=LANGUAGES)
 def node(dev, request):
     """Yields an agent, a driver that uses it, and a function that creates a circuit."""
+    if is_sanitized() and request.param != "c":
+        pytest.skip("a sanitizer does not affect this library")
     language, path = request.param, build_driver(request.param)
     agent = dev.agent(language, "eu", hook=())
-    agent.language = language
 
     def circuit(**spec):
         name = f"{language}-{next(numbers)}"
@@ -93,7 +94,7 @@ def test_restart_and_upgrade_of_the_agent_cost_no_call(dev, node, tmp_path):
                 done.set()
         calls.result()
         pause = max(b - a for a, b in itertools.pairwise(sorted(service.arrivals[url])))
-        print(f"{agent.language}: {service.attempts(url)} calls, longest pause {pause:.3f} s")
+        print(f"{service.attempts(url)} calls, longest pause {pause:.3f} s")
         return pause
 
     with Dependency() as service:
@@ -105,21 +106,21 @@ def test_restart_and_upgrade_of_the_agent_cost_no_call(dev, node, tmp_path):
 
 def test_one_bad_instance_of_five_costs_less_than_one_percent(node, pool):
     """The count begins at the onset. Without a breaker, 80% of the calls would succeed."""
-    agent, client, circuit = node
+    _, client, circuit = node
     _, instances, respond = pool
 
     def successes():
         name = circuit()
         assert client.call(name, respond(None), count=20, instances=instances) == [200] * 20
         results = client.call(name, respond(503), count=1200, concurrency=2, instances=instances)
-        print(f"{agent.language}: {results.count(200)} of {len(results)} calls succeed")
+        print(f"{results.count(200)} of {len(results)} calls succeed")
         return results.count(200) / len(results)
     assert any(successes() >= 0.99 for _ in range(TRIES))
 
 
 def test_controllers_eject_an_instance_that_fails_half_of_its_calls(node, pool):
     agent, client, circuit = node
-    if agent.language == "c":
+    if agent.id == "c":
         pytest.skip("not applicable: libregent does not watch instances")
     bad, instances, respond = pool
     name, url = circuit(each="instance"), respond("flaky")

@@ -62,7 +62,7 @@ def run_driver(language, client, end):
 def growth(name, samples, first):
     """Compares the tenth of the run that begins at `first` with its last tenth."""
     for kind, (factor, constant) in GROWTH.items():
-        early, late = (statistics.median(used[kind] for at, used in samples if low <= at < low + 0.1)
+        early, late = (statistics.median(use[kind] for at, use in samples if low <= at < low + 0.1)
                        for low in (first, 0.9))
         print(line := f"{name}: {early:.0f} -> {late:.0f} {kind}")
         if late > early * factor + constant:

@@ -53,26 +53,29 @@ def instance() -> str | None:
 class Call:
     """One call. admit() comes first, and apply() must follow whenever `check` is set."""
 
-    # Most calls never change these.
-    outer: "Call | None" = None  # The call in whose function this one began.
-    owner: "Call | None" = None  # The enclosing call on the same circuit, which has the permit.
-    nested: Outcome | None = None  # Of the last call that this one owns.
-    check: Check | None = None
-    instance: Instance | None = None
-    chosen: str | None = None
-    denied: tuple[str, ...] = ()  # The instances that the agent refused for this attempt.
-    outcome = FINAL  # Of the last attempt. Without one, the call was rejected.
-    retries = 0
-    first_start = answered = 0.0
-    deadline = outer_deadline = inf
-    asked = False  # The agent admitted the attempt.
-    active = False  # The function is executing.
-    running = False  # The attempt has not been counted.
-    admitted = False  # The call has a place in the concurrency limit.
+    __slots__ = ("admission", "subject", "options", "kind", "counters", "outer", "owner", "nested",
+                 "check", "instance", "chosen", "denied", "outcome", "retries", "first_start",
+                 "answered", "deadline", "outer_deadline", "asked", "active", "running", "admitted",
+                 "snapshot", "limits", "start", "generation")
 
     def __init__(self, admission: Admission, options: Options, kind: Kind) -> None:
         self.admission = self.subject = admission  # The subject is the name that is reported.
         self.options, self.kind, self.counters = options, kind, admission.counters
+        self.outer: Call | None = None  # The call in whose function this one began.
+        self.owner: Call | None = None  # The enclosing call on this circuit, which has the permit.
+        self.nested: Outcome | None = None  # Of the last call that this one owns.
+        self.check: Check | None = None
+        self.instance: Instance | None = None
+        self.chosen: str | None = None
+        self.denied: tuple[str, ...] = ()  # The instances that the agent refused for this attempt.
+        self.outcome = FINAL  # Of the last attempt. Without one, the call was rejected.
+        self.retries = 0
+        self.first_start = self.answered = 0.0
+        self.deadline = self.outer_deadline = inf
+        self.asked = False  # The agent admitted the attempt.
+        self.active = False  # The function is executing.
+        self.running = False  # The attempt has not been counted.
+        self.admitted = False  # The call has a place in the concurrency limit.
         if outer := current.get():
             self.outer = next(_enclosing(outer), None)
             self.outer_deadline = _deadline(outer)
@@ -259,8 +262,8 @@ class Call:
         elif self.is_late():
             self.outcome = NOT_SENT if self.kind.error(error) is NOT_SENT else TIMEOUT
         else:
-            self.outcome = self._classify(
-                None, error, NEUTRAL if isinstance(error, RejectedError) else self.kind.error(error))
+            default = NEUTRAL if isinstance(error, RejectedError) else self.kind.error(error)
+            self.outcome = self._classify(None, error, default)
         return self.outcome
 
     def _classify(self, result: Any, error: Exception | None, default: Outcome) -> Outcome:

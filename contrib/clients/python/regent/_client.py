@@ -144,7 +144,8 @@ class Client:
 
     def _watch_instance(self, name: str) -> Admission | None:
         with _lock:
-            return self._host(name) if name in self._circuits or self._has_room(name, True) else None
+            fits = name in self._circuits or self._has_room(name, implicit=True)
+            return self._host(name) if fits else None
 
     def _unwatch_instance(self, admission: Admission) -> None:
         with _lock:
