@@ -427,7 +427,7 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
     put_circuit(fleet, "b1")
     folder = make_bundle(os.path.join(fleet.home, "b1"), data={
         "regent": {"circuits": {"shop/circuit/pay": {
-            "local_failures": 20, "local_permits": 2, "probe_ms": 60000,
+            "trip_failures": 0, "permits": 2, "probe_ms": 60000,
             "open_ms": 1000, "jitter": 0}}}})
     fleet.regent_json("bundle", "push", folder, "--region", "b1")
     agent = fleet.agent("b1-1", "b1", "--on-disconnect", "local",
@@ -442,11 +442,11 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
         return agent.circuit("pay").get("state")
 
     def report_failures():
-        assert agent.outcomes({"circuit": "pay", "ok": False, "count": 3},
-                              {"circuit": "pay", "ok": True, "count": 9})
+        assert agent.outcomes({"circuit": "pay", "ok": False, "count": 9},
+                              {"circuit": "pay", "ok": True, "count": 3})
         return state() == "open"
 
-    wait_until(report_failures, 60, "the circuit opens at a 25% failure rate")
+    wait_until(report_failures, 60, "the circuit opens at a 75% failure rate")
     first = agent.metric('regent_agent_local_opens_total{circuit="'
                          + circuit_key("b1") + '"}')
     assert first == 1
@@ -496,7 +496,7 @@ def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
 
 
 def test_policy_opens_local_breaker(fleet):
-    """The policy opens at a 3% error rate, far below `local_failures`."""
+    """The policy opens at a 3% error rate, far below the fallback threshold."""
     folder = make_bundle(
         os.path.join(fleet.home, "c2"), files={
             "strict.rego": "package strict\n\nopen := input.metrics.error_rate > 0.03\n"},

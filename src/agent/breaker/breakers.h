@@ -144,7 +144,6 @@ struct local_breaker_state {
 	bool by_policy; /* The policy opened it, not the fallback thresholds. */
 	int64_t since_ns; /* Time of the last transition. */
 	uint64_t opens;
-	const char *trip_reason; /* The evidence of a fast trip, or NULL. */
 	/* The {metrics, window, time} that opened it; valid until the next tick. */
 	struct value frozen;
 };

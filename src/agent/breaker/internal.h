@@ -3,6 +3,7 @@
 #pragma once
 
 #include "agent/breaker/breakers.h"
+#include "decision/breaker/trip.h"
 
 /* First generation of local probes. It is above any controller generation, and
  * still exact as a JSON double. */
@@ -33,8 +34,7 @@ struct breakers {
 	uint64_t local_report_seq, last_query_id;
 	bool local_reported; /* The last report listed a local breaker. */
 
-	struct map trips; /* Circuit key to struct local_trip. */
-	VEC(struct local_trip *) uncommitted_trips; /* Those in the current batch. */
+	VEC(struct local_breaker *) uncommitted_trips; /* Those in the current batch. */
 	struct net_timer *trip_timer; /* Fires after a transition, and when a probe is due. */
 	bool trips_changed; /* `on_trip` is due. */
 	net_fn *on_trip;
@@ -135,20 +135,63 @@ void local_policy_submit(struct breakers *breakers);
 
 /* -- local_breaker.c ------------------------------------------------------ */
 
+enum { LOCAL_REASON_MAX = 128 };
+enum verdict_origin { ORIGIN_NONE, ORIGIN_POLICY, ORIGIN_THRESHOLDS, ORIGIN_TRIP };
+
+struct call_counts {
+	uint64_t ended, failed;
+};
+
+struct local_breaker { /* This agent's breaker for one circuit. */
+	char *key;
+	struct trip trip;
+	struct breaker_settings settings;
+	bool enabled; /* It may stay open or, while it is closed, trip. */
+	uint64_t opens; /* Transitions from the closed state. */
+	struct arena *arena; /* Backs `frozen`; NULL before the first evaluation. */
+	struct value frozen;
+	char reason[LOCAL_REASON_MAX]; /* Why the breaker opened. */
+
+	/* The fast trip. */
+	struct call_counts batch; /* Outcomes since the last commit. */
+	struct call_counts collected; /* A collector's counts in this second. */
+	uint64_t superseded_run; /* The run of a trip that the circuit's own state ended. */
+	int64_t refused_ns; /* When the policy last refused to open. */
+
+	/* The error rate. */
+	int64_t used_s; /* The last second with calls in the metric window. */
+	uint64_t query_id; /* ID of the query whose verdict applies, or 0. */
+	enum verdict_origin origin; /* Origin of the last verdict. */
+	char *origin_reason; /* Explains `origin`; NULL before the first verdict. */
+};
+
 /* Creates the metric windows and the policy worker. */
 void local_breaker_init(struct breakers *breakers);
 
-/* Frees all local breakers and stops the policy worker. */
+/* Frees the metric windows and stops the policy worker. */
 void local_breaker_fini(struct breakers *breakers);
 
 /* Counts probe results if the breaker is still half-open in `generation`. */
 void local_breaker_add_probes(struct breakers *breakers, struct str key,
     uint64_t generation, uint64_t ok, uint64_t failed);
 
-/* Returns true if the breaker is open or half-open because of its metric window. */
-bool local_breaker_is_limiting(const struct breakers *breakers, struct str key);
+/* Returns true if this agent, and no controller, decides the circuit by its error rate. */
+bool local_breaker_decides(const struct breakers *breakers, const struct row_circuit *row,
+    int64_t now_ns);
 
 /* -- local_trip.c --------------------------------------------------------- */
+
+/* Returns the circuit's breaker, creating it if necessary, or NULL for an instance. The
+ * state cache bounds their number. */
+struct local_breaker *local_ensure(struct breakers *breakers, struct str key, int64_t now_ns);
+
+/* Applies the circuit's row and the passage of time. */
+void local_advance(struct breakers *breakers, struct local_breaker *local,
+    const struct row_circuit *row, int64_t now_ns);
+
+/* Opens a closed breaker because of its error rate. `input` is the policy's input. */
+void local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
+    struct value input, const char *reason, int64_t now_ns);
 
 /* Creates the timer. */
 void local_trip_init(struct breakers *breakers);
@@ -159,9 +202,6 @@ void local_trip_fini(struct breakers *breakers);
 /* Applies the collectors' counts and changed settings, and reports tripped circuits in the
  * bucket of `report_s`. Call once per second. */
 void local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s);
-
-/* Returns the state of the circuit's fast trip. */
-struct local_breaker_state local_trip_get(const struct breakers *breakers, struct str key);
 
 /* Returns true during a confirmed outage, when the trip's state replaces the row's. */
 bool local_trip_has_schedule(const struct breakers *breakers, struct str key);

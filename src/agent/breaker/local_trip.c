@@ -1,44 +1,24 @@
-/* Runs the fast trip (decision/breaker/trip.h) on this agent's outcomes as they arrive.
- * A tripped circuit is enforced and reported as a local breaker (local_breaker.c).
+/* Runs this agent's breakers (decision/breaker/trip.h), and feeds their fast trip with
+ * outcomes as they arrive. local_breaker.c has the other trigger, the error rate.
  *
- * It applies while the controllers' state is closed, expired, or a confirmed outage. In
- * any other state they are measuring the effect of their own limit, which local
+ * The fast trip applies while the controllers' state is closed, expired, or a confirmed
+ * outage. In any other state they are measuring the effect of their own limit, which local
  * rejections would distort. A circuit with `each: instance` never trips, because one
  * instance that fails fast can cause a run of failures. */
 #include <stdio.h>
 
 #include "agent/breaker/internal.h"
-#include "decision/breaker/trip.h"
 
 enum {
 	TIMING_SLACK_MS = 100, /* A caller may start timing before its check. */
 	SUPERSEDED_S = 3, /* How long a trip is still reported after the circuit opens. */
-	REASON_MAX = 128,
-};
-
-struct call_counts {
-	uint64_t ended, failed;
-};
-
-struct local_trip {
-	char *key;
-	struct trip trip;
-	struct breaker_settings settings;
-	bool enabled;
-	struct call_counts batch; /* Outcomes since the last commit. */
-	struct call_counts collected; /* A collector's counts in this second. */
-	uint64_t generation, opens;
-	uint64_t superseded_run; /* The run of a trip that the circuit's own state ended. */
-	int64_t refused_ns; /* When the policy last refused to open. */
-	struct arena *arena; /* Backs `frozen`; NULL before the first evaluation. */
-	struct value frozen;
-	char reason[REASON_MAX]; /* Why the breaker opened. */
 };
 
 static void
-local_free(struct local_trip *local)
+local_free(struct local_breaker *local)
 {
 	arena_free(local->arena);
+	mem_free(local->origin_reason);
 	mem_free(local->key);
 	mem_free(local);
 }
@@ -53,16 +33,14 @@ get_schedule(const struct breakers *breakers, const struct row_circuit *row)
 /* Logs and publishes a change of state. Probes are logged only at the debug level, so that
  * an outage takes two lines. */
 static void
-on_transition(struct breakers *breakers, struct local_trip *local, enum row_state from,
+on_transition(struct breakers *breakers, struct local_breaker *local, enum row_state from,
     const char *reason)
 {
-	enum row_state to = local->trip.state;
+	enum row_state to = local->trip.breaker.state;
 
 	if (to == from)
 		return;
-	if (to == ROW_HALF_OPEN)
-		local->generation = MAX(local->generation + 1,
-		    LOCAL_GENERATION + (uint64_t)(local->trip.since_ns / NS_PER_MS));
+	local->query_id = 0;
 	if (from == ROW_CLOSED) {
 		local->opens++;
 		IGNORE_RESULT(snprintf(local->reason, sizeof(local->reason), "%s", reason));
@@ -84,26 +62,27 @@ on_transition(struct breakers *breakers, struct local_trip *local, enum row_stat
 }
 
 static bool
-is_enabled(const struct breakers *breakers, const struct local_trip *local,
+is_enabled(const struct breakers *breakers, const struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
+	if (local->trip.by_rate)
+		return local_breaker_decides(breakers, row, now_ns);
 	if (mode_effective(breakers, row, now_ns) != BREAKER_AUTO ||
 	    (connectivity_is_disconnected(breakers->connectivity) &&
 	    strcmp(breakers->runtime->config->on_disconnect, "closed") == 0))
 		return false;
 	if (row->state != ROW_CLOSED && !mode_is_expired(breakers, row, now_ns))
 		return get_schedule(breakers, row).since_ns != 0;
-	return local->settings.trip_failures != 0 && row->spec.each.len == 0 &&
-	    !local_breaker_is_limiting(breakers, str_from_c(local->key));
+	return local->settings.trip_failures != 0 && row->spec.each.len == 0;
 }
 
-/* Applies the circuit's row and the passage of time. */
-static void
-local_advance(struct breakers *breakers, struct local_trip *local,
+void
+local_advance(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	struct trip_schedule schedule = { 0 };
-	enum row_state from = local->trip.state;
+	enum row_state from = local->trip.breaker.state;
+	bool by_rate = local->trip.by_rate;
 
 	local->enabled = is_enabled(breakers, local, row, now_ns);
 	if (local->enabled || from != ROW_CLOSED)
@@ -113,12 +92,34 @@ local_advance(struct breakers *breakers, struct local_trip *local,
 	if (!local->enabled || (row->state == ROW_CLOSED && local->trip.schedule.since_ns != 0))
 		trip_close(&local->trip, now_ns);
 	trip_advance(&local->trip, &local->settings, &schedule, now_ns);
-	on_transition(breakers, local, from, from == ROW_CLOSED ?
-	    "the controllers confirmed an outage" : "the state from the controllers applies");
+	on_transition(breakers, local, from,
+	    from == ROW_CLOSED ? "the controllers confirmed an outage" :
+	    by_rate && local->enabled ? "the probes succeeded" :
+	    "the state from the controllers applies");
+}
+
+/* Discards the input that last opened the breaker. */
+static void
+reset_input(struct local_breaker *local)
+{
+	if (local->arena == NULL)
+		local->arena = arena_new();
+	arena_reset(local->arena);
+	local->frozen = VALUE_UNDEF;
+}
+
+void
+local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
+    struct value input, const char *reason, int64_t now_ns)
+{
+	reset_input(local);
+	local->frozen = value_copy(local->arena, input);
+	trip_open_by_rate(&local->trip, &local->settings, now_ns);
+	on_transition(breakers, local, ROW_CLOSED, reason);
 }
 
 static void
-read_settings(const struct breakers *breakers, struct local_trip *local,
+read_settings(const struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row)
 {
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
@@ -127,12 +128,10 @@ read_settings(const struct breakers *breakers, struct local_trip *local,
 	    str_from_c(local->key), row->spec.raw, &local->settings);
 }
 
-/* Returns the circuit's breaker, creating it if necessary, or NULL for an instance. The
- * state cache bounds their number. */
-static struct local_trip *
-get_local(struct breakers *breakers, struct str key, int64_t now_ns)
+struct local_breaker *
+local_ensure(struct breakers *breakers, struct str key, int64_t now_ns)
 {
-	struct local_trip *local = map_get(&breakers->trips, key);
+	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 	const struct row_circuit *row;
 
 	if (local != NULL || str_find(key, STR("@"), 0) >= 0)
@@ -141,7 +140,10 @@ get_local(struct breakers *breakers, struct str key, int64_t now_ns)
 	local = mem_zalloc(sizeof(*local));
 	local->key = mem_memdup0(key.p, key.len);
 	local->frozen = VALUE_UNDEF;
-	IGNORE_RESULT(map_put(&breakers->trips, str_from(local->key, key.len), local));
+	local->trip.key = str_from(local->key, key.len);
+	/* A generation lasts longer than a millisecond, so none is reused after a restart. */
+	local->trip.breaker.generation = LOCAL_GENERATION + (uint64_t)(now_ns / NS_PER_MS);
+	IGNORE_RESULT(map_put(&breakers->local_breakers, local->trip.key, local));
 	read_settings(breakers, local, row);
 	local_advance(breakers, local, row, now_ns);
 	return local;
@@ -150,23 +152,20 @@ get_local(struct breakers *breakers, struct str key, int64_t now_ns)
 /* Evaluates the policy over the run of failures. A bundle that is not loaded yet might
  * forbid opening, so the built-in policy does not stand in for it. */
 static bool
-policy_agrees(struct breakers *breakers, struct local_trip *local, int64_t now_ns)
+policy_agrees(struct breakers *breakers, struct local_breaker *local, int64_t now_ns)
 {
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
 	const char *zone = agent_zone(breakers->runtime->config);
 	struct pipeline_local query = { .key = str_from_c(local->key),
 		.errors = local->trip.run,
-		.breaker = { .since_ns = local->trip.since_ns, .opens = local->opens } };
+		.breaker = { .since_ns = local->trip.breaker.since_ns, .opens = local->opens } };
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, query.key);
 
 	if ((bundle == NULL && bundle_cache_is_expected(breakers->bundles)) ||
 	    (now_ns >= local->refused_ns &&
 	    now_ns - local->refused_ns < TRIP_POLICY_PAUSE_MS * NS_PER_MS))
 		return false;
-	if (local->arena == NULL)
-		local->arena = arena_new();
-	arena_reset(local->arena);
-	local->frozen = VALUE_UNDEF;
+	reset_input(local);
 	query.spec = row->spec.raw;
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
@@ -181,13 +180,13 @@ policy_agrees(struct breakers *breakers, struct local_trip *local, int64_t now_n
 
 /* Applies and clears `counts`. */
 static void
-local_commit(struct breakers *breakers, struct local_trip *local,
+local_commit(struct breakers *breakers, struct local_breaker *local,
     struct call_counts *counts, int64_t now_ns)
 {
 	uint64_t failed = MIN(counts->failed, counts->ended), ok = counts->ended - failed;
 	unsigned failed_probes = local->trip.failed_probes;
-	enum row_state from = local->trip.state;
-	char reason[REASON_MAX] = "";
+	enum row_state from = local->trip.breaker.state;
+	char reason[LOCAL_REASON_MAX] = "";
 
 	*counts = (struct call_counts){ 0 };
 	if (trip_record(&local->trip, &local->settings, ok, failed, now_ns) && local->enabled &&
@@ -207,23 +206,23 @@ void
 local_trip_add_outcome(struct breakers *breakers, struct str key,
     const struct outcome *outcome, int64_t now_ns)
 {
-	struct local_trip *local;
+	struct local_breaker *local;
 
 	if (outcome->rejected || outcome->health || outcome->neutral || outcome->count == 0 ||
 	    (outcome->error && outcome->stale))
 		return;
-	local = get_local(breakers, key, now_ns);
+	local = local_ensure(breakers, key, now_ns);
 	if (local == NULL)
 		return;
 	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
 	 * has used up the only permit, however, so it must fail for another one to follow. */
-	if (outcome->overload && local->trip.state != ROW_HALF_OPEN)
+	if (outcome->overload && local->trip.breaker.state != ROW_HALF_OPEN)
 		return;
 	/* A call that began before the probe or the recovery is no evidence against it. */
-	if (outcome->error && local->trip.since_ns != 0 &&
+	if (outcome->error && local->trip.breaker.since_ns != 0 &&
 	    outcome->generation < LOCAL_GENERATION &&
 	    (outcome->duration_ms - TIMING_SLACK_MS) * NS_PER_MS >
-	    (double)(now_ns - local->trip.since_ns))
+	    (double)(now_ns - local->trip.breaker.since_ns))
 		return;
 	if (local->batch.ended == 0)
 		vec_push(&breakers->uncommitted_trips, local);
@@ -235,7 +234,7 @@ void
 local_trip_commit(struct breakers *breakers, int64_t now_ns)
 {
 	for (size_t i = 0; i < breakers->uncommitted_trips.n; i++) {
-		struct local_trip *local = breakers->uncommitted_trips.items[i];
+		struct local_breaker *local = breakers->uncommitted_trips.items[i];
 
 		local_commit(breakers, local, &local->batch, now_ns);
 	}
@@ -246,7 +245,7 @@ void
 local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
     uint64_t failed, int64_t now_ns)
 {
-	struct local_trip *local = get_local(breakers, key, now_ns);
+	struct local_breaker *local = local_ensure(breakers, key, now_ns);
 
 	if (local == NULL)
 		return;
@@ -263,13 +262,14 @@ local_trip_refresh(struct breakers *breakers, int64_t now_ns)
 	size_t i = 0;
 
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row)) {
-		struct local_trip *local = get_schedule(breakers, row).since_ns != 0 ?
-		    get_local(breakers, key, now_ns) : map_get(&breakers->trips, key);
+		struct local_breaker *local = get_schedule(breakers, row).since_ns != 0 ?
+		    local_ensure(breakers, key, now_ns) :
+		    map_get(&breakers->local_breakers, key);
 
 		if (local == NULL)
 			continue;
 		local_advance(breakers, local, row, now_ns);
-		if (local->trip.state == ROW_OPEN)
+		if (local->trip.breaker.state == ROW_OPEN)
 			next_ns = MIN(next_ns, trip_next_probe_ns(&local->trip));
 	}
 	if (!breakers->trips_changed && next_ns != INT64_MAX)
@@ -279,16 +279,16 @@ local_trip_refresh(struct breakers *breakers, int64_t now_ns)
 
 /* Returns the run of failures that the controllers should know of, or 0. */
 static uint64_t
-reported_run(const struct breakers *breakers, const struct local_trip *local,
+reported_run(const struct breakers *breakers, const struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns)
 {
 	/* The circuit may open on its error rate before the trip has been reported. */
 	if (row->state == ROW_OPEN && !local->enabled &&
-	    now_ns - local->trip.since_ns < SUPERSEDED_S * NS_PER_S)
+	    now_ns - local->trip.breaker.since_ns < SUPERSEDED_S * NS_PER_S)
 		return local->superseded_run;
 	/* Without calls to use as probes, the run becomes outdated. */
-	if (local->trip.state == ROW_CLOSED || row->state != ROW_CLOSED ||
-	    now_ns > local_trip_get(breakers, str_from_c(local->key)).until_ns)
+	if (local->trip.breaker.state == ROW_CLOSED || row->state != ROW_CLOSED ||
+	    now_ns > local_breaker_get(breakers, local->trip.key).until_ns)
 		return 0;
 	return local->trip.run;
 }
@@ -300,13 +300,13 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 	size_t i = 0;
 
 	local_trip_commit(breakers, now_ns);
-	while ((e = map_next(&breakers->trips, &i)) != NULL) {
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
-		struct local_trip *local = e->data;
+		struct local_breaker *local = e->data;
 		uint64_t run;
 
 		if (!row->known) {
-			IGNORE_RESULT(map_delete(&breakers->trips, e->key));
+			IGNORE_RESULT(map_delete(&breakers->local_breakers, e->key));
 			local_free(local);
 			continue;
 		}
@@ -323,30 +323,34 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 bool
 local_trip_has_schedule(const struct breakers *breakers, struct str key)
 {
-	const struct local_trip *local = map_get(&breakers->trips, key);
+	const struct local_breaker *local = map_get(&breakers->local_breakers, key);
 
 	return local != NULL && local->trip.schedule.since_ns != 0;
 }
 
 struct local_breaker_state
-local_trip_get(const struct breakers *breakers, struct str key)
+local_breaker_get(const struct breakers *breakers, struct str key)
 {
-	const struct local_trip *local = map_get(&breakers->trips, key);
-	int64_t until_ns;
+	ptrdiff_t at = str_find(key, STR("@"), 0);
+	const struct local_breaker *local = map_get(&breakers->local_breakers,
+	    at < 0 ? key : str_from(key.p, (size_t)at));
+	const struct breaker *b = local == NULL ? NULL : &local->trip.breaker;
+	int64_t probe_ns, until_ns;
 
-	if (local == NULL || local->trip.state == ROW_CLOSED)
+	if (b == NULL || b->state == ROW_CLOSED || (at >= 0 && !local->trip.by_rate))
 		return (struct local_breaker_state){ .state = ROW_CLOSED };
-	until_ns = local->trip.state == ROW_OPEN ? trip_next_probe_ns(&local->trip) :
-	    local->trip.since_ns + local->settings.probe_ms * NS_PER_MS;
+	probe_ns = local->settings.probe_ms * NS_PER_MS;
+	until_ns = b->state == ROW_OPEN ? trip_next_probe_ns(&local->trip) :
+	    local->trip.by_rate ? clock_wall_ns() + probe_ns : b->open_until_ns;
 	/* Another agent's probe may end the outage before this agent's turn. */
 	if (local->trip.schedule.since_ns != 0)
 		until_ns = MIN(until_ns,
 		    clock_wall_ns() + local->settings.open_ms * NS_PER_MS);
-	return (struct local_breaker_state){ .state = local->trip.state, .until_ns = until_ns,
-		.generation = local->generation, .permits = 1,
-		.probe_ns = local->settings.probe_ms * NS_PER_MS,
-		.since_ns = local->trip.since_ns, .opens = local->opens,
-		.trip_reason = local->reason,
+	return (struct local_breaker_state){ .state = b->state, .until_ns = until_ns,
+		.generation = b->generation, .probe_ns = probe_ns,
+		.permits = trip_permits(&local->trip, &local->settings),
+		.by_policy = local->trip.by_rate && local->origin == ORIGIN_POLICY,
+		.since_ns = b->since_ns, .opens = local->opens,
 		.frozen = value_defined(local->frozen) ? local->frozen :
 		    state_cache_circuit(breakers->cache, key)->frozen };
 }
@@ -382,9 +386,9 @@ local_trip_fini(struct breakers *breakers)
 	struct map_entry *e;
 	size_t i = 0;
 
-	while ((e = map_next(&breakers->trips, &i)) != NULL)
+	while ((e = map_next(&breakers->local_breakers, &i)) != NULL)
 		local_free(e->data);
-	map_fini(&breakers->trips);
+	map_fini(&breakers->local_breakers);
 	vec_fini(&breakers->uncommitted_trips);
 	net_timer_free(breakers->trip_timer);
 }

@@ -5,8 +5,11 @@
 
 #include <math.h>
 
+#include "decision/internal.h"
+
 /* The short average follows a new partial failure, and the long one has less noise. */
 enum { SHORT_CALLS = 16, LONG_CALLS = 256 };
+enum { RATE_PERMITS = 3 }; /* `permits` is for a whole fleet; one agent needs fewer. */
 #define RUN_PROBABILITY 1e-7 /* A run that is less likely than this is an outage. */
 #define RATE_MAX 0.9 /* Bounds the threshold at 153 calls. */
 
@@ -57,29 +60,88 @@ end_run(struct trip *trip, uint64_t ok, uint64_t failed)
 	trip->run = 0;
 }
 
-/* The open time grows only if `max_open_ms` asks for it, because one probe is cheap. */
-static int64_t
-open_ns(const struct trip *trip, const struct breaker_settings *settings)
+uint32_t
+trip_permits(const struct trip *trip, const struct breaker_settings *settings)
 {
-	return NS_PER_MS * (settings->max_open_ms == 0 ? settings->open_ms :
-	    MIN(settings->open_ms << MIN(trip->failed_probes, (unsigned)BREAKER_LEVEL_MAX),
-		settings->max_open_ms));
+	return trip->by_rate ? (uint32_t)MIN(settings->permits, (int64_t)RATE_PERMITS) : 1;
+}
+
+/* Returns the settings for a fleet of one, which admits all calls or none. After a fast
+ * trip, the open time grows only if `max_open_ms` asks for it, because one probe is cheap. */
+static struct breaker_settings
+local_settings(const struct trip *trip, const struct breaker_settings *settings)
+{
+	struct breaker_settings local = *settings;
+
+	local.permits = trip_permits(trip, settings);
+	local.ramp_s = 0;
+	local.jitter = trip->by_rate ? settings->jitter : 0;
+	if (settings->max_open_ms == 0)
+		local.max_open_ms = trip->by_rate ? breaker_max_open_ms(settings) : local.open_ms;
+	return local;
+}
+
+static size_t
+list_self(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
+{
+	static const struct str self = { "", 0 };
+
+	UNUSED(ctx);
+	*ret_agents = &self;
+	*ret_n_first = 1;
+	return 1;
+}
+
+static void
+evaluate_probes(struct breaker_ctx *m, const char *reason)
+{
+	UNUSED(reason);
+	probe_tick(m);
+}
+
+/* Runs one transition of the state machine. */
+static void
+run_machine(struct trip *trip, const struct breaker_settings *settings,
+    void (*transition)(struct breaker_ctx *m, const char *reason), int64_t now_ns)
+{
+	const struct breaker_settings local = local_settings(trip, settings);
+	const struct breaker_input input = { .settings = &local, .key = trip->key,
+		.tick_ns = now_ns, .evidence = { .warm = true }, .agents = list_self,
+		.probes_ok = trip->probes_ok, .probes_failed = trip->probes_failed };
+	struct breaker_decision decision = { .changed = false };
+	struct breaker_ctx m = { .arena = arena_new(), .input = &input,
+		.breaker = &trip->breaker, .ret = &decision };
+
+	transition(&m, "");
+	arena_free(m.arena);
+	if (decision.changed)
+		trip->probes_ok = trip->probes_failed = 0;
+	if (trip->breaker.state == ROW_CLOSED)
+		trip->by_rate = false;
 }
 
 void
 trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns)
 {
-	trip->state = ROW_OPEN;
-	trip->since_ns = now_ns;
-	trip->until_ns = now_ns + open_ns(trip, settings);
+	trip->breaker.level = 0;
+	run_machine(trip, settings, breaker_open, now_ns);
+}
+
+void
+trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns)
+{
+	end_run(trip, 0, 0);
+	trip->by_rate = true;
+	run_machine(trip, settings, breaker_trip, now_ns);
 }
 
 void
 trip_close(struct trip *trip, int64_t now_ns)
 {
-	if (trip->state != ROW_CLOSED)
-		trip->since_ns = now_ns;
-	trip->state = ROW_CLOSED;
+	if (trip->breaker.state != ROW_CLOSED) {
+		run_machine(trip, &(struct breaker_settings){ 0 }, breaker_close, now_ns);
+		trip->breaker.level = 0;
+	}
 	trip->failed_probes = 0;
 	end_run(trip, 0, 0);
 }
@@ -88,21 +150,24 @@ bool
 trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t ok,
     uint64_t failed, int64_t now_ns)
 {
-	int64_t probing_ns = MAX(now_ns - trip->since_ns, 0);
+	struct breaker *b = &trip->breaker;
+	int64_t probing_ns = MAX(now_ns - b->since_ns, 0);
 
+	if (trip->by_rate)
+		return false;
 	if (ok != 0) {
 		end_run(trip, ok, failed);
 		trip_close(trip, now_ns);
 		trip->succeeded_ns = now_ns;
-	} else if (failed != 0 && trip->state == ROW_CLOSED) {
+	} else if (failed != 0 && b->state == ROW_CLOSED) {
 		trip->run += failed;
 		return trip->run >= trip_threshold(trip, settings);
-	} else if (failed != 0 && trip->state == ROW_HALF_OPEN) {
+	} else if (failed != 0 && b->state == ROW_HALF_OPEN) {
 		trip->failed_probes++;
-		trip_open(trip, settings, now_ns);
+		run_machine(trip, settings, breaker_open, now_ns);
 		/* A probe that timed out is already old evidence, so the open time
 		 * counts from its middle. */
-		trip->until_ns -= MIN(probing_ns, open_ns(trip, settings)) / 2;
+		b->open_until_ns -= MIN(probing_ns, b->open_until_ns - now_ns) / 2;
 	}
 	return false;
 }
@@ -115,29 +180,34 @@ trip_next_probe_ns(const struct trip *trip)
 	if (s->since_ns != 0 && s->first_ns == 0)
 		return INT64_MAX;
 	if (s->cycle_ns == 0)
-		return trip->until_ns;
+		return trip->breaker.open_until_ns;
 	/* The first turn after the opening. Clock skew can only shift the turns. */
-	return trip->since_ns + s->cycle_ns -
-	    ((trip->since_ns - s->first_ns) % s->cycle_ns + s->cycle_ns) % s->cycle_ns;
+	return trip->breaker.since_ns + s->cycle_ns -
+	    ((trip->breaker.since_ns - s->first_ns) % s->cycle_ns + s->cycle_ns) % s->cycle_ns;
 }
 
 void
 trip_advance(struct trip *trip, const struct breaker_settings *settings,
     const struct trip_schedule *schedule, int64_t now_ns)
 {
+	struct breaker *b = &trip->breaker;
+
 	/* The controllers' view is seconds old, so a later success overrules it. */
-	if (schedule->since_ns != trip->schedule.since_ns && trip->state == ROW_CLOSED &&
+	if (schedule->since_ns != trip->schedule.since_ns && b->state == ROW_CLOSED &&
 	    trip->succeeded_ns < schedule->since_ns)
 		trip_open(trip, settings, now_ns);
 	/* A new schedule has no missed turns, or all its agents would probe at once. */
-	if (trip->state == ROW_OPEN && schedule->first_ns != trip->schedule.first_ns)
-		trip->since_ns = now_ns;
+	if (b->state == ROW_OPEN && schedule->first_ns != trip->schedule.first_ns)
+		b->since_ns = now_ns;
 	trip->schedule = *schedule;
 	/* Keep a backward clock step from prolonging the state. */
-	trip->since_ns = MIN(trip->since_ns, now_ns);
-	trip->until_ns = MIN(trip->until_ns, now_ns + open_ns(trip, settings));
-	if (trip->state == ROW_OPEN && now_ns >= trip_next_probe_ns(trip)) {
-		trip->state = ROW_HALF_OPEN;
-		trip->since_ns = now_ns;
+	b->since_ns = MIN(b->since_ns, now_ns);
+	if (b->state == ROW_OPEN) {
+		b->open_until_ns = MIN(b->open_until_ns,
+		    now_ns + local_settings(trip, settings).max_open_ms * NS_PER_MS);
+		if (now_ns >= trip_next_probe_ns(trip))
+			run_machine(trip, settings, probe_begin, now_ns);
+	} else if (trip->by_rate) {
+		run_machine(trip, settings, evaluate_probes, now_ns);
 	}
 }

@@ -1,8 +1,9 @@
-/* The fast trip: the rule by which one agent stops calling a dead dependency before the
- * controllers have decided. It has no I/O, so that agents and the simulator share it.
+/* One agent's breaker: the state machine of state_machine.c with a fleet of one. It has
+ * no I/O, so that agents and the simulator share it. Two triggers open it:
  *
- *   CLOSED --improbable run of failures--> OPEN --timer--> HALF_OPEN (one probe)
- *   HALF_OPEN --the probe fails--> OPEN         any state --a call succeeds--> CLOSED
+ * - The fast trip, an improbable run of failures. The dependency is dead, so one probe at a
+ *   time suffices, and any successful call closes the breaker.
+ * - The error rate. Some calls succeed anyway, so a round of probes decides.
  *
  * Once the controllers confirm the outage (outage.c), the agents take turns to probe. */
 #pragma once
@@ -23,9 +24,10 @@ struct trip_schedule { /* One agent's turns to probe during a confirmed outage. 
 };
 
 struct trip { /* All zeros is a closed breaker without history. */
-	enum row_state state;
-	int64_t since_ns; /* Time of the last transition. */
-	int64_t until_ns; /* OPEN: when to probe, unless the schedule decides. */
+	struct breaker breaker;
+	struct str key; /* Seeds the jitter. */
+	bool by_rate; /* The error rate opened it, and it has not closed since. */
+	uint64_t probes_ok, probes_failed; /* With `by_rate`: outcomes of this generation. */
 	int64_t succeeded_ns; /* Time of the last successful call. */
 	uint64_t run; /* Consecutive failures. */
 	unsigned failed_probes;
@@ -45,13 +47,20 @@ uint64_t trip_threshold(const struct trip *trip, const struct breaker_settings *
 bool trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t ok,
     uint64_t failed, int64_t now_ns);
 
-/* Opens a closed breaker. */
+/* Opens a closed breaker because of its run of failures. */
 void trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
+
+/* Opens a closed breaker because of its error rate. */
+void trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings,
+    int64_t now_ns);
+
+/* Returns the number of probes that a half-open breaker admits. */
+uint32_t trip_permits(const struct trip *trip, const struct breaker_settings *settings);
 
 /* Closes the breaker and ends the run of failures. */
 void trip_close(struct trip *trip, int64_t now_ns);
 
-/* Applies the current schedule, and makes the breaker half-open if a probe is due. */
+/* Applies the current schedule, the probes' outcomes and the passage of time. */
 void trip_advance(struct trip *trip, const struct breaker_settings *settings,
     const struct trip_schedule *schedule, int64_t now_ns);
 

@@ -258,9 +258,10 @@ advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
 static bool
 passes_trip(struct agent_trip *agent)
 {
-	if (agent->trip.state != ROW_HALF_OPEN || agent->probed_ns == agent->trip.since_ns)
-		return agent->trip.state == ROW_CLOSED;
-	agent->probed_ns = agent->trip.since_ns;
+	if (agent->trip.breaker.state != ROW_HALF_OPEN ||
+	    agent->probed_ns == agent->trip.breaker.since_ns)
+		return agent->trip.breaker.state == ROW_CLOSED;
+	agent->probed_ns = agent->trip.breaker.since_ns;
 	return true;
 }
 
@@ -274,7 +275,7 @@ record_trip(struct regent *r, const struct verdict *verdict, const struct call *
 	struct row_circuit row;
 	struct arena *arena;
 
-	if ((!ok && wall_ns(call->admitted_ms) < agent->trip.since_ns) ||
+	if ((!ok && wall_ns(call->admitted_ms) < agent->trip.breaker.since_ns) ||
 	    !trip_record(&agent->trip, &r->settings, ok, !ok, now_ns) || !enabled ||
 	    r->loop->now_ms < agent->evaluate_ms)
 		return;
@@ -384,7 +385,7 @@ send_reports(struct regent *r, int64_t start_s)
 		const struct trip *trip = &r->trips[i / each].trip;
 		uint64_t ok, failed;
 
-		if (trip->state != ROW_CLOSED && trip->schedule.since_ns == 0)
+		if (trip->breaker.state != ROW_CLOSED && trip->schedule.since_ns == 0)
 			buckets_add_probes(to.buckets, to.key, TRIP_GENERATION, 0, trip->run,
 			    start_s);
 		if (probe_tally_take(&agent->tally, agent->results_max, &ok, &failed))

@@ -177,10 +177,10 @@ admit(struct fleet_object *o, const struct row_circuit *row, size_t i, uint64_t 
 		trip_close(&agent->trip, now_ns);
 	trip_advance(&agent->trip, &o->settings, &schedule, now_ns);
 	if (may_trip(row)) {
-		if (n == 0 || agent->trip.state != ROW_HALF_OPEN ||
-		    agent->probed_ns == agent->trip.since_ns)
-			return agent->trip.state == ROW_CLOSED ? n : 0;
-		agent->probed_ns = agent->trip.since_ns;
+		if (n == 0 || agent->trip.breaker.state != ROW_HALF_OPEN ||
+		    agent->probed_ns == agent->trip.breaker.since_ns)
+			return agent->trip.breaker.state == ROW_CLOSED ? n : 0;
+		agent->probed_ns = agent->trip.breaker.since_ns;
 		return 1;
 	}
 	if (row->state == ROW_HALF_OPEN && share > 0)
@@ -203,7 +203,7 @@ record_probes(struct fleet *f, struct fleet_object *o, const struct row_circuit 
 		.key = row->key, .spec = row->spec.raw, .errors = trip->run }, &o->settings,
 		now_ns, f->scratch))
 		trip_open(trip, &o->settings, now_ns);
-	if (trip->state != ROW_CLOSED && trip->schedule.since_ns == 0) {
+	if (trip->breaker.state != ROW_CLOSED && trip->schedule.since_ns == 0) {
 		bucket->probe_generation = TRIP_GENERATION;
 		bucket->probes_failed = trip->run;
 	} else if (row->state != ROW_CLOSED && ok + failed != 0) {

@@ -744,21 +744,6 @@ spec:
                     description: 'random variation of the open duration (%); default 10'
                     maximum: 50
                     minimum: 0
-                  local_failures:
-                    type: integer
-                    description: 'failure rate at which an agent opens its local breaker, if no policy applies or below min_volume (%); default 50'
-                    maximum: 100
-                    minimum: 1
-                  local_permits:
-                    type: integer
-                    description: 'probes of a half-open local breaker (calls); default 3'
-                    maximum: 64
-                    minimum: 1
-                  local_volume:
-                    type: integer
-                    description: 'calls that an agent needs to evaluate its local breaker (calls); default 20'
-                    maximum: 1000000000
-                    minimum: 1
                   max_ejection_percent:
                     type: integer
                     description: 'share of instances that may be ejected at a time (each: instance) (%); default 33'

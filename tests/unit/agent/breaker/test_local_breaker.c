@@ -21,7 +21,7 @@ begin(struct fixture *fixture, const char *on_loss, const char *mode)
 		"[{\"kind\":\"circuit\","
 		"\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\",\"mode\":"
 		"\"%s\",\"generation\":3,\"spec\":{\"open_ms\":4000,\"permits\":5,"
-		"\"settings\":{\"local_failures\":40,\"jitter\":0}}}}]",
+		"\"settings\":{\"jitter\":0}}}}]",
 		mode));
 	fixture_run_for(fixture, 50);
 }
@@ -51,16 +51,16 @@ check(struct fixture *fixture, int64_t at_s)
 }
 
 static void
-disconnected_agent_opens_on_local_failures(void **state)
+disconnected_agent_opens_on_error_rate(void **state)
 {
 	struct fixture fixture;
 	struct admission_result result;
 
 	UNUSED(state);
 	begin(&fixture, "local", "auto");
-	run_second(&fixture, NOW_S, 10, 4); /* Too few calls for a verdict. */
+	run_second(&fixture, NOW_S, 10, 5); /* Too few calls for a verdict. */
 	assert_true(check(&fixture, NOW_S + 1).allow);
-	run_second(&fixture, NOW_S + 1, 10, 4);
+	run_second(&fixture, NOW_S + 1, 10, 5);
 	result = check(&fixture, NOW_S + 2);
 	assert_false(result.allow);
 	assert_int_equal(result.state, ROW_OPEN);
@@ -99,7 +99,7 @@ failed_probes_double_open_time(void **state)
 		allowed += result.allow;
 		assert_int_equal(result.state, ROW_HALF_OPEN);
 	}
-	assert_int_equal(allowed, 3); /* The default of local_permits. */
+	assert_int_equal(allowed, 3);
 	settle(&fixture, result.generation, false, NOW_S + 6);
 	settle(&fixture, result.generation, true, NOW_S + 6);
 	/* One failure in three exceeds probe_failures. */
@@ -147,6 +147,33 @@ successful_probes_close_breaker(void **state)
 	fixture_stop(&fixture);
 }
 
+/* The fast trip would close at the first success, and the error rate would reopen it. */
+static void
+one_success_does_not_end_a_partial_failure(void **state)
+{
+	struct fixture fixture;
+	struct outcome outcome = { .count = 1 };
+
+	UNUSED(state);
+	begin(&fixture, "local", "auto");
+	run_second(&fixture, NOW_S, 30, 20);
+	local_breaker_tick(fixture.breakers, (NOW_S + 6) * NS_PER_S);
+	/* At one call a minute, the successes of several generations add up. */
+	for (int64_t at_s = NOW_S + 6; at_s < NOW_S + 180; at_s += 60) {
+		struct admission_result result = check(&fixture, at_s);
+
+		assert_true(result.allow);
+		assert_int_equal(result.state, ROW_HALF_OPEN);
+		settle(&fixture, result.generation, false, at_s);
+		local_trip_add_outcome(fixture.breakers, STR(KEY), &outcome, at_s * NS_PER_S);
+		local_trip_commit(fixture.breakers, at_s * NS_PER_S);
+		local_breaker_tick(fixture.breakers, (at_s + 1) * NS_PER_S);
+		local_breaker_tick(fixture.breakers, (at_s + 30) * NS_PER_S);
+	}
+	assert_int_equal(check(&fixture, NOW_S + 180).state, ROW_CLOSED);
+	fixture_stop(&fixture);
+}
+
 static void
 failures_below_threshold_keep_breaker_closed(void **state)
 {
@@ -156,7 +183,7 @@ failures_below_threshold_keep_breaker_closed(void **state)
 	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	for (i = 0; i < 90; i++)
-		run_second(&fixture, NOW_S + i, 100, 39);
+		run_second(&fixture, NOW_S + i, 100, 49);
 	assert_true(check(&fixture, NOW_S + 90).allow);
 	fixture_stop(&fixture);
 }
@@ -397,7 +424,7 @@ new_schedule_has_no_missed_turns(void **state)
 	assert_int_equal(trip_next_probe_ns(&trip), INT64_MAX);
 	schedule.first_ns = 70 * NS_PER_S;
 	trip_advance(&trip, &settings, &schedule, 63 * NS_PER_S);
-	assert_int_equal(trip.state, ROW_OPEN);
+	assert_int_equal(trip.breaker.state, ROW_OPEN);
 	assert_int_equal(trip_next_probe_ns(&trip), schedule.first_ns);
 }
 
@@ -480,10 +507,11 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-		    disconnected_agent_opens_on_local_failures),
+		    disconnected_agent_opens_on_error_rate),
 		cmocka_unit_test(
 		    failed_probes_double_open_time),
 		cmocka_unit_test(successful_probes_close_breaker),
+		cmocka_unit_test(one_success_does_not_end_a_partial_failure),
 		cmocka_unit_test(unexpired_controller_state_takes_precedence),
 		cmocka_unit_test(failures_below_threshold_keep_breaker_closed),
 		cmocka_unit_test(breaker_is_inactive_in_other_modes),

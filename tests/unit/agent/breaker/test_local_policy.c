@@ -2,6 +2,7 @@
  * its thresholds when the policy cannot decide. */
 #include "unit/agent/fixture.h"
 
+#include "agent/breaker/internal.h"
 #include "agent/state/bundle_cache.h"
 
 #define KEY "eu/shop/circuit/payments"
@@ -56,6 +57,7 @@ run_second(struct test_case *test, int requests, int errors)
 	    (test->now_s + 1) * NS_PER_S);
 	test->now_s++;
 	local_breaker_tick(fixture->breakers, test->now_s * NS_PER_S);
+	net_timer_stop(fixture->breakers->trip_timer); /* It would apply the real time. */
 }
 
 static bool
@@ -102,7 +104,7 @@ static const struct {
 	{ RATE("0.05"), 200, 12, "open", "policy", "", "open" },
 	{ RATE("0.05"), 200, 9, "closed", "policy", "", "closed" },
 	{ RATE("0.9"), 200, 160, "closed", "policy", "", "closed" },
-	/* A small sample must also reach local_failures. */
+	/* A small sample must also have 50% failures. */
 	{ RATE("0.05"), 30, 6, "closed", "policy", "", "open" },
 	{ RATE("0.05"), 30, 15, "open", "policy", "", "open" },
 	/* An undefined result changes nothing. */
@@ -167,7 +169,7 @@ policy_runs_only_when_closed_with_enough_calls(void **state)
 
 	UNUSED(state);
 	begin(&test, RULES "open := true");
-	run_second(&test, 19, 19); /* The default of local_volume is 20. */
+	run_second(&test, 19, 19); /* The default of quorum_volume is 20. */
 	fixture_run_for(&test.fixture, 50);
 	assert_false(has_verdict(&test.fixture));
 	assert_non_null(strstr(status(&test), "\"decided_by\":\"nothing\""));

@@ -125,12 +125,12 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
 	    fixture_json(&w, "{\"window_s\": 20, "
-	    "\"settings\": {\"local_permits\": 9}}"), &settings);
+	    "\"settings\": {\"trip_failures\": 9}}"), &settings);
 	assert_int_equal(settings.open_ms, 2000);
 	assert_int_equal(settings.permits, 6);
 	assert_int_equal(settings.jitter, 0);
 	assert_int_equal(settings.window_s, 20);
-	assert_int_equal(settings.local_permits, 9);
+	assert_int_equal(settings.trip_failures, 9);
 	pipeline_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF,
 	    &settings);
 	assert_int_equal(settings.open_ms, 5000);
