@@ -15,9 +15,9 @@
  *   regent_circuit_report(payments, &decision,
  *       failed ? REGENT_CALL_FAILED : REGENT_CALL_OK, now() - begin);
  *
- * The client fails open: without an agent, or for an unknown circuit, calls are
- * allowed. An agent or circuit that appears later is detected within about a
- * second, without reopening.
+ * A check fails open: without an agent, or for an unknown circuit, calls are
+ * allowed. regent_circuit_call() then runs a local breaker. An agent or circuit
+ * that appears later is detected within about a second, without reopening.
  *
  * All functions except regent_circuit_close() are thread-safe. After fork(),
  * both parent and child may use a handle. */
@@ -112,8 +112,19 @@ struct regent_call_settings {
 	uint32_t timeout_ms, max_concurrency;
 	uint32_t max_retries, backoff_ms, max_backoff_ms, per_try_timeout_ms;
 	uint32_t retry_on; /* A combination of enum regent_result failures. */
-	bool retry_non_idempotent;
 	double budget_ratio, budget_min_per_second;
+};
+
+/* Which failures are safe to repeat. The settings decide whether they are repeated. */
+enum regent_retry {
+	REGENT_RETRY_NEVER,
+	REGENT_RETRY_UNSENT, /* Only REGENT_RESULT_CONNECT_FAILURE. */
+	REGENT_RETRY_SAFE /* All: the call is idempotent. */
+};
+
+/* Each default applies unless the circuit has that setting. 0 is off. */
+struct regent_call_defaults {
+	uint32_t timeout_ms, max_concurrency, retries;
 };
 
 /* Options of one call. Zero selects the defaults. */
@@ -121,18 +132,40 @@ struct regent_call_options {
 	const char *caller; /* As in regent_circuit_check_for(); unused with `request`. */
 	size_t caller_len;
 	const char *request; /* A C string for regent_circuit_check_request(), or NULL. */
-	bool non_idempotent; /* Retry only connection failures, unless the settings differ. */
-	bool no_retry;
+	enum regent_retry retry;
+	struct regent_call_defaults defaults;
+	int64_t deadline_ns; /* The caller's own, on CLOCK_MONOTONIC; 0 if there is none. */
+	const char *const *instances; /* Names from which each attempt gets one. */
+	size_t n_instances;
 };
 
 struct regent_attempt {
 	unsigned number; /* 1 for the first attempt. */
 	int64_t deadline_ns; /* On CLOCK_MONOTONIC; INT64_MAX if there is none. */
+	const char *instance; /* One of the options' instances, or NULL. */
 	uint32_t retry_after_ms; /* The callback may set the service's Retry-After. */
 };
 
-/* Makes one attempt. It must give up at the deadline, and must not throw or longjmp. */
+/* The calls of regent_circuit_call() with one handle in this process. */
+struct regent_circuit_metrics {
+	enum regent_circuit_state state; /* Never REGENT_CIRCUIT_UNKNOWN. */
+	bool from_agent; /* A live agent knows the circuit. */
+	uint32_t in_flight;
+	uint64_t successes, failures, neutral; /* Attempts. */
+	uint64_t retries; /* Attempts that were not the first of their call. */
+	uint64_t rejected; /* Calls that were not made. */
+};
+
+/* Makes one attempt. It must give up at the deadline, and must not throw, longjmp or
+ * switch to another coroutine. */
 typedef enum regent_result regent_attempt_fn(void *arg, struct regent_attempt *attempt);
+
+/* Returns the milliseconds of a monotonic clock. It must not use a circuit. */
+typedef int64_t regent_clock_fn(void *arg);
+
+/* Receives a change of the state in struct regent_circuit_metrics. */
+typedef void regent_state_fn(void *arg, enum regent_circuit_state from,
+    enum regent_circuit_state to);
 
 /* Opens a circuit by its key or by a unique suffix after a '/', such as
  * "payments" for "eu/shop/circuit/payments". `dir` is the agent's --shm-dir, or
@@ -142,6 +175,10 @@ typedef enum regent_result regent_attempt_fn(void *arg, struct regent_attempt *a
  * directory, or ENOMEM. A missing agent or circuit is not an error. */
 int regent_circuit_open(const char *dir, const char *name,
     struct regent_circuit **ret);
+
+/* Opens a circuit that never uses an agent, such as for a unit test. `clock` drives its
+ * local breaker, and may be NULL. Returns 0 or ENOMEM. */
+int regent_circuit_open_local(regent_clock_fn *clock, void *arg, struct regent_circuit **ret);
 
 /* Closes the handle, which may be NULL. No other thread may be using it. */
 void regent_circuit_close(struct regent_circuit *circuit);
@@ -175,13 +212,27 @@ bool regent_circuit_report(struct regent_circuit *circuit,
 bool regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
     size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision);
 
-/* Checks the circuit, calls `fn` and reports the outcome, with retries as the call
- * settings allow. It sleeps between attempts. Returns the last attempt's result, or
- * REGENT_RESULT_OPEN or REGENT_RESULT_LIMIT with the reason in `decision`. `options`
- * may be NULL. Threads that share a handle share its budget and concurrency limit. */
+/* Checks the circuit, calls `fn` and reports the outcome, with retries as the options and
+ * the call settings allow. It sleeps between attempts. Returns the last attempt's result,
+ * or REGENT_RESULT_OPEN or REGENT_RESULT_LIMIT with the reason in `decision`. `options`
+ * may be NULL. Threads that share a handle share its local breaker, budget and concurrency
+ * limit. A call from within `fn` with the same handle is part of the running attempt. */
 enum regent_result regent_circuit_call(struct regent_circuit *circuit,
     const struct regent_call_options *options, regent_attempt_fn *fn, void *arg,
     struct regent_circuit_decision *decision);
+
+/* Makes regent_circuit_call() reject or allow all calls, without asking or informing the
+ * agent. REGENT_CIRCUIT_AUTO releases the circuit and resets its local breaker. */
+void regent_circuit_force(struct regent_circuit *circuit, enum regent_circuit_mode mode);
+
+/* Sets the handle's one listener, or removes it if `fn` is NULL. It runs in order, without
+ * locks, in a thread that uses the handle for a call, its settings or its metrics. */
+void regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state_fn *fn,
+    void *arg);
+
+/* Reads the handle's metrics. */
+void regent_circuit_get_metrics(struct regent_circuit *circuit,
+    struct regent_circuit_metrics *ret);
 
 /* Reads the call settings. Without an agent, they are the last known ones. */
 void regent_circuit_get_settings(struct regent_circuit *circuit,

@@ -7,6 +7,8 @@ libregent_la_SOURCES = \
 	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
+	src/libregent/circuit/client_breaker.c \
+	src/libregent/circuit/client_breaker.h \
 	src/libregent/circuit/policy_check.c \
 	src/libregent/circuit/response_parser.c \
 	src/libregent/circuit/response_parser.h \
@@ -42,7 +44,8 @@ EXTRA_DIST += src/libregent/regent.pc.in
 dist_man_MANS += src/libregent/regent_circuit.3 src/libregent/regent_rego.3
 circuit_links = regent_circuit_check_request.3 regent_circuit_check.3 \
 	regent_circuit_check_for.3 regent_circuit_call.3 regent_circuit_get_settings.3 \
-	regent_circuit_close.3 regent_circuit_dropped.3 \
+	regent_circuit_close.3 regent_circuit_dropped.3 regent_circuit_force.3 \
+	regent_circuit_get_metrics.3 regent_circuit_on_state_change.3 regent_circuit_open_local.3 \
 	regent_circuit_get_status.3 regent_circuit_open.3 regent_circuit_report.3
 rego_links = regent_builtin_fail.3 regent_builtin_memory.3 regent_builtin_spend.3 \
 	regent_errors_count.3 regent_errors_free.3 regent_errors_get.3 \
@@ -83,6 +86,8 @@ src_libregent_libcircuit_la_SOURCES = \
 	src/libregent/circuit/call.c \
 	src/libregent/circuit/client.c \
 	src/libregent/circuit/client.h \
+	src/libregent/circuit/client_breaker.c \
+	src/libregent/circuit/client_breaker.h \
 	src/libregent/circuit/policy_check.c \
 	src/libregent/circuit/response_parser.c \
 	src/libregent/circuit/response_parser.h \

@@ -115,6 +115,7 @@ slot_publish(struct circuit_table *table, struct entry *entry,
 	entry->published.settings = str_from_c(entry->settings);
 	entry->status.used = true;
 	entry->status.qualified = e->qualified;
+	entry->status.shadow = e->shadow;
 	entry->status.state = e->state;
 	entry->status.mode = e->mode;
 	entry->status.copy ^= 1;
@@ -141,7 +142,8 @@ is_published(const struct entry *entry, const struct circuit_entry *e)
 	    e->settings : STR("");
 
 	return entry->status.used && published->state == e->state &&
-	    published->mode == e->mode && published->generation == e->generation &&
+	    published->mode == e->mode &&
+	    published->shadow == e->shadow && published->generation == e->generation &&
 	    published->permits == e->permits && published->share == e->share &&
 	    is_near(published->until_ns, e->until_ns) &&
 	    is_near(published->retry_ns, e->retry_ns) &&

@@ -1,6 +1,7 @@
 /* Enforces a circuit's call settings around a callback: a deadline, retries with
  * exponential backoff and full jitter, a sliding-window retry budget, and a
- * concurrency limit. */
+ * concurrency limit. Also runs the local breaker, and keeps metrics and state changes.
+ * regent-client-protocol(7) specifies the behavior. */
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
@@ -12,6 +13,7 @@
 enum {
 	LOCKS = 16,
 	RETRY_AFTER_MAX_MS = 10000, /* A longer Retry-After ends the retries. */
+	BACKOFF_DOUBLINGS_MAX = 31, /* Keeps the shifted backoff within 64 bits. */
 	POLICY_TIMEOUT_US = 1000000,
 };
 
@@ -64,48 +66,124 @@ calls_mutex(const struct regent_circuit *circuit)
 	return &locks[rng_mix((uintptr_t)circuit) % LOCKS].mutex;
 }
 
+/* Queues an event if the state has changed. */
+static void
+state_update(struct client_calls *calls)
+{
+	struct client_events *events = &calls->events;
+	enum regent_circuit_state state = client_breaker_state(&calls->breaker);
+
+	if (state == REGENT_CIRCUIT_CLOSED && calls->breaker.mode == REGENT_CIRCUIT_AUTO)
+		state = calls->view.state;
+	calls->metrics.state = state;
+	calls->metrics.from_agent = calls->view.from_agent;
+	if (state == events->states[events->n])
+		return;
+	if (events->fn == NULL)
+		events->n = 0;
+	else if (events->n < CLIENT_EVENTS_MAX)
+		events->n++;
+	else if (state == events->states[events->n - 1])
+		events->n--;
+	events->states[events->n] = state;
+}
+
+/* Locks the state of the calls, and updates it from the table. */
 static struct client_calls *
 calls_lock(struct regent_circuit *circuit)
 {
 	struct client_calls *calls = &circuit->calls;
+	struct client_view view;
 
 	IGNORE_RESULT(pthread_once(&locks_once, locks_init));
 	MUST(pthread_mutex_lock(calls_mutex(circuit)) == 0);
 	/* The calls of the parent's threads never end in a child. */
-	if (calls->fork_depth != fork_depth)
-		*calls = (struct client_calls){ .fork_depth = fork_depth,
-			.settings = calls->settings };
+	if (calls->fork_depth != fork_depth) {
+		calls->fork_depth = fork_depth;
+		calls->metrics = (struct regent_circuit_metrics){ 0 };
+		calls->budget = (struct retry_budget){ 0 };
+		calls->events.is_delivering = false;
+	}
+	view = client_read_view(circuit);
+	if (view.from_agent != calls->view.from_agent || view.passive || !view.admits_all)
+		calls->breaker = (struct client_breaker){ .mode = calls->breaker.mode };
+	calls->view = view;
+	state_update(calls);
 	return calls;
 }
 
+/* Unlocks the state, and delivers its changes unless another thread is doing that. */
 static void
 calls_unlock(struct regent_circuit *circuit)
 {
+	struct client_events *events = &circuit->calls.events;
+
+	state_update(&circuit->calls);
+	while (events->n != 0 && !events->is_delivering) {
+		const struct client_events copy = *events;
+
+		memmove(events->states, events->states + 1, events->n-- * sizeof(*events->states));
+		events->is_delivering = true;
+		MUST(pthread_mutex_unlock(calls_mutex(circuit)) == 0);
+		copy.fn(copy.arg, copy.states[0], copy.states[1]);
+		MUST(pthread_mutex_lock(calls_mutex(circuit)) == 0);
+		events->is_delivering = false;
+	}
 	MUST(pthread_mutex_unlock(calls_mutex(circuit)) == 0);
+}
+
+/* -- State and metrics -- */
+
+CLIENT_EXPORT void
+regent_circuit_force(struct regent_circuit *circuit, enum regent_circuit_mode mode)
+{
+	calls_lock(circuit)->breaker = (struct client_breaker){ .mode = mode };
+	atomic_store(&circuit->is_forced, mode != REGENT_CIRCUIT_AUTO);
+	calls_unlock(circuit);
+}
+
+CLIENT_EXPORT void
+regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state_fn *fn, void *arg)
+{
+	struct client_calls *calls = calls_lock(circuit);
+
+	calls->events = (struct client_events){ .fn = fn, .arg = arg,
+		.is_delivering = calls->events.is_delivering, .states = { calls->metrics.state } };
+	calls_unlock(circuit);
+}
+
+CLIENT_EXPORT void
+regent_circuit_get_metrics(struct regent_circuit *circuit, struct regent_circuit_metrics *ret)
+{
+	*ret = calls_lock(circuit)->metrics;
+	calls_unlock(circuit);
 }
 
 /* -- Settings -- */
 
 static void
-settings_parse(const char *json, struct regent_call_settings *ret)
+settings_parse(const char *json, struct client_calls *calls)
 {
 	struct arena *arena = arena_new();
-	struct value v = VALUE_UNDEF;
+	/* This supplies the options and the budget for the code's default retries. */
+	struct value base = value_nest(arena, STR("retries"), value_int(0)), v = VALUE_UNDEF;
 	struct call_settings s;
 
 	/* Merging skips the settings that only a newer agent knows. */
 	if ((json[0] == '\0' || value_from_json(arena, str_from_c(json), NULL, &v, NULL) == OK) &&
-	    call_settings_parse(call_settings_merge(arena, VALUE_UNDEF, v, NULL), &s, NULL) == OK)
-		*ret = (struct regent_call_settings){ .timeout_ms = s.timeout_ms,
+	    call_settings_parse(call_settings_merge(arena, base, v, NULL), &s, NULL) == OK) {
+		calls->has_retries = v.tag == VALUE_OBJECT &&
+		    value_object_get_c(v, "retries") != NULL;
+		calls->settings = (struct regent_call_settings){ .timeout_ms = s.timeout_ms,
 			.max_concurrency = s.max_concurrency,
 			.max_retries = s.retries.max,
 			.backoff_ms = s.retries.backoff_ms,
 			.max_backoff_ms = s.retries.max_backoff_ms,
 			.per_try_timeout_ms = s.retries.per_try_timeout_ms,
 			.retry_on = s.retries.on,
-			.retry_non_idempotent = s.retries.non_idempotent,
 			.budget_ratio = s.retry_budget.ratio,
 			.budget_min_per_second = s.retry_budget.min_per_second };
+	}
 	arena_free(arena);
 }
 
@@ -117,6 +195,7 @@ settings_update(struct regent_circuit *circuit, int64_t now_ns)
 	struct client_calls *calls = &circuit->calls;
 	uint64_t word = atomic_load(
 	    &circuit->table->slots[atomic_load(&circuit->location) >> 16].word);
+	bool is_first = calls->settings_until_ns == 0;
 	struct regent_circuit_status status;
 
 	if (word == calls->slot_word && now_ns < calls->settings_until_ns)
@@ -124,8 +203,8 @@ settings_update(struct regent_circuit *circuit, int64_t now_ns)
 	calls->slot_word = word;
 	calls->settings_until_ns = now_ns + CLIENT_REFRESH_MS * NS_PER_MS;
 	regent_circuit_get_status(circuit, &status);
-	if (status.state != REGENT_CIRCUIT_UNKNOWN || status.agent_alive)
-		settings_parse(status.settings, &calls->settings);
+	if (status.state != REGENT_CIRCUIT_UNKNOWN || status.agent_alive || is_first)
+		settings_parse(status.settings, calls);
 }
 
 CLIENT_EXPORT void
@@ -184,9 +263,22 @@ struct guarded_call {
 	struct regent_call_options options;
 	struct regent_call_settings settings;
 	struct regent_attempt attempt;
-	int64_t deadline_ns;
+	int64_t deadline_ns; /* From the settings, without the caller's own. */
 	unsigned fork_depth;
+	struct guarded_call *outer; /* The call from whose attempt this one was made, or NULL. */
+	/* The last nested call of this attempt. */
+	unsigned nested_outcome;
+	uint32_t nested_retry_after_ms;
 };
+
+static __thread struct guarded_call *running; /* The innermost attempt of this thread. */
+
+static int64_t
+breaker_now_ms(const struct regent_circuit *circuit)
+{
+	return circuit->clock != NULL ? circuit->clock(circuit->clock_arg) :
+	    clock_mono_ns() / NS_PER_MS;
+}
 
 static int64_t
 deadline_after(int64_t now_ns, uint32_t timeout_ms)
@@ -194,26 +286,69 @@ deadline_after(int64_t now_ns, uint32_t timeout_ms)
 	return timeout_ms == 0 ? INT64_MAX : now_ns + timeout_ms * NS_PER_MS;
 }
 
-/* Reads the settings and counts the call. Returns false at the concurrency limit. */
+/* Asks the table, unless the code has forced the circuit. */
 static bool
-call_begin(struct guarded_call *call)
+call_check(const struct guarded_call *call, struct regent_circuit_decision *decision)
 {
-	int64_t now_ns = clock_mono_ns();
+	const struct regent_call_options *o = &call->options;
+
+	if (atomic_load(&call->circuit->is_forced)) {
+		*decision = (struct regent_circuit_decision){ .allow = true };
+		return true;
+	}
+	if (o->request != NULL)
+		return regent_circuit_check_request(call->circuit, o->request, strlen(o->request),
+		    POLICY_TIMEOUT_US, decision);
+	return regent_circuit_check_for(call->circuit, o->caller, o->caller_len, decision);
+}
+
+static void
+apply_defaults(struct guarded_call *call, const struct client_calls *calls)
+{
+	const struct regent_call_defaults *defaults = &call->options.defaults;
+	struct regent_call_settings *s = &call->settings;
+
+	*s = calls->settings;
+	if (s->timeout_ms == 0)
+		s->timeout_ms = defaults->timeout_ms;
+	if (s->max_concurrency == 0)
+		s->max_concurrency = defaults->max_concurrency;
+	if (!calls->has_retries)
+		s->max_retries = defaults->retries;
+}
+
+/* Reads the settings, applies the local breaker and the concurrency limit to the table's
+ * decision, and counts the call. Returns REGENT_RESULT_OK, or why it is rejected. */
+static enum regent_result
+call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
+{
+	int64_t now_ns = clock_mono_ns(), now_ms = breaker_now_ms(call->circuit);
 	struct client_calls *calls = calls_lock(call->circuit);
-	bool admitted;
+	enum regent_result result = REGENT_RESULT_OPEN;
 
 	settings_update(call->circuit, now_ns);
-	call->settings = calls->settings;
+	apply_defaults(call, calls);
 	call->fork_depth = calls->fork_depth;
 	call->deadline_ns = deadline_after(now_ns, call->settings.timeout_ms);
-	admitted = call->settings.max_concurrency == 0 ||
-	    calls->in_flight < call->settings.max_concurrency;
-	if (admitted) {
-		calls->in_flight++;
+	if (decision->allow && !client_breaker_admit(&calls->breaker, now_ms)) {
+		decision->state = client_breaker_state(&calls->breaker);
+		decision->mode = calls->breaker.mode;
+		decision->retry_after_ms = calls->breaker.is_open ?
+		    calls->breaker.until_ms - now_ms : 0;
+		client_deny(decision, calls->breaker.is_open ? "the local breaker is open" :
+		    "forced open by the application");
+	} else if (decision->allow && call->settings.max_concurrency != 0 &&
+	    calls->metrics.in_flight >= call->settings.max_concurrency) {
+		client_deny(decision, "max_concurrency is reached");
+		result = REGENT_RESULT_LIMIT;
+	} else if (decision->allow) {
+		calls->metrics.in_flight++;
 		retry_budget_deposit(&calls->budget, now_ns);
+		result = REGENT_RESULT_OK;
 	}
+	calls->metrics.rejected += result != REGENT_RESULT_OK;
 	calls_unlock(call->circuit);
-	return admitted;
+	return result;
 }
 
 static void
@@ -221,27 +356,138 @@ call_end(const struct guarded_call *call)
 {
 	struct client_calls *calls = calls_lock(call->circuit);
 
-	calls->in_flight -= calls->fork_depth == call->fork_depth;
+	calls->metrics.in_flight -= calls->fork_depth == call->fork_depth;
+	calls_unlock(call->circuit);
+}
+
+/* Sets the attempt's instance, if the caller has supplied any. */
+static void
+choose_instance(struct guarded_call *call)
+{
+	const struct regent_call_options *o = &call->options;
+	struct client_calls *calls;
+	int64_t now_ms;
+
+	if (o->n_instances == 0)
+		return;
+	now_ms = breaker_now_ms(call->circuit);
+	calls = calls_lock(call->circuit);
+	if (calls->instances == NULL)
+		calls->instances = mem_zalloc(sizeof(*calls->instances));
+	call->attempt.instance = client_instance_choose(calls->instances, o->instances,
+	    o->n_instances, !calls->view.passive && calls->breaker.mode == REGENT_CIRCUIT_AUTO,
+	    now_ms);
+	calls_unlock(call->circuit);
+}
+
+/* Returns the report for a result. A rejection comes from another circuit. */
+static unsigned
+classify(enum regent_result result)
+{
+	if (result == REGENT_RESULT_CANCELED || result == REGENT_RESULT_OPEN ||
+	    result == REGENT_RESULT_LIMIT)
+		return REGENT_CALL_NEUTRAL;
+	return result == REGENT_RESULT_OK ? REGENT_CALL_OK :
+	    result == REGENT_RESULT_OVERLOAD ? REGENT_CALL_OVERLOAD : REGENT_CALL_FAILED;
+}
+
+static bool
+is_failure(unsigned outcome)
+{
+	return outcome == REGENT_CALL_FAILED || outcome == REGENT_CALL_OVERLOAD;
+}
+
+/* Calls `fn`, and returns its result. Sets *ret_outcome to a value of enum regent_call. */
+static enum regent_result
+call_run(struct guarded_call *call, regent_attempt_fn *fn, void *arg, int64_t deadline_ns,
+    unsigned *ret_outcome)
+{
+	enum regent_result result;
+
+	call->attempt = (struct regent_attempt){ .number = call->attempt.number + 1,
+		.deadline_ns = MIN(deadline_ns, call->options.deadline_ns) };
+	call->nested_outcome = REGENT_CALL_OK;
+	choose_instance(call);
+	call->outer = running;
+	running = call;
+	result = fn(arg, &call->attempt);
+	running = call->outer;
+	*ret_outcome = classify(result);
+	if (clock_mono_ns() >= deadline_ns) {
+		*ret_outcome = REGENT_CALL_FAILED;
+	} else if (result == REGENT_RESULT_OK && is_failure(call->nested_outcome)) {
+		*ret_outcome = call->nested_outcome;
+		call->attempt.retry_after_ms = call->nested_retry_after_ms;
+	}
+	return result;
+}
+
+static void
+feed_breaker(struct client_breaker *breaker, const struct guarded_call *call, bool failed,
+    int64_t now_ms)
+{
+	if (failed)
+		client_breaker_failure(breaker, now_ms, call->attempt.retry_after_ms);
+	else
+		client_breaker_success(breaker);
+}
+
+/* Counts an outcome in this process. That of a nested call concerns only its instance. */
+static void
+call_record(const struct guarded_call *call, unsigned outcome, bool is_nested)
+{
+	/* A request for less load may concern only this caller's key. */
+	bool is_evidence = outcome != REGENT_CALL_NEUTRAL &&
+	    (outcome != REGENT_CALL_OVERLOAD || call->options.caller_len == 0);
+	bool failed = is_failure(outcome);
+	int64_t now_ms = breaker_now_ms(call->circuit);
+	struct client_calls *calls = calls_lock(call->circuit);
+
+	if (is_evidence && call->attempt.instance != NULL)
+		feed_breaker(client_instance_breaker(calls->instances, call->attempt.instance),
+		    call, failed, now_ms);
+	if (!is_nested) {
+		calls->metrics.successes += outcome == REGENT_CALL_OK;
+		calls->metrics.failures += failed;
+		calls->metrics.neutral += outcome == REGENT_CALL_NEUTRAL;
+		calls->metrics.retries += call->attempt.number > 1;
+	}
+	/* An agent judges failures itself, but does not see Retry-After. */
+	if (is_evidence && !is_nested)
+		feed_breaker(&calls->breaker, call, failed &&
+		    (!calls->view.from_agent || call->attempt.retry_after_ms != 0), now_ms);
 	calls_unlock(call->circuit);
 }
 
 static enum regent_result
 call_attempt(struct guarded_call *call, const struct regent_circuit_decision *decision,
-    regent_attempt_fn *fn, void *arg, unsigned retries)
+    regent_attempt_fn *fn, void *arg)
 {
 	int64_t begin_ns = clock_mono_ns();
-	enum regent_result result;
-	unsigned flags;
+	unsigned outcome;
+	enum regent_result result = call_run(call, fn, arg, MIN(call->deadline_ns,
+	    deadline_after(begin_ns, call->settings.per_try_timeout_ms)), &outcome);
 
-	call->attempt = (struct regent_attempt){ .number = retries + 1,
-		.deadline_ns = MIN(call->deadline_ns,
-		    deadline_after(begin_ns, call->settings.per_try_timeout_ms)) };
-	result = fn(arg, &call->attempt);
-	flags = result == REGENT_RESULT_OK ? REGENT_CALL_OK :
-	    result == REGENT_RESULT_CANCELED ? REGENT_CALL_NEUTRAL :
-	    result == REGENT_RESULT_OVERLOAD ? REGENT_CALL_OVERLOAD : REGENT_CALL_FAILED;
 	IGNORE_RESULT(regent_circuit_report(call->circuit, decision,
-	    flags | (retries != 0 ? REGENT_CALL_RETRY : 0), clock_mono_ns() - begin_ns));
+	    outcome | (call->attempt.number > 1 ? REGENT_CALL_RETRY : 0),
+	    clock_mono_ns() - begin_ns));
+	call_record(call, outcome, false);
+	return result;
+}
+
+/* Makes a call under the permit and the deadline of `outer`'s running attempt. */
+static enum regent_result
+call_nested(struct guarded_call *call, struct guarded_call *outer, regent_attempt_fn *fn,
+    void *arg)
+{
+	enum regent_result result;
+	unsigned outcome;
+
+	call->options.deadline_ns = MIN(call->options.deadline_ns, outer->attempt.deadline_ns);
+	result = call_run(call, fn, arg, INT64_MAX, &outcome);
+	outer->nested_outcome = outcome;
+	outer->nested_retry_after_ms = call->attempt.retry_after_ms;
+	call_record(call, outcome, true);
 	return result;
 }
 
@@ -252,10 +498,18 @@ is_retryable(const struct guarded_call *call, enum regent_result result)
 
 	if ((on & REGENT_RESULT_5XX) != 0)
 		on |= REGENT_RESULT_GATEWAY_ERROR;
-	if (call->options.non_idempotent && !call->settings.retry_non_idempotent)
+	if (call->options.retry == REGENT_RETRY_UNSENT)
 		on &= REGENT_RESULT_CONNECT_FAILURE;
-	return (on & result) != 0 && !call->options.no_retry &&
+	return (on & result) != 0 && call->options.retry != REGENT_RETRY_NEVER &&
 	    call->attempt.retry_after_ms <= RETRY_AFTER_MAX_MS;
+}
+
+/* Returns true if the circuit rejects no calls, so that a retry takes no other's place. */
+static bool
+is_healthy(const struct client_calls *calls)
+{
+	return calls->breaker.mode == REGENT_CIRCUIT_FORCED_CLOSED || (calls->view.admits_all &&
+	    client_breaker_state(&calls->breaker) == REGENT_CIRCUIT_CLOSED);
 }
 
 /* Waits for the next attempt. Returns false if there must be none. */
@@ -263,48 +517,65 @@ static bool
 call_back_off(const struct guarded_call *call, unsigned retries)
 {
 	const struct regent_call_settings *s = &call->settings;
-	uint64_t cap_ms = MIN((uint64_t)s->backoff_ms << retries, (uint64_t)s->max_backoff_ms);
+	uint64_t cap_ms = MIN((uint64_t)s->max_backoff_ms,
+	    (uint64_t)s->backoff_ms << MIN(retries, (unsigned)BACKOFF_DOUBLINGS_MAX));
+	int64_t deadline_ns = MIN(call->deadline_ns, call->options.deadline_ns);
 	int64_t now_ns = clock_mono_ns();
 	int64_t jitter_ns = (int64_t)(rng_mix((uint64_t)now_ns ^ (uintptr_t)call) %
 	    (cap_ms * NS_PER_MS + 1));
 	int64_t at_ns = now_ns + call->attempt.retry_after_ms * NS_PER_MS + jitter_ns;
 	const struct timespec at = { at_ns / NS_PER_S, at_ns % NS_PER_S };
+	struct client_calls *calls;
 	bool allowed;
 
-	if (at_ns >= call->deadline_ns || !client_admits_all(call->circuit))
+	if (at_ns >= deadline_ns)
 		return false;
-	allowed = retry_budget_withdraw(&calls_lock(call->circuit)->budget, s, now_ns);
+	calls = calls_lock(call->circuit);
+	allowed = is_healthy(calls) && retry_budget_withdraw(&calls->budget, s, now_ns);
 	calls_unlock(call->circuit);
-	while (allowed && clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL) == EINTR)
+	if (!allowed)
+		return false;
+	while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL) == EINTR)
 		continue;
-	return allowed && clock_mono_ns() < call->deadline_ns &&
-	    client_admits_all(call->circuit);
+	allowed = is_healthy(calls_lock(call->circuit));
+	calls_unlock(call->circuit);
+	return allowed && clock_mono_ns() < deadline_ns;
 }
 
 CLIENT_EXPORT enum regent_result
 regent_circuit_call(struct regent_circuit *circuit, const struct regent_call_options *options,
     regent_attempt_fn *fn, void *arg, struct regent_circuit_decision *decision)
 {
-	struct guarded_call call = { .circuit = circuit };
-	const struct regent_call_options *o = &call.options;
+	struct guarded_call call = { .circuit = circuit }, *outer = running;
 	struct regent_circuit_decision retry;
 	enum regent_result result;
+	bool was_admitted;
 
 	if (options != NULL)
 		call.options = *options;
-	if (o->request != NULL ? !regent_circuit_check_request(circuit, o->request,
-	    strlen(o->request), POLICY_TIMEOUT_US, decision) :
-	    !regent_circuit_check_for(circuit, o->caller, o->caller_len, decision))
-		return REGENT_RESULT_OPEN;
-	if (!call_begin(&call)) {
-		IGNORE_RESULT(regent_circuit_report(circuit, decision, REGENT_CALL_REJECTED, -1));
-		client_deny(decision, "max_concurrency is reached");
-		return REGENT_RESULT_LIMIT;
+	if (call.options.deadline_ns == 0)
+		call.options.deadline_ns = INT64_MAX;
+	*decision = (struct regent_circuit_decision){ .allow = true };
+	if (clock_mono_ns() >= call.options.deadline_ns) {
+		client_deny(decision, "the caller's deadline has passed");
+		return REGENT_RESULT_TIMEOUT;
 	}
-	result = call_attempt(&call, decision, fn, arg, 0);
+	while (outer != NULL && outer->circuit != circuit)
+		outer = outer->outer;
+	if (outer != NULL)
+		return call_nested(&call, outer, fn, arg);
+	was_admitted = call_check(&call, decision);
+	result = call_begin(&call, decision);
+	if (result != REGENT_RESULT_OK) {
+		if (was_admitted) /* The check has counted its own denial. */
+			IGNORE_RESULT(regent_circuit_report(circuit, decision,
+			    REGENT_CALL_REJECTED, -1));
+		return result;
+	}
+	result = call_attempt(&call, decision, fn, arg);
 	for (unsigned n = 0; n < call.settings.max_retries && is_retryable(&call, result) &&
-	    call_back_off(&call, n) && regent_circuit_check(circuit, &retry); n++)
-		result = call_attempt(&call, &retry, fn, arg, n + 1);
+	    call_back_off(&call, n) && call_check(&call, &retry); n++)
+		result = call_attempt(&call, &retry, fn, arg);
 	call_end(&call);
 	return result;
 }

@@ -69,16 +69,20 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
 	return true;
 }
 
+bool
+client_agent_is_alive(const struct regent_circuit *circuit, int64_t now_ns)
+{
+	return now_ns <= (int64_t)atomic_load_explicit(&circuit->table->head.alive_ns,
+	    memory_order_relaxed);
+}
+
 /* Returns true if the agent's heartbeat and the state have both expired. The
  * circuit then fails open. */
 static bool
 has_expired(const struct regent_circuit *circuit, const struct client_slot *slot,
     int64_t now_ns)
 {
-	int64_t alive = (int64_t)atomic_load_explicit(
-	    &circuit->table->head.alive_ns, memory_order_relaxed);
-
-	return now_ns > alive &&
+	return !client_agent_is_alive(circuit, now_ns) &&
 	    now_ns > (int64_t)slot->numbers[CIRCUIT_UNTIL_NS];
 }
 
@@ -341,15 +345,24 @@ client_check(struct regent_circuit *circuit, struct str caller,
 	return decision->allow;
 }
 
-bool
-client_admits_all(struct regent_circuit *circuit)
+struct client_view
+client_read_view(struct regent_circuit *circuit)
 {
+	struct client_view view = { .state = REGENT_CIRCUIT_CLOSED, .admits_all = true };
+	int64_t now_ns = client_now_ns();
 	struct client_slot slot;
 	unsigned at;
 
-	return !client_read_slot(circuit, &at, &slot, NULL) ||
-	    slot.mark.state == CIRCUIT_CLOSED || slot.numbers[CIRCUIT_SHARE] == CIRCUIT_ALL ||
-	    has_expired(circuit, &slot, client_now_ns());
+	client_refresh(circuit, now_ns);
+	if (!client_read_slot(circuit, &at, &slot, NULL))
+		return view;
+	view.from_agent = client_agent_is_alive(circuit, now_ns);
+	view.passive = slot.mark.shadow || slot.mark.mode == REGENT_CIRCUIT_FORCED_CLOSED;
+	if (!has_expired(circuit, &slot, now_ns))
+		view.state = public_state(&slot.mark);
+	view.admits_all = view.state == REGENT_CIRCUIT_CLOSED ||
+	    slot.numbers[CIRCUIT_SHARE] == CIRCUIT_ALL;
+	return view;
 }
 
 void
@@ -457,8 +470,7 @@ regent_circuit_get_status(struct regent_circuit *circuit,
 	unsigned at;
 
 	client_refresh(circuit, now_ns);
-	status.agent_alive = now_ns <=
-	    (int64_t)atomic_load(&circuit->table->head.alive_ns);
+	status.agent_alive = client_agent_is_alive(circuit, now_ns);
 	if (client_read_slot(circuit, &at, &slot, status.settings)) {
 		status.state = public_state(&slot.mark);
 		status.mode = (enum regent_circuit_mode)slot.mark.mode;
@@ -483,6 +495,23 @@ regent_circuit_dropped(const struct regent_circuit *circuit)
 }
 
 CLIENT_EXPORT int
+regent_circuit_open_local(regent_clock_fn *clock, void *arg, struct regent_circuit **ret)
+{
+	struct regent_circuit *circuit = mem_zalloc(sizeof(*circuit));
+	int e = client_map(circuit);
+
+	if (e != 0) {
+		mem_free(circuit);
+		return e;
+	}
+	circuit->clock = clock;
+	circuit->clock_arg = arg;
+	atomic_store(&circuit->refresh_ns, INT64_MAX); /* It never looks for a table. */
+	*ret = circuit;
+	return 0;
+}
+
+CLIENT_EXPORT int
 regent_circuit_open(const char *dir, const char *name,
     struct regent_circuit **ret)
 {
@@ -496,15 +525,13 @@ regent_circuit_open(const char *dir, const char *name,
 		dir = REGENT_CIRCUIT_DIR;
 	if (strlen(dir) + 32 >= CIRCUIT_PATH_MAX)
 		return ENAMETOOLONG;
-	circuit = mem_zalloc(sizeof(*circuit));
-	e = client_map(circuit);
-	if (e != 0) {
-		mem_free(circuit);
+	e = regent_circuit_open_local(NULL, NULL, &circuit);
+	if (e != 0)
 		return e;
-	}
 	IGNORE_RESULT(pthread_once(&own_once, register_fork_handler));
 	circuit->dir = mem_strdup(dir);
 	circuit->name = mem_memdup0(name, len);
+	atomic_store(&circuit->refresh_ns, 0);
 	client_refresh(circuit, client_now_ns());
 	*ret = circuit;
 	return 0;

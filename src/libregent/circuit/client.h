@@ -7,6 +7,7 @@
 
 #include "base/base.h"
 #include "api/shm/layout.h"
+#include "libregent/circuit/client_breaker.h"
 #include "regent/circuit.h"
 
 #define CLIENT_EXPORT __attribute__((visibility("default")))
@@ -15,6 +16,7 @@ enum {
 	CLIENT_REFRESH_MS = 1000, /* Interval between checks for new files. */
 	CLIENT_IDLE_MAX = 8, /* Pooled idle connections. */
 	BUDGET_WINDOW_S = 10,
+	CLIENT_EVENTS_MAX = 16, /* Undelivered state changes; further ones are merged. */
 };
 
 struct client_file { /* The mapped file; zero if none. */
@@ -36,13 +38,34 @@ void retry_budget_deposit(struct retry_budget *budget, int64_t now_ns);
 bool retry_budget_withdraw(struct retry_budget *budget,
     const struct regent_call_settings *settings, int64_t now_ns);
 
+struct client_view { /* What the table says about the circuit. */
+	enum regent_circuit_state state; /* Closed if it is unknown or has expired. */
+	bool from_agent; /* A live agent knows it. */
+	bool admits_all;
+	bool passive; /* It is forced closed or in shadow mode. */
+};
+
+struct client_events {
+	regent_state_fn *fn;
+	void *arg;
+	bool is_delivering; /* A thread is calling `fn`. */
+	size_t n; /* Undelivered changes. */
+	/* The last delivered state, followed by the undelivered ones. */
+	enum regent_circuit_state states[CLIENT_EVENTS_MAX + 1];
+};
+
 struct client_calls { /* The state of regent_circuit_call(), under its lock. */
 	unsigned fork_depth; /* Of the process to which the counts belong. */
-	uint32_t in_flight;
+	struct regent_circuit_metrics metrics;
 	struct retry_budget budget;
 	struct regent_call_settings settings;
+	bool has_retries; /* The agent's settings have that field, which may be 0. */
 	uint64_t slot_word; /* When the settings were read. */
 	int64_t settings_until_ns;
+	struct client_view view; /* As of the last locking. */
+	struct client_breaker breaker;
+	struct client_instances *instances; /* NULL until a call has some. */
+	struct client_events events;
 };
 
 struct regent_circuit {
@@ -60,11 +83,17 @@ struct regent_circuit {
 	char *dir, *name;
 	_Atomic int idle[CLIENT_IDLE_MAX]; /* Descriptor + 1; 0 if empty. */
 	_Atomic pid_t idle_owner; /* The process that owns the connections. */
+	regent_clock_fn *clock; /* NULL for the real clock. */
+	void *clock_arg;
+	atomic_bool is_forced; /* By the code. */
 	struct client_calls calls;
 };
 
 /* Returns the coarse monotonic clock, which is cheap but a few milliseconds late. */
 int64_t client_now_ns(void);
+
+/* Returns true if the agent's heartbeat is current. */
+bool client_agent_is_alive(const struct regent_circuit *circuit, int64_t now_ns);
 
 /* Remaps the table and ring and finds the circuit's slot, if a refresh is due
  * and no other thread is doing one. Preserves errno. */
@@ -96,8 +125,8 @@ void client_announce(struct regent_circuit *circuit);
 void client_count_decision(struct regent_circuit *circuit,
     struct regent_circuit_decision *decision);
 
-/* Returns true if the circuit rejects no calls. Consumes no permit. */
-bool client_admits_all(struct regent_circuit *circuit);
+/* Reads the circuit's state. Consumes no permit. */
+struct client_view client_read_view(struct regent_circuit *circuit);
 
 /* Turns `decision` into a denial. */
 void client_deny(struct regent_circuit_decision *decision, const char *reason);

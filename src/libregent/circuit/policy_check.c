@@ -382,6 +382,7 @@ regent_circuit_close(struct regent_circuit *circuit)
 			IGNORE_RESULT(close(fd));
 	}
 	client_unmap(circuit);
+	mem_free(circuit->calls.instances);
 	mem_free(circuit->dir);
 	mem_free(circuit->name);
 	mem_free(circuit);

@@ -85,8 +85,8 @@ is_table(int fd, const struct stat *st)
 	    head.version == REGENT_FORMAT_CIRCUIT;
 }
 
-/* Maps the table if the file changed. A deleted table stays mapped, and its
- * states expire. */
+/* Maps the table if the file changed. A running agent recreates a deleted
+ * table. Without one, deleting it is how an operator lifts an override. */
 static void
 find_table(struct regent_circuit *circuit)
 {
@@ -96,7 +96,15 @@ find_table(struct regent_circuit *circuit)
 
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE,
 	    circuit->dir));
-	if (stat(path, &st) != 0 || is_mapped(&circuit->table_file, &st))
+	if (stat(path, &st) != 0) {
+		if (errno == ENOENT && circuit->table_file.ino != 0 &&
+		    !client_agent_is_alive(circuit, client_now_ns()) &&
+		    map_zeros((void *)(uintptr_t)circuit->table, sizeof(*circuit->table)) !=
+		    MAP_FAILED)
+			circuit->table_file = (struct client_file){ 0 };
+		return;
+	}
+	if (is_mapped(&circuit->table_file, &st))
 		return;
 	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd < 0)

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libregent/circuit/client.h"
 #include "regent/circuit.h"
 
 #define KEY "eu/shop/circuit/payments"
@@ -135,7 +136,11 @@ table_mirrors_admission_results(void **state)
 	assert_false(check(&app).allow);
 	put(&app, 5, "\"state\":\"open\",\"mode\":\"forced_closed\"");
 	assert_true(check(&app).allow);
-	fixture_set_state(&app.fixture, 6, "[]");
+	for (unsigned shadow = 0; shadow <= 1; shadow++) {
+		put(&app, 6 + shadow, shadow ? "\"spec\":{\"mode\":\"shadow\"}" : "\"spec\":{}");
+		assert_int_equal(client_read_view(app.circuit).passive, shadow);
+	}
+	fixture_set_state(&app.fixture, 8, "[]");
 	shm_publisher_refresh(app.fixture.breakers);
 	assert_int_equal(check(&app).state, REGENT_CIRCUIT_UNKNOWN);
 	end(&app);

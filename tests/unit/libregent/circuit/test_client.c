@@ -1,9 +1,11 @@
-/* Tests of the circuit client: latency buckets, fork safety, errno and response
- * parsing. */
+/* Tests of the circuit client: latency buckets, fork safety, errno, response parsing,
+ * and guarded calls. */
 #include "unit/api/shm/fixture.h"
 
 #include <errno.h>
 #include <math.h>
+#include <pthread.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -235,10 +237,263 @@ largest_settings_fit_into_shared_memory(void **state)
 	arena_free(arena);
 }
 
+/* -- Guarded calls -- */
+
+/* Applies one operation of the test vectors, and returns true if it admitted a call. */
+static bool
+apply_vector(struct client_breaker *breaker, const char *op, int64_t now_ms,
+    uint32_t retry_after_ms)
+{
+	if (strcmp(op, "admit") == 0)
+		return client_breaker_admit(breaker, now_ms);
+	if (strcmp(op, "success") == 0)
+		client_breaker_success(breaker);
+	else if (strcmp(op, "failure") == 0)
+		client_breaker_failure(breaker, now_ms, retry_after_ms);
+	else
+		*breaker = (struct client_breaker){ .mode = strcmp(op, "force_open") == 0 ?
+		    REGENT_CIRCUIT_FORCED_OPEN : strcmp(op, "force_closed") == 0 ?
+		    REGENT_CIRCUIT_FORCED_CLOSED : REGENT_CIRCUIT_AUTO };
+	return false;
+}
+
+static void
+local_breaker_passes_the_test_vectors(void **state)
+{
+	static const char *const names[] = { "unknown", "closed", "open", "half_open" };
+	const char *top = getenv("srcdir");
+	struct client_breaker breaker = { 0 };
+	char line[256], op[16], want[16];
+	struct buf path = { 0 };
+	unsigned steps = 0;
+	FILE *file;
+
+	UNUSED(state);
+	buf_printf(&path, "%s/tests/clients/local_breaker.txt", top == NULL ? "." : top);
+	file = fopen(buf_cstr(&path), "r");
+	buf_fini(&path);
+	assert_non_null(file);
+	while (fgets(line, sizeof(line), file) != NULL) {
+		unsigned now_ms, retry_after_ms, times, admitted;
+
+		if (line[0] == '#' || line[0] == '\n')
+			continue;
+		assert_int_equal(sscanf(line, "%15s %u %u %u %u %15s", op, &now_ms,
+		    &retry_after_ms, &times, &admitted, want), 6);
+		while (times-- > 0)
+			admitted -= apply_vector(&breaker, op, now_ms, retry_after_ms);
+		if (admitted != 0 || strcmp(names[client_breaker_state(&breaker)], want) != 0)
+			fail_msg("%s", line);
+		steps++;
+	}
+	assert_int_equal(fclose(file), 0);
+	assert_true(steps > 50);
+}
+
+static int64_t
+stopped_clock(void *arg)
+{
+	UNUSED(arg);
+	return 0;
+}
+
+static enum regent_result
+return_result(void *arg, struct regent_attempt *attempt)
+{
+	UNUSED(attempt);
+	return *(enum regent_result *)arg;
+}
+
+/* Makes `n` calls whose attempts all have `result`, and returns the metrics. */
+static struct regent_circuit_metrics
+make_calls(struct regent_circuit *circuit, const struct regent_call_options *options,
+    enum regent_result result, unsigned n)
+{
+	struct regent_circuit_decision decision;
+	struct regent_circuit_metrics metrics;
+
+	while (n-- > 0)
+		IGNORE_RESULT(regent_circuit_call(circuit, options, return_result, &result,
+		    &decision));
+	regent_circuit_get_metrics(circuit, &metrics);
+	return metrics;
+}
+
+static void
+lost_agent_leaves_a_breaker_unless_in_shadow_mode(void **state)
+{
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	UNUSED(state);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	circuit->clock = stopped_clock;
+	circuit_table_heartbeat(env.table, clock_mono_ns() + 3600 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 0);
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
+	env.entry.shadow = true;
+	shm_env_publish(&env, CIRCUIT_CLOSED, env.entry.generation);
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+static void
+deleting_the_table_of_a_stopped_agent_lifts_an_override(void **state)
+{
+	struct regent_circuit_decision decision;
+	struct regent_circuit *circuit;
+	char path[CIRCUIT_PATH_MAX];
+	struct shm_env env;
+
+	UNUSED(state);
+	shm_env_init(&env, "");
+	env.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
+	env.entry.until_ns = INT64_MAX;
+	shm_env_publish(&env, CIRCUIT_OPEN, 1);
+	circuit = shm_env_open(&env, "payments");
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE, circuit->dir));
+	assert_int_equal(unlink(path), 0);
+	for (int alive = 1; alive >= 0; alive--) {
+		circuit_table_heartbeat(env.table,
+		    clock_mono_ns() + (alive ? 3600 : -10) * NS_PER_S);
+		atomic_store(&circuit->refresh_ns, 0);
+		assert_int_equal(regent_circuit_check(circuit, &decision), !alive);
+	}
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+static void
+agent_can_turn_off_the_default_retries(void **state)
+{
+	const struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
+		.defaults.retries = 1 };
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	UNUSED(state);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
+	env.entry.settings = STR("{\"retries\":{\"max\":0}}");
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+static enum regent_result
+succeed_late(void *arg, struct regent_attempt *attempt)
+{
+	UNUSED(arg);
+	while (clock_mono_ns() < attempt->deadline_ns)
+		continue;
+	return REGENT_RESULT_OK;
+}
+
+/* Both levels end only if the nested call has the outer deadline. */
+static enum regent_result
+nest_late_call(void *arg, struct regent_attempt *attempt)
+{
+	struct regent_circuit_decision decision;
+
+	UNUSED(attempt);
+	return regent_circuit_call(arg, NULL, succeed_late, NULL, &decision);
+}
+
+static void
+late_result_is_returned_and_counts_as_one_failure(void **state)
+{
+	struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
+		.defaults = { .timeout_ms = 1, .retries = 2 } };
+	struct regent_circuit_decision decision;
+	struct regent_circuit_metrics metrics;
+	struct regent_circuit *circuit;
+
+	UNUSED(state);
+	assert_int_equal(regent_circuit_open_local(NULL, NULL, &circuit), 0);
+	assert_int_equal(regent_circuit_call(circuit, &options, nest_late_call, circuit,
+	    &decision), REGENT_RESULT_OK);
+	options.deadline_ns = 1; /* An expired deadline counts nothing. */
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 9).failures, 1);
+	/* Nor is a rejection by another circuit a failure of this one. */
+	metrics = make_calls(circuit, NULL, REGENT_RESULT_OPEN, 9);
+	assert_int_equal(metrics.neutral, 9);
+	assert_int_equal(metrics.successes + metrics.retries + metrics.rejected, 0);
+	regent_circuit_close(circuit);
+}
+
+enum { THREADS = 4, CALLS_PER_THREAD = 2000 };
+
+struct listener {
+	struct regent_circuit *circuit;
+	enum regent_circuit_state state;
+	unsigned events, out_of_order;
+};
+
+static void
+listen_and_reenter(void *arg, enum regent_circuit_state from, enum regent_circuit_state to)
+{
+	struct listener *listener = arg;
+	struct regent_circuit_metrics metrics;
+
+	regent_circuit_get_metrics(listener->circuit, &metrics);
+	listener->out_of_order += from != listener->state || from == to;
+	listener->state = to;
+	listener->events++;
+}
+
+static void *
+call_and_force(void *circuit)
+{
+	static const char *const instances[] = { "a", "b", "c" };
+	const struct regent_call_options options = { .instances = instances, .n_instances = 3 };
+
+	for (unsigned i = 0; i < CALLS_PER_THREAD; i += 10) {
+		make_calls(circuit, &options, REGENT_RESULT_ERROR, 10);
+		regent_circuit_force(circuit, REGENT_CIRCUIT_AUTO);
+	}
+	return NULL;
+}
+
+static void
+listener_gets_changes_in_order_from_many_threads(void **state)
+{
+	struct listener listener = { .state = REGENT_CIRCUIT_CLOSED };
+	struct regent_circuit_metrics metrics;
+	pthread_t threads[THREADS];
+
+	UNUSED(state);
+	assert_int_equal(regent_circuit_open_local(stopped_clock, NULL, &listener.circuit), 0);
+	regent_circuit_on_state_change(listener.circuit, listen_and_reenter, &listener);
+	for (size_t i = 0; i < THREADS; i++)
+		assert_int_equal(pthread_create(&threads[i], NULL, call_and_force,
+		    listener.circuit), 0);
+	for (size_t i = 0; i < THREADS; i++)
+		assert_int_equal(pthread_join(threads[i], NULL), 0);
+	regent_circuit_get_metrics(listener.circuit, &metrics);
+	assert_int_equal(metrics.failures + metrics.rejected, THREADS * CALLS_PER_THREAD);
+	assert_int_equal(metrics.in_flight, 0);
+	assert_true(listener.events >= 2);
+	assert_int_equal(listener.out_of_order, 0);
+	assert_int_equal(listener.state, REGENT_CIRCUIT_CLOSED);
+	regent_circuit_close(listener.circuit);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(local_breaker_passes_the_test_vectors),
+		cmocka_unit_test(lost_agent_leaves_a_breaker_unless_in_shadow_mode),
+		cmocka_unit_test(deleting_the_table_of_a_stopped_agent_lifts_an_override),
+		cmocka_unit_test(agent_can_turn_off_the_default_retries),
+		cmocka_unit_test(late_result_is_returned_and_counts_as_one_failure),
+		cmocka_unit_test(listener_gets_changes_in_order_from_many_threads),
 		cmocka_unit_test(largest_settings_fit_into_shared_memory),
 		cmocka_unit_test(retry_budget_has_a_minimum_and_expires),
 		cmocka_unit_test(latencies_have_the_buckets_of_histograms),
