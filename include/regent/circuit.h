@@ -104,7 +104,7 @@ enum regent_result {
 	REGENT_RESULT_OVERLOAD = 32, /* 429, or a 5xx status with Retry-After. */
 	REGENT_RESULT_CANCELED = 256, /* Neither a success nor a failure. */
 	REGENT_RESULT_OPEN = 512, /* Not attempted: the circuit denied the call. */
-	REGENT_RESULT_LIMIT = 1024 /* Not attempted: max_concurrency is reached. */
+	REGENT_RESULT_LIMIT = 1024 /* Not attempted: the concurrency limit is reached. */
 };
 
 /* A circuit's call settings; see regent-retries(7). A timeout or limit of 0 is off. */
@@ -234,7 +234,8 @@ void regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state
 void regent_circuit_get_metrics(struct regent_circuit *circuit,
     struct regent_circuit_metrics *ret);
 
-/* Reads the call settings. Without an agent, they are the last known ones. */
+/* Reads the call settings. Without an agent, they are the last known ones. Under overload,
+ * the agent's limit lowers `max_concurrency` and turns retries off. */
 void regent_circuit_get_settings(struct regent_circuit *circuit,
     struct regent_call_settings *ret);
 

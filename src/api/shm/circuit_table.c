@@ -97,6 +97,7 @@ slot_publish(struct circuit_table *table, struct entry *entry,
 		[CIRCUIT_UNTIL_NS] = (uint64_t)e->until_ns,
 		[CIRCUIT_RETRY_NS] = (uint64_t)e->retry_ns,
 		[CIRCUIT_SHARE] = e->share,
+		[CIRCUIT_LIMIT] = e->limit,
 		[CIRCUIT_SEED] = circuit_seed(str_from_c(entry->name)),
 	};
 	struct circuit_copy *copy;
@@ -144,6 +145,7 @@ is_published(const struct entry *entry, const struct circuit_entry *e)
 	return entry->status.used && published->state == e->state &&
 	    published->mode == e->mode &&
 	    published->shadow == e->shadow && published->generation == e->generation &&
+	    published->limit == e->limit &&
 	    published->permits == e->permits && published->share == e->share &&
 	    is_near(published->until_ns, e->until_ns) &&
 	    is_near(published->retry_ns, e->retry_ns) &&

@@ -134,6 +134,7 @@ enum circuit_number {
 	CIRCUIT_RETRY_NS, /* monotonic time; 0 = unknown */
 	CIRCUIT_SHARE, /* admitted fraction of CIRCUIT_ALL; 0 = probes only */
 	CIRCUIT_SEED, /* hash seed for caller sampling */
+	CIRCUIT_LIMIT, /* most calls in flight under overload; 0 = no limit */
 	CIRCUIT__NUMBERS,
 };
 
@@ -147,7 +148,7 @@ struct circuit_slot {
 	uint64_t pad[7]; /* gives the hot word its own cache line */
 	circuit_word name[CIRCUIT_NAME_SIZE / 8]; /* constant while the slot is in use */
 	struct circuit_copy copies[2];
-	uint64_t pad2[4]; /* aligns slots to cache lines */
+	uint64_t pad2[2]; /* aligns slots to cache lines */
 };
 
 struct circuit_table_header {

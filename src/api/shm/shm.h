@@ -50,6 +50,7 @@ struct circuit_entry {
 	uint64_t generation;
 	uint32_t permits; /* probe permits of this agent */
 	uint64_t share; /* admitted share of calls; 0 = probes only */
+	uint32_t limit; /* most calls in flight under overload; 0 = no limit */
 	int64_t until_ns; /* the state stays valid without an agent until then */
 	int64_t retry_ns; /* suggested retry time; 0 = unknown */
 	struct str settings; /* JSON; omitted if too long */

@@ -207,6 +207,18 @@ settings_update(struct regent_circuit *circuit, int64_t now_ns)
 		settings_parse(status.settings, calls);
 }
 
+/* Tightens the settings by the agent's limit under overload. */
+static void
+apply_limit(const struct client_calls *calls, struct regent_call_settings *s)
+{
+	uint32_t limit = calls->view.limit;
+
+	if (limit == 0 || calls->breaker.mode != REGENT_CIRCUIT_AUTO)
+		return;
+	s->max_concurrency = s->max_concurrency == 0 ? limit : MIN(s->max_concurrency, limit);
+	s->max_retries = 0;
+}
+
 CLIENT_EXPORT void
 regent_circuit_get_settings(struct regent_circuit *circuit, struct regent_call_settings *ret)
 {
@@ -215,6 +227,7 @@ regent_circuit_get_settings(struct regent_circuit *circuit, struct regent_call_s
 
 	settings_update(circuit, clock_mono_ns());
 	*ret = calls->settings;
+	apply_limit(calls, ret);
 	calls_unlock(circuit);
 	errno = saved_errno;
 }
@@ -328,6 +341,7 @@ call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
 
 	settings_update(call->circuit, now_ns);
 	apply_defaults(call, calls);
+	apply_limit(calls, &call->settings);
 	call->fork_depth = calls->fork_depth;
 	call->deadline_ns = deadline_after(now_ns, call->settings.timeout_ms);
 	if (decision->allow && !client_breaker_admit(&calls->breaker, now_ms)) {
@@ -339,7 +353,7 @@ call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
 		    "forced open by the application");
 	} else if (decision->allow && call->settings.max_concurrency != 0 &&
 	    calls->metrics.in_flight >= call->settings.max_concurrency) {
-		client_deny(decision, "max_concurrency is reached");
+		client_deny(decision, "the concurrency limit is reached");
 		result = REGENT_RESULT_LIMIT;
 	} else if (decision->allow) {
 		calls->metrics.in_flight++;
@@ -509,6 +523,7 @@ static bool
 is_healthy(const struct client_calls *calls)
 {
 	return calls->breaker.mode == REGENT_CIRCUIT_FORCED_CLOSED || (calls->view.admits_all &&
+	    calls->view.limit == 0 &&
 	    client_breaker_state(&calls->breaker) == REGENT_CIRCUIT_CLOSED);
 }
 

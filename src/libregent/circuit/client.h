@@ -41,6 +41,7 @@ bool retry_budget_withdraw(struct retry_budget *budget,
 struct client_view { /* What the table says about the circuit. */
 	enum regent_circuit_state state; /* Closed if it is unknown or has expired. */
 	bool from_agent; /* A live agent knows it. */
+	uint32_t limit; /* On calls in flight, under overload; 0 if there is none. */
 	bool admits_all;
 	bool passive; /* It is forced closed or in shadow mode. */
 };

@@ -386,6 +386,32 @@ agent_can_turn_off_the_default_retries(void **state)
 	shm_env_fini(&env);
 }
 
+static void
+limit_under_overload_stops_retries_and_lapses_with_the_agent(void **state)
+{
+	const struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
+		.defaults = { .retries = 1, .max_concurrency = 3 } };
+	struct regent_circuit *circuit;
+	struct shm_env env;
+
+	UNUSED(state);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	for (env.entry.limit = 2; env.entry.limit <= 4; env.entry.limit += 2) {
+		shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+		circuit_table_heartbeat(env.table, clock_mono_ns() + 3600 * NS_PER_S);
+		/* The lower of the two limits applies. */
+		circuit->calls.metrics.in_flight = MIN(env.entry.limit, 3u);
+		assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_OK, 1).successes, 0);
+	}
+	circuit->calls.metrics.in_flight = 0;
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 0);
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
 static enum regent_result
 succeed_late(void *arg, struct regent_attempt *attempt)
 {
@@ -494,6 +520,7 @@ main(void)
 		cmocka_unit_test(agent_can_turn_off_the_default_retries),
 		cmocka_unit_test(late_result_is_returned_and_counts_as_one_failure),
 		cmocka_unit_test(listener_gets_changes_in_order_from_many_threads),
+		cmocka_unit_test(limit_under_overload_stops_retries_and_lapses_with_the_agent),
 		cmocka_unit_test(largest_settings_fit_into_shared_memory),
 		cmocka_unit_test(retry_budget_has_a_minimum_and_expires),
 		cmocka_unit_test(latencies_have_the_buckets_of_histograms),
