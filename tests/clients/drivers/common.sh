@@ -7,6 +7,7 @@ language=${here##*/}
 top=$(realpath "$here/../../../..")
 library=$top/contrib/clients/$language
 peer=$(realpath -m "${PEERS:-$top/build/peers}/$language-client-1")
+[ "$language" != java ] || peer=${peer%-*}-2
 out=$(realpath -m "${1:?usage: $0 OUT}")
 mkdir -p "$out"
 
@@ -31,13 +32,16 @@ enter_copy() {
 	cd "$out/source"
 }
 
-# compile_java FILE ARTIFACT...: compiles FILE and the library, and sets `classpath`.
+# compile_java PATH ARTIFACT...: compiles a file or a directory's files, with what they use of
+# the library, and sets `classpath`.
 compile_java() {
-	local classes=$out/${1%.java} artifact
+	local classes=$out/classes artifact sources
+	rm -rf "$classes"
 	classpath=$classes
-	for artifact in tomcat-embed-core tomcat-annotations-api "${@:2}"; do
-		classpath+=:$(find "$peer" -name "$artifact-*.jar" | sort -V | tail -n 1)
+	for artifact in "${@:2}"; do
+		classpath+=:$(find "$peer" -name "$artifact-[0-9]*.jar" | sort -V | tail -n 1)
 	done
-	javac -J-XX:TieredStopAtLevel=1 -cp "$classpath" -d "$classes" "$here/$1" \
-		"$library"/src/main/java/regent/*.java
+	mapfile -t sources < <(find "$1" -name '*.java')
+	javac -J-XX:TieredStopAtLevel=1 -cp "$classpath" -d "$classes" \
+		-sourcepath "$library/src/main/java" "${sources[@]}"
 }

@@ -13,7 +13,8 @@ public final class Overhead {
 
   public static void main(String[] args) throws InterruptedException {
     Circuit circuit = Regent.circuit("payments");
-    if (!circuit.ready(Duration.ofSeconds(30)) || circuit.state() != Circuit.State.CLOSED) {
+    if (!circuit.ready(Duration.ofSeconds(30)) || !circuit.metrics().source.equals("agent")
+        || circuit.state() != Circuit.State.CLOSED) {
       throw new IllegalStateException(
           "the agent at REGENT_AGENT_URL has no closed circuit named payments");
     }

@@ -1,95 +1,189 @@
 package regent;
 
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+import static java.util.concurrent.TimeUnit.SECONDS;
+
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.function.BiConsumer;
+import regent.Circuit.State;
 
 /** What all calls through one circuit share. The monitor of {@code counters} guards it. */
 final class Admission {
   private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(1);
+  private static final long FIRST_LINE_NS = SECONDS.toNanos(1);
+  private static final int INSTANCES_MAX = 256;
 
   /** Why the agent decides on a call. */
   enum Check { NONE, REQUEST, PROBE }
 
   final String name;
-  final Reporter reporter;
+  final RegentClient client;
   final Counters counters;
   final RetryBudget budget = new RetryBudget();
-  volatile Snapshot snapshot = new Snapshot(Map.of());
+  final LocalBreaker breaker = new LocalBreaker();
+  final Map<String, LocalBreaker> instances = new Lru<>(INSTANCES_MAX);
+  final List<BiConsumer<State, State>> listeners = new CopyOnWriteArrayList<>();
+  volatile Snapshot snapshot = Snapshot.NONE;
+  volatile State state = State.CLOSED;
   volatile CountDownLatch ready = new CountDownLatch(1);
-  private final Agent agent;
-  private int inFlight;
+  /** The last use of a host or an instance. The client's monitor guards it. */
+  long usedNanos;
+  long rotation;
+  int inFlight;
+  long successes, failures, neutral, retries, rejected;
+  private final CompletableFuture<Void> firstLine = new CompletableFuture<>();
+  private CompletableFuture<?> events = CompletableFuture.completedFuture(null);
+  private boolean awaited;
   private double credit;
   private boolean probing;
   private Snapshot probeDeniedAt;
   private boolean warned;
 
-  Admission(String name, Agent agent, Reporter reporter) {
+  Admission(String name, RegentClient client) {
     this.name = name;
-    this.agent = agent;
-    this.reporter = reporter;
+    this.client = client;
     counters = new Counters("circuit", name);
   }
 
+  /** Applies a line of the watch. The fields of an unknown circuit are empty. */
   void update(Map<String, Object> fields) {
     if (fields.isEmpty() && !warned) {
       warned = true;
-      Agent.warn("unknown Regent circuit, allowing all calls: circuit=" + name);
+      Agent.warn("unknown Regent circuit, using the local breaker: circuit=" + name);
     }
-    snapshot = new Snapshot(fields);
+    replace(new Snapshot(fields, !fields.isEmpty()));
     ready.countDown();
   }
 
-  /** Allows all calls, with the last known settings. */
   void disconnect() {
-    snapshot = new Snapshot(Map.of("settings", snapshot.settings));
+    replace(snapshot.lapse());
     if (ready.getCount() == 0) {
       ready = new CountDownLatch(1);
     }
   }
 
-  /** Takes a concurrency slot or throws. Unless the result is NONE, {@link #ask} must follow. */
-  Check acquire(Snapshot seen, Circuit options) {
-    Check check = Check.NONE;
-    if (!seen.admitsAll()) {
-      if (!options.metadata.isEmpty() || (!options.key.isEmpty() && seen.admit > 0)) {
-        check = Check.REQUEST;
-      } else if (seen.probe && !probing && seen != probeDeniedAt) {
-        check = Check.PROBE;
-      } else {
-        decideLocally(seen);
+  private void replace(Snapshot next) {
+    synchronized (counters) {
+      if (!breaker.forced && (next.present != snapshot.present || next.passive || !next.admitsAll())) {
+        breaker.force(null);
+      }
+      snapshot = next;
+      publish();
+    }
+    firstLine.complete(null);
+  }
+
+  /** Returns the end of the wait for the first state, or null if there is no wait. */
+  CompletableFuture<?> awaitFirstLine(long limitNanos) {
+    if (firstLine.isDone() || !counters.reported || !client.watch.responsive) {
+      return null;
+    }
+    synchronized (counters) {
+      if (breaker.forced) {
+        return null;
+      } else if (!awaited) {
+        awaited = true;
+        Threads.schedule(FIRST_LINE_NS, () -> {
+          if (!firstLine.isDone()) {
+            client.watch.responsive = false;
+            firstLine.complete(null);
+          }
+        });
       }
     }
-    if (seen.maxConcurrency > 0 && inFlight >= seen.maxConcurrency) {
-      counters.count(Counters.Kind.REJECTED, Counters.NO_GENERATION);
-      throw new ConcurrencyLimitException(
-          name, "max_concurrency of " + seen.maxConcurrency + " reached");
-    }
-    inFlight++;
-    probing |= check == Check.PROBE;
-    return check;
+    return firstLine.copy().completeOnTimeout(null, limitNanos, NANOSECONDS);
   }
 
-  void release() {
-    inFlight--;
+  /** Derives the state, and queues a change for the listeners. */
+  void publish() {
+    State old = state;
+    State next = breaker.forced || !breaker.isClosed() ? breaker.state : snapshot.state;
+    if (next != old) {
+      state = next;
+      for (var listener : listeners) {
+        events = events.thenRunAsync(() -> listener.accept(old, next), Threads.CALLBACKS)
+            .exceptionally(error -> {
+              Agent.warn("a state listener failed: circuit=" + name + " error=" + error.getCause());
+              return null;
+            });
+      }
+    }
   }
 
-  /** Admits {@code admit} percent of the calls, evenly spaced, and throws for the others. */
-  void decideLocally(Snapshot seen) {
-    credit += seen.admit;
-    if (credit < 100) {
-      counters.count(Counters.Kind.REJECTED, Counters.NO_GENERATION);
-      throw new CircuitOpenException(name, seen.reason, seen.retryAfter);
+  /** Counts the outcome of an attempt, and passes it to the local breaker. */
+  void count(Verdict verdict, Options options) {
+    if (verdict.kind == Counters.Kind.OK) {
+      successes++;
+    } else if (verdict.isFailure()) {
+      failures++;
+    } else {
+      neutral++;
     }
-    credit -= 100;
+    Snapshot seen = snapshot;
+    if (!seen.passive && seen.admitsAll()) {
+      feed(breaker, verdict, options, seen.present);
+      publish();
+    }
+  }
+
+  void feed(LocalBreaker target, Verdict verdict, Options options, boolean agentJudges) {
+    if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !options.key.isEmpty())) {
+      return;
+    } else if (verdict.isFailure() && (!agentJudges || verdict.retryAfterNanos > 0)) {
+      target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos));
+    } else {
+      target.success();
+    }
+  }
+
+  LocalBreaker instance(String address) {
+    return instances.computeIfAbsent(address, key -> new LocalBreaker());
+  }
+
+  /** Tells whether ejections apply among a list, or among all instances if that is empty. */
+  boolean ejects(List<String> list) {
+    var all = list.isEmpty() ? instances.values().stream() : list.stream().map(this::instance);
+    long ejected = all.filter(instance -> !instance.isClosed()).count();
+    return !snapshot.passive && !breaker.forced
+        && 2 * ejected <= (list.isEmpty() ? instances.size() : list.size());
+  }
+
+  boolean allowsRetries() {
+    return snapshot.admitsAll() && snapshot.limit == Snapshot.ABSENT && breaker.isClosed();
+  }
+
+  /** Tells whether the agent decides on a call. If so, {@link #ask} must follow. */
+  Check check(Snapshot seen, Options options) {
+    if (!options.metadata.isEmpty() || (!options.key.isEmpty() && seen.admit > 0)) {
+      return Check.REQUEST;
+    }
+    synchronized (counters) {
+      boolean probe = seen.probe && !probing && seen != probeDeniedAt;
+      probing |= probe;
+      return probe ? Check.PROBE : Check.NONE;
+    }
+  }
+
+  /** Admits {@code admit} percent of the calls, evenly spaced. */
+  boolean takeShare(Snapshot seen) {
+    synchronized (counters) {
+      credit += seen.admit;
+      boolean admitted = credit >= 100;
+      credit -= admitted ? 100 : 0;
+      return admitted;
+    }
   }
 
   /** Yields the agent's decision, or null if there is none. Call it without the monitor. */
-  CompletableFuture<Snapshot> ask(Check check, Snapshot seen, Circuit options) {
+  CompletableFuture<Snapshot> ask(Check check, Snapshot seen, Options options) {
     return CompletableFuture.completedFuture(options)
         .thenCompose(this::request)
-        .thenApply(Snapshot::new)
+        .thenApply(fields -> new Snapshot(fields, true))
         .handle((decision, error) -> {
           if (check == Check.PROBE) {
             synchronized (counters) {
@@ -101,13 +195,22 @@ final class Admission {
         });
   }
 
-  private CompletableFuture<Map<String, Object>> request(Circuit options) {
+  /** Frees the agent's permit for an attempt that was not made. */
+  void returnPermit(Snapshot decision) {
+    if (decision != null && decision.allow) {
+      synchronized (counters) {
+        counters.record(Counters.Kind.NEUTRAL, decision.generation, false, 0);
+      }
+    }
+  }
+
+  private CompletableFuture<Map<String, Object>> request(Options options) {
     String path = "/v1/circuits/" + Agent.encode(name);
     if (options.metadata.isEmpty()) {
       String query = options.key.isEmpty() ? "" : "?key=" + Agent.encode(options.key);
-      return agent.request(path + query, null, CHECK_TIMEOUT);
+      return client.agent.request(path + query, null, CHECK_TIMEOUT);
     }
     var body = Map.of("request", Map.of("metadata", options.metadata), "key", options.key);
-    return agent.request(path + "/check", Json.write(body), CHECK_TIMEOUT);
+    return client.agent.request(path + "/check", Json.write(body), CHECK_TIMEOUT);
   }
 }

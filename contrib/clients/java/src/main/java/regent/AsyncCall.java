@@ -1,62 +1,74 @@
 package regent;
 
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
 
 /** Drives a {@link Call} with futures. Its steps run one after another, on any thread. */
 abstract class AsyncCall<T> {
-  Call call;
-  private final Circuit circuit;
-  private final boolean idempotent;
+  final Call call;
+  private final Function<? super Exception, ? extends T> fallback;
   private final CompletableFuture<T> result = new CompletableFuture<>();
 
-  AsyncCall(Circuit circuit, boolean idempotent) {
-    this.circuit = circuit;
-    this.idempotent = idempotent;
+  /** The fallback may be null. */
+  AsyncCall(Call call, Function<? super Exception, ? extends T> fallback) {
+    this.call = call;
+    this.fallback = fallback;
   }
 
   /** Starts one attempt. The future is canceled if the attempt is abandoned. */
   abstract CompletableFuture<T> attempt();
 
-  /** Returns the failure that a value or else an error stands for, or null for a success. */
-  Failure classify(T value, Throwable error) {
-    return error == null ? null : Failure.ERROR;
+  Verdict classify(T value, Throwable error) {
+    return call.classify(value, error, Verdict.ERROR);
+  }
+
+  /** Returns true if it takes over the call, because the value has a body that has yet to end. */
+  boolean follow(T value, Verdict verdict) {
+    return false;
   }
 
   /** Releases a value that the caller will not receive. */
-  void discard(T value) {}
+  void discard(T value) {
+    Verdict.discard(value);
+  }
 
   /** Returns the result of the last attempt. Canceling it cancels the call. */
   final CompletableFuture<T> start() {
-    try {
-      call = new Call(circuit);
-    } catch (RejectedException rejected) {
-      return CompletableFuture.failedFuture(rejected);
-    }
-    if (call.needsCheck()) {
-      call.ask().thenAccept(call::apply).thenRun(this::next).exceptionally(this::abort);
-    } else {
-      next();
-    }
+    next();
     return result;
   }
 
-  /** Fails a future that takes longer than an attempt may. */
+  /** Fails a future at the attempt's deadline. */
   final void limit(CompletableFuture<?> future) {
-    if (call.hasDeadline()) {
+    if (call.attempt.hasDeadline()) {
       Threads.expire(
-          future, call.tryTimeoutNanos(), () -> new CallTimeoutException(circuit.admission.name));
+          future, call.attempt.remaining(), () -> new CallTimeoutException(call.admission.name));
     }
   }
 
   private void next() {
+    if (result.isDone()) {
+      call.close();
+      return;
+    }
+    try {
+      CompletableFuture<?> wait = call.begin();
+      if (wait != null) {
+        wait.whenCompleteAsync((none, error) -> next(), Threads.CALLBACKS);
+        return;
+      }
+    } catch (RuntimeException rejected) {
+      abort(rejected);
+      return;
+    }
     var attempt = new CompletableFuture<T>();
     Threads.cancelOnFailure(result, attempt);
     limit(attempt);
     try {
-      if (!attempt.isDone()) {
-        Threads.link(attempt(), attempt);
-      }
+      Threads.link(Attempt.within(call.attempt, this::attempt), attempt);
     } catch (Throwable error) {
       attempt.completeExceptionally(error);
     }
@@ -64,22 +76,20 @@ abstract class AsyncCall<T> {
   }
 
   private Void settle(T value, Throwable error) {
-    Failure failure = classify(value, error);
-    long delay = Call.GIVE_UP;
-    if (result.isDone() && result.handle((v, e) -> e instanceof TimeoutException).join()) {
-      // The caller's orTimeout() must count, or a hanging dependency would never open the circuit.
-      call.fail(Failure.TIMEOUT, idempotent);
-    } else if (error != null) {
-      delay = call.failWith(error, failure, idempotent);
-    } else if (failure != null) {
-      delay = call.fail(failure, idempotent);
-    } else {
-      call.end(Counters.Kind.OK);
+    // The caller's orTimeout() must count, or a hanging dependency would never open the circuit.
+    boolean expired = result.isDone() && result.handle((v, e) -> e instanceof TimeoutException).join();
+    Verdict verdict = expired ? Verdict.ABANDONED : classify(value, error);
+    if (error == null && follow(value, verdict)) {
+      deliver(value, null);
+      return null;
     }
+    long delay = call.end(verdict, error == null);
     if (delay == Call.GIVE_UP) {
       finish(value, error);
     } else {
-      Threads.schedule(delay, () -> retry(value, error));
+      var pause = new CompletableFuture<>().completeOnTimeout(null, delay, NANOSECONDS);
+      Threads.cancelOnFailure(result, pause);
+      pause.whenCompleteAsync((none, canceled) -> retry(value, error), Threads.CALLBACKS);
     }
     return null;
   }
@@ -101,8 +111,17 @@ abstract class AsyncCall<T> {
   }
 
   private void finish(T value, Throwable error) {
-    call.end(Counters.Kind.NEUTRAL);
-    if (!Threads.complete(result, value, error) && error == null) {
+    call.close();
+    if (error != null && fallback != null && !result.isDone() && call.fallsBack(error)) {
+      CompletableFuture.completedFuture((Exception) error).<T>thenApply(fallback)
+          .whenComplete((other, thrown) -> deliver(other, Threads.unwrap(thrown)));
+    } else {
+      deliver(value, error);
+    }
+  }
+
+  private void deliver(T value, Throwable error) {
+    if (!call.complete(result, value, error) && error == null) {
       discard(value);
     }
   }

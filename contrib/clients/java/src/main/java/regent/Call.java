@@ -1,177 +1,444 @@
 package regent;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
+import regent.Admission.Check;
+import regent.Counters.Kind;
 
-/** The bookkeeping of one call: admission, attempts, deadline and retries. It never blocks. */
+/**
+ * The bookkeeping of one call: admission, instances, outcomes and retries. It never blocks. Its
+ * user repeats {@link #begin} and {@link #end} for each attempt, and finally calls {@link #close}.
+ */
 final class Call {
   static final long GIVE_UP = -1;
+  static final long UNLIMITED = Long.MAX_VALUE;
 
   private static final long RETRY_AFTER_MAX_NS = SECONDS.toNanos(10);
+  private static final long SLOW_DEFAULT_NS = SECONDS.toNanos(5);
+  private static final long EJECTION_MS = 10_000;
+  // HTTP clients round their timeouts to milliseconds, so one can expire that much early.
+  private static final long RETRY_TIME_MIN_NS = MILLISECONDS.toNanos(2);
+  private static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
+  private static final Set<String> IDEMPOTENT_METHODS =
+      Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
 
-  private final Circuit options;
-  private final Admission admission;
-  private final Counters counters;
-  private final Snapshot snapshot;
-  private Admission.Check check;
-  private long generation;
+  final Admission admission;
+  final Options options;
+  /** The attempt of any circuit in which this call began, or null. */
+  Attempt parent = Attempt.running(Attempt.current());
+  /** The attempt whose permit and deadline this call shares, or null. */
+  Attempt outer;
+  Attempt attempt;
+  /** How the last attempt ended. */
+  Verdict verdict;
+  boolean idempotent;
+  private String host;
+  private long callerStart;
+  private long callerLimit = UNLIMITED;
+  private Snapshot settings;
+  private boolean waited;
+  private boolean admitted;
+  private boolean holdsSlot;
+  private boolean wasRejected;
   private long firstStart;
-  private long start;
   private int retries;
-  private boolean running;
-  private boolean ended;
 
-  /** Takes a concurrency slot or throws. Starts the first attempt, unless it needs a check. */
-  Call(Circuit options) {
-    this.options = options;
-    admission = options.admission;
-    counters = admission.counters;
-    snapshot = admission.snapshot;
+  // The admission of the current attempt.
+  private Admission gate; // The circuit or the instance under whose name it is reported.
+  private Snapshot decision;
+  private boolean byAgent;
+  private String instance;
+  private int skipped;
+  private Check check = Check.NONE;
+  private CompletableFuture<Snapshot> answer;
+
+  Call(Circuit circuit) {
+    admission = circuit.admission;
+    options = circuit.options;
+  }
+
+  /** Describes an HTTP request. The caller's own timeout may be UNLIMITED. */
+  Call http(String method, boolean hasIdempotencyKey, String address, long timeoutNanos) {
+    idempotent = hasIdempotencyKey || IDEMPOTENT_METHODS.contains(method);
+    host = address;
+    callerStart = System.nanoTime();
+    callerLimit = timeoutNanos;
+    return this;
+  }
+
+  /**
+   * Begins the next attempt and returns null, or throws a rejection. Otherwise, returns a future
+   * after which to call this again.
+   */
+  CompletableFuture<?> begin() {
+    if (!waited) {
+      waited = true;
+      var wait = parent != null && findOuter() ? null : admission.awaitFirstLine(callerLimit / 2);
+      if (wait != null) {
+        return wait;
+      }
+    }
     long now = System.nanoTime();
-    synchronized (counters) {
-      check = admission.acquire(snapshot, options);
-      if (!needsCheck()) {
-        begin(snapshot, now);
+    synchronized (admission.counters) {
+      if ((admitted || admit(now)) && choose()) {
+        start(now);
+        return null;
+      }
+    }
+    answer = gate.ask(check, decision, options);
+    return answer;
+  }
+
+  private boolean findOuter() {
+    synchronized (admission.counters) {
+      for (Attempt other = parent; other != null && outer == null; other = other.call.parent) {
+        if (other.call.admission == admission && !other.isOver()) {
+          outer = other;
+          settings = other.call.settings;
+          admitted = true;
+        }
+      }
+    }
+    return admitted;
+  }
+
+  /** Takes a concurrency slot or throws. Returns false if the agent must be asked first. */
+  private boolean admit(long now) {
+    settings = admission.snapshot;
+    gate = admission;
+    if (check == Check.NONE && host != null && options.instances.isEmpty()) {
+      LocalBreaker breaker = admission.instance(host);
+      if (!breaker.isClosed() && admission.ejects(List.of()) && !breaker.admit(clock())) {
+        throw reject(open(breaker, "the instance " + host + " is failing"), false);
+      }
+    }
+    LocalBreaker breaker = admission.breaker;
+    if (check == Check.NONE && (breaker.forced || settings.admitsAll())) {
+      decision = settings.admitsAll() ? settings : Snapshot.NONE;
+      if (!breaker.isClosed() && !breaker.admit(clock())) {
+        throw reject(open(breaker, breaker.forced ? "forced open by the code"
+            : "the local breaker is open"), true);
+      }
+      admission.publish();
+    } else if (!decide()) {
+      if (check != Check.NONE) {
+        return false;
+      }
+      throw reject(
+          new CircuitOpenException(admission.name, decision.reason, decision.retryAfter), !byAgent);
+    }
+    long limit = Math.min(
+        pick(settings.maxConcurrency, options.defaults.maxConcurrency), pick(settings.limit, 0));
+    if (admission.inFlight >= limit) {
+      admission.returnPermit(byAgent ? decision : null);
+      throw reject(
+          new ConcurrencyLimitException(admission.name, limit + " calls are in flight"), true);
+    }
+    admission.inFlight++;
+    admitted = holdsSlot = true;
+    firstStart = now;
+    if (retrySettings().maxRetries > 0) {
+      admission.budget.deposit(now);
+    }
+    return true;
+  }
+
+  /** Tells whether the gate admits the attempt. If it sets {@code check}, the agent must say. */
+  private boolean decide() {
+    boolean asked = check != Check.NONE;
+    Snapshot answered = asked ? answer.join() : null;
+    byAgent = answered != null;
+    decision = byAgent ? answered : gate.snapshot;
+    check = asked || decision.admitsAll() ? Check.NONE : gate.check(decision, options);
+    return byAgent ? decision.allow : check == Check.NONE && gate.takeShare(decision);
+  }
+
+  /** Chooses the instance and the gate. Returns false if the agent must be asked first. */
+  private boolean choose() {
+    List<String> list = options.instances;
+    if (list.isEmpty() && host == null) {
+      return true;
+    }
+    for (; ; skipped++) {
+      boolean anyway = skipped >= Math.max(1, list.size());
+      if (check == Check.NONE) {
+        instance = list.isEmpty() ? host : list.get((int) (admission.rotation++ % list.size()));
+        if (!anyway && !list.isEmpty() && isEjected(admission.instance(instance))) {
+          continue;
+        }
+        Admission own = instanceGate();
+        if (own == null) {
+          if (gate != admission) { // An instance that was skipped has replaced the decision.
+            useCircuit();
+          }
+          return true;
+        }
+        gate = own;
+      }
+      if (anyway) {
+        decision = Snapshot.NONE;
+        byAgent = false;
+        return true;
+      } else if (decide() || check != Check.NONE) {
+        return check == Check.NONE;
       }
     }
   }
 
-  boolean needsCheck() {
-    return check != Admission.Check.NONE;
+  private boolean isEjected(LocalBreaker breaker) {
+    return !breaker.isClosed() && admission.ejects(options.instances)
+        && (clock() < breaker.until + EJECTION_MS || !breaker.admit(clock()));
   }
 
-  CompletableFuture<Snapshot> ask() {
-    return admission.ask(check, snapshot, options);
-  }
-
-  /** Starts the first attempt or throws, according to the result of {@link #ask}. */
-  void apply(Snapshot decision) {
-    synchronized (counters) {
-      if (decision == null) {
-        check = Admission.Check.NONE;
-        admission.decideLocally(admission.snapshot);
-      } else if (!decision.allow) {
-        throw new CircuitOpenException(admission.name, decision.reason, decision.retryAfter);
-      }
-      begin(decision != null ? decision : admission.snapshot, System.nanoTime());
+  private Admission instanceGate() {
+    if (outer != null || !admission.snapshot.instances || admission.breaker.forced) {
+      return null;
     }
+    Admission own = admission.client.derived(admission.name + "@" + instance);
+    boolean hasPermit = byAgent && gate == admission;
+    return own.snapshot.present && admission.snapshot.admitsAll() && !hasPermit ? own : null;
   }
 
-  private void begin(Snapshot admittedBy, long now) {
-    generation = admittedBy.generation;
-    start = now;
-    running = true;
-    if (!needsCheck()) { // The agent counts the attempts that it admits.
-      counters.count(Counters.Kind.STARTED, generation);
-    }
-    if (retries == 0) {
-      firstStart = now;
-      if (snapshot.maxRetries > 0) {
-        admission.budget.deposit(now);
-      }
-    }
+  private void useCircuit() {
+    gate = admission;
+    decision = admission.snapshot;
+    byAgent = false;
   }
 
-  boolean hasDeadline() {
-    return snapshot.tryTimeoutNanos != Snapshot.UNLIMITED;
-  }
-
-  /** Returns the time limit for an attempt that starts now. It is always positive. */
-  long tryTimeoutNanos() {
-    return Math.max(1, Math.min(snapshot.tryTimeoutNanos, remainingNanos()));
-  }
-
-  private long remainingNanos() {
-    return snapshot.timeoutNanos - (System.nanoTime() - firstStart);
-  }
-
-  /** Releases the slot once, and records the outcome if an attempt is still running. */
-  void end(Counters.Kind outcome) {
-    if (ended) {
+  private void start(long now) {
+    skipped = 0;
+    if (outer != null) {
+      attempt = new Attempt(this, instance, now, outer.remaining());
       return;
     }
-    ended = true;
-    long nanos = System.nanoTime() - start;
-    synchronized (counters) {
-      admission.release();
-      if (running) {
-        counters.record(outcome, generation, retries > 0 && outcome == Counters.Kind.OK, nanos);
+    long total = timeout() == UNLIMITED ? UNLIMITED : timeout() - (now - firstStart);
+    attempt = new Attempt(this, instance, now, Math.min(total, pick(settings.tryTimeoutNanos, 0)));
+    admission.retries += retries > 0 ? 1 : 0;
+    if (!byAgent) { // The agent counts the attempts that it admits.
+      report(Kind.STARTED, false, 0);
+    }
+  }
+
+  private RejectedException open(LocalBreaker breaker, String reason) {
+    long millis = breaker.forced ? 0 : Math.max(0, breaker.until - clock());
+    return new CircuitOpenException(admission.name, reason, Duration.ofMillis(millis));
+  }
+
+  private RejectedException reject(RejectedException rejection, boolean report) {
+    wasRejected = true;
+    admission.rejected++;
+    if (report) {
+      admission.counters.count(Kind.REJECTED, Counters.NO_GENERATION);
+    }
+    return rejection;
+  }
+
+  /** Classifies a value, or else an error, which is {@code failure} unless it is a special one. */
+  Verdict classify(Object value, Throwable error, Verdict failure) {
+    if (error instanceof InterruptedException || error instanceof CancellationException) {
+      return canceled();
+    }
+    Verdict usual = error != null ? classify(error, failure) : Verdict.ofResponse(value);
+    if (usual == null) {
+      Verdict nested = attempt.nested;
+      usual = nested != null && nested.isFailure() ? nested.withoutRetry() : Verdict.SUCCESS;
+    }
+    try {
+      var outcome = options.classifier == null ? null : options.classifier.classify(value, error);
+      if (outcome == Circuit.Outcome.FAILURE) {
+        return usual.isFailure() ? usual : Verdict.ERROR;
+      }
+      return outcome == null ? usual
+          : outcome == Circuit.Outcome.SUCCESS ? Verdict.SUCCESS : Verdict.NEUTRAL;
+    } catch (RuntimeException | Error broken) {
+      return Verdict.NEUTRAL;
+    }
+  }
+
+  private static Verdict classify(Throwable error, Verdict failure) {
+    Throwable cause = error;
+    for (int depth = 0; cause != null && depth < CAUSES_MAX; depth++, cause = cause.getCause()) {
+      if (cause instanceof RejectedException) {
+        return Verdict.NEUTRAL;
       }
     }
-    if (needsCheck()) {
-      admission.reporter.expedite();
-    }
+    return error instanceof Error ? failure.withoutRetry() : failure;
   }
 
-  /** Like {@link #fail}, for an exception that is {@code failure} unless it is a special one. */
-  long failWith(Throwable error, Failure failure, boolean idempotent) {
-    if (error instanceof CallTimeoutException) {
-      return fail(Failure.TIMEOUT, idempotent);
-    } else if (error instanceof InterruptedException || error instanceof CancellationException
-        || error instanceof ConcurrencyLimitException || error instanceof Error) {
-      end(Counters.Kind.NEUTRAL);
-    } else if (options.isFailure.test(error)) {
-      return fail(failure, idempotent);
-    } else {
-      end(Counters.Kind.OK);
-    }
-    return GIVE_UP;
+  /** Classifies a cancellation, which can be the deadline of a caller such as an executor. */
+  Verdict canceled() {
+    long slow = pick(settings.slowNanos, options.defaults.slowNanos);
+    boolean lasted = System.nanoTime() - attempt.start >= (slow == UNLIMITED ? SLOW_DEFAULT_NS : slow);
+    return lasted ? Verdict.ABANDONED : Verdict.NEUTRAL;
   }
 
-  /** Records a failed attempt. Returns the nanoseconds before a retry, or GIVE_UP. */
-  long fail(Failure failure, boolean idempotent) {
+  /** Ends the attempt with a result or an error. Returns the time before a retry, or GIVE_UP. */
+  long end(Verdict outcome, boolean hasResult) {
     long now = System.nanoTime();
-    long delay = backoff(failure, idempotent);
-    Map<String, Object> budget = Json.object(snapshot.settings, "retry_budget");
-    running = false;
-    synchronized (counters) {
-      counters.record(failure.kind(), generation, retries > 0, now - start);
-      if (delay != GIVE_UP && !admission.budget.withdraw(
-          now, Json.number(budget, "ratio", 0), Json.number(budget, "min_per_second", 0))) {
-        delay = GIVE_UP;
+    boolean late = now - attempt.start >= attempt.limit;
+    boolean mayRetry = !outcome.condition.equals(Verdict.FINAL) && !(late && hasResult);
+    boolean keep = !late || outcome == Verdict.ABANDONED;
+    return end(keep ? outcome : Verdict.TIMEOUT, mayRetry, now);
+  }
+
+  /** Records the outcome, unless the attempt has one. Without a retry, it also ends the call. */
+  long end(Verdict outcome, boolean mayRetry, long now) {
+    long delay;
+    synchronized (admission.counters) {
+      if (attempt.ended) {
+        return GIVE_UP;
+      }
+      attempt.ended = true;
+      verdict = outcome;
+      if (instance != null && (outer == null || !instance.equals(outer.instance))) {
+        admission.feed(admission.instance(instance), outcome, options, false);
+      }
+      if (outer != null) {
+        outer.nested = outcome;
+        return GIVE_UP;
+      }
+      admission.count(outcome, options);
+      report(outcome.kind, retries > 0 && outcome.kind != Kind.NEUTRAL, now - attempt.start);
+      delay = mayRetry ? backoff(now) : GIVE_UP;
+      if (delay == GIVE_UP) {
+        release();
       }
     }
-    admission.reporter.expedite();
+    if ((byAgent || outcome.isFailure()) && gate.counters.reported) {
+      admission.client.reporter.expedite();
+    }
     return delay;
   }
 
-  private long backoff(Failure failure, boolean idempotent) {
-    if (!options.retry || retries >= snapshot.maxRetries || !admission.snapshot.admitsAll()) {
+  private void report(Kind kind, boolean retry, long nanos) {
+    if (gate == admission) { // Its monitor is held, and entering it again would slow every call.
+      gate.counters.record(kind, decision.generation, retry, nanos);
+      return;
+    }
+    synchronized (gate.counters) {
+      gate.counters.record(kind, decision.generation, retry, nanos);
+    }
+  }
+
+  private long backoff(long now) {
+    Map<String, Object> policy = retrySettings().retries;
+    boolean safe = options.retry != null ? options.retry : idempotent || verdict == Verdict.CONNECT;
+    if (!safe || retries >= retrySettings().maxRetries || !admission.allowsRetries()
+        || verdict.retryAfterNanos > RETRY_AFTER_MAX_NS) {
       return GIVE_UP;
     }
-    Map<String, Object> policy = snapshot.retries;
     List<?> on = (List<?>) policy.get("on");
-    boolean listed =
-        on.contains(failure.condition) || (failure == Failure.GATEWAY && on.contains("5xx"));
-    boolean safe = idempotent || failure == Failure.CONNECT
-        || Boolean.TRUE.equals(policy.get("non_idempotent"));
-    if (!listed || !safe || failure.retryAfterNanos > RETRY_AFTER_MAX_NS) {
-      return GIVE_UP;
-    }
+    boolean listed = on.contains(verdict.condition)
+        || (verdict.condition.equals("gateway_error") && on.contains("5xx"));
     double ceilingMillis = Math.min(
         Math.scalb(Json.number(policy, "backoff_ms", 0), retries),
         Json.number(policy, "max_backoff_ms", 0));
     long jittered = (long) (ThreadLocalRandom.current().nextDouble() * ceilingMillis * 1e6);
-    long delay = Math.max(failure.retryAfterNanos, jittered);
-    return delay < remainingNanos() ? delay : GIVE_UP;
+    long delay = Math.max(verdict.retryAfterNanos, jittered);
+    boolean affordable = listed && hasTimeFor(delay)
+        && admission.budget.withdraw(now, Json.object(settings.settings, "retry_budget"));
+    return affordable ? delay : GIVE_UP;
   }
 
-  /** Starts the next attempt, unless the circuit opened or time ran out during backoff. */
+  /** Prepares the next attempt, unless the circuit opened or time ran out during backoff. */
   boolean retry() {
-    Snapshot current = admission.snapshot;
-    if (!current.admitsAll() || remainingNanos() <= 0) {
-      return false;
+    synchronized (admission.counters) {
+      if (!admission.allowsRetries() || !hasTimeFor(0)) {
+        return false;
+      }
+      retries++;
+      useCircuit();
+      return true;
     }
-    retries++;
-    check = Admission.Check.NONE;
-    synchronized (counters) {
-      begin(current, System.nanoTime());
+  }
+
+  /** Frees what the call still holds. A running attempt is neutral. */
+  void close() {
+    if (check != Check.NONE && answer != null) {
+      check = Check.NONE;
+      answer.thenAccept(gate::returnPermit);
     }
-    return true;
+    if (attempt != null && !attempt.ended) {
+      end(Verdict.NEUTRAL, false, System.nanoTime());
+    } else if (holdsSlot) {
+      synchronized (admission.counters) {
+        release();
+      }
+    }
+  }
+
+  private void release() {
+    admission.inFlight -= holdsSlot ? 1 : 0;
+    holdsSlot = false;
+  }
+
+  /** Runs a future's dependent stages in the caller's context, so that their calls nest like this. */
+  <T> boolean complete(CompletableFuture<T> result, T value, Throwable error) {
+    return Attempt.within(Attempt.running(parent), () -> Threads.complete(result, value, error));
+  }
+
+  /** Tells whether a fallback replaces the error with which the call ended. */
+  boolean fallsBack(Throwable error) {
+    return wasRejected || (verdict != null && verdict.isFailure() && error instanceof Exception
+        && !(error instanceof InterruptedException || error instanceof CancellationException));
+  }
+
+  /** Returns the nanoseconds until {@code timeout_ms} ends, or UNLIMITED. */
+  long remaining() {
+    return outer != null ? outer.remaining() : left(timeout(), firstStart);
+  }
+
+  /** Returns the nanoseconds until the caller's own deadline, or UNLIMITED. */
+  long callerRemaining() {
+    return left(callerLimit, callerStart);
+  }
+
+  /** Tells whether the attempt has an earlier deadline than the call. */
+  boolean hasTryTimeout() {
+    return outer == null && pick(settings.tryTimeoutNanos, 0) < timeout();
+  }
+
+  boolean isCallerLate() {
+    return callerRemaining() < RETRY_TIME_MIN_NS;
+  }
+
+  /** Converts a positive or an expired limit for an HTTP client, to which 0 means none. */
+  static long toMillis(long nanos) {
+    return NANOSECONDS.toMillis(Math.max(0, nanos)) + 1;
+  }
+
+  private boolean hasTimeFor(long delay) {
+    return delay + RETRY_TIME_MIN_NS < Math.min(remaining(), callerRemaining());
+  }
+
+  private long timeout() {
+    return pick(settings.timeoutNanos, options.defaults.timeoutNanos);
+  }
+
+  private Snapshot retrySettings() {
+    return settings.maxRetries != Snapshot.ABSENT ? settings : options.defaults;
+  }
+
+  private long clock() {
+    return admission.client.clock.getAsLong();
+  }
+
+  private static long left(long limit, long start) {
+    return limit == UNLIMITED ? UNLIMITED : limit - (System.nanoTime() - start);
+  }
+
+  /** Returns the agent's limit, or else the code's. One that is off is UNLIMITED. */
+  private static long pick(long agent, long code) {
+    long limit = agent != Snapshot.ABSENT ? agent : code;
+    return limit > 0 ? limit : UNLIMITED;
   }
 }

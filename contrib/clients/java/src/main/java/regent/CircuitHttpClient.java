@@ -1,10 +1,15 @@
 package regent;
 
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
 import java.io.IOException;
 import java.net.Authenticator;
+import java.net.ConnectException;
 import java.net.CookieHandler;
 import java.net.ProxySelector;
+import java.net.URI;
 import java.net.http.HttpClient;
+import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandler;
@@ -15,23 +20,20 @@ import java.net.http.WebSocket;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
+import java.util.function.Function;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLParameters;
 
 /** An HTTP client that sends the requests of another through a circuit. */
 final class CircuitHttpClient extends HttpClient {
-  private static final Set<String> IDEMPOTENT_METHODS =
-      Set.of("GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE");
-
-  private final Circuit circuit;
+  private final Function<URI, Circuit> circuits;
   private final HttpClient delegate;
 
-  CircuitHttpClient(Circuit circuit, HttpClient delegate) {
-    this.circuit = circuit;
+  CircuitHttpClient(Function<URI, Circuit> circuits, HttpClient delegate) {
+    this.circuits = circuits;
     this.delegate = Objects.requireNonNull(delegate, "client");
   }
 
@@ -58,22 +60,36 @@ final class CircuitHttpClient extends HttpClient {
   @Override
   public <T> CompletableFuture<HttpResponse<T>> sendAsync(
       HttpRequest request, BodyHandler<T> handler, PushPromiseHandler<T> push) {
-    boolean idempotent = IDEMPOTENT_METHODS.contains(request.method())
-        || request.headers().firstValue("Idempotency-Key").isPresent();
+    URI uri = request.uri();
+    Circuit circuit = circuits.apply(uri);
     boolean streamed = request.bodyPublisher().filter(body -> body.contentLength() < 0).isPresent();
-    Circuit options = streamed ? circuit.withoutRetries() : circuit;
-    var attempts = new AsyncCall<HttpAttempt<T>>(options, idempotent) {
+    int port = uri.getPort() >= 0 ? uri.getPort() : RegentClient.defaultPort(uri.getScheme());
+    Call call = new Call(streamed ? circuit.withRetry(false) : circuit).http(
+        request.method(), request.headers().firstValue("Idempotency-Key").isPresent(),
+        uri.getHost() + ":" + port, request.timeout().map(NANOSECONDS::convert).orElse(Call.UNLIMITED));
+    var attempts = new AsyncCall<HttpAttempt<T>>(call, null) {
       @Override
       CompletableFuture<HttpAttempt<T>> attempt() {
-        return new HttpAttempt<>(delegate, withTimeout(request, call), handler, push).classified;
+        return new HttpAttempt<>(call, delegate, prepare(request, call), handler, push).classified;
       }
 
       @Override
-      Failure classify(HttpAttempt<T> attempt, Throwable error) {
-        Failure failure = error == null ? attempt.failure : Failure.of(error);
+      Verdict classify(HttpAttempt<T> attempt, Throwable error) {
+        if (error == null) {
+          return attempt.verdict;
+        } else if (error instanceof HttpTimeoutException && call.isCallerLate()) {
+          return Verdict.ABANDONED;
+        }
         // A connection can fail after a redirect, when the first server has processed the request.
-        boolean mayHaveBeenSent = !idempotent && delegate.followRedirects() != Redirect.NEVER;
-        return failure == Failure.CONNECT && mayHaveBeenSent ? Failure.ERROR : failure;
+        boolean unsent = (call.idempotent || delegate.followRedirects() == Redirect.NEVER)
+            && (error instanceof ConnectException || error instanceof HttpConnectTimeoutException);
+        return call.classify(null, error, unsent ? Verdict.CONNECT
+            : error instanceof HttpTimeoutException ? Verdict.TIMEOUT : Verdict.ERROR);
+      }
+
+      @Override
+      boolean follow(HttpAttempt<T> attempt, Verdict verdict) {
+        return verdict == Verdict.SUCCESS && attempt.followBody();
       }
 
       @Override
@@ -85,17 +101,19 @@ final class CircuitHttpClient extends HttpClient {
     CompletableFuture<HttpAttempt<T>> last = attempts.start();
     last.thenCompose(attempt -> {
       CompletableFuture<HttpResponse<T>> response = attempt.accept();
-      attempts.limit(response);
+      if (attempt.verdict.isFailure()) {
+        attempts.limit(response);
+      }
       Threads.cancelOnFailure(result, response);
       return response;
     }).whenComplete((response, error) ->
-        Threads.complete(result, response, translate(Threads.unwrap(error))));
+        call.complete(result, response, translate(Threads.unwrap(error))));
     // This passes the caller's cancellation or timeout on to the running attempt.
     result.whenComplete((response, error) -> Threads.complete(last, null, error));
     return result;
   }
 
-  private static Throwable translate(Throwable error) {
+  static Throwable translate(Throwable error) {
     if (error instanceof RejectedException) {
       return new HttpRejectedException((RejectedException) error);
     } else if (error instanceof CallTimeoutException) {
@@ -104,15 +122,22 @@ final class CircuitHttpClient extends HttpClient {
     return error;
   }
 
-  // Before Java 16, only a request's own timeout closes the connection of an abandoned attempt.
-  private static HttpRequest withTimeout(HttpRequest request, Call call) {
-    if (!call.hasDeadline() || request.timeout().isPresent()) {
+  /** Returns the request with the instance and the deadline of the current attempt. */
+  private static HttpRequest prepare(HttpRequest request, Call call) {
+    long limit = Math.min(call.attempt.remaining(), call.callerRemaining());
+    URI uri = request.uri();
+    if (!call.options.instances.isEmpty()) {
+      uri = URI.create(uri.getScheme() + "://" + call.attempt.instance + uri.getRawPath()
+          + (uri.getRawQuery() == null ? "" : "?" + uri.getRawQuery()));
+    } else if (limit == Call.UNLIMITED) {
       return request;
     }
-    HttpRequest.Builder copy = HttpRequest.newBuilder(request.uri())
+    HttpRequest.Builder copy = HttpRequest.newBuilder(uri)
         .method(request.method(), request.bodyPublisher().orElseGet(BodyPublishers::noBody))
-        .expectContinue(request.expectContinue())
-        .timeout(Duration.ofNanos(call.tryTimeoutNanos()));
+        .expectContinue(request.expectContinue());
+    if (limit != Call.UNLIMITED) { // Before Java 16, only this closes an abandoned connection.
+      copy.timeout(Duration.ofMillis(Call.toMillis(limit)));
+    }
     request.version().ifPresent(copy::version);
     request.headers().map().forEach((name, values) -> values.forEach(v -> copy.header(name, v)));
     return copy.build();

@@ -2,7 +2,7 @@ package regent;
 
 import java.time.Duration;
 
-/** This process already has {@code max_concurrency} calls in flight, or has no free worker. */
+/** This process has as many calls in flight as it may, or the executor refused the call. */
 public final class ConcurrencyLimitException extends RejectedException {
   private static final long serialVersionUID = 1;
 

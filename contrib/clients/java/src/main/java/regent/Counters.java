@@ -33,6 +33,8 @@ class Counters {
   }
 
   final String name;
+  /** False while no reporter drains it. Nothing is then recorded. */
+  volatile boolean reported;
   private final String type;
   private final Map<Entry, Entry> entries = new HashMap<>();
   private final Entry[] recent = new Entry[Kind.values().length];
@@ -48,13 +50,16 @@ class Counters {
     add(kind, generation, false, 0);
   }
 
-  /** Counts the end of an attempt. */
+  /** Counts the start of an attempt, or its end with a duration. */
   void record(Kind kind, long generation, boolean retry, long nanos) {
     int bits = Float.floatToRawIntBits(Math.max(nanos, DURATION_MIN_NS));
-    add(kind, generation, retry, bits >> BUCKET_SHIFT);
+    add(kind, generation, retry, kind == Kind.STARTED ? 0 : bits >> BUCKET_SHIFT);
   }
 
   private void add(Kind kind, long generation, boolean retry, int bucket) {
+    if (!reported) {
+      return;
+    }
     Entry entry = recent[kind.ordinal()];
     if (entry == null || !entry.matches(generation, retry, bucket)) {
       entry = entries.computeIfAbsent(

@@ -1,8 +1,11 @@
 package regent;
 
 import java.net.URI;
+import java.net.http.HttpClient;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Optional;
+import java.util.function.UnaryOperator;
 
 /** The entry point: {@code Regent.circuit("payments").call(() -> client.pay(order))}. */
 public final class Regent {
@@ -13,6 +16,33 @@ public final class Regent {
   /** Returns a circuit of the default client. It does not wait for the agent. */
   public static Circuit circuit(String name) {
     return defaultClient().circuit(name);
+  }
+
+  /** Like {@link Circuit#wrap}, with a circuit of the default client for each host. */
+  public static HttpClient wrapPerHost(HttpClient client) {
+    return defaultClient().wrapPerHost(client, UnaryOperator.identity());
+  }
+
+  /**
+   * Returns the time until the earliest deadline of the guarded functions that this thread is in, if
+   * any has one. It is in whole milliseconds, and zero after the deadline.
+   */
+  public static Optional<Duration> remaining() {
+    long nanos = Call.UNLIMITED;
+    for (Attempt own = Attempt.current(); own != null; own = Attempt.running(own.call.parent)) {
+      nanos = Math.min(nanos, own.remaining());
+    }
+    return nanos == Call.UNLIMITED ? Optional.empty()
+        : Optional.of(Duration.ofMillis(nanos > 0 ? Call.toMillis(nanos) : 0));
+  }
+
+  /** Returns the entry of {@link Circuit#withInstances} for this thread's function, or null. */
+  public static String instance() {
+    Attempt attempt = Attempt.current();
+    while (attempt != null && attempt.instance == null) {
+      attempt = attempt.call.outer;
+    }
+    return attempt == null ? null : attempt.instance;
   }
 
   /**
@@ -26,8 +56,9 @@ public final class Regent {
 
   private static synchronized RegentClient create() {
     if (shared == null) {
-      shared = new RegentClient(
-          URI.create(env("REGENT_AGENT_URL").orElse("http://127.0.0.1:7420")),
+      String url = env("REGENT_AGENT_URL").orElse("http://127.0.0.1:7420");
+      shared = url.equals("none") ? RegentClient.local() : new RegentClient(
+          URI.create(url),
           env("REGENT_AGENT_TOKEN").orElse(null),
           env("REGENT_AGENT_CA_FILE").map(Path::of).orElse(null),
           env("REGENT_AGENT_TOKEN_FILE").map(Path::of).orElse(null));

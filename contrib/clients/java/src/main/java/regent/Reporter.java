@@ -22,8 +22,8 @@ final class Reporter {
   private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(2);
   private static final int BATCH_ITEMS_MAX = 2000;
 
-  final List<Counters> sources = new CopyOnWriteArrayList<>();
   final AtomicLong dropped = new AtomicLong();
+  private final List<Counters> sources = new CopyOnWriteArrayList<>();
   private final Agent agent;
   private final String id = UUID.randomUUID().toString();
   private final Semaphore urgent = new Semaphore(0);
@@ -33,6 +33,16 @@ final class Reporter {
   Reporter(Agent agent) {
     this.agent = agent;
     thread.start();
+  }
+
+  void add(Counters source) {
+    source.reported = true;
+    sources.add(source);
+  }
+
+  void remove(Counters source) {
+    source.reported = false;
+    sources.remove(source);
   }
 
   /** Flushes as soon as the gap between two requests allows. */

@@ -1,51 +1,74 @@
 package regent;
 
 import java.time.Duration;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import regent.Circuit.State;
 
-/** One circuit in a line of the watch, or in the response to a check. It is immutable. */
+/**
+ * One circuit in a line of the watch, in the response to a check, or in the code's defaults. It is
+ * immutable.
+ */
 final class Snapshot {
-  static final long UNLIMITED = Long.MAX_VALUE;
+  static final long ABSENT = -1;
+  static final Snapshot NONE = new Snapshot(Map.of(), false);
 
-  final Circuit.State state;
+  /** False if the local breaker decides. */
+  final boolean present;
+  final State state;
   final long generation;
   final double admit;
   final boolean probe;
   final boolean allow;
+  final boolean passive;
+  final boolean instances;
   final String reason;
   final Duration retryAfter;
   final Map<String, Object> settings;
   final Map<String, Object> retries;
-  final int maxRetries;
-  final int maxConcurrency;
+  // Each of these can be ABSENT.
+  final long limit;
+  final long maxRetries;
+  final long maxConcurrency;
   final long timeoutNanos;
   final long tryTimeoutNanos;
+  final long slowNanos;
 
-  Snapshot(Map<String, Object> fields) {
-    String name = Objects.toString(fields.get("state"), "unknown");
-    state = Circuit.State.valueOf(name.toUpperCase(Locale.ROOT));
+  Snapshot(Map<String, Object> fields, boolean present) {
+    this.present = present;
+    String name = Objects.toString(fields.get("state"), "closed");
+    state = name.equals("open") ? State.OPEN
+        : name.equals("half_open") ? State.HALF_OPEN : State.CLOSED;
     generation = (long) Json.number(fields, "generation", Counters.NO_GENERATION);
     admit = Json.number(fields, "admit", 100);
     probe = Boolean.TRUE.equals(fields.get("probe"));
     allow = Boolean.TRUE.equals(fields.get("allow"));
+    passive = Boolean.TRUE.equals(fields.get("passive"));
+    instances = Boolean.TRUE.equals(fields.get("instances"));
     reason = Objects.toString(fields.get("reason"), name);
     retryAfter = Duration.ofMillis((long) Json.number(fields, "retry_after_ms", 0));
     settings = Json.object(fields, "settings");
     retries = Json.object(settings, "retries");
-    maxRetries = (int) Json.number(retries, "max", 0);
-    maxConcurrency = (int) Json.number(settings, "max_concurrency", 0);
-    timeoutNanos = limit(settings, "timeout_ms");
-    tryTimeoutNanos = Math.min(timeoutNanos, limit(retries, "per_try_timeout_ms"));
+    limit = (long) Json.number(fields, "limit", ABSENT);
+    maxRetries = (long) Json.number(retries, "max", ABSENT);
+    maxConcurrency = (long) Json.number(settings, "max_concurrency", ABSENT);
+    timeoutNanos = nanos(settings, "timeout_ms");
+    tryTimeoutNanos = nanos(retries, "per_try_timeout_ms");
+    slowNanos = nanos(fields, "slow_ms");
   }
 
   boolean admitsAll() {
     return admit >= 100;
   }
 
-  private static long limit(Map<String, Object> parent, String name) {
-    double millis = Json.number(parent, name, 0);
-    return millis > 0 ? (long) (millis * 1e6) : UNLIMITED;
+  /** Returns what stays in force when the agent is lost. */
+  Snapshot lapse() {
+    return !present ? this : new Snapshot(
+        Map.of("settings", settings, "passive", passive, "slow_ms", slowNanos / 1e6), false);
+  }
+
+  private static long nanos(Map<String, Object> parent, String name) {
+    double millis = Json.number(parent, name, ABSENT);
+    return millis >= 0 ? (long) (millis * 1e6) : ABSENT;
   }
 }

@@ -7,7 +7,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -15,11 +14,16 @@ import java.util.function.Supplier;
 
 /** The daemon threads that all clients share. They end when idle. */
 final class Threads {
-  private static final int WORKERS_MAX = 1024;
+  private static final int CALLBACK_THREADS_MAX = 1024;
   private static final int IDLE_S = 30;
   private static final ScheduledThreadPoolExecutor TIMER =
       new ScheduledThreadPoolExecutor(1, task -> daemon("regent-timer", task));
-  private static final Executor CALLBACKS = pool("regent-callback");
+  private static final Future<?> NEVER = CompletableFuture.completedFuture(null);
+
+  /** Runs what may block. If all threads are busy the submitter does, so no call is refused. */
+  static final Executor CALLBACKS = new ThreadPoolExecutor(
+      0, CALLBACK_THREADS_MAX, IDLE_S, SECONDS, new SynchronousQueue<>(),
+      task -> daemon("regent-callback", task), new ThreadPoolExecutor.CallerRunsPolicy());
 
   static {
     TIMER.setRemoveOnCancelPolicy(true);
@@ -36,21 +40,10 @@ final class Threads {
     return thread;
   }
 
-  /** Returns a bounded pool without a queue. */
-  static Executor pool(String name) {
-    return new ThreadPoolExecutor(
-        0, WORKERS_MAX, IDLE_S, SECONDS, new SynchronousQueue<>(), task -> daemon(name, task));
-  }
-
-  /** Runs a task after a delay. A task that blocks does not delay the others. */
+  /** Runs a task after a delay, unless that is UNLIMITED. One that blocks delays no other. */
   static Future<?> schedule(long delayNanos, Runnable task) {
-    return TIMER.schedule(() -> {
-      try {
-        CALLBACKS.execute(task);
-      } catch (RejectedExecutionException full) {
-        task.run();
-      }
-    }, delayNanos, NANOSECONDS);
+    return delayNanos == Call.UNLIMITED ? NEVER
+        : TIMER.schedule(() -> CALLBACKS.execute(task), delayNanos, NANOSECONDS);
   }
 
   /** Fails a future that is not complete after a delay. */

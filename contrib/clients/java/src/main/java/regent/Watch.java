@@ -8,10 +8,10 @@ import java.io.ByteArrayOutputStream;
 import java.net.http.HttpResponse.BodySubscribers;
 import java.nio.ByteBuffer;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
@@ -25,8 +25,10 @@ final class Watch {
   private static final long RECONNECT_MAX_NS = SECONDS.toNanos(1);
   private static final int LINE_BYTES_MAX = 8 << 20;
 
+  /** False after a failure or a wait in vain, until the next line. Calls then do not wait. */
+  volatile boolean responsive = true;
   private final Agent agent;
-  private final List<Admission> admissions = new ArrayList<>();
+  private final List<Admission> admissions = new CopyOnWriteArrayList<>();
   private Connection current;
   private Future<?> timer = CompletableFuture.completedFuture(null);
   private long backoffNanos = RECONNECT_MIN_NS;
@@ -36,21 +38,43 @@ final class Watch {
     this.agent = agent;
   }
 
-  /** Reconnects with one more circuit. The known states stay in force meanwhile. */
-  synchronized void add(Admission admission) {
+  /** Reconnects with one more circuit. The known states stay in force meanwhile. Takes no lock. */
+  void add(Admission admission) {
     admissions.add(admission);
-    reopen(COALESCE_NS);
+    Threads.schedule(COALESCE_NS, this::refresh);
+  }
+
+  /** Makes room for a circuit that is about to be added. Takes no lock. */
+  void remove(Admission admission) {
+    admissions.remove(admission);
+    Threads.schedule(0, () -> forget(admission));
+  }
+
+  private synchronized void forget(Admission admission) {
+    refresh();
+    admission.disconnect();
+  }
+
+  private synchronized void refresh() {
+    if (current == null || !current.watched.equals(List.copyOf(admissions))) {
+      reopen(0);
+    }
   }
 
   synchronized void close() {
     closed = true;
     reopen(0);
+    disconnect();
+  }
+
+  private void disconnect() {
+    responsive = false;
     admissions.forEach(Admission::disconnect);
   }
 
   private void reopen(long delayNanos) {
     Connection previous = current;
-    current = closed ? null : new Connection();
+    current = closed || admissions.isEmpty() ? null : new Connection();
     timer.cancel(false);
     if (previous != null) {
       // The HTTP client takes its own locks, so it is not called under this monitor.
@@ -66,9 +90,9 @@ final class Watch {
       return;
     }
     if (backoffNanos == RECONNECT_MIN_NS) {
-      Agent.warn("cannot watch the Regent agent, allowing all calls: " + cause);
+      Agent.warn("cannot watch the Regent agent, using local breakers: " + cause);
     }
-    admissions.forEach(Admission::disconnect);
+    disconnect();
     reopen(ThreadLocalRandom.current().nextLong(backoffNanos / 2, backoffNanos));
     backoffNanos = Math.min(backoffNanos * 2, RECONNECT_MAX_NS);
   }
@@ -84,15 +108,17 @@ final class Watch {
 
   private synchronized void apply(Connection connection, Map<String, Object> circuits) {
     if (touch(connection)) {
-      admissions.forEach(admission -> admission.update(Json.object(circuits, admission.name)));
+      responsive = true;
+      connection.watched.forEach(circuit -> circuit.update(Json.object(circuits, circuit.name)));
       backoffNanos = RECONNECT_MIN_NS;
     }
   }
 
   private final class Connection implements Flow.Subscriber<List<ByteBuffer>> {
     final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
+    final List<Admission> watched = List.copyOf(admissions);
     private final ByteArrayOutputStream line = new ByteArrayOutputStream();
-    private final String path = admissions.stream()
+    private final String path = watched.stream()
         .map(admission -> Agent.encode(admission.name))
         .collect(Collectors.joining(",", "/v1/watch?circuits=", ""));
 

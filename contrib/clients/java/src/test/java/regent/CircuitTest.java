@@ -15,6 +15,7 @@ import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
 import java.io.InputStream;
+import java.net.SocketTimeoutException;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest.BodyPublishers;
@@ -22,9 +23,12 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandlers;
 import java.net.http.HttpResponse.BodySubscribers;
 import java.net.http.HttpTimeoutException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -33,6 +37,10 @@ import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
+import okhttp3.OkHttpClient;
+import okhttp3.Request;
+import okhttp3.Response;
 import org.apache.catalina.startup.Tomcat;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -44,8 +52,7 @@ class CircuitTest {
   private static final String RETRIES = "{'settings': {'max_concurrency': 1, 'retries': {'max': 2,"
       + "'on': ['error', '5xx']}, 'retry_budget': {'min_per_second': 100}}}";
   private static final String TIMEOUT = "{'settings': {'timeout_ms': 100, 'max_concurrency': 1}}";
-  private static final Agent AGENT = new Agent(URI.create("http://127.0.0.1:1"), null, null, null);
-  private static final Reporter REPORTER = new Reporter(AGENT);
+  private static final HttpClient HTTP = HttpClient.newHttpClient();
   private static final Tomcat TOMCAT = new Tomcat();
   private static RegentClient client;
 
@@ -60,10 +67,19 @@ class CircuitTest {
         request.startAsync().dispatch("/again");
       } else if (path.endsWith("/again")) {
         request.startAsync().dispatch("/503");
+      } else if (path.equals("/hang")) {
+        request.startAsync().setTimeout(0);
+      } else if (path.equals("/cut")) {
+        response.setContentLength(9);
+        response.setHeader("Connection", "close");
+        response.getOutputStream().write(1);
+        response.flushBuffer();
       } else {
+        response.setContentType(path.endsWith("/events") ? "text/event-stream" : "text/plain");
         response.setStatus(path.endsWith("/503") ? 503 : 200);
         request.getInputStream().transferTo(response.getOutputStream());
         if (path.startsWith("/stall")) {
+          response.getOutputStream().write(1);
           response.flushBuffer();
           request.startAsync().setTimeout(0);
         }
@@ -90,9 +106,10 @@ class CircuitTest {
   }
 
   private static Circuit circuit(String state) {
-    var admission = new Admission("payments", AGENT, REPORTER);
+    var admission = new Admission("payments", client);
+    admission.counters.reported = true;
     admission.update(Json.parse(state.replace('\'', '"')));
-    return new Circuit(admission);
+    return new Circuit(admission, new Options());
   }
 
   private static HttpRequest.Builder request(String path) {
@@ -115,11 +132,178 @@ class CircuitTest {
     return assertThrows(ExecutionException.class, future::get).getCause();
   }
 
+  private static void await(BooleanSupplier condition) throws InterruptedException {
+    while (!condition.getAsBoolean()) {
+      Thread.sleep(5);
+    }
+  }
+
+  /** Returns the successes, failures and neutral attempts, once no call is in flight. */
+  private static List<Long> outcomes(Circuit circuit) throws InterruptedException {
+    await(() -> circuit.metrics().inFlight == 0);
+    Metrics metrics = circuit.metrics();
+    return List.of(metrics.successes, metrics.failures, metrics.neutral);
+  }
+
+  private static okhttp3.Call okHttp(Circuit circuit, String path) {
+    return new OkHttpClient.Builder().addInterceptor(new RegentInterceptor(circuit))
+        .readTimeout(Duration.ZERO).build()
+        .newCall(new Request.Builder().url(request(path).build().uri().toString()).build());
+  }
+
+  private static InputStream open(boolean okHttp, Circuit circuit, String path) throws Exception {
+    return okHttp ? okHttp(circuit, path).execute().body().byteStream()
+        : circuit.wrap(HTTP).send(request(path).build(), BodyHandlers.ofInputStream()).body();
+  }
+
   @Test
-  void checkedExceptionIsRetriedUnlessExcluded() {
+  void localBreakerPassesTheVectors() throws IOException {
+    var breaker = new LocalBreaker();
+    for (String line : Files.readAllLines(Path.of(System.getProperty("vectors")))) {
+      if (line.isEmpty() || line.startsWith("#")) {
+        continue;
+      }
+      String[] fields = line.split(" ");
+      long now = Long.parseLong(fields[1]);
+      int admitted = 0;
+      for (int i = 0; i < Integer.parseInt(fields[3]); i++) {
+        switch (fields[0]) {
+          case "admit": admitted += breaker.admit(now) ? 1 : 0; break;
+          case "success": breaker.success(); break;
+          case "failure": breaker.failure(now, Long.parseLong(fields[2])); break;
+          case "reset": breaker.force(null); break;
+          default:
+            breaker.force(Circuit.State.valueOf(fields[0].substring(6).toUpperCase(Locale.ROOT)));
+        }
+      }
+      assertEquals(fields[4] + " " + fields[5].toUpperCase(Locale.ROOT),
+          admitted + " " + breaker.state, line);
+    }
+  }
+
+  @Test
+  void lateFunctionKeepsItsThreadAndItsResult() throws Exception {
+    Circuit circuit = circuit(TIMEOUT);
+    assertSame(Thread.currentThread(), circuit.call(() -> {
+      await(() -> Regent.remaining().get().isZero());
+      return Thread.currentThread();
+    }));
+    assertEquals(List.of(0L, 1L, 0L), outcomes(circuit));
+    assertTrue(Regent.remaining().isEmpty());
+  }
+
+  @Test
+  void callsInFlightHaveNoHiddenLimit() throws Exception {
+    Circuit circuit = circuit("{'settings': {'timeout_ms': 3600000}}");
+    var release = new CompletableFuture<Void>();
+    for (int i = 0; i < 1100; i++) {
+      Threads.daemon("caller", () -> circuit.call(release::join)).start();
+    }
+    await(() -> circuit.metrics().inFlight == 1100);
+    release.complete(null);
+    assertEquals(List.of(1100L, 0L, 0L), outcomes(circuit));
+  }
+
+  @Test
+  void laterStagesAreNestedOnlyWhileTheOuterCallRuns() throws Exception {
+    Circuit circuit = circuit(RETRIES);
+    var first = new CompletableFuture<Integer>();
+    var sum = circuit.callAsync(() -> circuit.callAsync(() -> first)
+        .thenCompose(one -> circuit.callAsync(() -> CompletableFuture.completedFuture(one + 1))));
+    first.complete(1);
+    assertEquals(2, sum.get());
+    assertEquals(List.of(1L, 0L, 0L), outcomes(circuit));
+    var second = new CompletableFuture<Integer>();
+    circuit.run(() -> circuit.callAsync(() -> second).thenRun(() -> circuit.call(() -> 1)));
+    second.complete(1);
+    assertEquals(List.of(3L, 0L, 0L), outcomes(circuit));
+  }
+
+  @Test
+  void otherRejectionsAndBrokenClassifiersAreNeutral() throws Exception {
+    Circuit circuit = circuit(RETRIES);
+    Circuit open = circuit("{'admit': 0}");
+    assertThrows(CircuitOpenException.class, () -> circuit.call(() -> open.call(() -> 1), e -> 2));
+    assertEquals(1, circuit.withClassifier((result, error) -> {
+      throw new IllegalStateException();
+    }).call(() -> 1));
+    assertEquals(List.of(0L, 0L, 2L), outcomes(circuit));
+    assertEquals(2, open.callAsync(CompletableFuture::new, e -> 2).get());
+  }
+
+  @Test
+  void attemptEndsWithItsStreamedBody() throws Exception {
+    for (boolean okHttp : List.of(false, true)) {
+      Circuit cut = circuit(RETRIES);
+      do { // A stall makes the body count as unread.
+        assertThrows(IOException.class, () -> open(okHttp, cut, "/cut").readAllBytes());
+      } while (outcomes(cut).get(1) == 0);
+      Circuit slow = circuit(TIMEOUT);
+      while (outcomes(slow).get(1) == 0) {
+        try {
+          InputStream body = open(okHttp, slow, "/stall/200");
+          var reader = CompletableFuture.runAsync(
+              () -> assertThrows(IOException.class, body::readAllBytes), Threads.CALLBACKS);
+          if (outcomes(slow).get(1) > 0) {
+            reader.get();
+          }
+        } catch (IOException beforeTheHeaders) {
+          // This is a failure too.
+        }
+      }
+      Circuit circuit = circuit(RETRIES);
+      open(okHttp, circuit, "/stall/200").close();
+      assertEquals(List.of(1L, 0L, 0L), outcomes(circuit));
+      try (InputStream events = open(okHttp, circuit, "/stall/events")) {
+        assertEquals(0, circuit.metrics().inFlight);
+      }
+      try (InputStream unread = open(okHttp, circuit, "/stall/200")) {
+        assertEquals(List.of(3L, 0L, 0L), outcomes(circuit));
+        assertEquals(1, unread.read());
+      }
+    }
+  }
+
+  @Test
+  void okHttpRetriesTimesOutAndRejects() throws Exception {
+    Circuit circuit = circuit(RETRIES);
+    try (Response response = okHttp(circuit, "/503").execute()) {
+      assertEquals(503, response.code());
+      assertSame(response, circuit.call(() -> response));
+    }
+    assertEquals(List.of(0L, 4L, 0L), outcomes(circuit));
+    Circuit limited = circuit(TIMEOUT);
+    assertThrows(SocketTimeoutException.class, okHttp(limited, "/hang")::execute);
+    assertEquals(List.of(0L, 1L, 0L), outcomes(limited));
+    Circuit tries = circuit(RETRIES.replace("['error', '5xx']", "['timeout'], 'per_try_timeout_ms': 50"));
+    assertThrows(SocketTimeoutException.class, okHttp(tries, "/hang")::execute);
+    assertEquals(List.of(0L, 3L, 0L), outcomes(tries));
+    assertThrows(HttpRejectedException.class, okHttp(circuit("{'admit': 0}"), "/")::execute);
+  }
+
+  @Test
+  void hostsAreBounded() {
+    RegentClient local = RegentClient.local();
+    Admission first = local.host("https", "A", 443).admission;
+    assertSame(first, local.host("http", "a", -1).admission);
+    for (int port = 1000; port < 2024; port++) {
+      local.host("http", "a", port);
+    }
+    assertFalse(first == local.host("http", "a", 80).admission);
+    for (int port = 1000; port < 1200; port++) {
+      assertEquals(port < 1128, client.host("http", "a", port).admission.counters.reported);
+    }
+    for (int i = 0; i < 257; i++) { // Circuits that the code names displace hosts.
+      assertEquals(i < 256, client.circuit("named-" + i).admission.counters.reported);
+    }
+  }
+
+  @Test
+  void checkedExceptionIsRetriedOnlyIfDeclaredSafe() {
     Circuit circuit = circuit(RETRIES);
     var error = new IOException();
-    Map.of(3L, circuit, 1L, circuit.withoutRetries(), 0L, circuit.withFailurePredicate(e -> false))
+    Map.of(3L, circuit.withRetry(true), 1L, circuit,
+        0L, circuit.withRetry(true).withClassifier((result, e) -> Circuit.Outcome.SUCCESS))
         .forEach((failures, variant) -> {
           assertSame(error, assertThrows(IOException.class, () -> variant.run(() -> {
             throw error;
@@ -134,7 +318,8 @@ class CircuitTest {
   void timeoutEndsEveryKindOfCall() {
     Circuit circuit = circuit(TIMEOUT);
     var never = new Semaphore(0);
-    assertThrows(CallTimeoutException.class, () -> circuit.run(never::acquireUninterruptibly));
+    assertThrows(CallTimeoutException.class,
+        () -> circuit.withExecutor(Threads.CALLBACKS).run(never::acquireUninterruptibly));
     assertThrows(
         CallTimeoutException.class, () -> circuit.withExecutor(Runnable::run).run(never::acquire));
     assertFalse(Thread.interrupted());
@@ -142,7 +327,7 @@ class CircuitTest {
     assertEquals(3, drain(circuit, "ok", false));
     for (String path : List.of("/stall/200", "/stall/503")) {
       assertThrows(HttpTimeoutException.class,
-          () -> circuit.wrap(AGENT.http).send(request(path).build(), BodyHandlers.ofString()));
+          () -> circuit.wrap(HTTP).send(request(path).build(), BodyHandlers.ofString()));
     }
   }
 
@@ -163,7 +348,7 @@ class CircuitTest {
   void rejectionIsTypedEvenIfTheCheckFails() {
     Circuit circuit = circuit("{'admit': 0, 'probe': true, 'retry_after_ms': 3000}");
     RejectedException rejection = assertThrows(HttpRejectedException.class, () ->
-        circuit.wrap(AGENT.http).send(request("/").build(), BodyHandlers.ofString())).getCause();
+        circuit.wrap(HTTP).send(request("/").build(), BodyHandlers.ofString())).getCause();
     assertEquals(Duration.ofSeconds(3), rejection.retryAfter());
     assertEquals(1, drain(circuit, "rejected", true));
   }
@@ -171,7 +356,7 @@ class CircuitTest {
   @Test
   void handlerSeesOnlyTheLastResponseAndStreamsAreSentOnce() throws Exception {
     Circuit circuit = circuit(RETRIES);
-    HttpClient http = circuit.wrap(AGENT.http);
+    HttpClient http = circuit.wrap(HTTP);
     var handled = new AtomicInteger();
     var post = request("/503").header("Idempotency-Key", "1").POST(BodyPublishers.ofString("body"));
     assertEquals("body", http.send(post.build(), info -> {
@@ -188,7 +373,7 @@ class CircuitTest {
   @Test
   void filterCountsExceptionsAndAsynchronousResponses() throws Exception {
     for (String path : List.of("/web/200", "/web/throw", "/web/async")) {
-      AGENT.http.send(request(path).build(), BodyHandlers.discarding());
+      HTTP.send(request(path).build(), BodyHandlers.discarding());
     }
     var items = new ArrayList<Map<String, Object>>();
     while (count(items, "ok", true) + count(items, "ok", false) < 3) {
@@ -203,15 +388,17 @@ class CircuitTest {
   @Test
   void budgetForgetsOldRequests() {
     var budget = new RetryBudget();
+    Map<String, Object> settings = Map.of("ratio", 1, "min_per_second", 0);
     budget.deposit(0);
     budget.deposit(0);
-    assertTrue(budget.withdraw(SECONDS.toNanos(9), 1, 0));
-    assertFalse(budget.withdraw(SECONDS.toNanos(11), 1, 0));
+    assertTrue(budget.withdraw(SECONDS.toNanos(9), settings));
+    assertFalse(budget.withdraw(SECONDS.toNanos(11), settings));
   }
 
   @Test
   void bufferIsBounded() {
     var counters = new Counters("circuit", "payments");
+    counters.reported = true;
     for (int generation = 0; generation < 2050; generation++) {
       counters.record(Counters.Kind.OK, generation, false, MILLISECONDS.toNanos(100));
     }

@@ -1,0 +1,60 @@
+package regent;
+
+import regent.Circuit.State;
+
+/** The local breaker of the client protocol. Times are milliseconds. It is not thread-safe. */
+final class LocalBreaker {
+  private static final int RUN_MIN = 5;
+  private static final int NOISE_MAX = 14_500; // In hundredths of a call, so a run is at most 150.
+  private static final long WAIT_MIN_MS = 250;
+  private static final long WAIT_MAX_MS = 5000;
+  private static final long RETRY_AFTER_MAX_MS = 10_000;
+
+  State state = State.CLOSED;
+  boolean forced;
+  long until;
+  private int run;
+  private int noise;
+  private long wait;
+
+  /** Fixes the state, or releases and resets the breaker if that is null. */
+  void force(State fixed) {
+    forced = fixed != null;
+    state = forced ? fixed : State.CLOSED;
+    run = noise = 0;
+    wait = until = 0;
+  }
+
+  boolean isClosed() {
+    return state == State.CLOSED;
+  }
+
+  boolean admit(long now) {
+    if (isClosed() || forced || now < until) {
+      return isClosed();
+    }
+    state = State.HALF_OPEN;
+    wait = Math.min(2 * wait, WAIT_MAX_MS);
+    until = now + wait;
+    return true;
+  }
+
+  void success() {
+    if (!forced) {
+      noise = Math.min(noise * 31 / 32 + 100 * run, NOISE_MAX);
+      state = State.CLOSED;
+      run = 0;
+    }
+  }
+
+  void failure(long now, long retryAfter) {
+    if (forced || (isClosed() && ++run < RUN_MIN + (noise + 99) / 100)) {
+      return;
+    } else if (isClosed()) {
+      wait = WAIT_MIN_MS;
+      until = now + wait;
+    }
+    state = State.OPEN;
+    until = Math.max(until, now + Math.min(retryAfter, RETRY_AFTER_MAX_MS));
+  }
+}

@@ -1,0 +1,106 @@
+package regent;
+
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
+
+import java.net.http.HttpResponse.ResponseInfo;
+import java.net.http.HttpResponse;
+import java.time.Duration;
+import java.time.ZonedDateTime;
+import java.time.format.DateTimeFormatter;
+import java.time.format.DateTimeParseException;
+import java.util.Optional;
+import regent.Counters.Kind;
+
+/** How an attempt ended, and what that means for retries and for the local breaker. */
+final class Verdict {
+  /** The condition of what is never retried. */
+  static final String FINAL = "";
+
+  static final Verdict SUCCESS = new Verdict(Kind.OK, FINAL, 0, 0);
+  static final Verdict NEUTRAL = new Verdict(Kind.NEUTRAL, FINAL, 0, 0);
+  static final Verdict CONNECT = new Verdict(Kind.FAILED, "connect_failure", 0, 0);
+  static final Verdict ERROR = new Verdict(Kind.FAILED, "error", 0, 0);
+  static final Verdict TIMEOUT = new Verdict(Kind.FAILED, "timeout", 0, 0);
+  /** The caller gave up on a slow attempt. */
+  static final Verdict ABANDONED = new Verdict(Kind.FAILED, FINAL, 0, 0);
+
+  final Kind kind;
+  /** The entry of {@code retries.on} that matches. */
+  final String condition;
+  final int status;
+  final long retryAfterNanos;
+
+  private Verdict(Kind kind, String condition, int status, long retryAfterNanos) {
+    this.kind = kind;
+    this.condition = condition;
+    this.status = status;
+    this.retryAfterNanos = retryAfterNanos;
+  }
+
+  /** Classifies an HTTP response. Returns null for any other value. */
+  static Verdict ofResponse(Object value) {
+    if (value instanceof HttpResponse) {
+      var response = (HttpResponse<?>) value;
+      return of(response.statusCode(), response.headers().firstValue("Retry-After"));
+    } else if (value instanceof ResponseInfo) {
+      var response = (ResponseInfo) value;
+      return of(response.statusCode(), response.headers().firstValue("Retry-After"));
+    } else if (!isOkHttp(value)) {
+      return null;
+    }
+    try { // OkHttp is an optional dependency.
+      Class<?> type = value.getClass();
+      Object retryAfter = type.getMethod("header", String.class).invoke(value, "Retry-After");
+      return of((int) type.getMethod("code").invoke(value), Optional.ofNullable((String) retryAfter));
+    } catch (ReflectiveOperationException incompatible) {
+      return null;
+    }
+  }
+
+  /** Frees the connection of an HTTP response that the caller will not receive. */
+  static void discard(Object value) {
+    Object body = value instanceof HttpResponse ? ((HttpResponse<?>) value).body()
+        : isOkHttp(value) ? value : null;
+    try {
+      if (body instanceof AutoCloseable) {
+        ((AutoCloseable) body).close();
+      }
+    } catch (Exception ignored) {
+      // The attempt has already been counted.
+    }
+  }
+
+  boolean isFailure() {
+    return kind != Kind.OK && kind != Kind.NEUTRAL;
+  }
+
+  Verdict withoutRetry() {
+    return new Verdict(kind, FINAL, status, retryAfterNanos);
+  }
+
+  private static boolean isOkHttp(Object value) {
+    return value != null && value.getClass().getName().equals("okhttp3.Response");
+  }
+
+  private static Verdict of(int status, Optional<String> retryAfter) {
+    if (status < 500 && status != 429) {
+      return SUCCESS;
+    } else if (status == 429 || retryAfter.isPresent()) {
+      return new Verdict(Kind.OVERLOAD, "overload", status, parseRetryAfter(retryAfter.orElse("0")));
+    }
+    return new Verdict(Kind.FAILED, status >= 502 && status <= 504 ? "gateway_error" : "5xx", status, 0);
+  }
+
+  /** Returns the nanoseconds of a Retry-After header (RFC 9110, 10.2.3), or 0 if it is invalid. */
+  private static long parseRetryAfter(String text) {
+    if (text.matches("\\d+")) {
+      return (long) (Double.parseDouble(text) * 1e9);
+    }
+    try {
+      var date = ZonedDateTime.parse(text, DateTimeFormatter.RFC_1123_DATE_TIME);
+      return Math.max(0, NANOSECONDS.convert(Duration.between(ZonedDateTime.now(), date)));
+    } catch (DateTimeParseException invalid) {
+      return 0;
+    }
+  }
+}
