@@ -217,7 +217,8 @@ final class Call {
   private void start(long now) {
     skipped = 0;
     if (outer != null) {
-      attempt = new Attempt(this, instance, now, outer.remaining());
+      long shared = outer.hasDeadline() ? outer.limit - (now - outer.start) : UNLIMITED;
+      attempt = new Attempt(this, instance, now, shared);
       return;
     }
     long total = timeout() == UNLIMITED ? UNLIMITED : timeout() - (now - firstStart);
