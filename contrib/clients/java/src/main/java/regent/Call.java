@@ -286,7 +286,8 @@ final class Call {
   long end(Verdict outcome, boolean hasResult) {
     long now = System.nanoTime();
     boolean late = now - attempt.start >= attempt.limit;
-    boolean mayRetry = !outcome.condition.equals(Verdict.FINAL) && !(late && hasResult);
+    boolean mayRetry = outcome.isFailure() && !outcome.condition.equals(Verdict.FINAL)
+        && !(late && hasResult);
     boolean keep = !late || outcome == Verdict.ABANDONED;
     return end(keep ? outcome : Verdict.TIMEOUT, mayRetry, now);
   }

@@ -24,6 +24,15 @@ final class Verdict {
   /** The caller gave up on a slow attempt. */
   static final Verdict ABANDONED = new Verdict(Kind.FAILED, FINAL, 0, 0);
 
+  // Every result is tested, and a failing instanceof is slow for an interface.
+  private static final ClassValue<Boolean> IS_RESPONSE = new ClassValue<>() {
+    @Override
+    protected Boolean computeValue(Class<?> type) {
+      return HttpResponse.class.isAssignableFrom(type) || ResponseInfo.class.isAssignableFrom(type)
+          || isOkHttp(type);
+    }
+  };
+
   final Kind kind;
   /** The entry of {@code retries.on} that matches. */
   final String condition;
@@ -39,14 +48,16 @@ final class Verdict {
 
   /** Classifies an HTTP response. Returns null for any other value. */
   static Verdict ofResponse(Object value) {
+    return value != null && IS_RESPONSE.get(value.getClass()) ? of(value) : null;
+  }
+
+  private static Verdict of(Object value) {
     if (value instanceof HttpResponse) {
       var response = (HttpResponse<?>) value;
       return of(response.statusCode(), response.headers().firstValue("Retry-After"));
     } else if (value instanceof ResponseInfo) {
       var response = (ResponseInfo) value;
       return of(response.statusCode(), response.headers().firstValue("Retry-After"));
-    } else if (!isOkHttp(value)) {
-      return null;
     }
     try { // OkHttp is an optional dependency.
       Class<?> type = value.getClass();
@@ -60,7 +71,7 @@ final class Verdict {
   /** Frees the connection of an HTTP response that the caller will not receive. */
   static void discard(Object value) {
     Object body = value instanceof HttpResponse ? ((HttpResponse<?>) value).body()
-        : isOkHttp(value) ? value : null;
+        : value != null && isOkHttp(value.getClass()) ? value : null;
     try {
       if (body instanceof AutoCloseable) {
         ((AutoCloseable) body).close();
@@ -78,8 +89,8 @@ final class Verdict {
     return new Verdict(kind, FINAL, status, retryAfterNanos);
   }
 
-  private static boolean isOkHttp(Object value) {
-    return value != null && value.getClass().getName().equals("okhttp3.Response");
+  private static boolean isOkHttp(Class<?> type) {
+    return type.getName().equals("okhttp3.Response");
   }
 
   private static Verdict of(int status, Optional<String> retryAfter) {
