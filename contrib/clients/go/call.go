@@ -3,198 +3,217 @@ package regent
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
+	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// An Outcome classifies an attempt. The failures are also the conditions in Retries.On.
-type Outcome string
-
-// The outcomes of an attempt. All but the first two are failures.
-const (
-	Success        Outcome = "success"
-	Neutral        Outcome = "neutral"         // It says nothing about the dependency's health.
-	Failure        Outcome = "error"           // A transport error, or an error of a function.
-	ConnectFailure Outcome = "connect_failure" // Nothing was sent.
-	Timeout        Outcome = "timeout"
-	GatewayError   Outcome = "gateway_error" // 502 to 504.
-	ServerError    Outcome = "5xx"
-	Overload       Outcome = "overload" // 429, or 5xx with Retry-After.
-)
-
-func (o Outcome) failed() bool { return o != Success && o != Neutral }
-
-func classifyError(err error) Outcome {
-	var netErr net.Error
-	if errors.As(err, &netErr) && netErr.Timeout() {
-		return Timeout
-	}
-	return Failure
-}
-
-// WithClassifier returns the same circuit with another classification of errors for Do and Call.
-// For example, classify may return Success for "not found". It is not called for a nil error.
-func (c *Circuit) WithClassifier(classify func(error) Outcome) *Circuit {
-	return &Circuit{circuitState: c.circuitState, classify: classify}
-}
-
-// Do calls fn if the circuit admits it, and retries as the settings say. It returns a
-// *RejectedError or the last error of fn. Timeouts take effect through the context that fn
-// receives. A panic counts as a failure and propagates.
+// Do calls fn on this goroutine if the circuit admits it. It returns a *RejectedError or the last
+// error of fn. A panic counts as a failure and propagates.
+//
+// Timeouts take effect through the context that fn receives, which it must also pass to nested
+// calls. That context ends when fn returns, with or without a timeout, so that no setting changes
+// how long rows or a transaction remain usable.
 func (c *Circuit) Do(ctx context.Context, fn func(context.Context) error) error {
-	var last error
-	held, err := c.run(ctx, func(ctx context.Context) attemptResult {
-		if last = fn(ctx); last != nil {
-			return attemptResult{Outcome: c.classify(last)}
-		}
-		return attemptResult{Outcome: Success}
-	})
-	if err != nil {
-		return err
-	}
-	held.release()
-	return last
+	_, err := Call(ctx, c, func(ctx context.Context) (any, error) { return nil, fn(ctx) })
+	return err
 }
 
-// Call is like Circuit.Do, for a function that returns a value.
+// Call is like Circuit.Do, for a function that returns a value. An *http.Response is classified by
+// its status, and keeps the context until its body is closed.
 func Call[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, error)) (T, error) {
-	var value T
-	err := c.Do(ctx, func(ctx context.Context) (err error) {
-		value, err = fn(ctx)
-		return err
-	})
-	return value, err
+	return CallWithFallback(ctx, c, fn, nil)
 }
 
-// An attemptResult has what decides about a retry.
-type attemptResult struct {
-	Outcome       Outcome
-	RetryAfter    time.Duration // The least delay before a retry.
-	NonIdempotent bool          // A retry needs ConnectFailure or Retries.NonIdempotent.
-	Final         bool          // The attempt cannot be repeated.
+// CallWithFallback is like Call. If the call is rejected, or its last attempt fails with an error,
+// it returns the result of fallback instead. That does not change the outcome.
+func CallWithFallback[T any](ctx context.Context, c *Circuit, fn func(context.Context) (T, error),
+	fallback func(error) (T, error)) (value T, err error) {
+	var resp *http.Response
+	last, v, refusal := c.run(ctx, "", func(a *attempt) verdict {
+		discard(resp)
+		value, err = fn(a)
+		resp, _ = any(value).(*http.Response)
+		v := judge(a, value, err)
+		v.final = v.final || !c.retry
+		return v
+	})
+	if refusal != nil {
+		err = refusal
+	} else if hasBody(resp) {
+		resp.Body = &body{ReadCloser: resp.Body, attempt: last, ended: true}
+	} else {
+		last.cancel()
+	}
+	if fallback != nil && err != nil && (refusal == nil && v.outcome.failed() ||
+		errors.Is(refusal, ErrOpen) || errors.Is(refusal, ErrConcurrencyLimit)) {
+		return fallback(err)
+	}
+	return value, err
 }
 
 // Allow admits an operation of unbounded length, such as a stream. No settings apply, and the
 // operation does not count as hanging. The caller must call report; only the first call counts.
-func (c *Circuit) Allow(ctx context.Context) (report func(Outcome, time.Duration), err error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	p, err := c.admit(ctx, c.status.Load())
-	if err != nil {
+func (c *Circuit) Allow(ctx context.Context) (report func(err error, latency time.Duration), err error) {
+	a := &attempt{circuit: c, parent: ctx}
+	if _, err := a.enter(false); err != nil {
 		return nil, err
 	}
 	var once sync.Once
-	return func(outcome Outcome, latency time.Duration) {
+	return func(err error, latency time.Duration) {
 		once.Do(func() {
-			c.reportStart(p)
-			c.reportEnd(p, outcome, latency, false)
+			a.reportStart()
+			a.finish(judge[any](a, nil, err), latency)
+			a.leave()
 		})
 	}, nil
 }
 
-// resources are what a call holds until its response has been consumed.
-type resources struct {
-	circuit                   *Circuit
-	cancelCall, cancelAttempt context.CancelFunc
+// An attempt is also the context of its function, through which nested calls find it.
+type attempt struct {
+	context.Context
+	cancel          context.CancelFunc
+	timer           *time.Timer // The deadline of an HTTP request, which an event stream stops.
+	circuit         *Circuit
+	parent          context.Context
+	outer           *attempt // Set in a nested call.
+	permit          permit
+	instance        string
+	start, deadline time.Duration // A deadline of 0 means none.
+	http, retry     bool
+	running         atomic.Bool
+	nested          atomic.Pointer[verdict] // Of the last nested call.
 }
 
-func (r *resources) release() {
-	r.releaseAttempt()
-	if r.cancelCall != nil {
-		r.cancelCall()
+func (a *attempt) Value(key any) any {
+	if key == attemptKey || key == a.circuit.circuitState {
+		return a
 	}
-	r.circuit.inFlight.Add(-1)
+	return a.Context.Value(key)
 }
 
-func (r *resources) releaseAttempt() {
-	if r.cancelAttempt != nil {
-		r.cancelAttempt()
-	}
-}
+func (a *attempt) late() bool { return a.deadline != 0 && monotonic() >= a.deadline }
 
-// run makes the attempts of one call. Unless it fails, the caller must release the resources.
-func (c *Circuit) run(ctx context.Context, fn func(context.Context) attemptResult) (resources, error) {
-	// The dependency is not to blame for a deadline that passed before the call.
-	if err := ctx.Err(); err != nil {
-		return resources{}, err
+// run makes the attempts of one call. An HTTP request has a host. Unless run fails, the caller must
+// cancel the last attempt, and finish and leave it if the verdict is pending.
+func (c *Circuit) run(ctx context.Context, host string, fn func(*attempt) verdict) (*attempt, verdict, error) {
+	a := &attempt{circuit: c, parent: ctx, instance: host, http: host != ""}
+	settings, err := a.enter(true)
+	if err != nil {
+		return nil, verdict{}, err
 	}
-	s := c.status.Load()
-	held, handedOver := resources{circuit: c}, false
+	var v verdict
 	defer func() {
-		if !handedOver {
-			held.release()
+		if !v.pending {
+			a.leave()
 		}
 	}()
-	// The limit comes first, so that no probe is granted to a call that cannot use it.
-	if n, limit := c.inFlight.Add(1), s.Settings.MaxConcurrency; limit > 0 && n > limit {
-		return resources{}, c.rejectExcess(s)
-	}
-	p, err := c.admit(ctx, s)
-	if err != nil {
-		return resources{}, err
-	}
-	if timeout := s.Settings.Timeout; timeout > 0 {
-		ctx, held.cancelCall = context.WithTimeout(ctx, timeout.Duration())
-	}
-	start, retries := monotonic(), s.Settings.Retries
-	if retries != nil {
-		c.budget.addCall(start)
+	a.start = monotonic()
+	deadline, retries := earlier(0, a.start, settings.Timeout), settings.Retries
+	if a.outer != nil {
+		deadline = a.outer.deadline
+	} else if retries != nil {
+		c.budget.addCall(a.start)
 	}
 	for n := 0; ; n++ {
-		attemptCtx := ctx
-		if retries != nil && retries.PerTryTimeout > 0 {
-			attemptCtx, held.cancelAttempt = context.WithTimeout(ctx, retries.PerTryTimeout.Duration())
+		if a.deadline = deadline; retries != nil {
+			a.deadline = earlier(deadline, a.start, retries.PerTryTimeout)
 		}
-		again := false
-		if result := c.attempt(attemptCtx, fn, p, start, n > 0); result.Outcome.failed() {
-			p, again = c.awaitRetry(ctx, &s.Settings, result, n)
+		if v = a.try(fn); !v.outcome.failed() || !c.awaitRetry(ctx, &settings, v, n, deadline) {
+			return a, v, nil
 		}
-		if !again {
-			handedOver = true
-			return held, nil
-		}
-		held.releaseAttempt()
-		start = monotonic()
+		a.cancel()
+		a = &attempt{circuit: c, parent: ctx, instance: host, http: a.http, retry: true, start: monotonic(),
+			permit: permit{subject: c.circuitState, generation: c.status.Load().Generation}}
 	}
 }
 
-func (c *Circuit) rejectExcess(s *status) error {
-	c.reports.addRejected()
-	if s.Admit == 0 {
-		return c.openError(s)
+// earlier returns the earlier of deadline and start+timeout. Either of them can be 0 for none.
+func earlier(deadline, start time.Duration, timeout Milliseconds) time.Duration {
+	if end := start + timeout.Duration(); timeout > 0 && (deadline == 0 || end < deadline) {
+		return end
 	}
-	reason := fmt.Sprintf("max_concurrency is %d", s.Settings.MaxConcurrency)
-	return &RejectedError{Circuit: c.name, Reason: reason, Err: ErrConcurrencyLimit}
+	return deadline
 }
 
-func (c *Circuit) attempt(ctx context.Context, fn func(context.Context) attemptResult, p permit,
-	start time.Duration, retry bool) (result attemptResult) {
-	c.reportStart(p)
-	result.Outcome = Failure // This remains if fn panics.
-	defer func() { c.reportEnd(p, result.Outcome, monotonic()-start, retry) }()
-	result = fn(ctx)
-	if result.Outcome.failed() {
-		if err := ctx.Err(); err == context.Canceled {
-			result.Outcome = Neutral
-		} else if err != nil && result.Outcome == Failure {
-			result.Outcome = Timeout
+// enter admits the call whose first attempt is a, and returns its settings.
+func (a *attempt) enter(limited bool) (settings Settings, err error) {
+	c, ctx := a.circuit, a.parent
+	if outer, ok := ctx.Value(c.circuitState).(*attempt); ok && outer.running.Load() {
+		if a.outer = outer; a.instance == "" {
+			a.instance = outer.instance
 		}
+		return settings, ctx.Err()
 	}
-	return result
+	c.awaitState(ctx)
+	if err := ctx.Err(); err != nil { // The dependency is not to blame for that.
+		return settings, err
+	}
+	if a.http && len(c.list) == 0 {
+		err = c.admitHost(a.instance)
+	}
+	if err == nil {
+		a.permit, err = c.admit(ctx)
+	}
+	if err == nil {
+		s, limit := c.status.Load(), int64(0)
+		if settings = c.effective(s.Settings); limited {
+			if limit = settings.MaxConcurrency; s.Limit > 0 && (limit == 0 || s.Limit < limit) {
+				limit = s.Limit
+			}
+		}
+		err = c.acquire(a.permit, limit)
+	}
+	if err != nil {
+		c.rejected.Add(1)
+	}
+	return settings, err
 }
 
-func (c *Circuit) reportStart(p permit) {
-	if !p.fromAgent {
-		c.reports.addStarted(p.generation)
+// leave ends the call whose last attempt is a.
+func (a *attempt) leave() {
+	if a.outer == nil {
+		a.circuit.inFlight.Add(-1)
 	}
 }
 
-func (c *Circuit) reportEnd(p permit, outcome Outcome, duration time.Duration, retry bool) {
-	c.reports.addOutcome(p.generation, outcome, duration, retry)
-	if p.fromAgent || outcome.failed() {
-		c.client.urgent.notify()
+func (a *attempt) try(fn func(*attempt) verdict) (v verdict) {
+	a.choose()
+	a.reportStart()
+	if a.deadline != 0 && !a.http {
+		a.Context, a.cancel = context.WithDeadline(a.parent, epoch.Add(a.deadline))
+	} else if a.Context, a.cancel = context.WithCancel(a.parent); a.deadline != 0 {
+		timer, cancel := time.AfterFunc(a.deadline-monotonic(), a.cancel), a.cancel
+		a.timer, a.cancel = timer, func() { timer.Stop(); cancel() }
+	}
+	a.running.Store(true)
+	defer func() {
+		a.running.Store(false)
+		if v.outcome == Undecided { // fn panicked.
+			v.outcome = Failure
+			a.cancel()
+		}
+		if !v.pending {
+			a.finish(v, monotonic()-a.start)
+		}
+	}()
+	return fn(a)
+}
+
+func (a *attempt) reportStart() {
+	if p := a.permit; a.outer == nil && !p.fromAgent && p.subject.watched {
+		p.subject.reports.addStarted(p.generation)
+	}
+}
+
+// finish counts and reports the attempt.
+func (a *attempt) finish(v verdict, duration time.Duration) {
+	a.circuit.record(a, v)
+	if a.outer != nil {
+		nested := v
+		a.outer.nested.Store(&nested)
+	} else {
+		a.permit.report(v.outcome, duration, a.retry)
 	}
 }

@@ -13,6 +13,7 @@ const (
 	admitAll     = 100 // percent
 	noGeneration = -1
 	checkTimeout = time.Second
+	maxChanges   = 1024 // That wait for a slow listener.
 )
 
 // State is the state of a circuit.
@@ -20,7 +21,6 @@ type State string
 
 // The states of a circuit.
 const (
-	Unknown  State = "unknown" // The agent is absent or lacks the circuit. Calls are allowed.
 	Closed   State = "closed"
 	Open     State = "open"
 	HalfOpen State = "half_open"
@@ -55,7 +55,7 @@ type contextKey int
 const (
 	metadataKey contextKey = iota
 	callerKey
-	noRetriesKey
+	attemptKey
 )
 
 // WithMetadata attaches attributes for which the policy may allow a call through an open circuit.
@@ -70,75 +70,170 @@ func WithKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, callerKey, key)
 }
 
-// WithoutRetries disables retries for all calls that use the returned context.
-func WithoutRetries(ctx context.Context) context.Context {
-	return context.WithValue(ctx, noRetriesKey, true)
-}
-
 // status is the agent's view of a circuit. It is immutable once stored.
 type status struct {
-	State      State
-	Generation int64
-	Admit      float64
-	Probe      bool
-	Allow      bool         // Set only in the response to a check.
-	RetryAfter Milliseconds `json:"retry_after_ms"`
-	Reason     string
-	Settings   Settings
+	State              State
+	Generation         int64
+	Admit              float64
+	Probe              bool
+	Allow              bool         // Set only in the response to a check.
+	RetryAfter         Milliseconds `json:"retry_after_ms"`
+	Reason             string
+	Settings           Settings
+	Limit              int64
+	Passive, Instances bool
+	known              bool // It is a snapshot.
 }
 
-func unknownStatus(settings Settings) *status {
-	return &status{State: Unknown, Generation: noGeneration, Admit: admitAll, Settings: settings}
+// lapsed returns what remains of s without a snapshot.
+func (s *status) lapsed() *status {
+	return &status{Generation: noGeneration, Admit: admitAll, Settings: s.Settings, Passive: s.Passive}
 }
 
-// A Circuit guards the calls to one dependency. It is safe for concurrent use.
-type Circuit struct {
-	*circuitState
-	classify func(error) Outcome
-}
-
-// circuitState is shared by the Circuits that differ only in their classifier.
+// circuitState is shared by the Circuits with one name.
 type circuitState struct {
-	client        *Client
-	name          string
-	status        atomic.Pointer[status]
-	ready         chan struct{}
-	readyOnce     sync.Once
-	warnedUnknown atomic.Bool
-	inFlight      atomic.Int64
-	credit        atomic.Uint64 // The sum of Admit over all calls, in thousandths of a percent.
-	probing       atomic.Bool
-	probeDenied   atomic.Pointer[status] // The status under which the agent last denied a probe.
-	budget        retryWindow
-	reports       buffer
+	client             *Client
+	name               string
+	watched            bool                   // The agent is asked about it, and gets its reports.
+	expires            atomic.Int64           // When an instance's circuit may leave the watch; 0 for other circuits.
+	status             atomic.Pointer[status] // Stored under mu.
+	ready              chan struct{}          // Closed at the first line.
+	readyOnce          sync.Once
+	waitUntil          atomic.Int64 // For the first line.
+	warnedUnknown      atomic.Bool
+	inFlight, rejected atomic.Int64
+	rotation           atomic.Uint64
+	credit             atomic.Uint64 // The sum of Admit over all calls, in thousandths of a percent.
+	probing            atomic.Bool
+	probeDenied        atomic.Pointer[status] // The status under which the agent last denied a probe.
+	budget             retryWindow
+	reports            buffer
+
+	mu            sync.Mutex
+	breaker       breaker
+	instances     lru[breaker]
+	forced, state State
+	counts        Metrics
+	listeners     []func(from, to State)
+	changes       [][2]State // The first is being announced.
 }
 
-func newCircuit(client *Client, name string) *Circuit {
-	c := &Circuit{
-		circuitState: &circuitState{client: client, name: name, ready: make(chan struct{})},
-		classify:     classifyError,
+func newCircuit(client *Client, name string, watched bool) *Circuit {
+	c := &circuitState{client: client, name: name, watched: watched, state: Closed, ready: make(chan struct{})}
+	c.status.Store(new(status).lapsed())
+	if !watched {
+		c.update(nil)
 	}
-	c.status.Store(unknownStatus(Settings{}))
-	return c
+	return &Circuit{circuitState: c}
 }
 
 // update stores a line of the watch. Nil means that the circuit does not exist.
-func (c *Circuit) update(s *status) {
+func (c *circuitState) update(s *status) {
 	if s == nil {
-		s = unknownStatus(Settings{})
+		s = new(status).lapsed()
+	} else {
+		s.known = true
 	}
-	c.status.Store(s)
+	c.store(s)
 	c.readyOnce.Do(func() { close(c.ready) })
 }
 
+func (c *circuitState) store(s *status) {
+	c.mu.Lock()
+	defer c.unlock()
+	if old := c.status.Swap(s); old.known != s.known || s.Passive || s.Admit < admitAll {
+		c.breaker = breaker{}
+	}
+}
+
+// unlock ends a change under c.mu, and announces a new state.
+func (c *circuitState) unlock() {
+	defer c.mu.Unlock()
+	state := Closed
+	if s := c.status.Load(); c.forced != "" {
+		state = c.forced
+	} else if !c.breaker.closed() {
+		state = c.breaker.tripped
+	} else if s.known {
+		state = s.State
+	}
+	if n := len(c.changes); state != c.state && len(c.listeners) > 0 {
+		if n == maxChanges {
+			c.changes[n-1][1] = state
+		} else if c.changes = append(c.changes, [2]State{c.state, state}); n == 0 {
+			go c.announce()
+		}
+	}
+	c.state = state
+}
+
+func (c *circuitState) announce() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for ; len(c.changes) > 0; c.changes = c.changes[1:] {
+		change, listeners, full := c.changes[0], c.listeners, len(c.changes) == maxChanges
+		c.mu.Unlock()
+		if full {
+			c.client.warn("a listener is slow, so state changes are merged: circuit=%q", c.name)
+		}
+		for _, listener := range listeners {
+			func() {
+				defer c.survive("a listener panicked: circuit=%q error=%v")
+				listener(change[0], change[1])
+			}()
+		}
+		c.mu.Lock()
+	}
+}
+
+// OnStateChange adds a listener. Listeners run one at a time, in order, on another goroutine.
+func (c *Circuit) OnStateChange(listener func(from, to State)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.listeners = append(c.listeners, listener)
+}
+
+// Force holds the circuit Open or Closed in this process, whatever the outcomes and the agent say.
+// The empty state releases it.
+func (c *Circuit) Force(state State) {
+	if state != Open && state != Closed && state != "" {
+		panic("regent: cannot force the state " + state)
+	}
+	c.mu.Lock()
+	defer c.unlock()
+	c.forced, c.breaker = state, breaker{}
+}
+
+// Metrics describe a circuit in this process.
+type Metrics struct {
+	State                        State
+	Source                       string // "agent" while the agent supplies the state, or else "local".
+	InFlight                     int64  // Calls that have not ended.
+	Successes, Failures, Neutral int64  // Attempts.
+	Retries                      int64  // Attempts that were not the first of their call.
+	Rejected                     int64  // Calls that were not made.
+}
+
+// Metrics returns the current values.
+func (c *Circuit) Metrics() Metrics {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := c.counts
+	m.State, m.Source, m.InFlight, m.Rejected = c.state, "local", c.inFlight.Load(), c.rejected.Load()
+	if c.status.Load().known {
+		m.Source = "agent"
+	}
+	return m
+}
+
 // State returns the circuit's current state.
-func (c *Circuit) State() State { return c.status.Load().State }
+func (c *Circuit) State() State { return c.Metrics().State }
 
 // Settings returns the last settings that the agent sent. The caller must not modify them.
 func (c *Circuit) Settings() Settings { return c.status.Load().Settings }
 
-// Ready waits until the agent has answered for this circuit, or ctx ends. Calls before that are
-// allowed and have no settings.
+// Ready waits until the agent has answered for this circuit, or ctx ends. Without it, the first
+// calls wait for up to a second.
 func (c *Circuit) Ready(ctx context.Context) error {
 	select {
 	case <-c.ready:
@@ -148,36 +243,119 @@ func (c *Circuit) Ready(ctx context.Context) error {
 	}
 }
 
+// record feeds an attempt to the metrics and the local breakers.
+func (c *circuitState) record(a *attempt, v verdict) {
+	ignored := v.outcome == Neutral
+	if v.quota {
+		key, _ := a.parent.Value(callerKey).(string)
+		ignored = ignored || key != ""
+	}
+	feed := func(b *breaker, failed bool) {
+		if failed {
+			b.failure(c.client.clock(), v.retryAfter)
+		} else {
+			b.success()
+		}
+	}
+	c.mu.Lock()
+	defer c.unlock()
+	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
+		feed(c.instance(a.instance), v.outcome.failed())
+	}
+	if a.outer != nil {
+		return
+	}
+	if s := c.status.Load(); !ignored && c.forced == "" && !s.Passive && s.Admit >= admitAll {
+		feed(&c.breaker, v.outcome.failed() && (!s.known || v.retryAfter > 0))
+	}
+	switch v.outcome {
+	case Success:
+		c.counts.Successes++
+	case Neutral:
+		c.counts.Neutral++
+	default:
+		c.counts.Failures++
+	}
+	if a.retry {
+		c.counts.Retries++
+	}
+}
+
 // A permit allows one attempt.
 type permit struct {
+	subject    *circuitState // Under whose name it is reported.
 	generation int64
 	fromAgent  bool // The agent has counted the attempt, and waits for its outcome.
 }
 
-func (c *Circuit) admit(ctx context.Context, s *status) (permit, error) {
+func (p permit) report(outcome Outcome, duration time.Duration, retry bool) {
+	if p.subject.watched {
+		p.subject.reports.addOutcome(p.generation, outcome, duration, retry)
+		if p.fromAgent || outcome.failed() {
+			p.subject.client.urgent.notify()
+		}
+	}
+}
+
+func (c *circuitState) admit(ctx context.Context) (permit, error) {
+	var denial *status
+	c.mu.Lock()
+	s, forced := c.status.Load(), c.forced
+	if forced == Open {
+		denial = &status{Reason: "forced open by the program"}
+	} else if !c.breaker.admit(c.client.clock) {
+		denial = &status{Reason: "recent calls of this process failed",
+			RetryAfter: Milliseconds(c.breaker.until-c.client.clock()) / 1e6}
+	}
+	c.unlock()
+	p := permit{subject: c, generation: s.Generation}
+	if denial == nil && forced == "" {
+		p, denial = c.decide(ctx, s)
+	}
+	if denial == nil {
+		return p, nil
+	}
+	if !p.fromAgent {
+		c.reports.addRejected()
+	}
+	return p, &RejectedError{c.name, denial.Reason, denial.RetryAfter.Duration(), ErrOpen}
+}
+
+// decide applies a snapshot. It returns a status only for a denial.
+func (c *circuitState) decide(ctx context.Context, s *status) (permit, *status) {
+	p := permit{subject: c, generation: s.Generation}
 	if s.Admit >= admitAll {
-		return permit{generation: s.Generation}, nil
+		return p, nil
 	}
 	if answer := c.check(ctx, s); answer != nil {
-		if answer.Allow {
-			return permit{generation: answer.Generation, fromAgent: true}, nil
+		if p.generation, p.fromAgent = answer.Generation, true; answer.Allow {
+			return p, nil
 		}
-		return permit{}, c.openError(answer)
+		return p, answer
 	}
 	// Admitting a call whenever the sum passes a multiple of 100% spaces the calls evenly.
 	if share := uint64(s.Admit * 1000); c.credit.Add(share)%(admitAll*1000) < share {
-		return permit{generation: s.Generation}, nil
+		return p, nil
 	}
-	c.reports.addRejected()
-	return permit{}, c.openError(s)
+	return p, s
 }
 
-func (c *Circuit) openError(s *status) error {
-	return &RejectedError{Circuit: c.name, Reason: s.Reason, RetryAfter: s.RetryAfter.Duration(), Err: ErrOpen}
+// acquire counts an admitted call as in flight, unless that exceeds a limit above 0.
+func (c *circuitState) acquire(p permit, limit int64) error {
+	for n := c.inFlight.Load(); limit <= 0 || n < limit; n = c.inFlight.Load() {
+		if c.inFlight.CompareAndSwap(n, n+1) {
+			return nil
+		}
+	}
+	if p.fromAgent {
+		p.report(Neutral, 0, false) // This frees a probe permit.
+	}
+	c.reports.addRejected()
+	return &RejectedError{Circuit: c.name, Reason: fmt.Sprintf("the limit is %d", limit), Err: ErrConcurrencyLimit}
 }
 
 // check returns the agent's decision on a call, or nil if the client has to decide.
-func (c *Circuit) check(ctx context.Context, s *status) *status {
+func (c *circuitState) check(ctx context.Context, s *status) *status {
 	metadata, _ := ctx.Value(metadataKey).(map[string]any)
 	key, _ := ctx.Value(callerKey).(string)
 	if len(metadata) > 0 || key != "" && s.Admit > 0 {
@@ -194,7 +372,7 @@ func (c *Circuit) check(ctx context.Context, s *status) *status {
 	return answer
 }
 
-func (c *Circuit) requestCheck(ctx context.Context, metadata map[string]any, key string) *status {
+func (c *circuitState) requestCheck(ctx context.Context, metadata map[string]any, key string) *status {
 	path := "/v1/circuits/" + escape(c.name)
 	var body any
 	if len(metadata) > 0 {
@@ -208,7 +386,9 @@ func (c *Circuit) requestCheck(ctx context.Context, metadata map[string]any, key
 	}
 	answer := &status{Generation: noGeneration}
 	if err := c.client.request(ctx, checkTimeout, path, body, answer); err != nil {
-		c.client.warn("cannot check a call with the agent: circuit=%q error=%v", c.name, err)
+		if ctx.Err() == nil {
+			c.client.warn("cannot check a call with the agent: circuit=%q error=%v", c.name, err)
+		}
 		return nil
 	}
 	return answer

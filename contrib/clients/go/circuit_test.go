@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -80,15 +81,84 @@ func TestAdmissionIsEvenlySpaced(t *testing.T) {
 
 func TestCallReturnsTheLastResult(t *testing.T) {
 	c, n := start(t, agenttest.WithRetries("error"), "failed:3 retry:2 started:3"), 0
-	value, err := Call(background, c, func(context.Context) (int, error) { n++; return n, io.EOF })
+	value, err := Call(background, c.WithRetry(true), func(context.Context) (int, error) { n++; return n, io.EOF })
 	equal(t, value, 3)
 	is(t, err, io.EOF)
 }
 
-func TestOptOutAndClassifierPreventRetries(t *testing.T) {
-	c := start(t, agenttest.WithRetries("error"), "failed:1 ok:1 started:2")
-	is(t, c.WithClassifier(func(error) Outcome { return Success }).Do(background, fail), io.EOF)
-	is(t, c.Do(WithoutRetries(background), fail), io.EOF)
+func TestOnlyDeclaredFailuresAreRetried(t *testing.T) {
+	c := start(t, agenttest.WithRetries("error"), "failed:1 neutral:1 ok:1 started:3")
+	is(t, c.Do(background, fail), io.EOF)
+	is(t, c.WithRetry(true).WithClassifier(func(any, error) Outcome { return Success }).Do(background, fail), io.EOF)
+	is(t, c.WithClassifier(func(any, error) Outcome { panic("bug") }).Do(background, succeed), nil)
+}
+
+func TestLocalBreakerVectors(t *testing.T) {
+	text, err := os.ReadFile("../../../tests/clients/local_breaker.txt")
+	if err != nil {
+		t.Skip(err) // The module was copied out of the source tree.
+	}
+	var now, retryAfter, times, want int64
+	c := NewLocal(func() time.Time { return time.UnixMilli(now) }).Circuit("payments")
+	for _, line := range strings.Split(string(text), "\n") {
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		var operation, state string
+		_, err := fmt.Sscan(line, &operation, &now, &retryAfter, &times, &want, &state)
+		for ; times > 0; times-- {
+			switch a := (&attempt{circuit: c}); operation {
+			case "admit":
+				if _, err := c.admit(background); err == nil {
+					want--
+				}
+			case "success":
+				c.record(a, verdict{outcome: Success})
+			case "failure":
+				c.record(a, verdict{outcome: Failure, retryAfter: Milliseconds(retryAfter).Duration()})
+			default:
+				c.Force(map[string]State{"force_open": Open, "force_closed": Closed}[operation])
+			}
+		}
+		if err != nil || want != 0 || c.State() != State(state) {
+			t.Fatalf("%s: state %s, %d calls too few, error %v", line, c.State(), want, err)
+		}
+	}
+}
+
+func TestNestingNeedsARunningAttemptOfTheSameCircuit(t *testing.T) {
+	client := NewLocal(nil)
+	c, other := client.Circuit("a").WithDefaults(Defaults{MaxConcurrency: 1}), client.Circuit("b")
+	var kept context.Context
+	is(t, c.Do(background, func(ctx context.Context) error {
+		kept = ctx
+		is(t, c.Do(background, succeed), ErrConcurrencyLimit)
+		return other.Do(ctx, func(ctx context.Context) error { return c.Do(ctx, succeed) })
+	}), nil)
+	is(t, kept.Err(), context.Canceled)
+	other.Force(Open)
+	is(t, c.Do(background, func(ctx context.Context) error { return other.Do(ctx, succeed) }), ErrOpen)
+	equal(t, c.Metrics(), Metrics{State: Closed, Source: "local", Successes: 1, Neutral: 1, Rejected: 1})
+}
+
+func TestLateResultIsAFailureButIsReturned(t *testing.T) {
+	c := NewLocal(nil).Circuit("a").WithDefaults(Defaults{Timeout: time.Millisecond, Retries: 2}).WithRetry(true)
+	is(t, c.Do(background, func(ctx context.Context) error { <-ctx.Done(); return nil }), nil)
+	equal(t, c.Metrics().Failures, 1)
+}
+
+func TestHostsAndInstancesAreBounded(t *testing.T) {
+	c := start(t, agenttest.Closed, "").client
+	for i := 0; i < 2*maxDerived; i++ {
+		c.watchInstance(fmt.Sprint("payments@", i))
+	}
+	equal(t, len(snapshot(c, c.circuits)), 1+maxDerived)
+	c.forgetInstances(monotonic() + 2*instanceIdleTime)
+	equal(t, len(snapshot(c, c.circuits)), 1)
+	for i := 0; i < 2*maxUnwatched; i++ {
+		c.circuit(fmt.Sprint(i), true)
+	}
+	equal(t, len(c.unwatched.index), maxUnwatched)
 }
 
 func TestCancellationIsNeutral(t *testing.T) {
@@ -151,7 +221,7 @@ func FuzzWatchLine(f *testing.F) {
 	client := New(Config{URL: "invalid:", Logf: func(string, ...any) {}})
 	defer client.Close()
 	f.Fuzz(func(t *testing.T, line, retryAfter string) {
-		c := newCircuit(client, "payments")
+		c := newCircuit(client, "payments", true).WithRetry(true)
 		client.applyLine([]*Circuit{c}, []byte(line))
 		ctx, cancel := context.WithTimeout(background, time.Millisecond)
 		defer cancel()

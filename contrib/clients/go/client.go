@@ -3,7 +3,8 @@
 //
 // The agent decides when a circuit opens. This package watches the agent's state, enforces the
 // circuit's timeout, retries, retry budget and concurrency limit, and reports outcomes in batches.
-// A call through a closed circuit does no I/O of its own. Without an agent, all calls are allowed.
+// A call through a closed circuit does no I/O of its own. Without an agent, a local breaker
+// decides.
 package regent
 
 import (
@@ -26,7 +27,11 @@ import (
 
 const (
 	defaultURL       = "http://127.0.0.1:7420"
+	noAgent          = "none"
 	maxCircuits      = 256 // The agent's limit for one watch.
+	maxDerived       = 128 // The share of that for hosts and instances.
+	maxUnwatched     = 1024
+	instanceIdleTime = 10 * time.Minute // Then an instance's name can make room for another.
 	maxNameBytes     = 512
 	maxConnections   = 16
 	maxResponseBytes = 16 << 20
@@ -37,6 +42,7 @@ const (
 // Config configures a Client. The zero value is valid.
 type Config struct {
 	// URL is the agent's address. The default is $REGENT_AGENT_URL, or http://127.0.0.1:7420.
+	// "none" selects a local client, as NewLocal does.
 	URL string
 	// Token is a bearer token for the agent. The default is $REGENT_AGENT_TOKEN.
 	Token string
@@ -53,19 +59,24 @@ type Config struct {
 // A Client is a connection to an agent. It is safe for concurrent use. Most programs need only
 // the package's functions, which use the Default client.
 type Client struct {
-	config    Config
-	transport *http.Transport
-	ctx       context.Context // Ends at Close.
-	cancel    context.CancelFunc
-	workers   sync.WaitGroup
-	added     signal // The watch lacks a circuit.
-	urgent    signal // An outcome should not wait for the next batch.
-	dropped   atomic.Int64
+	config     Config
+	transport  *http.Transport
+	ctx        context.Context // Ends at Close.
+	cancel     context.CancelFunc
+	workers    sync.WaitGroup
+	added      signal // The watch lacks a circuit.
+	urgent     signal // An outcome should not wait for the next batch.
+	dropped    atomic.Int64
+	absent     atomic.Pointer[signal] // Closed while calls must not wait for the agent.
+	clock      func() time.Duration   // Of the local breakers.
+	warnedFull atomic.Bool
 
-	mu       sync.RWMutex
-	circuits map[string]*Circuit
-	targets  map[string]*target
-	warned   map[string]time.Time
+	mu        sync.RWMutex
+	circuits  map[string]*Circuit
+	derived   int // How many of them are hosts or instances.
+	unwatched lru[Circuit]
+	targets   map[string]*target
+	warned    map[string]time.Time
 }
 
 // New returns a Client that connects in the background. The caller must close it.
@@ -84,7 +95,7 @@ func New(config Config) *Client {
 	if config.Logf == nil {
 		config.Logf = log.Printf
 	}
-	if path := os.Getenv("REGENT_AGENT_CA_FILE"); config.TLS == nil && path != "" {
+	if path := os.Getenv("REGENT_AGENT_CA_FILE"); config.TLS == nil && path != "" && config.URL != noAgent {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		if pem, err := os.ReadFile(path); err != nil {
 			config.Logf("regent: cannot read REGENT_AGENT_CA_FILE: %v", err)
@@ -102,6 +113,7 @@ func New(config Config) *Client {
 			MaxIdleConnsPerHost: maxConnections,
 			IdleConnTimeout:     3 * time.Second,
 		},
+		clock:    monotonic,
 		added:    make(signal, 1),
 		urgent:   make(signal, 1),
 		circuits: map[string]*Circuit{},
@@ -109,6 +121,11 @@ func New(config Config) *Client {
 		warned:   map[string]time.Time{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	absent := make(signal)
+	c.absent.Store(&absent)
+	if c.local() {
+		return c
+	}
 	for _, loop := range []func(){c.watchLoop, c.reportLoop, c.signalLoop} {
 		c.workers.Add(1)
 		go func(loop func()) {
@@ -118,6 +135,19 @@ func New(config Config) *Client {
 	}
 	return c
 }
+
+// NewLocal returns a Client without an agent, for example for unit tests. It opens no connection
+// and needs no Close. Its breakers read clock, unless that is nil.
+func NewLocal(clock func() time.Time) *Client {
+	c := New(Config{URL: noAgent})
+	if clock != nil {
+		origin := clock()
+		c.clock = func() time.Duration { return clock().Sub(origin) }
+	}
+	return c
+}
+
+func (c *Client) local() bool { return c.config.URL == noAgent }
 
 var (
 	defaultOnce   sync.Once
@@ -136,7 +166,7 @@ func For(name string) *Circuit { return Default().Circuit(name) }
 // Close closes the Default client. Call it before the program exits.
 func Close() { Default().Close() }
 
-// Close sends the remaining outcomes and disconnects. Later calls are allowed and not reported.
+// Close sends the remaining outcomes and disconnects. Local breakers decide about later calls.
 func (c *Client) Close() {
 	c.cancel()
 	c.workers.Wait()
@@ -144,39 +174,73 @@ func (c *Client) Close() {
 }
 
 // Circuit returns the circuit of the given name, such as "payments" or "payments@i-7". A client
-// watches at most 256 circuits. Further ones allow all calls, and cause a warning.
-func (c *Client) Circuit(name string) *Circuit {
+// watches at most 256 circuits. Further ones have only their local breaker, and cause a warning.
+func (c *Client) Circuit(name string) *Circuit { return c.circuit(name, false) }
+
+func (c *Client) circuit(name string, derived bool) *Circuit {
+	if circuit := c.find(name, derived, 0); circuit != nil {
+		circuit.expires.Store(0)
+		return circuit
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unwatched.use(name, maxUnwatched, func() *Circuit { return newCircuit(c, name, false) })
+}
+
+// watchInstance returns the circuit NAME@INSTANCE, or nil if it cannot be watched.
+func (c *Client) watchInstance(name string) *circuitState {
+	expires := int64(monotonic() + instanceIdleTime)
+	circuit := c.find(name, true, expires)
+	if circuit == nil {
+		return nil
+	}
+	if old := circuit.expires.Load(); old != 0 {
+		circuit.expires.CompareAndSwap(old, expires)
+	}
+	return circuit.circuitState
+}
+
+// find returns a circuit of the watch, which it adds if necessary, or nil if it cannot.
+func (c *Client) find(name string, derived bool, expires int64) *Circuit {
 	c.mu.RLock()
 	circuit := c.circuits[name]
 	c.mu.RUnlock()
 	if circuit != nil {
 		return circuit
 	}
-	circuit, err := c.addCircuit(name)
-	if err != nil {
-		c.warn("cannot watch a circuit, so its calls are allowed: circuit=%q error=%v", name, err)
-		circuit.update(nil)
+	if err := validateName(name); err != nil {
+		c.warn("cannot watch a circuit, so its local breaker decides: circuit=%q error=%v", name, err)
+		return nil
+	}
+	c.mu.Lock()
+	circuit = c.circuits[name]
+	if circuit == nil && c.unwatched.index[name].value == nil && len(c.circuits) < maxCircuits &&
+		(!derived || c.derived < maxDerived) {
+		circuit = newCircuit(c, name, !c.local())
+		circuit.expires.Store(expires)
+		if c.circuits[name] = circuit; derived {
+			c.derived++
+		}
+		c.added.notify()
+	}
+	c.mu.Unlock()
+	if circuit == nil && !c.local() && !c.warnedFull.Swap(true) {
+		c.warn("the watch is full, so further circuits have only a local breaker: circuit=%q limit=%d "+
+			"hosts_and_instances=%d", name, maxCircuits, maxDerived)
 	}
 	return circuit
 }
 
-// addCircuit returns a usable circuit even with an error.
-func (c *Client) addCircuit(name string) (*Circuit, error) {
+// forgetInstances makes room for the instances that replace those no longer in use.
+func (c *Client) forgetInstances(now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if circuit := c.circuits[name]; circuit != nil {
-		return circuit, nil
+	for name, circuit := range c.circuits {
+		if expires := circuit.expires.Load(); expires != 0 && expires < int64(now) {
+			delete(c.circuits, name)
+			c.derived--
+		}
 	}
-	circuit := newCircuit(c, name)
-	if err := validateName(name); err != nil {
-		return circuit, err
-	}
-	if len(c.circuits) == maxCircuits {
-		return circuit, fmt.Errorf("the limit of %d circuits is reached", maxCircuits)
-	}
-	c.circuits[name] = circuit
-	c.added.notify()
-	return circuit, nil
 }
 
 // validateName keeps a name that the agent would refuse out of the requests that all names share.

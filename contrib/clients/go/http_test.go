@@ -68,6 +68,8 @@ func TestTransportRetriesOnlyWhatIsSafe(t *testing.T) {
 }
 
 func TestBodyHoldsTheSlotAndTheContext(t *testing.T) {
+	unreadTime = time.Hour
+	defer func() { unreadTime = time.Second }()
 	c := start(t, agenttest.WithSettings(`"timeout_ms":600000,"max_concurrency":1`), "ok:2 rejected:1 started:2")
 	client := &http.Client{Transport: c.Transport(nil)}
 	req := get(serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "text") }))
@@ -78,6 +80,33 @@ func TestBodyHoldsTheSlotAndTheContext(t *testing.T) {
 	io.ReadAll(resp.Body)
 	is(t, resp.Request.Context().Err(), context.Canceled)
 	send(t, client, req)
+}
+
+func TestUnreadBodyAndEventStreamEndTheCall(t *testing.T) {
+	for _, kind := range []string{"text/plain", "text/event-stream"} {
+		kind, c := kind, NewLocal(nil).Circuit("a")
+		resp := send(t, &http.Client{Transport: c.Transport(nil)}, get(serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", kind)
+			io.WriteString(w, "text")
+		})))
+		for kind == "text/plain" && c.Metrics().InFlight > 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		equal(t, c.Metrics(), Metrics{State: Closed, Source: "local", Successes: 1})
+		text, _ := io.ReadAll(resp.Body)
+		equal(t, string(text), "text")
+	}
+}
+
+func TestResponseOfAFunctionKeepsItsContext(t *testing.T) {
+	req := get(serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "text") }))
+	resp, err := Call(background, NewLocal(nil).Circuit("a"), func(ctx context.Context) (*http.Response, error) {
+		return http.DefaultClient.Do(req.WithContext(ctx))
+	})
+	is(t, err, nil)
+	is(t, resp.Request.Context().Err(), nil)
+	resp.Body.Close()
+	is(t, resp.Request.Context().Err(), context.Canceled)
 }
 
 func TestMiddlewareCountsErrorsAndPanics(t *testing.T) {

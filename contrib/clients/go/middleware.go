@@ -21,6 +21,9 @@ func Middleware(target string, next http.Handler) http.Handler {
 // autoscaling target. A 5xx status or a panic is an error. A request ends when its connection is
 // hijacked, so that the lifetime of a WebSocket does not count as latency.
 func (c *Client) Middleware(name string, next http.Handler) http.Handler {
+	if c.local() {
+		return next
+	}
 	if err := validateName(name); err != nil {
 		c.warn("cannot report a target: target=%q error=%v", name, err)
 		return next
@@ -53,6 +56,7 @@ type target struct {
 func (c *Client) signalLoop() {
 	source := strconv.FormatUint(random(), 16)
 	for sleep(c.ctx, signalInterval) {
+		c.forgetInstances(monotonic())
 		for _, t := range snapshot(c, c.targets) {
 			average := t.inFlight.takeAverage(monotonic())
 			body := map[string]any{"target": t.name, "source": source, "in_flight": average}

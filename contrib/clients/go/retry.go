@@ -15,31 +15,31 @@ const (
 )
 
 // awaitRetry decides whether to repeat a failed attempt, the nth from 0, and waits for the backoff.
-func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, result attemptResult, n int) (permit, bool) {
+func (c *Circuit) awaitRetry(ctx context.Context, s *Settings, v verdict, n int, deadline time.Duration) bool {
 	r := s.Retries
-	if r == nil || s.RetryBudget == nil || n >= r.Max || !r.covers(result) ||
-		ctx.Err() != nil || ctx.Value(noRetriesKey) != nil {
-		return permit{}, false
+	if r == nil || s.RetryBudget == nil || n >= r.Max || !r.covers(v) || ctx.Err() != nil {
+		return false
 	}
-	delay := result.RetryAfter + backoff(r.Backoff.Duration(), r.MaxBackoff.Duration(), n)
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= delay {
-		return permit{}, false
+	delay := v.retryAfter + backoff(r.Backoff.Duration(), r.MaxBackoff.Duration(), n)
+	if own, ok := ctx.Deadline(); ok && time.Until(own) <= delay || deadline != 0 && deadline-monotonic() <= delay {
+		return false
 	}
-	if c.status.Load().Admit < admitAll || !c.budget.addRetry(s.RetryBudget, monotonic()) ||
-		!sleep(ctx, delay) {
-		return permit{}, false
-	}
-	now := c.status.Load()
-	return permit{generation: now.Generation}, now.Admit >= admitAll
+	return c.mayRetry() && c.budget.addRetry(s.RetryBudget, monotonic()) && sleep(ctx, delay) && c.mayRetry()
 }
 
-func (r *Retries) covers(result attemptResult) bool {
-	if result.Final || result.RetryAfter > maxRetryAfter ||
-		result.NonIdempotent && !r.NonIdempotent && result.Outcome != ConnectFailure {
+func (c *circuitState) mayRetry() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.status.Load()
+	return s.Admit >= admitAll && s.Limit == 0 && c.breaker.closed() && c.forced != Open
+}
+
+func (r *Retries) covers(v verdict) bool {
+	if v.final || v.retryAfter > maxRetryAfter {
 		return false
 	}
 	for _, condition := range r.On {
-		if condition == result.Outcome || condition == ServerError && result.Outcome == GatewayError {
+		if condition == v.outcome || condition == ServerError && v.outcome == GatewayError {
 			return true
 		}
 	}

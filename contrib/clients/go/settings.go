@@ -24,7 +24,6 @@ type Retries struct {
 	MaxBackoff    Milliseconds `json:"max_backoff_ms"`
 	PerTryTimeout Milliseconds `json:"per_try_timeout_ms"`
 	On            []Outcome    `json:"on"`
-	NonIdempotent bool         `json:"non_idempotent"`
 }
 
 // RetryBudget limits retries to a share of the calls, or to a minimum rate if that is more.

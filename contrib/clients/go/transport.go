@@ -2,35 +2,66 @@ package regent
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
 
-// Transport returns a RoundTripper that guards base with a circuit of the Default client.
-// A nil base means http.DefaultTransport.
+// A caller that does not close a body must not hold a place in the concurrency limit forever.
+// Tests change these.
+var (
+	unreadTime = time.Second
+	pausedTime = 10 * time.Second // Since the last read.
+)
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
+
+// Transport is Circuit.Transport for a circuit of the Default client.
 func Transport(circuit string, base http.RoundTripper) http.RoundTripper {
 	return For(circuit).Transport(base)
 }
 
+// PerHostTransport is Client.PerHostTransport of the Default client.
+func PerHostTransport(base http.RoundTripper, options func(*Circuit) *Circuit) http.RoundTripper {
+	return Default().PerHostTransport(base, options)
+}
+
 // Transport returns a RoundTripper that guards base. A nil base means http.DefaultTransport.
 //
-// A rejected request fails with a *RejectedError. The response header decides the outcome. The
-// timeouts and the concurrency limit apply until the body has been read or closed.
+// A rejected request fails with a *RejectedError. A call ends with its response body, so the timeouts
+// and the concurrency limit apply until then, and a body that breaks off is a failure.
 func (c *Circuit) Transport(base http.RoundTripper) http.RoundTripper {
-	if base == nil {
-		base = http.DefaultTransport
-	}
-	return &transport{circuit: c, base: base}
+	return newTransport(base, func(string, string, string) *Circuit { return c })
+}
+
+// PerHostTransport is like Circuit.Transport, with a circuit for each host. Its name is HOST, or
+// HOST-PORT unless the port is the scheme's default. If options is not nil, it is applied to the
+// circuit of each request.
+func (c *Client) PerHostTransport(base http.RoundTripper, options func(*Circuit) *Circuit) http.RoundTripper {
+	return newTransport(base, func(scheme, name, port string) *Circuit {
+		if port != defaultPorts[scheme] {
+			name += "-" + port
+		}
+		if options == nil {
+			return c.circuit(name, true)
+		}
+		return options(c.circuit(name, true))
+	})
 }
 
 type transport struct {
-	circuit *Circuit
 	base    http.RoundTripper
+	circuit func(scheme, host, port string) *Circuit
+}
+
+func newTransport(base http.RoundTripper, circuit func(scheme, host, port string) *Circuit) *transport {
+	if base == nil {
+		base = http.DefaultTransport
+	}
+	return &transport{base, circuit}
 }
 
 func (t *transport) CloseIdleConnections() {
@@ -38,37 +69,63 @@ func (t *transport) CloseIdleConnections() {
 }
 
 func (t *transport) RoundTrip(req *http.Request) (resp *http.Response, err error) {
-	hasBody, sent := req.Body != nil && req.Body != http.NoBody, false
-	held, rejection := t.circuit.run(req.Context(), func(ctx context.Context) attemptResult {
-		attempt := req.WithContext(ctx)
-		if sent && hasBody {
-			var bodyErr error
-			if attempt.Body, bodyErr = req.GetBody(); bodyErr != nil {
-				return attemptResult{Outcome: Neutral}
+	host, port := strings.ToLower(req.URL.Hostname()), req.URL.Port()
+	if port == "" {
+		port = defaultPorts[req.URL.Scheme]
+	}
+	c, sendsBody := t.circuit(req.URL.Scheme, host, port), req.Body != nil && req.Body != http.NoBody
+	last, v, refusal := c.run(req.Context(), net.JoinHostPort(host, port), func(a *attempt) verdict {
+		discard(resp)
+		resp, err = nil, nil
+		next := a.prepare(req)
+		if a.retry && sendsBody {
+			if next.Body, err = req.GetBody(); err != nil {
+				return verdict{outcome: Neutral}
 			}
 		}
-		if resp != nil && resp.Body != nil {
-			resp.Body.Close() // Draining it could block for the rest of the timeout.
-		}
-		sent = true
-		resp, err = t.base.RoundTrip(attempt)
-		result := classifyResponse(resp, err)
-		result.NonIdempotent, result.Final = !isIdempotent(req), hasBody && req.GetBody == nil
-		return result
+		resp, err = t.base.RoundTrip(next)
+		err = a.explain(err)
+		v := judge(a, resp, err)
+		safe := c.retry || !c.noRetry && (isIdempotent(req) || v.outcome == ConnectFailure)
+		v.final = v.final || !safe || sendsBody && req.GetBody == nil
+		v.pending = err == nil && !v.outcome.failed() && hasBody(resp) && !isEventStream(resp)
+		return v
 	})
 	switch {
-	case rejection != nil:
-		if hasBody {
+	case refusal != nil:
+		if sendsBody {
 			req.Body.Close()
 		}
-		return nil, rejection
-	case err != nil, resp.Body == nil, resp.Body == http.NoBody,
-		resp.StatusCode == http.StatusSwitchingProtocols:
-		held.release()
+		return nil, refusal
+	case err != nil || !hasBody(resp):
+		last.cancel()
 	default:
-		resp.Body = &responseBody{ReadCloser: resp.Body, held: held}
+		if last.timer != nil && !v.outcome.failed() && isEventStream(resp) {
+			last.timer.Stop()
+		}
+		resp.Body = newBody(resp, last, v)
 	}
 	return resp, err
+}
+
+// prepare returns a copy of req for the attempt.
+func (a *attempt) prepare(req *http.Request) *http.Request {
+	next := req.WithContext(a)
+	if len(a.circuit.list) > 0 {
+		url := *req.URL
+		if url.Host, next.URL = a.instance, &url; req.Host == req.URL.Host {
+			next.Host = ""
+		}
+	}
+	return next
+}
+
+// explain replaces the error of a request that the attempt's timer canceled.
+func (a *attempt) explain(err error) error {
+	if err != nil && err != io.EOF && a.late() && a.Err() != nil && a.parent.Err() == nil {
+		return context.DeadlineExceeded
+	}
+	return err
 }
 
 // isIdempotent follows RFC 9110, section 9.2.2.
@@ -80,54 +137,94 @@ func isIdempotent(req *http.Request) bool {
 	return req.Header.Get("Idempotency-Key") != ""
 }
 
-func classifyResponse(resp *http.Response, err error) attemptResult {
-	if err != nil {
-		var op *net.OpError
-		if errors.As(err, &op) && (op.Op == "dial" || op.Op == "proxyconnect") {
-			return attemptResult{Outcome: ConnectFailure}
-		}
-		return attemptResult{Outcome: classifyError(err)}
-	}
-	switch code, after := resp.StatusCode, resp.Header.Get("Retry-After"); {
-	case code == http.StatusTooManyRequests, code >= 500 && after != "":
-		return attemptResult{Outcome: Overload, RetryAfter: parseRetryAfter(after)}
-	case code >= 502 && code <= 504:
-		return attemptResult{Outcome: GatewayError}
-	case code >= 500:
-		return attemptResult{Outcome: ServerError}
-	}
-	return attemptResult{Outcome: Success}
+func hasBody(resp *http.Response) bool {
+	return resp != nil && resp.Body != nil && resp.Body != http.NoBody &&
+		resp.StatusCode != http.StatusSwitchingProtocols
 }
 
-// parseRetryAfter accepts seconds or a date, and returns 0 for anything else.
-func parseRetryAfter(text string) time.Duration {
-	if n, err := strconv.ParseUint(text, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(n) * time.Second
-	}
-	if date, err := http.ParseTime(text); err == nil {
-		if delay := time.Until(date); delay > 0 {
-			return delay
-		}
-	}
-	return 0
+func isEventStream(resp *http.Response) bool {
+	return strings.HasPrefix(strings.ToLower(resp.Header.Get("Content-Type")), "text/event-stream")
 }
 
-// responseBody ends a call when the caller has finished with the response.
-type responseBody struct {
+// discard closes a response that a retry replaces. Draining it could take the rest of the timeout.
+func discard(resp *http.Response) {
+	if resp != nil && resp.Body != nil {
+		resp.Body.Close()
+	}
+}
+
+// A body ends its attempt, if that is pending, and the attempt's context.
+type body struct {
 	io.ReadCloser
-	held resources
-	once sync.Once
+	attempt *attempt
+
+	mu             sync.Mutex
+	verdict        verdict // By the headers.
+	reading, ended bool
+	begun          bool
+	progress       time.Duration // When the headers or the last bytes arrived.
+	idle           *time.Timer
 }
 
-func (b *responseBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if err != nil {
-		b.once.Do(b.held.release)
+func newBody(resp *http.Response, a *attempt, v verdict) *body {
+	b := &body{ReadCloser: resp.Body, attempt: a, verdict: v, ended: !v.pending, progress: monotonic()}
+	if v.pending {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.idle = time.AfterFunc(unreadTime, b.endIfIdle)
 	}
+	return b
+}
+
+func (b *body) endIfIdle() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.ended && (b.reading || b.begun && monotonic()-b.progress < pausedTime) {
+		b.idle.Reset(unreadTime)
+	} else {
+		b.end()
+	}
+}
+
+// end needs b.mu.
+func (b *body) end() {
+	if !b.ended {
+		b.ended = true
+		b.idle.Stop()
+		b.attempt.finish(b.verdict, b.progress-b.attempt.start)
+		b.attempt.leave()
+	}
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	b.reading, b.begun = true, true
+	b.mu.Unlock()
+	n, err := b.ReadCloser.Read(p)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reading, b.progress = false, monotonic()
+	if err == nil {
+		return n, nil
+	}
+	defer b.attempt.cancel()
+	cause := b.attempt.explain(err)
+	if err = cause; err == io.EOF {
+		cause = nil
+	}
+	if v, ok := b.attempt.interrupted(cause); ok {
+		b.verdict = v
+	} else if cause != nil {
+		b.verdict = verdict{outcome: Failure}
+	}
+	b.end()
 	return n, err
 }
 
-func (b *responseBody) Close() error {
-	defer b.once.Do(b.held.release)
+func (b *body) Close() error {
+	b.mu.Lock()
+	b.end()
+	b.mu.Unlock()
+	defer b.attempt.cancel()
 	return b.ReadCloser.Close()
 }

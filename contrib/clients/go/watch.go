@@ -14,6 +14,7 @@ import (
 const (
 	reconnectDelay    = 100 * time.Millisecond
 	maxReconnectDelay = time.Second
+	firstLineWait     = time.Second
 )
 
 // The agent sends a line every second. Tests raise the timeout.
@@ -24,8 +25,62 @@ var (
 	errWatchTimeout = errors.New("the agent sent nothing for " + watchTimeout.String())
 )
 
-// watchLoop keeps the circuits up to date until Close. They fail open while it is disconnected.
+// awaitState lets a circuit's first calls wait for its first line.
+func (c *circuitState) awaitState(ctx context.Context) {
+	select {
+	case <-c.ready:
+		return
+	default:
+	}
+	absent := *c.client.absent.Load()
+	select {
+	case <-absent:
+		return
+	default:
+	}
+	c.waitUntil.CompareAndSwap(0, int64(monotonic()+firstLineWait))
+	until := time.Duration(c.waitUntil.Load())
+	wait := until - monotonic()
+	if wait <= 0 {
+		return
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = least(wait, time.Until(deadline)/2)
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-c.ready:
+	case <-absent:
+	case <-ctx.Done():
+	case <-timer.C:
+		if monotonic() >= until {
+			c.client.setAbsent(true)
+		}
+	}
+}
+
+// setAbsent ends and prevents waits for the agent, or allows them again.
+func (c *Client) setAbsent(absent bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	current := *c.absent.Load()
+	select {
+	case <-current:
+		if !absent {
+			next := make(signal)
+			c.absent.Store(&next)
+		}
+	default:
+		if absent {
+			close(current)
+		}
+	}
+}
+
+// watchLoop keeps the circuits up to date until Close.
 func (c *Client) watchLoop() {
+	defer c.setAbsent(true)
 	select {
 	case <-c.added:
 	case <-c.ctx.Done():
@@ -33,17 +88,18 @@ func (c *Client) watchLoop() {
 	}
 	for failures := 0; ; failures++ {
 		circuits := snapshot(c, c.circuits)
-		err := c.watch(circuits, func() { failures = 0 })
+		err := c.watch(circuits, func() { failures = 0; c.setAbsent(false) })
 		if err == errCircuitAdded {
 			continue
 		}
-		for _, circuit := range circuits {
-			circuit.status.Store(unknownStatus(circuit.status.Load().Settings))
+		for _, circuit := range snapshot(c, c.circuits) {
+			circuit.store(circuit.status.Load().lapsed())
 		}
+		c.setAbsent(true)
 		if !sleep(c.ctx, backoff(reconnectDelay, maxReconnectDelay, failures)) {
 			return
 		}
-		c.warn("cannot watch the agent, so all calls are allowed: url=%s error=%v", c.config.URL, err)
+		c.warn("cannot watch the agent, so local breakers decide: url=%s error=%v", c.config.URL, err)
 	}
 }
 
@@ -104,8 +160,8 @@ func (c *Client) applyLine(circuits []*Circuit, text []byte) error {
 	}
 	for _, circuit := range circuits {
 		status := line.Circuits[circuit.name]
-		if status == nil && !circuit.warnedUnknown.Swap(true) {
-			c.config.Logf("regent: unknown circuit, so its calls are allowed: circuit=%q", circuit.name)
+		if status == nil && circuit.expires.Load() == 0 && !circuit.warnedUnknown.Swap(true) {
+			c.config.Logf("regent: unknown circuit, so its local breaker decides: circuit=%q", circuit.name)
 		}
 		circuit.update(status)
 	}

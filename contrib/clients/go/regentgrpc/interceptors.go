@@ -6,6 +6,7 @@ package regentgrpc
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,15 +16,22 @@ import (
 	"regent.example/regent"
 )
 
-// UnaryClientInterceptor guards unary calls and applies the circuit's settings. Use
-// regent.WithoutRetries for calls that must not be repeated.
-func UnaryClientInterceptor(circuit *regent.Circuit) grpc.UnaryClientInterceptor {
+// UnaryClientInterceptor guards unary calls and applies the circuit's settings. It retries only the
+// listed methods, which have full names such as "/shop.Payments/GetBalance". The circuit's own
+// classifier sees the reply and the error first.
+func UnaryClientInterceptor(circuit *regent.Circuit, retryable ...string) grpc.UnaryClientInterceptor {
 	circuit = circuit.WithClassifier(classify)
+	once, repeated, retryable := circuit.WithRetry(false), circuit.WithRetry(true), slices.Clone(retryable)
 	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
 		invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		return withStatus(circuit.Do(ctx, func(ctx context.Context) error {
-			return invoke(ctx, method, req, reply, conn, opts...)
-		}))
+		circuit := once
+		if slices.Contains(retryable, method) {
+			circuit = repeated
+		}
+		_, err := regent.Call(ctx, circuit, func(ctx context.Context) (any, error) {
+			return reply, invoke(ctx, method, req, reply, conn, opts...)
+		})
+		return withStatus(err)
 	}
 }
 
@@ -31,6 +39,7 @@ func UnaryClientInterceptor(circuit *regent.Circuit) grpc.UnaryClientInterceptor
 // without one, the final status decides. A stream may rightly be idle for hours, so its latency is
 // the time to open it, and the circuit's settings do not apply.
 func StreamClientInterceptor(circuit *regent.Circuit) grpc.StreamClientInterceptor {
+	circuit = circuit.WithClassifier(classify)
 	return func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 		open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		report, err := circuit.Allow(ctx)
@@ -42,7 +51,7 @@ func StreamClientInterceptor(circuit *regent.Circuit) grpc.StreamClientIntercept
 		measure := func() { latency.CompareAndSwap(0, int64(time.Since(start))) }
 		finish := func(err error) {
 			measure()
-			report(classify(err), time.Duration(latency.Load()))
+			report(err, time.Duration(latency.Load()))
 		}
 		opened, err := open(ctx, desc, conn, method, append([]grpc.CallOption{grpc.OnFinish(finish)}, opts...)...)
 		if err != nil {
@@ -70,7 +79,10 @@ func (s *stream) RecvMsg(message any) error {
 }
 
 // classify follows the HTTP mapping of google.rpc.Code.
-func classify(err error) regent.Outcome {
+func classify(_ any, err error) regent.Outcome {
+	if _, rejected := errors.AsType[*regent.RejectedError](err); rejected || err == nil {
+		return regent.Undecided
+	}
 	switch status.Code(err) {
 	case codes.Canceled:
 		return regent.Neutral

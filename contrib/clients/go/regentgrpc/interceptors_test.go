@@ -36,6 +36,15 @@ func (s service) Watch(_ *pb.HealthCheckRequest, stream pb.Health_WatchServer) e
 	return status.Error(s.code, "")
 }
 
+func (s service) List(context.Context, *pb.HealthListRequest) (*pb.HealthListResponse, error) {
+	return nil, status.Error(s.code, "")
+}
+
+func unlisted(ctx context.Context, client pb.HealthClient) error {
+	_, err := client.List(ctx, &pb.HealthListRequest{})
+	return err
+}
+
 func unary(ctx context.Context, client pb.HealthClient) error {
 	_, err := client.Check(ctx, &pb.HealthCheckRequest{})
 	return err
@@ -60,7 +69,7 @@ func connect(t *testing.T, circuit *regent.Circuit, code codes.Code) pb.HealthCl
 	t.Cleanup(server.Stop)
 	conn, err := grpc.NewClient(listener.Addr().String(), grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithUnaryInterceptor(UnaryClientInterceptor(circuit)),
+		grpc.WithUnaryInterceptor(UnaryClientInterceptor(circuit, pb.Health_Check_FullMethodName)),
 		grpc.WithStreamInterceptor(StreamClientInterceptor(circuit)))
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +90,7 @@ func TestInterceptors(t *testing.T) {
 		"success":                 {unary, retries, codes.OK, "ok:1 started:1"},
 		"not found is a success":  {unary, retries, codes.NotFound, "ok:1 started:1"},
 		"unavailable is retried":  {unary, retries, codes.Unavailable, "failed:3 retry:2 started:3"},
+		"unlisted is not retried": {unlisted, retries, codes.Unavailable, "failed:1 started:1"},
 		"internal is not retried": {unary, retries, codes.Internal, "failed:1 started:1"},
 		"overload":                {unary, retries, codes.ResourceExhausted, "failed:1 overload:1 started:1"},
 		"timeout":                 {unary, timeout, codes.DeadlineExceeded, "failed:1 started:1"},

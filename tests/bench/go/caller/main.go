@@ -57,7 +57,7 @@ func (p *plan) newClient(index int) func(url string) error {
 		circuit := regent.New(regent.Config{URL: p.Agents[index]}).Circuit("payments")
 		// A client that failed open would pass the scenarios in which a breaker can only do harm.
 		time.AfterFunc(seconds(-p.now()), func() {
-			if circuit.State() == regent.Unknown {
+			if circuit.Metrics().Source != "agent" {
 				log.Fatalf("no state from the agent at %s", p.Agents[index])
 			}
 		})

@@ -29,8 +29,9 @@ func main() {
 	ctx, circuit := context.Background(), regent.For("payments")
 	startup, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	if err := circuit.Ready(startup); err != nil || circuit.State() != regent.Closed {
-		log.Fatalf("the circuit is %s instead of closed", circuit.State())
+	if err := circuit.Ready(startup); err != nil || circuit.State() != regent.Closed ||
+		circuit.Metrics().Source != "agent" {
+		log.Fatalf("the circuit is not closed by the agent: %+v", circuit.Metrics())
 	}
 	breaker := gobreaker.NewCircuitBreaker[int](gobreaker.Settings{})
 	contenders := []*contender{

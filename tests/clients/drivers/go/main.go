@@ -25,14 +25,80 @@ type command struct {
 	Op, Circuit, URL, Via, Method, Key, Target string
 	Count, Concurrency                         int
 	Metadata                                   object
+	State                                      regent.State
+	Retry                                      *bool
+	Fallback                                   bool
+	Instances                                  []string
+	PerHost                                    bool                `json:"per_host"`
+	Now                                        *int64              `json:"now_ms"`
+	Deadline                                   regent.Milliseconds `json:"deadline_ms"`
+	Cancel                                     regent.Milliseconds `json:"cancel_ms"`
+	FailureStatus                              int                 `json:"failure_status"`
+	Defaults                                   struct {
+		Timeout        regent.Milliseconds `json:"timeout_ms"`
+		Retries        int
+		MaxConcurrency int `json:"max_concurrency"`
+	}
 }
 
-func (c *command) send(ctx context.Context, transport http.RoundTripper) (int, error) {
+const fellBack = -1
+
+var (
+	now    atomic.Int64
+	local  = regent.NewLocal(func() time.Time { return time.UnixMilli(now.Load()) })
+	mu     sync.Mutex
+	events = map[*regent.Circuit][]regent.State{}
+)
+
+func (c *command) client() *regent.Client {
+	if c.Now == nil {
+		return regent.Default()
+	}
+	now.Store(*c.Now)
+	return local
+}
+
+func (c *command) circuit() *regent.Circuit {
+	circuit := c.client().Circuit(c.Circuit)
+	mu.Lock()
+	defer mu.Unlock()
+	if events[circuit] == nil {
+		events[circuit] = []regent.State{}
+		circuit.OnStateChange(func(_, to regent.State) {
+			mu.Lock()
+			defer mu.Unlock()
+			events[circuit] = append(events[circuit], to)
+		})
+	}
+	return circuit
+}
+
+func (c *command) options(circuit *regent.Circuit) *regent.Circuit {
+	if c.Retry != nil {
+		circuit = circuit.WithRetry(*c.Retry)
+	}
+	return circuit.WithInstances(c.Instances...).WithDefaults(regent.Defaults{
+		Timeout: c.Defaults.Timeout.Duration(), Retries: c.Defaults.Retries, MaxConcurrency: c.Defaults.MaxConcurrency,
+	}).WithClassifier(func(result any, _ error) regent.Outcome {
+		if resp, _ := result.(*http.Response); resp != nil && resp.StatusCode == c.FailureStatus {
+			return regent.Failure
+		}
+		return regent.Undecided
+	})
+}
+
+func (c *command) send(ctx context.Context, transport http.RoundTripper) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, c.Method, c.URL, nil)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	resp, err := (&http.Client{Transport: transport}).Do(req)
+	if instance := regent.Instance(ctx); instance != "" {
+		req.URL.Host = instance
+	}
+	return (&http.Client{Transport: transport}).Do(req)
+}
+
+func read(resp *http.Response, err error) (int, error) {
 	if err != nil {
 		return 0, err
 	}
@@ -42,21 +108,50 @@ func (c *command) send(ctx context.Context, transport http.RoundTripper) (int, e
 }
 
 func (c *command) call() (int, error) {
-	ctx := regent.WithKey(regent.WithMetadata(context.Background(), c.Metadata), c.Key)
-	if c.Via != "function" {
-		return c.send(ctx, regent.Transport(c.Circuit, nil))
+	ctx, cancel := context.WithCancel(regent.WithKey(regent.WithMetadata(context.Background(), c.Metadata), c.Key))
+	defer cancel()
+	if c.Cancel > 0 {
+		time.AfterFunc(c.Cancel.Duration(), cancel)
 	}
-	return regent.Call(ctx, regent.For(c.Circuit), func(ctx context.Context) (int, error) {
-		status, err := c.send(ctx, nil)
+	if c.Deadline > 0 {
+		var stop func()
+		ctx, stop = context.WithTimeout(ctx, c.Deadline.Duration())
+		defer stop()
+	}
+	if c.PerHost {
+		return read(c.send(ctx, c.client().PerHostTransport(nil, c.options)))
+	}
+	circuit := c.options(c.circuit())
+	var fallback func(error) (int, error)
+	if c.Fallback {
+		fallback = func(error) (int, error) { return fellBack, nil }
+	}
+	switch c.Via {
+	case "http":
+		return read(c.send(ctx, circuit.Transport(nil)))
+	case "response":
+		return read(regent.Call(ctx, circuit, func(ctx context.Context) (*http.Response, error) {
+			return c.send(ctx, nil)
+		}))
+	}
+	return regent.CallWithFallback(ctx, circuit, func(ctx context.Context) (int, error) {
+		if c.Via == "nested" {
+			return read(c.send(ctx, circuit.Transport(nil)))
+		}
+		status, err := read(c.send(ctx, nil))
 		if status >= 400 {
 			err = errors.New(http.StatusText(status))
 		}
 		return status, err
-	})
+	}, fallback)
 }
 
 func result(status int, err error) any {
 	switch {
+	case status == fellBack:
+		return "fallback"
+	case errors.Is(err, context.Canceled):
+		return "canceled"
 	case err == nil:
 		return status
 	case errors.Is(err, regent.ErrOpen):
@@ -97,12 +192,20 @@ func respond(w http.ResponseWriter, req *http.Request) {
 func (c *command) run() object {
 	switch c.Op {
 	case "state":
-		circuit := regent.For(c.Circuit)
-		response := object{"state": circuit.State(), "settings": nil}
+		circuit := c.circuit()
+		m := circuit.Metrics()
+		mu.Lock()
+		defer mu.Unlock()
+		response := object{"state": m.State, "source": m.Source, "settings": nil, "events": events[circuit],
+			"metrics": object{"in_flight": m.InFlight, "successes": m.Successes, "failures": m.Failures,
+				"neutral": m.Neutral, "retries": m.Retries, "rejected": m.Rejected}}
 		if settings := circuit.Settings(); !reflect.ValueOf(settings).IsZero() {
 			response["settings"] = settings
 		}
 		return response
+	case "force":
+		c.circuit().Force(c.State)
+		return object{}
 	case "call":
 		return object{"results": c.callAll()}
 	case "serve":

@@ -1,0 +1,88 @@
+package regent
+
+import (
+	"container/list"
+	"time"
+)
+
+// The constants of the local breaker, from the manual's client protocol.
+const (
+	minRun    = 5
+	noiseUnit = 100
+	maxNoise  = 14500
+	firstWait = 250 * time.Millisecond
+	maxWait   = 5 * time.Second
+)
+
+// A breaker opens on a run of failures that is improbable after the failures before it.
+type breaker struct {
+	tripped     State // Empty while it is closed.
+	run, noise  int
+	wait, until time.Duration
+}
+
+func (b *breaker) closed() bool { return b.tripped == "" }
+
+func (b *breaker) admit(clock func() time.Duration) bool {
+	if b.closed() {
+		return true
+	}
+	now := clock()
+	if now < b.until {
+		return false
+	}
+	b.tripped, b.wait = HalfOpen, least(2*b.wait, maxWait)
+	b.until = now + b.wait
+	return true
+}
+
+func (b *breaker) success() {
+	b.noise = least(b.noise*31/32+noiseUnit*b.run, maxNoise)
+	b.tripped, b.run = "", 0
+}
+
+func (b *breaker) failure(now, retryAfter time.Duration) {
+	if b.closed() {
+		if b.run++; b.run < minRun+(b.noise+noiseUnit-1)/noiseUnit {
+			return
+		}
+		b.wait, b.until = firstWait, now+firstWait
+	}
+	b.tripped = Open
+	if until := now + least(retryAfter, maxRetryAfter); until > b.until {
+		b.until = until
+	}
+}
+
+func least[T ~int | ~int64](a, b T) T {
+	if a < b {
+		return a
+	}
+	return b
+}
+
+// An lru keeps the most recently used values. The zero value is empty.
+type lru[T any] struct {
+	order list.List // Of keys, the most recent first.
+	index map[string]lruEntry[T]
+}
+
+type lruEntry[T any] struct {
+	value *T
+	place *list.Element
+}
+
+// use returns the value of key. It creates a missing one, and then keeps at most limit.
+func (l *lru[T]) use(key string, limit int, create func() *T) *T {
+	if entry, ok := l.index[key]; ok {
+		l.order.MoveToFront(entry.place)
+		return entry.value
+	}
+	if l.index == nil {
+		l.index = map[string]lruEntry[T]{}
+	} else if len(l.index) >= limit {
+		delete(l.index, l.order.Remove(l.order.Back()).(string))
+	}
+	l.index[key] = lruEntry[T]{create(), l.order.PushFront(key)}
+	return l.index[key].value
+}
