@@ -2,7 +2,9 @@
 # and the agent's side of their protocol.
 clients_tests = \
 	tests/clients/test_conformance.py \
+	tests/clients/test_frameworks_go.py \
 	tests/clients/test_frameworks_java.py \
+	tests/clients/test_frameworks_node.py \
 	tests/clients/test_frameworks_python.py \
 	tests/clients/test_load.py \
 	tests/clients/test_packages.py \

@@ -90,6 +90,12 @@ func (a *attempt) tracked() (*circuitState, *status) {
 	if s := c.status.Load(); !s.Instances || s.Admit < admitAll || a.permit.fromAgent {
 		return nil, nil
 	}
+	c.mu.Lock()
+	forced := c.forced
+	c.mu.Unlock()
+	if forced != "" {
+		return nil, nil
+	}
 	if tracked := c.client.watchInstance(c.name + "@" + a.instance); tracked != nil {
 		if s := tracked.status.Load(); s.known {
 			return tracked, s

@@ -11,11 +11,9 @@ import (
 )
 
 // A caller that does not close a body must not hold a place in the concurrency limit forever.
-// Tests change these.
-var (
-	unreadTime = time.Second
-	pausedTime = 10 * time.Second // Since the last read.
-)
+const pausedTime = 10 * time.Second // Since the last read.
+
+var unreadTime = time.Second // Since the headers. A test raises it.
 
 var defaultPorts = map[string]string{"http": "80", "https": "443"}
 

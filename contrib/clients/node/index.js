@@ -8,11 +8,12 @@ const {
 
 let shared;
 const defaultClient = () => (shared ??= new Client());
-const circuit = (name) => defaultClient().circuit(name);
+const circuit = (name, options) => defaultClient().circuit(name, options);
+const fetchPerHost = (input, init, options) => defaultClient().fetchPerHost(input, init, options);
 const middleware = (target) => defaultClient().middleware(target);
 const close = async () => shared?.close();
 
 module.exports = {
-  circuit, middleware, close, defaultClient, Client,
+  circuit, fetchPerHost, middleware, close, defaultClient, Client,
   CallTimeoutError, CircuitOpenError, ConcurrencyLimitError, RejectedError,
 };

@@ -1,52 +1,98 @@
 'use strict';
 // The state of a circuit, and the decision whether to admit a call.
 
+const { AsyncResource } = require('node:async_hooks');
 const { warn } = require('./agent');
+const { Breaker, Instances } = require('./breaker');
 const { CircuitOpenError, ConcurrencyLimitError } = require('./errors');
-const { Counters } = require('./reporter');
+const { Counters, Outcome } = require('./reporter');
 const { RetryBudget } = require('./retry');
 
 const CHECK_TIMEOUT_MS = 1000;
-const UNKNOWN = { state: 'unknown', generation: undefined, admit: 100, settings: null };
+const FIRST_LINE_WAIT_MS = 1000;
+const EJECTION_MS = 10_000; // Added to a breaker's wait, because others can take the calls.
+const NO_SNAPSHOT = { known: false, state: 'closed', generation: undefined, admit: 100, settings: null };
 
-/** What all calls through one circuit share. */
+// Calls that a listener makes are not part of the attempt that changed the state.
+const outsideOfCalls = new AsyncResource('RegentListener');
+
+/**
+ * What all calls through one circuit share.
+ *
+ * A permit allows one attempt. It has the `subject` under whose name that is reported, a
+ * `generation`, and `fromAgent` if the agent has counted it. A denial also has a `denial`.
+ */
 class Admission {
-  snapshot = UNKNOWN;
+  snapshot = NO_SNAPSHOT;
+  state = 'closed';
   budget = new RetryBudget();
-  #agent;
-  #inFlight = 0;
+  counts = { in_flight: 0, successes: 0, failures: 0, neutral: 0, retries: 0, rejected: 0 };
+  listeners = new Set();
+  expires = Infinity; // When an instance's circuit may leave the watch.
+  #link;
+  #breaker = new Breaker();
+  #forced = null;
+  #instances = new Instances();
+  #rotation = 0;
   #credit = 0;
   #probing = false;
   #probeDeniedAt = null;
   #connected = false;
+  #answered = false;
+  #firstWait = null;
   #waiters = new Set();
   #warned = false;
 
-  constructor(name, agent, reporter) {
+  /** `link` has a clock and, if the circuit is watched, the agent, reporter, watch and track(). */
+  constructor(name, link) {
     this.name = name;
-    this.reporter = reporter;
     this.counters = new Counters({ circuit: name });
-    this.#agent = agent;
+    this.#link = link;
   }
 
   update(fields) {
-    if (!fields && !this.#warned) {
+    if (!fields && !this.#warned && this.expires === Infinity) {
       this.#warned = true;
-      warn(`unknown circuit, allowing all calls: circuit=${this.name}`);
+      warn(`unknown circuit, so its local breaker decides: circuit=${this.name}`);
     }
-    this.snapshot = { ...UNKNOWN, ...fields };
-    this.#connected = true;
+    this.#connected = this.#answered = true;
+    this.#store({ ...NO_SNAPSHOT, ...fields, known: Boolean(fields) });
     for (const wake of this.#waiters) wake();
   }
 
-  /** Allows all calls, with the last known settings. */
   disconnect() {
-    this.snapshot = { ...UNKNOWN, settings: this.snapshot.settings };
+    const { settings, slow_ms, passive } = this.snapshot;
     this.#connected = false;
+    this.#store({ ...NO_SNAPSHOT, settings, slow_ms, passive });
+  }
+
+  #store(snapshot) {
+    if (snapshot.known !== this.snapshot.known || snapshot.passive || snapshot.admit < 100) {
+      this.#breaker = new Breaker();
+    }
+    this.snapshot = snapshot;
+    this.#announce();
+  }
+
+  force(state) {
+    this.#forced = state;
+    this.#breaker = new Breaker();
+    this.#announce();
+  }
+
+  #announce() {
+    const from = this.state;
+    const to = this.#forced ?? (this.#breaker.closed ? this.snapshot.state : this.#breaker.state);
+    if (from === to) return;
+    this.state = to;
+    for (const listener of this.listeners) {
+      outsideOfCalls.runInAsyncScope(() => Promise.resolve().then(() => listener(from, to))
+        .catch((error) => warn(`a listener failed: circuit=${this.name} error=${error}`)));
+    }
   }
 
   async ready(timeoutMs) {
-    return this.#connected || new Promise((resolve) => {
+    return this.#connected || Boolean(this.#link.watch) && new Promise((resolve) => {
       const wake = () => {
         clearTimeout(timer);
         this.#waiters.delete(wake);
@@ -57,66 +103,153 @@ class Admission {
     });
   }
 
-  /** Takes a concurrency slot or throws. Returns what to ask() the agent, or null to proceed. */
-  acquire(options) {
-    const { admit, settings } = this.snapshot;
-    let check = null;
-    if (admit < 100) {
-      check = this.#planCheck(options);
-      if (!check) this.#decideLocally();
-    }
-    const limit = settings?.max_concurrency;
-    if (limit && this.#inFlight >= limit) {
-      this.counters.rejected++;
-      throw new ConcurrencyLimitError(this.name, `max_concurrency of ${limit} reached`);
-    }
-    this.#inFlight++;
-    return check;
+  /** Returns a promise if calls have to wait for the first line. It keeps the process alive. */
+  firstWait() {
+    const { watch } = this.#link;
+    if (this.#answered || !watch || watch.absent) return null;
+    return (this.#firstWait ??= watch.wait(() => this.#answered, FIRST_LINE_WAIT_MS));
   }
 
-  release() {
-    this.#inFlight--;
+  /** Returns a permit or a denial, or a promise of one. `host` is the caller's own choice. */
+  admit(options, host) {
+    const { clock } = this.#link;
+    const deny = (reason, breaker) => ({
+      denial: { reason, retry_after_ms: breaker && Math.max(breaker.until - clock(), 0) },
+    });
+    if (host) {
+      const breaker = this.#instances.use(host);
+      if (this.#avoids(breaker) && !breaker.admit(clock)) {
+        return { ...deny(`instance ${host} is down`, breaker), unreported: true };
+      }
+    }
+    if (this.#forced) return this.#forced === 'open' ? deny('forced open by the program') : this.permit();
+    if (!this.#breaker.admit(clock)) return deny('recent calls of this process failed', this.#breaker);
+    this.#announce();
+    return this.decide(options);
   }
 
-  /** Returns the agent's permit, or null if the client admits the call. Throws for a denial. */
-  async ask({ metadata, key, probe }) {
+  /** Counts a call as in flight, or throws its rejection. */
+  acquire(permit, maxConcurrency) {
+    const { denial, fromAgent } = permit;
+    const limit = Math.min(maxConcurrency || Infinity, this.snapshot.limit || Infinity);
+    if (!denial && this.counts.in_flight < limit) {
+      this.counts.in_flight++;
+      return;
+    }
+    this.counts.rejected++;
+    if (!denial || !(fromAgent || permit.unreported)) this.counters.rejected++;
+    if (denial) throw new CircuitOpenError(this.name, denial.reason || denial.state, denial.retry_after_ms);
+    if (fromAgent) this.report(permit, Outcome.NEUTRAL, false, 0); // This frees a probe permit.
+    throw new ConcurrencyLimitError(this.name, `the concurrency limit of ${limit} is reached`);
+  }
+
+  permit() {
+    return { subject: this, generation: this.snapshot.generation };
+  }
+
+  get mayRetry() {
+    const { admit, limit } = this.snapshot;
+    return admit >= 100 && !limit && this.#breaker.closed && this.#forced !== 'open';
+  }
+
+  /** Applies the snapshot. Returns a permit or a denial, or a promise of one. */
+  decide({ metadata, key }) {
+    const { snapshot } = this;
+    if (snapshot.admit >= 100) return this.permit();
+    if (metadata && Object.keys(metadata).length > 0) return this.#ask({ metadata, key });
+    if (key && snapshot.admit > 0) return this.#ask({ key });
+    const probe = snapshot.probe && !this.#probing && snapshot !== this.#probeDeniedAt;
+    return probe ? this.#ask({ key, probe }) : this.#decideLocally();
+  }
+
+  async #ask({ metadata, key, probe }) {
     const { snapshot } = this;
     let path = `/v1/circuits/${encodeURIComponent(this.name)}`;
     if (metadata) path += '/check';
     else if (key) path += `?key=${encodeURIComponent(key)}`;
     if (probe) this.#probing = true;
     const body = metadata && { request: { metadata }, key };
-    const decision = await this.#agent.request(path, body, CHECK_TIMEOUT_MS).catch(() => null);
+    const decision = await this.#link.agent.request(path, body, CHECK_TIMEOUT_MS).catch(() => null);
     if (probe) {
       this.#probing = false;
       this.#probeDeniedAt = decision?.allow ? null : snapshot;
     }
-    if (decision?.allow === true) return decision;
-    if (decision?.allow === false) throw this.#rejection(decision);
-    this.#decideLocally();
-    return null;
+    if (typeof decision?.allow !== 'boolean') return this.#decideLocally();
+    const { allow, generation } = decision;
+    return { subject: this, generation, fromAgent: true, denial: allow ? null : decision };
   }
 
-  #planCheck({ metadata, key }) {
-    const { snapshot } = this;
-    if (metadata && Object.keys(metadata).length > 0) return { metadata, key };
-    if (key && snapshot.admit > 0) return { key };
-    const probe = snapshot.probe && !this.#probing && snapshot !== this.#probeDeniedAt;
-    return probe ? { key, probe } : null;
-  }
-
-  // Admits `admit` percent of the calls, evenly spaced, and throws for the others.
+  // Admits `admit` percent of the calls, evenly spaced.
   #decideLocally() {
     this.#credit += this.snapshot.admit;
-    if (this.#credit < 100) {
-      this.counters.rejected++;
-      throw this.#rejection(this.snapshot);
-    }
+    if (this.#credit < 100) return { denial: this.snapshot };
     this.#credit -= 100;
+    return this.permit();
   }
 
-  #rejection(decision) {
-    return new CircuitOpenError(this.name, decision.reason || decision.state, decision.retry_after_ms);
+  #avoids(breaker, list) {
+    return !breaker.closed && !this.#forced && !this.snapshot.passive && !this.#instances.mostlyEjected(list);
+  }
+
+  // Returns the agent's circuit for the attempt's instance, if one applies.
+  #tracked({ instance, permit }) {
+    if (!this.snapshot.instances || this.snapshot.admit < 100 || permit?.fromAgent || this.#forced) return null;
+    const tracked = this.#link.track(`${this.name}@${instance}`);
+    return tracked?.snapshot.known ? tracked : null;
+  }
+
+  /** Sets the attempt's instance, and its permit if the agent tracks that instance. */
+  async choose(attempt, list, options) {
+    const { clock } = this.#link;
+    const candidates = list ?? [attempt.instance];
+    const first = list ? this.#rotation++ : 0;
+    for (let i = 0; i < candidates.length; i++) {
+      attempt.instance = candidates[(first + i) % candidates.length];
+      const breaker = this.#instances.use(attempt.instance);
+      if (list && this.#avoids(breaker, list) &&
+        !(clock() >= breaker.until + EJECTION_MS && breaker.admit(clock))) continue;
+      const tracked = this.#tracked(attempt);
+      if (tracked && attempt.outer) { // It is not reported, so it must not take a probe permit.
+        if (tracked.snapshot.admit < 100) continue;
+      } else if (tracked) {
+        let permit = tracked.decide(options);
+        if (permit.then) permit = await permit;
+        if (permit.denial) continue;
+        attempt.permit = permit;
+      }
+      this.#rotation += i;
+      return;
+    }
+    attempt.instance = candidates[first % candidates.length];
+    const subject = this.#tracked(attempt);
+    if (subject) attempt.permit = { subject };
+  }
+
+  /** Feeds an attempt to the metrics and the local breakers. */
+  record({ instance, outer, retry }, { outcome, retryAfterMs, quota }, key) {
+    const { counts, snapshot } = this;
+    const ignored = outcome === 'neutral' || (quota && key);
+    const failed = outcome === 'failure';
+    if (!ignored && instance && instance !== outer?.instance) {
+      this.#feed(this.#instances.use(instance), failed, retryAfterMs);
+    }
+    if (outer) return;
+    counts[failed ? 'failures' : outcome === 'neutral' ? 'neutral' : 'successes']++;
+    if (retry) counts.retries++;
+    if (ignored || this.#forced || snapshot.passive || snapshot.admit < 100) return;
+    this.#feed(this.#breaker, failed && (!snapshot.known || retryAfterMs > 0), retryAfterMs);
+    this.#announce();
+  }
+
+  #feed(breaker, failed, retryAfterMs) {
+    const { clock } = this.#link;
+    if (failed) breaker.failure(clock(), retryAfterMs);
+    else breaker.success();
+  }
+
+  report({ subject, generation, fromAgent }, outcome, retry, durationMs) {
+    subject.counters.record(outcome, generation, retry && outcome !== Outcome.NEUTRAL, durationMs);
+    if (fromAgent || outcome.fields.ok === false) this.#link.reporter?.expedite();
   }
 }
 

@@ -1,22 +1,46 @@
 'use strict';
 // One call through a circuit: admission, attempts, deadline and retries.
 
+const { AsyncLocalStorage } = require('node:async_hooks');
 const { performance } = require('node:perf_hooks');
 const { setTimeout: sleep } = require('node:timers/promises');
+const { RETRY_AFTER_MAX_MS } = require('./breaker');
 const { CallTimeoutError } = require('./errors');
+const { judge } = require('./outcome');
 const { Outcome } = require('./reporter');
 
-const RETRY_AFTER_MAX_MS = 10_000;
 const TIMER_RESOLUTION_MS = 2;
+const TIMER_MAX_MS = 2 ** 31 - 1; // A longer timer would fire at once.
+const DEFAULT_SLOW_MS = 5000;
+const DEFAULT_BUDGET = { ratio: 0.2, min_per_second: 0.5 };
+const DEFAULT_RETRIES = {
+  backoff_ms: 25, max_backoff_ms: 250, on: ['connect_failure', 'error', 'timeout', 'gateway_error'],
+};
+
+// The attempts in which the current code began. Some may have ended since.
+const enclosing = new AsyncLocalStorage();
 
 /** One invocation of the caller's function. Its signal is created on demand, as that is slow. */
 class Attempt {
+  running = false;
   timedOut = false;
+  nested = null; // The verdict on the last nested call.
+  start = 0;
+  deadline = Infinity;
   #controller = null;
 
-  constructor(circuit, deadline) {
-    this.circuit = circuit;
-    this.deadline = deadline;
+  /** `outer` is the attempt whose permit a nested call shares. */
+  constructor(admission, outer, permit, instance, retry, slowMs) {
+    this.admission = admission;
+    this.outer = outer;
+    this.permit = permit;
+    this.instance = instance;
+    this.retry = retry;
+    this.slowMs = slowMs;
+  }
+
+  get circuit() {
+    return this.admission.name;
   }
 
   get signal() {
@@ -28,7 +52,7 @@ class Attempt {
   }
 
   /** Calls `fn`, and stops waiting for it at the deadline or when `signal` aborts. */
-  run(fn, now, signal) {
+  run(fn, signal) {
     if (this.deadline === Infinity && !signal) return fn(this);
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
@@ -44,12 +68,7 @@ class Attempt {
       };
       const cancel = () => abandon(signal.reason);
       signal?.addEventListener('abort', cancel);
-      if (this.deadline !== Infinity) {
-        timer = setTimeout(() => {
-          this.timedOut = true;
-          abandon(new CallTimeoutError(this.circuit));
-        }, Math.round(this.deadline - now));
-      }
+      if (this.deadline !== Infinity) timer = this.expireIn(this.deadline - this.start, abandon);
       try {
         Promise.resolve(fn(this))
           .then((value) => settle(resolve, value), (error) => settle(reject, error));
@@ -58,88 +77,137 @@ class Attempt {
       }
     });
   }
-}
 
-/** Returns the failure that an error stands for, or null if the attempt did not fail. */
-function classifyError(error, attempt, options, classifier) {
-  if (attempt.timedOut) return { condition: 'timeout' };
-  // The caller's own timeout must count, or a hanging dependency would never open the circuit.
-  if (options.signal?.aborted) {
-    return options.signal.reason?.name === 'TimeoutError' ? { condition: 'timeout' } : null;
+  expireIn(delayMs, abandon) {
+    return setTimeout(() => {
+      this.timedOut = true;
+      abandon(new CallTimeoutError(this.circuit));
+    }, Math.min(Math.max(Math.round(delayMs), 0), TIMER_MAX_MS));
   }
-  if (options.isFailure && !options.isFailure(error)) return null;
-  return { condition: classifier?.condition(error) ?? 'error' };
+
+  /** Counts and reports the attempt. */
+  finish(verdict, key, end = performance.now()) {
+    this.admission.record(this, verdict, key);
+    if (this.outer) {
+      this.outer.nested = verdict;
+      this.outer = null; // Else a chain of calls that start each other would never be freed.
+      return;
+    }
+    let outcome = verdict.outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
+    if (verdict.condition) outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
+    this.admission.report(this.permit, outcome, this.retry, end - this.start);
+  }
 }
 
 /** Returns the delay before a retry, or Infinity if the policy allows none. */
-function backoffMs(policy, retries, { condition, retryAfterMs = 0 }, idempotent) {
-  if (!policy || retries >= policy.max || retryAfterMs > RETRY_AFTER_MAX_MS) return Infinity;
-  const listed = policy.on.includes(condition) ||
-    (condition === 'gateway_error' && policy.on.includes('5xx'));
-  const safe = idempotent || condition === 'connect_failure' || policy.non_idempotent;
-  if (!listed || !safe) return Infinity;
+function backoffMs(policy, retries, { condition, final, retryAfterMs = 0 }) {
+  if (!policy || final || retries >= policy.max || retryAfterMs > RETRY_AFTER_MAX_MS) return Infinity;
+  if (!policy.on.includes(condition) && !(condition === 'gateway_error' && policy.on.includes('5xx'))) {
+    return Infinity;
+  }
   const ceiling = Math.min(policy.backoff_ms * 2 ** retries, policy.max_backoff_ms);
   return Math.max(retryAfterMs && retryAfterMs + TIMER_RESOLUTION_MS, Math.random() * ceiling);
 }
 
 /** Waits for `delayMs` and returns true if the circuit, deadline and budget allow a retry. */
-async function awaitRetry(admission, settings, delayMs, deadline, { retry, signal }) {
-  const possibleIn = (ms) => admission.snapshot.admit >= 100 &&
-    performance.now() + ms + TIMER_RESOLUTION_MS < deadline;
-  if (retry === false || signal?.aborted || !possibleIn(delayMs)) return false;
-  if (!admission.budget.withdraw(performance.now(), settings.retry_budget)) return false;
+async function awaitRetry(admission, budget, delayMs, deadline, signal) {
+  const possibleIn = (ms) => admission.mayRetry && performance.now() + ms + TIMER_RESOLUTION_MS < deadline;
+  if (signal?.aborted || !possibleIn(delayMs)) return false;
+  if (!admission.budget.withdraw(performance.now(), budget ?? DEFAULT_BUDGET)) return false;
   await sleep(delayMs, undefined, { signal }).catch(() => signal.throwIfAborted());
   return possibleIn(0);
 }
 
-/** Calls `fn` through a circuit. Without a `classifier`, only errors are failures. */
-async function run(admission, fn, options, classifier) {
-  options.signal?.throwIfAborted();
-  const check = admission.acquire(options);
+function abortable(promise, signal) {
+  return !signal ? promise : new Promise((resolve, reject) => {
+    const cancel = () => reject(signal.reason);
+    signal.addEventListener('abort', cancel, { once: true });
+    promise.then(resolve).finally(() => signal.removeEventListener('abort', cancel));
+  });
+}
+
+/** Frees the connection of a response that a retry replaces. */
+function discard(result) {
+  if (result instanceof Response) result.body?.cancel().catch(() => {});
+  else if (result?.headers) (result.body ?? result).resume?.();
+}
+
+/**
+ * Calls `fn` through a circuit. An HTTP wrapper passes `http`, which has the `host`, the
+ * `condition` of an error, whether one is `safe` to retry, `hasBody`, and `follow` to observe that.
+ */
+async function run(admission, fn, options, http) {
+  const { signal, defaults, key, fallback } = options;
+  const list = options.instances?.length ? options.instances : null;
+  const running = enclosing.getStore()?.filter((attempt) => attempt.running) ?? [];
+  const outer = running.find((attempt) => attempt.admission === admission);
+  signal?.throwIfAborted();
+  let permit;
+  if (!outer) {
+    const wait = admission.firstWait();
+    if (wait) await abortable(wait, signal);
+    permit = admission.admit(options, !list && http?.host);
+    if (permit.then) permit = await permit;
+    try {
+      admission.acquire(permit, admission.snapshot.settings?.max_concurrency ?? defaults?.max_concurrency);
+    } catch (error) {
+      if (fallback) return fallback(error);
+      throw error;
+    }
+  }
+  const leave = () => outer || admission.counts.in_flight--;
+  const { settings, slow_ms: slowMs = defaults?.slow_ms ?? DEFAULT_SLOW_MS } = admission.snapshot;
+  const policy = !outer &&
+    (settings?.retries ?? (defaults?.retries > 0 && { ...DEFAULT_RETRIES, max: defaults.retries }));
+  const invoke = http ? fn : (attempt) => enclosing.run([...running, attempt], fn, attempt);
+  let deadline = outer?.deadline;
+  let result, threw, verdict, pending;
   try {
-    let permit = check && await admission.ask(check);
-    const { counters, snapshot: { settings } } = admission;
-    const policy = settings?.retries;
-    let start = performance.now();
-    const deadline = start + (settings?.timeout_ms || Infinity);
-    if (policy) admission.budget.deposit(start);
-
     for (let retries = 0; ; retries++) {
-      const { generation } = permit ?? admission.snapshot;
-      if (!permit) counters.start(generation); // The agent counts the attempts that it admits.
-      const tryDeadline = Math.min(deadline, start + (policy?.per_try_timeout_ms || Infinity));
-      const attempt = new Attempt(admission.name, tryDeadline);
-      let result, failure;
-      let threw = false;
-      let outcome = Outcome.NEUTRAL;
+      const attempt = new Attempt(admission, outer, permit, http?.host ?? outer?.instance, retries > 0, slowMs);
+      if (list || (http && admission.snapshot.instances)) await admission.choose(attempt, list, options);
+      const start = attempt.start = performance.now();
+      deadline ??= start + ((settings?.timeout_ms ?? defaults?.timeout_ms) || Infinity);
+      attempt.deadline = Math.min(deadline, start + (policy?.per_try_timeout_ms || Infinity));
+      if (policy && retries === 0) admission.budget.deposit(start);
+      // The agent counts the attempts that it admits.
+      if (!outer && !attempt.permit.fromAgent) attempt.permit.subject.counters.start(attempt.permit.generation);
       try {
-        result = await attempt.run(fn, start, options.signal);
-        failure = classifier?.failure(result);
-        outcome = Outcome.OK;
+        attempt.running = true;
+        result = await attempt.run(invoke, signal);
+        threw = false;
       } catch (error) {
-        threw = true;
         result = error;
-        failure = classifyError(error, attempt, options, classifier);
-        if (!options.signal?.aborted) outcome = Outcome.OK;
-      } finally {
-        if (failure) outcome = failure.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
-        const retry = retries > 0 && outcome !== Outcome.NEUTRAL;
-        counters.record(outcome, generation, retry, performance.now() - start);
-        if (failure || permit) admission.reporter.expedite();
+        threw = true;
       }
-
-      const delayMs = failure && backoffMs(policy, retries, failure, classifier?.idempotent ?? true);
-      if (!failure || !await awaitRetry(admission, settings, delayMs, deadline, options)) {
-        if (threw) throw result;
-        return result;
+      attempt.running = false;
+      verdict = judge(attempt, threw, result, options, http);
+      const hasBody = http && !threw && http.hasBody(result);
+      if (hasBody && !verdict.condition) {
+        result = http.follow(result, attempt, verdict, (last, end) => {
+          attempt.finish(last, key, end);
+          leave();
+        });
+        pending = true;
+        break;
       }
-      if (!threw) classifier.discard(result);
-      permit = null;
-      start = performance.now();
+      attempt.finish(verdict, key);
+      if (!verdict.condition) break;
+      const safe = http ? http.safe(verdict.condition) : options.retry === true;
+      const delayMs = safe ? backoffMs(policy, retries, verdict) : Infinity;
+      if (!await awaitRetry(admission, settings?.retry_budget, delayMs, deadline, signal)) {
+        if (hasBody && attempt.deadline !== Infinity) result = http.follow(result, attempt);
+        break;
+      }
+      if (!threw) discard(result);
+      permit = admission.permit();
     }
   } finally {
-    admission.release();
+    if (!pending) leave();
   }
+  if (!threw) return result;
+  if (fallback && verdict.condition) return fallback(result);
+  throw result;
 }
 
 module.exports = { run };

@@ -1,14 +1,21 @@
 'use strict';
 // The registry of circuits and targets, and the server middleware.
 
+const { performance } = require('node:perf_hooks');
 const { Admission } = require('./admission');
 const { Agent, warn } = require('./agent');
+const { useRecent } = require('./breaker');
 const { Circuit } = require('./circuit');
+const { endIdleBodies, fetchThrough } = require('./fetch');
 const { Reporter, Target } = require('./reporter');
 const { Watch } = require('./watch');
 
 const DEFAULT_URL = 'http://127.0.0.1:7420';
+const NO_AGENT = 'none';
 const CIRCUITS_MAX = 256;
+const DERIVED_MAX = 128; // The share of that for hosts and instances.
+const UNWATCHED_MAX = 1024;
+const INSTANCE_IDLE_MS = 600_000; // Then an instance's name can make room for another.
 const NAME = /^[!-+\--~]{1,255}$/; // Visible ASCII except the comma.
 
 // The agent rejects a whole request for one invalid name.
@@ -22,10 +29,16 @@ class Client {
   #agent;
   #reporter;
   #watch;
+  #link = { clock: () => Math.floor(performance.now()) };
   #circuits = new Map();
+  #derived = new Set();
+  #unwatched = new Map();
   #targets = new Map();
   #warned = false;
-  #beforeExit = () => this.flush();
+  #beforeExit = () => {
+    endIdleBodies();
+    this.flush();
+  };
 
   constructor({
     url = process.env.REGENT_AGENT_URL,
@@ -33,6 +46,7 @@ class Client {
     token = tokenFile ? undefined : process.env.REGENT_AGENT_TOKEN,
     caFile = process.env.REGENT_AGENT_CA_FILE,
   } = {}) {
+    if (url === NO_AGENT) return;
     this.#agent = new Agent(url || DEFAULT_URL, token, caFile,
       tokenFile || process.env.REGENT_AGENT_TOKEN_FILE);
     this.#reporter = new Reporter(this.#agent);
@@ -40,23 +54,70 @@ class Client {
     process.on('beforeExit', this.#beforeExit);
   }
 
-  get dropped() {
-    return this.#reporter.dropped;
+  static local(clock) {
+    const client = new Client({ url: NO_AGENT });
+    if (clock) client.#link.clock = clock;
+    return client;
   }
 
-  circuit(name) {
+  get dropped() {
+    return this.#reporter?.dropped ?? 0;
+  }
+
+  circuit(name, options) {
+    return new Circuit(this.#admission(this.#circuits.has(name) ? name : validate(name), false), options);
+  }
+
+  fetchPerHost = (input, init, options = {}) =>
+    fetchThrough((name) => this.#admission(name, true), input, init, options);
+
+  #admission(name, derived) {
+    const admission = this.#find(name, derived) ??
+      useRecent(this.#unwatched, name, UNWATCHED_MAX, () => new Admission(name, this.#link));
+    admission.expires = Infinity;
+    return admission;
+  }
+
+  // Returns the circuit NAME@INSTANCE, if it can be watched.
+  #track = (name) => {
+    const pinned = this.#circuits.get(name)?.expires === Infinity;
+    const admission = this.#find(name, true);
+    if (admission && !pinned) admission.expires = performance.now() + INSTANCE_IDLE_MS;
+    return admission;
+  };
+
+  // Returns a circuit of the watch, which it adds if there is room.
+  #find(name, derived) {
     if (this.#circuits.has(name)) return this.#circuits.get(name);
-    const admission = new Admission(validate(name), this.#agent, this.#reporter);
-    const circuit = new Circuit(admission);
-    if (this.#circuits.size < CIRCUITS_MAX) {
-      this.#circuits.set(name, circuit);
-      this.#reporter.sources.push(admission.counters);
-      this.#watch.add(admission);
-    } else if (!this.#warned) {
+    if (this.#unwatched.has(name) || !NAME.test(name)) return null;
+    this.#forgetInstances();
+    if (this.#circuits.size >= CIRCUITS_MAX || (derived && this.#derived.size >= DERIVED_MAX)) {
+      if (this.#agent && !this.#warned) {
+        warn(`the watch is full, so further circuits have only a local breaker: circuit=${name} ` +
+          `limit=${CIRCUITS_MAX} hosts_and_instances=${DERIVED_MAX}`);
+      }
       this.#warned = true;
-      warn(`too many circuits, further ones allow all calls: limit=${CIRCUITS_MAX} circuit=${name}`);
+      return null;
     }
-    return circuit;
+    const admission = new Admission(name, {
+      ...this.#link, agent: this.#agent, reporter: this.#reporter, watch: this.#watch, track: this.#track,
+    });
+    this.#circuits.set(name, admission);
+    if (derived) this.#derived.add(admission);
+    this.#reporter?.sources.add(admission.counters);
+    this.#watch?.add(admission);
+    return admission;
+  }
+
+  #forgetInstances() {
+    const now = performance.now();
+    for (const admission of this.#derived) {
+      if (admission.expires > now) continue;
+      this.#derived.delete(admission);
+      this.#circuits.delete(admission.name);
+      this.#reporter.sources.delete(admission.counters);
+      this.#watch.delete(admission);
+    }
   }
 
   middleware(name) {
@@ -64,7 +125,7 @@ class Client {
     if (!target) {
       target = new Target({ target: validate(name) });
       this.#targets.set(name, target);
-      this.#reporter.sources.push(target);
+      this.#reporter?.sources.add(target);
     }
     return function regent(request, response, next) {
       const start = target.begin();
@@ -76,12 +137,14 @@ class Client {
     };
   }
 
-  flush() {
-    return this.#reporter.flush();
+  async flush() {
+    await this.#reporter?.flush();
   }
 
   async close() {
+    if (!this.#agent) return;
     process.off('beforeExit', this.#beforeExit);
+    endIdleBodies();
     this.#watch.close();
     await this.#reporter.close();
     this.#agent.close();

@@ -116,7 +116,7 @@ class Target extends Counters {
 
 /** Sends each count at most once, so that the agent never counts a call twice. */
 class Reporter {
-  sources = [];
+  sources = new Set();
   dropped = 0;
   #agent;
   #id = randomBytes(8).toString('hex');
@@ -185,7 +185,7 @@ class Reporter {
     if (performance.now() < this.#nextSignal) return;
     this.#nextSignal = performance.now() + SIGNAL_INTERVAL_MS;
     try {
-      for (const target of this.sources.filter((source) => source instanceof Target)) {
+      for (const target of [...this.sources].filter((source) => source instanceof Target)) {
         const body = { ...target.subject, source: this.#id, in_flight: target.average() };
         await this.#agent.request('/v1/signals', body, REPORT_TIMEOUT_MS);
       }

@@ -8,8 +8,10 @@ const RECONNECT_MIN_MS = 50;
 const RECONNECT_MAX_MS = 1000;
 
 class Watch {
+  absent = false; // Calls do not wait for the agent.
   #agent;
-  #admissions = [];
+  #admissions = new Set();
+  #waiters = new Set();
   #connection = null;
   #timer;
   #backoffMs = RECONNECT_MIN_MS;
@@ -21,13 +23,36 @@ class Watch {
 
   /** Reconnects with one more circuit. The known states stay in force meanwhile. */
   add(admission) {
-    this.#admissions.push(admission);
+    this.#admissions.add(admission);
     this.#reopen(0);
+  }
+
+  delete(admission) {
+    this.#admissions.delete(admission);
+  }
+
+  /** Resolves when a line makes `isDone` true, or the agent is absent, as it is after `timeoutMs`. */
+  wait(isDone, timeoutMs) {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => this.#setAbsent(true), timeoutMs);
+      const check = () => {
+        if (!this.absent && !isDone()) return;
+        clearTimeout(timer);
+        this.#waiters.delete(check);
+        resolve();
+      };
+      this.#waiters.add(check);
+    });
+  }
+
+  #setAbsent(absent) {
+    this.absent = absent;
+    for (const check of this.#waiters) check();
   }
 
   close() {
     this.#closed = true;
-    this.#failOpen();
+    this.#disconnect();
   }
 
   #reopen(delayMs) {
@@ -43,20 +68,21 @@ class Watch {
 
   #fail(cause) {
     if (this.#backoffMs === RECONNECT_MIN_MS) {
-      warn(`cannot watch the agent, allowing all calls: ${cause}`);
+      warn(`cannot watch the agent, so local breakers decide: ${cause}`);
     }
-    this.#failOpen();
+    this.#disconnect();
   }
 
-  #failOpen() {
+  #disconnect() {
     for (const admission of this.#admissions) admission.disconnect();
+    this.#setAbsent(true);
     this.#reopen(this.#backoffMs * (1 + Math.random()) / 2);
     this.#backoffMs = Math.min(this.#backoffMs * 2, RECONNECT_MAX_MS);
   }
 
   async #stream(signal) {
     this.#timer = setTimeout(() => this.#fail('the agent is silent'), SILENCE_MS).unref();
-    const names = this.#admissions.map(({ name }) => encodeURIComponent(name));
+    const names = [...this.#admissions].map(({ name }) => encodeURIComponent(name));
     const path = `/v1/watch?circuits=${names.join(',')}`;
     let partial = '';
     for await (const chunk of await this.#agent.send(path, { signal, background: true })) {
@@ -67,6 +93,7 @@ class Watch {
       if (lines.length === 0) continue;
       const { circuits } = JSON.parse(lines.at(-1)); // Each line is a full snapshot.
       for (const admission of this.#admissions) admission.update(circuits[admission.name]);
+      this.#setAbsent(false);
       this.#backoffMs = RECONNECT_MIN_MS;
       this.#timer.refresh();
     }

@@ -4,6 +4,7 @@
 const assert = require('node:assert/strict');
 const { execFile } = require('node:child_process');
 const { once } = require('node:events');
+const { readFileSync } = require('node:fs');
 const path = require('node:path');
 const { test } = require('node:test');
 const { promisify } = require('node:util');
@@ -26,7 +27,7 @@ const count = (items, field, value) =>
   items.reduce((n, item) => n + (item[field] === value ? item.count : 0), 0);
 
 function setUp(state, request) {
-  const admission = new Admission('payments', { request }, { expedite() {} });
+  const admission = new Admission('payments', { agent: { request }, clock: () => 0 });
   admission.update(state);
   const drain = (field, value = true) => {
     const items = [];
@@ -51,10 +52,10 @@ test('import and require yield the same exports', async () => {
   for (const name of Object.keys(regent)) assert.equal(imported[name], regent[name]);
 });
 
-test('wrap passes this and arguments, and retries unless excluded', async () => {
+test('wrap passes this and arguments, and retries only if that is declared', async () => {
   const { circuit, drain } = setUp({ settings: RETRIES });
   assert.equal(await circuit.wrap(String.prototype.repeat).call('a', 2), 'aa');
-  for (const [options, failures] of [[{}, 3], [{ retry: false }, 1], [{ isFailure() {} }, 0]]) {
+  for (const [options, failures] of [[{ retry: true }, 3], [{}, 1], [{ classify: () => 'success' }, 0]]) {
     await assert.rejects(circuit.wrap(JSON.parse, () => options)('{'), SyntaxError);
     assert.equal(drain('ok', false), failures);
   }
@@ -137,6 +138,69 @@ test('a hanging agent does not keep the process alive', async (t) => {
     regent.circuit('payments').wrap(() => 1)();`;
   const env = { ...process.env, REGENT_AGENT_URL: await serve(t, never) };
   await promisify(execFile)(process.execPath, ['-e', script], { env, timeout: 120_000 });
+});
+
+test('a call whose body is unread ends before the exit', async (t) => {
+  const url = await serve(t, (request, response) => response.json({}));
+  const script = `const circuit = require('regent-client').circuit('payments');
+    circuit.fetch('${url}');
+    process.on('exit', () => console.log(circuit.metrics().successes));`;
+  const env = { ...process.env, REGENT_AGENT_URL: 'http://127.0.0.1:4' };
+  assert.match((await promisify(execFile)(process.execPath, ['-e', script], { env })).stdout, /1/);
+});
+
+test('the local breaker passes the vectors', () => {
+  let now = 0;
+  const admission = new Admission('payments', { clock: () => now });
+  const vectors = process.env.VECTORS ?? path.join(__dirname, '../../../../tests/clients/local_breaker.txt');
+  for (const line of readFileSync(vectors, 'utf8').match(/^\w.*/gm)) {
+    const [operation, time, retryAfterMs, times, expected, state] = line.split(' ');
+    let admitted = 0;
+    now = Number(time);
+    for (let i = 0; i < times; i++) {
+      if (operation === 'admit') admitted += !admission.admit({}).denial;
+      else if (/^(reset|force_)/.test(operation)) admission.force(operation.split('_')[1] ?? null);
+      else admission.record({}, { outcome: operation, retryAfterMs: Number(retryAfterMs) });
+    }
+    assert.deepEqual([admitted, admission.state], [Number(expected), state], line);
+  }
+});
+
+test('a call is nested only in a running attempt of its circuit', async () => {
+  const client = regent.Client.local();
+  const [circuit, other] = ['a', 'b'].map((name) => client.circuit(name, { defaults: { max_concurrency: 1 } }));
+  let later;
+  await circuit.call(() => {
+    later = new Promise(setImmediate).then(() => circuit.call(() => 1));
+    return other.call(() => circuit.call(() => 1));
+  });
+  await later;
+  other.force('open');
+  await assert.rejects(circuit.call(() => other.call(never)), regent.CircuitOpenError);
+  assert.deepEqual(circuit.metrics(), {
+    state: 'closed', source: 'local', in_flight: 0, successes: 2, failures: 0, neutral: 1, retries: 0, rejected: 0,
+  });
+});
+
+test('a slow cancellation is a failure, and a broken classifier is neutral', async () => {
+  const circuit = regent.Client.local().circuit('a', { defaults: { slow_ms: 0 } });
+  const controller = new AbortController();
+  await assert.rejects(circuit.call(() => controller.abort(), { signal: controller.signal }));
+  assert.equal(await circuit.call(() => 1, { classify: JSON.parse.bind(null, '{') }), 1);
+  assert.deepEqual([circuit.metrics().failures, circuit.metrics().neutral], [1, 1]);
+});
+
+test('an unread or canceled body is a success, and the response keeps its properties', async (t) => {
+  const url = await serve(t, (request, response) => response.json(1));
+  const circuit = regent.Client.local().circuit('a');
+  await (await circuit.fetch(url)).body.cancel();
+  assert.equal(circuit.metrics().successes, 1);
+  const response = await circuit.fetch(url);
+  assert.equal(circuit.metrics().in_flight, 1);
+  while (circuit.metrics().in_flight) await new Promise((resolve) => setTimeout(resolve, 20));
+  assert.equal(response.clone().url, `${url}/`);
+  assert.equal(await response.json(), 1);
+  assert.equal(circuit.metrics().successes, 2);
 });
 
 test('the budget forgets old requests', () => {

@@ -9,6 +9,8 @@ pay('ten');
 
 const guarded: typeof fetch = circuit('payments').fetch;
 await circuit('payments').call(({ signal }) => guarded(receipt, { signal }), {
-  isFailure: (error) => error instanceof CircuitOpenError && error.retryAfterMs > 0,
+  classify: (_, error) => (error instanceof CircuitOpenError && error.retryAfterMs > 0 ? 'failure' : undefined),
 });
+// @ts-expect-error: The result may be the fallback's.
+const cents: number = await circuit('payments').call(() => 1, { fallback: () => null });
 express().use(regent.middleware('web'));

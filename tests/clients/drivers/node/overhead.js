@@ -10,7 +10,7 @@ const CALLS = 500;
 
 (async () => {
   const circuit = regent.circuit('payments');
-  if (!await circuit.ready(30_000) || circuit.state !== 'closed') {
+  if (!await circuit.ready(30_000) || circuit.state !== 'closed' || circuit.metrics().source !== 'agent') {
     throw new Error('the agent at REGENT_AGENT_URL has no closed circuit named payments');
   }
   const empty = async () => 1;
