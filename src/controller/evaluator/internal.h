@@ -82,6 +82,8 @@ struct evaluator {
 	struct checkpointer checkpointer;
 	struct map woken; /* owned keys of the targets that wait to be woken */
 	struct tick_job *parked; /* the scaling tick that is between passes, or NULL */
+	/* A region takes turns in key order, so the next scaling tick needs a single pass. */
+	bool has_throttled_region;
 	uint64_t n_jobs; /* started so far */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */

@@ -63,6 +63,7 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 {
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
+	bool has_throttled_region = false;
 
 	scheduler_advance(&evaluator->scheduler, job->kind, job->tick_ns, false);
 	metric_add(evaluator->rt->metrics, METRIC_TICKS, tick_names[job->kind], NULL, 1);
@@ -72,14 +73,18 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 		tick_metrics_keep(evaluator->gauges, kind, job->skipped.items[i], job->number);
 		status_cache_keep(evaluator->status_cache, job->skipped.items[i], tick_s);
 	}
-	for (size_t i = 0; i < job->throttled.n; i++)
+	for (size_t i = 0; i < job->throttled.n; i++) {
 		region_limit_record(evaluator->rt, job->throttled.items[i], REGION_LIMIT_CPU);
+		has_throttled_region |= str_find(job->throttled.items[i], STR("/"), 0) < 0;
+	}
 	for (size_t i = 0; i < job->usage.n; i++)
 		tick_metrics_region(evaluator->gauges, kind, job->usage.items[i].region,
 		    job->number, job->usage.items[i].version, job->usage.items[i].ns);
 	tick_metrics_sweep(evaluator->gauges, kind, job->number);
-	if (kind == ROW_TARGET)
+	if (kind == ROW_TARGET) {
+		evaluator->has_throttled_region = has_throttled_region;
 		export_rollouts(evaluator);
+	}
 	status_cache_sweep(evaluator->status_cache, kind, tick_s);
 }
 
@@ -281,7 +286,8 @@ scaling_start(struct evaluator *evaluator, struct scheduler_step step,
 	step.tick_ns = parked != NULL ? parked->tick_ns :
 	    prefer_queried_tick(evaluator, step.tick_ns);
 	if (prometheus_poll(evaluator->prometheus, step.tick_ns) ||
-	    prometheus_release(evaluator->prometheus, step.tick_ns))
+	    (!evaluator->has_throttled_region &&
+		prometheus_release(evaluator->prometheus, step.tick_ns)))
 		return parked != NULL ? job_resume(evaluator) : job_start(evaluator, &step);
 	step.action = SCHEDULER_WAKE;
 	step.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;

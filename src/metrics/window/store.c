@@ -363,6 +363,8 @@ static bool
 evict_grown_parts(struct window_store *store)
 {
 	const uint64_t agent_max = fair_share(LIMIT_WINDOW_BYTES_AGENT, 0, FAIR_ANY_NUMBER);
+	/* A region's own share shrinks as others grow, which must not evict its partitions. */
+	const uint64_t region_max = fair_share(LIMIT_WINDOW_BYTES, 0, FAIR_ANY_NUMBER);
 	struct map_entry *e, *p;
 	bool evicted = false;
 
@@ -372,8 +374,6 @@ evict_grown_parts(struct window_store *store)
 
 		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;) {
 			struct agent *agent = ((struct part *)p->data)->agent;
-			uint64_t region_max = fair_share(region_bytes_max(store, agent), 0,
-			    FAIR_ANY_NUMBER);
 			size_t *of_agent, *of_region;
 
 			if (agent->bytes <= agent_max && agent->region->bytes <= region_max)
