@@ -84,6 +84,10 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/rollout/analysis.h \
 	src/decision/rollout/canary.c \
 	src/decision/rollout/canary.h \
+	src/decision/rollout/outage_risk.c \
+	src/decision/rollout/outage_risk.h \
+	src/decision/rollout/setting_changes.c \
+	src/decision/rollout/setting_changes.h \
 	src/decision/rollout/stress.c \
 	src/decision/rollout/stress.h \
 	src/decision/rollout/stress_circuit.c \

@@ -28,6 +28,7 @@ enum {
 struct pipeline_policy {
 	struct arena *arena; /* Owns `data`. */
 	const char *scaling, *circuit; /* Entry point packages. */
+	const char *request; /* That of the per-request rules; NULL in tests. */
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct value data;
@@ -44,6 +45,19 @@ struct pipeline_policy {
 	bool has_settings; /* A rule `settings` for clients exists. */
 	bool has_rollout_rules; /* A rule data.regent.release.deny exists. */
 };
+
+/* Comparing settings (shadow.c) */
+
+typedef void setting_difference_fn(void *data, enum row_object kind,
+    const struct setting_difference *difference);
+
+/* Calls `fn` for each setting that differs, in the order of settings.def. */
+void scale_settings_diff(const struct scale_settings *a, const struct scale_settings *b,
+    setting_difference_fn *fn, void *data);
+
+/* Works like scale_settings_diff(), for a circuit. */
+void breaker_settings_diff(const struct breaker_settings *a, const struct breaker_settings *b,
+    setting_difference_fn *fn, void *data);
 
 /* Building values */
 

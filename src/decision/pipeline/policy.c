@@ -307,6 +307,8 @@ pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
 	policy->data = value_copy(policy->arena, bundle->data);
 	policy->scaling = arena_strdup(policy->arena, bundle->scaling);
 	policy->circuit = arena_strdup(policy->arena, bundle->circuit);
+	policy->request = bundle->request == NULL ? policy->circuit :
+	    arena_strdup(policy->arena, bundle->request);
 	e = policy_read_settings(policy, diag);
 	if (e == OK)
 		e = compile(policy, bundle, errors);

@@ -37,28 +37,53 @@ expects_equal(const struct str *a, const struct str *b)
 
 #define COMPARE_SETTING(name, ...) \
 	if (a->name != b->name) \
-		return (struct setting_difference){ #name, { a->name, b->name } };
+		fn(data, kind, &(struct setting_difference){ #name, { a->name, b->name } });
 
-static struct setting_difference
-compare_scale_settings(const struct scale_settings *a, const struct scale_settings *b)
+void
+scale_settings_diff(const struct scale_settings *a, const struct scale_settings *b,
+    setting_difference_fn *fn, void *data)
 {
+	const enum row_object kind = ROW_TARGET;
+
 #define TARGET COMPARE_SETTING
 #define TARGET_CHOICE COMPARE_SETTING
 #define TARGET_LIST(name, help) \
 	for (size_t i = 0; i < MAX(a->name.n, b->name.n); i++) \
-		if (a->name.n != b->name.n || !name##_equal(&a->name.rows[i], &b->name.rows[i])) \
-			return (struct setting_difference){ #name, { 0, 0 } };
+		if (a->name.n != b->name.n || !name##_equal(&a->name.rows[i], &b->name.rows[i])) { \
+			fn(data, kind, &(struct setting_difference){ #name, { 0, 0 } }); \
+			break; \
+		}
 #include "decision/settings/settings.def"
-	return (struct setting_difference){ .name = NULL };
+}
+
+void
+breaker_settings_diff(const struct breaker_settings *a, const struct breaker_settings *b,
+    setting_difference_fn *fn, void *data)
+{
+	const enum row_object kind = ROW_CIRCUIT;
+
+#define CIRCUIT COMPARE_SETTING
+#define CIRCUIT_CHOICE COMPARE_SETTING
+#include "decision/settings/settings.def"
+}
+
+static void
+keep_first(void *data, enum row_object kind, const struct setting_difference *difference)
+{
+	struct setting_difference *first = data;
+
+	UNUSED(kind);
+	if (first->name == NULL)
+		*first = *difference;
 }
 
 struct setting_difference
 pipeline_compare_breakers(const struct breaker_settings *a, const struct breaker_settings *b)
 {
-#define CIRCUIT COMPARE_SETTING
-#define CIRCUIT_CHOICE COMPARE_SETTING
-#include "decision/settings/settings.def"
-	return (struct setting_difference){ .name = NULL };
+	struct setting_difference first = { .name = NULL };
+
+	breaker_settings_diff(a, b, keep_first, &first);
+	return first;
 }
 
 /* Targets */
@@ -159,7 +184,8 @@ target_evaluate_shadow(const struct target_ctx *first,
 	second.object.failure = PIPELINE_OK;
 	second.object.text = "";
 	object_scale_settings(&second.object, &second.settings);
-	shadow->setting = compare_scale_settings(&first->settings, &second.settings);
+	shadow->setting = (struct setting_difference){ .name = NULL };
+	scale_settings_diff(&first->settings, &second.settings, keep_first, &shadow->setting);
 	if (shadow->setting.name != NULL)
 		second.input = value_object_with(arena, second.input, value_string_c("spec"),
 		    spec_value(arena, &second.object.target->spec, &second.settings));

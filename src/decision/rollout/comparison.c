@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "api/wire/wire.h"
+#include "decision/rollout/setting_changes.h"
 #include "decision/rollout/timeline.h"
 
 enum {
@@ -224,9 +225,11 @@ comparison_begin(struct comparison *c, const struct comparison_subject *subject,
 
 /* Returns true if the versions give the target different sizes now. */
 static bool
-observe_target(struct comparison *c, struct entry *entry, bool treated,
-    const struct pipeline_result *result)
+observe_target(struct comparison *c, struct entry *entry, const struct comparison_subject *subject,
+    const struct pipeline_result *result, struct arena *arena)
 {
+	const bool treated = subject->treated;
+	const struct value spec = wire_get(subject->row, "spec");
 	const struct pipeline_shadow *shadow = entry->shadow;
 	const struct pipeline_version_result *results[] = { &shadow->active_result,
 		&shadow->candidate_result };
@@ -238,6 +241,10 @@ observe_target(struct comparison *c, struct entry *entry, bool treated,
 		return entry->status.in_effect;
 	difference_of_target(results[treated], results[!treated], &setting, result->before, &d);
 	d.has_traffic = difference_has_traffic(result->input);
+	if (setting.name != NULL)
+		difference_set_settings(&d, setting_changes(ROW_TARGET, entry->key,
+		    &(struct object_version){ subject->baseline.policy, spec },
+		    &(struct object_version){ subject->candidate.policy, spec }, arena));
 	comparison_add(c, entry->key, &d);
 	/* The shadow starts from the actual size, where its guards may hold it for a while. */
 	if (results[0]->desired == results[0]->settled &&
@@ -287,7 +294,7 @@ comparison_observe(struct comparison *c, const struct comparison_subject *subjec
 
 	tick->shadow = NULL;
 	different = subject->kind == ROW_TARGET ?
-	    observe_target(c, entry, subject->treated, result) :
+	    observe_target(c, entry, subject, result, arena) :
 	    observe_circuit(c, entry, subject, result, tick, arena);
 	entry->status.in_effect = subject->treated && different;
 	return entry->status;

@@ -5,7 +5,8 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "api/row/call_settings.h"
+#include "api/wire/wire.h"
+#include "decision/rollout/setting_changes.h"
 
 enum {
 	HEALTHY_PERCENT = 2,
@@ -13,6 +14,7 @@ enum {
 	EXTRA_REPLICAS = 2, /* An increase up to this size is within the limits. */
 	DRASTIC_FACTOR = 10,
 	NOMINAL_TIMEOUT_MS = 1000, /* Stands for no timeout if the latency is unknown. */
+	SETTINGS_TEXT_MAX = DIFFERENCE_TEXT_MAX - 20, /* Leaves room for ", and N more". */
 };
 #define IDLE_CPU 0.05
 /* The candidate's limits on calls get this allowance, so that a small change does not fail
@@ -143,13 +145,6 @@ compare_call_limits(struct difference *d, const struct call_settings *a,
 	}
 }
 
-static struct value
-call_field_value(struct value settings, const struct call_field *field)
-{
-	return value_get(field->group[0] == '\0' ? settings :
-	    value_get(settings, value_string_c(field->group)), value_string_c(field->name));
-}
-
 static void
 compare_call_settings(struct difference *d, const struct pipeline_circuit_preview *baseline,
     const struct pipeline_circuit_preview *candidate, bool assume_traffic)
@@ -180,6 +175,17 @@ difference_of_circuit(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
     struct arena *arena, struct difference *ret)
 {
+	difference_of_circuit_rows(tick, (struct value[]){ row, row }, versions, assume_traffic,
+	    arena, ret);
+}
+
+void
+difference_of_circuit_rows(const struct pipeline_tick *tick,
+    const struct value rows[DIFFERENCE_SIDES],
+    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
+    struct arena *arena, struct difference *ret)
+{
+	struct object_version sides[DIFFERENCE_SIDES];
 	struct pipeline_circuit_preview previews[DIFFERENCE_SIDES];
 	const struct pipeline_circuit_preview *a = &previews[0], *b = &previews[1];
 	const struct metric_sums *sums = &a->stats.sums;
@@ -192,7 +198,9 @@ difference_of_circuit(const struct pipeline_tick *tick, struct value row,
 		struct pipeline_circuit_preview *p = &previews[side];
 
 		own.active = versions[side];
-		pipeline_preview_circuit(&own, row, arena, p);
+		pipeline_preview_circuit(&own, rows[side], arena, p);
+		sides[side] = (struct object_version){ own.active.policy,
+			wire_get(rows[side], "spec"), p->call_settings };
 		if (p->opens || (assume_traffic && p->admit < 1))
 			ret->results[side] = p->admit >= 1 ? 100 :
 			    (uint32_t)MAX(lround(100 * (1 - p->admit)), 1);
@@ -208,6 +216,9 @@ difference_of_circuit(const struct pipeline_tick *tick, struct value row,
 	compare_call_settings(ret, a, b, assume_traffic);
 	setting = pipeline_compare_breakers(&a->settings, &b->settings);
 	set_values(ret, DIFFERENCE_SETTING, setting.name, setting.values[0], setting.values[1]);
+	if (setting.name != NULL || !value_eq(a->call_settings, b->call_settings))
+		difference_set_settings(ret, setting_changes(ROW_CIRCUIT,
+		    value_str(wire_get(rows[0], "key")), &sides[0], &sides[1], arena));
 	if (rejected[0] != rejected[1])
 		set_values(ret, rejected[1] > rejected[0] ? DIFFERENCE_REJECTS : DIFFERENCE_ADMITS,
 		    "rejected_percent", rejected[0], rejected[1]);
@@ -264,6 +275,22 @@ difference_exceeds(const struct difference *d, enum difference_kind kind,
 
 /* Text */
 
+void
+difference_set_settings(struct difference *d, const char *changes)
+{
+	int length = (int)strlen(changes), omitted = 0;
+
+	for (int i = length; length > SETTINGS_TEXT_MAX && i > 0; i--)
+		if (strncmp(changes + i, ", ", 2) == 0) {
+			length = i;
+			omitted++;
+		}
+	IGNORE_RESULT(snprintf(d->settings, sizeof(d->settings), "%.*s", length, changes));
+	if (omitted != 0)
+		IGNORE_RESULT(snprintf(d->settings + length, sizeof(d->settings) - (size_t)length,
+		    ", and %d more", omitted));
+}
+
 static void
 add_setting_value(const struct difference *d, enum difference_kind kind, int side, struct buf *out)
 {
@@ -302,6 +329,8 @@ difference_describe(const struct difference *d, enum difference_kind kind,
 			buf_printf(&text, "%lld%% -> %lld%% rejected", a, b);
 		if (d->has_traffic)
 			buf_printf(&text, " at %.0f%% failed or slow calls", d->bad_percent);
+	} else if (d->settings[0] != '\0' && d->lost_percent < 1) {
+		buf_add_c(&text, d->settings);
 	} else if (a == b) {
 		buf_printf(&text, "%s changes", d->by_kind[kind].what);
 	} else {
@@ -311,6 +340,8 @@ difference_describe(const struct difference *d, enum difference_kind kind,
 		add_setting_value(d, kind, SIDE_CANDIDATE, &text);
 		if (kind == DIFFERENCE_CALL_SETTING && d->lost_percent >= 1 && d->latency_ms > 0)
 			buf_printf(&text, " would fail %.0f%% of the calls", d->lost_percent);
+		if (strstr(d->settings, ", ") != NULL)
+			buf_printf(&text, " (%s)", d->settings);
 	}
 	IGNORE_RESULT(snprintf(ret, DIFFERENCE_TEXT_MAX, "%s", buf_cstr(&text)));
 	utf8_sanitize(ret);

@@ -33,6 +33,7 @@ struct difference { /* It borrows nothing. */
 	/* Settled replicas, or the percentage of calls that a circuit rejects. */
 	uint32_t results[DIFFERENCE_SIDES];
 	struct difference_values by_kind[DIFFERENCE_KINDS];
+	char settings[DIFFERENCE_TEXT_MAX]; /* From difference_set_settings(), or "". */
 	/* Targets: the baseline's counts to which the lower and the upper limit refer. */
 	uint32_t needed, allowed;
 	/* Circuits. */
@@ -57,6 +58,16 @@ void difference_of_target(const struct pipeline_version_result *baseline,
 void difference_of_circuit(const struct pipeline_tick *tick, struct value row,
     const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
     struct arena *arena, struct difference *ret);
+
+/* Works like difference_of_circuit(), with a row for each side. */
+void difference_of_circuit_rows(const struct pipeline_tick *tick,
+    const struct value rows[DIFFERENCE_SIDES],
+    const struct pipeline_active versions[DIFFERENCE_SIDES], bool assume_traffic,
+    struct arena *arena, struct difference *ret);
+
+/* Stores a result of setting_changes() for difference_describe(). The end of a list that is
+ * too long is replaced by the number of its entries. */
+void difference_set_settings(struct difference *difference, const char *changes);
 
 /* Returns true if hardly any of a circuit's calls fail or are slow. */
 bool difference_is_healthy(const struct difference *difference);

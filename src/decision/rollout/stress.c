@@ -30,7 +30,7 @@ void
 stress_restart(struct stress *s, enum stress_version version, uint32_t replicas)
 {
 	driver_fini(&s->driver);
-	driver_init(&s->driver, s->subject->kind, s->result->key, s->spec, replicas);
+	driver_init(&s->driver, s->subject->kind, s->result->key, s->specs[version], replicas);
 	window_store_free(s->windows);
 	s->tick.windows = s->windows = window_store_new();
 	window_store_watch_begin(s->windows);
@@ -123,14 +123,18 @@ static bool
 prepare_object(struct stress *s)
 {
 	const struct stress_subject *subject = s->subject;
-	struct value spec = wire_get(subject->row, "spec");
 
-	s->spec = subject->kind == ROW_TARGET ?
-	    ROW_REWRITE(s->arena, spec, target_spec, .mode = VALUE_NIL) :
-	    ROW_REWRITE(s->arena, spec, circuit_spec, .mode = VALUE_NIL, .scope = VALUE_NIL,
-		.each = VALUE_NIL);
-	driver_init(&s->driver, subject->kind, s->result->key, s->spec, 0);
 	for (int i = 0; i < STRESS_VERSIONS; i++) {
+		struct value spec = i == STRESS_CANDIDATE &&
+		    value_defined(subject->candidate_spec) ? subject->candidate_spec :
+		    wire_get(subject->row, "spec");
+
+		s->specs[i] = subject->kind == ROW_TARGET ?
+		    ROW_REWRITE(s->arena, spec, target_spec, .mode = VALUE_NIL) :
+		    ROW_REWRITE(s->arena, spec, circuit_spec, .mode = VALUE_NIL,
+			.scope = VALUE_NIL, .each = VALUE_NIL);
+		driver_fini(&s->driver);
+		driver_init(&s->driver, subject->kind, s->result->key, s->specs[i], 0);
 		if (!pipeline_subscription(i == STRESS_ACTIVE ? subject->active.policy :
 		    subject->candidate.policy, subject->kind, value_copy(s->arena, s->driver.row),
 		    s->arena, &s->watches[i]))

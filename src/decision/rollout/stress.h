@@ -17,10 +17,11 @@ struct stress_subject {
 	struct pipeline_active active, candidate;
 	enum row_object kind;
 	struct value row;
+	struct value candidate_spec; /* Undefined if it is that of the row. */
 	/* A target's whole pipeline_result.input at this tick, under either version.
 	 * Without it, the target gets a nominal load. Circuits do not need it. */
 	struct value input;
-	/* Only too few replicas, or opening a healthy circuit, count as worse. */
+	/* Only too few replicas, opening a healthy circuit and riskier call settings count. */
 	bool only_outages;
 	uint64_t fuel; /* The limit for this object; 0 = STRESS_FUEL. */
 };

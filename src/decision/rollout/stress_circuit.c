@@ -6,6 +6,7 @@
  * follow a decision after the usual delay, and report their calls to the pipeline. */
 #include <math.h>
 
+#include "decision/rollout/outage_risk.h"
 #include "decision/rollout/stress_internal.h"
 
 enum {
@@ -21,8 +22,8 @@ enum {
 	RECOVERY_SLACK_S = 20,
 	RECENT_S = WINDOW_ACTIVE_S, /* Earlier calls are reported together, in periods this long. */
 	OVERLOAD_S = 90,
+	SETTINGS_TICKS = 10, /* Within these, a policy's `settings` see the new state. */
 	PROBES_FACTOR = 5, /* By which the rate of probes may grow, even beyond PROBES_SHARE. */
-	TIMEOUT_FACTOR = 4, /* By which a timeout may grow, even beyond the slow-call limit. */
 };
 #define PROBES_SHARE 0.1 /* Of the live calls. */
 #define OVERLOAD_CAPACITY 0.5 /* The share of the calls that the dependency can serve. */
@@ -99,10 +100,10 @@ model_init(struct model *m, struct stress *s)
 	row_circuit_read(s->subject->row, &circuit);
 	*m = (struct model){ .stress = s, .agents = NOMINAL_AGENTS,
 		.rate = STRESS_NOMINAL_RATE, .latency_ms = STRESS_NOMINAL_LATENCY_MS };
-	pipeline_breaker_settings(s->subject->active.policy, circuit.key, circuit.spec.raw,
+	pipeline_breaker_settings(s->subject->active.policy, circuit.key, s->specs[STRESS_ACTIVE],
 	    &m->settings[STRESS_ACTIVE]);
-	pipeline_breaker_settings(s->subject->candidate.policy, circuit.key, circuit.spec.raw,
-	    &m->settings[STRESS_CANDIDATE]);
+	pipeline_breaker_settings(s->subject->candidate.policy, circuit.key,
+	    s->specs[STRESS_CANDIDATE], &m->settings[STRESS_CANDIDATE]);
 	if (tick->windows != NULL)
 		window_store_read(tick->windows, circuit.key,
 		    (unsigned)m->settings[STRESS_ACTIVE].window_s, tick->tick_ns / NS_PER_S, &live);
@@ -424,32 +425,60 @@ test_probes(struct model *m)
 		    candidate);
 }
 
-/* Returns the timeout that a version sets now, or infinity. */
-static double
-timeout_ms(const struct stress *s, struct pipeline_active version)
-{
-	struct pipeline_tick tick = *s->subject->tick;
-	struct pipeline_circuit_preview preview;
-
-	tick.active = version;
-	pipeline_preview_circuit(&tick, s->subject->row, s->step_arena, &preview);
-	return stress_number(preview.call_settings, "timeout_ms", HUGE_VAL);
-}
-
-/* A timeout turns a stall into the failures that trip a breaker. No healthy canary shows
- * that this protection is gone. */
-static void
-test_timeout(struct model *m)
+/* Returns the call settings that callers get once a scenario has filled the window. */
+static struct value
+call_settings_in(struct model *m, const struct scenario *scenario, enum stress_version version)
 {
 	struct stress *s = m->stress;
-	double active = timeout_ms(s, s->subject->active);
-	double candidate = timeout_ms(s, s->subject->candidate);
+	struct run run = { scenario, version, stress_now_s(s), 1 };
+	bool rejects = run_begin(m, &run, WINDOW_MAX_S);
 
-	s->scenario = "hanging calls";
-	if (candidate > TIMEOUT_FACTOR * active && candidate > slow_limit_ms(m, STRESS_ACTIVE))
-		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "when calls hang, the active version ends "
-		    "them after %g s and the candidate %s", active / 1000, isinf(candidate) ?
-		    "does not" : arena_printf(s->arena, "after %g s", candidate / 1000));
+	for (int i = 0; rejects && i < SETTINGS_TICKS; i++) {
+		report_calls(m, &run, 1, 1);
+		run_tick(m, &run);
+	}
+	return value_copy(s->arena, call_settings_merge(s->arena, s->specs[version],
+	    run.row.settings, NULL));
+}
+
+static bool
+has_settings_rule(const struct pipeline_policy *policy)
+{
+	return policy != NULL && policy->has_settings;
+}
+
+/* A policy can compute the settings from the metrics, so each scenario may have its own. */
+static void
+test_call_settings(struct model *m)
+{
+	struct stress *s = m->stress;
+
+	if (!has_settings_rule(s->subject->active.policy) &&
+	    !has_settings_rule(s->subject->candidate.policy))
+		return;
+	s->scenario = "call settings";
+	for (size_t i = 0; i < ARRAY_LEN(scenarios) && stress_is_running(s); i++) {
+		struct value active = call_settings_in(m, &scenarios[i], STRESS_ACTIVE);
+		const char *risk = outage_risk_of_call_settings(active,
+		    call_settings_in(m, &scenarios[i], STRESS_CANDIDATE), s->arena);
+
+		if (risk != NULL)
+			stress_end(s, ROW_VERDICT_INCONCLUSIVE, "%s, callers may retry more or "
+			    "lose a limit: %s", scenarios[i].condition, risk);
+	}
+}
+
+static void
+test_request_rules(struct stress *s)
+{
+	const char *risk = outage_risk_of_request_rules(&s->tick, s->result->key,
+	    &(struct object_version){ s->subject->active.policy, s->specs[STRESS_ACTIVE] },
+	    &(struct object_version){ s->subject->candidate.policy, s->specs[STRESS_CANDIDATE] },
+	    s->arena);
+
+	s->scenario = "per-request rules";
+	if (risk != NULL)
+		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "%s", risk);
 }
 
 void
@@ -463,11 +492,11 @@ stress_circuit(struct stress *s)
 			if ((hour == 0 || scenarios[i].at_other_hours) &&
 			    (scenarios[i].is_healthy || !s->subject->only_outages))
 				test_scenario(&m, &scenarios[i], hour);
-	if (!stress_is_running(s) || s->subject->only_outages)
-		return;
-	test_recovery(&m);
-	test_overload(&m);
-	test_probes(&m);
-	if (s->subject->tick->windows != NULL)
-		test_timeout(&m);
+	if (stress_is_running(s) && !s->subject->only_outages) {
+		test_recovery(&m);
+		test_overload(&m);
+		test_probes(&m);
+		test_request_rules(s);
+	}
+	test_call_settings(&m);
 }

@@ -28,7 +28,7 @@ struct stress {
 	struct arena *arena; /* The caller's. */
 	struct arena *step_arena; /* For a tick's arguments; stress_tick() resets it. */
 	const char *scenario; /* The one in progress. */
-	struct value spec; /* The object's, in enforce mode. */
+	struct value specs[STRESS_VERSIONS]; /* The object's, in enforce mode. */
 	struct window_watch watches[STRESS_VERSIONS];
 	/* The run in progress. */
 	struct driver driver;

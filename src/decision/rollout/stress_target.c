@@ -236,11 +236,11 @@ model_init(struct model *m, struct stress *s)
 	*m = (struct model){ .stress = s, .peak = PEAK,
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
 		.forecast = wire_get(input, "forecast") };
-	row_target_spec_read(s->spec, &m->spec);
-	pipeline_scale_settings(s->subject->active.policy, s->result->key, s->spec,
-	    &m->settings[STRESS_ACTIVE]);
-	pipeline_scale_settings(s->subject->candidate.policy, s->result->key, s->spec,
-	    &m->settings[STRESS_CANDIDATE]);
+	row_target_spec_read(s->specs[STRESS_ACTIVE], &m->spec);
+	pipeline_scale_settings(s->subject->active.policy, s->result->key,
+	    s->specs[STRESS_ACTIVE], &m->settings[STRESS_ACTIVE]);
+	pipeline_scale_settings(s->subject->candidate.policy, s->result->key,
+	    s->specs[STRESS_CANDIDATE], &m->settings[STRESS_CANDIDATE]);
 	add_builtin_metrics(m, live, idle);
 	add_gauges(m, live, idle);
 	add_spec_metrics(m, live, idle);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/file.h"
+#include "decision/rollout/setting_changes.h"
 #include "decision/rollout/stress.h"
 
 #define TARGETS(settings) "{\"regent\": {\"targets\": {\"*\": {" settings "}}}}"
@@ -322,8 +323,92 @@ weaker_protection_of_a_dependency_needs_a_review(void **state)
 	UNUSED(state);
 	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
 	    { "probes", .data = CIRCUITS("\"permits\": 100"), .held = true },
-	    { "hanging calls", "2000", "20000", .held = true },
-	    { "hanging calls", "settings", "unused", .held = true }, { "", "2000", .to = "6000" });
+	    { "call settings", "2000", "20000", .held = true },
+	    { "call settings", "settings", "unused", .held = true }, { "", "2000", .to = "6000" },
+	    { "call settings", "2000}", "2000, \"retries\": 1}", .held = true },
+	    { "call settings", "2000}", "2000} if input.circuit.state == \"closed\"\nelse := {}",
+		.held = true },
+	    { "per-request rules", "settings", "allow if input.request.vip\nsettings",
+		.held = true });
+}
+
+static void
+request_rules_are_compared_by_what_they_admit(void **state)
+{
+	const struct setup setup = { ROW_CIRCUIT, "p", .data = "{\"vips\": {\"ann\": true}}",
+		.rules = "open := input.metrics.error_rate > 0.1\ndefault allow := false\n"
+		    "allow if data.vips[input.request.user]\nallow if input.request.rank > 5\n"
+		    "deny if input.request.batch" };
+
+	UNUSED(state);
+	CHECK(&setup, { "per-request rules", "> 5", "> 4", .held = true },
+	    { "per-request rules", "batch", "bulk", .held = true },
+	    { "per-request rules", .data = "{\"vips\": {\"bob\": true}}", .held = true },
+	    { "", .data = "{\"other\": 1}" }, { "", "> 5", .to = "> 2 + 3" },
+	    { "", "default", .to = "other := [x | some x in input.labels]\ndefault" });
+}
+
+/* Returns valid JSON that differs from the setting's default. */
+static const char *
+other_value(struct arena *arena, const struct setting_info *info)
+{
+	static const char *const lists[][2] = { { "expects", "[\"a\"]" },
+		{ "metrics", "{\"a\": {\"inverse\": true}}" },
+		{ "schedule", "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
+	const char *word = info->choices;
+
+	for (size_t i = 0; info->list && i < ARRAY_LEN(lists); i++)
+		if (strcmp(lists[i][0], info->name) == 0)
+			return lists[i][1];
+	/* Large values keep the pairs in order, such as open_ms and max_open_ms. */
+	if (word == NULL)
+		return arena_printf(arena, "%lld", (long long)(info->initial == info->max ?
+		    info->max - 1 : MAX(info->max / 2, info->initial + 1)));
+	word += info->initial == 0 ? strcspn(word, "|") + 1 : 0;
+	return arena_printf(arena, "\"%.*s\"", (int)strcspn(word, "|"), word);
+}
+
+static void
+assert_listed(struct fixture *w, const char *changes, const char *name)
+{
+	if (strstr(arena_printf(w->arena, ", %s", changes),
+	    arena_printf(w->arena, ", %s ", name)) == NULL)
+		fail_msg("%s is not in: %s", name, changes);
+}
+
+static void
+summary_lists_every_changed_setting(void **state)
+{
+	struct object_version before = { .spec = value_object_from(NULL, 0) }, after = before;
+	struct value settings[2] = { before.spec, before.spec }, *calls = &after.call_settings;
+	const char *changes[2];
+	struct fixture w;
+	size_t n;
+	const struct setting_info *table = setting_table(&n);
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, "{}");
+	for (const struct setting_info *s = table; s < table + n; s++)
+		settings[s->kind == ROW_CIRCUIT] = value_object_with(w.arena,
+		    settings[s->kind == ROW_CIRCUIT], value_string_c(s->name),
+		    fixture_json(&w, other_value(w.arena, s)));
+	*calls = before.spec;
+	for (const struct call_field *f = call_fields; f->name != NULL; f++)
+		if (f->type != CALL_FIELD_GROUP)
+			*calls = value_merge(w.arena, *calls, value_nest(w.arena, str_from_c(
+			    arena_printf(w.arena, "%s%s%s", f->group, f->group[0] ? "/" : "",
+				f->name)), value_int(1)));
+	for (int i = 0; i < 2; i++) {
+		after.spec = value_nest(w.arena, STR("settings"), settings[i]);
+		changes[i] = setting_changes(i ? ROW_CIRCUIT : ROW_TARGET, STR("eu/a/b/c"), &before,
+		    &after, w.arena);
+	}
+	for (const struct setting_info *s = table; s < table + n; s++)
+		assert_listed(&w, changes[s->kind == ROW_CIRCUIT], s->name);
+	for (const struct call_field *f = call_fields; f->name != NULL; f++)
+		if (f->type != CALL_FIELD_GROUP)
+			assert_listed(&w, changes[1], f->path);
+	fixture_fini(&w);
 }
 
 static void
@@ -392,6 +477,8 @@ main(void)
 		cmocka_unit_test(latency_and_gauges_respond_to_the_load),
 		cmocka_unit_test(constants_and_close_thresholds_pass),
 		cmocka_unit_test(circuits_must_open_stay_closed_and_recover),
+		cmocka_unit_test(request_rules_are_compared_by_what_they_admit),
+		cmocka_unit_test(summary_lists_every_changed_setting),
 		cmocka_unit_test(weaker_protection_of_a_dependency_needs_a_review),
 		cmocka_unit_test(circuit_starts_from_its_live_rate),
 		cmocka_unit_test(running_out_of_fuel_is_inconclusive),

@@ -1,0 +1,125 @@
+/* Describes the changed settings of an object, in the order of their tables. */
+#include "decision/rollout/setting_changes.h"
+
+#include "api/wire/wire.h"
+#include "decision/pipeline/internal.h"
+
+static void
+add_name(const char *name, struct buf *list)
+{
+	buf_printf(list, "%s%s ", list->len == 0 ? "" : ", ", name);
+}
+
+/* Call settings */
+
+struct value
+call_field_value(struct value settings, const struct call_field *field)
+{
+	return value_get(field->group[0] == '\0' ? settings :
+	    value_get(settings, value_string_c(field->group)), value_string_c(field->name));
+}
+
+static void
+add_value(struct value v, struct buf *list)
+{
+	if (value_defined(v))
+		value_to_json(v, JSON_COMPACT, list);
+	else
+		buf_add_c(list, "none");
+}
+
+void
+setting_changes_add_call_field(const struct call_field *field, struct value before,
+    struct value after, struct buf *list)
+{
+	before = call_field_value(before, field);
+	after = call_field_value(after, field);
+	if (field->type == CALL_FIELD_GROUP || value_eq(before, after))
+		return;
+	add_name(field->path, list);
+	if (field->type == CALL_FIELD_MAP) {
+		buf_add_c(list, "changes");
+		return;
+	}
+	add_value(before, list);
+	buf_add_c(list, " -> ");
+	add_value(after, list);
+}
+
+/* Guard and breaker settings */
+
+/* `choices` is as in struct setting_info. */
+static void
+add_number(int64_t n, const char *choices, struct buf *list)
+{
+	if (choices == NULL) {
+		buf_printf(list, "%lld", (long long)n);
+		return;
+	}
+	for (; n > 0; n--)
+		choices += strcspn(choices, "|") + 1;
+	buf_printf(list, "%.*s", (int)strcspn(choices, "|"), choices);
+}
+
+static void
+add_difference(void *data, enum row_object kind, const struct setting_difference *difference)
+{
+	struct buf *list = data;
+	size_t n;
+	const struct setting_info *info = setting_table(&n);
+
+	while (info->kind != kind || strcmp(info->name, difference->name) != 0)
+		info++;
+	add_name(info->name, list);
+	if (info->list) {
+		buf_add_c(list, "changes");
+		return;
+	}
+	add_number(difference->values[0], info->choices, list);
+	buf_add_c(list, " -> ");
+	add_number(difference->values[1], info->choices, list);
+}
+
+/* Returns the layer from which the lists of `ret` borrow, which the caller frees. */
+static struct setting_layer *
+read_scale_settings(struct str key, const struct object_version *version,
+    struct scale_settings *ret)
+{
+	struct setting_layer *layer = NULL;
+
+	pipeline_scale_settings(version->policy, key, version->spec, ret);
+	IGNORE_RESULT(setting_layer_new(ROW_TARGET, wire_get(version->spec, "settings"), &layer,
+	    NULL));
+	scale_settings_apply(ret, layer);
+	return layer;
+}
+
+const char *
+setting_changes(enum row_object kind, struct str key, const struct object_version *before,
+    const struct object_version *after, struct arena *arena)
+{
+	struct buf list = { 0 };
+	const char *text;
+
+	if (kind == ROW_TARGET) {
+		struct scale_settings a, b;
+		struct setting_layer *first = read_scale_settings(key, before, &a);
+		struct setting_layer *second = read_scale_settings(key, after, &b);
+
+		scale_settings_diff(&a, &b, add_difference, &list);
+		setting_layer_free(first);
+		setting_layer_free(second);
+	} else {
+		struct breaker_settings a, b;
+
+		for (const struct call_field *field = call_fields; field->name != NULL; field++)
+			setting_changes_add_call_field(field, before->call_settings,
+			    after->call_settings, &list);
+		pipeline_breaker_settings(before->policy, key, before->spec, &a);
+		pipeline_breaker_settings(after->policy, key, after->spec, &b);
+		breaker_settings_diff(&a, &b, add_difference, &list);
+	}
+	text = arena_strdup(arena, buf_cstr(&list));
+	buf_fini(&list);
+	return text;
+}

@@ -1,0 +1,25 @@
+/* Lists the settings in which two versions of an object differ, from settings.def and
+ * call_settings.def. Threading is as in decision/pipeline/pipeline.h. */
+#pragma once
+
+#include "api/row/call_settings.h"
+#include "decision/pipeline/pipeline.h"
+
+/* What configures a target or circuit on one side of a change. */
+struct object_version {
+	const struct pipeline_policy *policy; /* NULL for the built-in one. */
+	struct value spec;
+	struct value call_settings; /* A circuit's, normalized; may be undefined. */
+};
+
+/* Returns the value of `field` in normalized call settings, or undefined. */
+struct value call_field_value(struct value settings, const struct call_field *field);
+
+/* Appends "NAME BEFORE -> AFTER" to a comma-separated list, if the field differs between two
+ * normalized call settings. */
+void setting_changes_add_call_field(const struct call_field *field, struct value before,
+    struct value after, struct buf *list);
+
+/* Returns all changes, such as "timeout_ms 2000 -> 500, jitter 10 -> 20", in `arena`, or "". */
+const char *setting_changes(enum row_object kind, struct str key,
+    const struct object_version *before, const struct object_version *after, struct arena *arena);
