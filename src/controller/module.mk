@@ -39,6 +39,7 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/bundles/service.h \
 	src/controller/bundles/signature.c \
 	src/controller/bundles/signature.h \
+	src/controller/bundles/specs.c \
 	src/controller/bundles/staging.c \
 	src/controller/bundles/staging.h \
 	src/controller/bundles/validate.c \

@@ -194,6 +194,28 @@ def test_namespaces_have_separate_names_and_limits(k8s, plane, namespace):
     assert k8s.health("Synced") == "Healthy"
 
 
+def approve(k8s, plane, path, finding):
+    """Waits for a hold, and follows its remedy literally."""
+    message = k8s.wait(path, "Held", text=finding)["reason"]
+    plane.kubectl(*message.split("`")[1].split()[1:])
+    k8s.wait(path)
+
+
+def test_harmful_edit_is_held_until_it_is_approved(k8s, plane, namespace):
+    path = k8s.create("Circuit", namespace, "pay", service="pay", timeoutMs=2000)
+    key = k8s.wait(path)["key"]
+    plane.patch(path, {"spec": {"timeoutMs": 1500}})
+    k8s.wait(path)
+    plane.patch(path, {"spec": {"retries": {"max": 3}}})
+    approve(k8s, plane, path, "retries.max none -> 3")
+    plane.patch(path, {"spec": {"timeoutMs": None}})
+    k8s.wait(path, "Held", text="timeout_ms 1500 -> none")
+    assert k8s.row(key)["spec"]["timeout_ms"] == 1500, "an approval covers only its own edit"
+    assert k8s.audit("approved: annotation")
+    plane.delete(path)
+    k8s.wait_pruned(key)
+
+
 def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namespace):
     source = {"namespace": namespace, "name": "policy"}
     path, second = (k8s.create("PolicyBundle", None, name, configMap=source) for name in "ba")
@@ -233,6 +255,10 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     k8s.wait(path, "RollingOut", step="shadow", verdict="pending")
     k8s.fleet.regent_json("rollout", "promote", "--region", "k8s", "--reason", "test")
     k8s.wait(path, version=version + 1, verdict="passed")
+    plane.patch(files, {"data": {"a.rego": "package scaling\ndesired_replicas := 1"}})
+    approve(k8s, plane, path, "-> 1 replicas")
+    plane.patch(files, {"data": {"a.rego": POLICY % 1}})
+    k8s.wait(path, version=version + 3)
     plane.delete(second)
     plane.delete(path)
 

@@ -421,11 +421,19 @@ class Controller(Process):
         subprocess.run([self.argv[0], "init", *self.argv[1:]], check=True,
                        capture_output=True, timeout=60)
 
+    # Most tests make drastic changes only to see an effect. Tests of admission turn this off.
+    approves_holds = True
+
     def regent(self, *args, stdin=None, timeout=None):
+        """Runs `regent`. With `approves_holds`, repeats a held spec or bundle with --approve."""
         # The process may run longer than any --timeout that a test passes.
-        return run_regent(*args, "--socket", self.socket, "--timeout",
-                          timeout or f"{10 * SLOW:.0f}s", stdin=stdin,
-                          seconds=150 * SLOW)
+        result = run_regent(*args, "--socket", self.socket, "--timeout",
+                            timeout or f"{10 * SLOW:.0f}s", stdin=stdin,
+                            seconds=150 * SLOW)
+        if self.approves_holds and "repeat the command with --approve" in result.err and \
+                "--approve" not in args and "--strict" not in args:
+            return self.regent(*args, "--approve", "test", stdin=stdin, timeout=timeout)
+        return result
 
     def regent_json(self, *args, stdin=None):
         """Runs `regent --json`, asserts success and returns the parsed output."""

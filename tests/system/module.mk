@@ -60,6 +60,7 @@ system_tests = \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
 	tests/system/test_rbac.py \
+	tests/system/test_admission.py \
 	tests/system/test_admin_commands.py
 TESTS += $(system_tests)
 dist_check_SCRIPTS += tests/system/run

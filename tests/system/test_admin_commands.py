@@ -157,20 +157,20 @@ def run_in_terminal(dev, result, *args):
     return code, output.decode()
 
 
-def test_failed_dry_run_prompts_before_activation(dev, tmp_path):
+def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert push(dev, write_policy(tmp_path, 3), "a11").code == OK
     assert dev.regent("target", "put", "a11/shop/deployment/web", "-",
                       stdin="{min: 1, max: 9}").code == OK
     invalid = write_policy(tmp_path, '{"web": "x", "pay": 4}[input.deployment]')
     result = push(dev, invalid, "a11", "--strict")
     assert result.code == REFUSED and "expected a number" in result.err
-    args = ("bundle", "push", invalid, "--region", "a11")
+    args = ("bundle", "push", write_policy(tmp_path, 9), "--region", "a11")
     code, output = run_in_terminal(dev, b"n\n", *args)
     assert code == REFUSED and "a11/shop/deployment/web  3" in output
     assert active(dev, "a11")["version"] == 1
     assert run_in_terminal(dev, b"y\n", *args)[0] == OK
     assert active(dev, "a11")["version"] == 2
-    result = push(dev, write_policy(tmp_path, "input.nothing"), "a11")
+    result = push(dev, write_policy(tmp_path, 8), "a11", "--max-change-percent", "1")
     assert result.code == OK, "a push without a terminal must not prompt"
     assert dev.regent("bundle", "rollback", "--region", "a11").code == OK
 

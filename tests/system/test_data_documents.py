@@ -328,11 +328,11 @@ def test_agent_policy_uses_and_caches_documents(tmp_path):
     with running_fleet(0, *FAST_ELECTION) as fleet:
         agent = open_circuit(fleet, str(tmp_path), BREAKER)
         assert not allows(agent, "batch")
-        fleet.regent_json("data", "put", "trusted", "-", stdin='["batch"]')
+        fleet.regent_json("data", "put", "trusted", "-", "--approve", "test", stdin='["batch"]')
         wait_until(lambda: allows(agent, "batch"), 30, "the policy uses the document")
         assert not allows(agent, "guest")
         # The regional document overrides the global one.
-        fleet.regent_json("data", "put", "trusted", "-", "--region", "a1",
+        fleet.regent_json("data", "put", "trusted", "-", "--region", "a1", "--approve", "test",
                           stdin='["guest"]')
         wait_until(lambda: allows(agent, "guest"), 30,
                    "the policy uses the regional document")

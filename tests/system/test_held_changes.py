@@ -1,5 +1,6 @@
 """Tests document versions, the dry run, and the hold of harmful documents and polled bundles."""
 import json
+import shlex
 
 import pytest
 from conftest import running_fleet
@@ -203,9 +204,9 @@ def test_polled_bundle_with_harmful_settings_is_held(fleet, source, tmp_path):
     fleet.regent_json("bundle", "source", "set", source.url, "--region", "bundle")
     region.wait_held(1)
     assert fleet.regent_json("bundle", "show", "--region", "bundle")["version"] == 1
-    result = fleet.regent("bundle", "activate", "--region", "bundle", "--version", "2",
-                          "--timeout", "50s")
-    assert result.code == OK and "--staging on" in result.err, result
+    remedy = "bundle activate --region 'bundle' --version 2 --approve TEXT"
+    wait_until(lambda: remedy in fleet.regent("status").out, 30, "the status shows the hold")
+    fleet.regent_json(*shlex.split(remedy))
     region.wait_held(0)
 
 

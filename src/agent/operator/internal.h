@@ -13,7 +13,10 @@ enum {
 	RESOURCE_STATUS_MAX = 32 << 10, /* A larger status was written by another program. */
 	RESOURCE_EVENTS_MAX = 8, /* Recent Events per resource whose repeats are counted. */
 	RESOURCE_MESSAGE_MAX = 1024, /* Bytes of the message of a condition or an Event. */
+	APPROVAL_DIGITS = 12, /* Of a SHA-256, which name the content that is approved. */
 };
+
+#define APPROVE_ANNOTATION CUSTOM_RESOURCE_GROUP "/approve"
 
 /* Builds an object from { name, value } pairs. Undefined values are left out. */
 #define OBJECT(arena, ...) \
@@ -49,6 +52,7 @@ struct resource {
 	int64_t created_ns;
 	char *key; /* NULL if none can be formed. The key of a PolicyBundle is the region. */
 	char *spec, *status; /* JSON or NULL. The spec of a target or circuit is converted. */
+	char approval[APPROVAL_DIGITS + 1]; /* The value of APPROVE_ANNOTATION, or "". */
 	bool passive; /* The spec forbids scaling. */
 	bool too_large; /* The informer has skipped its spec and status. */
 	bool elected; /* No other resource has a better claim to the key. */
@@ -167,6 +171,10 @@ void resources_elect(struct kube_operator *op);
 /* Forgets what this agent has concluded about the resources, because another one may have
  * handled them since. */
 void resources_forget_results(struct kube_operator *op);
+
+/* Returns the argument `approve` for the resource's content, in `arena`, or undefined unless
+ * its annotation names that content. */
+struct value resource_approval(const struct resource *r, struct arena *arena);
 
 /* Records the controllers' response to the resource's spec, and when to send it again.
  * `invalid` is the reason for an error in the content. */

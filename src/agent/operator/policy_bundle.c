@@ -195,6 +195,12 @@ describe_progress(const struct bundle_ctx *c, struct str sha256)
 		b->ready = "True";
 		cause_set(&b->state, "Synced", "version %llu is active",
 		    (unsigned long long)c->active.version);
+	} else if (k8s_u64(c->source.held, "revision") > c->active.activation &&
+	    k8s_u64(c->source.held, "version") > rollout->version) {
+		cause_set(&b->state, "Held", "the change needs approval: run `regent bundle "
+		    "activate --region %s --version %llu --approve REASON`; " STR_FMT,
+		    c->op->config->region, (unsigned long long)k8s_u64(c->source.held, "version"),
+		    STR_ARG(k8s_string(c->source.held, "reason")));
 	} else if (!str_eq(rollout->sha256, sha256) || rollout->phase == ROW_DONE) {
 		cause_set(&b->state, "Superseded", "a user has replaced or rolled back this "
 		    "bundle: change its source, or run `regent bundle activate`");
@@ -239,8 +245,8 @@ reconcile_config_map(const struct bundle_ctx *c)
 	    (str_eq_c(c->pushed.note, c->note) || str_eq_c(c->active.sha256, b->sha256)))
 		describe_progress(c, c->pushed.sha256);
 	else
-		send_command(c, "bundle push", OBJECT(c->arena, { "from", value_string_c(from) }),
-		    buf_str(&b->archive));
+		send_command(c, "bundle push", OBJECT(c->arena, { "from", value_string_c(from) },
+		    { "approve", resource_approval(b->owner, c->arena) }), buf_str(&b->archive));
 }
 
 static void

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "agent/operator/internal.h"
+#include "api/held_change.h"
 
 enum {
 	BACKOFF_SHIFT_MAX = 7, /* The longest delay is 128 s. */
@@ -64,6 +65,40 @@ stored_json_get(struct arena *arena, const char *json)
 	    &v, NULL) == OK ? v : VALUE_UNDEF;
 }
 
+/* An approval names the content, so that an annotation that stays approves no later change. */
+static void
+content_digest(const struct resource *r, char ret[SHA256_HEX_SIZE])
+{
+	if (r->type->kind == KIND_BUNDLE)
+		memcpy(ret, r->type->op->bundle.sha256, SHA256_HEX_SIZE);
+	else
+		sha256_hex(r->spec, strlen(r->spec), ret);
+	ret[APPROVAL_DIGITS] = '\0';
+}
+
+struct value
+resource_approval(const struct resource *r, struct arena *arena)
+{
+	char digest[SHA256_HEX_SIZE];
+
+	content_digest(r, digest);
+	return strcmp(digest, r->approval) != 0 ? VALUE_UNDEF : value_string_c(
+	    arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
+}
+
+/* The remedy comes first, because a long message is truncated. */
+static void
+set_held(struct resource *r, const char *findings)
+{
+	char digest[SHA256_HEX_SIZE];
+
+	content_digest(r, digest);
+	cause_set(&r->rejected, "Held", "the change needs approval: run `kubectl annotate "
+	    "--overwrite %s." CUSTOM_RESOURCE_GROUP " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
+	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
+	    findings);
+}
+
 void
 resource_set_result(struct resource *r, enum err e, const char *text, const char *invalid)
 {
@@ -77,6 +112,10 @@ resource_set_result(struct resource *r, enum err e, const char *text, const char
 	case ERR_INVAL: case ERR_SYNTAX: case ERR_CORRUPT: case ERR_EVAL:
 		break;
 	case ERR_REFUSED:
+		if (str_starts_with(str_from_c(text), STR(HELD_CHANGE_MESSAGE))) {
+			set_held(r, text + strlen(HELD_CHANGE_MESSAGE));
+			return;
+		}
 		reason = r->type->kind == KIND_BUNDLE ? invalid : "Conflict";
 		break;
 	case ERR_LIMIT:
@@ -210,6 +249,21 @@ object_generation(struct value object)
 	return MAX(k8s_u64(object, "metadata.generation"), UINT64_C(1));
 }
 
+/* A new approval ends the backoff of a held change. */
+static void
+resource_set_approval(struct resource *r, struct value object)
+{
+	struct value v = value_get(k8s_field(object, "metadata.annotations"),
+	    value_string_c(APPROVE_ANNOTATION));
+	struct str text = v.tag == VALUE_STRING && v.len == APPROVAL_DIGITS ? value_str(v) :
+	    STR("");
+
+	if (str_eq_c(text, r->approval))
+		return;
+	IGNORE_RESULT(snprintf(r->approval, sizeof(r->approval), STR_FMT, STR_ARG(text)));
+	r->sync_retry = (struct retry){ 0 };
+}
+
 static void
 on_upsert(void *owner, struct str key, struct value object)
 {
@@ -219,6 +273,7 @@ on_upsert(void *owner, struct str key, struct value object)
 
 	if (object_generation(object) != r->generation || r->too_large)
 		resource_set_spec(r, object, arena);
+	resource_set_approval(r, object);
 	r->generation = object_generation(object);
 	r->too_large = false;
 	r->compared = 0;
@@ -281,7 +336,8 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 void
 resources_open(struct kube_operator *op, const char *namespaces)
 {
-	static const char *const fields[] = { "spec", "status", NULL };
+	static const char *const fields[] = { "spec", "status",
+		("metadata.annotations." APPROVE_ANNOTATION), NULL };
 	static const char *const names[KIND__COUNT][2] = {
 		[KIND_TARGET] = { "ScalingTarget", "scalingtargets" },
 		[KIND_CIRCUIT] = { "Circuit", "circuits" },

@@ -2,6 +2,7 @@
  * manifest files against the cluster and writes each change with
  * compare-and-swap. */
 #include "cli/client/client.h"
+#include "cli/admin/confirm.h"
 #include "cli/admin/manifests.h"
 #include "cli/rego/loader.h"
 #include "storage/state/state.h"
@@ -13,7 +14,7 @@ enum {
 struct apply_options {
 	struct client_options client;
 	struct option_list files;
-	const char *name, *note;
+	const char *name, *note, *approve;
 	bool dry_run, prune, new_region;
 };
 
@@ -36,6 +37,7 @@ static const struct option apply_table[] = {
 	    NULL },
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT",
 	    "Record a reason in the audit log", NULL },
+	OPTION_APPROVE_SPEC(AT(approve)),
 	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
 };
 #undef AT
@@ -176,6 +178,8 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 			{ "key", value_string(change->key) },
 			{ "spec", change->after },
 			{ "note", wire_text_c(a->options->note) },
+			{ "approve", value_defined(change->after) ?
+			    wire_text_c(a->options->approve) : VALUE_UNDEF },
 			{ "new_region", a->options->new_region ?
 			    value_bool(true) : VALUE_UNDEF },
 			{ "if_revision",
@@ -279,7 +283,8 @@ const struct command command_apply = {
 	    "error is reported and nothing is changed. Differences are shown "
 	    "field by field and applied one object at a time. If another "
 	    "client modifies an object concurrently, the command leaves that "
-	    "object unchanged and stops; run it again to continue. --prune "
+	    "object unchanged and stops; run it again to continue. It also "
+	    "stops at an edit that is held, unless --approve is set. --prune "
 	    "never deletes an object that was replaced without the --name "
 	    "label. Below a directory, hidden files, regentd.yaml, regent-agent.yaml "
 	    "and directories with a .manifest are skipped.",

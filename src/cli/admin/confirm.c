@@ -39,7 +39,7 @@ print_dry_run(struct value value)
 	if (result.skipped != 0)
 		buf_printf(&out,
 		    "%" PRIu64 " targets and circuits evaluated, %" PRIu64
-		    " skipped at the time limit\n",
+		    " skipped at the step limit\n",
 		    result.evaluated, result.skipped);
 	if (result.reason.len != 0)
 		buf_printf(&out, "Dry run verdict: " STR_FMT "\n", STR_ARG(result.verdict));

@@ -15,18 +15,24 @@ struct confirm_options {
 /* Option table rows for the struct confirm_options `member` of `type`. */
 #define CONFIRM_OPTIONS(type, member) \
 	{ "yes", 'y', OPTION_FLAG, offsetof(type, member.yes), NULL, \
-	    "Do not prompt for confirmation, whatever the dry run finds", NULL }, \
+	    "Do not prompt for confirmation; this approves no held change", NULL }, \
 	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
 	    "Abort if the dry run reports any warning", NULL }, \
 	{ "max-change-percent", 0, OPTION_NUMBER, offsetof(type, member.change), \
 	    "PERCENT", "Warn if a replica count changes by more than this " \
 	    "percentage (default 50)", NULL }
 
+/* The option of the commands that put specs. */
+#define OPTION_APPROVE_SPEC(offset) \
+	{ "approve", 0, OPTION_TEXT, offset, "REASON", \
+	    "Apply an edit even if its dry run would hold it", NULL }
+
 /* Description of the dry run for the commands' help. */
 #define CONFIRM_ABOUT \
 	"Before activation, the controller performs a dry run: it evaluates " \
 	"the new version once against the live input of every target and " \
-	"circuit in the region, for a few seconds at most. Evaluation " \
+	"circuit in the region. A harmful version is held: nothing changes " \
+	"unless you pass --approve, or a rollout judges it. Other evaluation " \
 	"errors, undefined results, results that differ widely from the " \
 	"active version's and references to unknown input fields are " \
 	"reported on standard error. On a terminal you are then asked to " \

@@ -55,7 +55,8 @@ const struct option resource_scoped_change_table[] = { CLIENT_OPTIONS, OPTION_RE
 
 const struct option resource_put_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE, { 0 } };
+	OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE,
+	OPTION_APPROVE_SPEC(AT(confirm.rollout.approve)), { 0 } };
 
 const struct option resource_delete_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_FORCE, { 0 } };
@@ -211,6 +212,7 @@ enum { SPEC_BYTES_MAX = 1 << 20 };
 enum exit_code
 resource_put(const struct call *call, const char *cmd)
 {
+	const struct resource_options *options = call->options;
 	const char *file = call->args[1];
 	struct value spec = VALUE_UNDEF;
 	struct str text;
@@ -231,7 +233,7 @@ resource_put(const struct call *call, const char *cmd)
 		return client_error_diag(EXIT_REFUSED, &diag);
 	return resource_call_and_print(call, cmd, (struct wire_field[]){
 	    { "key", value_string_c(call->args[0]) },
-	    { "spec", spec },
+	    { "spec", spec }, { "approve", wire_text_c(options->confirm.rollout.approve) },
 	    { NULL, VALUE_UNDEF } });
 }
 

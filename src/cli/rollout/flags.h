@@ -25,7 +25,8 @@ struct rollout_flags {
 	    "Roll out in steps, and roll back a regression for this long after promotion", \
 	    NULL }, \
 	{ "approve", 0, OPTION_TEXT, offsetof(type, member.approve), "REASON", \
-	    "Approve differences beyond the rollout's limits; outcomes are still judged", NULL }, \
+	    "Approve a held version, and differences beyond the rollout's limits; outcomes are " \
+	    "still judged", NULL }, \
 	ROLLOUT_OPTION_WAIT(type, member)
 
 /* Returns true if any of the flags is set. */

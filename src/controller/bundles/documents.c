@@ -226,7 +226,7 @@ run_dry_run(struct submission *submission, const struct data_change *change, str
 	    .region = d->region, .document = change, .peaks = history.peaks,
 	    .percent = submission->args.max_change_percent, .queried = submission->queried,
 	    .request = d->request }, submission->arena);
-	submission->unchanged = submission->dry_run.verdict == ROW_VERDICT_INCONCLUSIVE &&
+	submission->unchanged = submission->dry_run.may_pass_later &&
 	    d->undecided != NULL && strcmp(d->undecided, submission->sha256) == 0;
 }
 
@@ -287,6 +287,7 @@ static void
 finish_held(struct submission *submission, const struct held_change *held)
 {
 	const struct document *d = &submission->document;
+	const struct str settings = submission->dry_run.settings;
 	const char *args = arena_printf(submission->arena, STR_FMT " --region '" STR_FMT
 	    "' --version %llu", STR_ARG(d->path), STR_ARG(d->region),
 	    (unsigned long long)held->version);
@@ -296,7 +297,8 @@ finish_held(struct submission *submission, const struct held_change *held)
 	finish(submission, d->pull != 0 ? OK : ERR_REFUSED, arena_printf(submission->arena,
 	    "the change is held and has no effect yet: " STR_FMT "\n"
 	    "To apply it:  regent data approve %s --reason TEXT\n"
-	    "To drop it:   regent data reject %s", STR_ARG(held->reason), args, args),
+	    "To drop it:   regent data reject %s%s" STR_FMT, STR_ARG(held->reason), args, args,
+	    settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(settings)),
 	    VALUE_UNDEF, 0);
 }
 
@@ -333,8 +335,7 @@ review_value(const struct submission *submission)
 
 	return wire_object(submission->arena, (struct wire_field[]){
 	    { "held", must_hold(submission) ? value_string(result->reason) : VALUE_UNDEF },
-	    { "inconclusive", result->verdict == ROW_VERDICT_INCONCLUSIVE ? value_bool(true) :
-		VALUE_UNDEF },
+	    { "inconclusive", result->may_pass_later ? value_bool(true) : VALUE_UNDEF },
 	    { "approval", row_text(submission->args.approve) },
 	    { "peaks", result->verdict == ROW_VERDICT_PASSED ? result->peaks : VALUE_UNDEF },
 	    { "purge", submission->args.purge ? value_bool(true) : VALUE_UNDEF },

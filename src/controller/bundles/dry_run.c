@@ -1,5 +1,5 @@
-/* Dry run: evaluates the policy before and after a change of its bundle or of a
- * document, on the current metrics of each target and circuit. It catches what tests
+/* Dry run: evaluates the policy before and after a change of its bundle, of a document
+ * or of a spec, on the current metrics of each target and circuit. It catches what tests
  * miss, such as an absent metric, a wrong type or a sixth of the replicas.
  *
  * It runs in a forked sandbox process, with a copy-on-write snapshot of the
@@ -7,14 +7,16 @@
  * event loop wait for the evaluation. */
 #include "controller/bundles/dry_run.h"
 
-#include "base/resource_limits.h"
+#include "api/held_change.h"
 #include "controller/bundles/dry_run_findings.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "daemon/sandbox.h"
 
 enum {
-	DRY_RUN_MS_MAX = 20000, /* and at most 3/4 of the client's remaining time */
+	/* Steps bound the work. This only ends a run whose result would come too late, and is
+	 * the default timeout of a push. A client's shorter timeout takes precedence. */
+	DRY_RUN_S_MAX = 60,
 };
 
 /* A policy that the change affects, and the objects that it decides. */
@@ -23,6 +25,10 @@ struct affected_policy {
 	const struct bundle *bundles[SIDES]; /* NULL for the built-in policy */
 	struct value externals[SIDES];
 	struct value targets, circuits;
+};
+
+struct dry_run_objects {
+	VEC(struct dry_run_object) list;
 };
 
 struct dry_run_ctx {
@@ -63,14 +69,29 @@ compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, i
 		.activation = affected->active.activation };
 }
 
+static void
+add_objects(const struct dry_run_ctx *ctx, enum row_object kind, struct value rows,
+    const struct pipeline_active *versions, struct dry_run_objects *objects)
+{
+	const struct spec_change *edit = ctx->options->spec;
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct dry_run_object object = { kind, { rows.items[i], rows.items[i] }, versions };
+
+		if (edit != NULL)
+			object.rows[AFTER] = value_object_with(ctx->arena, rows.items[i],
+			    value_string_c("spec"), edit->spec);
+		avec_push(ctx->arena, &objects->list, object);
+	}
+}
+
 static struct value
-evaluate_all(const struct dry_run_ctx *ctx, struct value *ret_peaks)
+evaluate_all(const struct dry_run_ctx *ctx)
 {
 	const struct bundle_service *service = ctx->options->service;
-	int64_t end_ns = clock_mono_ns() + ctx->ms / 2 * NS_PER_MS;
 	struct pipeline_tick tick = pipeline_tick_init(windows_store(service->windows),
 	    latest_tick_ns(0), (int64_t)service->rt->config->scale_ms * NS_PER_MS, NULL);
-	VEC(struct dry_run_object) objects = { 0 };
+	struct dry_run_objects objects = { 0 };
 
 	tick.queried = ctx->options->queried;
 	pipeline_tick_circuits(&tick, ctx->arena, ctx->circuits);
@@ -81,28 +102,22 @@ evaluate_all(const struct dry_run_ctx *ctx, struct value *ret_peaks)
 		    sizeof(*versions));
 
 		versions[BEFORE] = compile(ctx, p, BEFORE);
-		versions[AFTER] = compile(ctx, p, AFTER);
-		if (versions[AFTER].policy == NULL)
-			return error_findings(ctx->arena, ROW_VERDICT_FAILED,
-			    "the policy would not compile");
-		for (uint32_t k = 0; k < p->targets.len; k++)
-			avec_push(ctx->arena, &objects, ((struct dry_run_object){ ROW_TARGET,
-			    p->targets.items[k], versions }));
-		for (uint32_t k = 0; k < p->circuits.len; k++)
-			avec_push(ctx->arena, &objects, ((struct dry_run_object){ ROW_CIRCUIT,
-			    p->circuits.items[k], versions }));
+		versions[AFTER] = ctx->options->spec != NULL ? versions[BEFORE] :
+		    compile(ctx, p, AFTER);
+		if (ctx->options->spec == NULL && versions[AFTER].policy == NULL)
+			return wire_object(ctx->arena, (struct wire_field[]){ { "findings",
+			    error_findings(ctx->arena, ROW_VERDICT_FAILED,
+				"the policy would not compile") }, { NULL, VALUE_UNDEF } });
+		add_objects(ctx, ROW_TARGET, p->targets, versions, &objects);
+		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, &objects);
 	}
-	return dry_run_findings(ctx->options, &tick, objects.items, objects.n, end_ns, ret_peaks);
+	return dry_run_findings(ctx->options, &tick, objects.list.items, objects.list.n);
 }
 
-/* Writes [findings, peaks]. */
 static void
 sandbox_main(void *data, struct buf *out)
 {
-	struct value pair[2] = { VALUE_NIL, value_array(NULL, 0) };
-
-	pair[0] = evaluate_all(data, &pair[1]);
-	value_to_json(value_array(pair, ARRAY_LEN(pair)), JSON_COMPACT, out);
+	value_to_json(evaluate_all(data), JSON_COMPACT, out);
 }
 
 /* Preparation */
@@ -139,6 +154,24 @@ may_read_documents(const struct bundle *bundle)
 	return false;
 }
 
+/* Reads the objects that the change may affect. */
+static enum err
+read_objects(const struct dry_run_ctx *ctx, struct state_view *view, struct str region,
+    struct affected_policy *p, struct diag *diag)
+{
+	const struct spec_change *edit = ctx->options->spec;
+	enum err e;
+
+	if (edit != NULL) {
+		p->targets = value_array(&edit->row, edit->kind == ROW_TARGET);
+		p->circuits = value_array(&edit->row, edit->kind == ROW_CIRCUIT);
+		return OK;
+	}
+	e = table_read_all(view, STATE_TABLE_TARGET, region, ctx->arena, &p->targets, diag);
+	return e != OK ? e :
+	    table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &p->circuits, diag);
+}
+
 /* Adds the policy of the stored bundle `sha256`, or the built-in one if that is empty,
  * unless the change cannot affect it. */
 static enum err
@@ -153,15 +186,12 @@ add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
 
 	if (e != OK || (document != NULL && !may_read_documents(p.bundles[BEFORE])))
 		return e;
-	e = table_read_all(view, STATE_TABLE_TARGET, region, ctx->arena, &p.targets, diag);
-	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &p.circuits,
-		    diag);
+	e = read_objects(ctx, view, region, &p, diag);
 	if (e != OK || p.targets.len + p.circuits.len == 0)
 		return e;
 	e = state_external(view, region, ctx->arena, &p.externals[BEFORE], digest, diag);
 	p.externals[AFTER] = p.externals[BEFORE];
-	p.bundles[AFTER] = document == NULL ? ctx->options->bundle : p.bundles[BEFORE];
+	p.bundles[AFTER] = ctx->options->bundle != NULL ? ctx->options->bundle : p.bundles[BEFORE];
 	if (e == OK && document != NULL) {
 		e = state_external_after(view, region, document, ctx->arena, &p.externals[AFTER],
 		    diag);
@@ -186,11 +216,11 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 		return e;
 	row_active_read(row, &active);
 	/* A bundle for "*" applies only where a region has none of its own. */
-	if (options->document == NULL && (str_eq_c(active.sha256, options->sha256) ||
+	if (options->bundle != NULL && (str_eq_c(active.sha256, options->sha256) ||
 	    (str_eq_c(options->region, "*") && str_eq(active.region, region))))
 		return OK;
 	e = add_policy(ctx, view, region, &active, active.sha256, diag);
-	if (e != OK || options->document == NULL)
+	if (e != OK || options->bundle != NULL)
 		return e;
 	if (state_rollout_in_progress(&active.rollout))
 		return add_policy(ctx, view, region, &active, active.rollout.sha256, diag);
@@ -229,10 +259,11 @@ static enum err
 run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result *ret,
     struct diag *diag)
 {
-	const struct sandbox_limits limits = { .wall_ms = ctx->ms,
-		.cpu_s = DRY_RUN_CPU_S + LIMIT_COMPILE_CPU_S, .nice = SANDBOX_NICE_BACKGROUND };
+	const struct sandbox_limits limits = { .wall_ms = ctx->ms, .cpu_s = DRY_RUN_S_MAX,
+		.nice = SANDBOX_NICE_BACKGROUND };
 	enum sandbox_result end = SANDBOX_DEADLOCKED;
-	struct value pair = VALUE_UNDEF;
+	struct value parsed = VALUE_UNDEF;
+	struct dry_run_output done;
 	struct buf output = { 0 };
 	enum err e = OK;
 
@@ -247,14 +278,19 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 			end = sandbox_wait(&sandbox, &output);
 	}
 	if (end == SANDBOX_DONE)
-		e = value_from_json(arena, buf_str(&output), NULL, &pair, diag);
+		e = value_from_json(arena, buf_str(&output), NULL, &parsed, diag);
 	buf_fini(&output);
 	if (e != OK)
 		return e;
-	if (pair.tag != VALUE_ARRAY || pair.len != 2)
-		return err_set(diag, ERR_LIMIT, "the time or memory limit was exceeded");
-	ret->findings = pair.items[0];
-	ret->peaks = pair.items[1].len == 0 ? VALUE_UNDEF : pair.items[1];
+	if (end != SANDBOX_DONE)
+		return err_set(diag, ERR_LIMIT, end == SANDBOX_TIMED_OUT ?
+		    "the request timed out; repeat it, or raise --timeout" :
+		    "the CPU or memory limit was exceeded");
+	dry_run_output_read(parsed, &done);
+	ret->findings = done.findings;
+	ret->peaks = done.peaks.len == 0 ? VALUE_UNDEF : done.peaks;
+	ret->settings = done.settings;
+	ret->may_pass_later = done.may_pass_later;
 	return OK;
 }
 
@@ -262,7 +298,7 @@ struct dry_run_result
 dry_run(const struct dry_run_options *options, struct arena *arena)
 {
 	struct dry_run_ctx ctx = { .options = options, .arena = arena_new(),
-		.ms = DRY_RUN_MS_MAX };
+		.ms = DRY_RUN_S_MAX * 1000 };
 	struct dry_run_result result = { .verdict = ROW_VERDICT_PASSED };
 	struct wire_dry_run findings;
 	struct diag diag = { 0 };
@@ -271,18 +307,50 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 	if (options->request != NULL)
 		ctx.ms = MIN(ctx.ms, request_remaining_ms(options->request) * 3 / 4 + 1);
 	if (load_inputs(&ctx, &diag) != OK ||
-	    (ctx.policies.n != 0 && run_sandbox(&ctx, arena, &result, &diag) != OK))
+	    (ctx.policies.n != 0 && run_sandbox(&ctx, arena, &result, &diag) != OK)) {
 		result.findings = error_findings(arena, ROW_VERDICT_INCONCLUSIVE, diag.text);
+		result.may_pass_later = true;
+	}
 	map_fini(&ctx.bundles);
 	arena_free(ctx.arena);
 	wire_dry_run_read(result.findings, &findings);
 	if (row_enum_parse(ROW_ENUM_verdict, findings.verdict, &verdict))
 		result.verdict = (enum row_verdict)verdict;
 	result.reason = findings.reason;
+	result.may_pass_later &= result.verdict == ROW_VERDICT_INCONCLUSIVE;
 	if (findings.unstressed != 0 && options->request != NULL)
-		request_add_note(options->request, "the dry run skipped the stress tests of %llu "
-		    "objects at its time limit", (unsigned long long)findings.unstressed);
+		request_add_note(options->request, "the stress tests cover the most affected "
+		    "objects, and leave out %llu", (unsigned long long)findings.unstressed);
+	if (result.settings.len != 0 && options->request != NULL && options->spec == NULL)
+		request_add_note(options->request, "changed settings of " STR_FMT,
+		    STR_ARG(result.settings));
 	if (result.verdict == ROW_VERDICT_PASSED && findings.differences.len == 0)
 		result.findings = VALUE_UNDEF;
 	return result;
+}
+
+void
+dry_run_refuse(struct request *request, const struct dry_run_result *result)
+{
+	const char *text = arena_printf(request->arena, HELD_CHANGE_MESSAGE STR_FMT "%s" STR_FMT,
+	    STR_ARG(result->reason), result->settings.len == 0 ? "" : "\nChanged settings of ",
+	    STR_ARG(result->settings));
+	const int room = DIAG_TEXT_MAX - (int)sizeof("...");
+
+	request_fail(request, ERR_REFUSED, "%.*s%s", room, text,
+	    strlen(text) > (size_t)room ? "..." : "");
+}
+
+struct value
+spec_with_field_of(struct arena *arena, struct value spec, const char *name, struct value other)
+{
+	struct value_pair *pairs = arena_array(arena, spec.len + 1, sizeof(*pairs));
+	size_t n = 0;
+
+	for (uint32_t i = 0; i < spec.len; i++)
+		if (!str_eq_c(value_str(spec.pairs[i].key), name))
+			pairs[n++] = spec.pairs[i];
+	if (value_defined(wire_get(other, name)))
+		pairs[n++] = (struct value_pair){ value_string_c(name), wire_get(other, name) };
+	return value_object_from(pairs, n);
 }

@@ -1,17 +1,25 @@
-/* Dry run of a bundle or a document change against live input, before it takes effect. */
+/* Dry run of a changed bundle, document or spec against live input, before it takes effect. */
 #pragma once
 
 #include "controller/bundles/service.h"
 #include "opa/bundle/bundle.h"
 #include "storage/state/data_history.h"
 
+/* An edit of a target or circuit. */
+struct spec_change {
+	enum row_object kind;
+	struct value row; /* before the edit */
+	struct value spec; /* after it */
+};
+
 struct dry_run_options {
 	const struct bundle_service *service;
 	struct str region; /* that the change is for, or "*" */
-	/* The change is either a bundle with the digest of its archive, or a document. */
+	/* The change is a bundle with the digest of its archive, a document or a spec. */
 	const struct bundle *bundle;
 	const char *sha256;
 	const struct data_change *document;
+	const struct spec_change *spec;
 	struct value peaks; /* from the document's previous dry run, or undefined */
 	uint64_t percent; /* report changes larger than this; UINT64_MAX = default */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
@@ -20,10 +28,12 @@ struct dry_run_options {
 };
 
 struct dry_run_result {
-	/* Failed if the change would collapse a target, open a circuit or break an
-	 * evaluation. Inconclusive if that cannot be ruled out now. */
+	/* Failed if the change would collapse a target, open a circuit, break an evaluation
+	 * or make an outage worse. Inconclusive if that cannot be ruled out. */
 	enum row_verdict verdict;
 	struct str reason; /* empty if it passed */
+	bool may_pass_later; /* It is inconclusive for lack of metrics or time. */
+	struct str settings; /* the changed settings, by object; may be empty */
 	struct value findings; /* a wire_dry_run, or undefined if there is nothing to report */
 	/* The sizes that targets had before this and other recent changes shrank them, or
 	 * undefined. They expose a collapse in several steps. */
@@ -33,3 +43,10 @@ struct dry_run_result {
 /* Compares the decisions before and after the change for every affected target and
  * circuit. The result is allocated in `arena`. Blocks; call on a worker. */
 struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);
+
+/* Fails the request of a change that did not pass, with the findings and the remedy. */
+void dry_run_refuse(struct request *request, const struct dry_run_result *result);
+
+/* Returns `spec` with the field `name` as `other` has or lacks it, in `arena`. */
+struct value spec_with_field_of(struct arena *arena, struct value spec, const char *name,
+    struct value other);

@@ -1,4 +1,4 @@
-/* Judges the objects of a dry run: first all on live input, then under stress.
+/* Judges the objects of a dry run: all on live input, then the most affected under stress.
  *
  * Only a loss of capacity or availability fails a dry run, because documents also serve
  * as switches that add capacity in an emergency. Other large differences are listed. */
@@ -10,6 +10,7 @@
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "decision/rollout/difference.h"
+#include "decision/rollout/outage_risk.h"
 #include "decision/rollout/stress.h"
 
 enum {
@@ -17,8 +18,14 @@ enum {
 	LISTED_MAX = 20, /* differences that are listed */
 	REASON_FINDINGS_MAX = 3, /* findings that the reason quotes */
 	REASON_FINDING_BYTES = 300,
-	OBJECTS_MIN = 8, /* evaluated even if a stall has used up the time */
-	STRESS_CPU_S = 1, /* keeps a frequently polled document cheap */
+	/* Evaluation steps of the live pass, plus those for each object. That is enough for one
+	 * object at the limit of both sides, and for many times the library's policies. */
+	LIVE_FUEL = 3 * PIPELINE_FUEL,
+	OBJECT_FUEL = 100000,
+	/* Samples of each kind of object, which keep a large region's dry run within seconds. */
+	STRESSED_MAX = 32,
+	REQUEST_RULES_MAX = 1000,
+	STRESS_TOTAL_FUEL = 2 * STRESS_FUEL, /* Any one object may use up its own limit. */
 	PEAKS_MAX = 16, /* The targets that shrank most are tracked. */
 	PEAK_S = 600, /* Changes within this time count as one. */
 };
@@ -36,6 +43,7 @@ struct finding {
 	bool blind; /* This member has no metrics for the target yet. */
 	enum row_verdict verdict; /* pending if there is nothing to list */
 	const char *text; /* the reason for a verdict other than passed */
+	const char *settings; /* those that change, or "" */
 	struct peak peak; /* `replicas` is 0 unless the target has recently shrunk */
 };
 
@@ -44,15 +52,17 @@ struct run {
 	struct pipeline_tick *tick;
 	struct arena *arena, *scratch;
 	struct finding *findings;
-	size_t n, evaluated, stressed;
+	size_t n, evaluated, unstressed, n_circuits;
+	uint64_t fuel; /* spent */
+	bool out_of_fuel;
 	struct row_rollout_rules rules; /* the defaults */
 };
 
 /* Evaluation */
 
-/* Evaluates a target before the change, and after it if there is a `shadow`. */
 static struct pipeline_result
-evaluate_target(const struct run *run, const struct finding *f, struct pipeline_shadow *shadow)
+evaluate_target(const struct run *run, const struct finding *f, struct value row,
+    struct pipeline_shadow *shadow)
 {
 	struct pipeline_observed observed =
 	    windows_get_observed(run->options->service->windows, f->ref.key);
@@ -61,8 +71,15 @@ evaluate_target(const struct run *run, const struct finding *f, struct pipeline_
 
 	tick.active = f->object->versions[BEFORE];
 	tick.shadow = shadow;
-	pipeline_target(&tick, f->object->row, &observed, run->scratch, &result);
+	pipeline_target(&tick, row, &observed, run->scratch, &result);
 	return result;
+}
+
+static struct object_version
+get_version(const struct finding *f, int side)
+{
+	return (struct object_version){ f->object->versions[side].policy,
+		wire_get(f->object->rows[side], "spec") };
 }
 
 /* A dry run sees one moment, so it assumes that the target has traffic and needs the
@@ -70,13 +87,51 @@ evaluate_target(const struct run *run, const struct finding *f, struct pipeline_
 static void
 compare_target(const struct run *run, struct finding *f)
 {
-	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] };
-	struct pipeline_result result = evaluate_target(run, f, &shadow);
+	const struct object_version before = get_version(f, BEFORE), after = get_version(f, AFTER);
+	struct pipeline_shadow shadow = { .active = f->object->versions[AFTER] }, edited = shadow;
+	struct pipeline_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
 
+	if (run->options->spec != NULL) {
+		evaluate_target(run, f, f->object->rows[AFTER], &edited);
+		/* A spec has no results until the metrics that it names are collected. */
+		shadow.candidate_result = shadow.active_result.failure == PIPELINE_UNDEFINED ||
+		    edited.active_result.failure == PIPELINE_UNDEFINED ? shadow.active_result :
+		    edited.active_result;
+	}
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    shadow.active_result.settled, &f->difference);
 	f->difference.has_traffic = true;
-	f->blind = !result.evidence.warm && result.evidence.samples == 0;
+	f->blind = run->options->spec == NULL && !result.evidence.warm &&
+	    result.evidence.samples == 0;
+	f->settings = setting_changes(ROW_TARGET, f->ref.key, &before, &after, run->arena);
+}
+
+/* Returns the harm that the change would do in an outage, or NULL. */
+static const char *
+compare_circuit(struct run *run, struct finding *f)
+{
+	struct object_version sides[SIDES] = { get_version(f, BEFORE), get_version(f, AFTER) };
+	struct pipeline_tick tick = *run->tick;
+	const char *risk;
+
+	difference_of_circuit_rows(&tick, f->object->rows, f->object->versions, true,
+	    run->scratch, &f->difference);
+	for (int side = 0; side < SIDES && f->difference.settings[0] != '\0'; side++) {
+		struct pipeline_circuit_preview preview;
+
+		tick.active = f->object->versions[side];
+		pipeline_preview_circuit(&tick, f->object->rows[side], run->scratch, &preview);
+		sides[side].call_settings = preview.call_settings;
+	}
+	f->settings = setting_changes(ROW_CIRCUIT, f->ref.key, &sides[BEFORE], &sides[AFTER],
+	    run->arena);
+	risk = outage_risk_of_call_settings(sides[BEFORE].call_settings,
+	    sides[AFTER].call_settings, run->scratch);
+	if (risk != NULL)
+		return arena_printf(run->arena, "in an outage, callers may retry more or lose a "
+		    "limit: %s", risk);
+	return run->n_circuits++ >= REQUEST_RULES_MAX ? NULL : outage_risk_of_request_rules(&tick,
+	    f->ref.key, &sides[BEFORE], &sides[AFTER], run->scratch);
 }
 
 /* Judgment */
@@ -138,20 +193,22 @@ capacity(const struct difference *d, int side)
 }
 
 static void
-compare_live(const struct run *run, struct finding *f)
+compare_live(struct run *run, struct finding *f)
 {
 	struct difference *d = &f->difference;
 	uint64_t percent = run->options->percent;
+	const char *risk = NULL;
 
 	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
 	if (f->object->kind == ROW_TARGET) {
 		compare_target(run, f);
 		track_peak(run, f);
 	} else {
-		difference_of_circuit(run->tick, f->object->row, f->object->versions, true,
-		    run->scratch, d);
+		risk = compare_circuit(run, f);
 	}
 	f->text = find_harm(run, f);
+	if (f->text == NULL)
+		f->text = risk;
 	if (f->text != NULL)
 		f->verdict = ROW_VERDICT_FAILED;
 	else if (d->failures[BEFORE] == PIPELINE_OK && (d->failures[AFTER] != PIPELINE_OK ||
@@ -166,7 +223,7 @@ require_metrics(const struct run *run, struct finding *f)
 {
 	struct row_target target;
 
-	row_target_read(f->object->row, &target);
+	row_target_read(f->object->rows[BEFORE], &target);
 	if (f->text != NULL || !f->blind ||
 	    f->difference.results[BEFORE] != f->difference.results[AFTER] ||
 	    !difference_is_collapse(&run->rules, target.desired, target.spec.min))
@@ -175,27 +232,71 @@ require_metrics(const struct run *run, struct finding *f)
 	f->text = "the change may remove replicas, and the leader has no metrics yet";
 }
 
+/* Returns the row from which the stress tests start. They model one set of metrics, and a
+ * target's `max` is meant to limit a peak, so only what configures the policy may differ. */
+static struct value
+stress_baseline(const struct run *run, const struct dry_run_object *object)
+{
+	static const char *const fields[] = { "settings", "parameters", "labels" };
+	struct value spec = wire_get(object->rows[AFTER], "spec");
+
+	if (object->kind == ROW_CIRCUIT || run->options->spec == NULL)
+		return object->rows[BEFORE];
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+		spec = spec_with_field_of(run->scratch, spec, fields[i],
+		    wire_get(object->rows[BEFORE], "spec"));
+	return value_object_with(run->scratch, object->rows[BEFORE], value_string_c("spec"), spec);
+}
+
 static void
-compare_under_stress(const struct run *run, struct finding *f)
+compare_under_stress(struct run *run, struct finding *f)
 {
 	struct stress_subject subject = { .tick = run->tick, .kind = f->object->kind,
-		.row = f->object->row, .active = f->object->versions[BEFORE],
+		.row = stress_baseline(run, f->object), .active = f->object->versions[BEFORE],
+		.candidate_spec = wire_get(f->object->rows[AFTER], "spec"),
 		.candidate = f->object->versions[AFTER], .only_outages = true };
 	struct stress_result result;
 
-	/* A first bundle is meant to differ from the built-in policy. */
-	if (f->verdict == ROW_VERDICT_FAILED || subject.active.policy == NULL)
+	if (run->options->spec != NULL && value_eq(subject.row, f->object->rows[AFTER]))
 		return;
 	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
 	if (subject.kind == ROW_TARGET)
-		subject.input = evaluate_target(run, f, NULL).input;
+		subject.input = evaluate_target(run, f, subject.row, NULL).input;
 	stress_test(&subject, run->scratch, &result);
-	if (result.verdict == ROW_VERDICT_FAILED) {
-		f->verdict = result.verdict;
+	run->fuel += result.fuel;
+	if (result.verdict != ROW_VERDICT_PASSED) {
+		/* Waiting changes neither a trade-off nor the number of steps. */
+		f->verdict = ROW_VERDICT_FAILED;
 		/* The summary starts with the object's name. */
 		f->text = arena_strdup(run->arena, strchr(result.summary, ' ') + 1);
-	} else if (result.shrinks || result.verdict != ROW_VERDICT_PASSED) {
+	} else if (result.shrinks) {
 		require_metrics(run, f);
+	}
+}
+
+static void
+stress_sample(struct run *run)
+{
+	size_t n_targets = 0, n_circuits = 0;
+
+	run->fuel = 0;
+	for (size_t i = 0; i < run->evaluated && !run->out_of_fuel; i++) {
+		struct finding *f = &run->findings[i];
+		size_t *n_stressed = f->object->kind == ROW_TARGET ? &n_targets : &n_circuits;
+
+		/* A first bundle is meant to differ from the built-in policy. */
+		if (f->verdict == ROW_VERDICT_FAILED ||
+		    (run->options->spec == NULL && f->object->versions[BEFORE].policy == NULL))
+			continue;
+		if ((*n_stressed)++ >= STRESSED_MAX) {
+			run->unstressed++;
+			require_metrics(run, f);
+		} else if (run->fuel > STRESS_TOTAL_FUEL) {
+			run->out_of_fuel = true;
+		} else {
+			compare_under_stress(run, f);
+		}
+		arena_reset(run->scratch);
 	}
 }
 
@@ -216,12 +317,18 @@ remaining_share(const struct finding *f)
 	return f->peak.replicas == 0 ? 1 : f->difference.results[AFTER] / (double)f->peak.replicas;
 }
 
+/* Orders the targets that shrink most first, and then the objects whose settings change. */
 static int
-compare_shrinkage(const void *left, const void *right)
+compare_effect(const void *left, const void *right)
 {
-	double a = remaining_share(left), b = remaining_share(right);
+	const struct finding *x = left, *y = right;
+	double a = remaining_share(x), b = remaining_share(y);
 
-	return (a > b) - (a < b);
+	if (a != b)
+		return a < b ? -1 : 1;
+	if ((x->settings[0] == '\0') != (y->settings[0] == '\0'))
+		return x->settings[0] == '\0' ? 1 : -1;
+	return compare_severity(x, y);
 }
 
 static struct value
@@ -230,7 +337,7 @@ peaks_value(const struct run *run)
 	struct value *items = arena_array(run->arena, PEAKS_MAX, sizeof(*items));
 	size_t n = 0;
 
-	qsort(run->findings, run->evaluated, sizeof(*run->findings), compare_shrinkage);
+	qsort(run->findings, run->evaluated, sizeof(*run->findings), compare_effect);
 	for (; n < run->evaluated && n < PEAKS_MAX && remaining_share(&run->findings[n]) < 1; n++) {
 		const struct peak *peak = &run->findings[n].peak;
 
@@ -257,8 +364,44 @@ build_reason(const struct run *run)
 	if (n > REASON_FINDINGS_MAX)
 		return arena_printf(run->arena, "%s; and %zu more", reason,
 		    n - REASON_FINDINGS_MAX);
-	return n != 0 || run->evaluated == run->n ? reason : arena_printf(run->arena,
-	    "the dry run reached its time limit after %zu of %zu objects", run->evaluated, run->n);
+	return n != 0 || !run->out_of_fuel ? reason :
+	    "the dry run did not finish: the policy needs too many evaluation steps";
+}
+
+static int
+compare_settings(const void *left, const void *right)
+{
+	const struct finding *a = left, *b = right;
+	int order = strcmp(a->settings, b->settings);
+
+	return order != 0 ? order : str_cmp(a->ref.key, b->ref.key);
+}
+
+/* Lists the changed settings, once for all objects that have the same changes. */
+static const char *
+settings_text(const struct run *run)
+{
+	const struct finding *all = run->findings;
+	struct buf text = { 0 };
+	size_t listed = 0;
+
+	qsort(run->findings, run->evaluated, sizeof(*all), compare_settings);
+	for (size_t i = 0, end = 0; i < run->evaluated; i = end) {
+		while (end < run->evaluated && strcmp(all[i].settings, all[end].settings) == 0)
+			end++;
+		if (all[i].settings[0] == '\0')
+			continue;
+		if (listed++ == LISTED_MAX) {
+			buf_printf(&text, "; and of %zu more objects", run->evaluated - i);
+			break;
+		}
+		buf_printf(&text, "%s" STR_FMT, listed == 1 ? "" : "; of ",
+		    STR_ARG(all[i].ref.key));
+		if (end - i > 1)
+			buf_printf(&text, " and %zu more", end - i - 1);
+		buf_printf(&text, ": %s", all[i].settings);
+	}
+	return buf_cstr(&text);
 }
 
 static const char *
@@ -279,8 +422,7 @@ findings_value(const struct run *run)
 {
 	struct arena *arena = run->arena;
 	struct value *rows = arena_array(arena, LISTED_MAX, sizeof(*rows));
-	enum row_verdict verdict = run->evaluated < run->n ? ROW_VERDICT_INCONCLUSIVE :
-	    ROW_VERDICT_PASSED;
+	enum row_verdict verdict = run->out_of_fuel ? ROW_VERDICT_INCONCLUSIVE : ROW_VERDICT_PASSED;
 	size_t n = 0, listed = 0;
 
 	qsort(run->findings, run->evaluated, sizeof(*run->findings), compare_severity);
@@ -300,43 +442,36 @@ findings_value(const struct run *run)
 	    .more = wire_u64(arena, n - listed),
 	    .evaluated = wire_u64(arena, run->evaluated),
 	    .skipped = wire_u64(arena, run->n - run->evaluated),
-	    .unstressed = wire_u64(arena, run->evaluated - run->stressed),
+	    .unstressed = wire_u64(arena, run->unstressed),
 	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
 	    .reason = row_text(str_from_c(build_reason(run)))));
 }
 
-static bool
-has_time(int64_t cpu_ns, int64_t end_ns)
-{
-	return clock_process_ns() < cpu_ns && clock_mono_ns() < end_ns;
-}
-
 struct value
 dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *tick,
-    const struct dry_run_object objects[], size_t n, int64_t end_ns, struct value *ret_peaks)
+    const struct dry_run_object objects[], size_t n)
 {
 	struct run run = { options, tick, arena_new(), arena_new(), .n = n };
-	int64_t cpu_ns = DRY_RUN_CPU_S * NS_PER_S;
+	struct value peaks, findings;
 
 	row_rollout_rules_read(VALUE_UNDEF, &run.rules);
 	run.findings = arena_array(run.arena, n + 1, sizeof(*run.findings));
-	for (; run.evaluated < n && (run.evaluated < OBJECTS_MIN || has_time(cpu_ns, end_ns));
-	    run.evaluated++) {
+	tick->fuel_used = &run.fuel;
+	for (; run.evaluated < n && run.fuel <= LIVE_FUEL + n * OBJECT_FUEL; run.evaluated++) {
 		struct finding *f = &run.findings[run.evaluated];
 
 		*f = (struct finding){ .object = &objects[run.evaluated] };
-		row_object_ref_read(f->object->row, &f->ref);
+		row_object_ref_read(f->object->rows[BEFORE], &f->ref);
 		compare_live(&run, f);
 		arena_reset(run.scratch);
 	}
-	/* This sorts the targets that shrink most to the front, where time suffices. */
-	*ret_peaks = peaks_value(&run);
-	cpu_ns = MIN(cpu_ns, clock_process_ns() + STRESS_CPU_S * NS_PER_S);
-	for (; run.stressed < run.evaluated && has_time(cpu_ns, end_ns); run.stressed++) {
-		compare_under_stress(&run, &run.findings[run.stressed]);
-		arena_reset(run.scratch);
-	}
-	for (size_t i = run.stressed; i < run.evaluated; i++)
-		require_metrics(&run, &run.findings[i]);
-	return findings_value(&run);
+	run.out_of_fuel = run.evaluated < n;
+	/* This sorts the most affected objects to the front, where the sample is taken. */
+	peaks = peaks_value(&run);
+	stress_sample(&run);
+	tick->fuel_used = NULL;
+	findings = findings_value(&run);
+	return wire_object(run.arena, (struct wire_field[]){ { "findings", findings },
+	    { "peaks", peaks }, { "settings", value_string_c(settings_text(&run)) },
+	    { "may_pass_later", value_bool(!run.out_of_fuel) }, { NULL, VALUE_UNDEF } });
 }

@@ -5,18 +5,24 @@
 #include "controller/bundles/dry_run.h"
 #include "decision/pipeline/pipeline.h"
 
-enum { DRY_RUN_CPU_S = 3 };
 enum { BEFORE, AFTER, SIDES }; /* of a change */
 
 /* A target or circuit that the change affects. */
 struct dry_run_object {
 	enum row_object kind;
-	struct value row;
+	struct value rows[SIDES];
 	const struct pipeline_active *versions; /* one for each side */
 };
 
-/* Evaluates the objects on the windows of `tick` until the monotonic time `end_ns`, or
- * until the process has used DRY_RUN_CPU_S. Returns a wire_dry_run, and stores
- * dry_run_result.peaks. */
+/* The output of the sandbox, with the members of struct dry_run_result. */
+#define DRY_RUN_OUTPUT(FIELD) \
+	FIELD(findings, MAP, REQUIRED, "a wire_dry_run") \
+	FIELD(peaks, LIST, OPTIONAL, "earlier sizes of the targets that shrink") \
+	FIELD(settings, STR, OPTIONAL, "changed settings") \
+	FIELD(may_pass_later, BOOL, OPTIONAL, "only metrics are missing")
+WIRE_STRUCT(dry_run_output, DRY_RUN_OUTPUT)
+
+/* Evaluates the objects on the windows of `tick`, within a number of steps that depends only
+ * on `n`. Returns a dry_run_output. */
 struct value dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *tick,
-    const struct dry_run_object objects[], size_t n, int64_t end_ns, struct value *ret_peaks);
+    const struct dry_run_object objects[], size_t n);

@@ -3,9 +3,9 @@
  * log in chunks, and a last command turns them into a version. Pushes of
  * identical bytes share their chunks.
  *
- * Activation includes a dry run on live input. Its findings are advisory,
- * unless the client set `careful`: then they are returned and nothing changes.
- * No user sees the findings for a polled bundle, so a harmful one is held unless it is staged.
+ * Activation includes a dry run on live input. A version that does not pass it needs an
+ * approval, unless a rollout judges it. A client's version is then refused, and a polled one is
+ * stored as held. With `careful`, harmless findings are also returned and nothing changes.
  * A rollback only has its signature verified (reactivate.c). */
 #include <stdio.h>
 
@@ -264,12 +264,16 @@ needs_confirmation(const struct push *push)
 	return true;
 }
 
-/* Returns true for a polled bundle that must not be activated at once. */
+/* Returns true for a bundle that must not be activated without an approval. Only a rollout
+ * with a live step repeats the checks of the dry run. */
 static bool
 must_hold(const struct push *push)
 {
-	return push->source_revision != 0 && !value_defined(push->plan.rules) &&
-	    push->dry_run.verdict > ROW_VERDICT_PASSED;
+	struct row_rollout_rules rules;
+
+	row_rollout_rules_read(push->plan.rules, &rules);
+	return push->dry_run.verdict > ROW_VERDICT_PASSED && push->args.approve.len == 0 &&
+	    (!value_defined(push->plan.rules) || rules.shadow_s + rules.canary_s == 0);
 }
 
 static void
@@ -283,10 +287,6 @@ on_committed(enum err e, const struct state_result *result, void *data)
 		request_add_note(push->request, "version %llu is being rolled "
 		    "out in steps: see `regent rollout status`",
 		    (unsigned long long)done.version);
-	else if (done.activation != 0 && push->dry_run.verdict == ROW_VERDICT_FAILED)
-		request_add_note(push->request, "this version is active although its dry run "
-		    "failed: undo it with `regent bundle rollback`, and stage later ones with "
-		    "`regent region set REGION --staging on`");
 	if (e != OK || result->code != OK)
 		fail_proposal(push, e, result);
 	else
@@ -367,6 +367,10 @@ propose(struct push *push, const struct state_command *command)
 	struct str baseline = push->plan.baseline;
 
 	push->command = *command;
+	if (must_hold(push)) {
+		submit(push, &push->command, on_committed);
+		return;
+	}
 	/* In a mixed cluster an approval is refused rather than dropped. */
 	if (push->args.approve.len != 0 ||
 	    replica_members_support(request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
@@ -410,7 +414,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
 	    .review = !must_hold(push) ? VALUE_UNDEF : wire_object(arena, (struct wire_field[]){
 		{ "held", value_string(push->dry_run.reason) }, { NULL, VALUE_UNDEF } }),
-	    .rules = push->plan.rules,
+	    .rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
 	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
 	propose(push, &command);
@@ -445,9 +449,14 @@ finish_early(struct push *push)
 		    "a member runs an older "
 		    "version that does not support rollouts: upgrade it first");
 	/* The next poll tries again. */
-	if (must_hold(push) && push->dry_run.verdict == ROW_VERDICT_INCONCLUSIVE)
+	if (must_hold(push) && push->source_revision != 0 && push->dry_run.may_pass_later)
 		validation_fail(&push->validation, ERR_BUSY, STR_FMT,
 		    STR_ARG(push->dry_run.reason));
+	if (push->validation.code == OK && must_hold(push) && push->source_revision == 0 &&
+	    !push->args.dry_run) {
+		dry_run_refuse(request, &push->dry_run);
+		return true;
+	}
 	if (push->validation.code == OK)
 		return finish_dry_run(push) || needs_confirmation(push);
 	log_info("rejected bundle: user=" STR_FMT " error=%s",

@@ -1,4 +1,4 @@
-/* The bundle service: admission control for policy bundles and data documents.
+/* The bundle service: admission control for policy bundles, data documents and specs.
  *
  * Nothing reaches the Raft log before it has been compiled and tested in a
  * sandbox, and a failure leaves the previous version active. Call all functions
@@ -27,6 +27,13 @@ void bundle_start_rollout(struct bundle_service *service,
  * the region, and responds. `args` must live as long as the request. */
 void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
+
+typedef void spec_admitted_fn(struct request *request);
+
+/* Calls `admitted` if the request's valid `spec` creates an object, passes its dry run or is
+ * approved, and otherwise fails the request. An approval is added to the request's `note`. */
+void spec_admit(struct bundle_service *service, struct request *request, enum row_object kind,
+    spec_admitted_fn *admitted);
 
 /* Adds a note to the response if the region polls a bundle source, because the
  * next new bundle there replaces the operator's choice. */

@@ -13,9 +13,16 @@ circuit_view(struct request *request, struct value row)
 }
 
 static void
+propose_circuit(struct request *request)
+{
+	propose_args(request, STATE_PUT_CIRCUIT);
+}
+
+static void
 run_circuit_put(struct request *request)
 {
-	put_object(request, STATE_PUT_CIRCUIT, state_check_circuit);
+	if (check_object(request, STATE_PUT_CIRCUIT, state_check_circuit))
+		spec_admit(get_handlers(request)->bundles, request, ROW_CIRCUIT, propose_circuit);
 }
 
 static void

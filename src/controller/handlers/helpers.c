@@ -92,18 +92,20 @@ show_key(struct request *request, enum state_table table, row_view_fn *convert)
 		show_row(request, table, request->routing.key, convert);
 }
 
-/* The state machine rejects unknown arguments, so `new_region`, which only the
- * typo check uses, is removed. */
+/* The state machine rejects unknown arguments, so those that only the typo check and
+ * the admission of specs use are removed. */
 void
 propose_args(struct request *request, enum state_command_kind kind)
 {
 	struct value args = request->args;
 	struct value_pair *pairs = arena_array(request->arena, args.len,
 	    sizeof(*pairs));
+	bool is_spec = kind == STATE_PUT_TARGET || kind == STATE_PUT_CIRCUIT;
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < args.len; i++)
-		if (!value_eq(args.pairs[i].key, value_string_c("new_region")))
+		if (!value_eq(args.pairs[i].key, value_string_c("new_region")) &&
+		    !(is_spec && value_eq(args.pairs[i].key, value_string_c("approve"))))
 			pairs[n++] = args.pairs[i];
 	request_propose(request, kind, value_object_sorted(pairs, n));
 }
@@ -134,14 +136,6 @@ check_object(struct request *request, enum state_command_kind kind,
 		return true;
 	}
 	return false;
-}
-
-void
-put_object(struct request *request, enum state_command_kind kind,
-    enum err (*check)(struct value spec, struct diag *diag))
-{
-	if (check_object(request, kind, check))
-		propose_args(request, kind);
 }
 
 void

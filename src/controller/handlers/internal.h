@@ -56,6 +56,7 @@ RPC_ARGS(list_args, LIST_ARGS)
  * machine checks the others. */
 #define CREATE_ARGS(FIELD) \
 	FIELD(spec, MAP, OPTIONAL, "specification of the object") \
+	FIELD(approve, STR, OPTIONAL, "reason to apply a spec that would be held") \
 	FIELD(url, STR, OPTIONAL, "source URL") \
 	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
 	    "allow an unknown region")
@@ -96,12 +97,8 @@ void propose_with_default_region(struct request *request,
 void propose_in_known_region(struct request *request,
     enum state_command_kind kind);
 
-/* Returns true if put_object() would propose the object, and fails the request otherwise. */
+/* Returns true if the `spec` argument is valid and authorized, and fails the request otherwise. */
 bool check_object(struct request *request, enum state_command_kind kind,
-    enum err (*check)(struct value spec, struct diag *diag));
-
-/* Validates the `spec` argument with `check` and proposes a target or circuit. */
-void put_object(struct request *request, enum state_command_kind kind,
     enum err (*check)(struct value spec, struct diag *diag));
 
 /* Checks the region and URL of a polled source, records which pull tokens it may

@@ -118,7 +118,7 @@ check_held_change(struct health_scan *scan, struct value value)
 	    .remedy = "Publish a corrected version, or approve this one if it is intended.",
 	    .command = row.path.len == 0 ?
 		arena_printf(arena, "regent bundle activate --region '" STR_FMT
-		    "' --version %llu", STR_ARG(row.region), version) :
+		    "' --version %llu --approve TEXT", STR_ARG(row.region), version) :
 		arena_printf(arena, "regent data approve " STR_FMT " --region '" STR_FMT
 		    "' --version %llu --reason TEXT", STR_ARG(row.path), STR_ARG(row.region),
 		    version) });

@@ -4,11 +4,14 @@
 #define PUSH "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
 	"\"client\":\"c\",\"seq\":3}"
 
+#define APPROVED ",\"approve\":\"intended\""
+
 static void
 push_replicas(const char *replicas, const char *more)
 {
 	send_command(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{"
-	    "\"region\":\"eu\"%s}}", more), bundle_with_padding(replicas, 0));
+	    "\"region\":\"eu\"%s},\"timeout_ms\":600000}", more),
+	    bundle_with_padding(replicas, 0));
 	run_jobs();
 	log_apply_all();
 	expect_outcome(OK, NULL);
@@ -154,7 +157,7 @@ expect_difference(const char *now, const char *then)
 }
 
 static void
-differences_are_reported_but_do_not_block(void **state)
+approved_differences_are_reported(void **state)
 {
 	uint64_t before;
 
@@ -167,9 +170,9 @@ differences_are_reported_but_do_not_block(void **state)
 	push_replicas("6", "");
 	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
-	push_replicas("3", ",\"change\":40");
+	push_replicas("3", ",\"change\":40" APPROVED);
 	expect_difference("6", "3");
-	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", "");
+	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", APPROVED);
 	expect_difference("3", "desired_replicas has type string; expected a number");
 	assert_int_equal(active(), before + 3);
 }
@@ -184,7 +187,7 @@ newly_undefined_result_is_reported(void **state)
 	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("trial"))));
 	push_replicas("3", "");
-	push_replicas("input.metrics.load", "");
+	push_replicas("input.metrics.load", APPROVED);
 	expect_difference("3", "the policy returned no result");
 }
 
@@ -240,7 +243,7 @@ differences_are_ranked_and_truncated(void **state)
 		put_target(m.f, arena_printf(m.f->arena,
 		    "eu/shop/deployment/t%d", i), 1, 9);
 	push_replicas("3", "");
-	push_replicas("object.get({\"t7\": \"x\"}, input.deployment, 9)", "");
+	push_replicas("object.get({\"t7\": \"x\"}, input.deployment, 9)", APPROVED);
 	assert_int_equal(dry_run_field("differs").len, 20);
 	first = value_get(dry_run_field("differs").items[0], value_string_c("key"));
 	assert_true(str_eq_c(value_str(first), "eu/shop/deployment/t7"));
@@ -261,7 +264,7 @@ push_circuit_rule(const char *rule)
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"" APPROVED "}}",
 	    keep(archive.data, archive.len));
 	buf_fini(&archive);
 	run_jobs();
@@ -458,7 +461,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_COMMANDS(differences_are_reported_but_do_not_block),
+		WITH_COMMANDS(approved_differences_are_reported),
 		WITH_COMMANDS(
 		    newly_undefined_result_is_reported),
 		WITH_COMMANDS(

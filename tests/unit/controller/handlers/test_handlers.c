@@ -257,6 +257,7 @@ unknown_references_produce_notes(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{"
 		    "\"min\":1,\"max\":2,%s}", rows[i].spec);
+		run_jobs();
 		log_apply();
 		expect_outcome(OK, rows[i].expected);
 		assert_int_equal(m.response.text.len == 0,

@@ -1,0 +1,156 @@
+"""Property test of admission: a change gets the same verdict as a spec, through `regent apply`,
+as a bundle and as a document. tests/kubernetes/test_custom_resources.py has the last path.
+"""
+import json
+import random
+
+import pytest
+from conftest import running_fleet
+from fleet import FAST_ELECTION, OK, REFUSED, write
+
+SEED = 1
+PATHS = ("put", "apply", "bundle", "document")
+CALLS = {"timeout_ms": 2000, "max_concurrency": 100, "retries": {"max": 2, "backoff_ms": 100},
+         "retry_budget": {"ratio": 0.2, "min_per_second": 1}}
+PAY = {"service": "pay"}
+OPEN = "open := input.metrics.error_rate >= 0.1"
+
+
+@pytest.fixture(scope="module")
+def fleet():
+    with running_fleet(0, *FAST_ELECTION, "--scaling-interval", "1000") as fleet:
+        fleet.any().approves_holds = False
+        yield fleet
+
+
+def run(fleet, *args, stdin=None):
+    return fleet.any().regent(*args, stdin=json.dumps(stdin), timeout="120s")
+
+
+def push(fleet, folder, region, rules, *args, package="circuit_breaker"):
+    write(str(folder / region), "policy.rego", f"package {package}\n\n{rules}\n")
+    return run(fleet, "bundle", "push", str(folder / region), "--region", region, *args)
+
+
+def assert_held(result, *texts):
+    assert result.code == REFUSED and "the change is held" in result.err, result
+    assert all(text in result.err for text in texts), result
+
+
+def changed(edits):
+    """Returns CALLS with the dotted names set, or removed by None."""
+    calls = json.loads(json.dumps(CALLS))
+    for name, value in edits.items():
+        *group, field = name.split(".")
+        parent = calls[group[0]] if group else calls
+        parent[field] = value
+        if value is None:
+            del parent[field]
+    return calls
+
+
+def harmless(rng):
+    return {"timeout_ms": rng.randint(300, 1900), "max_concurrency": rng.randint(101, 300),
+            "retries.max": 1, "retries.backoff_ms": rng.randint(101, 200),
+            "retry_budget.ratio": rng.randint(1, 19) / 100, "custom": {"n": rng.random()}}
+
+
+def harmful(rng):
+    return [("retries.max", rng.randint(3, 10)), ("retries.non_idempotent", True),
+            ("retries.on", ["5xx"]), ("retry_budget.ratio", rng.randint(3, 10) / 10),
+            ("retry_budget.min_per_second", rng.randint(2, 99)), ("timeout_ms", None),
+            ("max_concurrency", None), ("timeout_ms", rng.randint(1, 9))]
+
+
+class Path:
+    """A region whose circuit gets its call settings in one way."""
+
+    def __init__(self, fleet, folder, name):
+        self.fleet, self.folder, self.name = fleet, folder, name
+        self.key = f"{name}/shop/circuit/pay"
+        assert self.send(CALLS).code == OK
+        if name == "document":
+            assert push(fleet, folder, name, f"{OPEN}\nsettings := data.external.calls").code == OK
+        if name in ("bundle", "document"):
+            assert run(fleet, "circuit", "put", self.key, "-", stdin=PAY).code == OK
+
+    def send(self, calls, *args):
+        if self.name == "put":
+            return run(self.fleet, "circuit", "put", self.key, "-", *args, stdin=PAY | calls)
+        if self.name == "apply":
+            return run(self.fleet, "apply", "-f", "-", "--create-region", *args,
+                       stdin={"circuits": {self.key: PAY | calls}})
+        if self.name == "bundle":
+            return push(self.fleet, self.folder, self.name,
+                        f"{OPEN}\nsettings := {json.dumps(calls)}", *args)
+        return run(self.fleet, "data", "put", "calls", "-", "--region", self.name, *args,
+                   stdin=calls)
+
+
+@pytest.mark.parametrize("name", PATHS)
+def test_every_path_holds_harmful_changes_and_no_others(fleet, tmp_path, name):
+    rng, path = random.Random(SEED), Path(fleet, tmp_path, name)
+
+    def some_harmless():
+        return dict(rng.sample(sorted(harmless(rng).items()), rng.randint(1, 3)))
+    # Each verdict also shows that the holds before it have changed nothing.
+    for setting, value in harmful(rng):
+        edits = {**some_harmless(), setting: value}
+        assert_held(path.send(changed(edits)), *edits)
+    for _ in range(3):
+        result = path.send(changed(some_harmless()))
+        assert result.code == OK, result
+        assert path.send(CALLS, "--approve", "back to the start").code == OK
+    record = run(fleet, "data", "history", "calls", "--region", name, "--json") \
+        if name == "document" else run(fleet, "audit", "list", "--limit", "1", "--json")
+    assert "back to the start" in record.out, record
+
+
+def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_path):
+    key, spec = "size/shop/deployment/web", {"min": 1, "max": 60, "parameters": {"n": 12}}
+
+    def put(*args, **edits):
+        return run(fleet, "target", "put", key, "-", *args, stdin={**spec, **edits})
+    assert push(fleet, tmp_path, "size", "desired_replicas := input.spec.parameters.n",
+                package="scaling").code == OK
+    assert put(replicas=12).code == OK
+    assert_held(put(max=1), "12 -> 1")
+    assert_held(put(parameters={"n": 2}), "12 -> 2")
+    assert_held(put(settings={"max": 2, "cooldown_s": 7}), "12 -> 2", "cooldown_s 0 -> 7")
+    for edits in ({"max": 20}, {"min": 4}, {}, {"labels": {"team": "shop"}},
+                  {"settings": {"scale_down_stabilization_s": 60}}, {"paused_replicas": 0}):
+        result = put(**edits)
+        assert result.code == OK, result
+    assert put("--approve", "the shop is closed", max=1).code == OK
+
+
+def test_rules_that_matter_only_in_an_outage_are_held(fleet, tmp_path):
+    def send(role="admin", threshold=0.1, retries=1, more="", args=()):
+        return push(fleet, tmp_path, "rules", f"""{more}
+open := input.metrics.error_rate >= {threshold}
+default allow := false
+allow if input.metrics.error_rate < {threshold}
+allow if {{ some role in input.request.roles; role == "{role}" }}
+settings := {{"retries": {retries}}} if input.metrics.error_rate > 0.5
+else := {{"retries": 1}}""", *args)
+    assert send().code == OK
+    assert run(fleet, "circuit", "put", "rules/shop/circuit/pay", "-", stdin=PAY).code == OK
+    assert_held(send(role="guest"), "per-request")
+    assert_held(send(retries=9), "calls fail", "retries.max 1 -> 9")
+    assert_held(send(retries=9, args=("--shadow", "0", "--canary", "0")), "retries.max")
+    result = send(threshold=0.15, more="unrelated := [x | some x in input.labels]")
+    assert result.code == OK, result
+    assert send(role="guest", args=("--approve", "intended")).code == OK
+    assert run(fleet, "bundle", "rollback", "--region", "rules").code == OK
+    assert_held(run(fleet, "bundle", "activate", "--region", "rules", "--version", "3"))
+
+
+def test_dry_run_that_runs_out_of_steps_is_held(fleet, tmp_path):
+    # The call is charged for the whole list, but takes no time: it ends at the first item.
+    rules = """networks := split(sprintf("%%9999s", [""]), " ")
+merges(_) if net.cidr_merge(networks)
+desired_replicas := 2 + count([i | some i in numbers.range(input.spec.min, %d); merges(i)])"""
+    assert push(fleet, tmp_path, "slow", rules % 1, package="scaling").code == OK
+    assert run(fleet, "target", "put", "slow/shop/deployment/web", "-",
+               stdin={"min": 1, "max": 9}).code == OK
+    assert_held(push(fleet, tmp_path, "slow", rules % 20, package="scaling"), "evaluation steps")
