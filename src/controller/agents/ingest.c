@@ -102,16 +102,43 @@ own_results(struct agent_server *server, struct arena *arena, struct str agent,
 	return value_array(own.items, own.n);
 }
 
-/* Returns true if the spec lets the agent report the target's metrics. */
+/* Returns true if a spec with this `agents` field lets the agent report on its object. */
 static bool
-may_report(const struct row_target *target, struct str agent)
+may_report(struct value agents, struct str agent)
 {
-	struct value agents = target->spec.agents;
-
 	for (uint32_t i = 0; agents.tag == VALUE_ARRAY && i < agents.len; i++)
 		if (value_eq(agents.items[i], value_string(agent)))
 			return true;
 	return agents.len == 0;
+}
+
+/* Returns the local breakers of the circuits on which the agent may report. */
+static struct value
+own_breakers(struct agent_server *server, struct arena *arena, struct str agent,
+    struct value list)
+{
+	VEC(struct value) own = { 0 };
+
+	if (list.tag != VALUE_ARRAY)
+		return list;
+	for (uint32_t i = 0; i < list.len; i++) {
+		struct wire_local_breaker breaker;
+		struct row_circuit circuit;
+		struct value row;
+		ptrdiff_t at;
+
+		wire_local_breaker_read(list.items[i], &breaker);
+		at = str_find(breaker.key, STR("@"), 0);
+		if (at >= 0)
+			breaker.key.len = (size_t)at;
+		if (state_get(server->view, STATE_TABLE_CIRCUIT, breaker.key, arena, &row,
+			NULL) != OK)
+			continue;
+		row_circuit_read(row, &circuit);
+		if (may_report(circuit.spec.agents, agent))
+			avec_push(arena, &own, list.items[i]);
+	}
+	return value_array(own.items, own.n);
 }
 
 /* Passes on the keys of a report's `wake` list that the agent may report. */
@@ -136,7 +163,7 @@ wake_targets(struct agent_server *server, const struct agent_peer *peer,
 			NULL) != OK)
 			row = VALUE_UNDEF;
 		row_target_read(row, &target);
-		if (pipeline_can_wake(&target) && may_report(&target, report->agent))
+		if (pipeline_can_wake(&target) && may_report(target.spec.agents, report->agent))
 			windows_wake(server->windows, key);
 		arena_free(arena);
 	}
@@ -262,6 +289,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	msg.hooks = own_results(server, arena, agent, msg.hooks);
 	actuation_status_update(server->registry, &msg,
 	    replica_revision(server->replica), clock_mono_ns());
+	msg.local_breakers = own_breakers(server, arena, report.agent, msg.local_breakers);
 	local_breakers_update(server->registry, &msg, clock_mono_ns());
 	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL,
 	    1);
