@@ -92,10 +92,8 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 {
 	struct managed_target *target = map_get(&actuator->targets, key);
 
-	if (target == NULL || !target->assigned)
+	if (target == NULL || !target->assigned || backend_has_observer(target))
 		return false;
-	if (actuator->workloads != NULL || target->pool.config != NULL)
-		return true; /* The back end is authoritative. */
 	observer_record(target, &(struct wire_counted){ .replicas = replicas,
 	    .requested = requested, .ready = ready }, false);
 	reconciler_run(target);

@@ -92,8 +92,8 @@ bool actuator_can_scale(const struct actuator *actuator);
 struct value actuator_scope(const struct actuator *actuator, struct arena *arena);
 
 /* Records a replica count that an application or collector reported. Returns false if
- * the target is not assigned to this agent. `requested` and `ready` may be
- * ACTUATOR_READY_UNKNOWN. */
+ * the target is not assigned to this agent, or if Kubernetes, a pool or observe-command is
+ * the source of its count. `requested` and `ready` may be ACTUATOR_READY_UNKNOWN. */
 bool actuator_record_replicas(struct actuator *actuator, struct str key,
     uint64_t requested, uint64_t replicas, uint64_t ready);
 
