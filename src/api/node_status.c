@@ -28,6 +28,7 @@ node_status_parse(struct value value)
 	status.controllers = bounded_list(status.controllers);
 	status.sources = bounded_list(status.sources);
 	status.unknown = bounded_list(status.unknown);
+	status.limited = bounded_list(status.limited);
 	return status;
 }
 
@@ -237,6 +238,26 @@ check_unknown(const struct node *node, struct node_problems *out)
 	buf_fini(&names);
 }
 
+static void
+check_limited(const struct node *node, struct node_problems *out)
+{
+	for (uint32_t i = 0; i < node->status.limited.len; i++) {
+		struct node_check refusal;
+
+		node_check_read(node->status.limited.items[i], &refusal);
+		if (refusal.name.len == 0)
+			continue;
+		add(out, &(struct node_problem){ .type = PROBLEM_QUOTA_REACHED,
+		    .instance = refusal.name,
+		    .summary = arena_printf(out->arena, "Applications exceed a limit of %s",
+			node_name(node, out->arena)),
+		    .cause = arena_printf(out->arena, "It refuses more, because " STR_FMT ".",
+			STR_ARG(refusal.name)),
+		    .remedy = "Reduce that use, or spread the applications over more agents.",
+		    .command = "regent help limits" });
+	}
+}
+
 void
 node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out)
 {
@@ -246,6 +267,7 @@ node_check_all(const struct node *node, int64_t now_ns, struct node_problems *ou
 	check_reload(node, out);
 	check_sources(node, out);
 	check_unknown(node, out);
+	check_limited(node, out);
 }
 
 static bool

@@ -9,3 +9,6 @@
  * namespace, and `name` itself if `namespace` is empty. The result is in `arena` or borrows
  * from `name`. */
 struct str scoped_name(struct arena *arena, struct str namespace, struct str name);
+
+/* Returns the namespace in a key or key suffix, borrowed from it, or "" if it has none. */
+struct str scoped_name_namespace(struct str name);

@@ -6,6 +6,7 @@
 #include "agent/actuator/exec_hook.h"
 #include "agent/config/pools.h"
 #include "agent/kubernetes/workloads.h"
+#include "base/fair_queue.h"
 
 enum {
 	STDERR_LOG_MAX = 3500, /* Bytes of a command's standard error to log. */
@@ -117,6 +118,7 @@ struct managed_target {
 
 struct run_queue {
 	struct map running, waiting; /* By key. */
+	struct fair_queue turns; /* The waiting targets, by namespace. */
 	void (*resume)(struct managed_target *target);
 	const struct managed_target *next; /* The target that is being resumed. */
 	struct net_timer *timer;

@@ -1,12 +1,14 @@
-/* Bounds the scale runs and the observations in progress. Further targets wait in
- * order of arrival. Starting a run can block on fork() and exec(), so only a few
+/* Bounds the scale runs and the observations in progress. Further targets wait, and their
+ * namespaces take turns. Starting a run can block on fork() and exec(), so only a few
  * start before the event loop gets its turn. */
 #include "agent/actuator/internal.h"
+#include "base/scoped_name.h"
 #include "net/io/fd_budget.h"
 
 enum { STARTS_PER_TURN = 16 };
 
 struct waiter {
+	struct fair_item item; /* Must be the first member. */
 	struct managed_target *target;
 	int64_t since_ns; /* Monotonic. */
 };
@@ -32,14 +34,14 @@ static void
 on_turn(void *data)
 {
 	struct run_queue *queue = data;
-	struct map_entry *entry;
-	size_t i = 0;
+	struct fair_item *item;
 
 	queue->scheduled = false;
 	queue->started = 0;
-	while (has_room(queue) && (entry = map_next(&queue->waiting, &i)) != NULL) {
-		struct waiter *waiter = map_delete(&queue->waiting, entry->key);
+	while (has_room(queue) && (item = fair_queue_pop(&queue->turns)) != NULL) {
+		struct waiter *waiter = (struct waiter *)item;
 
+		IGNORE_RESULT(map_delete(&queue->waiting, str_from_c(waiter->target->key)));
 		queue->next = waiter->target;
 		queue->resume(waiter->target);
 		queue->next = NULL;
@@ -53,6 +55,7 @@ run_queue_init(struct run_queue *queue, uv_loop_t *loop,
 {
 	*queue = (struct run_queue){ .resume = resume,
 		.timer = net_timer_new(loop, on_turn, queue) };
+	fair_queue_init(&queue->turns);
 }
 
 void
@@ -61,6 +64,7 @@ run_queue_fini(struct run_queue *queue)
 	net_timer_free(queue->timer);
 	map_fini(&queue->running);
 	map_fini(&queue->waiting);
+	fair_queue_fini(&queue->turns);
 }
 
 bool
@@ -77,7 +81,8 @@ run_queue_enter(struct run_queue *queue, struct managed_target *target)
 	if (!map_has(&queue->waiting, key)) {
 		struct waiter *waiter = mem_alloc(sizeof(*waiter));
 
-		*waiter = (struct waiter){ target, clock_mono_ns() };
+		*waiter = (struct waiter){ .target = target, .since_ns = clock_mono_ns() };
+		fair_queue_push(&queue->turns, scoped_name_namespace(key), &waiter->item);
 		IGNORE_RESULT(map_put(&queue->waiting, key, waiter));
 	}
 	return false;
@@ -86,7 +91,11 @@ run_queue_enter(struct run_queue *queue, struct managed_target *target)
 void
 run_queue_leave(struct run_queue *queue, const struct managed_target *target)
 {
-	mem_free(map_delete(&queue->waiting, str_from_c(target->key)));
+	struct waiter *waiter = map_delete(&queue->waiting, str_from_c(target->key));
+
+	if (waiter != NULL)
+		fair_queue_remove(&queue->turns, &waiter->item);
+	mem_free(waiter);
 	if (map_delete(&queue->running, str_from_c(target->key)) != NULL)
 		schedule_turn(queue);
 }

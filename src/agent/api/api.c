@@ -13,6 +13,7 @@ agent_api_open(const struct agent_runtime *runtime,
 	api->cache = agent_state_cache(state);
 	api->bundles = agent_state_bundles(state);
 	api->breakers = breakers;
+	api->shares = input_status_share_observer(agent_state_inputs(state));
 	e = request_policy_open(api, diag);
 	if (e == OK)
 		e = agent_opa_open(api, diag);

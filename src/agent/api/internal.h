@@ -9,6 +9,7 @@ struct agent_api {
 	const struct state_cache *cache;
 	const struct bundle_cache *bundles;
 	struct breakers *breakers;
+	struct share_observer shares;
 
 	struct check_queue *checks;
 	struct opa_service *opa_service;

@@ -11,13 +11,13 @@
 #include <unistd.h>
 
 #include "agent/api/internal.h"
-#include "base/region_key.h"
 #include "base/scoped_name.h"
 
 enum {
 	BODY_BYTES_MAX = 64 << 10, /* Bytes of the request body. */
 	BODY_DEPTH_MAX = 32, /* JSON nesting depth of the request. */
-	QUEUE_MAX = 64, /* Requests waiting for the worker. */
+	WORKER_THREADS = 2, /* A namespace gets one at a time, which leaves one to the rest. */
+	QUEUE_MAX = 64, /* Requests waiting for a worker. */
 	REASON_MAX = 480, /* Bytes of the policy's reason. */
 };
 
@@ -251,6 +251,8 @@ check_submit(struct agent_api *api, struct arena *arena,
 {
 	struct check_queue *queue = api->checks;
 	struct check *check = mem_zalloc(sizeof(*check));
+	struct str namespace = scoped_name_namespace(admission->key);
+	const struct namespace_share share = { "queued policy checks", QUEUE_MAX, api->shares };
 
 	check->queue = queue;
 	check->arena = arena;
@@ -263,8 +265,8 @@ check_submit(struct agent_api *api, struct arena *arena,
 	check->now_ns = now_ns;
 	check->deadline_ns = clock_mono_ns() +
 	    (int64_t)api->runtime->config->policy_timeout_us * NS_PER_US;
-	if (net_pool_submit_for(queue->pool, region_key_namespace(admission->key),
-	    check_run, check_done, check) != OK) {
+	if (net_pool_submit_for(queue->pool, namespace, check_run, check_done, check) != OK) {
+		namespace_share_refuse(&share, namespace, NULL);
 		compiled_bundle_unref(check->policy);
 		mem_free(check);
 		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy",
@@ -367,7 +369,7 @@ request_policy_open(struct agent_api *api, struct diag *diag)
 	MUST(uv_poll_init(api->runtime->loop, &queue->poll, queue->fd) == 0);
 	queue->poll.data = queue;
 	MUST(uv_poll_start(&queue->poll, UV_READABLE, on_deadline) == 0);
-	queue->pool = net_pool_new(api->runtime->loop, 1, QUEUE_MAX);
+	queue->pool = net_pool_new(api->runtime->loop, WORKER_THREADS, QUEUE_MAX);
 	queue->arena = arena_new();
 	api->checks = queue;
 	return OK;

@@ -384,7 +384,7 @@ ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, st
 		return err_set(diag, ERR_SYNTAX, "truncated access log message");
 	if (outcomes.n == 0)
 		return OK;
-	e = push_api_add_outcomes(envoy->ingest, arena, outcomes.items, outcomes.n,
+	e = push_api_add_outcomes(envoy->ingest, arena, namespace, outcomes.items, outcomes.n,
 	    clock_wall_ns(), diag);
 	if (e == ERR_BUSY) /* Envoy does not resend log entries. */
 		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED,

@@ -13,6 +13,8 @@ envoy_new(const struct agent_runtime *runtime, const struct agent_state *state,
 	envoy->breakers = breakers;
 	envoy->ingest = ingest;
 	envoy->api = api;
+	envoy->shares = input_status_share_observer(agent_state_inputs(state));
+	authz_eval_open(envoy);
 	rtds_open(envoy);
 	return envoy;
 }

@@ -11,7 +11,7 @@
 enum {
 	WORKER_THREADS = 2,
 	QUEUE_MAX = 256, /* Requests waiting for a worker. */
-	QUEUE_BYTES_MAX = 8 << 20, /* Total size above which only small requests are queued. */
+	QUEUE_BYTES_MAX = 8 << 20, /* Total size of the queued requests that are not small. */
 	SMALL_BYTES_MAX = 64 << 10,
 	SPARE_BYTES_MAX = 64 << 10, /* Largest arena that is kept for reuse. */
 };
@@ -21,6 +21,13 @@ is_enabled(const struct envoy *envoy)
 {
 	return envoy->runtime->config->authz_decision != NULL &&
 	    envoy->runtime->config->authz_decision[0] != '\0';
+}
+
+void
+authz_eval_open(struct envoy *envoy)
+{
+	envoy->queued_bytes = (struct namespace_share){ "bytes of queued authorization requests",
+		QUEUE_BYTES_MAX, envoy->shares };
 }
 
 bool
@@ -164,12 +171,18 @@ timer_free(uv_handle_t *timer)
 	mem_free(timer);
 }
 
+static size_t
+charged_bytes(const struct authz_eval *eval)
+{
+	return eval->message.len > SMALL_BYTES_MAX ? eval->message.len : 0;
+}
+
 static void
 eval_done(void *data)
 {
 	struct authz_eval *eval = data;
 
-	eval->envoy->queued_bytes -= eval->message.len;
+	namespace_share_release(&eval->envoy->queued_bytes, eval->namespace, charged_bytes(eval));
 	if (eval->timer != NULL)
 		uv_close((uv_handle_t *)eval->timer, timer_free);
 	if (eval->data != NULL) {
@@ -181,20 +194,30 @@ eval_done(void *data)
 	authz_eval_free(eval);
 }
 
-/* Passes the evaluation to a worker. Returns false if the queue is full. */
+/* Passes the evaluation to a worker. A namespace gets one worker at a time, which leaves the
+ * other to the rest. Returns false if the queue or the namespace's share is full. */
 static bool
 submit(struct authz_eval *eval, int64_t deadline_ns)
 {
 	struct envoy *envoy = eval->envoy;
+	const struct namespace_share queue = { "queued authorization requests", QUEUE_MAX,
+		envoy->shares };
+	enum err e;
 
 	if (envoy->authz_pool == NULL)
 		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
 		    WORKER_THREADS, QUEUE_MAX);
-	if ((eval->message.len > SMALL_BYTES_MAX &&
-	    envoy->queued_bytes + eval->message.len > QUEUE_BYTES_MAX) ||
-	    net_pool_submit(envoy->authz_pool, eval_run, eval_done, eval) != OK)
+	if (namespace_share_check(&envoy->queued_bytes, eval->namespace, charged_bytes(eval),
+	    NULL) != OK)
 		return false;
-	envoy->queued_bytes += eval->message.len;
+	e = eval->namespace.len == 0 ?
+	    net_pool_submit(envoy->authz_pool, eval_run, eval_done, eval) :
+	    net_pool_submit_for(envoy->authz_pool, eval->namespace, eval_run, eval_done, eval);
+	if (e != OK) {
+		namespace_share_refuse(&queue, eval->namespace, NULL);
+		return false;
+	}
+	namespace_share_add(&envoy->queued_bytes, eval->namespace, charged_bytes(eval));
 	if (deadline_ns != INT64_MAX) {
 		eval->timer = mem_zalloc(sizeof(*eval->timer));
 		MUST(uv_timer_init(envoy->runtime->loop, eval->timer) == 0);

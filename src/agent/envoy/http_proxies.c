@@ -252,7 +252,8 @@ proxy_log_handle(void *owner, struct str packet)
 	if (report.outcome.neutral && !report.has_generation)
 		return;
 	arena = arena_new();
-	if (push_api_add_outcomes(envoy->ingest, arena, &report, 1, clock_wall_ns(), NULL) != OK)
+	if (push_api_add_outcomes(envoy->ingest, arena, STR(""), &report, 1, clock_wall_ns(),
+	    NULL) != OK)
 		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, 1);
 	arena_free(arena);
 }

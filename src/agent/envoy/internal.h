@@ -21,7 +21,8 @@ struct envoy {
 	struct map unknown_circuits; /* Names already logged; owns them. */
 	struct net_pool *authz_pool; /* NULL until a worker is first needed. */
 	struct arena *spare_arena; /* Kept for the next request; may be NULL. */
-	size_t queued_bytes; /* Total of the messages that were passed to workers. */
+	struct share_observer shares;
+	struct namespace_share queued_bytes; /* Of the large messages that workers have. */
 	struct ratelimited_warning policy_warning;
 	unsigned inline_skips; /* Requests that go straight to a worker. */
 	struct rtds *rtds; /* NULL after envoy_stop(). */
@@ -52,6 +53,9 @@ struct authz_eval {
 	struct opa_authz_result ruling;
 	struct diag diag;
 };
+
+/* Prepares the queue of evaluations. */
+void authz_eval_open(struct envoy *envoy);
 
 /* Returns false if authz-decision is configured and no policy is loaded. */
 bool authz_eval_is_ready(const struct envoy *envoy);

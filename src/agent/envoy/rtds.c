@@ -45,7 +45,7 @@ struct watcher {
 
 struct rtds {
 	struct watcher *watchers;
-	size_t n_watchers;
+	struct namespace_share streams;
 	size_t n_shedding; /* Watchers of `layer`. */
 	int64_t unused_ns; /* Monotonic time from which rtds_is_unused() holds. */
 	struct layer layer;
@@ -381,6 +381,7 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 {
 	struct rtds *rtds = envoy->rtds;
 	struct watcher *watcher = call->data;
+	struct diag diag = { 0 };
 	struct str name, error;
 
 	if (!rtds_decode_request(message, &name, &error) || (watcher == NULL &&
@@ -398,9 +399,8 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 		watcher->nack_logged = error.len != 0;
 		return;
 	}
-	if (rtds->n_watchers == RTDS_WATCHERS_MAX) {
-		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "the limit of %d "
-		    "subscribed proxies is reached", RTDS_WATCHERS_MAX);
+	if (namespace_share_acquire(&rtds->streams, call->namespace, 1, &diag) != OK) {
+		grpc_end(call, GRPC_RESOURCE_EXHAUSTED, "%s", diag.text);
 		return;
 	}
 	if (!rtds_is_shedding(envoy))
@@ -412,7 +412,6 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	if (watcher->next != NULL)
 		watcher->next->link = &watcher->next;
 	rtds->watchers = watcher;
-	rtds->n_watchers++;
 	rtds->n_shedding += !is_limits_layer(name);
 	rtds->unused_ns = INT64_MAX;
 	call->data = watcher;
@@ -429,7 +428,7 @@ rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call)
 	*watcher->link = watcher->next;
 	if (watcher->next != NULL)
 		watcher->next->link = watcher->link;
-	envoy->rtds->n_watchers--;
+	namespace_share_release(&envoy->rtds->streams, call->namespace, 1);
 	envoy->rtds->n_shedding -= !is_limits_layer(watcher->name);
 	mem_free((char *)watcher->name.p);
 	mem_free(watcher);
@@ -503,6 +502,8 @@ rtds_open(struct envoy *envoy)
 {
 	envoy->rtds = mem_zalloc(sizeof(*envoy->rtds));
 	envoy->rtds->scratch = arena_new();
+	envoy->rtds->streams = (struct namespace_share){ "RTDS streams", RTDS_WATCHERS_MAX,
+		envoy->shares };
 	envoy->rtds->unused_ns = clock_mono_ns() + RTDS_TTL_S * NS_PER_S;
 	/* Start from the clock, so that no version of an earlier process is reused. */
 	envoy->rtds->version = (uint64_t)clock_wall_ns();

@@ -133,7 +133,8 @@ enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
 	const struct collector_sink owner = { on_sample, on_sample_count,
-		on_collector_gauge, ingest, on_source_polled };
+		on_collector_gauge, ingest, on_source_polled,
+		input_status_share_observer(ingest->inputs) };
 	struct diag inner = { 0 };
 	enum err e = collector_set_open(ingest->runtime->loop,
 	    ingest->runtime->config->sources, ingest->runtime->config->insecure,

@@ -15,6 +15,9 @@ agent_ingest_open(const struct agent_runtime *runtime,
 	ingest->inputs = agent_state_inputs(state);
 	ingest->breakers = breakers;
 	ingest->actuator = actuator;
+	ingest->limiter.items = (struct namespace_share){ "outcomes and signals per second",
+		PUSH_API_PER_S_MAX, input_status_share_observer(ingest->inputs) };
+	source_sums_init(&ingest->in_flight, input_status_share_observer(ingest->inputs));
 	e = collectors_open(ingest, diag);
 	if (e == OK)
 		*ret = ingest;
@@ -37,6 +40,7 @@ agent_ingest_close(struct agent_ingest *ingest)
 		return;
 	agent_ingest_stop(ingest);
 	source_sums_fini(&ingest->in_flight);
+	namespace_share_clear(&ingest->limiter.items);
 	mem_free(ingest);
 }
 

@@ -7,7 +7,7 @@
 /* Fixed-window rate limiter for pushed outcomes and signals. */
 struct rate_limiter {
 	int64_t second;
-	unsigned n; /* Items accepted in that second. */
+	struct namespace_share items; /* Accepted in that second, by the sender's namespace. */
 };
 
 struct agent_ingest {

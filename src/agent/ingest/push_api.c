@@ -72,25 +72,22 @@ get_number(struct value v, const char *name, double max, double *ret,
 	return OK;
 }
 
-/* Admits `n` items in this second, or returns ERR_BUSY. The last fifth of the
- * budget is reserved for small batches, so that one busy process cannot starve
- * the others. */
+/* Admits `n` items in this second, or returns ERR_BUSY. The last fifth of a
+ * namespace's share, which is a quarter of the rest, is reserved for small batches, so that
+ * one busy process cannot starve the others. */
 static enum err
-rate_limiter_acquire(struct rate_limiter *limiter, size_t n, int64_t now_ns,
+rate_limiter_acquire(struct rate_limiter *limiter, struct str namespace, size_t n, int64_t now_ns,
     struct diag *diag)
 {
 	int64_t second = now_ns / NS_PER_S;
 
 	if (limiter->second != second)
-		*limiter = (struct rate_limiter){ .second = second };
-	if (limiter->n + n > PUSH_API_PER_S_MAX ||
-	    (n > PUSH_API_SMALL_BATCH &&
-		limiter->n + n > PUSH_API_PER_S_MAX / 5 * 4))
-		return err_set(diag, ERR_BUSY, "rate limit of %d items per "
-		    "second exceeded",
-		    PUSH_API_PER_S_MAX);
-	limiter->n += (unsigned)n;
-	return OK;
+		namespace_share_clear(&limiter->items);
+	limiter->second = second;
+	if (n > PUSH_API_SMALL_BATCH && !namespace_share_has_room(&limiter->items, namespace,
+	    n + namespace_share_used(&limiter->items, namespace) / 4))
+		return namespace_share_refuse(&limiter->items, namespace, diag);
+	return namespace_share_acquire(&limiter->items, namespace, n, diag);
 }
 
 struct str
@@ -228,8 +225,8 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 }
 
 /* The reason for dropping a valid item with a known name. */
-static const char limit_reason[] = "the agent has reached its limit of circuits "
-    "and targets, of gauges or sources, or of calls in this second";
+static const char limit_reason[] = "the agent's limit or the namespace's share of circuits "
+    "and targets, of gauges or sources, or of calls in this second is reached";
 
 struct push_counts {
 	struct str namespace; /* The sender's; empty for all. */
@@ -349,7 +346,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
     const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
     struct push_counts *counts, struct diag *diag)
 {
-	enum err e = rate_limiter_acquire(&ingest->limiter, n, now_ns, diag);
+	enum err e = rate_limiter_acquire(&ingest->limiter, counts->namespace, n, now_ns, diag);
 
 	if (e != OK)
 		return e;
@@ -366,11 +363,11 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 }
 
 enum err
-push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
+push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena, struct str namespace,
     const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
     struct diag *diag)
 {
-	struct push_counts counts = { 0 };
+	struct push_counts counts = { .namespace = namespace };
 
 	return count_outcomes(ingest, arena, outcomes, n, now_ns, &counts, diag);
 }
@@ -559,7 +556,8 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	if (gauges->has_replicas &&
 	    !actuator_record_replicas(ingest->actuator, key, gauges->requested,
 		gauges->replicas, gauges->ready)) {
-		ret->reason = "only the target's actuator accepts a replica count";
+		ret->reason = "only the target's actuator accepts a replica count, and only if "
+		    "it does not observe the count itself";
 		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
@@ -591,7 +589,7 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
 	enum err e = parse_signals(arena, body, &gauges, diag);
 
 	if (e == OK)
-		e = rate_limiter_acquire(&ingest->limiter, 1, now_ns, diag);
+		e = rate_limiter_acquire(&ingest->limiter, namespace, 1, now_ns, diag);
 	if (e != OK)
 		return e;
 	gauges.target = scoped_name(arena, namespace, gauges.target);

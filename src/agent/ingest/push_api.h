@@ -35,10 +35,10 @@ struct str push_api_target_key(struct arena *arena, struct str key,
     const struct row_target *row);
 
 /* Counts `n` outcomes. Returns ERR_BUSY and counts none if they would exceed the rate
- * limit. `arena` is scratch space. */
+ * limit, or the share of the sender's `namespace`. `arena` is scratch space. */
 MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest,
-    struct arena *arena, const struct reported_outcome *outcomes, size_t n,
-    int64_t now_ns, struct diag *diag);
+    struct arena *arena, struct str namespace, const struct reported_outcome *outcomes,
+    size_t n, int64_t now_ns, struct diag *diag);
 
 /* Counts the body of POST /v1/outcomes and builds the response in `arena`. Returns
  * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT for an invalid body, and ERR_BUSY above the rate

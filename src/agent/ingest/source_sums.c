@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/scoped_name.h"
+
 struct source_value {
 	double value;
 	int64_t seen_s;
@@ -34,7 +36,7 @@ sweep(struct source_sums *sums, int64_t now_s, bool all)
 			}
 			IGNORE_RESULT(map_delete(&group->sources, s->key));
 			mem_free(source);
-			sums->n_sources--;
+			namespace_share_release(&sums->sources, scoped_name_namespace(g->key), 1);
 		}
 		if (group->sources.n != 0)
 			continue;
@@ -43,6 +45,13 @@ sweep(struct source_sums *sums, int64_t now_s, bool all)
 		mem_free(group);
 	}
 	sums->swept_s = now_s;
+}
+
+void
+source_sums_init(struct source_sums *sums, struct share_observer observer)
+{
+	*sums = (struct source_sums){
+		.sources = { "sources of in_flight", SOURCE_SUMS_MAX, observer } };
 }
 
 bool
@@ -62,12 +71,12 @@ source_sums_set(struct source_sums *sums, struct str key, struct str source, dou
 	}
 	entry = map_get(&group->sources, source);
 	if (entry == NULL) {
-		if (sums->n_sources == SOURCE_SUMS_MAX)
+		if (namespace_share_acquire(&sums->sources, scoped_name_namespace(key), 1,
+		    NULL) != OK)
 			return false;
 		entry = mem_zalloc(sizeof(*entry) + source.len);
 		memcpy(entry->name, source.p, source.len);
 		IGNORE_RESULT(map_put(&group->sources, str_from(entry->name, source.len), entry));
-		sums->n_sources++;
 	}
 	group->sum = MAX(group->sum - entry->value, 0.0) + value;
 	entry->value = value;

@@ -2,7 +2,7 @@
  * A source counts until it has been silent for SOURCE_SUMS_TTL_S. Not thread-safe. */
 #pragma once
 
-#include "base/base.h"
+#include "base/namespace_share.h"
 
 enum {
 	SOURCE_SUMS_MAX = 16384, /* Live sources of all keys. */
@@ -10,14 +10,17 @@ enum {
 	SOURCE_SUMS_TTL_S = 3,
 };
 
-struct source_sums { /* A zeroed struct is empty. */
+struct source_sums {
 	struct map groups; /* Key to struct source_group. */
-	size_t n_sources;
+	struct namespace_share sources; /* By the namespace of their key. */
 	int64_t swept_s;
 };
 
+/* Initializes an empty set. */
+void source_sums_init(struct source_sums *sums, struct share_observer observer);
+
 /* Replaces the value of `source` and stores the sum for `key` in `*ret_sum`. Returns
- * false if the source is new and there are too many. */
+ * false if the source is new and its namespace has too many. */
 bool source_sums_set(struct source_sums *sums, struct str key, struct str source,
     double value, int64_t now_s, double *ret_sum);
 

@@ -93,6 +93,7 @@ agent_grpc_listen(struct agent_listeners *listeners, struct diag *diag)
 		    listeners->runtime->config->grpc_address),
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods),
+		.shares = input_status_share_observer(agent_state_inputs(listeners->state)),
 	};
 
 	return config.listener.address[0] == '\0' ?

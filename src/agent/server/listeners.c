@@ -32,7 +32,8 @@ agent_listeners_open(const struct agent_runtime *runtime,
 	listeners->api = api;
 	listeners->envoy = envoy;
 	listeners->sync = sync;
-	listeners->watches = circuit_watches_new(runtime->loop, listeners->cache, breakers);
+	listeners->watches = circuit_watches_new(runtime->loop, listeners->cache, breakers,
+	    input_status_share_observer(agent_state_inputs(state)));
 	/* It has its own client, so that applications cannot delay scaling. */
 	if (agent_reviews_tokens(runtime->config))
 		e = token_reviewer_new(runtime->loop, &kubernetes,

@@ -2,6 +2,7 @@
  * eviction. It keeps no tokens, so a request with the token starts each further review. */
 #include "agent/server/token_review.h"
 
+#include "base/fair_share.h"
 #include "base/jws.h"
 #include "daemon/daemon.h"
 #include "net/net.h"
@@ -96,15 +97,42 @@ review_fail(struct review *review, const char *error)
 	review_end(review, review->result == OK ? OK : ERR_IO);
 }
 
+/* Forgets the oldest token of a namespace that `newest` has taken above its share of the
+ * cache. It would otherwise displace the tokens that others need while the API server is down. */
+static void
+trim_namespace(const struct review *newest)
+{
+	const struct map *reviews = &newest->reviewer->reviews;
+	struct review *oldest = NULL;
+	struct map_entry *e;
+	size_t own = 0;
+
+	for (size_t i = 0; (e = map_next(reviews, &i)) != NULL;) {
+		struct review *review = e->data;
+
+		if (strcmp(review->namespace, newest->namespace) != 0)
+			continue;
+		own++;
+		if (review != newest && review->call == NULL &&
+		    (oldest == NULL || review->result_ns < oldest->result_ns))
+			oldest = review;
+	}
+	if (oldest != NULL && own > fair_share(REVIEW_CACHE_MAX, reviews->n - own, FAIR_ANY_NUMBER))
+		review_free(oldest);
+}
+
 static void
 on_response(void *owner, const struct k8s_response *response)
 {
 	struct review *review = owner;
+	bool is_first = review->result != OK;
 
 	if (response->e == OK)
 		review_end(review, read_status(review, response->object));
 	else
 		review_fail(review, response->error);
+	if (is_first && review->result == OK)
+		trim_namespace(review);
 	review->reviewer->on_result(review->reviewer->owner);
 }
 

@@ -6,6 +6,8 @@
  * per name, and scans are paced by their cost. */
 #include "agent/server/watch.h"
 
+#include <stdio.h>
+
 #include "base/name_validation.h"
 #include "base/scoped_name.h"
 
@@ -19,6 +21,7 @@ enum {
 
 struct watched_circuit {
 	char *name; /* Confined to the client's namespace. */
+	char namespace[NAME_ID_BYTES + 1]; /* Of the first client, whose share it uses. */
 	unsigned n_watches;
 	struct buf status; /* JSON without the countdown, which is not a change. */
 	int64_t retry_after_ms;
@@ -43,6 +46,7 @@ struct circuit_watches {
 	struct state_cache *cache;
 	struct breakers *breakers;
 	struct map circuits; /* Name to struct watched_circuit. */
+	struct namespace_share names; /* Of `circuits`. */
 	VEC(struct watch) streams;
 	uint64_t version; /* Counts the changes of all circuits. */
 	uv_prepare_t before_sleep;
@@ -102,13 +106,16 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 }
 
 static struct watched_circuit *
-circuit_acquire(struct circuit_watches *watches, struct str name)
+circuit_acquire(struct circuit_watches *watches, struct str namespace, struct str name)
 {
 	struct watched_circuit *circuit = map_get(&watches->circuits, name);
 
 	if (circuit == NULL) {
 		circuit = mem_zalloc(sizeof(*circuit));
 		circuit->name = mem_memdup0(name.p, name.len);
+		IGNORE_RESULT(snprintf(circuit->namespace, sizeof(circuit->namespace), STR_FMT,
+		    STR_ARG(namespace)));
+		namespace_share_add(&watches->names, namespace, 1);
 		IGNORE_RESULT(map_put(&watches->circuits, str_from_c(circuit->name), circuit));
 	}
 	circuit->n_watches++;
@@ -125,6 +132,7 @@ watch_fini(struct circuit_watches *watches, struct watch *watch)
 		if (--circuit->n_watches != 0)
 			continue;
 		IGNORE_RESULT(map_delete(&watches->circuits, str_from_c(circuit->name)));
+		namespace_share_release(&watches->names, str_from_c(circuit->namespace), 1);
 		buf_fini(&circuit->status);
 		mem_free(circuit->name);
 		mem_free(circuit);
@@ -261,15 +269,15 @@ watch_start(struct circuit_watches *watches, struct arena *arena, const struct s
 {
 	struct watch watch = { .sent_ns = clock_mono_ns() };
 	struct str scoped[WATCH_NAMES_MAX];
-	size_t total = watches->circuits.n;
+	struct diag diag = { 0 };
+	size_t n_new = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		scoped[i] = scoped_name(arena, request->namespace, names[i]);
-		total += !map_has(&watches->circuits, scoped[i]);
+		n_new += !map_has(&watches->circuits, scoped[i]);
 	}
-	if (total > WATCH_CIRCUITS_MAX) {
-		http_fail(response, 503, "an agent serves watches for at most %d different "
-		    "names: use more agents", WATCH_CIRCUITS_MAX);
+	if (namespace_share_check(&watches->names, request->namespace, n_new, &diag) != OK) {
+		http_fail(response, 503, "%s: use more agents", diag.text);
 		response->retry_after_s = HTTP_STREAMS_RETRY_S;
 		return;
 	}
@@ -277,7 +285,8 @@ watch_start(struct circuit_watches *watches, struct arena *arena, const struct s
 	if (watch.stream == NULL)
 		return;
 	for (size_t i = 0; i < n; i++) {
-		struct watch_entry entry = { circuit_acquire(watches, scoped[i]),
+		struct watch_entry entry = {
+			circuit_acquire(watches, request->namespace, scoped[i]),
 			str_eq(scoped[i], names[i]) ? NULL :
 			    mem_memdup0(names[i].p, names[i].len) };
 
@@ -311,12 +320,14 @@ circuit_watches_serve(struct circuit_watches *watches, const struct http_request
 }
 
 struct circuit_watches *
-circuit_watches_new(uv_loop_t *loop, struct state_cache *cache, struct breakers *breakers)
+circuit_watches_new(uv_loop_t *loop, struct state_cache *cache, struct breakers *breakers,
+    struct share_observer observer)
 {
 	struct circuit_watches *watches = mem_zalloc(sizeof(*watches));
 
 	watches->cache = cache;
 	watches->breakers = breakers;
+	watches->names = (struct namespace_share){ "watched names", WATCH_CIRCUITS_MAX, observer };
 	watches->wakeup = net_timer_new(loop, on_wakeup, NULL);
 	MUST(uv_prepare_init(loop, &watches->before_sleep) == 0);
 	watches->before_sleep.data = watches;

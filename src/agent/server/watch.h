@@ -15,7 +15,7 @@ struct circuit_watches;
 
 /* Creates an empty set of watches. Borrows its arguments. */
 struct circuit_watches *circuit_watches_new(uv_loop_t *loop, struct state_cache *cache,
-    struct breakers *breakers);
+    struct breakers *breakers, struct share_observer observer);
 
 /* Ends all streams and frees the set in the next loop iteration. */
 void circuit_watches_free(struct circuit_watches *watches);

@@ -79,6 +79,8 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 	state->connectivity = connectivity_new(runtime);
 	state->buckets = buckets_new();
 	state->inputs = input_status_new(cache);
+	buckets_observe_share(state->buckets, input_status_share_observer(state->inputs));
+	state_cache_observe_share(cache, input_status_share_observer(state->inputs));
 	*ret = state;
 	return OK;
 }

@@ -1,12 +1,14 @@
-/* Two small tables with expiry: metric sources, and the names of unknown objects. */
+/* Small tables with expiry: metric sources, the names of unknown objects, and refusals. */
 #include "agent/state/input_status.h"
 
 #include "api/node_status.h"
+#include "base/log.h"
 #include "base/redact.h"
 
 enum {
 	TEXT_BYTES_MAX = 160,
 	UNKNOWN_MAX = 5, /* They serve as examples. */
+	LIMITED_MAX = 16, /* More than the limits that one namespace can reach. */
 	ENTRY_TTL_S = 75, /* This exceeds the longest polling interval. */
 	ENTRY_OVERHEAD = 20, /* Bytes of an encoded entry besides its texts. */
 	LISTS_OVERHEAD = 64,
@@ -21,6 +23,7 @@ struct input {
 struct input_status {
 	struct state_cache *cache;
 	struct map sources, unknown; /* The configuration limits the sources. */
+	struct map limited; /* By the text of the refusal. */
 };
 
 struct input_status *
@@ -62,6 +65,8 @@ void
 input_status_free(struct input_status *inputs)
 {
 	input_status_clear(inputs);
+	expire(&inputs->limited, ENTRY_TTL_S);
+	map_fini(&inputs->limited);
 	map_fini(&inputs->sources);
 	map_fini(&inputs->unknown);
 	mem_free(inputs);
@@ -101,6 +106,25 @@ input_status_add_unknown(struct input_status *inputs, enum row_object kind, stru
 		touch(&inputs->unknown, name)->kind = kind;
 }
 
+static void
+on_refusal(void *arg, const char *text)
+{
+	struct input_status *inputs = arg;
+	bool is_new = !map_has(&inputs->limited, str_from_c(text));
+
+	if (is_new && inputs->limited.n == LIMITED_MAX)
+		return;
+	if (is_new)
+		log_warn("applications exceed a limit: cause=%s", text);
+	IGNORE_RESULT(touch(&inputs->limited, str_from_c(text)));
+}
+
+struct share_observer
+input_status_share_observer(struct input_status *inputs)
+{
+	return (struct share_observer){ on_refusal, inputs };
+}
+
 void
 input_status_poll(struct input_status *inputs)
 {
@@ -117,6 +141,7 @@ input_status_poll(struct input_status *inputs)
 	}
 	expire(&inputs->sources, 1);
 	expire(&inputs->unknown, 1);
+	expire(&inputs->limited, 1);
 }
 
 struct value
@@ -162,19 +187,23 @@ struct value
 input_status_describe(const struct input_status *inputs, struct value status,
     struct arena *arena)
 {
-	struct listing unknown = { .arena = arena }, sources;
+	struct listing unknown = { .arena = arena }, limited, sources;
 	struct buf encoded = { 0 };
 
 	value_to_msgpack(status, &encoded);
 	unknown.bytes = encoded.len + LISTS_OVERHEAD;
 	buf_fini(&encoded);
 	list_inputs(&unknown, &inputs->unknown, false);
-	sources = (struct listing){ .arena = arena, .bytes = unknown.bytes,
+	limited = (struct listing){ .arena = arena, .bytes = unknown.bytes,
 		.n_omitted = unknown.n_omitted };
+	list_inputs(&limited, &inputs->limited, false);
+	sources = (struct listing){ .arena = arena, .bytes = limited.bytes,
+		.n_omitted = limited.n_omitted };
 	list_inputs(&sources, &inputs->sources, true);
 	list_inputs(&sources, &inputs->sources, false);
 	return value_merge(arena, status, wire_object(arena, (struct wire_field[]){
 	    { "sources", value_array(sources.items.items, sources.items.n) },
 	    { "unknown", value_array(unknown.items.items, unknown.items.n) },
+	    { "limited", value_array(limited.items.items, limited.items.n) },
 	    { "omitted", wire_u64(arena, sources.n_omitted) }, { NULL, VALUE_UNDEF } }));
 }

@@ -1,6 +1,6 @@
-/* The status of the agent's metric inputs: the last result of each polled source, and the
- * unknown objects for which metrics have arrived. Entries expire unless they are set
- * again. Call all functions on the event loop thread. */
+/* The status of the agent's metric inputs: the last result of each polled source, the
+ * unknown objects for which metrics have arrived, and the refusals at limits. Entries expire
+ * unless they are set again. Call all functions on the event loop thread. */
 #pragma once
 
 #include "agent/state/state_cache.h"
@@ -22,6 +22,9 @@ void input_status_set_source(struct input_status *inputs, const char *name, cons
 /* Records that metrics were dropped, because the cache has no object with this name. */
 void input_status_add_unknown(struct input_status *inputs, enum row_object kind,
     struct str name);
+
+/* Returns an observer that records and logs refusals. It is valid as long as `inputs`. */
+struct share_observer input_status_share_observer(struct input_status *inputs);
 
 /* Removes old entries and the objects that now exist. Call once per second. */
 void input_status_poll(struct input_status *inputs);

@@ -58,6 +58,7 @@ struct state_cache {
 	struct arena *index_arena; /* Owns the keys of `suffixes` that omit the kind. */
 	struct map logged_names; /* Owns each ambiguous "KIND NAME" that was logged. */
 	VEC(struct row *) instances; /* The instance rows, which are also in `rows`. */
+	struct namespace_share instance_share;
 	struct row_circuit no_circuit; /* Returned for unknown keys. */
 	struct row_target no_target;
 	bool index_stale; /* `suffixes` is empty until the next lookup or poll. */
@@ -119,6 +120,7 @@ state_cache_close(struct state_cache *cache)
 	for (i = 0; i < cache->instances.n; i++)
 		row_free(cache->instances.items[i]);
 	vec_fini(&cache->instances);
+	namespace_share_clear(&cache->instance_share);
 	map_fini(&cache->rows);
 	if (cache->lock >= 0)
 		IGNORE_RESULT(close(cache->lock));
@@ -518,16 +520,22 @@ validate_changes(const struct state_cache *cache, struct value changes,
 }
 
 static void
+instance_remove(struct state_cache *cache, size_t i)
+{
+	struct row *row = cache->instances.items[i];
+
+	namespace_share_release(&cache->instance_share,
+	    scoped_name_namespace(str_from_c(row->id + strlen("circuit "))), 1);
+	cache->instances.items[i] = vec_pop(&cache->instances);
+	delete_row(cache, str_from_c(row->id));
+}
+
+static void
 instances_refresh(struct state_cache *cache)
 {
-	for (size_t i = 0; i < cache->instances.n; i++) {
-		struct row *row = cache->instances.items[i];
-
-		if (instance_refresh(cache, row))
-			continue;
-		cache->instances.items[i--] = vec_pop(&cache->instances);
-		delete_row(cache, str_from_c(row->id));
-	}
+	for (size_t i = 0; i < cache->instances.n; i++)
+		if (!instance_refresh(cache, cache->instances.items[i]))
+			instance_remove(cache, i--);
 }
 
 static void
@@ -810,11 +818,12 @@ instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
 	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key),
 	    STR_ARG(instance));
 	row = map_get(&cache->rows, buf_str(&id));
-	if (row == NULL && cache->instances.n < STATE_CACHE_INSTANCES_MAX) {
+	if (row == NULL) {
 		row = mem_zalloc(sizeof(*row));
 		row->parent_id_len = strlen("circuit ") + key.len;
 		row->id = buf_take(&id);
-		if (instance_refresh(cache, row)) {
+		if (instance_refresh(cache, row) && namespace_share_acquire(&cache->instance_share,
+		    scoped_name_namespace(key), 1, NULL) == OK) {
 			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id),
 			    row));
 			vec_push(&cache->instances, row);
@@ -832,6 +841,12 @@ instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
 }
 
 void
+state_cache_observe_share(struct state_cache *cache, struct share_observer observer)
+{
+	cache->instance_share.observer = observer;
+}
+
+void
 state_cache_expire_instances(struct state_cache *cache,
     bool (*used)(void *arg, struct str key), void *arg)
 {
@@ -841,11 +856,8 @@ state_cache_expire_instances(struct state_cache *cache,
 
 		row->idle_s = used(arg, str_from_c(row->id +
 		    strlen("circuit "))) ? 0 : row->idle_s + 1;
-		if (row->idle_s <= STATE_CACHE_INSTANCE_IDLE_S)
-			continue;
-		cache->instances.items[i--] = vec_pop(&cache->instances);
-		IGNORE_RESULT(map_delete(&cache->rows, str_from_c(row->id)));
-		row_free(row);
+		if (row->idle_s > STATE_CACHE_INSTANCE_IDLE_S)
+			instance_remove(cache, i--);
 	}
 }
 
@@ -967,6 +979,7 @@ state_cache_open(const char *dir, const char *region, struct state_cache **ret,
 
 	cache->lock = -1;
 	cache->index_arena = arena_new();
+	cache->instance_share = (struct namespace_share){ "instances", STATE_CACHE_INSTANCES_MAX };
 	row_circuit_read(VALUE_UNDEF, &cache->no_circuit);
 	row_target_read(VALUE_UNDEF, &cache->no_target);
 	if (dir[0] != '\0') {

@@ -9,12 +9,14 @@
 #pragma once
 
 #include "api/row/row.h"
+#include "base/namespace_share.h"
 
 enum {
 	STATE_CACHE_ROWS_MAX = 50000,
 	STATE_CACHE_BYTES_MAX = 64 << 20, /* Limit for the file and for a catch-up response. */
 	STATE_CACHE_CLUSTER_MAX = 64, /* Bytes of a cluster ID. */
-	STATE_CACHE_INSTANCES_MAX = 1000, /* Instance rows of all circuits together. */
+	/* Instance rows of all circuits together. One namespace's share is about 1,000. */
+	STATE_CACHE_INSTANCES_MAX = 1400,
 	/* An unused instance row is evicted after this time. */
 	STATE_CACHE_INSTANCE_IDLE_S = 600,
 };
@@ -45,6 +47,9 @@ void state_cache_set_zone(struct state_cache *cache, const char *zone);
 /* Makes names without a namespace refer only to objects of this one. `name` is
  * borrowed; NULL or "" means none. */
 void state_cache_set_namespace(struct state_cache *cache, const char *name);
+
+/* Sets the observer of the instances that get no row. */
+void state_cache_observe_share(struct state_cache *cache, struct share_observer observer);
 
 /* Returns true if only names that include its namespace refer to the circuit `key`. */
 bool state_cache_needs_namespace(const struct state_cache *cache, struct str key);

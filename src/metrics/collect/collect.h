@@ -17,6 +17,7 @@
 #include <uv.h>
 
 #include "api/row/row.h"
+#include "base/namespace_share.h"
 #include "metrics/window/window.h"
 
 enum {
@@ -69,6 +70,7 @@ struct collector_sink {
 	void *arg;
 	/* Receives the result of each poll of a source. `error` is NULL after a success. */
 	void (*polled)(void *arg, const char *source, const char *error);
+	struct share_observer shares; /* Receives the refusals of series. */
 	enum metric_source source; /* Set in each collector's copy of the sink. */
 };
 

@@ -6,6 +6,7 @@
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
+#include "base/region_key.h"
 #include "base/scoped_name.h"
 
 enum { DELTAS_KEPT = 8 }; /* Delta timestamps remembered for deduplication. */
@@ -44,7 +45,7 @@ struct push {
 	size_t n_read; /* Counts toward PUSH_BUCKETS_READ_MAX. */
 	struct smoother *smoother;
 	struct map series;
-	size_t n_buckets; /* Over all series. */
+	struct namespace_share series_share, bucket_share; /* By the sender's namespace. */
 	struct buf to, key; /* Scratch space. */
 	struct update_builder builder;
 };
@@ -75,10 +76,18 @@ push_rejected(const struct push *push)
 	return push->n_rejected;
 }
 
+/* Returns the first part of the key that series_find() builds. */
+static struct str
+series_namespace(const struct series *series)
+{
+	return region_key_region(series->key);
+}
+
 static void
 series_free(struct push *push, struct series *series)
 {
-	push->n_buckets -= series->buckets.n;
+	namespace_share_release(&push->series_share, series_namespace(series), 1);
+	namespace_share_release(&push->bucket_share, series_namespace(series), series->buckets.n);
 	rule_matches_fini(series->matches, series->n_matches);
 	vec_fini(&series->buckets);
 	mem_free((void *)(uintptr_t)series->key.p);
@@ -140,7 +149,8 @@ get_series(struct push *push, const struct exposition_sample *s)
 		return series;
 	n_found = rule_matches_find(&push->rules, s, &push->to, matches);
 	n = confine_matches(push, matches, n_found);
-	if (n == 0 || push->series.n == PUSH_SERIES_MAX) {
+	if (n == 0 ||
+	    namespace_share_acquire(&push->series_share, push->namespace, 1, NULL) != OK) {
 		rule_matches_fini(matches, n);
 		if (n_found == 0)
 			collector_count(push->owner, push->source, SAMPLE_UNUSED);
@@ -332,7 +342,7 @@ push_mark_stale(struct push *push, struct str key)
 static bool
 buckets_fit(struct push *push, size_t n)
 {
-	if (push->n_buckets + n <= PUSH_BUCKETS_ALL)
+	if (namespace_share_check(&push->bucket_share, push->namespace, n, NULL) == OK)
 		return true;
 	reject(push, SAMPLE_LIMIT);
 	return false;
@@ -351,7 +361,7 @@ get_bucket(struct push *push, struct series *series, double le)
 		return &series->buckets.items[i];
 	if (n == PUSH_BUCKETS_MAX || !buckets_fit(push, 1))
 		return NULL;
-	push->n_buckets++;
+	namespace_share_add(&push->bucket_share, push->namespace, 1);
 	vec_push(&series->buckets, (struct bucket){ 0 });
 	memmove(series->buckets.items + i + 1, series->buckets.items + i,
 	    (n - i) * sizeof(struct bucket));
@@ -410,7 +420,8 @@ push_histogram(struct push *push, const struct exposition_sample *s,
 	if (series == NULL || is_ahead(push, at.ms) || is_duplicate(series, at) ||
 	    !buckets_fit(push, n))
 		return;
-	push->n_buckets += n - series->buckets.n;
+	namespace_share_add(&push->bucket_share, push->namespace, n);
+	namespace_share_release(&push->bucket_share, push->namespace, series->buckets.n);
 	old = *series;
 	series->buckets.items = NULL;
 	series->buckets.n = series->buckets.cap = 0;
@@ -486,6 +497,14 @@ report_if_lost(struct push *push, const struct series *series, int64_t now_ms)
 	    (unsigned)(lost_ms / 1000));
 }
 
+/* Returns true if the namespace has used less than half of its share of series. */
+static bool
+has_spare_series(const struct push *push, struct str namespace)
+{
+	return namespace_share_has_room(&push->series_share, namespace,
+	    namespace_share_used(&push->series_share, namespace) + 1);
+}
+
 void
 push_poll(struct push *push, int64_t now_ms)
 {
@@ -501,7 +520,7 @@ push_poll(struct push *push, int64_t now_ms)
 			gauges_repeat(push, series);
 		/* Lost series may stay as long as they leave room for new ones. */
 		if ((report_if_lost(push, series, now_ms) &&
-			push->series.n < PUSH_SERIES_MAX / 2) ||
+			has_spare_series(push, series_namespace(series))) ||
 		    now_ms - series->received_ms <= PUSH_GAP_MS)
 			continue;
 		IGNORE_RESULT(map_delete(&push->series, e->key));
@@ -560,6 +579,10 @@ push_open(struct arena *arena, struct value config,
 	push->rules = rules;
 	push->owner = owner;
 	push->source = source;
+	push->series_share = (struct namespace_share){ "pushed series", PUSH_SERIES_MAX,
+		owner->shares };
+	push->bucket_share = (struct namespace_share){ "buckets of pushed histograms",
+		PUSH_BUCKETS_ALL, owner->shares };
 	push->smoother = smoother_new(owner, source);
 	*ret = push;
 	return OK;

@@ -1,9 +1,11 @@
 /* Rate smoothing: spreads the counts of one scrape evenly over the seconds
  * until the next. */
+#include "base/scoped_name.h"
 #include "metrics/collect/internal.h"
 #include "metrics/collect/mapping_match.h"
 
-enum { STREAMS_MAX = 1000 }; /* Targets and circuits per collector. */
+/* Targets and circuits per collector. One namespace's share is about 1,000. */
+enum { STREAMS_MAX = 1400 };
 
 static const size_t counters[] = {
 	offsetof(struct metric_sums, requests),
@@ -37,6 +39,7 @@ struct smoother {
 	const struct scrape_endpoint *endpoint;
 	unsigned generation; /* Incremented when the endpoint changes. */
 	struct map streams;
+	struct namespace_share share; /* Of the streams. */
 	struct buf id;
 };
 
@@ -55,7 +58,8 @@ get_stream(struct smoother *smoother, const struct metric_update *update)
 	buf_add_c(&smoother->id, update->object == ROW_CIRCUIT ? "c " : "t ");
 	buf_add_str(&smoother->id, update->name);
 	stream = map_get(&smoother->streams, buf_str(&smoother->id));
-	if (stream != NULL || smoother->streams.n >= STREAMS_MAX)
+	if (stream != NULL || namespace_share_acquire(&smoother->share,
+	    scoped_name_namespace(update->name), 1, NULL) != OK)
 		return stream;
 	stream = mem_zalloc(sizeof(*stream));
 	stream->id = mem_memdup0(smoother->id.data, smoother->id.len);
@@ -264,6 +268,7 @@ smoother_poll(struct smoother *smoother)
 				    SAMPLE_UNKNOWN);
 			continue;
 		}
+		namespace_share_release(&smoother->share, scoped_name_namespace(update.name), 1);
 		IGNORE_RESULT(map_delete(&smoother->streams, e->key));
 		stream_free(stream);
 	}
@@ -284,6 +289,8 @@ smoother_new(const struct collector_sink *owner, const char *source)
 
 	smoother->owner = owner;
 	smoother->source = source;
+	smoother->share = (struct namespace_share){ "objects of a metric source", STREAMS_MAX,
+		owner->shares };
 	return smoother;
 }
 
@@ -298,6 +305,7 @@ smoother_free(struct smoother *smoother)
 	while ((e = map_next(&smoother->streams, &i)) != NULL)
 		stream_free(e->data);
 	map_fini(&smoother->streams);
+	namespace_share_clear(&smoother->share);
 	buf_fini(&smoother->id);
 	mem_free(smoother);
 }

@@ -7,6 +7,8 @@
  * controllers must distinguish no traffic from no data. */
 #include "metrics/window/metric_buckets.h"
 
+#include "base/scoped_name.h"
+
 enum {
 	/* One flow is reserved for all other generations. */
 	GENERATIONS_MAX = METRIC_FLOWS_MAX - 1,
@@ -54,6 +56,7 @@ struct series {
 
 struct buckets {
 	struct map series;
+	struct namespace_share keys;
 	bool overflowed;
 	buckets_request_fn *on_request; /* May be NULL. */
 	void *on_request_arg;
@@ -62,7 +65,17 @@ struct buckets {
 struct buckets *
 buckets_new(void)
 {
-	return mem_zalloc(sizeof(struct buckets));
+	struct buckets *set = mem_zalloc(sizeof(*set));
+
+	set->keys = (struct namespace_share){ "objects and instances with metrics",
+		BUCKETS_KEYS_MAX };
+	return set;
+}
+
+void
+buckets_observe_share(struct buckets *set, struct share_observer observer)
+{
+	set->keys.observer = observer;
 }
 
 static void
@@ -85,6 +98,7 @@ buckets_free(struct buckets *set)
 	while ((e = map_next(&set->series, &i)) != NULL)
 		series_free(e->data);
 	map_fini(&set->series);
+	namespace_share_clear(&set->keys);
 	mem_free(set);
 }
 
@@ -95,7 +109,8 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 	struct series *series = map_get(&set->series, key);
 
 	if (series == NULL) {
-		if (set->series.n >= BUCKETS_KEYS_MAX) {
+		if (namespace_share_acquire(&set->keys, scoped_name_namespace(key), 1,
+		    NULL) != OK) {
 			set->overflowed = true;
 			return NULL;
 		}
@@ -763,6 +778,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 		}
 		series->closed_s = MAX(series->closed_s, now_s);
 		if (series->used_s + idle_timeout_s(set, series) < now_s) {
+			namespace_share_release(&set->keys, scoped_name_namespace(e->key), 1);
 			IGNORE_RESULT(map_delete(&set->series, e->key));
 			series_free(series);
 		}

@@ -11,11 +11,12 @@
  * time in seconds. The functions are not thread-safe. */
 #pragma once
 
+#include "base/namespace_share.h"
 #include "metrics/window/window.h"
 
 enum {
-	/* Keys per agent, enough for 1,000 circuits and 5,000 targets. */
-	BUCKETS_KEYS_MAX = 6000,
+	/* Keys per agent. One namespace's share is enough for 1,000 circuits and 5,000 targets. */
+	BUCKETS_KEYS_MAX = 8000,
 	/* An idle key is evicted after this time. A target's key stays longer,
 	 * because the target only scales in while its idleness is reported. */
 	BUCKETS_IDLE_S = 600,
@@ -64,7 +65,10 @@ typedef void buckets_request_fn(void *arg, struct str key);
 /* Registers the one callback for counted requests; NULL removes it. */
 void buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg);
 
-/* Counts an outcome. Returns false if there are BUCKETS_KEYS_MAX keys, or if
+/* Sets the observer of the keys that are refused. */
+void buckets_observe_share(struct buckets *set, struct share_observer observer);
+
+/* Counts an outcome. Returns false if the key's namespace has used its share of keys, or if
  * the key has reached METRIC_COUNT_MAX calls in this second. Large counts are
  * rejected earlier, to keep room for single calls from other applications. */
 bool buckets_add_outcome(struct buckets *set, struct str key,

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "base/base.h"
+#include "base/namespace_share.h"
 #include "net/http/http.h"
 
 enum {
@@ -93,6 +93,7 @@ struct grpc_config {
 	struct http_listener_config listener;
 	const struct grpc_method *methods;
 	size_t n_methods;
+	struct share_observer shares; /* receives the refusals of a namespace's connections */
 };
 
 struct grpc_server;

@@ -3,7 +3,8 @@
  *
  * Idle connections have no timeout, because proxies keep them open for days. A
  * client that completed the HTTP/2 preface and reads its output is evicted only
- * when the server is full and it has no active call. */
+ * when the server is full and it has no authorized call. A namespace has calls on at most its
+ * share of the connections. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -49,6 +50,7 @@ struct grpc_server {
 	unsigned conns_max, host_conns_max, n_conns;
 	struct conn *conns; /* newest first */
 	struct client_quota calls;
+	struct namespace_share connections;
 	struct ratelimited_warning limit_warning;
 	size_t partial; /* bytes in incomplete messages */
 	struct handshake_budget handshake_budget;
@@ -315,7 +317,7 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 		bool same_host = net_address_is_same_host(&c->from, from);
 
 		n_from_host += same_host;
-		if (grpc_session_n_calls(c->session) != 0)
+		if (grpc_session_is_in_use(c->session))
 			continue;
 		if (idle == NULL || evicts_before(c, idle))
 			idle = c;
@@ -347,7 +349,8 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 		.calls = &server->calls,
 		.wake = conn_wake,
 		.get_peer = conn_get_peer,
-		.data = conn };
+		.data = conn,
+		.connections = &server->connections };
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
@@ -466,6 +469,8 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 	server->calls = (struct client_quota){ .resource = "gRPC calls",
 		.max = GRPC_CALLS_ALL_MAX, .warning = server->limit_warning };
 	server->conns_max = fd_budget_share(FD_GRPC_SERVER, GRPC_CONNECTIONS_MAX);
+	server->connections = (struct namespace_share){ "gRPC connections", server->conns_max,
+		config->shares };
 	if (server->listener.remote)
 		server->host_conns_max = MAX(server->conns_max *
 		    LIMIT_HOST_SHARE / 100, 1u);

@@ -370,6 +370,40 @@ grpc_get_principal(const struct grpc_call *base, struct http_principal *ret)
 	*ret = ((const struct call *)base)->grant.principal;
 }
 
+/* Returns true if the connection counts for the call's namespace only because of this call. */
+static bool
+holds_connection(const struct call *call)
+{
+	const char *namespace = call->grant.principal.namespace;
+
+	if (namespace[0] == '\0' || call->session->owner.connections == NULL)
+		return false;
+	for (const struct call *other = call->session->calls; other != NULL; other = other->next)
+		if (other != call && other->quota_holder != NULL &&
+		    strcmp(other->grant.principal.namespace, namespace) == 0)
+			return false;
+	return true;
+}
+
+/* Returns ERR_LIMIT if the client has too many calls, or its namespace too many connections. */
+static enum err
+acquire_slot(struct call *call, struct diag *diag)
+{
+	const struct grpc_session_owner *owner = &call->session->owner;
+	struct str namespace = str_from_c(call->grant.principal.namespace);
+	size_t n_connections = holds_connection(call);
+
+	if (n_connections != 0 &&
+	    namespace_share_check(owner->connections, namespace, n_connections, diag) != OK)
+		return ERR_LIMIT;
+	call->quota_holder = quota_acquire(owner->calls, &call->grant.principal);
+	if (call->quota_holder == NULL)
+		return err_set(diag, ERR_LIMIT, "too many concurrent calls");
+	if (n_connections != 0)
+		namespace_share_add(owner->connections, namespace, n_connections);
+	return OK;
+}
+
 /* Authorizes the call and acquires a quota slot. Sets `method` or `waiting`, or ends the call. */
 static void
 authorize_call(struct call *call, const struct grpc_method *method, struct str authorization)
@@ -389,13 +423,13 @@ authorize_call(struct call *call, const struct grpc_method *method, struct str a
 		return;
 	}
 	if (e == OK)
-		call->quota_holder = quota_acquire(owner->calls, &call->grant.principal);
-	if (call->quota_holder == NULL) {
+		e = acquire_slot(call, &diag);
+	if (e != OK) {
 		http_grant_fini(&call->grant);
-		call_end(call, e == OK ? GRPC_RESOURCE_EXHAUSTED :
+		call_end(call, e == ERR_LIMIT ? GRPC_RESOURCE_EXHAUSTED :
 		    e == ERR_BUSY || e == ERR_IO ? GRPC_UNAVAILABLE :
 		    e == ERR_REFUSED ? GRPC_PERMISSION_DENIED : GRPC_UNAUTHENTICATED,
-		    e == OK ? "too many concurrent calls" : diag.text);
+		    diag.text);
 		return;
 	}
 	call->method = method;
@@ -673,6 +707,9 @@ call_free(struct call *call)
 	*call->link = call->next;
 	if (call->next != NULL)
 		call->next->link = call->link;
+	if (call->quota_holder != NULL && holds_connection(call))
+		namespace_share_release(session->owner.connections,
+		    str_from_c(call->grant.principal.namespace), 1);
 	quota_release(session->owner.calls, call->quota_holder);
 	http_grant_fini(&call->grant);
 	session->n_calls--;
@@ -888,6 +925,15 @@ size_t
 grpc_session_n_calls(const struct grpc_session *session)
 {
 	return session->n_calls;
+}
+
+bool
+grpc_session_is_in_use(const struct grpc_session *session)
+{
+	for (const struct call *call = session->calls; call != NULL; call = call->next)
+		if (call->quota_holder != NULL && call->grant.principal.role != HTTP_ANONYMOUS)
+			return true;
+	return false;
 }
 
 size_t

@@ -16,6 +16,8 @@ struct grpc_session_owner {
 	/* Gets what the connection proves about the client. */
 	void (*get_peer)(void *data, struct http_principal *ret);
 	void *data;
+	/* Counts the sessions on which a namespace has calls; may be NULL. */
+	struct namespace_share *connections;
 };
 
 /* Creates a session with a copy of `owner`, and queues the initial SETTINGS. */
@@ -42,5 +44,7 @@ bool grpc_session_is_established(const struct grpc_session *session);
 
 /* Returns the number of open calls. */
 size_t grpc_session_n_calls(const struct grpc_session *session);
+/* Returns true if a call is open that has valid credentials or needs none on this host. */
+bool grpc_session_is_in_use(const struct grpc_session *session);
 /* Returns the bytes buffered in incomplete messages. */
 size_t grpc_session_partial(const struct grpc_session *session);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "agent/actuator/internal.h"
+
 static void
 the_hook_gets_the_decision(void **state)
 {
@@ -452,6 +454,9 @@ an_old_observation_is_not_reported_as_new(void **state)
 	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "echo nonsense");
 	fixture_run_for(&fixture, 2600);
+	/* The command is the only source, even while it fails. */
+	assert_false(actuator_record_replicas(fixture.actuator, STR(KEY),
+	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
 	assert_false(was_observed(&fixture));
 	assert_false(actuator_record_replicas(fixture.actuator, STR("eu/x/y/z"),
 	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
@@ -776,6 +781,48 @@ only_unchanged_confirmed_sizes_are_reported_less_often(void **state)
 	fixture_stop(&fixture);
 }
 
+static struct managed_target *resumed[2];
+static size_t n_resumed;
+
+static void
+record_resumed(struct managed_target *target)
+{
+	if (n_resumed < ARRAY_LEN(resumed))
+		resumed[n_resumed++] = target;
+}
+
+static bool
+has_resumed_two(struct fixture *fixture)
+{
+	UNUSED(fixture);
+	return n_resumed == ARRAY_LEN(resumed);
+}
+
+static void
+waiting_namespaces_take_turns(void **state)
+{
+	enum { N = 100 };
+	struct managed_target *targets;
+	struct fixture fixture;
+	struct run_queue queue;
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	targets = arena_zalloc(fixture.arena, N * sizeof(*targets));
+	run_queue_init(&queue, fixture.runtime->loop, record_resumed);
+	for (int i = 0; i < N; i++) {
+		targets[i].key = arena_printf(fixture.arena, "eu/%s/unit/t%d",
+		    i == N - 1 ? "shop" : "blog", i);
+		IGNORE_RESULT(run_queue_enter(&queue, &targets[i]));
+	}
+	fixture_run_until(&fixture, has_resumed_two);
+	assert_ptr_equal(resumed[1], &targets[N - 1]);
+	for (int i = 0; i < N; i++)
+		run_queue_leave(&queue, &targets[i]);
+	run_queue_fini(&queue);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -816,6 +863,7 @@ main(void)
 		cmocka_unit_test(
 		    override_with_applied_count_runs_once),
 		cmocka_unit_test(an_old_observation_is_not_reported_as_new),
+		cmocka_unit_test(waiting_namespaces_take_turns),
 		cmocka_unit_test(only_unchanged_confirmed_sizes_are_reported_less_often),
 	};
 

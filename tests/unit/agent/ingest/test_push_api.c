@@ -314,8 +314,8 @@ rate_limit_rejects_excess(void **state)
 
 	UNUSED(state);
 	begin(&fixture);
-	fixture.ingest->limiter = (struct rate_limiter){ 100,
-		PUSH_API_PER_S_MAX - 1 };
+	fixture.ingest->limiter.second = 100;
+	namespace_share_add(&fixture.ingest->limiter.items, STR(""), PUSH_API_PER_S_MAX - 1);
 	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 			     body, 100 * NS_PER_S, &response, &diag),
 	    OK);
@@ -325,6 +325,35 @@ rate_limit_rejects_excess(void **state)
 	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
 			     body, 101 * NS_PER_S, &response, &diag),
 	    OK);
+	fixture_stop(&fixture);
+}
+
+/* Sends batches within one second until one is refused. Returns the accepted items. */
+static size_t
+flood(struct fixture *fixture, const char *namespace, size_t batch, struct diag *diag)
+{
+	const struct reported_outcome *outcomes = arena_zalloc(fixture->arena,
+	    batch * sizeof(*outcomes));
+	size_t n = 0;
+
+	while (push_api_add_outcomes(fixture->ingest, fixture->arena, str_from_c(namespace),
+	    outcomes, batch, 100 * NS_PER_S, diag) == OK)
+		n += batch;
+	return n;
+}
+
+static void
+namespace_gets_only_its_share_of_the_rate(void **state)
+{
+	struct fixture fixture;
+	struct diag diag = { 0 };
+
+	UNUSED(state);
+	begin(&fixture);
+	assert_int_equal(flood(&fixture, "blog", 1000, NULL), 150000);
+	assert_int_equal(flood(&fixture, "blog", 50, &diag), 37500);
+	assert_non_null(strstr(diag.text, "namespace blog"));
+	assert_int_equal(flood(&fixture, "shop", 1000, NULL), 37000);
 	fixture_stop(&fixture);
 }
 
@@ -355,6 +384,24 @@ started_calls_do_not_touch_permits(void **state)
 }
 
 static void
+namespace_gets_only_its_share_of_sources(void **state)
+{
+	struct source_sums sums;
+	double sum;
+	int n = 0;
+
+	UNUSED(state);
+	source_sums_init(&sums, (struct share_observer){ 0 });
+	while (source_sums_set(&sums, STR("eu/blog/deployment/web"),
+	    str_from((const char *)&n, sizeof(n)), 1, 20, &sum))
+		n++;
+	assert_int_equal(n, SOURCE_SUMS_MAX / 4 * 3);
+	assert_true(source_sums_set(&sums, STR("eu/shop/deployment/web"), STR("p"), 1, 20, &sum));
+	assert_true(source_sums_set(&sums, STR("eu/blog/deployment/web"), STR("p"), 1, 30, &sum));
+	source_sums_fini(&sums);
+}
+
+static void
 sources_are_summed_until_they_expire(void **state)
 {
 	static const struct {
@@ -362,10 +409,11 @@ sources_are_summed_until_they_expire(void **state)
 		int value, now_s, sum;
 	} steps[] = { { "a", "p", 1, 10, 1 }, { "a", "q", 2, 10, 3 }, { "b", "p", 9, 10, 9 },
 		{ "a", "p", 4, 13, 6 }, { "a", "p", 5, 14, 5 }, { "a", "q", 1, 2, 1 } };
-	struct source_sums sums = { 0 };
+	struct source_sums sums;
 	double sum = 0;
 
 	UNUSED(state);
+	source_sums_init(&sums, (struct share_observer){ 0 });
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
 		assert_true(source_sums_set(&sums, str_from_c(steps[i].key),
 		    str_from_c(steps[i].source), steps[i].value, steps[i].now_s, &sum));
@@ -503,6 +551,8 @@ main(void)
 		cmocka_unit_test(started_calls_do_not_touch_permits),
 		cmocka_unit_test(sources_are_summed_until_they_expire),
 		cmocka_unit_test(rate_limit_rejects_excess),
+		cmocka_unit_test(namespace_gets_only_its_share_of_the_rate),
+		cmocka_unit_test(namespace_gets_only_its_share_of_sources),
 		cmocka_unit_test(schemas_match_field_tables),
 		cmocka_unit_test(rejections_count_once_for_the_targets_of_the_service),
 	};

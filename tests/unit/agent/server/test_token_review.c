@@ -125,6 +125,22 @@ only_service_accounts_of_the_audience_are_accepted(void **state)
 }
 
 static void
+tokens_of_one_namespace_do_not_displace_others(void **state)
+{
+	char token[sizeof(VALID) + 16];
+
+	UNUSED(state);
+	assert_int_equal(review(VALID, ERR_BUSY), OK);
+	f.now_s++;
+	f.answer = ACCEPT("regent", "system:serviceaccount:blog:web");
+	for (int i = 0; i < REVIEW_CACHE_MAX; i++) {
+		IGNORE_RESULT(snprintf(token, sizeof(token), VALID "%d", i));
+		IGNORE_RESULT(review(token, ERR_BUSY)); /* A few may time out on a busy host. */
+	}
+	assert_int_equal(authenticate(VALID), OK);
+}
+
+static void
 forged_tokens_hold_up_only_their_host(void **state)
 {
 	char token[] = VALID "a";
@@ -151,6 +167,7 @@ main(void)
 		TEST(token_survives_an_outage_but_not_a_refusal),
 		TEST(only_service_accounts_of_the_audience_are_accepted),
 		TEST(forged_tokens_hold_up_only_their_host),
+		TEST(tokens_of_one_namespace_do_not_displace_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

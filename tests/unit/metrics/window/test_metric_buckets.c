@@ -249,6 +249,27 @@ number_of_keys_is_limited(void **state)
 	buckets_free(set);
 }
 
+static void
+namespace_gets_only_its_share_of_keys(void **state)
+{
+	struct buckets *set = buckets_new();
+	struct arena *arena = arena_new();
+	const struct outcome outcome = { .duration_ms = -1, .count = 1 };
+	int n = 0;
+
+	UNUSED(state);
+	while (buckets_add_outcome(set,
+	    str_from_c(arena_printf(arena, "eu/blog/circuit/db@%d", n)), &outcome, 1))
+		n++;
+	assert_int_equal(n, 6000);
+	assert_true(buckets_add_outcome(set, STR("eu/shop/circuit/db"), &outcome, 1));
+	buckets_flush(set, arena, 2 + BUCKETS_IDLE_S);
+	assert_true(buckets_add_outcome(set, STR("eu/blog/circuit/db"), &outcome,
+	    2 + BUCKETS_IDLE_S));
+	arena_free(arena);
+	buckets_free(set);
+}
+
 /* One process reports billions of calls. */
 static void
 large_counts_cannot_starve_single_calls(void **state)
@@ -574,6 +595,7 @@ main(void)
 		cmocka_unit_test(idle_target_is_reported_for_days),
 		cmocka_unit_test(backward_clock_step_does_not_stall_flush),
 		cmocka_unit_test(number_of_keys_is_limited),
+		cmocka_unit_test(namespace_gets_only_its_share_of_keys),
 		cmocka_unit_test(large_counts_cannot_starve_single_calls),
 		cmocka_unit_test(every_outcome_is_flushed_once),
 		cmocka_unit_test(failed_source_never_lowers_the_rate),
