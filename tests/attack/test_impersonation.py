@@ -1,7 +1,8 @@
 """Tests that a peer without a certificate, or with another identity's, cannot impersonate an
-agent or a controller.
+agent or a controller, and what the stolen key of an agent or a member allows.
 """
 import base64
+import contextlib
 import hashlib
 import json
 import re
@@ -14,7 +15,7 @@ import time
 import pytest
 import wire
 from agent_client import REQUEST_ID, Client, Stream, frame, tls_context, upgrade_request
-from fleet import OK, FAST_ELECTION, wait_until
+from fleet import OK, FAST_ELECTION, Fleet, wait_until
 
 WEB = "eu/shop/deployment/web"
 SPEC = {"min": 1, "max": 3}
@@ -174,6 +175,81 @@ def test_only_the_actuator_reports_replicas_and_hook_results(secure):
     secure.wait_ticks("scale", 1)
     assert "forged" not in explain()
     agent.stop()
+
+
+def test_stolen_agent_wins_only_leases_by_label_and_ends_with_its_deletion(secure):
+    """test_noninterference.py has all that it cannot do to an object that names its agents."""
+    c, folder = secure.any(), secure.issue("agent/eu/thief")
+    named, labeled = "eu/bank/deployment/named", "eu/bank/deployment/labeled"
+    for key, actuator in ((named, {"agent": "other"}), (labeled, {"labels": {"role": "bank"}})):
+        secure.regent_json("target", "put", key, "-",
+                           stdin=json.dumps({**SPEC, "actuator": actuator}))
+
+    def request(kind, **fields):
+        return raw_request(folder, c, kind, agent="thief", **fields)[0]
+
+    def leases():
+        request("lease", generation=timeline, hook_ms=1000, epoch=1, leases=[])
+        return [key for key in (labeled, named)
+                if "thief" in str(secure.regent_json("target", "show", key).get("lease"))]
+
+    def is_refused():
+        with Client(c.agent_port, "/rpc", folder) as client:
+            return client.status != 101
+
+    timeline = request("enrol", region="eu", epoch=1, program="x", labels={"role": "bank"},
+                       actuates=["*"])["generation"]
+    state = request("catch_up", region="eu", generation=0, revision=0)
+    assert {named, labeled} <= {row["key"] for row in state["changes"]}
+    assert wait_until(leases, 60, "a lease") == [labeled]
+    secure.regent_json("agent", "delete", "eu/thief")
+    wait_until(is_refused, 30, "the certificate is revoked")
+
+
+def test_backup_has_documents_but_no_private_key(secure, tmp_path):
+    secure.regent_json("data", "put", "vault", "-", "--region", "eu", stdin='"opensesame"')
+    secure.regent_json("backup", str(tmp_path / "backup"))
+    raw = (tmp_path / "backup").read_bytes()
+    assert b"opensesame" in raw and b"PRIVATE KEY" not in raw
+
+
+# -- With a member's certificate ----------------------------------------------
+
+
+def forward(controller, folder, member, cluster, cmd, **args):
+    """Connects as `member` and runs a command in the name of ann. Returns true on success."""
+    hello = cluster + struct.pack(">QQ", member, controller.id) + b"E" * 32 + \
+        struct.pack(">QQ", 1, 0) + bytes(73) + b"127.0.0.1:1"
+    request = wire.message("forward", cmd=cmd, args=args, principal="ann", role="admin")
+    with Client(controller.peer_port, tls=folder) as client:
+        client.send_raw(wire.peer_frame(1, hello) + wire.peer_frame(8, bytes(8) + request))
+        while len(head := client.read(4)) == 4:
+            raw = client.read(struct.unpack(">I", head)[0])
+            if raw[1] == 9:  # The response.
+                return wire.decode(raw[12:])[0]["code"] == "OK"
+    return False
+
+
+def test_stolen_member_acts_as_any_user_until_it_is_removed():
+    with contextlib.closing(Fleet(3, *FAST_ELECTION, validity="1d")) as fleet:
+        del fleet.controllers[3]  # The attacker takes its place.
+        folder = fleet.start().issue("member/3", host="localhost")
+        target(fleet)
+        with Client(fleet.any().agent_port, "/feed/eu", fleet.issue("agent/eu/n1")) as feed:
+            cluster = bytes.fromhex(feed.publication()["cluster"])
+
+        def grant(who, member=3):
+            return any(forward(c, folder, member, cluster, "role grant", who=who, role="admin")
+                       for c in fleet.controllers.values())
+
+        for who in ("friend", "partner"):  # It can also reconnect.
+            wait_until(lambda who=who: grant(who), 60, "the leader accepts the command")
+        assert '"ann"' in fleet.regent("audit", "list", "--json").out
+        assert not grant("second", member=1) and not grant("second", member=2)
+        wait_until(lambda: fleet.regent("cluster", "remove", "3").code == OK or
+                   "member/3" in fleet.regent("pki", "revocations").out, 60, "the removal")
+        wait_until(lambda: not grant("friend") and "revoked" in fleet.logs(), 60, "the revocation")
+        assert not grant("second") and "second" not in fleet.regent("role", "list").out
 
 
 # -- Impersonated controller --------------------------------------------------

@@ -83,6 +83,18 @@ def test_invalid_values_are_refused(values, named):
     assert result.returncode != 0 and named in result.stderr
 
 
+def test_agents_have_no_path_without_a_token():
+    """tests/system/test_agent_tenancy.py shows that such an agent has no other socket."""
+    text = template("--set", "nodeAgents.enabled=true", *CERT_MANAGER)
+    assert not re.search("hostNetwork|hostPath|hostPort|hostIPC|hostPID", text)
+    configs = [config for m in parse(text) if m["kind"] == "ConfigMap" and "agent" in
+               m["metadata"]["name"] for file in m["data"].values() for config in parse(file)]
+    assert len(configs) >= 2
+    for config in configs:
+        assert (config["http-address"], config["shm-dir"]) == ("0.0.0.0:7420", "")
+        assert config.keys().isdisjoint(("socket", "sources", "grpc-address", "insecure"))
+
+
 def test_default_image_is_the_containerfiles():
     version = parse(read(f"{CHART}/Chart.yaml"))[0]["appVersion"]
     assert f"[{version}]" in read("configure.ac")

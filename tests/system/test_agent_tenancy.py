@@ -1,14 +1,14 @@
-"""Tests that credentials for one namespace have no effect on another through an agent, and
-that a removed token ends its streams.
+"""Tests what tokens and local processes can do through an agent, and that a removed token ends
+its streams.
 
-The tests read the agent's HTTP routes and gRPC methods from the source. A route that admits
-such credentials needs an entry in PROBES; every other one must refuse them.
+The agent's HTTP routes and gRPC methods are read from the source. One that admits credentials
+for a namespace needs an entry in PROBES, which tests/attack/test_noninterference.py sends.
 """
 import contextlib
 import http.client
-import itertools
 import json
 import os
+import pathlib
 import re
 import struct
 import time
@@ -17,7 +17,7 @@ import pytest
 import wire
 from conftest import running_fleet
 from fleet import FAST_ELECTION, SLOW, free_port, wait_until, write
-from test_tenancy import POLICY, archive, find_in_source, http_requests
+from test_tenancy import POLICY, archive, find_in_source
 from tls_client import TlsClient, field, varint
 
 # The victim's namespace extends the attacker's, to catch comparisons by prefix.
@@ -113,40 +113,49 @@ def write_tokens(path, lines):
 def populate(root):
     assert root.request("bundle push", archive(POLICY + '\nword := "secret"\n'), region="eu",
                         new_region=True, timeout_ms=60000)["code"] == "OK"
-    for space, target, circuits in (("shop", "web", ["pay", *ONE_WAY.values()]),
-                                    ("shop2", "vault", ["ledger", "secret"])):
-        root.write("target put", key=f"eu/{space}/deployment/{target}",
-                   spec={"min": 1, "max": 9, "replicas": 2})
+    for space, targets, circuits, limits in (
+            ("shop", {"web": "n3"}, ["pay", *ONE_WAY.values()], {}),
+            ("shop2", {"vault": "n1", "secret": "n2"}, ["ledger", "secret"], {"agents": ["n1"]})):
+        for name, actuator in targets.items():  # Only n1 runs.
+            root.write("target put", key=f"eu/{space}/deployment/{name}", spec={
+                "min": 1, "max": 9, "replicas": 3, "actuator": {"agent": actuator}, **limits})
         for name in circuits:
             root.write("circuit put", key=f"eu/{space}/circuit/{name}",
-                       spec={"service": name, "max_concurrency": 7})
+                       spec={"service": name, "max_concurrency": 7, **limits})
     for key in ("eu/shop/circuit/pay", "eu/shop2/circuit/secret"):
         root.write("circuit force", key=key, state="open")
     root.write("role grant", who="team", role="admin", region="eu", namespace="shop")
 
 
-@pytest.fixture(scope="module")
-def fleet(tmp_path_factory):
+@contextlib.contextmanager
+def running_teams(folder, *controller_options, agent_options=()):
+    """Yields a fleet with the objects of both teams, and the agent n1, which needs tokens."""
     def listen(ports):  # The listeners use TLS on an IPv4-mapped address.
         return ("--http-address", f"[::ffff:127.0.0.1]:{ports[0]}", "--http-tokens", tokens,
                 "--grpc-address", f"[::ffff:127.0.0.1]:{ports[1]}")
 
-    folder = str(tmp_path_factory.mktemp("agent"))
     write_tokens(tokens := f"{folder}/tokens", TOKENS.values())
     ports = {name: (free_port(), free_port()) for name in ("controller", "agent")}
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000",
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000", *controller_options,
                        *listen(ports["controller"]), validity="1d") as fleet, \
             wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.ports, fleet.tokens = ports, tokens
         populate(fleet.root)
         config = write(folder, "agent.yaml",
                        json.dumps({"sources": {"otlp": RULES, "remote_write": RULES}}))
-        agent = fleet.agent("n1", "eu", "--config", config, *listen(ports["agent"]), hook=())
+        agent = fleet.agent("n1", "eu", "--config", config, *listen(ports["agent"]),
+                            "--shm-dir", "", *agent_options)
         agent.wait_log("started regent-agent")
         with connect(fleet, "monitor") as monitor:
             wait_until(lambda: b"secret" in monitor.http("GET", "/v1/data")[1], 60, "the bundle")
         yield fleet
         agent.stop()
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory):
+    with running_teams(str(tmp_path_factory.mktemp("agent"))) as instance:
+        yield instance
 
 
 def connect(fleet, who, daemon="agent"):
@@ -168,74 +177,9 @@ def measured(fleet, key):
             if value and re.search("request|error|reject|cpu|total", name)}
 
 
-def victim_state(fleet):
-    with connect(fleet, "monitor") as monitor, connect(fleet, "victim") as victim:
-        return (sorted((row["circuit"], row["state"], row["generation"], row.get("own")) for row
-                       in json.loads(victim.open("GET", "/v1/circuits").read())["circuits"]),
-                re.findall(rb"^regent_agent_\w*checks_total.*shop2.*",
-                           monitor.http("GET", "/metrics")[1], re.M),
-                [measured(fleet, f"eu/shop2/{name}")
-                 for name in ("deployment/vault", "circuit/ledger", "circuit/secret")])
-
-
-def victim_names():
-    for name in ("deployment/vault", "circuit/ledger", "circuit/secret"):
-        short = name.split("/")[1]
-        yield from (short, name, f"shop2/{name}", f"eu/shop2/{name}", f"shop2/*/{short}")
-    yield from ("ledger@shop/x", "eu/shop2/circuit/ledger@i", "shop/../shop2/circuit/ledger")
-
-
-def disguise(raw):
-    """Replaces the victim's names by names that do not exist."""
-    for marker in MARKERS:
-        raw = raw.replace(marker, marker[:-1] + b"9")
-    return raw
-
-
 def test_every_route_for_a_namespace_has_a_probe():
     assert {route for route, permission in read_routes().items()
             if permission.endswith("IN_NAMESPACE")} == set(PROBES)
-
-
-@pytest.mark.parametrize("who", ["caller", "viewer", "operator/team", "agent/eu/n2", "anonymous"])
-def test_routes_beyond_the_credential_are_refused(fleet, who):
-    allowed = {"caller": ("READ_IN_NAMESPACE", "CALL_IN_NAMESPACE"),
-               "viewer": ("READ_IN_NAMESPACE",)}.get(who, ())
-    with connect(fleet, who) as client:
-        for (method, path), permission in read_routes().items():
-            if permission in allowed:
-                continue
-            status, raw = client.grpc(path, b"") if method == "gRPC" else \
-                client.http(method.replace("*", "GET"), path.replace("*", "x"))
-            assert status in ((0, 200) if permission == "PUBLIC" else (7, 403) if allowed else
-                              (16, 401)), (path, raw)
-            assert not re.search(b"|".join([*MARKERS, b"feed"]), raw), (path, raw)
-
-
-def test_other_namespace_looks_absent_and_stays_unchanged(fleet):
-    """Also shows that each probe has an effect in the attacker's own namespace."""
-    before = victim_state(fleet)
-    for who, prefix in (("viewer", "READ"), ("caller", "")):
-        with connect(fleet, who) as client:
-            routes = [route for route in PROBES if read_routes()[route].startswith(prefix)]
-            for route, name in itertools.product(routes, victim_names()):
-                responses = probe(client, route, name)
-                assert [(status, disguise(raw)) for status, raw in responses] == \
-                    probe(client, route, disguise(name.encode()).decode()), (route, name)
-                assert not [marker for marker in MARKERS for _, raw in responses
-                            if marker in raw and marker not in name.encode()], (route, name)
-    with connect(fleet, "caller") as client:
-        for route in PROBES.keys() - {*WITHOUT_NAME, *ONE_WAY}:
-            own = "web" if "signals" in route[1] else "pay"
-            assert [(status, raw.replace(own.encode(), b"nix"))
-                    for status, raw in probe(client, route, own)] != probe(client, route, "nix")
-        assert b"eu/shop/circuit/pay" in client.http("GET", "/v1/circuits")[1]
-        assert b"maintenance_mode.pay" in client.grpc(RTDS, field(3, "all"))[1]
-        # An agent reports in order, so whatever the attack caused arrives before these.
-        wait_until(lambda: all([probe(client, route, name) and
-                                measured(fleet, f"eu/shop/circuit/{name}")
-                                for route, name in ONE_WAY.items()]), 60, "the own reports count")
-    assert victim_state(fleet) == before
 
 
 def test_equal_labels_do_not_suppress_the_victims_series(fleet):
@@ -246,13 +190,34 @@ def test_equal_labels_do_not_suppress_the_victims_series(fleet):
                    measured(fleet, "eu/shop2/deployment/vault"), 60, "the victim's samples count")
 
 
-def test_controller_refuses_a_token_with_a_namespace(fleet):
-    public = find_in_source(r'"([^"]+)", HTTP_PUBLIC', "controller/server/http.c")
-    with connect(fleet, "caller", "controller") as client:
-        for method, path in {(method, path.split("?")[0]) for method, path, _ in http_requests()}:
-            assert client.http(method, path)[0] == 403 or path in public, path
-        for method in find_in_source(r'KEDA_METHOD\("(\w+)"', "controller/server/keda.h"):
-            assert client.grpc(f"/externalscaler.ExternalScaler/{method}", b"")[0] == 7
+def test_pushed_replica_count_does_not_override_the_observe_command(fleet):
+    wait_until(fleet.agents["n1"].hook_calls, 60, "the agent scales the target")
+    with connect(fleet, "victim") as victim:
+        raw = victim.http("POST", "/v1/signals", json.dumps({"target": "vault", "replicas": 8}))[1]
+    assert b'"accepted":0' in raw and b"observe the count itself" in raw, raw
+
+
+def test_agent_with_only_remote_listeners_has_no_path_without_a_token(fleet):
+    """The agent is configured as in the Helm chart. Its TCP ports need a token even from here."""
+    proc = f"/proc/{fleet.agents['n1'].process.pid}"
+    files = set()
+    for fd in os.listdir(f"{proc}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            files.add(os.readlink(f"{proc}/fd/{fd}"))
+
+    def sockets(column, *tables):
+        rows = [line.split() for table in tables
+                for line in pathlib.Path(f"{proc}/net/{table}").read_text().splitlines()]
+        return [row for row in rows if f"socket:[{row[column]}]" in files]
+
+    assert {int(row[1].split(":")[1], 16) for row in sockets(9, "tcp", "tcp6")
+            if row[3] == "0A"} == set(fleet.ports["agent"])  # The state is LISTEN.
+    assert not sockets(9, "udp", "udp6")
+    assert not [row for row in sockets(6, "unix") if row[7:]]  # It has a name.
+    assert not re.search(r" rw-s ", pathlib.Path(f"{proc}/maps").read_text())  # Shared memory.
+    with connect(fleet, "anonymous") as local:
+        assert local.http("GET", "/v1/circuits")[0] == 401
+        assert local.grpc(RTDS, field(3, "all"))[0] == 16
 
 
 def test_local_process_needs_no_token(fleet):

@@ -93,17 +93,19 @@ class TlsClient:
         return response.status, text + str(
             [pair for pair in response.getheaders() if pair[0].startswith("x-")]).encode()
 
-    def open_grpc(self, path, message, half_close=False):
+    def open_grpc(self, path, message, half_close=False, streams=1, source="127.0.0.1"):
+        """Starts `streams` equal calls on a new connection from the address `source`."""
         sock = self.tls.wrap_socket(socket.create_connection(("127.0.0.1", self.grpc_port),
-                                                             60 * SLOW))
+                                                             60 * SLOW, (source, 0)))
         headers = {":method": "POST", ":scheme": "https", ":authority": "agent", ":path": path,
                    "content-type": "application/grpc", **self.headers}
-        sock.sendall(
-            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(SETTINGS, 0, 0) +
-            _frame(HEADERS, END_HEADERS, 1, b"".join(
-                b"\0" + _hpack_string(name) + _hpack_string(text)
-                for name, text in headers.items())) +
-            _frame(DATA, END_STREAM * half_close, 1, struct.pack(">BI", 0, len(message)) + message))
+        head = b"".join(b"\0" + _hpack_string(name) + _hpack_string(text)
+                        for name, text in headers.items())
+        body = struct.pack(">BI", 0, len(message)) + message
+        sock.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(SETTINGS, 0, 0) + b"".join(
+            _frame(HEADERS, END_HEADERS, stream, head) +
+            _frame(DATA, END_STREAM * half_close, stream, body)
+            for stream in range(1, 2 * streams, 2)))
         return GrpcCall(sock)
 
     def grpc(self, path, message):
