@@ -127,6 +127,11 @@ tests_bench_bench_harm_SOURCES = tests/bench/harm/bench_harm.c tests/bench/harm/
 	tests/bench/harm/harm.h tests/bench/harm/properties.c
 tests_bench_bench_harm_LDADD = $(DECISION_LIBS)
 
+check_PROGRAMS += tests/bench/bench_circuit_harm
+EXTRA_DIST += tests/bench/harm/circuit_summary.py
+tests_bench_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c
+tests_bench_bench_circuit_harm_LDADD = $(DECISION_LIBS) -lm
+
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.
 check_LTLIBRARIES += tests/bench/clock_speedup.la
 EXTRA_DIST += tests/bench/soak_test.py tests/bench/bench_disk.py

@@ -1,6 +1,27 @@
 # Benchmark group `harm`: searches random services for one that the default autoscaling harms
 # (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 and 2 were used for tuning.
+# It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
 group_harm() {
+	harm_services
+	harm_circuits
+}
+
+harm_circuits() {
+	local name value
+	prepare tests/bench/bench_circuit_harm
+	python3 "$top/tests/bench/harm/circuit_summary.py" tests/bench/bench_circuit_harm \
+		--seed "${SEED:-3}" --dependencies "${DEPENDENCIES:-2000}" >harm.out ||
+		fail "the simulation failed"
+	while read -r name value; do
+		case $name in
+		dependencies) row harm "circuit.$name" "$value" dependencies ;;
+		holds.regent) row harm "circuit.$name" "$value" % '>=' 99 ;;
+		*) row harm "circuit.$name" "$value" % ;;
+		esac
+	done <harm.out
+}
+
+harm_services() {
 	local name unit operator threshold
 	prepare tests/bench/bench_harm
 	rm -rf harm

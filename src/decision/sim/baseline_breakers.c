@@ -7,6 +7,7 @@
  * - resilience4j 2.4: the same thresholds, with its default of ten probes.
  * - envoy: the admission control filter with its defaults.
  * - google: adaptive client-side throttling (SRE book, chapter 21) with K = 2.
+ * - vegas: the VegasLimit of Netflix's concurrency-limits with its defaults.
  *
  * contrib/bench verifies the first two by replaying recorded calls through the
  * real libraries (tests/bench/go and tests/bench/java). */
@@ -19,6 +20,9 @@ enum {
 	PROBES = 10, /* For resilience4j. */
 	ENVOY_S = 30,
 	GOOGLE_S = 120,
+	VEGAS_INITIAL = 20,
+	VEGAS_MAX = 1000,
+	VEGAS_PROBE_FACTOR = 30, /* Samples between resets of the minimum, per unit of the limit. */
 	SECONDS_MAX = GOOGLE_S,
 };
 #define ENVOY_SUCCESS_RATE 0.95 /* Success rate threshold. */
@@ -39,6 +43,7 @@ struct client {
 	int64_t since_ms, until_ms;
 	unsigned probes, failed, ended; /* While half-open. */
 	uint32_t generation;
+	int64_t limit, in_flight, samples, min_ms; /* For Vegas. */
 };
 
 struct clients {
@@ -267,3 +272,50 @@ google_ended(void *rule, const struct call *call, bool ok)
 
 const struct sim_breaker rule_google = { "google", clients_begin, mem_free,
 	google_admits, NULL, google_ended, NULL, NULL };
+
+/* -- Vegas ----------------------------------------------------------------- */
+
+static bool
+vegas_admits(void *rule, struct call *call)
+{
+	struct client *client = &((struct clients *)rule)->items[call->agent];
+
+	if (client->limit == 0)
+		client->limit = VEGAS_INITIAL;
+	if (client->in_flight >= client->limit)
+		return false;
+	call->age = (uint32_t)++client->in_flight;
+	return true;
+}
+
+/* A timeout is a drop, and other failures are ignored. */
+static void
+vegas_ended(void *rule, const struct call *call, bool ok)
+{
+	struct clients *c = rule;
+	struct client *v = &c->items[call->agent];
+	int64_t ms = c->loop->now_ms - call->admitted_ms, queue;
+	int64_t step = v->limit < 100 ? 1 : v->limit < 1000 ? 2 : 3; /* log10 */
+	bool dropped = !ok && (double)(ms + SIM_SLOT_MS) > c->loop->scenario->timeout_s * 1000;
+
+	v->in_flight--;
+	if (!ok && !dropped)
+		return;
+	if (++v->samples >= VEGAS_PROBE_FACTOR * v->limit)
+		v->samples = v->min_ms = 0;
+	if (v->min_ms == 0 || ms < v->min_ms) {
+		v->min_ms = ms;
+		return;
+	}
+	if (!dropped && 2 * (int64_t)call->age < v->limit)
+		return;
+	queue = v->limit - v->limit * v->min_ms / ms;
+	if (dropped || queue > 6 * step)
+		v->limit -= step;
+	else if (queue < 3 * step)
+		v->limit += queue <= step ? 6 * step : step;
+	v->limit = MIN(MAX(v->limit, 1), VEGAS_MAX);
+}
+
+const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free,
+	vegas_admits, NULL, vegas_ended, NULL, NULL };

@@ -12,7 +12,6 @@ enum {
 	SECOND_MS = 1000,
 	RETRY_DELAY_MS = 50, /* Minimum delay before a retry. */
 	RETRY_JITTER_MS = 100, /* Maximum jitter added to it. */
-	SESSIONS = 5000, /* Distinct callers. */
 	RECOVERED_S = 3, /* Seconds of success that count as recovery. */
 };
 #define RECOVERED_RATIO 0.9
@@ -240,7 +239,7 @@ call_once(struct run *r)
 	for (int i = 0; i < (int)s->skew; i++)
 		place *= rng_double(&r->arrival_rng);
 	call.agent = (uint16_t)(place * s->agents);
-	call.session = (uint32_t)rng_below(&r->arrival_rng, SESSIONS);
+	call.session = (uint32_t)rng_below(&r->arrival_rng, SIM_SESSIONS);
 	second_at(r, call.first_s)->calls++;
 	attempt(r, &call);
 }

@@ -7,6 +7,7 @@
 
 enum {
 	SIM_BEGIN_S = 1700000040, /* The epoch time at which a run starts. */
+	SIM_SESSIONS = 5000, /* Distinct callers. */
 	SIM_SLOT_MS = 10, /* Time resolution of events. */
 	/* The limits of a scenario in which each call is an event. */
 	CALL_MODEL_LOAD_MAX = 100000,
@@ -187,7 +188,7 @@ struct sim_breaker {
 };
 
 extern const struct sim_breaker rule_gobreaker, rule_resilience4j, rule_envoy,
-    rule_google; /* baseline_breakers.c */
+    rule_google, rule_vegas; /* baseline_breakers.c */
 extern const struct sim_breaker rule_regent; /* breaker.c */
 
 /* An autoscaler implementation. It observes calls and decides once per second. */

@@ -208,7 +208,7 @@ const struct sim_scaler scaler_regent = { "regent", regent_begin, regent_end,
 /* Lookup by name */
 
 static const struct sim_breaker *const rules[] = { &rule_regent, &rule_gobreaker,
-	&rule_resilience4j, &rule_envoy, &rule_google };
+	&rule_resilience4j, &rule_envoy, &rule_google, &rule_vegas };
 static const struct sim_scaler *const scalers[] = { &scaler_regent,
 	&scaler_hpa };
 

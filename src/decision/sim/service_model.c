@@ -27,7 +27,7 @@ struct service {
 	unsigned desired; /* A rolling update adds surge instances. */
 	/* The effects of the current events. */
 	double rate; /* Calls per millisecond per instance. */
-	double slower_ms, fails;
+	double slower_ms, fails, tenants;
 	unsigned bad_instance, bad_agent;
 	bool refuses, hangs;
 };
@@ -70,6 +70,7 @@ apply_event(struct service *s, const struct sim_event *e, double at_s,
 		if (rounds - (double)(int64_t)rounds >= 0.5)
 			return;
 	}
+	s->tenants = MAX(s->tenants, e->tenants);
 	if (e->fails > 0) {
 		s->fails = e->fails;
 		s->bad_instance = (unsigned)e->instance;
@@ -85,7 +86,7 @@ service_advance(struct service *s, int64_t now_ms)
 	unsigned n;
 
 	s->now_ms = now_ms;
-	s->slower_ms = s->fails = 0;
+	s->slower_ms = s->fails = s->tenants = 0;
 	s->bad_instance = s->bad_agent = 0;
 	s->refuses = s->hangs = false;
 	for (size_t i = 0; i < scenario->n_events; i++)
@@ -109,6 +110,8 @@ service_set_desired(struct service *service, unsigned replicas)
 static bool
 fails(const struct service *s, const struct call *call, struct rng *rng)
 {
+	if (call->session < s->tenants * SIM_SESSIONS)
+		return true;
 	if (s->fails <= 0 ||
 	    (s->bad_instance != 0 && s->bad_instance != call->instance + 1U) ||
 	    (s->bad_agent != 0 && s->bad_agent != call->agent + 1U))

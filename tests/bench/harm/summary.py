@@ -12,11 +12,11 @@ PROPERTIES = ("harm", "recovery", "trap")
 BATCH = 20
 
 
-def run(program, seed, count, directory=None):
+def run(program, seed, count, *arguments):
     """Returns the verdict on each service."""
     def batch(first):
         command = [program, str(seed), str(first), str(min(BATCH, count - first))]
-        return subprocess.check_output(command + [directory] * bool(directory), text=True)
+        return subprocess.check_output([*command, *arguments], text=True)
 
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         return [json.loads(line) for text in pool.map(batch, range(0, count, BATCH))

@@ -1,0 +1,246 @@
+/* Searches random dependencies for one whose callers Regent's default circuit harms.
+ *
+ * Usage: bench_circuit_harm SEED FIRST COUNT BREAKER...
+ *
+ * Runs the dependencies FIRST to FIRST + COUNT - 1 of SEED under each breaker, and prints one
+ * line of JSON for each. With a COUNT of 0, it also prints the seconds of dependency FIRST.
+ * Calls count from the start of the fault until RECOVERY_S after its end. */
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "decision/sim/sim.h"
+
+enum {
+	RECOVERY_S = 30,
+	FAULT_MIN_S = 20,
+	FAULT_MAX_S = 1200,
+	FAULT_CALLS_MAX = 20000, /* Shortens the faults of busy dependencies, to save CPU time. */
+};
+
+struct dependency {
+	struct rng rng;
+	struct buf event; /* The keys of the fault. */
+	double load, utilization, latency_s, timeout_s;
+	unsigned instances, agents;
+	bool is_dead; /* No call can succeed, so any breaker trades its recovery for protection. */
+	bool names_instances;
+};
+
+static double
+uniform(struct dependency *d, double low, double high)
+{
+	return low + (high - low) * rng_double(&d->rng);
+}
+
+static double
+log_uniform(struct dependency *d, double low, double high)
+{
+	return exp(uniform(d, log(low), log(high)));
+}
+
+static bool
+chance(struct dependency *d, double probability)
+{
+	return rng_double(&d->rng) < probability;
+}
+
+static void
+add_key(struct dependency *d, const char *name, double value)
+{
+	buf_printf(&d->event, ", \"%s\": %.4g", name, value);
+}
+
+static void
+draw_surge(struct dependency *d)
+{
+	add_key(d, "load", log_uniform(d, 0.9, 6) / d->utilization);
+	add_key(d, "over_s", chance(d, 0.3) ? floor(uniform(d, 1, FAULT_MIN_S)) : 0);
+}
+
+static void
+draw_lost_capacity(struct dependency *d)
+{
+	add_key(d, "capacity", uniform(d, 0.1, 0.8));
+}
+
+static void
+draw_errors(struct dependency *d)
+{
+	add_key(d, "fails", uniform(d, 0.02, 0.95));
+	add_key(d, "every_s", chance(d, 0.25) ? floor(uniform(d, 2, 30)) : 0);
+}
+
+static void
+draw_slowness(struct dependency *d)
+{
+	add_key(d, "slower_s", uniform(d, 0.1, 0.95) * (d->timeout_s - d->latency_s));
+}
+
+static void
+draw_brownout(struct dependency *d)
+{
+	draw_slowness(d);
+	add_key(d, "fails", uniform(d, 0.02, 0.6));
+	add_key(d, "capacity", uniform(d, 0.4, 1));
+}
+
+static void
+draw_bad_instance(struct dependency *d)
+{
+	add_key(d, "fails", chance(d, 0.5) ? 1 : uniform(d, 0.2, 1));
+	add_key(d, "instance", 1);
+	d->names_instances = chance(d, 0.5);
+	d->is_dead = d->instances == 1;
+}
+
+static void
+draw_bad_tenants(struct dependency *d)
+{
+	add_key(d, "tenants", uniform(d, 0.02, 0.6));
+}
+
+static void
+draw_outage(struct dependency *d)
+{
+	add_key(d, chance(d, 0.5) ? "hangs" : "refuses", 1);
+	d->is_dead = true;
+}
+
+static const struct {
+	const char *name;
+	void (*draw)(struct dependency *d);
+} faults[] = {
+	{ "surge", draw_surge },
+	{ "capacity", draw_lost_capacity },
+	{ "errors", draw_errors },
+	{ "slow", draw_slowness },
+	{ "brownout", draw_brownout },
+	{ "instance", draw_bad_instance },
+	{ "tenants", draw_bad_tenants },
+	{ "outage", draw_outage },
+};
+
+/* Draws the healthy dependency, and returns the capacity of an instance. */
+static double
+draw_service(struct dependency *d)
+{
+	double capacity;
+
+	d->load = chance(d, 0.15) ? log_uniform(d, 1.0 / 60, 3) : log_uniform(d, 3, 2000);
+	d->instances = (unsigned)log_uniform(d, 1, MIN(MAX(d->load, 2), 30));
+	d->agents = (unsigned)log_uniform(d, 1, 21);
+	d->utilization = uniform(d, 0.2, 0.85);
+	capacity = MAX(d->load / d->utilization / d->instances, 0.5);
+	/* The network, and the mean response time of an M/M/1 queue. */
+	d->latency_s = 0.05 + 1 / capacity / (1 - d->utilization);
+	d->timeout_s = MIN(MAX(log_uniform(d, 0.3, 15), 4 * d->latency_s), 60);
+	return capacity;
+}
+
+/* Returns the JSON of one scenario, in `arena`. */
+static const char *
+generate(struct arena *arena, uint64_t seed, uint64_t index)
+{
+	struct dependency d = { 0 };
+	struct buf json = { 0 };
+	double capacity, from_s, to_s;
+	const char *ret;
+
+	rng_seed(&d.rng, rng_mix(rng_mix(seed) + index));
+	capacity = draw_service(&d);
+	faults[index % ARRAY_LEN(faults)].draw(&d);
+	from_s = d.load < 3 ? 300 : 30;
+	to_s = log_uniform(&d, FAULT_MIN_S, 300);
+	to_s = from_s + floor(d.load < 3 ? FAULT_MAX_S :
+	    MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
+	buf_printf(&json, "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, "
+	    "\"capacity\": %.4g, \"timeout_s\": %.3g, \"slow_s\": 5, \"nameless\": 1, ",
+	    faults[index % ARRAY_LEN(faults)].name, d.load, d.instances, d.agents, capacity,
+	    d.timeout_s);
+	buf_printf(&json, "\"queue_s\": %.3g, ", d.timeout_s * log_uniform(&d, 0.3, 100));
+	buf_printf(&json, "\"refusal\": %.2g, ", chance(&d, 0.3) ? uniform(&d, 0, 0.3) : 0);
+	buf_printf(&json, "\"tries\": %d, ", chance(&d, 0.4) ? 3 : 1);
+	buf_printf(&json, "\"insists\": %d, ", chance(&d, 0.5));
+	buf_printf(&json, "\"skew\": %d, ", chance(&d, 0.3));
+	buf_printf(&json, "\"circuit\": {%s}, \"from_s\": %.0f, \"to_s\": %.0f, "
+	    "\"length_s\": %.0f, \"events\": [{\"from_s\": %.0f, \"to_s\": %.0f%s}]}",
+	    d.names_instances ? "\"each\": \"instance\"" : "", from_s,
+	    to_s + (d.is_dead ? 0 : RECOVERY_S), to_s + RECOVERY_S + ceil(d.timeout_s), from_s,
+	    to_s, buf_cstr(&d.event));
+	ret = arena_printf(arena, "%s", buf_cstr(&json));
+	buf_fini(&json);
+	buf_fini(&d.event);
+	return ret;
+}
+
+struct run {
+	const struct sim_scenario *scenario;
+	uint64_t calls; /* In the measured period. */
+	bool is_verbose;
+};
+
+static void
+on_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *note)
+{
+	struct run *run = ctx;
+
+	if (at_s < (int64_t)run->scenario->from_s || at_s >= (int64_t)run->scenario->to_s)
+		return;
+	run->calls += s->calls;
+	if (run->is_verbose)
+		fprintf(stderr, "%4lld s: calls %u sent %u good %u failed %u slowest %u ms %.60s\n",
+		    (long long)at_s, s->calls, s->sent, s->good, s->failed, s->slowest_ms, note);
+}
+
+static enum err
+try_dependency(struct arena *arena, const char *json, char **breakers, bool is_verbose,
+    struct diag *diag)
+{
+	struct sim_scenario scenario;
+	struct value value;
+	enum err e = value_from_json(arena, str_from_c(json), &json_limits_default, &value, diag);
+
+	if (e == OK)
+		e = sim_scenario_read(arena, value, &scenario, diag);
+	for (printf("{"); e == OK && *breakers != NULL; breakers++) {
+		struct run run = { &scenario, 0, is_verbose };
+		const struct sim_run_options options = { .seed = 1,
+			.policy = pipeline_default_policy(), .breaker = sim_breaker_find(*breakers),
+			.circuit = VALUE_UNDEF, .target = VALUE_UNDEF,
+			.second = on_second, .ctx = &run };
+		struct sim_run_result r = { 0 };
+
+		if (options.breaker == NULL && strcmp(*breakers, "none") != 0)
+			return err_set(diag, ERR_NOTFOUND, "unknown breaker %s", *breakers);
+		e = sim_run_scenario(&scenario, &options, &r, diag);
+		printf("\"%s\": {\"calls\": %llu, \"good\": %.3f, \"p50_ms\": %.0f}, ", *breakers,
+		    (unsigned long long)run.calls, 100 * r.good, r.p50_latency_ms);
+	}
+	printf("\"scenario\": %s}\n", json);
+	return e;
+}
+
+int
+main(int argc, char **argv)
+{
+	uint64_t seed, first, count;
+	struct diag diag = { 0 };
+	enum err e = OK;
+
+	if (argc < 5 || !str_to_u64(str_from_c(argv[1]), &seed) ||
+	    !str_to_u64(str_from_c(argv[2]), &first) || !str_to_u64(str_from_c(argv[3]), &count)) {
+		fprintf(stderr, "Usage: bench_circuit_harm SEED FIRST COUNT BREAKER...\n");
+		return 2;
+	}
+	for (uint64_t i = 0; e == OK && i < MAX(count, (uint64_t)1); i++) {
+		struct arena *arena = arena_new();
+
+		e = try_dependency(arena, generate(arena, seed, first + i), argv + 4, count == 0,
+		    &diag);
+		arena_free(arena);
+	}
+	if (e != OK)
+		fprintf(stderr, "bench_circuit_harm: %s\n", diag.text);
+	return e == OK ? EXIT_SUCCESS : EXIT_FAILURE;
+}
