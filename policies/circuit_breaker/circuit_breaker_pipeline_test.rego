@@ -15,7 +15,7 @@ payments := {"kind": "circuit", "entry": "circuit_breaker", "settings": {
 	"ramp_s": 0,
 }}
 
-failing := {"input": {"metrics": {"error_rate": 0.5}}}
+failing := {"input": {"metrics": {"error_rate": 0.95}}}
 
 healthy := {"input": {"metrics": {"error_rate": 0}}}
 
@@ -64,12 +64,12 @@ test_slow_calls_do_not_open_the_circuit if {
 	results[99].state == "closed"
 }
 
-# When the admitted calls succeed, the share grows.
-test_overload_admits_a_growing_share if {
+# Agents limit an overload themselves, so a trial admits all calls, and ends when they succeed.
+test_passing_overload_rejects_no_calls if {
 	too_many := {"input": {"metrics": {"error_rate": 0.3}}}
 	results := run(payments, array.concat([too_many], repeat(20, healthy)))
-	[results[0].state, results[10].state] == ["half_open", "half_open"]
-	results[0].share < results[20].share
+	[results[0].state, results[0].share] == ["half_open", 100]
+	results[20].state == "closed"
 }
 
 test_stays_closed_below_min_volume if {
@@ -102,7 +102,7 @@ test_one_failing_agent_is_no_quorum if {
 		result.state == "closed"
 		result.held == "quorum"
 	}
-	["open"] == states(run(payments, [agents_step(3, 2)]))
+	["half_open"] == states(run(payments, [agents_step(3, 2)]))
 }
 
 test_successful_probes_close_the_circuit if {

@@ -49,7 +49,7 @@ test_degraded_optional_dependency_doubles_the_threshold if {
 
 # Probes close the circuit even while a requirement is degraded.
 test_probes_close_despite_degraded_services if {
-	results := run(["payments"], [0.6, 0, 0, 0, 0, 0, 0, 0])
+	results := run(["payments"], [0.95, 0, 0, 0, 0, 0, 0, 0])
 	["open", "open", "open", "open", "open", "half_open", "closed", "closed"] == [result.state | some result in results]
 }
 

@@ -8,7 +8,7 @@ start := time.parse_rfc3339_ns("2025-03-15T14:30:00Z")
 
 payments := {"kind": "circuit", "entry": "recovery", "settings": {"jitter": 0, "open_ms": 5000, "max_open_ms": 60000, "ramp_s": 5}}
 
-failing := {"input": {"metrics": {"error_rate": 0.5}}}
+failing := {"input": {"metrics": {"error_rate": 0.95}}}
 
 # All admitted calls succeed.
 recovering := {"input": {"metrics": {"error_rate": 0}}, "probes": {"ok": 5}}

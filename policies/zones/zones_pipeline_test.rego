@@ -49,7 +49,7 @@ test_a_lost_zone_does_not_open_the_service if {
 	every state in states(run(base, repeat(30, whole))) {
 		state == "closed"
 	}
-	["open"] == states(run(base, [{"input": {"metrics": {"error_rate": 0.6}}}]))
+	["half_open"] == states(run(base, [{"input": {"metrics": {"error_rate": 0.6}}}]))
 }
 
 # The zone's agents vote, and one failing agent of five is no quorum.

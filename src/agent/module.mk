@@ -30,6 +30,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/admission.c \
 	src/agent/breaker/breakers.c \
 	src/agent/breaker/breakers.h \
+	src/agent/breaker/concurrency.c \
 	src/agent/breaker/inflight.c \
 	src/agent/breaker/internal.h \
 	src/agent/breaker/local_breaker.c \

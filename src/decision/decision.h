@@ -424,16 +424,13 @@ bool baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas,
  * dependency is unhealthy, and a quorum of agents must agree. The response then
  * depends on the calls:
  *
- * - Most calls get no response. The circuit opens, then admits a few probes
+ * - Almost no call gets a response. The circuit opens, then admits a few probes
  *   (half-open) until they succeed. Settings give the duration and the number.
- * - Fewer calls fail, or some probes succeed. A load-shedding trial (half-open)
- *   admits half of the current goodput. If the failure rate stays the same,
- *   shedding is ineffective: all calls are admitted, and the next trial waits
- *   for ten minutes, then longer. The circuit closes, or stays half-open while
- *   at least half of the calls fail.
- * - The trial helped, or the probes succeeded. An adaptive rate limit
- *   (half-open) admits the observed goodput, and grows until all calls fit
- *   (closed).
+ * - Fewer calls fail, or some probes succeed. A trial (half-open) admits all
+ *   calls, while each agent limits those in flight if they queue up
+ *   (breaker/limiter.h). If the failure rate stays the same, shedding is
+ *   ineffective, and the next trial waits for ten minutes, then longer. The
+ *   circuit closes, or stays half-open while at least half of the calls fail.
  *
  * A trial cannot evaluate conditions other than failed and slow calls, such as
  * a percentile or the time of day. Those always open the circuit. */
@@ -446,8 +443,7 @@ enum breaker_mode {
 };
 enum breaker_stage { /* Substates of ROW_HALF_OPEN. */
 	BREAKER_PROBES, /* Probes and their ramp use counted permits. */
-	BREAKER_TRIAL, /* A trial tests whether shedding helps. */
-	BREAKER_LIMIT, /* A rate limit follows the observed goodput. */
+	BREAKER_TRIAL, /* A trial tests whether the agents' concurrency limits help. */
 	BREAKER_POLICY_SHARE, /* The policy set the admitted share. */
 	BREAKER_INEFFECTIVE, /* All calls pass, because shedding did not help. */
 };
@@ -480,27 +476,16 @@ struct breaker {
 	uint64_t rate_before; /* Calls per 1,000 s before the circuit opened. */
 	int64_t down_ns; /* OPEN and PROBES: start of the outage. */
 	int64_t scheduled_ns; /* OPEN: when agents were given turns to probe, or 0. */
-	int64_t recovered_ns; /* When such a probe last closed the circuit, or 0. */
 	enum breaker_stage stage;
-	/* Load-shedding state. Rates are calls per second and ratios are 0 to
-	 * 1. All are rounded to thousandths, so that they survive encoding
-	 * unchanged. */
+	/* Load-shedding state. Ratios are 0 to 1. All are rounded to thousandths,
+	 * so that they survive encoding unchanged. */
 	double share; /* Percentage of calls admitted. */
-	double limit; /* Admitted rate. */
-	double next_limit; /* Limit to use after a successful trial or probes. */
-	double peak_goodput; /* Highest observed goodput. */
-	double latency_s; /* LIMIT: duration of a call without a queue; 0 = unknown. */
 	double failures_before; /* Failure ratio before shedding began. */
 	double failure_floor; /* Failure ratio that shedding does not reduce. */
 	int64_t next_trial_ns; /* No trial starts before this time at that ratio. */
 	unsigned trials; /* Consecutive ineffective trials. */
-	int64_t limit_changed_ns; /* Last change of `limit`. */
-	int64_t share_changed_ns; /* Last adjustment of `share` to the demand. */
-	int64_t grow_ns; /* The limit does not grow before this time. */
-	int64_t backlog_since_ns; /* Backlog is counted from this time. */
-	/* Consecutive increases and decreases of the limit. In PROBES,
-	 * `n_decreases` counts failed rounds. */
-	unsigned n_increases, n_decreases;
+	int64_t stage_ns; /* Start of the current stage, other than PROBES. */
+	unsigned failed_rounds; /* PROBES: failed rounds of this outage. */
 	/* When an override forced a non-closed circuit closed, or 0. */
 	int64_t forced_closed_ns;
 };

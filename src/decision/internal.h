@@ -109,8 +109,8 @@ void probe_tick(struct breaker_ctx *m);
 
 /* The possible responses to an "open" verdict (load_shedding.c). */
 enum throttle_action {
-	THROTTLE_WAIT, /* The most recent calls already succeed again. */
-	THROTTLE_OPEN, /* Most calls get no response, so little is lost. */
+	THROTTLE_WAIT, /* The latest calls succeed again, or may yet. */
+	THROTTLE_OPEN, /* Almost no call gets a response, so little is lost. */
 	THROTTLE_TRIAL,
 	THROTTLE_INEFFECTIVE, /* Shedding did not reduce this failure ratio before. */
 };
@@ -119,16 +119,11 @@ enum throttle_action throttle_choose(struct breaker_ctx *m, bool sudden);
 /* Returns true if there were enough calls in the last BREAKER_SUDDEN_S and most
  * failed. */
 bool throttle_is_sudden_outage(struct breaker_ctx *m);
-/* Records the goodput before any call is rejected. */
-void throttle_record_goodput(struct breaker_ctx *m);
-/* Starts a load-shedding trial, which ends in a rate limit or in admitting all
- * calls. */
+/* Starts a trial, which admits all calls and shows whether they keep failing. */
 void throttle_start_trial(struct breaker_ctx *m, const char *reason);
 
-/* Applies the rate limit, after a successful trial or successful probes. */
-void throttle_limit(struct breaker_ctx *m, const char *reason);
 /* Handles failed probes. If some succeeded, load may not be the cause: the
- * function admits all calls or starts a trial, and returns true. Otherwise it
+ * function starts a trial and returns true. Otherwise it
  * changes nothing and returns false. */
 bool throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed);
 

@@ -15,6 +15,8 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/breaker/probe_tally.c \
 	src/decision/breaker/quorum.c \
 	src/decision/breaker/state_machine.c \
+	src/decision/breaker/limiter.c \
+	src/decision/breaker/limiter.h \
 	src/decision/breaker/trip.c \
 	src/decision/breaker/trip.h \
 	src/decision/breaker/load_shedding.c \

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Compares Regent's circuit breaker with gobreaker, opossum and no breaker, on real processes.
+"""Compares Regent's circuit breaker with gobreaker, opossum, a Vegas limiter and no breaker, on
+real processes.
 
     caller (go/caller, node/caller.js) -> dependency (go/dependency)
        `-> one regent-agent per client -> regentd
@@ -10,8 +11,8 @@ policy. The libraries have their defaults, except for a reset timeout of 5 s. Fi
 need about one idle core.
 
 The load is open-loop. Each caller prints `ready`, reads the run's plan as JSON, and prints
-`PLANNED START END ok|failed|rejected` per call, in seconds since the start of the fault. The
-clients of one caller share nothing but the process.
+`PLANNED START END ok|failed|rejected [LAST_TRY]` per call, in seconds since the start of the fault.
+The clients of one caller share nothing but the process.
 
 Prints `NAME VALUE UNIT [OPERATOR THRESHOLD]` with the median of the rounds, and the worst round
 as NAME.worst. Ratios compare the contenders of one run.
@@ -39,29 +40,32 @@ import fleet as harness  # noqa: E402
 from fleet import SOURCE, Fleet, make_bundle, wait_until  # noqa: E402
 
 LIBRARIES = ("gobreaker", "opossum")
-CONTENDERS = ("regent", *LIBRARIES, "none")
+CONTENDERS = ("regent", *LIBRARIES, "vegas", "none")
 RESET_S = 5
 PAUSE_S = 0.1  # between the tries of a call
 CAPACITY = 50  # requests/s of the overloaded dependency
 AFTER_S = 30  # of load after a repair, and so the most that last_rejection can show
 MAX_LAG_MS = 100  # If calls start later than this, the machine is too busy for valid results.
 
-# The rates are requests/s per client, before and from the start of the fault.
+# The rates are requests/s per client, outside and during the fault.
 Scenario = collections.namedtuple(
-    "Scenario", "seconds measures clients warm_rate rate timeout_s tries is_repaired",
-    defaults=(1, 10, 10, 1, 1, False))
+    "Scenario", "seconds measures clients warm_rate rate timeout_s tries is_repaired instances",
+    defaults=(1, 10, 10, 1, 1, False, 1))
 SCENARIOS = {
     "hang": Scenario(120, ("latency", "reached", "last_rejection"), is_repaired=True),
     "down": Scenario(120, ("reached", "last_rejection"), clients=20, warm_rate=2, rate=2,
                      is_repaired=True),
     "errors": Scenario(600, ("served",)),
     "slow": Scenario(120, ("served",), timeout_s=10),
-    "overload": Scenario(300, ("goodput",), warm_rate=CAPACITY / 2, rate=3 * CAPACITY, tries=3),
+    "instance": Scenario(120, ("served",), warm_rate=50, rate=50, instances=5),
+    "overload": Scenario(60, ("goodput", "median_latency", "last_loss"), warm_rate=CAPACITY / 2,
+                         rate=3 * CAPACITY, tries=3, is_repaired=True),
 }
 # The unit of each measure, and the direction in which it is better.
 MEASURES = {"latency": ("ms", "<="), "reached": ("calls", "<="), "last_rejection": ("s", "<="),
-            "served": ("%", ">="), "goodput": ("capacity", ">=")}
-BASELINES = {"over_best_library": LIBRARIES, "over_none": ("none",)}
+            "served": ("%", ">="), "goodput": ("capacity", ">="),
+            "median_latency": ("ms", "<="), "last_loss": ("s", "<=")}
+BASELINES = {"over_best_library": LIBRARIES, "over_none": ("none",), "over_vegas": ("vegas",)}
 THRESHOLDS = {
     "hang.latency.over_best_library": 1.1,
     "hang.reached.over_best_library": 1.1,
@@ -70,11 +74,14 @@ THRESHOLDS = {
     "down.last_rejection.regent": 6,
     "errors.served.over_none": 0.97,
     "slow.served.regent": 95,
-    "overload.goodput.regent": 0.85,
+    "instance.served.regent": 99,
+    "overload.goodput.regent": 0.9,
+    "overload.median_latency.over_vegas": 1,
+    "overload.last_loss.regent": 3,
     "overload.goodput.over_best_library": 1.5,
 }
 
-Call = collections.namedtuple("Call", "planned start end result")
+Call = collections.namedtuple("Call", "planned start end result last_try")
 
 
 def print_row(name, values, unit, operator, threshold=None):
@@ -120,7 +127,8 @@ class Run:
     def plan_calls(self):
         """Returns one call at a random time in each interval of 1 / rate, for each client."""
         phases = ((-self.options.warm_up, 0, self.scenario.warm_rate),
-                  (0, self.end, self.scenario.rate))
+                  (0, self.seconds, self.scenario.rate),
+                  (self.seconds, self.end, self.scenario.warm_rate))
         return sorted(({"at": round(start + (i + self.random.random()) / rate, 4),
                         "client": client, "draw": round(self.random.random(), 4)}
                        for start, end, rate in phases for client in range(self.scenario.clients)
@@ -140,6 +148,8 @@ class Run:
 
     def start_callers(self, stack, commands):
         for contender in self.options.contenders:
+            if contender == "opossum" and self.scenario.instances > 1:
+                continue  # Its caller cannot choose an instance.
             self.callers[contender], _ = spawn(stack, commands[contender],
                                                self.path(contender, "calls"))
 
@@ -149,11 +159,15 @@ class Run:
             # It needs the most CPU time, so it overlaps as few other scenarios as possible.
             self.start += longest - self.end
         for contender, caller in self.callers.items():
-            _, port = spawn(stack, [*commands["dependency"], f"-fault={self.name}",
-                                    f"-start={self.start}", f"-duration={self.seconds}",
-                                    f"-capacity={CAPACITY}"], self.path(contender, "arrivals"))
+            # Only the first instance has the fault.
+            ports = [spawn(stack, [*commands["dependency"], f"-fault={self.name * (i == 0)}",
+                                   f"-start={self.start}", f"-duration={self.seconds}",
+                                   f"-capacity={CAPACITY}"],
+                           self.path(contender, f"arrivals{i or ''}"))[1]
+                     for i in range(self.scenario.instances)]
             caller.stdin.write(json.dumps({
-                "contender": contender, "url": f"http://127.0.0.1:{port}/", "start": self.start,
+                "contender": contender, "start": self.start,
+                "urls": [f"http://127.0.0.1:{port}/" for port in ports],
                 "agents": [f"http://127.0.0.1:{agent.http}" for agent in self.agents],
                 "clients": self.scenario.clients, "timeout": self.scenario.timeout_s,
                 "tries": self.scenario.tries, "pause": PAUSE_S, "reset": RESET_S,
@@ -165,7 +179,8 @@ class Run:
             status = caller.wait(max(self.start + self.end - time.time(), 0) + 60)
             rows = [line.split() for line in read_lines(self.path(contender, "calls"))[1:]]
             assert status == 0 and len(rows) == len(self.plan), f"{self.region}: {contender} failed"
-            self.calls[contender] = [Call(*map(float, row[:3]), row[3]) for row in rows]
+            self.calls[contender] = [
+                Call(*map(float, row[:3]), row[3], float((row[4:] or row[1:])[0])) for row in rows]
             self.arrivals[contender] = [
                 float(line) for line in read_lines(self.path(contender, "arrivals"))[1:]]
         for agent in self.agents:
@@ -173,7 +188,7 @@ class Run:
             agent.kill()
 
     def measure(self, contender):
-        """Returns the MEASURES. All but the last rejection cover the time of the fault."""
+        """Returns the MEASURES. All but the last rejection and loss cover the time of the fault."""
         calls = [call for call in self.calls[contender] if 0 <= call.planned < self.seconds]
         served = [call for call in calls if call.result == "ok"]
         return {
@@ -181,6 +196,10 @@ class Run:
             "reached": sum(0 <= at < self.seconds for at in self.arrivals[contender]),
             "last_rejection": max([0] + [call.end - self.seconds for call in self.calls[contender]
                                          if call.result == "rejected"]),
+            "last_loss": max([0] + [call.end - self.seconds for call in self.calls[contender]
+                                    if call.result != "ok"]),
+            "median_latency": 1000 * statistics.median(
+                [call.end - call.last_try for call in served] or [math.inf]),
             "served": 100 * len(served) / len(calls),
             "goodput": sum(call.end < self.seconds for call in served) / self.seconds / CAPACITY,
         }

@@ -67,8 +67,7 @@ def test_both_policies_get_the_same_load(folder):
                for f in (grows, stays)]
     assert targets[1] == [] and targets[0][0]["was"] == 4 < targets[0][0]["is"]
     assert "high call volume" in targets[0][0]["reason"]
-    assert any(d["object"] == "circuit" and d["was"] == "closed"
-               for d in stays["decisions"])
+    assert stays["denied"] > 0.2
 
 
 def test_without_a_leader_nothing_is_decided(folder):

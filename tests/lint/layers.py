@@ -84,6 +84,7 @@ PUBLIC_HEADERS = {
                  "decision/rollout/difference.h", "decision/rollout/analysis.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
                  "decision/scaling/guard.def", "decision/pipeline/group_budget.h",
+                 "decision/breaker/limiter.h",
                  "decision/breaker/trip.h", "decision/rollout/outage_risk.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def", "storage/state/data_history.h",

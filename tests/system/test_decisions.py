@@ -349,7 +349,7 @@ def test_threshold_with_agent_scope_needs_no_policy(fleet):
                                      circuit.agents[0].log_text()), 60, "the local breaker opens")
 
 
-def test_circuit_opens_only_with_quorum_of_agents(fleet, tmp_path):
+def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "q1")
     circuit = Circuit(fleet, "q1", min_volume=50, open_ms=60000)
     failing, second, *healthy = circuit.agents
@@ -358,9 +358,10 @@ def test_circuit_opens_only_with_quorum_of_agents(fleet, tmp_path):
         wait_until(lambda: "quorum" in json.dumps(circuit.row()), 60,
                    "the quorum rule keeps the circuit closed")
         fleet.wait_ticks("circuit", 5)
-        assert circuit.row()["opens"] == 0
+        assert not circuit.row().get("generation")
         second_traffic.rows = [BAD]
-        circuit.wait_for_state("open")
+        # The other agents' calls succeed, so the circuit starts a trial instead of opening.
+        wait_until(lambda: circuit.row().get("generation"), 60, "the circuit starts a trial")
 
 
 def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):

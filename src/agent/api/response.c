@@ -35,6 +35,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 	    { "share", result->share == 0 ? VALUE_UNDEF :
 		metric_round(arena, (double)result->share * 100 /
 		(double)CIRCUIT_ALL) },
+	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(result->limit) },
 	    { "settings", result->settings },
 	    { "own", local_breaker_status(breakers, arena, result->key) },
 	    { NULL, VALUE_UNDEF } });

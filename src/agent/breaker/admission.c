@@ -618,6 +618,8 @@ admission_peek(const struct breakers *breakers, struct str key,
 		result.allow = true;
 		result.reason = "";
 	}
+	if (mode == BREAKER_AUTO)
+		result.limit = concurrency_limit(breakers, key);
 	return result;
 }
 
@@ -654,7 +656,12 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 	if (!row->known)
 		return false;
 	result = admission_peek(breakers, key, row, now_ns);
-	if (result.limited &&
+	/* A probe is admitted regardless, because its permit would be lost. */
+	if (result.limit != 0 && (result.allow || result.share != 0) &&
+	    concurrency_is_reached(breakers, key)) {
+		result.allow = false;
+		result.reason = "the concurrency limit is reached";
+	} else if (result.limited &&
 	    admit_limited(breakers, &result, row, caller, now_ns)) {
 		result.allow = true;
 		result.retry_after_ms = 0;
@@ -686,8 +693,10 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 		return;
 	if (result->limited && result->share == 0)
 		inflight_mark_probing(breakers, result->key, result->generation);
-	if (!result->allow)
+	if (!result->allow) {
 		rejected_demand_add(breakers, result->key, 1);
+		concurrency_add_outcome(breakers, result->key, &denial);
+	}
 	if (result->allow)
 		admission_record_started(breakers, result->key, result->generation, 1);
 	else if (inflight_callers_report(breakers, result->key) &&

@@ -32,6 +32,7 @@ breakers_close(struct breakers *breakers)
 	shm_publisher_close(breakers);
 	admission_fini(breakers);
 	inflight_fini(breakers);
+	concurrency_fini(breakers);
 	rejected_demand_clear(breakers);
 	local_breaker_fini(breakers);
 	local_trip_fini(breakers);
@@ -54,6 +55,7 @@ breakers_flush(struct breakers *breakers)
 	/* The next report covers the second that has just ended. */
 	last_s = clock_wall_ns() / NS_PER_S - 1;
 	admission_report_probes(breakers, last_s);
+	concurrency_flush(breakers);
 	local_trip_flush(breakers, clock_wall_ns(), last_s);
 	inflight_poll(breakers, clock_mono_ns(), last_s);
 	rejected_demand_flush(breakers, last_s);

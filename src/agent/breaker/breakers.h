@@ -2,7 +2,8 @@
  * accounts for its outcome.
  *
  * The controllers compute each circuit's state. This component applies that state to
- * single calls (admission.c), detects calls that hang (inflight.c), runs a local
+ * single calls (admission.c), detects calls that hang (inflight.c), limits the calls in
+ * flight under overload (concurrency.c), runs a local
  * breaker where no controller decides (local_breaker.c) or has decided yet
  * (local_trip.c), and serves libregent through shared memory (shm_publisher.c).
  *
@@ -42,6 +43,7 @@ struct admission_result {
 	bool allow;
 	bool limited; /* Only a share of the calls, or only probes, may pass. */
 	uint64_t share; /* Admitted fraction of CIRCUIT_ALL; 0 means probes only. */
+	uint32_t limit; /* The most calls that this agent's callers may have in flight; 0 = none. */
 	const char *reason; /* "" if the result needs no explanation. */
 	uint64_t generation;
 	int64_t retry_after_ms; /* 0 if unknown. */
@@ -131,6 +133,21 @@ int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
 /* Computes the circuit's slow_ms setting from its spec and the bundle. 0 means unset. */
 int64_t inflight_resolve_slow_ms(const struct breakers *breakers, struct str key,
     const struct row_circuit *row);
+
+/* -- Concurrency limit ---------------------------------------------------- */
+
+/* Adds an outcome or a rejection to the current batch, within which the order means nothing. */
+void concurrency_add_outcome(struct breakers *breakers, struct str key,
+    const struct outcome *outcome);
+
+/* Ends the batch, and updates the limits of its circuits. A change runs the callback of
+ * local_trip_watch(). */
+void concurrency_commit(struct breakers *breakers);
+
+/* Returns the result's call settings for a caller that enforces only those: with its limit as
+ * `max_concurrency`, and without retries while there is one. May allocate in `arena`. */
+struct value admission_limited_settings(struct arena *arena,
+    const struct admission_result *result);
 
 /* -- Local breakers ------------------------------------------------------- */
 

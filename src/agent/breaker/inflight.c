@@ -131,6 +131,8 @@ inflight_begin(struct breakers *breakers, struct str key,
 	struct cohort *cohort = tracker == NULL ? NULL :
 	    get_cohort(tracker, generation, tick);
 
+	if (source == INFLIGHT_SHM)
+		concurrency_add_started(breakers, key, n);
 	if (cohort != NULL)
 		cohort->began += n;
 }
@@ -146,6 +148,7 @@ inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t gene
 	    tracker->unreported * RELIABLE_DIVISOR > tracker->samples)
 		return;
 	cohort->admitted += n;
+	concurrency_add_started(breakers, key, n);
 	buckets_add_admitted(breakers->buckets, key, generation, n, now_s);
 }
 
@@ -215,6 +218,20 @@ cohort_open_calls(const struct cohort *cohort, uint64_t generation)
 {
 	return cohort->began > cohort->ended && (generation == 0 ||
 	    cohort->generation == generation) ? cohort->began - cohort->ended : 0;
+}
+
+uint64_t
+inflight_count(const struct breakers *breakers, struct str key, int64_t age_ns)
+{
+	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+	int64_t now_ns = clock_mono_ns();
+	uint64_t n = 0;
+
+	for (size_t i = 0; tracker != NULL && i < tracker->cohorts.n; i++)
+		if (circuit_ticks_since(tracker->cohorts.items[i].tick, now_ns) <=
+		    age_ns / (CIRCUIT_TICK_MS * NS_PER_MS))
+			n += cohort_open_calls(&tracker->cohorts.items[i], 0);
+	return n;
 }
 
 /* The order in which an outcome is matched with cohorts. Taking the oldest first

@@ -27,6 +27,8 @@ struct breakers {
 	/* Circuit key to struct call_tracker. */
 	struct map trackers[INFLIGHT_SOURCE__COUNT];
 	struct map rejected_calls; /* Service key to struct rejected_calls. */
+	struct map limits; /* Circuit key to struct concurrency. */
+	VEC(struct concurrency *) uncommitted_limits; /* Those in the current batch. */
 
 	struct map local_breakers; /* Circuit key to struct local_breaker. */
 	struct window_store *local_windows; /* Metric windows of this agent's own calls. */
@@ -93,11 +95,35 @@ bool inflight_callers_report(const struct breakers *breakers, struct str key);
  * minutes, or 0 if they reported none. */
 int64_t inflight_max_duration_ns(const struct breakers *breakers, struct str key);
 
+/* Returns the API calls that began in the last `age_ns` and have not ended. */
+uint64_t inflight_count(const struct breakers *breakers, struct str key, int64_t age_ns);
+
 /* Counts hung calls as slow in the bucket of `now_s`. Call once per second. */
 void inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s);
 
 /* Frees all call trackers. */
 void inflight_fini(struct breakers *breakers);
+
+/* -- concurrency.c -------------------------------------------------------- */
+
+/* Adds `n` calls that began to the current batch. */
+void concurrency_add_started(struct breakers *breakers, struct str key, uint32_t n);
+
+/* Applies changed settings and the passage of time. Call once per second. */
+void concurrency_flush(struct breakers *breakers);
+
+/* Returns this agent's limit, or 0 if there is none. */
+uint32_t concurrency_limit(const struct breakers *breakers, struct str key);
+
+/* Returns true if the API calls in flight leave no place for another. */
+bool concurrency_is_reached(const struct breakers *breakers, struct str key);
+
+/* Returns true if the outcome is a failure that a queue at the dependency explains. */
+bool concurrency_explains(const struct breakers *breakers, struct str key,
+    const struct outcome *outcome);
+
+/* Frees all limiters. */
+void concurrency_fini(struct breakers *breakers);
 
 /* -- local_policy.c ------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
  * outcomes as they arrive. local_breaker.c has the other trigger, the error rate.
  *
  * The fast trip applies while the controllers' state is closed, expired, or a confirmed
- * outage. In any other state they are measuring the effect of their own limit, which local
+ * outage. In any other state they are measuring the error rate, which local
  * rejections would distort. A circuit with `each: instance` never trips, because one
  * instance that fails fast can cause a run of failures. */
 #include <stdio.h>
@@ -216,7 +216,9 @@ local_trip_add_outcome(struct breakers *breakers, struct str key,
 		return;
 	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
 	 * has used up the only permit, however, so it must fail for another one to follow. */
-	if (outcome->overload && local->trip.breaker.state != ROW_HALF_OPEN)
+	if (local->trip.breaker.state != ROW_HALF_OPEN && (outcome->overload ||
+	    (local->settings.strategy == BREAKER_ADAPTIVE &&
+	    concurrency_explains(breakers, key, outcome))))
 		return;
 	/* A call that began before the probe or the recovery is no evidence against it. */
 	if (outcome->error && local->trip.breaker.since_ns != 0 &&

@@ -184,6 +184,7 @@ publish_circuit(struct breakers *breakers, struct str key,
 		.shadow = mode_is_shadow(row),
 		.qualified = state_cache_needs_namespace(breakers->cache, key),
 		.generation = result.generation,
+		.limit = result.limit,
 		.permits = result.limited ?
 		    admission_permits(breakers, key, row) :
 		    0,
@@ -361,6 +362,7 @@ on_record(void *owner, const struct circuit_record *record)
 		    location.generation, record->count, ring->now_ns / NS_PER_S);
 		return;
 	}
+	concurrency_add_outcome(breakers, location.name, &outcome);
 	if (outcome.rejected && !outcome.neutral && !outcome.health)
 		rejected_demand_add(breakers, location.name, record->count);
 	if (!record->denied)
@@ -426,6 +428,7 @@ shm_publisher_drain(struct breakers *breakers)
 
 	for (i = 0; breakers->shm != NULL && i < breakers->shm->n_rings; i++)
 		ring_drain(breakers->shm->rings[i], now_ns);
+	concurrency_commit(breakers);
 	local_trip_commit(breakers, now_ns);
 }
 

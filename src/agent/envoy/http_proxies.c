@@ -96,6 +96,7 @@ proxy_handle_haproxy(struct envoy *envoy, const struct http_request *request,
 	row = state_cache_find_circuit(envoy->cache, name, &key);
 	if (row->known) {
 		state = admission_peek(envoy->breakers, key, row, now_ns);
+		state.settings = admission_limited_settings(arena, &state);
 		settings = proxy_settings_read(&state);
 		proxy_settings_warn(envoy, PROXY_HAPROXY, key, &settings);
 	} else if (name.len != 0) {

@@ -165,7 +165,8 @@ proxy_settings_apply(struct envoy *envoy, struct arena *arena,
     struct opa_fields *headers)
 {
 	const struct call_settings s = proxy_settings_read(admission);
-	bool admits_all = !admission->limited || admission->share == CIRCUIT_ALL;
+	bool admits_all = admission->limit == 0 &&
+	    (!admission->limited || admission->share == CIRCUIT_ALL);
 	uint32_t on = admits_all ? request_conditions(&s, request) : 0;
 	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF };
 	uint32_t n;

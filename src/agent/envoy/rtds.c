@@ -168,8 +168,10 @@ add_cluster(struct envoy *envoy, struct layer *layer, struct str cluster, struct
 	struct admission_result admission = admission_peek(envoy->breakers, key,
 	    row, clock_wall_ns());
 	unsigned percent = rejected_percent(envoy, &admission, row);
-	struct call_settings settings = proxy_settings_read(&admission);
+	struct call_settings settings;
 
+	admission.settings = admission_limited_settings(envoy->rtds->scratch, &admission);
+	settings = proxy_settings_read(&admission);
 	if (percent != 0)
 		add_entry(layer, "upstream.maintenance_mode.", cluster, "", percent);
 	add_limits(layer, cluster, &settings);

@@ -273,6 +273,7 @@ settle(struct agent_ingest *ingest, struct str key,
 	    !outcome->neutral;
 
 	outcome->generation = posted->generation;
+	concurrency_add_outcome(ingest->breakers, key, outcome);
 	if (!has_result)
 		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
@@ -352,6 +353,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 		return e;
 	for (size_t i = 0; i < n; i++)
 		count_outcome(ingest, arena, &outcomes[i], now_ns, counts);
+	concurrency_commit(ingest->breakers);
 	local_trip_commit(ingest->breakers, now_ns);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)counts->accepted);

@@ -57,18 +57,22 @@ struct circuit_watches {
 
 static struct value
 status_value(struct arena *arena, const struct row_circuit *row,
-    const struct admission_result *result, bool probe, int64_t slow_ms)
+    const struct admission_result *result, bool probe, const struct watched_circuit *circuit)
 {
+	/* Each watch is one process, which gets an equal part of the agent's limit. */
+	int64_t limit = MAX((result->limit + circuit->n_watches / 2) / circuit->n_watches, 1U);
+
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
 	    { "generation", wire_u64(arena, result->generation) },
 	    { "admit", result->allow ? value_int(100) :
 		metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
 	    { "probe", value_bool(probe) },
+	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(limit) },
 	    { "reason", value_string_c(result->reason) },
 	    { "settings", result->settings },
 	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },
-	    { "slow_ms", slow_ms != 0 ? value_int(slow_ms) : VALUE_UNDEF },
+	    { "slow_ms", circuit->slow_ms != 0 ? value_int(circuit->slow_ms) : VALUE_UNDEF },
 	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 }
@@ -94,7 +98,7 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 			circuit->settings_due_ns = clock_mono_ns() + SETTINGS_MS * NS_PER_MS;
 			circuit->slow_ms = inflight_resolve_slow_ms(watches->breakers, key, row);
 		}
-		value_to_json(status_value(arena, row, &result, probe, circuit->slow_ms),
+		value_to_json(status_value(arena, row, &result, probe, circuit),
 		    JSON_COMPACT, &watches->scratch);
 		circuit->retry_after_ms = result.retry_after_ms;
 	}

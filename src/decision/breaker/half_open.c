@@ -7,8 +7,8 @@
  * half-open.
  *
  * Successful probes do not prove that the dependency can take full load. The
- * circuit therefore stays half-open, either under a rate limit (load_shedding.c) or,
- * if `ramp_s` is set, in steps of that duration. Each step is a generation of
+ * agents' concurrency limit (limiter.h) covers that case. If `ramp_s` is set, the
+ * circuit also stays half-open for steps of that duration. Each step is a generation of
  * permits for a share of the earlier traffic. Its calls are evaluated like
  * probes, and a step without calls succeeds. */
 #include "decision/internal.h"
@@ -200,10 +200,8 @@ half_open_tick(struct breaker_ctx *m)
 
 		if (s->ramp_s > 0)
 			start_ramp_step(m, 1, reason);
-		else if (s->ramp_s == 0)
-			breaker_close(m, reason);
 		else
-			throttle_limit(m, reason);
+			breaker_close(m, reason);
 		return;
 	}
 	if (b->demand_ns == 0 && (in->demand || total != 0))

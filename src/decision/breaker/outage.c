@@ -3,23 +3,15 @@
  *
  * The circuit then stays open for the whole outage, and publishes a round-robin schedule:
  * one permit for each of a few agents, which repeats every `over_ms`. Probes therefore do
- * not wait for the controllers. The first successful call closes the circuit.
- *
- * Admitting all calls at once would bring an overloaded dependency down again. If load
- * may be the cause, the circuit opens in the ordinary way and recovers under a limit. */
-#include <math.h>
-
+ * not wait for the controllers. The first successful call closes the circuit. */
 #include "decision/internal.h"
 
 enum {
 	CONFIRM_S = 5, /* How long after leaving the closed state trips still arrive. */
-	RELAPSE_S = 30, /* An outage this soon after a recovery is attributed to load. */
 	REASSIGN_S = 60, /* Lifetime of a schedule, in case its agents have their own fault. */
 	/* Time between the turns of several agents, relative to `open_ms`. It is shorter,
 	 * because a success takes seconds to reach the others. */
 	TURN_PERCENT = 80,
-	SURGE_S = 2, /* Window for the current demand. */
-	GOODPUT_MIN = 5, /* Calls per second too few to indicate capacity. */
 };
 
 /* Sums the calls of the last `seconds`. */
@@ -42,21 +34,6 @@ static int64_t
 seconds_since(const struct breaker_ctx *m, int64_t at_ns)
 {
 	return (m->input->tick_ns - at_ns) / NS_PER_S;
-}
-
-/* Returns true after a relapse, or if the rejected demand significantly exceeds the best
- * second of goodput. Admitted calls are left out: some are counted only when they end. */
-static bool
-may_be_overloaded(struct breaker_ctx *m)
-{
-	double demand = MAX((double)recent_calls(m, 1).rejected,
-	    (double)recent_calls(m, SURGE_S).rejected / SURGE_S), peak = 0;
-
-	for (size_t s = 0; s < WINDOW_EXACT_S; s++)
-		peak = MAX(peak, (double)m->flows->all[s].succeeded);
-	return (m->breaker->recovered_ns != 0 &&
-	    seconds_since(m, m->breaker->recovered_ns) < RELAPSE_S) ||
-	    (peak >= GOODPUT_MIN && demand > 1.2 * peak + 2 * sqrt(peak));
 }
 
 /* Returns the evidence if a quorum of the calling agents has tripped, and they outnumber
@@ -125,13 +102,13 @@ outage_begin(struct breaker_ctx *m)
 	    (b->state != ROW_CLOSED && seconds_since(m, b->since_ns) > CONFIRM_S))
 		return false;
 	/* `ramp_s` and `max_open_ms` prescribe a different recovery. */
-	take_turns = s->ramp_s < 0 && s->max_open_ms == 0 && !may_be_overloaded(m);
+	take_turns = s->ramp_s < 0 && s->max_open_ms == 0;
 	reason = take_turns || b->state == ROW_CLOSED ? confirm_trips(m) : NULL;
 	if (reason == NULL)
 		return false;
 	if (b->state == ROW_CLOSED) {
-		m->failure_ratio = 1;
-		throttle_record_goodput(m);
+		b->rate_before = m->input->rate;
+		b->failures_before = 1;
 		breaker_trip(m, reason);
 	} else if (b->state == ROW_HALF_OPEN) {
 		breaker_open(m, reason);
@@ -153,7 +130,6 @@ outage_tick(struct breaker_ctx *m)
 	struct metric_flow calls = recent_calls(m, overdue_s);
 
 	if (succeeded != 0) {
-		b->recovered_ns = m->input->tick_ns;
 		b->level -= b->level != 0;
 		breaker_close(m, arena_printf(m->arena, "successful calls %llu >= 1",
 		    (unsigned long long)succeeded));

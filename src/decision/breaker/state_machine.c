@@ -2,21 +2,20 @@
  * and load_shedding.c implement the half-open stages.
  *
  *   from              condition                      to
- *   CLOSED            most calls get no response     OPEN
+ *   CLOSED            almost no call gets a response OPEN
  *   CLOSED            some calls fail                HALF_OPEN trial
  *   CLOSED            a quorum of agents tripped     OPEN outage (outage.c)
  *   OPEN outage       a call succeeds                CLOSED
  *   OPEN              the timer expires              HALF_OPEN probes
  *   HALF_OPEN probes  probes fail                    OPEN
- *   HALF_OPEN probes  probes succeed                 HALF_OPEN limit
- *   HALF_OPEN trial   fewer calls fail               HALF_OPEN limit
- *   HALF_OPEN trial   as many calls fail             CLOSED (*)
- *   HALF_OPEN limit   most calls fail                OPEN
- *   HALF_OPEN limit   all calls fit                  CLOSED
+ *   HALF_OPEN probes  probes succeed                 CLOSED
+ *   HALF_OPEN probes  some probes succeed            HALF_OPEN trial
+ *   HALF_OPEN trial   almost all calls fail          OPEN
+ *   HALF_OPEN trial   its time ends                  CLOSED (*)
  *
  *   (*) If at least half fail, it stays half-open and admits all calls.
  *
- * With `strategy: threshold` there is no trial or limit: the policy's verdict
+ * With `strategy: threshold` there is no trial: the policy's verdict
  * opens the circuit, and successful probes close it.
  *
  * The policy is evaluated only while the circuit is closed and there is
@@ -95,9 +94,9 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 	if (b->state != ROW_HALF_OPEN || b->stage != BREAKER_PROBES ||
 	    b->down_ns == 0) {
 		b->down_ns = in->tick_ns;
-		b->n_decreases = 0;
+		b->failed_rounds = 0;
 	} else {
-		b->n_decreases = MIN(b->n_decreases + 1, 1000);
+		b->failed_rounds = MIN(b->failed_rounds + 1, 1000);
 	}
 	b->opens++;
 	b->scheduled_ns = 0;
@@ -221,7 +220,8 @@ closed_tick(struct breaker_ctx *m)
 		m->ret->limited_by = "quorum";
 		return;
 	}
-	throttle_record_goodput(m);
+	b->rate_before = in->rate;
+	b->failures_before = m->failure_ratio;
 	if (verdict.has_admit)
 		throttle_apply_policy_share(m, verdict.admit, reason);
 	else if (action == THROTTLE_TRIAL)
@@ -232,8 +232,8 @@ closed_tick(struct breaker_ctx *m)
 
 /* Running one tick */
 
-/* Advances a circuit in shadow mode. No call is rejected, so probes, trials and
- * limits would measure nothing. The circuit records its first transition, and
+/* Advances a circuit in shadow mode. No call is rejected, so probes and
+ * trials would measure nothing. The circuit records its first transition, and
  * closes when the policy no longer wants it open. */
 static void
 shadow_tick(struct breaker_ctx *m)

@@ -412,27 +412,18 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 /* X(key, member, maximum): the persisted integers of a breaker. */
 #define BREAKER_NUMBERS(X) \
 	X("asked", demand_ns, INT64_MAX) \
-	X("better", n_increases, 1000) \
 	X("down", down_ns, INT64_MAX) \
 	X("level", level, BREAKER_LEVEL_MAX) \
-	X("recovered", recovered_ns, INT64_MAX) \
 	X("scheduled", scheduled_ns, INT64_MAX) \
 	X("stage", stage, BREAKER_INEFFECTIVE) \
 	X("step", step, UINT32_MAX) \
 	X("trials", trials, 1000) \
-	X("worse", n_decreases, 1000) \
+	X("worse", failed_rounds, 1000) \
 	X("again", next_trial_ns, INT64_MAX) \
-	X("calm", backlog_since_ns, INT64_MAX) \
-	X("hold", grow_ns, INT64_MAX) \
 	X("held", forced_closed_ns, INT64_MAX) \
-	X("turned", share_changed_ns, INT64_MAX) \
-	X("word", limit_changed_ns, INT64_MAX)
+	X("word", stage_ns, INT64_MAX)
 #define BREAKER_RATES(X) \
 	X("share", share) \
-	X("limit", limit) \
-	X("latency", latency_s) \
-	X("next", next_limit) \
-	X("top", peak_goodput) \
 	X("was", failures_before) \
 	X("base", failure_floor)
 

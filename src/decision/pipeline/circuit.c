@@ -247,7 +247,7 @@ demand_read(struct circuit_ctx *d)
 	    s->probe_ms * NS_PER_MS;
 	int64_t at_s = object_tick_s(&d->object);
 	int64_t begin_s = (d->breaker.stage != BREAKER_PROBES ?
-	    d->breaker.limit_changed_ns : d->breaker.open_until_ns - duration_ns) /
+	    d->breaker.stage_ns : d->breaker.open_until_ns - duration_ns) /
 	    NS_PER_S;
 	int64_t window_s = MIN(at_s - begin_s, (int64_t)WINDOW_EXACT_S);
 	struct window_stats stats;

@@ -130,12 +130,8 @@ explain_share(const struct circuit_ctx *d, struct buf *out)
 
 	buf_printf(out, "%.3g%% of calls are admitted, ", b->share);
 	if (b->stage == BREAKER_TRIAL)
-		buf_printf(out, "to test whether the failure rate falls below "
-		    "%.3g%%; ",
-		    100 * b->failures_before);
-	else if (b->stage == BREAKER_LIMIT)
-		buf_printf(out, "%.3g calls/s: the observed goodput, raised "
-		    "until all calls fit; ", b->limit);
+		buf_printf(out, "within the agents' concurrency limits, to test whether the "
+		    "failure rate falls below %.3g%%; ", 100 * b->failures_before);
 	else
 		buf_add_c(out, "as set by the policy; ");
 	explain_calls(d, out);

@@ -202,7 +202,7 @@ circuit_only_probes(const struct breaker_set *set)
 static enum pipeline_transition
 breaker_transition(const struct circuit_ctx *d)
 {
-	unsigned rounds = d->breaker.n_decreases;
+	unsigned rounds = d->breaker.failed_rounds;
 
 	if (d->previous.state == d->breaker.state && d->previous.stage == d->breaker.stage)
 		return TRANSITION_NONE;

@@ -127,6 +127,20 @@ pipeline_local_allows_trip(const struct pipeline_policy *policy,
 	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
 }
 
+bool
+pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct row_circuit *row,
+    const struct breaker_settings *settings, int64_t now_ns)
+{
+	struct pipeline_local local = { .key = row->key, .spec = row->spec.raw,
+		.errors = (uint64_t)settings->min_volume };
+	struct arena *arena = arena_new();
+	bool allowed = settings->strategy == BREAKER_ADAPTIVE &&
+	    pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);
+
+	arena_free(arena);
+	return allowed;
+}
+
 const char *
 pipeline_local_settings_error(const struct pipeline_tick *tick,
     const struct pipeline_local *local, struct arena *arena)

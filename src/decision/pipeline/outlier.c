@@ -22,6 +22,8 @@ enum {
 	MIN_EXCESS_PERCENT = 10, /* Percentage points above the other instances. */
 	SIGMAS = 3,
 	CALLS_MIN = 3, /* Minimum calls for a comparison. */
+	/* Per round. A failed probe is a call that another instance would have served. */
+	PROBES_MAX = 2,
 	DISCOVERY_S = 20, /* Time for agents to report which instances they call. */
 	EJECTION_COOLDOWN_S = 600,
 };
@@ -190,6 +192,7 @@ adapt_settings(struct circuit_ctx *d)
 
 	s->min_volume = MIN(s->min_volume, s->quorum_volume);
 	s->ramp_s = 0;
+	s->permits = MIN(s->permits, (int64_t)PROBES_MAX);
 	d->in.per_instance = true;
 }
 

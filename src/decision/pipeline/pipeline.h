@@ -503,6 +503,11 @@ bool pipeline_local_allows_trip(const struct pipeline_policy *policy,
     struct pipeline_local *local, const struct breaker_settings *settings,
     int64_t now_ns, struct arena *arena);
 
+/* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
+ * and the policy would open it if all calls failed. */
+bool pipeline_local_allows_limit(const struct pipeline_policy *policy,
+    const struct row_circuit *row, const struct breaker_settings *settings, int64_t now_ns);
+
 /* Policy tests */
 
 enum { PIPELINE_SERIES_MAX = 10000 }; /* Ticks in one series. */

@@ -211,7 +211,7 @@ rejected_share(const struct run *run)
 }
 
 /* Runs the first tick of a closed circuit, `fault_s` after the fault began. Returns true if
- * the circuit starts to reject calls. */
+ * the circuit leaves the closed state. */
 static bool
 run_begin(struct model *m, struct run *run, int64_t fault_s)
 {
@@ -241,7 +241,7 @@ run_begin(struct model *m, struct run *run, int64_t fault_s)
 			    0, 0);
 		report_calls(m, run, length_s, MIN(MAX(faulty, 0), 1));
 	}
-	return run_tick(m, run) && rejected_share(run) > 0;
+	return run_tick(m, run) && run->row.state != ROW_CLOSED;
 }
 
 /* Opening */
@@ -382,6 +382,9 @@ overload_goodput(struct model *m, enum stress_version version)
 	for (int i = 0; i < OVERLOAD_S; i++) {
 		double admitted = run.decided[0].share;
 
+		/* The agents' concurrency limit keeps the calls at the capacity. */
+		if (m->settings[version].strategy == BREAKER_ADAPTIVE)
+			admitted = MIN(admitted, OVERLOAD_CAPACITY);
 		overload.errors = 1 - pow(OVERLOAD_CAPACITY / MAX(admitted, OVERLOAD_CAPACITY), 2);
 		good += admitted * (1 - overload.errors);
 		report_calls(m, &run, 1, 1);

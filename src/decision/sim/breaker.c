@@ -8,12 +8,15 @@
 #include "decision/sim/internal.h"
 
 #include "api/shm/shm.h"
+#include "decision/breaker/limiter.h"
 #include "decision/breaker/trip.h"
 
 enum {
 	UPDATES_MAX = 4, /* Exceeds the updates that can be in flight. */
 	DELIVERY_MS = 500, /* Delay to the first agent. */
 	DELIVERY_SPREAD_MS = 1000, /* Additional delay to the last agent. */
+	REPORT_MS = 250, /* Interval of a client's reports to its agent. */
+	REPORT_FAILURE_MS = 25, /* The same, after a failure. */
 	PROBES_MAX = 64, /* Per agent. */
 	SERIES_MAX = 10000, /* Agents times instances, which bounds the memory. */
 };
@@ -47,7 +50,15 @@ struct agent_trip { /* One agent's fast trip, as in src/agent/breaker/local_trip
 	int64_t evaluate_ms; /* The policy is not evaluated before this time. */
 };
 
+struct agent_limit { /* As in src/agent/breaker/concurrency.c, with one client process. */
+	struct limiter limiter;
+	int64_t reported_ms;
+	uint32_t in_flight;
+	bool is_enforced;
+};
+
 struct regent {
+	struct agent_limit *limits; /* Per agent. */
 	struct breaker_settings settings;
 	struct agent_trip *trips; /* Per agent. */
 	struct sim_ctx *loop;
@@ -169,6 +180,7 @@ regent_begin(struct sim_ctx *loop)
 
 	r->loop = loop;
 	r->trips = mem_calloc(n, sizeof(*r->trips));
+	r->limits = mem_calloc(n, sizeof(*r->limits));
 	r->n_instances = n_instances;
 	sim_object_init(&r->object, loop, ROW_CIRCUIT, n_instances);
 	r->seed = circuit_seed(str_from_c(r->object.key));
@@ -189,6 +201,7 @@ regent_end(void *rule)
 		arena_free(r->updates[i].arena);
 	sim_object_fini(&r->object);
 	mem_free(r->trips);
+	mem_free(r->limits);
 	mem_free(r);
 }
 
@@ -312,6 +325,30 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	return true;
 }
 
+/* Passes the client's calls to the agent's limiter if a report is due. */
+static struct agent_limit *
+advance_limit(struct regent *r, const struct call *call)
+{
+	struct agent_limit *agent = &r->limits[call->agent];
+	int64_t now_ns = wall_ns(r->loop->now_ms);
+	bool had_limit = agent->limiter.limit != 0;
+	struct row_circuit row;
+
+	if (r->loop->now_ms - agent->reported_ms <
+	    (agent->limiter.batch.failed != 0 ? REPORT_FAILURE_MS : REPORT_MS))
+		return agent;
+	agent->reported_ms = r->loop->now_ms;
+	limiter_commit(&agent->limiter, received_update(r, call)->all.share == CIRCUIT_ALL, now_ns);
+	if (agent->limiter.limit == 0) {
+		agent->is_enforced = false;
+	} else if (!had_limit && !r->is_shadow) {
+		row_circuit_read(r->object.driver.row, &row);
+		agent->is_enforced = pipeline_local_allows_limit(r->loop->options->policy, &row,
+		    &r->settings, now_ns);
+	}
+	return agent;
+}
+
 static struct report_series
 get_series(const struct regent *r, const struct call *call)
 {
@@ -326,10 +363,15 @@ regent_admits(void *rule, struct call *call)
 	const struct outcome rejection = { .rejected = true, .count = 1,
 		.duration_ms = -1, .generation = verdict->generation };
 	struct report_series to = get_series(r, call);
-	bool admitted = passes(r, verdict, call);
+	struct agent_limit *limit = advance_limit(r, call);
+	bool fits = !limit->is_enforced || limit->in_flight < limiter_get(&limit->limiter);
+	bool admitted = fits && passes(r, verdict, call);
 
 	call->generation = verdict->generation;
-	call->instance_only = verdict->generation >= METRIC_INSTANCE_GEN_MIN;
+	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
+	limit->in_flight += admitted;
+	limiter_add_started(&limit->limiter, admitted);
+	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);
 	if (admitted)
 		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);
 	else
@@ -359,10 +401,17 @@ regent_ended(void *rule, const struct call *call, bool ok)
 		.hung = call->late };
 	struct report_series to = get_series(r, call);
 	uint32_t permits = verdict->permits == NULL ? 0 : verdict->permits[call->agent];
+	struct agent_limit *limit = advance_limit(r, call);
+	int64_t now_ns = wall_ns(r->loop->now_ms);
 	struct agent_breaker *agent;
 
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
-	record_trip(r, verdict, call, ok);
+	limit->in_flight--;
+	limiter_add_ended(&limit->limiter, 1, ok, outcome.duration_ms, now_ns);
+	if (ok || r->trips[call->agent].trip.breaker.state == ROW_HALF_OPEN ||
+	    r->settings.strategy != BREAKER_ADAPTIVE ||
+	    !limiter_explains(&limit->limiter, outcome.duration_ms, now_ns))
+		record_trip(r, verdict, call, ok);
 	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_shadow)
 		return;
 	/* A slow probe that succeeds counts as a success. */
@@ -412,6 +461,9 @@ describe_state(const struct regent *r)
 	else if (all->permits != NULL)
 		detail = arena_printf(arena, " %llu permits",
 		    (unsigned long long)row.permits.total);
+	if (r->limits[0].is_enforced)
+		detail = arena_printf(arena, "%s, limit %u (base latency %.0f ms)", detail,
+		    limiter_get(&r->limits[0].limiter), r->limits[0].limiter.base_ms);
 	return arena_printf(arena, "%s%s: " STR_FMT,
 	    row_enum_name(ROW_ENUM_state, (int)all->state), detail,
 	    STR_ARG(row.reason));

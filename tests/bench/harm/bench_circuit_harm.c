@@ -23,7 +23,7 @@ struct dependency {
 	struct buf event; /* The keys of the fault. */
 	double load, utilization, latency_s, timeout_s;
 	unsigned instances, agents;
-	bool is_dead; /* No call can succeed, so any breaker trades its recovery for protection. */
+	bool is_dead; /* It never recovers: any breaker needs a probe to notice that. */
 	bool names_instances;
 };
 
@@ -88,10 +88,12 @@ draw_brownout(struct dependency *d)
 static void
 draw_bad_instance(struct dependency *d)
 {
-	add_key(d, "fails", chance(d, 0.5) ? 1 : uniform(d, 0.2, 1));
+	bool is_total = chance(d, 0.5);
+
+	add_key(d, "fails", is_total ? 1 : uniform(d, 0.2, 1));
 	add_key(d, "instance", 1);
 	d->names_instances = chance(d, 0.5);
-	d->is_dead = d->instances == 1;
+	d->is_dead = d->instances == 1 && is_total;
 }
 
 static void
@@ -134,7 +136,7 @@ draw_service(struct dependency *d)
 	capacity = MAX(d->load / d->utilization / d->instances, 0.5);
 	/* The network, and the mean response time of an M/M/1 queue. */
 	d->latency_s = 0.05 + 1 / capacity / (1 - d->utilization);
-	d->timeout_s = MIN(MAX(log_uniform(d, 0.3, 15), 4 * d->latency_s), 60);
+	d->timeout_s = fmin(fmax(log_uniform(d, 0.3, 15), 4 * d->latency_s), 60);
 	return capacity;
 }
 
@@ -167,7 +169,7 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	    "\"length_s\": %.0f, \"events\": [{\"from_s\": %.0f, \"to_s\": %.0f%s}]}",
 	    d.names_instances ? "\"each\": \"instance\"" : "", from_s,
 	    to_s + (d.is_dead ? 0 : RECOVERY_S), to_s + RECOVERY_S + ceil(d.timeout_s), from_s,
-	    to_s, buf_cstr(&d.event));
+	    to_s + (d.is_dead ? 2 * RECOVERY_S + d.timeout_s : 0), buf_cstr(&d.event));
 	ret = arena_printf(arena, "%s", buf_cstr(&json));
 	buf_fini(&json);
 	buf_fini(&d.event);

@@ -1,10 +1,12 @@
 """Default autoscaling on a fixed sample of the harm benchmark, and on services that it once drove
-into an outage. The simulation is deterministic."""
+into an outage,
+and the default circuit on a fixed sample of dependencies. The simulation is deterministic."""
 
 import json
 import os
 import subprocess
 
+import circuit_summary
 import pytest
 import summary
 
@@ -51,6 +53,13 @@ def test_sample_violates_no_property():
     assert not [(v["name"], v[name]) for v in verdicts for name in summary.PROPERTIES if v[name]]
     figures = summary.summarize(verdicts)
     assert figures["failed.regent"] < figures["failed.fixed"] / 5, figures
+
+
+def test_sample_of_circuits_loses_no_calls():
+    results = circuit_summary.run(f"{BUILD}/tests/bench/bench_circuit_harm", 1, 16, ["regent"])
+    figures = circuit_summary.summarize(results, ["regent"])
+    assert figures["dependencies"] >= 8 and figures["holds.regent"] == 100, figures
+    assert figures["good.all.regent"] > figures["good.all.none"], figures
 
 
 @pytest.mark.parametrize("name", SERVICES)

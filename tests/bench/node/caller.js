@@ -11,7 +11,7 @@ const plan = JSON.parse(fs.readFileSync(0, "utf8"));
 const now = () => (performance.timeOrigin + performance.now()) / 1000 - plan.start;
 
 function newClient() {
-  const session = http2.connect(plan.url);
+  const session = http2.connect(plan.urls[0]);
   session.unref();
   const get = (path) => new Promise((resolve, reject) => {
     const request = session.request({ ":path": path }).resume();

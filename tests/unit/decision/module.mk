@@ -3,6 +3,7 @@ decision_tests = \
 	tests/unit/decision/backtest/test_pipeline_builtin \
 	tests/unit/decision/breaker/test_probe_assignment \
 	tests/unit/decision/breaker/test_state_machine \
+	tests/unit/decision/breaker/test_limiter \
 	tests/unit/decision/breaker/test_load_shedding \
 	tests/unit/decision/driver/test_service \
 	tests/unit/decision/memory/test_state_codec \
@@ -57,6 +58,7 @@ tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_backtest_test_pipeline_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_probe_assignment_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_limiter_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_load_shedding_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_driver_test_service_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -1,5 +1,5 @@
 // Command caller plays a plan of bench_breakers.py, which describes its input and output, through
-// Regent's client, gobreaker or no breaker.
+// Regent's client, gobreaker, a Vegas limiter or no breaker.
 package main
 
 import (
@@ -11,15 +11,17 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/platinummonkey/go-concurrency-limits/limit"
 	"github.com/sony/gobreaker/v2"
 	"regent.example/regent"
 )
 
 type plan struct {
-	Contender, URL               string
-	Agents                       []string
+	Contender                    string
+	Agents, URLs                 []string
 	Clients, Tries               int
 	Start, Timeout, Pause, Reset float64
 	Calls                        []struct {
@@ -29,6 +31,26 @@ type plan struct {
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * 1e9) }
+
+var errLimit = errors.New("limit reached")
+
+// withVegas limits the calls of get as Netflix's SimpleLimiter does, which samples every call.
+func withVegas(get func(string) error) func(string) error {
+	vegas := limit.NewDefaultVegasLimit("payments", nil, nil)
+	var inFlight atomic.Int64
+	return func(url string) error {
+		n, start := int(inFlight.Add(1)), time.Now()
+		defer inFlight.Add(-1)
+		if n > vegas.EstimatedLimit() {
+			return errLimit
+		}
+		err := get(url)
+		if dropped := errors.Is(err, context.DeadlineExceeded); err == nil || dropped {
+			vegas.OnSample(start.UnixNano(), time.Since(start).Nanoseconds(), n, dropped)
+		}
+		return err
+	}
+}
 
 // newClient returns a function that makes one attempt, with its own breaker and connections.
 func (p *plan) newClient(index int) func(url string) error {
@@ -62,6 +84,8 @@ func (p *plan) newClient(index int) func(url string) error {
 			}
 		})
 		client.Transport = circuit.Transport(client.Transport)
+	case "vegas":
+		return withVegas(get)
 	case "gobreaker":
 		breaker := gobreaker.NewCircuitBreaker[any](gobreaker.Settings{Timeout: seconds(p.Reset)})
 		return func(url string) error {
@@ -78,7 +102,8 @@ func result(err error) string {
 	switch {
 	case err == nil:
 		return "ok"
-	case errors.Is(err, regent.ErrOpen), err == gobreaker.ErrOpenState, err == gobreaker.ErrTooManyRequests:
+	case errors.Is(err, regent.ErrOpen), errors.Is(err, regent.ErrConcurrencyLimit), err == errLimit,
+		err == gobreaker.ErrOpenState, err == gobreaker.ErrTooManyRequests:
 		return "rejected"
 	}
 	return "failed"
@@ -95,16 +120,27 @@ func main() {
 		clients = append(clients, p.newClient(i))
 	}
 	var calls sync.WaitGroup
-	for _, call := range p.Calls {
+	for i, call := range p.Calls {
 		time.Sleep(seconds(call.At - p.now()))
 		calls.Go(func() {
-			start, url := p.now(), fmt.Sprintf("%s?%f", p.URL, call.Draw)
-			err := clients[call.Client](url)
+			// A caller that can choose takes the instances in turn, and skips a rejected one.
+			attempt := func() (err error) {
+				for k := range p.URLs {
+					err = clients[call.Client](fmt.Sprintf("%s?%f", p.URLs[(i+k)%len(p.URLs)], call.Draw))
+					if result(err) != "rejected" {
+						break
+					}
+				}
+				return err
+			}
+			start := p.now()
+			last, err := start, attempt()
 			for try := 1; err != nil && try < p.Tries; try++ {
 				time.Sleep(seconds(p.Pause))
-				err = clients[call.Client](url)
+				last = p.now()
+				err = attempt()
 			}
-			fmt.Printf("%f %f %f %s\n", call.At, start, p.now(), result(err))
+			fmt.Printf("%f %f %f %s %f\n", call.At, start, p.now(), result(err), last)
 		})
 	}
 	calls.Wait()

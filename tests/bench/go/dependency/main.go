@@ -42,7 +42,7 @@ func work(queue <-chan job) {
 }
 
 func main() {
-	fault := flag.String("fault", "", "hang, down, errors, slow or overload")
+	fault := flag.String("fault", "", "hang, down, errors, slow, instance or overload; none if empty")
 	start := flag.Float64("start", 0, "Unix time at which the fault starts")
 	duration := flag.Float64("duration", 0, "length of the fault in seconds")
 	capacity := flag.Float64("capacity", 50, "requests per second, for overload")
@@ -70,11 +70,11 @@ func main() {
 			case <-done:
 			case <-req.Context().Done():
 			}
-		case now < 0 || now >= *duration:
+		case *fault == "" || now < 0 || now >= *duration:
 			time.Sleep(healthyLatency)
 		case *fault == "hang":
 			<-req.Context().Done()
-		case *fault == "down":
+		case *fault == "down" || *fault == "instance":
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case *fault == "slow":
 			time.Sleep(slowLatency)

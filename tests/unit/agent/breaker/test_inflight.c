@@ -405,10 +405,88 @@ total_hang_outlasts_a_short_history(void **state)
 	fixture_stop(&fixture);
 }
 
+/* Reports `n` calls in one batch. */
+static void
+report_calls(struct fixture *fixture, uint32_t n, bool ok, double duration_ms)
+{
+	const struct outcome outcome = { .count = n, .error = !ok, .duration_ms = duration_ms };
+
+	concurrency_add_outcome(fixture->breakers, STR(KEY), &outcome);
+	local_trip_add_outcome(fixture->breakers, STR(KEY), &outcome, clock_wall_ns());
+	concurrency_commit(fixture->breakers);
+	local_trip_commit(fixture->breakers, clock_wall_ns());
+}
+
+static struct admission_result
+check(struct fixture *fixture)
+{
+	struct admission_result result;
+
+	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""), clock_wall_ns(),
+	    &result));
+	admission_record(fixture->breakers, fixture->arena, &result);
+	return result;
+}
+
+static void
+end_checked_call(struct fixture *fixture)
+{
+	inflight_end_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = 1 }, true, 0,
+	    clock_mono_ns());
+}
+
+/* The durations are long, so that a stall of the test changes nothing. */
+static struct admission_result
+overload(struct fixture *fixture, const char *spec)
+{
+	begin(fixture, spec);
+	assert_true(check(fixture).allow);
+	end_checked_call(fixture);
+	report_calls(fixture, 10, true, 10);
+	report_calls(fixture, 5, true, 50000);
+	report_calls(fixture, 30, false, 60000);
+	return check(fixture);
+}
+
+static void
+overload_limits_checks_instead_of_tripping(void **state)
+{
+	struct fixture fixture;
+	struct admission_result result = overload(&fixture, "");
+	const struct value *limit = value_object_find(
+	    admission_limited_settings(fixture.arena, &result), "max_concurrency");
+
+	UNUSED(state);
+	assert_true(result.allow && result.state == ROW_CLOSED && result.limit != 0);
+	assert_true(limit != NULL && limit->i == result.limit);
+	for (uint32_t i = 1; i < result.limit; i++)
+		assert_true(check(&fixture).allow);
+	assert_false(check(&fixture).allow);
+	end_checked_call(&fixture);
+	assert_true(check(&fixture).allow);
+	fixture_stop(&fixture);
+}
+
+static void
+only_an_enforced_adaptive_circuit_has_a_limit(void **state)
+{
+	static const char *const specs[] = { "\"mode\":\"shadow\"", "\"strategy\":\"threshold\"" };
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct fixture fixture;
+
+		assert_int_equal(overload(&fixture, specs[i]).limit, 0);
+		fixture_stop(&fixture);
+	}
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(overload_limits_checks_instead_of_tripping),
+		cmocka_unit_test(only_an_enforced_adaptive_circuit_has_a_limit),
 		cmocka_unit_test(
 		    hung_calls_count_as_slow_once),
 		cmocka_unit_test(early_hang_is_detected),

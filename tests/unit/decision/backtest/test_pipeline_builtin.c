@@ -215,27 +215,27 @@ static const struct {
 	const char *expr, *want;
 } machines[] = {
 	{ "regent.pipeline({\"kind\": \"circuit\"}, [])", "[]" },
-	{ MACHINE("", "a", RATES("[0, 0.6]", "")),
+	{ MACHINE("", "a", RATES("[0, 0.95]", "")),
 	    "[{\"opens\":0,\"proposed\":false,\"state\":\"closed\",\"trace\":[]},{\"open_until\":\"1970-01-01T00:16:43Z\",\"opens\":1,\"proposed\":true,\"reason\":\""
-	    "error rate 60% > 10% (1000 calls in 30 s, 1 of 1 agents); open for 2.0 "
+	    "error rate 95% > 10% (1000 calls in 30 s, 1 of 1 agents); open for 2.0 "
 	    "s\",\"settings\":{\"retries\":1},\"state\":\"open\",\"trace\":[\"policy "
 	    "open (1000 calls)\",\"quorum 1 of 1 (a single agent is its own "
 	    "quorum)\",\"open (for 2.0 s, opening 1)\"]}]" },
 	/* Probes close the circuit; probes outside a generation are ignored. */
-	{ MACHINE("", "a.state", RATES("[0.6, 0, 0, 0, 0, 0]",
+	{ MACHINE("", "a.state", RATES("[0.95, 0, 0, 0, 0, 0]",
 	    ", \"probes\": {\"ok\": 3}")), "[\"open\",\"open\","
 	    "\"half_open\",\"half_open\",\"closed\",\"closed\"]" },
-	{ MACHINE("", "[a.state, a.opens]", RATES("[0.6, 0, 0, 0, 0]",
+	{ MACHINE("", "[a.state, a.opens]", RATES("[0.95, 0, 0, 0, 0]",
 	    ", \"probes\": {\"failed\": 2}")), "[[\"open\",1],[\"open\",1],"
 	    "[\"half_open\",1],[\"half_open\",1],[\"open\",2]]" },
 	/* Outcomes are capped at the permits. */
 	{ MACHINE(", \"permits\": 3, \"successes\": 9", "a.state",
-	    RATES("[0.6, 0, 0, 0]", ", \"probes\": {\"ok\": 99}")),
+	    RATES("[0.95, 0, 0, 0]", ", \"probes\": {\"ok\": 99}")),
 	    "[\"open\",\"open\",\"half_open\",\"closed\"]" },
 	/* The ramp admits a share of the window's calls. */
 	{ MACHINE(", \"ramp_s\": 1, \"window_s\": 10",
 	    "object.get(a, \"permits\", a.state)", RATES(
-	    "[0.6, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
+	    "[0.95, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
 	    "[\"open\",\"open\",10,10,25,50,\"closed\"]" },
 	/* Per-agent votes. */
 	{ MACHINE("", "object.get(a, \"held\", a.state)", "["
@@ -243,7 +243,7 @@ static const struct {
 	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100}}}, "
 	    "{\"time\": 6, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
 	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100, \"errors\":"
-	    " 11}}}]"), "[\"quorum\",\"open\"]" },
+	    " 11}}}]"), "[\"quorum\",\"half_open\"]" },
 	/* Evidence. */
 	{ MACHINE("", "[a.proposed, a.held]", "[{\"time\": 5, \"input\": "
 	    "{\"metrics\": {\"error_rate\": 1}, \"window\": {\"samples\": "
@@ -263,9 +263,8 @@ static const struct {
 	{ MACHINE("", "a.reason", RATES("[0.2 | some _ in numbers.range(1, "
 	    "20)]", "")), "[\"error rate 20% > 10% (1000 calls in 30 s, 1 of 1 agents)"
 	    "; 20.2% of calls "
-	    "fail: shedding load to test whether that helps\",\"rejecting "
-	    "calls does not help: 16.7% fail with 40.2% of the calls, 20.2% "
-	    "with all; next trial in 10 min\"]" },
+	    "fail: agents limit the calls in flight if they queue up\",\"rejecting "
+	    "calls does not help: 20.6% fail, 20.2% before the trial; next trial in 10 min\"]" },
 	{ "[[a.state, a.share] | some a in regent.pipeline({\"kind\": "
 	    "\"circuit\", \"entry\": \"circuit_breaker.part\"}, "
 	    RATES("[0.6, 0.6]", "") ")]",

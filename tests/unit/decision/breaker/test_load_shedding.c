@@ -1,4 +1,4 @@
-/* Tests of adaptive load shedding against a simple queueing model of a service,
+/* Tests of the controllers' adaptive strategy against a simple queueing model of a service,
  * second by second. */
 #include "unit/decision/breaker/fixture.h"
 
@@ -158,7 +158,7 @@ ineffective_shedding_admits_all_calls(void **state)
 	assert_int_equal(b->breaker.stage, BREAKER_TRIAL);
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 22);
 	assert_non_null(strstr(b->decision.reason, "rejecting calls does not "
-	    "help: 15% fail with 42."));
+	    "help: 15% fail, "));
 	assert_string_equal(b->decision.limited_by, "no_help");
 	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);
@@ -207,50 +207,7 @@ slow_calls_do_not_open(void **state)
 }
 
 static void
-limit_converges_to_capacity(void **state)
-{
-	struct loop loop = loop_new();
-
-	UNUSED(state);
-	pass_all(&loop, 60);
-	loop.wanted = 1000;
-	pass_all(&loop, 60);
-	assert_int_equal(loop.b->breaker.stage, BREAKER_LIMIT);
-	pass_all(&loop, 600);
-	assert_true(loop.good >= 0.85 * 350 * 600);
-	assert_in_range(loop.decisions, 1, 20 * 10);
-	/* The overload ends and all calls fit. */
-	loop.wanted = 200;
-	pass_until(&loop, ROW_CLOSED);
-	pass_all(&loop, 600);
-	assert_int_equal(loop.decisions, 0);
-	bench_free(loop.b);
-}
-
-/* An outage opens the circuit, which recovers at a share of the earlier goodput. */
-static void
-recovery_starts_from_earlier_goodput(void **state)
-{
-	struct loop loop = loop_new();
-	struct bench *b = loop.b;
-
-	UNUSED(state);
-	pass_all(&loop, 60);
-	loop.fails = 1;
-	assert_in_range(pass_until(&loop, ROW_OPEN), 1, 4);
-	pass_all(&loop, 120);
-	assert_in_range(loop.decisions, 1, 50);
-	loop.fails = 0;
-	for (int i = 0; b->breaker.stage != BREAKER_LIMIT; i++, pass(&loop))
-		assert_true(i < 10);
-	assert_true(fabs(b->breaker.limit - 0.95 * 300) < 3);
-	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 40);
-	bench_free(b);
-}
-
-/* No goodput was ever observed, so it does not indicate capacity. */
-static void
-recovery_is_fast_without_earlier_goodput(void **state)
+successful_probes_close(void **state)
 {
 	struct loop loop = loop_new();
 
@@ -259,43 +216,7 @@ recovery_is_fast_without_earlier_goodput(void **state)
 	pass_until(&loop, ROW_OPEN);
 	pass_all(&loop, 30);
 	loop.fails = 0;
-	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 40);
-	bench_free(loop.b);
-}
-
-/* An earlier rate of one call per second does not indicate capacity. */
-static void
-low_earlier_traffic_does_not_limit_recovery(void **state)
-{
-	struct loop loop = loop_new();
-
-	UNUSED(state);
-	loop.wanted = 1;
-	pass_all(&loop, 60);
-	loop.wanted = 20;
-	loop.fails = 1;
-	pass_until(&loop, ROW_OPEN);
-	pass_all(&loop, 10);
-	loop.fails = 0;
-	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 40);
-	bench_free(loop.b);
-}
-
-/* Neither does a high rate that equaled the demand. */
-static void
-demand_growth_during_outage_is_admitted_quickly(void **state)
-{
-	struct loop loop = loop_new();
-
-	UNUSED(state);
-	loop.capacity = 2000;
-	pass_all(&loop, 60);
-	loop.fails = 1;
-	pass_until(&loop, ROW_OPEN);
-	loop.wanted = 900;
-	pass_all(&loop, 30);
-	loop.fails = 0;
-	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 40);
+	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 8);
 	bench_free(loop.b);
 }
 
@@ -311,7 +232,6 @@ closes_if_clients_ignore_the_circuit(void **state)
 	loop.fails = 1;
 	pass_until(&loop, ROW_OPEN);
 	pass_all(&loop, 30);
-	loop.b->breaker.next_limit = 5;
 	loop.fails = 0;
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 25);
 	bench_free(loop.b);
@@ -350,17 +270,14 @@ load_independent_failures_admit_all_calls(void **state)
 
 		pass_all(&loop, 60);
 		loop.fails = fails[i];
-		pass_until(&loop, ROW_OPEN);
+		pass_until(&loop, ROW_HALF_OPEN);
 		loop.good = 0;
 		for (int s = 0; s < 595; s++)
 			assert_int_not_equal(pass(&loop), ROW_CLOSED);
-		assert_true(loop.good >= 0.96 * 300 * (1 - fails[i]) * 595);
+		assert_true(loop.good >= 0.999 * 300 * (1 - fails[i]) * 595);
 		assert_int_equal(b->breaker.stage, BREAKER_INEFFECTIVE);
 		assert_string_equal(b->decision.limited_by, "no_help");
-		/* The next trial starts without an open period. */
-		pass_all(&loop, 60);
-		assert_int_equal(loop.decisions, 2);
-		assert_int_equal(b->breaker.opens, 1);
+		assert_int_equal(b->breaker.opens, 0);
 		loop.fails = 0;
 		assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 5);
 		bench_free(b);
@@ -411,54 +328,6 @@ shadow_mode_records_one_transition(void **state)
 
 /* Edge cases */
 
-/* Failures of calls that were already queued are not conclusive, up to a time limit. */
-static void
-trial_waits_for_backlog_to_drain(void **state)
-{
-	struct loop loop = loop_new();
-	struct bench *b = loop.b;
-	unsigned n = 0;
-
-	UNUSED(state);
-	loop.fails = 0.2;
-	pass_until(&loop, ROW_HALF_OPEN);
-	while (b->breaker.state == ROW_HALF_OPEN) {
-		pass(&loop);
-		for (int i = 1; i <= 4; i++)
-			b->flows.all[WINDOW_EXACT_S - i].ended = 1000;
-		assert_true(++n < 100);
-	}
-	assert_in_range(n, 55, 65);
-	bench_free(b);
-}
-
-/* Rejected clients retry, and the admitted rate must stay at the limit. */
-static void
-share_adjusts_to_demand(void **state)
-{
-	struct loop loop = loop_new();
-	struct bench *b = loop.b;
-	uint64_t generation;
-	double share;
-
-	UNUSED(state);
-	pass_all(&loop, 60);
-	loop.fails = 1;
-	pass_until(&loop, ROW_OPEN);
-	loop.fails = 0;
-	while (b->breaker.stage != BREAKER_LIMIT)
-		pass(&loop);
-	generation = b->breaker.generation;
-	share = b->breaker.share;
-	loop.wanted = 340;
-	for (int i = 0; !b->decision.changed || i == 0; i++)
-		pass(&loop);
-	assert_true(b->breaker.generation == generation);
-	assert_true(b->breaker.share < 0.9 * share);
-	assert_non_null(strstr(b->decision.reason, "adjusted to demand"));
-	bench_free(b);
-}
-
 static void
 a_stray_agent_without_calls_ends_a_trial(void **state)
 {
@@ -490,8 +359,8 @@ distant_stored_times_take_bounded_work(void **state)
 		pass_all(&loop, 10);
 		memcpy(loop.b->flows.current, loop.b->flows.all, sizeof(loop.b->flows.all));
 		*b = (struct breaker){ .state = ROW_HALF_OPEN, .stage = i / 16,
-			.share = 50, .limit = 150, .failures_before = 0.7,
-			.since_ns = times[i % 4], .limit_changed_ns = times[i / 4 % 4] };
+			.share = 50, .failures_before = 0.7,
+			.since_ns = times[i % 4], .stage_ns = times[i / 4 % 4] };
 		tick(loop.b);
 		assert_true(b->share >= 0 && b->share <= 100);
 		bench_free(loop.b);
@@ -521,7 +390,7 @@ probe_that_succeeds_after_its_round_closes(void **state)
 
 	UNUSED(state);
 	b->breaker = (struct breaker){ .state = ROW_OPEN, .failures_before = 1,
-		.n_decreases = 1, .open_until_ns = b->input.tick_ns + S(5) };
+		.failed_rounds = 1, .open_until_ns = b->input.tick_ns + S(5) };
 	tick(b);
 	assert_int_equal(b->breaker.state, ROW_OPEN);
 	b->flows.all[WINDOW_EXACT_S - 1] = (struct metric_flow){ .good = 5, .succeeded = 5,
@@ -577,7 +446,7 @@ assert_memory_is_whole(const struct bench *b)
 static void
 random_histories_recover(void **state)
 {
-	uint64_t trials = 0, limits = 0;
+	uint64_t trials = 0;
 
 	UNUSED(state);
 	for (uint64_t seed = 1; seed <= 100; seed++) {
@@ -597,10 +466,9 @@ random_histories_recover(void **state)
 			trial = b->breaker.stage == BREAKER_TRIAL ?
 			    trial + 1 : 0;
 			trials += trial == 1;
-			limits += b->breaker.stage == BREAKER_LIMIT;
-			assert_in_range(trial, 0, 61);
+			assert_in_range(trial, 0, 10);
 			if (b->breaker.stage >= BREAKER_TRIAL)
-				assert_true(b->breaker.share > 0.1);
+				assert_true(b->breaker.share == 100);
 			assert_memory_is_whole(b);
 		}
 		loop.fails = 0;
@@ -613,7 +481,7 @@ random_histories_recover(void **state)
 		bench_free(b);
 	}
 	/* Otherwise the test covered nothing. */
-	assert_true(trials > 50 && limits > 1000);
+	assert_true(trials > 50);
 }
 
 /* Some probes succeeded because the outage was ending. That must not mark
@@ -636,7 +504,7 @@ outage_ending_during_probes_is_not_ineffective(void **state)
 	loop.fails = 0;
 	pass_until(&loop, ROW_CLOSED);
 	pass_all(&loop, 60);
-	loop.wanted = 1000;
+	loop.fails = 0.2;
 	assert_in_range(pass_until(&loop, ROW_HALF_OPEN), 1, 40);
 	bench_free(loop.b);
 }
@@ -648,18 +516,12 @@ main(void)
 		cmocka_unit_test(ineffective_shedding_admits_all_calls),
 		cmocka_unit_test(ineffective_trial_does_not_mask_worse_failures),
 		cmocka_unit_test(slow_calls_do_not_open),
-		cmocka_unit_test(limit_converges_to_capacity),
-		cmocka_unit_test(recovery_starts_from_earlier_goodput),
-		cmocka_unit_test(recovery_is_fast_without_earlier_goodput),
-		cmocka_unit_test(low_earlier_traffic_does_not_limit_recovery),
-		cmocka_unit_test(demand_growth_during_outage_is_admitted_quickly),
+		cmocka_unit_test(successful_probes_close),
 		cmocka_unit_test(closes_if_clients_ignore_the_circuit),
 		cmocka_unit_test(random_variation_starts_no_trial),
 		cmocka_unit_test(load_independent_failures_admit_all_calls),
 		cmocka_unit_test(outage_after_ineffective_trial_opens),
 		cmocka_unit_test(shadow_mode_records_one_transition),
-		cmocka_unit_test(trial_waits_for_backlog_to_drain),
-		cmocka_unit_test(share_adjusts_to_demand),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
 		cmocka_unit_test(distant_stored_times_take_bounded_work),
 		cmocka_unit_test(one_burst_of_late_calls_changes_nothing),

@@ -184,8 +184,8 @@ static void
 breaker_level_round_trips(void **state)
 {
 	struct breaker b = { .level = 4, .carried = 3, .demand_ns = 99,
-		.step = 2, .rate_before = 77, .stage = BREAKER_LIMIT,
-		.share = 43.217, .limit = 0.001 }, back;
+		.step = 2, .rate_before = 77, .stage = BREAKER_TRIAL,
+		.share = 43.217, .failure_floor = 0.001 }, back;
 	struct arena *arena = arena_new();
 
 	UNUSED(state);
@@ -194,8 +194,8 @@ breaker_level_round_trips(void **state)
 	    &back, NULL), OK);
 	assert_int_equal(back.step, 2);
 	assert_int_equal(back.rate_before, 77);
-	assert_int_equal(back.stage, BREAKER_LIMIT);
-	assert_true(back.share == 43.217 && back.limit == 0.001);
+	assert_int_equal(back.stage, BREAKER_TRIAL);
+	assert_true(back.share == 43.217 && back.failure_floor == 0.001);
 	assert_int_equal(back.level, 4);
 	assert_int_equal(back.carried, 3);
 	assert_int_equal(back.demand_ns, 99);

@@ -71,7 +71,7 @@ open_it(struct fixture *w, unsigned n_agents)
 	int i;
 
 	for (i = 0; i < 60 && strcmp(state_of(w), "open") != 0; i++)
-		second(w, n_agents, 10, 5);
+		second(w, n_agents, 10, 10);
 	assert_string_equal(state_of(w), "open");
 }
 

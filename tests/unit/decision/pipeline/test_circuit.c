@@ -51,7 +51,7 @@ failures_open_and_record_the_input(void **state)
 		second(&w, 3, 10, 0);
 	assert_string_equal(state_of(&w), "closed");
 	for (i = 0; i < 12 && strcmp(state_of(&w), "open") != 0; i++)
-		second(&w, 3, 10, 5);
+		second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "open");
 	row = w.result.row;
 	assert_true(w.result.opened);
@@ -275,7 +275,7 @@ all_result_forms_are_parsed(void **state)
 		    "allow if input.request.metadata.role == \"admin\"\n"
 		    "deny if not allow", PIPELINE_OK, true },
 		{ "default allow := false", PIPELINE_OK, true },
-		{ "allow if input.metrics.error_rate < 0.9\n"
+		{ "allow if input.metrics.error_rate <= 1\n"
 		    "deny if not allow", PIPELINE_OK, false },
 		{ "allow if false", PIPELINE_UNDEFINED, false },
 		{ "open := 1\nopen := 2 if input.service", PIPELINE_ERROR,
@@ -291,7 +291,7 @@ all_result_forms_are_parsed(void **state)
 		buf_printf(&source, CIRCUIT "%s", answers[i].source);
 		circuit_fixture(&w, buf_cstr(&source), ROW);
 		for (k = 0; k < 40 && strcmp(state_of(&w), "closed") == 0; k++)
-			second(&w, 3, 10, 5);
+			second(&w, 3, 10, 10);
 		if (w.result.failure != answers[i].failure ||
 		    w.result.opened != answers[i].opens)
 			fail_msg("%s: %s (%s)", answers[i].source,
@@ -366,7 +366,7 @@ probes_count_though_the_window_is_not_known_yet(void **state)
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 20 && strcmp(state_of(&w), "half_open") != 0; i++) {
 		window_store_tick(w.fleet, fixture_now(&w));
-		second(&w, 3, 10, 5);
+		second(&w, 3, 10, 10);
 	}
 	assert_string_equal(state_of(&w), "half_open");
 	for (i = 0; i < 2; i++) {
@@ -717,7 +717,7 @@ explanation_describes_each_state(void **state)
 	    "s, 0%");
 	open_it(&w, 3);
 	expect_why(&w, "agents); open for ");
-	second(&w, 3, 10, 5);
+	second(&w, 3, 10, 10);
 	expect_why(&w, "next probes at 2023-");
 	fixture_fini(&w);
 }
@@ -735,18 +735,18 @@ override_expires_at_first_tick_after_its_end(void **state)
 	    "1600000000000000000, \"mode\": \"forced_closed\", "
 	    "\"changed\": {\"revision\": 3}, \"forced\": {\"by\": \"0@1\","
 	    " \"until\": 1700000030000000000}, \"spec\": {}}");
-	second(&w, 3, 10, 5);
+	second(&w, 3, 10, 10);
 	row = w.result.row;
 	assert_string_equal(fixture_text(&w, row, "reason"),
 	    "forced closed by 0@1 until 2023-11-14T22:13:50Z");
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 4}"));
 	for (i = 1; i < 30; i++) {
-		second(&w, 3, 10, 5);
+		second(&w, 3, 10, 10);
 		assert_false(value_defined(fixture_get(w.result.row, "ended")));
 	}
 	assert_string_equal(state_of(&w), "closed");
-	second(&w, 3, 10, 5); /* The policy takes over immediately. */
+	second(&w, 3, 10, 10); /* The policy takes over immediately. */
 	assert_int_equal(fixture_get(w.result.row, "ended").tag, VALUE_TRUE);
 	assert_string_equal(state_of(&w), "open");
 	fixture_fini(&w);
@@ -803,7 +803,7 @@ ineffective_trial_is_recorded_once(void **state)
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
 	    "no_help");
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "rejecting calls does not help: 15% fail with "));
+	    "rejecting calls does not help: 15% fail, "));
 	w.tick.explain = true;
 	second(&w, 3, 20, 3);
 	expect_why(&w, "rejecting calls did not help (15% still failed); no "
