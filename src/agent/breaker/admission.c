@@ -52,6 +52,7 @@ struct permit_pool {
 	uint32_t used; /* Permits that are consumed, outstanding or reserved. */
 	uint32_t settled; /* Permits that are consumed. */
 	int64_t since_ns; /* When the agent first saw this generation. */
+	int64_t inferred_ns; /* Time of the last report whose outcomes were taken for probes. */
 	uint64_t sequence; /* Sampling sequence for anonymous callers. */
 	struct probe_tally tally;
 	int64_t deadlines[PERMITS_MAX]; /* Of outstanding permits; 0 marks a free slot. */
@@ -458,12 +459,15 @@ admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t co
 		return 0;
 	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
 	    now_ns);
-	if (!was_permit_outstanding(pool, &allotment,
+	/* The order within a report means nothing, so its first item must not take the permit
+	 * and hide the failures that follow. */
+	if (!(failed && pool->inferred_ns == now_ns) && !was_permit_outstanding(pool, &allotment,
 		started_ns + TIMING_SLACK_MS * NS_PER_MS, now_ns)) {
 		if (pool->probed || pool->since_ns >= started_ns)
 			return 0;
 		adopt_as_probes(breakers, pool, &allotment, count);
 	}
+	pool->inferred_ns = now_ns;
 	*ret_generation = allotment.generation;
 	return admission_settle(breakers, key, allotment.generation, count, failed,
 	    now_ns, &stale);

@@ -467,6 +467,22 @@ assert_probe_results(struct fixture *fixture, uint64_t ok, uint64_t failed)
 	    failed);
 }
 
+static void
+failures_after_an_inferred_probe_count(void **state)
+{
+	struct fixture fixture;
+	uint64_t generation = 0;
+
+	UNUSED(state);
+	begin(&fixture, half_open);
+	assert_true(check(&fixture, S(20)).allow);
+	for (int failed = 0; failed <= 1; failed++)
+		IGNORE_RESULT(admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
+		    S(20), S(20), &generation));
+	assert_probe_results(&fixture, 0, 1);
+	fixture_stop(&fixture);
+}
+
 /* If many calls are reported per permit, the probes get their failure ratio in
  * any order. */
 static void
@@ -563,6 +579,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(failures_after_an_inferred_probe_count),
 		cmocka_unit_test(
 		    circuit_is_found_by_key_or_suffix),
 		cmocka_unit_test(open_circuit_returns_retry_after),
