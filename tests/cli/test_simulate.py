@@ -94,7 +94,7 @@ def test_target_flag_selects_the_bundle_settings(folder):
         'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n')
     (folder / "grows" / "data.json").write_text(json.dumps({"regent": {
         "targets": {"us/shop/deployment/checkout": {"max": 7}},
-        "circuits": {"shop/circuit/checkout": {"open_ms": 77000}}}}))
+        "circuits": {"shop/circuit/checkout": {"open_ms": 77000, "strategy": "threshold"}}}}))
     decisions = results(folder, "--only", "crowd", "--target",
                         "us/shop/deployment/checkout")["crowd"][0]["decisions"]
     assert max(d["is"] for d in decisions if d["object"] == "target") == 7
@@ -118,7 +118,7 @@ def test_text_and_html_output_are_well_formed(folder):
     words = ("s.yaml", "grows", "--with", "stays", "--only", "crowd")
     text, page = simulate(folder, *words).stdout, simulate(folder, *words, "-o", "html").stdout
     assert text.startswith("crowd: three times as many calls <at once>\n")
-    assert "  no changes\n" not in text and "target 4 -> " in text
+    assert text.count("  no changes\n") == 1 and "target 4 -> " in text
     assert page.startswith("<!DOCTYPE html>") and page.count("<svg ") == 2
     assert "&lt;at once&gt;" in page and "<at once>" not in page
     assert "src=" not in page and "href=" not in page

@@ -270,10 +270,14 @@ static void
 follow_latency(struct limiter *l, double goal_ms, double elapsed_s)
 {
 	double in_flight = MIN((l->round.ok_ms + l->round.failed_ms) / 1000 / elapsed_s, l->limit);
+	double at_capacity = 0.95 * l->capacity * l->latency_ms / 1000;
 
 	if (l->latency_ms > 0.95 * goal_ms) {
 		l->increases = 0;
 		l->limit += ((in_flight + 1) * goal_ms / l->latency_ms - in_flight) / 2;
+		/* A small delay may be a busy caller's own, and must not cost goodput. */
+		if (!is_delayed(l, l->latency_ms))
+			l->limit = MAX(l->limit, MIN(l->limit + 1, at_capacity));
 	} else if (l->round.rejected != 0 || l->limit < 4 * in_flight + FITTING_CALLS) {
 		l->increases = MIN(l->increases + 1, 5U);
 		l->limit += MAX(0.1 * l->increases * l->limit, 1);
