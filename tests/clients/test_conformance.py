@@ -453,6 +453,37 @@ def test_dead_host_costs_no_calls_to_another(node, service, per_host):
     assert node.client.request("state", **local)["metrics"]["successes"] == (0 if per_host else 7)
 
 
+def test_consecutive_calls_to_dead_hosts_spare_the_good_one(node, service):
+    good, local = service.url(200), node.local()
+    instances = [DEAD] * 6 + [f"127.0.0.1:{service.server_port}"]
+    assert node.client.call(url=good, instances=instances, count=7, **local)[-1] == 200
+    if node.language == "c":
+        return  # libregent has no HTTP integration.
+    local = node.local()
+    for dead in (DEAD, "127.0.0.2:1"):
+        assert node.client.call(url=good, **local) == [200]
+        assert node.client.call(url=f"http://{dead}/", count=7, **local) == \
+            ["error"] * 5 + ["open"] * 2
+    assert node.client.call(url=good, **local) == [200]
+    # With no host left, the circuit opens. The four failures that counted lengthen the run.
+    assert node.client.call(url=service.url(500), count=10, **local) == [500] * 9 + ["open"]
+
+
+def test_dead_host_does_not_trip_the_agent(node, service):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent has no HTTP integration")
+    with ScriptedAgent({}) as agent, node.start_client(REGENT_AGENT_URL=agent.url) as client:
+        def is_spared():  # A stall can lose a report.
+            client.wait_state(name := f"hosts-{next(numbers)}", "closed")
+            client.call(name, service.url(200))
+            client.call(name, f"http://{DEAD}/", count=5)
+            end = time.monotonic() + 5 * SLOW
+            while agent.count(name, "neutral") < 3 and time.monotonic() < end:
+                time.sleep(0.05)
+            return agent.count(name, "neutral") == 3
+        wait_until(is_spared, 30, "only two of five failures are reported as such")
+
+
 # -- Life cycle --------------------------------------------------------------------------------
 
 def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):

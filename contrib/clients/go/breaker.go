@@ -19,6 +19,7 @@ type breaker struct {
 	tripped     State // Empty while it is closed.
 	run, noise  int
 	wait, until time.Duration
+	called      time.Duration // The last call to a host.
 }
 
 func (b *breaker) closed() bool { return b.tripped == "" }

@@ -209,7 +209,9 @@ func (a *attempt) reportStart() {
 
 // finish counts and reports the attempt.
 func (a *attempt) finish(v verdict, duration time.Duration) {
-	a.circuit.record(a, v)
+	if a.circuit.record(a, v) {
+		v.outcome = Neutral
+	}
 	if a.outer != nil {
 		nested := v
 		a.outer.nested.Store(&nested)

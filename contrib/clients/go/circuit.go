@@ -95,7 +95,7 @@ type circuitState struct {
 	client             *Client
 	name               string
 	watched            bool                   // The agent is asked about it, and gets its reports.
-	expires            atomic.Int64           // When an instance's circuit may leave the watch; 0 for other circuits.
+	expires            atomic.Int64           // When a host or an instance leaves the watch; 0 if the code has named it.
 	status             atomic.Pointer[status] // Stored under mu.
 	ready              chan struct{}          // Closed at the first line.
 	readyOnce          sync.Once
@@ -243,8 +243,9 @@ func (c *Circuit) Ready(ctx context.Context) error {
 	}
 }
 
-// record feeds an attempt to the metrics and the local breakers.
-func (c *circuitState) record(a *attempt, v verdict) {
+// record feeds an attempt to the metrics and the local breakers. It returns true if the agent must
+// get a neutral outcome instead.
+func (c *circuitState) record(a *attempt, v verdict) (hidden bool) {
 	ignored := v.outcome == Neutral
 	if v.quota {
 		key, _ := a.parent.Value(callerKey).(string)
@@ -260,10 +261,12 @@ func (c *circuitState) record(a *attempt, v verdict) {
 	c.mu.Lock()
 	defer c.unlock()
 	if !ignored && a.instance != "" && (a.outer == nil || a.outer.instance != a.instance) {
-		feed(c.instance(a.instance), v.outcome.failed())
+		b := c.instance(a.instance)
+		feed(b, v.outcome.failed())
+		ignored, hidden = c.isolated(a, b)
 	}
 	if a.outer != nil {
-		return
+		return false
 	}
 	if s := c.status.Load(); !ignored && c.forced == "" && !s.Passive && s.Admit >= admitAll {
 		feed(&c.breaker, v.outcome.failed() && (!s.known || v.retryAfter > 0))
@@ -279,6 +282,7 @@ func (c *circuitState) record(a *attempt, v verdict) {
 	if a.retry {
 		c.counts.Retries++
 	}
+	return hidden
 }
 
 // A permit allows one attempt.

@@ -153,12 +153,17 @@ func TestHostsAndInstancesAreBounded(t *testing.T) {
 		c.watchInstance(fmt.Sprint("payments@", i))
 	}
 	equal(t, len(snapshot(c, c.circuits)), 1+maxDerived)
-	c.forgetInstances(monotonic() + 2*instanceIdleTime)
+	c.forgetIdle(monotonic() + 2*derivedIdleTime)
 	equal(t, len(snapshot(c, c.circuits)), 1)
 	for i := 0; i < 2*maxUnwatched; i++ {
 		c.circuit(fmt.Sprint(i), true)
 	}
 	equal(t, len(c.unwatched.index), maxUnwatched)
+	c.Circuit("0")
+	c.circuit("0", true)
+	c.forgetIdle(monotonic() + 2*derivedIdleTime)
+	equal(t, len(snapshot(c, c.circuits)), 2) // Those that the code has named.
+	equal(t, c.circuit(fmt.Sprint(2*maxUnwatched-1), true).watched, true)
 }
 
 func TestCancellationIsNeutral(t *testing.T) {

@@ -31,7 +31,7 @@ const (
 	maxCircuits      = 256 // The agent's limit for one watch.
 	maxDerived       = 128 // The share of that for hosts and instances.
 	maxUnwatched     = 1024
-	instanceIdleTime = 10 * time.Minute // Then an instance's name can make room for another.
+	derivedIdleTime  = 5 * time.Minute // Then a host or an instance leaves the watch.
 	maxNameBytes     = 512
 	maxConnections   = 16
 	maxResponseBytes = 16 << 20
@@ -178,8 +178,7 @@ func (c *Client) Close() {
 func (c *Client) Circuit(name string) *Circuit { return c.circuit(name, false) }
 
 func (c *Client) circuit(name string, derived bool) *Circuit {
-	if circuit := c.find(name, derived, 0); circuit != nil {
-		circuit.expires.Store(0)
+	if circuit := c.use(name, derived); circuit != nil {
 		return circuit
 	}
 	c.mu.Lock()
@@ -189,15 +188,25 @@ func (c *Client) circuit(name string, derived bool) *Circuit {
 
 // watchInstance returns the circuit NAME@INSTANCE, or nil if it cannot be watched.
 func (c *Client) watchInstance(name string) *circuitState {
-	expires := int64(monotonic() + instanceIdleTime)
-	circuit := c.find(name, true, expires)
-	if circuit == nil {
-		return nil
+	if circuit := c.use(name, true); circuit != nil {
+		return circuit.circuitState
 	}
-	if old := circuit.expires.Load(); old != 0 {
-		circuit.expires.CompareAndSwap(old, expires)
+	return nil
+}
+
+// use is like find, and keeps the circuit in the watch: for a while if it is derived, else forever.
+func (c *Client) use(name string, derived bool) *Circuit {
+	var expires int64
+	if derived {
+		expires = int64(monotonic() + derivedIdleTime)
 	}
-	return circuit.circuitState
+	circuit := c.find(name, derived, expires)
+	for circuit != nil {
+		if old := circuit.expires.Load(); old == 0 || circuit.expires.CompareAndSwap(old, expires) {
+			break
+		}
+	}
+	return circuit
 }
 
 // find returns a circuit of the watch, which it adds if necessary, or nil if it cannot.
@@ -214,7 +223,7 @@ func (c *Client) find(name string, derived bool, expires int64) *Circuit {
 	}
 	c.mu.Lock()
 	circuit = c.circuits[name]
-	if circuit == nil && c.unwatched.index[name].value == nil && len(c.circuits) < maxCircuits &&
+	if circuit == nil && (derived || c.unwatched.index[name].value == nil) && len(c.circuits) < maxCircuits &&
 		(!derived || c.derived < maxDerived) {
 		circuit = newCircuit(c, name, !c.local())
 		circuit.expires.Store(expires)
@@ -231,8 +240,8 @@ func (c *Client) find(name string, derived bool, expires int64) *Circuit {
 	return circuit
 }
 
-// forgetInstances makes room for the instances that replace those no longer in use.
-func (c *Client) forgetInstances(now time.Duration) {
+// forgetIdle makes room for the hosts and instances that replace those no longer in use.
+func (c *Client) forgetIdle(now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, circuit := range c.circuits {

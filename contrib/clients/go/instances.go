@@ -8,6 +8,8 @@ import (
 const (
 	maxInstances = 256              // Per circuit.
 	ejectionTime = 10 * time.Second // Added to a breaker's wait, because others can take the calls.
+	isolatedRun  = 3                // Two dead instances then add four failures to a run, which opens nothing.
+	inUseTime    = time.Minute      // A host that is no longer called hides an outage from the agent for this long.
 )
 
 // Instance returns the instance that was chosen for the attempt that received ctx, or "".
@@ -30,28 +32,53 @@ func (c *circuitState) avoids(b *breaker, list []string) bool {
 	if b.closed() || c.forced != "" || c.status.Load().Passive {
 		return false
 	}
-	ejected, total := 0, len(list)
+	if len(list) == 0 {
+		return c.anyInstance(nil, (*breaker).closed)
+	}
+	ejected := 0
 	for _, name := range list {
 		if other := c.instances.index[name].value; other != nil && !other.closed() {
 			ejected++
 		}
 	}
-	if total == 0 {
-		total = len(c.instances.index)
-		for _, other := range c.instances.index {
-			if !other.value.closed() {
-				ejected++
+	return 2*ejected <= len(list)
+}
+
+// anyInstance tests the names in list, or else the remembered instances. The caller holds c.mu.
+func (c *circuitState) anyInstance(list []string, test func(*breaker) bool) bool {
+	for _, name := range list {
+		if b := c.instances.index[name].value; b == nil || test(b) {
+			return true
+		}
+	}
+	if len(list) == 0 {
+		for _, entry := range c.instances.index {
+			if test(entry.value) {
+				return true
 			}
 		}
 	}
-	return 2*ejected <= total
+	return false
+}
+
+// isolated says whether b keeps failing while another instance does not, and whether the agent
+// must then not count the attempt's failure. The caller holds c.mu.
+func (c *circuitState) isolated(a *attempt, b *breaker) (isolated, hidden bool) {
+	list := a.circuit.list
+	if b.run < isolatedRun || !c.anyInstance(list, func(other *breaker) bool { return other.run == 0 }) {
+		return false, false
+	}
+	since := c.client.clock() - inUseTime
+	return true, len(list) == 0 && a.permit.subject == c &&
+		c.anyInstance(nil, func(other *breaker) bool { return other.run == 0 && other.called >= since })
 }
 
 // admitHost decides about a call whose caller has chosen the instance.
 func (c *circuitState) admitHost(host string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b := c.instance(host); c.avoids(b, nil) && !b.admit(c.client.clock) {
+	b := c.instance(host)
+	if b.called = c.client.clock(); c.avoids(b, nil) && !b.admit(c.client.clock) {
 		return &RejectedError{c.name, "instance " + host + " is down", b.until - c.client.clock(), ErrOpen}
 	}
 	return nil

@@ -56,7 +56,7 @@ type target struct {
 func (c *Client) signalLoop() {
 	source := strconv.FormatUint(random(), 16)
 	for sleep(c.ctx, signalInterval) {
-		c.forgetInstances(monotonic())
+		c.forgetIdle(monotonic())
 		for _, t := range snapshot(c, c.targets) {
 			average := t.inFlight.takeAverage(monotonic())
 			body := map[string]any{"target": t.name, "source": source, "in_flight": average}

@@ -457,9 +457,12 @@ call_record(const struct guarded_call *call, unsigned outcome, bool is_nested)
 	int64_t now_ms = breaker_now_ms(call->circuit);
 	struct client_calls *calls = calls_lock(call->circuit);
 
-	if (is_evidence && call->attempt.instance != NULL)
+	if (is_evidence && call->attempt.instance != NULL) {
 		feed_breaker(client_instance_breaker(calls->instances, call->attempt.instance),
 		    call, failed, now_ms);
+		is_evidence = !client_instance_is_isolated(calls->instances, call->attempt.instance,
+		    call->options.instances, call->options.n_instances);
+	}
 	if (!is_nested) {
 		calls->metrics.successes += outcome == REGENT_CALL_OK;
 		calls->metrics.failures += failed;

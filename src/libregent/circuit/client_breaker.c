@@ -11,6 +11,7 @@ enum {
 	WAIT_MAX_MS = 5000,
 	PAUSE_MAX_MS = 10000, /* The longest Retry-After that is honored. */
 	EJECTION_MS = 10000, /* Added to the wait: with alternatives, a probe can only lose. */
+	ISOLATED_RUN = 3, /* Two dead instances then add four failures, which open nothing. */
 };
 
 enum regent_circuit_state
@@ -77,6 +78,18 @@ client_instance_breaker(struct client_instances *instances, const char *name)
 	}
 	items[i].last_use = ++instances->uses;
 	return &items[i].breaker;
+}
+
+bool
+client_instance_is_isolated(struct client_instances *instances, const char *name,
+    const char *const *names, size_t n)
+{
+	if (client_instance_breaker(instances, name)->run < ISOLATED_RUN)
+		return false;
+	for (size_t i = 0; i < n; i++)
+		if (client_instance_breaker(instances, names[i])->run == 0)
+			return true;
+	return false;
 }
 
 /* If most instances are down, the rest must not receive all the load. */

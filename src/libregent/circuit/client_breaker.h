@@ -41,6 +41,10 @@ struct client_instances { /* All zeros is an empty set. */
 struct client_breaker *client_instance_breaker(struct client_instances *instances,
     const char *name);
 
+/* Returns true if the instance `name` keeps failing while another of the `n` names does not. */
+bool client_instance_is_isolated(struct client_instances *instances, const char *name,
+    const char *const *names, size_t n);
+
 /* Returns the next of `n` > 0 names in rotation. With `eject`, skips those that are down. */
 const char *client_instance_choose(struct client_instances *instances,
     const char *const *names, size_t n, bool eject, int64_t now_ms);

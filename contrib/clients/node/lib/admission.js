@@ -11,6 +11,7 @@ const { RetryBudget } = require('./retry');
 const CHECK_TIMEOUT_MS = 1000;
 const FIRST_LINE_WAIT_MS = 1000;
 const EJECTION_MS = 10_000; // Added to a breaker's wait, because others can take the calls.
+const IN_USE_MS = 60_000; // A host that is no longer called hides an outage from the agent for this long.
 const NO_SNAPSHOT = { known: false, state: 'closed', generation: undefined, admit: 100, settings: null };
 
 // Calls that a listener makes are not part of the attempt that changed the state.
@@ -28,7 +29,7 @@ class Admission {
   budget = new RetryBudget();
   counts = { in_flight: 0, successes: 0, failures: 0, neutral: 0, retries: 0, rejected: 0 };
   listeners = new Set();
-  expires = Infinity; // When an instance's circuit may leave the watch.
+  expires = Infinity; // When a host or an instance may leave the watch.
   #link;
   #breaker = new Breaker();
   #forced = null;
@@ -118,6 +119,7 @@ class Admission {
     });
     if (host) {
       const breaker = this.#instances.use(host);
+      breaker.called = clock();
       if (this.#avoids(breaker) && !breaker.admit(clock)) {
         return { ...deny(`instance ${host} is down`, breaker), unreported: true };
       }
@@ -201,6 +203,7 @@ class Admission {
   /** Sets the attempt's instance, and its permit if the agent tracks that instance. */
   async choose(attempt, list, options) {
     const { clock } = this.#link;
+    attempt.list = list;
     const candidates = list ?? [attempt.instance];
     const first = list ? this.#rotation++ : 0;
     for (let i = 0; i < candidates.length; i++) {
@@ -225,20 +228,26 @@ class Admission {
     if (subject) attempt.permit = { subject };
   }
 
-  /** Feeds an attempt to the metrics and the local breakers. */
-  record({ instance, outer, retry }, { outcome, retryAfterMs, quota }, key) {
+  /** Feeds an attempt to the metrics and the local breakers. Returns true to report it as neutral. */
+  record({ instance, list, outer, retry, permit }, { outcome, retryAfterMs, quota }, key) {
     const { counts, snapshot } = this;
-    const ignored = outcome === 'neutral' || (quota && key);
+    let ignored = outcome === 'neutral' || (quota && key);
     const failed = outcome === 'failure';
+    let hidden = false;
     if (!ignored && instance && instance !== outer?.instance) {
-      this.#feed(this.#instances.use(instance), failed, retryAfterMs);
+      const breaker = this.#instances.use(instance);
+      this.#feed(breaker, failed, retryAfterMs);
+      ignored = this.#instances.isolated(breaker, list);
+      hidden = ignored && !list && permit?.subject === this &&
+        this.#instances.isolated(breaker, null, this.#link.clock() - IN_USE_MS);
     }
-    if (outer) return;
+    if (outer) return false;
     counts[failed ? 'failures' : outcome === 'neutral' ? 'neutral' : 'successes']++;
     if (retry) counts.retries++;
-    if (ignored || this.#forced || snapshot.passive || snapshot.admit < 100) return;
+    if (ignored || this.#forced || snapshot.passive || snapshot.admit < 100) return hidden;
     this.#feed(this.#breaker, failed && (!snapshot.known || retryAfterMs > 0), retryAfterMs);
     this.#announce();
+    return false;
   }
 
   #feed(breaker, failed, retryAfterMs) {

@@ -8,12 +8,14 @@ const FIRST_WAIT_MS = 250;
 const WAIT_MAX_MS = 5000;
 const RETRY_AFTER_MAX_MS = 10_000;
 const INSTANCES_MAX = 256;
+const ISOLATED_RUN = 3; // Two dead instances then add four failures to a run, which opens nothing.
 
 /** Opens on a run of failures that is improbable after the failures before it. */
 class Breaker {
   state = 'closed';
   until = 0;
-  #run = 0;
+  run = 0;
+  called = 0; // The last call to a host.
   #noise = 0;
   #wait = 0;
 
@@ -32,14 +34,14 @@ class Breaker {
   }
 
   success() {
-    this.#noise = Math.min(Math.floor(this.#noise * 31 / 32) + NOISE_UNIT * this.#run, NOISE_MAX);
+    this.#noise = Math.min(Math.floor(this.#noise * 31 / 32) + NOISE_UNIT * this.run, NOISE_MAX);
     this.state = 'closed';
-    this.#run = 0;
+    this.run = 0;
   }
 
   failure(now, retryAfterMs = 0) {
     if (this.closed) {
-      if (++this.#run < MIN_RUN + Math.ceil(this.#noise / NOISE_UNIT)) return;
+      if (++this.run < MIN_RUN + Math.ceil(this.#noise / NOISE_UNIT)) return;
       this.#wait = FIRST_WAIT_MS;
       this.until = now + FIRST_WAIT_MS;
     }
@@ -63,8 +65,17 @@ class Instances {
     return useRecent(this.#breakers, name, INSTANCES_MAX, () => new Breaker());
   }
 
-  /** Says whether more than half of the list, or else of all instances, are ejected. */
-  mostlyEjected(list = [...this.#breakers.keys()]) {
+  /** Says whether `breaker` keeps failing, but another that was called `since` does not. */
+  isolated(breaker, list, since = -Infinity) {
+    return breaker.run >= ISOLATED_RUN && (list ?? [...this.#breakers.keys()]).some((name) => {
+      const other = this.#breakers.get(name);
+      return !other || (other.run === 0 && other.called >= since);
+    });
+  }
+
+  /** Says whether more than half of the list, or else all instances, are ejected. */
+  mostlyEjected(list) {
+    if (!list) return ![...this.#breakers.values()].some((breaker) => breaker.closed);
     return 2 * list.filter((name) => this.#breakers.get(name)?.closed === false).length > list.length;
   }
 }

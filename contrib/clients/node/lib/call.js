@@ -25,6 +25,7 @@ class Attempt {
   running = false;
   timedOut = false;
   nested = null; // The verdict on the last nested call.
+  list = null; // From which its instance was chosen.
   start = 0;
   deadline = Infinity;
   #controller = null;
@@ -87,14 +88,16 @@ class Attempt {
 
   /** Counts and reports the attempt. */
   finish(verdict, key, end = performance.now()) {
-    this.admission.record(this, verdict, key);
+    const hidden = this.admission.record(this, verdict, key);
     if (this.outer) {
       this.outer.nested = verdict;
       this.outer = null; // Else a chain of calls that start each other would never be freed.
       return;
     }
     let outcome = verdict.outcome === 'success' ? Outcome.OK : Outcome.NEUTRAL;
-    if (verdict.condition) outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
+    if (verdict.condition && !hidden) {
+      outcome = verdict.condition === 'overload' ? Outcome.OVERLOAD : Outcome.FAILED;
+    }
     this.admission.report(this.permit, outcome, this.retry, end - this.start);
   }
 }

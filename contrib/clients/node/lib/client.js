@@ -15,7 +15,7 @@ const NO_AGENT = 'none';
 const CIRCUITS_MAX = 256;
 const DERIVED_MAX = 128; // The share of that for hosts and instances.
 const UNWATCHED_MAX = 1024;
-const INSTANCE_IDLE_MS = 600_000; // Then an instance's name can make room for another.
+const DERIVED_IDLE_MS = 300_000; // Then one of those yields its place.
 const NAME = /^[!-+\--~]{1,255}$/; // Visible ASCII except the comma.
 
 // The agent rejects a whole request for one invalid name.
@@ -72,25 +72,26 @@ class Client {
     fetchThrough((name) => this.#admission(name, true), input, init, options);
 
   #admission(name, derived) {
-    const admission = this.#find(name, derived) ??
+    return this.#use(name, derived) ??
       useRecent(this.#unwatched, name, UNWATCHED_MAX, () => new Admission(name, this.#link));
-    admission.expires = Infinity;
-    return admission;
   }
 
   // Returns the circuit NAME@INSTANCE, if it can be watched.
-  #track = (name) => {
-    const pinned = this.#circuits.get(name)?.expires === Infinity;
-    const admission = this.#find(name, true);
-    if (admission && !pinned) admission.expires = performance.now() + INSTANCE_IDLE_MS;
+  #track = (name) => this.#use(name, true);
+
+  // Like #find, and keeps the circuit in the watch: for a while if it is derived, else forever.
+  #use(name, derived) {
+    const pinned = !derived || this.#circuits.get(name)?.expires === Infinity;
+    const admission = this.#find(name, derived);
+    if (admission) admission.expires = pinned ? Infinity : this.#link.clock() + DERIVED_IDLE_MS;
     return admission;
-  };
+  }
 
   // Returns a circuit of the watch, which it adds if there is room.
   #find(name, derived) {
     if (this.#circuits.has(name)) return this.#circuits.get(name);
-    if (this.#unwatched.has(name) || !NAME.test(name)) return null;
-    this.#forgetInstances();
+    if ((!derived && this.#unwatched.has(name)) || !NAME.test(name)) return null;
+    this.#forgetIdle();
     if (this.#circuits.size >= CIRCUITS_MAX || (derived && this.#derived.size >= DERIVED_MAX)) {
       if (this.#agent && !this.#warned) {
         warn(`the watch is full, so further circuits have only a local breaker: circuit=${name} ` +
@@ -109,14 +110,14 @@ class Client {
     return admission;
   }
 
-  #forgetInstances() {
-    const now = performance.now();
+  #forgetIdle() {
+    const now = this.#link.clock();
     for (const admission of this.#derived) {
       if (admission.expires > now) continue;
       this.#derived.delete(admission);
       this.#circuits.delete(admission.name);
-      this.#reporter.sources.delete(admission.counters);
-      this.#watch.delete(admission);
+      this.#reporter?.sources.delete(admission.counters);
+      this.#watch?.delete(admission);
     }
   }
 

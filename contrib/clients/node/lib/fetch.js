@@ -120,7 +120,7 @@ async function fetchThrough(admissionOf, input, init, options) {
   const { hostname, port, protocol } = new URL(first.url);
   const { retry, instances } = options;
   const replayable = !(init?.body ?? input.body)?.[Symbol.asyncIterator];
-  const idempotent = IDEMPOTENT_METHODS.has(first.method) || first.headers.has('idempotency-key');
+  const idempotent = IDEMPOTENT_METHODS.has(first.method) || Boolean(first.headers.get('idempotency-key'));
   // A connection can fail after a redirect, when the first server has processed the request.
   const mayHaveBeenSent = !idempotent && first.redirect === 'follow';
   const attemptFetch = (attempt) => {

@@ -88,7 +88,9 @@ test('fetch repeats only bodies that can be replayed', async (t) => {
   const { circuit, drain } = setUp({ settings: RETRIES });
   const init = { method: 'POST', headers: { 'Idempotency-Key': '1' }, body: 'body' };
   const stream = { ...init, body: new Blob(['body']).stream(), duplex: 'half' };
-  for (const [attempts, ...args] of [[3, url, init], [1, url, stream], [1, new Request(url, init)]]) {
+  const noKey = { ...init, headers: { 'Idempotency-Key': '' } };
+  const cases = [[3, url, init], [1, url, stream], [1, new Request(url, init)], [1, url, noKey]];
+  for (const [attempts, ...args] of cases) {
     assert.equal(await (await circuit.fetch(...args)).text(), 'body');
     assert.equal(drain('ok', false), attempts);
   }
@@ -201,6 +203,21 @@ test('an unread or canceled body is a success, and the response keeps its proper
   assert.equal(response.clone().url, `${url}/`);
   assert.equal(await response.json(), 1);
   assert.equal(circuit.metrics().successes, 2);
+});
+
+test('an idle host yields its name', async () => {
+  let now = 0;
+  const client = regent.Client.local(() => now);
+  const signal = AbortSignal.abort();
+  const use = (i) => assert.rejects(client.fetchPerHost(`http://host-${i}/`, { signal }));
+  for (let i = 0; i < 128; i++) await use(i);
+  client.circuit('host-0').force('open');
+  now = 300_000;
+  await use(128);
+  const room = Array.from({ length: 254 }, (_, i) => client.circuit(`named-${i}`));
+  room.at(-1).force('open');
+  for (let i = 0; i < 1024; i++) client.circuit(`unwatched-${i}`);
+  assert.deepEqual(['host-0', 'named-253'].map((name) => client.circuit(name).state), ['open', 'open']);
 });
 
 test('the budget forgets old requests', () => {

@@ -4,6 +4,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from urllib.parse import quote
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 CHECK_TIMEOUT_S = 1
 FIRST_LINE_WAIT_S = 1
 INSTANCES_MAX = 256
-INSTANCE_IDLE_MS = 60_000  # An instance that is unused for this long gives up its watch.
+ISOLATED_RUN = 3  # Two dead instances then add four failures to a run, which opens nothing.
 SWEEP_INTERVAL_S = 0.1
 
 Listener = Callable[[State, State], object]
@@ -229,23 +230,22 @@ class Admission:
         else:
             instance = instances[name] = Instance(name)
             if len(instances) > INSTANCES_MAX:
-                self._unwatch(instances.popitem(last=False)[1])
-            for other in instances.values():
-                if other.used < now - INSTANCE_IDLE_MS:
-                    self._unwatch(other)
+                instances.popitem(last=False)
         instance.used = now
-        if self.snapshot.instances and not instance.remote:
+        if self.snapshot.instances:
             instance.remote = self.client._watch_instance(f"{self.name}@{name}")
         return instance
 
-    def _unwatch(self, instance: Instance) -> None:
-        if instance.remote:
-            self.client._unwatch_instance(instance.remote)
-            instance.remote = None
+    def is_isolated(self, instance: Instance, names: Sequence[str], since: float = -inf) -> bool:
+        """Returns true if `instance` keeps failing, but another that was used `since` does not."""
+        return instance.breaker.run >= ISOLATED_RUN and any(
+            not other or (other.breaker.run == 0 and other.used >= since)
+            for other in map(self._instances.get, names or self._instances))
 
     def honors_ejections(self, names: Sequence[str]) -> bool:
-        """Returns true if a minority of `names`, or else of all instances, is ejected."""
+        """Returns true if half of `names`, or else any instance, is not ejected."""
         if self.snapshot.passive or self.breaker.forced:
             return False
         instances = [self._instances.get(name) for name in names or self._instances]
-        return 2 * sum(1 for i in instances if i and i.breaker.state != "closed") <= len(instances)
+        ejected = sum(1 for i in instances if i and i.breaker.state != "closed")
+        return 2 * ejected <= len(instances) if names else ejected < len(instances)

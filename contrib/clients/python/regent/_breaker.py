@@ -13,7 +13,7 @@ RETRY_AFTER_MAX_MS = 10000
 class LocalBreaker:
     """Opens on a run of failures that is improbable after the earlier ones. Not thread-safe."""
 
-    __slots__ = ("state", "forced", "until", "_run", "_noise", "_wait")
+    __slots__ = ("state", "forced", "until", "run", "_noise", "_wait")
 
     def __init__(self) -> None:
         self.force(None)
@@ -22,7 +22,7 @@ class LocalBreaker:
         """Holds a state. None releases and resets the breaker."""
         self.state: State = state or "closed"
         self.forced = state is not None
-        self._run = self._noise = self._wait = self.until = 0
+        self.run = self._noise = self._wait = self.until = 0
 
     def admit(self, now: int) -> bool:
         if self.state == "closed":
@@ -34,16 +34,16 @@ class LocalBreaker:
         return True
 
     def success(self) -> None:
-        if self._run or self._noise:  # Neither is set while forced.
-            self._noise = min(self._noise * 31 // 32 + 100 * self._run, NOISE_MAX)
-            self.state, self._run = "closed", 0
+        if self.run or self._noise:  # Neither is set while forced.
+            self._noise = min(self._noise * 31 // 32 + 100 * self.run, NOISE_MAX)
+            self.state, self.run = "closed", 0
 
     def failure(self, now: int, retry_after: int) -> None:
         if self.forced:
             return
         if self.state == "closed":
-            self._run += 1
-            if self._run < RUN_MIN + (self._noise + 99) // 100:
+            self.run += 1
+            if self.run < RUN_MIN + (self._noise + 99) // 100:
                 return
             self._wait, self.until = WAIT_MIN_MS, now + WAIT_MIN_MS
         self.state = "open"

@@ -1,6 +1,6 @@
 """The bookkeeping of one call: admission, instance, outcomes and retries. None of it blocks."""
+import asyncio
 import random
-from asyncio import CancelledError
 from collections.abc import Iterator
 from contextvars import ContextVar
 from math import inf
@@ -16,8 +16,10 @@ from ._outcome import (ERROR, FINAL, NEUTRAL, NOT_SENT, SUCCESS, TIMEOUT, Kind, 
 from ._settings import Options
 
 EJECTION_MS = 10000
+IN_USE_MS = 60_000  # A host that is no longer called hides an outage from the agent for this long.
 POLL_INTERVAL_S = 0.002
 TIMER_RESOLUTION_S = 0.001
+TIMEOUTS = (TimeoutError, asyncio.TimeoutError)  # They differ before Python 3.11.
 REPORTS = {"successes": "ok", "failures": "failed", "neutral": "neutral"}
 
 current: ContextVar["Call | None"] = ContextVar("regent.call", default=None)
@@ -97,6 +99,8 @@ class Call:
             raise self.timeout_error()
         if admission.unread:
             admission.sweep()
+        if monotonic() >= (watch := admission.client._watch).expires:
+            watch.disconnect()
         try:
             with admission.lock:
                 self.snapshot = snapshot = admission.snapshot
@@ -237,6 +241,10 @@ class Call:
     def is_late(self) -> bool:
         return monotonic() + TIMER_RESOLUTION_S >= self.deadline
 
+    def replaces(self, error: BaseException) -> bool:
+        """Returns true if the caller gets timeout_error(). A function's own errors are kept."""
+        return isinstance(error, Exception if self.kind.address else TIMEOUTS) and self.is_late()
+
     def judge_result(self, result: Any) -> Outcome:
         self.answered = monotonic()
         if self.answered > self.deadline:
@@ -253,7 +261,7 @@ class Call:
     def judge_error(self, error: BaseException) -> Outcome:
         self.answered = now = monotonic()
         if not isinstance(error, Exception):
-            timed_out = isinstance(error, CancelledError) and (
+            timed_out = isinstance(error, asyncio.CancelledError) and (
                 now - self.start >= self.limits.slow
                 or now + TIMER_RESOLUTION_S >= min(self.deadline, self.outer_deadline))
             self.outcome = FINAL if timed_out else NEUTRAL
@@ -282,8 +290,15 @@ class Call:
         self.running = False
         failed = outcome.metric == "failures"
         telling = outcome is not NEUTRAL and not (outcome.status == 429 and request.get().key)
+        report = "overload" if outcome.status else REPORTS[outcome.metric]
         if telling and self.instance:
             self._feed(self.instance.breaker, failed)
+            if failed and admission.is_isolated(self.instance, self.options.instances):
+                telling = False
+                if not self.options.instances and self.subject is admission and \
+                        admission.is_isolated(self.instance, (),
+                                              admission.client._clock() - IN_USE_MS):
+                    report = "neutral"
         if self.owner:
             self.owner.nested = outcome
             return
@@ -294,8 +309,8 @@ class Call:
         admission.totals[outcome.metric] += 1
         with self.subject.lock:
             self.subject.counters.record(
-                "overload" if outcome.status else REPORTS[outcome.metric], self.generation,
-                self.retries > 0 and outcome is not NEUTRAL, self.answered - self.start)
+                report, self.generation, self.retries > 0 and report != "neutral",
+                self.answered - self.start)
         if failed or self.asked:
             admission.client._reporter.urgent.set()
 

@@ -17,6 +17,7 @@ from ._watch import Watch
 DEFAULT_URL = "http://127.0.0.1:7420"
 CIRCUITS_MAX = 256  # Names in the watch.
 IMPLICIT_MAX = 128  # Hosts and instances among them.
+IMPLICIT_IDLE_MS = 300_000  # Then one of those yields its place.
 UNWATCHED_MAX = 1024
 NAME = re.compile(r"[!-+\--~]{1,255}")  # Visible ASCII except the comma.
 
@@ -44,7 +45,7 @@ class Client:
                             ca_file or os.environ.get("REGENT_AGENT_CA_FILE"), token_file)
         self._clock: Callable[[], int] = lambda: time.monotonic_ns() // 1_000_000
         self._circuits: dict[str, Admission] = {}  # The watched ones.
-        self._implicit: set[str] = set()
+        self._implicit: OrderedDict[str, int] = OrderedDict()  # Their last uses, in order.
         self._unwatched: OrderedDict[str, Admission] = OrderedDict()
         self._all: weakref.WeakValueDictionary[str, Admission] = weakref.WeakValueDictionary()
         self._targets: dict[str, Target] = {}
@@ -108,14 +109,27 @@ class Client:
 
     def _admission(self, name: str) -> Admission:
         with _lock:
-            self._implicit.discard(name)
+            self._implicit.pop(name, None)
             return self._circuits.get(name) or self._add(_validate(name), implicit=False)
 
     def _host(self, name: str) -> Admission:
         with _lock:
+            if name in self._implicit:
+                self._implicit[name] = self._clock()
+                self._implicit.move_to_end(name)
             return self._circuits.get(name) or self._add(name, implicit=True)
 
+    def _forget_idle(self) -> None:
+        for name, used in self._implicit.items():
+            if self._clock() - used >= IMPLICIT_IDLE_MS:
+                counters = self._circuits.pop(name).counters
+                del self._implicit[name], self._all[name]  # Its snapshot must not be used again.
+                self._reporter.sources = tuple(
+                    each for each in self._reporter.sources if each is not counters)
+            return  # One name makes enough room.
+
     def _has_room(self, name: str, implicit: bool) -> bool:
+        self._forget_idle()
         if len(self._circuits) < CIRCUITS_MAX and NAME.fullmatch(name) and \
                 not (implicit and len(self._implicit) >= IMPLICIT_MAX):
             return True
@@ -131,7 +145,7 @@ class Client:
         self._unwatched.pop(name, None)
         if self._has_room(name, implicit):
             if implicit:
-                self._implicit.add(name)
+                self._implicit[name] = self._clock()
             admission.waiting = not self._local
             self._circuits[name] = admission
             self._report(admission.counters)
@@ -146,15 +160,6 @@ class Client:
         with _lock:
             fits = name in self._circuits or self._has_room(name, implicit=True)
             return self._host(name) if fits else None
-
-    def _unwatch_instance(self, admission: Admission) -> None:
-        with _lock:
-            if admission.name in self._implicit:
-                self._implicit.remove(admission.name)
-                del self._circuits[admission.name]
-                self._reporter.sources = tuple(
-                    each for each in self._reporter.sources if each is not admission.counters)
-                self._watch.reopen()
 
     def _target(self, name: str) -> Target:
         with _lock:

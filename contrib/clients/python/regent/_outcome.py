@@ -57,7 +57,7 @@ class HTTPKind(Kind):
     def __init__(self, method: str | None, headers: Mapping[str, Any], replayable: bool,
                  scheme: str, host: str | None, port: int | None) -> None:
         self._method, self._replayable = method, replayable
-        self._idempotent = method in IDEMPOTENT_METHODS or "Idempotency-Key" in headers
+        self._idempotent = method in IDEMPOTENT_METHODS or bool(headers.get("Idempotency-Key"))
         host, default = (host or "").lower(), DEFAULT_PORTS.get(scheme)
         port = port or default
         self.address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

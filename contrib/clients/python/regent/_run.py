@@ -13,6 +13,7 @@ from ._call import TIMER_RESOLUTION_S, Call, current
 from ._outcome import NEUTRAL, response_outcome
 
 UNREAD_BODY_S = 1
+PAUSED_BODY_S = 10  # Since the last read.
 
 T = TypeVar("T")
 
@@ -36,7 +37,7 @@ def run(call: Call, function: Callable[..., T], args: tuple[Any, ...], kwargs: d
                     current.reset(token)
             except BaseException as error:
                 call.judge_error(error)
-                late = isinstance(error, Exception) and call.is_late()
+                late = call.replaces(error)
                 if call.outcome.condition and _retry(call):
                     continue
                 if late:
@@ -86,7 +87,7 @@ async def run_async(call: Call, function: Callable[..., Awaitable[T]], args: tup
                         current.reset(token)
             except BaseException as error:
                 call.judge_error(error)
-                late = isinstance(error, Exception) and call.is_late()
+                late = call.replaces(error)
                 if call.outcome.condition and await _retry_async(call):
                     continue
                 if late:
@@ -181,6 +182,9 @@ class Body:
             if isinstance(error, Exception) and \
                     monotonic() + TIMER_RESOLUTION_S >= self.deadline:
                 raise self._call.timeout_error() from error
+        elif self._call.running:
+            self._call.answered = now = monotonic()
+            self._call.admission.unread[self._call] = now + PAUSED_BODY_S
 
     def check_deadline(self) -> None:
         if monotonic() > self.deadline:

@@ -5,6 +5,9 @@ import random
 import socket
 import threading
 from contextlib import closing, suppress
+from math import inf
+from time import monotonic
+from typing import Any
 from urllib.parse import quote
 
 from ._admission import Admission
@@ -26,6 +29,8 @@ class Watch:
         self._closed = False
         self._backoff = RECONNECT_MIN_S
         self.failing = False  # Calls then do not wait for a first line.
+        # Calls check this, because the thread can be in a listener, or lost in a fork from C.
+        self.expires = inf
 
     def start(self) -> None:
         threading.Thread(target=self._run, name="regent-watch", daemon=True).start()
@@ -61,13 +66,14 @@ class Watch:
                     continue
                 if self._backoff == RECONNECT_MIN_S:
                     log.warning("cannot watch the Regent agent, using local breakers: %s", error)
-                self._disconnect()
+                self.disconnect()
                 self._reopen.wait(self._backoff * random.uniform(0.5, 1))
                 self._backoff = min(self._backoff * 2, RECONNECT_MAX_S)
-        self._disconnect()
+        self.disconnect()
 
-    def _disconnect(self) -> None:
-        self.failing = True
+    def disconnect(self) -> None:
+        """Leaves the decisions to the local breakers until the next line."""
+        self.failing, self.expires = True, inf
         for admission in self._circuits.copy().values():
             admission.disconnect()
 
@@ -83,8 +89,10 @@ class Watch:
                     line = response.readline(BODY_BYTES_MAX)
                     if not line:
                         raise OSError("the agent closed the connection")
-                    states = json.loads(line)["circuits"]
-                    self.failing = False
-                    for name, admission in circuits.items():
-                        admission.update(states.get(name))
+                    self._apply(circuits, json.loads(line)["circuits"])
                     self._backoff = RECONNECT_MIN_S
+
+    def _apply(self, circuits: dict[str, Admission], states: dict[str, Any]) -> None:
+        for name, admission in circuits.items():
+            self.failing, self.expires = False, monotonic() + SILENCE_S
+            admission.update(states.get(name))

@@ -129,7 +129,7 @@ def post_httpx_async(url, instances=(), **options):
 def test_http_library_retries_times_out_and_rejects(admission, url, post, transport_error,
                                                     timeout_error):
     admission.update({"settings": RETRIES, "passive": True})
-    for headers, attempts in (({}, 1), ({"idempotency-key": "1"}, 3)):
+    for headers, attempts in (({"idempotency-key": ""}, 1), ({"idempotency-key": "1"}, 3)):
         assert post(url + "/503", content=b"body", headers=headers).text == "body"
         assert drain(admission.counters, ok=False) == attempts
     pytest.raises(transport_error, post, REFUSED)
@@ -179,6 +179,29 @@ def test_late_result_is_returned_but_counts_as_a_failure(admission):
     assert regent.circuit("payments").call(lambda: time.sleep(regent.remaining() + 0.01) or 7) == 7
     assert drain(admission.counters, ok=False) == 1
     assert regent.remaining() is None
+
+
+def test_late_error_of_a_function_keeps_its_type(admission):
+    def decline():
+        time.sleep(regent.remaining() + 0.01)
+        raise KeyError
+
+    async def decline_async():
+        decline()
+
+    admission.update({"settings": {"timeout_ms": 10}})
+    pytest.raises(KeyError, regent.circuit("payments").call, decline)
+    pytest.raises(KeyError, asyncio.run, regent.circuit("payments").call_async(decline_async))
+    pytest.raises(regent.CallTimeoutError, asyncio.run,
+                  regent.circuit("payments").call_async(asyncio.sleep, 600))
+
+
+def test_snapshot_lapses_while_the_watch_thread_does_not_run(client, admission, monkeypatch):
+    client._watch._apply({"payments": admission}, {"payments": {"state": "open", "admit": 0}})
+    assert admission.state == "open"
+    later = time.monotonic() + 5
+    monkeypatch.setattr("regent._call.monotonic", lambda: later)
+    assert regent.circuit("payments").call(int) == 0
 
 
 @pytest.mark.parametrize("state, neutral", [({}, 1), ({"admit": 0, "probe": True}, 0)])
@@ -275,13 +298,16 @@ def test_rejection_by_another_circuit_is_neutral_and_listeners_cannot_fail_a_cal
     assert outer.metrics().neutral == 1
 
 
-@pytest.mark.parametrize("ending", ["close", "unread", "abandon", "events"])
+@pytest.mark.parametrize("ending", ["close", "unread", "pause", "abandon", "events"])
 def test_unfinished_body_frees_its_place(admission, url, monkeypatch, ending):
     monkeypatch.setattr("regent._admission.SWEEP_INTERVAL_S", 0)
     monkeypatch.setattr("regent._run.UNREAD_BODY_S", 0 if ending == "unread" else 600)
+    monkeypatch.setattr("regent._run.PAUSED_BODY_S", 0 if ending == "pause" else 600)
     response = post_requests(url + ("/events" if ending == "events" else "/drip"), stream=True)
     if ending in ("close", "abandon"):
         assert response.raw.read(1) and admission.metrics().in_flight == 1
+    if ending == "pause":
+        assert response.raw.read(1)
     if ending == "close":
         response.close()
     if ending == "abandon":
@@ -306,6 +332,29 @@ def test_hosts_and_instances_are_bounded(client, admission):
     assert len(admission._instances) == INSTANCES_MAX
     assert len(client._reporter.sources) == len(client._circuits) <= 1 + IMPLICIT_MAX
     assert len(client._all) <= 1 + IMPLICIT_MAX + UNWATCHED_MAX
+
+
+def test_idle_host_yields_its_name(client):
+    now = [0]
+    client._clock = lambda: now[0]
+    for i in range(IMPLICIT_MAX + 1):
+        client._host(f"host-{i}")
+    assert f"host-{IMPLICIT_MAX}" not in client._circuits
+    now[0] = 300_000
+    client._host("host-0")
+    client._host(f"host-{IMPLICIT_MAX}")
+    assert [f"host-{i}" in client._circuits for i in (0, 1, IMPLICIT_MAX)] == [True, False, True]
+
+
+def test_failures_reach_the_agent_once_other_hosts_are_out_of_use(client, admission, url):
+    now = [0]
+    client._clock = lambda: now[0]
+    admission.update({"passive": True})
+    post_requests(url)
+    for now[0], failures in ((60_000, 2), (60_001, 5)):
+        for _ in range(5):
+            pytest.raises(requests.ConnectionError, post_requests, REFUSED)
+        assert drain(admission.counters, ok=False) == failures
 
 
 def test_multiprocessing_child_gets_new_locks_and_flushes(client, url):

@@ -10,6 +10,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BiConsumer;
+import java.util.stream.Stream;
 import regent.Circuit.State;
 
 /** What all calls through one circuit share. The monitor of {@code counters} guards it. */
@@ -17,6 +18,8 @@ final class Admission {
   private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(1);
   private static final long FIRST_LINE_NS = SECONDS.toNanos(1);
   private static final int INSTANCES_MAX = 256;
+  // Two dead instances then add four failures to a run, which opens nothing.
+  private static final int ISOLATED_RUN = 3;
 
   /** Why the agent decides on a call. */
   enum Check { NONE, REQUEST, PROBE }
@@ -115,8 +118,8 @@ final class Admission {
     }
   }
 
-  /** Counts the outcome of an attempt, and passes it to the local breaker. */
-  void count(Verdict verdict, Options options) {
+  /** Counts the outcome of an attempt, and passes it to the local breaker unless it is isolated. */
+  void count(Verdict verdict, Options options, boolean isolated) {
     if (verdict.kind == Counters.Kind.OK) {
       successes++;
     } else if (verdict.isFailure()) {
@@ -125,20 +128,22 @@ final class Admission {
       neutral++;
     }
     Snapshot seen = snapshot;
-    if (!seen.passive && seen.admitsAll()) {
+    if (!isolated && !seen.passive && seen.admitsAll()) {
       feed(breaker, verdict, options, seen.present);
       publish();
     }
   }
 
-  void feed(LocalBreaker target, Verdict verdict, Options options, boolean agentJudges) {
+  /** Returns true if that was a failure for the breaker. */
+  boolean feed(LocalBreaker target, Verdict verdict, Options options, boolean agentJudges) {
     if (verdict.kind == Counters.Kind.NEUTRAL || (verdict.status == 429 && !options.key.isEmpty())) {
-      return;
+      return false;
     } else if (verdict.isFailure() && (!agentJudges || verdict.retryAfterNanos > 0)) {
       target.failure(client.clock.getAsLong(), NANOSECONDS.toMillis(verdict.retryAfterNanos));
-    } else {
-      target.success();
+      return true;
     }
+    target.success();
+    return false;
   }
 
   LocalBreaker instance(String address) {
@@ -147,10 +152,18 @@ final class Admission {
 
   /** Tells whether ejections apply among a list, or among all instances if that is empty. */
   boolean ejects(List<String> list) {
-    var all = list.isEmpty() ? instances.values().stream() : list.stream().map(this::instance);
-    long ejected = all.filter(instance -> !instance.isClosed()).count();
-    return !snapshot.passive && !breaker.forced
-        && 2 * ejected <= (list.isEmpty() ? instances.size() : list.size());
+    long usable = among(list).filter(LocalBreaker::isClosed).count();
+    return !snapshot.passive && !breaker.forced && usable > 0 && 2 * usable >= list.size();
+  }
+
+  /** Tells whether an instance keeps failing, but another that was called since a time does not. */
+  boolean isIsolated(LocalBreaker instance, List<String> list, long since) {
+    return instance.run >= ISOLATED_RUN
+        && among(list).anyMatch(other -> other.run == 0 && other.called >= since);
+  }
+
+  private Stream<LocalBreaker> among(List<String> list) {
+    return list.isEmpty() ? instances.values().stream() : list.stream().map(this::instance);
   }
 
   boolean allowsRetries() {

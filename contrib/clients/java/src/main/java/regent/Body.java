@@ -8,10 +8,14 @@ import java.util.concurrent.Future;
 /** Ends an attempt when its response body ends, misses the deadline or is left unread. */
 abstract class Body {
   private static final long UNREAD_NS = SECONDS.toNanos(1);
+  /** Since the last read. A test lowers it. */
+  static volatile long pausedNanos = SECONDS.toNanos(10);
 
   /** Completes before the reader learns of the end. A CallTimeoutException must stop the reader. */
   final CompletableFuture<Void> ended = new CompletableFuture<>();
   private final long headersAt = System.nanoTime();
+  /** When the caller last received data. */
+  volatile long progress = headersAt;
   private volatile Future<?> timer;
 
   static boolean endsWithHeaders(String method, int status, String length, String type) {
@@ -26,6 +30,9 @@ abstract class Body {
 
   /** Tells whether the caller has not begun to read. */
   abstract boolean isUnread();
+
+  /** Tells whether the caller is waiting for data. */
+  abstract boolean isReading();
 
   Verdict classify(Call call, Throwable error) {
     return call.classify(null, error, Verdict.ERROR);
@@ -49,6 +56,8 @@ abstract class Body {
         call.end(Verdict.SUCCESS, false, headersAt);
       } else if (call.attempt.remaining() <= 0) {
         ended.completeExceptionally(new CallTimeoutException(call.admission.name));
+      } else if (!isReading() && System.nanoTime() - progress >= pausedNanos) {
+        call.end(Verdict.SUCCESS, false, progress);
       } else {
         watch(call);
       }

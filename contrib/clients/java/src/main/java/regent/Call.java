@@ -25,6 +25,8 @@ final class Call {
   private static final long RETRY_AFTER_MAX_NS = SECONDS.toNanos(10);
   private static final long SLOW_DEFAULT_NS = SECONDS.toNanos(5);
   private static final long EJECTION_MS = 10_000;
+  // A host that is no longer called hides an outage from the agent for this long.
+  private static final long IN_USE_MS = 60_000;
   // HTTP clients round their timeouts to milliseconds, so one can expire that much early.
   private static final long RETRY_TIME_MIN_NS = MILLISECONDS.toNanos(2);
   private static final int CAUSES_MAX = 8; // A chain of causes can be a cycle.
@@ -66,9 +68,10 @@ final class Call {
     options = circuit.options;
   }
 
-  /** Describes an HTTP request. The caller's own timeout may be UNLIMITED. */
-  Call http(String method, boolean hasIdempotencyKey, String address, long timeoutNanos) {
-    idempotent = hasIdempotencyKey || IDEMPOTENT_METHODS.contains(method);
+  /** Describes an HTTP request. The key may be null, and the caller's own timeout UNLIMITED. */
+  Call http(String method, String idempotencyKey, String address, long timeoutNanos) {
+    idempotent = (idempotencyKey != null && !idempotencyKey.isEmpty())
+        || IDEMPOTENT_METHODS.contains(method);
     host = address;
     callerStart = System.nanoTime();
     callerLimit = timeoutNanos;
@@ -117,6 +120,7 @@ final class Call {
     gate = admission;
     if (check == Check.NONE && host != null && options.instances.isEmpty()) {
       LocalBreaker breaker = admission.instance(host);
+      breaker.called = clock();
       if (!breaker.isClosed() && admission.ejects(List.of()) && !breaker.admit(clock())) {
         throw reject(open(breaker, "the instance " + host + " is failing"), false);
       }
@@ -301,15 +305,23 @@ final class Call {
       }
       attempt.ended = true;
       verdict = outcome;
+      boolean isolated = false;
+      Kind kind = outcome.kind;
       if (instance != null && (outer == null || !instance.equals(outer.instance))) {
-        admission.feed(admission.instance(instance), outcome, options, false);
+        LocalBreaker own = admission.instance(instance);
+        isolated = admission.feed(own, outcome, options, false)
+            && admission.isIsolated(own, options.instances, Long.MIN_VALUE);
+        if (isolated && options.instances.isEmpty() && gate == admission
+            && admission.isIsolated(own, List.of(), clock() - IN_USE_MS)) {
+          kind = Kind.NEUTRAL;
+        }
       }
       if (outer != null) {
         outer.nested = outcome;
         return GIVE_UP;
       }
-      admission.count(outcome, options);
-      report(outcome.kind, retries > 0 && outcome.kind != Kind.NEUTRAL, now - attempt.start);
+      admission.count(outcome, options, isolated);
+      report(kind, retries > 0 && kind != Kind.NEUTRAL, now - attempt.start);
       delay = mayRetry ? backoff(now) : GIVE_UP;
       if (delay == GIVE_UP) {
         release();

@@ -65,7 +65,7 @@ final class CircuitHttpClient extends HttpClient {
     boolean streamed = request.bodyPublisher().filter(body -> body.contentLength() < 0).isPresent();
     int port = uri.getPort() >= 0 ? uri.getPort() : RegentClient.defaultPort(uri.getScheme());
     Call call = new Call(streamed ? circuit.withRetry(false) : circuit).http(
-        request.method(), request.headers().firstValue("Idempotency-Key").isPresent(),
+        request.method(), request.headers().firstValue("Idempotency-Key").orElse(null),
         uri.getHost() + ":" + port, request.timeout().map(NANOSECONDS::convert).orElse(Call.UNLIMITED));
     var attempts = new AsyncCall<HttpAttempt<T>>(call, null) {
       @Override

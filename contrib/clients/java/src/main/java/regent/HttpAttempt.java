@@ -85,6 +85,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
   private final class ObservedBody extends Body implements BodySubscriber<T>, Flow.Subscription {
     private final BodySubscriber<T> target;
     private final AtomicLong requests = new AtomicLong();
+    private final AtomicLong demand = new AtomicLong();
     private volatile Flow.Subscription source;
     private volatile long firstDemand;
     private volatile long received;
@@ -98,6 +99,11 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     @Override
     boolean isUnread() {
       return requests.get() <= 1 && received >= firstDemand;
+    }
+
+    @Override
+    boolean isReading() {
+      return received < demand.get();
     }
 
     @Override
@@ -125,6 +131,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
       if (requests.getAndIncrement() == 0) {
         firstDemand = count;
       }
+      demand.accumulateAndGet(count, (sum, more) -> sum + more < 0 ? Long.MAX_VALUE : sum + more);
       source.request(count);
     }
 
@@ -137,6 +144,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     @Override
     public synchronized void onNext(List<ByteBuffer> buffers) {
       if (!done) {
+        progress = System.nanoTime();
         received++;
         target.onNext(buffers);
       }

@@ -13,7 +13,9 @@ final class LocalBreaker {
   State state = State.CLOSED;
   boolean forced;
   long until;
-  private int run;
+  /** The last call to a host. */
+  long called;
+  int run;
   private int noise;
   private long wait;
 

@@ -25,7 +25,7 @@ public final class Regent {
 
   /**
    * Returns the time until the earliest deadline of the guarded functions that this thread is in, if
-   * any has one. It is in whole milliseconds, and zero after the deadline.
+   * any has one. It is in whole milliseconds, and at least 1, because many APIs read 0 as no timeout.
    */
   public static Optional<Duration> remaining() {
     long nanos = Call.UNLIMITED;
@@ -33,7 +33,7 @@ public final class Regent {
       nanos = Math.min(nanos, own.remaining());
     }
     return nanos == Call.UNLIMITED ? Optional.empty()
-        : Optional.of(Duration.ofMillis(nanos > 0 ? Call.toMillis(nanos) : 0));
+        : Optional.of(Duration.ofMillis(Call.toMillis(nanos)));
   }
 
   /** Returns the entry of {@link Circuit#withInstances} for this thread's function, or null. */

@@ -49,7 +49,7 @@ public final class RegentInterceptor implements Interceptor {
     boolean streamed = body != null && (body.isOneShot() || body.isDuplex());
     long timeout = chain.call().timeout().timeoutNanos();
     Call call = new Call(streamed ? circuit.withRetry(false) : circuit).http(
-        request.method(), request.header("Idempotency-Key") != null, host(url) + ":" + url.port(),
+        request.method(), request.header("Idempotency-Key"), host(url) + ":" + url.port(),
         timeout > 0 ? (long) (timeout * CALL_TIMEOUT_SHARE) : Call.UNLIMITED);
     try {
       var exchange = new Exchange(call, chain);
@@ -68,6 +68,7 @@ public final class RegentInterceptor implements Interceptor {
   private static final class Exchange extends BlockingCall<Response, IOException> {
     private final Chain chain;
     private volatile boolean expired;
+    private volatile boolean begun;
     private volatile boolean reading;
 
     Exchange(Call call, Chain chain) {
@@ -132,7 +133,12 @@ public final class RegentInterceptor implements Interceptor {
       var body = new Body() {
         @Override
         boolean isUnread() {
-          return !reading;
+          return !begun;
+        }
+
+        @Override
+        boolean isReading() {
+          return reading;
         }
 
         @Override
@@ -153,6 +159,7 @@ public final class RegentInterceptor implements Interceptor {
         @Override
         public long read(Buffer sink, long limit) throws IOException {
           reading = true;
+          begun = true;
           try {
             long count = super.read(sink, limit);
             if (count < 0 || (left -= count) == 0) {
@@ -162,6 +169,9 @@ public final class RegentInterceptor implements Interceptor {
           } catch (IOException error) {
             body.ended.completeExceptionally(error);
             throw translate(error);
+          } finally {
+            body.progress = System.nanoTime();
+            reading = false;
           }
         }
 

@@ -80,6 +80,9 @@ class CircuitTest {
         request.getInputStream().transferTo(response.getOutputStream());
         if (path.startsWith("/stall")) {
           response.getOutputStream().write(1);
+          if (path.endsWith("/more")) { // More than a client reads ahead.
+            response.getOutputStream().write(new byte[256 << 10]);
+          }
           response.flushBuffer();
           request.startAsync().setTimeout(0);
         }
@@ -185,7 +188,8 @@ class CircuitTest {
   void lateFunctionKeepsItsThreadAndItsResult() throws Exception {
     Circuit circuit = circuit(TIMEOUT);
     assertSame(Thread.currentThread(), circuit.call(() -> {
-      await(() -> Regent.remaining().get().isZero());
+      await(() -> Attempt.current().remaining() < 0);
+      assertEquals(Duration.ofMillis(1), Regent.remaining().get());
       return Thread.currentThread();
     }));
     assertEquals(List.of(0L, 1L, 0L), outcomes(circuit));
@@ -261,6 +265,23 @@ class CircuitTest {
         assertEquals(List.of(3L, 0L, 0L), outcomes(circuit));
         assertEquals(1, unread.read());
       }
+    }
+  }
+
+  @Test
+  void abandonedBodyFreesItsPlace() throws Exception {
+    long usual = Body.pausedNanos;
+    Body.pausedNanos = 0;
+    try {
+      for (boolean okHttp : List.of(false, true)) {
+        Circuit circuit = circuit(RETRIES);
+        try (InputStream body = open(okHttp, circuit, "/stall/more")) {
+          assertEquals(1, body.read());
+          assertEquals(List.of(1L, 0L, 0L), outcomes(circuit));
+        }
+      }
+    } finally {
+      Body.pausedNanos = usual;
     }
   }
 
@@ -367,6 +388,9 @@ class CircuitTest {
     assertEquals(2, drain(circuit, "retry", true));
     post.POST(BodyPublishers.ofInputStream(InputStream::nullInputStream));
     assertEquals(-1, http.send(post.build(), BodyHandlers.ofInputStream()).body().read());
+    assertEquals(1, drain(circuit, "started", true));
+    post.setHeader("Idempotency-Key", "").POST(BodyPublishers.ofString("body"));
+    http.send(post.build(), BodyHandlers.ofString());
     assertEquals(1, drain(circuit, "started", true));
   }
 
