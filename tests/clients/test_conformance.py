@@ -495,6 +495,17 @@ def test_absent_agent_leaves_the_local_breaker(node, service, tmp_path):
         assert results[:5] == [500] * 5 and "open" in results
 
 
+def test_malformed_snapshot_fails_no_call(node, service):
+    if node.language == "c":
+        pytest.skip("not applicable: libregent uses shared memory")
+    entries = [{"admit": None}, {"limit": -1}, {"settings": {"timeout_ms": "1s"}},
+               {"settings": {"max_concurrency": -1}}, {"settings": {"retries": {"max": 2}}}]
+    for entry in entries:  # One each, because a client may give up the whole watch.
+        with ScriptedAgent({"odd": entry}) as agent, \
+                node.start_client(REGENT_AGENT_URL=agent.url) as client:
+            assert client.call("odd", service.url(200, 503), count=2) == [200, 503], entry
+
+
 def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
     name, timed = node.circuit("open"), node.circuit(timeout_ms=100)
     with node.agent_stopped():

@@ -2,6 +2,7 @@ package regent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -83,6 +84,13 @@ type status struct {
 	Limit              int64
 	Passive, Instances bool
 	known              bool // It is a snapshot.
+}
+
+// UnmarshalJSON keeps an entry without admit from rejecting every call.
+func (s *status) UnmarshalJSON(text []byte) error {
+	type fields status
+	s.Admit = admitAll
+	return json.Unmarshal(text, (*fields)(s))
 }
 
 // lapsed returns what remains of s without a snapshot.

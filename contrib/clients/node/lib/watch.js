@@ -7,6 +7,14 @@ const SILENCE_MS = 5000;
 const RECONNECT_MIN_MS = 50;
 const RECONNECT_MAX_MS = 1000;
 
+/** Says whether an entry can be applied without breaking or rejecting calls by accident. */
+function isValid({ admit, limit = 0, slow_ms: slowMs = 0, settings = {} }) {
+  const { timeout_ms: timeoutMs = 0, max_concurrency: concurrency = 0, retries } = settings;
+  const numbers = [admit, limit, slowMs, timeoutMs, concurrency];
+  if (retries) numbers.push(retries.max, retries.backoff_ms, retries.max_backoff_ms, retries.per_try_timeout_ms ?? 0);
+  return numbers.every((n) => typeof n === 'number' && n >= 0) && (!retries || Array.isArray(retries.on));
+}
+
 class Watch {
   absent = false; // Calls do not wait for the agent.
   #agent;
@@ -92,6 +100,7 @@ class Watch {
       if (partial.length > BODY_LENGTH_MAX) throw new Error('a line is too long');
       if (lines.length === 0) continue;
       const { circuits } = JSON.parse(lines.at(-1)); // Each line is a full snapshot.
+      if (!Object.values(circuits).filter(Boolean).every(isValid)) throw new Error('a line is invalid');
       for (const admission of this.#admissions) admission.update(circuits[admission.name]);
       this.#setAbsent(false);
       this.#backoffMs = RECONNECT_MIN_MS;

@@ -34,6 +34,19 @@ class Limits:
             self.timeout, self.retries.get("per_try_timeout_ms", 0) / 1000 or inf)
 
 
+def validate(fields: Mapping[str, Any]) -> None:
+    """Raises an exception for an entry of the watch that would break or reject calls."""
+    settings = fields.get("settings", {})
+    retries = settings.get("retries", {**RETRIES, "max": 0})
+    budget = settings.get("retry_budget", RETRY_BUDGET)
+    numbers = (fields["admit"], fields.get("limit", 0), fields.get("slow_ms", 0),
+               settings.get("timeout_ms", 0), settings.get("max_concurrency", 0), retries["max"],
+               retries["backoff_ms"], retries["max_backoff_ms"],
+               retries.get("per_try_timeout_ms", 0), budget["ratio"], budget["min_per_second"])
+    if not all(number >= 0 for number in numbers) or not isinstance(retries["on"], (list, tuple)):
+        raise ValueError("the agent sent invalid settings")
+
+
 class Snapshot:
     """One circuit in a line of the watch, or unless `live`, what is left of it. It is immutable."""
 

@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from ._admission import Admission
 from ._agent import BODY_BYTES_MAX, Agent, log
+from ._settings import validate
 
 SILENCE_S = 5
 RECONNECT_MIN_S = 0.05
@@ -93,6 +94,8 @@ class Watch:
                     self._backoff = RECONNECT_MIN_S
 
     def _apply(self, circuits: dict[str, Admission], states: dict[str, Any]) -> None:
+        for fields in filter(None, states.values()):
+            validate(fields)
         for name, admission in circuits.items():
             self.failing, self.expires = False, monotonic() + SILENCE_S
             admission.update(states.get(name))

@@ -350,7 +350,7 @@ final class Call {
         || verdict.retryAfterNanos > RETRY_AFTER_MAX_NS) {
       return GIVE_UP;
     }
-    List<?> on = (List<?>) policy.get("on");
+    List<?> on = policy.get("on") instanceof List ? (List<?>) policy.get("on") : List.of();
     boolean listed = on.contains(verdict.condition)
         || (verdict.condition.equals("gateway_error") && on.contains("5xx"));
     double ceilingMillis = Math.min(
