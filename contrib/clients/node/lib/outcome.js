@@ -70,6 +70,8 @@ function judge(attempt, threw, result, options, http) {
     verdict = judgeResponse(result) ?? (nested?.condition ? { ...nested, final: true } : SUCCESS);
   } else if (result?.name === 'AbortError' || result?.code === 'ERR_CANCELED') {
     return canceled(attempt, result.cause); // By a signal that only the function knows.
+  } else if (result?.response?.status >= 400 && judgeResponse(result.response) === SUCCESS) {
+    verdict = SUCCESS; // As axios reports a 404.
   } else {
     verdict = result instanceof RejectedError ? NEUTRAL : failure(http?.condition(result) ?? 'error');
   }

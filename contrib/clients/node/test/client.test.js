@@ -192,6 +192,14 @@ test('a slow cancellation is a failure, and a broken classifier is neutral', asy
   assert.deepEqual([circuit.metrics().failures, circuit.metrics().neutral], [1, 1]);
 });
 
+test('an error that carries a 4xx response is a success', async () => {
+  for (const [status, metric] of [[200, 'failures'], [404, 'successes'], [429, 'failures'], [500, 'failures']]) {
+    const circuit = regent.Client.local().circuit('a');
+    await assert.rejects(circuit.call(() => Promise.reject({ response: { status, headers: {} } })));
+    assert.equal(circuit.metrics()[metric], 1);
+  }
+});
+
 test('an unread or canceled body is a success, and the response keeps its properties', async (t) => {
   const url = await serve(t, (request, response) => response.json(1));
   const circuit = regent.Client.local().circuit('a');

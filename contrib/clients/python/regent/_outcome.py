@@ -1,6 +1,7 @@
 """The outcomes of attempts, and how the kinds of calls differ."""
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
@@ -44,6 +45,12 @@ class Kind:
         return bool(declared)
 
     def error(self, error: Exception) -> Outcome:
+        with suppress(Exception):  # The attributes of an arbitrary error can raise anything.
+            # The errors of aiohttp and urllib have the attributes of a response themselves.
+            response: Any = getattr(error, "response", error)
+            status = getattr(response, "status_code", None) or response.status
+            if 400 <= status < 500 and status != 429:
+                return SUCCESS
         return ERROR
 
     def deliver(self, result: Any, call: "Call") -> None:
