@@ -8,7 +8,7 @@
  * application blocks nothing. Before that, it is lent to another caller once
  * its call should have been reported. If that has happened, some client polls
  * without calling, and permits then rotate quickly until they reach a real
- * caller.
+ * caller. No permit is lent while calls hang, because each would hang as well.
  *
  * Permits can be reserved for applications that use shared memory
  * (shm_publisher.c). Their deadline starts when they are acquired, and until
@@ -275,7 +275,7 @@ lend_permit(const struct breakers *breakers, struct str key,
 			oldest = &pool->deadlines[i];
 	if (pool->has_poller && wait_ns == LEND_AFTER_MS * NS_PER_MS)
 		wait_ns = LEND_AFTER_POLLER_MS * NS_PER_MS;
-	if (oldest == NULL ||
+	if (oldest == NULL || inflight_is_hanging(breakers, key) ||
 	    now_ns - (*oldest - allotment->probe_ns) < wait_ns)
 		return NULL;
 	pool->has_poller = true;

@@ -62,6 +62,8 @@ struct call_tracker { /* The in-flight calls of one circuit. */
 	 * limit, and those counted as hung. */
 	uint64_t recent, open, hung;
 	bool has_outcomes; /* A caller has reported an outcome. */
+	bool last_failed; /* The last outcome was not a success. */
+	bool hanging; /* Calls hang, and none has ended since the last success. */
 	bool collected; /* A collector counts the calls, including their admission. */
 	uint64_t probe_generation; /* The newest generation that admitted only probes. */
 	bool probe_succeeded; /* One of those probes succeeded. */
@@ -253,6 +255,8 @@ match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
 	struct matched ret = { 0 };
 
 	tracker->worst_ns[0] = MAX(tracker->worst_ns[0], duration_ns);
+	tracker->last_failed = !succeeded;
+	tracker->hanging = false;
 	for (enum match match = duration_ns < 0 ? MATCH_NEXT_OLDER : MATCH_SAME_AGE;
 	     match < MATCH__COUNT; match++)
 		for (size_t i = 0; i < tracker->cohorts.n && n > 0; i++) {
@@ -330,6 +334,14 @@ inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 
 	return tracker == NULL ? 0 : MAX(tracker->worst_ns[0],
 	    tracker->worst_ns[1]);
+}
+
+bool
+inflight_is_hanging(const struct breakers *breakers, struct str key)
+{
+	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
+
+	return tracker != NULL && tracker->hanging;
 }
 
 /* -- Hang detection --------------------------------------------------------- */
@@ -418,8 +430,11 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 	cohort->classified = true;
 	cohort->hung = hung;
 	unreported = hung == 0 ? open : open / HUNG_COHORT_DIVISOR;
-	if (hung != 0 && tracker->pause_until_ns == 0 && is_silent_after(tracker, cohort))
+	if (hung != 0 && tracker->pause_until_ns == 0 && is_silent_after(tracker, cohort)) {
 		tracker->pause_until_ns = now_ns + LEARNING_PAUSE_S * NS_PER_S;
+		/* After a failure the circuit may be open, with only pollers admitted. */
+		tracker->hanging = !tracker->last_failed;
+	}
 	if (now_ns < tracker->pause_until_ns && !from_pollers)
 		unreported = 0;
 	cohort->unreported = unreported;

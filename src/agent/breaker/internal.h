@@ -95,6 +95,9 @@ bool inflight_callers_report(const struct breakers *breakers, struct str key);
  * minutes, or 0 if they reported none. */
 int64_t inflight_max_duration_ns(const struct breakers *breakers, struct str key);
 
+/* Returns true if API calls that used to succeed now hang, and none has ended since. */
+bool inflight_is_hanging(const struct breakers *breakers, struct str key);
+
 /* Returns the API calls that began in the last `age_ns` and have not ended. */
 uint64_t inflight_count(const struct breakers *breakers, struct str key, int64_t age_ns);
 

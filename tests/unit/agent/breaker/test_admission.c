@@ -297,6 +297,37 @@ slow_caller_keeps_its_permit_longer(void **state)
 	fixture_stop(&fixture);
 }
 
+/* Callers without a timeout report nothing during a hang, but they are not pollers. */
+static void
+hung_probe_keeps_its_permit(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	for (int succeeded = 0; succeeded < 2; succeeded++) {
+		uint64_t generation = 0;
+		int allowed = 0;
+
+		begin(&fixture, long_probe_deadline);
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(1)), 50);
+		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
+		    &generation, 50, succeeded, 0, S(1)));
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(2)), 50);
+		inflight_poll(fixture.breakers, S(9), 9);
+		for (int i = 0; i < 100; i++)
+			allowed += check(&fixture, S(10) + i * 100 * NS_PER_MS).allow;
+		/* If the silence follows failures, it can still be a poller's. */
+		assert_int_equal(allowed, succeeded ? 1 : 81);
+		assert_int_equal(admission_has_permit(fixture.breakers, STR(KEY),
+		    state_cache_circuit(fixture.breakers->cache, STR(KEY)), S(20)), !succeeded);
+		/* Any answer ends the hang. */
+		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
+		    &generation, 1, true, 0, S(20)));
+		assert_true(check(&fixture, S(20)).allow);
+		fixture_stop(&fixture);
+	}
+}
+
 static void
 pool_is_freed_when_circuit_closes(void **state)
 {
@@ -592,6 +623,7 @@ main(void)
 		cmocka_unit_test(
 		    restarted_agent_gets_no_inherited_permits),
 		cmocka_unit_test(permits_are_never_exceeded),
+		cmocka_unit_test(hung_probe_keeps_its_permit),
 		cmocka_unit_test(
 		    pool_is_freed_when_circuit_closes),
 		cmocka_unit_test(
