@@ -114,6 +114,7 @@ struct object {
 	 * policy's verdict, or 0; and whether a verdict cannot be a share. */
 	int64_t error_percent;
 	bool all_or_none;
+	bool errors_only; /* The user set `error_percent`, so slow calls do not count. */
 	/* Outcome of the last evaluation. */
 	enum query query;
 	enum pipeline_failure failure;

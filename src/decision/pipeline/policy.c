@@ -510,6 +510,7 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 		breaker_settings_apply(ret, layers[i]);
 	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
 	object->error_percent = ret->error_percent;
+	object->errors_only = ret->error_percent != 0;
 	object->all_or_none = ret->strategy == BREAKER_THRESHOLD;
 	if (ret->strategy != BREAKER_THRESHOLD)
 		return;

@@ -402,11 +402,13 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 	if (!value_is_number(metrics.error_rate))
 		return undefined_verdict(object);
 	cause->value = value_to_double(metrics.error_rate);
-	if (!custom && cause->value < cause->threshold && value_is_number(metrics.slow_rate) &&
-	    value_to_double(metrics.slow_rate) >= 0.5)
+	*ret_open = custom ? cause->value > cause->threshold : cause->value >= cause->threshold;
+	if (!*ret_open && !object->errors_only && value_is_number(metrics.slow_rate) &&
+	    value_to_double(metrics.slow_rate) >= 0.5) {
 		*cause = (struct rego_comparison){ STR("slow_rate"),
 			value_to_double(metrics.slow_rate), 0.5 };
-	*ret_open = custom ? cause->value > cause->threshold : cause->value >= cause->threshold;
+		*ret_open = true;
+	}
 	return POLICY_DEFINED;
 }
 

@@ -115,6 +115,28 @@ threshold_comes_from_spec_then_policy_then_default(void **state)
 }
 
 static void
+threshold_opens_on_a_hang_unless_error_percent_is_set(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	for (int set = 0; set < 2; set++) {
+		circuit_fixture(&w, NULL, set ? ROW_WITH(THRESHOLD ", \"error_percent\": 10") :
+		    ROW_WITH(THRESHOLD));
+		for (int i = 0; i < 60 && is_in(&w, "closed"); i++) {
+			fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
+			    .start_s = fixture_now(&w) - 1,
+			    .sums = { .requests = 10, .slow = 10 } });
+			fixture_circuit(&w);
+		}
+		assert_string_equal(state_of(&w), set ? "closed" : "open");
+		if (!set)
+			assert_reason(&w, "closed -> open: slow rate 100% > 50%");
+		fixture_fini(&w);
+	}
+}
+
+static void
 threshold_outage_is_one_incident_and_never_sheds(void **state)
 {
 	struct row_incident incident;
@@ -248,6 +270,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(reason_names_the_deciding_comparison),
 		cmocka_unit_test(threshold_comes_from_spec_then_policy_then_default),
+		cmocka_unit_test(threshold_opens_on_a_hang_unless_error_percent_is_set),
 		cmocka_unit_test(threshold_outage_is_one_incident_and_never_sheds),
 		cmocka_unit_test(switch_to_threshold_ends_shedding),
 		cmocka_unit_test(override_ends_an_incident_and_shadow_has_none),
