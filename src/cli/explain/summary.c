@@ -265,7 +265,8 @@ summarize_circuit(struct summary *s)
 		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
 		    " ago");
 	buf_add_c(s->out, circuit.spec.mode == ROW_SHADOW ?
-	    " (shadow mode: the state is computed, but no calls are denied).\n" : ".\n");
+	    " (shadow mode: the state denies no calls, but timeouts, retries and "
+	    "max_concurrency apply).\n" : ".\n");
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");

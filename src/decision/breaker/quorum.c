@@ -112,6 +112,9 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	else
 		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with "
 		    "%llu calls)", n_agreeing, n, required, (unsigned long long)volume);
+	if (n != 0 && n < required)
+		TRACE(m, "quorum also counts %zu idle or silent agents, for up to 20 min after "
+		    "their last call, because the fault may be this agent's own", n_expected - n);
 	if (n == 0 || n_agreeing < required || agreed_calls < volume ||
 	    !holds_without_worst(m, voters, n))
 		return false;

@@ -95,6 +95,7 @@ single_agent_is_its_own_quorum(void **state)
 	/* With two expected agents, one is not a quorum. */
 	b->input.expected_agents = 2;
 	assert_int_equal(tick(b), ROW_CLOSED);
+	assert_true(trace_has(b, "also counts 1 idle or silent agents"));
 	b->input.expected_agents = 1;
 	assert_int_equal(tick(b), ROW_OPEN);
 	assert_true(trace_has(b, "a single agent is its own quorum"));
