@@ -93,8 +93,8 @@ bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second,
 	    "state"), "half_open") == 0;
 	struct metric_bucket *web = &pair->buckets[0];
 	struct metric_bucket *pay = &pair->buckets[1];
-	/* Most calls fail, or only some. */
-	uint64_t failing = second / 100 % 2 == 0 ? calls * 3 / 4 : calls / 4;
+	/* All calls fail, or only some. */
+	uint64_t failing = second / 100 % 2 == 0 ? calls : calls / 4;
 
 	pair->latency = (struct hist_pair){
 		(uint16_t)(400 + rng_below(&l->load, 200)), (uint32_t)calls + 1

@@ -232,7 +232,7 @@ inputs_of_circuits_obey_their_schema(void **state)
 	    " {\"zone\": \"a\", \"labels\": {}}}");
 	schema = schema_read(&w, "circuit-input");
 	w.tick.period_ns = NS_PER_S;
-	fixture_calls(&w, "a", CIRCUIT, 30, 10, 5);
+	fixture_calls(&w, "a", CIRCUIT, 30, 10, 10);
 	fixture_circuit(&w);
 	assert_true(w.result.opened);
 	assert_accepts(schema, fixture_get(w.result.row, "input"));

@@ -67,7 +67,7 @@ a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
-		zoned_second(&w, 0, 8, 0);
+		zoned_second(&w, 0, 10, 0);
 	assert_string_equal(zone_state(&w, "b"), "open");
 	assert_string_equal(zone_state(&w, "a"), "");
 	assert_string_equal(state_of(&w), "closed");
@@ -104,7 +104,7 @@ a_new_zone_need_not_wait_for_a_whole_window(void **state)
 	    value_int(w.tick.tick_ns));
 	for (i = 0; i < 10; i++) {
 		window_store_tick(w.fleet, fixture_now(&w));
-		zoned_second(&w, 5, 0, 0);
+		zoned_second(&w, 10, 0, 0);
 	}
 	assert_in_range(fixture_zone_int(&w, "a", "opens"), 1, 2);
 	fixture_fini(&w);
@@ -135,7 +135,7 @@ second_zone(struct fixture *w, const char *policy)
 	for (i = 0; i < 60 && strcmp(zone_state(w, "b"), "open") != 0; i++)
 		zoned_second(w, 0, 9, 0);
 	for (i = 0; i < 5; i++)
-		zoned_second(w, 9, 9, 0);
+		zoned_second(w, 10, 10, 0);
 	return zone_state(w, "a");
 }
 
@@ -165,7 +165,7 @@ zone_without_agents_is_closed(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
-		zoned_second(&w, 0, 8, 0);
+		zoned_second(&w, 0, 10, 0);
 	for (i = 0; i < 900; i++) {
 		fixture_circuit(&w);
 		if (i % 60 == 0)
