@@ -1,6 +1,7 @@
 """Tests per-client quotas: one user or one address cannot use up a controller's streams,
 sessions or connections.
 """
+import contextlib
 import http.client
 import os
 import signal
@@ -15,8 +16,8 @@ STREAMS, SESSIONS = 16, 64  # HTTP_STREAMS_MAX, ADMIN_SESSIONS_MAX
 CONNECTIONS = 256  # HTTP_CONNECTIONS_MAX, GRPC_CONNECTIONS_MAX
 
 
-def connect(port):
-    return socket.create_connection(("127.0.0.1", port), 20 * SLOW)
+def connect(port, host=1):
+    return socket.create_connection(("127.0.0.1", port), 20 * SLOW, (f"127.0.0.{host}", 0))
 
 
 def tls_on(sock, pki):
@@ -105,6 +106,30 @@ def test_idle_connections_are_evicted_during_burst(fleet):
         tls_on(last, ann).close()
         for sock in idle:
             sock.close()
+
+
+def test_flood_of_a_full_listener_spares_the_handshakes_of_other_hosts(fleet):
+    def shake_hands(sock):
+        return stack.enter_context(tls.wrap_socket(stack.enter_context(sock)))
+
+    def survives_flood(port):
+        with contextlib.suppress(OSError):  # A stall can exceed the time for a handshake.
+            victim = stack.enter_context(connect(port))
+            for _ in range(10):
+                stack.enter_context(connect(port, 9))
+            shake_hands(connect(port, 9))  # The others have been accepted.
+            return shake_hands(victim)
+        return None
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+    for port, count, request in (
+            (fleet.http_port, CONNECTIONS * 3 // 4, b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
+            (fleet.grpc, CONNECTIONS, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4" + bytes(5))):
+        with contextlib.ExitStack() as stack:
+            for i in range(count):
+                shake_hands(connect(port, 2 + i % 4)).sendall(request)
+            wait_until(lambda port=port: survives_flood(port), 20, "a handshake during the flood")
 
 
 def test_one_user_cannot_evict_sessions_of_others(fleet):

@@ -305,12 +305,14 @@ evicts_before(const struct conn *conn, const struct conn *other)
 }
 
 /* Returns true if a new connection fits, evicting one without calls if
- * necessary. A host that has used its share can only evict its own connections. */
+ * necessary. A host that has used its share can only evict its own connections. The new
+ * connections of other hosts are spared while they are few, or a flood would end every
+ * handshake. */
 static bool
 reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 {
-	struct conn *idle = NULL, *host_idle = NULL;
-	unsigned n_from_host = 0;
+	struct conn *idle = NULL, *host_idle = NULL, *established = NULL;
+	unsigned n_from_host = 0, n_new = 0;
 	bool host_full;
 
 	for (struct conn *c = server->conns; c != NULL; c = c->next) {
@@ -319,6 +321,10 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 		n_from_host += same_host;
 		if (grpc_session_is_in_use(c->session))
 			continue;
+		if (!grpc_session_is_established(c->session))
+			n_new++;
+		else if (established == NULL || evicts_before(c, established))
+			established = c;
 		if (idle == NULL || evicts_before(c, idle))
 			idle = c;
 		if (same_host && (host_idle == NULL || evicts_before(c, host_idle)))
@@ -328,8 +334,11 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 	    n_from_host >= server->host_conns_max;
 	if (!host_full && server->n_conns < server->conns_max)
 		return true;
-	if (host_full)
+	if (host_full || (host_idle != NULL && !grpc_session_is_established(host_idle->session)))
 		idle = host_idle;
+	else if (server->host_conns_max != 0 && established != NULL &&
+	    n_new < server->conns_max / 4)
+		idle = established;
 	if (idle != NULL)
 		conn_close(idle);
 	else

@@ -87,14 +87,15 @@ is_near_limit(unsigned n, unsigned max)
 }
 
 /* Evicts an idle connection if the server or the new client's host is near its
- * limit. Prefers connections that never sent a request, then the oldest. */
+ * limit. Prefers connections that never sent a request, then the oldest. The new connections of
+ * other hosts are spared while they are few, or a flood would end every handshake. */
 static void
 evict_if_needed(const struct http_conn_set *set)
 {
 	const struct http_conn *newest = set->newest;
-	struct http_conn *oldest = NULL, *host_oldest = NULL, *v;
+	struct http_conn *oldest = NULL, *host_oldest = NULL, *oldest_used = NULL, *v;
 	int64_t now_ns = clock_mono_ns();
-	unsigned n_from_host = 1;
+	unsigned n_from_host = 1, n_new = 0;
 
 	for (v = newest->next; v != NULL; v = v->next) {
 		bool same_host = net_address_is_same_host(&v->from, &newest->from);
@@ -102,6 +103,10 @@ evict_if_needed(const struct http_conn_set *set)
 		n_from_host += same_host;
 		if (!conn_is_idle(v, now_ns))
 			continue;
+		if (v->had_request)
+			oldest_used = v;
+		else
+			n_new++;
 		if (oldest == NULL || !v->had_request || oldest->had_request)
 			oldest = v;
 		if (same_host &&
@@ -113,6 +118,10 @@ evict_if_needed(const struct http_conn_set *set)
 		oldest = host_oldest;
 	else if (!is_near_limit(set->n, set->max))
 		return;
+	else if (set->host_max != 0 && host_oldest != NULL && !host_oldest->had_request)
+		oldest = host_oldest;
+	else if (set->host_max != 0 && oldest_used != NULL && n_new < set->max / 4)
+		oldest = oldest_used;
 	if (oldest != NULL)
 		conn_shutdown(oldest);
 }
