@@ -211,6 +211,12 @@ def attack_controller_grpc(attacker):
 
 def attack_agent_routes(attacker, is_grpc):
     """A route either refuses the credential, or treats the victim's objects as absent."""
+    def looks_absent(route, name):
+        responses = probe(client, route, name)
+        attacker.check(name, b"".join(raw for _, raw in responses))
+        return [(status, disguise(raw)) for status, raw in responses] == \
+            probe(client, route, disguise(name.encode()).decode())
+
     allowed = {"caller": ("READ_IN_NAMESPACE", "CALL_IN_NAMESPACE"),
                "viewer": ("READ_IN_NAMESPACE",)}.get(attacker.who, ())
     with attacker.connect("agent") as client:
@@ -226,10 +232,9 @@ def attack_agent_routes(attacker, is_grpc):
                 attacker.check(path, raw)
                 continue
             for name in victim_names():
-                responses = probe(client, (method, path), name)
-                assert [(status, disguise(raw)) for status, raw in responses] == probe(
-                    client, (method, path), disguise(name.encode()).decode()), (path, name)
-                attacker.check(name, b"".join(raw for _, raw in responses))
+                # A tick can change the attacker's own circuits between the two requests.
+                wait_until(functools.partial(looks_absent, (method, path), name), 20,
+                           f"{name} looks absent in {path}")
 
 
 ATTACKS = {
@@ -313,15 +318,19 @@ def show_effect_in_own_namespace(fleet):
     """Shows that the probes can have an effect. An agent's reports arrive in order, so those
     that the attacks have caused have arrived by the end.
     """
+    def counts(route, name):
+        with connect(fleet, "caller") as sender:  # An idle connection would be closed.
+            probe(sender, route, name)
+        return measured(fleet, f"eu/shop/circuit/{name}")
+
     with connect(fleet, "caller") as client:
         for route in PROBES.keys() - {*WITHOUT_NAME, *ONE_WAY}:
             own = "web" if "signals" in route[1] else "pay"
             assert [(status, raw.replace(own.encode(), b"nix"))
                     for status, raw in probe(client, route, own)] != probe(client, route, "nix")
         assert OPEN_TO_ALL.encode() in client.http("GET", "/v1/circuits")[1]
-        wait_until(lambda: all([probe(client, route, name) and
-                                measured(fleet, f"eu/shop/circuit/{name}")
-                                for route, name in ONE_WAY.items()]), 60, "the own reports count")
+    for route, name in ONE_WAY.items():
+        wait_until(functools.partial(counts, route, name), 60, f"the own report to {route} counts")
 
 
 def show_effect_of_stolen_agent(fleet):
