@@ -14,6 +14,7 @@ breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
 	breakers->bundles = agent_state_bundles(state);
 	breakers->connectivity = agent_state_connectivity(state);
 	breakers->buckets = agent_state_buckets(state);
+	inflight_init(breakers);
 	local_breaker_init(breakers);
 	local_trip_init(breakers);
 	e = shm_publisher_open(breakers, diag);

@@ -23,6 +23,7 @@
 #include <stdlib.h>
 
 #include "agent/breaker/internal.h"
+#include "base/scoped_name.h"
 
 enum {
 	COHORTS_MAX = 2048, /* Per circuit and source. */
@@ -115,7 +116,8 @@ get_tracker(struct breakers *breakers, struct str key, enum inflight_source sour
 {
 	struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
 
-	if (tracker != NULL || breakers->trackers[source].n >= BUCKETS_KEYS_MAX)
+	if (tracker != NULL || namespace_share_acquire(&breakers->tracker_shares[source],
+	    scoped_name_namespace(key), 1, NULL) != OK)
 		return tracker;
 	tracker = mem_zalloc(sizeof(*tracker));
 	tracker->key = mem_memdup0(key.p, key.len);
@@ -523,6 +525,8 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 				tracker->used_s = now_ns / NS_PER_S;
 			if (!row->known || tracker->used_s +
 			    TRACKER_IDLE_S < now_ns / NS_PER_S) {
+				namespace_share_release(&breakers->tracker_shares[source],
+				    scoped_name_namespace(e->key), 1);
 				IGNORE_RESULT(map_delete(&breakers->trackers
 							      [source],
 				    e->key));
@@ -546,6 +550,15 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 }
 
 void
+inflight_init(struct breakers *breakers)
+{
+	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++)
+		breakers->tracker_shares[source] = (struct namespace_share){
+			"circuits with calls in progress", BUCKETS_KEYS_MAX,
+			input_status_share_observer(agent_state_inputs(breakers->state)) };
+}
+
+void
 inflight_fini(struct breakers *breakers)
 {
 	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
@@ -556,5 +569,6 @@ inflight_fini(struct breakers *breakers)
 			tracker_free(e->data);
 		map_fini(&breakers->trackers[source]);
 		breakers->trackers[source] = (struct map){ 0 };
+		namespace_share_clear(&breakers->tracker_shares[source]);
 	}
 }

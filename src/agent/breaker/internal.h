@@ -26,6 +26,7 @@ struct breakers {
 	struct map permit_pools; /* Circuit key to struct permit_pool. */
 	/* Circuit key to struct call_tracker. */
 	struct map trackers[INFLIGHT_SOURCE__COUNT];
+	struct namespace_share tracker_shares[INFLIGHT_SOURCE__COUNT];
 	struct map rejected_calls; /* Service key to struct rejected_calls. */
 	struct map limits; /* Circuit key to struct concurrency. */
 	VEC(struct concurrency *) uncommitted_limits; /* Those in the current batch. */
@@ -103,6 +104,9 @@ uint64_t inflight_count(const struct breakers *breakers, struct str key, int64_t
 
 /* Counts hung calls as slow in the bucket of `now_s`. Call once per second. */
 void inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s);
+
+/* Prepares the tables of call trackers. */
+void inflight_init(struct breakers *breakers);
 
 /* Frees all call trackers. */
 void inflight_fini(struct breakers *breakers);

@@ -713,12 +713,21 @@ series_rewind(struct series *series, int64_t now_s)
 		series->slots[k].start_s = now_s - 1;
 }
 
+/* Returns true if there are many keys, and the namespace of `key` has more than an equal part. */
+static bool
+has_many_keys(const struct buckets *set, struct str key)
+{
+	return set->series.n > BUCKETS_MANY_KEYS &&
+	    namespace_share_used(&set->keys, scoped_name_namespace(key)) >
+	    BUCKETS_MANY_KEYS / MAX(set->keys.holders.n, (size_t)1);
+}
+
 /* Returns the idle time after which the series is evicted. */
 static int64_t
 idle_timeout_s(const struct buckets *set, const struct series *series)
 {
 	return series->is_circuit || !series->is_reporter ||
-	    set->series.n > BUCKETS_MANY_KEYS ?
+	    has_many_keys(set, str_from_c(series->key)) ?
 	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
 }
 

@@ -21,7 +21,8 @@ enum {
 	 * because the target only scales in while its idleness is reported. */
 	BUCKETS_IDLE_S = 600,
 	BUCKETS_TARGET_IDLE_S = 7 * 86400,
-	BUCKETS_MANY_KEYS = 400, /* With more keys, all expire after BUCKETS_IDLE_S. */
+	/* With more keys, those of a namespace above an equal part expire after BUCKETS_IDLE_S. */
+	BUCKETS_MANY_KEYS = 400,
 	BUCKETS_CLOCK_STEP_S = 3, /* A larger backward jump is treated as a clock step. */
 	OUTCOME_COUNT_MAX = 1000000, /* Calls that one outcome may represent. */
 	OUTCOME_ATTEMPTS_MAX = 100,

@@ -72,6 +72,23 @@ calls(struct fixture *fixture, int64_t now_s, uint32_t n, uint32_t ended)
 }
 
 static void
+namespace_gets_only_its_share_of_trackers(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (int i = 0; i < BUCKETS_KEYS_MAX; i++)
+		inflight_begin(fixture.breakers, str_from_c(arena_printf(fixture.arena,
+		    "eu/blog/circuit/c%d", i)), INFLIGHT_SHM, 3, circuit_tick(S(BEGIN_S)), 1);
+	calls(&fixture, BEGIN_S, 1, 0);
+	assert_true(map_has(&fixture.breakers->trackers[INFLIGHT_SHM], STR(KEY)));
+	close_second(&fixture, BEGIN_S); /* Removes the trackers of unknown circuits. */
+	assert_int_equal(fixture.breakers->tracker_shares[INFLIGHT_SHM].used, 1);
+	fixture_stop(&fixture);
+}
+
+static void
 hung_calls_count_as_slow_once(void **state)
 {
 	struct outcome failed = { .error = true,
@@ -489,6 +506,7 @@ main(void)
 		cmocka_unit_test(only_an_enforced_adaptive_circuit_has_a_limit),
 		cmocka_unit_test(
 		    hung_calls_count_as_slow_once),
+		cmocka_unit_test(namespace_gets_only_its_share_of_trackers),
 		cmocka_unit_test(early_hang_is_detected),
 		cmocka_unit_test(end_may_arrive_before_start),
 		cmocka_unit_test(unreported_calls_are_not_hung),

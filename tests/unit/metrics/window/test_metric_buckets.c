@@ -270,6 +270,24 @@ namespace_gets_only_its_share_of_keys(void **state)
 	buckets_free(set);
 }
 
+static void
+idle_target_outlasts_the_keys_of_another_namespace(void **state)
+{
+	struct buckets *set = buckets_new();
+	struct arena *arena = arena_new();
+	const struct outcome outcome = { .duration_ms = -1, .count = 1 };
+
+	UNUSED(state);
+	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"), &outcome, 1));
+	for (int i = 0; i < BUCKETS_MANY_KEYS; i++)
+		assert_true(buckets_add_outcome(set,
+		    str_from_c(arena_printf(arena, "eu/blog/circuit/db@%d", i)), &outcome, 1));
+	buckets_flush(set, arena, 2 + BUCKETS_IDLE_S);
+	assert_int_equal(buckets_flush(set, arena, 3 + BUCKETS_IDLE_S).len, 1);
+	arena_free(arena);
+	buckets_free(set);
+}
+
 /* One process reports billions of calls. */
 static void
 large_counts_cannot_starve_single_calls(void **state)
@@ -596,6 +614,7 @@ main(void)
 		cmocka_unit_test(backward_clock_step_does_not_stall_flush),
 		cmocka_unit_test(number_of_keys_is_limited),
 		cmocka_unit_test(namespace_gets_only_its_share_of_keys),
+		cmocka_unit_test(idle_target_outlasts_the_keys_of_another_namespace),
 		cmocka_unit_test(large_counts_cannot_starve_single_calls),
 		cmocka_unit_test(every_outcome_is_flushed_once),
 		cmocka_unit_test(failed_source_never_lowers_the_rate),
