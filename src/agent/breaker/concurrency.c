@@ -92,6 +92,18 @@ mode_allows(const struct breakers *breakers, struct str key)
 }
 
 static void
+set_limit(struct breakers *breakers, struct concurrency *c, uint32_t limit)
+{
+	struct metrics *metrics = breakers->runtime->metrics;
+
+	c->limit = limit;
+	if (limit != 0)
+		metric_set(metrics, METRIC_CONCURRENCY_LIMIT, c->key, NULL, limit);
+	else
+		metric_remove(metrics, METRIC_CONCURRENCY_LIMIT, c->key, NULL);
+}
+
+static void
 commit(struct breakers *breakers, struct concurrency *c)
 {
 	struct str key = str_from_c(c->key);
@@ -100,6 +112,8 @@ commit(struct breakers *breakers, struct concurrency *c)
 	uint32_t limit;
 
 	c->is_uncommitted = false;
+	if (had_limit && !admission_peek(breakers, key, row, clock_wall_ns()).allow)
+		limiter_note_open(&c->limiter, clock_mono_ns());
 	limiter_commit(&c->limiter, row->state == ROW_HALF_OPEN &&
 	    admission_share(breakers, key, row) == CIRCUIT_ALL, clock_mono_ns());
 	limit = limiter_get(&c->limiter);
@@ -115,7 +129,7 @@ commit(struct breakers *breakers, struct concurrency *c)
 		    c->limiter.base_ms);
 	else if (limit == 0)
 		log_info("concurrency limit ended: circuit=%s", c->key);
-	c->limit = limit;
+	set_limit(breakers, c, limit);
 	breakers->trips_changed = true;
 	net_timer_start(breakers->trip_timer, 0, 0);
 }
@@ -147,6 +161,7 @@ concurrency_flush(struct breakers *breakers)
 
 		if (!state_cache_circuit(breakers->cache, e->key)->known) {
 			IGNORE_RESULT(map_delete(&breakers->limits, e->key));
+			set_limit(breakers, c, 0);
 			concurrency_free(c);
 		} else if (c->limiter.limit != 0) {
 			c->is_allowed = policy_allows(breakers, e->key);

@@ -10,6 +10,7 @@
 
 #include "base/name_validation.h"
 #include "base/scoped_name.h"
+#include "decision/breaker/limiter.h"
 
 enum {
 	HEARTBEAT_MS = 800, /* With SCAN_IDLE_MS, this stays below the promised second. */
@@ -60,7 +61,7 @@ status_value(struct arena *arena, const struct row_circuit *row,
     const struct admission_result *result, bool probe, const struct watched_circuit *circuit)
 {
 	/* Each watch is one process, which gets an equal part of the agent's limit. */
-	int64_t limit = MAX((result->limit + circuit->n_watches / 2) / circuit->n_watches, 1U);
+	uint32_t limit = limiter_divide(result->limit, circuit->n_watches);
 
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
@@ -68,7 +69,7 @@ status_value(struct arena *arena, const struct row_circuit *row,
 	    { "admit", result->allow ? value_int(100) :
 		metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
 	    { "probe", value_bool(probe) },
-	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(limit) },
+	    { "limit", limit == 0 ? VALUE_UNDEF : value_int(limit) },
 	    { "reason", value_string_c(result->reason) },
 	    { "settings", result->settings },
 	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },

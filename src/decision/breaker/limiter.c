@@ -7,7 +7,7 @@
  * Invariants (tests/unit/decision/breaker/test_limiter.c):
  * 1. Errors or a constant latency alone never start a limit.
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
- * 3. A limit ends at most IDLE_S after the last rejection. */
+ * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due. */
 #include "decision/breaker/limiter.h"
 
 #include <math.h>
@@ -100,6 +100,12 @@ limiter_add_rejected(struct limiter *l, uint64_t n)
 	l->batch.rejected += (double)n;
 }
 
+void
+limiter_note_open(struct limiter *l, int64_t now_ns)
+{
+	l->ended_ns = now_ns;
+}
+
 static void
 add_ended(const struct limiter *l, struct limiter_calls *to, double n, bool ok, double ms)
 {
@@ -188,9 +194,9 @@ begin_limit(struct limiter *l, int64_t now_ns)
 
 	l->limit = MIN(goodput * target_ms(l) / 1000 + 1, LIMIT_MAX);
 	l->capacity = MAX(goodput, normal_goodput(l));
-	l->since_ns = l->rejected_ns = now_ns;
+	l->since_ns = l->rejected_ns = l->ended_ns = now_ns;
 	l->round = l->fitting = l->backlog = (struct limiter_calls){ .since_ns = now_ns };
-	l->by_surge = is_surge(l);
+	l->surge_goodput = is_surge(l) ? goodput : 0;
 	l->steady_ms = 0;
 	l->increases = l->mistakes = 0;
 	l->normal_ms = l->base_ms;
@@ -314,11 +320,28 @@ end_round(struct limiter *l, int64_t now_ns)
 	l->round = (struct limiter_calls){ .since_ns = now_ns };
 }
 
-/* Returns true if timeouts began the limit, yet most of the calls behind them succeed. */
+/* Returns true if the calls from before the limit show that there was no queue. After
+ * timeouts, most of them succeed. After a surge, they succeed much faster than the supposed
+ * capacity allows, as a batch of slow calls does. */
 static bool
-was_false_alarm(const struct limiter *l)
+was_false_alarm(const struct limiter *l, int64_t now_ns)
 {
-	return !l->by_surge && l->backlog.ok >= CHANCE_CALLS && l->backlog.ok > l->backlog.timeouts;
+	/* Access logs deliver a second of outcomes at once. */
+	double possible = l->surge_goodput * MAX(seconds(l->since_ns, now_ns), 1);
+
+	if (l->surge_goodput == 0)
+		return l->backlog.ok >= CHANCE_CALLS && l->backlog.ok > l->backlog.timeouts;
+	/* A surge has twice the demand, so the threshold lies between the two cases. */
+	return l->backlog.ok > 1.5 * possible + 3 * sqrt(possible);
+}
+
+/* Returns true if the limit rejects nothing, or gets no outcomes to follow. At LIMIT_MAX, the
+ * rejections have another cause, such as an ejected instance or `max_concurrency`. */
+static bool
+is_idle(const struct limiter *l, int64_t now_ns)
+{
+	return seconds(l->rejected_ns, now_ns) >= IDLE_S || l->limit >= LIMIT_MAX ||
+	    seconds(l->ended_ns, now_ns) >= IDLE_S + MAX(l->timeout_ms, l->latency_ms) / 1000;
 }
 
 static void
@@ -330,6 +353,8 @@ adjust_limit(struct limiter *l, int64_t now_ns)
 	r->rejected += l->batch.rejected;
 	if (l->batch.rejected != 0)
 		l->rejected_ns = now_ns;
+	if (l->batch.ok + l->batch.failed != 0)
+		l->ended_ns = now_ns;
 	if (r->ok != 0 && round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS,
 	    r->ok_ms / r->ok)) {
 		end_round(l, now_ns);
@@ -338,7 +363,7 @@ adjust_limit(struct limiter *l, int64_t now_ns)
 		l->limit = MAX(l->limit / 2, 1);
 		*r = (struct limiter_calls){ .since_ns = now_ns };
 	}
-	if (seconds(l->rejected_ns, now_ns) >= IDLE_S || was_false_alarm(l) ||
+	if (is_idle(l, now_ns) || was_false_alarm(l, now_ns) ||
 	    (l->fitting.ok >= FITTING_CALLS && seconds(l->fitting.since_ns, r->since_ns) >= 1))
 		end_limit(l, now_ns);
 }
@@ -366,6 +391,12 @@ limiter_get(const struct limiter *l)
 {
 	/* Rounding to the nearest would double the queue of many agents with one call each. */
 	return (uint32_t)(l->limit + 0.25);
+}
+
+uint32_t
+limiter_divide(uint32_t limit, unsigned processes)
+{
+	return limit == 0 ? 0 : MAX((limit + processes / 2) / processes, 1U);
 }
 
 /* Returns true if the calls in flight have grown since the last success, by a third of the

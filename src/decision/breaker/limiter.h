@@ -35,7 +35,8 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	struct limiter_calls queued; /* Successes since the last one without a delay. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
-	bool by_surge; /* It began before most calls timed out. */
+	int64_t ended_ns; /* Time of the last outcome, or at which none was due. */
+	double surge_goodput; /* The supposed capacity if a surge began it; 0 if timeouts did. */
 	struct limiter_calls backlog; /* Calls that began before it. */
 	double capacity; /* The best goodput under it, in calls per second. */
 	unsigned increases; /* Consecutive rounds without a queue. */
@@ -59,6 +60,10 @@ void limiter_add_rejected(struct limiter *limiter, uint64_t n);
 void limiter_add_ended(struct limiter *limiter, uint64_t n, bool ok, double duration_ms,
     int64_t now_ns);
 
+/* Records that the circuit admits almost no calls, so that no outcomes are due. The limit then
+ * remains for its recovery. */
+void limiter_note_open(struct limiter *limiter, int64_t now_ns);
+
 /* Ends the batch, within which the order means nothing, and updates the limit. Call it at
  * least once a second while there is a limit. `is_trial` says that the circuit is half-open
  * for the fleet: timeouts then suffice, as an agent with few calls may have missed the queue. */
@@ -66,6 +71,9 @@ void limiter_commit(struct limiter *limiter, bool is_trial, int64_t now_ns);
 
 /* Returns the limit in whole calls, or 0 if there is none. */
 uint32_t limiter_get(const struct limiter *limiter);
+
+/* Returns each of `processes` (at least 1) equal parts of `limit`, or 0 if that is 0. */
+uint32_t limiter_divide(uint32_t limit, unsigned processes);
 
 /* Returns true if a queue or slow answers explain a failure after `duration_ms`, which is
  * then no evidence of an outage. */

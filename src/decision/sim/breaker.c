@@ -369,6 +369,8 @@ regent_admits(void *rule, struct call *call)
 
 	call->generation = verdict->generation;
 	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
+	if (fits && !admitted && !call->instance_only)
+		limiter_note_open(&limit->limiter, wall_ns(r->loop->now_ms));
 	limit->in_flight += admitted;
 	limiter_add_started(&limit->limiter, admitted);
 	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);

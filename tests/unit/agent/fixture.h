@@ -107,6 +107,9 @@ void fake_controller_stop(struct fake_controller *fake);
 void fixture_set_state(struct fixture *fixture, uint64_t revision,
     const char *changes);
 
+/* Reports a queue and then timeouts for the circuit `key`, and returns the resulting limit. */
+uint32_t fixture_overload(struct fixture *fixture, const char *key);
+
 /* Builds a bundle from `policy`, offers it for download, and returns its digest. */
 const char *fixture_bundle(struct fixture *fixture, const char *policy);
 

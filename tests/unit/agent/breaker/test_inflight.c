@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "api/row/call_settings.h"
+
 #define KEY "eu/shop/circuit/payments"
 #define S(seconds) ((int64_t)(seconds)*NS_PER_S)
 
@@ -422,18 +424,6 @@ total_hang_outlasts_a_short_history(void **state)
 	fixture_stop(&fixture);
 }
 
-/* Reports `n` calls in one batch. */
-static void
-report_calls(struct fixture *fixture, uint32_t n, bool ok, double duration_ms)
-{
-	const struct outcome outcome = { .count = n, .error = !ok, .duration_ms = duration_ms };
-
-	concurrency_add_outcome(fixture->breakers, STR(KEY), &outcome);
-	local_trip_add_outcome(fixture->breakers, STR(KEY), &outcome, clock_wall_ns());
-	concurrency_commit(fixture->breakers);
-	local_trip_commit(fixture->breakers, clock_wall_ns());
-}
-
 static struct admission_result
 check(struct fixture *fixture)
 {
@@ -452,16 +442,13 @@ end_checked_call(struct fixture *fixture)
 	    clock_mono_ns());
 }
 
-/* The durations are long, so that a stall of the test changes nothing. */
 static struct admission_result
 overload(struct fixture *fixture, const char *spec)
 {
 	begin(fixture, spec);
 	assert_true(check(fixture).allow);
 	end_checked_call(fixture);
-	report_calls(fixture, 10, true, 10);
-	report_calls(fixture, 5, true, 50000);
-	report_calls(fixture, 30, false, 60000);
+	fixture_overload(fixture, KEY);
 	return check(fixture);
 }
 
@@ -476,11 +463,40 @@ overload_limits_checks_instead_of_tripping(void **state)
 	UNUSED(state);
 	assert_true(result.allow && result.state == ROW_CLOSED && result.limit != 0);
 	assert_true(limit != NULL && limit->i == result.limit);
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
+	    result.limit);
 	for (uint32_t i = 1; i < result.limit; i++)
 		assert_true(check(&fixture).allow);
 	assert_false(check(&fixture).allow);
 	end_checked_call(&fixture);
 	assert_true(check(&fixture).allow);
+	fixture_set_state(&fixture, 3, "[]");
+	concurrency_flush(fixture.breakers);
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
+	    0);
+	fixture_stop(&fixture);
+}
+
+/* HAProxy and Envoy's runtime layer receive these settings. */
+static void
+limit_only_tightens_the_settings(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (uint32_t limit = 4; limit <= 6; limit++) {
+		const struct admission_result result = { .limit = limit,
+			.settings = fixture_json(&fixture,
+			    "{\"max_concurrency\":5,\"retries\":2,\"timeout_ms\":250}") };
+		struct call_settings settings;
+
+		assert_int_equal(call_settings_parse(admission_limited_settings(fixture.arena,
+		    &result), &settings, NULL), OK);
+		assert_int_equal(settings.max_concurrency, MIN(limit, 5U));
+		assert_int_equal(settings.retries.max, 0);
+		assert_int_equal(settings.timeout_ms, 250);
+	}
 	fixture_stop(&fixture);
 }
 
@@ -503,6 +519,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(overload_limits_checks_instead_of_tripping),
+		cmocka_unit_test(limit_only_tightens_the_settings),
 		cmocka_unit_test(only_an_enforced_adaptive_circuit_has_a_limit),
 		cmocka_unit_test(
 		    hung_calls_count_as_slow_once),

@@ -146,6 +146,41 @@ table_mirrors_admission_results(void **state)
 	end(&app);
 }
 
+/* A stall may outlast the heartbeat, without which there is no limit. */
+static uint32_t
+read_limit(struct application *app)
+{
+	struct client_view view;
+
+	do {
+		shm_publisher_refresh(app->fixture.breakers);
+		view = client_read_view(app->circuit);
+	} while (!view.from_agent);
+	return view.limit;
+}
+
+/* An emergency stop reaches the agent's components as `forced_closed`. */
+static void
+table_has_the_limit_only_while_it_is_enforced(void **state)
+{
+	static const char *const passive[] = { "\"mode\":\"forced_closed\"",
+		"\"spec\":{\"mode\":\"shadow\"}" };
+	struct application app;
+	uint32_t limit;
+
+	UNUSED(state);
+	begin(&app);
+	limit = fixture_overload(&app.fixture, KEY);
+	assert_int_not_equal(limit, 0);
+	for (size_t i = 0; i < ARRAY_LEN(passive); i++) {
+		put(&app, 3 + 2 * i, "\"since\":0");
+		assert_int_equal(read_limit(&app), limit);
+		put(&app, 4 + 2 * i, passive[i]);
+		assert_int_equal(read_limit(&app), 0);
+	}
+	end(&app);
+}
+
 /* An agent that lost its disk keeps its predecessor's table until it has synced. */
 static void
 agent_without_state_keeps_old_table(void **state)
@@ -577,6 +612,7 @@ main(void)
 		cmocka_unit_test(
 		    saved_state_is_published_at_start),
 		cmocka_unit_test(table_mirrors_admission_results),
+		cmocka_unit_test(table_has_the_limit_only_while_it_is_enforced),
 		cmocka_unit_test(
 		    agent_without_state_keeps_old_table),
 		cmocka_unit_test(ring_outcomes_are_counted),

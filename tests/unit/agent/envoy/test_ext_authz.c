@@ -114,6 +114,48 @@ half_open_circuit_admits_probes(void **state)
 }
 
 static void
+end_call(struct fixture *fixture)
+{
+	const struct reported_outcome logged = { .object = ROW_CIRCUIT, .name = STR("payments"),
+		.outcome = { .count = 1, .duration_ms = -1 }, .has_generation = true,
+		.generation = 3 };
+
+	assert_int_equal(push_api_add_outcomes(fixture->ingest, fixture->arena, STR(""), &logged, 1,
+	    clock_wall_ns(), NULL), OK);
+}
+
+/* A proxy that logs no outcomes would never give up its places. */
+static void
+concurrency_limit_denies_only_if_outcomes_are_logged(void **state)
+{
+	UNUSED(state);
+	for (int logs = 0; logs <= 1; logs++) {
+		struct fixture fixture;
+		struct opa_authz_result ruling;
+		uint32_t limit;
+
+		begin(&fixture);
+		fixture_set_state(&fixture, 2, "[" ROW("payments", "\"state\":\"closed\"") "]");
+		if (logs) {
+			assert_false(check(&fixture, "payments", "", "/").denied);
+			end_call(&fixture);
+		}
+		limit = fixture_overload(&fixture, "eu/shop/circuit/payments");
+		assert_int_not_equal(limit, 0);
+		for (uint32_t i = 0; i < limit; i++)
+			assert_false(check(&fixture, "payments", "", "/").denied);
+		ruling = check(&fixture, "payments", "", "/");
+		assert_int_equal(ruling.denied, logs);
+		if (logs) {
+			assert_true(str_find(ruling.body, STR("concurrency limit"), 0) >= 0);
+			end_call(&fixture);
+			assert_false(check(&fixture, "payments", "", "/").denied);
+		}
+		fixture_stop(&fixture);
+	}
+}
+
+static void
 routes_select_circuit(void **state)
 {
 	static const struct {
@@ -280,6 +322,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(concurrency_limit_denies_only_if_outcomes_are_logged),
 		cmocka_unit_test(open_circuit_denies_with_reason),
 		cmocka_unit_test(closed_circuit_allows_with_settings),
 		cmocka_unit_test(half_open_circuit_admits_probes),

@@ -124,6 +124,110 @@ only_timeouts_after_a_queue_start_a_limit(void **state)
 	}
 }
 
+/* Either the outcomes are lost, or the rejections have another cause, such as an ejection.
+ * An open circuit keeps its limit, however. */
+static void
+limit_ends_although_rejections_continue(void **state)
+{
+	UNUSED(state);
+	for (int has_outcomes = 0; has_outcomes <= 1; has_outcomes++) {
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+
+		for (int i = 0; i < 60; i++)
+			report(&limiter, &now_ns, i < 50, i < 40 ? 50 : 100 * MIN(i - 39, 10));
+		assert_int_not_equal(limiter_get(&limiter), 0);
+		for (int i = 0; i < 30; i++) {
+			limiter_add_rejected(&limiter, 5);
+			limiter_note_open(&limiter, now_ns += NS_PER_S);
+			limiter_commit(&limiter, false, now_ns);
+		}
+		assert_int_not_equal(limiter_get(&limiter), 0);
+		for (int i = 0; i < 150; i++) {
+			limiter_add_rejected(&limiter, 5);
+			if (has_outcomes)
+				report(&limiter, &now_ns, true, 50);
+			else
+				limiter_commit(&limiter, false, now_ns += 100 * NS_PER_MS);
+		}
+		assert_int_equal(limiter_get(&limiter), 0);
+	}
+}
+
+enum { ONSET_MS = 10000, END_MS = 40000, CALLS_MAX = 20000, PROCESSES_MAX = 50 };
+
+/* The processes of one agent call a dependency with one queue. Until ONSET_MS, they make 50
+ * calls per second that take 50 ms, and then 500. */
+struct host {
+	unsigned processes, busy; /* The others only watch the circuit. */
+	int workers, call_ms, timeout_ms; /* The duration applies from the onset. */
+	double good; /* The expected share of the calls that the dependency can serve. */
+};
+
+/* Returns the successful calls that began after the onset. */
+static int
+run_host(const struct host *h)
+{
+	static struct { int start_ms, end_ms; unsigned process; } calls[CALLS_MAX];
+	uint32_t in_flight[PROCESSES_MAX] = { 0 };
+	struct limiter limiter = { 0 };
+	int begun = 0, ended = 0, good = 0;
+
+	for (int ms = 2; ms < END_MS; ms += 2) {
+		unsigned process = (unsigned)(rng_mix((uint64_t)ms) % h->busy);
+		uint32_t limit = limiter_divide(limiter_get(&limiter), h->processes);
+
+		for (; ended < begun && (ms >= calls[ended].end_ms ||
+		    ms >= calls[ended].start_ms + h->timeout_ms); ended++) {
+			in_flight[calls[ended].process]--;
+			limiter_add_ended(&limiter, 1, ms >= calls[ended].end_ms,
+			    ms - calls[ended].start_ms, ms * NS_PER_MS);
+		}
+		if (ms % 250 == 0)
+			limiter_commit(&limiter, false, ms * NS_PER_MS);
+		if (ms < ONSET_MS && ms % 20 != 0)
+			continue;
+		if (limit != 0 && in_flight[process] >= limit) {
+			limiter_add_rejected(&limiter, 1);
+			continue;
+		}
+		limiter_add_started(&limiter, 1);
+		in_flight[process]++;
+		calls[begun].process = process;
+		calls[begun].start_ms = ms;
+		calls[begun].end_ms = (ms < ONSET_MS ? 50 : h->call_ms) +
+		    (begun < h->workers ? ms : MAX(ms, calls[begun - h->workers].end_ms));
+		good += ms >= ONSET_MS && calls[begun].end_ms <= ms + h->timeout_ms;
+		begun++;
+	}
+	return good;
+}
+
+static void
+processes_use_the_capacity(void **state)
+{
+	static const struct host hosts[] = {
+		{ 1, 1, 8, 50, 1000, 0.85 },
+		{ 4, 4, 8, 50, 1000, 0.85 },
+		{ 20, 20, 8, 50, 1000, 0.85 },
+		/* The limit rises until the busy process's part suffices. */
+		{ 10, 1, 8, 50, 1000, 0.75 },
+		{ 50, 1, 8, 50, 1000, 0.7 },
+		/* A batch of slow calls looks like a surge, but meets no queue. */
+		{ 1, 1, CALLS_MAX, 3000, 60000, 0.97 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(hosts); i++) {
+		const struct host *h = &hosts[i];
+		double good = run_host(h) /
+		    ((END_MS - ONSET_MS) * MIN((double)h->workers / h->call_ms, 0.5));
+
+		if (good < h->good)
+			fail_msg("host %zu: %.3f of the possible calls succeed", i, good);
+	}
+}
+
 int
 main(void)
 {
@@ -132,6 +236,8 @@ main(void)
 		cmocka_unit_test(faults_without_a_fatal_queue_reject_nothing),
 		cmocka_unit_test(limit_that_only_costs_goodput_is_raised),
 		cmocka_unit_test(only_timeouts_after_a_queue_start_a_limit),
+		cmocka_unit_test(limit_ends_although_rejections_continue),
+		cmocka_unit_test(processes_use_the_capacity),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
