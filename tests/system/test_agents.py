@@ -537,6 +537,26 @@ def test_policy_opens_local_breaker(fleet):
     assert "decided by policy" in text and "c2-2" not in text
 
 
+def test_explain_shows_the_concurrency_limit(fleet):
+    put_circuit(fleet, "limit", spec="{service: pay, min_volume: 1000000}")
+    agent = fleet.agent("limit-1", "limit")
+    wait_until(lambda: agent.peek("pay"), 30, "the agent is in sync")
+
+    def explanation():
+        # The limit ends by itself if the test stalls, so start it again if necessary.
+        if not agent.peek("pay").get("limit"):
+            for ok, count, duration_ms in (True, 10, 10), (True, 5, 50000), (False, 30, 60000):
+                agent.outcomes({"circuit": "pay", "ok": ok, "count": count,
+                                "duration_ms": duration_ms})
+        agent.outcomes({"circuit": "pay", "rejected": True, "count": 90})
+        text = fleet.any().regent("explain", "circuit", circuit_key("limit")).out
+        return ("agent limit-1 rejects calls above a concurrency limit of " in text and
+                ", rejected " in text and text)
+
+    text = wait_until(explanation, 60, "explain shows the limit and the rejected share")
+    assert "calls queued up at the service" in text
+
+
 def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     """The region has no bundle, and the calls stay far below `min_volume`."""
     key = circuit_key("c3")

@@ -182,8 +182,8 @@ void local_breaker_tick(struct breakers *breakers, int64_t now_ns);
 struct value local_breaker_status(const struct breakers *breakers,
     struct arena *arena, struct str key);
 
-/* Returns up to 32 local breakers that are not closed, for the next report. Returns
- * undefined if there are none and the previous call found none either. */
+/* Returns up to 32 local breakers that are not closed and concurrency limits, for the next
+ * report. Returns undefined if there are none and the previous call found none either. */
 struct value local_breaker_report(struct breakers *breakers, struct arena *arena);
 
 /* -- Fast trip ------------------------------------------------------------ */

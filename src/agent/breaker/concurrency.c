@@ -178,6 +178,29 @@ concurrency_limit(const struct breakers *breakers, struct str key)
 	return c == NULL ? 0 : c->limit;
 }
 
+uint32_t
+concurrency_report(const struct breakers *breakers, struct arena *arena, struct value *list,
+    uint32_t max)
+{
+	struct map_entry *e;
+	uint32_t n = 0;
+	size_t i = 0;
+
+	while (n < max && (e = map_next(&breakers->limits, &i)) != NULL) {
+		const struct concurrency *c = e->data;
+
+		if (c->limit != 0)
+			list[n++] = wire_object(arena, (struct wire_field[]){
+			    { "key", value_string_c(arena_strdup(arena, c->key)) },
+			    { "limit", value_int(c->limit) },
+			    { "why", value_string_c(arena_printf(arena, "calls queued up at the "
+				"service; latency %.0f ms, normally %.0f ms",
+				c->limiter.latency_ms, c->limiter.normal_ms)) },
+			    { NULL, VALUE_UNDEF } });
+	}
+	return n;
+}
+
 bool
 concurrency_is_reached(const struct breakers *breakers, struct str key)
 {

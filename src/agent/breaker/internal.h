@@ -122,6 +122,10 @@ void concurrency_flush(struct breakers *breakers);
 /* Returns this agent's limit, or 0 if there is none. */
 uint32_t concurrency_limit(const struct breakers *breakers, struct str key);
 
+/* Describes up to `max` limits in `list`, allocated in `arena`, and returns their number. */
+uint32_t concurrency_report(const struct breakers *breakers, struct arena *arena,
+    struct value *list, uint32_t max);
+
 /* Returns true if the API calls in flight leave no place for another. */
 bool concurrency_is_reached(const struct breakers *breakers, struct str key);
 

@@ -295,6 +295,7 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 			    local_breaker_status(breakers, arena, e->key), value_string_c("key"),
 			    value_string_c(arena_strdup(arena, local->key)));
 	}
+	n += concurrency_report(breakers, arena, list + n, LOCAL_REPORTED_MAX - n);
 	breakers->local_reported = n != 0;
 	return n == 0 && !before ? VALUE_UNDEF : value_array(list, n);
 }

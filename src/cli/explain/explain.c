@@ -297,9 +297,10 @@ explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 
 #define LOCAL_BREAKER(FIELD) \
 	FIELD(agent, ANY, REQUIRED, "agent ID") \
-	FIELD(state, ANY, REQUIRED, "state of the local breaker") \
+	FIELD(limit, ANY, OPTIONAL, "calls in flight, if the item is a concurrency limit") \
+	FIELD(state, ANY, OPTIONAL, "state of the local breaker") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
-	FIELD(decided_by, ANY, REQUIRED, "policy or thresholds") \
+	FIELD(decided_by, ANY, OPTIONAL, "policy or thresholds") \
 	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "one-line explanation")
 WIRE_STRUCT(local_breaker, LOCAL_BREAKER)
 
@@ -314,14 +315,21 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 		struct local_breaker breaker;
 
 		local_breaker_read(list.items[i], &breaker);
-		buf_add_c(out, "local breaker on agent ");
-		show_text(breaker.agent, out);
-		buf_add_c(out, ": ");
-		show_text(breaker.state, out);
-		buf_add_c(out, " until ");
-		show_time(breaker.until, out);
-		buf_add_c(out, ", decided by ");
-		show_text(breaker.decided_by, out);
+		if (value_defined(breaker.limit)) {
+			buf_add_c(out, "agent ");
+			show_text(breaker.agent, out);
+			buf_add_c(out, " rejects calls above a concurrency limit of ");
+			show_text(breaker.limit, out);
+		} else {
+			buf_add_c(out, "local breaker on agent ");
+			show_text(breaker.agent, out);
+			buf_add_c(out, ": ");
+			show_text(breaker.state, out);
+			buf_add_c(out, " until ");
+			show_time(breaker.until, out);
+			buf_add_c(out, ", decided by ");
+			show_text(breaker.decided_by, out);
+		}
 		if (breaker.explanation.len != 0) {
 			buf_add_c(out, ": ");
 			show_text(breaker.explanation, out);

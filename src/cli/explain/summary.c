@@ -233,13 +233,15 @@ summarize_target(struct summary *s)
 static void
 add_calls(struct summary *s)
 {
-	static const char *const names[] = { "request_rate", "error_rate", "p99_latency_ms" };
+	static const char *const names[] = { "request_rate", "error_rate", "p99_latency_ms",
+		"rejected_rate" };
 	struct value metrics = show_value_at(s->now.input, "metrics");
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct value value = show_value_at(metrics, names[i]);
 
-		if (!value_is_number(value))
+		if (!value_is_number(value) ||
+		    (strcmp(names[i], "rejected_rate") == 0 && value_to_double(value) == 0))
 			continue;
 		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
 		add_metric(str_from_c(names[i]), value_to_double(value), &s->line);

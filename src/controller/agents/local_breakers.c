@@ -1,4 +1,4 @@
-/* The circuits that agents have opened with their local breakers. This is soft
+/* The circuits that agents have opened or limited on their own. This is soft
  * state for display only, so each agent's latest list is stored as JSON and
  * expires after a TTL. */
 #include "base/resource_limits.h"

@@ -231,6 +231,35 @@ add_open_circuit(const struct object_check *s)
 	    .remedy = "Fix the service. The circuit closes when its probes succeed." });
 }
 
+/* Returns true if concurrency limits reject many calls, which then fail for their callers. */
+static bool
+check_limits(const struct object_check *s)
+{
+	struct value rate = value_get(chart_series_at(&s->object->metrics, s->object->tick_s,
+	    s->arena), value_string_c("rejected_rate"));
+	double percent = value_is_number(rate) ? 100 * value_to_double(rate) : 0;
+	struct value agents;
+	unsigned n = 0;
+
+	if (percent < ERRORS_PERCENT)
+		return false;
+	agents = local_breakers_get(s->scan->sources->registry, s->arena,
+	    str_from_c(s->object->key));
+	for (uint32_t i = 0; i < agents.len; i++)
+		n += value_defined(wire_get(agents.items[i], "limit"));
+	if (n == 0)
+		return false;
+	object_problem_add(s, (struct problem){ .type = PROBLEM_HIGH_ERROR_RATE,
+	    .delay_s = TRIP_S, .hold_s = CIRCUIT_HOLD_S,
+	    .summary = arena_printf(s->arena, "Calls to %s are rejected, because it is overloaded",
+		s->name),
+	    .cause = arena_printf(s->arena, "%.0f%% of its calls were rejected. The circuit is "
+		"closed, but calls queued up, so %u %s the calls in flight.", percent, n,
+		n == 1 ? "agent limits" : "agents limit"),
+	    .remedy = "Add capacity or reduce the load. The limit ends when the calls fit." });
+	return true;
+}
+
 static void
 check_circuit(const struct object_check *s)
 {
@@ -244,7 +273,7 @@ check_circuit(const struct object_check *s)
 
 	if (s->facts->mode == BREAKER_AUTO && s->facts->computed_state != ROW_CLOSED)
 		add_open_circuit(s);
-	else
+	else if (s->facts->mode != BREAKER_AUTO || !check_limits(s))
 		check_error_rate(s, (struct problem){ .cause = modes[s->facts->mode],
 		    .delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
 		    .hold_s = ERRORS_S });

@@ -23,6 +23,8 @@ explain_calls(const struct circuit_ctx *d, struct buf *out)
 		buf_printf(out, ", %.3g%% retries", percent(sums->retries, sums->requests));
 	if (sums->overloads != 0)
 		buf_printf(out, ", %.3g%% overloaded", percent(sums->overloads, sums->requests));
+	if (sums->rejected != 0)
+		buf_printf(out, ", and %llu more rejected", (unsigned long long)sums->rejected);
 }
 
 /* Describes which requirement of has_evidence() is not met. */

@@ -10,6 +10,7 @@
 static int64_t now_s;
 static uint64_t queued_index, applied_index;
 static struct pipeline_result target, circuit; /* the results of every tick */
+static struct metric_sums circuit_sums[STATUS_INTERVALS];
 static bool ticking;
 
 int64_t __wrap_clock_mono_ns(void);
@@ -46,6 +47,7 @@ open_all(void **state)
 		.evidence.warm = true,
 		.spec = { .min = 1, .max = 9, .needs_metrics = true, .changed_s = now_s } };
 	circuit = (struct pipeline_result){ .state = ROW_CLOSED };
+	circuit_sums[0] = (struct metric_sums){ 0 };
 	set_metrics("\"request_rate\":10");
 	return 0;
 }
@@ -69,7 +71,7 @@ after(int seconds)
 		if (ticking) {
 			tick_target(WEB);
 			status_cache_update_circuit(m.seen, STR(PAY), now_s, &circuit,
-			    (struct metric_sums[STATUS_INTERVALS]){ 0 });
+			    circuit_sums);
 			status_cache_sweep(m.seen, ROW_TARGET, now_s);
 			status_cache_sweep(m.seen, ROW_CIRCUIT, now_s);
 		}
@@ -129,6 +131,30 @@ error_rate_needs_evidence_and_does_not_flap(void **state)
 	assert_string_equal(after(20), "circuit_open");
 	circuit.mode = BREAKER_SHADOW;
 	assert_string_equal(after(20), "high_error_rate");
+}
+
+static void
+rejections_are_a_problem_while_an_agent_limits_calls(void **state)
+{
+	static const struct {
+		uint64_t rejected;
+		const char *item, *problems;
+	} steps[] = { { 200, "\"state\":\"open\"", "" }, { 1, "\"limit\":4", "" },
+		{ 300, "\"limit\":4", "high_error_rate" } };
+	struct wire_report report;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		wire_report_read(json(m.f, "{\"agent\":\"a\",\"own\":[{\"key\":\"" PAY "\",%s}]}",
+		    steps[i].item), &report);
+		local_breakers_update(m.registry, &report, clock_mono_ns());
+		circuit_sums[0].requests = 100;
+		circuit_sums[0].rejected = steps[i].rejected;
+		assert_string_equal(after(20), steps[i].problems);
+	}
+	assert_true(report_has("75% of its calls were rejected"));
+	circuit_sums[0].rejected = 0;
+	assert_string_equal(after(20), "");
 }
 
 static void
@@ -479,6 +505,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(health_is_unknown_only_while_objects_await_a_tick),
 		TEST(error_rate_needs_evidence_and_does_not_flap),
+		TEST(rejections_are_a_problem_while_an_agent_limits_calls),
 		TEST(queried_error_rate_is_weighed_by_the_request_rate),
 		TEST(new_target_has_time_for_its_first_metrics),
 		TEST(restarted_leader_waits_for_reports),

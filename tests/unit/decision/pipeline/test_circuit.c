@@ -715,6 +715,8 @@ explanation_describes_each_state(void **state)
 		second(&w, 3, 10, 0);
 	expect_why(&w, "the policy keeps the circuit closed; 900 calls in 30 "
 	    "s, 0%");
+	probing_second(&w, 3, 0, 0);
+	expect_why(&w, "0% slow, and 30 more rejected");
 	open_it(&w, 3);
 	expect_why(&w, "agents); open for ");
 	second(&w, 3, 10, 10);
