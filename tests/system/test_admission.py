@@ -124,6 +124,38 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
     assert put("--approve", "the shop is closed", max=1).code == OK
 
 
+def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
+    key = "blind/shop/deployment/web"
+    spec = {"min": 1, "max": 60, "metrics": [{"name": "queue", "per_replica": 10}]}
+
+    def put(*args, **edits):
+        return run(fleet, "target", "put", key, "-", *args, stdin={**spec, **edits})
+    assert put("--create-region", replicas=12).code == OK
+    assert_held(put(max=2), "12 -> 2")
+    assert put(max=2, paused=True).code == OK
+    assert_held(put(max=2), "12 -> 2")
+    assert put(max=9).code == OK
+
+
+def test_hold_lists_all_settings_and_covers_deleting_a_bundle(fleet, tmp_path):
+    def rules(timeout):
+        return f"""{OPEN}
+settings := {{"timeout_ms": {timeout} + count(input.labels.n), "retries": 1}}"""
+    keys = [f"own/shop/circuit/{'c' * 40}{i}" for i in range(1, 16)]
+    assert push(fleet, tmp_path, "own", rules(2000)).code == OK
+    assert run(fleet, "apply", "-f", "-", "--create-region", stdin={"circuits": {
+        key: {**PAY, "labels": {"n": "x" * i}} for i, key in enumerate(keys, 1)}}).code == OK
+    assert_held(push(fleet, tmp_path, "own", rules(1)), *keys)
+    assert push(fleet, tmp_path, "*", rules(1), "--approve", "for the others").code == OK
+    try:
+        delete = ("bundle", "delete", "--region", "own")
+        assert_held(run(fleet, *delete), *keys)
+        assert run(fleet, *delete, "--approve", "intended").code == OK
+        assert "approved: intended" in run(fleet, "audit", "list", "--limit", "1", "--json").out
+    finally:
+        assert run(fleet, "bundle", "delete", "--region", "*").code == OK
+
+
 def test_rules_that_matter_only_in_an_outage_are_held(fleet, tmp_path):
     def send(role="admin", threshold=0.1, retries=1, more="", args=()):
         return push(fleet, tmp_path, "rules", f"""{more}

@@ -37,7 +37,7 @@ static const struct option apply_table[] = {
 	    NULL },
 	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT",
 	    "Record a reason in the audit log", NULL },
-	OPTION_APPROVE_SPEC(AT(approve)),
+	OPTION_APPROVE(AT(approve)),
 	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
 };
 #undef AT

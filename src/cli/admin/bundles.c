@@ -32,6 +32,10 @@ static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
 	{ 0 } };
 
+static const struct option delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
+	OPTION_APPROVE(AT(confirm.rollout.approve)), { 0 } };
+
 static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
 	CONFIRM_OPTIONS(struct resource_options, confirm),
@@ -166,7 +170,8 @@ run_in_region(const struct call *call, const char *cmd)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, cmd, NO_FIELDS);
+	return resource_call_and_print(call, cmd, (struct wire_field[]){
+	    { "approve", wire_text_c(options->confirm.rollout.approve) }, { NULL, VALUE_UNDEF } });
 }
 
 static enum exit_code
@@ -236,4 +241,4 @@ RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0, "Activate a st
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
     "Roll back to the previously active bundle version", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,
-    "Delete one bundle version, or all versions of a region", version_table);
+    "Delete one bundle version, or all versions of a region", delete_table);

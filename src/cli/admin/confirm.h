@@ -22,10 +22,10 @@ struct confirm_options {
 	    "PERCENT", "Warn if a replica count changes by more than this " \
 	    "percentage (default 50)", NULL }
 
-/* The option of the commands that put specs. */
-#define OPTION_APPROVE_SPEC(offset) \
+/* The option of the commands that put specs or delete bundles. */
+#define OPTION_APPROVE(offset) \
 	{ "approve", 0, OPTION_TEXT, offset, "REASON", \
-	    "Apply an edit even if its dry run would hold it", NULL }
+	    "Apply a change even if its dry run would hold it", NULL }
 
 /* Description of the dry run for the commands' help. */
 #define CONFIRM_ABOUT \

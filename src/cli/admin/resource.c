@@ -56,7 +56,7 @@ const struct option resource_scoped_change_table[] = { CLIENT_OPTIONS, OPTION_RE
 const struct option resource_put_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE,
-	OPTION_APPROVE_SPEC(AT(confirm.rollout.approve)), { 0 } };
+	OPTION_APPROVE(AT(confirm.rollout.approve)), { 0 } };
 
 const struct option resource_delete_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_FORCE, { 0 } };

@@ -463,7 +463,7 @@ on_submitted(enum err code, const char *text, struct value result,
 	struct request *request = data;
 
 	if (code != OK)
-		request_fail(request, code, "%s", text);
+		request_fail_text(request, code, text);
 	else
 		request_done(request, result, revision);
 }

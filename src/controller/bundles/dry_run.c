@@ -19,6 +19,11 @@ enum {
 	DRY_RUN_S_MAX = 60,
 };
 
+#define APPROVAL_ARGS(FIELD) \
+	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
+	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
+WIRE_STRUCT(approval_args, APPROVAL_ARGS)
+
 /* A policy that the change affects, and the objects that it decides. */
 struct affected_policy {
 	struct row_active active;
@@ -332,13 +337,27 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 void
 dry_run_refuse(struct request *request, const struct dry_run_result *result)
 {
-	const char *text = arena_printf(request->arena, HELD_CHANGE_MESSAGE STR_FMT "%s" STR_FMT,
-	    STR_ARG(result->reason), result->settings.len == 0 ? "" : "\nChanged settings of ",
-	    STR_ARG(result->settings));
-	const int room = DIAG_TEXT_MAX - (int)sizeof("...");
+	request_fail_text(request, ERR_REFUSED, arena_printf(request->arena,
+	    HELD_CHANGE_MESSAGE STR_FMT "%s" STR_FMT, STR_ARG(result->reason),
+	    result->settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(result->settings)));
+}
 
-	request_fail(request, ERR_REFUSED, "%.*s%s", room, text,
-	    strlen(text) > (size_t)room ? "..." : "");
+bool
+dry_run_note_approval(struct arena *arena, struct value *args)
+{
+	struct approval_args given;
+	const char *approval;
+
+	approval_args_read(*args, &given);
+	if (given.approve.len == 0)
+		return false;
+	approval = arena_printf(arena, "approved: " STR_FMT, STR_ARG(given.approve));
+	/* A request that is retried after a leader change already has it. */
+	if (given.note.len == 0 || !str_ends_with(given.note, str_from_c(approval)))
+		*args = value_object_with(arena, *args, value_string_c("note"),
+		    value_string_c(given.note.len == 0 ? approval :
+			arena_printf(arena, STR_FMT "; %s", STR_ARG(given.note), approval)));
+	return true;
 }
 
 struct value

@@ -47,6 +47,9 @@ struct dry_run_result dry_run(const struct dry_run_options *options, struct aren
 /* Fails the request of a change that did not pass, with the findings and the remedy. */
 void dry_run_refuse(struct request *request, const struct dry_run_result *result);
 
+/* Returns true if the arguments of a command have `approve`, and then adds it to their `note`. */
+bool dry_run_note_approval(struct arena *arena, struct value *args);
+
 /* Returns `spec` with the field `name` as `other` has or lacks it, in `arena`. */
 struct value spec_with_field_of(struct arena *arena, struct value spec, const char *name,
     struct value other);

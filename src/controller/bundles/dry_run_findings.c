@@ -92,11 +92,17 @@ compare_target(const struct run *run, struct finding *f)
 	struct pipeline_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
 
 	if (run->options->spec != NULL) {
+		struct pipeline_version_result *next = &shadow.candidate_result;
+		struct row_target_spec spec;
+
 		evaluate_target(run, f, f->object->rows[AFTER], &edited);
-		/* A spec has no results until the metrics that it names are collected. */
-		shadow.candidate_result = shadow.active_result.failure == PIPELINE_UNDEFINED ||
+		/* A spec has no results until the metrics that it names are collected, but its
+		 * `max` applies at once. */
+		*next = shadow.active_result.failure == PIPELINE_UNDEFINED ||
 		    edited.active_result.failure == PIPELINE_UNDEFINED ? shadow.active_result :
 		    edited.active_result;
+		row_target_spec_read(after.spec, &spec);
+		next->settled = (uint32_t)MIN(next->settled, spec.max);
 	}
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    shadow.active_result.settled, &f->difference);

@@ -1,6 +1,8 @@
 /* Admission control for commands that implicitly put a stored version in
  * control: a rollback, the resumption of a rollout, and the deletion of a
- * region's bundles, after which the default bundle applies. */
+ * region's bundles, after which the default bundle applies. Only the last needs a dry run,
+ * because the default bundle may never have decided the region's objects. */
+#include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/bundles/signature.h"
 #include "controller/bundles/staging.h"
@@ -10,7 +12,9 @@ struct reactivation {
 	enum state_command_kind kind;
 	struct value args;
 	struct str owner, sha256; /* of the bundle to verify; empty if there is none */
-	bool deletes_active;
+	bool deletes_active, approved;
+	struct dry_run_options options;
+	struct dry_run_result dry_run;
 	struct signature_proof proof;
 	enum err e;
 	struct diag diag;
@@ -113,6 +117,40 @@ resolve(struct reactivation *r, struct state_view *view)
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
+/* Runs the dry run of the default bundle, if there is one, in the region. */
+static enum err
+dry_run_default(struct reactivation *r)
+{
+	struct arena *arena = arena_new();
+	struct value row = VALUE_UNDEF;
+	struct buf archive = { 0 };
+	struct row_active active;
+	struct state_view *view;
+	struct bundle bundle;
+	uint64_t size;
+	enum err e = replica_open_view(r->request->replica, &view, &r->diag);
+
+	if (e == OK) {
+		e = state_get(view, STATE_TABLE_ACTIVE, STR("*"), arena, &row, &r->diag);
+		row_active_read(row, &active);
+		if (e == OK)
+			e = active.sha256.len == 0 ? ERR_NOTFOUND : state_bundle_read(view,
+			    active.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, &r->diag);
+		state_view_close(view);
+	}
+	if (e == OK)
+		e = bundle_read_archive(arena, buf_str(&archive), &bundle, &r->diag);
+	if (e == OK) {
+		r->options.bundle = &bundle;
+		r->options.sha256 = arena_strndup(arena, active.sha256.p, active.sha256.len);
+		r->dry_run = dry_run(&r->options, r->request->arena);
+		r->options.bundle = NULL;
+	}
+	buf_fini(&archive);
+	arena_free(arena);
+	return e == ERR_NOTFOUND ? OK : e;
+}
+
 static void
 verify_job(void *data)
 {
@@ -129,6 +167,8 @@ verify_job(void *data)
 		r->e = signature_check_stored(view, r->request->routing.region, r->owner,
 		    r->sha256, &r->proof, &r->diag);
 	state_view_close(view);
+	if (r->e == OK && r->deletes_active && !r->approved && !str_eq_c(r->options.region, "*"))
+		r->e = dry_run_default(r);
 }
 
 static void
@@ -143,10 +183,12 @@ finish(void *data)
 	    replica_members_support(r->request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
 		r->args = value_object_with(r->request->arena, r->args,
 		    value_string_c("restore"), value_bool(true));
-	if (r->e == OK)
-		request_propose(r->request, r->kind, r->args);
-	else
+	if (r->e != OK)
 		request_fail_diag(r->request, &r->diag);
+	else if (r->dry_run.verdict > ROW_VERDICT_PASSED)
+		dry_run_refuse(r->request, &r->dry_run);
+	else
+		request_propose(r->request, r->kind, r->args);
 }
 
 void
@@ -159,7 +201,15 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 	if (view == NULL)
 		return;
 	*r = (struct reactivation){ .request = request, .kind = kind, .args = args,
-		.owner = request->routing.region };
+		.owner = request->routing.region, .options = { .service = service,
+			.region = request->routing.region, .percent = UINT64_MAX,
+			.request = request } };
+	if (kind == STATE_DELETE_BUNDLE) {
+		r->approved = dry_run_note_approval(request->arena, &r->args);
+		r->args = spec_with_field_of(request->arena, r->args, "approve", VALUE_UNDEF);
+		IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
+		    &r->options.queried));
+	}
 	r->e = request_require(r->owner, "region", &r->diag);
 	if (r->e == OK)
 		r->e = resolve(r, view);

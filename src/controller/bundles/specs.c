@@ -5,15 +5,10 @@
 #include "controller/bundles/internal.h"
 #include "decision/rollout/difference.h"
 
-#define SPEC_ARGS(FIELD) \
-	FIELD(spec, MAP, OPTIONAL, "specification of the object") \
-	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
-	FIELD(note, STR, OPTIONAL, "reason, for the audit log")
-WIRE_STRUCT(spec_args, SPEC_ARGS)
-
 struct edit {
 	struct request *request;
 	spec_admitted_fn *admitted;
+	struct value row; /* as it is stored */
 	struct spec_change change;
 	struct dry_run_options options;
 	struct dry_run_result result;
@@ -24,34 +19,74 @@ struct edit {
 static const char *const neutral_fields[] = { "min", "replicas", "paused", "paused_replicas",
 	"mode", "service", "actuator", "group", "hook_ms", "agents", "zone" };
 
-/* Returns the spec with which the dry run compares `spec`. That is `spec` itself if the
- * edit cannot do harm, as when it pauses a target, which is an override. */
-static struct value
-baseline_spec(struct arena *arena, enum row_object kind, struct value row, struct value spec)
+static bool
+is_scaled(struct value spec)
 {
-	struct value baseline = wire_get(row, "spec");
-	struct row_rollout_rules rules;
-	struct row_target_spec next;
-	struct row_target target;
+	struct row_target_spec target;
+
+	row_target_spec_read(spec, &target);
+	return target.mode != ROW_OBSERVE && !scaling_spec_is_paused(&target);
+}
+
+/* The `max` of a paused or observed target takes effect only when it is resumed. */
+static bool
+resumes(const struct edit *edit)
+{
+	return edit->change.kind == ROW_TARGET && !is_scaled(wire_get(edit->row, "spec")) &&
+	    is_scaled(edit->change.spec);
+}
+
+/* Sets the row with which the dry run compares the new spec, for a target with at least
+ * `running` replicas. Returns false if the edit cannot do harm, as when it pauses a target,
+ * which is an override. */
+static bool
+set_baseline(struct edit *edit, uint64_t running)
+{
+	struct arena *arena = edit->request->arena;
+	struct value spec = edit->change.spec, row = edit->row, baseline = wire_get(row, "spec");
 
 	for (size_t i = 0; i < ARRAY_LEN(neutral_fields); i++)
 		baseline = spec_with_field_of(arena, baseline, neutral_fields[i], spec);
-	if (kind == ROW_CIRCUIT)
-		return baseline;
-	row_target_read(row, &target);
-	row_target_spec_read(spec, &next);
-	row_rollout_rules_read(VALUE_UNDEF, &rules);
-	if (next.mode == ROW_OBSERVE || scaling_spec_is_paused(&next))
-		return spec;
-	return difference_is_collapse(&rules, target.desired, next.max) ? baseline :
-	    spec_with_field_of(arena, baseline, "max", spec);
+	if (edit->change.kind == ROW_TARGET) {
+		struct row_rollout_rules rules;
+		struct row_target_spec next;
+		struct row_target target;
+		uint64_t size;
+
+		if (!is_scaled(spec))
+			return false;
+		row_target_read(row, &target);
+		row_target_spec_read(spec, &next);
+		row_rollout_rules_read(VALUE_UNDEF, &rules);
+		size = MAX(target.desired, running);
+		if (difference_is_collapse(&rules, size, next.max)) {
+			row = ROW_REWRITE(arena, row, target, .desired = wire_u64(arena, size));
+			baseline = ROW_REWRITE(arena, baseline, target_spec, .max = wire_u64(arena,
+			    resumes(edit) ? MAX(target.spec.max, size) : target.spec.max));
+		} else {
+			baseline = spec_with_field_of(arena, baseline, "max", spec);
+		}
+	}
+	edit->change.row = value_object_with(arena, row, value_string_c("spec"), baseline);
+	return !value_eq(baseline, spec);
 }
 
 static void
 dry_run_job(void *data)
 {
 	struct edit *edit = data;
+	struct windows *windows = edit->options.service->windows;
+	struct pipeline_observed observed;
 
+	if (resumes(edit)) {
+		windows_lock(windows);
+		observed = windows_get_observed(windows, edit->request->routing.key);
+		windows_unlock(windows);
+		if (!set_baseline(edit, observed.known ? observed.replicas : 0)) {
+			edit->result.verdict = ROW_VERDICT_PASSED;
+			return;
+		}
+	}
 	edit->result = dry_run(&edit->options, edit->request->arena);
 }
 
@@ -90,35 +125,26 @@ spec_admit(struct bundle_service *service, struct request *request, enum row_obj
     spec_admitted_fn *admitted)
 {
 	struct arena *arena = request->arena;
-	struct value row = VALUE_UNDEF, baseline;
+	struct edit *edit = arena_alloc(arena, sizeof(*edit));
 	struct state_view *view;
-	struct spec_args args;
-	struct edit *edit;
 	bool is_edit;
 
-	spec_args_read(request->args, &args);
-	if (args.approve.len != 0) {
-		request->args = value_object_with(arena, request->args, value_string_c("note"),
-		    value_string_c(arena_printf(arena, STR_FMT "%sapproved: " STR_FMT,
-		    STR_ARG(args.note), args.note.len == 0 ? "" : "; ", STR_ARG(args.approve))));
+	if (dry_run_note_approval(arena, &request->args)) {
 		admitted(request);
 		return;
 	}
+	*edit = (struct edit){ .request = request, .admitted = admitted,
+		.change = { .kind = kind, .spec = wire_get(request->args, "spec") } };
 	view = request_view(request);
 	if (view == NULL)
 		return;
 	state_view_ignore_stops(view);
 	is_edit = !state_is_duplicate(view, request->client, request->seq) &&
 	    state_get(view, kind == ROW_TARGET ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-		request->routing.key, arena, &row, NULL) == OK;
+		request->routing.key, arena, &edit->row, NULL) == OK;
 	state_view_close(view);
-	baseline = is_edit ? baseline_spec(arena, kind, row, args.spec) : args.spec;
-	if (value_eq(baseline, args.spec)) {
+	if (is_edit && (resumes(edit) || set_baseline(edit, 0)))
+		start_dry_run(service, edit);
+	else
 		admitted(request);
-		return;
-	}
-	edit = arena_zalloc(arena, sizeof(*edit));
-	*edit = (struct edit){ request, admitted, { kind,
-	    value_object_with(arena, row, value_string_c("spec"), baseline), args.spec } };
-	start_dry_run(service, edit);
 }

@@ -130,8 +130,16 @@ request_fail(struct request *request, enum err code, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	utf8_sanitize(text);
-	request_end(request, code, text);
+	request_fail_text(request, code, text);
+}
+
+void
+request_fail_text(struct request *request, enum err code, const char *text)
+{
+	char *copy = arena_strdup(request->arena, text);
+
+	utf8_sanitize(copy);
+	request_end(request, code, copy);
 }
 
 static void audit_denial(struct request *request, const char *text);

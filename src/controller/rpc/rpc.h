@@ -185,6 +185,9 @@ void request_done(struct request *request, struct value result,
 void request_fail(struct request *request, enum err code, const char *fmt, ...)
     PRINTF_LIKE(3, 4);
 
+/* Works like request_fail(), but does not truncate `text` to DIAG_TEXT_MAX. */
+void request_fail_text(struct request *request, enum err code, const char *text);
+
 /* Calls request_fail() with the code and text of `diag`. */
 void request_fail_diag(struct request *request, const struct diag *diag);
 
