@@ -11,6 +11,7 @@ import os
 import pathlib
 import re
 import struct
+import subprocess
 import time
 
 import pytest
@@ -220,19 +221,36 @@ def test_agent_with_only_remote_listeners_has_no_path_without_a_token(fleet):
         assert local.grpc(RTDS, field(3, "all"))[0] == 16
 
 
-def test_local_process_needs_no_token(fleet):
-    """A proxy's client cannot escape a circuit by sending the token of another namespace."""
+def test_local_process_needs_no_token_but_cannot_use_an_invalid_one(fleet):
+    """A proxy's client cannot escape a circuit by sending its own or another team's token."""
     def get(path, **headers):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", agent.http)) as local:
             local.request("GET", path, headers={"x-regent-circuit": "secret", **headers})
             return local.getresponse().status
 
-    agent = fleet.agent("local", "eu", "--http-tokens", fleet.tokens, hook=())
+    def grpc(authorization):
+        return subprocess.run(
+            ["curl", "-s", "--http2-prior-knowledge", "-D", "-", "--noproxy", "*", "-X", "POST",
+             "-H", "content-type: application/grpc", "-H", "te: trailers",
+             "-H", "authorization: " + authorization, f"http://127.0.0.1:{port}{RTDS}"],
+            capture_output=True, timeout=60 * SLOW, check=False).stdout
+
+    port = free_port()
+    agent = fleet.agent("local", "eu", "--http-tokens", fleet.tokens,
+                        "--grpc-address", f"127.0.0.1:{port}", hook=())
     token = {"authorization": "Bearer " + TOKENS["caller"].split()[1]}
     wait_until(lambda: agent.peek("secret") and "secret" in str(agent.get("/v1/data")), 60,
                "the agent serves circuits and documents")
     assert get("/v1/circuits/secret", **token) == 404
     assert get("/v1/authz", **token) == 429
+    assert get("/v1/circuits/secret", authorization="b" + token["authorization"][1:]) == 404
+    assert get("/v1/circuits/secret", authorization="Basic YTpi") == 200
+    for invalid in ("Bearer mistyped", "bearer mistyped", "Bearer", "mistyped"):
+        assert get("/v1/circuits/secret?look", authorization=invalid) == 401
+        assert get("/v1/authz", authorization=invalid) == 429
+    assert b"grpc-status: 16" in grpc("Bearer mistyped")
+    agent.wait_log("refused an invalid bearer token")
+    assert "mistyped" not in agent.log_text()
     agent.stop()
 
 

@@ -305,6 +305,8 @@ def test_loopback_data_api_requires_credentials(tmp_path):
             "Authorization": "Bearer " + VIEWER})
         response = connection.getresponse()
         assert response.status == 400 and b"no region" in response.read()
+        connection.request("GET", "/metrics", headers={"Authorization": "Bearer x" + VIEWER})
+        assert connection.getresponse().status == 401
         connection.close()
 
 

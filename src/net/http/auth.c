@@ -1,13 +1,14 @@
 /* HTTP and gRPC authentication by bearer token, client certificate or Unix peer
  * credentials, and authorization by the route's permission.
  *
- * Local clients are trusted and use plaintext. Remote clients use TLS and need
- * a role, which comes from their token or from the program's mapping of their
- * certificate. */
+ * Local clients use plaintext, and are trusted unless they send an invalid token.
+ * Remote clients use TLS and need a role, which comes from their token or from the
+ * program's mapping of their certificate. */
 #include "net/http/auth.h"
 
 #include <limits.h>
 #include <netdb.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -15,6 +16,7 @@
 
 #include "net/http/origin_check.h"
 #include "net/http/bearer_tokens.h"
+#include "net/http/client_quota.h"
 #include "net/io/background_task.h"
 #include "net/net.h"
 
@@ -249,35 +251,65 @@ get_role(const struct http_listener *listener, const struct http_principal *prin
 	    config->role(config->owner, &principal->identity) : HTTP_ANONYMOUS;
 }
 
-/* Completes the grant's principal. A public route never waits for an identity provider. */
+/* Returns false without a header, or for another scheme, such as the Basic of a reverse proxy.
+ * A header of one word is a malformed attempt at a token, and yields an empty secret. */
+static bool
+parse_bearer(struct str authorization, struct str *ret_secret)
+{
+	size_t n = strlen(BEARER);
+
+	*ret_secret = STR("");
+	if (authorization.len < n || strncasecmp(authorization.p, BEARER, n) != 0)
+		return authorization.len != 0 && str_find(authorization, STR(" "), 0) < 0;
+	*ret_secret = str_from(authorization.p + n, authorization.len - n);
+	return true;
+}
+
+static void
+warn_invalid_token(const struct http_listener *listener, const struct http_principal *principal)
+{
+	/* All listeners of an event loop share the rate limit. */
+	static _Thread_local struct ratelimited_warning warning;
+
+	warning.log = listener->config.on_overload;
+	log_warn_ratelimited(&warning, "refused an invalid bearer token: address=%s client=%s",
+	    listener->config.address, principal->same_host ? "local" : principal->remote_host);
+}
+
+/* Completes the grant's principal. A public route never waits for an identity provider, so it
+ * refuses no token. */
 static enum err
 authenticate(const struct http_listener *listener, struct str authorization,
     struct http_grant *grant, struct diag *diag)
 {
 	const struct http_listener_config *config = &listener->config;
 	struct http_principal *principal = &grant->principal;
-	bool has_bearer = str_starts_with(authorization, STR(BEARER));
+	struct str secret;
+	bool has_bearer = parse_bearer(authorization, &secret) &&
+	    (listener->tokens != NULL || config->authenticate != NULL);
+	struct diag cause = { 0 };
 	enum err e = ERR_NOTFOUND;
 
 	if (principal->expired)
 		return OK;
-	if (has_bearer) {
-		struct str secret = str_from(authorization.p + strlen(BEARER),
-		    authorization.len - strlen(BEARER));
-		struct diag cause = { 0 };
-
-		if (listener->tokens != NULL)
-			tokens_identify(listener->tokens, secret, principal);
-		if (principal->token == HTTP_ANONYMOUS && config->authenticate != NULL &&
-		    grant->permission != HTTP_PUBLIC)
-			e = config->authenticate(config->owner, secret, principal, &cause);
-		if (e != ERR_NOTFOUND || principal->token != HTTP_ANONYMOUS)
-			buf_add_str(&grant->authorization, authorization);
-		if (e != ERR_NOTFOUND)
-			return e == OK ? OK : err_set(diag, e, "%s", cause.text);
+	if (has_bearer && listener->tokens != NULL)
+		tokens_identify(listener->tokens, secret, principal);
+	if (principal->token != HTTP_ANONYMOUS)
+		buf_add_str(&grant->authorization, authorization);
+	if (!has_bearer || principal->token != HTTP_ANONYMOUS || grant->permission == HTTP_PUBLIC) {
+		principal->role = get_role(listener, principal, has_bearer);
+		return OK;
 	}
-	principal->role = get_role(listener, principal, has_bearer);
-	return OK;
+	if (config->authenticate != NULL)
+		e = config->authenticate(config->owner, secret, principal, &cause);
+	/* Without this, a typo would lift a local client out of its token's namespace. */
+	if (e == ERR_NOTFOUND)
+		e = err_set(&cause, ERR_DENIED, "the bearer token is not valid");
+	else
+		buf_add_str(&grant->authorization, authorization);
+	if (e == ERR_DENIED)
+		warn_invalid_token(listener, principal);
+	return e == OK ? OK : err_set(diag, e, "%s", cause.text);
 }
 
 /* -- Authorization --------------------------------------------------------- */
@@ -349,7 +381,7 @@ http_grant_renew(const struct http_listener *listener, const struct http_princip
 	struct http_grant next;
 	enum err e = http_authorize(listener, peer, buf_str(&grant->authorization),
 	    grant->permission, &next, NULL);
-	/* A local client keeps its role without the token, but not what the token added. */
+	/* The token file may now give the same token another meaning. */
 	bool is_same = strcmp(next.principal.namespace, old->namespace) == 0 &&
 	    (next.principal.token == HTTP_ANONYMOUS) == (old->token == HTTP_ANONYMOUS) &&
 	    (next.principal.user == NULL) == (old->user == NULL);
