@@ -524,7 +524,7 @@ def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
     with User(fleet, "second", "admin", region="eu", namespace="two") as user:
         result = user.regent("circuit", "put", second, "-", stdin='{"service": "db"}')
         assert result.code == OK and "NAMESPACE/KIND/NAME" in result.err, result
-        assert first not in result.err
+        assert result.err.startswith("regent: note: ") and first not in result.err
         user.write("circuit force", key=second, state="open")
     shared = fleet.agent("shared", "eu")
     sidecar = fleet.agent("sidecar", "eu", "--default-namespace", "two")

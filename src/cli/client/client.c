@@ -532,7 +532,7 @@ client_receive_response(struct client *client, bool wait,
 	ret->next = fields.next;
 	if (ret->code == OK && ret->text[0] != '\0' && !has_age &&
 	    !client->printed_staleness)
-		IGNORE_RESULT(client_error(EXIT_OK, "%s", ret->text));
+		IGNORE_RESULT(client_error(EXIT_OK, "note: %s", ret->text));
 	client->printed_staleness |= value_defined(fields.stale_ms);
 	return EXIT_OK;
 }
