@@ -18,6 +18,7 @@ enum {
 	FIELD(disk_wait_s, U64, OPTIONAL, "age of an agent's unfinished disk operation") \
 	FIELD(certificate_until, I64, OPTIONAL, "expiry; absent without a certificate") \
 	FIELD(certificate_expiring, BOOL, OPTIONAL, "the certificate is due for renewal") \
+	FIELD(unverifiable, BOOL, OPTIONAL, "an agent serves TLS without a host name") \
 	FIELD(expiring, LIST, OPTIONAL, "other certificate files that are due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
 	FIELD(stale, BOOL, OPTIONAL, "an agent does not follow the replicated state") \

@@ -62,6 +62,7 @@ src_net_libnet_la_SOURCES = \
 	src/net/pki/deny_list.h \
 	src/net/pki/enrollment.c \
 	src/net/pki/front_proxy.c \
+	src/net/pki/host_names.h \
 	src/net/pki/identity.c \
 	src/net/pki/internal.h \
 	src/net/pki/certificate_authority.c \

@@ -67,7 +67,8 @@ UPWARD_REFERENCES = {"src/rego/builtin/builtin.c": r"builtin_\w+"}
 # The headers that other subsystems may include. A subsystem without an entry
 # exports all of its headers except internal.h.
 PUBLIC_HEADERS = {
-    "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/pki.h", "net/grpc/grpc.h", "net/http/http.h",
+    "net": ["net/net.h", "net/pki/deny_list.h", "net/pki/host_names.h", "net/pki/pki.h",
+            "net/grpc/grpc.h", "net/http/http.h",
             "net/http/client.h", "net/http/gzip.h",
             "net/http/header_file.h", "net/io/conn_limit.h", "net/io/datagram.h",
             "net/io/background_task.h", "net/io/fd_budget.h", "daemon/otlp_config_keys.def"],

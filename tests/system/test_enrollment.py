@@ -1,9 +1,11 @@
 """Tests agent enrollment with a one-time join token, and automatic certificate renewal."""
+import contextlib
 import json
 import os
 import pathlib
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 import time
@@ -77,6 +79,31 @@ def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     assert {"put_token", "use_token"} <= {row["command"] for row in rows}
     text = json.dumps(rows)
     assert "new node" in text and secret.split("#")[1][:32] not in text
+
+
+def test_remote_listener_without_a_host_name_is_reported(make_fleet):
+    def is_reported():
+        return "Applications cannot verify agent eu/n1" in fleet.regent("doctor").out
+
+    fleet, port = make_fleet(1, validity="1d"), free_port()
+    install_issuer(fleet, "1d")
+    agent = start(fleet, "n1", "--join-token", token(fleet, "eu/n1"),
+                  "--http-address", f"[::ffff:127.0.0.1]:{port}")
+    agent.wait_log("its certificate has no host name")
+    wait_until(is_reported, 60, "doctor reports it")
+
+    issued = fleet.issue("agent/eu/n1", host="127.0.0.1")  # The remedy.
+    shutil.copytree(issued, os.path.join(fleet.home, "n1", "pki"), dirs_exist_ok=True)
+    tls = ssl.create_default_context(cafile=os.path.join(issued, "ca.pem"))
+
+    def is_verified():
+        with contextlib.suppress(OSError), \
+                socket.create_connection(("127.0.0.1", port), 60) as plain, \
+                tls.wrap_socket(plain, server_hostname="127.0.0.1"):
+            return True
+        return False
+    wait_until(is_verified, 60, "a client verifies the agent")
+    wait_until(lambda: not is_reported(), 60, "doctor no longer reports it")
 
 
 def test_agent_renews_its_certificate(make_fleet):

@@ -4,6 +4,7 @@
  * A report stays queued until the controller acknowledges it. */
 #include "agent/sync/internal.h"
 #include "api/node_status.h"
+#include "net/pki/host_names.h"
 
 enum {
 	QUEUE_MAX = 60, /* Reports queued per controller. */
@@ -32,6 +33,7 @@ struct reporter {
 	uint64_t seq;
 	unsigned n_polls;
 	int64_t next_warning_ns; /* Monotonic. */
+	bool serves_tls; /* To applications. */
 };
 
 static void
@@ -165,6 +167,12 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		    .limits = value_array(names.items, names.n) });
 }
 
+static bool
+is_unverifiable(const struct agent_sync *sync)
+{
+	return sync->reporter->serves_tls && !pki_names_a_host(sync->runtime->pki);
+}
+
 struct value
 agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 {
@@ -175,6 +183,9 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 
 	if (subscription_is_stale(sync))
 		status = value_object_with(arena, status, value_string_c("stale"),
+		    value_bool(true));
+	if (is_unverifiable(sync))
+		status = value_object_with(arena, status, value_string_c("unverifiable"),
 		    value_bool(true));
 	for (size_t i = 0; i < runtime->n_controllers; i++) {
 		unsigned silent_s = sync->reporter->queues[i].silent_s;
@@ -317,6 +328,15 @@ reporter_status(const struct agent_sync *sync, size_t controller)
 	return sp_client_status(sync->reporter->queues[controller].client);
 }
 
+static bool
+is_remote(const char *text)
+{
+	struct net_address address;
+
+	return text[0] != '\0' && net_address_parse(text, &address, NULL) == OK &&
+	    !net_address_is_local(&address);
+}
+
 void
 reporter_open(struct agent_sync *sync)
 {
@@ -324,6 +344,12 @@ reporter_open(struct agent_sync *sync)
 
 	sync->reporter = mem_zalloc(sizeof(*sync->reporter));
 	sync->reporter->sent_ns = clock_mono_ns();
+	sync->reporter->serves_tls = runtime->pki != NULL && !runtime->config->insecure &&
+	    (is_remote(runtime->config->http_address) || is_remote(runtime->config->grpc_address));
+	if (is_unverifiable(sync))
+		log_warn("applications cannot verify this agent, because its certificate has no "
+		    "host name: path=%s advice=replace it with one from regent pki issue --host",
+		    runtime->config->pki_dir);
 	for (size_t i = 0; i < runtime->n_controllers; i++)
 		sync->reporter->queues[i].client = sp_requester_new(runtime->loop,
 		    runtime->pki, SP_REPORT);

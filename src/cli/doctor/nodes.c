@@ -91,6 +91,18 @@ add_working_sources(struct doctor *doctor, const struct node *node)
 		    node_name(node, doctor->arena), node->status.omitted);
 }
 
+static void
+check_host_names(struct doctor *doctor, const struct node *node)
+{
+	if (node->status.unverifiable)
+		doctor_add(doctor, SECTION_CERTIFICATE, CHECK_WARN, arena_printf(doctor->arena,
+		    "Run regent pki issue CA_DIR agent/" STR_FMT "/" STR_FMT " DIR --host HOST, "
+		    "and copy the files over the agent's own; see regent help tls.",
+		    STR_ARG(node->region), STR_ARG(node->agent)),
+		    "Applications cannot verify %s, because its certificate has no host name",
+		    node_name(node, doctor->arena));
+}
+
 bool
 doctor_agent_is_reporting(struct value row)
 {
@@ -118,12 +130,14 @@ check_agents(struct doctor *doctor, struct worst *worst)
 			.status = node_status_parse(show_value_at(row, "heard.node")) };
 		track_worst(worst, &node);
 		add_working_sources(doctor, &node);
+		check_host_names(doctor, &node);
 		doctor_ok(doctor, SECTION_AGENT, STR_FMT "/" STR_FMT " is connected",
 		    STR_ARG(agent.region), STR_ARG(agent.agent));
 	}
 	if (n == 0 && doctor_section_is_ok(doctor, SECTION_AGENT))
-		doctor_add(doctor, SECTION_AGENT, CHECK_WARN, "Start regent-agent. If it runs, "
-		    "its port may be blocked: run regent doctor on its host.",
+		doctor_add(doctor, SECTION_AGENT, CHECK_WARN, "A namespace role sees no agents, so "
+		    "ask a viewer of the region. Otherwise start regent-agent, or if it runs, run "
+		    "regent doctor on its host.",
 		    "No agent that you may see is connected");
 }
 

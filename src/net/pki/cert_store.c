@@ -12,6 +12,7 @@
 #include <openssl/x509v3.h>
 #include <stdio.h>
 
+#include "net/pki/host_names.h"
 #include "net/pki/internal.h"
 
 /* Supported file naming conventions. */
@@ -343,6 +344,22 @@ pki_has_host(const struct pki *pki, struct str host)
 
 	return host.len != 0 &&
 	    X509_check_host(cert, host.p, host.len, 0, NULL) == 1;
+}
+
+bool
+pki_names_a_host(const struct pki *pki)
+{
+	GENERAL_NAMES *names = X509_get_ext_d2i(SSL_CTX_get0_certificate(pki->current->tls),
+	    NID_subject_alt_name, NULL, NULL);
+	bool found = false;
+
+	for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+		int type = sk_GENERAL_NAME_value(names, i)->type;
+
+		found |= type == GEN_DNS || type == GEN_IPADD;
+	}
+	GENERAL_NAMES_free(names);
+	return found;
 }
 
 struct pki_pem
