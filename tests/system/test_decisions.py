@@ -179,9 +179,11 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
         return {row["desired"] for row in rows}
     wait_until(lambda: 3 in sizes(), 60, "version 1 scales a target")
     for attempt in range(40):
-        result = fleet.regent_json("bundle", "activate", "--region", "r1",
-                                   "--version", "2")
-        activations.append((result["activation"], 2))
+        # The dry run evaluates the slow policy many times.
+        result = fleet.any().regent("bundle", "activate", "--region", "r1", "--version", "2",
+                                    "--approve", "test", "--json", timeout="120s")
+        assert result.code == OK, result
+        activations.append((result.json()["activation"], 2))
         if attempt % 5 == 0:
             wait_until(lambda: 7 in sizes(), 60, "version 2 scales a target")
         time.sleep(rng.random())
