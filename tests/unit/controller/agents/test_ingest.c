@@ -37,6 +37,7 @@ open_env(void **state)
 	n_busy = 0;
 	w->f = fixture_new();
 	w->arena = w->f->arena;
+	put_circuit(w->f, WEB);
 	w->replica.state = w->f->state;
 	w->rt = (struct runtime){
 		.config = &config, .loop = &w->loop, .metrics = metrics_new()
