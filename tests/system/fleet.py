@@ -654,7 +654,8 @@ class Fleet:
         return max(states, key=lambda s: s[0])[1] if states else None
 
     def leader(self):
-        return wait_until(self.find_leader, 30, "a leader is elected")
+        # An election starts after up to twice the timeout, which one test sets to 15 s.
+        return wait_until(self.find_leader, 90, "a leader is elected")
 
     def followers(self):
         leader = self.leader()
