@@ -102,10 +102,9 @@ def test_workloads_that_share_pods_are_not_scaled(plane, fleet, web):
         {"key": "app", "operator": "In", "values": ["web", "canary"]}]})
     fleet.regent_json("target", "put", canary, "-", stdin=json.dumps({
         "min": 1, "max": 9, "actuator": {"agent": "kubernetes"}}))
-    web.set_cpu(0.7, 0.7)
+    web.set_cpu(3.5, 3.5)  # The very first decision must not be applied either.
     web.put(CPU)
     web.wait("workload: AmbiguousSelector", canary)
-    web.set_cpu(3.5, 3.5)
     web.wait("3.5")
     web.assert_stays(2)
     fleet.regent_json("target", "delete", canary)

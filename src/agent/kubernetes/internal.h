@@ -72,7 +72,7 @@ struct workloads {
 	struct create_failures create_failures;
 	VEC(struct workloads_subscriber) subscribers;
 	struct net_timer *flush_timer, *poll_timer;
-	unsigned n_polls;
+	int64_t shared_pods_checked_ns; /* Monotonic. */
 };
 
 /* -- workloads.c ---------------------------------------------------------- */
@@ -88,6 +88,9 @@ void workload_invalidate(struct workload_entry *entry);
 
 /* Schedules an update of the entries with this reference, or of all if it is NULL. */
 void workloads_invalidate(struct workloads *workloads, const char *reference);
+
+/* Updates `shares_pods_with` of all entries, unless that was done within `max_age_ms`. */
+void workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms);
 
 /* -- workload_state.c ----------------------------------------------------- */
 

@@ -159,9 +159,15 @@ enum err
 workloads_scale(struct workloads *workloads, struct str key, const struct workload_write *write,
     struct diag *diag)
 {
+	/* A sample of the pods needs longer than this to become a decision. */
+	enum { SHARED_PODS_AGE_MAX_MS = 500 };
 	struct workload_entry *entry = map_get(&workloads->entries, key);
 
 	assert(entry != NULL && entry->public.writable && entry->write_call == NULL);
+	workloads_check_shared_pods(workloads, SHARED_PODS_AGE_MAX_MS);
+	if (entry->shares_pods_with != NULL)
+		return err_set(diag, ERR_CONFLICT, "the workload of %s selects some of the same "
+		    "pods", entry->shares_pods_with);
 	entry->write = *write;
 	entry->write_retried = false;
 	workload_object_fini(&entry->expected);

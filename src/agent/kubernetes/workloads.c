@@ -5,7 +5,7 @@
 
 enum {
 	POLL_MS = 1000, /* Polling reads caches, not the API server. */
-	SHARED_PODS_POLLS = 5, /* That check visits every pod; once per default tick suffices. */
+	SHARED_PODS_MS = 5000, /* That check visits every pod, and a write repeats it. */
 };
 
 static void
@@ -55,15 +55,17 @@ claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners
 
 /* Workloads that select the same pods would each scale for the load of both. That cannot
  * happen while no target reads pods, so the check does not start their informer. */
-static void
-check_shared_pods(struct workloads *workloads)
+void
+workloads_check_shared_pods(struct workloads *workloads, int64_t max_age_ms)
 {
 	struct map owners = { 0 }, partners = { 0 };
 	struct arena *arena;
 	struct map_entry *e;
 
-	if (!pod_cache_is_started(agent_kubernetes_pods(workloads->kubernetes)))
+	if (!pod_cache_is_started(agent_kubernetes_pods(workloads->kubernetes)) ||
+	    clock_mono_ns() - workloads->shared_pods_checked_ns < max_age_ms * NS_PER_MS)
 		return;
+	workloads->shared_pods_checked_ns = clock_mono_ns();
 	arena = arena_new();
 	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL; arena_reset(arena))
 		claim_pods(e->data, arena, &owners, &partners);
@@ -86,8 +88,7 @@ on_poll(void *data)
 	struct workloads *workloads = data;
 	struct map_entry *e;
 
-	if (workloads->n_polls++ % SHARED_PODS_POLLS == 0)
-		check_shared_pods(workloads);
+	workloads_check_shared_pods(workloads, SHARED_PODS_MS);
 	for (size_t i = 0; (e = map_next(&workloads->entries, &i)) != NULL;) {
 		struct workload_entry *entry = e->data;
 
