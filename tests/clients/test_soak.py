@@ -11,7 +11,7 @@ import os
 import statistics
 import time
 
-from fleet import wait_until
+from fleet import wait_until, write
 from harness import LANGUAGES, Dependency, Driver, build_driver
 
 SECONDS = int(os.environ.get("SOAK_SECONDS") or 3600)
@@ -28,6 +28,16 @@ GROWTH = {"MiB": (1.1, 12), "threads": (1.1, 8), "descriptors": (1.1, 16)}
 # These runtimes would otherwise grow their heaps for a long time before they collect garbage.
 HEAPS = {"JAVA_TOOL_OPTIONS": "-Xms64m -Xmx64m -XX:+AlwaysPreTouch -XX:TieredStopAtLevel=1",
          "NODE_OPTIONS": "--max-old-space-size=64 --max-semi-space-size=2"}
+# Node's own fetch keeps about 20 KB for each origin as long as its dispatcher lives.
+RENEW_DISPATCHER = """
+setInterval(() => {
+  const key = Symbol.for('undici.globalDispatcher.1');
+  const old = globalThis[key];
+  if (!old) return;
+  globalThis[key] = new old.constructor();
+  old.close();
+}, 10_000).unref();
+"""
 
 
 def usage(process):
@@ -77,6 +87,7 @@ def test_resources_level_off(dev):
     agent = dev.agent("a", "eu", hook=())
     env = {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}",
            "REGENT_CIRCUIT_DIR": agent.shm_dir, **HEAPS}
+    env["NODE_OPTIONS"] += " --require " + write(dev.home, "renew.js", RENEW_DISPATCHER)
     with contextlib.ExitStack() as stack:
         clients = {language: stack.enter_context(Driver(path, f"{dev.home}/{language}.log", env))
                    for language, path in paths.items()}
@@ -97,7 +108,8 @@ def test_resources_level_off(dev):
                 time.sleep(1)  # The local breakers decide meanwhile.
                 agent.start()
             time.sleep(1)
+        leaks = [line for name, process in processes.items() if process.is_running()
+                 for line in growth(name, samples[name], 0.65 if name == "agent" else 0.25)]
         print({language: run.result() for language, run in runs.items()}, f"{restarts} restarts")
     agent.stop()
-    assert not [line for name in processes
-                for line in growth(name, samples[name], 0.65 if name == "agent" else 0.25)]
+    assert not leaks
