@@ -7,5 +7,9 @@
  * that the kernel lacks is skipped. */
 void confine_process(const char *readable_dir);
 
+/* Makes the kernel end the calling process with SIGSYS if it waits for a lock, which is a
+ * deadlock when it has one thread. It takes no lock itself, and does nothing without seccomp. */
+void confine_forbid_lock_waits(void);
+
 /* Returns the name of a mechanism that the kernel lacks, or NULL. */
 const char *confinement_find_missing(void);

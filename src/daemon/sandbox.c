@@ -1,9 +1,8 @@
-/* Subprocess sandbox with resource limits (fork, setrlimit) and a deadlock
- * watchdog.
+/* Subprocess sandbox with resource limits (fork, setrlimit).
  *
- * The child is forked from a multithreaded parent and can deadlock on a mutex
- * held at fork time. It never waits for anything else, so the parent kills a
- * child whose CPU time stops advancing, and the caller retries. */
+ * A child that is forked from a multithreaded parent inherits the locks that
+ * other threads held, and nothing will release them. The kernel ends such a child
+ * as soon as it waits for one, and the caller retries. */
 #include "daemon/sandbox.h"
 
 #include <errno.h>
@@ -17,18 +16,13 @@
 #include <sys/resource.h>
 #include <sys/time.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/resource_limits.h"
 #include "base/timezone.h"
 #include "daemon/confinement.h"
 
-enum {
-	IDLE_MS = 1500, /* Time between two checks of the child's CPU time. */
-	IDLE_MAX = 3, /* Checks without progress that mean a deadlock. */
-	STATUS_EXEC_FAILED = 127, /* As in the shell and the dynamic linker. */
-};
+enum { STATUS_EXEC_FAILED = 127 }; /* As in the shell and the dynamic linker. */
 
 /* Sanitizers reserve too much address space for RLIMIT_AS to work. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -153,9 +147,7 @@ fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits,
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO,
 		    "cannot create the sandbox pipe: %s", strerror(errno));
-	*sandbox = (struct sandbox){ .fd = fds[0], .checked_ns = clock_mono_ns(),
-		.cpu_ns = -1 };
-	sandbox->pid = fork();
+	*sandbox = (struct sandbox){ .fd = fds[0], .pid = fork() };
 	if (sandbox->pid == 0) {
 		IGNORE_RESULT(dup2(input_fd, STDIN_FILENO));
 		MUST(dup2(fds[1], STDOUT_FILENO) >= 0);
@@ -179,8 +171,10 @@ sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn, void *data,
 {
 	enum err e = fork_child(sandbox, limits, STDIN_FILENO, diag);
 
-	if (e == OK && sandbox->pid == 0)
+	if (e == OK && sandbox->pid == 0) {
+		confine_forbid_lock_waits();
 		run_confined(fn, data, "/");
+	}
 	return e;
 }
 
@@ -202,61 +196,29 @@ sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
 	return e;
 }
 
-static int64_t
-get_cpu_time_ns(pid_t pid)
-{
-	struct timespec used;
-	clockid_t clock;
-
-	return clock_getcpuclockid(pid, &clock) != 0 ||
-	    clock_gettime(clock, &used) != 0 ? -1 :
-	    used.tv_sec * NS_PER_S + used.tv_nsec;
-}
-
 bool
-sandbox_is_running(struct sandbox *sandbox, unsigned ms)
+sandbox_is_running(const struct sandbox *sandbox)
 {
 	struct pollfd from = { .fd = sandbox->fd, .events = POLLIN };
-	int64_t now_ns, cpu_ns;
 
-	if (poll(&from, 1, (int)ms) > 0)
-		return false;
-	now_ns = clock_mono_ns();
-	if (now_ns < sandbox->checked_ns + IDLE_MS * NS_PER_MS)
-		return true;
-	cpu_ns = get_cpu_time_ns(sandbox->pid);
-	sandbox->n_idle_checks = cpu_ns == sandbox->cpu_ns ?
-	    sandbox->n_idle_checks + 1 :
-	    0;
-	sandbox->cpu_ns = cpu_ns;
-	sandbox->checked_ns = now_ns;
-	return sandbox->n_idle_checks < IDLE_MAX;
+	return poll(&from, 1, 0) <= 0;
 }
 
 enum sandbox_result
 sandbox_wait(struct sandbox *sandbox, struct buf *output)
 {
-	bool deadlocked = false;
-	ssize_t n = 0;
 	int status = 0;
+	ssize_t n;
 
 	do {
-		while (sandbox->n_idle_checks < IDLE_MAX &&
-		    sandbox_is_running(sandbox, IDLE_MS))
-			;
-		deadlocked = sandbox->n_idle_checks == IDLE_MAX;
-		if (deadlocked)
-			break;
 		buf_reserve(output, BUFSIZ);
 		n = read(sandbox->fd, output->data + output->len, BUFSIZ);
 		output->len += n > 0 ? (size_t)n : 0;
 	} while (n > 0 || (n < 0 && errno == EINTR));
-	if (deadlocked)
-		IGNORE_RESULT(kill(sandbox->pid, SIGKILL));
 	while (waitpid(sandbox->pid, &status, 0) < 0 && errno == EINTR)
 		;
 	close(sandbox->fd);
-	if (deadlocked)
+	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS)
 		return SANDBOX_DEADLOCKED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU)
 		return SANDBOX_CPU_EXCEEDED;

@@ -26,17 +26,15 @@ struct sandbox_limits {
 struct sandbox {
 	pid_t pid;
 	int fd;
-	/* Deadlock detection: the time of the last check, the child's CPU time
-	 * then, and the number of consecutive checks without progress. */
-	int64_t checked_ns, cpu_ns;
-	int n_idle_checks;
 };
 
-enum { SANDBOX_ATTEMPTS = 3 }; /* Attempts that callers make if the child deadlocks. */
+/* Calls of sandbox_fork() while the child deadlocks. Each costs only a fork. If a lock that the
+ * child needs is held a tenth of the time, all of them fail once in 10^8 runs. */
+enum { SANDBOX_ATTEMPTS = 8 };
 
 enum sandbox_result {
 	SANDBOX_DONE,
-	SANDBOX_DEADLOCKED, /* The child blocked on a lock held at fork time; retry. */
+	SANDBOX_DEADLOCKED, /* A forked child needed a lock held at fork time; retry. */
 	SANDBOX_CPU_EXCEEDED, /* The CPU limit was exceeded. */
 	SANDBOX_TIMED_OUT, /* The wall-clock limit was exceeded. */
 	SANDBOX_EXEC_FAILED, /* /proc/self/exe could not be started. */
@@ -57,11 +55,9 @@ void sandbox_serve(const char *name, sandbox_fn *fn);
  * policies that have passed validation. */
 MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn,
     void *data, const struct sandbox_limits *limits, struct diag *diag);
-/* Waits up to `ms` for output or exit. Returns true if the child is still
- * working, and false if it has output, has exited or is deadlocked. */
-bool sandbox_is_running(struct sandbox *sandbox, unsigned ms);
-/* Waits for the child to exit, appends its output, and releases the sandbox.
- * Kills a child that is deadlocked. */
+/* Returns false if the child has output or has exited. Does not block. */
+bool sandbox_is_running(const struct sandbox *sandbox);
+/* Waits for the child to exit, appends its output, and releases the sandbox. */
 enum sandbox_result sandbox_wait(struct sandbox *sandbox, struct buf *output);
 /* Allows the child `seconds` more CPU time from now. Call it in the child. */
 void sandbox_limit_cpu(unsigned seconds);

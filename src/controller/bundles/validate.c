@@ -361,8 +361,7 @@ parse_result(struct validation *validation, struct str output)
 	validation->breaks = output.p[RESULT_BREAKS] != 0;
 }
 
-/* Runs one sandbox. Returns false if it hung. */
-static bool
+static void
 run_sandbox(struct validation *validation, struct str input)
 {
 	const struct sandbox_limits limits = { .wall_ms = validation->all_ms,
@@ -374,7 +373,7 @@ run_sandbox(struct validation *validation, struct str input)
 
 	if (sandbox_exec(&sandbox, SANDBOX_NAME, input, &limits, &diag) != OK) {
 		validation_fail(validation, diag.code, "%s", diag.text);
-		return true;
+		return;
 	}
 	end = sandbox_wait(&sandbox, &output);
 	if (end == SANDBOX_CPU_EXCEEDED)
@@ -391,15 +390,14 @@ run_sandbox(struct validation *validation, struct str input)
 	else if (end == SANDBOX_EXEC_FAILED)
 		validation_fail(validation, ERR_IO, "cannot start the validation "
 		    "process: the controller must be able to execute /proc/self/exe");
-	else if (end == SANDBOX_CRASHED)
+	else if (end != SANDBOX_DONE)
 		validation_fail(validation, ERR_LIMIT,
 		    "the bundle needs more than %d MiB "
 		    "to compile and test",
 		    LIMIT_SANDBOX_BYTES >> 20);
-	else if (end == SANDBOX_DONE)
+	else
 		parse_result(validation, buf_str(&output));
 	buf_fini(&output);
-	return end != SANDBOX_DEADLOCKED;
 }
 
 void
@@ -409,16 +407,11 @@ validate_bundle(struct validation *validation, struct str archive,
 	const struct input_header header = { validation->now_ns,
 		validation->tests_ms, archive.len };
 	struct buf input = { 0 };
-	bool finished = false;
 
 	buf_add(&input, &header, sizeof(header));
 	buf_add_str(&input, archive);
 	if (value_defined(external))
 		value_to_msgpack(external, &input);
-	for (int i = 0; i < SANDBOX_ATTEMPTS && !finished; i++)
-		finished = run_sandbox(validation, buf_str(&input));
-	if (!finished)
-		validation_fail(validation, ERR_BUSY,
-		    "the validation process hung: push the bundle again");
+	run_sandbox(validation, buf_str(&input));
 	buf_fini(&input);
 }

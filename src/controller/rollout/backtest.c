@@ -356,7 +356,7 @@ start_sandbox(void *data)
 		    diag.text);
 }
 
-/* Collects the result of a process that has exited or hangs. */
+/* Collects the result of a process that has output or has exited. */
 static void
 collect_result(void *data)
 {
@@ -440,7 +440,7 @@ on_timer(void *data)
 	    backtester->rt->stopping)
 		return;
 	if (backtester->runs) {
-		if (!sandbox_is_running(&backtester->sandbox, 0))
+		if (!sandbox_is_running(&backtester->sandbox))
 			work = collect_result;
 	} else if (cluster_is_leader(replica_cluster(backtester->replica)) &&
 	    (backtester->job != NULL ||

@@ -1,5 +1,7 @@
 /* Tests what code that has taken over a sandbox process can reach. */
 #include <fcntl.h>
+#include <pthread.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -41,6 +43,15 @@ attack(void *data, struct buf *out)
 }
 
 static void
+require_confinement(void)
+{
+	if (confinement_find_missing() != NULL) {
+		print_message("skipped: the kernel lacks Landlock or seccomp\n");
+		skip();
+	}
+}
+
+static void
 expect_reachable(bool exec, const char *expected)
 {
 	char pid[16] = "";
@@ -48,10 +59,7 @@ expect_reachable(bool exec, const char *expected)
 	struct buf output = { 0 };
 	struct sandbox sandbox;
 
-	if (confinement_find_missing() != NULL) {
-		print_message("skipped: the kernel lacks Landlock or seccomp\n");
-		skip();
-	}
+	require_confinement();
 	snprintf(pid, sizeof(pid), "%d", getpid());
 	assert_int_equal(exec ? sandbox_exec(&sandbox, NAME, input, &limits, NULL) :
 	    sandbox_fork(&sandbox, attack, &input, &limits, NULL), OK);
@@ -74,12 +82,56 @@ forked_child_can_only_read(void **state)
 	expect_reachable(false, "memory environment read ");
 }
 
+static enum sandbox_result
+run_forked(sandbox_fn *fn, void *data)
+{
+	struct buf output = { 0 };
+	struct sandbox sandbox;
+	enum sandbox_result end;
+
+	assert_int_equal(sandbox_fork(&sandbox, fn, data, &limits, NULL), OK);
+	end = sandbox_wait(&sandbox, &output);
+	buf_fini(&output);
+	return end;
+}
+
+static void
+lock_mutex(void *mutex, struct buf *out)
+{
+	UNUSED(out);
+	pthread_mutex_lock(mutex);
+}
+
+static void
+spin(void *data, struct buf *out)
+{
+	UNUSED(data);
+	UNUSED(out);
+	for (;;)
+		sched_yield();
+}
+
+static void
+waiting_for_a_lock_is_a_deadlock(void **state)
+{
+	pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+
+	UNUSED(state);
+	require_confinement();
+	assert_int_equal(run_forked(lock_mutex, &mutex), SANDBOX_DONE);
+	pthread_mutex_lock(&mutex);
+	assert_int_equal(run_forked(lock_mutex, &mutex), SANDBOX_DEADLOCKED);
+	pthread_mutex_unlock(&mutex);
+	assert_int_equal(run_forked(spin, NULL), SANDBOX_DEADLOCKED);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(executed_child_reaches_nothing),
 		cmocka_unit_test(forked_child_can_only_read),
+		cmocka_unit_test(waiting_for_a_lock_is_a_deadlock),
 	};
 
 	sandbox_serve(NAME, attack);
