@@ -33,6 +33,10 @@ CRASH = re.compile(r"Sanitizer:|runtime error:|Assertion .* failed"
 THREAD_SYMBOLS = re.compile(
     r"pthread_create|uv_loop_init|uv_queue_work|MHD_start_daemon|nng_\w+_open")
 
+# The tests in these folders start daemons.
+DAEMON_TEST_FOLDERS = tuple(f"tests/{name}/" for name in (
+    "attack", "chaos", "clients", "kubernetes", "peers", "system"))
+
 # The unit tests that cannot run under qemu-user, with the reason.
 QEMU_SKIPS = {
     **{f"tests/unit/storage/raft/test_{name}": "qemu-user lacks the kernel AIO of libraft"
@@ -184,11 +188,16 @@ def can_start_threads(program):
     return nm.returncode != 0 or bool(THREAD_SYMBOLS.search(nm.stdout))
 
 
+def read_test_list(name):
+    """Returns {test: whether to run it} from the lines `run PATH` and `omit PATH`."""
+    with open(f"{HERE}/{name}", encoding="utf-8") as file:
+        return {line.split()[1].removesuffix(".c"): line.startswith("run ")
+                for line in file if line.startswith(("run ", "omit "))}
+
+
 def tsan_selection(options):
     """Returns (tests to run under TSan, make assignment that builds only them)."""
-    with open(f"{HERE}/tsan-tests", encoding="utf-8") as file:
-        listed = {line.split()[1].removesuffix(".c"): line.startswith("run ")
-                  for line in file if line.startswith(("run ", "omit "))}
+    listed = read_test_list("tsan-tests")
     programs = make_variable("gcc", "check_PROGRAMS")
     tests = []
     for test in make_variable("gcc", "TESTS"):
@@ -245,9 +254,12 @@ def build_asan(_options):
         "asan", ["--enable-asan", "--enable-ubsan", "CFLAGS=-O1 -g1"])
 
 
-def asan(_options):
-    """Run all tests and OPA's cases under ASan and UBSan."""
-    yield from run_tests("asan")
+def asan(options):
+    """Run the tests and OPA's cases under ASan and UBSan."""
+    listed = read_test_list("asan-tests")
+    tests = [test for test in make_variable("asan", "TESTS")
+             if options.long or listed.get(test, not test.startswith(DAEMON_TEST_FOLDERS))]
+    yield from run_tests("asan", tests, 3 * CPUS)
     yield from run_rego_cases("asan")
 
 
