@@ -432,6 +432,8 @@ finish_dry_run(const struct push *push)
 	request_done(request, with_findings(push, wire_object(request->arena,
 	    (struct wire_field[]){ { "valid", value_bool(true) },
 		{ "stored", value_bool(false) },
+		{ "needs_approval", must_hold(push) ? value_string(push->dry_run.reason) :
+		    VALUE_UNDEF },
 		{ "sha256", value_string_c(push->sha256) },
 		{ NULL, VALUE_UNDEF } })), 0);
 	return true;

@@ -310,7 +310,8 @@ MUST_CHECK enum err stop_add_to_object(struct store_txn *txn, struct arena *aren
 /* Starts or replaces a stop. Returns ERR_NOTFOUND for an unknown region, or ERR_LIMIT. */
 MUST_CHECK enum err stop_put(struct apply *a, struct str key, struct value override,
     struct value *ret);
-/* Ends a stop. Returns ERR_REFUSED if there is none with this key. */
+/* Ends a stop. If there is none with this key, returns ERR_NOTFOUND, or ERR_REFUSED while a
+ * wider one covers it. */
 MUST_CHECK enum err stop_end(struct apply *a, struct str key, struct value *ret);
 /* Ends the stops whose time is up. */
 MUST_CHECK enum err stops_expire(struct apply *a);

@@ -148,14 +148,21 @@ override_result(struct apply *a, struct str key, struct value *ret)
 	return e;
 }
 
-enum err
-override_refuse(struct apply *a, struct str key, const char *reason)
+/* Returns `code`, or ERR_REFUSED if a wider stop covers `key`. */
+static enum err
+refuse_as(struct apply *a, enum err code, struct str key, const char *reason)
 {
 	const char *covering;
 	enum err e = describe_covering(a, key, &covering);
 
-	return e != OK ? e : err_set(a->diag, ERR_REFUSED, "%s%s%s", reason,
-	    covering[0] == '\0' ? "" : "; ", covering);
+	return e != OK ? e : err_set(a->diag, covering[0] == '\0' ? code : ERR_REFUSED, "%s%s%s",
+	    reason, covering[0] == '\0' ? "" : "; ", covering);
+}
+
+enum err
+override_refuse(struct apply *a, struct str key, const char *reason)
+{
+	return refuse_as(a, ERR_REFUSED, key, reason);
 }
 
 static void
@@ -265,7 +272,7 @@ stop_end(struct apply *a, struct str key, struct value *ret)
 	enum err e = stop_remove(a, key);
 
 	if (e == ERR_NOTFOUND)
-		return override_refuse(a, key, arena_printf(a->arena, "there is no emergency "
+		return refuse_as(a, e, key, arena_printf(a->arena, "there is no emergency "
 		    "stop of %s (see `regent status`)", stop_scope_text(a->arena, key)));
 	return e == OK ? override_result(a, key, ret) : e;
 }
