@@ -355,6 +355,16 @@ def test_action_requires_role_and_note(backend, chromium):
                     "note": "incident 42"}
 
 
+def test_header_links_the_other_clusters(backend, chromium):
+    links = [{"name": "eu", "url": backend.url}, {"name": "<us>", "url": "https://us.example/"}]
+    backend.static_responses["whoami"] = {"roles": {}, "links": links}
+    chromium.open(backend.url)
+    chromium.wait_for_text("<us>")
+    assert chromium.run("[...document.querySelectorAll('#clusters a')].map(a => "
+                        "[a.textContent, a.getAttribute('href'), a.ariaCurrent])") == \
+        [["eu", backend.url, "page"], ["<us>", "https://us.example/", "false"]]
+
+
 @pytest.mark.parametrize("role, offered", [("operator", ["abort"]),
                                            ("author", ["approve", "promote", "abort"])])
 def test_rollout_actions_send_the_version_and_a_reason(backend, chromium, role, offered):

@@ -59,6 +59,7 @@ system_tests = \
 	tests/system/test_notifications.py \
 	tests/system/test_readme.py \
 	tests/system/test_reference.py \
+	tests/system/test_multi_cluster.py \
 	tests/system/test_rbac.py \
 	tests/system/test_admission.py \
 	tests/system/test_admin_commands.py

@@ -4,6 +4,7 @@
 #include "cli/client/client.h"
 #include "cli/admin/confirm.h"
 #include "cli/admin/manifests.h"
+#include "cli/admin/multi_cluster.h"
 #include "cli/rego/loader.h"
 #include "storage/state/state.h"
 
@@ -45,7 +46,8 @@ static const struct option apply_table[] = {
 struct apply_ctx {
 	const struct call *call;
 	const struct apply_options *options;
-	struct manifest_set objects;
+	const struct context *context;
+	struct manifest_set objects; /* those that `context` serves */
 	struct changes changes;
 	struct client *client;
 	size_t n_done; /* changes applied so far */
@@ -54,12 +56,10 @@ struct apply_ctx {
 /* -- Files ---------------------------------------------------------------- */
 
 static enum exit_code
-read_objects(struct apply_ctx *a)
+read_objects(const struct option_list *files, struct manifest_set *objects)
 {
-	struct manifest_set *objects = &a->objects;
-
-	for (size_t i = 0; i < a->options->files.n; i++)
-		manifests_add_path(objects, a->options->files.items[i]);
+	for (size_t i = 0; i < files->n; i++)
+		manifests_add_path(objects, files->items[i]);
 	if (objects->n_errors == 0)
 		return EXIT_OK;
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)
@@ -225,6 +225,29 @@ apply_changes(struct apply_ctx *a)
 
 /* -- Command -------------------------------------------------------------- */
 
+static bool
+is_served(const struct apply_ctx *a, struct str key)
+{
+	return context_check_region(a->context, multi_cluster_key_region(key), NULL) == OK;
+}
+
+/* Returns the rows of the context's regions. The cluster may have others, such as those
+ * of a second context, which --prune must not delete. */
+static struct value
+served_rows(const struct apply_ctx *a, struct value rows)
+{
+	VEC(struct value) served = { 0 };
+
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_target object;
+
+		row_target_read(rows.items[i], &object);
+		if (is_served(a, object.key))
+			avec_push(a->call->arena, &served, rows.items[i]);
+	}
+	return value_array(served.items, served.n);
+}
+
 static enum exit_code
 find_changes(struct apply_ctx *a)
 {
@@ -238,8 +261,27 @@ find_changes(struct apply_ctx *a)
 		code = client_list(client, a->call->arena, "circuit list", none,
 		    0, &circuits);
 	if (code == EXIT_OK)
-		changes_find(&a->objects, targets.all, circuits.all,
+		changes_find(&a->objects, served_rows(a, targets.all), served_rows(a, circuits.all),
 		    a->options->prune, &a->changes);
+	return code;
+}
+
+static enum exit_code
+apply_in_cluster(const struct call *call, const struct manifest_set *objects,
+    const struct context *context, bool *changed)
+{
+	struct apply_ctx a = { .call = call, .options = call->options, .context = context,
+		.objects = { .arena = objects->arena, .owner = objects->owner,
+		    .files = objects->files /* borrowed */ } };
+	enum exit_code code;
+
+	for (size_t i = 0; i < objects->list.n; i++)
+		if (is_served(&a, objects->list.items[i].key))
+			avec_push(call->arena, &a.objects.list, objects->list.items[i]);
+	code = find_changes(&a);
+	if (code == EXIT_OK)
+		code = apply_changes(&a);
+	*changed = a.n_done != 0;
 	return code;
 }
 
@@ -247,9 +289,7 @@ static enum exit_code
 run_apply(const struct call *call)
 {
 	const struct apply_options *options = call->options;
-	struct apply_ctx a = { .call = call,
-		.options = options,
-		.objects = { .arena = call->arena, .owner = options->name } };
+	struct manifest_set objects = { .arena = call->arena, .owner = options->name };
 	struct diag diag = { 0 };
 	enum exit_code code;
 
@@ -262,12 +302,10 @@ run_apply(const struct call *call)
 	    state_name_check(str_from_c(options->name), "--name", false,
 		&diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
-	code = read_objects(&a);
+	code = read_objects(&options->files, &objects);
 	if (code == EXIT_OK)
-		code = find_changes(&a);
-	if (code == EXIT_OK)
-		code = apply_changes(&a);
-	manifests_fini(&a.objects);
+		code = multi_cluster_apply(call, &objects, options->dry_run, apply_in_cluster);
+	manifests_fini(&objects);
 	return code;
 }
 
@@ -287,7 +325,8 @@ const struct command command_apply = {
 	    "stops at an edit that is held, unless --approve is set. --prune "
 	    "never deletes an object that was replaced without the --name "
 	    "label. Below a directory, hidden files, regentd.yaml, regent-agent.yaml "
-	    "and directories with a .manifest are skipped.",
+	    "and directories with a .manifest are skipped. If contexts list regions, each "
+	    "object goes to the cluster of its region; see regent help multi-region.",
 	.options = apply_table,
 	/* Setup scripts run this command right after they start the controller. */
 	.defaults = &(const struct apply_options){ .client.startup_ns = 3 * NS_PER_S },

@@ -5,12 +5,14 @@
 #include <sys/file.h>
 
 #include "cli/client/client.h"
+#include "storage/state/state.h"
 
 /* -- Commands ------------------------------------------------------------- */
 
 struct context_options {
 	struct client_options client;
 	const char *token_command;
+	struct option_list regions;
 };
 
 struct context_edit {
@@ -91,6 +93,17 @@ edit_find(const struct call *call, struct context_edit *edit,
 	    "context %s not found", call->args[0]);
 }
 
+/* Returns the items with commas between them, or VALUE_UNDEF if there are none. */
+static struct value
+join(struct arena *arena, const char *const *items, size_t n)
+{
+	const char *text = n == 0 ? NULL : items[0];
+
+	for (size_t i = 1; i < n; i++)
+		text = arena_printf(arena, "%s,%s", text, items[i]);
+	return wire_text_c(text);
+}
+
 static enum exit_code
 run_list(const struct call *call)
 {
@@ -99,6 +112,7 @@ run_list(const struct call *call)
 		{ "CONTEXT", "context", false },
 		{ "ENDPOINT", "at", false },
 		{ "PKI", "pki", false },
+		{ "REGIONS", "regions", false },
 		{ NULL, NULL, false },
 	};
 	struct context_edit *all = arena_zalloc(call->arena, sizeof(*all));
@@ -111,20 +125,16 @@ run_list(const struct call *call)
 	rows = arena_array(call->arena, contexts->n, sizeof(*rows));
 	for (size_t i = 0; i < contexts->n; i++) {
 		const struct context *c = &contexts->items[i];
-		struct buf at = { 0 };
 
-		for (size_t k = 0; k < c->n_servers; k++)
-			buf_printf(&at, "%s%s", k == 0 ? "" : ",",
-			    c->servers[k]);
 		rows[i] = wire_object(call->arena, (struct wire_field[]){
 		    { "current", value_bool(contexts->current != NULL &&
 			strcmp(contexts->current, c->name) == 0) },
 		    { "context", value_string_c(c->name) },
-		    { "at", value_string_c(c->socket != NULL ? c->socket :
-			arena_strdup(call->arena, buf_cstr(&at))) },
+		    { "at", c->socket != NULL ? value_string_c(c->socket) :
+			join(call->arena, c->servers, c->n_servers) },
 		    { "pki", wire_text_c(c->pki) },
+		    { "regions", join(call->arena, c->regions, c->n_regions) },
 		    { NULL, VALUE_UNDEF } });
-		buf_fini(&at);
 	}
 	show_rows(call->options, value_array(rows, contexts->n), columns);
 	return EXIT_OK;
@@ -167,6 +177,31 @@ absolute_path(const struct call *call, const char *path)
 	return result;
 }
 
+/* Replaces the context's regions if --regions is given, and writes the file. */
+static enum exit_code
+commit_regions(const struct call *call, struct context_edit *edit, struct context *context)
+{
+	const struct context_options *own = call->options;
+	const struct context *owner;
+	struct diag diag = { 0 };
+
+	if (own->regions.n > STATE_REGIONS_MAX)
+		return command_usage(call->command, "too many regions (at most %d)",
+		    STATE_REGIONS_MAX);
+	if (own->regions.given) {
+		context->regions = own->regions.items;
+		context->n_regions = own->regions.n;
+	}
+	for (size_t i = 0; i < own->regions.n; i++) {
+		struct str region = str_from_c(own->regions.items[i]);
+
+		if (name_check(NAME_ID, region, "region", &diag) != OK ||
+		    contexts_route(&edit->contexts, region, &owner, &diag) != OK)
+			return client_error_diag(EXIT_USAGE, &diag);
+	}
+	return edit_commit(edit);
+}
+
 static enum exit_code
 run_set(const struct call *call)
 {
@@ -182,6 +217,11 @@ run_set(const struct call *call)
 		return code;
 	if (contexts_check_name(str_from_c(call->args[0]), &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
+	context = contexts_find(contexts, call->args[0]);
+	if (context != NULL && own->regions.given && options->socket == NULL &&
+	    options->servers.n == 0 && options->pki == NULL && options->token_file == NULL &&
+	    own->token_command == NULL)
+		return commit_regions(call, edit, context);
 	if ((options->socket != NULL) == (options->servers.n != 0))
 		return command_usage(call->command,
 		    "exactly one of --server and --socket is required");
@@ -194,7 +234,6 @@ run_set(const struct call *call)
 	if (options->servers.n > CONTEXT_SERVERS_MAX)
 		return command_usage(call->command, "too many servers (at most %d)",
 		    CONTEXT_SERVERS_MAX);
-	context = contexts_find(contexts, call->args[0]);
 	if (context == NULL && contexts->n == CONTEXTS_MAX)
 		return client_error(EXIT_REFUSED, "too many contexts (at "
 		    "most %d)",
@@ -212,8 +251,11 @@ run_set(const struct call *call)
 		    options->token_file[0] == '/' ? options->token_file :
 		    absolute_path(call, options->token_file),
 		.token_command = own->token_command,
+		/* A new address or token must not silently end the routing. */
+		.regions = context->regions,
+		.n_regions = context->n_regions,
 	};
-	return edit_commit(edit);
+	return commit_regions(call, edit, context);
 }
 
 static enum exit_code
@@ -240,6 +282,9 @@ static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT,
 	{ "token-command", 0, OPTION_TEXT,
 	    offsetof(struct context_options, token_command), "COMMAND",
 	    "Run this shell command to get an OIDC token", NULL },
+	{ "regions", 0, OPTION_COMMA_LIST, offsetof(struct context_options, regions), "LIST",
+	    "Send the commands for these regions to this cluster; they stay unless you "
+	    "give another list, which may be empty", NULL },
 	{ 0 } };
 
 #define CONTEXT(ident, word, arguments_, n, summary_, about_, table) \
@@ -267,9 +312,8 @@ CONTEXT(set, "set", "NAME", 1, "Create or update a context",
     "A context is a name for a cluster's connection settings: either --server "
     "with --pki-dir, --server kubernetes://NAMESPACE, or --socket. "
     "This command does not contact the cluster. "
-    "With --context all, status, cluster status and the list commands query "
-    "every context in turn and continue if one is unreachable. bundle push "
-    "and bundle rollback run in every cluster that has the region, stop at "
-    "the first failure, and report which clusters were changed.",
+    "If contexts list --regions, each command goes to the cluster of its region, and "
+    "status, lists, apply, and changes of all regions go to several. "
+    "See regent help multi-region.",
     set_table);
 CONTEXT(delete, "delete", "NAME", 1, "Delete a context", NULL, NULL);

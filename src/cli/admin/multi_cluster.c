@@ -1,91 +1,200 @@
-/* Multi-cluster fan-out: runs one command in every configured context.
+/* Multi-cluster fan-out: finds the region that a command addresses, and runs a command
+ * without one in each cluster in turn. context_file.h maps regions to contexts.
  *
- * A read goes to each cluster in turn and continues if one is unreachable. A
- * write goes to each cluster that has the region and stops at the first
- * failure, which limits the blast radius of a bad change. Nothing is undone
- * automatically; the output lists the clusters that were changed.
+ * An unavailable cluster never keeps a command from the others, except for a rollback. A
+ * bundle or a manifest goes no further once a cluster rejects it, which limits the blast
+ * radius of a bad change. Nothing is undone automatically; the output lists the clusters
+ * that were changed, and the command can be repeated.
  *
  * A rollback requires the same active bundle in all clusters. Otherwise a
  * repeated rollback, or one after a partial push, would deactivate good
  * bundles. */
 #include "cli/admin/multi_cluster.h"
 
-#include "cli/client/client.h"
 #include "cli/admin/resource.h"
+#include "cli/client/client.h"
+#include "cli/client/key_match.h"
 
-/* Commands that support --context all. All others reject it. */
-static const struct {
-	const struct command *command;
-	bool is_write; /* the command modifies a region */
-} table[] = {
-	{ &command_status, false },
-	{ &command_cluster_status, false },
-	{ &command_region_list, false },
-	{ &command_bundle_list, false },
-	{ &command_target_list, false },
-	{ &command_circuit_list, false },
-	{ &command_data_list, false },
-	{ &command_agent_list, false },
-	{ &command_signing_key_list, false },
-	{ &command_role_list, false },
-	{ &command_audit_list, false },
-	{ &command_bundle_push, true },
-	{ &command_bundle_rollback, true },
+enum kind {
+	READ,
+	GRADUAL, /* a change that stops at the first rejection */
+	SET, /* a change that is tried in every cluster */
+	UNSET, /* as SET, and a cluster may have nothing to remove */
 };
 
-enum state { SKIPPED, PENDING, DONE, UNKNOWN };
+/* Commands that can run in several clusters. The writes use struct resource_options. */
+static const struct {
+	const struct command *command;
+	enum kind kind;
+} table[] = {
+	{ &command_status, READ },
+	{ &command_cluster_status, READ },
+	{ &command_region_list, READ },
+	{ &command_bundle_list, READ },
+	{ &command_bundle_source_list, READ },
+	{ &command_rollout_status, READ },
+	{ &command_target_list, READ },
+	{ &command_circuit_list, READ },
+	{ &command_data_list, READ },
+	{ &command_agent_list, READ },
+	{ &command_signing_key_list, READ },
+	{ &command_role_list, READ },
+	{ &command_audit_list, READ },
+	{ &command_bundle_push, GRADUAL },
+	{ &command_bundle_rollback, GRADUAL },
+	{ &command_target_pause, SET },
+	{ &command_target_resume, UNSET },
+	{ &command_circuit_force, SET },
+	{ &command_circuit_release, UNSET },
+	{ &command_role_grant, SET },
+	{ &command_role_revoke, UNSET },
+};
+
+enum state { DONE, PARTIAL, UNKNOWN, ABSENT, PENDING, SKIPPED };
+
+static const char *const outcomes[SKIPPED] = {
+	[DONE] = "applied",
+	[PARTIAL] = "partly applied",
+	[UNKNOWN] = "possibly applied",
+	[ABSENT] = "not found",
+	[PENDING] = "not applied",
+};
 
 struct cluster {
 	const char *context;
-	/* Cluster ID, set once the cluster has returned its regions. */
+	/* Cluster ID, set once the cluster has responded. */
 	struct str id;
 	enum state state;
+	bool is_down; /* it has already failed, and is not tried again */
 };
 
 struct fanout {
 	const struct call *call;
-	struct cluster clusters[CONTEXTS_MAX];
+	enum kind kind;
+	struct contexts contexts;
+	struct cluster clusters[CONTEXTS_MAX]; /* one for each context */
 	size_t n;
-	enum exit_code code; /* exit code of the first failure */
+	const struct manifest_set *objects; /* for apply */
+	multi_cluster_apply_fn *apply; /* NULL for other commands */
+	enum exit_code code;
 	bool printed; /* a header was printed */
 	VEC(struct value) results; /* collected results, with --json */
 };
 
+/* Keeps the first failure. EXIT_FAILED only reports a problem or a difference, and must not
+ * hide that a cluster gave no result. */
 static void
 record_failure(struct fanout *fanout, enum exit_code code)
 {
-	if (fanout->code == EXIT_OK)
+	if (code != EXIT_OK && (fanout->code == EXIT_OK || fanout->code == EXIT_FAILED))
 		fanout->code = code;
 }
 
-static enum exit_code
-clusters_read(struct fanout *fanout)
+static bool
+is_unavailable(enum exit_code code)
 {
-	struct arena *arena = fanout->call->arena;
-	struct contexts *contexts = arena_zalloc(arena, sizeof(*contexts));
-	const char *file = contexts_file(arena);
+	return code == EXIT_UNREACHABLE || code == EXIT_NOLEADER || code == EXIT_BUSY ||
+	    code == EXIT_UNKNOWN;
+}
+
+/* Selects the contexts of --context all, or those that list regions if there are several
+ * and the user has selected nothing. Otherwise leaves `n` at 0. */
+static enum exit_code
+fanout_new(const struct call *call, enum kind kind, struct fanout **ret)
+{
+	const struct context flags = client_flags(call->options);
+	struct fanout *fanout = arena_zalloc(call->arena, sizeof(*fanout));
+	const char *file = contexts_file(call->arena);
+	bool all = contexts_selects_all(&flags);
 	struct diag diag = { 0 };
 
-	if (file != NULL && contexts_read(arena, file, contexts, &diag) != OK)
+	fanout->call = call;
+	fanout->kind = kind;
+	*ret = fanout;
+	if (!all && (!contexts_selects_none(&flags) || flags.region != NULL))
+		return EXIT_OK;
+	if (file != NULL && contexts_read(call->arena, file, &fanout->contexts, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
-	for (size_t i = 0; i < contexts->n; i++)
-		fanout->clusters[fanout->n++] = (struct cluster){
-		    .context = contexts->items[i].name, .state = PENDING };
+	if (!all && contexts_count_routed(&fanout->contexts) < 2)
+		return EXIT_OK;
+	for (; fanout->n < fanout->contexts.n; fanout->n++) {
+		const struct context *c = &fanout->contexts.items[fanout->n];
+		bool selected = c->n_regions == 0 ? all :
+		    flags.region == NULL || context_lists(c, str_from_c(flags.region));
+
+		fanout->clusters[fanout->n] = (struct cluster){ .context = c->name,
+			.state = selected ? PENDING : SKIPPED };
+	}
 	return fanout->n != 0 ? EXIT_OK : client_error(EXIT_USAGE,
 	    "no contexts are configured; see regent context set");
+}
+
+static size_t
+count(const struct fanout *fanout, enum state state)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < fanout->n; i++)
+		n += fanout->clusters[i].state == state;
+	return n;
+}
+
+static struct client_options *
+options_copy(const struct call *call)
+{
+	struct client_options *options = arena_zalloc(call->arena, call->command->options_size);
+
+	return memcpy(options, call->options, call->command->options_size);
 }
 
 /* Returns a copy of the command's options that selects `cluster`. */
 static struct client_options *
 options_for(const struct fanout *fanout, const struct cluster *cluster)
 {
-	const struct call *call = fanout->call;
-	struct client_options *options = arena_zalloc(call->arena,
-	    call->command->options_size);
+	struct client_options *options = options_copy(fanout->call);
 
-	memcpy(options, call->options, call->command->options_size);
 	options->context = cluster->context;
+	options->is_routed = fanout->n > 1;
 	return options;
+}
+
+/* -- The region of a command ---------------------------------------------- */
+
+struct str
+multi_cluster_key_region(struct str key)
+{
+	ptrdiff_t slash = str_find(key, STR("/"), 0);
+
+	return slash < 0 ? key : str_from(key.p, (size_t)slash);
+}
+
+/* Returns the value of the command's text flag `name`, or NULL. */
+static const char *
+flag_text(const struct call *call, const char *name)
+{
+	const struct option *option = options_find(call->command->options, name);
+
+	return option == NULL || option->kind != OPTION_TEXT ? NULL :
+	    *(const char *const *)(const void *)((const char *)call->options + option->at);
+}
+
+/* Returns the region that the command names, or NULL if it names none or all. */
+static const char *
+find_region(const struct call *call)
+{
+	const char *usage = call->command->arguments, *text = flag_text(call, "region");
+	const char *key = resource_has_key(call) ? call->args[0] : flag_text(call, "target");
+	struct str region;
+
+	if (key != NULL && key_is_complete(key))
+		text = key;
+	else if (strncmp(usage, "REGION", 6) == 0 ||
+	    (strcmp(usage, "AGENT") == 0 && strchr(call->args[0], '/') != NULL))
+		text = call->args[0];
+	if (text == NULL)
+		return NULL;
+	region = multi_cluster_key_region(str_from_c(text));
+	return str_eq_c(region, "*") ? NULL : arena_strndup(call->arena, region.p, region.len);
 }
 
 /* -- Cluster selection ---------------------------------------------------- */
@@ -129,12 +238,27 @@ is_duplicate(const struct fanout *fanout, const struct cluster *cluster)
 	FIELD(sha256, STR, REQUIRED, "hash of the archive")
 WIRE_STRUCT(active, ACTIVE)
 
+/* Reads the bundle that the region uses in `cluster`. */
+static enum exit_code
+active_get(const struct fanout *fanout, const struct cluster *cluster, const char *region,
+    struct active *ret)
+{
+	struct arena *arena = fanout->call->arena;
+	struct value result;
+	enum exit_code code = client_call(options_for(fanout, cluster), arena, "bundle show",
+	    wire_object(arena, (const struct wire_field[]){
+		{ "region", value_string_c(region) }, { NULL } }), STR(""), &result);
+
+	if (code == EXIT_OK)
+		active_read(result, ret);
+	return code;
+}
+
 /* Checks that all selected clusters have the same active bundle. Skips clusters
  * where the region uses the default bundle. */
 static enum exit_code
 clusters_compare(struct fanout *fanout, const char *region)
 {
-	struct arena *arena = fanout->call->arena;
 	const struct cluster *first = NULL;
 	struct str sha256 = STR("");
 
@@ -145,21 +269,15 @@ clusters_compare(struct fanout *fanout, const char *region)
 	for (size_t i = 0; i < fanout->n; i++) {
 		struct cluster *cluster = &fanout->clusters[i];
 		struct active active;
-		struct value results;
 		enum exit_code code;
 
 		if (cluster->state != PENDING)
 			continue;
 		client_set_error_prefix(cluster->context);
-		code = client_call(options_for(fanout, cluster), arena,
-		    "bundle show", wire_object(arena,
-		    (const struct wire_field[]){
-		    { "region", value_string_c(region) }, { NULL } }),
-		    STR(""), &results);
+		code = active_get(fanout, cluster, region, &active);
 		client_set_error_prefix(NULL);
 		if (code != EXIT_OK)
 			return code;
-		active_read(results, &active);
 		if (!str_eq_c(active.region, region)) {
 			cluster->state = SKIPPED;
 		} else if (first == NULL) {
@@ -176,19 +294,80 @@ clusters_compare(struct fanout *fanout, const char *region)
 	    "no cluster has a bundle of its own for region %s", region);
 }
 
+#define CHECKED(FIELD) \
+	FIELD(sha256, STR, REQUIRED, "hash of the archive") \
+	FIELD(needs_approval, STR, OPTIONAL, "why the push would be held")
+WIRE_STRUCT(checked, CHECKED)
+
+/* Runs the push as a dry run. Marks the cluster as done if the bundle is already active,
+ * because a rollback would otherwise return to an identical version. */
 static enum exit_code
-clusters_choose(struct fanout *fanout)
+push_check(const struct fanout *fanout, struct cluster *cluster)
 {
-	const char *region;
-	enum exit_code code = resource_region(fanout->call, &region);
+	struct resource_options *options = (void *)options_for(fanout, cluster);
+	struct call call = *fanout->call;
+	struct value result = VALUE_UNDEF;
+	struct buf ignored = { 0 };
+	struct checked checked;
+	struct active active;
+	enum exit_code code;
+
+	options->confirm.dry_run = options->client.json = true;
+	options->client.json_out = &result;
+	call.options = options;
+	code = call.command->run(&call);
+	if (code != EXIT_OK || options->no_activate)
+		return code;
+	checked_read(result, &checked);
+	client_capture_errors(&ignored); /* The region may have no bundle yet. */
+	if (active_get(fanout, cluster, options->region, &active) == EXIT_OK &&
+	    str_eq_c(active.region, options->region) && str_eq(active.sha256, checked.sha256))
+		cluster->state = DONE;
+	client_capture_errors(NULL);
+	buf_fini(&ignored);
+	if (cluster->state == DONE)
+		return client_error(EXIT_OK, "this bundle is already active");
+	return checked.needs_approval.len == 0 ? EXIT_OK : client_error(EXIT_REFUSED,
+	    "the bundle is held: " STR_FMT "; to activate it anyway, pass --approve REASON",
+	    STR_ARG(checked.needs_approval));
+}
+
+/* Checks that each available cluster would accept the bundle, before any stores it. */
+static enum exit_code
+clusters_check_push(struct fanout *fanout)
+{
+	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
+		enum exit_code code;
+
+		if (c->state != PENDING || c->is_down)
+			continue;
+		client_set_error_prefix(c->context);
+		code = push_check(fanout, c);
+		client_set_error_prefix(NULL);
+		if (code != EXIT_OK && !is_unavailable(code))
+			return client_error(code, "aborted; no cluster was changed");
+		c->is_down = code != EXIT_OK;
+		record_failure(fanout, code);
+	}
+	return EXIT_OK;
+}
+
+/* Selects the clusters of a bundle push or rollback, and checks them. */
+static enum exit_code
+clusters_choose(struct fanout *fanout, const char *region)
+{
+	const struct resource_options *options = fanout->call->options;
 	bool found = false;
 
-	if (code != EXIT_OK)
-		return code;
+	if (region == NULL)
+		return command_usage(fanout->call->command, "--region is required");
 	for (size_t i = 0; i < fanout->n; i++) {
 		struct cluster *cluster = &fanout->clusters[i];
 		struct client_rows rows;
+		enum exit_code code;
 
+		if (cluster->state != PENDING)
+			continue;
 		client_set_error_prefix(cluster->context);
 		code = client_list(options_for(fanout, cluster),
 		    fanout->call->arena, "region list",
@@ -196,6 +375,7 @@ clusters_choose(struct fanout *fanout)
 		client_set_error_prefix(NULL);
 		if (code != EXIT_OK) {
 			record_failure(fanout, code);
+			cluster->is_down = true;
 			continue;
 		}
 		cluster->id = rows.cluster;
@@ -208,8 +388,12 @@ clusters_choose(struct fanout *fanout)
 		return client_error(fanout->code != EXIT_OK ? fanout->code :
 		    EXIT_NOTFOUND, "no reachable cluster has region %s; use "
 		    "--context NAME to create it in one", region);
-	return fanout->call->command == &command_bundle_rollback ?
-	    clusters_compare(fanout, region) : EXIT_OK;
+	if (fanout->call->command == &command_bundle_rollback)
+		return clusters_compare(fanout, region);
+	if (!options->confirm.dry_run)
+		return fanout->n > 1 ? clusters_check_push(fanout) : EXIT_OK;
+	fanout->kind = READ;
+	return EXIT_OK;
 }
 
 /* -- Execution ------------------------------------------------------------ */
@@ -232,8 +416,38 @@ collect_json(struct fanout *fanout, const struct cluster *cluster,
 	}
 }
 
+/* Runs the command and records its outcome. A write connects first, so that a cluster
+ * that is down is not reported as possibly changed. */
 static enum exit_code
-run_for(struct fanout *fanout, const struct cluster *cluster)
+run_in(const struct fanout *fanout, struct cluster *cluster, const struct call *call)
+{
+	struct client *client = NULL;
+	bool changed = false;
+	enum exit_code code = fanout->kind == READ ? EXIT_OK :
+	    client_open(call->options, call->arena, &client);
+
+	client_close(client);
+	if (code != EXIT_OK) {
+		cluster->is_down = true;
+		return code;
+	}
+	code = fanout->apply == NULL ? call->command->run(call) : fanout->apply(call,
+	    fanout->objects, &fanout->contexts.items[cluster - fanout->clusters], &changed);
+	if (code == EXIT_OK)
+		cluster->state = DONE;
+	/* A rollout that --wait has followed to a bad end has stored the bundle. */
+	else if (changed || code == EXIT_WORSE || code == EXIT_INCONCLUSIVE || code == EXIT_ABORTED)
+		cluster->state = PARTIAL;
+	/* The connection may have failed after the request was sent. */
+	else if (code == EXIT_UNKNOWN || code == EXIT_UNREACHABLE)
+		cluster->state = UNKNOWN;
+	else if (code == EXIT_NOTFOUND && fanout->kind == UNSET)
+		cluster->state = ABSENT;
+	return cluster->state == ABSENT ? EXIT_OK : code;
+}
+
+static enum exit_code
+run_for(struct fanout *fanout, struct cluster *cluster)
 {
 	struct client_options *options = options_for(fanout, cluster);
 	struct call call = *fanout->call;
@@ -251,96 +465,144 @@ run_for(struct fanout *fanout, const struct cluster *cluster)
 	buf_fini(&header);
 	call.options = options;
 	client_set_error_prefix(cluster->context);
-	code = call.command->run(&call);
+	code = run_in(fanout, cluster, &call);
 	client_set_error_prefix(NULL);
 	collect_json(fanout, cluster, results);
 	return code;
 }
 
-/* Runs the command in each pending cluster. A write stops at the first failure. */
-static void
-run_each(struct fanout *fanout, bool is_write)
-{
-	for (size_t i = 0; i < fanout->n; i++) {
-		struct cluster *cluster = &fanout->clusters[i];
-		enum exit_code code;
-
-		if (cluster->state != PENDING || (is_write && cluster->id.len == 0))
-			continue;
-		code = run_for(fanout, cluster);
-		if (code == EXIT_OK)
-			cluster->state = DONE;
-		/* The connection may have failed after the request was sent. */
-		else if (code == EXIT_UNKNOWN || code == EXIT_UNREACHABLE)
-			cluster->state = UNKNOWN;
-		if (code != EXIT_OK)
-			record_failure(fanout, code);
-		if (code != EXIT_OK && is_write)
-			break;
-	}
-}
-
-/* Reports which clusters were changed. Returns EXIT_FAILED after a partial
- * change, because the failing cluster's exit code may imply that nothing was
- * changed. */
+/* Reports which clusters were changed, on standard error and in the JSON results. Returns
+ * EXIT_FAILED after a partial change, because the failing cluster's exit code may imply
+ * that nothing was changed. */
 static enum exit_code
-print_outcome(const struct fanout *fanout)
+print_outcome(struct fanout *fanout)
 {
-	static const struct {
-		enum state state;
-		const char *text;
-	} parts[] = {
-		{ DONE, "applied in" },
-		{ UNKNOWN, "possibly applied in" },
-		{ PENDING, "not applied in" },
-	};
 	enum exit_code code = fanout->code;
 	struct buf out = { 0 };
 
-	for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+	for (enum state state = DONE; state < SKIPPED; state++) {
 		bool first = true;
 
 		for (size_t k = 0; k < fanout->n; k++) {
-			if (fanout->clusters[k].state != parts[i].state)
+			if (fanout->clusters[k].state != state)
 				continue;
 			if (first)
-				buf_printf(&out, "%s%s",
-				    out.len == 0 ? "" : "; ", parts[i].text);
+				buf_printf(&out, "%s%s in", out.len == 0 ? "" : "; ",
+				    outcomes[state]);
 			buf_printf(&out, "%s %s", first ? "" : ",",
 			    fanout->clusters[k].context);
+			collect_json(fanout, &fanout->clusters[k], wire_object(fanout->call->arena,
+			    (const struct wire_field[]){
+				{ "outcome", value_string_c(outcomes[state]) }, { NULL } }));
 			first = false;
-			if (parts[i].state == DONE)
-				code = EXIT_FAILED;
 		}
 	}
+	if (count(fanout, DONE) != 0 || (count(fanout, PARTIAL) != 0 && code >= EXIT_USAGE))
+		code = EXIT_FAILED;
+	else if (count(fanout, UNKNOWN) != 0)
+		code = EXIT_UNKNOWN;
 	code = client_error(code, "%s", buf_cstr(&out));
 	buf_fini(&out);
 	return code;
 }
 
+/* Runs the command in each pending cluster, and prints the results. */
+static enum exit_code
+run_each(struct fanout *fanout)
+{
+	const struct client_options *options = fanout->call->options;
+	enum exit_code code;
+
+	if (count(fanout, SKIPPED) == fanout->n)
+		return client_error(EXIT_USAGE, "no context lists the command's region; see "
+		    "regent context list");
+	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
+		if (c->state != PENDING || c->is_down)
+			continue;
+		code = run_for(fanout, c);
+		record_failure(fanout, code);
+		if (fanout->kind == GRADUAL && code != EXIT_OK && !c->is_down &&
+		    !is_unavailable(code))
+			break;
+	}
+	code = fanout->code;
+	if (code != EXIT_OK && fanout->kind != READ)
+		code = print_outcome(fanout);
+	else if (fanout->kind == UNSET && count(fanout, DONE) == 0)
+		code = EXIT_NOTFOUND;
+	if (options->json)
+		show_value(options, value_array(fanout->results.items, fanout->results.n));
+	return code;
+}
+
+enum exit_code
+multi_cluster_apply(const struct call *call, const struct manifest_set *objects, bool dry_run,
+    multi_cluster_apply_fn *fn)
+{
+	const struct context flags = client_flags(call->options);
+	struct diag diag = { 0 };
+	struct context only;
+	struct fanout *fanout;
+	bool changed;
+	enum exit_code code = fanout_new(call, dry_run ? READ : GRADUAL, &fanout);
+
+	if (code != EXIT_OK)
+		return code;
+	if (objects->list.n == 0)
+		fanout->n = 0; /* Only an explicit context may be emptied by --prune. */
+	if (fanout->n == 0 && contexts_resolve(call->arena, &flags, &only, &diag) != OK)
+		return client_error_diag(EXIT_USAGE, &diag);
+	for (size_t i = 0; i < fanout->n; i++)
+		fanout->clusters[i].state = SKIPPED;
+	for (size_t i = 0; i < objects->list.n; i++) {
+		const struct manifest_object *object = &objects->list.items[i];
+		struct str region = multi_cluster_key_region(object->key);
+		const struct context *owner = NULL;
+
+		if ((fanout->n == 0 ? context_check_region(&only, region, &diag) :
+		    contexts_route(&fanout->contexts, region, &owner, &diag)) != OK)
+			return client_error(EXIT_USAGE, "%s: " STR_FMT ": %s; nothing was changed",
+			    object->file, STR_ARG(object->key), diag.text);
+		if (owner != NULL)
+			fanout->clusters[owner - fanout->contexts.items].state = PENDING;
+	}
+	fanout->objects = objects;
+	fanout->apply = fn;
+	return fanout->n == 0 ? fn(call, objects, &only, &changed) : run_each(fanout);
+}
+
+static enum exit_code
+run_in_several(const struct call *call, enum kind kind)
+{
+	const struct resource_options *write = kind == READ ? NULL : call->options;
+	struct fanout *fanout;
+	enum exit_code code = fanout_new(call, kind, &fanout);
+
+	if (code != EXIT_OK)
+		return code;
+	if (fanout->n == 0)
+		return call->command->run(call);
+	if (write != NULL && (write->version != 0 || write->if_revision != UINT64_MAX))
+		return command_usage(call->command, "--version and --if-revision apply to one "
+		    "cluster; select it with --context NAME");
+	if (kind == GRADUAL)
+		code = clusters_choose(fanout, write->region);
+	return code == EXIT_OK ? run_each(fanout) : code;
+}
+
 enum exit_code
 multi_cluster_run(const struct call *call)
 {
-	struct fanout *fanout;
-	enum exit_code code;
-	size_t i = 0;
+	struct client_options *options;
+	struct call routed = *call;
 
-	while (i < ARRAY_LEN(table) && table[i].command != call->command)
-		i++;
-	if (i == ARRAY_LEN(table) || !client_is_all_contexts(call->options))
+	/* The flag comes with CLIENT_OPTIONS, so the options start with client_options. */
+	if (options_find(call->command->options, "context") == NULL)
 		return call->command->run(call);
-	fanout = arena_zalloc(call->arena, sizeof(*fanout));
-	fanout->call = call;
-	code = clusters_read(fanout);
-	if (code == EXIT_OK && table[i].is_write)
-		code = clusters_choose(fanout);
-	if (code != EXIT_OK)
-		return code;
-	run_each(fanout, table[i].is_write);
-	if (((const struct client_options *)call->options)->json)
-		show_value(call->options,
-		    value_array(fanout->results.items, fanout->results.n));
-	return fanout->code != EXIT_OK && table[i].is_write ?
-	    print_outcome(fanout) :
-	    fanout->code;
+	routed.options = options = options_copy(call);
+	options->region = find_region(call);
+	for (size_t i = 0; i < ARRAY_LEN(table); i++)
+		if (table[i].command == call->command && !resource_has_key(call))
+			return run_in_several(&routed, table[i].kind);
+	return call->command->run(&routed);
 }

@@ -99,8 +99,8 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	return wire_object(call->arena, fields);
 }
 
-static bool
-has_key(const struct call *call)
+bool
+resource_has_key(const struct call *call)
 {
 	const char *arguments = call->command->arguments;
 
@@ -113,7 +113,7 @@ has_key(const struct call *call)
 static bool
 accepts_key_suffix(const struct call *call)
 {
-	return has_key(call) && strstr(call->command->name, " put") == NULL &&
+	return resource_has_key(call) && strstr(call->command->name, " put") == NULL &&
 	    strstr(call->command->name, " delete") == NULL;
 }
 
@@ -137,7 +137,7 @@ resource_call(const struct call *call, const char *cmd,
 		    STR(""), ret);
 	/* Suggest keys only if the key can be the cause. A rejected request
 	 * with a complete key failed for another reason. */
-	if (has_key(call) && strstr(call->command->name, " put") == NULL &&
+	if (resource_has_key(call) && strstr(call->command->name, " put") == NULL &&
 	    (code == EXIT_NOTFOUND ||
 		(code == EXIT_REFUSED && !key_is_complete(key))))
 		key_print_suggestions(&options->client, call->arena, call->args[0],
@@ -190,10 +190,10 @@ resource_override(const struct call *call, enum row_object kind, struct value st
 	struct buf key = { 0 };
 	enum exit_code code;
 
-	if (has_key(call) + options->all + scoped != 1)
+	if (resource_has_key(call) + options->all + scoped != 1)
 		return command_usage(call->command, "name one object with KEY, or the scope of an "
 		    "emergency stop with either --all, or --region and --namespace");
-	if (has_key(call))
+	if (resource_has_key(call))
 		buf_add_c(&key, call->args[0]);
 	else
 		stop_write_key(kind, str_from_c(options->region != NULL ? options->region : "*"),
@@ -267,21 +267,6 @@ resource_explain(const struct call *call)
 		explain_summary(result, &out);
 	command_print(&out);
 	buf_fini(&out);
-	return EXIT_OK;
-}
-
-enum exit_code
-resource_region(const struct call *call, const char **ret)
-{
-	const struct resource_options *options = call->options;
-
-	if (options->region == NULL)
-		return command_usage(call->command, "--region is required");
-	if (options->version != 0 || options->if_revision != UINT64_MAX)
-		return command_usage(call->command, "--version and "
-		    "--if-revision apply to one cluster; select it with "
-		    "--context NAME");
-	*ret = options->region;
 	return EXIT_OK;
 }
 

@@ -129,11 +129,8 @@ enum exit_code resource_explain(const struct call *call);
 /* Returns --for or --until in nanoseconds, or VALUE_UNDEF if neither is set. */
 struct value resource_override_duration(const struct call *call);
 
-/* Returns the region that a multi-cluster command changes. Returns EXIT_USAGE
- * if --region is missing, or if --version or --if-revision is set, because those
- * numbers differ between clusters. */
-MUST_CHECK enum exit_code resource_region(const struct call *call,
-    const char **ret);
+/* Returns true if the first argument is the key of a target or circuit. */
+bool resource_has_key(const struct call *call);
 
 /* Prints a warning if `leader` is 0, unless the output is JSON. A member can
  * respond although the cluster makes no decisions. */

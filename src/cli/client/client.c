@@ -313,21 +313,12 @@ open_remote(struct client *client, const struct context *endpoint)
 	return code;
 }
 
-/* Returns the endpoint that the flags specify. */
-static struct context
-context_from_flags(const struct client_options *options)
+struct context
+client_flags(const struct client_options *options)
 {
 	return (struct context){ options->context, options->socket,
 		options->servers.items, options->servers.n, options->pki,
-		options->token_file };
-}
-
-bool
-client_is_all_contexts(const struct client_options *options)
-{
-	const struct context flags = context_from_flags(options);
-
-	return contexts_selects_all(&flags);
+		options->token_file, .region = options->region, .is_routed = options->is_routed };
 }
 
 static int64_t
@@ -339,7 +330,7 @@ get_timeout_ns(const struct client_options *options)
 enum exit_code
 client_discover(struct client_options *options, struct arena *arena)
 {
-	const struct context flags = context_from_flags(options);
+	const struct context flags = client_flags(options);
 	struct admin_conn local = { .fd = -1 };
 	struct diag diag = { 0 };
 	struct context endpoint;
@@ -366,7 +357,7 @@ enum exit_code
 client_open(const struct client_options *options, struct arena *arena,
     struct client **ret)
 {
-	const struct context flags = context_from_flags(options);
+	const struct context flags = client_flags(options);
 	struct diag diag = { 0 };
 	struct context endpoint;
 	struct client *client;

@@ -20,6 +20,8 @@ struct client_options {
 	int64_t timeout_ns;
 	int64_t startup_ns; /* how long to wait for a local controller that is starting */
 	bool json, stale;
+	const char *region; /* selects the context that lists it; may be NULL */
+	bool is_routed; /* the CLI chose `context` among several */
 	/* If not NULL, show_value and show_rows store their JSON here instead
 	 * of printing it. */
 	struct value *json_out;
@@ -62,8 +64,8 @@ struct client_options {
 #define CLIENT_OPTIONS CLIENT_OPTIONS_ENDPOINT, \
 	{ "context", 0, OPTION_TEXT, \
 	    offsetof(struct client_options, context), "NAME", \
-	    "Use this context (env REGENT_CONTEXT); \"all\" runs status, list " \
-	    "commands, bundle push and bundle rollback in every context", NULL }, \
+	    "Use this context (env REGENT_CONTEXT); \"all\" runs status, lists, " \
+	    "bundle push and rollback, and emergency stops in every context", NULL }, \
 	{ "timeout", 't', OPTION_DURATION, \
 	    offsetof(struct client_options, timeout_ns), "TIME", \
 	    "Wait this long for a response (default 10s)", NULL }, \
@@ -80,8 +82,8 @@ struct client_response {
 	struct str next; /* cursor of the next page, or "" on the last */
 };
 
-/* Returns true if the flags or the environment select `--context all`. */
-bool client_is_all_contexts(const struct client_options *options);
+/* Returns the endpoint that the flags specify, for the functions of context_file.h. */
+struct context client_flags(const struct client_options *options);
 /* Prefixes subsequent error messages with a context name; NULL removes the
  * prefix. The string is borrowed. */
 void client_set_error_prefix(const char *context);

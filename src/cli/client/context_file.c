@@ -6,6 +6,7 @@
 
 #include "cli/client/kubectl.h"
 #include "rego/tool.h"
+#include "storage/state/state.h"
 
 const char *
 contexts_file(struct arena *arena)
@@ -39,6 +40,63 @@ contexts_check_name(struct str name, struct diag *diag)
 	    name_check(NAME_ID, name, "context name", diag);
 }
 
+/* -- Routing -------------------------------------------------------------- */
+
+bool
+context_lists(const struct context *context, struct str region)
+{
+	for (size_t i = 0; i < context->n_regions; i++)
+		if (str_eq_c(region, context->regions[i]))
+			return true;
+	return false;
+}
+
+size_t
+contexts_count_routed(const struct contexts *contexts)
+{
+	size_t n = 0;
+
+	for (const struct context *c = contexts->items; c < contexts->items + contexts->n; c++) {
+		if (c->n_regions != 0)
+			n++;
+		else if (contexts->current != NULL && strcmp(c->name, contexts->current) == 0)
+			return 0;
+	}
+	return n;
+}
+
+enum err
+contexts_route(const struct contexts *contexts, struct str region, const struct context **ret,
+    struct diag *diag)
+{
+	const struct context *found = NULL;
+
+	for (const struct context *c = contexts->items; c < contexts->items + contexts->n; c++) {
+		if (!context_lists(c, region))
+			continue;
+		if (found != NULL)
+			return err_set(diag, ERR_INVAL, "contexts %s and %s both list region "
+			    STR_FMT "; remove it from one with regent context set NAME --regions",
+			    found->name, c->name, STR_ARG(region));
+		found = c;
+	}
+	if (found == NULL)
+		return err_set(diag, ERR_NOTFOUND, "no context lists region " STR_FMT "; check "
+		    "the name, or add it with regent context set NAME --regions", STR_ARG(region));
+	*ret = found;
+	return OK;
+}
+
+enum err
+context_check_region(const struct context *context, struct str region, struct diag *diag)
+{
+	if (context->n_regions == 0 || context_lists(context, region))
+		return OK;
+	return err_set(diag, ERR_INVAL, "context %s does not list region " STR_FMT "; omit "
+	    "--context and REGENT_CONTEXT, or see regent context list", context->name,
+	    STR_ARG(region));
+}
+
 /* -- Reading -------------------------------------------------------------- */
 
 struct reader {
@@ -67,24 +125,25 @@ read_text(const struct reader *r, const char *where, struct value value,
 	return OK;
 }
 
+/* Reads a list of 1 to `max` strings. */
 static enum err
-read_servers(const struct reader *r, const char *where, struct value value,
-    struct context *context)
+read_list(const struct reader *r, const char *where, struct value value, size_t max,
+    const char *const **ret, size_t *ret_n)
 {
-	const char **servers;
+	const char **items;
 
-	if (value.tag != VALUE_ARRAY || value.len == 0 ||
-	    value.len > CONTEXT_SERVERS_MAX)
-		return field_error(r, where, "expected a list of servers");
-	servers = arena_array(r->arena, value.len, sizeof(*servers));
+	if (value.tag != VALUE_ARRAY || value.len == 0 || value.len > max)
+		return field_error(r, where, arena_printf(r->arena,
+		    "expected a list of 1 to %zu strings", max));
+	items = arena_array(r->arena, value.len, sizeof(*items));
 	for (uint32_t i = 0; i < value.len; i++) {
-		enum err e = read_text(r, where, value.items[i], &servers[i]);
+		enum err e = read_text(r, where, value.items[i], &items[i]);
 
 		if (e != OK)
 			return e;
 	}
-	context->servers = servers;
-	context->n_servers = value.len;
+	*ret = items;
+	*ret_n = value.len;
 	return OK;
 }
 
@@ -96,7 +155,11 @@ read_field(const struct reader *r, struct str key, struct value value,
 	    context->name, STR_ARG(key));
 
 	if (str_eq_c(key, "servers"))
-		return read_servers(r, where, value, context);
+		return read_list(r, where, value, CONTEXT_SERVERS_MAX, &context->servers,
+		    &context->n_servers);
+	if (str_eq_c(key, "regions"))
+		return read_list(r, where, value, STATE_REGIONS_MAX, &context->regions,
+		    &context->n_regions);
 	if (str_eq_c(key, "socket"))
 		return read_text(r, where, value, &context->socket);
 	if (str_eq_c(key, "pki"))
@@ -106,8 +169,8 @@ read_field(const struct reader *r, struct str key, struct value value,
 	if (str_eq_c(key, "token-command"))
 		return read_text(r, where, value, &context->token_command);
 	return field_error(r, where,
-	    "unknown field; expected servers, pki, token-file, token-command "
-	    "or socket");
+	    "unknown field; expected servers, pki, token-file, token-command, "
+	    "socket or regions");
 }
 
 static enum err
@@ -226,18 +289,26 @@ format_field(const char *name, const char *text, struct buf *out)
 }
 
 static void
+format_list(const char *name, const char *const *items, size_t n, struct buf *out)
+{
+	if (n == 0)
+		return;
+	buf_printf(out, "    %s: [", name);
+	for (size_t i = 0; i < n; i++) {
+		quote(items[i], out);
+		buf_add_c(out, i + 1 < n ? ", " : "]\n");
+	}
+}
+
+static void
 format_one(const struct context *context, struct buf *out)
 {
 	buf_add_c(out, "  ");
 	quote(context->name, out);
 	buf_add_c(out, ":\n");
 	format_field("socket", context->socket, out);
-	for (size_t i = 0; i < context->n_servers; i++) {
-		buf_add_c(out, i == 0 ? "    servers: [" : ", ");
-		quote(context->servers[i], out);
-	}
-	if (context->n_servers != 0)
-		buf_add_c(out, "]\n");
+	format_list("servers", context->servers, context->n_servers, out);
+	format_list("regions", context->regions, context->n_regions, out);
 	format_field("pki", context->pki, out);
 	format_field("token-file", context->token_file, out);
 	format_field("token-command", context->token_command, out);
@@ -329,11 +400,42 @@ contexts_selects_all(const struct context *flags)
 	return name != NULL && strcmp(name, CONTEXT_ALL) == 0;
 }
 
-/* Looks up the context `name`, or the current context if `name` is NULL. Leaves
- * `*ret` unchanged if there is neither. */
+bool
+contexts_selects_none(const struct context *flags)
+{
+	return flags->socket == NULL && flags->n_servers == 0 && flags->name == NULL &&
+	    contexts_env_override() == NULL;
+}
+
+/* Selects among the contexts that list regions. Without a region it does not fall back to
+ * the current one, because a change that is meant for all regions would reach only some. */
 static enum err
-load_context(struct arena *arena, const char *name, struct context *ret,
+load_routed(const struct contexts *contexts, const char *region, struct context *ret,
     struct diag *diag)
+{
+	const struct context *found = contexts->items;
+	bool several = contexts_count_routed(contexts) > 1;
+	enum err e = OK;
+
+	if (region != NULL)
+		e = contexts_route(contexts, str_from_c(region), &found, diag);
+	else if (several)
+		e = err_set(diag, ERR_INVAL, "the regions are in several clusters, and this "
+		    "command names none; give a complete key, a region or --context NAME");
+	if (e != OK)
+		return e;
+	while (found->n_regions == 0)
+		found++;
+	*ret = *found;
+	ret->is_routed = several;
+	return OK;
+}
+
+/* Looks up the context `name`. If that is NULL, looks up the context of the region, or the
+ * current one. Leaves `*ret` unchanged if there is none. */
+static enum err
+load_context(struct arena *arena, const char *name, const struct context *flags,
+    struct context *ret, struct diag *diag)
 {
 	struct contexts *contexts = arena_zalloc(arena, sizeof(*contexts));
 	const char *file = contexts_file(arena);
@@ -344,6 +446,8 @@ load_context(struct arena *arena, const char *name, struct context *ret,
 		    "--context all; select one cluster with --context NAME");
 	if (file != NULL && contexts_read(arena, file, contexts, diag) != OK)
 		return diag->code;
+	if (name == NULL && contexts_count_routed(contexts) != 0)
+		return load_routed(contexts, flags->region, ret, diag);
 	if (name == NULL && contexts->current == NULL)
 		return OK;
 	found = contexts_find(contexts,
@@ -352,7 +456,9 @@ load_context(struct arena *arena, const char *name, struct context *ret,
 		return err_set(diag, ERR_NOTFOUND, "context %s not found; see "
 		    "regent context list", name);
 	*ret = *found;
-	return OK;
+	ret->is_routed = flags->is_routed;
+	return flags->region == NULL ? OK :
+	    context_check_region(found, str_from_c(flags->region), diag);
 }
 
 const char *
@@ -382,13 +488,16 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 		else if (name == NULL && env_value("REGENT_SOCKET") != NULL)
 			endpoint.socket = env_value("REGENT_SOCKET");
 		else
-			e = load_context(arena, name, &endpoint, diag);
+			e = load_context(arena, name, flags, &endpoint, diag);
 	}
 	if (e != OK)
 		return e;
 	endpoint.is_default = endpoint.n_servers == 0 && endpoint.socket == NULL;
 	if (endpoint.is_default)
 		endpoint.socket = CONTEXT_SOCKET_DEFAULT;
+	if (flags->token_file != NULL && endpoint.is_routed)
+		return err_set(diag, ERR_INVAL, "--token-file is for one cluster; select it with "
+		    "--context NAME, or give each context its own token");
 	if (flags->token_file != NULL && context_tls_server(&endpoint) == NULL)
 		return err_set(diag, ERR_INVAL, "--token-file requires --server HOST:PORT: "
 		    "the admin socket identifies the local user");

@@ -54,6 +54,10 @@ client_token_read(struct arena *arena, const struct context *endpoint,
 		/* REGENT_TOKEN may be meant for another cluster. */
 		*ret = STR("");
 		return OK;
+	} else if (endpoint->is_routed) {
+		return err_set(diag, ERR_INVAL, "context %s has no client certificate or token, "
+		    "and REGENT_TOKEN is for one cluster; select it with --context NAME, or give "
+		    "each context its own token", endpoint->name);
 	} else if (variable != NULL) {
 		buf_add_c(&text, variable);
 	} else {

@@ -21,6 +21,12 @@ find_name(const struct option *table, struct str name)
 	return str_eq_c(name, option_help.name) ? &option_help : NULL;
 }
 
+const struct option *
+options_find(const struct option *table, const char *name)
+{
+	return find_name(table, str_from_c(name));
+}
+
 static const struct option *
 find_letter(const struct option *table, char letter)
 {

@@ -52,6 +52,9 @@ MUST_CHECK enum err options_parse(struct arena *arena,
     const struct option *table, const char *const *words, size_t n,
     void *values, struct parsed_args *ret, struct diag *diag);
 
+/* Returns the flag with the long name `name`, or NULL. `table` may be NULL. */
+const struct option *options_find(const struct option *table, const char *name);
+
 /* Returns how many leading arguments are flags from `table` or their values.
  * main.c uses it to accept global flags before the command name. */
 size_t options_leading(const struct option *table, const char *const *words,

@@ -156,7 +156,7 @@ enum exit_code
 input_schemas_add(struct arena *arena, const struct policy_paths *paths,
     const char *region, struct rego_options *opts)
 {
-	const struct client_options options = { 0 };
+	const struct client_options options = { .region = region };
 	struct inputs inputs;
 	enum exit_code code = inputs_init(&inputs, arena, &options, region);
 

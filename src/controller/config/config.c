@@ -59,6 +59,10 @@ static const struct config_key controller_keys[] = {
 	    "regent.example",
 	    "Accept these names in the Host header, in addition to the names "
 	    "of this host and its certificate."),
+	KEY_WITH_EXAMPLE("dashboard-links", TEXTS, dashboard_links, 0, 0,
+	    "us=https://regent-us.example:7413",
+	    "Link from the dashboard to those of other clusters, each as NAME=URL.",
+	    CONFIG_RELOADABLE),
 	KEY("front-proxy", PATH, front_proxy, "", 0, 0, "",
 	    "Trust this PEM CA for the Kubernetes front proxy, so that the API "
 	    "server can read external metrics. It is "
@@ -356,6 +360,18 @@ controller_config_has_resource_agent(const struct controller_config *config, str
 	return false;
 }
 
+/* Other schemes, such as javascript:, would run code in the dashboard. */
+static enum err
+check_dashboard_link(const char *link, struct diag *diag)
+{
+	const char *url = link + strcspn(link, "=");
+
+	if (url != link && (strncmp(url, "=https://", 9) == 0 || strncmp(url, "=http://", 8) == 0))
+		return OK;
+	return err_set(diag, ERR_INVAL, "dashboard-links: %s is not NAME=URL, such as "
+	    "us=https://regent-us.example:7413", link);
+}
+
 static enum err
 parse_peer(const char *text, struct cluster_peer *peer, struct diag *diag)
 {
@@ -489,6 +505,9 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 			return ERR_INVAL;
 	for (size_t i = 0; i < config->resource_agents.n; i++)
 		if (check_resource_agents(config->resource_agents.items[i], diag) != OK)
+			return ERR_INVAL;
+	for (size_t i = 0; i < config->dashboard_links.n; i++)
+		if (check_dashboard_link(config->dashboard_links.items[i], diag) != OK)
 			return ERR_INVAL;
 	if (config->id == 0)
 		return err_set(diag, ERR_INVAL,

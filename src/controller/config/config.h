@@ -39,6 +39,7 @@ struct controller_config {
 	struct config_list notify_allowlist;
 	struct config_list pull_tokens; /* "[REGION] URL FILE" */
 	struct config_list resource_agents; /* "REGION/ID,..." */
+	struct config_list dashboard_links; /* "NAME=URL" */
 	struct decision_log_config log;
 	struct decision_log_config audit_log;
 	uint64_t audit_retention_s;

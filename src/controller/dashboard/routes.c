@@ -355,6 +355,22 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 	return roles;
 }
 
+static struct value
+links_value(const struct config_list *links, struct arena *arena)
+{
+	struct value *items = arena_array(arena, links->n, sizeof(*items));
+
+	for (size_t i = 0; i < links->n; i++) {
+		const char *link = links->items[i];
+		size_t len = strcspn(link, "=");
+
+		items[i] = wire_object(arena, (struct wire_field[]){
+		    { "name", value_string(str_from(link, len)) },
+		    { "url", value_string_c(link + len + 1) }, { NULL, VALUE_UNDEF } });
+	}
+	return links->n == 0 ? VALUE_UNDEF : value_array(items, links->n);
+}
+
 static void
 serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
     struct http_response *response)
@@ -367,6 +383,7 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 	    { "acts", value_bool(viewer->authenticated) },
 	    { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
 	    { "roles", roles_value(dashboard, arena, viewer) },
+	    { "links", links_value(&dashboard->rt->config->dashboard_links, arena) },
 	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
 	arena_free(arena);

@@ -39,7 +39,7 @@
  *     {count, with_problems, omitted, versions: [[program, region, count]], agents:
  *      [{agent, region, program, liveness, actuates, actuates_omitted, problems}]}
  *   GET whoami
- *     {name, can_write, oidc, roles: {REGION or REGION/NAMESPACE: role}}
+ *     {name, can_write, oidc, roles: {REGION or REGION/NAMESPACE: role}, links: [{name, url}]}
  *   GET events
  *     Server-sent events: `now` (the overview, first and whenever it changes),
  *     `decision` {key, t, before, after, reason} and `audit` (an annotation).

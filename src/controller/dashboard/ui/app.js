@@ -63,7 +63,7 @@ async function route() {
 	if (id !== navigationId) return; /* A newer navigation has started. */
 	view.error = failed && !fresh && view.data && failed.status !== 404 ? failed.message : null;
 	if (view.error) return updateHeader(); /* Keep the old content, marked as stale. */
-	document.querySelectorAll('nav a').forEach((a, i) => a.setAttribute('aria-current', i === tab ? 'page' : 'false'));
+	document.querySelectorAll('nav:not(#clusters) a').forEach((a, i) => a.setAttribute('aria-current', i === tab ? 'page' : 'false'));
 	Object.assign(view, { path, key, draw: failed ? () => viewError(failed) : draw, data, stale: false });
 	paint();
 	if (fresh) scrollTo(0, 0);

@@ -48,6 +48,9 @@ function signOut() {
 }
 
 function renderAccount() {
+	$('#clusters').hidden = !user.links;
+	render($('#clusters'), html`${(user.links ?? []).map(({ name, url }) => html`<a href="${url}" rel="noreferrer"
+aria-current="${`${url}/`.startsWith(`${location.origin}/`) ? 'page' : 'false'}">${name}</a>`)}`);
 	render($('#account'), sessionStorage.getItem('token') ? html`${user.name} <button data-signout="1">Sign out</button>` :
 		html`${user.oidc && !user.name && html`<button data-signin="1">Sign in</button>`}`);
 }

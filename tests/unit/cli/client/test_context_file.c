@@ -96,6 +96,7 @@ errors_name_file_and_field(void **state)
 		{ "contexts: {a: {servers: b}}", "a: servers: expected a list" },
 		{ "contexts: {a: {servers: [1]}}", "a: servers: expected a "
 		    "non-empty" },
+		{ "contexts: {a: {socket: /s, regions: eu}}", "a: regions: expected a list" },
 		{ "contexts: {a/b: {socket: /s}}", "context name" },
 		{ "contexts: {all: {socket: /s}}", "is reserved" },
 		{ "current: b", "current: context not found" },

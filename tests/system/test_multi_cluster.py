@@ -1,0 +1,206 @@
+"""Tests a deployment of two clusters whose contexts list their regions."""
+import json
+import os
+import subprocess
+
+import pytest
+from conftest import running_fleet
+from fleet import (FAILED, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
+                   run_regent, wait_until, write)
+
+EU, UK, US = (f"{region}/shop/deployment/web" for region in ("eu", "uk", "us"))
+SPEC = {"min": 1, "max": 9}
+LINK = "b=https://b.example/?x=1"
+
+
+@pytest.fixture(scope="module")
+def controllers():
+    with running_fleet(0, "--dashboard-links", LINK) as a, running_fleet(0) as b:
+        for fleet in a, b:
+            wait_until(lambda: fleet.any().status().get("leader"), 30, "it is the leader")
+        yield a.any(), b.any()
+
+
+class Deployment:
+    """Context a lists eu and uk, and context b lists us."""
+
+    def __init__(self, controllers, folder):
+        self.a, self.b = controllers
+        self.folder = str(folder)
+        self.env = {"REGENT_CONTEXTS": str(folder / "contexts.yaml"), "REGENT_SOCKET": "",
+                    "REGENT_SERVER": "", "REGENT_CONTEXT": ""}
+        self.ok("context", "set", "a", "--socket", self.a.socket, "--regions", "eu,uk")
+        self.ok("context", "set", "b", "--socket", self.b.socket, "--regions", "us")
+
+    def __call__(self, *args, stdin=None, **env):
+        timeout = () if args[0] == "context" else ("--timeout", f"{30 * SLOW:.0f}s")
+        return run_regent(*args, *timeout, env={**self.env, **env}, stdin=stdin)
+
+    def ok(self, *args, **more):
+        result = self(*args, **more)
+        assert result.code == OK, result
+        return result
+
+    def set_first_down(self, down):
+        self.ok("context", "set", "a", "--socket", "/no/such" if down else self.a.socket)
+
+    def apply(self, keys, *args):
+        return self("apply", "-f", "-", "--name", "git", "--create-region", *args,
+                    stdin=json.dumps({"targets": {key: SPEC for key in keys}}))
+
+    def push(self, rules, *args):
+        write(self.folder, "bundle/scaling.rego", f"package scaling\n\n{rules}\n")
+        return self("bundle", "push", f"{self.folder}/bundle", "--region", "*", *args)
+
+    def each(self, field, *command):
+        """Returns a field of the rows of each cluster, which it reads without contexts."""
+        return [[row.get(field) for row in c.regent_json(*command)] for c in (self.a, self.b)]
+
+    def keys(self):
+        return self.each("key", "target", "list")
+
+
+@pytest.fixture
+def regent(controllers, tmp_path):
+    for c in controllers:
+        for row in c.regent_json("target", "list"):
+            c.regent_json("target", "delete", row["key"])
+    return Deployment(controllers, tmp_path)
+
+
+def test_command_goes_to_the_cluster_of_its_region(regent):
+    regent.ok("context", "use", "a")
+    for key in EU, US:
+        regent.ok("target", "put", key, "-", "--create-region", stdin=json.dumps(SPEC))
+    assert regent.keys() == [[EU], [US]]
+    assert [(row["context"], row["key"]) for row in regent.ok("target", "list", "-j").json()] == \
+        [("a", EU), ("b", US)]
+    assert [row["context"] for row in regent("status", "--json").json()] == ["a", "b"]
+    regent.set_first_down(True)
+    assert regent.ok("target", "show", US, "--json").json()["key"] == US
+    assert [row["key"] for row in regent.ok("target", "list", "-r", "us", "-j").json()] == [US]
+    regent.ok("decisions", "--target", US)
+    regent.ok("region", "set", "us", "--staging", "off")
+    result = regent("status")
+    assert result.code == UNREACHABLE and "Connected to member" in result.out, result
+
+
+def test_ambiguous_cluster_is_refused(regent):
+    def put(key, *args, **env):
+        return regent("target", "put", key, "-", "--create-region", *args,
+                      stdin=json.dumps(SPEC), **env)
+
+    for result, text in (
+            (put("ap/shop/deployment/web"), "no context lists region ap"),
+            (put(US, "--context", "a"), "a does not list region us"),
+            (put(US, REGENT_CONTEXT="a"), "a does not list region us"),
+            (regent.apply([EU, US], "--context", "a"), "a does not list region us"),
+            (regent.apply([EU, "ap/shop/deployment/web"]), "no context lists region ap"),
+            (regent("data", "put", "limits", "-", stdin="{}"), "--context NAME"),
+            (regent("target", "pause", "web"), "complete key"),
+            (regent("context", "set", "b", "--regions", "us,uk"), "both list region uk")):
+        assert result.code == USAGE and text in result.err, result
+    with open(regent.env["REGENT_CONTEXTS"], "a") as file:
+        file.write("  c: {socket: /no/such, regions: [us]}\n")
+    result = put(US)
+    assert result.code == USAGE and "b and c both list region us" in result.err, result
+    assert regent.keys() == [[], []]
+
+
+def test_context_without_regions_stays_apart(regent):
+    regent.ok("context", "set", "test", "--socket", regent.a.socket)
+    assert [row["context"] for row in regent("status", "--json").json()] == ["a", "b"]
+    regent.ok("context", "use", "test")
+    assert regent.apply([US]).code == OK
+    assert regent.keys() == [[US], []]
+    assert "context" not in regent("status", "--json").json()
+
+
+def test_apply_prunes_only_its_clusters_and_regions(regent):
+    result = regent.apply([EU, US], "--dry-run", "--json")
+    assert result.code == FAILED and result.err == "", result
+    assert [(row["context"], row["key"]) for row in result.json()] == [("a", EU), ("b", US)]
+    assert regent.keys() == [[], []]
+    regent.set_first_down(True)
+    assert regent.apply([EU, US], "--dry-run").code == UNREACHABLE
+    result = regent.apply([EU, UK, US], "--prune")
+    assert result.code == FAILED and "applied in b; not applied in a\n" in result.err, result
+    regent.set_first_down(False)
+    assert regent.apply([EU, UK, US], "--prune").code == OK
+    assert regent.keys() == [[EU, UK], [US]]
+    regent.ok("context", "set", "a", "--regions", "eu")
+    assert regent.apply([EU], "--prune").code == OK
+    assert regent.apply([], "--prune").code == USAGE
+    assert regent.keys() == [[EU, UK], [US]]
+    regent.ok("context", "set", "a", "--regions", "eu,uk")
+    assert regent.apply([EU, US], "--prune").code == OK
+    assert regent.apply([], "--prune", "--context", "b").code == OK
+    assert regent.keys() == [[EU], []]
+
+
+def test_default_bundle_reaches_all_clusters_or_none(regent):
+    def versions():
+        return regent.each("version", "bundle", "list")
+
+    assert regent.push("desired_replicas := 1").code == OK
+    regent.set_first_down(True)
+    result = regent.push("desired_replicas := 2")
+    assert result.code == FAILED and "applied in b; not applied in a\n" in result.err, result
+    assert regent("bundle", "rollback", "--region", "*").code == UNREACHABLE
+    regent.set_first_down(False)
+    assert regent.push("desired_replicas := 2").code == OK
+    assert versions() == [[1, 2], [1, 2]]
+    regent.ok("bundle", "rollback", "--region", "*")
+    assert regent.each("active", "bundle", "list") == [[True, None], [True, None]]
+    # Only the second cluster has a target, on which this policy fails.
+    assert regent.apply([US]).code == OK
+    broken = "desired_replicas := n if some n in [input.current_replicas, 100]"
+    result = regent.push(broken)
+    assert result.code == REFUSED and "b: the bundle is held" in result.err, result
+    assert versions() == [[1, 2], [1, 2]]
+    assert regent.push(broken, "--approve", "intended").code == OK
+    assert versions() == [[1, 2, 3], [1, 2, 3]]
+    regent.ok("bundle", "rollback", "--region", "*")
+
+
+@pytest.mark.parametrize("start, end, read", [
+    (("target", "pause", "--all"), ("target", "resume", "--all"),
+     lambda c: c.status().get("stops")),
+    (("circuit", "force", "closed", "--all"), ("circuit", "release", "--all"),
+     lambda c: c.status().get("stops")),
+    (("role", "grant", "ann", "viewer"), ("role", "revoke", "ann"),
+     lambda c: c.regent_json("role", "list"))])
+def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end, read):
+    for command, partly, fully in (start, [False, True], True), (end, [True, False], False):
+        regent.set_first_down(True)
+        result = regent(*command, "--json")
+        assert result.code == FAILED and result.json()[-2:] == [
+            {"context": "b", "outcome": "applied"}, {"context": "a", "outcome": "not applied"}]
+        assert [bool(read(c)) for c in (regent.a, regent.b)] == partly
+        regent.set_first_down(False)
+        regent.ok(*command)
+        assert [bool(read(c)) for c in (regent.a, regent.b)] == [fully, fully]
+
+
+def test_token_of_one_cluster_is_not_offered_to_another(regent):
+    """A client that accepts its credentials goes on to connect, and finds the port closed."""
+    authority, trust = f"{regent.folder}/authority", f"{regent.folder}/trust"
+    assert run_regent("pki", "init", authority).code == OK
+    os.mkdir(trust)
+    os.link(f"{authority}/ca.pem", f"{trust}/ca.pem")
+    token = write(regent.folder, "token", "secret")
+    for name in "ab":
+        regent.ok("context", "set", name, "--server", "127.0.0.1:1", "--pki-dir", trust)
+    for flags, env in (("--token-file", token), {}), ((), {"REGENT_TOKEN": "secret"}):
+        for command in ("status",), ("status", "--context", "all"), ("target", "show", US):
+            result = regent(*command, *flags, **env)
+            assert result.code == USAGE and "is for one cluster" in result.err, result
+        assert regent("status", "--context", "b", *flags, **env).code == UNREACHABLE
+
+
+def test_dashboard_gets_only_http_links(controllers):
+    _, body = http_get(controllers[0].http, "/v1/regent/whoami")
+    assert json.loads(body)["links"] == [{"name": "b", "url": LINK[2:]}]
+    result = subprocess.run([program("regentd"), "--dev", "--check", "--dashboard-links",
+                             "b=javascript:alert(1)"], capture_output=True, text=True, timeout=60)
+    assert result.returncode != 0 and "is not NAME=URL" in result.stderr
