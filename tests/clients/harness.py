@@ -54,6 +54,13 @@ from fleet import BUILD, SLOW, SOURCE, Process, wait_until
 LANGUAGES = ("c", "go", "java", "node", "python")
 PEERS = os.path.abspath(os.environ.get("PEERS") or os.path.join(SOURCE, "build", "peers"))
 EXIT_SKIP = 77
+# The ways in which a call can end: the response of a Dependency, and the arguments of a Driver.
+FAULTS = [
+    (500, {}), (200, {}), ("reset", {"via": "function", "retry": True}), ("cut", {}),
+    (200, {"via": "nested"}), ("stall", {}), ("429+1", {}), (200, {"key": "ann"}),
+    ("hang", {"cancel_ms": 50}), ("hang", {"deadline_ms": 50}), (200, {"metadata": {"a": "b"}}),
+    (503, {"via": "function", "fallback": True}), (200, {"via": "response"}), ("reset", {}),
+    ("hang", {})]
 
 
 def run_script(language, name, out):
@@ -122,6 +129,16 @@ class Driver(Process):
     def call(self, circuit, url, op="call", **fields):
         defaults = {"via": "http", "method": "GET", "count": 1, "concurrency": 1}
         return self.request(op, circuit=circuit, url=url, **{**defaults, **fields})["results"]
+
+    def connections(self, port):
+        """Returns the number of its sockets that are or were connected to a TCP port."""
+        process, own = pathlib.Path(f"/proc/{self.process.pid}"), set()
+        for link in process.glob("fd/*"):
+            with contextlib.suppress(FileNotFoundError):
+                own.add(os.readlink(link))
+        rows = [line.split() for table in process.glob("net/tcp*")
+                for line in table.read_text().splitlines()]
+        return sum(row[2].endswith(f":{port:04X}") and f"socket:[{row[9]}]" in own for row in rows)
 
     def wait_state(self, circuit, state):
         expected = {"state": state, "source": "agent"}.items()

@@ -16,7 +16,8 @@ import time
 
 import pytest
 from fleet import SLOW, assert_always, free_port, http_get, wait_until, write
-from harness import LANGUAGES, Dependency, Driver, ScriptedAgent, build_driver, policy_metrics
+from harness import (FAULTS, LANGUAGES, Dependency, Driver, ScriptedAgent, build_driver,
+                     policy_metrics)
 
 POLICY = """package circuit_breaker
 
@@ -379,6 +380,15 @@ def test_outcomes(node, service):
         # A stall can end a call before it begins, or make a cancellation look like a deadline.
         wait_until(lambda f=fields, r=responses, e=tuple(expected): observe(f, r) == e, 30,
                    lambda f=fields, r=responses: f"{f} {r}: {observe(f, r)}")
+
+
+def test_no_fault_leaves_a_connection_open(node):
+    for response, fields in FAULTS:
+        with Dependency() as host:
+            node.client.call(url=host.url(response), defaults={"timeout_ms": 200, "retries": 1},
+                             **node.local(), **fields)
+            wait_until(lambda h=host: not node.client.connections(h.server_port), 20,
+                       f"the connections are closed after {response} {fields}")
 
 
 def test_local_breaker_opens_recovers_and_can_be_forced(node, service):

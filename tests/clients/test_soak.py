@@ -12,17 +12,12 @@ import statistics
 import time
 
 from fleet import wait_until, write
-from harness import LANGUAGES, Dependency, Driver, build_driver
+from harness import FAULTS, LANGUAGES, Dependency, Driver, build_driver
 
 SECONDS = int(os.environ.get("SOAK_SECONDS") or 3600)
 ROUND_S = 0.5  # About 40 calls per driver and second.
 RESTART_S = min(60, SECONDS / 8)
 CIRCUITS = {"steady": {}, "faulty": {"retries": 1, "open_ms": 1000}, "pool": {"each": "instance"}}
-FAULTS = [
-    (500, {}), (200, {}), ("reset", {"via": "function", "retry": True}), ("cut", {}),
-    (200, {"via": "nested"}), ("stall", {}), ("429+1", {}), (200, {"key": "ann"}),
-    ("hang", {"cancel_ms": 50}), ("hang", {"deadline_ms": 50}), (200, {"metadata": {"a": "b"}}),
-    (503, {"via": "function", "fallback": True}), (200, {"via": "response"})]
 # The growth that is not a leak: a factor, and a constant for pools and allocators.
 GROWTH = {"MiB": (1.1, 12), "threads": (1.1, 8), "descriptors": (1.1, 16)}
 # These runtimes would otherwise grow their heaps for a long time before they collect garbage.

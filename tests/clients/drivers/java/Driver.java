@@ -173,13 +173,22 @@ public final class Driver {
       if (via.equals("nested")) {
         return circuit.wrap(HTTP).send(request(command), BodyHandlers.ofString()).statusCode();
       }
-      var response = HTTP.sendAsync(request(command), BodyHandlers.ofString())
-          .get(Regent.remaining().orElse(Duration.ofDays(1)).toMillis(), MILLISECONDS);
+      var response = sendUnwrapped(request(command));
       if (via.equals("function") && response.statusCode() >= 400) {
         throw new IOException("HTTP " + response.statusCode());
       }
       return response;
     }, Boolean.TRUE.equals(command.get("fallback")) ? error -> "fallback" : null);
+  }
+
+  /** A function owns its connections, so it closes those of failed and abandoned exchanges. */
+  private static HttpResponse<String> sendUnwrapped(HttpRequest request) throws Exception {
+    var exchange = Threads.closeOnFailure(HTTP.sendAsync(request, BodyHandlers.ofString()));
+    try {
+      return exchange.get(Regent.remaining().orElse(Duration.ofDays(1)).toMillis(), MILLISECONDS);
+    } finally {
+      exchange.cancel(true);
+    }
   }
 
   private static HttpRequest request(Map<String, Object> command) {

@@ -10,6 +10,7 @@ import java.net.URLEncoder;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpRequest;
+import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
 import java.net.http.HttpResponse;
 import java.nio.file.Files;
@@ -60,8 +61,9 @@ final class Agent {
     return URLEncoder.encode(text, UTF_8).replace("+", "%20");
   }
 
-  /** Returns a GET, or a POST if the JSON body is not null. */
-  HttpRequest prepare(String path, String body, Duration timeout) {
+  /** Sends a GET, or a POST if the JSON body is not null. The timeout ends with the headers. */
+  <T> CompletableFuture<HttpResponse<T>> send(
+      String path, String body, Duration timeout, BodyHandler<T> handler) {
     HttpRequest.Builder request = HttpRequest.newBuilder(URI.create(url + path)).timeout(timeout);
     if (token != null) {
       request.header("Authorization", "Bearer " + token.trim());
@@ -77,13 +79,13 @@ final class Agent {
     if (body != null) {
       request.header("Content-Type", "application/json").POST(BodyPublishers.ofString(body));
     }
-    return request.build();
+    return Threads.closeOnFailure(http.sendAsync(request.build(), handler));
   }
 
   /** Sends a request and decodes the response. The future fails unless the status is 2xx. */
   CompletableFuture<Map<String, Object>> request(String path, String body, Duration timeout) {
     var result = new CompletableFuture<HttpResponse<String>>();
-    Threads.link(http.sendAsync(prepare(path, body, timeout), BodyHandlers.ofString()), result);
+    Threads.link(send(path, body, timeout, BodyHandlers.ofString()), result);
     Threads.expire(result, timeout.toNanos(), TimeoutException::new);
     return result.thenApply(response -> {
       if (response.statusCode() >= 300) {

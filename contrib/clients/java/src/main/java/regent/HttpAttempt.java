@@ -35,7 +35,7 @@ final class HttpAttempt<T> implements BodyHandler<T> {
     this.call = call;
     this.handler = handler;
     method = request.method();
-    Threads.link(client.sendAsync(request, this, push), response);
+    Threads.link(Threads.closeOnFailure(client.sendAsync(request, this, push)), response);
     response.whenComplete((value, error) -> {
       if (error == null && verdict == null) { // A test double need not call the handler.
         verdict = call.classify(value, null, null);

@@ -58,6 +58,15 @@ final class Threads {
     cancelOnFailure(to, from);
   }
 
+  /**
+   * Returns a future of {@code HttpClient.sendAsync} whose failure closes the connection. Java 17
+   * leaves it open after a malformed response, and only an incomplete future can cancel it.
+   */
+  static <T> CompletableFuture<T> closeOnFailure(CompletableFuture<T> exchange) {
+    cancelOnFailure(exchange, exchange.newIncompleteFuture());
+    return exchange;
+  }
+
   static void cancelOnFailure(CompletableFuture<?> owner, Future<?> work) {
     owner.whenComplete((value, error) -> {
       if (error != null) {

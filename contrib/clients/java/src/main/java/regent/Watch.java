@@ -126,7 +126,7 @@ final class Watch {
       if (!touch(this)) {
         return;
       }
-      agent.http.sendAsync(agent.prepare(path, null, SILENCE), response -> {
+      agent.send(path, null, SILENCE, response -> {
         if (response.statusCode() != 200) {
           fail(this, "HTTP " + response.statusCode());
         }
