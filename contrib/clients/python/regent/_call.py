@@ -94,12 +94,12 @@ class Call:
 
     def admit(self) -> None:
         """Begins the first attempt, sets `check`, or raises."""
-        admission = self.admission
-        if self.outer and monotonic() >= self.outer_deadline:
+        admission, now = self.admission, monotonic()
+        if now >= self.outer_deadline:
             raise self.timeout_error()
         if admission.unread:
             admission.sweep()
-        if monotonic() >= (watch := admission.client._watch).expires:
+        if now >= (watch := admission.client._watch).expires:
             watch.disconnect()
         try:
             with admission.lock:
@@ -134,8 +134,10 @@ class Call:
         self.admitted = True
         if check:
             self._plan(admission, check)
-        else:
+        elif self.kind.address or self.options.instances:
             self._choose()
+        else:
+            self._begin(admission, None)
 
     def _ask_breaker(self, breaker: LocalBreaker, reason: str, report: bool) -> None:
         now = self.admission.client._clock()
@@ -225,7 +227,11 @@ class Call:
             self.asked, self.generation = True, decision.get("generation")
         else:
             self.generation = subject.snapshot.generation if permitted else None
-            subject.counters.start(self.generation)
+            if subject is self.admission:  # Its lock is held.
+                subject.counters.start(self.generation)
+            else:
+                with subject.lock:
+                    subject.counters.start(self.generation)
         if self.retries:
             self.admission.totals["retries"] += 1
             self.deadline = min(self.deadline, self.first_start + limits.timeout)
@@ -288,9 +294,10 @@ class Call:
         """Records the outcome of the running attempt, with the lock held."""
         admission, outcome, snapshot = self.admission, self.outcome, self.admission.snapshot
         self.running = False
-        failed = outcome.metric == "failures"
-        telling = outcome is not NEUTRAL and not (outcome.status == 429 and request.get().key)
-        report = "overload" if outcome.status else REPORTS[outcome.metric]
+        metric, status = outcome.metric, outcome.status
+        failed = metric == "failures"
+        telling = outcome is not NEUTRAL and not (status == 429 and request.get().key)
+        report = "overload" if status else REPORTS[metric]
         if telling and self.instance:
             self._feed(self.instance.breaker, failed)
             if failed and admission.is_isolated(self.instance, self.options.instances):
@@ -306,11 +313,13 @@ class Call:
             self._feed(admission.breaker, failed and (not snapshot.live or outcome.retry_after > 0))
             if failed or admission.state != "closed":
                 admission.refresh_state()
-        admission.totals[outcome.metric] += 1
-        with self.subject.lock:
-            self.subject.counters.record(
-                report, self.generation, self.retries > 0 and report != "neutral",
-                self.answered - self.start)
+        admission.totals[metric] += 1
+        retry, counters = self.retries > 0 and report != "neutral", self.subject.counters
+        if counters is self.counters:  # Its lock is held, and taking it again slows every call.
+            counters.record(report, self.generation, retry, self.answered - self.start)
+        else:
+            with counters.lock:
+                counters.record(report, self.generation, retry, self.answered - self.start)
         if failed or self.asked:
             admission.client._reporter.urgent.set()
 

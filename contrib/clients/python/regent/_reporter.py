@@ -36,9 +36,8 @@ class Counters:
         self._ended: dict[tuple[str, int | None, bool, int], int] = {}
 
     def start(self, generation: int | None) -> None:
-        """Counts an attempt that the client admitted itself. It takes the lock."""
-        with self.lock:
-            self.started[generation] = self.started.get(generation, 0) + 1
+        """Counts an attempt that the client admitted itself."""
+        self.started[generation] = self.started.get(generation, 0) + 1
 
     def record(self, outcome: str, generation: int | None, retry: bool, seconds: float) -> None:
         """Counts an attempt. `outcome` is a key of FIELDS."""
