@@ -47,7 +47,7 @@ namespace_share_refuse(const struct namespace_share *share, struct str namespace
 		    "share of the %" PRIu64 " %s", STR_ARG(namespace), share->capacity,
 		    share->resource));
 	if (share->observer.fn != NULL)
-		share->observer.fn(share->observer.arg, text);
+		share->observer.fn(share->observer.arg, namespace, text);
 	return err_set(diag, ERR_BUSY, "%s", text);
 }
 

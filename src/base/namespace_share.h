@@ -5,9 +5,9 @@
 
 #include "base/base.h"
 
-/* Receives refusals. `text` says why, and is valid during the call. `fn` may be NULL. */
+/* Receives refusals. `text` says why. Both strings are valid during the call. `fn` may be NULL. */
 struct share_observer {
-	void (*fn)(void *arg, const char *text);
+	void (*fn)(void *arg, struct str namespace, const char *text);
 	void *arg;
 };
 

@@ -4,11 +4,13 @@
 #include "api/node_status.h"
 #include "base/log.h"
 #include "base/redact.h"
+#include "net/http/http.h"
 
 enum {
 	TEXT_BYTES_MAX = 160,
 	UNKNOWN_MAX = 5, /* They serve as examples. */
-	LIMITED_MAX = 16, /* More than the limits that one namespace can reach. */
+	LIMITED_LISTED_MAX = 16, /* About 100 bytes each, which leaves room for the sources. */
+	LIMITED_MAX = 1024, /* Each limit for each namespace of a node with a hundred pods. */
 	ENTRY_TTL_S = 75, /* This exceeds the longest polling interval. */
 	ENTRY_OVERHEAD = 20, /* Bytes of an encoded entry besides its texts. */
 	LISTS_OVERHEAD = 64,
@@ -17,6 +19,7 @@ enum {
 struct input {
 	char *name, *error; /* `error` may be NULL. */
 	enum row_object kind; /* Of an unknown object. */
+	char *namespace; /* Of a refusal. */
 	unsigned age_s;
 };
 
@@ -24,6 +27,7 @@ struct input_status {
 	struct state_cache *cache;
 	struct map sources, unknown; /* The configuration limits the sources. */
 	struct map limited; /* By the text of the refusal. */
+	struct ratelimited_warning full_warning;
 };
 
 struct input_status *
@@ -50,6 +54,7 @@ expire(struct map *map, unsigned seconds)
 		IGNORE_RESULT(map_delete(map, entry->key));
 		mem_free(input->name);
 		mem_free(input->error);
+		mem_free(input->namespace);
 		mem_free(input);
 	}
 }
@@ -107,16 +112,21 @@ input_status_add_unknown(struct input_status *inputs, enum row_object kind, stru
 }
 
 static void
-on_refusal(void *arg, const char *text)
+on_refusal(void *arg, struct str namespace, const char *text)
 {
 	struct input_status *inputs = arg;
-	bool is_new = !map_has(&inputs->limited, str_from_c(text));
+	struct input *input;
 
-	if (is_new && inputs->limited.n == LIMITED_MAX)
+	if (inputs->limited.n == LIMITED_MAX && !map_has(&inputs->limited, str_from_c(text))) {
+		log_warn_ratelimited(&inputs->full_warning,
+		    "applications exceed more limits than are tracked: cause=%s", text);
 		return;
-	if (is_new)
+	}
+	input = touch(&inputs->limited, str_from_c(text));
+	if (input->namespace == NULL) {
+		input->namespace = mem_memdup0(namespace.p, namespace.len);
 		log_warn("applications exceed a limit: cause=%s", text);
-	IGNORE_RESULT(touch(&inputs->limited, str_from_c(text)));
+	}
 }
 
 struct share_observer
@@ -160,27 +170,55 @@ struct listing {
 };
 
 static void
+list_input(struct listing *out, struct str name_text, const char *error_text)
+{
+	struct value name = input_status_text(out->arena, name_text);
+	struct value error = error_text == NULL ? VALUE_UNDEF :
+	    input_status_text(out->arena, str_from_c(error_text));
+
+	out->bytes += name.len + error.len + ENTRY_OVERHEAD;
+	if (out->bytes > NODE_STATUS_BYTES_MAX)
+		out->n_omitted++;
+	else
+		avec_push(out->arena, &out->items, wire_object(out->arena, (struct wire_field[]){
+		    { "name", name }, { "error", error }, { NULL, VALUE_UNDEF } }));
+}
+
+static void
 list_inputs(struct listing *out, const struct map *map, bool failing)
 {
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(map, &i)) != NULL;) {
 		const struct input *input = entry->data;
-		struct value name, error = VALUE_UNDEF;
 
-		if ((input->error != NULL) != failing)
-			continue;
-		name = input_status_text(out->arena, entry->key);
-		if (failing)
-			error = input_status_text(out->arena, str_from_c(input->error));
-		out->bytes += name.len + error.len + ENTRY_OVERHEAD;
-		if (out->bytes > NODE_STATUS_BYTES_MAX)
-			out->n_omitted++;
-		else
-			avec_push(out->arena, &out->items, wire_object(out->arena,
-			    (struct wire_field[]){ { "name", name }, { "error", error },
-				{ NULL, VALUE_UNDEF } }));
+		if ((input->error != NULL) == failing)
+			list_input(out, entry->key, input->error);
 	}
+}
+
+/* Lists one refusal of each namespace before any other, so that none hides another's. */
+static void
+list_refusals(struct listing *out, const struct map *refusals)
+{
+	struct map first = { 0 }; /* By namespace. */
+	struct map_entry *entry;
+	size_t n = 0;
+
+	for (int pass = 0; pass < 2; pass++)
+		for (size_t i = 0; (entry = map_next(refusals, &i)) != NULL;) {
+			struct input *input = entry->data;
+			struct str namespace = str_from_c(input->namespace);
+
+			if (!map_has(&first, namespace))
+				IGNORE_RESULT(map_put(&first, namespace, input));
+			if ((map_get(&first, namespace) == input) == (pass == 0) &&
+			    n++ < LIMITED_LISTED_MAX)
+				list_input(out, entry->key, NULL);
+		}
+	if (n > LIMITED_LISTED_MAX)
+		list_input(out, STR("further limits are reached, which its log names"), NULL);
+	map_fini(&first);
 }
 
 struct value
@@ -196,7 +234,7 @@ input_status_describe(const struct input_status *inputs, struct value status,
 	list_inputs(&unknown, &inputs->unknown, false);
 	limited = (struct listing){ .arena = arena, .bytes = unknown.bytes,
 		.n_omitted = unknown.n_omitted };
-	list_inputs(&limited, &inputs->limited, false);
+	list_refusals(&limited, &inputs->limited);
 	sources = (struct listing){ .arena = arena, .bytes = limited.bytes,
 		.n_omitted = limited.n_omitted };
 	list_inputs(&sources, &inputs->sources, true);

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "agent/state/input_status.h"
+
 #define ROWS "[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":" \
 	"{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3," \
 	"\"text\":\"\\u0000 and more\",\"number\":1.50}}]"
@@ -480,6 +482,32 @@ ejected_instance_stays_open(void **state)
 	}
 }
 
+static void
+refusals_of_one_namespace_hide_no_others(void **state)
+{
+	struct cache_fixture fixture;
+	struct input_status *inputs;
+	struct share_observer observer;
+	struct buf status = { 0 };
+
+	UNUSED(state);
+	begin(&fixture);
+	inputs = input_status_new(fixture.cache);
+	observer = input_status_share_observer(inputs);
+	for (int i = 0; i < 200; i++)
+		observer.fn(observer.arg, STR("noisy"), arena_printf(fixture.arena, "limit %d", i));
+	observer.fn(observer.arg, STR("shop"), "limit of shop");
+	observer.fn(observer.arg, STR(""), "limit of all");
+	value_to_json(input_status_describe(inputs, json(&fixture, "{}"), fixture.arena),
+	    JSON_COMPACT, &status);
+	assert_non_null(strstr(buf_cstr(&status), "limit of shop"));
+	assert_non_null(strstr(buf_cstr(&status), "limit of all"));
+	assert_non_null(strstr(buf_cstr(&status), "further limits are reached"));
+	buf_fini(&status);
+	input_status_free(inputs);
+	end(&fixture);
+}
+
 int
 main(void)
 {
@@ -496,6 +524,7 @@ main(void)
 		cmocka_unit_test(
 		    row_is_found_by_unique_suffix),
 		cmocka_unit_test(ambiguous_name_is_logged_once),
+		cmocka_unit_test(refusals_of_one_namespace_hide_no_others),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
