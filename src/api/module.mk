@@ -7,7 +7,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/problem.h \
 	src/api/node_status.c \
 	src/api/node_status.h \
-	src/api/held_change.h \
 	src/api/rollout_state.c \
 	src/api/rollout_state.h \
 	src/api/row/active_bundle.def \

@@ -687,6 +687,18 @@ value_object_with(struct arena *arena, struct value object, struct value key,
 }
 
 struct value
+value_object_without(struct arena *arena, struct value object, struct value key)
+{
+	size_t len = object.tag == VALUE_OBJECT ? object.len : 0, n = 0;
+	struct value_pair *pairs = arena_array(arena, len + 1, sizeof(*pairs));
+
+	for (size_t i = 0; i < len; i++)
+		if (!value_eq(object.pairs[i].key, key))
+			pairs[n++] = object.pairs[i];
+	return value_object_sorted(pairs, n);
+}
+
+struct value
 value_copy(struct arena *arena, struct value v)
 {
 	struct value *items;

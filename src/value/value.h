@@ -249,6 +249,8 @@ struct value value_merge(struct arena *arena, struct value a, struct value b);
 /* Returns a shallow copy of `object` with `key` set. A non-object counts as empty. */
 struct value value_object_with(struct arena *arena, struct value object,
     struct value key, struct value val);
+/* Returns a shallow copy of `object` without `key`. A non-object counts as empty. */
+struct value value_object_without(struct arena *arena, struct value object, struct value key);
 /* Returns {"a": {"b": v}} for the path "a/b", or `v` for "". Keys borrow from
  * `path`. */
 struct value value_nest(struct arena *arena, struct str path, struct value v);

@@ -6,7 +6,7 @@ import random
 
 import pytest
 from conftest import running_fleet
-from fleet import FAST_ELECTION, OK, REFUSED, write
+from fleet import FAST_ELECTION, OK, REFUSED, wait_until, write
 
 SEED = 1
 PATHS = ("put", "apply", "bundle", "document")
@@ -135,6 +135,44 @@ def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
     assert put(max=2, paused=True).code == OK
     assert_held(put(max=2), "12 -> 2")
     assert put(max=9).code == OK
+
+
+def test_undoing_the_latest_edit_is_not_held(fleet):
+    def put(kind, key, *args, **spec):
+        return run(fleet, kind, "put", f"undo/shop/{key}", "-", "--create-region", *args, stdin=spec)
+    for kind, key, first, second in (
+            ("circuit", "circuit/pay", PAY | {"retries": 3}, PAY | {"timeout_ms": 3}),
+            ("target", "deployment/web", {"min": 1, "max": 2}, {"min": 30, "max": 60})):
+        assert put(kind, key, **first).code == OK
+        for _ in range(2):  # Putting the same spec again is no edit.
+            assert put(kind, key, "--approve", "a mistake", **second).code == OK
+        assert_held(put(kind, key, **first, labels={"other": "spec"}))
+        result = put(kind, key, **first)
+        assert result.code == OK, result
+    assert_held(put("circuit", "circuit/pay", **PAY, timeout_ms=3))  # A rollback has no undo.
+
+
+def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
+    key = "new/shop/circuit/pay"
+
+    def put(**spec):
+        return run(fleet, "circuit", "put", key, "-", "--create-region",
+                   stdin={**PAY, "window_s": 120, **spec})
+
+    def delete():
+        assert run(fleet, "circuit", "delete", key).code == OK
+
+    def has_latency():
+        agent.outcomes({"circuit": "pay", "ok": True, "duration_ms": 40, "count": 50})
+        return "p99_latency_ms" in run(fleet, "explain", "circuit", key, "--json").out
+    assert put(timeout_ms=3).code == OK
+    agent = fleet.agent("new", "new", hook=())
+    wait_until(has_latency, 60, "the controller has the calls")
+    agent.stop()
+    delete()
+    assert_held(put(timeout_ms=3), "timeout_ms none -> 3")
+    result = put(timeout_ms=90, retries=3, max_concurrency=1000)
+    assert result.code == OK, result
 
 
 def test_hold_lists_all_settings_and_covers_deleting_a_bundle(fleet, tmp_path):

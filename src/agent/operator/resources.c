@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "agent/operator/internal.h"
-#include "api/held_change.h"
 
 enum {
 	BACKOFF_SHIFT_MAX = 7, /* The longest delay is 128 s. */
@@ -86,17 +85,19 @@ resource_approval(const struct resource *r, struct arena *arena)
 	    arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
 }
 
-/* The remedy comes first, because a long message is truncated. */
+/* Replaces the first line of the controller's message, which is the remedy for `regent`. The
+ * remedy comes first, because a long message is truncated. */
 static void
-set_held(struct resource *r, const char *findings)
+set_held(struct resource *r, const char *message)
 {
+	const char *newline = strchr(message, '\n');
 	char digest[SHA256_HEX_SIZE];
 
 	content_digest(r, digest);
 	cause_set(&r->rejected, "Held", "the change needs approval: run `kubectl annotate "
 	    "--overwrite %s." CUSTOM_RESOURCE_GROUP " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
 	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
-	    findings);
+	    newline == NULL ? message : newline + 1);
 }
 
 void
@@ -111,11 +112,10 @@ resource_set_result(struct resource *r, enum err e, const char *text, const char
 		return;
 	case ERR_INVAL: case ERR_SYNTAX: case ERR_CORRUPT: case ERR_EVAL:
 		break;
+	case ERR_HELD:
+		set_held(r, text);
+		return;
 	case ERR_REFUSED:
-		if (str_starts_with(str_from_c(text), STR(HELD_CHANGE_MESSAGE))) {
-			set_held(r, text + strlen(HELD_CHANGE_MESSAGE));
-			return;
-		}
 		reason = r->type->kind == KIND_BUNDLE ? invalid : "Conflict";
 		break;
 	case ERR_LIMIT:

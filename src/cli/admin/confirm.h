@@ -27,6 +27,11 @@ struct confirm_options {
 	{ "approve", 0, OPTION_TEXT, offset, "REASON", \
 	    "Apply a change even if its dry run would hold it", NULL }
 
+/* Ends the help of the commands that put specs, after the edits that are held. */
+#define HELD_SPEC_ABOUT \
+	"A held spec has no effect unless you pass --approve. Undoing the latest edit within " \
+	"a day is never held. See regent help admission."
+
 /* Description of the dry run for the commands' help. */
 #define CONFIRM_ABOUT \
 	"Before activation, the controller performs a dry run: it evaluates " \

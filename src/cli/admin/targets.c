@@ -97,9 +97,11 @@ run_target_set(const struct call *call)
 #define run_target_resume run_target_pause
 #define run_explain_target resource_explain
 
-RESOURCE_COMMAND(target_put, "target put", "KEY FILE", 2,
+RESOURCE_COMMAND_ABOUT(target_put, "target put", "KEY FILE", 2,
     "Create or replace a target (REGION/NAMESPACE/KIND/NAME) from YAML or JSON",
-    resource_put_table);
+    resource_put_table,
+    "An edit is held if it would shrink the target too far, now or under simulated load, or "
+    "make its policy fail. Creating or pausing a target is not held. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",

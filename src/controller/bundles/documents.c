@@ -294,7 +294,7 @@ finish_held(struct submission *submission, const struct held_change *held)
 
 	log_warn("held document change: region=" STR_FMT " path=" STR_FMT " reason=" STR_FMT,
 	    STR_ARG(d->region), STR_ARG(d->path), STR_ARG(held->reason));
-	finish(submission, d->pull != 0 ? OK : ERR_REFUSED, arena_printf(submission->arena,
+	finish(submission, d->pull != 0 ? OK : ERR_HELD, arena_printf(submission->arena,
 	    "the change is held and has no effect yet: " STR_FMT "\n"
 	    "To apply it:  regent data approve %s --reason TEXT\n"
 	    "To drop it:   regent data reject %s%s" STR_FMT, STR_ARG(held->reason), args, args,

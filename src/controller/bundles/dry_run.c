@@ -7,7 +7,6 @@
  * event loop wait for the evaluation. */
 #include "controller/bundles/dry_run.h"
 
-#include "api/held_change.h"
 #include "controller/bundles/dry_run_findings.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
@@ -337,39 +336,31 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 void
 dry_run_refuse(struct request *request, const struct dry_run_result *result)
 {
-	request_fail_text(request, ERR_REFUSED, arena_printf(request->arena,
-	    HELD_CHANGE_MESSAGE STR_FMT "%s" STR_FMT, STR_ARG(result->reason),
+	request_fail_text(request, ERR_HELD, arena_printf(request->arena,
+	    "the change is held and has no effect: to apply it, repeat the command with "
+	    "--approve REASON\n" STR_FMT "%s" STR_FMT, STR_ARG(result->reason),
 	    result->settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(result->settings)));
 }
 
 bool
-dry_run_note_approval(struct arena *arena, struct value *args)
+dry_run_take_approval(struct arena *arena, struct value *args)
 {
 	struct approval_args given;
-	const char *approval;
 
 	approval_args_read(*args, &given);
+	*args = value_object_without(arena, *args, value_string_c("approve"));
 	if (given.approve.len == 0)
 		return false;
-	approval = arena_printf(arena, "approved: " STR_FMT, STR_ARG(given.approve));
-	/* A request that is retried after a leader change already has it. */
-	if (given.note.len == 0 || !str_ends_with(given.note, str_from_c(approval)))
-		*args = value_object_with(arena, *args, value_string_c("note"),
-		    value_string_c(given.note.len == 0 ? approval :
-			arena_printf(arena, STR_FMT "; %s", STR_ARG(given.note), approval)));
+	*args = value_object_with(arena, *args, value_string_c("note"), value_string_c(
+	    arena_printf(arena, STR_FMT "%sapproved: " STR_FMT, STR_ARG(given.note),
+		given.note.len == 0 ? "" : "; ", STR_ARG(given.approve))));
 	return true;
 }
 
 struct value
 spec_with_field_of(struct arena *arena, struct value spec, const char *name, struct value other)
 {
-	struct value_pair *pairs = arena_array(arena, spec.len + 1, sizeof(*pairs));
-	size_t n = 0;
-
-	for (uint32_t i = 0; i < spec.len; i++)
-		if (!str_eq_c(value_str(spec.pairs[i].key), name))
-			pairs[n++] = spec.pairs[i];
-	if (value_defined(wire_get(other, name)))
-		pairs[n++] = (struct value_pair){ value_string_c(name), wire_get(other, name) };
-	return value_object_from(pairs, n);
+	return value_defined(wire_get(other, name)) ?
+	    value_object_with(arena, spec, value_string_c(name), wire_get(other, name)) :
+	    value_object_without(arena, spec, value_string_c(name));
 }

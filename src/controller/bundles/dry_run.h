@@ -5,11 +5,12 @@
 #include "opa/bundle/bundle.h"
 #include "storage/state/data_history.h"
 
-/* An edit of a target or circuit. */
+/* An edit of a target or circuit, or a new circuit. */
 struct spec_change {
 	enum row_object kind;
 	struct value row; /* before the edit */
 	struct value spec; /* after it */
+	bool is_new; /* Only harm to the calls in the window counts. */
 };
 
 struct dry_run_options {
@@ -44,11 +45,12 @@ struct dry_run_result {
  * circuit. The result is allocated in `arena`. Blocks; call on a worker. */
 struct dry_run_result dry_run(const struct dry_run_options *options, struct arena *arena);
 
-/* Fails the request of a change that did not pass, with the findings and the remedy. */
+/* Fails the request of a change that did not pass with ERR_HELD. The first line of the message
+ * is the remedy for a user of `regent`, and the findings follow. */
 void dry_run_refuse(struct request *request, const struct dry_run_result *result);
 
-/* Returns true if the arguments of a command have `approve`, and then adds it to their `note`. */
-bool dry_run_note_approval(struct arena *arena, struct value *args);
+/* Moves `approve` from the arguments of a command to their `note`. Returns true if it was set. */
+bool dry_run_take_approval(struct arena *arena, struct value *args);
 
 /* Returns `spec` with the field `name` as `other` has or lacks it, in `arena`. */
 struct value spec_with_field_of(struct arena *arena, struct value spec, const char *name,

@@ -112,6 +112,12 @@ compare_target(const struct run *run, struct finding *f)
 	f->settings = setting_changes(ROW_TARGET, f->ref.key, &before, &after, run->arena);
 }
 
+static bool
+creates_object(const struct run *run)
+{
+	return run->options->spec != NULL && run->options->spec->is_new;
+}
+
 /* Returns the harm that the change would do in an outage, or NULL. */
 static const char *
 compare_circuit(struct run *run, struct finding *f)
@@ -120,8 +126,8 @@ compare_circuit(struct run *run, struct finding *f)
 	struct pipeline_tick tick = *run->tick;
 	const char *risk;
 
-	difference_of_circuit_rows(&tick, f->object->rows, f->object->versions, true,
-	    run->scratch, &f->difference);
+	difference_of_circuit_rows(&tick, f->object->rows, f->object->versions,
+	    !creates_object(run), run->scratch, &f->difference);
 	for (int side = 0; side < SIDES && f->difference.settings[0] != '\0'; side++) {
 		struct pipeline_circuit_preview preview;
 
@@ -131,6 +137,8 @@ compare_circuit(struct run *run, struct finding *f)
 	}
 	f->settings = setting_changes(ROW_CIRCUIT, f->ref.key, &sides[BEFORE], &sides[AFTER],
 	    run->arena);
+	if (creates_object(run))
+		return NULL;
 	risk = outage_risk_of_call_settings(sides[BEFORE].call_settings,
 	    sides[AFTER].call_settings, run->scratch);
 	if (risk != NULL)
@@ -474,7 +482,8 @@ dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *ti
 	run.out_of_fuel = run.evaluated < n;
 	/* This sorts the most affected objects to the front, where the sample is taken. */
 	peaks = peaks_value(&run);
-	stress_sample(&run);
+	if (!creates_object(&run))
+		stress_sample(&run);
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
 	return wire_object(run.arena, (struct wire_field[]){ { "findings", findings },

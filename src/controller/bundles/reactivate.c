@@ -205,8 +205,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 			.region = request->routing.region, .percent = UINT64_MAX,
 			.request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
-		r->approved = dry_run_note_approval(request->arena, &r->args);
-		r->args = spec_with_field_of(request->arena, r->args, "approve", VALUE_UNDEF);
+		r->approved = dry_run_take_approval(request->arena, &r->args);
 		IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 		    &r->options.queried));
 	}

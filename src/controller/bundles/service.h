@@ -28,12 +28,10 @@ void bundle_start_rollout(struct bundle_service *service,
 void bundle_reactivate(struct bundle_service *service, struct request *request,
     enum state_command_kind kind, struct value args);
 
-typedef void spec_admitted_fn(struct request *request);
-
-/* Calls `admitted` if the request's valid `spec` creates an object, passes its dry run or is
- * approved, and otherwise fails the request. An approval is added to the request's `note`. */
-void spec_admit(struct bundle_service *service, struct request *request, enum row_object kind,
-    spec_admitted_fn *admitted);
+/* Proposes STATE_PUT_TARGET or STATE_PUT_CIRCUIT if the valid `spec` in `args` is a rollback,
+ * passes its dry run or is approved, and responds. `args` must live as long as the request. */
+void spec_admit(struct bundle_service *service, struct request *request,
+    enum state_command_kind kind, struct value args);
 
 /* Adds a note to the response if the region polls a bundle source, because the
  * next new bundle there replaces the operator's choice. */

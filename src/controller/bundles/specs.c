@@ -3,11 +3,13 @@
 #include "api/row/scaling_spec.h"
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
+#include "controller/replica/eval_inputs.h"
 #include "decision/rollout/difference.h"
 
 struct edit {
 	struct request *request;
-	spec_admitted_fn *admitted;
+	enum state_command_kind command;
+	struct value args; /* of the command */
 	struct value row; /* as it is stored */
 	struct spec_change change;
 	struct dry_run_options options;
@@ -71,23 +73,59 @@ set_baseline(struct edit *edit, uint64_t running)
 	return !value_eq(baseline, spec);
 }
 
+static bool
+edit_may_harm(struct edit *edit)
+{
+	return !state_spec_is_rollback(edit->row, edit->change.spec, clock_wall_ns()) &&
+	    (resumes(edit) || set_baseline(edit, 0));
+}
+
+/* A new circuit is compared with one that does not limit calls. Returns false if that is the
+ * same, or if the object is a target. */
+static bool
+set_baseline_of_new(struct edit *edit)
+{
+	static const char *const limits[] = { "timeout_ms", "retries", "max_concurrency" };
+	struct arena *arena = edit->request->arena;
+	struct value baseline = edit->change.spec;
+
+	for (size_t i = 0; i < ARRAY_LEN(limits); i++)
+		baseline = value_object_without(arena, baseline, value_string_c(limits[i]));
+	edit->change.is_new = true;
+	edit->change.row = ROW_WRITE(arena, circuit, .spec = baseline,
+	    .key = value_string(edit->request->routing.key));
+	return edit->change.kind == ROW_CIRCUIT && !value_eq(baseline, edit->change.spec);
+}
+
+/* Returns false if the windows show that the change cannot do harm, which saves a sandbox. */
+static bool
+needs_dry_run(struct edit *edit)
+{
+	struct windows *windows = edit->options.service->windows;
+	const struct str key = edit->request->routing.key;
+	struct pipeline_observed observed;
+	struct window_stats stats;
+
+	if (!edit->change.is_new && !resumes(edit))
+		return true;
+	windows_lock(windows);
+	observed = windows_get_observed(windows, key);
+	window_store_read(windows_store(windows), key, WINDOW_KEEP_MIN_S,
+	    latest_tick_ns(0) / NS_PER_S, &stats);
+	windows_unlock(windows);
+	return edit->change.is_new ? stats.latency.total != 0 :
+	    set_baseline(edit, observed.known ? observed.replicas : 0);
+}
+
 static void
 dry_run_job(void *data)
 {
 	struct edit *edit = data;
-	struct windows *windows = edit->options.service->windows;
-	struct pipeline_observed observed;
 
-	if (resumes(edit)) {
-		windows_lock(windows);
-		observed = windows_get_observed(windows, edit->request->routing.key);
-		windows_unlock(windows);
-		if (!set_baseline(edit, observed.known ? observed.replicas : 0)) {
-			edit->result.verdict = ROW_VERDICT_PASSED;
-			return;
-		}
-	}
-	edit->result = dry_run(&edit->options, edit->request->arena);
+	if (needs_dry_run(edit))
+		edit->result = dry_run(&edit->options, edit->request->arena);
+	else
+		edit->result.verdict = ROW_VERDICT_PASSED;
 }
 
 static void
@@ -96,7 +134,7 @@ on_dry_run_done(void *data)
 	struct edit *edit = data;
 
 	if (edit->result.verdict == ROW_VERDICT_PASSED)
-		edit->admitted(edit->request);
+		request_propose(edit->request, edit->command, edit->args);
 	else
 		dry_run_refuse(edit->request, &edit->result);
 }
@@ -121,30 +159,31 @@ start_dry_run(struct bundle_service *service, struct edit *edit)
 }
 
 void
-spec_admit(struct bundle_service *service, struct request *request, enum row_object kind,
-    spec_admitted_fn *admitted)
+spec_admit(struct bundle_service *service, struct request *request,
+    enum state_command_kind kind, struct value args)
 {
 	struct arena *arena = request->arena;
 	struct edit *edit = arena_alloc(arena, sizeof(*edit));
+	bool is_target = kind == STATE_PUT_TARGET, is_duplicate, exists;
 	struct state_view *view;
-	bool is_edit;
 
-	if (dry_run_note_approval(arena, &request->args)) {
-		admitted(request);
+	if (dry_run_take_approval(arena, &args)) {
+		request_propose(request, kind, args);
 		return;
 	}
-	*edit = (struct edit){ .request = request, .admitted = admitted,
-		.change = { .kind = kind, .spec = wire_get(request->args, "spec") } };
+	*edit = (struct edit){ .request = request, .command = kind, .args = args,
+		.change = { .kind = is_target ? ROW_TARGET : ROW_CIRCUIT,
+			.spec = wire_get(args, "spec") } };
 	view = request_view(request);
 	if (view == NULL)
 		return;
 	state_view_ignore_stops(view);
-	is_edit = !state_is_duplicate(view, request->client, request->seq) &&
-	    state_get(view, kind == ROW_TARGET ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-		request->routing.key, arena, &edit->row, NULL) == OK;
+	is_duplicate = state_is_duplicate(view, request->client, request->seq);
+	exists = state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
+	    request->routing.key, arena, &edit->row, NULL) == OK;
 	state_view_close(view);
-	if (is_edit && (resumes(edit) || set_baseline(edit, 0)))
+	if (!is_duplicate && (exists ? edit_may_harm(edit) : set_baseline_of_new(edit)))
 		start_dry_run(service, edit);
 	else
-		admitted(request);
+		request_propose(request, kind, args);
 }

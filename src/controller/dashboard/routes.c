@@ -113,7 +113,7 @@ set_error(struct http_response *response, enum err code, const char *text)
 	} known[] = {
 		{ ERR_DENIED, 403 }, { ERR_NOTFOUND, 404 }, { ERR_INVAL, 400 },
 		{ ERR_SYNTAX, 400 }, { ERR_LIMIT, 400 }, { ERR_REFUSED, 400 },
-		{ ERR_CONFLICT, 409 }, { ERR_EXISTS, 409 },
+		{ ERR_HELD, 400 }, { ERR_CONFLICT, 409 }, { ERR_EXISTS, 409 },
 	};
 	unsigned status = 503;
 

@@ -13,16 +13,10 @@ circuit_view(struct request *request, struct value row)
 }
 
 static void
-propose_circuit(struct request *request)
-{
-	propose_args(request, STATE_PUT_CIRCUIT);
-}
-
-static void
 run_circuit_put(struct request *request)
 {
 	if (check_object(request, STATE_PUT_CIRCUIT, state_check_circuit))
-		spec_admit(get_handlers(request)->bundles, request, ROW_CIRCUIT, propose_circuit);
+		propose_spec(request, STATE_PUT_CIRCUIT);
 }
 
 static void

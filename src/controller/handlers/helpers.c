@@ -92,22 +92,23 @@ show_key(struct request *request, enum state_table table, row_view_fn *convert)
 		show_row(request, table, request->routing.key, convert);
 }
 
-/* The state machine rejects unknown arguments, so those that only the typo check and
- * the admission of specs use are removed. */
+/* The state machine rejects unknown arguments, and only the typo check uses this one. */
+static struct value
+command_args(struct request *request)
+{
+	return value_object_without(request->arena, request->args, value_string_c("new_region"));
+}
+
 void
 propose_args(struct request *request, enum state_command_kind kind)
 {
-	struct value args = request->args;
-	struct value_pair *pairs = arena_array(request->arena, args.len,
-	    sizeof(*pairs));
-	bool is_spec = kind == STATE_PUT_TARGET || kind == STATE_PUT_CIRCUIT;
-	size_t n = 0;
+	request_propose(request, kind, command_args(request));
+}
 
-	for (uint32_t i = 0; i < args.len; i++)
-		if (!value_eq(args.pairs[i].key, value_string_c("new_region")) &&
-		    !(is_spec && value_eq(args.pairs[i].key, value_string_c("approve"))))
-			pairs[n++] = args.pairs[i];
-	request_propose(request, kind, value_object_sorted(pairs, n));
+void
+propose_spec(struct request *request, enum state_command_kind kind)
+{
+	spec_admit(get_handlers(request)->bundles, request, kind, command_args(request));
 }
 
 /* Checks the spec's shape with `check` and the meaning of its settings with the

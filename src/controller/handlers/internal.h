@@ -89,6 +89,9 @@ void show_key(struct request *request, enum state_table table,
 /* Proposes a command with the request's arguments. */
 void propose_args(struct request *request, enum state_command_kind kind);
 
+/* Does the same for a command that puts a spec, unless its admission holds it. */
+void propose_spec(struct request *request, enum state_command_kind kind);
+
 /* Calls propose_args() with the region defaulting to "*". */
 void propose_with_default_region(struct request *request,
     enum state_command_kind kind);

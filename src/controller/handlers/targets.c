@@ -25,17 +25,11 @@ note_unknown_server(struct request *request)
 }
 
 static void
-propose_target(struct request *request)
-{
-	propose_args(request, STATE_PUT_TARGET);
-}
-
-static void
 run_target_put(struct request *request)
 {
 	note_unknown_server(request);
 	if (check_object(request, STATE_PUT_TARGET, state_check_target))
-		spec_admit(get_handlers(request)->bundles, request, ROW_TARGET, propose_target);
+		propose_spec(request, STATE_PUT_TARGET);
 }
 
 static void

@@ -14,7 +14,7 @@ static void
 fail(struct http_response *response, enum err code, const char *text)
 {
 	bool bad_request = code == ERR_INVAL || code == ERR_SYNTAX ||
-	    code == ERR_LIMIT || code == ERR_REFUSED;
+	    code == ERR_LIMIT || code == ERR_REFUSED || code == ERR_HELD;
 
 	if (code == ERR_DENIED)
 		opa_serve_error(response, 401, "unauthorized", "%s", text);

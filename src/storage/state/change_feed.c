@@ -178,7 +178,7 @@ public_value(struct arena *arena, struct value row)
 		    .takeover = value_get(object.status, value_string_c("takeover")));
 	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
 	    .status = VALUE_NIL, .baseline = VALUE_NIL, .tick = VALUE_NIL,
-	    .proposed = VALUE_NIL,
+	    .proposed = VALUE_NIL, .replaced = VALUE_NIL, .replaced_at = VALUE_NIL,
 	    .changed = !object.changed.known ?
 		VALUE_NIL :
 		ROW_WRITE(arena, change,

@@ -4,6 +4,7 @@
 
 #include "api/row/scaling_spec.h"
 #include "api/row/stop.h"
+#include "base/sha256.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
@@ -173,6 +174,52 @@ object_delete(struct apply *a, const struct state_command *c, enum row_object ki
 	return OK;
 }
 
+/* Rollbacks of specs */
+
+/* Later, the earlier spec says little about what is safe. */
+#define ROLLBACK_NS (24 * 3600 * NS_PER_S)
+
+/* 64 bits suffice, because whoever could use a collision may also approve the edit. */
+enum { SPEC_DIGEST_DIGITS = 16 };
+
+static struct str
+spec_digest(struct value spec, char hex[SHA256_HEX_SIZE])
+{
+	struct buf bytes = { 0 };
+
+	value_to_msgpack(spec, &bytes);
+	sha256_hex(bytes.data, bytes.len, hex);
+	buf_fini(&bytes);
+	return str_from(hex, SPEC_DIGEST_DIGITS);
+}
+
+bool
+state_spec_is_rollback(struct value row, struct value spec, int64_t now_ns)
+{
+	struct row_object_common object;
+	char hex[SHA256_HEX_SIZE];
+
+	row_object_common_read(row, &object);
+	return now_ns - object.replaced_at <= ROLLBACK_NS &&
+	    str_eq(object.replaced, spec_digest(spec, hex));
+}
+
+/* Returns `row` with a record of its spec, which `spec` replaces. A rollback leaves none, or
+ * a repeated harmful edit would count as a rollback too. */
+static struct value
+with_replaced_spec(struct apply *a, struct value row, struct value spec)
+{
+	struct value old = value_get(row, value_string_c("spec"));
+
+	if (!value_defined(old) || value_eq(old, spec))
+		return row;
+	if (state_spec_is_rollback(row, spec, a->time))
+		return ROW_REWRITE(a->arena, row, object_common, .replaced = VALUE_NIL,
+		    .replaced_at = VALUE_NIL);
+	return ROW_REWRITE(a->arena, row, object_common, .replaced_at = value_int(a->time),
+	    .replaced = value_string(spec_digest(old, arena_alloc(a->arena, SHA256_HEX_SIZE))));
+}
+
 /* Overrides */
 
 /* Builds an override that expires `ns` after the commit time, or never if `ns` is 0. */
@@ -337,6 +384,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	 * action. */
 	reassigned = actuator_changed(&o.target, &spec);
 	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
+	o.row = with_replaced_spec(a, o.row, args.spec);
 	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
 	    .managed_by = manager_or_none(args.managed_by),
 	    .spec = args.spec, .desired = desired,
@@ -466,8 +514,7 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 		e = stream_ensure(a, o.parts.region);
 	if (e != OK)
 		return e;
-	if (!value_defined(o.row))
-		o.row = new_circuit(a, 0);
+	o.row = value_defined(o.row) ? with_replaced_spec(a, o.row, args.spec) : new_circuit(a, 0);
 	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
 	    .managed_by = manager_or_none(args.managed_by),
 	    .spec = args.spec,

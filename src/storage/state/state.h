@@ -543,6 +543,10 @@ MUST_CHECK enum err state_rollback_version(struct state_view *view,
  * again cannot change anything. */
 bool state_is_duplicate(struct state_view *view, struct str client, uint64_t seq);
 
+/* Returns true if `spec` undoes the latest edit of the target or circuit `row`, and that edit
+ * was no rollback itself and at most a day before `now_ns`. */
+bool state_spec_is_rollback(struct value row, struct value spec, int64_t now_ns);
+
 /* Audit log */
 
 /* The progress of a hash chain verification. Initialize it with zeros. */
