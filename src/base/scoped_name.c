@@ -4,6 +4,14 @@
 
 #include "base/region_key.h"
 
+struct str
+scoped_name_without_instance(struct str name)
+{
+	ptrdiff_t at = str_find(name, STR("@"), 0);
+
+	return at < 0 ? name : str_from(name.p, (size_t)at);
+}
+
 /* Counts the slashes before the instance. */
 static size_t
 count_slashes(struct str name)

@@ -10,5 +10,8 @@
  * from `name`. */
 struct str scoped_name(struct arena *arena, struct str namespace, struct str name);
 
+/* Returns `name` without its "@INSTANCE", borrowed from it. */
+struct str scoped_name_without_instance(struct str name);
+
 /* Returns the namespace in a key or key suffix, borrowed from it, or "" if it has none. */
 struct str scoped_name_namespace(struct str name);

@@ -1,6 +1,7 @@
 /* Applies call settings to proxies: translates them into Envoy's router headers, and
  * warns about those that a proxy cannot enforce. */
 #include "agent/envoy/internal.h"
+#include "base/scoped_name.h"
 
 enum {
 	RETRY_AFTER_MAX_S = 10, /* Longest Retry-After that a retry waits for. */
@@ -14,10 +15,8 @@ struct proxy_circuit *
 proxy_circuit_get(struct envoy *envoy, struct str key)
 {
 	struct proxy_circuit *circuit;
-	ptrdiff_t at = str_find(key, STR("@"), 0);
 
-	if (at >= 0)
-		key.len = (size_t)at;
+	key = scoped_name_without_instance(key);
 	circuit = map_get(&envoy->circuits, key);
 	if (circuit == NULL) {
 		circuit = mem_zalloc(sizeof(*circuit) + key.len);

@@ -8,6 +8,7 @@
 #include "base/fair_share.h"
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
+#include "base/scoped_name.h"
 #include "controller/agents/server_internal.h"
 #include "controller/runtime/region_limits.h"
 
@@ -125,12 +126,9 @@ own_breakers(struct agent_server *server, struct arena *arena, struct str agent,
 		struct wire_local_breaker breaker;
 		struct row_circuit circuit;
 		struct value row;
-		ptrdiff_t at;
 
 		wire_local_breaker_read(list.items[i], &breaker);
-		at = str_find(breaker.key, STR("@"), 0);
-		if (at >= 0)
-			breaker.key.len = (size_t)at;
+		breaker.key = scoped_name_without_instance(breaker.key);
 		if (state_get(server->view, STATE_TABLE_CIRCUIT, breaker.key, arena, &row,
 			NULL) != OK)
 			continue;
