@@ -796,7 +796,7 @@ spec:
                     minimum: 1
                   ramp_s:
                     type: integer
-                    description: 'duration of each recovery step; 0 = close at once; -1 = also if only some probes succeed (s); default -1'
+                    description: 'duration of each recovery step; 0 = no steps; -1 = no steps, and 10% good probes suffice (s); default -1'
                     maximum: 600
                     minimum: -1
                   slow_ms:
