@@ -23,6 +23,9 @@
 enum {
 	MIN_CALLS = 20, /* Calls needed for a significant sample. */
 	OPEN_LOSS_MS = 900, /* Of traffic that would succeed: 3% of a 30 s window. */
+	EXPECTED_ANSWERS = 10, /* Chance yields none of so many once in 22,000 ticks. */
+	EVIDENCE_S = 30, /* The default window. */
+	DOWN_DIVISOR = 20, /* A dependency is down if it answers fewer calls than one in this. */
 	TRIAL_S = 10,
 	DRAIN_S = 10, /* Time that a dependency gets to work off its queue. */
 	TRIAL_BACKOFF_S = 600, /* Delay before the next trial; doubles each time. */
@@ -117,11 +120,20 @@ majority_fails(struct metric_flow f, double sigmas)
 	    (double)f.succeeded <= count(f) / 2 - sigmas * sqrt(count(f)) / 2;
 }
 
-/* Returns true if fewer than 5% of the calls got a response. */
+static bool
+is_below_threshold(struct metric_flow f)
+{
+	return (double)f.succeeded < count(f) / DOWN_DIVISOR;
+}
+
+/* Returns true if no call got a response, or fewer than 5% by three standard deviations. */
 static bool
 almost_all_fail(struct metric_flow f)
 {
-	return count(f) >= MIN_CALLS && (double)f.succeeded < count(f) / 20;
+	double expected = count(f) / DOWN_DIVISOR;
+
+	return count(f) >= MIN_CALLS &&
+	    (double)f.succeeded <= MAX(expected - 3 * sqrt(expected), 0);
 }
 
 /* Returns true if the failure ratio exceeds the level at which shedding was
@@ -155,6 +167,29 @@ sum_recent(struct breaker_ctx *m, int min_s, int max_s, double calls)
 	while (count(f) < calls && from_s > tick_s(m) - max_s)
 		f = sum(m, seconds, --from_s, tick_s(m));
 	return f;
+}
+
+/* Sums enough of the last calls to tell an outage from chance: as many as would contain
+ * EXPECTED_ANSWERS at the success rate before the last answer. If those are just below the
+ * threshold, only the whole window can show that it is no chance. */
+static struct metric_flow
+sum_conclusive(struct breaker_ctx *m)
+{
+	const struct metric_flow *seconds = flows(m)->all;
+	int64_t first_s = tick_s(m) - EVIDENCE_S, last_s = tick_s(m) - 1;
+	struct metric_flow before = { 0 }, f;
+	double calls_per_answer = 1;
+
+	while (last_s > first_s && sum(m, seconds, last_s, last_s + 1).succeeded == 0)
+		last_s--;
+	/* An outage begins within the second of the last answer, so that one is left out. */
+	for (int64_t s = last_s - 1; s >= first_s &&
+	    (count(before) < MIN_CALLS || before.succeeded < 2); s--)
+		before = sum(m, seconds, s, last_s);
+	if (before.succeeded != 0)
+		calls_per_answer = MIN(count(before) / (double)before.succeeded, DOWN_DIVISOR);
+	f = sum_recent(m, 1, EVIDENCE_S, MAX(MIN_CALLS, EXPECTED_ANSWERS * calls_per_answer));
+	return is_below_threshold(f) && !almost_all_fail(f) ? sum_last(m, EVIDENCE_S) : f;
 }
 
 /* Returns the demand in calls per second, ignoring idle seconds before it began. */
@@ -195,14 +230,18 @@ expects_answers(struct breaker_ctx *m)
 /* Returns true if the dependency answered until recently, and its silence has another
  * explanation than an outage. At the onset of an overload, agents reject calls without having
  * tripped, and all others time out until the queue is gone. When answers become slow, the
- * errors arrive first, and calls accumulate in flight. */
+ * errors arrive first, and calls accumulate in flight. Late calls that follow late answers wait
+ * in a queue, which the agents' limits or its own end will drain. */
 static bool
 may_answer(struct breaker_ctx *m)
 {
-	struct metric_flow last = sum_last(m, 1);
+	struct metric_flow last = sum_last(m, 1), all = sum_last(m, SLOW_MEMORY_S);
 
-	return 2 * m->input->tripped_agents < MAX(m->input->expected_agents, 1U) &&
-	    sum_last(m, DRAIN_S).succeeded >= MIN_CALLS &&
+	if (2 * m->input->tripped_agents >= MAX(m->input->expected_agents, 1U))
+		return false;
+	if (last.late > last.failed && all.succeeded >= all.good + MIN_CALLS)
+		return true;
+	return sum_last(m, DRAIN_S).succeeded >= MIN_CALLS &&
 	    (last.rejected != 0 || (last.failed != 0 && 4 * last.ended < 3 * last.admitted));
 }
 
@@ -341,7 +380,9 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	slow = expects_answers(m);
 	/* A few calls often fail far more than the average by chance. */
 	few = count(last) < 3 * MIN_CALLS;
-	down = now.succeeded == 0 || almost_all_fail(now) || (!few && almost_all_fail(last));
+	/* After an ineffective trial every tick asks, so that chance would soon answer. */
+	down = now.succeeded == 0 || (b->failure_floor == 0 && is_below_threshold(now)) ||
+	    almost_all_fail(sum_conclusive(m));
 	if (b->failure_floor > 0 && (slow || !down) && !is_worse(m, now, all))
 		return THROTTLE_INEFFECTIVE;
 	outage = majority_fails(last, few ? 2 : 0);
@@ -353,8 +394,9 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	/* The calls of a killed client never end either, but no more follow. */
 	if (is_only_late(all) && last.late <= last.good && last.failed == 0)
 		return THROTTLE_WAIT;
-	if (few_succeed(m, now) || (outage && few_succeed(m, last)) ||
-	    almost_all_fail(sum_last(m, 1)))
+	/* Opening never adds goodput, so it is for outages, unless `ramp_s` asks for more. */
+	if (down || (m->input->settings->ramp_s >= 0 && (few_succeed(m, now) ||
+	    (outage && few_succeed(m, last)) || almost_all_fail(sum_last(m, 1)))))
 		return may_answer(m) ? THROTTLE_TRIAL : THROTTLE_OPEN;
 	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
 							     THROTTLE_TRIAL;
@@ -424,7 +466,7 @@ trial_tick(struct breaker_ctx *m)
 	struct breaker *b = m->breaker;
 	int duration_s = seconds_since(m, b->stage_ns / NS_PER_S);
 	struct metric_flow all = sum_last(m, duration_s);
-	struct metric_flow now = sum_recent(m, 1, duration_s, MIN_CALLS);
+	struct metric_flow now = sum_conclusive(m);
 	struct metric_flow result = sum_recent(m, 1, duration_s, 100);
 
 	if (is_down(m, now))
@@ -448,9 +490,10 @@ static void
 ineffective_tick(struct breaker_ctx *m)
 {
 	struct metric_flow now = sum_recent(m, BREAKER_SUDDEN_S, 30, 100);
+	struct metric_flow last = sum_conclusive(m);
 
-	if (is_down(m, now)) {
-		reopen(m, now);
+	if (is_down(m, last)) {
+		reopen(m, last);
 		return;
 	}
 	m->ret->limited_by = "no_help";

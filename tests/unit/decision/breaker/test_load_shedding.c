@@ -261,7 +261,7 @@ random_variation_starts_no_trial(void **state)
 static void
 load_independent_failures_admit_all_calls(void **state)
 {
-	static const double fails[] = { 0.52, 0.6, 0.8 };
+	static const double fails[] = { 0.52, 0.6, 0.8, 0.9, 0.94 };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(fails); i++) {
@@ -282,6 +282,20 @@ load_independent_failures_admit_all_calls(void **state)
 		assert_in_range(pass_until(&loop, ROW_CLOSED), 1, 5);
 		bench_free(b);
 	}
+}
+
+/* The last seconds alone could have so few successes by chance. */
+static void
+lasting_error_rate_above_the_threshold_opens(void **state)
+{
+	struct loop loop = loop_new();
+
+	UNUSED(state);
+	loop.fails = 0.7;
+	pass_all(&loop, 60);
+	loop.fails = 0.97;
+	assert_in_range(pass_until(&loop, ROW_OPEN), 5, 30);
+	bench_free(loop.b);
 }
 
 /* After an ineffective trial, all calls start to fail. */
@@ -520,6 +534,7 @@ main(void)
 		cmocka_unit_test(closes_if_clients_ignore_the_circuit),
 		cmocka_unit_test(random_variation_starts_no_trial),
 		cmocka_unit_test(load_independent_failures_admit_all_calls),
+		cmocka_unit_test(lasting_error_rate_above_the_threshold_opens),
 		cmocka_unit_test(outage_after_ineffective_trial_opens),
 		cmocka_unit_test(shadow_mode_records_one_transition),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),

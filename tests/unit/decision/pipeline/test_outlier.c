@@ -213,7 +213,7 @@ service_wide_failure_ejects_nothing(void **state)
 		called(&w, bad);
 		assert_int_equal(count_open(&w), 0);
 	}
-	assert_string_equal(state_of(&w), "open");
+	assert_string_equal(state_of(&w), "half_open");
 	fixture_fini(&w);
 }
 

@@ -119,7 +119,7 @@ agents_without_a_zone_share_one_breaker(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
-		zoned_second(&w, 0, 0, 9);
+		zoned_second(&w, 0, 0, 10);
 	assert_string_equal(state_of(&w), "open");
 	assert_string_equal(zone_state(&w, "a"), "");
 	fixture_fini(&w);
