@@ -130,9 +130,9 @@ void inflight_end_outcome(struct breakers *breakers, struct str key, struct outc
 /* Returns the circuit's slow_ms setting in nanoseconds, or INT64_MAX if it is unset. */
 int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
 
-/* Computes the circuit's slow_ms setting from its spec and the bundle. 0 means unset. */
-int64_t inflight_resolve_slow_ms(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row);
+/* Returns the slow_ms setting of a known circuit or instance, as of the last flush. 0 means
+ * unset. */
+int64_t local_slow_ms(struct breakers *breakers, struct str key);
 
 /* -- Concurrency limit ---------------------------------------------------- */
 

@@ -6,6 +6,7 @@
  * instances of a circuit share one limit. */
 #include "agent/breaker/internal.h"
 #include "api/row/call_settings.h"
+#include "base/scoped_name.h"
 #include "decision/breaker/limiter.h"
 
 /* A checked call holds its place for at most this long after the timeout, in case its outcome
@@ -13,19 +14,17 @@
 enum { REPORT_DELAY_MS = 1000 };
 
 struct concurrency {
+	struct breakers *breakers;
 	char *key;
 	struct limiter limiter;
 	uint32_t limit; /* The published limit; 0 = none. */
-	bool is_allowed; /* By the settings and the policy. */
 	bool is_uncommitted;
 };
 
-static struct str
-circuit_key(struct str key)
+static struct concurrency *
+find(const struct breakers *breakers, struct str key)
 {
-	ptrdiff_t at = str_find(key, STR("@"), 0);
-
-	return at < 0 ? key : str_from(key.p, (size_t)at);
+	return map_get(&breakers->limits, scoped_name_without_instance(key));
 }
 
 /* Returns the circuit's limiter, as part of the current batch. The state cache bounds the
@@ -35,10 +34,11 @@ join_batch(struct breakers *breakers, struct str key)
 {
 	struct concurrency *c;
 
-	key = circuit_key(key);
+	key = scoped_name_without_instance(key);
 	c = map_get(&breakers->limits, key);
 	if (c == NULL) {
 		c = mem_zalloc(sizeof(*c));
+		c->breakers = breakers;
 		c->key = mem_memdup0(key.p, key.len);
 		IGNORE_RESULT(map_put(&breakers->limits, str_from(c->key, key.len), c));
 	}
@@ -68,8 +68,11 @@ concurrency_add_outcome(struct breakers *breakers, struct str key, const struct 
 
 /* A bundle that is not loaded yet might forbid rejections. */
 static bool
-policy_allows(const struct breakers *breakers, struct str key)
+policy_allows(void *ctx)
 {
+	const struct concurrency *c = ctx;
+	const struct breakers *breakers = c->breakers;
+	struct str key = str_from_c(c->key);
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
 	const struct pipeline_policy *policy = bundle == NULL ? NULL : bundle->policy;
 	struct row_circuit row = *state_cache_circuit(breakers->cache, key);
@@ -108,18 +111,12 @@ commit(struct breakers *breakers, struct concurrency *c)
 {
 	struct str key = str_from_c(c->key);
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
-	bool had_limit = c->limiter.limit != 0;
-	uint32_t limit;
+	bool is_open = c->limiter.limit != 0 &&
+	    !admission_peek(breakers, key, row, clock_wall_ns()).allow;
+	uint32_t limit = limiter_enforce(&c->limiter, is_open, policy_allows, c, clock_mono_ns());
 
 	c->is_uncommitted = false;
-	if (had_limit && !admission_peek(breakers, key, row, clock_wall_ns()).allow)
-		limiter_note_open(&c->limiter, clock_mono_ns());
-	limiter_commit(&c->limiter, row->state == ROW_HALF_OPEN &&
-	    admission_share(breakers, key, row) == CIRCUIT_ALL, clock_mono_ns());
-	limit = limiter_get(&c->limiter);
-	if (limit != 0 && !had_limit)
-		c->is_allowed = policy_allows(breakers, key);
-	if (limit != 0 && (!c->is_allowed || !mode_allows(breakers, key)))
+	if (limit != 0 && !mode_allows(breakers, key))
 		limit = 0;
 	if (limit == c->limit)
 		return;
@@ -164,7 +161,6 @@ concurrency_flush(struct breakers *breakers)
 			set_limit(breakers, c, 0);
 			concurrency_free(c);
 		} else if (c->limiter.limit != 0) {
-			c->is_allowed = policy_allows(breakers, e->key);
 			commit(breakers, c);
 		}
 	}
@@ -173,7 +169,7 @@ concurrency_flush(struct breakers *breakers)
 uint32_t
 concurrency_limit(const struct breakers *breakers, struct str key)
 {
-	const struct concurrency *c = map_get(&breakers->limits, circuit_key(key));
+	const struct concurrency *c = find(breakers, key);
 
 	return c == NULL ? 0 : c->limit;
 }
@@ -204,7 +200,7 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 bool
 concurrency_is_reached(const struct breakers *breakers, struct str key)
 {
-	const struct concurrency *c = map_get(&breakers->limits, circuit_key(key));
+	const struct concurrency *c = find(breakers, key);
 
 	/* Checks that only poll the state would never give up their places. */
 	return c != NULL && c->limit != 0 && inflight_callers_report(breakers, key) &&
@@ -216,7 +212,7 @@ bool
 concurrency_explains(const struct breakers *breakers, struct str key,
     const struct outcome *outcome)
 {
-	const struct concurrency *c = map_get(&breakers->limits, circuit_key(key));
+	const struct concurrency *c = find(breakers, key);
 
 	return c != NULL && outcome->error &&
 	    limiter_explains(&c->limiter, outcome->duration_ms, clock_mono_ns());

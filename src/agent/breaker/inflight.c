@@ -495,19 +495,6 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 	tracker->cohorts.n = n;
 }
 
-int64_t
-inflight_resolve_slow_ms(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row)
-{
-	const struct compiled_bundle *policy =
-	    bundle_cache_current(breakers->bundles);
-	struct breaker_settings settings;
-
-	pipeline_breaker_settings(policy == NULL ? NULL : policy->policy,
-	    key, row->spec.raw, &settings);
-	return settings.slow_ms;
-}
-
 void
 inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 {
@@ -543,7 +530,7 @@ inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 			}
 			if (now_ns >= tracker->late_until_ns)
 				tracker->late_ns = 0;
-			tracker->slow_ms = inflight_resolve_slow_ms(breakers, e->key, row);
+			tracker->slow_ms = local_slow_ms(breakers, e->key);
 			detect_hung_calls(breakers, tracker, source, now_ns, now_s);
 		}
 	}

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "agent/breaker/internal.h"
+#include "base/scoped_name.h"
 
 enum {
 	TIMING_SLACK_MS = 100, /* A caller may start timing before its check. */
@@ -17,6 +18,7 @@ enum {
 static void
 local_free(struct local_breaker *local)
 {
+	trip_fini(&local->trip);
 	arena_free(local->arena);
 	mem_free(local->origin_reason);
 	mem_free(local->key);
@@ -147,6 +149,13 @@ local_ensure(struct breakers *breakers, struct str key, int64_t now_ns)
 	read_settings(breakers, local, row);
 	local_advance(breakers, local, row, now_ns);
 	return local;
+}
+
+int64_t
+local_slow_ms(struct breakers *breakers, struct str key)
+{
+	return local_ensure(breakers, scoped_name_without_instance(key),
+	    clock_wall_ns())->settings.slow_ms;
 }
 
 /* Evaluates the policy over the run of failures. A bundle that is not loaded yet might
@@ -333,13 +342,12 @@ local_trip_has_schedule(const struct breakers *breakers, struct str key)
 struct local_breaker_state
 local_breaker_get(const struct breakers *breakers, struct str key)
 {
-	ptrdiff_t at = str_find(key, STR("@"), 0);
-	const struct local_breaker *local = map_get(&breakers->local_breakers,
-	    at < 0 ? key : str_from(key.p, (size_t)at));
+	struct str circuit = scoped_name_without_instance(key);
+	const struct local_breaker *local = map_get(&breakers->local_breakers, circuit);
 	const struct breaker *b = local == NULL ? NULL : &local->trip.breaker;
 	int64_t probe_ns, until_ns;
 
-	if (b == NULL || b->state == ROW_CLOSED || (at >= 0 && !local->trip.by_rate))
+	if (b == NULL || b->state == ROW_CLOSED || (circuit.len != key.len && !local->trip.by_rate))
 		return (struct local_breaker_state){ .state = ROW_CLOSED };
 	probe_ns = local->settings.probe_ms * NS_PER_MS;
 	until_ns = b->state == ROW_OPEN ? trip_next_probe_ns(&local->trip) :

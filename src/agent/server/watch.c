@@ -15,7 +15,6 @@
 enum {
 	HEARTBEAT_MS = 800, /* With SCAN_IDLE_MS, this stays below the promised second. */
 	SCAN_IDLE_MS = 100, /* Finds the changes that only the clock causes. */
-	SETTINGS_MS = 1000, /* Resolving a circuit's settings costs too much for every scan. */
 	SCAN_PAUSE_MIN_MS = 2,
 	SCAN_PAUSE_FACTOR = 20, /* Multiple of the CPU time of the last scan. */
 };
@@ -27,7 +26,6 @@ struct watched_circuit {
 	struct buf status; /* JSON without the countdown, which is not a change. */
 	int64_t retry_after_ms;
 	int64_t slow_ms; /* The circuit's setting, or 0. */
-	int64_t settings_due_ns; /* Monotonic. */
 	uint64_t changed_at; /* The set's version at the last change. */
 };
 
@@ -95,10 +93,7 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 		bool probe = result.limited &&
 		    admission_has_permit(watches->breakers, key, row, now_ns);
 
-		if (clock_mono_ns() >= circuit->settings_due_ns) {
-			circuit->settings_due_ns = clock_mono_ns() + SETTINGS_MS * NS_PER_MS;
-			circuit->slow_ms = inflight_resolve_slow_ms(watches->breakers, key, row);
-		}
+		circuit->slow_ms = local_slow_ms(watches->breakers, key);
 		value_to_json(status_value(arena, row, &result, probe, circuit),
 		    JSON_COMPACT, &watches->scratch);
 		circuit->retry_after_ms = result.retry_after_ms;

@@ -5,40 +5,57 @@
  * controllers (their three seconds of delay queue six seconds of work at threefold load).
  *
  * Invariants (tests/unit/decision/breaker/test_limiter.c):
- * 1. Errors or a constant latency alone never start a limit.
+ * 1. Errors, timeouts or a constant latency alone never start a limit.
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
- * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due. */
+ * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
+ * 4. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls. */
 #include "decision/breaker/limiter.h"
 
 #include <math.h>
 
 enum {
-	BASE_CALLS = 5, /* Successes before the base latency counts as known. */
-	BASE_MEMORY_CALLS = 32, /* It averages at least this many, and... */
-	BASE_MEMORY_S = 30, /* ...those of this time. */
-	DELAY_MIN_MS = 20, /* Scheduling alone causes shorter delays. */
-	CHANCE_CALLS = 8, /* Fewer delayed successes in a row are ordinary variation. */
-	QUEUE_MAX_S = 60, /* A delay that costs no calls for this long is the new base. */
-	SURGE_CALLS = 20, /* Successes that show the capacity before any call times out. */
+	BASE_CALLS = 5, /* Their mean has an error below half, even for exponential durations. */
+	BASE_MEMORY_CALLS = 32, /* The base averages at least this many (error 18%), and... */
+	BASE_MEMORY_S = 30, /* ...those of the controllers' default window. */
+	DELAY_MIN_MS = 20, /* Scheduling alone causes shorter delays: a few time slices. */
+	/* Fewer delayed or failed calls in a row are ordinary variation. With exponential
+	 * durations 22% are delayed, so that eight follow each other once in 200,000 calls. */
+	CHANCE_CALLS = 8,
+	/* A delay that lasts this long is the new base: without a limit it has cost no calls, and
+	 * with one it has not yielded. It exceeds the usual timeouts of up to 30 s twice. */
+	QUEUE_MAX_S = 60,
+	SURGE_CALLS = 20, /* Successes that show the capacity to within 22% (1 / sqrt(20)). */
 	/* The delay at which a surge is limited while the timeout is unknown. At threefold
-	 * load, six seconds of work are queued by then. */
+	 * load, six seconds of work are queued by then: a tenth of a one-minute overload. */
 	SURGE_DELAY_MS = 2000,
 	/* At N times the capacity, N timeouts of work are queued when the first call times
 	 * out. The dependency gets this many to answer again. */
 	DRAIN_TIMEOUTS = 5,
 	ROUND_MIN_MS = 200, /* Just below the clients' report interval. */
-	ROUND_CALLS = 8, /* A round with fewer successes lasts at least a second. */
-	STEADY_S = 4, /* Time in which the limits of several agents converge to equal shares. */
-	MISTAKES_MAX = 4, /* Doublings of that time. */
-	FITTING_CALLS = 16, /* Calls that must fit, for a second, to end the limit. */
-	IDLE_S = 10,
+	ROUND_CALLS = 8, /* Their mean has an error of 35%. With fewer, a round lasts a second. */
+	/* Time in which the limits of several agents converge to equal shares: four slow rounds,
+	 * each of which halves the distance. */
+	STEADY_S = 4,
+	MISTAKES_MAX = 4, /* Doublings of that time, which take it to about QUEUE_MAX_S. */
+	FITTING_CALLS = 2 * ROUND_CALLS, /* Calls that must fit, for a second, to end the limit. */
+	IDLE_S = 10, /* Twice the default `open_ms`, so that a pause between probes is shorter. */
 	ANSWER_WAIT_S = 10, /* Bounds the effect of calls whose outcomes were lost. */
-	TARGET_SLACK_MS = 2, /* Keeps jitter from counting as a queue at a fast dependency. */
-	LIMIT_MAX = 1000000,
+	OVERLAP_CALLS = 4, /* With fewer in flight, five failures outlast a normal call. */
+	POLICY_MS = 500, /* Below the agent's flush interval, so that each flush asks. */
+	LIMIT_MAX = 1000000, /* More calls than one host can have in flight. */
 };
-#define DELAY_FACTOR 1.5 /* Multiple of the base latency from which a call is delayed. */
-#define TARGET_FACTOR 1.1 /* The queue that keeps a dependency busy, with one call more. */
-#define FEW_REJECTED 0.1 /* Below this share, a longer queue can still save the calls. */
+/* Multiple of the base latency from which a call is delayed. The mean of SURGE_CALLS calls
+ * reaches it by chance only beyond two standard errors. */
+#define DELAY_FACTOR 1.5
+/* The queue that keeps a dependency busy, with one call more. It lies below the middle between
+ * no delay and DELAY_FACTOR, so that a regulated queue does not count as a delay. */
+#define TARGET_FACTOR 1.2
+/* Demand, as a multiple of the capacity, that is limited before any call fails. Below it, a
+ * surge of 20 s queues less than twice a timeout of 15 s, and most callers outwait it. */
+#define SURGE_FACTOR 2.5
+#define MANY_FAIL (1.0 / 3) /* Twofold load fails half of the calls; this leaves a margin. */
+/* A share of the calls that is no incident: the error rate that the default policy accepts. */
+#define FEW_LOST 0.1
 
 static double
 seconds(int64_t from_ns, int64_t to_ns)
@@ -68,15 +85,23 @@ normal_goodput(const struct limiter *l)
 static double
 target_ms(const struct limiter *l)
 {
-	return TARGET_FACTOR * l->base_ms + TARGET_SLACK_MS;
+	return TARGET_FACTOR * l->base_ms + DELAY_MIN_MS;
 }
 
-/* One delayed success may be chance, unless its delay or the demand is twice as high. */
+/* Returns true if a success after `duration_ms` used more than half of the known timeout. */
+static bool
+is_near_timeout(const struct limiter *l, double duration_ms)
+{
+	return l->timeout_ms != 0 && duration_ms > l->timeout_ms / 2;
+}
+
+/* One delayed success may be chance, unless it was nearly too late, or its delay or the demand
+ * is twice as high. */
 static bool
 has_queue(const struct limiter *l)
 {
-	return l->queued.ok >= 2 || (l->queued.ok >= 1 &&
-	    (is_delayed(l, l->latency_ms / 2) || l->demand >= 2 * normal_goodput(l)));
+	return l->queued.ok >= 2 || (l->queued.ok >= 1 && (is_near_timeout(l, l->latency_ms) ||
+	    is_delayed(l, l->latency_ms / 2) || l->demand >= 2 * normal_goodput(l)));
 }
 
 static bool
@@ -98,12 +123,6 @@ void
 limiter_add_rejected(struct limiter *l, uint64_t n)
 {
 	l->batch.rejected += (double)n;
-}
-
-void
-limiter_note_open(struct limiter *l, int64_t now_ns)
-{
-	l->ended_ns = now_ns;
 }
 
 static void
@@ -169,11 +188,42 @@ queued_goodput(const struct limiter *l)
 	return l->queued.ok / MAX(seconds(l->queued.since_ns, l->succeeded_ns), l->base_ms / 1000);
 }
 
+/* Returns true if the demand is significantly above twice `goodput`. The square root is the
+ * standard deviation of random arrivals in a second. */
+static bool
+has_doubled(const struct limiter *l, double goodput)
+{
+	return l->demand >= 2 * goodput + 3 * sqrt(goodput);
+}
+
+/* Returns true if the demand is significantly below half of `goodput`. The queue then drains at
+ * least half as fast as with a limit. Far less than the normal goodput means that the callers
+ * report only outcomes, so that the demand is unknown. */
+static bool
+has_subsided(const struct limiter *l, double goodput)
+{
+	return l->demand + 3 * sqrt(goodput / 2) < goodput / 2 &&
+	    l->demand > normal_goodput(l) / 2;
+}
+
+/* Returns true if it is too early to act on failures. A new limit rejects all calls until the
+ * queue is gone, even if the overload has already ended. A queue that took twice its delay to
+ * grow has less than twice the load, so waiting adds little to it. The failures must then first
+ * last as long as the rejections would, beyond SURGE_DELAY_MS (the ski rental rule). */
+static bool
+may_drain(const struct limiter *l, int64_t now_ns)
+{
+	return l->queued.ok >= SURGE_CALLS &&
+	    1000 * seconds(l->queued.since_ns, l->served_ns) >= 2 * l->latency_ms &&
+	    1000 * seconds(l->served_ns, now_ns) < l->latency_ms - SURGE_DELAY_MS;
+}
+
 /* Returns true if the dependency serves more than usual, yet at most half of the demand, and
  * calls fail or soon will. */
 static bool
-is_surge(const struct limiter *l)
+is_surge(const struct limiter *l, int64_t now_ns)
 {
+	/* At threefold load, new calls time out when the answers take a third of the timeout. */
 	double delay_ms = l->timeout_ms == 0 ? SURGE_DELAY_MS :
 	    MIN(l->timeout_ms / 3, SURGE_DELAY_MS);
 	double goodput;
@@ -181,10 +231,26 @@ is_surge(const struct limiter *l)
 	if (l->queued.ok < SURGE_CALLS)
 		return false;
 	goodput = queued_goodput(l);
-	/* The square root is the standard deviation of random arrivals in a second. */
-	return goodput >= 1.1 * normal_goodput(l) && l->demand >= 2 * goodput + 3 * sqrt(goodput) &&
-	    (l->latency_ms >= l->base_ms + delay_ms ||
-	    (l->failing >= 1.0 / 3 && seconds(l->queued.since_ns, l->succeeded_ns) >= 1));
+	if (goodput < 1.1 * normal_goodput(l) || !has_doubled(l, goodput))
+		return false;
+	/* Once calls fail, the demand includes their retries. */
+	if (l->failing >= FEW_LOST && may_drain(l, now_ns))
+		return false;
+	return (l->latency_ms >= l->base_ms + delay_ms && l->demand >= SURGE_FACTOR * goodput) ||
+	    (l->failing >= MANY_FAIL && seconds(l->queued.since_ns, l->succeeded_ns) >= 1);
+}
+
+/* Returns true if a queue makes two thirds of the calls time out, so that a wrong limit loses
+ * little. An agent with few calls may have seen no success from the queue. It then needs a run
+ * of failures, and twice its usual demand. */
+static bool
+is_collapse(const struct limiter *l, int64_t now_ns)
+{
+	if (l->timing_out < 2.0 / 3)
+		return false;
+	if (queue_explains(l, l->timeout_ms, now_ns))
+		return !may_drain(l, now_ns) && !has_subsided(l, queued_goodput(l));
+	return l->silent.failed >= CHANCE_CALLS && has_doubled(l, normal_goodput(l));
 }
 
 static void
@@ -192,34 +258,33 @@ begin_limit(struct limiter *l, int64_t now_ns)
 {
 	double goodput = l->queued.ok != 0 ? queued_goodput(l) : normal_goodput(l);
 
-	l->limit = MIN(goodput * target_ms(l) / 1000 + 1, LIMIT_MAX);
+	l->limit = MIN(goodput * TARGET_FACTOR * l->base_ms / 1000 + 1, LIMIT_MAX);
 	l->capacity = MAX(goodput, normal_goodput(l));
 	l->since_ns = l->rejected_ns = l->ended_ns = now_ns;
 	l->round = l->fitting = l->backlog = (struct limiter_calls){ .since_ns = now_ns };
-	l->surge_goodput = is_surge(l) ? goodput : 0;
-	l->steady_ms = 0;
+	l->surge_goodput = is_surge(l, now_ns) ? goodput : 0;
+	l->steady_ms = l->delayed_s = 0;
 	l->increases = l->mistakes = 0;
 	l->normal_ms = l->base_ms;
 }
 
 static void
-detect_overload(struct limiter *l, bool is_trial, int64_t now_ns)
+detect_overload(struct limiter *l, int64_t now_ns)
 {
 	const struct limiter_calls *b = &l->batch;
 	double ended = b->ok + b->failed;
 	/* The shares cover a quarter of a second. Four calls take them to two thirds. */
 	double weight = ended / (ended + MAX(3, normal_goodput(l) / 4));
 
-	l->demand = l->demand * exp(-seconds(b->since_ns, now_ns)) + b->started;
 	if (ended == 0)
 		return;
 	l->failing += weight * (b->failed / ended - l->failing);
 	l->timing_out += weight * (b->timeouts / ended - l->timing_out);
+	if (l->failing < MANY_FAIL)
+		l->served_ns = now_ns;
 	if (b->ok != 0)
 		track_queue(l, now_ns);
-	/* If two thirds of the calls time out, a wrong limit loses little. */
-	if (is_surge(l) || (l->timing_out >= 2.0 / 3 &&
-	    (is_trial || queue_explains(l, l->timeout_ms, now_ns))))
+	if (is_surge(l, now_ns) || is_collapse(l, now_ns))
 		begin_limit(l, now_ns);
 }
 
@@ -266,8 +331,9 @@ rebase(struct limiter *l)
 
 	l->base_ms = l->latency_ms;
 	l->limit = MIN(MAX(l->capacity * call_s, l->limit), 2 * l->limit);
-	l->capacity = l->steady_ok / l->steady_s;
-	l->steady_ms = 0;
+	if (l->steady_s != 0)
+		l->capacity = l->steady_ok / l->steady_s;
+	l->steady_ms = l->delayed_s = 0;
 }
 
 /* Moves the limit half of the way to the one at which calls take `goal_ms`. Without a queue
@@ -276,14 +342,10 @@ static void
 follow_latency(struct limiter *l, double goal_ms, double elapsed_s)
 {
 	double in_flight = MIN((l->round.ok_ms + l->round.failed_ms) / 1000 / elapsed_s, l->limit);
-	double at_capacity = 0.95 * l->capacity * l->latency_ms / 1000;
 
 	if (l->latency_ms > 0.95 * goal_ms) {
 		l->increases = 0;
 		l->limit += ((in_flight + 1) * goal_ms / l->latency_ms - in_flight) / 2;
-		/* A small delay may be a busy caller's own, and must not cost goodput. */
-		if (!is_delayed(l, l->latency_ms))
-			l->limit = MAX(l->limit, MIN(l->limit + 1, at_capacity));
 	} else if (l->round.rejected != 0 || l->limit < 4 * in_flight + FITTING_CALLS) {
 		l->increases = MIN(l->increases + 1, 5U);
 		l->limit += MAX(0.1 * l->increases * l->limit, 1);
@@ -295,18 +357,23 @@ end_round(struct limiter *l, int64_t now_ns)
 {
 	const struct limiter_calls *r = &l->round;
 	double elapsed_s = seconds(r->since_ns, now_ns), ended = r->ok + r->failed;
-	bool fits = r->rejected <= FEW_REJECTED * (r->rejected + ended);
+	bool fits = r->rejected <= FEW_LOST * (r->rejected + ended);
 	double weight = l->steady_ms == 0 ? 1 : r->ok / (r->ok + ROUND_CALLS / 4.0);
+	double ok_ms = r->ok_ms / r->ok;
+	/* A queue delays the successes too. Other timeouts do not depend on the limit. */
+	double timeouts = is_delayed(l, ok_ms) || is_near_timeout(l, ok_ms) ? r->timeouts : 0;
 
-	l->latency_ms += weight * ((r->ok_ms + r->timeouts * l->timeout_ms) /
-	    (r->ok + r->timeouts) - l->latency_ms);
+	l->latency_ms += weight * ((r->ok_ms + timeouts * l->timeout_ms) / (r->ok + timeouts) -
+	    l->latency_ms);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
 	 * the same base. */
-	if (r->timeouts != 0 && l->base_ms > l->normal_ms) {
+	if (timeouts != 0 && l->base_ms > l->normal_ms) {
 		l->base_ms = l->normal_ms;
 		l->mistakes = MIN(l->mistakes + 1, (unsigned)MISTAKES_MAX);
 	}
-	if (only_costs_goodput(l, elapsed_s) && !fits && l->latency_ms > l->base_ms)
+	l->delayed_s = is_delayed(l, l->latency_ms) ? l->delayed_s + elapsed_s : 0;
+	if ((only_costs_goodput(l, elapsed_s) || l->delayed_s >= QUEUE_MAX_S) && !fits &&
+	    l->latency_ms > l->base_ms)
 		rebase(l);
 	else
 		follow_latency(l, MAX(target_ms(l), fits ? l->timeout_ms / 2 : 0), elapsed_s);
@@ -320,9 +387,9 @@ end_round(struct limiter *l, int64_t now_ns)
 	l->round = (struct limiter_calls){ .since_ns = now_ns };
 }
 
-/* Returns true if the calls from before the limit show that there was no queue. After
+/* Returns true if the calls from before the limit show that it is not needed. After
  * timeouts, most of them succeed. After a surge, they succeed much faster than the supposed
- * capacity allows, as a batch of slow calls does. */
+ * capacity allows, as a batch of slow calls does, or the surge ends before any times out. */
 static bool
 was_false_alarm(const struct limiter *l, int64_t now_ns)
 {
@@ -331,6 +398,8 @@ was_false_alarm(const struct limiter *l, int64_t now_ns)
 
 	if (l->surge_goodput == 0)
 		return l->backlog.ok >= CHANCE_CALLS && l->backlog.ok > l->backlog.timeouts;
+	if (l->backlog.timeouts == 0 && has_subsided(l, l->surge_goodput))
+		return true;
 	/* A surge has twice the demand, so the threshold lies between the two cases. */
 	return l->backlog.ok > 1.5 * possible + 3 * sqrt(possible);
 }
@@ -369,10 +438,14 @@ adjust_limit(struct limiter *l, int64_t now_ns)
 }
 
 void
-limiter_commit(struct limiter *l, bool is_trial, int64_t now_ns)
+limiter_commit(struct limiter *l, bool is_open, int64_t now_ns)
 {
+	if (is_open)
+		l->ended_ns = now_ns;
 	if (l->queued.since_ns == 0)
 		l->queued.since_ns = l->batch.since_ns = now_ns;
+	l->demand = l->demand * exp(-seconds(l->batch.since_ns, now_ns)) + l->batch.started +
+	    (l->limit != 0 ? l->batch.rejected : 0);
 	l->silent.started += l->batch.started;
 	l->silent.failed += l->batch.failed;
 	if (l->batch.ok != 0) {
@@ -380,10 +453,24 @@ limiter_commit(struct limiter *l, bool is_trial, int64_t now_ns)
 		l->silent = (struct limiter_calls){ .since_ns = now_ns };
 	}
 	if (l->limit == 0)
-		detect_overload(l, is_trial, now_ns);
+		detect_overload(l, now_ns);
 	else
 		adjust_limit(l, now_ns);
 	l->batch = (struct limiter_calls){ .since_ns = now_ns };
+}
+
+uint32_t
+limiter_enforce(struct limiter *l, bool is_open, bool (*policy_allows)(void *ctx), void *ctx,
+    int64_t now_ns)
+{
+	bool had_limit = l->limit != 0;
+
+	limiter_commit(l, is_open, now_ns);
+	if (l->limit != 0 && (!had_limit || now_ns - l->asked_ns >= POLICY_MS * NS_PER_MS)) {
+		l->is_allowed = policy_allows(ctx);
+		l->asked_ns = now_ns;
+	}
+	return l->is_allowed ? limiter_get(l) : 0;
 }
 
 uint32_t
@@ -400,13 +487,17 @@ limiter_divide(uint32_t limit, unsigned processes)
 }
 
 /* Returns true if the calls in flight have grown since the last success, by a third of the
- * failures. Errors that are faster than the answers arrive first, and look like an outage. */
+ * failures, or if several are in flight and not overdue yet. Errors that are faster than the
+ * answers arrive first, and look like an outage. */
 static bool
 awaits_answers(const struct limiter *l, int64_t now_ns)
 {
 	double failed = l->silent.failed + l->batch.failed;
 	double waiting = l->silent.started + l->batch.started - l->batch.ok - failed;
 
+	if (l->demand * l->base_ms / 1000 >= OVERLAP_CALLS &&
+	    (l->batch.ok != 0 || !is_delayed(l, 1000 * seconds(l->succeeded_ns, now_ns))))
+		return true;
 	return waiting >= MAX(2, failed / 3) && seconds(l->succeeded_ns, now_ns) < ANSWER_WAIT_S;
 }
 

@@ -32,9 +32,12 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double normal_ok, normal_s; /* Decaying sums of successes and time without a queue. */
 	double demand; /* Calls per second. */
 	double failing, timing_out; /* Shares of the recent calls. */
+	int64_t served_ns; /* The last time at which few calls failed. */
 	struct limiter_calls queued; /* Successes since the last one without a delay. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
+	bool is_allowed; /* The policy's answer at `asked_ns`. */
+	int64_t asked_ns;
 	int64_t ended_ns; /* Time of the last outcome, or at which none was due. */
 	double surge_goodput; /* The supposed capacity if a surge began it; 0 if timeouts did. */
 	struct limiter_calls backlog; /* Calls that began before it. */
@@ -45,6 +48,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double normal_ms; /* The base latency at its start. */
 	unsigned mistakes; /* Higher bases that led to timeouts. */
 	double steady_ms, steady_for_s; /* The latency of the last rounds, and their duration. */
+	double delayed_s; /* For how long every round has been delayed. */
 	double steady_ok, steady_s; /* Decaying sums over those rounds. */
 };
 
@@ -60,14 +64,15 @@ void limiter_add_rejected(struct limiter *limiter, uint64_t n);
 void limiter_add_ended(struct limiter *limiter, uint64_t n, bool ok, double duration_ms,
     int64_t now_ns);
 
-/* Records that the circuit admits almost no calls, so that no outcomes are due. The limit then
- * remains for its recovery. */
-void limiter_note_open(struct limiter *limiter, int64_t now_ns);
-
 /* Ends the batch, within which the order means nothing, and updates the limit. Call it at
- * least once a second while there is a limit. `is_trial` says that the circuit is half-open
- * for the fleet: timeouts then suffice, as an agent with few calls may have missed the queue. */
-void limiter_commit(struct limiter *limiter, bool is_trial, int64_t now_ns);
+ * least once a second while there is a limit. `is_open` says that the circuit admits almost no
+ * calls, so that no outcomes are due. The limit then remains for its recovery. */
+void limiter_commit(struct limiter *limiter, bool is_open, int64_t now_ns);
+
+/* Commits the batch, and returns the limit to enforce, or 0. Calls `policy_allows` when a limit
+ * starts, and then up to twice a second. */
+uint32_t limiter_enforce(struct limiter *limiter, bool is_open, bool (*policy_allows)(void *ctx),
+    void *ctx, int64_t now_ns);
 
 /* Returns the limit in whole calls, or 0 if there is none. */
 uint32_t limiter_get(const struct limiter *limiter);

@@ -7,8 +7,10 @@
 
 #include "decision/internal.h"
 
-/* The short average follows a new partial failure, and the long one has less noise. */
-enum { SHORT_CALLS = 16, LONG_CALLS = 256 };
+/* The short average follows a new partial failure within one run of the default threshold, and
+ * the long one has less noise. */
+enum { SHORT_CALLS = 4, LONG_CALLS = 256 };
+enum { PEAK_S = 60 }; /* Twice the default window, in which the controllers see it too. */
 enum { RATE_PERMITS = 3 }; /* `permits` is for a whole fleet; one agent needs fewer. */
 #define RUN_PROBABILITY 1e-7 /* A run that is less likely than this is an outage. */
 #define RATE_MAX 0.9 /* Bounds the threshold at 153 calls. */
@@ -35,7 +37,7 @@ trip_schedule_read(enum row_state state, int64_t since_ns, int64_t open_until_ns
 uint64_t
 trip_threshold(const struct trip *trip, const struct breaker_settings *settings)
 {
-	double rate = MIN(MAX(trip->short_rate, trip->long_rate), RATE_MAX);
+	double rate = MIN(MAX(MAX(trip->short_rate, trip->long_rate), trip->peak_rate), RATE_MAX);
 	uint64_t least = (uint64_t)MAX(settings->trip_failures, settings->consecutive_failures);
 
 	/* A trip ends by admitting all calls at once, which a ramp forbids. */
@@ -58,6 +60,19 @@ end_run(struct trip *trip, uint64_t ok, uint64_t failed)
 	trip->short_rate += (rate - trip->short_rate) * (1 - exp(-calls / SHORT_CALLS));
 	trip->long_rate += (rate - trip->long_rate) * (1 - exp(-calls / LONG_CALLS));
 	trip->run = 0;
+}
+
+/* Called when a failure follows a success. If most calls fail, that is a partial failure, which
+ * often comes and goes. The averages would forget it within a few hundred calls. */
+static void
+track_peak(struct trip *trip, int64_t now_ns)
+{
+	if (now_ns - trip->peak_ns >= PEAK_S * NS_PER_S)
+		trip->peak_rate = 0;
+	if (trip->short_rate <= 0.5)
+		return;
+	trip->peak_rate = MAX(trip->peak_rate, trip->short_rate);
+	trip->peak_ns = now_ns;
 }
 
 uint32_t
@@ -109,15 +124,26 @@ run_machine(struct trip *trip, const struct breaker_settings *settings,
 		.tick_ns = now_ns, .evidence = { .warm = true }, .agents = list_self,
 		.probes_ok = trip->probes_ok, .probes_failed = trip->probes_failed };
 	struct breaker_decision decision = { .changed = false };
-	struct breaker_ctx m = { .arena = arena_new(), .input = &input,
-		.breaker = &trip->breaker, .ret = &decision };
+	struct breaker_ctx m = { .input = &input, .breaker = &trip->breaker, .ret = &decision };
 
+	if (trip->scratch == NULL)
+		trip->scratch = arena_new();
+	arena_reset(trip->scratch);
+	m.arena = trip->scratch;
 	transition(&m, "");
-	arena_free(m.arena);
 	if (decision.changed)
 		trip->probes_ok = trip->probes_failed = 0;
-	if (trip->breaker.state == ROW_CLOSED)
+	if (trip->breaker.state == ROW_CLOSED) {
 		trip->by_rate = false;
+		trip_fini(trip);
+	}
+}
+
+void
+trip_fini(struct trip *trip)
+{
+	arena_free(trip->scratch);
+	trip->scratch = NULL;
 }
 
 void
@@ -159,7 +185,12 @@ trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t
 		end_run(trip, ok, failed);
 		trip_close(trip, now_ns);
 		trip->succeeded_ns = now_ns;
-	} else if (failed != 0 && b->state == ROW_CLOSED) {
+	}
+	if (failed != 0 && trip->run == 0)
+		track_peak(trip, now_ns);
+	if (ok != 0)
+		return false;
+	if (failed != 0 && b->state == ROW_CLOSED) {
 		trip->run += failed;
 		return trip->run >= trip_threshold(trip, settings);
 	} else if (failed != 0 && b->state == ROW_HALF_OPEN) {

@@ -32,8 +32,14 @@ struct trip { /* All zeros is a closed breaker without history. */
 	uint64_t run; /* Consecutive failures. */
 	unsigned failed_probes;
 	double short_rate, long_rate; /* Moving averages of the error rate before the run. */
+	double peak_rate; /* The highest short average of a recent partial failure, or 0. */
+	int64_t peak_ns; /* When that failure was last seen. */
 	struct trip_schedule schedule;
+	struct arena *scratch; /* For the state machine's texts; NULL while closed. */
 };
+
+/* Frees the memory of a breaker in any state. */
+void trip_fini(struct trip *trip);
 
 /* Returns the schedule of `agent`, given the fields of a breaker's row. */
 struct trip_schedule trip_schedule_read(enum row_state state, int64_t since_ns,

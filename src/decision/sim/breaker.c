@@ -54,7 +54,7 @@ struct agent_limit { /* As in src/agent/breaker/concurrency.c, with one client p
 	struct limiter limiter;
 	int64_t reported_ms;
 	uint32_t in_flight;
-	bool is_enforced;
+	uint32_t enforced; /* 0 = no limit. */
 };
 
 struct regent {
@@ -200,6 +200,8 @@ regent_end(void *rule)
 	for (size_t i = 0; i < UPDATES_MAX; i++)
 		arena_free(r->updates[i].arena);
 	sim_object_fini(&r->object);
+	for (size_t i = 0; i < (size_t)r->loop->scenario->agents; i++)
+		trip_fini(&r->trips[i].trip);
 	mem_free(r->trips);
 	mem_free(r->limits);
 	mem_free(r);
@@ -325,27 +327,32 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	return true;
 }
 
+static bool
+policy_allows_limit(void *ctx)
+{
+	const struct regent *r = ctx;
+	struct row_circuit row;
+
+	row_circuit_read(r->object.driver.row, &row);
+	return !r->is_shadow && pipeline_local_allows_limit(r->loop->options->policy, &row,
+	    &r->settings, wall_ns(r->loop->now_ms));
+}
+
 /* Passes the client's calls to the agent's limiter if a report is due. */
 static struct agent_limit *
 advance_limit(struct regent *r, const struct call *call)
 {
 	struct agent_limit *agent = &r->limits[call->agent];
-	int64_t now_ns = wall_ns(r->loop->now_ms);
-	bool had_limit = agent->limiter.limit != 0;
-	struct row_circuit row;
+	const struct verdict *all = &received_update(r, call)->all;
+	bool is_open = r->trips[call->agent].trip.breaker.state != ROW_CLOSED ||
+	    (all->state != ROW_CLOSED && all->share != CIRCUIT_ALL);
 
 	if (r->loop->now_ms - agent->reported_ms <
 	    (agent->limiter.batch.failed != 0 ? REPORT_FAILURE_MS : REPORT_MS))
 		return agent;
 	agent->reported_ms = r->loop->now_ms;
-	limiter_commit(&agent->limiter, received_update(r, call)->all.share == CIRCUIT_ALL, now_ns);
-	if (agent->limiter.limit == 0) {
-		agent->is_enforced = false;
-	} else if (!had_limit && !r->is_shadow) {
-		row_circuit_read(r->object.driver.row, &row);
-		agent->is_enforced = pipeline_local_allows_limit(r->loop->options->policy, &row,
-		    &r->settings, now_ns);
-	}
+	agent->enforced = limiter_enforce(&agent->limiter, is_open, policy_allows_limit, r,
+	    wall_ns(r->loop->now_ms));
 	return agent;
 }
 
@@ -364,13 +371,11 @@ regent_admits(void *rule, struct call *call)
 		.duration_ms = -1, .generation = verdict->generation };
 	struct report_series to = get_series(r, call);
 	struct agent_limit *limit = advance_limit(r, call);
-	bool fits = !limit->is_enforced || limit->in_flight < limiter_get(&limit->limiter);
+	bool fits = limit->enforced == 0 || limit->in_flight < limit->enforced;
 	bool admitted = fits && passes(r, verdict, call);
 
 	call->generation = verdict->generation;
 	call->instance_only = fits && verdict->generation >= METRIC_INSTANCE_GEN_MIN;
-	if (fits && !admitted && !call->instance_only)
-		limiter_note_open(&limit->limiter, wall_ns(r->loop->now_ms));
 	limit->in_flight += admitted;
 	limiter_add_started(&limit->limiter, admitted);
 	limiter_add_rejected(&limit->limiter, !admitted && !call->instance_only);
@@ -463,9 +468,9 @@ describe_state(const struct regent *r)
 	else if (all->permits != NULL)
 		detail = arena_printf(arena, " %llu permits",
 		    (unsigned long long)row.permits.total);
-	if (r->limits[0].is_enforced)
+	if (r->limits[0].enforced != 0)
 		detail = arena_printf(arena, "%s, limit %u (base latency %.0f ms)", detail,
-		    limiter_get(&r->limits[0].limiter), r->limits[0].limiter.base_ms);
+		    r->limits[0].enforced, r->limits[0].limiter.base_ms);
 	return arena_printf(arena, "%s%s: " STR_FMT,
 	    row_enum_name(ROW_ENUM_state, (int)all->state), detail,
 	    STR_ARG(row.reason));

@@ -426,6 +426,7 @@ new_schedule_has_no_missed_turns(void **state)
 	trip_advance(&trip, &settings, &schedule, 63 * NS_PER_S);
 	assert_int_equal(trip.breaker.state, ROW_OPEN);
 	assert_int_equal(trip_next_probe_ns(&trip), schedule.first_ns);
+	trip_fini(&trip);
 }
 
 static void
@@ -447,8 +448,25 @@ random_failures_rarely_trip(void **state)
 				trips++;
 			}
 		}
+		trip_fini(&trip);
 	}
 	assert_in_range(trips, 0, 10);
+}
+
+/* The averages have forgotten the first burst of failures when the second one begins. */
+static void
+partial_failure_that_returns_does_not_trip(void **state)
+{
+	const struct breaker_settings settings = { .trip_failures = 5 };
+	struct trip trip = { 0 };
+
+	UNUSED(state);
+	for (int i = 0; i < 40; i++)
+		assert_false(trip_record(&trip, &settings, i % 4 == 0, i % 4 != 0, NS_PER_S));
+	assert_false(trip_record(&trip, &settings, 5000, 0, 10 * NS_PER_S));
+	assert_false(trip_record(&trip, &settings, 0, 20, 20 * NS_PER_S));
+	assert_false(trip_record(&trip, &settings, 5000, 0, 30 * NS_PER_S));
+	assert_true(trip_record(&trip, &settings, 0, 5, 90 * NS_PER_S));
 }
 
 static void
@@ -524,6 +542,7 @@ main(void)
 		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
 		cmocka_unit_test(new_schedule_has_no_missed_turns),
 		cmocka_unit_test(random_failures_rarely_trip),
+		cmocka_unit_test(partial_failure_that_returns_does_not_trip),
 		cmocka_unit_test(probing_continues_after_an_overloaded_or_lost_probe),
 		cmocka_unit_test(new_agent_without_a_turn_is_not_stuck),
 	};

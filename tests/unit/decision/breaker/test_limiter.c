@@ -1,6 +1,8 @@
 /* Tests of the adaptive concurrency limit, in the simulator and on single reports. */
 #include "unit/decision/sim/fixture.h"
 
+#include <math.h>
+
 #include "decision/breaker/limiter.h"
 
 /* Five instances serve 50 calls per second, and keep working on calls that have timed out. */
@@ -112,7 +114,9 @@ only_timeouts_after_a_queue_start_a_limit(void **state)
 		for (int i = 0; i < 50; i++)
 			report(&limiter, &now_ns, true, has_queue && i >= 40 ? 100 * (i - 40) : 50);
 		assert_int_equal(limiter_explains(&limiter, 1000, now_ns), has_queue);
-		assert_false(limiter_explains(&limiter, 10, now_ns));
+		/* Five calls are in flight, whose answers may follow a fast error. */
+		assert_true(limiter_explains(&limiter, 10, now_ns));
+		assert_false(limiter_explains(&limiter, 10, now_ns + 200 * NS_PER_MS));
 		for (int i = 0; i < 10; i++)
 			report(&limiter, &now_ns, false, 1000);
 		/* 100 calls per second of 50 ms each, and a short queue. */
@@ -139,8 +143,7 @@ limit_ends_although_rejections_continue(void **state)
 		assert_int_not_equal(limiter_get(&limiter), 0);
 		for (int i = 0; i < 30; i++) {
 			limiter_add_rejected(&limiter, 5);
-			limiter_note_open(&limiter, now_ns += NS_PER_S);
-			limiter_commit(&limiter, false, now_ns);
+			limiter_commit(&limiter, true, now_ns += NS_PER_S);
 		}
 		assert_int_not_equal(limiter_get(&limiter), 0);
 		for (int i = 0; i < 150; i++) {
@@ -151,6 +154,83 @@ limit_ends_although_rejections_continue(void **state)
 				limiter_commit(&limiter, false, now_ns += 100 * NS_PER_MS);
 		}
 		assert_int_equal(limiter_get(&limiter), 0);
+	}
+}
+
+enum { STEP_MS = 10, TIMEOUT_MS = 1000, RUN_MS = 120000, IN_FLIGHT_MAX = 2000 };
+
+struct queueless { /* A dependency on which no call delays another. */
+	double rate; /* Calls per second, in bursts of `burst`. */
+	unsigned burst;
+	double call_ms, spread; /* A call takes `call_ms`, plus or minus that share. */
+	double hangs; /* Share of the calls. */
+};
+
+/* Returns the time of the last rejection in milliseconds, or 0. */
+static int
+run_queueless(struct limiter *limiter, const struct queueless *d, struct rng *rng, int64_t from_ns)
+{
+	static struct { int end_ms; double ms; } calls[IN_FLIGHT_MAX];
+	int rejected_ms = 0;
+	uint32_t n = 0;
+
+	for (int ms = STEP_MS; ms < RUN_MS; ms += STEP_MS) {
+		int64_t now_ns = from_ns + ms * NS_PER_MS;
+		bool is_burst = rng_double(rng) < d->rate / d->burst * STEP_MS / 1000;
+
+		for (uint32_t i = n; i-- > 0;) {
+			if (calls[i].end_ms > ms)
+				continue;
+			limiter_add_ended(limiter, 1, calls[i].ms < TIMEOUT_MS, calls[i].ms,
+			    now_ns);
+			calls[i] = calls[--n];
+		}
+		if (ms % 250 == 0)
+			limiter_commit(limiter, false, now_ns);
+		for (unsigned i = 0; is_burst && i < d->burst; i++) {
+			if (limiter_get(limiter) != 0 && n >= limiter_get(limiter)) {
+				limiter_add_rejected(limiter, 1);
+				rejected_ms = ms;
+				continue;
+			}
+			limiter_add_started(limiter, 1);
+			calls[n].ms = rng_double(rng) < d->hangs ? TIMEOUT_MS :
+			    d->call_ms * (1 + d->spread * (2 * rng_double(rng) - 1));
+			calls[n].end_ms = ms + (int)calls[n].ms;
+			n++;
+		}
+	}
+	return rejected_ms;
+}
+
+/* The dependency has jitter, bursts and calls that hang, and may be slower than before. Only an
+ * earlier overload may cause rejections, and not for long. */
+static void
+limit_without_a_queue_ends_soon(void **state)
+{
+	UNUSED(state);
+	for (uint64_t seed = 0; seed < 100; seed++) {
+		bool was_overloaded = seed % 4 != 0, is_slower = seed % 4 == 3;
+		struct limiter limiter = { 0 };
+		int64_t now_ns = NS_PER_S;
+		struct queueless d;
+		double base_ms;
+		struct rng rng;
+		int last_ms;
+
+		rng_seed(&rng, seed);
+		base_ms = pow(100, rng_double(&rng));
+		d.rate = 10 * pow(10, rng_double(&rng));
+		d.burst = 1U << rng_below(&rng, 4);
+		d.call_ms = is_slower ? 2 * base_ms + 100 : base_ms + 10 * rng_double(&rng);
+		d.spread = rng_double(&rng);
+		d.hangs = rng_below(&rng, 2) == 0 ? 0 : 0.2 * rng_double(&rng);
+		for (int i = 0; i < (was_overloaded ? 60 : 40); i++)
+			report(&limiter, &now_ns, i < 50, i < 40 ? base_ms : 100 * MIN(i - 39, 10));
+		assert_int_equal(limiter_get(&limiter) != 0, was_overloaded);
+		last_ms = run_queueless(&limiter, &d, &rng, now_ns);
+		if (last_ms > 1000 * (!was_overloaded ? 0 : is_slower ? 90 : 20))
+			fail_msg("seed %d: calls are rejected until %d ms", (int)seed, last_ms);
 	}
 }
 
@@ -237,6 +317,7 @@ main(void)
 		cmocka_unit_test(limit_that_only_costs_goodput_is_raised),
 		cmocka_unit_test(only_timeouts_after_a_queue_start_a_limit),
 		cmocka_unit_test(limit_ends_although_rejections_continue),
+		cmocka_unit_test(limit_without_a_queue_ends_soon),
 		cmocka_unit_test(processes_use_the_capacity),
 	};
 
