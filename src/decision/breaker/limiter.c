@@ -40,7 +40,6 @@ enum {
 	FITTING_CALLS = 2 * ROUND_CALLS, /* Calls that must fit, for a second, to end the limit. */
 	IDLE_S = 10, /* Twice the default `open_ms`, so that a pause between probes is shorter. */
 	ANSWER_WAIT_S = 10, /* Bounds the effect of calls whose outcomes were lost. */
-	OVERLAP_CALLS = 4, /* With fewer in flight, five failures outlast a normal call. */
 	POLICY_MS = 500, /* Below the agent's flush interval, so that each flush asks. */
 	LIMIT_MAX = 1000000, /* More calls than one host can have in flight. */
 };
@@ -487,17 +486,13 @@ limiter_divide(uint32_t limit, unsigned processes)
 }
 
 /* Returns true if the calls in flight have grown since the last success, by a third of the
- * failures, or if several are in flight and not overdue yet. Errors that are faster than the
- * answers arrive first, and look like an outage. */
+ * failures. Errors that are faster than the answers arrive first, and look like an outage. */
 static bool
 awaits_answers(const struct limiter *l, int64_t now_ns)
 {
 	double failed = l->silent.failed + l->batch.failed;
 	double waiting = l->silent.started + l->batch.started - l->batch.ok - failed;
 
-	if (l->demand * l->base_ms / 1000 >= OVERLAP_CALLS &&
-	    (l->batch.ok != 0 || !is_delayed(l, 1000 * seconds(l->succeeded_ns, now_ns))))
-		return true;
 	return waiting >= MAX(2, failed / 3) && seconds(l->succeeded_ns, now_ns) < ANSWER_WAIT_S;
 }
 

@@ -114,9 +114,7 @@ only_timeouts_after_a_queue_start_a_limit(void **state)
 		for (int i = 0; i < 50; i++)
 			report(&limiter, &now_ns, true, has_queue && i >= 40 ? 100 * (i - 40) : 50);
 		assert_int_equal(limiter_explains(&limiter, 1000, now_ns), has_queue);
-		/* Five calls are in flight, whose answers may follow a fast error. */
-		assert_true(limiter_explains(&limiter, 10, now_ns));
-		assert_false(limiter_explains(&limiter, 10, now_ns + 200 * NS_PER_MS));
+		assert_false(limiter_explains(&limiter, 10, now_ns));
 		for (int i = 0; i < 10; i++)
 			report(&limiter, &now_ns, false, 1000);
 		/* 100 calls per second of 50 ms each, and a short queue. */
