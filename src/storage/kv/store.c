@@ -182,8 +182,10 @@ env_open(const char *path, const struct store_options *options,
     struct store_env *ret_env, struct diag *diag)
 {
 	/* Readahead fills the page cache with large folios, which the kernel marks
-	 * dirty as a whole when one of their pages is written. */
-	unsigned flags = MDB_NOTLS | MDB_NORDAHEAD | (options->no_sync ? MDB_NOSYNC : 0);
+	 * dirty as a whole when one of their pages is written. LMDB 0.9 ignores
+	 * MDB_NOMETASYNC as a flag of a transaction. */
+	unsigned flags = MDB_NOTLS | MDB_NORDAHEAD | MDB_NOMETASYNC |
+	    (options->no_sync ? MDB_NOSYNC : 0);
 	struct store_env env = { 0 };
 	enum err e = OK;
 	int rc;
@@ -338,8 +340,7 @@ txn_begin_lmdb(struct store_txn *txn)
 	if (txn->write) {
 		/* Only this thread changes the sums, so it needs no lock. */
 		txn->dedup = sums->committed;
-		return mdb_txn_begin(store->env.env, NULL, MDB_NOMETASYNC,
-		    &txn->txn);
+		return mdb_txn_begin(store->env.env, NULL, 0, &txn->txn);
 	}
 	pthread_mutex_lock(&store->mutex);
 	rc = mdb_txn_begin(store->env.env, NULL, MDB_RDONLY, &txn->txn);

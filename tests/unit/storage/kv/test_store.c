@@ -1,4 +1,5 @@
 /* Tests the rows, keys, transactions and cursors of the LMDB store. */
+#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -29,6 +30,63 @@ rows_persist_across_reopen(void **state)
 	assert_int_equal(store_stamp(view)->rows, 1);
 	store_abort(view);
 	store_close(store);
+	remove_dir(dir);
+}
+
+static void
+rewrite_rows(struct store *store, struct rng *rng, uint64_t index)
+{
+	struct store_txn *txn;
+	char key[16], value[600];
+
+	assert_int_equal(store_begin(store, &txn, NULL), OK);
+	for (uint64_t n = 1 + rng_below(rng, 60); n > 0; n--) {
+		IGNORE_RESULT(snprintf(key, sizeof(key), "%d", (int)rng_below(rng, 200)));
+		IGNORE_RESULT(snprintf(value, sizeof(value), "%0*d", (int)rng_below(rng, 500),
+		    (int)index));
+		put(txn, STORE_TARGET, key, value);
+	}
+	assert_int_equal(store_commit(txn, index, 1, NULL), OK);
+}
+
+/* A commit's meta page becomes durable with the next commit's data pages. The worst power
+ * failure therefore keeps the data pages of two commits, but neither of their meta pages. */
+static void
+power_failure_undoes_only_whole_commits(void **state)
+{
+	enum { ROUNDS = 6, META_PAGES = 2 };
+	size_t size = META_PAGES * (size_t)sysconf(_SC_PAGESIZE);
+	char *dir = temporary_dir(), *meta = mem_alloc(size);
+	struct store *store = open_store(dir);
+	struct buf path = { 0 };
+	struct store_txn *view;
+	unsigned flags;
+	struct rng rng;
+	int fd;
+
+	UNUSED(state);
+	assert_int_equal(mdb_env_get_flags(store->env.env, &flags), 0);
+	assert_int_equal(flags & (MDB_NOMETASYNC | MDB_NOSYNC), MDB_NOMETASYNC);
+	buf_printf(&path, "%s/db/data.mdb", dir);
+	fd = open(buf_cstr(&path), O_RDWR | O_CLOEXEC);
+	rng_seed(&rng, 3);
+	for (uint64_t index = 1; index <= ROUNDS; index++) {
+		rewrite_rows(store, &rng, index);
+		assert_int_equal(pread(fd, meta, size, 0), size);
+		rewrite_rows(store, &rng, index + 1);
+		rewrite_rows(store, &rng, index + 2);
+		store_close(store);
+		assert_int_equal(pwrite(fd, meta, size, 0), size);
+		store = open_store(dir);
+		assert_int_equal(store_view(store, &view, NULL), OK);
+		assert_int_equal(store_stamp(view)->index, index);
+		assert_int_equal(store_verify(view, NULL), OK);
+		store_abort(view);
+	}
+	assert_int_equal(close(fd), 0);
+	store_close(store);
+	buf_fini(&path);
+	mem_free(meta);
 	remove_dir(dir);
 }
 
@@ -650,6 +708,7 @@ main(void)
 		cmocka_unit_test(damaged_row_is_neither_returned_nor_absent),
 		cmocka_unit_test(database_without_checksums_is_converted),
 		cmocka_unit_test(rows_persist_across_reopen),
+		cmocka_unit_test(power_failure_undoes_only_whole_commits),
 		cmocka_unit_test(abort_discards_writes),
 		cmocka_unit_test(
 		    hash_is_independent_of_write_order),
