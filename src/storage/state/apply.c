@@ -190,6 +190,9 @@ apply_commands(struct apply *a, struct entry *entry, struct state_results *resul
 		e = err_set(a->diag, ERR_CORRUPT,
 		    "committed entry has trailing data");
 	if (e == OK)
+		e = audit_flush(a);
+	map_fini(&a->audit.usage);
+	if (e == OK)
 		e = feed_write(a, &results->streams, &results->n_streams);
 	results->items = items;
 	results->n = entry->n;

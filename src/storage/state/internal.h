@@ -120,6 +120,19 @@ struct change { /* a changed object, for the change feed */
 	struct str key;
 };
 
+/* The audit log's accounting while one entry is applied (audit/retention.c). Each row of it
+ * is read at most once, and audit_flush() writes it back. Nothing is carried to the next
+ * entry, so the state does not depend on which entries share a transaction. */
+struct audit_ledger {
+	bool loaded;
+	uint64_t retention_s; /* 0 before retention is enabled */
+	uint64_t uptime_ms;
+	uint64_t bytes; /* of all accounts */
+	unsigned char sum[SHA256_SIZE]; /* of the hashes of all stored records */
+	uint64_t oldest_ms; /* No stored record has a lower uptime. */
+	struct map usage; /* by name of an account, a namespace or a region */
+};
+
 /* Context of the entry being applied. A command must be a deterministic
  * function of this and its arguments. It validates before it writes, so a
  * non-fatal error leaves the state unchanged. */
@@ -139,6 +152,7 @@ struct apply {
 	VEC(struct state_decision) decided;
 	VEC(struct value) checkpoints, rollups;
 	struct diag *diag;
+	struct audit_ledger audit;
 };
 
 /* Returns true for errors that stop the process rather than fail the command. */
@@ -456,9 +470,12 @@ void audit_sum_add(unsigned char sum[SHA256_SIZE], struct str hash, int sign);
 /* Advances the audit log's clock before an audited command runs. Returns
  * ERR_LIMIT if there is no space for its record. */
 MUST_CHECK enum err audit_admit(struct apply *a, const struct state_command *c);
-/* Links `record` into the hash chain, stores it and deletes expired records. */
+/* Links `record` into the hash chain, stores it and deletes expired records. Call it after
+ * audit_admit(). */
 MUST_CHECK enum err audit_append(struct apply *a, const struct state_command *c,
     struct value record);
+/* Stores the audit log's accounting, after the entry's last command. */
+MUST_CHECK enum err audit_flush(struct apply *a);
 
 struct state {
 	struct store *store;

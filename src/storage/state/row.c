@@ -59,9 +59,12 @@ key_from_chunk(struct str sha256, uint32_t chunk)
 
 /* Rows */
 
+enum { ROW_USUAL_BYTES = 1024 }; /* Most rows fit, which saves four reallocations. */
+
 void
 row_encode(struct value row, struct buf *out)
 {
+	buf_reserve(out, ROW_USUAL_BYTES);
 	buf_add_byte(out, STATE_ROW_FORMAT);
 	value_to_msgpack(row, out);
 }

@@ -17,8 +17,8 @@ audit_hash(struct value record, unsigned char ret[SHA256_SIZE])
 	for (uint32_t i = 0; i < record.len; i++)
 		if (!value_eq(record.pairs[i].key, value_string_c("hash")))
 			pairs[n++] = record.pairs[i];
-	value_to_msgpack(value_object_sorted(pairs, n), &canonical);
-	sha256_bytes(canonical.data, canonical.len, ret);
+	row_encode(value_object_sorted(pairs, n), &canonical);
+	sha256_bytes(canonical.data + 1, canonical.len - 1, ret); /* without the format */
 	buf_fini(&canonical);
 	mem_free(pairs);
 }

@@ -40,11 +40,13 @@ enum {
 	REPLACED_MAX = 8, /* records of its own account that a new one deletes */
 };
 
-struct totals {
-	uint64_t retention_s; /* 0 before retention is enabled */
-	uint64_t uptime_ms;
-	uint64_t bytes; /* of all accounts */
-	unsigned char sum[SHA256_SIZE]; /* of the hashes of all stored records */
+struct usage_row { /* in bytes */
+	uint64_t used, stored;
+};
+
+struct record {
+	struct row_audit row;
+	size_t size; /* of its encoding */
 };
 
 struct account {
@@ -105,89 +107,129 @@ index_put(struct apply *a, struct store_key key, const struct store_key *value)
 	    str_from((const char *)value->bytes, value->len), a->diag);
 }
 
+/* Reads the totals, unless an earlier command of the entry did. */
 static enum err
-totals_read(struct apply *a, struct totals *ret)
+ledger_load(struct apply *a)
 {
-	struct store_key key = key_from_text(STR("totals"));
+	struct audit_ledger *ledger = &a->audit;
+	struct store_key key;
 	struct str bytes;
-	enum err e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
+	enum err e;
 
-	*ret = (struct totals){ 0 };
+	if (ledger->loaded)
+		return OK;
+	ledger->loaded = true;
+	key = key_from_text(STR("totals"));
+	e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
 	if (e != OK)
 		return e == ERR_NOTFOUND ? OK : e;
-	if (!store_key_read_u64(&bytes, &ret->retention_s) ||
-	    !store_key_read_u64(&bytes, &ret->uptime_ms) ||
-	    !store_key_read_u64(&bytes, &ret->bytes) || bytes.len != SHA256_SIZE)
+	if (!store_key_read_u64(&bytes, &ledger->retention_s) ||
+	    !store_key_read_u64(&bytes, &ledger->uptime_ms) ||
+	    !store_key_read_u64(&bytes, &ledger->bytes) || bytes.len != SHA256_SIZE)
 		return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
-	memcpy(ret->sum, bytes.p, SHA256_SIZE);
+	memcpy(ledger->sum, bytes.p, SHA256_SIZE);
 	return OK;
 }
 
+/* Gets the size of an account, a namespace or a region. `name` must outlive the entry. */
 static enum err
-totals_write(struct apply *a, const struct totals *totals)
+usage_find(struct apply *a, struct str name, struct usage_row **ret)
 {
-	struct store_key value = record_key(totals->retention_s);
+	struct usage_row *usage = map_get(&a->audit.usage, name);
 
-	store_key_add_u64(&value, totals->uptime_ms);
-	store_key_add_u64(&value, totals->bytes);
-	store_key_add_bytes(&value, totals->sum, SHA256_SIZE);
-	return index_put(a, key_from_text(STR("totals")), &value);
+	if (usage == NULL) {
+		struct store_key key = key_from_pair(STR("usage"), name);
+		struct str bytes;
+		enum err e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
+
+		if (e != OK && e != ERR_NOTFOUND)
+			return e;
+		usage = arena_zalloc(a->arena, sizeof(*usage));
+		if (e == OK && !store_key_read_u64(&bytes, &usage->stored))
+			return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
+		usage->used = usage->stored;
+		IGNORE_RESULT(map_put(&a->audit.usage, name, usage));
+	}
+	*ret = usage;
+	return OK;
 }
 
-/* Gets the size of an account, a namespace or a region. */
-static enum err
-usage_get(struct apply *a, struct str name, uint64_t *ret)
-{
-	struct store_key key = key_from_pair(STR("usage"), name);
-	struct str bytes;
-	enum err e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
-
-	*ret = 0;
-	if (e == OK && !store_key_read_u64(&bytes, ret))
-		return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
-	return e == ERR_NOTFOUND ? OK : e;
-}
-
+/* Adds `bytes` to a size. An empty name stands for no namespace. */
 static enum err
 usage_add(struct apply *a, struct str name, int64_t bytes)
 {
-	struct store_key key = key_from_pair(STR("usage"), name), value;
-	uint64_t used;
-	enum err e = usage_get(a, name, &used);
+	struct usage_row *usage = NULL;
+	enum err e = name.len == 0 ? OK : usage_find(a, name, &usage);
 
-	if (e != OK)
-		return e;
-	used += (uint64_t)bytes;
-	value = record_key(used);
-	return used == 0 ? store_delete(a->txn, STORE_AUDIT_INDEX, &key, a->diag) :
-	    index_put(a, key, &value);
+	if (usage != NULL)
+		usage->used += (uint64_t)bytes;
+	return e;
+}
+
+static enum err
+usage_get(struct apply *a, struct str name, uint64_t *ret)
+{
+	struct usage_row *usage = NULL;
+	enum err e = name.len == 0 ? OK : usage_find(a, name, &usage);
+
+	*ret = usage == NULL ? 0 : usage->used;
+	return e;
+}
+
+enum err
+audit_flush(struct apply *a)
+{
+	const struct audit_ledger *ledger = &a->audit;
+	const struct map_entry *entry;
+	struct store_key totals;
+	size_t i = 0;
+	enum err e;
+
+	if (ledger->retention_s == 0)
+		return OK;
+	totals = record_key(ledger->retention_s);
+	store_key_add_u64(&totals, ledger->uptime_ms);
+	store_key_add_u64(&totals, ledger->bytes);
+	store_key_add_bytes(&totals, ledger->sum, SHA256_SIZE);
+	e = index_put(a, key_from_text(STR("totals")), &totals);
+	while (e == OK && (entry = map_next(&ledger->usage, &i)) != NULL) {
+		const struct usage_row *usage = entry->data;
+		struct store_key key = key_from_pair(STR("usage"), entry->key);
+		struct store_key value = record_key(usage->used);
+
+		if (usage->used != usage->stored)
+			e = usage->used != 0 ? index_put(a, key, &value) :
+			    store_delete(a->txn, STORE_AUDIT_INDEX, &key, a->diag);
+	}
+	return e;
 }
 
 /* Gets the oldest record of an account, or of the log if `account` is NULL.
- * `ret->known` is false if there is none. */
+ * `ret->row.known` is false if there is none. */
 static enum err
-oldest_get(struct apply *a, const struct account *account, struct row_audit *ret)
+oldest_get(struct apply *a, const struct account *account, struct record *ret)
 {
 	struct store_key prefix = { 0 }, number = { 0 };
 	struct value record = VALUE_UNDEF;
-	struct store_cursor *cursor;
-	struct str key, bytes;
+	struct store_cursor *cursor = NULL;
+	struct str key, bytes = { 0 };
 	enum err e;
 
 	if (account != NULL)
 		prefix = key_from_pair(STR("queue"), account->name);
 	e = store_cursor_open(a->txn, account == NULL ? STORE_AUDIT :
 	    STORE_AUDIT_INDEX, &prefix, NULL, false, &cursor, a->diag);
-	if (e == OK) {
+	if (e == OK)
 		e = store_cursor_next(cursor, &key, &bytes, a->diag);
-		if (e == OK)
-			store_key_add_bytes(&number, key.p + prefix.len,
-			    key.len - prefix.len);
-		store_cursor_close(cursor);
+	if (e == OK && account != NULL) {
+		store_key_add_bytes(&number, key.p + prefix.len, key.len - prefix.len);
+		e = store_get(a->txn, STORE_AUDIT, &number, &bytes, a->diag);
 	}
 	if (e == OK)
-		e = row_get(a->txn, STORE_AUDIT, &number, a->arena, &record, a->diag);
-	row_audit_read(record, ret);
+		e = row_decode(a->arena, bytes, &record, a->diag);
+	store_cursor_close(cursor);
+	row_audit_read(record, &ret->row);
+	ret->size = bytes.len;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -265,51 +307,47 @@ namespace_of(struct str account)
 
 /* Adds a record to the totals and to its account (`sign` 1), or removes it (-1). */
 static enum err
-charge(struct apply *a, struct totals *totals, const struct row_audit *record,
-    int sign)
+charge(struct apply *a, const struct record *record, int sign)
 {
+	struct str account = record->row.account;
 	struct store_key queue;
-	struct buf encoded = { 0 };
 	int64_t bytes;
 	enum err e;
 
-	audit_sum_add(totals->sum, record->hash, sign);
-	if (record->account.len == 0) /* written before retention was enabled */
+	audit_sum_add(a->audit.sum, record->row.hash, sign);
+	if (account.len == 0) /* written before retention was enabled */
 		return OK;
-	queue = queue_key(record);
-	row_encode(record->raw, &encoded);
-	bytes = sign * (int64_t)(store_row_size(sizeof(uint64_t), encoded.len) +
+	queue = queue_key(&record->row);
+	bytes = sign * (int64_t)(store_row_size(sizeof(uint64_t), record->size) +
 	    store_row_size(queue.len, 0));
-	buf_fini(&encoded);
-	totals->bytes += (uint64_t)bytes;
+	a->audit.bytes += (uint64_t)bytes;
 	e = sign > 0 ? store_put(a->txn, STORE_AUDIT_INDEX, &queue, STR(""), a->diag) :
 	    store_delete(a->txn, STORE_AUDIT_INDEX, &queue, a->diag);
 	if (e == OK)
-		e = usage_add(a, record->account, bytes);
-	if (e == OK && namespace_of(record->account).len != 0)
-		e = usage_add(a, namespace_of(record->account), bytes);
-	return e == OK ? usage_add(a, region_key_region(record->account), bytes) : e;
+		e = usage_add(a, account, bytes);
+	if (e == OK)
+		e = usage_add(a, namespace_of(account), bytes);
+	return e == OK ? usage_add(a, region_key_region(account), bytes) : e;
 }
 
 static uint64_t
-free_bytes(const struct apply *a, const struct totals *totals)
+free_bytes(const struct apply *a)
 {
-	return a->quota / 2 - MIN(a->quota / 2, totals->bytes);
+	return a->quota / 2 - MIN(a->quota / 2, a->audit.bytes);
 }
 
 /* Returns the free bytes that are not reserved for revoking. A user who fills the pool
  * through many regions must remain revocable. */
 static uint64_t
-unreserved_bytes(const struct apply *a, const struct totals *totals)
+unreserved_bytes(const struct apply *a)
 {
-	return free_bytes(a, totals) - MIN(free_bytes(a, totals), a->quota / REVOKE_DIVISOR);
+	return free_bytes(a) - MIN(free_bytes(a), a->quota / REVOKE_DIVISOR);
 }
 
 static bool
-is_expired(const struct totals *totals, const struct row_audit *record)
+is_expired(const struct apply *a, uint64_t uptime_ms)
 {
-	return record->known &&
-	    (totals->uptime_ms - record->uptime_ms) / 1000 >= totals->retention_s;
+	return (a->audit.uptime_ms - uptime_ms) / 1000 >= a->audit.retention_s;
 }
 
 /* Reading the whole log */
@@ -407,12 +445,12 @@ struct usage { /* in bytes */
 };
 
 static bool
-has_space(const struct apply *a, const struct totals *totals, enum state_command_kind kind,
-    const struct account *account, struct usage used)
+has_space(const struct apply *a, enum state_command_kind kind, const struct account *account,
+    struct usage used)
 {
 	bool revokes = kind == STATE_REVOKE || kind == STATE_PUT_REVOCATION;
-	uint64_t available = revokes ? free_bytes(a, totals) : unreserved_bytes(a, totals);
-	uint64_t pool = free_bytes(a, totals) + totals->bytes;
+	uint64_t available = revokes ? free_bytes(a) : unreserved_bytes(a);
+	uint64_t pool = free_bytes(a) + a->audit.bytes;
 	/* An agent can invent namespaces, so they have no guaranteed minimum. */
 	bool reserve = (used.own < ACCOUNT_MIN_BYTES && account->kind != ACCOUNT_RESOURCES) ||
 	    (command_frees_space(kind) && !is_override[kind] &&
@@ -432,22 +470,21 @@ has_space(const struct apply *a, const struct totals *totals, enum state_command
 
 /* Returns ERR_LIMIT, described in `diag`, if the command's own account is full. */
 static enum err
-check_space(struct apply *a, const struct totals *totals,
-    const struct state_command *c, struct diag *diag)
+check_space(struct apply *a, const struct state_command *c, struct diag *diag)
 {
 	const struct account account = account_of(a, c);
 	struct usage used = { 0 };
-	struct row_audit oldest;
+	struct record oldest;
 	enum err e = usage_get(a, account.name, &used.own);
 
 	if (e == OK)
 		e = usage_get(a, namespace_of(account.name), &used.space);
 	if (e == OK)
 		e = usage_get(a, region_key_region(account.name), &used.region);
-	if (e != OK || has_space(a, totals, c->kind, &account, used))
+	if (e != OK || has_space(a, c->kind, &account, used))
 		return e;
 	e = oldest_get(a, &account, &oldest);
-	if (e != OK || is_expired(totals, &oldest))
+	if (e != OK || (oldest.row.known && is_expired(a, oldest.row.uptime_ms)))
 		return e;
 	return err_set(diag, ERR_LIMIT, "the audit log has no space for "
 	    STR_FMT " in region " STR_FMT " (the user has %llu KiB, %sthe region "
@@ -460,58 +497,59 @@ check_space(struct apply *a, const struct totals *totals,
 enum err
 audit_admit(struct apply *a, const struct state_command *c)
 {
-	struct totals totals;
-	enum err e;
+	struct audit_ledger *ledger = &a->audit;
+	enum err e = ledger_load(a);
 
-	if (c->audit_retention_s == 0)
-		return OK;
-	e = totals_read(a, &totals);
-	if (e == OK && totals.retention_s == 0)
-		e = for_each_record(a->txn, sum_record, totals.sum, a->diag);
-	totals.retention_s = c->audit_retention_s;
-	totals.uptime_ms += c->audit_elapsed_ms;
-	if (e == OK)
-		e = totals_write(a, &totals);
+	if (e != OK || c->audit_retention_s == 0)
+		return e;
+	if (ledger->retention_s == 0)
+		e = for_each_record(a->txn, sum_record, ledger->sum, a->diag);
+	ledger->retention_s = c->audit_retention_s;
+	ledger->uptime_ms += c->audit_elapsed_ms;
 	return e == OK && c->rbac_enforced && !is_override[c->kind] ?
-	    check_space(a, &totals, c, a->diag) : e;
+	    check_space(a, c, a->diag) : e;
 }
 
 /* Appending */
 
 /* Returns true if an account of `own` bytes must replace its records. */
 static bool
-must_replace(const struct apply *a, const struct totals *totals,
-    const struct account *account, uint64_t own)
+must_replace(const struct apply *a, const struct account *account, uint64_t own)
 {
 	if (account->kind == ACCOUNT_OVERRIDES)
-		return own > ACCOUNT_MIN_BYTES || unreserved_bytes(a, totals) == 0;
-	return own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) || free_bytes(a, totals) <=
+		return own > ACCOUNT_MIN_BYTES || unreserved_bytes(a) == 0;
+	return own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) || free_bytes(a) <=
 	    own * (account->kind == ACCOUNT_USER ? WEIGHT_USER : WEIGHT_AUTOMATIC));
 }
 
 /* Deletes the oldest records of an account, or of the log if `account` is NULL,
  * while they are expired or, with `replace`, while the account is full. */
 static enum err
-delete_oldest(struct apply *a, struct totals *totals,
-    const struct account *account, bool replace)
+delete_oldest(struct apply *a, const struct account *account, bool replace)
 {
 	int max = account == NULL ? (int)STATE_DROP_ROWS : (int)REPLACED_MAX;
 	enum err e = OK;
 
 	for (int i = 0; e == OK && i < max; i++) {
-		struct row_audit oldest;
+		struct record oldest;
 		struct store_key key;
 		uint64_t own = 0;
 		bool full;
 
-		e = oldest_get(a, account, &oldest);
-		if (e == OK && replace)
+		if (replace)
 			e = usage_get(a, account->name, &own);
-		full = replace && must_replace(a, totals, account, own);
-		if (e != OK || !oldest.known || !(full || is_expired(totals, &oldest)))
+		full = replace && must_replace(a, account, own);
+		if (e != OK || !(full || is_expired(a, a->audit.oldest_ms)))
 			break;
-		key = record_key(oldest.number);
-		e = charge(a, totals, &oldest, -1);
+		e = oldest_get(a, account, &oldest);
+		if (e != OK || !oldest.row.known)
+			break;
+		if (account == NULL)
+			a->audit.oldest_ms = oldest.row.uptime_ms;
+		if (!full && !is_expired(a, oldest.row.uptime_ms))
+			break;
+		key = record_key(oldest.row.number);
+		e = charge(a, &oldest, -1);
 		if (e == OK)
 			e = store_delete(a->txn, STORE_AUDIT, &key, a->diag);
 	}
@@ -527,27 +565,36 @@ hex_value(struct apply *a, const unsigned char digest[SHA256_SIZE])
 	return value_string_c(hex);
 }
 
-/* Gives the record its number and hashes, and stores it. */
+/* Gives the record its number and hashes, and stores it. `fields` are added to it. */
 static enum err
-link_record(struct apply *a, struct value *record)
+link_record(struct apply *a, struct value record, struct row_audit_values fields,
+    struct record *ret)
 {
 	uint64_t number = a->counters.n[COUNTER_AUDIT_NEXT]++;
 	struct store_key key = record_key(number);
+	struct buf bytes = { 0 };
+	enum err e;
 
-	*record = ROW_REWRITE(a->arena, *record, audit,
-	    .number = wire_u64(a->arena, number),
-	    .previous = hex_value(a, a->counters.audit_hash));
-	audit_hash(*record, a->counters.audit_hash);
-	*record = ROW_REWRITE(a->arena, *record, audit,
-	    .hash = hex_value(a, a->counters.audit_hash));
-	return row_put(a->txn, STORE_AUDIT, &key, *record, a->diag);
+	fields.number = wire_u64(a->arena, number);
+	fields.previous = hex_value(a, a->counters.audit_hash);
+	record = row_rewrite(&row_audit_table, a->arena, record, &fields);
+	audit_hash(record, a->counters.audit_hash);
+	record = value_object_with(a->arena, record, value_string_c("hash"),
+	    hex_value(a, a->counters.audit_hash));
+	row_encode(record, &bytes);
+	row_audit_read(record, &ret->row);
+	ret->size = bytes.len;
+	e = store_put(a->txn, STORE_AUDIT, &key, buf_str(&bytes), a->diag);
+	buf_fini(&bytes);
+	return e;
 }
 
 static enum err
 append_by_count(struct apply *a, struct value record)
 {
 	uint64_t *n = a->counters.n;
-	enum err e = link_record(a, &record);
+	struct record stored;
+	enum err e = link_record(a, record, (struct row_audit_values){ 0 }, &stored);
 
 	if (n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST] <= (uint64_t)
 	    (quota_is_critical(a) ? STATE_HISTORY_MIN : STATE_AUDIT_MAX))
@@ -561,13 +608,11 @@ append_by_count(struct apply *a, struct value record)
 }
 
 static enum err
-append_by_age(struct apply *a, struct totals *totals,
-    const struct state_command *c, struct value record)
+append_by_age(struct apply *a, const struct state_command *c, struct value record)
 {
 	struct account account = account_of(a, c);
-	struct row_audit row;
-	enum err e = c->rbac_enforced && is_override[c->kind] ?
-	    check_space(a, totals, c, NULL) : OK;
+	struct record stored;
+	enum err e = c->rbac_enforced && is_override[c->kind] ? check_space(a, c, NULL) : OK;
 
 	if (e == ERR_LIMIT) {
 		account.kind = ACCOUNT_OVERRIDES;
@@ -575,33 +620,26 @@ append_by_age(struct apply *a, struct totals *totals,
 	} else if (e != OK) {
 		return e;
 	}
+	e = delete_oldest(a, NULL, false);
 	/* A command in an older format does not show whether RBAC applied. */
-	e = delete_oldest(a, totals, &account, c->audit_retention_s != 0 &&
-	    (!c->rbac_enforced || account.kind == ACCOUNT_RESOURCES ||
-	    account.kind == ACCOUNT_OVERRIDES));
 	if (e == OK)
-		e = delete_oldest(a, totals, NULL, false);
-	record = ROW_REWRITE(a->arena, record, audit,
-	    .region = value_string(account.region),
-	    .account = value_string(account.name),
-	    .uptime_ms = wire_u64(a->arena, totals->uptime_ms),
-	    .retained = hex_value(a, totals->sum));
+		e = delete_oldest(a, &account, c->audit_retention_s != 0 &&
+		    (!c->rbac_enforced || account.kind == ACCOUNT_RESOURCES ||
+		    account.kind == ACCOUNT_OVERRIDES));
 	if (e == OK)
-		e = link_record(a, &record);
-	row_audit_read(record, &row);
-	if (e == OK)
-		e = charge(a, totals, &row, 1);
-	return e == OK ? totals_write(a, totals) : e;
+		e = link_record(a, record, (struct row_audit_values){
+		    .region = value_string(account.region),
+		    .account = value_string(account.name),
+		    .uptime_ms = wire_u64(a->arena, a->audit.uptime_ms),
+		    .retained = hex_value(a, a->audit.sum) }, &stored);
+	return e == OK ? charge(a, &stored, 1) : e;
 }
 
 enum err
 audit_append(struct apply *a, const struct state_command *c, struct value record)
 {
-	struct totals totals;
-	enum err e = totals_read(a, &totals);
+	enum err e = a->audit.retention_s == 0 ? append_by_count(a, record) :
+	    append_by_age(a, c, record);
 
-	if (e == OK)
-		e = totals.retention_s == 0 ? append_by_count(a, record) :
-		    append_by_age(a, &totals, c, record);
 	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
 }

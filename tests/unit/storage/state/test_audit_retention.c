@@ -5,10 +5,10 @@
 
 enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
 
-/* Applies a command as a current leader proposes it. Only root bypasses RBAC, and
+/* Encodes a command as a current leader proposes it. Only root bypasses RBAC, and
  * a user whose name starts with "team" has a role in only one namespace. */
-static enum err
-run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
+static struct str
+command_as(struct fixture *f, const char *user, uint64_t elapsed_s,
     enum state_command_kind kind, struct value args)
 {
 	const struct state_command c = { .kind = kind, .args = args,
@@ -22,9 +22,18 @@ run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 
 	assert_int_equal(state_command_encode(&c, &bytes, &f->diag), OK);
 	assert_int_equal(bytes.data[0], STATE_ENTRY_SECURITY);
-	encoded = buf_str(&bytes);
-	apply_entry(f, entry(f, &encoded, 1));
+	encoded = str_from(arena_memdup(f->arena, bytes.data, bytes.len), bytes.len);
 	buf_fini(&bytes);
+	return encoded;
+}
+
+static enum err
+run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
+    enum state_command_kind kind, struct value args)
+{
+	struct str encoded = command_as(f, user, elapsed_s, kind, args);
+
+	apply_entry(f, entry(f, &encoded, 1));
 	return f->results->items[0].code;
 }
 
@@ -211,6 +220,99 @@ tampering_is_detected_despite_gaps(void **state)
 	    .hash = value_string_c(hash)), "removed");
 }
 
+/* Returns a change or an override. In a busy period, no time passes. */
+static struct str
+random_change(struct fixture *f, struct rng *rng, bool busy)
+{
+	static const char *const users[] = { "root@1", "ann", "ann", "team1", "team2" };
+	const char *key = rng_below(rng, 4) == 0 ? "us/b" : "eu/a";
+	const char *user = users[rng_below(rng, ARRAY_LEN(users))];
+	bool overrides = rng_below(rng, 5) == 0;
+	uint64_t elapsed_s = busy || rng_below(rng, 10) != 0 ? 0 : rng_below(rng, RETENTION_S);
+
+	return command_as(f, user, elapsed_s, overrides ? STATE_PIN_TARGET : STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"%s/deployment/web\",%s,\"note\":\"%0*d\"}", key,
+		overrides ? "\"replicas\":2" : "\"spec\":{\"min\":1,\"max\":9}",
+		900 + (int)rng_below(rng, 100), 0));
+}
+
+static uint64_t
+stored_usage(struct state_view *view, const char *name)
+{
+	struct store_key key = key_from_pair(STR("usage"), str_from_c(name));
+	uint64_t used = 0;
+	struct str bytes;
+
+	if (store_get(view->txn, STORE_AUDIT_INDEX, &key, &bytes, NULL) == OK)
+		assert_true(store_key_read_u64(&bytes, &used) && used != 0);
+	return used;
+}
+
+/* Recounts the sizes of some accounts, namespaces and regions from the records. */
+static void
+assert_usage_is_exact(struct fixture *f)
+{
+	static const char *const names[] = { "eu", "us", ":overrides", "eu/ann", "eu/root@1",
+		"eu/:namespace/a", "us/:namespace/b/team1" };
+	uint64_t counted[ARRAY_LEN(names)] = { 0 };
+	struct state_view *view = view_of(f);
+	struct store_cursor *cursor;
+	struct str key, bytes;
+
+	assert_int_equal(store_cursor_open(view->txn, STORE_AUDIT, NULL, NULL, false, &cursor,
+	    NULL), OK);
+	while (store_cursor_next(cursor, &key, &bytes, NULL) == OK) {
+		struct value record;
+		struct str account;
+
+		assert_int_equal(row_decode(f->arena, bytes, &record, NULL), OK);
+		account = wire_str_or(record, "account", STR(""));
+		for (size_t i = 0; i < ARRAY_LEN(names); i++)
+			if (str_starts_with(account, str_from_c(names[i])))
+				counted[i] += store_row_size(key.len, bytes.len) + store_row_size(
+				    key_from_pair(STR("queue"), account).len + key.len, 0);
+	}
+	store_cursor_close(cursor);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		assert_int_equal(stored_usage(view, names[i]), counted[i]);
+	state_view_close(view);
+}
+
+/* One member commits every entry, and another commits at random. */
+static void
+state_does_not_depend_on_transaction_boundaries(void **state)
+{
+	enum { ENTRIES = 240, PERIOD = 120, BUSY_ENTRIES = 100, COMMANDS_MAX = 50 };
+	struct fixture *f = *state, *member = fixture_new();
+	unsigned n_refused = 0;
+	struct rng rng;
+
+	rng_seed(&rng, 7);
+	for (unsigned i = 1; i <= ENTRIES; i++) {
+		size_t n = 1 + rng_below(&rng, COMMANDS_MAX);
+		struct str commands[COMMANDS_MAX], bytes;
+		struct state_results *results;
+
+		for (size_t k = 0; k < n; k++)
+			commands[k] = random_change(f, &rng, i % PERIOD < BUSY_ENTRIES);
+		bytes = entry(f, commands, n);
+		apply_entry(f, bytes);
+		assert_int_equal(state_apply(member->state, i, 1, bytes, &results, NULL), OK);
+		assert_int_equal(results->digest, f->results->digest);
+		for (size_t k = 0; k < n; k++) {
+			assert_int_equal(results->items[k].code, f->results->items[k].code);
+			n_refused += results->items[k].code == ERR_LIMIT;
+		}
+		state_results_free(results);
+		if (i == ENTRIES || rng_below(&rng, 12) == 0) {
+			assert_int_equal(state_commit(member->state, NULL), OK);
+			assert_usage_is_exact(member);
+		}
+	}
+	assert_true(n_refused > 0 && verified(member).first > 0);
+	fixture_free(member);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int
@@ -224,6 +326,7 @@ main(void)
 		T(overrides_have_room_and_displace_no_other_change),
 		T(only_elapsed_time_expires_records),
 		T(tampering_is_detected_despite_gaps),
+		T(state_does_not_depend_on_transaction_boundaries),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
