@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/control_chars.h"
+#include "base/log_fields.h"
 #include "base/log_output.h"
 #include "base/redact.h"
 #include "base/utf8.h"
@@ -297,6 +298,15 @@ append_header(struct writer *line, enum log_level level)
 		str_from_c(log_state.program)));
 }
 
+static void
+write_line(struct writer *line, enum log_level level)
+{
+	if (line->json)
+		line->data[line->len++] = '}';
+	line->data[line->len++] = '\n';
+	log_output_write(level, line->data, line->len);
+}
+
 /* Writes a record as one line. Returns false, without writing anything, if the
  * record is malformed or too long. */
 static bool
@@ -321,10 +331,7 @@ write_record(enum log_level level, const char *record)
 			return false;
 		record += prefix_len + len;
 	}
-	if (line.json)
-		data[line.len++] = '}';
-	data[line.len++] = '\n';
-	log_output_write(level, data, line.len);
+	write_line(&line, level);
 	return true;
 }
 
@@ -368,15 +375,28 @@ log_line(enum log_level level, const char *fmt, ...)
 }
 
 void
-log_audit(const char *fmt, ...)
+log_fields(const char *message, const struct log_field fields[], size_t n)
 {
-	char record[RECORD_SIZE];
-	va_list ap;
+	char data[LINE_SIZE], text[TEXT_SIZE], escaped[RECORD_SIZE];
+	struct writer line = { data, 0, sizeof(data), log_state.format == LOG_JSON };
 
-	va_start(ap, fmt);
-	log_vformat(record, sizeof(record), fmt, ap);
-	va_end(ap);
-	IGNORE_RESULT(write_record(LOG_INFO, record));
+	MUST(append_header(&line, LOG_INFO) &&
+	    append_field(&line, STR("msg"), str_from_c(message)));
+	/* LINE_SIZE has room for a last key and its syntax beyond RECORD_SIZE. */
+	for (size_t i = 0; i < n && line.len + sizeof("\"\"") <= RECORD_SIZE; i++) {
+		struct writer token = { escaped, 0, RECORD_SIZE - line.len };
+		size_t len = MIN(fields[i].value.len, sizeof(text) - 1);
+
+		if (len != 0)
+			memcpy(text, fields[i].value.p, len);
+		text[len] = '\0';
+		redact_urls(text);
+		append_token(&token, str_from_c(text), false);
+		escaped[token.len] = '\0';
+		utf8_sanitize(escaped);
+		MUST(append_field(&line, str_from_c(fields[i].key), str_from(escaped, token.len)));
+	}
+	write_line(&line, LOG_INFO);
 }
 
 void

@@ -36,6 +36,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/resource_limits.h \
 	src/base/log.c \
 	src/base/log.h \
+	src/base/log_fields.h \
 	src/base/log_output.c \
 	src/base/log_output.h \
 	src/base/macros.h \

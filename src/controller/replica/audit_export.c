@@ -6,10 +6,14 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "base/log_fields.h"
 #include "base/log_output.h"
 
 enum {
 	EXPORT_POLL_MS = 500,
+	/* Records of this period share a read of the state and a write of the log, which
+	 * would otherwise compete with each response. */
+	EXPORT_BATCH_MS = 10,
 	EXPORT_PAGE_BYTES = 512 << 10, /* fits into the sink's queue as JSON */
 	EXPORT_SPOOL_MIB = 256,
 	EXPORT_UPLOAD_BYTES = 32 << 10,
@@ -21,7 +25,7 @@ enum {
 struct audit_export {
 	struct replica *replica;
 	struct decision_logger *sink; /* NULL if there is none */
-	struct net_timer *timer;
+	struct net_timer *timer, *batch_timer;
 	char path[PATH_MAX]; /* of the cursor file */
 	uint64_t next; /* number of the next record */
 	uint64_t flushed; /* an earlier `next`, which the sink had time to write */
@@ -30,12 +34,28 @@ struct audit_export {
 	uint64_t revision; /* up to which all records were written */
 	unsigned n_polls;
 	bool behind; /* the timer is working through a backlog */
+	bool batching; /* `batch_timer` is running */
 };
 
 static void
-write_record(struct audit_export *exporter, struct value record)
+log_audit_record(const struct row_audit *row, struct str args)
 {
-	struct buf json = { 0 };
+	char number[NUMBER_BYTES];
+	int len = snprintf(number, sizeof(number), "%llu", (unsigned long long)row->number);
+	/* Free text comes last, because a long line is truncated. */
+	const struct log_field fields[] = { { "number", str_from(number, (size_t)len) },
+		{ "hash", row->hash }, { "user", row->user },
+		{ "command", row->event.len != 0 ? row->event : row->command },
+		{ "region", row->region }, { "key", row->key }, { "args", args },
+		{ "text", row->text }, { "note", row->note } };
+
+	log_fields("audit", fields, ARRAY_LEN(fields));
+}
+
+/* `json` is scratch space. */
+static void
+write_record(struct audit_export *exporter, struct value record, struct buf *json)
+{
 	struct row_audit row;
 
 	row_audit_read(record, &row);
@@ -43,21 +63,15 @@ write_record(struct audit_export *exporter, struct value record)
 		log_warn("audit records expired before this member exported them: "
 		    "count=%llu", (unsigned long long)(row.number - exporter->next));
 	exporter->next = row.number + 1;
+	buf_clear(json);
 	if (value_defined(row.args))
-		value_to_json(row.args, 0, &json);
-	/* Free text comes last, because a long line is truncated. */
-	log_audit("audit: number=%llu hash=" STR_FMT " user=" STR_FMT " command="
-	    STR_FMT " region=" STR_FMT " key=" STR_FMT " args=%s text=" STR_FMT
-	    " note=" STR_FMT, (unsigned long long)row.number, STR_ARG(row.hash),
-	    STR_ARG(row.user), STR_ARG(row.event.len != 0 ? row.event : row.command),
-	    STR_ARG(row.region), STR_ARG(row.key), buf_cstr(&json),
-	    STR_ARG(row.text), STR_ARG(row.note));
+		value_to_json(row.args, 0, json);
+	log_audit_record(&row, buf_str(json));
 	if (exporter->sink != NULL) {
-		buf_clear(&json);
-		value_to_json(record, 0, &json);
-		decision_log_add(exporter->sink, buf_str(&json));
+		buf_clear(json);
+		value_to_json(record, 0, json);
+		decision_log_add(exporter->sink, buf_str(json));
 	}
-	buf_fini(&json);
 }
 
 static void
@@ -67,6 +81,7 @@ write_page(struct audit_export *exporter, struct state_view *view)
 	struct arena *arena = arena_new();
 	struct value rows = value_array(NULL, 0);
 	struct diag diag = { 0 };
+	struct buf json = { 0 };
 
 	if (exporter->next != 0)
 		query.after = str_from_c(arena_printf(arena, "%llu",
@@ -74,7 +89,8 @@ write_page(struct audit_export *exporter, struct state_view *view)
 	if (state_list(view, STATE_TABLE_AUDIT, &query, arena, &rows, &diag) != OK)
 		log_warn("cannot read the audit log, will retry: error=%s", diag.text);
 	for (uint32_t i = 0; i < rows.len; i++)
-		write_record(exporter, rows.items[i]);
+		write_record(exporter, rows.items[i], &json);
+	buf_fini(&json);
 	arena_free(arena);
 }
 
@@ -137,13 +153,24 @@ on_timer(void *data)
 }
 
 static void
+on_batch_timer(void *data)
+{
+	struct audit_export *exporter = data;
+
+	exporter->batching = false;
+	catch_up(exporter);
+}
+
+static void
 on_applied(void *data, const struct state_results *results)
 {
 	struct audit_export *exporter = data;
 
 	UNUSED(results);
-	if (!exporter->behind || exporter->sink == NULL)
-		catch_up(exporter);
+	if (exporter->batching || (exporter->behind && exporter->sink != NULL))
+		return;
+	exporter->batching = true;
+	net_timer_start(exporter->batch_timer, EXPORT_BATCH_MS, 0);
 }
 
 enum err
@@ -178,6 +205,7 @@ audit_export_start(const struct runtime *rt, struct replica *replica,
 	replica_subscribe(replica, &(struct replica_subscriber){
 	    .on_applied = on_applied, .data = exporter });
 	exporter->timer = net_timer_new(rt->loop, on_timer, exporter);
+	exporter->batch_timer = net_timer_new(rt->loop, on_batch_timer, exporter);
 	net_timer_start(exporter->timer, EXPORT_POLL_MS, EXPORT_POLL_MS);
 	*ret = exporter;
 	return OK;
@@ -186,8 +214,13 @@ audit_export_start(const struct runtime *rt, struct replica *replica,
 void
 audit_export_stop(struct audit_export *exporter)
 {
-	uint64_t position = log_output_position();
+	uint64_t position;
 
+	if (exporter->batching)
+		catch_up(exporter);
+	exporter->batching = true; /* Nothing starts the timer again. */
+	position = log_output_position();
+	net_timer_stop(exporter->batch_timer);
 	net_timer_stop(exporter->timer);
 	decision_log_stop(exporter->sink);
 	log_output_flush();

@@ -15,6 +15,7 @@
 
 #include "base/base.h"
 #include "base/log.h"
+#include "base/log_fields.h"
 #include "base/log_output.h"
 #include "base/redact.h"
 
@@ -151,6 +152,27 @@ truncated_record_stays_well_formed(void **state)
 	}
 }
 
+static void
+listed_fields_are_escaped_redacted_and_truncated(void **state)
+{
+	char value[3000];
+	struct log_field fields[] = { { "a", STR("x b=\"\n\xff") }, { "url", STR("http://p@h/") },
+		{ "empty", { NULL, 0 } } };
+
+	UNUSED(state);
+	capture(LOG_TEXT);
+	log_fields("audit", fields, ARRAY_LEN(fields));
+	assert_string_equal(captured(),
+	    "level=info msg=audit a=\"x b=\\\"\\n?\" url=http://*@h/ empty=\"\"\n");
+	memset(value, '\x01', sizeof(value));
+	for (size_t len = 570; len < sizeof(value); len += len < 600 ? 1 : 599) {
+		fields[0].value = fields[1].value = str_from(value, len);
+		capture(LOG_JSON);
+		log_fields("audit", fields, ARRAY_LEN(fields));
+		assert_true(str_ends_with(str_from_c(captured()), STR("\"}\n")));
+	}
+}
+
 /* Overflows the queue, tells the `peer`, and aborts once the reader has caught up. */
 static NORETURN void
 overflow_and_abort(int peer)
@@ -214,6 +236,7 @@ main(void)
 		cmocka_unit_test(secret_arguments_are_redacted_but_copied),
 		cmocka_unit_test(malformed_record_is_logged_as_a_message),
 		cmocka_unit_test(truncated_record_stays_well_formed),
+		cmocka_unit_test(listed_fields_are_escaped_redacted_and_truncated),
 		cmocka_unit_test(stalled_reader_loses_neither_errors_nor_last_lines),
 	};
 
