@@ -124,6 +124,33 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
     assert put("--approve", "the shop is closed", max=1).code == OK
 
 
+@pytest.mark.parametrize("region, replicas, evaluated", [
+    ("builtin", None, False),
+    ("unlabeled", 'object.get(input, "ready_replicas", input.spec.max)', False),
+    ("labeled", "to_number(input.labels.n)", True),
+    ("indirect", "to_number([field.n | some field in input][0])", True)])
+def test_labels_are_evaluated_only_for_a_policy_that_can_read_them(
+        fleet, tmp_path, region, replicas, evaluated):
+    def put(n):
+        return run(fleet, "target", "put", f"{region}/shop/deployment/web", "-", "--create-region",
+                   stdin={"min": 1, "max": 60, "replicas": 12, "labels": {"n": str(n)}})
+
+    def page_faults_of_sandboxes():
+        with open(f"/proc/{fleet.any().process.pid}/stat") as stat:
+            return stat.read().rpartition(")")[2].split()[8]
+    if replicas is not None:
+        assert push(fleet, tmp_path, region, f"desired_replicas := {replicas}", "--create-region",
+                    package="scaling").code == OK
+    assert put(12).code == OK
+    before = page_faults_of_sandboxes()
+    result = put(1)
+    assert (page_faults_of_sandboxes() != before) == evaluated
+    if evaluated:
+        assert_held(result, "12 -> 1")
+    else:
+        assert result.code == OK, result
+
+
 def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
     key = "blind/shop/deployment/web"
     spec = {"min": 1, "max": 60, "metrics": [{"name": "queue", "per_replica": 10}]}

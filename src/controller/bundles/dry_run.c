@@ -158,6 +158,57 @@ may_read_documents(const struct bundle *bundle)
 	return false;
 }
 
+/* Returns false if the text neither names labels, nor uses `input` except to read a field
+ * that it names. */
+static bool
+source_may_read_labels(struct str text)
+{
+	const struct str input = STR("input"), get = STR("object.get(");
+	ptrdiff_t at = -1;
+
+	while ((at = str_find(text, input, (size_t)(at + 1))) >= 0) {
+		struct str rest = str_from(text.p + at, text.len - (size_t)at);
+
+		if (!str_starts_with(rest, STR("input.")) &&
+		    !(str_ends_with(str_from(text.p, (size_t)at), get) &&
+		    str_starts_with(rest, STR("input, \""))))
+			return true;
+	}
+	return str_find(text, STR("labels"), 0) >= 0;
+}
+
+static bool
+changes_only_labels(struct arena *arena, const struct spec_change *edit)
+{
+	return value_eq(edit->spec,
+	    spec_with_field_of(arena, wire_get(edit->row, "spec"), "labels", edit->spec));
+}
+
+/* Returns false if the change cannot alter a result of the bundle's policy, or of the
+ * built-in one if `bundle` is NULL. That one reads neither documents nor labels. */
+static bool
+may_affect(const struct dry_run_ctx *ctx, const struct bundle *bundle)
+{
+	if (ctx->options->document != NULL)
+		return may_read_documents(bundle);
+	if (ctx->options->spec == NULL || !changes_only_labels(ctx->arena, ctx->options->spec))
+		return true;
+	for (size_t i = 0; bundle != NULL && i < bundle->n_policies; i++)
+		if (source_may_read_labels(bundle->sources[i].text))
+			return true;
+	return false;
+}
+
+bool
+dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
+    struct arena *arena)
+{
+	struct value active;
+
+	return changes_only_labels(arena, edit) &&
+	    state_active(view, region, arena, &active, NULL) == ERR_NOTFOUND;
+}
+
 /* Reads the objects that the change may affect. */
 static enum err
 read_objects(const struct dry_run_ctx *ctx, struct state_view *view, struct str region,
@@ -188,7 +239,7 @@ add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
 	enum err e = sha256.len == 0 ? OK :
 	    load_bundle(ctx, view, sha256, &p.bundles[BEFORE], diag);
 
-	if (e != OK || (document != NULL && !may_read_documents(p.bundles[BEFORE])))
+	if (e != OK || !may_affect(ctx, p.bundles[BEFORE]))
 		return e;
 	e = read_objects(ctx, view, region, &p, diag);
 	if (e != OK || p.targets.len + p.circuits.len == 0)

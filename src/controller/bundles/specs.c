@@ -74,10 +74,13 @@ set_baseline(struct edit *edit, uint64_t running)
 }
 
 static bool
-edit_may_harm(struct edit *edit)
+edit_may_harm(struct edit *edit, struct state_view *view)
 {
+	struct str region = state_path_scope(edit->request->routing.key).region;
+
 	return !state_spec_is_rollback(edit->row, edit->change.spec, clock_wall_ns()) &&
-	    (resumes(edit) || set_baseline(edit, 0));
+	    (resumes(edit) || (set_baseline(edit, 0) &&
+	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena)));
 }
 
 /* A new circuit is compared with one that does not limit calls. Returns false if that is the
@@ -164,7 +167,7 @@ spec_admit(struct bundle_service *service, struct request *request,
 {
 	struct arena *arena = request->arena;
 	struct edit *edit = arena_alloc(arena, sizeof(*edit));
-	bool is_target = kind == STATE_PUT_TARGET, is_duplicate, exists;
+	bool is_target = kind == STATE_PUT_TARGET, is_duplicate, exists, may_harm;
 	struct state_view *view;
 
 	if (dry_run_take_approval(arena, &args)) {
@@ -181,8 +184,10 @@ spec_admit(struct bundle_service *service, struct request *request,
 	is_duplicate = state_is_duplicate(view, request->client, request->seq);
 	exists = state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 	    request->routing.key, arena, &edit->row, NULL) == OK;
+	may_harm = !is_duplicate &&
+	    (exists ? edit_may_harm(edit, view) : set_baseline_of_new(edit));
 	state_view_close(view);
-	if (!is_duplicate && (exists ? edit_may_harm(edit) : set_baseline_of_new(edit)))
+	if (may_harm)
 		start_dry_run(service, edit);
 	else
 		request_propose(request, kind, args);
