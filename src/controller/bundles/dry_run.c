@@ -287,6 +287,22 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 	return e == OK ? add_policy(ctx, view, region, &active, baseline.sha256, diag) : e;
 }
 
+/* Reads the circuits whose state can affect a target: those of its region, and its
+ * dependencies. A bulk edit would otherwise read all circuits for each object. */
+static enum err
+read_circuits(struct dry_run_ctx *ctx, struct state_view *view, struct diag *diag)
+{
+	const struct spec_change *edit = ctx->options->spec;
+	struct str region = STR("");
+
+	if (edit != NULL && edit->kind == ROW_CIRCUIT)
+		return OK;
+	if (edit != NULL && !value_defined(wire_get(edit->spec, "depends_on")) &&
+	    !value_defined(wire_get(wire_get(edit->row, "spec"), "depends_on")))
+		region = ctx->options->region;
+	return table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &ctx->circuits, diag);
+}
+
 static enum err
 load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 {
@@ -302,8 +318,7 @@ load_inputs(struct dry_run_ctx *ctx, struct diag *diag)
 	for (uint32_t i = 0; e == OK && i < regions.len; i++)
 		e = add_region(ctx, view, value_str(regions.items[i]), diag);
 	if (e == OK && ctx->policies.n != 0)
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), ctx->arena,
-		    &ctx->circuits, diag);
+		e = read_circuits(ctx, view, diag);
 	state_view_close(view);
 	return e;
 }
