@@ -7,9 +7,9 @@ ENGINE_POLICIES=(scaling api_access secret_access firewall storage_config vm_con
 prepare_rust() {
 	command -v cargo >/dev/null || install cargo
 	log "building peer regorus"
-	CARGO_TARGET_DIR=$build/rust cargo build -q --release --locked --manifest-path \
+	CARGO_TARGET_DIR=$peers/rust cargo build -q --release --locked --manifest-path \
 		"$top/tests/bench/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"
-	cp "$build/rust/release/regent-bench" "$build/peer_regorus"
+	cp "$peers/rust/release/regent-bench" "$build/peer_regorus"
 }
 
 # record_usage NAME COMMAND...: appends the command's CPU time (NAME.ms) and peak
@@ -207,6 +207,11 @@ engine_tests() {
 		examples/kubernetes/policy
 	rm -rf libraries/policies && cp -r "$top/policies" libraries/policies &&
 		find libraries/policies -name '*_pipeline_test.rego' -delete
+	for _ in $(seq $((STEADY_ROUNDS * rounds))); do
+		record_usage start.regent ./regent version && record_usage start.opa "$opa" version ||
+			fail "cannot print the versions"
+	done
+	row engine tests.start "$(median engine.out start.regent.ms)" ms
 	for name in policies regal kubernetes google opa conftest; do
 		# The runs are short, so there are more of them. Some tests fail in
 		# both engines.
@@ -220,35 +225,45 @@ engine_tests() {
 			grep -q '^PASS: ' "$name.regent.log" || fail "$name: the results differ"
 		row engine "tests.$name" "$(times_faster "$name" ms opa)" x
 	done
+	# The total leaves out the start of both programs. Loading the shared libraries of its
+	# other commands takes `regent` a quarter of these runs, and is not the engine's work.
 	for peer in regent opa; do
 		sums+=" $(for name in policies regal kubernetes google opa conftest; do
 			median engine.out "$name.$peer.ms"
-		done | awk '{ n += $1 } END { print n }')"
+		done | awk -v start="$(median engine.out "start.$peer.ms")" \
+			'{ n += $1 - start } END { print n }')"
 	done
 	row engine tests "$(awk '{ printf "%.2f", $2 / $1 }' <<<"$sums")" x '>=' 20
 }
 
-# Measures the policy's share of a tick for 10,000 targets: the time beyond that of a
-# constant policy.
+# Measures the default policy's share of a target's tick: the time beyond that of a
+# constant policy. The budget is 1% of a core for 10,000 targets at the default interval
+# of 10 s. That is 10 us for each, or two calibration loops on the reference processor.
+# `make bench-smoke` tells a slower engine from a larger policy.
 engine_tick() {
-	rounds=$((STEADY_ROUNDS * rounds)) measure_ticks
-	row engine tick.10000 "$(awk -v all="$(minimum pipeline.regent target_tick)" \
-		-v rest="$(minimum pipeline.regent target_guards)" \
-		'BEGIN { printf "%.2f", 10 * (all - rest) }')" ms '<=' 10
+	local all rest
+	measure_ticks
+	all=$(median pipeline.regent target_tick) && rest=$(median pipeline.regent target_guards) ||
+		exit 2
+	row engine tick.10000 "$(awk "BEGIN { print 10 * ($all - $rest) }")" ms
+	all=$(median pipeline.regent target_tick.loops) &&
+		rest=$(median pipeline.regent target_guards.loops) || exit 2
+	row engine tick.policy "$(awk "BEGIN { print $all - $rest }")" loops '<=' 2
 }
 
+# Measures JSON decoding like the evaluations: distinct inputs, and the least CPU time.
 engine_json() {
 	prepare tests/bench/bench_value_codecs
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_value_codecs --rows || fail "bench_value_codecs failed"
+		tests/bench/bench_value_codecs --texts proto.ndjson || fail "bench_value_codecs failed"
 	done >value.regent
-	row engine json_in "$(median value.regent json_in)" MB/s '>=' 1000
+	row engine json_in "$(median value.regent in)" MB/s '>=' 1000
 }
 
 group_engine() {
-	local opa
-	PEERS=$build/peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
-	opa=$(ls -t "$build"/peers/opa-* | head -n 1)
+	local opa peers=${PEERS:-$build/peers}
+	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
+	opa=$(ls -t "$peers"/opa-* | head -n 1)
 	prepare regent tests/bench/bench_eval
 	prepare_go opa
 	prepare_rust
