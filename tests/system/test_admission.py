@@ -6,7 +6,7 @@ import random
 
 import pytest
 from conftest import running_fleet
-from fleet import FAST_ELECTION, OK, REFUSED, wait_until, write
+from fleet import FAST_ELECTION, HERE, OK, REFUSED, wait_until, write
 
 SEED = 1
 PATHS = ("put", "apply", "bundle", "document")
@@ -138,7 +138,10 @@ def test_labels_are_evaluated_only_for_a_policy_that_can_read_them(
     def page_faults_of_sandboxes():
         with open(f"/proc/{fleet.any().process.pid}/stat") as stat:
             return stat.read().rpartition(")")[2].split()[8]
-    if replicas is not None:
+    if replicas is None:  # The controller relies on this.
+        with open(f"{HERE}/../../policies/scaling/scaling.rego") as policy:
+            assert "labels" not in policy.read()
+    else:
         assert push(fleet, tmp_path, region, f"desired_replicas := {replicas}", "--create-region",
                     package="scaling").code == OK
     assert put(12).code == OK
