@@ -106,10 +106,20 @@ engine_decisions() {
 	done
 }
 
+# instructions POLICY QUERY INPUTS: prints the instructions of the evaluations.
+instructions() {
+	valgrind -q --tool=callgrind --toggle-collect=rego_eval_value \
+		--callgrind-out-file=callgrind.out tests/bench/bench_eval --results "$@" \
+		>/dev/null && sed -n 's/^summary: //p' callgrind.out | grep '^[1-9]' ||
+		fail "$2: cannot count the instructions"
+}
+
 # Measures joins and grouping. OPA joins with nested loops, so it gets only 1,000
-# rows.
+# rows. Growth is judged in instructions: 1,000 rows fit into an L2 cache and 10,000 do
+# not, so the growth of the time depends on the machine's memory.
 engine_rows() {
-	local policy=$top/tests/bench/joins.rego query n opa_rows
+	local policy=$top/tests/bench/joins.rego query n opa_rows small large
+	command -v valgrind >/dev/null || install valgrind
 	for query in joined:1000 grouped:10000; do
 		opa_rows=${query#*:} query=${query%:*}
 		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
@@ -123,9 +133,13 @@ engine_rows() {
 		done
 		row engine "$query.opa" "$(ratio "$(median engine.out "$query.opa.decoded")" \
 			"$(median engine.out "$query.$opa_rows.decoded")")" x '>=' 10
-		row engine "$query.growth" "$(ratio \
+		row engine "$query.growth.time" "$(ratio \
 			"$(median engine.out "$query.10000.decoded")" \
-			"$(median engine.out "$query.1000.decoded")")" x '<=' 15
+			"$(median engine.out "$query.1000.decoded")")" x
+		small=$(instructions "$policy" "data.rows.$query" engine/rows-1000.ndjson) || exit 2
+		large=$(instructions "$policy" "data.rows.$query" engine/rows-10000.ndjson) ||
+			exit 2
+		row engine "$query.growth" "$(ratio "$large" "$small")" x '<=' 15
 	done
 }
 
@@ -208,8 +222,8 @@ engine_tests() {
 	rm -rf libraries/policies && cp -r "$top/policies" libraries/policies &&
 		find libraries/policies -name '*_pipeline_test.rego' -delete
 	for _ in $(seq $((STEADY_ROUNDS * rounds))); do
-		record_usage start.regent ./regent version && record_usage start.opa "$opa" version ||
-			fail "cannot print the versions"
+		record_usage start.regent ./regent version &&
+			record_usage start.opa "$opa" version || fail "cannot print the versions"
 	done
 	row engine tests.start "$(median engine.out start.regent.ms)" ms
 	for name in policies regal kubernetes google opa conftest; do
@@ -255,7 +269,8 @@ engine_tick() {
 engine_json() {
 	prepare tests/bench/bench_value_codecs
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_value_codecs --texts proto.ndjson || fail "bench_value_codecs failed"
+		tests/bench/bench_value_codecs --texts proto.ndjson ||
+			fail "bench_value_codecs failed"
 	done >value.regent
 	row engine json_in "$(median value.regent in)" MB/s '>=' 1000
 }

@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	rounds  = 7
-	lineMax = 1 << 20
+	rounds     = 7
+	durationNs = 1e9 // after which no further round starts
+	lineMax    = 1 << 20
 )
 
 type bench struct {
@@ -134,8 +135,8 @@ func cpuTime() int64 {
 }
 
 func (b *bench) measure(name string, once func(int) error) error {
-	best := int64(-1)
-	for range rounds {
+	best, end := int64(-1), cpuTime()+durationNs
+	for round := 0; round < rounds && cpuTime() < end; round++ {
 		begin := cpuTime()
 		for i := range b.inputs {
 			if err := once(i); err != nil {
