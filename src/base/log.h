@@ -36,10 +36,6 @@ void log_line(enum log_level level, const char *fmt, ...) PRINTF_LIKE(2, 3);
 #define log_warn(...) log_line(LOG_WARN, __VA_ARGS__)
 #define log_error(...) log_line(LOG_ERROR, __VA_ARGS__)
 
-/* Logs at LOG_INFO without the rate limit, so that a flood of other lines cannot
- * hide the event. The caller must limit the rate. */
-void log_audit(const char *fmt, ...) PRINTF_LIKE(1, 2);
-
 /* Formats a record for log_record(), such as `cannot bind: port=80 error="in
  * use"`. The record is truncated to `size` bytes, which must be at least 16,
  * and stays well-formed. */
