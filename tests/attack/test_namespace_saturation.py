@@ -190,10 +190,11 @@ def test_policy_cpu_time(teams, kind, tmp_path):
 
 
 def test_metric_windows(teams):
-    """Each instance of a circuit has a window, and one agent reports for both teams."""
+    """Each instance of a circuit has a long window, and one agent reports for both teams."""
     circuits = [f"eu/blog/circuit/c{i}" for i in range(130)]
     for key in circuits:
-        teams.blog.write("circuit put", key=key, spec={"service": "s", "each": "instance"})
+        teams.blog.write("circuit put", key=key, spec={"service": "s", "each": "instance",
+                                                       "settings": {"window_s": 3600}})
 
     def blog_is_full():
         for i in range(0, len(circuits), 45):

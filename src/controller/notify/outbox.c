@@ -3,6 +3,7 @@
 #include "controller/notify/outbox.h"
 #include "api/row/stop.h"
 #include "base/fair_share.h"
+#include "base/namespace_share.h"
 #include "base/region_key.h"
 
 enum {
@@ -132,19 +133,6 @@ capacity_for(const struct problem *problem)
 	    OUTBOX_INCIDENTS_MAX : OUTBOX_INCIDENTS_MAX - OUTBOX_CRITICAL_RESERVE;
 }
 
-/* Returns the number of incidents of an object's namespace, which `counts` keeps. */
-static size_t *
-count_of(struct map *counts, struct str key, struct arena *arena)
-{
-	size_t *n = map_get(counts, region_key_scope(key));
-
-	if (n == NULL) {
-		n = arena_zalloc(arena, sizeof(*n));
-		IGNORE_RESULT(map_put(counts, region_key_scope(key), n));
-	}
-	return n;
-}
-
 /* `own` is the number of incidents of the problem's namespace. Other problems have no share. */
 static bool
 has_room(const struct outbox *outbox, const struct problem *problem, size_t own)
@@ -227,15 +215,14 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
     const struct outbox_input *input)
 {
 	struct map unseen = { 0 }; /* open incidents by problem ID */
-	struct map counts = { 0 };
-	struct arena *arena = arena_new();
+	struct namespace_share counts = { 0 }; /* Its capacity depends on the problem. */
 	struct map_entry *entry;
 
 	remove_if(outbox, is_finished);
 	for (size_t i = 0; i < outbox->incidents.n; i++) {
 		struct incident *incident = outbox->incidents.items[i];
 
-		++*count_of(&counts, incident->problem.key, arena);
+		namespace_share_add(&counts, region_key_scope(incident->problem.key), 1);
 		if (incident->row.ended == 0)
 			IGNORE_RESULT(map_put(&unseen, incident->problem.id, incident));
 	}
@@ -248,18 +235,17 @@ outbox_update(struct outbox *outbox, const struct receiver_row *receiver,
 			incident->seen_ns = input->mono_ns;
 			incident->inherited = false;
 		} else if (is_responsible(input, problem) && is_subscribed(receiver, problem)) {
-			size_t *own = count_of(&counts, problem->key, arena);
+			struct str scope = region_key_scope(problem->key);
 
-			if (has_room(outbox, problem, *own)) {
+			if (has_room(outbox, problem, namespace_share_used(&counts, scope))) {
 				incident_start(outbox, receiver->region, *problem, input);
-				++*own;
+				namespace_share_add(&counts, scope, 1);
 			} else {
 				outbox->overflow = true;
 			}
 		}
 	}
-	map_fini(&counts);
-	arena_free(arena);
+	namespace_share_clear(&counts);
 	for (size_t i = 0; (entry = map_next(&unseen, &i)) != NULL;)
 		end_if_gone(entry->data, input);
 	map_fini(&unseen);

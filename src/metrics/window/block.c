@@ -462,7 +462,7 @@ decode_series(struct arena *arena, struct reader *r, const struct record *record
 		if (part->agent >= record->n_agents)
 			r->bad = true;
 		for (k = 0; k < SHARE__COMMON; k++)
-			part->shares.v[k] = (uint32_t)read_bounded(r, UINT32_MAX);
+			part->shares.v[k] = read_bounded(r, UINT32_MAX);
 	}
 	s->bytes = str_from((const char *)begin, (size_t)(r->p - begin));
 }
@@ -692,8 +692,7 @@ restore_part(struct window_store *store, struct series *series,
 		struct shares shares;
 
 		for (size_t i = 0; i < SHARE__COUNT; i++)
-			shares.v[i] = (uint32_t)
-			    interval_share(decoded->shares.v[i], span, s);
+			shares.v[i] = interval_share(decoded->shares.v[i], span, s);
 		part_set_interval(part, s, &shares);
 	}
 }

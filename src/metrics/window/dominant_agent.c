@@ -5,7 +5,8 @@
  * closes, only the histogram of an agent with the majority of the samples is
  * kept. An agent that dominates a window has its whole excess in such
  * intervals, so thinning only those is sufficient (query.c). The result does not
- * depend on report order. */
+ * depend on report order, unless an agent adds to seconds that it reported more than an
+ * interval ago (dominant_prune()). */
 #include "metrics/window/internal.h"
 
 #include <assert.h>
@@ -141,6 +142,29 @@ dominant_close(struct series *series, int64_t step)
 				*own = NULL;
 			}
 		}
+		mem_free(*own);
+		*own = NULL;
+	}
+}
+
+/* An agent that has reported every second is done with the interval, whose total can only
+ * grow. If it adds more anyway, it hides at most a third of what the others have. */
+void
+dominant_prune(struct series *series, int64_t step)
+{
+	enum { SMALL_DIVISOR = 4 };
+	const struct hist_cells *all = step < 1 ? NULL : series_interval(series, step)->all;
+	struct map_entry *e;
+
+	for (size_t i = 0; all != NULL && (e = map_next(&series->parts, &i)) != NULL;) {
+		struct part *part = e->data;
+		struct hist_cells **own = own_at(part, step);
+		bool is_done = *own != NULL && (*own)->total <= all->total / SMALL_DIVISOR;
+
+		for (int64_t s = 0; is_done && s < WINDOW_INTERVAL_S; s++)
+			is_done = presence_at(&part->presence, step * WINDOW_INTERVAL_S + s);
+		if (!is_done)
+			continue;
 		mem_free(*own);
 		*own = NULL;
 	}

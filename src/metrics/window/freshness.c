@@ -53,7 +53,7 @@ static struct sample_log *
 get_log(struct series *series, size_t measure)
 {
 	if (series->samples == NULL)
-		series->samples = mem_calloc(MEASURE_GAUGE + METRIC_GAUGES_MAX,
+		series->samples = mem_calloc(MEASURE_GAUGE + series->n_gauges,
 		    sizeof(*series->samples));
 	return &series->samples[measure];
 }
@@ -82,9 +82,11 @@ freshness_put_gauge(struct series *series, size_t gauge,
 void
 freshness_clear_gauges(struct series *series)
 {
-	if (series->samples != NULL)
-		memset(series->samples + MEASURE_GAUGE, 0,
-		    METRIC_GAUGES_MAX * sizeof(*series->samples));
+	if (series->samples == NULL)
+		return;
+	series->samples = mem_realloc(series->samples,
+	    (MEASURE_GAUGE + series->n_gauges) * sizeof(*series->samples));
+	memset(series->samples + MEASURE_GAUGE, 0, series->n_gauges * sizeof(*series->samples));
 }
 
 /* -- Queries -- */

@@ -27,6 +27,8 @@ gauges_request(struct series *series, const struct window_watch *watch)
 		if (k < series->n_requested_gauges || k == METRIC_GAUGES_MAX ||
 		    name.len == 0 || name.len > METRIC_GAUGE_NAME_MAX)
 			continue; /* The first watch of a name wins. */
+		series->requested_gauges = mem_realloc(series->requested_gauges,
+		    (k + 1) * sizeof(*gauge));
 		gauge = &series->requested_gauges[series->n_requested_gauges++];
 		memset(gauge, 0, sizeof(*gauge));
 		memcpy(gauge->name, name.p, name.len);
@@ -47,8 +49,8 @@ gauges_commit(struct series *series)
 			break;
 	if (k == series->n_requested_gauges &&
 	    series->n_requested_gauges == series->n_gauges) {
-		memcpy(series->gauges, series->requested_gauges,
-		    sizeof(series->gauges)); /* The merge functions may differ. */
+		while (k-- > 0)
+			series->gauges[k].merge = series->requested_gauges[k].merge;
 		return;
 	}
 	while ((e = map_next(&series->parts, &i)) != NULL) {
@@ -57,9 +59,13 @@ gauges_commit(struct series *series)
 		mem_free(part->gauges);
 		part->gauges = NULL;
 	}
-	freshness_clear_gauges(series);
-	memcpy(series->gauges, series->requested_gauges, sizeof(series->gauges));
+	/* Query results refer to the names, so these never move. */
+	if (series->gauges == NULL)
+		series->gauges = mem_calloc(METRIC_GAUGES_MAX, sizeof(*series->gauges));
 	series->n_gauges = series->n_requested_gauges;
+	for (k = 0; k < series->n_gauges; k++)
+		series->gauges[k] = series->requested_gauges[k];
+	freshness_clear_gauges(series);
 }
 
 void

@@ -3,6 +3,7 @@
  * intervals. */
 #pragma once
 
+#include "base/namespace_share.h"
 #include "metrics/window/prefix_sum.h"
 #include "metrics/window/window.h"
 
@@ -70,7 +71,7 @@ enum share {
 	SHARE__COUNT,
 };
 struct shares {
-	uint32_t v[SHARE__COUNT];
+	uint64_t v[SHARE__COUNT];
 };
 #define SHARE_STEP_MAX (UINT32_MAX / (COVERAGE_INTERVALS + 1))
 enum { SHARE_GAUGE_STEPS = 64 };
@@ -126,7 +127,7 @@ struct agent {
 	struct skew skew;
 	size_t n_unknown; /* Unwatched keys that this agent created. */
 	size_t bytes; /* Approximate size of its partitions. */
-	struct map namespace_bytes; /* A tally of `bytes` (store.c). */
+	struct namespace_share namespace_bytes; /* `bytes` by REGION/NAMESPACE. */
 	uint32_t number; /* Index in the block being written. */
 };
 
@@ -249,6 +250,7 @@ struct series {
 	uint64_t dirty; /* Bit step % 64: changed since last written. */
 	struct rolling rolling[WINDOW_PER_KEY_MAX];
 	size_t n_rolling;
+	struct prefix unattributed; /* Buckets per second that have no partition. */
 	struct map parts; /* Agent name to struct part. */
 	unsigned windows_s[WINDOW_PER_KEY_MAX]; /* Retained windows. */
 	size_t n_windows;
@@ -259,8 +261,7 @@ struct series {
 	size_t n_requested;
 	char *scraper; /* As in struct window_watch; NULL unless the calls are scraped. */
 	struct map *allowlist; /* Allowed agent names; NULL allows the region. */
-	struct watched_gauge gauges[METRIC_GAUGES_MAX],
-	    requested_gauges[METRIC_GAUGES_MAX];
+	struct watched_gauge *gauges, *requested_gauges; /* NULL until there is one. */
 	size_t n_gauges, n_requested_gauges;
 	bool by_zone, by_instance;
 	struct map zones; /* Name to struct series, owned by the store. */
@@ -285,6 +286,10 @@ struct part *series_part(struct series *series, struct agent *agent);
 
 /* Frees a partition. */
 void part_free(struct part *part);
+/* Adds a bucket from an agent that has no partition to the totals. Its custom gauges and
+ * probes are lost, and it has no vote in a quorum. */
+void series_add_unattributed(struct series *series, struct agent *agent,
+    const struct metric_bucket *bucket, int64_t at_s);
 /* Adds a bucket from the agent of `part` at the second `at_s`. */
 void series_add(struct series *series, struct part *part,
     const struct metric_bucket *bucket, int64_t at_s);
@@ -307,11 +312,11 @@ unsigned series_retention(const struct series *series);
 /* Returns the sums over the steps [from, to). */
 struct sums series_sums(const struct prefix *ring, int64_t from, int64_t to);
 
-/* Returns the bytes of one step in the rings of the series' partitions. */
+/* Returns the number of columns in the rings of the series' partitions. */
 static inline size_t
-series_shares_size(const struct series *series)
+series_n_shares(const struct series *series)
 {
-	return (series->is_circuit ? SHARE__COUNT : SHARE__COMMON) * sizeof(uint32_t);
+	return series->is_circuit ? SHARE__COUNT : SHARE__COMMON;
 }
 
 /* Returns an agent's counts over the steps [from, to). */
@@ -319,16 +324,8 @@ static inline struct shares
 part_shares(const struct prefix *ring, int64_t from, int64_t to)
 {
 	struct shares shares = { 0 };
-	const uint32_t *last, *before;
 
-	if (from >= to || ring->items == NULL)
-		return shares;
-	last = prefix_sums(ring, to - 1);
-	before = prefix_sums(ring, from - 1);
-	for (size_t i = 0; i < SHARE__COMMON; i++)
-		shares.v[i] = last[i] - before[i];
-	for (size_t i = SHARE__COMMON; ring->size == sizeof(shares) && i < SHARE__COUNT; i++)
-		shares.v[i] = last[i] - before[i];
+	prefix_sums(ring, from, to, shares.v);
 	return shares;
 }
 /* Spreads recent intervals evenly over seconds that have no data. */
@@ -348,6 +345,8 @@ void dominant_add(struct series *series, struct part *part,
     const struct metric_bucket *bucket, int64_t step);
 /* Closes an interval, keeping only the dominant agent's histogram. */
 void dominant_close(struct series *series, int64_t step);
+/* Frees those histograms of a past interval that are too small to dominate it. */
+void dominant_prune(struct series *series, int64_t step);
 /* Returns true if the partition has the majority of the interval's latencies. */
 bool dominant_is(const struct series *series, const struct part *part,
     int64_t step);
@@ -406,7 +405,7 @@ void freshness_put(struct series *series, const struct metric_bucket *bucket,
 void freshness_put_gauge(struct series *series, size_t gauge,
     enum metric_source source, int64_t at);
 
-/* Discards the logs of all custom gauges. */
+/* Discards the logs of all custom gauges. Call it after `n_gauges` has changed. */
 void freshness_clear_gauges(struct series *series);
 
 /* -- Gaps in call counts (call_gaps.c) -- */
@@ -518,11 +517,12 @@ struct window_store {
 	/* Approximate size of all partitions, and of those of unwatched keys.
 	 * window_store_expire() recomputes both. */
 	size_t bytes, unwatched_bytes;
-	struct map namespace_bytes, namespace_keys, region_keys; /* Tallies (store.c). */
-	const struct map *full_tally; /* That of the share that the last report exceeded. */
+	/* By REGION/NAMESPACE, or by region. Their capacities vary, so these only count. */
+	struct namespace_share namespace_bytes, namespace_keys, region_keys;
+	const struct namespace_share *exceeded; /* By the last report, or NULL. */
 	uint64_t round; /* The current round of watches. */
 	struct window_counters counts;
-	/* Counts of covered seconds (uint64_t), per second and per interval. */
+	/* Counts of covered seconds, per second and per interval. */
 	struct prefix covered_seconds, covered_intervals;
 	int64_t last_tick_s; /* Last window_store_tick(); 0 if none. */
 	struct gap_reports gap_reports[RING_SECONDS];

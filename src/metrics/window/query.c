@@ -133,6 +133,25 @@ read_coverage(const struct series *series, int64_t at_s,
 		ret->coverage = (double)ret->agents_active / ret->agents_expected;
 }
 
+/* Counts the agents that have no partition, from their buckets per second. A quorum then never
+ * takes one known agent for the whole fleet. They cover calls, but no custom gauge. */
+static void
+read_unattributed(const struct series *series, int64_t at_s, struct window_stats *ret)
+{
+	uint64_t n;
+
+	if (series->unattributed.head == 0)
+		return;
+	n = prefix_count(&series->unattributed, at_s - WINDOW_ACTIVE_S, at_s);
+	n = MIN((n + WINDOW_ACTIVE_S - 1) / WINDOW_ACTIVE_S,
+	    WINDOW_AGENTS_PER_KEY_MAX - ret->agents_expected);
+	if (n == 0)
+		return;
+	ret->agents_expected += (unsigned)n;
+	ret->agents_active += series->n_gauges == 0 ? (unsigned)n : 0;
+	ret->coverage = (double)ret->agents_active / ret->agents_expected;
+}
+
 /* -- Per-agent cap: no agent outweighs all others together -- */
 
 /* The range from which per-agent counts are read. Circuits have them per
@@ -148,7 +167,7 @@ struct weights {
 	struct share_span span;
 	bool has_duplicates; /* Several agents scrape one endpoint. */
 	uint64_t all[SHARE__COUNT];
-	uint32_t max[SHARE__COUNT];
+	uint64_t max[SHARE__COUNT];
 	const struct part *top[SHARE__COUNT];
 };
 
@@ -184,7 +203,7 @@ weigh_part(struct weights *weights, const struct part *part)
 	struct shares shares = span_shares(part, &weights->span);
 
 	for (size_t i = 0; i < SHARE__COUNT; i++) {
-		uint32_t v = shares.v[i], max = weights->max[i];
+		uint64_t v = shares.v[i], max = weights->max[i];
 
 		weights->all[i] += v;
 		if (v < max || v == 0 || (v == max && (v < SHARE_STEP_MAX ||
@@ -461,6 +480,7 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	sums = read_sums(series, window_s, at_s);
 	if (ret->agents_active >= WINDOW_CAP_AGENTS)
 		ret->capped = cap(series, window_s, at_s, &sums, &ret->latency);
+	read_unattributed(series, at_s, ret);
 	ret->sums = sums_public(&sums);
 	ret->imputed_calls = impute_calls(store, series, ret, at_s);
 	gauges_read(series, window_s, at_s, ret);
@@ -520,7 +540,7 @@ share_read(const struct part *part, struct str name, const struct span *span)
 	    span->intervals_from, span->intervals_to);
 	struct shares seconds = part_shares(&part->seconds, span->from,
 	    span->to);
-#define BOTH(i) ((uint64_t)intervals.v[i] + seconds.v[i])
+#define BOTH(i) (intervals.v[i] + seconds.v[i])
 	return (struct window_share){ .agent = name,
 		.requests = BOTH(SHARE_REQUESTS), .errors = BOTH(SHARE_ERRORS),
 		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED),

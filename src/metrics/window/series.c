@@ -64,31 +64,9 @@ struct sums
 series_sums(const struct prefix *ring, int64_t from, int64_t to)
 {
 	struct sums sums = { 0 };
-	const uint64_t *last, *before;
-	size_t i;
 
-	if (from >= to)
-		return sums;
-	last = prefix_sums(ring, to - 1);
-	before = prefix_sums(ring, from - 1);
-	for (i = 0; i < ring->size / sizeof(*last); i++)
-		sums.v[i] = last[i] - before[i];
+	prefix_sums(ring, from, to, sums.v);
 	return sums;
-}
-
-/* Adds to a step and, because these are prefix sums, to all later steps. */
-static void
-ring_add(struct prefix *ring, int64_t step, const struct sums *sums)
-{
-	prefix_advance(ring, step);
-	if (!prefix_has(ring, step))
-		return;
-	for (; step <= ring->head; step++) {
-		uint64_t *at = prefix_at(ring, step);
-
-		for (size_t i = 0; i < ring->size / sizeof(*at); i++)
-			at[i] += sums->v[i];
-	}
 }
 
 /* -- Partitions -- */
@@ -127,25 +105,13 @@ shares_from(const struct metric_bucket *bucket)
 static void
 ring_add_shares(struct prefix *ring, int64_t step, struct shares shares)
 {
-	struct shares old;
-	int64_t s;
-	size_t i;
+	struct shares old = part_shares(ring, step, step + 1);
 
 	if (ring->cap == 0)
 		return;
-	prefix_advance(ring, step);
-	if (!prefix_has(ring, step))
-		return;
-	old = part_shares(ring, step, step + 1);
-	for (i = 0; i < SHARE__COUNT; i++)
-		shares.v[i] = MIN(shares.v[i],
-		    SHARE_STEP_MAX - MIN(old.v[i], SHARE_STEP_MAX));
-	for (s = step; s <= ring->head; s++) {
-		uint32_t *at = prefix_at(ring, s);
-
-		for (i = 0; i < ring->size / sizeof(*at); i++)
-			at[i] += shares.v[i];
-	}
+	for (size_t i = 0; i < SHARE__COUNT; i++)
+		shares.v[i] = MIN(shares.v[i], SHARE_STEP_MAX - MIN(old.v[i], SHARE_STEP_MAX));
+	prefix_add(ring, step, shares.v);
 }
 
 /* If one second has two generations, the newer one wins. */
@@ -178,10 +144,9 @@ series_part(struct series *series, struct agent *agent)
 		return part;
 	part = mem_zalloc(sizeof(*part));
 	part->agent = agent;
-	prefix_init(&part->intervals, series->intervals.cap, series_shares_size(series));
+	prefix_init(&part->intervals, series->intervals.cap, series_n_shares(series));
 	if (series->is_circuit)
-		prefix_init(&part->seconds, RING_SECONDS,
-		    sizeof(struct shares));
+		prefix_init(&part->seconds, RING_SECONDS, SHARE__COUNT);
 	IGNORE_RESULT(map_put(&series->parts, name, part));
 	return part;
 }
@@ -200,9 +165,9 @@ part_free(struct part *part)
 /* -- Series -- */
 
 static size_t
-sums_size(const struct series *series)
+n_sums(const struct series *series)
 {
-	return (series->is_circuit ? SUM__COUNT : SUM__COMMON) * sizeof(uint64_t);
+	return series->is_circuit ? SUM__COUNT : SUM__COMMON;
 }
 
 struct series *
@@ -212,8 +177,9 @@ series_new(struct str key)
 
 	series->key = mem_memdup0(key.p, key.len);
 	series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
-	prefix_init(&series->seconds, RING_SECONDS, sums_size(series));
-	prefix_init(&series->intervals, RING_INTERVALS_MIN, sums_size(series));
+	prefix_init(&series->seconds, RING_SECONDS, n_sums(series));
+	prefix_init(&series->intervals, RING_INTERVALS_MIN, n_sums(series));
+	prefix_init(&series->unattributed, RING_SECONDS, 1);
 	series->latency = mem_calloc(RING_INTERVALS_MIN, sizeof(*series->latency));
 	return series;
 }
@@ -265,8 +231,10 @@ series_clear_data(struct series *series)
 	latency_free(series);
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);
-	prefix_init(&series->seconds, RING_SECONDS, sums_size(series));
-	prefix_init(&series->intervals, cap, sums_size(series));
+	prefix_init(&series->seconds, RING_SECONDS, n_sums(series));
+	prefix_init(&series->intervals, cap, n_sums(series));
+	prefix_fini(&series->unattributed);
+	prefix_init(&series->unattributed, RING_SECONDS, 1);
 	mem_free(series->flows);
 	series->flows = NULL;
 	mem_free(series->samples);
@@ -300,6 +268,9 @@ series_free(struct series *series)
 	mem_free(series->samples);
 	prefix_fini(&series->seconds);
 	prefix_fini(&series->intervals);
+	prefix_fini(&series->unattributed);
+	mem_free(series->gauges);
+	mem_free(series->requested_gauges);
 	mem_free(series->key);
 	mem_free(series);
 }
@@ -338,6 +309,7 @@ latency_step(struct series *series)
 	size_t i;
 
 	dominant_close(series, next - OPEN_INTERVALS);
+	dominant_prune(series, next - 2); /* It ended an interval ago. */
 	for (i = 0; i < series->n_rolling; i++) {
 		struct rolling *rolling = &series->rolling[i];
 		int64_t oldest = next - 1 - (int64_t)rolling->n;
@@ -378,7 +350,7 @@ rolling_has(const struct series *series, const struct rolling *rolling,
 	    step >= series->intervals.head - (int64_t)rolling->n;
 }
 
-/* Adds the bucket to the key's totals. */
+/* Adds the bucket to the key's totals. `part` is NULL if the agent has none. */
 static void
 add_counts(struct series *series, struct part *part,
     const struct metric_bucket *bucket, int64_t at)
@@ -387,10 +359,11 @@ add_counts(struct series *series, struct part *part,
 	int64_t step = at / WINDOW_INTERVAL_S;
 	size_t i;
 
-	ring_add(&series->seconds, at, &sums);
+	prefix_add(&series->seconds, at, sums.v);
 	if (prefix_has(&series->intervals, step)) {
-		ring_add(&series->intervals, step, &sums);
-		dominant_add(series, part, bucket, step);
+		prefix_add(&series->intervals, step, sums.v);
+		if (part != NULL)
+			dominant_add(series, part, bucket, step);
 		hist_cells_add(&series_interval(series, step)->all, bucket->latency,
 		    bucket->n_latency);
 		series->dirty |= UINT64_C(1) << (step % 64);
@@ -399,8 +372,39 @@ add_counts(struct series *series, struct part *part,
 		if (rolling_has(series, &series->rolling[i], step))
 			hist_cells_add(&series->rolling[i].cells,
 			    bucket->latency, bucket->n_latency);
-	gauges_put(series, part, bucket, at);
+	if (part != NULL)
+		gauges_put(series, part, bucket, at);
 	freshness_put(series, bucket, at);
+}
+
+/* Records what a bucket says about the key, whether or not its counts are a duplicate. */
+static void
+note_bucket(struct series *series, const struct metric_bucket *bucket, int64_t at)
+{
+	series_advance(series, at / WINDOW_INTERVAL_S);
+	if (!series->is_circuit)
+		call_gaps_put(series, bucket, at);
+	series->last_s = MAX(series->last_s, at);
+	if (bucket->overflow_index != 0 && at >= series->overflow_s) {
+		series->overflow_index = at > series->overflow_s + WINDOW_EXACT_S ?
+		    bucket->overflow_index :
+		    MIN(series->overflow_index, bucket->overflow_index);
+		series->overflow_s = at;
+	}
+}
+
+void
+series_add_unattributed(struct series *series, struct agent *agent,
+    const struct metric_bucket *bucket, int64_t at)
+{
+	struct part discarded = { .agent = agent };
+
+	note_bucket(series, bucket, at);
+	if (dedup_accepts(series, &discarded, bucket, at))
+		add_counts(series, NULL, bucket, at);
+	if (series->is_circuit)
+		flow_put(series, &discarded, bucket, at);
+	prefix_add(&series->unattributed, at, &(uint64_t){ 1 });
 }
 
 void
@@ -410,18 +414,9 @@ series_add(struct series *series, struct part *part,
 	struct shares shares = shares_from(bucket);
 	int64_t step = at / WINDOW_INTERVAL_S;
 
-	series_advance(series, step);
-	if (!series->is_circuit)
-		call_gaps_put(series, bucket, at);
-	if (bucket->overflow_index != 0 && at >= series->overflow_s) {
-		series->overflow_index = at > series->overflow_s + WINDOW_EXACT_S ?
-		    bucket->overflow_index :
-		    MIN(series->overflow_index, bucket->overflow_index);
-		series->overflow_s = at;
-	}
+	note_bucket(series, bucket, at);
 	if (dedup_accepts(series, part, bucket, at))
 		add_counts(series, part, bucket, at);
-	series->last_s = MAX(series->last_s, at);
 	presence_add(&part->presence, at);
 	ring_add_shares(&part->seconds, at, shares);
 	ring_add_shares(&part->intervals, step, shares);
@@ -438,8 +433,8 @@ series_add_rejected(struct series *series, uint64_t n, int64_t at)
 	int64_t step = at / WINDOW_INTERVAL_S;
 
 	series_advance(series, step);
-	ring_add(&series->seconds, at, &sums);
-	ring_add(&series->intervals, step, &sums);
+	prefix_add(&series->seconds, at, sums.v);
+	prefix_add(&series->intervals, step, sums.v);
 	series->dirty |= UINT64_C(1) << (step % 64);
 }
 
@@ -518,22 +513,10 @@ series_set_windows(struct series *series, const unsigned *windows_s, size_t n)
 
 /* -- Restore -- */
 
-static struct sums
-sums_difference(const struct sums *a, const struct sums *b)
-{
-	struct sums sums;
-	size_t i;
-
-	for (i = 0; i < SUM__COUNT; i++)
-		sums.v[i] = a->v[i] - b->v[i];
-	return sums;
-}
-
 void
 series_set_interval(struct series *series, int64_t step, const struct sums *sums,
     struct hist_cells *cells)
 {
-	struct sums old, delta;
 	struct interval_latency *interval;
 	size_t i;
 
@@ -542,9 +525,7 @@ series_set_interval(struct series *series, int64_t step, const struct sums *sums
 		mem_free(cells);
 		return;
 	}
-	old = series_sums(&series->intervals, step, step + 1);
-	delta = sums_difference(sums, &old);
-	ring_add(&series->intervals, step, &delta);
+	prefix_set(&series->intervals, step, sums->v);
 	interval = series_interval(series, step);
 	for (i = 0; i < series->n_rolling; i++) {
 		struct rolling *rolling = &series->rolling[i];
@@ -564,21 +545,11 @@ series_set_interval(struct series *series, int64_t step, const struct sums *sums
 void
 part_set_interval(struct part *part, int64_t step, const struct shares *shares)
 {
-	struct shares old;
-	int64_t s;
-	size_t i;
+	struct shares capped;
 
-	prefix_advance(&part->intervals, step);
-	if (!prefix_has(&part->intervals, step))
-		return;
-	old = part_shares(&part->intervals, step, step + 1);
-	for (s = step; s <= part->intervals.head; s++) {
-		uint32_t *at = prefix_at(&part->intervals, s);
-
-		for (i = 0; i < part->intervals.size / sizeof(*at); i++)
-			at[i] += MIN(shares->v[i], SHARE_STEP_MAX) -
-			    old.v[i];
-	}
+	for (size_t i = 0; i < SHARE__COUNT; i++)
+		capped.v[i] = MIN(shares->v[i], SHARE_STEP_MAX);
+	prefix_set(&part->intervals, step, capped.v);
 }
 
 /* Returns the i-th of n equal parts. The first parts get the remainder. */
@@ -609,7 +580,7 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 			second.v[k] = interval.v[k] == 0 ?
 			    0 :
 			    split(interval.v[k], n, i);
-		ring_add(&series->seconds, begin + i, &second);
+		prefix_add(&series->seconds, begin + i, second.v);
 	}
 	/* Only circuits keep per-agent seconds. */
 	for (k = 0; series->is_circuit &&
@@ -622,7 +593,7 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 			size_t j;
 
 			for (j = 0; j < SHARE__COUNT; j++)
-				second.v[j] = (uint32_t)split(all.v[j], n, i);
+				second.v[j] = split(all.v[j], n, i);
 			ring_add_shares(&part->seconds, begin + i, second);
 		}
 	}

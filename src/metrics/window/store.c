@@ -7,7 +7,9 @@
  * 3. An agent cannot displace watched keys, use all room for unwatched keys, or
  *    exceed its memory quota. A region cannot exceed its share of agents, keys or memory.
  * 4. A namespace cannot exceed its share of its region's keys and memory, nor of an agent's
- *    memory quota. */
+ *    memory quota.
+ * 5. At a memory limit, a watched key loses its agents' partitions before its totals, and
+ *    the first WINDOW_SAMPLE_AGENTS partitions last. */
 #include "base/fair_share.h"
 #include "base/region_key.h"
 #include "base/resource_limits.h"
@@ -20,73 +22,23 @@ struct region_usage {
 	size_t n_agents, bytes;
 };
 
-/* -- Tallies: maps from a region or REGION/NAMESPACE to what it holds of a resource -- */
-
-struct tally_entry {
-	size_t n;
-	char scope[];
+enum {
+	SAMPLE_RESERVE_DIVISOR = 8, /* This part of the memory is for each key's first agents. */
+	/* Counts start at no bytes and grow to at most four; a quarter of that is typical. */
+	TYPICAL_DIVISOR = 4,
 };
-
-static size_t
-tally_get(const struct map *tally, struct str scope)
-{
-	const struct tally_entry *entry = map_get(tally, scope);
-
-	return entry == NULL ? 0 : entry->n;
-}
-
-static size_t *
-tally_at(struct map *tally, struct str scope)
-{
-	struct tally_entry *entry = map_get(tally, scope);
-
-	if (entry == NULL) {
-		entry = mem_zalloc(sizeof(*entry) + scope.len + 1);
-		memcpy(entry->scope, scope.p, scope.len);
-		IGNORE_RESULT(map_put(tally, str_from(entry->scope, scope.len), entry));
-	}
-	return &entry->n;
-}
-
-/* Sets all entries to zero, and frees those that already were. */
-static void
-tally_reset(struct map *tally)
-{
-	struct map_entry *e;
-
-	for (size_t i = 0; (e = map_next(tally, &i)) != NULL;) {
-		struct tally_entry *entry = e->data;
-
-		if (entry->n != 0) {
-			entry->n = 0;
-			continue;
-		}
-		IGNORE_RESULT(map_delete(tally, e->key));
-		mem_free(entry);
-	}
-}
-
-static void
-tally_fini(struct map *tally)
-{
-	struct map_entry *e;
-
-	for (size_t i = 0; (e = map_next(tally, &i)) != NULL;)
-		mem_free(e->data);
-	map_fini(tally);
-}
 
 /* Returns true if the namespace may add `n` to the `used` part of `capacity`. Part of it stays
  * free even for namespaces that do not exist yet. */
 static bool
-namespace_fits(struct window_store *store, const struct map *tally, struct str scope, size_t n,
-    size_t used, uint64_t capacity)
+namespace_fits(struct window_store *store, const struct namespace_share *share,
+    struct str scope, size_t n, size_t used, uint64_t capacity)
 {
-	size_t own = tally_get(tally, scope);
+	uint64_t own = namespace_share_used(share, scope);
 
 	if (own + n <= fair_share(capacity, used - MIN(used, own), FAIR_ANY_NUMBER))
 		return true;
-	store->full_tally = tally;
+	store->exceeded = share;
 	return false;
 }
 
@@ -96,14 +48,14 @@ window_store_limited_by(const struct window_store *store, struct str region)
 {
 	struct str largest = STR("");
 	struct map_entry *e;
-	size_t max = 0;
+	uint64_t max = 0;
 
-	for (size_t i = 0; store->full_tally != NULL &&
-	    (e = map_next(store->full_tally, &i)) != NULL;) {
-		const struct tally_entry *entry = e->data;
+	for (size_t i = 0; store->exceeded != NULL &&
+	    (e = map_next(&store->exceeded->holders, &i)) != NULL;) {
+		uint64_t used = namespace_share_used(store->exceeded, e->key);
 
-		if (entry->n > max && str_is_below(e->key, region)) {
-			max = entry->n;
+		if (used > max && str_is_below(e->key, region)) {
+			max = used;
 			largest = e->key;
 		}
 	}
@@ -116,8 +68,8 @@ release_agent(struct window_store *store, struct agent *agent)
 {
 	struct region_usage *region = agent->region;
 
-	store->full_tally = NULL;
-	tally_fini(&agent->namespace_bytes);
+	store->exceeded = NULL;
+	namespace_share_clear(&agent->namespace_bytes);
 	agent_free(agent);
 	if (--region->n_agents != 0)
 		return;
@@ -129,9 +81,8 @@ release_agent(struct window_store *store, struct agent *agent)
 static void
 coverage_init(struct window_store *store)
 {
-	prefix_init(&store->covered_seconds, RING_SECONDS, sizeof(uint64_t));
-	prefix_init(&store->covered_intervals, COVERAGE_INTERVALS,
-	    sizeof(uint64_t));
+	prefix_init(&store->covered_seconds, RING_SECONDS, 1);
+	prefix_init(&store->covered_intervals, COVERAGE_INTERVALS, 1);
 }
 
 struct window_store *
@@ -155,9 +106,9 @@ window_store_free(struct window_store *store)
 		series_free(e->data);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;)
 		release_agent(store, e->data);
-	tally_fini(&store->namespace_bytes);
-	tally_fini(&store->namespace_keys);
-	tally_fini(&store->region_keys);
+	namespace_share_clear(&store->namespace_bytes);
+	namespace_share_clear(&store->namespace_keys);
+	namespace_share_clear(&store->region_keys);
 	map_fini(&store->regions);
 	map_fini(&store->keys);
 	map_fini(&store->agents);
@@ -215,19 +166,19 @@ window_store_get_agent(struct window_store *store, struct str name)
 static bool
 key_fits(struct window_store *store, struct str key)
 {
-	size_t used = tally_get(&store->region_keys, region_key_region(key));
+	size_t used = namespace_share_used(&store->region_keys, region_key_region(key));
 
 	return namespace_fits(store, &store->namespace_keys, region_key_scope(key), 1, used,
 	    fair_share(WINDOW_KEYS_MAX, store->keys.n - MIN(store->keys.n, used),
-		MAX(store->region_keys.n + (used == 0), (size_t)1))) &&
+		MAX(store->region_keys.holders.n + (used == 0), (size_t)1))) &&
 	    store->keys.n < WINDOW_KEYS_MAX;
 }
 
 static void
 count_key(struct window_store *store, struct str key)
 {
-	++*tally_at(&store->region_keys, region_key_region(key));
-	++*tally_at(&store->namespace_keys, region_key_scope(key));
+	namespace_share_add(&store->region_keys, region_key_region(key), 1);
+	namespace_share_add(&store->namespace_keys, region_key_scope(key), 1);
 }
 
 static struct series *
@@ -273,16 +224,19 @@ uncount_unknown(struct window_store *store, struct series *series)
 	series->creator = NULL;
 }
 
-/* Estimates a partition's size, including rings that are allocated later. */
+/* Returns the size of a partition, or of a typical one if that is larger or `part` is NULL. */
 static size_t
-part_bytes(const struct series *series)
+part_bytes(const struct series *series, const struct part *part)
 {
-	size_t bytes = sizeof(struct part) +
-	    (series->intervals.cap + 1) * series_shares_size(series) +
-	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
+	const size_t probes = RING_SECONDS * sizeof(struct probe_slot);
+	size_t steps = series->intervals.cap + 1u + (series->is_circuit ? RING_SECONDS : 0u);
+	size_t typical = (steps * series_n_shares(series) * sizeof(uint32_t) +
+	    (series->is_circuit ? probes : 0)) / TYPICAL_DIVISOR;
+	size_t actual = part == NULL ? 0 : prefix_bytes(&part->seconds) +
+	    prefix_bytes(&part->intervals) + (part->probes != NULL ? probes : 0);
 
-	return !series->is_circuit ? bytes : bytes + RING_SECONDS *
-	    (sizeof(struct shares) + sizeof(struct probe_slot));
+	return sizeof(struct part) + MAX(typical, actual) +
+	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
 }
 
 /* Returns the memory that the agent's region may use. */
@@ -294,17 +248,18 @@ region_bytes_max(const struct window_store *store, const struct agent *agent)
 }
 
 static void
-count_part(struct window_store *store, const struct series *series, struct agent *agent)
+count_part(struct window_store *store, const struct series *series, const struct part *part)
 {
 	struct str scope = region_key_scope(str_from_c(series->key));
-	size_t bytes = part_bytes(series);
+	struct agent *agent = part->agent;
+	size_t bytes = part_bytes(series, part);
 
 	store->bytes += bytes;
 	store->unwatched_bytes += series->watched == 0 ? bytes : 0;
 	agent->bytes += bytes;
 	agent->region->bytes += bytes;
-	*tally_at(&store->namespace_bytes, scope) += bytes;
-	*tally_at(&agent->namespace_bytes, scope) += bytes;
+	namespace_share_add(&store->namespace_bytes, scope, bytes);
+	namespace_share_add(&agent->namespace_bytes, scope, bytes);
 }
 
 struct part *
@@ -312,23 +267,28 @@ window_store_get_part(struct window_store *store, struct series *series,
     struct agent *agent)
 {
 	struct part *part = map_get(&series->parts, str_from_c(agent->name));
-	size_t bytes = part_bytes(series);
+	uint64_t region_max;
 	struct str scope;
+	size_t bytes;
 
 	if (part != NULL)
 		return part;
+	bytes = part_bytes(series, NULL);
 	scope = region_key_scope(str_from_c(series->key));
+	region_max = region_bytes_max(store, agent);
+	if (series->parts.n >= WINDOW_SAMPLE_AGENTS)
+		region_max -= region_max / SAMPLE_RESERVE_DIVISOR;
 	/* A share is less than what is free, so these enforce the quotas themselves too. */
 	if (!namespace_fits(store, &agent->namespace_bytes, scope, bytes, agent->bytes,
 		LIMIT_WINDOW_BYTES_AGENT) ||
 	    !namespace_fits(store, &store->namespace_bytes, scope, bytes, agent->region->bytes,
-		region_bytes_max(store, agent)) ||
+		region_max) ||
 	    store->bytes + bytes > LIMIT_WINDOW_BYTES ||
 	    (series->watched == 0 && store->unwatched_bytes + bytes > LIMIT_WINDOW_BYTES_UNKNOWN))
 		return NULL;
 	part = series_part(series, agent);
 	if (part != NULL)
-		count_part(store, series, agent);
+		count_part(store, series, part);
 	return part;
 }
 
@@ -339,28 +299,29 @@ count_usage(struct window_store *store)
 	struct map_entry *e, *p;
 
 	store->bytes = store->unwatched_bytes = 0;
-	tally_reset(&store->namespace_bytes);
-	tally_reset(&store->namespace_keys);
-	tally_reset(&store->region_keys);
+	namespace_share_clear(&store->namespace_bytes);
+	namespace_share_clear(&store->namespace_keys);
+	namespace_share_clear(&store->region_keys);
 	for (size_t i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;
 
 		agent->bytes = agent->region->bytes = 0;
-		tally_reset(&agent->namespace_bytes);
+		namespace_share_clear(&agent->namespace_bytes);
 	}
 	for (size_t i = 0; (e = map_next(&store->keys, &i)) != NULL;) {
 		const struct series *series = e->data;
 
 		count_key(store, e->key);
 		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;)
-			count_part(store, series, ((struct part *)p->data)->agent);
+			count_part(store, series, p->data);
 	}
 }
 
-/* A spec can enlarge partitions that were admitted while they were small. Drops those above
- * the largest share that a namespace can have, and returns true if there were any. */
+/* A spec or large counts can enlarge partitions that were admitted while they were small. Drops
+ * those above the largest share that a namespace can have, but leaves `n_kept` to each key.
+ * Returns true if there were any. */
 static bool
-evict_grown_parts(struct window_store *store)
+evict_grown_parts(struct window_store *store, size_t n_kept)
 {
 	const uint64_t agent_max = fair_share(LIMIT_WINDOW_BYTES_AGENT, 0, FAIR_ANY_NUMBER);
 	/* A region's own share shrinks as others grow, which must not evict its partitions. */
@@ -372,18 +333,19 @@ evict_grown_parts(struct window_store *store)
 		struct series *series = e->data;
 		struct str scope = region_key_scope(e->key);
 
-		for (size_t k = 0; (p = map_next(&series->parts, &k)) != NULL;) {
+		for (size_t k = 0; series->parts.n > n_kept &&
+		    (p = map_next(&series->parts, &k)) != NULL;) {
 			struct agent *agent = ((struct part *)p->data)->agent;
-			size_t *of_agent, *of_region;
+			size_t bytes;
 
 			if (agent->bytes <= agent_max && agent->region->bytes <= region_max)
 				continue; /* This saves the lookups. */
-			of_agent = tally_at(&agent->namespace_bytes, scope);
-			of_region = tally_at(&store->namespace_bytes, scope);
-			if (*of_agent <= agent_max && *of_region <= region_max)
+			if (namespace_share_used(&agent->namespace_bytes, scope) <= agent_max &&
+			    namespace_share_used(&store->namespace_bytes, scope) <= region_max)
 				continue;
-			*of_agent -= part_bytes(series);
-			*of_region -= part_bytes(series);
+			bytes = part_bytes(series, p->data);
+			namespace_share_release(&agent->namespace_bytes, scope, bytes);
+			namespace_share_release(&store->namespace_bytes, scope, bytes);
 			series_drop_part(series, p->data);
 			evicted = true;
 		}
@@ -420,22 +382,32 @@ count_gap_report(struct window_store *store, const struct agent *agent, int64_t 
 	fill->n++;
 }
 
-/* Also adds the bucket to the series of the agent's zone or the called instance. */
-static void
+/* Adds the bucket to `series`, which may be NULL. Returns false if a limit has kept it out of
+ * the agent's partition. */
+static bool
+add_to_series(struct window_store *store, struct series *series, struct agent *agent,
+    const struct metric_bucket *bucket, int64_t at)
+{
+	struct part *part = series == NULL ? NULL : window_store_get_part(store, series, agent);
+
+	if (part != NULL)
+		series_add(series, part, bucket, at);
+	else if (series != NULL && series->watched != 0)
+		series_add_unattributed(series, agent, bucket, at);
+	store->counts.full += part == NULL;
+	return part != NULL;
+}
+
+/* Does the same for the series of the agent's zone or the called instance, if there is one. */
+static bool
 add_to_zone(struct window_store *store, struct series *series, struct agent *agent,
     struct str zone_name, const struct metric_bucket *bucket, int64_t at)
 {
 	struct str name = series->by_instance ? bucket->instance : zone_name;
 	bool wanted = series->by_zone || (series->by_instance && name.len != 0);
-	struct series *zone = !wanted ? NULL :
-	    zones_series(store, series, name);
-	struct part *part = zone == NULL ? NULL :
-	    window_store_get_part(store, zone, agent);
 
-	if (part != NULL)
-		series_add(zone, part, bucket, at);
-	else if (wanted)
-		store->counts.full++;
+	return !wanted ||
+	    add_to_series(store, zones_series(store, series, name), agent, bucket, at);
 }
 
 /* Returns the bucket as the service-wide circuit sees it. Generations of a
@@ -484,7 +456,7 @@ add_bucket(struct window_store *store, struct agent *agent,
 	struct generation_flow words[METRIC_FLOWS_MAX];
 	struct metric_bucket service_bucket = without_instance(bucket, words);
 	int64_t at = bucket->start_s - skew_s;
-	struct part *part;
+	bool fits;
 
 	if (!is_authorized(series, report, bucket->key)) {
 		store->counts.unauthorized++;
@@ -507,17 +479,14 @@ add_bucket(struct window_store *store, struct agent *agent,
 	}
 	if (series == NULL)
 		series = window_store_get_series(store, bucket->key, agent);
-	part = series == NULL ? NULL : window_store_get_part(store, series, agent);
-	if (part == NULL) {
-		store->counts.full++;
+	fits = add_to_series(store, series, agent, &service_bucket, at);
+	if (!fits && (series == NULL || series->watched == 0))
 		return WINDOW_FULL;
-	}
-	series_add(series, part, &service_bucket, at);
-	add_to_zone(store, series, agent, report->zone, bucket, at);
+	store->counts.accepted += fits;
+	fits &= add_to_zone(store, series, agent, report->zone, bucket, at);
 	count_gap_report(store, agent, at);
 	reporter_touch(agent, report->epoch, at);
-	store->counts.accepted++;
-	return WINDOW_ACCEPTED;
+	return fits ? WINDOW_ACCEPTED : WINDOW_FULL;
 }
 
 enum window_add_result
@@ -530,7 +499,7 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 	int64_t skew_s;
 	size_t i;
 
-	store->full_tally = NULL;
+	store->exceeded = NULL;
 	if (agent == NULL) {
 		store->counts.full += report->n_buckets;
 		return WINDOW_FULL;
@@ -591,24 +560,13 @@ window_store_skew(const struct window_store *store, struct str name)
 static void
 coverage_add(struct prefix *ring, int64_t step)
 {
-	prefix_advance(ring, step);
-	for (; prefix_has(ring, step) && step <= ring->head; step++)
-		++*(uint64_t *)prefix_at(ring, step);
-}
-
-static uint64_t
-coverage_count(const struct prefix *ring, int64_t from, int64_t to)
-{
-	if (from >= to)
-		return 0;
-	return *(const uint64_t *)prefix_sums(ring, to - 1) -
-	    *(const uint64_t *)prefix_sums(ring, from - 1);
+	prefix_add(ring, step, &(uint64_t){ 1 });
 }
 
 bool
 window_store_is_covered(const struct window_store *store, int64_t second)
 {
-	return coverage_count(&store->covered_seconds, second, second + 1) != 0;
+	return prefix_count(&store->covered_seconds, second, second + 1) != 0;
 }
 
 static void
@@ -623,7 +581,7 @@ mark_covered(struct window_store *store, int64_t second)
 void
 window_store_cover_interval(struct window_store *store, int64_t step, unsigned n)
 {
-	uint64_t covered_before = coverage_count(&store->covered_intervals,
+	uint64_t covered_before = prefix_count(&store->covered_intervals,
 	    step, step + 1);
 	int64_t s;
 
@@ -678,7 +636,7 @@ window_store_interval_coverage(const struct window_store *store, int64_t start_s
 {
 	int64_t step = start_s / WINDOW_INTERVAL_S;
 
-	return (unsigned)coverage_count(&store->covered_intervals, step, step + 1);
+	return (unsigned)prefix_count(&store->covered_intervals, step, step + 1);
 }
 
 unsigned
@@ -705,12 +663,12 @@ window_store_covered_s(const struct window_store *store, unsigned window_s,
 	if (store->last_tick_s == 0)
 		return window_s;
 	if (window_s <= WINDOW_EXACT_S)
-		known = (int64_t)coverage_count(&store->covered_seconds, from,
+		known = (int64_t)prefix_count(&store->covered_seconds, from,
 		    at_s);
 	else
-		known = (int64_t)(coverage_count(&store->covered_intervals,
+		known = (int64_t)(prefix_count(&store->covered_intervals,
 				      from / WINDOW_INTERVAL_S, intervals_to) +
-		    coverage_count(&store->covered_seconds,
+		    prefix_count(&store->covered_seconds,
 			intervals_to * WINDOW_INTERVAL_S, at_s));
 	return (unsigned)MIN(known, (int64_t)window_s);
 }
@@ -905,7 +863,9 @@ window_store_expire(struct window_store *store, int64_t now_s)
 		series_free(series);
 	}
 	count_usage(store);
-	if (evict_grown_parts(store))
+	if (evict_grown_parts(store, WINDOW_SAMPLE_AGENTS))
+		count_usage(store);
+	if (evict_grown_parts(store, 0))
 		count_usage(store);
 	for (i = 0; (e = map_next(&store->agents, &i)) != NULL;) {
 		struct agent *agent = e->data;

@@ -57,11 +57,7 @@ static bool
 calls_in(const struct window_store *store, const struct series *series,
     unsigned window_s, int64_t at_s, uint64_t *ret)
 {
-	const uint64_t *last = prefix_sums(&series->seconds, at_s - 1);
-	const uint64_t *before = prefix_sums(&series->seconds,
-	    MAX(at_s - (int64_t)window_s, 1) - 1);
-
-	*ret = last[SUM_REQUESTS] - before[SUM_REQUESTS];
+	*ret = series_sums(&series->seconds, at_s - (int64_t)window_s, at_s).v[SUM_REQUESTS];
 	return window_is_covered(store, window_s, at_s);
 }
 

@@ -39,7 +39,11 @@ enum {
 	WINDOW_COMPLETE_PERCENT = 90, /* Coverage needed to use a window. */
 	WINDOW_AGENTS_MAX = 10000, /* Per store. */
 	WINDOW_AGENTS_PER_KEY_MAX = 10000,
-	WINDOW_KEYS_MAX = 40000, /* Watched and unwatched. */
+	/* Watched and unwatched. One namespace's share holds the most targets and circuits that
+	 * can exist, and 20,000 zones or instances. */
+	WINDOW_KEYS_MAX = 80000,
+	/* The first agents of a key can use reserved memory. They are enough for a quorum. */
+	WINDOW_SAMPLE_AGENTS = 16,
 	WINDOW_UNKNOWN_MAX = 4000, /* Unwatched keys. */
 	WINDOW_UNKNOWN_PER_AGENT_MAX = 500, /* Unwatched keys per agent. */
 	WINDOW_ALLOWLIST_MAX = 256, /* Agents in a key's allowlist. */
@@ -215,7 +219,7 @@ enum window_add_result {
 	WINDOW_DUPLICATE, /* The report was already ingested. */
 	WINDOW_TOO_LATE, /* All buckets were too old. */
 	WINDOW_UNAUTHORIZED, /* The agent may not report these keys. */
-	WINDOW_FULL, /* A limit of the store was reached. */
+	WINDOW_FULL, /* At a limit, a bucket was dropped or added only to the key's totals. */
 };
 /* Ingests a report received at `now_s`. The agent's clock skew is estimated
  * from its reports of the last minute. If it exceeds WINDOW_SKEW_MAX_S, the

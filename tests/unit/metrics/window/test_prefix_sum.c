@@ -10,42 +10,43 @@
 
 enum { STEPS = 4000 };
 
-static uint32_t
+static uint64_t
 span(const struct prefix *ring, int64_t from, int64_t to)
 {
-	return *(const uint32_t *)prefix_sums(ring, to - 1) -
-	    *(const uint32_t *)prefix_sums(ring, from - 1);
+	uint64_t sums[3] = { 0 };
+
+	prefix_sums(ring, from, to, sums);
+	assert_int_equal(sums[1], 0);
+	return sums[2];
 }
 
+/* The first column has another width, and the second none. */
 static void
-add(struct prefix *ring, int64_t step, uint32_t n)
+add(struct prefix *ring, int64_t step, uint64_t n)
 {
-	prefix_advance(ring, step);
-	for (; prefix_has(ring, step); step++)
-		*(uint32_t *)prefix_at(ring, step) += n;
+	prefix_add(ring, step, (uint64_t[]){ n % 1000, 0, n });
 }
 
-/* Covers jumps, late steps, 32-bit wraparound and resizing. */
+/* Covers jumps, late steps, replaced steps, wraparound at every width, and resizing. */
 static void
 spans_equal_brute_force(void **state)
 {
-	static uint32_t all[STEPS + 200];
+	static uint64_t all[STEPS + 200];
 	struct prefix ring = { 0 };
 	struct rng rng;
 	int64_t head = 1, kept = 1;
 	uint64_t seed;
 
 	UNUSED(state);
-	for (seed = 0; seed < 20; seed++) {
+	for (seed = 0; seed < 64; seed++) {
 		memset(all, 0, sizeof(all));
 		rng_seed(&rng, seed);
-		prefix_init(&ring, 1 + (uint32_t)rng_below(&rng, 40),
-		    sizeof(uint32_t));
+		prefix_init(&ring, 1 + (uint32_t)rng_below(&rng, 40), 3);
 		head = kept = 1;
 		while (head < STEPS) {
-			int64_t step = MAX(head - (int64_t)rng_below(&rng, 9),
-			    1), from, to, s;
-			uint32_t n = (uint32_t)rng_u64(&rng), sum = 0;
+			int64_t late = (int64_t)rng_below(&rng, 9);
+			int64_t step = MAX(head - late, 1), from, to, s;
+			uint64_t n = rng_u64(&rng) >> seed, sum = 0;
 
 			if (rng_below(&rng, 3) == 0)
 				step = head += (int64_t)rng_below(&rng, 90);
@@ -53,6 +54,8 @@ spans_equal_brute_force(void **state)
 			if (step > head - (int64_t)ring.cap)
 				all[step] += n;
 			add(&ring, step, n);
+			if (prefix_has(&ring, step) && rng_below(&rng, 4) == 0)
+				prefix_set(&ring, step, (uint64_t[]){ 1, 0, all[step] = n / 3 });
 			head = ring.head;
 			if (rng_below(&rng, 20) == 0) {
 				kept = MAX(kept, head - (int64_t)ring.cap + 1);
@@ -76,7 +79,7 @@ empty_ring_sums_to_zero(void **state)
 	struct prefix ring;
 
 	UNUSED(state);
-	prefix_init(&ring, 3, sizeof(uint32_t));
+	prefix_init(&ring, 3, 3);
 	assert_false(prefix_has(&ring, 0));
 	assert_false(prefix_has(&ring, 1));
 	assert_int_equal(span(&ring, 1, 1000), 0);
@@ -90,11 +93,26 @@ empty_ring_sums_to_zero(void **state)
 	prefix_fini(&ring); /* A second call is harmless. */
 }
 
+static void
+columns_are_as_wide_as_their_totals(void **state)
+{
+	struct prefix ring;
+
+	UNUSED(state);
+	prefix_init(&ring, 99, 3);
+	for (int64_t step = 1; step < STEPS; step++)
+		add(&ring, step, 2000);
+	assert_int_equal(prefix_bytes(&ring), 100 * 3);
+	assert_int_equal(span(&ring, 1, STEPS), 99 * 2000);
+	prefix_fini(&ring);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(spans_equal_brute_force),
+		cmocka_unit_test(columns_are_as_wide_as_their_totals),
 		cmocka_unit_test(empty_ring_sums_to_zero),
 	};
 

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/resource_limits.h"
 #include "metrics/window/window.h"
 
 enum {
@@ -625,6 +626,116 @@ namespace_cannot_use_all_keys(void **state)
 	window_store_free(store);
 }
 
+/* With all gauges, the partitions of FLEET agents for CROWDED targets exceed a namespace's
+ * share. Gauges are allocated only when they are reported, so the test needs little of it. */
+enum { FLEET = 100, CROWDED = 660 };
+
+/* Sends one failed call from each of the first `n_agents`, and returns how many fit. */
+static int
+report_fleet(struct window_store *store, const char *key, int n_agents)
+{
+	static uint64_t seq;
+	struct metric_bucket bucket = { .key = str_from_c(key), .start_s = NOW - 1,
+		.sums = { .requests = 1, .errors = 1 } };
+	struct metric_report report = { .region = STR("eu"), .epoch = 1, .seq = ++seq,
+		.buckets = &bucket, .n_buckets = 1 };
+	int accepted = 0;
+	char name[16];
+
+	for (int i = 0; i < n_agents; i++) {
+		report.agent = str_from(name, (size_t)snprintf(name, sizeof(name), "n%d", i));
+		accepted += window_store_add(store, &report, NOW) == WINDOW_ACCEPTED;
+	}
+	return accepted;
+}
+
+static const char *
+crowded_key(int i)
+{
+	static char key[64];
+
+	IGNORE_RESULT(snprintf(key, sizeof(key), "eu/shop/d/%d", i));
+	return key;
+}
+
+static void
+watch_crowded(struct window_store *store, size_t n_gauges)
+{
+	window_store_watch_begin(store);
+	watch_namespace(store, "shop", CROWDED, n_gauges);
+	window_store_watch(store,
+	    &(struct window_watch){ .key = KEY, .windows_s = { 30 }, .n_windows = 1 });
+	window_store_watch_end(store);
+}
+
+static void
+totals_and_a_sample_of_agents_outlive_other_partitions(void **state)
+{
+	struct window_store *store = window_store_new();
+	struct window_stats *stats = mem_alloc(sizeof(*stats));
+	struct window_share shares[FLEET];
+	int n = 0;
+
+	UNUSED(state);
+	watch_crowded(store, METRIC_GAUGES_MAX);
+	for (int i = 0; i < CROWDED; i++)
+		n = report_fleet(store, crowded_key(i), FLEET);
+	assert_int_equal(n, WINDOW_SAMPLE_AGENTS);
+	window_store_read(store, str_from_c(crowded_key(CROWDED - 1)), 30, NOW, stats);
+	assert_true(stats->coverage < 1); /* Its gauges lack agents. */
+	assert_int_equal(report_fleet(store, KEY.p, FLEET), WINDOW_SAMPLE_AGENTS);
+	assert_true(str_eq_c(window_store_limited_by(store, STR("eu")), "eu/shop"));
+	window_store_read(store, KEY, 30, NOW, stats);
+	assert_int_equal(stats->sums.errors, FLEET);
+	assert_true(stats->coverage == 1);
+	assert_true(stats->agents_expected > WINDOW_SAMPLE_AGENTS);
+	assert_int_equal(window_store_shares(store, KEY, 30, NOW, shares, FLEET),
+	    WINDOW_SAMPLE_AGENTS);
+	mem_free(stats);
+	window_store_free(store);
+}
+
+static void
+eviction_stops_at_the_share_and_spares_the_sample(void **state)
+{
+	/* The gauges of a partition: a time and a value for each second. */
+	const size_t gauge_bytes = METRIC_GAUGES_MAX * (WINDOW_EXACT_S + WINDOW_PAST_MAX_S) * 16;
+	const size_t n_max = (size_t)LIMIT_WINDOW_BYTES / 100 * LIMIT_REGION_SHARE / gauge_bytes;
+	struct window_store *store = window_store_new();
+	struct str agents[FLEET];
+	size_t n_parts = 0;
+
+	UNUSED(state);
+	watch_crowded(store, 0);
+	for (int i = 0; i < CROWDED; i++)
+		assert_int_equal(report_fleet(store, crowded_key(i), FLEET), FLEET);
+	watch_crowded(store, METRIC_GAUGES_MAX);
+	window_store_expire(store, NOW);
+	for (int i = 0; i < CROWDED; i++) {
+		size_t n = window_store_agents(store, str_from_c(crowded_key(i)), NOW, agents,
+		    FLEET);
+
+		assert_true(n >= WINDOW_SAMPLE_AGENTS);
+		n_parts += n;
+	}
+	assert_in_range(n_parts, n_max * 95 / 100, n_max);
+	window_store_free(store);
+}
+
+static void
+one_namespace_has_keys_for_all_objects(void **state)
+{
+	enum { OBJECTS = 40000 }; /* The most targets and circuits. */
+	struct window_store *store = window_store_new();
+
+	UNUSED(state);
+	window_store_watch_begin(store);
+	watch_namespace(store, "shop", OBJECTS, 0);
+	window_store_watch_end(store);
+	assert_int_equal(window_store_counters(store, NOW).keys, OBJECTS);
+	window_store_free(store);
+}
+
 int
 main(void)
 {
@@ -645,6 +756,9 @@ main(void)
 		cmocka_unit_test(probes_are_read_back),
 		cmocka_unit_test(namespace_that_enlarges_its_windows_leaves_room),
 		cmocka_unit_test(namespace_cannot_use_all_keys),
+		cmocka_unit_test(totals_and_a_sample_of_agents_outlive_other_partitions),
+		cmocka_unit_test(eviction_stops_at_the_share_and_spares_the_sample),
+		cmocka_unit_test(one_namespace_has_keys_for_all_objects),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
