@@ -1,5 +1,6 @@
 /* Round-robin time series with two resolutions. Values are stored as bfloat16, which
- * is exact to 0.4%. */
+ * is exact to 0.4%. Neighbors are similar, so each block of them is bit-packed without loss,
+ * as offsets from a base (frame-of-reference coding). */
 #include "controller/evaluator/chart_series.h"
 
 #include <math.h>
@@ -12,6 +13,17 @@ enum {
 	/* The extra minute allows for the clock of a client that asks for an hour. */
 	FINE_POINTS = (CHART_FINE_SPAN_S + CHART_COARSE_S) / CHART_FINE_S,
 	COARSE_POINTS = CHART_SPAN_S / CHART_COARSE_S + 1,
+	BLOCK_POINTS = 64, /* the bits of a word */
+	BLOCKS = (FINE_POINTS + COARSE_POINTS + BLOCK_POINTS - 1) / BLOCK_POINTS,
+};
+
+/* Gaps and zeros have their own codes, because they are far from other values. */
+enum { CODE_NO_POINT, CODE_ZERO, CODE_BASE };
+
+struct frame {
+	uint16_t base; /* the point that CODE_BASE stands for */
+	uint8_t bits; /* per code */
+	uint8_t offset; /* of the block's first word */
 };
 
 static const struct ring {
@@ -21,9 +33,112 @@ static const struct ring {
 
 struct chart_metric {
 	int64_t last_s; /* start of the newest 10-second interval */
-	uint16_t points[FINE_POINTS + COARSE_POINTS];
+	uint64_t *words; /* word J of a block holds bit J of each of its codes */
+	struct frame frames[BLOCKS];
 	char name[];
 };
+
+/* Blocks */
+
+static uint16_t
+block_get(const struct chart_metric *metric, size_t i)
+{
+	const struct frame *frame = &metric->frames[i / BLOCK_POINTS];
+	uint32_t code = 0;
+
+	for (unsigned j = 0; j < frame->bits; j++)
+		code |= (uint32_t)(metric->words[frame->offset + j] >> i % BLOCK_POINTS & 1) << j;
+	return code == CODE_NO_POINT ? NO_POINT : code == CODE_ZERO ? 0 :
+	    (uint16_t)(frame->base + code - CODE_BASE);
+}
+
+/* Returns false if the point does not fit the frame of its block. */
+static bool
+block_try_set(struct chart_metric *metric, size_t i, uint16_t point)
+{
+	const struct frame *frame = &metric->frames[i / BLOCK_POINTS];
+	uint32_t code = point == NO_POINT ? CODE_NO_POINT : point == 0 ? CODE_ZERO :
+	    (uint16_t)(point - frame->base) + (uint32_t)CODE_BASE;
+	uint64_t bit = UINT64_C(1) << i % BLOCK_POINTS;
+
+	if (code >> frame->bits != 0)
+		return false;
+	for (unsigned j = 0; j < frame->bits; j++) {
+		uint64_t *word = &metric->words[frame->offset + j];
+
+		*word = code >> j & 1 ? *word | bit : *word & ~bit;
+	}
+	return true;
+}
+
+/* Changes the number of words of a block, and leaves their content undefined. */
+static void
+block_resize(struct chart_metric *metric, struct frame *frame, unsigned bits)
+{
+	struct frame *last = &metric->frames[BLOCKS - 1];
+	size_t end = (size_t)frame->offset + frame->bits, n_after = last->offset + last->bits - end;
+	uint64_t *words;
+
+	if (bits == frame->bits)
+		return;
+	words = mem_calloc(frame->offset + bits + n_after, sizeof(*words));
+	for (size_t k = 0; k < frame->offset; k++)
+		words[k] = metric->words[k];
+	for (size_t k = 0; k < n_after; k++)
+		words[frame->offset + bits + k] = metric->words[end + k];
+	mem_free(metric->words);
+	metric->words = words;
+	for (struct frame *next = frame + 1; next <= last; next++)
+		next->offset = (uint8_t)(next->offset + bits - frame->bits);
+	frame->bits = (uint8_t)bits;
+}
+
+/* Sets a point, and gives its block the narrowest frame, centered on its points. */
+static void
+block_repack(struct chart_metric *metric, size_t i, uint16_t point)
+{
+	struct frame *frame = &metric->frames[i / BLOCK_POINTS];
+	size_t first = i - i % BLOCK_POINTS;
+	uint32_t min = UINT16_MAX, max = 0, top_code = CODE_NO_POINT;
+	uint16_t points[BLOCK_POINTS];
+	unsigned bits = 0;
+
+	for (size_t k = 0; k < BLOCK_POINTS; k++) {
+		points[k] = first + k == i ? point : block_get(metric, first + k);
+		if (points[k] == 0) {
+			top_code = CODE_ZERO;
+		} else if (points[k] != NO_POINT) {
+			min = MIN(min, (uint32_t)points[k]);
+			max = MAX(max, (uint32_t)points[k]);
+		}
+	}
+	if (min <= max)
+		top_code = CODE_BASE + max - min;
+	while (top_code >> bits != 0)
+		bits++;
+	block_resize(metric, frame, bits);
+	frame->base = (uint16_t)(min - MIN(min, ((1u << bits) - 1 - top_code) / 2));
+	for (size_t k = 0; k < BLOCK_POINTS; k++)
+		MUST(block_try_set(metric, first + k, points[k]));
+}
+
+/* At the end of a block, the points that needed a wider frame may have been overwritten. */
+static void
+block_set(struct chart_metric *metric, size_t i, uint16_t point)
+{
+	bool ends_block = (i + 1) % BLOCK_POINTS == 0 || i + 1 == FINE_POINTS + COARSE_POINTS;
+
+	if ((ends_block && block_get(metric, i) == NO_POINT && point != NO_POINT) ||
+	    !block_try_set(metric, i, point))
+		block_repack(metric, i, point);
+}
+
+static void
+metric_free(struct chart_metric *metric)
+{
+	mem_free(metric->words);
+	mem_free(metric);
+}
 
 /* Rings */
 
@@ -41,7 +156,7 @@ static float
 point_get(const struct chart_metric *metric, const struct ring *ring, int64_t at_s)
 {
 	int64_t i = point_index(metric, ring, at_s);
-	uint32_t bits = (uint32_t)(i < 0 ? NO_POINT : metric->points[i]) << 16;
+	uint32_t bits = (uint32_t)(i < 0 ? NO_POINT : block_get(metric, (size_t)i)) << 16;
 	float f;
 
 	memcpy(&f, &bits, sizeof(f));
@@ -56,7 +171,8 @@ point_set(struct chart_metric *metric, const struct ring *ring, int64_t at_s, fl
 
 	memcpy(&bits, &f, sizeof(bits));
 	if (i >= 0)
-		metric->points[i] = isfinite(f) ? (uint16_t)((bits + 0x7fff) >> 16) : NO_POINT;
+		block_set(metric, (size_t)i,
+		    isfinite(f) ? (uint16_t)((bits + 0x7fff) >> 16) : NO_POINT);
 }
 
 /* Returns the maximum in [from_s, to_s), or NaN if there is no point. */
@@ -77,7 +193,7 @@ ring_advance(struct chart_metric *metric, const struct ring *ring, int64_t at_s)
 	int64_t end = at_s / ring->step_s;
 
 	for (int64_t i = MAX(metric->last_s / ring->step_s, end - ring->n); i < end; i++)
-		metric->points[ring->offset + (i + 1) % ring->n] = NO_POINT;
+		block_set(metric, (size_t)(ring->offset + (i + 1) % ring->n), NO_POINT);
 }
 
 static void
@@ -94,7 +210,7 @@ void
 chart_series_clear(struct chart_series *set)
 {
 	for (size_t i = 0; i < set->metrics.n; i++)
-		mem_free(set->metrics.items[i]);
+		metric_free(set->metrics.items[i]);
 	vec_fini(&set->metrics);
 	memset(set, 0, sizeof(*set));
 }
@@ -112,13 +228,11 @@ get_metric(struct chart_series *set, struct str name)
 			oldest = i;
 	}
 	if (set->metrics.n == CHART_METRICS_MAX) {
-		mem_free(items[oldest]);
+		metric_free(items[oldest]);
 		items[oldest] = items[--set->metrics.n];
 	}
 	metric = mem_zalloc(sizeof(*metric) + name.len + 1);
 	memcpy(metric->name, name.p, name.len);
-	for (size_t i = 0; i < ARRAY_LEN(metric->points); i++)
-		metric->points[i] = NO_POINT;
 	vec_push(&set->metrics, metric);
 	return metric;
 }

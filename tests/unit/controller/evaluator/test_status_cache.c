@@ -295,6 +295,39 @@ pages_cover_all_objects(void **state)
 	    3);
 }
 
+/* The integers up to 256 are exact in bfloat16. Their range changes, so that blocks are
+ * packed again with more and with fewer bits. */
+static void
+packed_points_are_read_back(void **state)
+{
+	enum { POINTS = 1200, KEPT = CHART_FINE_SPAN_S / CHART_FINE_S };
+	struct arena *arena = arena_new();
+	struct chart_series set = { 0 };
+	struct value points[POINTS];
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (int i = 0; i < POINTS; i++) {
+		int64_t to_s = BEGIN_S + i * CHART_FINE_S;
+		int64_t n = 200 - (int64_t)rng_below(&rng, (uint64_t)(1 + i / 50 % 5 * 100));
+
+		points[i] = rng_below(&rng, 10) == 0 ? VALUE_UNDEF : value_int(n);
+		if (value_defined(points[i]))
+			chart_series_put(&set, STR("a"), to_s - CHART_FINE_S, to_s, (double)n);
+		for (int k = MAX(i - KEPT, 0); i % 37 == 0 && k <= i; k++) {
+			struct value got = value_get(chart_series_at(&set,
+			    BEGIN_S + k * CHART_FINE_S, arena), value_string_c("a"));
+
+			assert_int_equal(value_defined(got), value_defined(points[k]));
+			assert_true(!value_defined(got) ||
+			    value_to_double(got) == value_to_double(points[k]));
+		}
+	}
+	chart_series_clear(&set);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -309,6 +342,7 @@ main(void)
 		TEST(old_points_lose_resolution_and_then_expire),
 		TEST(invisible_regions_are_filtered),
 		TEST(pages_cover_all_objects),
+		cmocka_unit_test(packed_points_are_read_back),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
