@@ -15,6 +15,6 @@
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */
 #define REGENT_FORMAT_AGENT_STATE 2 /* Agent state file. */
 #define REGENT_FORMAT_MEMORY 3 /* Scaling guard state of a target. */
-#define REGENT_FORMAT_FORECAST 1 /* Checkpoint of a forecaster. */
+#define REGENT_FORMAT_FORECAST 2 /* Checkpoint of a forecaster. */
 #define REGENT_FORMAT_INPUT 1 /* Policy input document. */
 #define REGENT_FORMAT_CIRCUIT 1 /* Shared-memory table and ring. */

@@ -20,7 +20,9 @@
 enum {
 	FORECAST_STEP_S = 10,
 	FORECAST_CHECKPOINT_S = 600,
-	FORECAST_STATE_MAX = 8 << 10, /* Bytes, in memory and as a checkpoint. */
+	FORECAST_STATE_MAX = 8 << 10, /* Bytes in memory. */
+	/* Bytes of text. With the longest key, its row then fits one database page of 4 KiB. */
+	FORECAST_CHECKPOINT_MAX = 3760,
 	FORECAST_STABILIZATION_S = 120, /* The scale-in window that it is tuned for. */
 };
 

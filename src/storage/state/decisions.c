@@ -379,14 +379,16 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 }
 
 /* Stores a forecaster's checkpoint, or sets `ret_reason`. Checkpoints can be
- * learned again, so new ones must leave half of the quota to other rows. */
+ * learned again, so they take more space only while a quarter of the quota is free. */
 static enum err
 forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
     const char **ret_reason)
 {
+	struct buf encoded = { 0 };
 	struct state_key parts;
 	struct store_key key;
 	struct str bytes;
+	bool grows;
 	enum err e;
 
 	if (row->state.len > STATE_FORECAST_MAX ||
@@ -399,15 +401,19 @@ forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
 	if (e != OK)
 		return e == ERR_NOTFOUND ? OK : e;
 	e = store_get(a->txn, STORE_FORECAST, &key, &bytes, a->diag);
-	if (e == ERR_NOTFOUND && quota_used_bytes(a->txn) > a->quota / 2) {
-		*ret_reason = "the database is more than half full";
-		return OK;
-	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	return row_put(a->txn, STORE_FORECAST, &key, ROW_WRITE(a->arena,
-	    forecast_checkpoint, .key = value_string(row->key),
-	    .state = value_string(row->state)), a->diag);
+	row_encode(ROW_WRITE(a->arena, forecast_checkpoint, .key = value_string(row->key),
+	    .state = value_string(row->state)), &encoded);
+	grows = e == ERR_NOTFOUND ||
+	    store_row_size(key.len, encoded.len) > store_row_size(key.len, bytes.len);
+	e = OK;
+	if (grows && quota_used_bytes(a->txn) > a->quota / 4 * 3)
+		*ret_reason = "the database is more than three quarters full";
+	else
+		e = store_put(a->txn, STORE_FORECAST, &key, buf_str(&encoded), a->diag);
+	buf_fini(&encoded);
+	return e;
 }
 
 enum err

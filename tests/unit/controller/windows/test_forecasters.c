@@ -102,6 +102,33 @@ invalid_checkpoints_are_ignored(void **state)
 	assert_int_equal(restored_state(f).len, 0);
 }
 
+static uint64_t
+state_bytes(struct fixture *f)
+{
+	struct state_view *view = view_of(f);
+	struct state_status status;
+
+	assert_int_equal(state_status(view, &status, NULL), OK);
+	state_view_close(view);
+	return status.bytes;
+}
+
+/* Checkpoints may fill three quarters of the quota, and the objects need the rest of that. */
+static void
+largest_checkpoints_of_all_targets_take_a_third_of_the_quota(void **state)
+{
+	struct fixture *f = *state;
+	const char *key = arena_printf(f->arena, "e%062d/n%062d/k%062d/t%062d", 0, 0, 0, 0);
+	uint64_t before;
+
+	put_target(f, key, 1, 10);
+	commit(f, json(f, "7"));
+	before = state_bytes(f);
+	commit(f, json(f, "{\"key\":\"%s\",\"state\":\"%0*d\"}", key, FORECAST_CHECKPOINT_MAX, 0));
+	assert_in_range(state_bytes(f) - before, FORECAST_CHECKPOINT_MAX,
+	    (uint64_t)STATE_QUOTA_MAX * 35 / 100 / STATE_TARGETS_MAX);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int
@@ -111,6 +138,7 @@ main(void)
 		T(new_leader_continues_from_the_checkpoint),
 		T(deleted_target_keeps_no_checkpoint),
 		T(invalid_checkpoints_are_ignored),
+		T(largest_checkpoints_of_all_targets_take_a_third_of_the_quota),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,10 +4,12 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
 #include "decision/forecast/forecast.h"
+#include "decision/forecast/internal.h"
 
 enum {
 	BEGIN_S = 20000 * 86400,
@@ -173,7 +175,7 @@ checkpoint_keeps_the_profiles(void **state)
 	UNUSED(state);
 	run_hourly_bursts(&s, 10);
 	forecaster_encode(s.forecaster, &text);
-	assert_in_range(text.len, 1, FORECAST_STATE_MAX);
+	assert_in_range(text.len, 1, FORECAST_CHECKPOINT_MAX);
 	mem_free(s.forecaster);
 	s.forecaster = forecaster_new();
 	assert_int_equal(forecaster_decode(s.forecaster, buf_str(&text)), OK);
@@ -188,6 +190,42 @@ checkpoint_keeps_the_profiles(void **state)
 	mem_free(s.forecaster);
 }
 
+/* The noisier the load, the more the profiles are rounded. */
+static void
+checkpoint_of_a_noisy_day_fits_and_keeps_the_profile(void **state)
+{
+	static const double noises[] = { 0.01, 0.2, 1 }, tolerances[] = { 0, 0.002, 0.008 };
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (size_t k = 0; k < ARRAY_LEN(noises); k++) {
+		struct forecaster *learned = forecaster_new(), *restored = forecaster_new();
+		struct forecast_sample sample = { .cpu = 0.5, .ready = 4, .desired = 4,
+			.latency_s = 0.02, .slow_share = -1 };
+		struct buf text = { 0 };
+
+		for (int i = 0; i < 26 * HOUR; i++) {
+			sample.time_s = 1700000400 + i * FORECAST_STEP_S;
+			sample.completed = (300 + 200 * sin(i / 1375.0)) *
+			    (1 + noises[k] * (rng_double(&rng) - 0.5));
+			forecaster_observe(learned, &sample);
+		}
+		forecaster_encode(learned, &text);
+		assert_in_range(text.len, 1, FORECAST_CHECKPOINT_MAX);
+		assert_int_equal(forecaster_decode(restored, buf_str(&text)), OK);
+		assert_memory_equal(&learned->capacity, &restored->capacity,
+		    sizeof(learned->capacity));
+		/* A slot is a 16-bit float, in which 1,024 steps are a factor of two. */
+		for (size_t i = 0; i < MINUTES_PER_DAY; i++)
+			assert_true(abs(learned->model.profiles.daily[i] -
+			    restored->model.profiles.daily[i]) <= 1024 * tolerances[k]);
+		buf_fini(&text);
+		mem_free(learned);
+		mem_free(restored);
+	}
+}
+
 static void
 damaged_checkpoint_is_rejected_or_harmless(void **state)
 {
@@ -200,7 +238,7 @@ damaged_checkpoint_is_rejected_or_harmless(void **state)
 	for (size_t len = 0; len < text.len; len += 97)
 		assert_int_equal(forecaster_decode(s.forecaster,
 		    str_from(text.data, len)), ERR_CORRUPT);
-	for (size_t i = 0; i < 2000; i++) {
+	for (size_t i = 0; i < text.len; i++) {
 		char original = text.data[i];
 
 		text.data[i] = "A_f-"[i % 4];
@@ -603,6 +641,7 @@ main(void)
 		cmocka_unit_test(daily_step_is_anticipated_on_the_third_day),
 		cmocka_unit_test(single_step_is_not_expected_again),
 		cmocka_unit_test(checkpoint_keeps_the_profiles),
+		cmocka_unit_test(checkpoint_of_a_noisy_day_fits_and_keeps_the_profile),
 		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
 		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
 		cmocka_unit_test(lasting_gap_undoes_the_scale_ins),
