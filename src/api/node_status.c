@@ -25,6 +25,7 @@ node_status_parse(struct value value)
 
 	node_status_read(value, &status);
 	status.expiring = bounded_list(status.expiring);
+	status.limits = bounded_list(status.limits);
 	status.controllers = bounded_list(status.controllers);
 	status.sources = bounded_list(status.sources);
 	status.unknown = bounded_list(status.unknown);
@@ -258,6 +259,34 @@ check_limited(const struct node *node, struct node_problems *out)
 	}
 }
 
+enum problem_type
+limit_problem_type(enum limit_id id)
+{
+	enum limit_report report = limit_infos[id].report;
+
+	return report == LIMIT_REPORT_AGENT ? PROBLEM_AGENT_LIMIT_REACHED :
+	    report == LIMIT_REPORT_NOTICE ? PROBLEM_LIMIT_ENFORCED : PROBLEM_QUOTA_REACHED;
+}
+
+/* A limit that only a newer version knows is skipped. */
+static void
+check_limits(const struct node *node, struct node_problems *out)
+{
+	for (uint32_t i = 0; i < node->status.limits.len; i++) {
+		struct value name = node->status.limits.items[i];
+		enum limit_id id = limit_find(name.tag == VALUE_STRING ? value_str(name) : STR(""));
+
+		if (id == LIMIT_ID__COUNT)
+			continue;
+		add(out, &(struct node_problem){ .type = limit_problem_type(id),
+		    .instance = str_from_c(limit_infos[id].name),
+		    .summary = arena_printf(out->arena, "A limit of %s is reached: %s",
+			node_name(node, out->arena), limit_infos[id].what),
+		    .cause = limit_infos[id].effect, .remedy = limit_infos[id].remedy,
+		    .command = "regent help limits" });
+	}
+}
+
 void
 node_check_all(const struct node *node, int64_t now_ns, struct node_problems *out)
 {
@@ -268,6 +297,7 @@ node_check_all(const struct node *node, int64_t now_ns, struct node_problems *ou
 	check_sources(node, out);
 	check_unknown(node, out);
 	check_limited(node, out);
+	check_limits(node, out);
 }
 
 static bool

@@ -4,14 +4,15 @@
 #pragma once
 
 #include "api/problem.h"
+#include "base/limit_events.h"
 
 enum {
 	NODE_STATUS_BYTES_MAX = 4096, /* as MessagePack */
 	NODE_UNREACHED_S = 10, /* without an acknowledgment, a controller is unreachable */
 };
 
-/* Unknown fields are ignored. `expiring` holds node_certificate items. The other lists hold
- * node_check items, and only agents have them. */
+/* Unknown fields are ignored. `expiring` holds node_certificate items, and `limits` names. The
+ * other lists hold node_check items, and only agents have them. */
 #define NODE_STATUS(FIELD) \
 	FIELD(disk_free, U64, OPTIONAL, "bytes available in the data directory") \
 	FIELD(disk_size, U64, OPTIONAL, "bytes of its file system; absent if unknown") \
@@ -21,6 +22,7 @@ enum {
 	FIELD(unverifiable, BOOL, OPTIONAL, "an agent serves TLS without a host name") \
 	FIELD(expiring, LIST, OPTIONAL, "other certificate files that are due for renewal") \
 	FIELD(reload_error, STR, OPTIONAL, "why the last configuration reload failed") \
+	FIELD(limits, LIST, OPTIONAL, "names of the limits that the process has reached") \
 	FIELD(stale, BOOL, OPTIONAL, "an agent does not follow the replicated state") \
 	FIELD(controllers, LIST, OPTIONAL, "the configured controllers") \
 	FIELD(sources, LIST, OPTIONAL, "the metric sources that the agent polls") \
@@ -63,6 +65,9 @@ struct node_status node_status_parse(struct value value);
 
 /* Returns "controller ID" or "agent REGION/ID" in `arena`. */
 const char *node_name(const struct node *node, struct arena *arena);
+
+/* Returns the type of problem that reports a limit. */
+enum problem_type limit_problem_type(enum limit_id id);
 
 /* Returns true if the disk is low or full. */
 bool node_disk_is_low(const struct node_status *status);

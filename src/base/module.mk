@@ -34,6 +34,9 @@ src_base_libbase_la_SOURCES = \
 	src/base/region_key.h \
 	src/base/resource_limits.def \
 	src/base/resource_limits.h \
+	src/base/resource_quotas.def \
+	src/base/limit_events.c \
+	src/base/limit_events.h \
 	src/base/log.c \
 	src/base/log.h \
 	src/base/log_fields.h \

@@ -3,7 +3,7 @@
 #pragma once
 
 enum {
-#define LIMIT(ident, value, unit, description, rationale) LIMIT_##ident = value,
+#define LIMIT(ident, value, unit, report, description, rationale) LIMIT_##ident = value,
 #include "base/resource_limits.def"
 #undef LIMIT
 };

@@ -6,6 +6,9 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "base/limit_events.h"
+#include "base/resource_limits.h"
+
 enum metric_type {
 	METRIC_COUNTER,
 	METRIC_GAUGE,
@@ -152,7 +155,8 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 
 	if (series != NULL)
 		return series;
-	if (metrics->n >= METRIC_SERIES_MAX && id != METRIC_DROPPED) {
+	if (metrics->n >= LIMIT_METRIC_SERIES && id != METRIC_DROPPED) {
+		limit_reached(LIMIT_ID_METRIC_SERIES);
 		metric_add(metrics, METRIC_DROPPED, NULL, NULL, 1);
 		return NULL;
 	}

@@ -20,7 +20,6 @@ enum {
 	METRIC_LABELS_MAX = 2, /* labels per metric */
 	/* Cardinality limit over all metrics, sized for about 20,000 targets
 	 * and circuits. Updates of further series are dropped and counted. */
-	METRIC_SERIES_MAX = 200000,
 	METRIC_BOUNDS = 15,
 };
 

@@ -100,7 +100,8 @@ add_limits(struct buf *out)
 		long long value;
 		const char *unit, *description, *rationale;
 	} limits[] = {
-#define LIMIT(ident, value, unit, description, rationale) { value, unit, description, rationale },
+#define LIMIT(ident, value, unit, report, description, rationale) \
+	{ value, unit, description, rationale },
 #include "base/resource_limits.def"
 #undef LIMIT
 	};

@@ -3,6 +3,7 @@
 
 #include <sys/statvfs.h>
 
+#include "base/limit_events.h"
 #include "base/utf8.h"
 #include "daemon/cert_files.h"
 #include "daemon/reload.h"
@@ -23,11 +24,26 @@ host_disk_measure(const char *dir)
 		.size_bytes = (uint64_t)disk.f_blocks * disk.f_frsize };
 }
 
+/* Returns the names of the limits that the process as a whole has reached. */
+static struct value
+describe_limits(struct arena *arena)
+{
+	struct limit_event *events;
+	size_t n = limit_events_list(arena, &events);
+	VEC(struct value) names = { 0 };
+
+	for (size_t i = 0; i < n; i++)
+		if (events[i].scope.len == 0)
+			avec_push(arena, &names, value_string_c(limit_infos[events[i].id].name));
+	return value_array(names.items, names.n);
+}
+
 struct value
 host_status_describe(struct host_disk disk, const struct pki *pki, struct arena *arena)
 {
 	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
 	struct value expiring = cert_files_describe(clock_wall_ns(), arena);
+	struct value limits = describe_limits(arena);
 	size_t n = 0;
 
 	if (disk.size_bytes != 0) {
@@ -47,6 +63,8 @@ host_status_describe(struct host_disk disk, const struct pki *pki, struct arena 
 	}
 	if (expiring.len != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("expiring"), expiring };
+	if (limits.len != 0)
+		pairs[n++] = (struct value_pair){ value_string_c("limits"), limits };
 	if (config_reload_error()[0] != '\0') {
 		char *error = arena_printf(arena, "%.*s", RELOAD_ERROR_BYTES_MAX,
 		    config_reload_error());

@@ -44,6 +44,7 @@ def shell_blocks(markdown):
     ("errors", "base/err.def", r"^X\((\w+),"),
     ("errors", "cli/core/exit.def", r"^X\(\w+, (\d+),"),
     ("limits", "base/resource_limits.def", r"^LIMIT\((\w+),"),
+    ("limits", "base/resource_quotas.def", r'^QUOTA\(\w+, "(\w+)"'),
     ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
     ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
     ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),

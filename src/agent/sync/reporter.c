@@ -4,6 +4,7 @@
  * A report stays queued until the controller acknowledges it. */
 #include "agent/sync/internal.h"
 #include "api/node_status.h"
+#include "base/limit_events.h"
 #include "net/pki/host_names.h"
 
 enum {
@@ -147,9 +148,11 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		const char *name;
 		bool exceeded;
 	} limits[] = {
-		{ WIRE_LIMIT_SCALE_RUNS, actuator_scaling_is_late(sync->actuator) },
-		{ WIRE_LIMIT_OBSERVERS, actuator_observing_is_late(sync->actuator) },
-		{ WIRE_LIMIT_METRIC_KEYS, buckets_check_overflow(sync->buckets) },
+		{ limit_infos[LIMIT_ID_SCALE_RUNS].name,
+		    actuator_scaling_is_late(sync->actuator) },
+		{ limit_infos[LIMIT_ID_OBSERVERS].name,
+		    actuator_observing_is_late(sync->actuator) },
+		{ limit_infos[LIMIT_ID_METRIC_KEYS].name, buckets_check_overflow(sync->buckets) },
 	};
 	VEC(struct value) names = { 0 };
 

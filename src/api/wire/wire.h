@@ -267,11 +267,6 @@ wire_text_c(const char *text)
 #define WIRE_READ_MAP(from, name, need) wire_get(from, name)
 #define WIRE_READ_ANY(from, name, need) wire_get(from, name)
 
-/* Names in the `limits` list of a report. */
-#define WIRE_LIMIT_SCALE_RUNS "scale_runs"
-#define WIRE_LIMIT_OBSERVERS "observers"
-#define WIRE_LIMIT_METRIC_KEYS "metric_keys"
-
 enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 
 /* Agent hooks */

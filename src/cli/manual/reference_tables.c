@@ -2,6 +2,7 @@
  * (.def files) and JSON Schemas that the programs themselves use. */
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
+#include "base/limit_events.h"
 #include "metrics/collect/config_keys.h"
 #include "api/wire/wire.h"
 
@@ -201,13 +202,6 @@ static const struct entry metrics[] = {
 #undef X
 };
 
-static const struct entry limits[] = {
-#define LIMIT(ident, value, unit, description, rationale) \
-	{ #ident, "", "", #value " " unit " " description ". " rationale "." },
-#include "base/resource_limits.def"
-#undef LIMIT
-};
-
 #define KIND_COMMAND "command"
 #define KIND_FLAG "regent flag"
 #define KIND_CONTROLLER_KEY "regentd key"
@@ -314,7 +308,7 @@ static const struct {
 	size_t n;
 } lists[] = {
 #define LIST(name) { #name, name, ARRAY_LEN(name) }
-	LIST(metrics), LIST(limits), LIST(errors), LIST(exits), LIST(manifest),
+	LIST(metrics), LIST(errors), LIST(exits), LIST(manifest),
 	LIST(hook), LIST(observer), LIST(sources), LIST(source_statsd),
 	LIST(source_scrape), LIST(source_push), LIST(source_group),
 	LIST(source_rule), LIST(source_signals), LIST(scenario),
@@ -349,9 +343,27 @@ add_compared(struct buf *out)
 		    table->fields[i].description }, out);
 }
 
+static void
+add_limits(struct buf *out)
+{
+	struct buf text = { 0 };
+
+	for (const struct limit_info *l = limit_infos; l < limit_infos + LIMIT_ID__COUNT; l++) {
+		buf_clear(&text);
+		buf_printf(&text, "%s. %s", l->what, l->effect);
+		add_entry(&(struct entry){ l->name, limit_report_text(l->report), "",
+		    buf_cstr(&text) }, out);
+	}
+	buf_fini(&text);
+}
+
 bool
 reference_table_add(struct str name, struct buf *out)
 {
+	if (str_eq_c(name, "limits")) {
+		add_limits(out);
+		return true;
+	}
 	if (str_eq_c(name, "compared")) {
 		add_compared(out);
 		return true;

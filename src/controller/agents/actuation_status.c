@@ -1,11 +1,11 @@
 /* The last actuation result of each target, as reported by its agent. This is
  * soft state for display only, so it is stored as JSON and expires after a TTL. */
+#include "base/limit_events.h"
 #include "base/name_validation.h"
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
 enum {
-	ACTUATIONS_MAX = 20000, /* targets */
 	ACTUATION_BYTES_MAX = 16 << 10, /* per target */
 	ACTUATION_TTL_S = 120,
 };
@@ -33,8 +33,12 @@ get_or_add(struct agent_registry *registry, struct str key)
 {
 	struct actuation *actuation = map_get(&registry->actuations, key);
 
-	if (actuation != NULL || registry->actuations.n >= ACTUATIONS_MAX)
+	if (actuation != NULL)
 		return actuation;
+	if (registry->actuations.n >= LIMIT_TRACKED_TARGETS) {
+		limit_reached(LIMIT_ID_TRACKED_TARGETS);
+		return NULL;
+	}
 	actuation = mem_zalloc(sizeof(*actuation));
 	actuation->key = mem_memdup0(key.p, key.len);
 	IGNORE_RESULT(map_put(&registry->actuations,
@@ -89,9 +93,9 @@ actuation_status_update(struct agent_registry *registry,
 		struct buf json = { 0 };
 
 		value_to_json(list.items[i], JSON_COMPACT, &json);
-		if (list.items[i].tag == VALUE_OBJECT &&
-		    json.len <= ACTUATION_BYTES_MAX &&
-		    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES)
+		if (registry->json_bytes + json.len > LIMIT_AGENT_STATUS_BYTES)
+			limit_reached(LIMIT_ID_AGENT_STATUS_BYTES);
+		else if (list.items[i].tag == VALUE_OBJECT && json.len <= ACTUATION_BYTES_MAX)
 			store_result(registry, report, list.items[i], &json,
 			    revision, now_ns);
 		buf_fini(&json);

@@ -171,13 +171,13 @@ wake_targets(struct agent_server *server, const struct agent_peer *peer,
 static void
 record_limits(struct agent_server *server, struct str region, struct value names)
 {
-	static const char *const known[] = { WIRE_LIMIT_SCALE_RUNS, WIRE_LIMIT_OBSERVERS,
-		WIRE_LIMIT_METRIC_KEYS };
+	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++) {
+		enum limit_id id = names.items[i].tag != VALUE_STRING ? LIMIT_ID__COUNT :
+		    limit_find(value_str(names.items[i]));
 
-	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++)
-		for (size_t k = 0; k < ARRAY_LEN(known); k++)
-			if (value_eq(names.items[i], value_string_c(known[k])))
-				region_limit_record(server->rt, region, known[k]);
+		if (id != LIMIT_ID__COUNT && limit_infos[id].report == LIMIT_REPORT_AGENT)
+			region_limit_record(server->rt, region, id);
+	}
 }
 
 static void
@@ -187,7 +187,7 @@ record_full_windows(struct agent_server *server, struct str region, enum window_
 
 	if (scope.len != 0 || outcome == WINDOW_FULL)
 		region_limit_record(server->rt, scope.len != 0 ? scope : region,
-		    REGION_LIMIT_WINDOWS);
+		    LIMIT_ID_WINDOWS);
 }
 
 /* Only a certificate can attribute an invalid report to an agent. */
@@ -314,8 +314,10 @@ backlog_push(struct agent_server *server, const struct agent_peer *peer,
 
 	if (server->backlog_bytes + size > LIMIT_REPORT_BACKLOG_BYTES ||
 	    own + size > fair_share(LIMIT_REPORT_BACKLOG_BYTES, server->backlog_bytes - own,
-	    peer->authenticated ? STATE_REGIONS_MAX : 1))
+	    peer->authenticated ? STATE_REGIONS_MAX : 1)) {
+		limit_reached(LIMIT_ID_REPORT_BACKLOG_BYTES);
 		return false;
+	}
 	if (usage == NULL) {
 		usage = mem_zalloc(sizeof(*usage));
 		memcpy(usage->region, peer->region, sizeof(usage->region));

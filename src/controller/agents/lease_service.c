@@ -462,7 +462,7 @@ grant_leases(struct lease_service *leases)
 		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
 		if (leased->over_limit)
 			region_limit_record(leases->rt, region_key_region(e->key),
-			    REGION_LIMIT_LEASES);
+			    LIMIT_ID_LEASES);
 	}
 	for (size_t i = 0; i < n; i++)
 		grant(leases, &grants[i]);

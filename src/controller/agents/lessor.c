@@ -4,7 +4,9 @@
 
 #include <stdio.h>
 
+#include "base/limit_events.h"
 #include "base/region_key.h"
+#include "base/resource_limits.h"
 
 /* A claim cannot raise fencing tokens beyond what every JSON reader preserves. */
 #define CLAIMED_FENCE_MAX (UINT64_C(1) << 52)
@@ -174,8 +176,10 @@ lessor_agent(struct lessor *lessor, struct str agent)
 	struct lessee *lessee = map_get(&lessor->lessees, agent);
 
 	if (lessee == NULL) {
-		if (lessor->lessees.n >= LESSOR_AGENTS_MAX)
+		if (lessor->lessees.n >= LIMIT_LEASE_AGENTS) {
+			limit_reached(LIMIT_ID_LEASE_AGENTS);
 			return NULL;
+		}
 		lessee = mem_zalloc(sizeof(*lessee));
 		lessee->key = mem_memdup0(agent.p, agent.len);
 		lessee->agent = region_key_name(str_from_c(lessee->key)).p;

@@ -45,7 +45,6 @@ enum {
 	LESSOR_ID_MS = WIRE_LEASE_GIVE_UP_MS + 1000,
 	LESSOR_LATE_MS = 500, /* maximum delay of a dead process's last request */
 	LESSOR_PAUSE_MS = 1000, /* a longer gap between polls counts as a pause */
-	LESSOR_AGENTS_MAX = 20000,
 };
 
 struct lessee { /* an agent that can hold leases */

@@ -1,6 +1,7 @@
 /* The circuits that agents have opened or limited on their own. This is soft
  * state for display only, so each agent's latest list is stored as JSON and
  * expires after a TTL. */
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "controller/agents/registry_internal.h"
 
@@ -55,9 +56,10 @@ local_breakers_update(struct agent_registry *registry,
 	}
 	list_remove(registry, agent);
 	value_to_json(list, JSON_COMPACT, &json);
-	if (list.len != 0 && json.len <= LIST_BYTES_MAX &&
-	    registry->breakers.n < WINDOW_AGENTS_MAX &&
-	    registry->json_bytes + json.len <= LIMIT_AGENT_STATUS_BYTES) {
+	if (registry->json_bytes + json.len > LIMIT_AGENT_STATUS_BYTES) {
+		limit_reached(LIMIT_ID_AGENT_STATUS_BYTES);
+	} else if (list.len != 0 && json.len <= LIST_BYTES_MAX &&
+	    registry->breakers.n < WINDOW_AGENTS_MAX) {
 		entry = mem_zalloc(sizeof(*entry));
 		entry->agent = mem_memdup0(agent.p, agent.len);
 		entry->json = mem_memdup0(json.data, json.len);

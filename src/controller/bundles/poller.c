@@ -10,6 +10,7 @@
  * rejection. */
 #include "controller/bundles/poller.h"
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "storage/state/data_history.h"
 
@@ -504,11 +505,14 @@ next_due(struct source_poller *poller, int64_t now_ns)
 		if (source->next_ns - now_ns >
 		    MAX(every_ns(source), source->kind->backoff_max_ns))
 			source->next_ns = 0;
-		if (source->present && !source->busy && source->next_ns <= now_ns &&
-		    (due == NULL || source->next_ns < due->next_ns) &&
-		    (poller->n_busy < LIMIT_DOWNLOADS ||
-		    region_load(source).n_busy < REGION_DOWNLOADS_MIN))
+		if (!source->present || source->busy || source->next_ns > now_ns ||
+		    (due != NULL && source->next_ns >= due->next_ns))
+			continue;
+		if (poller->n_busy < LIMIT_DOWNLOADS ||
+		    region_load(source).n_busy < REGION_DOWNLOADS_MIN)
 			due = source;
+		else
+			limit_reached(LIMIT_ID_DOWNLOADS);
 	}
 	return due;
 }

@@ -74,7 +74,7 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 		status_cache_keep(evaluator->status_cache, job->skipped.items[i], tick_s);
 	}
 	for (size_t i = 0; i < job->throttled.n; i++) {
-		region_limit_record(evaluator->rt, job->throttled.items[i], REGION_LIMIT_CPU);
+		region_limit_record(evaluator->rt, job->throttled.items[i], LIMIT_ID_CPU);
 		has_throttled_region |= str_find(job->throttled.items[i], STR("/"), 0) < 0;
 	}
 	for (size_t i = 0; i < job->usage.n; i++)

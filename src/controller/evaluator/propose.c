@@ -1,5 +1,6 @@
 /* Proposes the decisions, rollout steps and checkpoints of a tick, and hands
  * the committed decisions to the decision log. */
+#include "base/limit_events.h"
 #include "controller/evaluator/internal.h"
 #include "opa/server/opa.h"
 
@@ -140,6 +141,7 @@ job_log(struct tick_job *job)
 	if (logger == NULL || i == job->outcomes.n) {
 		job_free(job);
 	} else if (net_pool_submit(logger, log_all, job_free, job) != OK) {
+		limit_reached(LIMIT_ID_LOG_EVENTS);
 		decision_log_count_lost(job->evaluator->logger.log,
 		    "the logger is behind, "
 		    "dropping a whole tick");
@@ -350,14 +352,17 @@ static void
 on_forecasts_done(enum err e, const struct state_result *result, void *data)
 {
 	struct row_decisions decoded;
-	struct row_dropped_decision first;
+	struct row_dropped_decision first = { .known = false };
 
 	if (e != OK || result->code != OK) {
 		on_checkpoint_done(e, result, data);
 		return;
 	}
 	row_decisions_read(result->value, &decoded);
-	row_dropped_decision_read(value_get(decoded.dropped, value_int(0)), &first);
+	for (uint32_t i = decoded.dropped.tag == VALUE_ARRAY ? decoded.dropped.len : 0; i-- > 0;) {
+		row_dropped_decision_read(decoded.dropped.items[i], &first);
+		limit_reached_in(LIMIT_ID_FORECASTS, region_key_scope(first.key));
+	}
 	if (first.known)
 		log_warn("cannot store forecaster checkpoints: count=%u key=" STR_FMT
 		    " reason=\"" STR_FMT "\"", decoded.dropped.len,

@@ -7,16 +7,15 @@
 #include <stdlib.h>
 
 #include "api/wire/wire.h"
+#include "base/limit_events.h"
 #include "base/name_validation.h"
+#include "base/resource_limits.h"
 
 enum { KEY_MAX = 4 * (NAME_ID_BYTES + 1) };
 
 enum { SIGNALS_DETAIL_MAX = 512 }; /* bytes */
 
-enum {
-	READ_TTL_S = 300, /* ten of KEDA's default polling intervals */
-	READS_MAX = 2000, /* Further targets keep their warning about the actuator. */
-};
+enum { READ_TTL_S = 300 }; /* ten of KEDA's default polling intervals */
 
 struct external_read {
 	int64_t at_s;
@@ -57,10 +56,12 @@ status_cache_note_read(struct status_cache *cache, struct str key, int64_t at_s)
 	struct external_read *read = map_get(&cache->reads, key);
 
 	if (read == NULL) {
-		if (cache->reads.n == READS_MAX)
+		if (cache->reads.n == LIMIT_EXTERNAL_READS)
 			drop_reads(cache, false);
-		if (cache->reads.n == READS_MAX)
+		if (cache->reads.n == LIMIT_EXTERNAL_READS) {
+			limit_reached(LIMIT_ID_EXTERNAL_READS);
 			return;
+		}
 		read = mem_zalloc(sizeof(*read) + key.len);
 		memcpy(read->key, key.p, key.len);
 		IGNORE_RESULT(map_put(&cache->reads, str_from(read->key, key.len), read));

@@ -45,9 +45,13 @@ problem_add_node(struct health_scan *scan, const struct node *node,
 {
 	for (size_t i = 0; i < found->list.n; i++) {
 		const struct node_problem *p = &found->list.items[i];
+		/* A controller's limits reveal the load of all regions. */
+		bool is_global = node->member != 0 &&
+		    problem_types[p->type].category == CATEGORY_QUOTA;
 
 		problem_add(scan, &(struct problem){ .type = p->type, .member = node->member,
-		    .region = node->region, .agent = node->agent, .instance = p->instance,
+		    .region = is_global ? STR("*") : node->region, .agent = node->agent,
+		    .instance = p->instance,
 		    .summary = p->summary, .cause = p->cause, .remedy = p->remedy,
 		    .command = p->command, .delay_s = delay_s, .hold_s = NODE_HOLD_S });
 	}

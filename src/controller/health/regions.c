@@ -1,78 +1,43 @@
 /* Health checks of regions: quotas, held changes, polled sources and rollouts. */
 #include "api/rollout_state.h"
 #include "base/redact.h"
+#include "base/region_key.h"
 #include "controller/health/internal.h"
-#include "controller/runtime/region_limits.h"
 #include "storage/state/data_history.h"
 #include "storage/state/region_quota.h"
 
-enum { LIMIT_RECENT_S = 120 }; /* a limit counts as reached this long after a drop */
-
-static const struct limit {
-	enum problem_type type;
-	const char *resource, *label, *cause, *remedy;
-} limits[] = {
-	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_QUERIES, "Prometheus queries",
-	    "Some queries are not sent, so their targets lack metrics.",
-	    "Use fewer or faster queries." },
-	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_WINDOWS, "metric windows",
-	    "New series are dropped.", "Report on fewer objects, and only on ones that exist." },
-	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_STORAGE, "storage", "A write was refused.",
-	    "Delete unused bundle versions, objects or documents." },
-	{ PROBLEM_QUOTA_REACHED, REGION_LIMIT_CPU, "CPU time",
-	    "Its objects are evaluated in turns, so their decisions are late.",
-	    "Make the policy faster, roll it back, or delete unused objects." },
-	{ PROBLEM_AGENT_LIMIT_REACHED, REGION_LIMIT_LEASES, "leases per agent",
-	    "Some targets are not scaled.",
-	    "Add an agent with their labels, or select their actuator by ID." },
-	{ PROBLEM_AGENT_LIMIT_REACHED, WIRE_LIMIT_SCALE_RUNS, "scale runs per agent",
-	    "Targets wait too long to be scaled.",
-	    "Make scaling faster, or spread the targets over more agents." },
-	{ PROBLEM_AGENT_LIMIT_REACHED, WIRE_LIMIT_OBSERVERS, "observers per agent",
-	    "Replica counts go stale.",
-	    "Make observe-command faster, raise observe-interval, or add agents." },
-	{ PROBLEM_AGENT_LIMIT_REACHED, WIRE_LIMIT_METRIC_KEYS, "metric keys per agent",
-	    "An agent drops the metrics of further objects.",
-	    "Spread their sources over more agents." },
-};
-
 static void
-add_limit(struct health_scan *scan, struct str region, struct str scope, const struct limit *limit)
+add_limit(struct health_scan *scan, const struct limit_event *event)
 {
+	const struct limit_info *limit = &limit_infos[event->id];
+	struct str region = state_path_scope(event->scope).region;
+	struct str space = region_key_name(event->scope);
+	bool whole = event->scope.len == region.len;
 	struct arena *arena = scan->arena;
-	struct str space = region_key_name(scope);
-	bool whole = scope.len == region.len;
 
-	problem_add(scan, &(struct problem){ .type = limit->type, .region = region, .scope = scope,
-	    .instance = str_from_c(whole ? limit->resource :
-		arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->resource)),
+	problem_add(scan, &(struct problem){ .type = limit_problem_type(event->id),
+	    .region = region, .scope = event->scope,
+	    .instance = str_from_c(whole ? limit->name :
+		arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->name)),
 	    .summary = arena_printf(arena, "%s " STR_FMT " exceeds its quota of %s",
 		whole ? "Region" : arena_printf(arena, "Namespace " STR_FMT " of region",
-		    STR_ARG(space)), STR_ARG(region), limit->label),
-	    .cause = limit->cause, .remedy = limit->remedy, .command = "regent help limits" });
+		    STR_ARG(space)), STR_ARG(region), limit->what),
+	    .cause = limit->effect, .remedy = limit->remedy, .command = "regent help limits" });
 }
 
-/* Adds the limits that the region or its namespaces have exceeded recently. */
+/* Adds the limits that existing regions or their namespaces have reached. Those of the whole
+ * process are part of its node status. */
 static void
-check_limits(struct health_scan *scan, struct str region)
+check_limits(struct health_scan *scan, struct value regions)
 {
-	const size_t skip = strlen("scope=\"");
-	struct metric_iter at = { .id = METRIC_REGION_LIMITED_AT };
-	struct metric_series series;
+	struct limit_event *events;
+	size_t n = limit_events_list(scan->arena, &events);
 
-	while (metric_next(scan->sources->rt->metrics, &at, &series) &&
-	    at.id == METRIC_REGION_LIMITED_AT) {
-		struct str scope = str_from(series.labels.p + skip,
-		    (size_t)str_find(series.labels, STR("\""), skip) - skip);
-
-		if (series.value < (double)(scan->now_s - LIMIT_RECENT_S) ||
-		    !str_eq(state_path_scope(scope).region, region))
-			continue;
-		for (size_t i = 0; i < ARRAY_LEN(limits); i++)
-			if (str_ends_with(series.labels,
-			    str_from_c(arena_printf(scan->arena, "\"%s\"", limits[i].resource))))
-				add_limit(scan, region, scope, &limits[i]);
-	}
+	for (size_t i = 0; i < n; i++)
+		for (uint32_t k = 0; events[i].scope.len != 0 && k < regions.len; k++)
+			if (str_eq(state_path_scope(events[i].scope).region,
+			    value_str(regions.items[k])))
+				add_limit(scan, &events[i]);
 }
 
 static void
@@ -215,8 +180,7 @@ health_check_regions(struct health_scan *scan)
 	struct value regions = value_array(NULL, 0), held = regions;
 
 	IGNORE_RESULT(state_regions(scan->view, scan->arena, &regions, NULL));
-	for (uint32_t i = 0; i < regions.len; i++)
-		check_limits(scan, value_str(regions.items[i]));
+	check_limits(scan, regions);
 	scan->n_objects += region_quota_find_reached(scan->view, regions, scan->arena,
 	    add_row_quota, scan);
 	IGNORE_RESULT(state_held_changes(scan->view, scan->arena, &held, NULL));

@@ -778,7 +778,7 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	    &proposal->reservation, diag);
 	if (replica->quota.out_of_space[0] != '\0')
 		region_limit_record(replica->rt, str_from_c(replica->quota.out_of_space),
-		    REGION_LIMIT_STORAGE);
+		    LIMIT_ID_STORAGE);
 	replica->quota.out_of_space[0] = '\0';
 	if (e == OK)
 		e = state_command_encode(&admitted, &bytes, diag);

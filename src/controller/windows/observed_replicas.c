@@ -5,6 +5,8 @@
 #include <stdio.h>
 
 #include "api/wire/sample.h"
+#include "base/limit_events.h"
+#include "base/resource_limits.h"
 
 enum { VERIFIED_TTL_S = 10 }; /* how long an actuator check is cached */
 
@@ -13,8 +15,12 @@ get_or_add(struct map *map, struct str key)
 {
 	struct observed_replicas *observed = map_get(map, key);
 
-	if (observed != NULL || map->n >= OBSERVED_MAX)
+	if (observed != NULL)
 		return observed;
+	if (map->n >= LIMIT_TRACKED_TARGETS) {
+		limit_reached(LIMIT_ID_TRACKED_TARGETS);
+		return NULL;
+	}
 	observed = mem_zalloc(sizeof(*observed));
 	observed->key = mem_memdup0(key.p, key.len);
 	IGNORE_RESULT(map_put(map, str_from(observed->key, key.len), observed));

@@ -6,7 +6,6 @@
 #include "decision/pipeline/pipeline.h"
 
 enum {
-	OBSERVED_MAX = 20000, /* targets */
 	OBSERVED_TTL_S = 3600, /* no setting accepts an older observation */
 };
 

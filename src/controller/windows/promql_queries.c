@@ -297,7 +297,7 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 	}
 	if (queue->limited != NULL || queue->n_sent < queue->queries.n)
 		region_limit_record(prometheus->rt, heaviest_namespace(queue),
-		    REGION_LIMIT_QUERIES);
+		    LIMIT_ID_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
 		    " server=" STR_FMT " error=%s", n_failed, queue->queries.n,

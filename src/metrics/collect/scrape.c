@@ -14,6 +14,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/limit_events.h"
 #include "base/redact.h"
 #include "net/http/http.h"
 #include "net/net.h"
@@ -202,6 +203,7 @@ scrape_is_full(struct scrape *scrape)
 {
 	if (scrape->counters.n + scrape->histograms.n < SCRAPE_SERIES_MAX)
 		return false;
+	limit_reached(LIMIT_ID_SAMPLES);
 	collector_count(scrape->scrapes->owner, scrape->name, SAMPLE_LIMIT);
 	return true;
 }
@@ -491,6 +493,7 @@ ingest_text(struct scrape *scrape, struct str text)
 
 	while ((step = exposition_next(parser, &sample)) != EXPOSE_END) {
 		if (n++ == SCRAPE_SAMPLES_MAX) {
+			limit_reached(LIMIT_ID_SAMPLES);
 			scrape_count(scrape, SAMPLE_LIMIT);
 			break;
 		}

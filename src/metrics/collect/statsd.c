@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/limit_events.h"
 #include "base/name_validation.h"
 #include "metrics/collect/internal.h"
 
@@ -313,6 +314,7 @@ statsd_packet(struct statsd *statsd, struct str packet)
 		if (line.len == 0)
 			continue;
 		if (n++ == STATSD_LINES_MAX) {
+			limit_reached(LIMIT_ID_SAMPLES);
 			collector_count(statsd->owner, "statsd", SAMPLE_LIMIT);
 			return;
 		}

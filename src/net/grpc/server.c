@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/grpc/session.h"
 #include "net/io/fd_budget.h"
@@ -199,6 +200,7 @@ conn_count(struct conn *conn)
 	for (struct conn *c = server->conns; c != NULL; c = c->next)
 		if (c->partial > largest->partial)
 			largest = c;
+	limit_reached(LIMIT_ID_PARTIAL_BYTES);
 	conn_close(largest);
 }
 
@@ -421,11 +423,15 @@ conn_poll(struct conn *conn, int64_t now_ns)
 	    pki_session_peer(conn->tls);
 
 	if (!grpc_session_is_established(conn->session) &&
-	    now_ns - conn->since_ns > LIMIT_FIRST_REQUEST_MS * NS_PER_MS)
+	    now_ns - conn->since_ns > LIMIT_FIRST_REQUEST_MS * NS_PER_MS) {
+		limit_reached(LIMIT_ID_FIRST_REQUEST_MS);
 		return false;
+	}
 	if (conn->out_at < conn->out.len &&
-	    now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS)
+	    now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS) {
+		limit_reached(LIMIT_ID_WRITE_MS);
 		return false;
+	}
 	if (peer != NULL && pki_session_check(conn->tls, NULL) != OK)
 		return false;
 	return grpc_session_poll(conn->session, now_ns);

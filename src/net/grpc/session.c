@@ -17,6 +17,7 @@
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "base/protobuf.h"
 
@@ -207,8 +208,10 @@ call_send(struct call *call, struct str message)
 		(char)(len >> 8), (char)len };
 
 	assert(!call->ended && len <= INT32_MAX);
-	if (session->unread + PREFIX + len > LIMIT_UNREAD_BYTES)
+	if (session->unread + PREFIX + len > LIMIT_UNREAD_BYTES) {
+		limit_reached(LIMIT_ID_UNREAD_BYTES);
 		return ERR_LIMIT;
+	}
 	if (session->unread == 0)
 		session->progress_ns = clock_mono_ns();
 	session->unread += PREFIX + len;
@@ -867,8 +870,10 @@ call_timeout_reason(const struct call *call, int64_t now_ns)
 	if (call->base.deadline_ns <= now_ns)
 		return "deadline exceeded";
 	if (call->since_ns != 0 &&
-	    now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS)
+	    now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS) {
+		limit_reached(LIMIT_ID_MESSAGE_MS);
 		return "timed out receiving the request";
+	}
 	return NULL;
 }
 

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "base/log.h"
 
@@ -72,6 +73,7 @@ quota_acquire(struct client_quota *quota, const struct http_principal *principal
 
 	if (quota->n >= quota->max ||
 	    (holder != NULL && holder->n_slots >= client_max)) {
+		limit_reached(LIMIT_ID_CLIENT_SHARE);
 		log_warn_ratelimited(&quota->warning,
 		    "quota exceeded: used=%u max=%u "
 		    "resource=%s client_used=%u client=%s",

@@ -22,6 +22,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/io/internal.h"
 
@@ -371,6 +372,8 @@ handshake_budget_allows(struct handshake_budget *budget, uint64_t now_ms)
 
 	if (now_ms - budget->since_ms >= HANDSHAKE_WINDOW_MS)
 		*budget = (struct handshake_budget){ .since_ms = now_ms };
+	if (budget->spent_ns >= share_ns)
+		limit_reached(LIMIT_ID_HANDSHAKE_SHARE);
 	return budget->spent_ns < share_ns;
 }
 

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/io/fd_budget.h"
 #include "net/io/framed_stream.h"
@@ -266,6 +267,9 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 		mark_closing(conn, NULL);
 	while (!conn->closing &&
 	    (victim = conn_limit_pick_victim(&endpoint->limit, &conn->slot)) != NULL) {
+		limit_reached(endpoint->limit.n_all > endpoint->limit.all_max ?
+		    LIMIT_ID_AGENT_CONNECTIONS : endpoint->limit.n_unauthenticated >
+		    LIMIT_PENDING_CONNECTIONS ? LIMIT_ID_PENDING_CONNECTIONS : LIMIT_ID_HOST_SHARE);
 		/* The new connection has no read to abort yet. Its first one fails. */
 		if (victim == &conn->slot)
 			mark_closing(conn, "too many connections");
@@ -328,8 +332,10 @@ sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 	    endpoint->handshakes_paid_ns <= clock_mono_ns());
 	conn->handshake_granted = false;
 	conn->handshake_started |= granted;
-	if (!granted)
+	if (!granted) {
+		limit_reached(LIMIT_ID_HANDSHAKE_SHARE);
 		pause_conn(conn, SP_PAUSE_HANDSHAKE);
+	}
 	pthread_mutex_unlock(&endpoint->mutex);
 	return granted;
 }
@@ -399,6 +405,8 @@ sp_conn_admit_message(struct sp_conn *conn)
 	if (conn->pipe_id == 0 || conn->closing) {
 		e = ERR_CLOSED;
 	} else if (!is_within_quota(conn)) {
+		limit_reached(conn->n_requests >= LIMIT_CONNECTION_REQUESTS ?
+		    LIMIT_ID_CONNECTION_REQUESTS : LIMIT_ID_CONNECTION_SHARE);
 		pause_conn(conn, SP_PAUSE_QUOTA);
 		e = ERR_BUSY;
 	}
@@ -415,6 +423,7 @@ evict_largest_partial(struct sp_endpoint *endpoint, struct sp_conn *largest)
 	TAILQ_FOREACH(conn, &endpoint->conns, link)
 		if (conn->slot.partial > largest->slot.partial)
 			largest = conn;
+	limit_reached(LIMIT_ID_PARTIAL_BYTES);
 	mark_closing(largest, "incomplete messages use too much memory");
 	endpoint->has_evictions = true;
 	wakeup_signal(&endpoint->wakeup);
@@ -465,6 +474,7 @@ reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
 	conn_limit_add(limit, &conn->agent_slot, str_from_c(key));
 	if (conn_limit_pick_victim(limit, &conn->agent_slot) == NULL)
 		return OK;
+	limit_reached(LIMIT_ID_CONNECTIONS_PER_AGENT);
 	return err_set(diag, ERR_LIMIT, "agent/%s/%s has more than %d connections "
 	    "to %s%s: give each agent its own certificate", conn->identity.region,
 	    conn->identity.name, LIMIT_CONNECTIONS_PER_AGENT,
@@ -484,6 +494,7 @@ reserve_region_slot(struct sp_conn *conn, struct diag *diag)
 	    endpoint->limit.all_max))
 		return OK;
 	conn_limit_remove(&endpoint->region_limit, &conn->region_slot);
+	limit_reached_in(LIMIT_ID_AGENT_CONNECTIONS, region);
 	return err_set(diag, ERR_LIMIT, "region %s has used its share of the agent port's %u "
 	    "connections: stop unused agents, or raise the controller's open-file limit",
 	    region.p, endpoint->limit.all_max);
@@ -638,13 +649,20 @@ has_passed(int64_t deadline_ns, int64_t now_ns)
 static const char *
 find_timeout(const struct sp_conn *conn, int64_t now_ns, int64_t wall_ns)
 {
-	if (has_passed(conn->idle_deadline_ns, now_ns))
+	if (has_passed(conn->idle_deadline_ns, now_ns)) {
+		limit_reached(conn->pipe_id == 0 ? LIMIT_ID_FIRST_REQUEST_MS :
+		    LIMIT_ID_AGENT_IDLE_MS);
 		return conn->pipe_id == 0 ? "timed out during the handshake" :
 		    "timed out waiting for a message";
-	if (has_passed(conn->message_deadline_ns, now_ns))
+	}
+	if (has_passed(conn->message_deadline_ns, now_ns)) {
+		limit_reached(LIMIT_ID_MESSAGE_MS);
 		return "timed out waiting for the rest of a message";
-	if (has_passed(conn->write_deadline_ns, now_ns))
+	}
+	if (has_passed(conn->write_deadline_ns, now_ns)) {
+		limit_reached(LIMIT_ID_WRITE_MS);
 		return "timed out because the peer does not read";
+	}
 	return conn->expires_wall_ns <= wall_ns ?
 	    "the peer's certificate has expired" : NULL;
 }

@@ -22,6 +22,7 @@
 #include <stdlib.h>
 
 #include "base/fair_share.h"
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
 #include "net/sp/task_barrier.h"
@@ -31,7 +32,6 @@ enum {
 	RECEIVERS = 16, /* contexts per REP socket that wait for a request */
 	BACKLOG = 4096, /* connections that wait in the kernel; nng sets 128 */
 	DESCRIPTOR_SEARCH_MAX = 1024, /* The port opens early, so its descriptor is low. */
-	WAITING_BYTES_MAX = 32 << 20, /* per region; the sender is disconnected above it */
 	WAITING_OVERHEAD = 512, /* bytes that each waiting request counts in addition */
 	URL_MAX = NET_ADDRESS_TEXT_MAX + NAME_ID_BYTES + 32,
 };
@@ -232,6 +232,7 @@ reserve_agent_slot(struct sp_request *request, const struct pki_identity *peer)
 	conn_limit_add(limit, &request->agent_slot, str_from_c(uri));
 	if (conn_limit_pick_victim(limit, &request->agent_slot) == NULL)
 		return true;
+	limit_reached(LIMIT_ID_AGENT_REQUESTS);
 	conn_limit_remove(limit, &request->agent_slot);
 	return false;
 }
@@ -312,7 +313,9 @@ admit_request(struct sp_request *request, const struct pki_identity *peer)
 	if ((region == NULL || STAILQ_EMPTY(&region->waiting)) &&
 	    acquire_slot(responder, region))
 		return REQUEST_HANDLING;
-	if (region->waiting_bytes + waiting_size(request) > WAITING_BYTES_MAX) {
+	limit_reached_in(LIMIT_ID_PORT_REQUESTS, str_from_c(region->name));
+	if (region->waiting_bytes + waiting_size(request) > LIMIT_WAITING_BYTES) {
+		limit_reached_in(LIMIT_ID_WAITING_BYTES, str_from_c(region->name));
 		conn_limit_remove(&responder->agent_limit, &request->agent_slot);
 		sp_endpoint_close_pipe(responder->server->endpoint, request->pipe_id,
 		    "the agent's region has too many waiting requests");
@@ -491,6 +494,7 @@ sp_publish(struct sp_server *server, struct str region, struct str bytes)
 	if (net_pool_submit_for(server->publisher, region, send_publication, mem_free,
 	    publication) == OK)
 		return OK;
+	limit_reached(LIMIT_ID_PUBLISH_QUEUE);
 	nng_msg_free(publication->msg);
 	mem_free(publication);
 	return ERR_BUSY;
@@ -516,9 +520,11 @@ authorize(void *owner, const struct pki_identity *peer,
 	if (peer != NULL && !str_eq_c(region, peer->region))
 		return err_set(diag, ERR_DENIED, "agent/%s/%s may not read the feed "
 		    "of region %s", peer->region, peer->name, upgrade->region);
-	if (!map_has(&server->feeds, region) && server->feeds.n >= LIMIT_FEEDS)
+	if (!map_has(&server->feeds, region) && server->feeds.n >= LIMIT_FEEDS) {
+		limit_reached(LIMIT_ID_FEEDS);
 		return err_set(diag, ERR_LIMIT, "%d feeds are open: create region %s "
 		    "before subscribing to it", LIMIT_FEEDS, upgrade->region);
+	}
 	return sp_server_open_feed(server, region, diag);
 }
 

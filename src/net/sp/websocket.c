@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/limit_events.h"
 #include "base/resource_limits.h"
 
 #define ACCEPT_GUID "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" /* RFC 6455, section 1.3 */
@@ -127,9 +128,11 @@ ws_upgrade_parse(struct str request, const char *address, struct ws_upgrade *ret
 		return err_set(diag, ERR_INVAL, "expected an HTTP GET request");
 	if (end < 0 && request.len < LIMIT_UPGRADE_BYTES)
 		return ERR_BUSY;
-	if (end < 0)
+	if (end < 0) {
+		limit_reached(LIMIT_ID_UPGRADE_BYTES);
 		return err_set(diag, ERR_INVAL, "the upgrade request exceeds %d "
 		    "bytes", LIMIT_UPGRADE_BYTES);
+	}
 	if ((size_t)end + 4 != request.len)
 		return err_set(diag, ERR_INVAL, "data follows the upgrade request");
 	line = next_line(&request);
@@ -234,9 +237,11 @@ count_control_frame(struct ws_scanner *scanner, uint64_t len, int64_t now_ns,
 		scanner->control_since_ns = now_ns;
 		scanner->n_control = 0;
 	}
-	if (++scanner->n_control > LIMIT_CONTROL_FRAMES)
+	if (++scanner->n_control > LIMIT_CONTROL_FRAMES) {
+		limit_reached(LIMIT_ID_CONTROL_FRAMES);
 		return err_set(diag, ERR_LIMIT, "more than %d control frames per "
 		    "second", LIMIT_CONTROL_FRAMES);
+	}
 	return OK;
 }
 
@@ -248,9 +253,11 @@ count_data_frame(struct ws_scanner *scanner, uint64_t len, struct diag *diag)
 		return err_set(diag, ERR_LIMIT, "a message exceeds %d bytes",
 		    SP_MESSAGE_MAX);
 	scanner->message_declared += (size_t)len;
-	if (++scanner->n_fragments > LIMIT_MESSAGE_FRAGMENTS)
+	if (++scanner->n_fragments > LIMIT_MESSAGE_FRAGMENTS) {
+		limit_reached(LIMIT_ID_MESSAGE_FRAGMENTS);
 		return err_set(diag, ERR_LIMIT, "a message has more than %d "
 		    "fragments", LIMIT_MESSAGE_FRAGMENTS);
+	}
 	return OK;
 }
 

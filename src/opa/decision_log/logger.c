@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "opa/decision_log/internal.h"
 
 enum {
@@ -48,6 +49,8 @@ decision_log_add(struct decision_logger *logger, struct str event)
 		buf_add_byte(&logger->waiting, '\n');
 	}
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
+	if (!fits)
+		limit_reached(LIMIT_ID_LOG_EVENTS);
 	if (!fits && event.len > DECISION_LOG_EVENT_MAX)
 		decision_log_count_lost(logger,
 		    "an event has %zu bytes, more than the "

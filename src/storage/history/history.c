@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "storage/history/internal.h"
 
 enum {
@@ -289,9 +290,12 @@ buffer_record(struct history *history, struct history_record record)
 void
 history_add(struct history *history, const struct history_record *record)
 {
-	if (is_duplicate(&history->last, record) ||
-	    record->key.len > HISTORY_KEY_MAX || record->body.len > HISTORY_BODY_MAX)
+	if (is_duplicate(&history->last, record))
 		return;
+	if (record->key.len > HISTORY_KEY_MAX || record->body.len > HISTORY_BODY_MAX) {
+		limit_reached(LIMIT_ID_HISTORY_RECORD);
+		return;
+	}
 	if (history->needs_gap) {
 		struct history_record gap = history->last; /* the last lost record */
 

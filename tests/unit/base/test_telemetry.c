@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/resource_limits.h"
 #include "net/http/http.h"
 
 static void
@@ -75,7 +76,7 @@ series_have_a_limit(void **state)
 	int i;
 
 	UNUSED(state);
-	for (i = 0; i < METRIC_SERIES_MAX + 10; i++) {
+	for (i = 0; i < LIMIT_METRIC_SERIES + 10; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}
@@ -118,7 +119,7 @@ too_many_series_are_dropped_and_counted(void **state)
 	char name[24];
 
 	UNUSED(state);
-	for (int i = 0; i < METRIC_SERIES_MAX + 5; i++) {
+	for (int i = 0; i < LIMIT_METRIC_SERIES + 5; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
 	}

@@ -1,5 +1,6 @@
 /* Tests the lessor: choice of holders, lease safety and ownership of agent IDs. */
 #include "base/region_key.h"
+#include "base/resource_limits.h"
 #include "unit/controller/json_helpers.h"
 
 #include "controller/agents/lessor.h"
@@ -820,7 +821,7 @@ number_of_agents_is_limited(void **state)
 	struct env *w = *state;
 	char name[16];
 
-	for (int i = 0; i < LESSOR_AGENTS_MAX; i++) {
+	for (int i = 0; i < LIMIT_LEASE_AGENTS; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
 		assert_non_null(lessor_agent(&w->lessor, str_from_c(name)));
 	}

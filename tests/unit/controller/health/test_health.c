@@ -1,5 +1,6 @@
 /* Tests the problems of objects and regions, their hysteresis and the stall watchdogs, on
  * an injected clock. */
+#include "base/limit_events.h"
 #include "unit/controller/fixture.h"
 
 #include "controller/notify/message.h"
@@ -38,7 +39,7 @@ set_metrics(const char *members)
 static int
 open_all(void **state)
 {
-	now_s = 1000;
+	now_s += 1000; /* The limits that an earlier test reached have expired. */
 	member_open_with_commands(state);
 	m.get_status = get_status;
 	queued_index = applied_index = 0;
@@ -373,6 +374,57 @@ reached_quota_is_listed_until_a_row_is_deleted(void **state)
 }
 
 static void
+limit_is_listed_while_it_is_sustained(void **state)
+{
+	UNUSED(state);
+	for (int round = 0; round < 3; round++) {
+		assert_string_equal(after(LIMIT_GAP_S + 1), "");
+		for (int i = 1; i < LIMIT_SUSTAINED_S; i++) {
+			limit_reached(LIMIT_ID_PUBLISH_QUEUE);
+			limit_reached(LIMIT_ID_HOST_SHARE);
+			assert_string_equal(after(1), "");
+		}
+	}
+	limit_reached(LIMIT_ID_HOST_SHARE);
+	assert_string_equal(after(1), "limit_enforced");
+	assert_true(report_has("\"healthy\"") && report_has("one source address"));
+	limit_reached(LIMIT_ID_PUBLISH_QUEUE);
+	assert_string_equal(after(1), "quota_reached limit_enforced");
+	assert_string_equal(after(2 * LIMIT_GAP_S), "");
+}
+
+static void
+limit_is_shown_only_to_its_scope(void **state)
+{
+	UNUSED(state);
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
+	limit_reached_in(LIMIT_ID_FORECASTS, STR("eu/shop"));
+	limit_reached_in(LIMIT_ID_CPU, STR("eu/mail"));
+	limit_reached_in(LIMIT_ID_QUERIES, STR("unknown"));
+	limit_reached(LIMIT_ID_METRICS);
+	assert_string_equal(after(1), "quota_reached quota_reached quota_reached");
+	m.rbac_enforced = true;
+	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	assert_true(report_has("forecast checkpoints"));
+	assert_false(report_has("CPU time") || report_has("disk space"));
+	assert_string_equal(after(600), "quota_reached");
+	assert_string_equal(after(61), "");
+}
+
+static void
+every_counted_limit_becomes_a_problem(void **state)
+{
+	UNUSED(state);
+	for (int i = 0; i < LIMIT_SUSTAINED_S; i++, now_s++)
+		for (enum limit_id id = 0; id < LIMIT_ID__COUNT; id++)
+			limit_reached(id);
+	IGNORE_RESULT(after(1));
+	for (enum limit_id id = 0; id < LIMIT_ID__COUNT; id++)
+		assert_true(report_has(arena_printf(m.f->arena, ":%s\"", limit_infos[id].name)));
+}
+
+static void
 truncated_report_has_every_type(void **state)
 {
 	UNUSED(state);
@@ -519,6 +571,9 @@ main(void)
 		TEST(reached_quota_is_listed_until_a_row_is_deleted),
 		TEST(member_that_lags_or_diverges_is_listed),
 		TEST(member_clock_is_listed_beyond_two_seconds),
+		TEST(limit_is_listed_while_it_is_sustained),
+		TEST(limit_is_shown_only_to_its_scope),
+		TEST(every_counted_limit_becomes_a_problem),
 		TEST(truncated_report_has_every_type),
 		TEST(ticks_stall_only_on_the_leader),
 		TEST(slow_applier_is_not_stalled),

@@ -1,4 +1,5 @@
 /* Tests the tracking of replica counts that actuators report. */
+#include "base/resource_limits.h"
 #include "unit/controller/json_helpers.h"
 #include "controller/windows/observed_replicas.h"
 
@@ -199,12 +200,12 @@ full_map_still_updates_known_targets(void **state)
 	struct env *w = *state;
 
 	report(w, 10, "\"replicas\":3");
-	for (int i = 0; i < OBSERVED_MAX + 5; i++) {
+	for (int i = 0; i < LIMIT_TRACKED_TARGETS + 5; i++) {
 		update(w, "n1", json(w->arena, "[{\"key\":\"k%d\"}]", i), T(10));
 		if (i % 1000 == 0)
 			arena_reset(w->arena);
 	}
-	assert_int_equal(w->map.n, OBSERVED_MAX);
+	assert_int_equal(w->map.n, LIMIT_TRACKED_TARGETS);
 	update(w, "n1", json(w->arena, "[{\"key\":\"one more\"},"
 	    "{\"key\":\"eu/shop/deployment/pay\",\"replicas\":4}]"), T(11));
 	assert_int_equal(observed_replicas_get(&w->map, PAY).replicas, 4);
