@@ -6,6 +6,7 @@ src_storage_libstorage_la_SOURCES = src/storage/state/audit/hash_chain.c \
 if DAEMONS
 src_storage_libstorage_la_SOURCES += \
 	src/storage/history/compress.c \
+	src/storage/history/compress.h \
 	src/storage/history/history.c \
 	src/storage/history/history.h \
 	src/storage/history/internal.h \

@@ -90,7 +90,7 @@ PUBLIC_HEADERS = {
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
                 "storage/state/args.h", "storage/state/spec.def", "storage/state/data_history.h",
                 "storage/state/region_quota.h", "storage/state/notify/receivers.h",
-                "storage/history/history.h"],
+                "storage/history/compress.h", "storage/history/history.h"],
 }
 
 # Third-party headers (or folders of headers), and the folders that wrap them.

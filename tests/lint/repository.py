@@ -3,7 +3,7 @@ import os
 import re
 import subprocess
 
-from sources import Skip, TOP, exists, lines, read, tracked_files
+from sources import Skip, TOP, code_lines, exists, files, lines, read, tracked_files
 
 GENERATED = re.compile(
     r"(^(configure|config\.h(\.in)?|Makefile|aclocal\.m4|libtool)"
@@ -13,6 +13,8 @@ GENERATED = re.compile(
 SOURCE_PATH = re.compile(r"(?:(?<![\w./-])|(?<=top/))"
                          r"(?:src|tests|contrib|deploy|policies)/[\w./-]*\w"
                          r"(?![\w./-]*[*$<{%\w])")
+
+COUNTED_REPORTS = ("AT_ONCE", "AGENT", "SUSTAINED", "NOTICE")
 
 FAILURE_MODES = "src/docs/guides/failure-modes.md"
 TEST_REFERENCE = re.compile(r"^(?:  )?<!-- test: (tests/\S+)::(\w+) -->$", re.M)
@@ -85,9 +87,24 @@ def each_failure_mode_names_existing_tests():
                 yield f"{FAILURE_MODES}: {path} has no test {name}"
 
 
+def each_limit_is_enforced_and_reported():
+    """A limit that the code does not count would be reached silently."""
+    words = {word for path in files("src") if not path.endswith(".def")
+             for _, line in code_lines(path) for word in re.findall(r"\bLIMIT_\w+", line)}
+    for path in ("src/base/resource_limits.def", "src/base/resource_quotas.def"):
+        for kind, name, report in re.findall(r'^(LIMIT|QUOTA)\((\w+), .*", ([A-Z_]+),',
+                                             read(path), re.M):
+            if kind == "LIMIT" and f"LIMIT_{name}" not in words:
+                yield f"{path}: nothing enforces LIMIT_{name}"
+            if (report in COUNTED_REPORTS) != (f"LIMIT_ID_{name}" in words):
+                yield f"{path}: call limit_reached(LIMIT_ID_{name}) if and only if its " \
+                      f"report is one of {', '.join(COUNTED_REPORTS)}"
+
+
 RULES = [
     no_generated_file_is_committed,
     make_dist_ships_every_committed_file,
     scripts_name_existing_paths,
     each_failure_mode_names_existing_tests,
+    each_limit_is_enforced_and_reported,
 ]

@@ -6,6 +6,10 @@
  *   DATA_DIR/slots/60-START   60-second blocks, kept for 7 days
  *   DATA_DIR/slots/open       10-second blocks that are still open
  *
+ * A minute record that zstd makes smaller is stored as "RGSZ", the big-endian length of the
+ * rest, its first BLOCK_PEEK_SIZE bytes, and a frame with the others. The 10-second blocks are
+ * not worth the CPU time, because they are deleted first.
+ *
  * The files are never synced, because losing them only makes the windows cold.
  * A torn record ends its file. `open` is rewritten as often as its size allows,
  * so a killed process loses only a second or two. One job at a time writes all
@@ -19,6 +23,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/big_endian.h"
+#include "base/limit_events.h"
+#include "storage/history/compress.h"
+
 enum {
 	CLOSE_S = 3, /* delay after its end until a block is written */
 	MINUTE_CLOSE_S = WINDOW_LATE_MAX_S + CLOSE_S,
@@ -27,7 +35,10 @@ enum {
 	OPEN_MAX_S = 10,
 	LOAD_SPAN_S = WINDOW_MAX_S + WINDOW_LATE_MAX_S + WINDOW_INTERVAL_S,
 	FILES_MAX = 4096,
+	COMPRESSED_HEADER_SIZE = 8,
 };
+
+static const char compressed_magic[4] = { 'R', 'G', 'S', 'Z' };
 
 static const struct {
 	unsigned width_s;
@@ -104,7 +115,32 @@ keep_s(const struct block_file *file)
 	return 0;
 }
 
-/* Deletes expired files, then the oldest ones until `more` bytes fit. */
+/* The order in which files are deleted. Minute blocks repeat the 10-second blocks in a sixth of
+ * the space, but only the latter can warm the windows after a restart. */
+enum file_rank { RANK_EXPIRED, RANK_OLD_TENS, RANK_MINUTES, RANK_RECENT_TENS, RANK__COUNT };
+
+static enum file_rank
+rank_file(const struct block_store *blocks, const struct block_file *file)
+{
+	if (file->start_s <= blocks->now_s - keep_s(file))
+		return RANK_EXPIRED;
+	if (file->width_s == BLOCK_MINUTE_S)
+		return RANK_MINUTES;
+	return file->start_s + kinds[TENS].file_s > blocks->now_s - LOAD_SPAN_S ?
+	    RANK_RECENT_TENS : RANK_OLD_TENS;
+}
+
+/* Notes that data which should be kept until `until_s` is lost. */
+static void
+note_loss(struct block_store *blocks, enum file_rank rank, int64_t until_s)
+{
+	int64_t *lost_until_s = &blocks->lost_until_s[rank == RANK_OLD_TENS ? TENS : MINUTES];
+
+	if (rank != RANK_EXPIRED)
+		*lost_until_s = MAX(*lost_until_s, until_s);
+}
+
+/* Deletes expired files, then others by rank and age until `more` bytes fit. */
 static void
 apply_retention(struct block_store *blocks, uint64_t more)
 {
@@ -114,15 +150,18 @@ apply_retention(struct block_store *blocks, uint64_t more)
 
 	for (i = 0; i < n; i++)
 		bytes += files[i].bytes;
-	for (i = 0; i < n; i++) {
-		char path[BLOCK_PATH_MAX];
+	for (enum file_rank rank = RANK_EXPIRED; rank < RANK__COUNT; rank++) {
+		for (i = 0; i < n; i++) {
+			char path[BLOCK_PATH_MAX];
 
-		if (files[i].start_s > blocks->now_s - keep_s(&files[i]) &&
-		    bytes + more <= blocks->max_bytes)
-			continue;
-		block_file_path(blocks, files[i].width_s, files[i].start_s, path);
-		if (unlink(path) == 0)
-			bytes -= files[i].bytes;
+			if (rank_file(blocks, &files[i]) != rank ||
+			    (rank != RANK_EXPIRED && bytes + more <= blocks->max_bytes))
+				continue;
+			block_file_path(blocks, files[i].width_s, files[i].start_s, path);
+			if (unlink(path) == 0)
+				bytes -= files[i].bytes;
+			note_loss(blocks, rank, files[i].start_s + keep_s(&files[i]));
+		}
 	}
 	blocks->bytes = bytes;
 	mem_free(files);
@@ -184,6 +223,32 @@ write_file(struct block_store *blocks, size_t kind, const char *path, struct str
 }
 
 static void
+compress_records(struct str records, struct buf *out)
+{
+	struct buf frame = { 0 };
+	struct block_span span;
+	size_t size;
+
+	for (; records.len != 0; records = str_from(records.p + size, records.len - size)) {
+		size_t head;
+
+		MUST(metric_block_peek(records, &size, &span, NULL) == OK);
+		head = MIN(size, (size_t)BLOCK_PEEK_SIZE);
+		buf_clear(&frame);
+		buf_add(&frame, records.p, head);
+		history_compress(str_from(records.p + head, size - head), &frame);
+		if (COMPRESSED_HEADER_SIZE + frame.len >= size) {
+			buf_add(out, records.p, size);
+			continue;
+		}
+		buf_add(out, compressed_magic, sizeof(compressed_magic));
+		buf_add_u32(out, (uint32_t)frame.len);
+		buf_add_str(out, buf_str(&frame));
+	}
+	buf_fini(&frame);
+}
+
+static void
 append(struct block_store *blocks, size_t kind, struct str bytes)
 {
 	char path[BLOCK_PATH_MAX];
@@ -192,8 +257,10 @@ append(struct block_store *blocks, size_t kind, struct str bytes)
 		return;
 	if (blocks->bytes + bytes.len > blocks->max_bytes)
 		apply_retention(blocks, bytes.len);
-	if (blocks->bytes + bytes.len > blocks->max_bytes)
-		return; /* this block alone exceeds the quota */
+	if (blocks->bytes + bytes.len > blocks->max_bytes) { /* This block alone is too large. */
+		note_loss(blocks, RANK_RECENT_TENS, blocks->now_s + kinds[kind].keep_s);
+		return;
+	}
 	block_file_path(blocks, kinds[kind].width_s,
 	    blocks->now_s - blocks->now_s % kinds[kind].file_s, path);
 	if (write_file(blocks, kind, path, bytes))
@@ -276,7 +343,7 @@ static void
 write_job(void *data)
 {
 	struct block_store *blocks = data;
-	struct buf tens = { 0 }, minutes = { 0 }, open = { 0 };
+	struct buf tens = { 0 }, minutes = { 0 }, compressed = { 0 }, open = { 0 };
 	bool due = blocks->now_s >= blocks->open_due_s;
 
 	write_ten_second_blocks(blocks, &tens);
@@ -284,7 +351,8 @@ write_job(void *data)
 	if (due)
 		write_open(blocks, &open);
 	append(blocks, TENS, buf_str(&tens));
-	append(blocks, MINUTES, buf_str(&minutes));
+	compress_records(buf_str(&minutes), &compressed);
+	append(blocks, MINUTES, buf_str(&compressed));
 	if (due)
 		replace_open(blocks, &open);
 	if (blocks->now_s >= blocks->retention_due_s) {
@@ -293,6 +361,7 @@ write_job(void *data)
 	}
 	buf_fini(&tens);
 	buf_fini(&minutes);
+	buf_fini(&compressed);
 	buf_fini(&open);
 }
 
@@ -304,6 +373,10 @@ on_written(void *data)
 	blocks->busy = false;
 	metric_set(blocks->rt->metrics, METRIC_METRICS_STORAGE_BYTES, NULL, NULL,
 	    (double)blocks->bytes);
+	if (blocks->now_s < blocks->lost_until_s[MINUTES])
+		limit_reached(LIMIT_ID_METRICS);
+	else if (blocks->now_s < blocks->lost_until_s[TENS])
+		limit_reached(LIMIT_ID_FINE_METRICS);
 }
 
 /* Resets the write positions to `now_s`. */
@@ -345,8 +418,8 @@ block_store_flush(struct block_store *blocks)
 
 /* Loading */
 
-enum err
-block_file_read(int fd, uint64_t offset, size_t n, struct buf *buf)
+static enum err
+read_exactly(int fd, uint64_t offset, size_t n, struct buf *buf)
 {
 	size_t begin = buf->len;
 
@@ -362,16 +435,59 @@ block_file_read(int fd, uint64_t offset, size_t n, struct buf *buf)
 	return buf->len - begin == n ? OK : ERR_IO;
 }
 
-bool
+static bool
+is_compressed(struct str stored)
+{
+	return stored.len >= COMPRESSED_HEADER_SIZE + BLOCK_PEEK_SIZE &&
+	    memcmp(stored.p, compressed_magic, sizeof(compressed_magic)) == 0;
+}
+
+/* Reads the header of the record at `offset`, and its size in the file. Returns false if there
+ * is no valid one. */
+static bool
 block_file_peek(int fd, uint64_t offset, size_t *ret_size, struct block_span *ret)
 {
-	char head[BLOCK_PEEK_SIZE];
-	struct diag diag = { 0 };
+	char head[COMPRESSED_HEADER_SIZE + BLOCK_PEEK_SIZE];
 	ssize_t got = pread(fd, head, sizeof(head), (off_t)offset);
+	size_t size, stored;
 
-	return got >= BLOCK_HEADER_SIZE &&
-	    metric_block_peek(str_from(head, (size_t)got), ret_size, ret,
-		&diag) == OK;
+	if (got < BLOCK_HEADER_SIZE)
+		return false;
+	if (!is_compressed(str_from(head, (size_t)got)))
+		return metric_block_peek(str_from(head, (size_t)got), ret_size, ret, NULL) == OK;
+	stored = bytes_get_u32((const unsigned char *)head + sizeof(compressed_magic));
+	if (metric_block_peek(str_from(head + COMPRESSED_HEADER_SIZE, BLOCK_PEEK_SIZE), &size,
+	    ret, NULL) != OK || stored < BLOCK_PEEK_SIZE || stored >= size)
+		return false;
+	*ret_size = COMPRESSED_HEADER_SIZE + stored;
+	return true;
+}
+
+/* Appends the record that block_file_peek() has found. Returns ERR_IO if it is torn, or
+ * ERR_CORRUPT, and then appends nothing. */
+static enum err
+block_file_read(int fd, uint64_t offset, size_t stored_size, struct buf *out)
+{
+	const size_t frame_at = COMPRESSED_HEADER_SIZE + BLOCK_PEEK_SIZE;
+	struct buf stored = { 0 };
+	struct block_span span;
+	size_t begin = out->len, size = 0;
+	enum err e = read_exactly(fd, offset, stored_size, &stored);
+
+	if (e == OK && is_compressed(buf_str(&stored))) {
+		struct str head = str_from(stored.data + COMPRESSED_HEADER_SIZE, BLOCK_PEEK_SIZE);
+
+		buf_add_str(out, head);
+		e = metric_block_peek(head, &size, &span, NULL) != OK || size < head.len ?
+		    ERR_CORRUPT : history_decompress(str_from(stored.data + frame_at,
+			stored.len - frame_at), size - head.len, out, NULL);
+	} else if (e == OK) {
+		buf_add_str(out, buf_str(&stored));
+	}
+	if (e != OK)
+		out->len = begin;
+	buf_fini(&stored);
+	return e;
 }
 
 /* Loads the records that start at `since_s` or later. Returns the length of the
@@ -500,13 +616,9 @@ read_records(const char *path, int64_t since_s, uint64_t *offset,
 
 	while (fd >= 0 && records->len < READ_BYTES &&
 	    block_file_peek(fd, *offset, &size, &span)) {
-		size_t begin = records->len;
-
 		if (span.start_s >= since_s &&
-		    block_file_read(fd, *offset, size, records) != OK) {
-			records->len = begin;
+		    block_file_read(fd, *offset, size, records) == ERR_IO)
 			break;
-		}
 		*offset += size;
 	}
 	if (fd >= 0)

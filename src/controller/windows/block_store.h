@@ -18,6 +18,7 @@ struct block_store {
 	/* The write job owns the following fields while it runs. */
 	uint64_t bytes; /* total size of the files */
 	bool failing[3]; /* by file kind: a write failure has been logged */
+	int64_t lost_until_s[2]; /* by file kind: when the data that did not fit would expire */
 	int64_t now_s;
 	int64_t next_ten_s, next_minute_s; /* starts of the first blocks that are still open */
 	int64_t open_due_s, retention_due_s;
@@ -64,12 +65,6 @@ void block_file_path(const struct block_store *blocks, unsigned width_s,
  * `*ret` with mem_free(). */
 size_t block_store_list_files(const struct block_store *blocks,
     struct block_file **ret);
-/* Appends `n` bytes from `offset` to `buf`. Returns ERR_IO on a short read. */
-MUST_CHECK enum err block_file_read(int fd, uint64_t offset, size_t n,
-    struct buf *buf);
-/* Reads the record header at `offset`. Returns false if there is no valid one. */
-bool block_file_peek(int fd, uint64_t offset, size_t *ret_size,
-    struct block_span *ret);
 
 /* Appends about 1 MiB of whole records of this width that start at `since_s` or
  * later. Pass `position` 0 first, then the previous result, until the result is

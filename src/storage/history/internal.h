@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 
+#include "storage/history/compress.h"
 #include "storage/history/history.h"
 
 enum {
@@ -57,21 +58,6 @@ void batch_put(struct str records, struct str previous, struct buf *out);
 /* Appends the records of the next batch to `out`, which holds those of the earlier
  * ones, and advances `bytes`. Returns false if it is incomplete or corrupt. */
 bool history_batch_decode(struct str *bytes, struct buf *out);
-
-/* Compression (compress.c) */
-
-/* Appends `bytes` as one zstd frame. */
-void history_compress(struct str bytes, struct buf *out);
-/* Decompresses a frame, appending exactly `size` bytes. Returns ERR_CORRUPT on
- * failure. */
-MUST_CHECK enum err history_decompress(struct str compressed, size_t size,
-    struct buf *out, struct diag *diag);
-
-/* Appends `bytes` as a zstd frame that may refer to `previous`. */
-void history_compress_batch(struct str bytes, struct str previous, struct buf *out);
-/* Appends the content of such a frame to `out`, which must end with `previous`.
- * Returns false if it is corrupt or too large for a segment. */
-bool history_decompress_batch(struct str compressed, struct buf *out);
 
 /* Segments (segment.c) */
 

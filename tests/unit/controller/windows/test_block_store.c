@@ -2,6 +2,7 @@
 #include "unit/controller/json_helpers.h"
 
 #include <dirent.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -56,6 +57,7 @@ struct env {
 	struct block_store *blocks;
 	struct window_counters counts;
 	uint64_t seq;
+	int n_others; /* keys that are reported besides WEB */
 };
 
 /* Opens the block store separately from the windows, so that tests can reach
@@ -123,6 +125,14 @@ run_for(struct env *w, int seconds)
 		assert_int_equal(window_store_add(windows_store(w->windows),
 				     &report, wall_s),
 		    WINDOW_ACCEPTED);
+		for (int k = 0; k < w->n_others; k++) {
+			char key[64];
+
+			bucket.key = str_from(key, (size_t)snprintf(key, sizeof(key), WEB "%d", k));
+			report.seq = ++w->seq;
+			assert_int_equal(window_store_add(windows_store(w->windows), &report,
+			    wall_s), WINDOW_ACCEPTED);
+		}
 		block_store_poll(w->blocks, wall_s);
 		job.run(job.data);
 		job.done(job.data);
@@ -233,6 +243,60 @@ quota_deletes_the_oldest_files(void **state)
 	assert_int_equal(last_minute_requests(w), 180);
 }
 
+static void
+minute_blocks_outlive_ten_second_blocks(void **state)
+{
+	struct env *w = *state;
+
+	run_for(w, 2 * 3600);
+	assert_int_equal(w->blocks->lost_until_s[0] + w->blocks->lost_until_s[1], 0);
+	w->blocks->max_bytes = w->blocks->bytes;
+	run_for(w, 1800);
+	assert_in_range(block_store_missing_s(w->blocks, BLOCK_MINUTE_S, START_S, wall_s), 0, 150);
+	assert_in_range(block_store_missing_s(w->blocks, WINDOW_INTERVAL_S, START_S, wall_s),
+	    1800, 3600);
+	assert_true(w->blocks->lost_until_s[0] > wall_s);
+	assert_int_equal(w->blocks->lost_until_s[1], 0);
+	w->blocks->max_bytes /= 4;
+	run_for(w, 20);
+	assert_true(w->blocks->lost_until_s[1] > wall_s);
+}
+
+static void
+count_requests(void *data, const struct block_span *span, struct str key,
+    const struct metric_sums *sums, const struct hist_cells *latency)
+{
+	UNUSED(span);
+	UNUSED(key);
+	UNUSED(latency);
+	*(uint64_t *)data += sums->requests;
+}
+
+static void
+minute_blocks_are_compressed(void **state)
+{
+	struct env *w = *state;
+	struct buf records = { 0 };
+	char path[BLOCK_PATH_MAX];
+	uint64_t n = 0;
+	size_t size;
+
+	w->n_others = 199;
+	run_for(w, 190);
+	block_file_path(w->blocks, BLOCK_MINUTE_S, START_S - START_S % (6 * 3600), path);
+	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
+	assert_in_range(size_of(path), 1, records.len / 2);
+	size = records.len / 2;
+	/* A torn record is left out. */
+	assert_int_equal(truncate(path, size_of(path) - 5), 0);
+	buf_clear(&records);
+	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
+	assert_int_equal(records.len, size);
+	assert_int_equal(metric_block_visit(buf_str(&records), count_requests, &n, NULL), OK);
+	assert_int_equal(n, 200 * 180);
+	buf_fini(&records);
+}
+
 /* Reads return whole records, in order and once each. */
 static void
 blocks_are_read_by_width(void **state)
@@ -292,6 +356,8 @@ main(void)
 		CASE(torn_record_is_truncated),
 		CASE(blocks_are_read_by_width),
 		CASE(quota_deletes_the_oldest_files),
+		CASE(minute_blocks_outlive_ten_second_blocks),
+		CASE(minute_blocks_are_compressed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
