@@ -46,7 +46,7 @@ struct shm_publisher {
 	struct net_timer *timer;
 	/* Per slot, one more than the stamp whose initial permits were distributed. */
 	unsigned offered[CIRCUIT_SLOTS_MAX];
-	bool full_logged, damage_logged;
+	bool damage_logged;
 };
 
 /* -- Permits ---------------------------------------------------------------- */
@@ -268,10 +268,10 @@ shm_publisher_refresh(struct breakers *breakers)
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
 		full |= !publish_circuit(breakers, key, row, now_ns);
 	circuit_table_end(shm->table);
-	if (full && !shm->full_logged)
-		log_warn("some circuits do not fit the shared-memory table: max=%d",
-		    CIRCUIT_SLOTS_MAX);
-	shm->full_logged = full;
+	if (full)
+		input_status_add_refusal(agent_state_inputs(breakers->state), STR(""),
+		    "the circuit table in shm-dir is full or a key exceeds 255 bytes, so "
+		    "libregent allows all calls of some circuits");
 }
 
 /* -- Outcome rings ---------------------------------------------------------- */

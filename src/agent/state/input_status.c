@@ -111,10 +111,9 @@ input_status_add_unknown(struct input_status *inputs, enum row_object kind, stru
 		touch(&inputs->unknown, name)->kind = kind;
 }
 
-static void
-on_refusal(void *arg, struct str namespace, const char *text)
+void
+input_status_add_refusal(struct input_status *inputs, struct str namespace, const char *text)
 {
-	struct input_status *inputs = arg;
 	struct input *input;
 
 	if (inputs->limited.n == LIMITED_MAX && !map_has(&inputs->limited, str_from_c(text))) {
@@ -127,6 +126,12 @@ on_refusal(void *arg, struct str namespace, const char *text)
 		input->namespace = mem_memdup0(namespace.p, namespace.len);
 		log_warn("applications exceed a limit: cause=%s", text);
 	}
+}
+
+static void
+on_refusal(void *inputs, struct str namespace, const char *text)
+{
+	input_status_add_refusal(inputs, namespace, text);
 }
 
 struct share_observer

@@ -22,6 +22,7 @@ enum {
 /* The agent's private copy of a slot. */
 struct entry {
 	char *name; /* NULL = free */
+	unsigned slot;
 	struct circuit_slot_status status;
 	struct circuit_entry published;
 	char settings[CIRCUIT_SETTINGS_SIZE];
@@ -37,8 +38,10 @@ struct circuit_table {
 	char dir[CIRCUIT_PATH_MAX], socket[CIRCUIT_SOCKET_SIZE];
 	int lock;
 	unsigned lanes;
-	struct entry entries[CIRCUIT_SLOTS];
+	struct entry *entries[CIRCUIT_SLOTS]; /* allocated below `n_slots` */
 	unsigned n_slots; /* high-water mark */
+	unsigned first_free; /* no slot below it is free */
+	struct circuit_slot_status initial; /* of a slot before its first use */
 	struct map by_name;
 };
 
@@ -49,7 +52,7 @@ static_assert((int)CIRCUIT_SLOTS_MAX == (int)CIRCUIT_SLOTS, "slots");
 static void
 store_word(struct circuit_table *table, const struct entry *entry)
 {
-	atomic_store_explicit(&table->map->slots[entry - table->entries].word,
+	atomic_store_explicit(&table->map->slots[entry->slot].word,
 	    slot_status_pack(&entry->status), memory_order_release);
 }
 
@@ -57,7 +60,7 @@ store_word(struct circuit_table *table, const struct entry *entry)
 static void
 slot_assign(struct circuit_table *table, struct entry *entry, struct str name)
 {
-	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
+	struct circuit_slot *slot = &table->map->slots[entry->slot];
 	char bytes[CIRCUIT_NAME_SIZE] = { 0 };
 
 	memcpy(bytes, name.p, name.len);
@@ -81,6 +84,7 @@ slot_release(struct circuit_table *table, struct entry *entry)
 	IGNORE_RESULT(map_delete(&table->by_name, str_from_c(entry->name)));
 	mem_free(entry->name);
 	entry->name = NULL;
+	table->first_free = MIN(table->first_free, entry->slot);
 	entry->status.used = false;
 	entry->status.version++;
 	store_word(table, entry);
@@ -90,7 +94,7 @@ static void
 slot_publish(struct circuit_table *table, struct entry *entry,
     const struct circuit_entry *e)
 {
-	struct circuit_slot *slot = &table->map->slots[entry - table->entries];
+	struct circuit_slot *slot = &table->map->slots[entry->slot];
 	const uint64_t numbers[CIRCUIT__NUMBERS] = {
 		[CIRCUIT_GENERATION] = e->generation,
 		[CIRCUIT_PERMITS] = e->permits,
@@ -162,23 +166,31 @@ table_bytes(unsigned n_slots)
 	    n_slots * sizeof(struct circuit_slot);
 }
 
+static struct entry *
+append_entry(struct circuit_table *table)
+{
+	struct entry *entry = mem_zalloc(sizeof(*entry));
+
+	entry->slot = table->n_slots++;
+	entry->status = table->initial;
+	return table->entries[entry->slot] = entry;
+}
+
 /* Returns a free slot, preferring previously used ones to keep the table short.
  * Returns NULL if the table or the file system is full. */
 static struct entry *
 find_free_entry(struct circuit_table *table)
 {
-	unsigned i;
-
-	if (table->by_name.n == CIRCUIT_SLOTS)
+	for (; table->first_free < table->n_slots; table->first_free++)
+		if (table->entries[table->first_free]->name == NULL)
+			return table->entries[table->first_free];
+	if (table->n_slots == CIRCUIT_SLOTS)
 		return NULL;
-	for (i = 0; i < table->n_slots; i++)
-		if (table->entries[i].name == NULL)
-			return &table->entries[i];
 	if (table->n_slots % RESERVE_SLOTS == 0 &&
 	    circuit_file_reserve(&table->file, table_bytes(table->n_slots +
 	    RESERVE_SLOTS), NULL) != OK)
 		return NULL;
-	return &table->entries[table->n_slots++];
+	return append_entry(table);
 }
 
 void
@@ -187,7 +199,7 @@ circuit_table_begin(struct circuit_table *table)
 	unsigned i;
 
 	for (i = 0; i < table->n_slots; i++)
-		table->entries[i].seen = false;
+		table->entries[i]->seen = false;
 }
 
 bool
@@ -224,7 +236,7 @@ circuit_table_end(struct circuit_table *table)
 	unsigned i;
 
 	for (i = 0; i < table->n_slots; i++) {
-		struct entry *entry = &table->entries[i];
+		struct entry *entry = table->entries[i];
 
 		if (entry->name != NULL && !entry->seen)
 			slot_release(table, entry);
@@ -232,11 +244,10 @@ circuit_table_end(struct circuit_table *table)
 }
 
 static void
-get_slot_info(const struct circuit_table *table, const struct entry *entry,
-    struct circuit_slot_info *ret)
+get_slot_info(const struct entry *entry, struct circuit_slot_info *ret)
 {
 	*ret = (struct circuit_slot_info){ .name = str_from_c(entry->name),
-		.slot = (unsigned)(entry - table->entries),
+		.slot = entry->slot,
 		.stamp = entry->status.stamp & (CIRCUIT_STAMPS - 1),
 		.generation = entry->published.generation };
 }
@@ -245,9 +256,9 @@ bool
 circuit_table_at(const struct circuit_table *table, unsigned slot,
     struct circuit_slot_info *ret)
 {
-	if (slot >= table->n_slots || !table->entries[slot].status.used)
+	if (slot >= table->n_slots || !table->entries[slot]->status.used)
 		return false;
-	get_slot_info(table, &table->entries[slot], ret);
+	get_slot_info(table->entries[slot], ret);
 	return true;
 }
 
@@ -255,9 +266,9 @@ bool
 circuit_table_generation_at(const struct circuit_table *table, unsigned slot,
     unsigned stamp, uint64_t *ret_generation)
 {
-	const struct entry *entry = &table->entries[slot];
+	const struct entry *entry = slot < table->n_slots ? table->entries[slot] : NULL;
 
-	if (slot >= table->n_slots || ((entry->status.stamp - stamp) &
+	if (entry == NULL || ((entry->status.stamp - stamp) &
 	    (CIRCUIT_STAMPS - 1)) >= entry->n_generations)
 		return false;
 	*ret_generation = entry->generations[stamp % GENERATIONS_KEPT];
@@ -272,7 +283,7 @@ circuit_table_find(const struct circuit_table *table, struct str name,
 
 	if (entry == NULL || !entry->status.used)
 		return false;
-	get_slot_info(table, entry, ret);
+	get_slot_info(entry, ret);
 	return true;
 }
 
@@ -300,9 +311,8 @@ adopt(struct circuit_table *table)
 	uint64_t n = atomic_load(&table->map->head.n_slots);
 	unsigned i;
 
-	table->n_slots = (unsigned)MIN(n, (uint64_t)CIRCUIT_SLOTS);
-	for (i = 0; i < table->n_slots; i++) {
-		struct entry *entry = &table->entries[i];
+	for (i = 0; i < MIN(n, (uint64_t)CIRCUIT_SLOTS); i++) {
+		struct entry *entry = append_entry(table);
 		struct circuit_slot *slot = &table->map->slots[i];
 		char name[CIRCUIT_NAME_SIZE];
 
@@ -336,7 +346,6 @@ header_init(struct circuit_table *table)
 	const char *socket = table->socket;
 	struct circuit_table_header *head = &table->map->head;
 	uint64_t first = rng_os_u64();
-	unsigned i;
 
 	/* An application that reads the path concurrently fails one request at
 	 * worst. */
@@ -348,10 +357,8 @@ header_init(struct circuit_table *table)
 		return;
 	/* Start from random values, because applications may have cached slots
 	 * of a previous file. */
-	for (i = 0; i < CIRCUIT_SLOTS; i++) {
-		table->entries[i].status.incarnation = (unsigned)(first & 0xffff);
-		table->entries[i].status.stamp = (unsigned)(first >> 16) & 0xffff;
-	}
+	table->initial.incarnation = (unsigned)(first & 0xffff);
+	table->initial.stamp = (unsigned)(first >> 16) & 0xffff;
 	head->version = REGENT_FORMAT_CIRCUIT;
 	head->magic = CIRCUIT_TABLE_MAGIC;
 }
@@ -410,8 +417,11 @@ entries_free(struct circuit_table *table)
 {
 	unsigned i;
 
-	for (i = 0; i < table->n_slots; i++)
-		mem_free(table->entries[i].name);
+	for (i = 0; i < table->n_slots; i++) {
+		mem_free(table->entries[i]->name);
+		mem_free(table->entries[i]);
+	}
+	table->n_slots = table->first_free = 0;
 	map_fini(&table->by_name);
 }
 
@@ -433,8 +443,6 @@ table_remap(struct circuit_table *table, struct diag *diag)
 		sigbus_guard_close(table->guard);
 	circuit_file_close(&table->file);
 	entries_free(table);
-	memset(table->entries, 0, sizeof(table->entries));
-	table->n_slots = 0;
 	table->file = file;
 	table->map = file.map;
 	table->guard = guard;

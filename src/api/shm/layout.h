@@ -52,7 +52,9 @@
 #include <stdint.h>
 
 enum {
-	CIRCUIT_SLOTS = 4096,
+	CIRCUIT_SLOT_BITS = 15,
+	/* The table's file is sparse, so unused slots take no memory. */
+	CIRCUIT_SLOTS = 1 << CIRCUIT_SLOT_BITS,
 	CIRCUIT_NAME_SIZE = 256, /* bytes of a name, NUL included */
 	CIRCUIT_SETTINGS_SIZE = 960, /* bytes of settings, NUL included */
 	CIRCUIT_SOCKET_SIZE = 128, /* bytes of the socket's path, NUL included */
@@ -60,12 +62,12 @@ enum {
 	RING_WORDS = 4096, /* shared words per lane */
 	RING_PROBES_MAX = 16, /* maximum probe length of a report */
 	RING_PRIVATE_WORDS = 256, /* thread-private words per lane */
-	RING_COUNT_BITS = 19,
+	RING_COUNT_BITS = 18,
 	RING_COUNT_MAX = (1 << RING_COUNT_BITS) - 1,
-	RING_LATENCIES = 1024, /* the buckets of metrics/window/hist.h */
+	RING_LATENCIES = 1023, /* the buckets of metrics/window/hist.h, but the last */
 	CIRCUIT_LEASE_MS = 3000, /* heartbeat timeout of the agent */
 	CIRCUIT_PATH_MAX = 512,
-	CIRCUIT_STAMPS = 256, /* stamps wrap around at this value */
+	CIRCUIT_STAMPS = 128, /* stamps wrap around at this value */
 	CIRCUIT_TICKS = 512, /* ticks wrap around at this value */
 	CIRCUIT_TICK_SHIFT = 28, /* a tick is 2^28 ns, or 268 ms */
 };
@@ -207,9 +209,9 @@ enum ring_kind {
 
 /* A ticket holds the slot, stamp and probe flag. It also forms the low bits of
  * a report key. */
-#define TICKET_PROBE (UINT32_C(1) << 20)
-#define TICKET_VALID (UINT32_C(1) << 21)
-#define TICKET_BITS 21
+#define TICKET_BITS 23
+#define TICKET_PROBE (UINT32_C(1) << (TICKET_BITS - 1))
+#define TICKET_VALID (UINT32_C(1) << TICKET_BITS)
 #define TICK_BITS 9
 #define KIND_BITS 4
 
@@ -218,7 +220,7 @@ static inline uint32_t
 ticket_pack(unsigned slot, unsigned stamp, bool probe)
 {
 	return (uint32_t)(slot & (CIRCUIT_SLOTS - 1)) |
-	    (uint32_t)(stamp & (CIRCUIT_STAMPS - 1)) << 12 |
+	    (uint32_t)(stamp & (CIRCUIT_STAMPS - 1)) << CIRCUIT_SLOT_BITS |
 	    (probe ? TICKET_PROBE : 0) | TICKET_VALID;
 }
 

@@ -44,7 +44,7 @@ record_read(uint64_t word, struct circuit_record *ret)
 
 	*ret = (struct circuit_record){
 		.slot = (unsigned)key & (CIRCUIT_SLOTS - 1),
-		.stamp = (unsigned)(key >> 12) & (CIRCUIT_STAMPS - 1),
+		.stamp = (unsigned)(key >> CIRCUIT_SLOT_BITS) & (CIRCUIT_STAMPS - 1),
 		.tick = (unsigned)(key >> TICKET_BITS) & (CIRCUIT_TICKS - 1),
 		.probe = (key & TICKET_PROBE) != 0,
 		.failed = result == RING_FAILED || result == RING_FAILED_SLOW,

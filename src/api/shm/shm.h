@@ -107,7 +107,7 @@ bool circuit_table_find(const struct circuit_table *table, struct str name,
 
 struct circuit_ring;
 
-enum { CIRCUIT_SLOTS_MAX = 4096 };
+enum { CIRCUIT_SLOTS_MAX = 32768 }; /* More than a cluster's circuits and their instances. */
 
 /* Reason in an agent's response that admits a probe. */
 #define CIRCUIT_PROBE_REASON "a probe"

@@ -207,6 +207,29 @@ agent_without_state_keeps_old_table(void **state)
 	end(&app);
 }
 
+static bool
+reports_a_limit(struct fixture *fixture)
+{
+	return wire_get(input_status_describe(agent_state_inputs(fixture->state),
+	    value_object_from(NULL, 0), fixture->arena), "limited").len != 0;
+}
+
+static void
+circuit_without_a_slot_is_reported(void **state)
+{
+	struct application app;
+
+	UNUSED(state);
+	begin(&app);
+	assert_false(reports_a_limit(&app.fixture));
+	fixture_set_state(&app.fixture, 3, arena_printf(app.fixture.arena,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "%0*d\",\"value\":{\"mode\":\"auto\","
+	    "\"state\":\"closed\",\"generation\":3}}]", CIRCUIT_NAME_SIZE, 0));
+	shm_publisher_refresh(app.fixture.breakers);
+	assert_true(reports_a_limit(&app.fixture));
+	end(&app);
+}
+
 /* -- Outcome rings ---------------------------------------------------------- */
 
 static void
@@ -615,6 +638,7 @@ main(void)
 		cmocka_unit_test(table_has_the_limit_only_while_it_is_enforced),
 		cmocka_unit_test(
 		    agent_without_state_keeps_old_table),
+		cmocka_unit_test(circuit_without_a_slot_is_reported),
 		cmocka_unit_test(ring_outcomes_are_counted),
 		cmocka_unit_test(latencies_arrive_in_their_bucket),
 		cmocka_unit_test(reports_of_an_old_generation_are_stale),

@@ -470,15 +470,26 @@ damaged_table_is_replaced(void **state)
 }
 
 static void
+keep_slot(void *slot, const struct circuit_record *record)
+{
+	*(unsigned *)slot = record->slot;
+}
+
+static void
 full_table_refuses_and_reuses_slots(void **state)
 {
+	struct regent_circuit_decision answer;
+	struct regent_circuit *last;
 	char name[64];
 	struct shm_env env;
 	unsigned i;
 
 	UNUSED(state);
+	assert_true(CIRCUIT_SLOTS_MAX > 20000);
 	shm_env_init(&env, "");
 	circuit_table_begin(env.table);
+	env.entry.state = CIRCUIT_OPEN;
+	env.entry.until_ns = INT64_MAX;
 	for (i = 0; i < CIRCUIT_SLOTS_MAX - 1; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "eu/a/circuit/%u", i));
 		assert_true(circuit_table_put(env.table, str_from_c(name),
@@ -486,6 +497,12 @@ full_table_refuses_and_reuses_slots(void **state)
 	}
 	assert_false(circuit_table_put(env.table, STR("eu/a/circuit/more"),
 	    &env.entry));
+	i = 0;
+	last = shm_env_open(&env, name);
+	assert_false(regent_circuit_check(last, &answer));
+	assert_true(circuit_ring_drain(env.ring, keep_slot, &i, &(uint64_t){ 0 }));
+	assert_int_equal(i, CIRCUIT_SLOTS_MAX - 1);
+	regent_circuit_close(last);
 	circuit_table_end(env.table); /* KEY was not put, so it is removed */
 	circuit_table_begin(env.table);
 	assert_true(circuit_table_put(env.table, STR("eu/a/circuit/more"),

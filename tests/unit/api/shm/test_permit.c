@@ -180,7 +180,7 @@ prober_main(void *data)
 		if (regent_circuit_check(circuit, &answer) && answer.probe)
 			/* The ticket identifies the generation. */
 			atomic_fetch_add(&probers->allowed[
-			    ((answer.ticket >> 12) - probers->env.stamp) &
+			    ((answer.ticket >> CIRCUIT_SLOT_BITS) - probers->env.stamp) &
 			    (CIRCUIT_STAMPS - 1)], 1);
 	regent_circuit_close(circuit);
 	return NULL;
