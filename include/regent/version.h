@@ -13,7 +13,7 @@
 #define REGENT_FORMAT_ROW 1 /* Table row. */
 #define REGENT_FORMAT_SNAPSHOT 2 /* Logical dump of all tables. */
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */
-#define REGENT_FORMAT_AGENT_STATE 2 /* Agent state file. */
+#define REGENT_FORMAT_AGENT_STATE 3 /* Agent state file. */
 #define REGENT_FORMAT_MEMORY 3 /* Scaling guard state of a target. */
 #define REGENT_FORMAT_FORECAST 2 /* Checkpoint of a forecaster. */
 #define REGENT_FORMAT_INPUT 1 /* Policy input document. */

@@ -119,16 +119,21 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/state/digest_log.h \
 	src/agent/state/input_status.c \
 	src/agent/state/input_status.h \
+	src/agent/state/row_check.c \
+	src/agent/state/row_check.h \
 	src/agent/state/row_view.c \
 	src/agent/state/row_view.h \
 	src/agent/state/state_cache.c \
 	src/agent/state/state_cache.h \
+	src/agent/state/state_cache_internal.h \
 	src/agent/state/state_file.c \
 	src/agent/state/state_file.h \
+	src/agent/state/state_store.c \
 	src/agent/sync/check_in.c \
 	src/agent/sync/commands.c \
 	src/agent/sync/divergence.c \
 	src/agent/sync/enrollment.c \
+	src/agent/sync/feed_choice.c \
 	src/agent/sync/internal.h \
 	src/agent/sync/reporter.c \
 	src/agent/sync/subscription.c \

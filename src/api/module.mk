@@ -75,6 +75,8 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/descriptors.c \
 	src/api/row/recorded_inputs.def \
 	src/api/row/target.def \
+	src/api/row/summary.c \
+	src/api/row/summary.h \
 	src/api/row/target_lease.c \
 	src/api/row/target_size.c \
 	src/api/row/target_spec.def \

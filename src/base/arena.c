@@ -25,6 +25,7 @@ enum { ARENA_GAP = 0 };
 #endif
 
 enum {
+	ARENA_BLOCK_TINY = 512,
 	ARENA_BLOCK_MIN = 4096,
 	ARENA_BLOCK_MAX = MEM_HUGE, /* one huge page, so one page fault */
 	ARENA_BLOCK_SMALL = MEM_HUGE / 8,
@@ -81,6 +82,12 @@ arena_expect(struct arena *arena, size_t bytes)
 {
 	if (bytes >= ARENA_LARGE)
 		arena->next_size = arena->size_max;
+}
+
+void
+arena_start_tiny(struct arena *arena)
+{
+	arena->next_size = ARENA_BLOCK_TINY;
 }
 
 void

@@ -56,6 +56,9 @@ void arena_expect(struct arena *arena, size_t bytes);
 /* Restricts the arena to small blocks. A huge page becomes resident as a whole,
  * so use this where memory matters more than page faults. */
 void arena_use_small_blocks(struct arena *arena);
+/* Makes an empty arena start with a tiny block. Use this for one of thousands that each hold
+ * one small object. */
+void arena_start_tiny(struct arena *arena);
 /* Frees all allocations and keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 

@@ -103,6 +103,7 @@ def test_bad_upgrade_is_refused(port):
         # nng 1.5.2 corrupts its heap on a URL that ends in a percent escape.
         404: [upgrade_request(path) for path in (
             "/rpc%41", "/feed/e%75", "/feed/eu%", "/feed/%ff", "/", "/feed", "/feed/", "/feed/*",
+            "/feed/summary/", "/feed//summary", "/feed/../summary", "/feed/eu/summary/summary",
             "/feed/eu/", "/feed/eu/../us", "/feed/eu?x", "/rpc/", "//rpc", "/feed/" + "x" * 64)],
         400: [upgrade_request("/rpc", X="x" * 4096), b"POST" + good[3:],
               good.replace(b"HTTP/1.1", b"HTTP/9"), good + frame(REQUEST_ID),
@@ -144,6 +145,7 @@ def test_web_page_cannot_connect_without_tls(plain_port):
 def test_feed_of_another_region_is_refused(tls_port):
     for region in ("us", "e", "eu2"):
         assert tls_port.connect(f"/feed/{region}").status == 403
+        assert tls_port.connect(f"/feed/{region}/summary").status == 403
     assert tls_port.connect("/feed/eu").status == 101
 
 

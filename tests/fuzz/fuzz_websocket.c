@@ -19,7 +19,7 @@ check_upgrade(struct str bytes)
 	assert(memchr(canonical.data, '%', canonical.len) == NULL);
 	MUST(ws_upgrade_parse(buf_str(&canonical), "a:1", &again, NULL) == OK);
 	assert(again.route == upgrade.route && strcmp(again.key, upgrade.key) == 0);
-	assert(strcmp(again.region, upgrade.region) == 0);
+	assert(strcmp(again.feed, upgrade.feed) == 0);
 	buf_fini(&canonical);
 }
 

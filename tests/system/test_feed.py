@@ -54,6 +54,16 @@ def test_shared_change_reaches_every_region(dev):
             assert "shared" in next_change(feed, "data")[1]["key"]
 
 
+def test_summary_feed_has_no_replica_counts(dev):
+    with Client(dev.any().agent_port, "/feed/brief/summary") as feed:
+        assert feed.publication("tick")["summary"]
+        revision = put(dev, "brief/shop/deployment/web", 3)
+        message, change = next_change(feed, "target")
+        assert (message["region"], message["revision"]) == ("brief", revision)
+        assert change["value"].pop("spec")["max"] == 9
+        assert change["value"] == {"summary": True, "desired": 1}
+
+
 def subscriber_args(fleet, region, trusted, folder):
     """Returns the command line of the example for /feed/eu, as an agent of `region`."""
     pki, pem = fleet.issue(f"agent/{region}/reader"), ""

@@ -1,6 +1,7 @@
 /* Tracks which targets are assigned to this agent, and builds the actuator's part of the
  * reports. */
 #include "agent/actuator/internal.h"
+#include "api/row/summary.h"
 #include "agent/kubernetes/kubernetes.h"
 
 enum {
@@ -218,6 +219,7 @@ is_assigned(const struct actuator *actuator, struct value scope, struct str key,
     const struct row_target *row)
 {
 	return str_eq_c(row_target_lease(row).agent, actuator->runtime->config->id) &&
+	    !row_is_summary(row->raw) &&
 	    row_agent_actuates(scope, key, row->namespace_assigned);
 }
 

@@ -36,14 +36,17 @@ job_free(struct job *job)
 /* -- The thread ------------------------------------------------------------- */
 
 static enum err
-write_unsynced(const char *path, struct str content, struct diag *diag)
+write_in_place(const char *path, struct str content, bool append, struct diag *diag)
 {
-	int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+	int fd = open(path, O_WRONLY | (append ? O_APPEND : O_CREAT) | O_NOFOLLOW | O_NONBLOCK |
+	    O_CLOEXEC, 0600);
 	enum err e;
 
 	if (fd < 0)
 		return err_errno(diag, "open");
 	e = file_write_all(fd, content.p, content.len, diag);
+	if (e == OK && append && fdatasync(fd) != 0)
+		e = err_errno(diag, "fdatasync");
 	IGNORE_RESULT(close(fd));
 	return e;
 }
@@ -76,7 +79,8 @@ perform(const struct file_write *request, struct diag *diag)
 	case FILE_WRITE_REMOVE:
 		return unlink(path) == 0 || errno == ENOENT ? OK : err_errno(diag, "unlink");
 	case FILE_WRITE_UNSYNCED:
-		return write_unsynced(path, content, diag);
+	case FILE_WRITE_APPEND:
+		return write_in_place(path, content, request->mode == FILE_WRITE_APPEND, diag);
 	case FILE_WRITE_PUBLIC:
 		return file_write_public(path, content.p, content.len, diag);
 	case FILE_WRITE_WITH_PARENTS:

@@ -1,4 +1,4 @@
-/* Write-behind queue for whole files, which keeps the event loop from waiting for a disk.
+/* Write-behind queue for files, which keeps the event loop from waiting for a disk.
  *
  * Files are written in the order of their requests. A request replaces a waiting one for the
  * same path, and goes to the end of the queue, so a stalled disk costs at most two versions
@@ -18,6 +18,9 @@ enum file_write_mode {
 	FILE_WRITE_PUBLIC, /* As file_write_public(). */
 	/* Overwrites the start of the file. It survives a crash of the process only. */
 	FILE_WRITE_UNSYNCED,
+	/* Appends to an existing file, and syncs it. The caller must not submit this while
+	 * another request for the path is pending, because it would replace that. */
+	FILE_WRITE_APPEND,
 	FILE_WRITE_REMOVE, /* Deletes the file, if it exists. */
 };
 

@@ -7,7 +7,8 @@
 
 enum {
 	SAVE_ERROR_LOG_INTERVAL_S = 60,
-	/* A save writes all rows, so a large region is saved less often. */
+	/* A large region changes all the time, and each save syncs a page. It is saved less
+	 * often. */
 	SAVE_ROWS_PER_S = 500,
 	SAVE_INTERVAL_MAX_S = 10,
 };
@@ -59,6 +60,7 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 		*diag = load;
 		return e;
 	}
+	state_cache_set_agent(cache, config->id, config->kubernetes);
 	state_cache_set_zone(cache, agent_zone(config));
 	state_cache_set_namespace(cache, config->default_namespace);
 	if (load.code != OK)
@@ -190,6 +192,7 @@ agent_state_checkpoint(struct agent_state *state)
 {
 	if (++state->unsaved_s < MIN(state_cache_size(state->cache) / SAVE_ROWS_PER_S,
 	    (size_t)SAVE_INTERVAL_MAX_S) || state->writer == NULL ||
+	    !state_cache_is_dirty(state->cache) ||
 	    file_writer_is_pending(state->writer, state_cache_path(state->cache)))
 		return;
 	state->unsaved_s = 0;
@@ -202,6 +205,8 @@ on_saved(void *owner, const struct diag *error)
 	struct agent_state *state = owner;
 	int64_t now_ns = clock_mono_ns(), logged_ns = state->save_error_logged_ns;
 
+	if (error != NULL)
+		state_cache_require_rewrite(state->cache);
 	if (error == NULL) {
 		if (logged_ns != 0)
 			log_info("saving the state succeeds again");
@@ -218,11 +223,20 @@ void
 agent_state_save(struct agent_state *state)
 {
 	struct file_write request = { .path = state_cache_path(state->cache),
-		.mode = FILE_WRITE_ATOMIC, .done = on_saved, .owner = state };
+		.done = on_saved, .owner = state };
+	enum state_cache_write how;
 
-	if (state->writer == NULL ||
-	    (!state_cache_is_dirty(state->cache) && state->save_error_logged_ns == 0))
+	if (state->writer == NULL)
 		return;
-	state_cache_encode(state->cache, &request.content);
+	/* A new request may replace the pending one, which may also fail. */
+	if (file_writer_is_pending(state->writer, request.path)) {
+		if (!state_cache_is_dirty(state->cache))
+			return;
+		state_cache_require_rewrite(state->cache);
+	}
+	how = state_cache_encode(state->cache, &request.content);
+	if (how == STATE_CACHE_UNCHANGED)
+		return;
+	request.mode = how == STATE_CACHE_APPEND ? FILE_WRITE_APPEND : FILE_WRITE_ATOMIC;
 	file_writer_submit(state->writer, request);
 }

@@ -65,5 +65,6 @@ void agent_state_poll(struct agent_state *state);
 /* Queues a write of the state cache if it changed. Logs a failure once per minute. */
 void agent_state_save(struct agent_state *state);
 
-/* Calls agent_state_save() if a save is due and the last has ended. Call once per second. */
+/* Calls agent_state_save() if more than the revision changed, a save is due and the last has
+ * ended. Call once per second. */
 void agent_state_checkpoint(struct agent_state *state);

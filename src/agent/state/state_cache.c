@@ -2,68 +2,26 @@
  *
  * An update is validated completely before any of it is applied, because a
  * partial update would expose a state that never existed. Each row is stored
- * and saved as the controller sent it. Readers get a derived view: a zonal
+ * as the controller sent it, except that the targets of other agents are reduced to
+ * their summaries. Readers get a derived view: a zonal
  * circuit shows the state of this agent's zone, each requested instance has its
  * own row, and a circuit under an emergency stop is forced closed. The rest of the
  * agent therefore needs no knowledge of zones or of stopped circuits. */
-#include "agent/state/state_cache.h"
+#include "agent/state/state_cache_internal.h"
 
 #include <unistd.h>
 
-#include "agent/state/digest_log.h"
+#include "agent/state/row_check.h"
 #include "agent/state/row_view.h"
-#include "agent/state/state_file.h"
 #include "api/row/call_settings.h"
 #include "api/row/stop.h"
 #include "base/name_validation.h"
 #include "base/scoped_name.h"
-#include "api/wire/wire.h"
-
-struct row {
-	char *id; /* "KIND KEY". */
-	/* For an instance row, the length of its circuit's ID and the seconds
-	 * since its last use. Otherwise both are 0. An instance row has no
-	 * `value` and is not saved. */
-	size_t parent_id_len;
-	unsigned idle_s;
-	struct arena *arena;
-	struct value value; /* As published. */
-	uint64_t digest; /* Of `value`. */
-	struct value view; /* As it applies to this agent (row_view.h). */
-	/* The decoded `view`. Each is NULL for rows of another kind. */
-	struct row_circuit *circuit;
-	struct row_target *target;
-};
+#include "api/row/summary.h"
 
 /* Kinds whose rows can be found by a key suffix. */
-static const char *const indexed_kinds[] = { "circuit", "target" };
-enum {
-	N_INDEXED_KINDS = ARRAY_LEN(indexed_kinds),
-	LOGGED_NAMES_MAX = 100, /* Ambiguous names that are logged. */
-};
-
-struct state_cache {
-	char *path; /* NULL without persistence. */
-	int lock; /* Descriptor of the directory lock, or -1. */
-	char cluster[STATE_CACHE_CLUSTER_MAX + 1]; /* "" while the cache is empty. */
-	char successor[STATE_CACHE_CLUSTER_MAX +
-	    1]; /* The cluster restored from this one, or "". */
-	char *zone; /* NULL if the agent has no zone. */
-	struct str default_namespace; /* Borrowed; empty if there is none. */
-	uint64_t timeline, revision;
-	struct digest_log digests;
-	struct map rows; /* Row ID to struct row. */
-	/* Maps each key suffix after a slash to its row, or to `ambiguous`. */
-	struct map suffixes[N_INDEXED_KINDS];
-	struct arena *index_arena; /* Owns the keys of `suffixes` that omit the kind. */
-	struct map logged_names; /* Owns each ambiguous "KIND NAME" that was logged. */
-	VEC(struct row *) instances; /* The instance rows, which are also in `rows`. */
-	struct namespace_share instance_share;
-	struct row_circuit no_circuit; /* Returned for unknown keys. */
-	struct row_target no_target;
-	bool index_stale; /* `suffixes` is empty until the next lookup or poll. */
-	bool dirty;
-};
+static const char *const indexed_kinds[N_INDEXED_KINDS] = { "circuit", "target" };
+enum { LOGGED_NAMES_MAX = 100 }; /* Ambiguous names that are logged. */
 
 static const struct row ambiguous; /* Marks a suffix that several keys share. */
 
@@ -105,6 +63,19 @@ clear_rows(struct state_cache *cache)
 	cache->index_stale = cache->instances.n != 0;
 }
 
+struct state_cache *
+state_cache_new(void)
+{
+	struct state_cache *cache = mem_zalloc(sizeof(*cache));
+
+	cache->lock = -1;
+	cache->index_arena = arena_new();
+	cache->instance_share = (struct namespace_share){ "instances", STATE_CACHE_INSTANCES_MAX };
+	row_circuit_read(VALUE_UNDEF, &cache->no_circuit);
+	row_target_read(VALUE_UNDEF, &cache->no_target);
+	return cache;
+}
+
 void
 state_cache_close(struct state_cache *cache)
 {
@@ -114,6 +85,7 @@ state_cache_close(struct state_cache *cache)
 	if (cache == NULL)
 		return;
 	clear_rows(cache);
+	state_store_clear(&cache->store);
 	while ((logged = map_next(&cache->logged_names, &i)) != NULL)
 		mem_free(logged->data);
 	map_fini(&cache->logged_names);
@@ -192,6 +164,7 @@ row_set_value(const struct state_cache *cache, struct row *row, struct value val
 	struct value view, stop = VALUE_UNDEF;
 
 	row->arena = arena_new();
+	arena_start_tiny(row->arena);
 	view = row->value = value_copy(row->arena, value);
 	arena_free(previous);
 	if (is_circuit)
@@ -350,6 +323,45 @@ delete_row(struct state_cache *cache, struct str id)
 	row_free(row);
 }
 
+/* Returns true if the agent needs more of a published target than its summary. */
+static bool
+uses_target(const struct state_cache *cache, struct value value)
+{
+	struct row_target target;
+
+	row_target_read(value, &target);
+	return cache->agent == NULL || str_eq_c(row_target_lease(&target).agent, cache->agent) ||
+	    (cache->syncs_resources && target.managed_by.known);
+}
+
+/* Returns true if two summaries differ at most in whether the target is at zero. That can
+ * change often, and is not worth a write: only a controller can wake the target. */
+static bool
+differ_only_in_count(struct arena *arena, struct value a, struct value b)
+{
+	return row_is_summary(a) && row_is_summary(b) && value_eq(b,
+	    value_object_with(arena, a, value_string_c("desired"), wire_get(b, "desired")));
+}
+
+/* Stores as much of a published value as the agent uses. */
+static void
+row_update(struct state_cache *cache, struct row *row, struct str kind, struct value value)
+{
+	struct arena *arena = arena_new();
+	bool is_target = str_eq_c(kind, "target"), is_new = row->arena == NULL;
+
+	if (is_target && !row_is_summary(value) && !uses_target(cache, value)) {
+		value = row_target_summary(arena, value);
+		cache->store.lossy = true;
+	}
+	if (is_new || !is_target || !differ_only_in_count(arena, row->value, value))
+		state_store_mark(cache, str_from_c(row->id));
+	else
+		cache->store.lossy |= !value_eq(row->value, value);
+	row_set_value(cache, row, value);
+	arena_free(arena);
+}
+
 /* Inserts, replaces or deletes a row. A replaced row keeps its ID, which the
  * maps borrow. */
 static void
@@ -362,6 +374,7 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 
 	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(kind), STR_ARG(key));
 	if (value.tag == VALUE_NULL) {
+		state_store_mark(cache, buf_str(&id));
 		delete_row(cache, buf_str(&id));
 		buf_fini(&id);
 		return;
@@ -378,86 +391,13 @@ put_row(struct state_cache *cache, struct str kind, struct str key,
 	cache->digests.sum -= row->digest;
 	row->digest = wire_change_digest(kind, key, value);
 	cache->digests.sum += row->digest;
-	row_set_value(cache, row, value);
+	row_update(cache, row, kind, value);
 	if (is_new) {
 		index_add(cache, row);
 	} else if (is_qualified(row) != was_qualified) {
 		index_clear(cache);
 		cache->index_stale = true;
 	}
-}
-
-/* The row fields that the agent cannot work without. */
-#define NEEDED(FIELD) \
-	FIELD(state, STR, OPTIONAL, "circuit state") \
-	FIELD(mode, STR, OPTIONAL, "circuit mode") \
-	FIELD(generation, ANY, OPTIONAL, "circuit generation") \
-	FIELD(zones, ANY, OPTIONAL, "circuit states by zone") \
-	FIELD(instances, ANY, OPTIONAL, "circuit states by instance") \
-	FIELD(desired, ANY, OPTIONAL, "desired replicas of a target") \
-	FIELD(revision, ANY, OPTIONAL, "revision of a target's decision")
-WIRE_STRUCT(needed, NEEDED)
-
-static bool
-is_enum_name(struct str text, enum row_enum_id words)
-{
-	int number;
-
-	return row_enum_parse(words, text, &number);
-}
-
-/* Returns true unless `rows` is a map with a member that has no valid state. */
-static bool
-have_states(struct value rows)
-{
-	for (uint32_t i = 0; rows.tag == VALUE_OBJECT && i < rows.len; i++) {
-		struct needed part;
-
-		needed_read(rows.pairs[i].val, &part);
-		if (!is_enum_name(part.state, ROW_ENUM_state))
-			return false;
-	}
-	return true;
-}
-
-static bool
-is_count(struct value v)
-{
-	int64_t n;
-
-	return value_is_number(v) && value_to_int64(v, &n) && n >= 0;
-}
-
-/* Returns why the row is unusable, or NULL if it is valid. Rows of unknown
- * kinds are accepted. */
-static const char *
-validate_row(struct str kind, struct value row)
-{
-	struct needed fields;
-
-	if (row.tag == VALUE_NULL)
-		return NULL;
-	if (row.tag != VALUE_OBJECT)
-		return "value is neither a map nor null";
-	needed_read(row, &fields);
-	if (str_eq_c(kind, "circuit")) {
-		if (!is_enum_name(fields.state, ROW_ENUM_state))
-			return "unknown state";
-		if (!is_enum_name(fields.mode, ROW_ENUM_mode))
-			return "unknown mode";
-		if (!is_count(fields.generation))
-			return "generation is not a non-negative integer";
-		if (!have_states(fields.zones))
-			return "unknown state in a zone";
-		if (!have_states(fields.instances))
-			return "unknown state in an instance";
-	} else if (str_eq_c(kind, "target")) {
-		if (!is_count(fields.desired))
-			return "desired is not a non-negative integer";
-		if (!is_count(fields.revision))
-			return "revision is not a non-negative integer";
-	}
-	return NULL;
 }
 
 static bool
@@ -508,7 +448,7 @@ validate_changes(const struct state_cache *cache, struct value changes,
 		wire_change_read(changes.items[i], &change);
 		error = change.kind.len == 0 || change.key.len == 0 ||
 		    !value_defined(change.value) ? "expected {kind, key, value}" :
-		    validate_row(change.kind, change.value);
+		    row_check(change.kind, change.value);
 		if (error == NULL)
 			continue;
 		err_set(diag, ERR_INVAL, "changes[%u]: " STR_FMT " " STR_FMT
@@ -554,8 +494,7 @@ apply_changes(struct state_cache *cache, struct value changes, uint64_t revision
 		views_refresh(cache);
 	instances_refresh(cache);
 	cache->revision = revision;
-	digest_log_record(&cache->digests, revision);
-	cache->dirty = true;
+	digest_log_record(&cache->digests, revision, changes.len != 0);
 }
 
 enum state_cache_result
@@ -569,7 +508,7 @@ state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
 	/* A publication may merge changes that are partly applied already. That
 	 * is safe, because each change holds a whole row and they are in order. */
 	if (cache->cluster[0] == '\0' || timeline != cache->timeline ||
-	    previous > cache->revision)
+	    previous > cache->revision || cache->needs_snapshot)
 		return STATE_CACHE_GAP;
 	if (!validate_changes(cache, changes, false, diag))
 		return STATE_CACHE_REJECTED;
@@ -590,8 +529,8 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	if (timeline < cache->timeline ||
 	    (timeline == cache->timeline && revision < cache->revision))
 		return STATE_CACHE_STALE;
-	if ((timeline != cache->timeline || cache->cluster[0] == '\0') &&
-	    !snapshot) {
+	if ((timeline != cache->timeline || cache->cluster[0] == '\0' ||
+	    cache->needs_snapshot) && !snapshot) {
 		err_set(diag, ERR_INVAL,
 		    "the response is a delta against a timeline that is not "
 		    "cached");
@@ -599,8 +538,11 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	}
 	if (!validate_changes(cache, changes, snapshot, diag))
 		return STATE_CACHE_REJECTED;
-	if (snapshot)
+	if (snapshot) {
 		clear_rows(cache);
+		state_cache_require_rewrite(cache);
+		cache->needs_snapshot = cache->store.lossy = false;
+	}
 	apply_changes(cache, changes, revision);
 	memcpy(cache->cluster, cluster.p, cluster.len);
 	cache->cluster[cluster.len] = '\0';
@@ -638,6 +580,32 @@ state_cache_accept_successor(struct state_cache *cache, struct str cluster,
 }
 
 void
+state_cache_set_agent(struct state_cache *cache, const char *id, bool syncs_resources)
+{
+	cache->agent = id;
+	cache->syncs_resources = syncs_resources;
+}
+
+void
+state_cache_set_feed(struct state_cache *cache, bool summary)
+{
+	cache->needs_snapshot |= summary != cache->summary && cache->cluster[0] != '\0';
+	cache->summary = summary;
+}
+
+bool
+state_cache_is_summary(const struct state_cache *cache)
+{
+	return cache->summary;
+}
+
+bool
+state_cache_needs_snapshot(const struct state_cache *cache)
+{
+	return cache->needs_snapshot;
+}
+
+void
 state_cache_set_zone(struct state_cache *cache, const char *zone)
 {
 	mem_free(cache->zone);
@@ -662,7 +630,7 @@ state_cache_revision(const struct state_cache *cache)
 bool
 state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret)
 {
-	return digest_log_find(&cache->digests, revision, ret);
+	return !cache->needs_snapshot && digest_log_find(&cache->digests, revision, ret);
 }
 
 size_t
@@ -883,117 +851,4 @@ state_cache_instance_name(struct arena *arena, struct str name, struct str insta
 {
 	return instance.len == 0 ? name : str_from_c(arena_printf(arena,
 	    STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
-}
-
-/* -- Persistence ------------------------------------------------------------ */
-
-static struct value
-snapshot_rows(const struct state_cache *cache, struct arena *arena)
-{
-	struct value *rows = arena_array(arena, cache->rows.n, sizeof(*rows));
-	struct map_entry *e;
-	size_t i = 0, n = 0;
-
-	while ((e = map_next(&cache->rows, &i)) != NULL) {
-		const struct row *row = e->data;
-		size_t space = (size_t)str_find(e->key, STR(" "), 0);
-
-		if (row->parent_id_len != 0)
-			continue;
-		rows[n++] = wire_object(arena, (struct wire_field[]){
-		    { "kind", value_string(str_from(row->id, space)) },
-		    { "key", value_string(str_from(row->id + space + 1,
-			e->key.len - space - 1)) },
-		    { "value", row->value },
-		    { NULL, VALUE_UNDEF } });
-	}
-	return value_array(rows, n);
-}
-
-const char *
-state_cache_path(const struct state_cache *cache)
-{
-	return cache->path;
-}
-
-bool
-state_cache_is_dirty(const struct state_cache *cache)
-{
-	return cache->dirty;
-}
-
-void
-state_cache_encode(struct state_cache *cache, struct buf *file)
-{
-	struct arena *arena = arena_new();
-
-	state_file_encode(&(struct state_snapshot){ str_from_c(cache->cluster),
-	    cache->timeline, cache->revision, snapshot_rows(cache, arena) }, file);
-	cache->dirty = false;
-	arena_free(arena);
-}
-
-/* Fills an empty cache from a snapshot. Returns false if the snapshot is invalid. */
-static bool
-restore_snapshot(struct state_cache *cache, const struct state_snapshot *snapshot)
-{
-	if (snapshot->cluster.len == 0 ||
-	    snapshot->cluster.len > STATE_CACHE_CLUSTER_MAX ||
-	    !validate_changes(cache, snapshot->rows, true, NULL))
-		return false;
-	cache->timeline = snapshot->timeline;
-	memcpy(cache->cluster, snapshot->cluster.p, snapshot->cluster.len);
-	apply_changes(cache, snapshot->rows, snapshot->revision);
-	cache->dirty = false;
-	return true;
-}
-
-static enum err
-load_snapshot(struct state_cache *cache, struct diag *diag)
-{
-	struct arena *arena = arena_new();
-	struct state_snapshot snapshot;
-	enum err e = state_file_read(cache->path, STATE_CACHE_BYTES_MAX, arena,
-	    &snapshot, diag);
-
-	if (e == ERR_LIMIT || e == ERR_CORRUPT ||
-	    (e == OK && !restore_snapshot(cache, &snapshot))) {
-		err_at(diag, ERR_CORRUPT, cache->path, 0, 0,
-		    "the file is corrupt or has an unsupported format version");
-		e = OK;
-	} else if (e == ERR_NOTFOUND) {
-		*diag = (struct diag){ 0 };
-		e = OK;
-	}
-	arena_free(arena);
-	return e;
-}
-
-enum err
-state_cache_open(const char *dir, const char *region, struct state_cache **ret,
-    struct diag *diag)
-{
-	struct state_cache *cache = mem_zalloc(sizeof(*cache));
-	struct buf path = { 0 };
-	enum err e = OK;
-
-	cache->lock = -1;
-	cache->index_arena = arena_new();
-	cache->instance_share = (struct namespace_share){ "instances", STATE_CACHE_INSTANCES_MAX };
-	row_circuit_read(VALUE_UNDEF, &cache->no_circuit);
-	row_target_read(VALUE_UNDEF, &cache->no_target);
-	if (dir[0] != '\0') {
-		buf_printf(&path, "%s/state-%s", dir, region);
-		cache->path = buf_take(&path);
-		e = file_make_dirs(dir, diag);
-		if (e == OK)
-			e = state_file_lock(dir, &cache->lock, diag);
-		if (e == OK)
-			e = load_snapshot(cache, diag);
-	}
-	if (e == OK)
-		*ret = cache;
-	else
-		state_cache_close(cache);
-	return e;
 }

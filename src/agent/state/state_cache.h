@@ -2,7 +2,7 @@
  *
  * A change is applied only if it continues the cached state: (timeline,
  * revision) decreases only by a rewind, and a gap requires a catch-up. The last known
- * good state is saved atomically, so that the agent can start without a controller.
+ * good state is saved, so that the agent can start without a controller.
  *
  * Returned rows and keys are valid until the next change. The functions are not
  * thread-safe. */
@@ -13,7 +13,7 @@
 
 enum {
 	STATE_CACHE_ROWS_MAX = 50000,
-	STATE_CACHE_BYTES_MAX = 64 << 20, /* Limit for the file and for a catch-up response. */
+	STATE_CACHE_BYTES_MAX = 64 << 20, /* Limit for a snapshot, on disk or as a response. */
 	STATE_CACHE_CLUSTER_MAX = 64, /* Bytes of a cluster ID. */
 	/* Instance rows of all circuits together. One namespace's share is about 1,000. */
 	STATE_CACHE_INSTANCES_MAX = 1400,
@@ -33,7 +33,8 @@ enum state_cache_result {
 /* Opens the cache of `region` in `dir`, locks the directory, and loads the
  * saved state. An empty `dir` disables persistence. Returns ERR_BUSY if the
  * directory is locked. A corrupt file yields OK and an empty cache, with
- * ERR_CORRUPT in `diag`, which must not be NULL. */
+ * ERR_CORRUPT in `diag`, which must not be NULL. A damaged end of the file, which a
+ * crash can leave, yields the state of the last complete save. */
 MUST_CHECK enum err state_cache_open(const char *dir, const char *region,
     struct state_cache **ret, struct diag *diag);
 
@@ -43,6 +44,22 @@ void state_cache_close(struct state_cache *cache);
 /* Sets the agent's zone, or none if `zone` is NULL. Circuits with `scope: zone`
  * then show the state of that zone. */
 void state_cache_set_zone(struct state_cache *cache, const char *zone);
+
+/* Makes later updates keep only the summaries (api/row/summary.h) of the targets that the
+ * agent `id` does not hold. With `syncs_resources`, those of custom resources stay whole too.
+ * `id` is borrowed. */
+void state_cache_set_agent(struct state_cache *cache, const char *id, bool syncs_resources);
+
+/* Sets whether updates come from the summary feed. After a change, the rows stay in use, but
+ * only a snapshot can update them. */
+void state_cache_set_feed(struct state_cache *cache, bool summary);
+
+/* Returns true if updates must come from the summary feed. */
+bool state_cache_is_summary(const struct state_cache *cache);
+
+/* Returns true if only a snapshot can update the rows: the feed has changed, or they were
+ * loaded from a file that omits decisions. */
+bool state_cache_needs_snapshot(const struct state_cache *cache);
 
 /* Makes names without a namespace refer only to objects of this one. `name` is
  * borrowed; NULL or "" means none. */
@@ -64,7 +81,7 @@ uint64_t state_cache_revision(const struct state_cache *cache);
  * unless one of the recent updates since the last snapshot ended at that revision. */
 bool state_cache_digest_at(const struct state_cache *cache, uint64_t revision, uint64_t *ret);
 
-/* Returns the number of rows that a save writes. */
+/* Returns the number of rows, without those of instances. */
 size_t state_cache_size(const struct state_cache *cache);
 
 /* Returns true if the cached state belongs to another cluster. An empty cache
@@ -141,8 +158,14 @@ bool state_cache_next(const struct state_cache *cache, const char *kind, size_t 
 /* Returns the path of the state file, or NULL without persistence. */
 const char *state_cache_path(const struct state_cache *cache);
 
-/* Returns true if the state has changed since it was loaded or last encoded. */
+/* Returns true if something that the agent uses has changed since the last load or encoding. */
 bool state_cache_is_dirty(const struct state_cache *cache);
 
-/* Appends the content of the state file, which the caller must write. */
-void state_cache_encode(struct state_cache *cache, struct buf *file);
+enum state_cache_write { STATE_CACHE_UNCHANGED, STATE_CACHE_APPEND, STATE_CACHE_REPLACE };
+
+/* Appends to `content` what the file lacks, even if that is only the revision, and returns
+ * how the caller must write it. */
+enum state_cache_write state_cache_encode(struct state_cache *cache, struct buf *content);
+
+/* Makes the next encoding replace the file, because an earlier one may not be in it. */
+void state_cache_require_rewrite(struct state_cache *cache);

@@ -1,26 +1,20 @@
-/* File format of the state cache's snapshot.
+/* File format of the state cache: a sequence of records.
  *
- * The file holds the line "regent-agent state VERSION", a line with the hexadecimal
- * SHA-256 checksum of the body, and the body: one MessagePack map with the fields in
- * SNAPSHOT. */
+ * A record holds the line "regent-agent state VERSION", a line with the hexadecimal SHA-256
+ * checksum and length of the body, and the body: one MessagePack map with the fields in
+ * STATE_RECORD. */
 #include "agent/state/state_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/file.h>
 #include <unistd.h>
 
 #include "regent/version.h"
 
-enum { HEADER_MAX = 128 };
-
-#define SNAPSHOT(FIELD) \
-	FIELD(cluster, STR, REQUIRED, "cluster ID in hexadecimal") \
-	FIELD##_AS(timeline, "generation", U64, REQUIRED, "timeline of the state") \
-	FIELD(revision, U64, REQUIRED, "last applied revision") \
-	FIELD(rows, LIST, REQUIRED, "rows, encoded as changes")
-WIRE_STRUCT(snapshot_body, SNAPSHOT)
+enum { HEADER_MAX = 128, LENGTH_DIGITS = 8 };
 
 /* Returns the length of the header, which does not depend on `body`. */
 static size_t
@@ -29,22 +23,25 @@ format_header(struct str body, char header[HEADER_MAX])
 	char hex[SHA256_HEX_SIZE];
 
 	sha256_hex(body.p, body.len, hex);
-	return (size_t)snprintf(header, HEADER_MAX, "regent-agent state %d\n%s\n",
-	    REGENT_FORMAT_AGENT_STATE, hex);
+	return (size_t)snprintf(header, HEADER_MAX, "regent-agent state %d\n%s %0*x\n",
+	    REGENT_FORMAT_AGENT_STATE, hex, LENGTH_DIGITS, (unsigned)body.len);
 }
 
 void
-state_file_encode(const struct state_snapshot *snapshot, struct buf *file)
+state_file_encode(const struct state_record *record, struct buf *file)
 {
 	struct arena *arena = arena_new();
 	struct buf body = { 0 };
 	char header[HEADER_MAX];
 
 	value_to_msgpack(wire_object(arena, (struct wire_field[]){
-	    { "cluster", value_string(snapshot->cluster) },
-	    { "generation", wire_u64(arena, snapshot->timeline) },
-	    { "revision", wire_u64(arena, snapshot->revision) },
-	    { "rows", snapshot->rows },
+	    { "cluster", value_string(record->cluster) },
+	    { "timeline", wire_u64(arena, record->timeline) },
+	    { "revision", wire_u64(arena, record->revision) },
+	    { "previous", wire_u64(arena, record->previous) },
+	    { "summary", value_bool(record->summary) },
+	    { "lossy", value_bool(record->lossy) },
+	    { "rows", record->rows },
 	    { NULL, VALUE_UNDEF } }), &body);
 	buf_add(file, header, format_header(buf_str(&body), header));
 	buf_add_str(file, buf_str(&body));
@@ -52,42 +49,29 @@ state_file_encode(const struct state_snapshot *snapshot, struct buf *file)
 	arena_free(arena);
 }
 
-static bool
-decode_file(struct str file, struct arena *arena, struct state_snapshot *ret)
+bool
+state_file_decode(struct str *rest, struct arena *arena, struct state_record *ret)
 {
-	static const struct wire_spec fields[] = { SNAPSHOT(WIRE_SPEC) };
-	char header[HEADER_MAX];
+	static const struct wire_spec fields[] = { STATE_RECORD(WIRE_SPEC) };
+	char header[HEADER_MAX], digits[LENGTH_DIGITS + 1] = { 0 };
 	size_t len = format_header(STR(""), header);
-	struct snapshot_body decoded;
 	struct value value;
 	struct str body;
 
-	if (file.len < len)
+	if (rest->len < len)
 		return false;
-	body = str_from(arena_strndup(arena, file.p + len, file.len - len),
-	    file.len - len);
+	memcpy(digits, rest->p + len - sizeof(digits), LENGTH_DIGITS);
+	body = str_from(rest->p + len, strtoul(digits, NULL, 16));
+	if (body.len > rest->len - len)
+		return false;
 	IGNORE_RESULT(format_header(body, header));
-	if (memcmp(file.p, header, len) != 0 ||
+	if (memcmp(rest->p, header, len) != 0 ||
 	    value_from_msgpack(arena, body, NULL, &value, NULL) != OK ||
 	    wire_check(value, fields, ARRAY_LEN(fields), "state", NULL) != OK)
 		return false;
-	snapshot_body_read(value, &decoded);
-	*ret = (struct state_snapshot){ decoded.cluster, decoded.timeline,
-		decoded.revision, decoded.rows };
+	state_record_read(value, ret);
+	*rest = str_from(body.p + body.len, rest->len - len - body.len);
 	return true;
-}
-
-enum err
-state_file_read(const char *path, size_t bytes_max, struct arena *arena,
-    struct state_snapshot *ret, struct diag *diag)
-{
-	struct buf file = { 0 };
-	enum err e = file_read(path, bytes_max, &file, diag);
-
-	if (e == OK && !decode_file(buf_str(&file), arena, ret))
-		e = err_at(diag, ERR_CORRUPT, path, 0, 0, "invalid state file");
-	buf_fini(&file);
-	return e;
 }
 
 enum err

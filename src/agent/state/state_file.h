@@ -1,22 +1,25 @@
-/* Checksummed on-disk snapshot of the state cache, and the data directory lock. */
+/* Checksummed on-disk records of the state cache, and the data directory lock. */
 #pragma once
 
 #include "api/wire/wire.h"
 
-struct state_snapshot {
-	struct str cluster; /* Cluster ID in hexadecimal. */
-	uint64_t timeline, revision;
-	struct value rows; /* Array of {kind, key, value}. */
-};
+#define STATE_RECORD(FIELD) \
+	FIELD(cluster, STR, REQUIRED, "cluster ID in hexadecimal") \
+	FIELD(timeline, U64, REQUIRED, "timeline of the state") \
+	FIELD(revision, U64, REQUIRED, "last applied revision") \
+	FIELD(previous, U64, REQUIRED, "revision of the previous record; 0 in the first") \
+	FIELD(summary, BOOL, REQUIRED, "the rows are from the summary feed") \
+	FIELD(lossy, BOOL, REQUIRED, "the file omits some of that feed's changes") \
+	FIELD(rows, LIST, REQUIRED, "rows, encoded as changes")
+WIRE_STRUCT(state_record, STATE_RECORD)
 
-/* Appends the content of the file for `snapshot`. */
-void state_file_encode(const struct state_snapshot *snapshot, struct buf *file);
+/* Appends a record. */
+void state_file_encode(const struct state_record *record, struct buf *file);
 
-/* Reads a snapshot into `arena`. Returns ERR_NOTFOUND if there is no file, ERR_LIMIT
- * if it exceeds `bytes_max`, and ERR_CORRUPT if its checksum, format version or
- * structure is wrong. The caller validates the rows. */
-MUST_CHECK enum err state_file_read(const char *path, size_t bytes_max,
-    struct arena *arena, struct state_snapshot *ret, struct diag *diag);
+/* Decodes the record at the start of `rest` into `arena`, and removes it from `rest`. The
+ * result refers to those bytes. Returns false if its checksum, format version or structure
+ * is wrong. The caller validates the rows. */
+bool state_file_decode(struct str *rest, struct arena *arena, struct state_record *ret);
 
 /* Locks `dir` with flock(2), because two agents would delete each other's files.
  * Closing `*ret_fd` releases the lock. Returns ERR_BUSY if the lock is held. */

@@ -97,6 +97,15 @@ bool certificate_renewal_is_due(struct agent_sync *sync);
 void certificate_renewal_finish(struct agent_sync *sync,
     const struct wire_certified *response);
 
+/* -- feed_choice.c -------------------------------------------------------- */
+
+/* Returns the configured labels as a map in `arena`, or undefined if there are none. */
+struct value agent_labels(const struct agent_config *config, struct arena *arena);
+
+/* Returns true if the summary feed is not enough: the agent is connected to Kubernetes, or
+ * a cached target names it or selects its labels. Visits every target. */
+bool feed_needs_decisions(const struct agent_config *config, const struct state_cache *cache);
+
 /* -- reporter.c ----------------------------------------------------------- */
 
 /* Opens and dials one report socket per controller. */

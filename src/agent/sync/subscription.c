@@ -13,6 +13,9 @@
  * and they are idempotent. At most one request of each kind is pending, so that
  * those that need a leader cannot crowd out the others.
  *
+ * The agent follows the summary feed until it needs decisions (feed_choice.c). It then
+ * stays on the full feed, because each change of feeds costs a snapshot.
+ *
  * Messages from another cluster or an older timeline are ignored and do not
  * count as contact. A cache that has left the cluster's history is reloaded
  * (divergence.c). */
@@ -78,6 +81,7 @@ struct subscription {
 	VEC(struct value) changes;
 	size_t pages_bytes;
 	struct value cursor; /* Continuation token for the next page. */
+	bool pages_are_summary; /* The feed for which the last page was requested. */
 	bool reloading; /* The catch-up requests a snapshot, whatever the cache has. */
 	uint64_t reload_revision; /* The cache's revision when that started. */
 	struct divergence divergence;
@@ -149,10 +153,37 @@ mark_ready(struct subscription *sub)
 {
 	struct agent_sync *sync = sub->sync;
 
+	if (state_cache_needs_snapshot(sync->cache))
+		return;
 	sub->state = STATE_READY;
 	metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 	    (double)state_cache_revision(sync->cache));
 	admission_on_synced(sync->breakers);
+}
+
+static void
+select_feed(struct subscription *sub, bool summary)
+{
+	char name[SP_FEED_NAME_SIZE];
+
+	state_cache_set_feed(sub->sync->cache, summary);
+	sp_feed_name(name, str_from_c(sub->sync->runtime->config->region), summary);
+	sp_subscriber_set_feed(sub->feed, name);
+}
+
+/* Changes to the full feed if an update has made that necessary. */
+static void
+upgrade_feed(struct subscription *sub)
+{
+	const struct agent_runtime *runtime = sub->sync->runtime;
+
+	if (!state_cache_is_summary(sub->sync->cache) ||
+	    !feed_needs_decisions(runtime->config, sub->sync->cache))
+		return;
+	select_feed(sub, false);
+	sp_client_dial(sub->feed, runtime->controllers[sub->controller]);
+	discard_pages(sub);
+	request_catch_up(sub);
 }
 
 /* The snapshot must reach the disk before the need for it is forgotten there. The writer
@@ -189,6 +220,7 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
 		mark_ready(sub);
+		upgrade_feed(sub);
 		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
 		if (rewind)
@@ -259,7 +291,9 @@ on_caught_up(struct subscription *sub, struct str bytes)
 {
 	struct wire_caught_up decoded = { .code = STR("") };
 
-	if (!collect_page(sub, bytes, &decoded)) {
+	if (sub->pages_are_summary != state_cache_is_summary(sub->sync->cache)) {
+		request_catch_up(sub);
+	} else if (!collect_page(sub, bytes, &decoded)) {
 		/* The next heartbeat triggers a retry. It resumes if the controller was
 		 * only busy, and restarts otherwise. */
 		if (!str_eq_c(decoded.code, err_name(ERR_BUSY)))
@@ -276,15 +310,17 @@ request_catch_up(struct subscription *sub)
 {
 	struct agent_sync *sync = sub->sync;
 	struct arena *arena = arena_new();
+	bool whole = sub->reloading || state_cache_needs_snapshot(sync->cache);
+	bool summary = state_cache_is_summary(sync->cache);
 	const struct wire_field *fields = WIRE_FIELDS(catch_up,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
-	    .timeline = wire_u64(arena,
-		sub->reloading ? 0 : state_cache_timeline(sync->cache)),
-	    .revision = wire_u64(arena,
-		sub->reloading ? 0 : state_cache_revision(sync->cache)),
-	    .cursor = sub->cursor);
+	    .timeline = wire_u64(arena, whole ? 0 : state_cache_timeline(sync->cache)),
+	    .revision = wire_u64(arena, whole ? 0 : state_cache_revision(sync->cache)),
+	    .cursor = sub->cursor, .summary = value_bool(summary));
 
+	if (!sub->requests[REQUEST_CATCH_UP].pending)
+		sub->pages_are_summary = summary;
 	sub->state = STATE_SYNCING;
 	send_request(sub, REQUEST_CATCH_UP, WIRE_CATCH_UP, fields, on_caught_up);
 	arena_free(arena);
@@ -329,25 +365,6 @@ on_registered(struct subscription *sub, struct str bytes)
 	agent_sync_claim_leases(sub->sync);
 }
 
-static struct value
-labels_value(const struct agent_sync *sync, struct arena *arena)
-{
-	const struct config_list *labels = &sync->runtime->config->labels;
-	struct value_pair *pairs = arena_array(arena, labels->n,
-	    sizeof(*pairs));
-
-	for (size_t i = 0; i < labels->n; i++) {
-		const char *text = labels->items[i];
-		const char *equals = strchr(text, '=');
-
-		pairs[i] = (struct value_pair){
-			value_string(str_from(text, (size_t)(equals - text))),
-			value_string_c(equals + 1) };
-	}
-	return labels->n == 0 ? VALUE_UNDEF :
-	    value_object_from(pairs, labels->n);
-}
-
 static void
 request_registration(struct subscription *sub)
 {
@@ -358,7 +375,7 @@ request_registration(struct subscription *sub)
 	    .region = value_string_c(sync->runtime->config->region),
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .program = value_string_c("regent-agent " REGENT_VERSION),
-	    .labels = labels_value(sync, arena),
+	    .labels = agent_labels(sync->runtime->config, arena),
 	    .actuates = actuator_can_scale(sync->actuator) ?
 		actuator_scope(sync->actuator, arena) : VALUE_UNDEF);
 
@@ -591,13 +608,14 @@ subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset)
 
 /* -- Publications ----------------------------------------------------------- */
 
-/* Requests a catch-up if the controller has a newer revision than the cache. */
+/* Requests a catch-up if the controller has something that the cache lacks. */
 static void
 handle_revision(struct subscription *sub, uint64_t timeline, uint64_t revision)
 {
 	const struct state_cache *copy = sub->sync->cache;
 	bool newer = timeline > state_cache_timeline(copy) ||
-	    revision > state_cache_revision(copy);
+	    revision > state_cache_revision(copy) ||
+	    (revision == state_cache_revision(copy) && state_cache_needs_snapshot(copy));
 
 	if (!newer && sub->state != STATE_READY)
 		mark_ready(sub);
@@ -620,13 +638,15 @@ handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 		sub->rejected_revision = 0;
 		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
 		    (double)decoded->revision);
+		upgrade_feed(sub);
 		waker_refresh(sync);
 		sync->on_change(sync->on_change_arg);
 		break;
 	case STATE_CACHE_STALE:
 		break;
 	case STATE_CACHE_GAP:
-		metric_add(sync->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL, 1);
+		metric_add(sync->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL,
+		    !state_cache_needs_snapshot(sync->cache));
 		handle_revision(sub, decoded->timeline, decoded->revision);
 		break;
 	case STATE_CACHE_REJECTED:
@@ -687,6 +707,8 @@ handle_message(struct subscription *sub, const struct wire_message *message)
 	struct wire_publish published;
 
 	wire_tick_read(message->fields, &decoded);
+	if (decoded.summary && !state_cache_is_summary(sub->sync->cache))
+		return; /* It was queued before the change of feeds. */
 	if (message->type == WIRE_TICK &&
 	    !state_cache_is_foreign(sub->sync->cache, decoded.cluster))
 		divergence_on_heartbeat(&sub->divergence, sub->sync->cache, &decoded,
@@ -746,6 +768,7 @@ dial_controller(struct subscription *sub)
 void
 agent_sync_register_again(struct agent_sync *sync)
 {
+	upgrade_feed(sync->subscription); /* The labels may have changed. */
 	dial_controller(sync->subscription);
 }
 
@@ -866,6 +889,7 @@ subscription_open(struct agent_sync *sync)
 	sub->controller = (size_t)(runtime->epoch % runtime->n_controllers);
 	sub->feed = sp_subscriber_new(runtime->loop, runtime->pki,
 	    runtime->config->region, on_publication, sub);
+	select_feed(sub, !feed_needs_decisions(runtime->config, sync->cache));
 	sub->rpc = sp_requester_new(runtime->loop, runtime->pki, SP_RPC);
 	dial_controller(sub);
 }

@@ -244,6 +244,9 @@ enum row_size row_target_size(const struct row_target *target);
  * named actuator follows from the spec, so that it costs no write. */
 struct row_lease row_target_lease(const struct row_target *target);
 
+/* Returns true if both are maps, and `labels` has every entry of `selector`. */
+bool row_labels_match(struct value selector, struct value labels);
+
 /* The label that names an agent's failover group. One agent of a group at a time syncs
  * custom resources and wins leases (controller/agents/lessor.h). */
 #define ROW_LABEL_FAILOVER "failover"

@@ -16,6 +16,20 @@ row_target_lease(const struct row_target *target)
 }
 
 bool
+row_labels_match(struct value selector, struct value labels)
+{
+	if (selector.tag != VALUE_OBJECT || labels.tag != VALUE_OBJECT)
+		return false;
+	for (uint32_t i = 0; i < selector.len; i++) {
+		const struct value *label = value_object_get(labels, selector.pairs[i].key);
+
+		if (label == NULL || !value_eq(*label, selector.pairs[i].val))
+			return false;
+	}
+	return true;
+}
+
+bool
 row_agent_fits_group(struct str id, struct str group)
 {
 	return group.len != 0 && id.len > group.len && str_starts_with(id, group) &&

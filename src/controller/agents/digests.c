@@ -14,7 +14,7 @@ enum {
 };
 
 struct region_digest {
-	struct str region;
+	struct str feed;
 	struct state_feed_digest value;
 	bool valid;
 };
@@ -46,7 +46,8 @@ pass_run(void *data)
 		struct diag diag = { 0 };
 
 		digest->valid = replica_open_view(pass->server->replica, &view, &diag) == OK &&
-		    state_feed_digest(view, digest->region, &digest->value, &diag) == OK;
+		    state_feed_digest(view, sp_feed_region(digest->feed),
+			sp_feed_is_summary(digest->feed), &digest->value, &diag) == OK;
 		state_view_close(view);
 	}
 	pass->duration_ns = clock_mono_ns() - start_ns;
@@ -79,7 +80,7 @@ digests_poll(struct agent_server *server)
 	pass->arena = arena;
 	for (size_t i = 0; (feed = sp_server_next_feed(server->sockets, &i)) != NULL;)
 		avec_push(arena, &pass->regions,
-		    ((struct region_digest){ .region = str_from_c(arena_strdup(arena, feed)) }));
+		    ((struct region_digest){ .feed = str_from_c(arena_strdup(arena, feed)) }));
 	if (pass->regions.n != 0 && net_pool_submit_for(server->rt->background_pool,
 	    STR("/digests"), pass_run, pass_done, pass) == OK)
 		server->digests_due_ns = INT64_MAX;
@@ -88,7 +89,7 @@ digests_poll(struct agent_server *server)
 }
 
 const struct state_feed_digest *
-digests_get(const struct agent_server *server, struct str region)
+digests_get(const struct agent_server *server, struct str feed)
 {
 	int64_t stale_ms = cluster_staleness_ms(replica_cluster(server->replica));
 
@@ -98,7 +99,7 @@ digests_get(const struct agent_server *server, struct str region)
 	for (size_t i = 0; i < server->digests->regions.n; i++) {
 		const struct region_digest *digest = &server->digests->regions.items[i];
 
-		if (digest->valid && str_eq(digest->region, region) &&
+		if (digest->valid && str_eq(digest->feed, feed) &&
 		    digest->value.timeline == replica_timeline(server->replica))
 			return &digest->value;
 	}

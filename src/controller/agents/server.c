@@ -50,19 +50,19 @@ leader_age_ms(struct cluster *cluster)
 	return contact_ms >= 0 && stale_ms > LAG_MAX_MS ? MAX(contact_ms, stale_ms) : contact_ms;
 }
 
-/* Publishes the revision of `stream` to the feed of `region`. */
+/* Publishes the revision of `stream` to `feed`. */
 static enum err
 publish_heartbeat(struct agent_server *server, struct arena *arena,
-    struct state_view *view, struct str region, struct str stream,
+    struct state_view *view, struct str feed, struct str stream,
     struct value ancestors, struct diag *diag)
 {
-	const struct state_feed_digest *digest = digests_get(server, region);
+	const struct state_feed_digest *digest = digests_get(server, feed);
 	uint64_t revision = 0;
 	enum err e = state_stream_revision(view, stream, &revision, diag);
 
 	if (e != OK)
 		return e;
-	publisher_send(server, region, WIRE_TICK,
+	publisher_send(server, feed, WIRE_TICK,
 	    WIRE_FIELDS(tick, .cluster = value_string_c(server->cluster_id),
 		.timeline = wire_u64(arena, replica_timeline(server->replica)),
 		.region = value_string(stream),
@@ -73,7 +73,8 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors,
 		.digest = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->digest),
 		.digest_revision = digest == NULL ? VALUE_UNDEF :
-		    wire_u64(arena, digest->revision)));
+		    wire_u64(arena, digest->revision),
+		.summary = sp_feed_is_summary(feed) ? value_bool(true) : VALUE_UNDEF));
 	return OK;
 }
 
@@ -92,16 +93,21 @@ publish_heartbeats(struct agent_server *server, struct arena *arena,
 		e = state_ancestor_clusters(view, arena, &ancestors, diag);
 	for (uint32_t i = 0; e == OK && i < regions.len; i++) {
 		struct str region = value_str(regions.items[i]);
+		char name[SP_FEED_NAME_SIZE];
 
 		IGNORE_RESULT(map_put(&existing, region, server));
-		if (name_is_valid(NAME_ID, region))
-			e = sp_server_open_feed(server->sockets, region, diag);
+		if (!name_is_valid(NAME_ID, region))
+			continue;
+		e = sp_server_open_feed(server->sockets, region, diag);
+		if (e == OK)
+			e = sp_server_open_feed(server->sockets, sp_feed_name(name, region, true),
+			    diag);
 	}
 	for (size_t i = 0; e == OK &&
 	    (feed = sp_server_next_feed(server->sockets, &i)) != NULL;) {
-		struct str region = str_from_c(feed);
+		struct str region = sp_feed_region(str_from_c(feed));
 
-		e = publish_heartbeat(server, arena, view, region,
+		e = publish_heartbeat(server, arena, view, str_from_c(feed),
 		    map_has(&existing, region) ? region : STR("*"), ancestors, diag);
 	}
 	map_fini(&existing);
@@ -126,6 +132,7 @@ on_timer(void *data)
 
 	server->fetch_region[0] = '\0';
 	agent_registry_expire(server->registry, now_ns);
+	publisher_flush_all(server);
 	if (replica_open_view(server->replica, &view, &diag) != OK) {
 		arena_free(arena);
 		return;
@@ -268,6 +275,7 @@ catch_up_read(void *data)
 		.revision = msg->revision,
 		.cursor = msg->cursor,
 		.bytes = PART_BYTES,
+		.summary = msg->summary,
 	};
 	struct state_feed feed = { .cursor = VALUE_UNDEF,
 		.changes = value_array(NULL, 0) };

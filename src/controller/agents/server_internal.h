@@ -38,6 +38,7 @@ struct agent_server {
 	/* Publisher. */
 	struct publish_batch *batches; /* not yet published */
 	struct net_timer *flush_timer;
+	bool flush_is_scheduled;
 	int64_t last_published_ns;
 	struct ratelimited_warning dropped_warning;
 
@@ -57,15 +58,19 @@ struct agent_server {
  * member publishes nothing before. */
 bool agent_server_has_cluster_id(struct agent_server *server);
 
-/* Publishes a message to the agents of `region`, or to all agents for "*". */
-void publisher_send(struct agent_server *server, struct str region,
+/* Publishes a message to a feed (sp_feed_name()). The region "*" stands for all. */
+void publisher_send(struct agent_server *server, struct str feed,
     enum wire_type type, const struct wire_field fields[]);
 
 /* Publishes or batches the changes of an applied entry. `data` is the server. */
 void publisher_on_applied(void *data, const struct state_results *results);
 
-/* Publishes all batches. `data` is the server. */
+/* Publishes the batches that have changes. `data` is the server. */
 void publisher_flush(void *data);
+
+/* Also publishes the empty batches. Call this before a heartbeat, whose revision would
+ * otherwise look like a gap to the subscribers of a summary feed. */
+void publisher_flush_all(struct agent_server *server);
 
 /* Drops the batches. Agents detect the gap and fetch the changes. */
 void publisher_close(struct agent_server *server);
@@ -73,9 +78,9 @@ void publisher_close(struct agent_server *server);
 /* Starts computing the digests of all feeds if that is due. Call once per second. */
 void digests_poll(struct agent_server *server);
 
-/* Returns a recent digest of `region`, valid until the loop runs again. Returns NULL if
+/* Returns a recent digest of `feed`, valid until the loop runs again. Returns NULL if
  * there is none, or if this member may lack committed changes. */
-const struct state_feed_digest *digests_get(const struct agent_server *server, struct str region);
+const struct state_feed_digest *digests_get(const struct agent_server *server, struct str feed);
 
 /* Returns the sender for a certificate's identity, which is NULL without TLS. */
 struct agent_peer agent_peer_from(const struct pki_identity *identity);

@@ -28,7 +28,7 @@ enum {
 	DIAL_STACK_BYTES = 256 << 10,
 	RESEND_MS = 5000, /* An unanswered request is sent again after this time. */
 	HOST_MAX = 253,
-	PATH_BYTES = NAME_ID_BYTES + 16,
+	PATH_BYTES = SP_FEED_NAME_SIZE + 16,
 };
 
 enum operation_state { OPERATION_IDLE, OPERATION_SENDING, OPERATION_RECEIVING };
@@ -419,6 +419,13 @@ sp_client_request(struct sp_client *client, struct str bytes,
 
 /* -- Lifecycle ------------------------------------------------------------- */
 
+static void
+set_path(struct sp_client *client, enum sp_route route, const char *feed)
+{
+	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s",
+	    sp_route_path(route), feed));
+}
+
 static struct sp_client *
 client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route,
     const char *region)
@@ -427,8 +434,7 @@ client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route,
 
 	client->pki = pki;
 	client->is_subscriber = route == SP_FEED;
-	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s",
-	    sp_route_path(route), region));
+	set_path(client, route, region);
 	MUST(pthread_mutex_init(&client->mutex, NULL) == 0);
 	client->dials_changed.fn = on_dials_changed;
 	client->redial_timer = net_timer_new(loop, start_dial, client);
@@ -454,6 +460,12 @@ sp_subscriber_new(uv_loop_t *loop, const struct pki *pki, const char *region,
 	MUST(nng_ctx_set(operation->context, NNG_OPT_SUB_SUBSCRIBE, "", 0) == 0);
 	start_receive(operation);
 	return client;
+}
+
+void
+sp_subscriber_set_feed(struct sp_client *client, const char *feed)
+{
+	set_path(client, SP_FEED, feed);
 }
 
 struct sp_client *

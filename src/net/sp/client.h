@@ -32,6 +32,10 @@ MUST_CHECK enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX],
 struct sp_client *sp_subscriber_new(uv_loop_t *loop, const struct pki *pki,
     const char *region, sp_message_fn *on_publication, void *arg);
 
+/* Selects another feed (sp_feed_name()) for the next sp_client_dial(). Publications of the
+ * previous one may still arrive after that. */
+void sp_subscriber_set_feed(struct sp_client *client, const char *feed);
+
 /* Creates an unconnected client of SP_RPC or SP_REPORT. Borrows `pki`, which is NULL
  * for plaintext. */
 struct sp_client *sp_requester_new(uv_loop_t *loop, const struct pki *pki,

@@ -478,7 +478,7 @@ reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
 	return err_set(diag, ERR_LIMIT, "agent/%s/%s has more than %d connections "
 	    "to %s%s: give each agent its own certificate", conn->identity.region,
 	    conn->identity.name, LIMIT_CONNECTIONS_PER_AGENT,
-	    sp_route_path(conn->upgrade.route), conn->upgrade.region);
+	    sp_route_path(conn->upgrade.route), conn->upgrade.feed);
 }
 
 static enum err

@@ -33,7 +33,7 @@ enum {
 	BACKLOG = 4096, /* connections that wait in the kernel; nng sets 128 */
 	DESCRIPTOR_SEARCH_MAX = 1024, /* The port opens early, so its descriptor is low. */
 	WAITING_OVERHEAD = 512, /* bytes that each waiting request counts in addition */
-	URL_MAX = NET_ADDRESS_TEXT_MAX + NAME_ID_BYTES + 32,
+	URL_MAX = NET_ADDRESS_TEXT_MAX + SP_FEED_NAME_SIZE + 32,
 };
 
 enum request_state {
@@ -77,7 +77,7 @@ struct responder { /* A REP socket. */
 struct feed { /* A PUB socket. */
 	nng_socket socket;
 	atomic_uint n_subscribers;
-	char region[NAME_ID_BYTES + 1];
+	char name[SP_FEED_NAME_SIZE];
 };
 
 struct sp_server {
@@ -90,7 +90,7 @@ struct sp_server {
 	int port;
 	bool listening;
 	struct responder rpc, report;
-	struct map feeds; /* by region */
+	struct map feeds; /* by name */
 	struct net_pool *publisher;
 };
 
@@ -121,7 +121,7 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
 	int rv;
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host,
-	    server->port, sp_route_path(route), feed == NULL ? "" : feed->region));
+	    server->port, sp_route_path(route), feed == NULL ? "" : feed->name));
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, feed) == 0);
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, on_pipe_event, feed) == 0);
 	rv = nng_listener_create(&listener, socket, url);
@@ -431,26 +431,26 @@ responder_close(struct responder *responder)
 /* -- Feeds ----------------------------------------------------------------- */
 
 enum err
-sp_server_open_feed(struct sp_server *server, struct str region, struct diag *diag)
+sp_server_open_feed(struct sp_server *server, struct str name, struct diag *diag)
 {
 	struct feed *feed;
 	int rv;
 
-	if (map_has(&server->feeds, region))
+	if (map_has(&server->feeds, name))
 		return OK;
-	assert(region.len <= NAME_ID_BYTES);
+	assert(name.len < SP_FEED_NAME_SIZE);
 	feed = mem_zalloc(sizeof(*feed));
-	memcpy(feed->region, region.p, region.len);
+	memcpy(feed->name, name.p, name.len);
 	/* A feed that fails stays in the map, because closing a socket can deadlock. */
-	IGNORE_RESULT(map_put(&server->feeds, str_from_c(feed->region), feed));
+	IGNORE_RESULT(map_put(&server->feeds, str_from_c(feed->name), feed));
 	rv = nng_pub0_open(&feed->socket);
 	if (rv == 0)
 		rv = nng_socket_set_int(feed->socket, NNG_OPT_SENDBUF,
 		    LIMIT_SUBSCRIBER_QUEUE);
 	if (rv == 0)
 		rv = listen_on(server, feed->socket, SP_FEED, feed);
-	return rv == 0 ? OK : err_set(diag, ERR_IO, "cannot open the feed of region "
-	    "%s: %s", feed->region, nng_strerror(rv));
+	return rv == 0 ? OK : err_set(diag, ERR_IO, "cannot open the feed "
+	    "%s: %s", feed->name, nng_strerror(rv));
 }
 
 const char *
@@ -462,7 +462,7 @@ sp_server_next_feed(const struct sp_server *server, size_t *cursor)
 		struct feed *feed = entry->data;
 
 		if (atomic_load(&feed->n_subscribers) != 0)
-			return feed->region;
+			return feed->name;
 	}
 	return NULL;
 }
@@ -482,17 +482,17 @@ send_publication(void *data)
 }
 
 enum err
-sp_publish(struct sp_server *server, struct str region, struct str bytes)
+sp_publish(struct sp_server *server, struct str name, struct str bytes)
 {
-	struct feed *feed = map_get(&server->feeds, region);
+	struct feed *feed = map_get(&server->feeds, name);
 	struct publication *publication;
 
 	if (feed == NULL || atomic_load(&feed->n_subscribers) == 0)
 		return OK;
 	publication = mem_alloc(sizeof(*publication));
 	*publication = (struct publication){ feed->socket, sp_message_new(bytes) };
-	if (net_pool_submit_for(server->publisher, region, send_publication, mem_free,
-	    publication) == OK)
+	if (net_pool_submit_for(server->publisher, sp_feed_region(name), send_publication,
+	    mem_free, publication) == OK)
 		return OK;
 	limit_reached(LIMIT_ID_PUBLISH_QUEUE);
 	nng_msg_free(publication->msg);
@@ -508,7 +508,7 @@ authorize(void *owner, const struct pki_identity *peer,
     const struct ws_upgrade *upgrade, struct diag *diag)
 {
 	struct sp_server *server = owner;
-	struct str region = str_from_c(upgrade->region);
+	struct str feed = str_from_c(upgrade->feed), region = sp_feed_region(feed);
 
 	/* Any web page can open a WebSocket to a loopback address. */
 	if (peer == NULL && upgrade->cross_origin)
@@ -519,13 +519,13 @@ authorize(void *owner, const struct pki_identity *peer,
 		return OK;
 	if (peer != NULL && !str_eq_c(region, peer->region))
 		return err_set(diag, ERR_DENIED, "agent/%s/%s may not read the feed "
-		    "of region %s", peer->region, peer->name, upgrade->region);
-	if (!map_has(&server->feeds, region) && server->feeds.n >= LIMIT_FEEDS) {
+		    "of region " STR_FMT, peer->region, peer->name, STR_ARG(region));
+	if (!map_has(&server->feeds, feed) && server->feeds.n >= LIMIT_FEEDS) {
 		limit_reached(LIMIT_ID_FEEDS);
-		return err_set(diag, ERR_LIMIT, "%d feeds are open: create region %s "
-		    "before subscribing to it", LIMIT_FEEDS, upgrade->region);
+		return err_set(diag, ERR_LIMIT, "%d feeds are open: create region " STR_FMT
+		    " before subscribing to it", LIMIT_FEEDS, STR_ARG(region));
 	}
-	return sp_server_open_feed(server, region, diag);
+	return sp_server_open_feed(server, feed, diag);
 }
 
 static void

@@ -1,10 +1,11 @@
 /* A controller's side of nng's Scalability Protocols (SP), on one WebSocket port:
  *
- *   /feed/REGION   one PUB socket per region
- *   /rpc           a REP socket for requests
- *   /report        a REP socket for metric reports
+ *   /feed/REGION           one PUB socket per region
+ *   /feed/REGION/summary   a second one, for fewer of its changes
+ *   /rpc                   a REP socket for requests
+ *   /report                a REP socket for metric reports
  *
- * With credentials, only agents are admitted, and only to their own region's feed.
+ * With credentials, only agents are admitted, and only to their own region's feeds.
  * PUB drops messages for a slow subscriber, so callers must number them. Call every
  * function on the loop's thread; all callbacks run there. */
 #pragma once
@@ -53,18 +54,18 @@ void sp_server_reload(struct sp_server *server, const struct pki *pki);
 /* Returns the bound TCP port. */
 unsigned sp_server_port(const struct sp_server *server);
 
-/* Opens a region's feed, if it is not open. A subscriber also opens its feed, but
+/* Opens the feed `name`, if it is not open. A subscriber also opens its feed, but
  * only this function is exempt from LIMIT_FEEDS. Feeds stay open until the server
  * closes. Returns ERR_IO if nng fails. */
 MUST_CHECK enum err sp_server_open_feed(struct sp_server *server,
-    struct str region, struct diag *diag);
+    struct str name, struct diag *diag);
 
-/* Returns the next region that has subscribers, or NULL. Start with `*cursor` at 0. */
+/* Returns the next feed that has subscribers, or NULL. Start with `*cursor` at 0. */
 const char *sp_server_next_feed(const struct sp_server *server, size_t *cursor);
 
-/* Publishes at most SP_MESSAGE_MAX bytes to a region's subscribers, without blocking.
+/* Publishes at most SP_MESSAGE_MAX bytes to a feed's subscribers, without blocking.
  * Returns ERR_BUSY if it was dropped because LIMIT_PUBLISH_QUEUE was reached. */
-MUST_CHECK enum err sp_publish(struct sp_server *server, struct str region,
+MUST_CHECK enum err sp_publish(struct sp_server *server, struct str name,
     struct str bytes);
 
 /* Sends at most SP_MESSAGE_MAX bytes as the response, and ends the request. */

@@ -60,23 +60,45 @@ find_header(struct str headers, const char *name)
 	return str_from(NULL, 0);
 }
 
+struct str
+sp_feed_name(char out[SP_FEED_NAME_SIZE], struct str region, bool summary)
+{
+	IGNORE_RESULT(snprintf(out, SP_FEED_NAME_SIZE, STR_FMT "%s", STR_ARG(region),
+	    summary ? SP_SUMMARY_SUFFIX : ""));
+	return str_from_c(out);
+}
+
+bool
+sp_feed_is_summary(struct str feed)
+{
+	return str_ends_with(feed, STR(SP_SUMMARY_SUFFIX));
+}
+
+struct str
+sp_feed_region(struct str feed)
+{
+	return str_from(feed.p,
+	    feed.len - (sp_feed_is_summary(feed) ? strlen(SP_SUMMARY_SUFFIX) : 0));
+}
+
 static bool
 parse_path(struct str path, struct ws_upgrade *upgrade)
 {
-	struct str prefix = str_from_c(routes[SP_FEED].path), region;
+	struct str prefix = str_from_c(routes[SP_FEED].path), feed, region;
 
 	if (!str_starts_with(path, prefix)) {
 		upgrade->route = str_eq_c(path, routes[SP_RPC].path) ? SP_RPC :
 		    SP_REPORT;
 		return str_eq_c(path, routes[upgrade->route].path);
 	}
-	region = str_from(path.p + prefix.len, path.len - prefix.len);
+	feed = str_from(path.p + prefix.len, path.len - prefix.len);
+	region = sp_feed_region(feed);
 	/* nng would resolve dot segments to another path. */
 	if (!name_is_valid(NAME_ID, region) || str_eq_c(region, ".") ||
 	    str_eq_c(region, ".."))
 		return false;
 	upgrade->route = SP_FEED;
-	memcpy(upgrade->region, region.p, region.len);
+	memcpy(upgrade->feed, feed.p, feed.len);
 	return true;
 }
 
@@ -106,7 +128,7 @@ parse_headers(struct str headers, const char *address, struct ws_upgrade *upgrad
 		    "request, version 13");
 	if (offered.len == 0 || str_find(offered, str_from_c(subprotocol), 0) < 0)
 		return err_set(diag, ERR_INVAL, "%s%s requires the subprotocol %s",
-		    routes[upgrade->route].path, upgrade->region, subprotocol);
+		    routes[upgrade->route].path, upgrade->feed, subprotocol);
 	/* Some client libraries send the server's own address as their origin. */
 	upgrade->cross_origin = origin.p != NULL &&
 	    !(origin.len == strlen("http://") + strlen(address) &&
@@ -159,7 +181,7 @@ ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
 	    "Sec-WebSocket-Version: 13\r\n"
 	    "Sec-WebSocket-Key: %s\r\n"
 	    "Sec-WebSocket-Protocol: %s\r\n\r\n",
-	    routes[upgrade->route].path, upgrade->region, address, upgrade->key,
+	    routes[upgrade->route].path, upgrade->feed, address, upgrade->key,
 	    routes[upgrade->route].subprotocol);
 }
 

@@ -21,13 +21,26 @@ enum {
 /* The sockets that share a controller's agent port. */
 enum sp_route { SP_FEED, SP_RPC, SP_REPORT };
 
-/* Returns "/feed/", "/rpc" or "/report". A feed's path continues with its region. */
+/* The name of a feed is its region, or that and this suffix. */
+#define SP_SUMMARY_SUFFIX "/summary"
+enum { SP_FEED_NAME_SIZE = NAME_ID_BYTES + sizeof(SP_SUMMARY_SUFFIX) };
+
+/* Writes the name of a feed of `region` to `out`, and returns it. */
+struct str sp_feed_name(char out[SP_FEED_NAME_SIZE], struct str region, bool summary);
+
+/* Returns true if `feed` names a summary feed. */
+bool sp_feed_is_summary(struct str feed);
+
+/* Returns the region in the name of a feed. */
+struct str sp_feed_region(struct str feed);
+
+/* Returns "/feed/", "/rpc" or "/report". A feed's path continues with its name. */
 const char *sp_route_path(enum sp_route route);
 
 /* The parts of an HTTP upgrade request that nng needs. */
 struct ws_upgrade {
 	enum sp_route route;
-	char region[NAME_ID_BYTES + 1]; /* empty unless `route` is SP_FEED */
+	char feed[SP_FEED_NAME_SIZE]; /* empty unless `route` is SP_FEED */
 	char key[WS_KEY_BYTES + 1];
 	bool cross_origin; /* sent by a web page of another origin */
 };

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "api/row/summary.h"
 #include "storage/state/internal.h"
 
 enum {
@@ -30,6 +31,15 @@ feed_record_change(struct apply *a, struct str region, const char *kind,
 	change.key = str_from(arena_strndup(a->arena, key.p, key.len), key.len);
 	avec_push(a->arena, &a->changes, change);
 	a->changed = true;
+}
+
+void
+feed_record_target(struct apply *a, struct str region, struct str key, struct value before,
+    struct value after)
+{
+	feed_record_change(a, region, "target", key);
+	a->changes.items[a->changes.n - 1].same_summary =
+	    row_same_summary(a->arena, before, after);
 }
 
 /* Streams */
@@ -298,6 +308,7 @@ static enum err
 feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
     bool *ret_changed)
 {
+	VEC(struct value) summary = { 0 };
 	struct value *rows, *values, row;
 	struct stream stream;
 	uint64_t previous;
@@ -321,6 +332,8 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 			continue;
 		rows[n] = ROW_REWRITE(a->arena, values[n], change_event,
 		    .value = VALUE_NIL);
+		if (!change->same_summary)
+			avec_push(a->arena, &summary, row_change_summary(a->arena, values[n]));
 		n++;
 	}
 	if (n == 0)
@@ -337,7 +350,8 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 	if (e == OK)
 		e = stream_write(a->txn, region, &stream, a->diag);
 	*ret = (struct state_stream_change){ .region = region,
-		.previous = previous, .changes = value_array(values, n) };
+		.previous = previous, .changes = value_array(values, n),
+		.summary = value_array(summary.items, summary.n) };
 	*ret_changed = true;
 	return e;
 }
@@ -365,6 +379,8 @@ changes_dedupe(struct apply *a)
 	for (size_t i = 0; i < a->changes.n; i++)
 		if (n == 0 || change_cmp(&items[n - 1], &items[i]) != 0)
 			items[n++] = items[i];
+		else
+			items[n - 1].same_summary &= items[i].same_summary;
 	a->changes.n = n;
 }
 
@@ -474,6 +490,7 @@ state_regions(struct state_view *view, struct arena *arena, struct value *ret,
 struct feed_page {
 	struct state_view *view;
 	struct str region;
+	bool summary;
 	uint64_t revision; /* stream revision in this view */
 	struct arena *arena;
 	size_t bytes_left; /* remaining bytes; 0 = full */
@@ -488,6 +505,8 @@ page_add(struct feed_page *page, struct value change)
 {
 	struct row_change_event event;
 
+	if (page->summary)
+		change = row_change_summary(page->arena, change);
 	buf_clear(&page->bytes);
 	value_to_msgpack(change, &page->bytes);
 	page->bytes_left -= MIN(page->bytes_left, page->bytes.len);
@@ -797,7 +816,8 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 {
 	uint64_t timeline = view->counters.n[COUNTER_TIMELINE];
 	struct feed_page page = { .view = view, .region = query->region,
-		.arena = arena, .bytes_left = query->bytes, .diag = diag };
+		.summary = query->summary, .arena = arena, .bytes_left = query->bytes,
+		.diag = diag };
 	bool first = !value_defined(query->cursor), last = false;
 	enum err e;
 
@@ -842,11 +862,11 @@ page_digest(struct value changes)
 }
 
 enum err
-state_feed_digest(struct state_view *view, struct str region, struct state_feed_digest *ret,
-    struct diag *diag)
+state_feed_digest(struct state_view *view, struct str region, bool summary,
+    struct state_feed_digest *ret, struct diag *diag)
 {
 	struct state_feed_query query = { .region = region, .cursor = VALUE_UNDEF,
-		.bytes = DIGEST_PAGE_BYTES };
+		.bytes = DIGEST_PAGE_BYTES, .summary = summary };
 	struct arena *cursors = arena_new(), *rows = arena_new();
 	struct state_feed feed;
 	uint64_t sum = 0;

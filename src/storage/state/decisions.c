@@ -352,10 +352,11 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 		.recorded_inputs = d->recorded_inputs,
 		.key = d->row.key,
 		.position = a->n_decisions };
+	struct value after = object_after(a, d);
 	enum err e = OK;
 
 	*ret_reason = NULL;
-	row_encode(object_after(a, d), &object);
+	row_encode(after, &object);
 	if (!d->memory_only) {
 		committed.decision = decision_row(a, d);
 		row_encode(committed.decision, &decision);
@@ -369,8 +370,11 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 		if (e == OK && !d->memory_only) {
 			e = decision_put(a, d, buf_str(&decision));
 			avec_push(a->arena, &a->decided, committed);
-			feed_record_change(a, d->parts.region,
-			    row_enum_name(ROW_ENUM_object, (int)d->kind), d->row.key);
+			if (d->kind == ROW_TARGET)
+				feed_record_target(a, d->parts.region, d->row.key, d->object,
+				    after);
+			else
+				feed_record_change(a, d->parts.region, "circuit", d->row.key);
 		}
 	}
 	buf_fini(&object);

@@ -118,6 +118,7 @@ struct change { /* a changed object, for the change feed */
 	struct str region;
 	const char *kind; /* "bundle", "target", "circuit" */
 	struct str key;
+	bool same_summary; /* the summary feed omits the change */
 };
 
 /* The audit log's accounting while one entry is applied (audit/retention.c). Each row of it
@@ -174,6 +175,9 @@ MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
 /* Records a change for the change feed. Copies `region` and `key`. */
 void feed_record_change(struct apply *a, struct str region, const char *kind,
     struct str key);
+/* Records that a target's row was replaced, like feed_record_change(). */
+void feed_record_target(struct apply *a, struct str region, struct str key,
+    struct value before, struct value after);
 /* Creates the region's stream if needed, or returns ERR_LIMIT. It writes, so it
  * must be a command's last check. */
 MUST_CHECK enum err stream_ensure(struct apply *a, struct str region);

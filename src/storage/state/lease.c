@@ -59,7 +59,7 @@ leased_put(struct apply *a, const struct leased_target *l, struct value row,
 
 	if (e != OK)
 		return e;
-	feed_record_change(a, l->parts.region, "target", l->text);
+	feed_record_target(a, l->parts.region, l->text, l->row, row);
 	*ret = ROW_WRITE(a->arena, result, .key = value_string(l->text),
 	    .revision = wire_u64(a->arena, a->revision));
 	return OK;

@@ -519,20 +519,9 @@ bool
 state_lease_eligible(const struct row_agent *agent, struct str key,
     const struct row_actuator *actuator, bool namespace_assigned)
 {
-	struct value want = actuator->labels, have = agent->labels;
 	struct state_key parts;
 
-	if (want.tag != VALUE_OBJECT || have.tag != VALUE_OBJECT ||
-	    state_key_parse(key, &parts, NULL) != OK ||
-	    !str_eq(agent->region, parts.region) ||
-	    !row_agent_actuates(agent->actuates, key, namespace_assigned))
-		return false;
-	for (uint32_t i = 0; i < want.len; i++) {
-		const struct value *label = value_object_get(have,
-		    want.pairs[i].key);
-
-		if (label == NULL || !value_eq(*label, want.pairs[i].val))
-			return false;
-	}
-	return true;
+	return row_labels_match(actuator->labels, agent->labels) &&
+	    state_key_parse(key, &parts, NULL) == OK && str_eq(agent->region, parts.region) &&
+	    row_agent_actuates(agent->actuates, key, namespace_assigned);
 }

@@ -305,6 +305,7 @@ struct state_stream_change { /* an entry's changes in one region's stream */
 	struct str region;
 	uint64_t previous; /* previous revision of the stream */
 	struct value changes; /* [{kind, key, value}], as in struct state_feed */
+	struct value summary; /* those of the summary feed (api/row/summary.h) */
 };
 
 struct state_decision { /* a committed decision */
@@ -583,6 +584,7 @@ struct state_feed_query {
 	uint64_t timeline, revision; /* the subscriber's position; 0 = no state */
 	struct value cursor; /* cursor from the previous page, or undefined */
 	size_t bytes; /* page size; exceeded by at most one change */
+	bool summary; /* targets as summaries (api/row/summary.h) */
 };
 struct state_feed {
 	uint64_t timeline;
@@ -607,8 +609,9 @@ struct state_feed_digest {
 	uint64_t timeline, revision; /* the position of the region's stream */
 	uint64_t digest; /* the sum of wire_change_digest() over a snapshot */
 };
-/* Computes the digest that a subscriber of `region` must have. Reads all its rows. */
-MUST_CHECK enum err state_feed_digest(struct state_view *view, struct str region,
+/* Computes the digest that a subscriber of `region` or of its summary feed must have. Reads
+ * all its rows. */
+MUST_CHECK enum err state_feed_digest(struct state_view *view, struct str region, bool summary,
     struct state_feed_digest *ret, struct diag *diag);
 
 struct state_change_query {

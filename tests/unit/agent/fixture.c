@@ -35,16 +35,24 @@ static void
 fake_publish(struct fake_controller *fake, enum wire_type type,
     const struct wire_field fields[])
 {
-	struct buf bytes = { 0 };
-	struct diag diag = { 0 };
+	struct wire_field marked[16];
+	char name[SP_FEED_NAME_SIZE];
+	size_t n = 0;
 
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
-	    OK)
-		fail_msg("%s", diag.text);
-	if (fake->server != NULL)
-		IGNORE_RESULT(sp_publish(fake->server,
-		    str_from_c(fake->fixture->config.region), buf_str(&bytes)));
-	buf_fini(&bytes);
+	for (; fields[n].name != NULL; n++)
+		marked[n] = fields[n];
+	marked[n + 1] = fields[n];
+	for (int summary = 0; fake->server != NULL && summary <= 1; summary++) {
+		struct buf bytes = { 0 };
+		struct diag diag = { 0 };
+
+		marked[n] = (struct wire_field){ "summary", value_bool(summary) };
+		if (wire_encode_fields(type, marked, str_from("", 0), &bytes, &diag) != OK)
+			fail_msg("%s", diag.text);
+		IGNORE_RESULT(sp_publish(fake->server, sp_feed_name(name,
+		    str_from_c(fake->fixture->config.region), summary), buf_str(&bytes)));
+		buf_fini(&bytes);
+	}
 }
 
 static void

@@ -44,7 +44,8 @@ save(struct cache_fixture *fixture)
 	struct buf file = { 0 };
 
 	assert_true(state_cache_is_dirty(fixture->cache));
-	state_cache_encode(fixture->cache, &file);
+	state_cache_require_rewrite(fixture->cache);
+	assert_int_equal(state_cache_encode(fixture->cache, &file), STATE_CACHE_REPLACE);
 	assert_int_equal(file_write_atomic(state_cache_path(fixture->cache), file.data, file.len,
 	    NULL), OK);
 	buf_fini(&file);

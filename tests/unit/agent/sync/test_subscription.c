@@ -138,7 +138,39 @@ catch_up_is_paginated(void **state)
 	assert_int_equal(fixture.fakes[0].requests[WIRE_CATCH_UP], 3);
 	assert_state(&fixture, PAYMENTS, "closed");
 	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "target",
-	    STR("eu/a/deployment/b")), "desired", 0), 3);
+	    STR("eu/a/deployment/b")), "desired", 0), 1); /* Only its summary is kept. */
+	fixture_stop(&fixture);
+}
+
+#define WEB "eu/a/deployment/web"
+#define WEB_ON(agent, fields) "[{\"kind\":\"target\",\"key\":\"" WEB "\",\"value\":{" fields \
+	",\"spec\":{\"actuator\":{\"agent\":\"" agent "\"}}}}]"
+
+static bool
+has_the_count(struct fixture *fixture)
+{
+	return state_cache_target(fixture->cache, STR(WEB))->desired == 7 &&
+	    agent_sync_is_current(fixture->sync);
+}
+
+static void
+agent_that_gets_a_target_changes_to_the_full_feed(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, 1);
+	assert_true(state_cache_is_summary(fixture.cache));
+	fixture.revision = 6;
+	fixture.rows = WEB_ON("a1", "\"desired\":7,\"revision\":6");
+	fixture_publish(&fixture, 5, 6, WEB_ON("a1", "\"summary\":true,\"desired\":1"));
+	fixture_run_until(&fixture, has_the_count);
+	assert_false(state_cache_is_summary(fixture.cache));
+	/* Only a heartbeat of the full feed can reveal this change. */
+	fixture.revision = 7;
+	fixture.rows = WEB_ON("a2", "\"desired\":8,\"revision\":7");
+	fixture_run_until(&fixture, fixture_caught_up);
+	assert_int_equal(state_cache_target(fixture.cache, STR(WEB))->desired, 1);
 	fixture_stop(&fixture);
 }
 
@@ -615,6 +647,7 @@ main(void)
 		cmocka_unit_test(gap_triggers_catch_up),
 		cmocka_unit_test(heartbeat_reveals_lost_publication),
 		cmocka_unit_test(catch_up_is_paginated),
+		cmocka_unit_test(agent_that_gets_a_target_changes_to_the_full_feed),
 		cmocka_unit_test(
 		    invalid_update_is_rejected_and_reported),
 		cmocka_unit_test(older_timeline_is_ignored),

@@ -9,7 +9,7 @@ static struct env {
 	struct agent_server server;
 	struct arena *arena;
 	int64_t now_ns;
-	bool subscribed;
+	bool subscribed, summary;
 	unsigned n_published;
 	struct wire_publish last;
 } w;
@@ -32,6 +32,8 @@ __wrap_sp_server_next_feed(const struct sp_server *server, size_t *cursor)
 	static const char *const feeds[] = { "eu", "us", NULL };
 
 	UNUSED(server);
+	if (w.summary)
+		return (*cursor)++ == 0 ? "eu/summary" : NULL;
 	return w.subscribed ? feeds[(*cursor)++] : NULL;
 }
 
@@ -80,7 +82,7 @@ end(void **state)
 	return 0;
 }
 
-/* Applies an entry that changes `n` rows of a region. */
+/* Applies an entry that changes `n` rows of a region, and the summaries of all but one. */
 static void
 applied(const char *region, uint64_t timeline, uint64_t previous,
     uint64_t revision, uint32_t n)
@@ -89,7 +91,8 @@ applied(const char *region, uint64_t timeline, uint64_t previous,
 	const struct state_stream_change stream = {
 		.region = str_from_c(region),
 		.previous = previous,
-		.changes = value_array(changes, n)
+		.changes = value_array(changes, n),
+		.summary = value_array(changes, n - 1)
 	};
 	const struct state_results results = { .timeline = timeline,
 		.revision = revision,
@@ -149,6 +152,25 @@ shared_change_goes_to_every_feed(void **state)
 }
 
 static void
+omitted_changes_wait_for_a_heartbeat_or_another_change(void **state)
+{
+	UNUSED(state);
+	w.summary = true;
+	applied("eu", 1, 4, 5, 1);
+	applied("eu", 1, 5, 6, 1);
+	assert_int_equal(w.n_published, 0);
+	applied("eu", 1, 6, 7, 2);
+	assert_int_equal(w.n_published, 1);
+	assert_true(w.last.summary && str_eq_c(w.last.region, "eu"));
+	assert_true(w.last.previous == 4 && w.last.revision == 7 && w.last.changes.len == 1);
+	applied("eu", 1, 7, 8, 1);
+	uv_run(&w.loop, UV_RUN_DEFAULT);
+	assert_int_equal(w.n_published, 1);
+	publisher_flush_all(&w.server);
+	assert_true(w.last.previous == 7 && w.last.revision == 8 && w.last.changes.len == 0);
+}
+
+static void
 nothing_is_published_without_subscribers(void **state)
 {
 	UNUSED(state);
@@ -168,6 +190,8 @@ main(void)
 		    discontinuous_change_starts_a_new_batch, begin, end),
 		cmocka_unit_test_setup_teardown(
 		    shared_change_goes_to_every_feed, begin, end),
+		cmocka_unit_test_setup_teardown(
+		    omitted_changes_wait_for_a_heartbeat_or_another_change, begin, end),
 		cmocka_unit_test_setup_teardown(
 		    nothing_is_published_without_subscribers, begin, end),
 	};

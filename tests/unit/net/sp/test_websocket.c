@@ -68,7 +68,7 @@ canonical_request_drops_other_headers(void **state)
 	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 9\r\n"
 	    PUB), &upgrade), OK);
 	assert_int_equal(upgrade.route, SP_FEED);
-	assert_string_equal(upgrade.region, "eu-1");
+	assert_string_equal(upgrade.feed, "eu-1");
 	ws_upgrade_write(&upgrade, ADDRESS, &out);
 	assert_non_null(strstr(buf_cstr(&out), "Host: " ADDRESS "\r\n"));
 	assert_null(strstr(buf_cstr(&out), "Content-Length"));

@@ -92,7 +92,8 @@ assert_same_digest(struct fixture *f, const struct follower *follower)
 		sum += wire_change_digest(str_from(name.p, space),
 		    str_from(name.p + space + 1, name.len - space - 1), rows.pairs[i].val);
 	}
-	assert_int_equal(state_feed_digest(view, str_from_c(follower->region), &want, NULL), OK);
+	assert_int_equal(state_feed_digest(view, str_from_c(follower->region), false, &want,
+	    NULL), OK);
 	state_view_close(view);
 	assert_int_equal(want.revision, follower->revision);
 	assert_int_equal(want.digest, sum);

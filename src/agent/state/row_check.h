@@ -1,0 +1,8 @@
+/* Validation of the rows that an agent receives or loads. */
+#pragma once
+
+#include "api/wire/wire.h"
+
+/* Returns why the row is unusable, or NULL if it is valid. Rows of unknown kinds are
+ * accepted, and so is null. */
+const char *row_check(struct str kind, struct value row);
