@@ -226,22 +226,29 @@ class AgentLoad:
     because real agents do not take the controllers' cores.
     """
 
-    def __init__(self, cluster, count):
+    @staticmethod
+    def names(count):
+        return [f"n{i - i % AGENTS_PER_PROCESS}-{i % AGENTS_PER_PROCESS}" for i in range(count)]
+
+    def __init__(self, cluster, count, serving=False, env=None):
+        """With `serving`, the agents serve their API on `sockets`."""
         self.log, commands = os.path.join(cluster.home, "agents.log"), []
+        self.sockets = [f"{cluster.home}/{name}.sock" for name in self.names(count)]
+        folders = [cluster.validity and cluster.issue(f"agent/eu/{name}", cluster.validity)
+                   for name in self.names(count)]
         for first in range(0, count, AGENTS_PER_PROCESS):
-            n = min(AGENTS_PER_PROCESS, count - first)
-            for i in range(n):
-                folder = cluster.issue(f"agent/eu/n{first}-{i}", cluster.validity)
             commands.append(
-                ["nice", "-n", "10", program("tests/bench/agent_load_generator"), str(n),
-                 "--id", f"n{first}-{{}}",
-                 "--region", "eu", "--data-dir", "", "--http-address", "",
-                 "--shm-dir", "", "--pki-dir", re.sub(r"\d+$", "{}", folder),
+                ["nice", "-n", "10", program("tests/bench/agent_load_generator"),
+                 str(min(AGENTS_PER_PROCESS, count - first)), "--id", f"n{first}-{{}}",
+                 "--region", "eu", "--data-dir", "", "--http-address", "", "--shm-dir", "",
+                 "--socket", f"{cluster.home}/n{first}-{{}}.sock" if serving else "",
+                 "--pki-dir", re.sub(r"\d+$", "{}", folders[first] or ""),
                  "--controllers", ",".join(cluster.endpoints())])
         with open(self.log, "ab") as log:
             self.processes = [
                 subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                 stderr=log, text=True) for command in commands]
+                                 stderr=log, text=True, env={**os.environ, **(env or {})})
+                for command in commands]
 
     def wait_for_revision(self, revision):
         """Waits until all agents have reached `revision`."""

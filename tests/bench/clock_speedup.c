@@ -4,8 +4,12 @@
  * CLOCK_SPEEDUP is "SPEED SINCE WALL". From monotonic time SINCE, one real
  * second counts as SPEED seconds, and the wall clock starts at WALL. Both are
  * in nanoseconds. Processes with the same value share one timeline, whenever
- * they start. CPU-time clocks are unaffected. */
+ * they start. CPU-time clocks are unaffected.
+ *
+ * CLOCK_OFFSET_FILE may name a file with an int64_t of nanoseconds, which is added
+ * to the wall clock. Changing it steps the clocks of all processes at once. */
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
@@ -13,14 +17,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/mman.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
 #include <time.h>
+#include <unistd.h>
 
 #define NS_PER_S INT64_C(1000000000)
 enum { NS_PER_MS = 1000000, NS_PER_US = 1000 };
 
 static int64_t speed, since_ns, wall_ns;
+static const volatile int64_t *offset_ns = &(int64_t){ 0 };
 
 /* Declares `real`, the next definition of the interposed function. */
 #define REAL(name) \
@@ -34,7 +41,18 @@ __attribute__((constructor)) static void
 speedup_init(void)
 {
 	const char *setting = getenv("CLOCK_SPEEDUP");
+	const char *path = getenv("CLOCK_OFFSET_FILE");
 
+	if (path != NULL) {
+		int fd = open(path, O_RDONLY);
+
+		offset_ns = mmap(NULL, sizeof(*offset_ns), PROT_READ, MAP_SHARED, fd, 0);
+		if (offset_ns == MAP_FAILED) {
+			perror(path);
+			abort();
+		}
+		close(fd);
+	}
 	if (setting == NULL ||
 	    sscanf(setting, "%" SCNd64 "%" SCNd64 "%" SCNd64, &speed, &since_ns,
 		&wall_ns) != 3 ||
@@ -81,7 +99,7 @@ clock_gettime(clockid_t id, struct timespec *ret)
 	if (speed == 0)
 		speedup_init();
 	real(CLOCK_MONOTONIC, ret);
-	*ret = timespec_from_ns((is_wall(id) ? wall_ns : since_ns) +
+	*ret = timespec_from_ns((is_wall(id) ? wall_ns + *offset_ns : since_ns) +
 	    (timespec_to_ns(ret) - since_ns) * speed);
 	return 0;
 }
@@ -116,7 +134,7 @@ static struct timespec
 real_deadline(const struct timespec *when)
 {
 	int64_t ns = timespec_to_ns(when);
-	int64_t elapsed = ns - (ns >= wall_ns ? wall_ns : since_ns);
+	int64_t elapsed = ns - (ns >= wall_ns ? wall_ns + *offset_ns : since_ns);
 
 	return timespec_from_ns(since_ns + (elapsed + speed - 1) / speed);
 }

@@ -1,6 +1,6 @@
 # Benchmark programs, which contrib/bench runs next to comparable software.
 EXTRA_DIST += tests/bench/policy_bundle.h tests/bench/bench_cluster.py \
-	tests/bench/soak_transport.py
+	tests/bench/bench_growth.py tests/bench/soak_transport.py
 bench_admin_client = tests/bench/admin_client.c tests/bench/admin_client.h \
 	src/cli/client/connection.c src/cli/client/connection.h
 bench_calibration = tests/bench/calibration_loop.c tests/bench/calibration_loop.h
