@@ -61,14 +61,19 @@ def cpu_seconds(process):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def put_many(controller, count, labels, key="eu/big/deployment/t{}"):
-    """Creates `count` targets with pipelined requests. This is setup and is not timed."""
-    spec = {**SPEC, "labels": labels}
+def put_many(controller, count, labels):
+    put_all(controller, "target", count,
+            lambda i: (f"eu/big/deployment/t{i}", {**SPEC, "labels": labels}))
+
+
+def put_all(controller, kind, count, key_and_spec):
+    """Creates `count` objects with pipelined requests. This is setup and is not timed."""
     with wire.Admin(controller.socket, seconds=TIMEOUT_S) as admin:
         for first in range(0, count, OUTSTANDING):
             last = min(first + OUTSTANDING, count)
             for i in range(first, last):
-                admin.send_write("target put", key=key.format(i), spec=spec)
+                key, spec = key_and_spec(i)
+                admin.send_write(f"{kind} put", key=key, spec=spec)
             for i in range(first, last):
                 response = admin.receive()
                 assert response and response["code"] == "OK", response

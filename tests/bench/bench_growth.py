@@ -20,7 +20,7 @@ import tempfile
 import threading
 import time
 
-from bench_cluster import TIMEOUT_S, AgentLoad
+from bench_cluster import TIMEOUT_S, AgentLoad, put_all
 from soak_test import DAY, Clock
 import fleet
 import wire
@@ -34,7 +34,7 @@ RATE = 90  # calls per second, which need two replicas
 SCALED = {"min": 1, "max": 100, "replicas": 2,
           "metrics": [{"name": "request_rate", "per_replica": 50}]}
 FORECAST = {"min": 1, "max": 100, "replicas": 2, "slo": {"p99_latency": "500ms"}}
-SAMPLE = 500  # targets whose forecast is checked
+SAMPLE_STEP = 41  # between the targets whose forecast is checked
 GUIDE = os.path.join(fleet.SOURCE, "src", "docs", "guides", "sizing.md")
 TABLE_HEAD = "| Load | Leader | Follower | Result |\n|---|---|---|---|\n"
 
@@ -78,13 +78,9 @@ class Cluster(Fleet):
             super().issue(name, validity, f"{self.pki}/{authority}", host)
 
     def create(self, targets=0, circuits=0, spec=None):
-        for kind, objects in (
-                ("targets", {target(i): spec for i in range(targets)}),
-                ("circuits", {circuit(i): {"service": f"c{i}"} for i in range(circuits)})):
-            if objects:
-                result = self.leader().regent("apply", "-f", "-", timeout="140s",
-                                              stdin=json.dumps({kind: objects}))
-                assert result.code == fleet.OK, result
+        leader = self.leader()
+        put_all(leader, "target", targets, lambda i: (target(i), spec))
+        put_all(leader, "circuit", circuits, lambda i: (circuit(i), {"service": f"c{i}"}))
 
     def change(self):
         """Commits a change that every agent receives, and returns its revision."""
@@ -135,7 +131,8 @@ class Applications(threading.Thread):
                 for i, (connection, request) in enumerate(zip(connections, self.requests)):
                     time.sleep(max(0, second + 0.05 + 0.8 * i / len(connections) - time.time()))
                     with contextlib.suppress(BlockingIOError):
-                        connection.recv(1 << 16, socket.MSG_DONTWAIT)
+                        responses = connection.recv(1 << 16, socket.MSG_DONTWAIT)
+                        assert b"HTTP/1.1 400" not in responses, responses
                     connection.sendall(request)
 
     def close(self):
@@ -268,7 +265,8 @@ class Benchmark:
         per_day = (disk_bytes(agent) - written) / (time.monotonic() - began) * DAY / 1e6
         assert cluster.leader().status()["revision"] > revision, "no target has changed"
         self.report("targets.leader.cpu", usage["leader"][0])
-        self.report("targets.leader.memory", (usage["leader"][1] - empty["leader"][1]) * 1.024 / count)
+        grown_kib = usage["leader"][1] - empty["leader"][1]
+        self.report("targets.leader.memory", grown_kib * 1.024 / count)
         self.report("targets.agent.writes", per_day)
         self.report("targets.agent.memory", agent.resident_mib())
         self.add_row(f"{count:,} targets, of which 1% change at each tick", usage,
@@ -289,7 +287,9 @@ class Benchmark:
             cluster, [outcomes(dict.fromkeys(own, RATE), own) for own in shares], clock.env())
         time.sleep(TICK_S)
         usage, leader = self.loaded_usage(cluster, 2 * count, "failover"), cluster.leader()
-        wait_until(lambda: count_forecasts(leader, count, 20) == min(count, 20), TIMEOUT_S,
+        # The step is prime, so that the sample is spread over the agents.
+        sample = range(0, count, SAMPLE_STEP)
+        wait_until(lambda: count_forecasts(leader, sample[-10:]) == len(sample[-10:]), TIMEOUT_S,
                    "the targets have forecasts")
         end = clock.now() + CHECKPOINT_S + 2 * TICK_S
         while clock.now() < end:  # Each target's checkpoint becomes due, a few at each tick.
@@ -297,18 +297,17 @@ class Benchmark:
             clock.step(2 * TICK_S)
             wait_until(lambda n=ticks: time.sleep(0.3) or scaling_ticks(leader) > n, 60, "a tick")
         applications.requests = [
-            outcomes(dict.fromkeys(own, 1), own) +
-            post("/v1/signals", signals=[{"target": target(i), "cpu": 0.5} for i in own])
+            outcomes({i: 1 if i in sample else RATE for i in own}, own) +
+            b"".join(post("/v1/signals", target=target(i), cpu=0.5) for i in own if i in sample)
             for own in shares]
         assert cluster.leader() is leader, "the leader changed too early"
         missed = count_missed_ticks(cluster, leader, clock)
-        sample = min(count, SAMPLE)
-        lost = 100 - 100 * count_forecasts(cluster.leader(), count, sample) / sample
+        lost = 100 - 100 * count_forecasts(cluster.leader(), sample) / len(sample)
         self.report("failover.ticks.missed", missed)
         self.report("failover.forecasts.lost", lost)
         self.add_row(f"{count:,} targets with forecasts and {count:,} busy circuits", usage,
                      f"A leader change lost {missed} scaling ticks, and {lost:.2g}% of "
-                     f"{sample} sampled forecasts")
+                     f"{len(sample)} sampled forecasts")
 
 
 class SteppedClock(Clock):
@@ -339,9 +338,9 @@ def count_missed_ticks(cluster, leader, clock):
     """Kills the leader just before a tick. Returns how many periods around that had no tick."""
     def period():
         return (clock.now() - TICK_LAG_S) / TICK_S
+    counts = {member: scaling_ticks(member) for member in cluster.controllers.values()}
     first, served = int(period()) + 1, set()
     kill_at, end = first + 1.8, first + 4
-    counts = {member: scaling_ticks(member) for member in cluster.controllers.values()}
     while period() < end:
         if period() >= kill_at and leader.is_running():
             leader.kill()
@@ -353,11 +352,10 @@ def count_missed_ticks(cluster, leader, clock):
     return len(set(range(first, end)) - served)
 
 
-def count_forecasts(leader, count, sample):
-    """Returns how many of `sample` evenly spaced targets have a forecast of their calls."""
+def count_forecasts(leader, sample):
+    """Returns how many of the targets in `sample` have a forecast of their calls."""
     with wire.Admin(leader.socket, seconds=TIMEOUT_S) as admin:
-        responses = [admin.request("explain", key=target(i * count // sample))
-                     for i in range(min(sample, count))]
+        responses = [admin.request("explain", key=target(i)) for i in sample]
     assert all(response["code"] == "OK" for response in responses), responses[0]
     return sum(response["result"]["now"]["input"].get("forecast", {}).get("signal") ==
                "request_rate" for response in responses)
