@@ -39,7 +39,7 @@ parse_counters(struct value bucket, struct metric_sums *sums, struct diag *diag)
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(counters); i++) {
-		const struct value *v = value_object_get_c(bucket,
+		const struct value *v = value_object_find(bucket,
 		    counters[i].name);
 		int64_t n;
 
@@ -66,7 +66,7 @@ static enum err
 parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n,
     struct diag *diag)
 {
-	const struct value *v = value_object_get_c(bucket, name);
+	const struct value *v = value_object_find(bucket, name);
 	double d;
 
 	if (v == NULL || v->tag == VALUE_NULL)
@@ -99,7 +99,7 @@ static enum err
 parse_latency(struct arena *arena, struct value map,
     struct metric_bucket *bucket, struct diag *diag)
 {
-	const struct value *v = value_object_get_c(map, "hist");
+	const struct value *v = value_object_find(map, "hist");
 	struct hist_pair *pairs;
 	int64_t after = -1;
 	uint32_t i;
@@ -125,7 +125,7 @@ static enum err
 parse_name(struct value map, const char *name, enum name_kind kind,
     struct str *ret, struct diag *diag)
 {
-	const struct value *v = value_object_get_c(map, name);
+	const struct value *v = value_object_find(map, name);
 
 	if (v == NULL || v->tag != VALUE_STRING || v->len > METRIC_KEY_MAX)
 		return bad_field(diag, name, "expected a name");
@@ -136,7 +136,7 @@ parse_name(struct value map, const char *name, enum name_kind kind,
 static enum err
 parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
 {
-	const struct value *v = value_object_get_c(map, name);
+	const struct value *v = value_object_find(map, name);
 
 	if (v == NULL || !value_to_u64(*v, ret))
 		return bad_field(diag, name,
@@ -160,7 +160,7 @@ parse_probes(struct value map, struct metric_bucket *bucket, struct diag *diag)
 	size_t i;
 
 	for (i = 0; e == OK && i < ARRAY_LEN(fields); i++)
-		if (value_object_get_c(map, fields[i].name) != NULL)
+		if (value_object_find(map, fields[i].name) != NULL)
 			e = parse_u64(map, fields[i].name, fields[i].at, diag);
 	if (e == OK && (bucket->probes_ok > METRIC_COUNT_MAX ||
 	    bucket->probes_failed > METRIC_COUNT_MAX))
@@ -177,7 +177,7 @@ parse_quality(struct value map, struct metric_bucket *bucket, struct diag *diag)
 	enum err e = OK;
 
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
-		if (value_object_get_c(map, names[i]) != NULL)
+		if (value_object_find(map, names[i]) != NULL)
 			e = parse_u64(map, names[i], &n[i], diag);
 	bucket->calls = (enum metric_calls)MIN(n[0], (uint64_t)METRIC_CALLS_UNKNOWN);
 	bucket->lost_s = (unsigned)MIN(n[1], METRIC_COUNT_MAX);
@@ -191,7 +191,7 @@ static enum err
 parse_gauges(struct arena *arena, struct value map,
     struct metric_bucket *bucket, struct diag *diag)
 {
-	const struct value *v = value_object_get_c(map, "gauges");
+	const struct value *v = value_object_find(map, "gauges");
 	struct metric_gauge *gauges;
 
 	if (v == NULL || v->tag == VALUE_NULL)
@@ -239,7 +239,7 @@ static enum err
 parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
     struct diag *diag)
 {
-	const struct value *v = value_object_get_c(map, "flows");
+	const struct value *v = value_object_find(map, "flows");
 	struct generation_flow *flows;
 
 	if (v == NULL || v->tag == VALUE_NULL)
@@ -260,7 +260,7 @@ parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
 static void
 parse_sources(struct value map, struct metric_bucket *bucket)
 {
-	const struct value *v = value_object_get_c(map, "sources");
+	const struct value *v = value_object_find(map, "sources");
 	uint64_t source;
 
 	if (v == NULL || v->tag != VALUE_ARRAY)
@@ -281,16 +281,16 @@ parse_bucket(struct arena *arena, struct value map,
 
 	if (map.tag != VALUE_OBJECT)
 		return bad_field(diag, "buckets", "expected an array of objects");
-	start = value_object_get_c(map, "start");
+	start = value_object_find(map, "start");
 	if (start == NULL || !value_is_number(*start) ||
 	    !value_to_int64(*start, &bucket->start_s) || bucket->start_s < 0)
 		return bad_field(diag, "start", "expected Unix time in seconds");
 	parse_sources(map, bucket);
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
-	if (e == OK && value_object_get_c(map, "instance") != NULL)
+	if (e == OK && value_object_find(map, "instance") != NULL)
 		e = parse_name(map, "instance", NAME_INSTANCE,
 		    &bucket->instance, diag);
-	if (e == OK && value_object_get_c(map, "endpoint") != NULL)
+	if (e == OK && value_object_find(map, "endpoint") != NULL)
 		e = parse_name(map, "endpoint", NAME_TEXT, &bucket->endpoint,
 		    diag);
 	if (e == OK)
@@ -317,16 +317,16 @@ parse_bucket(struct arena *arena, struct value map,
 static enum err
 parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 {
-	const struct value *bye = value_object_get_c(fields, "bye");
-	const struct value *time = value_object_get_c(fields, "time");
+	const struct value *bye = value_object_find(fields, "bye");
+	const struct value *time = value_object_find(fields, "time");
 	int64_t ns = 0;
 	enum err e;
 
 	e = parse_name(fields, "agent", NAME_ID, &report->agent, diag);
-	if (e == OK && value_object_get_c(fields, "region") != NULL)
+	if (e == OK && value_object_find(fields, "region") != NULL)
 		e = parse_name(fields, "region", NAME_ID, &report->region,
 		    diag);
-	if (e == OK && value_object_get_c(fields, "zone") != NULL)
+	if (e == OK && value_object_find(fields, "zone") != NULL)
 		e = parse_name(fields, "zone", NAME_TEXT, &report->zone, diag);
 	if (e == OK && report->zone.len > METRIC_ZONE_MAX)
 		e = bad_field(diag, "zone", "too long");
@@ -355,7 +355,7 @@ metric_report_parse(struct arena *arena, struct value fields,
 	e = parse_head(fields, &report, diag);
 	if (e != OK)
 		return e;
-	list = value_object_get_c(fields, "buckets");
+	list = value_object_find(fields, "buckets");
 	if (list == NULL || list->tag != VALUE_ARRAY ||
 	    list->len > METRIC_BUCKETS_MAX)
 		return bad_field(diag, "buckets", "not an array, or too long");
