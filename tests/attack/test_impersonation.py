@@ -177,6 +177,17 @@ def test_only_the_actuator_reports_replicas_and_hook_results(secure):
     agent.stop()
 
 
+def test_check_in_within_a_report_is_authenticated(secure):
+    def send(agent):
+        with Client(secure.any().agent_port, "/report", secure.issue("agent/eu/n4")) as client:
+            return client.exchange(report("n4", body=wire.message("check_in", agent=agent,
+                                                                  region="eu")))
+    # A report that has to wait for the windows is only acknowledged.
+    response = wait_until(lambda: (answer := send("n4")) != b"OK" and answer, 30, "a response")
+    assert wire.decode(response)[0]["t"] == "checked_in"
+    assert send("n1") == b"OK"
+
+
 def test_stolen_agent_wins_only_leases_by_label_and_ends_with_its_deletion(secure):
     """test_noninterference.py has all that it cannot do to an object that names its agents."""
     c, folder = secure.any(), secure.issue("agent/eu/thief")

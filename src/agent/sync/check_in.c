@@ -319,9 +319,9 @@ check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection)
 		    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 		    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
 		    .refusal = describe_refusal(sync, arena, rejection)),
-		    STR(""), &bytes, NULL) == OK &&
-		    sp_client_request(reporter_client(sync, i), buf_str(&bytes),
-		    on_response, &peers[i]) == OK;
+		    STR(""), &bytes, NULL) == OK;
+		if (peers[i].pending)
+			reporter_check_in(sync, i, buf_str(&bytes), on_response, &peers[i]);
 		buf_fini(&bytes);
 	}
 	arena_free(arena);

@@ -117,8 +117,10 @@ void reporter_close(struct agent_sync *sync);
 /* Dials all report sockets again. Queued reports are kept. */
 void reporter_dial(struct agent_sync *sync);
 
-/* Returns the report socket of the controller with this index. */
-struct sp_client *reporter_client(const struct agent_sync *sync, size_t controller);
+/* Sends a check-in to the controller with this index, with or after the next report. The
+ * previous one must have had its response. */
+void reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes,
+    sp_message_fn *on_response, void *arg);
 
 /* Returns the status of the report connection to the controller with this index. */
 const struct sp_client_status *reporter_status(const struct agent_sync *sync,

@@ -1,7 +1,10 @@
 /* Sends the metric buckets to every controller once per second, each on its own
  * socket, so that all controllers have the same windows. Undelivered reports
  * wait in a bounded ring buffer per controller, which drops the oldest.
- * A report stays queued until the controller acknowledges it. */
+ * A report stays queued until the controller acknowledges it.
+ *
+ * A message costs a controller more than its content, so the agent's status and its
+ * check-in travel with a report when one is due. */
 #include "agent/sync/internal.h"
 #include "api/node_status.h"
 #include "base/limit_events.h"
@@ -26,6 +29,10 @@ struct report_queue { /* The undelivered reports for one controller. */
 	bool in_flight;
 	/* Polls since the last response. Unlike a clock, they stop while the agent stalls. */
 	unsigned silent_s;
+	struct buf check_in; /* The unanswered request, unless it was sent on its own. */
+	bool carries_check_in; /* The report in flight has it as its body. */
+	sp_message_fn *on_checked_in;
+	void *check_in_arg;
 };
 
 struct reporter {
@@ -63,14 +70,41 @@ queue_push(struct reporter *reporter, size_t i, struct str bytes)
 
 static void queue_flush(struct report_queue *queue);
 
+/* Sends a check-in that no report has taken along. */
+static void
+flush_check_in(struct report_queue *queue)
+{
+	if (queue->check_in.len != 0 && !queue->carries_check_in &&
+	    sp_client_request(queue->client, buf_str(&queue->check_in), queue->on_checked_in,
+	    queue->check_in_arg) == OK)
+		buf_fini(&queue->check_in);
+}
+
+void
+reporter_check_in(struct agent_sync *sync, size_t controller, struct str bytes,
+    sp_message_fn *on_response, void *arg)
+{
+	struct report_queue *queue = &sync->reporter->queues[controller];
+
+	buf_add_str(&queue->check_in, bytes);
+	queue->on_checked_in = on_response;
+	queue->check_in_arg = arg;
+}
+
 static void
 on_acknowledged(void *arg, struct str bytes)
 {
 	struct report_queue *queue = arg;
+	bool checked_in = queue->carries_check_in && bytes.len != 0 && bytes.p[0] == WIRE_FORMAT;
 
-	queue->in_flight = false;
+	queue->in_flight = queue->carries_check_in = false;
 	queue->silent_s = 0;
-	if (!str_eq_c(bytes, err_name(OK)))
+	if (checked_in) {
+		buf_fini(&queue->check_in);
+		queue->on_checked_in(queue->check_in_arg, bytes);
+	}
+	flush_check_in(queue);
+	if (!checked_in && !str_eq_c(bytes, err_name(OK)))
 		return; /* The next flush retries. */
 	if (queue->n > 0 && queue->first == queue->in_flight_seq)
 		queue_pop(queue);
@@ -81,11 +115,18 @@ on_acknowledged(void *arg, struct str bytes)
 static void
 queue_flush(struct report_queue *queue)
 {
+	struct buf *report = &queue->bytes[queue->head];
+	size_t len = report->len;
+
 	if (queue->in_flight || queue->n == 0)
 		return;
+	if (queue->check_in.len != 0 && len + queue->check_in.len <= WIRE_AGENT_MAX)
+		buf_add_str(report, buf_str(&queue->check_in));
 	queue->in_flight_seq = queue->first;
-	queue->in_flight = sp_client_request(queue->client,
-	    buf_str(&queue->bytes[queue->head]), on_acknowledged, queue) == OK;
+	queue->in_flight = sp_client_request(queue->client, buf_str(report), on_acknowledged,
+	    queue) == OK;
+	queue->carries_check_in = queue->in_flight && report->len > len;
+	report->len = len;
 }
 
 /* Queues a report for all controllers. A heartbeat must not displace queued
@@ -206,22 +247,31 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 	    arena);
 }
 
-/* The first status waits for one poll, so that the sources have a result. */
-static void
-report_status(struct agent_sync *sync, struct arena *arena)
+/* Sends the status if it is due, or returns it if the next report leaves at once and can take
+ * it along. The first status waits for one poll, so that the sources have a result. */
+static struct value
+report_status(struct agent_sync *sync, struct arena *arena, bool has_report)
 {
-	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
+	struct value status;
+
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++) {
 		sync->reporter->queues[i].silent_s++;
-	if (sync->reporter->n_polls++ % STATUS_INTERVAL_S == 1)
-		send_extra(sync, &(struct wire_report_values){
-		    .status = agent_sync_node_status(sync, arena) });
+		has_report &= sync->reporter->queues[i].n == 0;
+	}
+	if (sync->reporter->n_polls++ % STATUS_INTERVAL_S != 1)
+		return VALUE_UNDEF;
+	status = agent_sync_node_status(sync, arena);
+	if (has_report)
+		return status;
+	send_extra(sync, &(struct wire_report_values){ .status = status });
+	return VALUE_UNDEF;
 }
 
 /* Encodes one report and queues it for all controllers. */
 static void
 enqueue_report(struct agent_sync *sync, struct arena *arena,
     struct value buckets, struct value observed, struct value hooks,
-    struct value local_breakers, bool last)
+    struct value local_breakers, struct value status, bool last)
 {
 	struct reporter *reporter = sync->reporter;
 	const char *zone = agent_zone(sync->runtime->config);
@@ -234,7 +284,7 @@ enqueue_report(struct agent_sync *sync, struct arena *arena,
 	    .buckets = buckets,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
 	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks,
-	    .local_breakers = local_breakers,
+	    .local_breakers = local_breakers, .status = status,
 	    .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;
@@ -272,14 +322,14 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	struct value observed = actuator_collect_observations(sync->actuator, arena);
 	struct value hooks = actuator_collect_results(sync->actuator, arena);
 	struct value local_breakers = local_breaker_report(sync->breakers, arena);
-	struct value none = value_array(NULL, 0);
+	struct value none = value_array(NULL, 0), status;
 	size_t i;
 
 	local_breaker_add_buckets(sync->breakers, buckets, clock_wall_ns());
-	report_status(sync, arena);
+	status = report_status(sync, arena, buckets.len + observed.len != 0);
 	report_limits(sync, arena);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
-		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF,
+		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF, VALUE_UNDEF,
 		    false);
 	/* The final report is sent even if it is empty, because it announces
 	 * the shutdown. */
@@ -290,15 +340,17 @@ agent_sync_report(struct agent_sync *sync, bool last)
 		bool more = buckets.len != 0 || observed.len != 0;
 
 		enqueue_report(sync, arena, some_buckets, some_observed, none,
-		    local_breakers, last && !more);
-		local_breakers = VALUE_UNDEF;
+		    local_breakers, status, last && !more);
+		local_breakers = status = VALUE_UNDEF;
 		last = last && more;
 	}
 	if (clock_mono_ns() - sync->reporter->sent_ns >=
 	    REPORT_IDLE_S * NS_PER_S)
-		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, false);
-	for (i = 0; i < sync->runtime->n_controllers; i++)
+		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, VALUE_UNDEF, false);
+	for (i = 0; i < sync->runtime->n_controllers; i++) {
 		queue_flush(&sync->reporter->queues[i]);
+		flush_check_in(&sync->reporter->queues[i]);
+	}
 	arena_free(arena);
 }
 
@@ -317,12 +369,6 @@ reporter_dial(struct agent_sync *sync)
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		sp_client_dial(sync->reporter->queues[i].client,
 		    sync->runtime->controllers[i]);
-}
-
-struct sp_client *
-reporter_client(const struct agent_sync *sync, size_t controller)
-{
-	return sync->reporter->queues[controller].client;
 }
 
 const struct sp_client_status *
@@ -368,6 +414,7 @@ reporter_close(struct agent_sync *sync)
 		struct report_queue *queue = &sync->reporter->queues[i];
 
 		sp_client_close(queue->client);
+		buf_fini(&queue->check_in);
 		for (k = 0; k < QUEUE_MAX; k++)
 			buf_fini(&queue->bytes[k]);
 	}

@@ -224,9 +224,10 @@ record_sender(struct agent_server *server, struct str agent, const struct wire_r
 		    "It is not authorized to report on " STR_FMT ".", STR_ARG(key));
 }
 
+/* Sets `*ret_body` to the part of `bytes` that follows the report, if there is one. */
 static void
 ingest_report(struct agent_server *server, const struct agent_peer *peer,
-    struct str bytes)
+    struct str bytes, struct str *ret_body)
 {
 	static const char *const results[] = {
 		[WINDOW_ACCEPTED] = "accepted",
@@ -237,7 +238,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	};
 	struct arena *arena = arena_new();
 	struct metric_report report;
-	struct wire_message message;
+	struct wire_message message = { .body = STR("") };
 	struct wire_report msg; /* the fields that are not metrics */
 	struct diag diag = { 0 };
 	enum window_add_result outcome;
@@ -245,6 +246,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	enum err e;
 
 	e = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag);
+	*ret_body = message.body;
 	if (e == OK && message.type != WIRE_REPORT)
 		e = err_set(&diag, ERR_INVAL, "invalid check-in");
 	if (e == OK)
@@ -370,7 +372,7 @@ drain_backlog(void *data)
 	while (clock_mono_ns() < until_ns &&
 	    (queued = backlog_pop(server)) != NULL) {
 		ingest_report(server, &queued->peer,
-		    str_from(queued->bytes, queued->len));
+		    str_from(queued->bytes, queued->len), &(struct str){ 0 });
 		mem_free(queued);
 	}
 	release(server);
@@ -398,24 +400,27 @@ ingest_close(struct agent_server *server)
 	server->backlog_timer = NULL;
 }
 
-/* If the backlog is full, the agent is asked to resend the report. */
+/* If the backlog is full, the agent is asked to resend the report. The response to a check-in
+ * in the report's body also acknowledges the report. Without it, the agent checks in separately. */
 void
 ingest_handle_report(void *data, struct sp_request *request,
     const struct pki_identity *identity, struct str bytes)
 {
 	struct agent_server *server = data;
 	const struct agent_peer peer = agent_peer_from(identity);
+	struct str body = STR("");
 	enum err e = OK;
 
 	if (server->backlog == NULL && try_acquire(server)) {
-		ingest_report(server, &peer, bytes);
+		ingest_report(server, &peer, bytes, &body);
 		release(server);
 	} else if (!backlog_push(server, &peer, bytes)) {
 		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL,
 		    1);
 		e = ERR_BUSY;
 	}
-	sp_respond(request, str_from_c(err_name(e)));
+	if (body.len == 0 || !check_in_handle(server, request, &peer, body))
+		sp_respond(request, str_from_c(err_name(e)));
 }
 
 void

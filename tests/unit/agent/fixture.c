@@ -236,6 +236,24 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 	arena_free(arena);
 }
 
+/* Responds to every check-in within a report but the first, as if the windows were busy. */
+static void
+acknowledge_report(struct fake_controller *fake, struct sp_request *reply, struct str body)
+{
+	const struct value member = value_int(1);
+	struct buf bytes = { 0 };
+
+	if (body.len == 0 || fake->attached_check_ins++ == 0)
+		buf_add_c(&bytes, "OK");
+	else
+		assert_int_equal(wire_encode_fields(WIRE_CHECKED_IN, WIRE_FIELDS(checked_in,
+		    .cluster = value_string_c(fake->fixture->cluster), .member = member,
+		    .members = value_array(&member, 1), .version = value_int(0)), STR(""),
+		    &bytes, NULL), OK);
+	sp_respond(reply, buf_str(&bytes));
+	buf_fini(&bytes);
+}
+
 static void
 on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer,
     struct str bytes)
@@ -248,11 +266,11 @@ on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer
 	struct diag diag = { 0 };
 
 	UNUSED(peer);
-	sp_respond(reply, STR("OK"));
 	/* Every report must pass the controller's parser. */
 	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
 	    &diag) != OK)
 		fail_msg("%s", diag.text);
+	acknowledge_report(fake, reply, message.body);
 	if (message.type == WIRE_CHECK_IN) {
 		arena_free(arena);
 		return;

@@ -30,7 +30,7 @@ struct fake_controller { /* A fake controller. */
 	bool silent; /* Send no heartbeats. */
 	int64_t leader_ms;
 	unsigned requests[WIRE__COUNT]; /* Received requests by message type. */
-	unsigned reports;
+	unsigned reports, attached_check_ins;
 };
 
 struct fixture {

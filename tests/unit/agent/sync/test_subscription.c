@@ -598,6 +598,43 @@ closed_buckets_go_to_every_controller_once(void **state)
 	fixture_stop(&fixture);
 }
 
+static bool
+has_attached_check_in(struct fixture *fixture)
+{
+	return fixture->fakes[0].attached_check_ins != 0;
+}
+
+static bool
+knows_members(struct fixture *fixture)
+{
+	return wire_get(agent_sync_status(fixture->sync, fixture->arena), "members").len != 0;
+}
+
+static bool
+has_status_with_buckets(struct fixture *fixture)
+{
+	for (size_t i = 0; i < fixture->n_reports; i++)
+		if (value_defined(wire_get(fixture->reports[i], "status")) &&
+		    wire_get(fixture->reports[i], "buckets").len != 0)
+			return true;
+	return false;
+}
+
+static void
+status_and_check_in_travel_with_reports(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, 1);
+	assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS),
+	    &(struct outcome){ .count = 1 }, clock_wall_ns() / NS_PER_S));
+	fixture_run_until(&fixture, has_attached_check_in);
+	fixture_run_until(&fixture, knows_members);
+	fixture_run_until(&fixture, has_status_with_buckets);
+	fixture_stop(&fixture);
+}
+
 static void
 queued_reports_are_delivered_after_outage(void **state)
 {
@@ -667,6 +704,7 @@ main(void)
 		cmocka_unit_test(restart_is_not_reported_as_duplicate_id),
 		cmocka_unit_test(goodbye_is_sent_and_acknowledged),
 		cmocka_unit_test(closed_buckets_go_to_every_controller_once),
+		cmocka_unit_test(status_and_check_in_travel_with_reports),
 		cmocka_unit_test(queued_reports_are_delivered_after_outage),
 	};
 
