@@ -83,6 +83,8 @@ src_net_libnet_la_SOURCES += \
 	src/net/sp/server.h \
 	src/net/sp/task_barrier.c \
 	src/net/sp/task_barrier.h \
+	src/net/sp/task_parking.c \
+	src/net/sp/task_parking.h \
 	src/net/sp/tls_engine.c \
 	src/net/sp/tls_engine.h \
 	src/net/sp/websocket.c \

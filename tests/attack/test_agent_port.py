@@ -11,6 +11,7 @@ import socket
 import ssl
 import struct
 import threading
+import time
 
 import pytest
 import wire
@@ -20,6 +21,7 @@ from fleet import FAST_ELECTION, SLOW, is_sanitized, scaled_count, wait_until
 from tls_flood import HandshakeFlood, client_hello
 
 MIB = 1 << 20
+TCP_ESTABLISHED = 1
 PATHS = ("/feed/eu", "/rpc", "/report")
 CATCH_UP = wire.message("catch_up", agent="evil", region="eu", generation=0, revision=0)
 
@@ -220,6 +222,23 @@ def test_silent_connections_are_evicted_oldest_first(make_fleet):
         wait_until(lambda: "evicted" in port.controller.log_text(), 30, "the eviction is logged")
         port.assert_serves_others()
         assert established.publication("tick")
+
+
+def test_handshake_whose_turn_has_come_is_evicted_last(make_fleet):
+    with attacked(make_fleet(0, validity="1d")) as port:
+        began, hello = time.monotonic(), client_hello()
+        oldest = port.connect(tls=None)
+        for i in range(1000):
+            port.connect(tls=None, source=f"127.0.0.{2 + i % 4}").send_raw(hello[:1])
+        oldest.send_raw(hello)
+        with contextlib.suppress(ConnectionError):
+            oldest.sock.recv(1)
+        for i in range(30):
+            port.connect(tls=None).send_raw(hello[:1])
+        port.assert_serves_others()  # It is accepted after all the others.
+        state = oldest.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)
+        # On a slow machine, the handshake may have timed out in its queue.
+        assert state == bytes([TCP_ESTABLISHED]) or time.monotonic() - began > 5
 
 
 def test_one_address_gets_half_of_the_connections(make_fleet):

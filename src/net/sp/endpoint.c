@@ -20,10 +20,13 @@
 #include "net/io/framed_stream.h"
 #include "net/io/wakeup.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/task_parking.h"
 
 enum {
 	SWEEP_MS = 1000,
-	RESUME_MS = 10, /* interval of checks while a connection is paused */
+	RESUME_MS = 10, /* interval of checks while a connection is paused, or when polling */
+	POLLING_CONNECTIONS = 256, /* From here on, a poll usually finds a report. */
+	BATCH_MAX = 12, /* below the server's receivers, so that nng does not run out of them */
 	PROBE_MS = 5000, /* interval of checks for a dead TCP connection */
 	HANDSHAKE_BURST_MS = 400,
 	HANDSHAKE_QUEUE_MS = 5000, /* longest wait for one step of a handshake */
@@ -56,6 +59,8 @@ struct sp_endpoint {
 	pthread_cond_t unpinned, removed;
 	bool closed;
 	bool has_evictions; /* The loop must close connections that are marked. */
+	bool is_polling; /* The loop will run within RESUME_MS. */
+	unsigned n_batched; /* events that wait for that */
 	unsigned n_closing, closing_max;
 	SSL_CTX *tls; /* NULL for plaintext */
 	struct conn_list conns;
@@ -238,9 +243,11 @@ wait_for_descriptors(struct sp_endpoint *endpoint)
 	int64_t until_ns = clock_system_ns() + CLOSING_WAIT_MS * NS_PER_MS;
 	const struct timespec until = { until_ns / NS_PER_S, until_ns % NS_PER_S };
 
-	while (is_server(endpoint) && endpoint->n_closing >= endpoint->closing_max &&
-	    pthread_cond_timedwait(&endpoint->removed, &endpoint->mutex, &until) == 0)
-		;
+	while (is_server(endpoint) && endpoint->n_closing >= endpoint->closing_max) {
+		task_parking_suspend();
+		if (pthread_cond_timedwait(&endpoint->removed, &endpoint->mutex, &until) != 0)
+			break;
+	}
 }
 
 struct ssl_ctx_st *
@@ -319,6 +326,16 @@ sp_conn_is_closing(struct sp_conn *conn)
 	return closing;
 }
 
+/* Makes the connection the last to be evicted. When a fleet reconnects, the one whose turn
+ * has come is the oldest, and would be evicted before its peer could respond. */
+static void
+renew_slot(struct sp_conn *conn)
+{
+	conn_limit_remove(&conn->endpoint->limit, &conn->slot);
+	conn->slot = (struct conn_slot){ .received = true };
+	conn_limit_add(&conn->endpoint->limit, &conn->slot, str_from_c(conn->host));
+}
+
 bool
 sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 {
@@ -331,10 +348,13 @@ sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 	    (TAILQ_EMPTY(&endpoint->handshakes) &&
 	    endpoint->handshakes_paid_ns <= clock_mono_ns());
 	conn->handshake_granted = false;
+	if (granted && !conn->handshake_started && !conn->closing)
+		renew_slot(conn);
 	conn->handshake_started |= granted;
 	if (!granted) {
 		limit_reached(LIMIT_ID_HANDSHAKE_SHARE);
 		pause_conn(conn, SP_PAUSE_HANDSHAKE);
+		task_parking_suspend();
 	}
 	pthread_mutex_unlock(&endpoint->mutex);
 	return granted;
@@ -349,6 +369,7 @@ sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 	pthread_mutex_lock(&endpoint->mutex);
 	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
 	    HANDSHAKE_BURST_MS);
+	conn->handshake_cpu_ns += cpu_ns;
 	turns->host_step[conn->host_bucket] = ++turns->n_steps;
 	turns->region_step[turns->host_region[conn->host_bucket]] = turns->n_steps;
 	pthread_mutex_unlock(&endpoint->mutex);
@@ -520,6 +541,10 @@ authorize(struct sp_conn *conn)
 		/* nng accepts the upgrade before it creates the pipe, and a connection
 		 * that the peer sees as established must not be evicted. */
 		conn_limit_mark_authenticated(&endpoint->limit, &conn->slot);
+		/* An agent's handshake counts half. 10,000 agents need 17,000 with each of
+		 * three controllers, at about 1 ms each, and must return within a minute. */
+		charge(&endpoint->handshakes_paid_ns, -conn->handshake_cpu_ns / 2,
+		    LIMIT_HANDSHAKE_SHARE, HANDSHAKE_BURST_MS);
 	} else {
 		conn->denial = mem_alloc(sizeof(diag));
 		*conn->denial = diag;
@@ -628,7 +653,10 @@ run_slice(void *data)
 		busy = resume_next(endpoint);
 		busy |= dispatch_next(endpoint);
 	}
-	if (!TAILQ_EMPTY(&endpoint->paused) || !TAILQ_EMPTY(&endpoint->handshakes))
+	endpoint->n_batched = 0;
+	endpoint->is_polling = !endpoint->closed && endpoint->limit.n_all >= POLLING_CONNECTIONS;
+	if (endpoint->is_polling || !TAILQ_EMPTY(&endpoint->paused) ||
+	    !TAILQ_EMPTY(&endpoint->handshakes))
 		net_timer_start(endpoint->resume_timer, RESUME_MS, 0);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
@@ -710,6 +738,8 @@ sweep(void *data)
 		else if (ended || timeout != NULL)
 			close_conn(conn, ended ? NULL : timeout);
 	}
+	if (!STAILQ_EMPTY(&endpoint->events))
+		wakeup_signal(&endpoint->wakeup);
 	pthread_mutex_unlock(&endpoint->mutex);
 	endpoint->config.on_tick(endpoint->config.owner);
 }
@@ -871,15 +901,24 @@ sp_endpoint_address(const struct sp_endpoint *endpoint)
 }
 
 void
-sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event)
+sp_endpoint_post_as(struct sp_endpoint *endpoint, struct sp_event *event, enum sp_urgency urgency)
 {
 	pthread_mutex_lock(&endpoint->mutex);
 	if (!endpoint->closed && !event->queued) {
 		event->queued = true;
 		STAILQ_INSERT_TAIL(&endpoint->events, event, link);
-		wakeup_signal(&endpoint->wakeup);
+		if (urgency == SP_URGENT || !TAILQ_EMPTY(&endpoint->paused) ||
+		    (urgency == SP_BATCHED &&
+		    (!endpoint->is_polling || ++endpoint->n_batched >= BATCH_MAX)))
+			wakeup_signal(&endpoint->wakeup);
 	}
 	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
+sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event)
+{
+	sp_endpoint_post_as(endpoint, event, SP_URGENT);
 }
 
 /* -- Shutdown -------------------------------------------------------------- */

@@ -40,6 +40,7 @@ struct sp_conn {
 	unsigned n_pins; /* threads that are using `stream` */
 	bool closing;
 	enum sp_pause pause;
+	int64_t handshake_cpu_ns;
 	bool handshake_started, handshake_granted, authorization_done;
 	struct diag *denial; /* NULL if the upgrade request is authorized */
 	struct ws_upgrade upgrade;
@@ -137,6 +138,18 @@ const char *sp_endpoint_address(const struct sp_endpoint *endpoint);
 
 /* Schedules `event` on the loop, unless it is queued or the endpoint is closed. */
 void sp_endpoint_post(struct sp_endpoint *endpoint, struct sp_event *event);
+
+/* How long an event may wait for others, because waking the loop costs more than most
+ * events. The order of events is kept, and none waits while a connection is paused. */
+enum sp_urgency {
+	SP_URGENT,
+	SP_BATCHED, /* up to 10 ms, and only on a server with hundreds of connections */
+	SP_DEFERRED, /* up to a second */
+};
+
+/* Works like sp_endpoint_post(), whose events are urgent. */
+void sp_endpoint_post_as(struct sp_endpoint *endpoint, struct sp_event *event,
+    enum sp_urgency urgency);
 
 /* -- For the TLS engine ---------------------------------------------------- */
 

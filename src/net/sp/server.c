@@ -175,8 +175,12 @@ static void
 on_aio_done(void *data)
 {
 	struct sp_request *request = data;
+	struct sp_server *server = request->responder->server;
 
-	sp_endpoint_post(request->responder->server->endpoint, &request->event);
+	/* A request that has been answered only has to release its quota. */
+	sp_endpoint_post_as(server->endpoint, &request->event,
+	    request->state == REQUEST_SENDING ? SP_DEFERRED :
+	    request->responder == &server->report ? SP_BATCHED : SP_URGENT);
 }
 
 static void on_request_event(struct sp_event *event);
@@ -385,6 +389,7 @@ sp_respond(struct sp_request *request, struct str bytes)
 	release_slot(request);
 	sp_endpoint_respond(request->responder->server->endpoint, request->pipe_id,
 	    request->context, request->aio, sp_message_new(bytes));
+	start_receiving(request->responder);
 }
 
 static int

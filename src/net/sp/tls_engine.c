@@ -21,6 +21,7 @@
 #include "base/resource_limits.h"
 #include "net/io/worker_pool.h"
 #include "net/sp/task_barrier.h"
+#include "net/sp/task_parking.h"
 
 enum {
 	HANDSHAKE_BYTES_MAX = 2 * PKI_CHAIN_MAX,
@@ -592,6 +593,7 @@ register_engine(void)
 	if (nng_tls_config_alloc(&config, NNG_TLS_MODE_CLIENT) == 0)
 		nng_tls_config_free(config);
 	MUST(nng_tls_engine_register(&engine) == 0);
+	task_parking_start();
 }
 
 nng_tls_config *

@@ -20,6 +20,7 @@ if DAEMONS
 net_tests += \
 	tests/unit/net/pki/test_nng_tls \
 	tests/unit/net/sp/test_sockets \
+	tests/unit/net/sp/test_task_parking \
 	tests/unit/net/sp/test_websocket
 endif
 check_PROGRAMS += $(net_tests)
@@ -52,4 +53,5 @@ tests_unit_net_sp_test_sockets_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_sockets_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=clock_mono_ns,--wrap=nng_dialer_start,--wrap=clock_wall_ns,--wrap=clock_thread_ns \
 	-Wl,--wrap=sp_conn_take_turn
+tests_unit_net_sp_test_task_parking_LDADD = $(NET_LIBS) $(TEST_LIBS)
 tests_unit_net_sp_test_websocket_LDADD = $(NET_LIBS) $(TEST_LIBS)
