@@ -211,6 +211,8 @@ def test_busy_controller_queues_a_fleet_of_connections(plain_port):
             plain_port.connect()
     finally:
         plain_port.controller.process.send_signal(signal.SIGCONT)
+    client = plain_port.connect("/report")  # With so many connections, reports are batched.
+    assert [client.exchange(b"invalid") for _ in range(20)] == [b"OK"] * 20
 
 
 def test_silent_connections_are_evicted_oldest_first(make_fleet):
