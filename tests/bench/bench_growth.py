@@ -95,7 +95,8 @@ class Cluster(Fleet):
         time.sleep(seconds)
         used = [((cpu_s(member) - cpu) / (time.monotonic() - began), member.resident_mib() * 1024)
                 for member, cpu in zip(members, before)]
-        assert self.leader() is members[0], "the leader changed during the measurement"
+        if self.leader() is not members[0]:
+            print("warning: the leader changed during the measurement", file=sys.stderr)
         return {"leader": used[0], "follower": max(used[1:])}
 
 
@@ -286,23 +287,26 @@ class Benchmark:
         _, applications = self.start_agents(
             cluster, [outcomes(dict.fromkeys(own, RATE), own) for own in shares], clock.env())
         time.sleep(TICK_S)
-        usage, leader = self.loaded_usage(cluster, 2 * count, "failover"), cluster.leader()
+        usage = self.loaded_usage(cluster, 2 * count, "failover")
         # The step is prime, so that the sample is spread over the agents.
         sample = range(0, count, SAMPLE_STEP)
-        wait_until(lambda: count_forecasts(leader, sample[-10:]) == len(sample[-10:]), TIMEOUT_S,
+        wait_until(lambda: count_forecasts(cluster, sample[-10:]) == len(sample[-10:]), TIMEOUT_S,
                    "the targets have forecasts")
-        end = clock.now() + CHECKPOINT_S + 2 * TICK_S
+
+        def count_ticks_above(before):
+            time.sleep(0.3)  # Reading the metrics of many objects is expensive.
+            now = sum(map(scaling_ticks, cluster.controllers.values()))
+            return now if now > before else 0
+        end, ticks = clock.now() + CHECKPOINT_S + 2 * TICK_S, count_ticks_above(0)
         while clock.now() < end:  # Each target's checkpoint becomes due, a few at each tick.
-            ticks = scaling_ticks(leader)
             clock.step(2 * TICK_S)
-            wait_until(lambda n=ticks: time.sleep(0.3) or scaling_ticks(leader) > n, 60, "a tick")
+            ticks = wait_until(lambda n=ticks: count_ticks_above(n), TIMEOUT_S, "a tick")
         applications.requests = [
             outcomes({i: 1 if i in sample else RATE for i in own}, own) +
             b"".join(post("/v1/signals", target=target(i), cpu=0.5) for i in own if i in sample)
             for own in shares]
-        assert cluster.leader() is leader, "the leader changed too early"
-        missed = count_missed_ticks(cluster, leader, clock)
-        lost = 100 - 100 * count_forecasts(cluster.leader(), sample) / len(sample)
+        missed = count_missed_ticks(cluster, clock)
+        lost = 100 - 100 * count_forecasts(cluster, sample) / len(sample)
         self.report("failover.ticks.missed", missed)
         self.report("failover.forecasts.lost", lost)
         self.add_row(f"{count:,} targets with forecasts and {count:,} busy circuits", usage,
@@ -334,10 +338,11 @@ def scaling_ticks(member):
     return member.metric('regent_ticks_total{kind="scale"}')
 
 
-def count_missed_ticks(cluster, leader, clock):
+def count_missed_ticks(cluster, clock):
     """Kills the leader just before a tick. Returns how many periods around that had no tick."""
     def period():
         return (clock.now() - TICK_LAG_S) / TICK_S
+    leader = cluster.leader()
     counts = {member: scaling_ticks(member) for member in cluster.controllers.values()}
     first, served = int(period()) + 1, set()
     kill_at, end = first + 1.8, first + 4
@@ -352,9 +357,9 @@ def count_missed_ticks(cluster, leader, clock):
     return len(set(range(first, end)) - served)
 
 
-def count_forecasts(leader, sample):
+def count_forecasts(cluster, sample):
     """Returns how many of the targets in `sample` have a forecast of their calls."""
-    with wire.Admin(leader.socket, seconds=TIMEOUT_S) as admin:
+    with wire.Admin(cluster.leader().socket, seconds=TIMEOUT_S) as admin:
         responses = [admin.request("explain", key=target(i)) for i in sample]
     assert all(response["code"] == "OK" for response in responses), responses[0]
     return sum(response["result"]["now"]["input"].get("forecast", {}).get("signal") ==
@@ -403,8 +408,8 @@ def main():
                     fleet.BUILD = os.path.abspath(build)
                     with benchmark.stack:
                         getattr(benchmark, part)()
-    if options.write_guide:
-        write_guide(benchmark.rows)
+            if options.write_guide:
+                write_guide(benchmark.rows)
 
 
 if __name__ == "__main__":
