@@ -232,12 +232,13 @@ def test_handshake_whose_turn_has_come_is_evicted_last(make_fleet):
         oldest = port.connect(tls=None)
         for i in range(1000):
             port.connect(tls=None, source=f"127.0.0.{2 + i % 4}").send_raw(hello[:1])
-        oldest.send_raw(hello)
-        with contextlib.suppress(ConnectionError):
-            oldest.sock.recv(1)
-        for i in range(30):
-            port.connect(tls=None).send_raw(hello[:1])
         port.assert_serves_others()  # It is accepted after all the others.
+        oldest.send_raw(hello)
+        with contextlib.suppress(OSError):
+            oldest.sock.recv(1)
+        for _ in range(30):
+            port.connect(tls=None).send_raw(hello[:1])
+        port.assert_serves_others()
         state = oldest.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)
         # On a slow machine, the handshake may have timed out in its queue.
         assert state == bytes([TCP_ESTABLISHED]) or time.monotonic() - began > 5
