@@ -222,7 +222,8 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	else
 		log_info("running without credentials (--pki-dir), so "
 		    "controllers are not authenticated");
-	cert_files_watch(&agent->loop, list_cert_files, config);
+	if (agent->on_progress == NULL) /* Embedded agents would share the process's one watcher. */
+		cert_files_watch(&agent->loop, list_cert_files, config);
 	e = agent_state_open(runtime, &agent->state, diag);
 	if (e == OK)
 		e = breakers_open(runtime, agent->state, &agent->breakers, diag);
