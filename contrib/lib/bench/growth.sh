@@ -34,6 +34,7 @@ group_growth() {
 		row growth "$name" "$value" $unit $threshold
 		other=$(awk -v key="other.$name" '$1 == key { print $2 }' growth.out)
 		[ -z "$other" ] || row growth "$name.other" "$other" $unit
-		[ "${other:-0}" = 0 ] || row growth "$name.over_other" "$(ratio "$value" "$other")" x
+		[ "${other:-0}" = 0 ] ||
+			row growth "$name.over_other" "$(ratio "$value" "$other")" x
 	done <growth.out
 }
