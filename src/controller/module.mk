@@ -69,6 +69,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/chart_series.h \
 	src/controller/evaluator/checkpoint.c \
 	src/controller/evaluator/checkpoint.h \
+	src/controller/evaluator/circuit_index.c \
+	src/controller/evaluator/circuit_index.h \
 	src/controller/evaluator/cpu_budget.c \
 	src/controller/evaluator/cpu_budget.h \
 	src/controller/evaluator/evaluate.c \

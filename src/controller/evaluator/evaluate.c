@@ -31,6 +31,8 @@ struct region {
 	struct rollout rollout;
 	struct history_writer *history; /* NULL if history is disabled */
 	uint64_t job; /* number of the last job that used the region */
+	uint64_t tick[TICK_KINDS]; /* number of the last tick that found an object in it */
+	uint64_t policy_loads; /* counts the changes of the bundle and the documents */
 	int64_t spent_ns[TICK_KINDS]; /* CPU time in the current tick */
 	bool quiet; /* for an explanation: do not log activations */
 	struct cpu_budget budgets[TICK_KINDS];
@@ -89,6 +91,7 @@ region_refresh(struct region *region, struct state_view *view)
 		goto out;
 	pipeline_policy_free(region->policy);
 	region->policy = NULL;
+	region->policy_loads++;
 	region->slow_logged = false;
 	memcpy(region->external, digest, sizeof(digest));
 	if (e == OK && active.activation != 0)
@@ -128,6 +131,8 @@ get_region(const struct tick_job *job, struct state_view *view, struct str name)
 	if (region->job != job->number)
 		region_refresh(region, view);
 	region->job = job->number;
+	if (!job->watch && job->woken.n == 0)
+		region->tick[job->kind] = job->number;
 	return region;
 }
 
@@ -207,6 +212,9 @@ struct walk {
 	enum row_object kind;
 	struct pipeline_tick tick;
 	struct group_budgets groups;
+	struct str last_key; /* of the last target that this slice visited */
+	bool stop; /* the slice has ended */
+	enum err e; /* of reading the circuits */
 };
 
 /* Returns the policy's package as a slash-separated path for the decision log,
@@ -394,7 +402,7 @@ collect_cpu_usage(struct tick_job *job)
 			region->active.version, region->spent_ns[job->kind] };
 
 		region->spent_ns[job->kind] = 0;
-		if (region->job == job->number)
+		if (region->tick[job->kind] == job->number)
 			avec_push(job->arena, &job->usage, usage);
 	}
 }
@@ -457,36 +465,170 @@ expire_stops(struct tick_job *job, struct state_view *view)
 	}
 }
 
+/* Gives targets the state of the circuits. Without targets, a tick need not read it. */
 static void
-decide_row(void *data, struct value row, struct arena *arena)
+read_circuits(struct walk *walk)
 {
-	struct walk *walk = data;
 	struct tick_job *job = walk->job;
-	struct region *region;
-	struct row_object_ref ref;
-	struct state_key parts;
-	struct str key;
-	bool evaluated;
+	struct value rows;
 
-	row_object_ref_read(row, &ref);
-	job->newest_ns = MAX(job->newest_ns, ref.tick);
-	if (job->tick_ns == 0 || state_key_parse(ref.key, &parts, NULL) != OK)
-		return;
-	region = get_region(job, walk->view, parts.region);
+	if (!value_defined(job->circuits)) {
+		walk->e = table_read_all(walk->view, STATE_TABLE_CIRCUIT, STR(""), job->arena,
+		    &rows, &job->diag);
+		walk->stop = walk->e != OK;
+		if (walk->stop)
+			return;
+		pipeline_tick_circuits(&walk->tick, job->arena, rows);
+		job->circuits = walk->tick.circuits;
+		job->by_service = walk->tick.by_service;
+	}
+	walk->tick.circuits = job->circuits;
+	walk->tick.by_service = job->by_service;
+}
+
+/* Returns the object's result, which is valid until the next one, or NULL if it was not
+ * evaluated. */
+static const struct pipeline_result *
+decide_object(struct walk *walk, struct value row, const struct row_object_ref *ref,
+    struct arena *arena)
+{
+	struct tick_job *job = walk->job;
+	struct region *region = get_region(job, walk->view, region_key_region(ref->key));
+	struct str key = str_from(arena_strndup(job->arena, ref->key.p, ref->key.len),
+	    ref->key.len);
+	const struct pipeline_result *result = NULL;
+
 	walk->tick.active = region->active;
-	key = str_from(arena_strndup(job->arena, ref.key.p, ref.key.len),
-	    ref.key.len);
-	if (job->kind == TICK_TARGETS)
+	walk->last_key = key;
+	if (job->kind == TICK_TARGETS && walk->tick.learn)
 		prepare_forecaster(walk, key, arena);
 	if (namespaces_contain(job->waiting, key) ||
 	    (job->waited.len != 0 && !namespaces_contain(job->waited, key)))
-		return; /* another pass evaluates it */
-	evaluated = decide_within_budget(walk, region, row, key, arena);
+		return NULL; /* another pass evaluates it */
+	if (ref->tick >= job->tick_ns) /* an event has decided it for a later time */
+		avec_push(job->arena, &job->skipped, key);
+	else if (decide_within_budget(walk, region, row, key, arena))
+		result = &vec_last(&job->outcomes).result;
 	if (job->kind == TICK_TARGETS)
-		group_budgets_add(&walk->groups, job->arena, row,
-		    evaluated ? &vec_last(&job->outcomes).result : NULL,
-		    job->outcomes.n - 1);
+		group_budgets_add(&walk->groups, job->arena, row, result, job->outcomes.n - 1);
+	return result;
 }
+
+/* Returns true if the slice must end before the target `key`. The members of a group are in
+ * one namespace, and must be in one slice. */
+static bool
+is_slice_over(const struct walk *walk, struct str key)
+{
+	const struct tick_job *job = walk->job;
+
+	return job->slice_ns != 0 && walk->last_key.len != 0 &&
+	    clock_mono_ns() - job->started_ns >= job->slice_ns &&
+	    (walk->groups.members.n == 0 ||
+		!str_is_below(key, region_key_scope(vec_last(&walk->groups.members).key)));
+}
+
+static void
+decide_target(void *data, struct value row, struct arena *arena)
+{
+	struct walk *walk = data;
+	struct row_object_ref ref;
+
+	row_object_ref_read(row, &ref);
+	if (!walk->stop && is_slice_over(walk, ref.key)) {
+		walk->stop = true;
+		walk->job->resume_after = walk->last_key;
+	}
+	if (!walk->stop)
+		read_circuits(walk);
+	if (!walk->stop)
+		IGNORE_RESULT(decide_object(walk, row, &ref, arena));
+}
+
+/* Circuits */
+
+/* Returns true if the circuit's last result still holds, given the same row and policy. */
+static bool
+is_quiet(const struct walk *walk, const struct circuit_entry *entry)
+{
+	bool quiet;
+
+	windows_lock(walk->job->evaluator->windows);
+	quiet = pipeline_circuit_is_quiet(&walk->tick, entry->key, entry->quiet_until_s);
+	windows_unlock(walk->job->evaluator->windows);
+	return quiet;
+}
+
+static void
+decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
+    struct arena *arena)
+{
+	const struct region *region = get_region(walk->job, walk->view,
+	    region_key_region(entry->key));
+	const struct pipeline_result *result;
+	struct row_object_ref ref;
+
+	row_object_ref_read(row, &ref);
+	result = decide_object(walk, row, &ref, arena);
+	entry->quiet_until_s = result == NULL || region->rollout.analysis != NULL ? 0 :
+	    result->quiet_until_s;
+	entry->policy_loads = region->policy_loads;
+}
+
+static void
+scan_circuit(void *data, struct value row, struct arena *arena)
+{
+	struct walk *walk = data;
+	struct tick_job *job = walk->job;
+	const struct region *region;
+	struct circuit_entry *entry;
+	struct row_circuit circuit;
+
+	row_circuit_read(row, &circuit);
+	entry = circuit_index_add(&job->evaluator->circuit_index, circuit.key);
+	region = get_region(job, walk->view, region_key_region(circuit.key));
+	if (entry->revision == circuit.revision && entry->policy_loads == region->policy_loads &&
+	    !circuit.stop.known && region->rollout.analysis == NULL && is_quiet(walk, entry))
+		avec_push(job->arena, &job->skipped,
+		    str_from_c(arena_strdup(job->arena, entry->key.p)));
+	else
+		decide_circuit(walk, entry, row, arena);
+	entry->revision = circuit.revision;
+}
+
+/* Evaluates the circuits that are not quiet. */
+static enum err
+decide_circuits(struct walk *walk, struct diag *diag)
+{
+	struct tick_job *job = walk->job;
+	struct circuit_index *index = &job->evaluator->circuit_index;
+	struct arena *arena = arena_new();
+	enum err e = OK;
+
+	job->is_partial = !circuit_index_begin(index, job->revision, job->timeline);
+	if (!job->is_partial) {
+		e = table_scan(walk->view, STATE_TABLE_CIRCUIT, scan_circuit, walk, diag);
+		circuit_index_end(index);
+	}
+	for (size_t i = 0; job->is_partial && e == OK && i < index->sorted.n; i++) {
+		struct circuit_entry *entry = index->sorted.items[i];
+		struct value row;
+
+		if (is_quiet(walk, entry))
+			continue;
+		arena_reset(arena);
+		e = state_get(walk->view, STATE_TABLE_CIRCUIT, entry->key, arena, &row, diag);
+		if (e == OK)
+			decide_circuit(walk, entry, row, arena);
+		else if (e == ERR_NOTFOUND) /* the next tick sees the new revision */
+			e = OK;
+	}
+	if (e != OK)
+		circuit_index_reset(index);
+	arena_free(arena);
+	return e;
+}
+
+/* Groups, events and whole ticks */
 
 /* Evaluates again each target that its group limits, and replaces its outcome. */
 static enum err
@@ -552,50 +694,71 @@ decide_woken(struct walk *walk, struct diag *diag)
 			continue;
 		row_target_read(row, &target);
 		if (pipeline_can_wake(&target))
-			decide_row(walk, row, arena);
+			decide_target(walk, row, arena);
 	}
 	arena_free(arena);
 	return walk->groups.members.n == 0 ? OK :
 	    table_scan(walk->view, STATE_TABLE_TARGET, claim_row, walk, diag);
 }
 
+static void
+find_newest(void *data, struct value row, struct arena *arena)
+{
+	struct tick_job *job = data;
+	struct row_object_ref ref;
+
+	UNUSED(arena);
+	row_object_ref_read(row, &ref);
+	job->newest_ns = MAX(job->newest_ns, ref.tick);
+}
+
+static enum err
+decide_objects(struct walk *walk, struct diag *diag)
+{
+	struct tick_job *job = walk->job;
+	struct str after = job->resume_after;
+
+	job->resume_after = STR("");
+	if (job->woken.n != 0)
+		return decide_woken(walk, diag);
+	if (job->kind == TICK_CIRCUITS)
+		return decide_circuits(walk, diag);
+	return table_scan_after(walk->view, STATE_TABLE_TARGET, after, &walk->stop, decide_target,
+	    walk, diag);
+}
+
 static enum err
 decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 {
-	bool targets = job->kind == TICK_TARGETS;
+	bool targets = job->kind == TICK_TARGETS, is_tick = job->woken.n == 0;
 	struct walk walk = { .job = job, .view = view };
 	struct pipeline_tick *tick = &walk.tick;
-	struct value circuits;
-	enum err e = OK;
+	enum err e;
 
+	if (job->tick_ns == 0)
+		return table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
+		    find_newest, job, diag);
 	*tick = pipeline_tick_init(windows_store(job->evaluator->windows),
-	    job->tick_ns, job->evaluator->scheduler.period_ns[job->kind], NULL);
+	    job->tick_ns, job->period_ns, NULL);
 	tick->queried = job->queried;
 	tick->store_baselines = job->baselines;
-	tick->learn = job->woken.n == 0;
-	if (targets && job->tick_ns != 0) {
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""),
-		    job->arena, &circuits, diag);
-		if (e != OK)
-			return e;
-		pipeline_tick_circuits(tick, job->arena, circuits);
-	}
+	tick->learn = is_tick;
 	tick->scratch = arena_new();
 	windows_lock(job->evaluator->windows);
 	window_store_tick(windows_store(job->evaluator->windows),
 	    clock_wall_ns() / NS_PER_S);
 	windows_unlock(job->evaluator->windows);
-	e = job->woken.n != 0 ? decide_woken(&walk, diag) :
-	    table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-		decide_row, &walk, diag);
+	e = decide_objects(&walk, diag);
+	if (e == OK)
+		e = walk.e;
 	if (e == OK)
 		e = limit_groups(&walk, diag);
-	if (e == OK && job->tick_ns != 0)
+	if (e == OK)
 		store_documents(job);
-	if (e == OK && job->tick_ns != 0 && job->waiting.len == 0) {
+	if (e == OK && is_tick && !tick_job_continues(job)) {
 		collect_cpu_usage(job);
 		expire_stops(job, view);
-		if (targets && job->woken.n == 0) {
+		if (targets) {
 			evaluate_rollouts(job, view, tick);
 			sweep_forecasters(job->evaluator, job->number);
 			rollup_recorder_add(&job->evaluator->recorder, job,
@@ -707,6 +870,7 @@ tick_job_run(void *data)
 	if (job->term != job->evaluator->forecast_term) {
 		sweep_forecasters(job->evaluator, 0);
 		rollup_recorder_reset(&job->evaluator->recorder);
+		circuit_index_reset(&job->evaluator->circuit_index);
 	}
 	job->evaluator->forecast_term = job->term;
 	e = replica_open_view(job->evaluator->replica, &view, &job->diag);

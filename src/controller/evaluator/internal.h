@@ -3,11 +3,14 @@
  *
  * A scaling tick runs in several passes if some namespaces still wait for their queries. Each
  * pass evaluates and commits the namespaces that have become ready. The last one also does what
- * concerns the whole tick. Between passes, the job is parked, and circuit ticks run. */
+ * concerns the whole tick. Between passes, the job is parked, and circuit ticks run.
+ *
+ * A long pass is also parked after each time slice, and then continues with a new snapshot. */
 #pragma once
 
 #include "base/region_key.h"
 #include "controller/evaluator/checkpoint.h"
+#include "controller/evaluator/circuit_index.h"
 #include "controller/evaluator/evaluator.h"
 #include "controller/evaluator/scheduler.h"
 #include "decision/pipeline/pipeline.h"
@@ -33,6 +36,8 @@ struct tick_job {
 	uint64_t number; /* starts at 1 */
 	enum tick_kind kind;
 	int64_t tick_ns; /* 0 only finds the latest evaluated tick */
+	int64_t period_ns; /* for circuits, it includes the ticks that were just missed */
+	uint64_t revision, timeline; /* of the state at its start */
 	int64_t newest_ns; /* latest tick of any row */
 	int64_t started_ns; /* of this pass; monotonic */
 	int64_t elapsed_ns; /* in all finished passes */
@@ -42,8 +47,12 @@ struct tick_job {
 	 * prometheus_waiting(). They are empty in the last and in the first pass. */
 	struct value waiting, waited;
 	VEC(struct tick_outcome) outcomes;
-	size_t first_outcome; /* of this pass */
-	VEC(struct str) skipped; /* keys skipped by the CPU budget */
+	size_t first_outcome; /* of this pass or slice */
+	int64_t slice_ns; /* how long a scaling tick may keep the worker; 0 = no limit */
+	struct str resume_after; /* the last key of a slice that is not the pass's last, or "" */
+	struct value circuits, by_service; /* as in struct pipeline_tick; read once per pass */
+	bool is_partial; /* the state is unchanged, so quiet circuits were not visited */
+	VEC(struct str) skipped; /* keys that were visited, but not evaluated */
 	VEC(struct str) throttled; /* each region or REGION/NAMESPACE whose budget skipped them */
 	VEC(struct region_usage) usage;
 	VEC(struct state_command) commands; /* they advance rollouts or expire stops */
@@ -77,6 +86,7 @@ struct evaluator {
 	struct tick_logger logger;
 	struct status_cache *status_cache;
 	struct net_timer *timer;
+	bool is_hurried; /* the timer is about to fire, and a restart would postpone it */
 	struct scheduler scheduler;
 	struct tick_metrics *gauges;
 	struct checkpointer checkpointer;
@@ -85,6 +95,8 @@ struct evaluator {
 	/* A region takes turns in key order, so the next scaling tick needs a single pass. */
 	bool has_throttled_region;
 	uint64_t n_jobs; /* started so far */
+	int64_t circuit_tick_ns; /* how long the last circuit tick took */
+	struct circuit_index circuit_index; /* owned by the worker */
 	struct map regions; /* name -> struct region; owned by the worker */
 	uint64_t forecast_term; /* the term of the forecasters; owned by the worker */
 	struct rollup_recorder recorder; /* of the same term; owned by the worker */
@@ -99,7 +111,7 @@ struct own_size *rollup_recorder_own_size(const struct rollup_recorder *recorder
 /* Discards the open interval and frees the recorder's memory. */
 void rollup_recorder_reset(struct rollup_recorder *recorder);
 
-/* Looks for the next step at once if targets wait to be woken. */
+/* Looks for the next step at once. */
 void evaluator_hurry(struct evaluator *evaluator);
 /* Runs the job in `data`, on a worker. */
 void tick_job_run(void *data);
@@ -113,6 +125,13 @@ void tick_job_propose(struct tick_job *job);
 void tick_job_finish(struct tick_job *job);
 /* Logs and frees the parked job, if there is one, without its remaining passes. */
 void evaluator_drop_parked(struct evaluator *evaluator);
+
+/* Returns true if more passes or slices of the job's tick follow. */
+static inline bool
+tick_job_continues(const struct tick_job *job)
+{
+	return job->waiting.len != 0 || job->resume_after.len != 0;
+}
 
 /* Returns true if the object's namespace is among a job's `waiting` or `waited` ones. */
 static inline bool

@@ -10,7 +10,13 @@
 #include "controller/evaluator/status_cache.h"
 #include "controller/runtime/region_limits.h"
 
-enum { TICK_POLL_MS = 200 /* interval between checks for a due tick */ };
+enum {
+	/* A scaling tick yields after a tenth of the default circuit interval, or after the time
+	 * that a circuit tick takes, so that slow circuits leave it half of the worker. */
+	SLICE_MIN_MS = 100,
+	/* Missed circuit ticks count as observed for one interval of the windows at most. */
+	CIRCUIT_GAP_MAX_S = WINDOW_INTERVAL_S,
+};
 
 static const char *const tick_names[] = { "circuit", "scale" };
 
@@ -63,8 +69,13 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 {
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
+	int64_t gap_ns = job->tick_ns - evaluator->scheduler.last_ns[job->kind];
+	int64_t n_missed = status_cache_last_tick(evaluator->status_cache, kind) == 0 ? 0 :
+	    MAX(gap_ns / evaluator->scheduler.period_ns[job->kind] - 1, (int64_t)0);
 	bool has_throttled_region = false;
 
+	metric_add(evaluator->rt->metrics, METRIC_TICKS_MISSED, tick_names[job->kind], NULL,
+	    (double)n_missed);
 	scheduler_advance(&evaluator->scheduler, job->kind, job->tick_ns, false);
 	metric_add(evaluator->rt->metrics, METRIC_TICKS, tick_names[job->kind], NULL, 1);
 	metric_time(evaluator->rt->metrics, METRIC_TICK_TIME, tick_names[job->kind], NULL,
@@ -80,11 +91,17 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 	for (size_t i = 0; i < job->usage.n; i++)
 		tick_metrics_region(evaluator->gauges, kind, job->usage.items[i].region,
 		    job->number, job->usage.items[i].version, job->usage.items[i].ns);
-	tick_metrics_sweep(evaluator->gauges, kind, job->number);
 	if (kind == ROW_TARGET) {
 		evaluator->has_throttled_region = has_throttled_region;
 		export_rollouts(evaluator);
+	} else {
+		evaluator->circuit_tick_ns = job->elapsed_ns;
 	}
+	if (job->is_partial) {
+		status_cache_end_tick(evaluator->status_cache, kind, tick_s);
+		return;
+	}
+	tick_metrics_sweep(evaluator->gauges, kind, job->number);
 	status_cache_sweep(evaluator->status_cache, kind, tick_s);
 }
 
@@ -108,7 +125,7 @@ job_done(void *data)
 	} else {
 		for (size_t i = job->first_outcome; i < job->outcomes.n; i++)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
-		if (job->waiting.len == 0)
+		if (!tick_job_continues(job))
 			complete_tick(evaluator, job);
 		tick_job_propose(job);
 	}
@@ -131,8 +148,10 @@ woken_clear(struct evaluator *evaluator)
 void
 evaluator_hurry(struct evaluator *evaluator)
 {
-	if (evaluator->woken.n != 0 && evaluator->timer != NULL)
-		net_timer_start(evaluator->timer, 0, TICK_POLL_MS);
+	if (evaluator->timer == NULL || evaluator->scheduler.busy || evaluator->is_hurried)
+		return;
+	evaluator->is_hurried = true;
+	net_timer_start(evaluator->timer, 1, SCHEDULER_POLL_MS);
 }
 
 /* The set is bounded, because each key names a stored target. */
@@ -174,21 +193,35 @@ job_take_woken(struct tick_job *job)
 
 /* Scheduling */
 
-/* Starts the next pass of the parked tick. */
+static bool
+job_submit(struct tick_job *job)
+{
+	struct evaluator *evaluator = job->evaluator;
+
+	job->started_ns = clock_mono_ns();
+	if (job->slice_ns != 0)
+		job->slice_ns = MAX(evaluator->circuit_tick_ns, job->slice_ns);
+	return net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK;
+}
+
+/* Starts the next pass or slice of the parked tick. */
 static bool
 job_resume(struct evaluator *evaluator)
 {
 	struct tick_job *job = evaluator->parked;
 
 	evaluator->parked = NULL;
-	job->started_ns = clock_mono_ns();
 	job->first_outcome = job->outcomes.n;
-	job->waited = job->waiting;
-	job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
-	job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
-	if (net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
+	if (job->resume_after.len == 0) {
+		job->waited = job->waiting;
+		job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
+		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
+		job->circuits = VALUE_UNDEF;
+	}
+	if (job_submit(job))
 		return true;
-	job->waiting = job->waited; /* the pool is full; a later poll retries */
+	if (job->resume_after.len == 0) /* the pool is full; a later poll retries */
+		job->waiting = job->waited;
 	evaluator->parked = job;
 	return false;
 }
@@ -196,11 +229,14 @@ job_resume(struct evaluator *evaluator)
 static bool
 job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 {
+	const struct scheduler *scheduler = &evaluator->scheduler;
 	struct tick_job *job = mem_zalloc(sizeof(*job));
 
 	job->evaluator = evaluator;
 	job->number = ++evaluator->n_jobs;
-	job->started_ns = clock_mono_ns();
+	job->committed = true;
+	job->revision = replica_revision(evaluator->replica);
+	job->timeline = replica_timeline(evaluator->replica);
 	job->watch = step->action == SCHEDULER_SUBSCRIBE;
 	job->kind = job->watch ? TICK_TARGETS : step->kind;
 	job->tick_ns = step->tick_ns;
@@ -216,16 +252,21 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	    STATE_ENTRY_FORECAST);
 	job->stores_rollups = replica_members_support(evaluator->replica,
 	    STATE_ENTRY_KUBERNETES);
-	job->term = evaluator->scheduler.term;
-	job->queried = job->waiting = job->waited = VALUE_UNDEF;
+	job->term = scheduler->term;
+	job->period_ns = scheduler->period_ns[job->kind];
+	job->queried = job->waiting = job->waited = job->circuits = VALUE_UNDEF;
+	if (step->action == SCHEDULER_TICK && job->kind == TICK_CIRCUITS &&
+	    status_cache_last_tick(evaluator->status_cache, ROW_CIRCUIT) != 0)
+		job->period_ns = MAX(job->period_ns, MIN(job->tick_ns -
+		    scheduler->last_ns[TICK_CIRCUITS], CIRCUIT_GAP_MAX_S * NS_PER_S));
 	if (step->action == SCHEDULER_TICK && job->kind == TICK_TARGETS) {
+		job->slice_ns = SLICE_MIN_MS * NS_PER_MS;
 		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
 		job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
 	}
 	if (step->action == SCHEDULER_WAKE)
 		job_take_woken(job);
-	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) &&
-	    net_pool_submit(evaluator->rt->pool, tick_job_run, job_done, job) == OK)
+	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) && job_submit(job))
 		return true;
 	arena_free(job->arena); /* the next poll retries */
 	mem_free(job);
@@ -275,25 +316,21 @@ prefer_queried_tick(const struct evaluator *evaluator, int64_t due_ns)
 	    due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ? queried_ns : due_ns;
 }
 
-/* Starts a pass of the scaling tick if a namespace is ready for it. Otherwise wakes targets that
- * the tick has already evaluated. A wake must lie before the next tick. */
+/* Continues the current pass of the scaling tick, or starts one if a namespace is ready for it. */
 static bool
-scaling_start(struct evaluator *evaluator, struct scheduler_step step,
-    const struct scheduler_now *now)
+scaling_start(struct evaluator *evaluator, struct scheduler_step step)
 {
 	const struct tick_job *parked = evaluator->parked;
 
+	if (parked != NULL && parked->resume_after.len != 0)
+		return job_resume(evaluator);
 	step.tick_ns = parked != NULL ? parked->tick_ns :
 	    prefer_queried_tick(evaluator, step.tick_ns);
 	if (prometheus_poll(evaluator->prometheus, step.tick_ns) ||
 	    (!evaluator->has_throttled_region &&
 		prometheus_release(evaluator->prometheus, step.tick_ns)))
 		return parked != NULL ? job_resume(evaluator) : job_start(evaluator, &step);
-	step.action = SCHEDULER_WAKE;
-	step.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
-	return parked != NULL && now->woken &&
-	    step.tick_ns < parked->tick_ns + evaluator->scheduler.period_ns[TICK_TARGETS] &&
-	    job_start(evaluator, &step);
+	return false;
 }
 
 static bool
@@ -307,7 +344,7 @@ step_start(struct evaluator *evaluator, const struct scheduler_step *step,
 		return rewind_start(evaluator, step, now);
 	case SCHEDULER_TICK:
 		if (step->kind == TICK_TARGETS)
-			return scaling_start(evaluator, *step, now);
+			return scaling_start(evaluator, *step);
 		break;
 	case SCHEDULER_SUBSCRIBE:
 	case SCHEDULER_FIND:
@@ -325,9 +362,10 @@ on_timer(void *data)
 		.mono_ns = clock_mono_ns(),
 		.revision = replica_revision(evaluator->replica),
 		.timeline = replica_timeline(evaluator->replica),
-		.woken = evaluator->woken.n != 0 };
+		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0 } };
 	struct scheduler_step step;
 
+	evaluator->is_hurried = false;
 	if (scheduler_set_term(&evaluator->scheduler,
 		cluster_is_leader(replica_cluster(evaluator->replica)) ?
 		    cluster_term(replica_cluster(evaluator->replica)) :
@@ -341,13 +379,20 @@ on_timer(void *data)
 		return;
 	if (!evaluator->scheduler.known[TICK_TARGETS]) /* after an election or a rewind */
 		evaluator_drop_parked(evaluator);
-	step = scheduler_next(&evaluator->scheduler, &now);
-	if (step.noticed)
-		log_warn("last decision is in the future, evaluation is "
-		    "suspended; check the clock: ahead_s=%lld",
-		    (long long)(step.by_ns / NS_PER_S));
-	if (step_start(evaluator, &step, &now))
-		scheduler_begin(&evaluator->scheduler, &step, &now);
+	for (size_t i = 0; i < TURNS; i++) {
+		step = scheduler_next(&evaluator->scheduler, &now);
+		if (step.noticed)
+			log_warn("last decision is in the future, evaluation is "
+			    "suspended; check the clock: ahead_s=%lld",
+			    (long long)(step.by_ns / NS_PER_S));
+		if (step_start(evaluator, &step, &now))
+			scheduler_begin(&evaluator->scheduler, &step, &now);
+		if (evaluator->scheduler.busy || step.action == SCHEDULER_IDLE)
+			break;
+		now.is_blocked[step.turn] = true;
+	}
+	net_timer_start(evaluator->timer, scheduler_wait_ms(&evaluator->scheduler, &now),
+	    SCHEDULER_POLL_MS);
 }
 
 struct evaluator *
@@ -369,7 +414,7 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 	evaluator->gauges = tick_metrics_new(rt->metrics);
 	evaluator->status_cache = status_cache_new((int64_t)(rt->config->scale_ms + 999) / 1000);
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
-	net_timer_start(evaluator->timer, TICK_POLL_MS, TICK_POLL_MS);
+	net_timer_start(evaluator->timer, SCHEDULER_POLL_MS, SCHEDULER_POLL_MS);
 	windows_on_wake(windows, on_wake, evaluator);
 	return evaluator;
 }

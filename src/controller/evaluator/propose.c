@@ -173,8 +173,9 @@ tick_job_finish(struct tick_job *job)
 			audit_ineffective_shedding(job, outcome);
 	}
 	scheduler_end(&job->evaluator->scheduler);
-	evaluator_hurry(job->evaluator);
-	if (job->waiting.len != 0 && !job->failed && job->evaluator->timer != NULL)
+	if (!job->failed)
+		evaluator_hurry(job->evaluator);
+	if (tick_job_continues(job) && !job->failed && job->evaluator->timer != NULL)
 		job->evaluator->parked = job;
 	else
 		job_log(job);
@@ -424,10 +425,10 @@ tick_job_propose(struct tick_job *job)
 
 	/* Hold a reference, because a proposal can complete synchronously. */
 	job->proposing = 1;
-	job->committed = leads && (job->committed || job->waited.len == 0);
+	job->committed = job->committed && leads;
 	if (leads)
 		propose_all(job);
-	if (job->committed && job->waiting.len == 0)
+	if (job->committed && !tick_job_continues(job))
 		propose_whole_tick(job);
 	job->proposing--;
 }

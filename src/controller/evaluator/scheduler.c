@@ -1,4 +1,4 @@
-/* Fixed-rate scheduling of circuit and scaling ticks, with catch-up after a
+/* Round-robin scheduling of the ticks and events that are due, with catch-up after a
  * leader change and recovery from clock jumps. */
 #include "controller/evaluator/scheduler.h"
 
@@ -46,6 +46,56 @@ rewind_due(struct scheduler *scheduler, const struct scheduler_now *now,
 	return true;
 }
 
+/* A late circuit tick would act on outdated calls, so only the newest one is due. Forecasts and
+ * reports need every scaling tick. */
+static bool
+tick_due(const struct scheduler *scheduler, enum tick_kind kind, int64_t wall_ns,
+    int64_t *ret_tick_ns)
+{
+	int64_t period_ns = scheduler->period_ns[kind];
+
+	return pipeline_next_tick(period_ns, scheduler->last_ns[kind], wall_ns, ret_tick_ns) &&
+	    (kind == TICK_TARGETS || pipeline_next_tick(period_ns, 0, wall_ns, ret_tick_ns));
+}
+
+/* Returns true if a circuit tick precedes the first scaling tick that is not evaluated yet.
+ * Targets read the state of circuits. */
+static bool
+circuits_are_behind(const struct scheduler *scheduler)
+{
+	int64_t tick_ns = scheduler->last_ns[TICK_TARGETS] + scheduler->period_ns[TICK_TARGETS];
+
+	tick_ns -= tick_ns % scheduler->period_ns[TICK_TARGETS];
+	return tick_due(scheduler, TICK_CIRCUITS, tick_ns + PIPELINE_LATE_S * NS_PER_S, &tick_ns);
+}
+
+/* Returns the step that is due for one turn. */
+static struct scheduler_step
+turn_step(const struct scheduler *scheduler, enum scheduler_turn turn,
+    const struct scheduler_now *now)
+{
+	struct scheduler_step step = { .action = SCHEDULER_IDLE, .turn = turn,
+		.kind = turn == TURN_CIRCUITS ? TICK_CIRCUITS : TICK_TARGETS };
+
+	if (now->is_blocked[turn] || (turn != TURN_SUBSCRIBE && scheduler->term == 0))
+		return step;
+	if (turn == TURN_SUBSCRIBE) {
+		if (subscribe_due(scheduler, now))
+			step.action = SCHEDULER_SUBSCRIBE;
+	} else if (turn >= TURN_WAKES) {
+		if (now->has_events[turn] && scheduler->known[step.kind] &&
+		    now->mono_ns >= scheduler->paused_until_ns[turn])
+			step.action = SCHEDULER_WAKE;
+		step.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
+	} else if (!scheduler->known[step.kind]) {
+		step.action = SCHEDULER_FIND;
+	} else if (tick_due(scheduler, step.kind, now->wall_ns, &step.tick_ns) &&
+	    (turn == TURN_CIRCUITS || !circuits_are_behind(scheduler))) {
+		step.action = SCHEDULER_TICK;
+	}
+	return step;
+}
+
 struct scheduler_step
 scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 {
@@ -53,32 +103,36 @@ scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 
 	if (scheduler->busy)
 		return step;
-	if (subscribe_due(scheduler, now)) {
-		step.action = SCHEDULER_SUBSCRIBE;
-		return step;
-	}
-	if (scheduler->term == 0)
-		return step;
-	if (scheduler->known[TICK_CIRCUITS] && scheduler->known[TICK_TARGETS] &&
-	    rewind_due(scheduler, now, &step)) {
+	if (scheduler->term != 0 && scheduler->known[TICK_CIRCUITS] &&
+	    scheduler->known[TICK_TARGETS] && rewind_due(scheduler, now, &step)) {
 		step.action = SCHEDULER_REWIND;
 		return step;
 	}
-	for (step.kind = 0; step.kind < TICK_KINDS; step.kind++) {
-		if (!scheduler->known[step.kind])
-			step.action = SCHEDULER_FIND;
-		else if (pipeline_next_tick(scheduler->period_ns[step.kind],
-		    scheduler->last_ns[step.kind], now->wall_ns, &step.tick_ns))
-			step.action = SCHEDULER_TICK;
-		if (step.action != SCHEDULER_IDLE)
-			return step;
+	for (enum scheduler_turn turn = 0; turn < TURNS; turn++) {
+		struct scheduler_step other = turn_step(scheduler, turn, now);
+
+		other.noticed = step.noticed;
+		other.by_ns = step.by_ns;
+		if (other.action != SCHEDULER_IDLE && (step.action == SCHEDULER_IDLE ||
+		    scheduler->last_step[turn] < scheduler->last_step[step.turn]))
+			step = other;
 	}
-	/* No tick is due, so this time lies before the next one. */
-	if (now->woken)
-		step = (struct scheduler_step){ .action = SCHEDULER_WAKE,
-			.kind = TICK_TARGETS,
-			.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S };
 	return step;
+}
+
+uint64_t
+scheduler_wait_ms(const struct scheduler *scheduler, const struct scheduler_now *now)
+{
+	int64_t wait_ns = SCHEDULER_POLL_MS * NS_PER_MS;
+	int64_t at_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
+
+	for (size_t kind = 0; scheduler->term != 0 && kind < TICK_KINDS; kind++)
+		wait_ns = MIN(wait_ns,
+		    scheduler->period_ns[kind] - at_ns % scheduler->period_ns[kind]);
+	for (size_t turn = TURN_WAKES; turn < TURNS; turn++)
+		if (now->has_events[turn] && scheduler->paused_until_ns[turn] > now->mono_ns)
+			wait_ns = MIN(wait_ns, scheduler->paused_until_ns[turn] - now->mono_ns);
+	return (uint64_t)((wait_ns + NS_PER_MS - 1) / NS_PER_MS);
 }
 
 void
@@ -86,6 +140,10 @@ scheduler_begin(struct scheduler *scheduler, const struct scheduler_step *step,
     const struct scheduler_now *now)
 {
 	scheduler->busy = true;
+	if (step->action == SCHEDULER_REWIND)
+		return;
+	scheduler->last_step[step->turn] = ++scheduler->n_steps;
+	scheduler->paused_until_ns[step->turn] = now->mono_ns + SCHEDULER_EVENT_GAP_MS * NS_PER_MS;
 	if (step->action != SCHEDULER_SUBSCRIBE)
 		return;
 	scheduler->watched_ns = now->mono_ns;

@@ -165,11 +165,17 @@ object_drop(struct status_cache *cache, struct status_object *object)
 }
 
 void
+status_cache_end_tick(struct status_cache *cache, enum row_object kind, int64_t tick_s)
+{
+	cache->last_tick_s[kind] = MAX(tick_s, (int64_t)0);
+}
+
+void
 status_cache_sweep(struct status_cache *cache, enum row_object kind, int64_t tick_s)
 {
 	struct map_entry *entry;
 
-	cache->last_tick_s[kind] = MAX(tick_s, (int64_t)0);
+	status_cache_end_tick(cache, kind, tick_s);
 	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;) {
 		struct status_object *object = entry->data;
 

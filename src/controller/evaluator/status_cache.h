@@ -78,7 +78,9 @@ void status_put_sums(struct chart_series *metrics, int64_t end_s,
     const struct metric_sums *sums);
 /* Keeps an object that the tick skipped. */
 void status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s);
-/* Removes the objects of `kind` that the tick did not visit. */
+/* Ends a tick that visited only some objects of `kind`. */
+void status_cache_end_tick(struct status_cache *cache, enum row_object kind, int64_t tick_s);
+/* Ends a tick, and removes the objects of `kind` that it did not visit. */
 void status_cache_sweep(struct status_cache *cache, enum row_object kind,
     int64_t tick_s);
 /* Removes all objects. Call when the leadership changes. */

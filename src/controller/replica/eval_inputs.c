@@ -10,13 +10,20 @@ latest_tick_ns(int64_t decided_ns)
 	    decided_ns + 1);
 }
 
-/* The rows of 12,000 targets take about 50 MB, and a tick allocates as much
- * again. The scan therefore reads one page at a time and reuses its arena. */
 enum err
 table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
     void *data, struct diag *diag)
 {
-	struct state_list_query query = { .bytes = SCAN_PAGE_BYTES };
+	return table_scan_after(view, table, STR(""), &(const bool){ false }, fn, data, diag);
+}
+
+/* The rows of 12,000 targets take about 50 MB, and a tick allocates as much
+ * again. The scan therefore reads one page at a time and reuses its arena. */
+enum err
+table_scan_after(struct state_view *view, enum state_table table, struct str after,
+    const bool *stop, table_scan_fn *fn, void *data, struct diag *diag)
+{
+	struct state_list_query query = { .after = after, .bytes = SCAN_PAGE_BYTES };
 	struct arena *arena = arena_new();
 	struct state_page page;
 	struct buf next = { 0 };
@@ -32,7 +39,7 @@ table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
 		buf_clear(&next);
 		buf_add_str(&next, page.next);
 		query.cursor = buf_str(&next);
-	} while (next.len != 0);
+	} while (next.len != 0 && !*stop);
 	buf_fini(&next);
 	arena_free(arena);
 	return e;

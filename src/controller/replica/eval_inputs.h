@@ -14,6 +14,11 @@ typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
 MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table,
     table_scan_fn *fn, void *data, struct diag *diag);
 
+/* Scans like table_scan(), but starts after the key `after` unless that is "", and reads no
+ * further page once `fn` has set `*stop`. */
+MUST_CHECK enum err table_scan_after(struct state_view *view, enum state_table table,
+    struct str after, const bool *stop, table_scan_fn *fn, void *data, struct diag *diag);
+
 /* Reads all rows of `region` ("" for all regions) into an array in `arena`. */
 MUST_CHECK enum err table_read_all(struct state_view *view,
     enum state_table table, struct str region, struct arena *arena,

@@ -11,10 +11,7 @@
 
 #include <assert.h>
 
-enum {
-	DEMAND_S = 10, /* Window for measuring each agent's demand. */
-	SETTINGS_S = 10, /* Interval for evaluating the client settings. */
-};
+enum { DEMAND_S = 10 }; /* Window for measuring each agent's demand. */
 
 /* Callbacks of the state machine */
 
@@ -682,19 +679,6 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
 		value_string_c(pipeline_failure_name(primary->object.failure)));
 }
 
-/* Returns true if the client settings must be evaluated at this tick. They can
- * depend on documents, time or traffic, so they are evaluated at each change
- * and otherwise every SETTINGS_S, staggered across circuits. */
-static bool
-settings_due(const struct circuit_ctx *main_ctx)
-{
-	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
-
-	return policy != NULL && policy->has_settings &&
-	    ((uint64_t)object_tick_s(&main_ctx->object) +
-	    pipeline_seed(main_ctx->object.key, 0)) % SETTINGS_S == 0;
-}
-
 /* Returns the new client settings, or undefined to keep the stored ones. An
  * undefined rule keeps them, unless they came from another bundle version. */
 static struct value
@@ -748,7 +732,7 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 	    object->override_ended == NULL && !object_has_new_override(object) &&
 	    !override_was_removed(object) &&
 	    object->version == object->tick->active.version;
-	if (!*ret_memory_only || settings_due(&set->items[0]))
+	if (!*ret_memory_only || circuit_settings_due(&set->items[0]))
 		settings = settings_value(&set->items[0],
 		    build_policy_input(&set->items[0]));
 	else if (previous.settings_error.len != 0)
@@ -959,6 +943,7 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 	} else {
 		decide_breakers(&set);
 		build_result(&set, ret);
+		ret->quiet_until_s = circuit_quiet_until_s(&set, ret);
 		if (tick->explain)
 			ret->explanation = build_explanation(&set);
 	}

@@ -1,5 +1,5 @@
 /* Reads a circuit's metric window: the calls since it closed, and its
- * consecutive failures. */
+ * consecutive failures. Also tells how long a circuit without calls needs no evaluation. */
 #include "decision/pipeline/internal.h"
 
 #include "decision/breaker/trip.h"
@@ -105,4 +105,59 @@ circuit_read_trips(struct circuit_ctx *d)
 	    TRIP_GENERATION, at_s - 1, at_s, trips, max);
 	for (size_t i = 0; i < d->in.tripped_agents; i++)
 		d->in.tripped_failures += trips[i].failed;
+}
+
+/* Staggered schedules for call settings, and for circuits without calls */
+
+enum {
+	SETTINGS_S = 10, /* Interval for evaluating the client settings. */
+	/* Interval for a quiet circuit, and the time without calls that makes it one. No report
+	 * is accepted later than this. */
+	QUIET_S = WINDOW_LATE_MAX_S,
+};
+
+/* Returns the seconds since the circuit's last turn in a schedule of `interval_s`. */
+static int64_t
+seconds_since_turn(const struct object *object, uint64_t interval_s)
+{
+	return (int64_t)(((uint64_t)object_tick_s(object) + pipeline_seed(object->key, 0)) %
+	    interval_s);
+}
+
+bool
+circuit_settings_due(const struct circuit_ctx *main_ctx)
+{
+	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
+
+	return policy != NULL && policy->has_settings &&
+	    seconds_since_turn(&main_ctx->object, SETTINGS_S) * NS_PER_S <
+	    main_ctx->object.tick->period_ns;
+}
+
+int64_t
+circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_result *result)
+{
+	const struct object *object = &set->items[0].object;
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	int64_t interval_s = policy != NULL && policy->has_settings ? SETTINGS_S : QUIET_S;
+
+	if (value_defined(result->row) || result->failure != PIPELINE_NOT_EVALUATED ||
+	    object->override != NULL)
+		return 0;
+	for (const struct circuit_ctx *d = set->items; d < set->items + set->n; d++)
+		if (d->breaker.state != ROW_CLOSED || d->breaker.failure_floor > 0 ||
+		    d->stats.sums.requests != 0)
+			return 0;
+	return object_tick_s(object) + interval_s -
+	    seconds_since_turn(object, (uint64_t)interval_s);
+}
+
+bool
+pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key, int64_t quiet_until_s)
+{
+	int64_t at_s = tick->tick_ns / NS_PER_S;
+
+	/* The second condition fails after the clock was set back. */
+	return at_s < quiet_until_s && quiet_until_s - at_s <= QUIET_S &&
+	    !window_store_has_calls(tick->windows, key, at_s - QUIET_S);
 }

@@ -480,3 +480,12 @@ struct value input_circuit(struct object *object,
     const struct breaker *breaker);
 /* Builds a circuit's input.metrics, except for consecutive_failures. */
 struct value input_circuit_metrics(struct arena *arena, const struct window_stats *stats);
+
+/* Schedules (circuit_window.c) */
+
+/* Returns true if the client settings must be evaluated at this tick. They can depend on
+ * documents, time or traffic, so they are evaluated at each change and every ten seconds. */
+bool circuit_settings_due(const struct circuit_ctx *main_ctx);
+
+/* Returns the time until which only calls or a change can alter `result`, or 0. */
+int64_t circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_result *result);

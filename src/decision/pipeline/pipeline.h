@@ -343,6 +343,7 @@ struct pipeline_result {
 	enum breaker_mode mode;
 	uint64_t permits, permits_used; /* While half-open. */
 	bool opened; /* The circuit opened at this tick. */
+	int64_t quiet_until_s; /* For pipeline_circuit_is_quiet(); 0 if it is in use. */
 	enum pipeline_transition {
 		TRANSITION_NONE,
 		TRANSITION_REPEATED, /* One more round of probes in the same outage. */
@@ -381,6 +382,11 @@ const char *pipeline_size_text(enum row_size size);
 /* Decides one circuit, like pipeline_target(). */
 void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
     struct arena *arena, struct pipeline_result *ret);
+
+/* Returns true if the tick may skip a circuit whose last result had this `quiet_until_s`,
+ * provided that its row and its policy are unchanged. No policy is asked without calls. */
+bool pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key,
+    int64_t quiet_until_s);
 
 /* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
 enum row_state circuit_effective_state(const struct row_circuit *row);

@@ -519,6 +519,18 @@ window_sums(const struct window_store *store, struct str key, unsigned window_s,
 }
 
 bool
+window_store_has_calls(const struct window_store *store, struct str key, int64_t from_s)
+{
+	const struct series *series = map_get(&store->keys, key);
+	struct sums sums;
+
+	if (series == NULL)
+		return false;
+	sums = series_sums(&series->seconds, MAX(from_s, 1), series->seconds.head + 1);
+	return sums.v[SUM_REQUESTS] + sums.v[SUM_REJECTED] != 0;
+}
+
+bool
 window_is_complete(const struct window_stats *stats)
 {
 	return is_complete(stats->known_s, stats->window_s);

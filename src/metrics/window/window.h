@@ -377,6 +377,10 @@ void window_store_read(const struct window_store *store, struct str key,
 bool window_store_sums(const struct window_store *store, struct str key,
     unsigned window_s, int64_t at_s, struct metric_sums *ret);
 
+/* Returns true if calls were completed or rejected since `from_s`, which is at most
+ * WINDOW_EXACT_S before a readable window's end. The query is not recorded. */
+bool window_store_has_calls(const struct window_store *store, struct str key, int64_t from_s);
+
 /* The newest sample of one metric. */
 struct metric_freshness {
 	int64_t sample_s; /* The second that it describes; 0 if there is none. */

@@ -64,7 +64,6 @@ static void
 find(struct env *w, int64_t circuits_ns, int64_t targets_ns)
 {
 	assert_int_equal(next(w), SCHEDULER_FIND);
-	assert_int_equal(w->step.kind, TICK_CIRCUITS);
 	scheduler_advance(&w->scheduler, TICK_CIRCUITS, circuits_ns, true);
 	scheduler_advance(&w->scheduler, TICK_TARGETS, targets_ns, true);
 	scheduler_end(&w->scheduler);
@@ -109,31 +108,77 @@ new_leader_resumes_after_the_last_tick(void **state)
 	struct env *w = *state;
 	int64_t late = PIPELINE_LATE_S * SECOND;
 
-	lead(w, START_NS - late - 3 * CIRCUIT_NS, START_NS);
-	evaluate(w, TICK_CIRCUITS, START_NS - late - 2 * CIRCUIT_NS);
-	evaluate(w, TICK_CIRCUITS, START_NS - late - CIRCUIT_NS);
+	lead(w, START_NS - late - 3 * CIRCUIT_NS, START_NS - 3 * TARGET_NS);
+	evaluate(w, TICK_TARGETS, START_NS - 2 * TARGET_NS);
 	evaluate(w, TICK_CIRCUITS, START_NS - late);
+	evaluate(w, TICK_TARGETS, START_NS - TARGET_NS);
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 }
 
 static void
-overdue_circuit_ticks_have_priority(void **state)
+circuit_tick_precedes_the_scaling_tick_of_the_same_time(void **state)
 {
 	struct env *w = *state;
-	int64_t newest = START_NS - PIPELINE_LATE_S * SECOND;
 
-	subscribe(w);
-	scheduler_set_term(&w->scheduler, 1);
-	assert_int_equal(next(w), SCHEDULER_FIND);
-	scheduler_advance(&w->scheduler, TICK_CIRCUITS, newest - CIRCUIT_NS, true);
-	scheduler_end(&w->scheduler);
-	evaluate(w, TICK_CIRCUITS, newest);
-	assert_int_equal(next(w), SCHEDULER_FIND);
-	assert_int_equal(w->step.kind, TICK_TARGETS);
-	scheduler_advance(&w->scheduler, TICK_TARGETS, START_NS - 45 * SECOND,
-	    true);
-	scheduler_end(&w->scheduler);
-	evaluate(w, TICK_TARGETS, START_NS - 30 * SECOND);
+	lead(w, START_NS - CIRCUIT_NS, START_NS - TARGET_NS);
+	advance(w, PIPELINE_LATE_S * SECOND - 7 * NS_PER_MS);
+	assert_int_equal(scheduler_wait_ms(&w->scheduler, &w->now), 7);
+	advance(w, 7 * NS_PER_MS);
+	evaluate(w, TICK_CIRCUITS, START_NS);
+	evaluate(w, TICK_TARGETS, START_NS);
+}
+
+/* Steps take up to three scaling intervals, events and changes never stop, and a scaling tick
+ * may need many slices or wait for its queries. */
+static void
+no_work_starves_whatever_the_durations(void **state)
+{
+	struct env *w = *state;
+	const struct env initial = *w;
+
+	for (uint64_t seed = 1; seed <= 300; seed++) {
+		int64_t longest_ms[TURNS], waited[TURNS] = { 0 };
+		struct rng rng;
+
+		*w = initial;
+		rng_seed(&rng, seed);
+		lead(w, START_NS, START_NS);
+		for (size_t t = 0; t < TURNS; t++) {
+			longest_ms[t] = 1 + (INT64_C(45000) >> rng_below(&rng, 16));
+			w->now.has_events[t] = rng_below(&rng, 4) != 0;
+		}
+		for (int i = 0; i < 500; i++) {
+			int64_t at_ns = w->now.wall_ns - PIPELINE_LATE_S * SECOND;
+			const int64_t *last_ns = w->scheduler.last_ns;
+
+			w->now.revision++;
+			w->now.is_blocked[TURN_TARGETS] = seed % 5 == 0;
+			if (next(w) == SCHEDULER_IDLE) {
+				advance(w, (int64_t)scheduler_wait_ms(&w->scheduler, &w->now) *
+				    NS_PER_MS);
+				continue;
+			}
+			waited[TURN_CIRCUITS] += at_ns >= last_ns[TICK_CIRCUITS] + CIRCUIT_NS;
+			waited[TURN_TARGETS] += at_ns >= last_ns[TICK_TARGETS] + TARGET_NS &&
+			    !w->now.is_blocked[TURN_TARGETS];
+			for (size_t t = TURN_WAKES; t < TURNS; t++)
+				waited[t] += w->now.has_events[t] &&
+				    w->now.mono_ns >= w->scheduler.paused_until_ns[t];
+			waited[w->step.turn] = 0;
+			for (size_t t = 0; t < TURNS; t++)
+				if (waited[t] > TURNS)
+					fail_msg("seed %d: turn %zu starves", (int)seed, t);
+			if (w->step.turn == TURN_CIRCUITS)
+				assert_true(at_ns - w->step.tick_ns < CIRCUIT_NS);
+			if (w->step.turn == TURN_CIRCUITS ||
+			    (w->step.turn == TURN_TARGETS && rng_below(&rng, 3) == 0))
+				scheduler_advance(&w->scheduler, w->step.kind, w->step.tick_ns,
+				    false);
+			advance(w, (int64_t)rng_below(&rng, (uint64_t)longest_ms[w->step.turn]) *
+			    NS_PER_MS);
+			scheduler_end(&w->scheduler);
+		}
+	}
 }
 
 static void
@@ -241,10 +286,9 @@ static void
 catch_up_is_bounded(void **state)
 {
 	struct env *w = *state;
-	int64_t newest = START_NS - PIPELINE_LATE_S * SECOND;
 
-	lead(w, START_NS - 3600 * SECOND, START_NS);
-	evaluate(w, TICK_CIRCUITS, newest - PIPELINE_MISSED_S * SECOND);
+	lead(w, START_NS, START_NS - 3600 * SECOND);
+	evaluate(w, TICK_TARGETS, START_NS - TARGET_NS - PIPELINE_MISSED_S * SECOND);
 }
 
 static void
@@ -388,7 +432,8 @@ main(void)
 		WITH_ENV(follower_evaluates_nothing),
 		WITH_ENV(
 		    new_leader_resumes_after_the_last_tick),
-		WITH_ENV(overdue_circuit_ticks_have_priority),
+		WITH_ENV(circuit_tick_precedes_the_scaling_tick_of_the_same_time),
+		WITH_ENV(no_work_starves_whatever_the_durations),
 		WITH_ENV(reelected_leader_repeats_the_lookup),
 		WITH_ENV(failed_lookup_is_retried),
 		WITH_ENV(
