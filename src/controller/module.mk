@@ -75,6 +75,8 @@ src_controller_libcontroller_la_SOURCES = \
 	src/controller/evaluator/cpu_budget.h \
 	src/controller/evaluator/evaluate.c \
 	src/controller/evaluator/evaluator.h \
+	src/controller/evaluator/event_queue.c \
+	src/controller/evaluator/event_queue.h \
 	src/controller/evaluator/internal.h \
 	src/controller/evaluator/loop.c \
 	src/controller/evaluator/tick_facts.c \

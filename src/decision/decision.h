@@ -224,6 +224,7 @@ struct scale_input {
 	bool requested_known;
 	uint32_t requested, existing; /* As the actuator reported them. */
 	bool woken; /* A request has arrived that the metrics do not show yet. */
+	bool is_surge; /* The metrics are those of two seconds between ticks. */
 	bool has_metric_source; /* The spec names a source of metrics. */
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
@@ -534,6 +535,8 @@ struct breaker_input {
 	struct decision_evidence evidence; /* For the window; samples are calls. */
 	uint64_t bad; /* Failed or slow calls in the window. */
 	uint64_t consecutive_failures; /* Consecutive failed calls. */
+	/* Between ticks, only trips count. None are given if another agent's calls succeed. */
+	bool is_event;
 	size_t tripped_agents; /* Agents that have stopped calling (breaker/trip.h). */
 	uint64_t tripped_failures; /* The sum of their consecutive failures. */
 	unsigned expected_agents; /* Agents that are expected to report this circuit. */

@@ -56,5 +56,6 @@ src_metrics_libmetrics_la_SOURCES = \
 	src/metrics/window/series.c \
 	src/metrics/window/store.c \
 	src/metrics/window/streak.c \
+	src/metrics/window/surge.c \
 	src/metrics/window/window.h \
 	src/metrics/window/zone.c

@@ -343,6 +343,41 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
     assert any(f"circuit={circuit.key}" in c.log_text() for c in fleet.controllers.values())
 
 
+def test_trips_and_surges_are_decided_without_ticks(make_fleet):
+    fleet = make_fleet(1, "--scaling-interval", "1000", "--circuit-interval", "60000")
+    put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", min_volume=10**9)
+    put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
+        actuator={"agent": "n1"}, settings={"window_s": 3600, "scale_down_stabilization_s": 3600},
+        metrics=[{"name": "queue_depth", "per_replica": 100}])
+    agent = fleet.agent("n1", "eu")
+    agent.observe(1)
+    state = {"depth": 100, "since": time.monotonic()}
+
+    def reasons(text):
+        return [row for row in decisions(fleet, "eu") if text in row.get("reason", "")]
+
+    # A stall can hide one rise or one trip, so both repeat.
+    def surges():
+        if time.monotonic() - state["since"] > 12:
+            state.update(depth=2 * state["depth"], since=time.monotonic())
+        agent.post("/v1/signals", {"target": "web", "gauges": {"queue_depth": state["depth"]}})
+        agent.outcomes({"circuit": "pay", "ok": True})
+        return reasons("surge")
+
+    def trips():
+        agent.circuit("pay")  # Rejections count only if callers report on admitted calls.
+        agent.outcomes({"circuit": "pay", "ok": True})
+        agent.outcomes({"circuit": "pay", "ok": False, "count": 200})
+        for _ in range(4):
+            time.sleep(0.1)
+            agent.circuit("pay")
+        return [row for row in reasons("consecutive failures") if row["tick"] % 10**9]
+    wait_until(surges, 90, "a surge scales the target out")
+    wait_until(trips, 30, "a trip opens the circuit")
+    wait_until(lambda: fleet.regent_json("replay", "--exact")["decisions"] >=
+               len(decisions(fleet, "eu")), 30, "all decisions replay")
+
+
 def test_threshold_with_agent_scope_needs_no_policy(fleet):
     circuit = Circuit(fleet, "th2", zones=("",), strategy="threshold", scope="agent", min_volume=20,
                       settings={"trip_failures": 0})

@@ -202,6 +202,9 @@ void local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t e
 /* Applies the cached rows and the time. Call after each change of the state cache. */
 void local_trip_refresh(struct breakers *breakers, int64_t now_ns);
 
+/* Calls trip_announce() for the circuit's local breaker. The bucket borrows `key`. */
+bool local_trip_announce(struct breakers *breakers, struct str key, struct metric_bucket *ret);
+
 /* Registers the one callback that runs, from the event loop, after transitions. */
 void local_trip_watch(struct breakers *breakers, net_fn *fn, void *data);
 

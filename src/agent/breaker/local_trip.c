@@ -332,6 +332,14 @@ local_trip_flush(struct breakers *breakers, int64_t now_ns, int64_t report_s)
 }
 
 bool
+local_trip_announce(struct breakers *breakers, struct str key, struct metric_bucket *ret)
+{
+	struct local_breaker *local = map_get(&breakers->local_breakers, key);
+
+	return local != NULL && trip_announce(&local->trip, key, clock_wall_ns(), ret);
+}
+
+bool
 local_trip_has_schedule(const struct breakers *breakers, struct str key)
 {
 	const struct local_breaker *local = map_get(&breakers->local_breakers, key);

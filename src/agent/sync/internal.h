@@ -126,8 +126,9 @@ void reporter_check_in(struct agent_sync *sync, size_t controller, struct str by
 const struct sp_client_status *reporter_status(const struct agent_sync *sync,
     size_t controller);
 
-/* Sends a report that asks the leader to wake the targets in `keys`. */
-void reporter_send_wake(struct agent_sync *sync, struct value keys);
+/* Sends a report that asks the leader to wake the targets in `keys`, and has the buckets of
+ * `trips`. Either array may be empty. */
+void reporter_send_wake(struct agent_sync *sync, struct value keys, struct value trips);
 
 /* -- waker.c -------------------------------------------------------------- */
 

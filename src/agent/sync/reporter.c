@@ -148,7 +148,7 @@ enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
 	buf_fini(&bytes);
 }
 
-/* Sends a report that has no buckets. A status is not queued, because it would be outdated. */
+/* Sends a report at once. A status is not queued, because it would be outdated. */
 static void
 send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 {
@@ -160,7 +160,9 @@ send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .seq = wire_u64(arena, sync->reporter->seq++),
 	    .time = value_int(clock_wall_ns()),
-	    .buckets = value_array(NULL, 0), .wake = extra->wake, .samples = extra->samples,
+	    .zone = wire_text_c(agent_zone(sync->runtime->config)),
+	    .buckets = value_defined(extra->buckets) ? extra->buckets : value_array(NULL, 0),
+	    .wake = extra->wake, .samples = extra->samples,
 	    .limits = extra->limits, .status = extra->status), value_defined(extra->status));
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
@@ -168,9 +170,9 @@ send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 }
 
 void
-reporter_send_wake(struct agent_sync *sync, struct value keys)
+reporter_send_wake(struct agent_sync *sync, struct value keys, struct value trips)
 {
-	send_extra(sync, &(struct wire_report_values){ .wake = keys });
+	send_extra(sync, &(struct wire_report_values){ .wake = keys, .buckets = trips });
 }
 
 /* Samples have their own report, because older controllers reject the field. */

@@ -1,5 +1,6 @@
 /* Reports the first request for a target at zero replicas at once, instead of
- * with the next completed bucket. The leader then starts a replica. */
+ * with the next completed bucket. The leader then starts a replica. A trip of a local breaker
+ * is reported likewise, so that the leader can open the circuit. */
 #include "agent/sync/internal.h"
 
 enum {
@@ -17,6 +18,7 @@ struct waker {
 	struct map sleepers; /* Metric key to struct sleeper. */
 	struct arena *pending_arena;
 	VEC(struct value) pending; /* Target keys for the next report. */
+	VEC(struct value) trips; /* Buckets for the next report. */
 	struct net_timer *timer;
 	int64_t sent_ns; /* Monotonic. */
 };
@@ -34,9 +36,36 @@ on_timer(void *data)
 	struct waker *waker = sync->waker;
 
 	waker->sent_ns = clock_mono_ns();
-	reporter_send_wake(sync, value_array(waker->pending.items, waker->pending.n));
+	reporter_send_wake(sync, value_array(waker->pending.items, waker->pending.n),
+	    value_array(waker->trips.items, waker->trips.n));
+	memset(&waker->trips, 0, sizeof(waker->trips));
 	memset(&waker->pending, 0, sizeof(waker->pending));
 	arena_reset(waker->pending_arena);
+}
+
+/* Call it before adding to the next report. */
+static void
+schedule_report(struct waker *waker)
+{
+	if (waker->pending.n + waker->trips.n == 0)
+		net_timer_start(waker->timer, (uint64_t)MAX(WAKE_GAP_MS -
+		    (clock_mono_ns() - waker->sent_ns) / NS_PER_MS, 0), 0);
+}
+
+/* A trip that does not fit is part of the next regular report. */
+static void
+on_rejection(void *data, struct str key)
+{
+	struct agent_sync *sync = data;
+	struct waker *waker = sync->waker;
+	struct metric_bucket bucket;
+
+	if (waker->trips.n == WIRE_WAKE_MAX || !local_trip_announce(sync->breakers, key, &bucket))
+		return;
+	schedule_report(waker);
+	bucket.key = copy_key(waker->pending_arena, key);
+	avec_push(waker->pending_arena, &waker->trips,
+	    metric_bucket_to_value(waker->pending_arena, &bucket));
 }
 
 static void
@@ -53,9 +82,7 @@ on_request(void *data, struct str metric_key)
 	    now_ns - sleeper->reported_ns < WAKE_REPEAT_MS * NS_PER_MS)
 		return;
 	sleeper->reported_ns = now_ns;
-	if (waker->pending.n == 0)
-		net_timer_start(waker->timer, (uint64_t)MAX(WAKE_GAP_MS -
-		    (now_ns - waker->sent_ns) / NS_PER_MS, 0), 0);
+	schedule_report(waker);
 	for (size_t i = 0; i < sleeper->keys.n &&
 	    waker->pending.n < WIRE_WAKE_MAX; i++)
 		avec_push(waker->pending_arena, &waker->pending, value_string(
@@ -98,6 +125,7 @@ waker_open(struct agent_sync *sync)
 	sync->waker->arena = arena_new();
 	sync->waker->pending_arena = arena_new();
 	sync->waker->timer = net_timer_new(sync->runtime->loop, on_timer, sync);
+	buckets_watch_rejections(sync->buckets, on_rejection, sync);
 	waker_refresh(sync);
 }
 
@@ -107,6 +135,7 @@ waker_close(struct agent_sync *sync)
 	struct waker *waker = sync->waker;
 
 	buckets_watch_requests(sync->buckets, NULL, NULL);
+	buckets_watch_rejections(sync->buckets, NULL, NULL);
 	net_timer_free(waker->timer);
 	map_fini(&waker->sleepers);
 	arena_free(waker->arena);

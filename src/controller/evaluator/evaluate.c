@@ -16,6 +16,9 @@
 /* With LIMIT_REGION_CPU_MS, this is twice what the maximum of 20,000 targets typically takes. */
 enum { NAMESPACE_ALLOWANCE_MAX_MS = 1500 };
 
+/* A job for events leaves the rest to its next turn after this time, half of a scaling slice. */
+enum { EVENTS_SLICE_MS = 50 };
+
 struct namespace_budgets {
 	uint64_t job; /* number of the last job that found an object of the namespace */
 	struct cpu_budget budgets[TICK_KINDS];
@@ -131,7 +134,7 @@ get_region(const struct tick_job *job, struct state_view *view, struct str name)
 	if (region->job != job->number)
 		region_refresh(region, view);
 	region->job = job->number;
-	if (!job->watch && job->woken.n == 0)
+	if (!job->watch && tick_job_is_tick(job))
 		region->tick[job->kind] = job->number;
 	return region;
 }
@@ -304,12 +307,12 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		outcome.observed = windows_get_observed(job->evaluator->windows,
 		    key);
 		outcome.observed.woken = job->woken.n != 0;
-		outcome.observed.own_size = outcome.observed.woken ? NULL :
+		outcome.observed.own_size = !tick_job_is_tick(job) ? NULL :
 		    rollup_recorder_own_size(&job->evaluator->recorder, key);
 		pipeline_target(tick, row, &outcome.observed, arena,
 		    &outcome.result);
 	}
-	if (rollout != NULL && rollout->analysis != NULL && job->woken.n == 0 &&
+	if (rollout != NULL && rollout->analysis != NULL && tick_job_is_tick(job) &&
 	    !rollout_analysis_has_counted(rollout->analysis, tick))
 		rollout_analysis_compare(rollout->analysis, &outcome.result, tick, arena);
 	tick->shadow = NULL;
@@ -326,11 +329,11 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 }
 
 /* Returns true if the budget of `scope` lets the object be evaluated, and otherwise notes
- * that it is skipped. Waking must not move the budget's place in the rotation. */
+ * that it is skipped. An event must not move the budget's place in the rotation. */
 static bool
 check_budget(struct tick_job *job, struct cpu_budget *budget, struct str scope, struct str key)
 {
-	if (job->woken.n != 0 ? clock_mono_ns() >= budget->suspended_until_ns :
+	if (!tick_job_is_tick(job) ? clock_mono_ns() >= budget->suspended_until_ns :
 	    cpu_budget_allows(budget, job->number, key, clock_mono_ns()))
 		return true;
 	avec_push(job->arena, &job->skipped, key);
@@ -375,7 +378,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns[job->kind] += spent_ns;
 	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
-	if (!has_namespaces || job->woken.n != 0)
+	if (!has_namespaces || !tick_job_is_tick(job))
 		return true;
 	charge_budget(region, own, region_key_scope(key), key, spent_ns);
 	if (!has_regions)
@@ -509,7 +512,7 @@ decide_object(struct walk *walk, struct value row, const struct row_object_ref *
 		avec_push(job->arena, &job->skipped, key);
 	else if (decide_within_budget(walk, region, row, key, arena))
 		result = &vec_last(&job->outcomes).result;
-	if (job->kind == TICK_TARGETS)
+	if (job->kind == TICK_TARGETS && !job->is_event)
 		group_budgets_add(&walk->groups, job->arena, row, result, job->outcomes.n - 1);
 	return result;
 }
@@ -701,6 +704,69 @@ decide_woken(struct walk *walk, struct diag *diag)
 	    table_scan(walk->view, STATE_TABLE_TARGET, claim_row, walk, diag);
 }
 
+/* Evaluates an object for an event, and keeps the outcome only if it is the job's first decision
+ * for it. A rollout compares versions tick by tick, so its targets wait for theirs. */
+static void
+decide_event(struct walk *walk, struct str key, struct arena *arena)
+{
+	struct tick_job *job = walk->job;
+	const struct pipeline_result *result;
+	bool is_target = job->kind == TICK_TARGETS;
+	struct row_object_ref ref;
+	struct value row;
+
+	for (size_t i = 0; i < job->outcomes.n; i++)
+		if (str_eq(job->outcomes.items[i].key, key))
+			return;
+	if (state_get(walk->view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT, key, arena,
+	    &row, NULL) != OK || (is_target &&
+	    get_region(job, walk->view, region_key_region(key))->rollout.analysis != NULL))
+		return;
+	if (is_target)
+		read_circuits(walk);
+	row_object_ref_read(row, &ref);
+	result = walk->stop ? NULL : decide_object(walk, row, &ref, arena);
+	if (result != NULL && !value_defined(result->row))
+		job->outcomes.n--;
+}
+
+/* Evaluates the targets that use the metrics of `key`, if those confirm a surge. */
+static void
+decide_surge(struct walk *walk, struct str key, struct arena *arena)
+{
+	struct evaluator *evaluator = walk->job->evaluator;
+	struct window_surge surge;
+	bool has_surge;
+
+	windows_lock(evaluator->windows);
+	has_surge = window_store_surge(walk->tick.windows, key, walk->tick.tick_ns / NS_PER_S,
+	    &surge);
+	windows_unlock(evaluator->windows);
+	if (!has_surge)
+		return;
+	decide_event(walk, key, arena);
+	for (size_t i = 0; i < evaluator->services.n; i++)
+		if (str_eq(evaluator->services.items[i].metric_key, key))
+			decide_event(walk, evaluator->services.items[i].key, arena);
+}
+
+static enum err
+decide_events(struct walk *walk)
+{
+	struct tick_job *job = walk->job;
+	int64_t until_ns = clock_mono_ns() + EVENTS_SLICE_MS * NS_PER_MS;
+	struct arena *arena = arena_new();
+	struct str key;
+
+	while (!walk->stop && clock_mono_ns() < until_ns &&
+	    (key = event_queue_pop(job->evaluator->events[job->kind], arena)).len != 0) {
+		(job->kind == TICK_TARGETS ? decide_surge : decide_event)(walk, key, arena);
+		arena_reset(arena);
+	}
+	arena_free(arena);
+	return OK;
+}
+
 static void
 find_newest(void *data, struct value row, struct arena *arena)
 {
@@ -719,6 +785,8 @@ decide_objects(struct walk *walk, struct diag *diag)
 	struct str after = job->resume_after;
 
 	job->resume_after = STR("");
+	if (job->is_event)
+		return decide_events(walk);
 	if (job->woken.n != 0)
 		return decide_woken(walk, diag);
 	if (job->kind == TICK_CIRCUITS)
@@ -730,7 +798,7 @@ decide_objects(struct walk *walk, struct diag *diag)
 static enum err
 decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 {
-	bool targets = job->kind == TICK_TARGETS, is_tick = job->woken.n == 0;
+	bool targets = job->kind == TICK_TARGETS, is_tick = tick_job_is_tick(job);
 	struct walk walk = { .job = job, .view = view };
 	struct pipeline_tick *tick = &walk.tick;
 	enum err e;
@@ -743,6 +811,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	tick->queried = job->queried;
 	tick->store_baselines = job->baselines;
 	tick->learn = is_tick;
+	tick->is_event = job->is_event;
 	tick->scratch = arena_new();
 	windows_lock(job->evaluator->windows);
 	window_store_tick(windows_store(job->evaluator->windows),
@@ -815,6 +884,19 @@ subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy,
 	windows_unlock(walk->job->evaluator->windows);
 }
 
+static void
+index_service(struct evaluator *evaluator, struct value row)
+{
+	struct arena *arena = evaluator->services_arena;
+	struct row_target target;
+
+	row_target_read(row, &target);
+	if (target.spec.service.len != 0)
+		avec_push(arena, &evaluator->services, ((struct service_target){
+		    pipeline_metric_key(arena, target.key, target.spec.service),
+		    str_from_c(arena_strndup(arena, target.key.p, target.key.len)) }));
+}
+
 /* Subscribes to the windows that the object's policies read. Every member does
  * this, because it may become the leader. A rollout candidate is included, so
  * that its windows are full when it takes over. */
@@ -831,6 +913,8 @@ subscribe_row(void *data, struct value row, struct arena *arena)
 		return;
 	region = get_region(walk->job, walk->view, parts.region);
 	IGNORE_RESULT(get_namespace(walk->job, region, ref.key));
+	if (walk->kind == ROW_TARGET)
+		index_service(walk->job->evaluator, row);
 	subscribe_policy(walk, region->policy, row, arena);
 	if (region->rollout.policy != NULL)
 		subscribe_policy(walk, region->rollout.policy, row, arena);
@@ -842,6 +926,8 @@ subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	struct walk walk = { .job = job, .view = view, .kind = ROW_TARGET };
 	enum err e;
 
+	arena_reset(job->evaluator->services_arena);
+	memset(&job->evaluator->services, 0, sizeof(job->evaluator->services));
 	windows_lock(job->evaluator->windows);
 	window_store_watch_begin(windows_store(job->evaluator->windows));
 	windows_unlock(job->evaluator->windows);

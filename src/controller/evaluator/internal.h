@@ -12,6 +12,7 @@
 #include "controller/evaluator/checkpoint.h"
 #include "controller/evaluator/circuit_index.h"
 #include "controller/evaluator/evaluator.h"
+#include "controller/evaluator/event_queue.h"
 #include "controller/evaluator/scheduler.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -64,6 +65,7 @@ struct tick_job {
 	bool stores_rollups; /* all members support them */
 	/* If not empty, only these targets are evaluated, between two ticks. */
 	VEC(struct str) woken;
+	bool is_event; /* evaluates the queued events of its kind; not a tick */
 	bool watch; /* updates the window subscriptions; not a tick */
 	bool records_inputs, baselines; /* all members support recordings, and baselines */
 	struct diag diag; /* set if `failed` */
@@ -76,6 +78,10 @@ struct tick_job {
 struct rollup_recorder { /* all zeros is empty */
 	struct map targets; /* by key */
 	int64_t from_s, to_s; /* the open interval */
+};
+
+struct service_target { /* a target whose metrics have the key of its service */
+	struct str metric_key, key;
 };
 
 struct evaluator {
@@ -91,6 +97,9 @@ struct evaluator {
 	struct tick_metrics *gauges;
 	struct checkpointer checkpointer;
 	struct map woken; /* owned keys of the targets that wait to be woken */
+	struct event_queue *events[TICK_KINDS];
+	struct arena *services_arena; /* owns `services`; both are owned by the worker */
+	VEC(struct service_target) services;
 	struct tick_job *parked; /* the scaling tick that is between passes, or NULL */
 	/* A region takes turns in key order, so the next scaling tick needs a single pass. */
 	bool has_throttled_region;
@@ -125,6 +134,13 @@ void tick_job_propose(struct tick_job *job);
 void tick_job_finish(struct tick_job *job);
 /* Logs and frees the parked job, if there is one, without its remaining passes. */
 void evaluator_drop_parked(struct evaluator *evaluator);
+
+/* Returns true unless the job evaluates a few objects between two ticks. */
+static inline bool
+tick_job_is_tick(const struct tick_job *job)
+{
+	return job->woken.n == 0 && !job->is_event;
+}
 
 /* Returns true if more passes or slices of the job's tick follow. */
 static inline bool

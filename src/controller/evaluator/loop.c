@@ -117,7 +117,10 @@ job_done(void *data)
 		log_error("tick failed: error=%s", job->diag.text);
 	} else if (job->watch) {
 		log_debug("updated window subscriptions");
-	} else if (job->woken.n != 0) {
+	} else if (!tick_job_is_tick(job)) {
+		/* A later tick would not count the opening of a circuit. */
+		for (size_t i = 0; job->kind == TICK_CIRCUITS && i < job->outcomes.n; i++)
+			export_outcome(evaluator, job, &job->outcomes.items[i]);
 		tick_job_propose(job);
 	} else if (job->tick_ns == 0) {
 		scheduler_advance(&evaluator->scheduler, job->kind,
@@ -132,10 +135,10 @@ job_done(void *data)
 	tick_job_finish(job);
 }
 
-/* Waking targets from zero replicas */
+/* Events: trips, surges, and requests for targets at zero replicas */
 
 static void
-woken_clear(struct evaluator *evaluator)
+events_clear(struct evaluator *evaluator)
 {
 	struct map_entry *entry;
 
@@ -143,6 +146,8 @@ woken_clear(struct evaluator *evaluator)
 		mem_free(entry->data);
 	map_fini(&evaluator->woken);
 	evaluator->woken = (struct map){ 0 };
+	for (size_t kind = 0; kind < TICK_KINDS; kind++)
+		event_queue_clear(evaluator->events[kind]);
 }
 
 void
@@ -152,6 +157,21 @@ evaluator_hurry(struct evaluator *evaluator)
 		return;
 	evaluator->is_hurried = true;
 	net_timer_start(evaluator->timer, 1, SCHEDULER_POLL_MS);
+}
+
+static void
+on_event(void *data, struct str key, bool is_circuit)
+{
+	struct evaluator *evaluator = data;
+	struct event_queue *queue = evaluator->events[is_circuit ? TICK_CIRCUITS : TICK_TARGETS];
+	bool is_first;
+
+	if (evaluator->scheduler.term == 0 || evaluator->timer == NULL)
+		return;
+	is_first = event_queue_is_empty(queue);
+	event_queue_push(queue, key);
+	if (is_first)
+		evaluator_hurry(evaluator);
 }
 
 /* The set is bounded, because each key names a stored target. */
@@ -237,6 +257,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->committed = true;
 	job->revision = replica_revision(evaluator->replica);
 	job->timeline = replica_timeline(evaluator->replica);
+	job->is_event = step->action == SCHEDULER_EVENTS;
 	job->watch = step->action == SCHEDULER_SUBSCRIBE;
 	job->kind = job->watch ? TICK_TARGETS : step->kind;
 	job->tick_ns = step->tick_ns;
@@ -349,6 +370,7 @@ step_start(struct evaluator *evaluator, const struct scheduler_step *step,
 	case SCHEDULER_SUBSCRIBE:
 	case SCHEDULER_FIND:
 	case SCHEDULER_WAKE:
+	case SCHEDULER_EVENTS:
 		break;
 	}
 	return job_start(evaluator, step);
@@ -362,7 +384,9 @@ on_timer(void *data)
 		.mono_ns = clock_mono_ns(),
 		.revision = replica_revision(evaluator->replica),
 		.timeline = replica_timeline(evaluator->replica),
-		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0 } };
+		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0,
+		    [TURN_TRIPS] = !event_queue_is_empty(evaluator->events[TICK_CIRCUITS]),
+		    [TURN_SURGES] = !event_queue_is_empty(evaluator->events[TICK_TARGETS]) } };
 	struct scheduler_step step;
 
 	evaluator->is_hurried = false;
@@ -373,7 +397,7 @@ on_timer(void *data)
 		tick_metrics_clear(evaluator->gauges);
 		checkpointer_reset(&evaluator->checkpointer);
 		status_cache_clear(evaluator->status_cache);
-		woken_clear(evaluator);
+		events_clear(evaluator);
 	}
 	if (evaluator->rt->stopping)
 		return;
@@ -406,7 +430,9 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 		.replica = replica,
 		.windows = windows,
 		.prometheus = prometheus,
-		.logger = *logger };
+		.logger = *logger,
+		.events = { event_queue_new(), event_queue_new() },
+		.services_arena = arena_new() };
 	evaluator->scheduler.period_ns[TICK_CIRCUITS] =
 	    (int64_t)rt->config->circuit_ms * NS_PER_MS;
 	evaluator->scheduler.period_ns[TICK_TARGETS] =
@@ -416,6 +442,9 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);
 	net_timer_start(evaluator->timer, SCHEDULER_POLL_MS, SCHEDULER_POLL_MS);
 	windows_on_wake(windows, on_wake, evaluator);
+	windows_lock(windows);
+	window_store_on_event(windows_store(windows), on_event, evaluator);
+	windows_unlock(windows);
 	return evaluator;
 }
 
@@ -426,7 +455,7 @@ evaluator_stop(struct evaluator *evaluator)
 	evaluator->timer = NULL;
 	windows_on_wake(evaluator->windows, NULL, NULL);
 	evaluator_drop_parked(evaluator);
-	woken_clear(evaluator);
+	events_clear(evaluator);
 }
 
 struct status_cache *

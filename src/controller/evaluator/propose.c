@@ -414,7 +414,7 @@ propose_whole_tick(struct tick_job *job)
 	propose_forecasts(job);
 	if (job->stores_rollups)
 		propose_rollups(job);
-	if (job->records_inputs && job->kind == TICK_TARGETS && job->woken.n == 0)
+	if (job->records_inputs && job->kind == TICK_TARGETS && tick_job_is_tick(job))
 		propose_checkpoint(job);
 }
 

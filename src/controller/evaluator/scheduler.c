@@ -74,8 +74,9 @@ static struct scheduler_step
 turn_step(const struct scheduler *scheduler, enum scheduler_turn turn,
     const struct scheduler_now *now)
 {
+	bool is_circuit = turn == TURN_CIRCUITS || turn == TURN_TRIPS;
 	struct scheduler_step step = { .action = SCHEDULER_IDLE, .turn = turn,
-		.kind = turn == TURN_CIRCUITS ? TICK_CIRCUITS : TICK_TARGETS };
+		.kind = is_circuit ? TICK_CIRCUITS : TICK_TARGETS };
 
 	if (now->is_blocked[turn] || (turn != TURN_SUBSCRIBE && scheduler->term == 0))
 		return step;
@@ -85,8 +86,9 @@ turn_step(const struct scheduler *scheduler, enum scheduler_turn turn,
 	} else if (turn >= TURN_WAKES) {
 		if (now->has_events[turn] && scheduler->known[step.kind] &&
 		    now->mono_ns >= scheduler->paused_until_ns[turn])
-			step.action = SCHEDULER_WAKE;
-		step.tick_ns = now->wall_ns - PIPELINE_LATE_S * NS_PER_S;
+			step.action = turn == TURN_WAKES ? SCHEDULER_WAKE : SCHEDULER_EVENTS;
+		/* The ticks that cannot know of a trip or a surge must not follow it. */
+		step.tick_ns = now->wall_ns - (turn == TURN_WAKES ? PIPELINE_LATE_S * NS_PER_S : 0);
 	} else if (!scheduler->known[step.kind]) {
 		step.action = SCHEDULER_FIND;
 	} else if (tick_due(scheduler, step.kind, now->wall_ns, &step.tick_ns) &&

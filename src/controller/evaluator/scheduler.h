@@ -27,6 +27,8 @@ enum scheduler_turn { /* the kinds of work that compete for the worker */
 	TURN_CIRCUITS,
 	TURN_TARGETS,
 	TURN_WAKES, /* this and the following ones are for events */
+	TURN_TRIPS,
+	TURN_SURGES,
 	TURNS,
 };
 
@@ -57,14 +59,15 @@ enum scheduler_action {
 	SCHEDULER_FIND, /* find the latest evaluated tick */
 	SCHEDULER_TICK, /* evaluate a tick */
 	SCHEDULER_WAKE, /* evaluate the targets at zero that have had a request */
+	SCHEDULER_EVENTS, /* evaluate the circuits with a trip, or the targets with a surge */
 	SCHEDULER_REWIND, /* move future tick times back */
 };
 
 struct scheduler_step {
 	enum scheduler_action action;
 	enum scheduler_turn turn; /* unless IDLE or REWIND */
-	enum tick_kind kind; /* for FIND and TICK */
-	int64_t tick_ns; /* for TICK and WAKE */
+	enum tick_kind kind; /* for FIND, TICK and EVENTS */
+	int64_t tick_ns; /* for TICK, WAKE and EVENTS */
 	int64_t by_ns; /* how far the latest tick is in the future */
 	bool noticed; /* a future tick was just noticed; log it */
 };

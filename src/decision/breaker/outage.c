@@ -51,9 +51,10 @@ confirm_trips(struct breaker_ctx *m)
 		healthy += shares[i].requests != 0 && shares[i].errors + shares[i].slow == 0;
 	}
 	calling = MAX(calling, in->tripped_agents);
-	if (in->tripped_agents < quorum_required(m, calling) || in->tripped_agents <= healthy ||
+	if (in->tripped_agents < quorum_required(m, calling) ||
 	    in->evidence.coverage * 100 < (double)in->settings->min_coverage ||
-	    recent_calls(m, 1).succeeded != 0 ||
+	    (!in->is_event &&
+		(in->tripped_agents <= healthy || recent_calls(m, 1).succeeded != 0)) ||
 	    !in->agrees(in->ctx, &(struct window_share){ .requests = in->tripped_failures,
 		.errors = in->tripped_failures }))
 		return NULL;

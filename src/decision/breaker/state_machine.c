@@ -307,10 +307,14 @@ breaker_decide(struct arena *arena, const struct breaker_input *input,
 	if (breaker->mode == BREAKER_FORCED_OPEN ||
 	    breaker->mode == BREAKER_FORCED_CLOSED)
 		return;
-	if (!input->local)
+	if (input->is_event) {
+		if (!input->local && breaker->state == ROW_CLOSED)
+			IGNORE_RESULT(outage_begin(&m));
+	} else if (!input->local) {
 		state_tick(&m);
-	else if (breaker->state != ROW_CLOSED)
+	} else if (breaker->state != ROW_CLOSED) {
 		breaker_close(&m, "each agent runs a local breaker");
+	}
 	ret->trace = m.trace.items;
 	ret->n_trace = m.trace.n;
 }

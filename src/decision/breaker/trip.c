@@ -12,6 +12,8 @@
 enum { SHORT_CALLS = 4, LONG_CALLS = 256 };
 enum { PEAK_S = 60 }; /* Twice the default window, in which the controllers see it too. */
 enum { RATE_PERMITS = 3 }; /* `permits` is for a whole fleet; one agent needs fewer. */
+/* Within this time, a call in flight usually ends a trip that a moment's failures caused. */
+enum { ANNOUNCE_AFTER_MS = 100 };
 #define RUN_PROBABILITY 1e-7 /* A run that is less likely than this is an outage. */
 #define RATE_MAX 0.9 /* Bounds the threshold at 153 calls. */
 
@@ -151,6 +153,22 @@ trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t no
 {
 	trip->breaker.level = 0;
 	run_machine(trip, settings, breaker_open, now_ns);
+}
+
+bool
+trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_bucket *ret)
+{
+	const struct breaker *b = &trip->breaker;
+
+	if (b->state != ROW_OPEN || trip->by_rate || trip->schedule.since_ns != 0 ||
+	    trip->failed_probes != 0 || trip->announced_ns == b->since_ns ||
+	    now_ns - b->since_ns < ANNOUNCE_AFTER_MS * NS_PER_MS)
+		return false;
+	trip->announced_ns = b->since_ns;
+	*ret = (struct metric_bucket){ .key = key, .start_s = now_ns / NS_PER_S,
+		.probe_generation = METRIC_TRIP_EVENT_GEN,
+		.probes_failed = MIN(trip->run, METRIC_COUNT_MAX) };
+	return true;
 }
 
 void

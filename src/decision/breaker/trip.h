@@ -35,6 +35,7 @@ struct trip { /* All zeros is a closed breaker without history. */
 	double peak_rate; /* The highest short average of a recent partial failure, or 0. */
 	int64_t peak_ns; /* When that failure was last seen. */
 	struct trip_schedule schedule;
+	int64_t announced_ns; /* Start of the last opening that trip_announce() returned. */
 	struct arena *scratch; /* For the state machine's texts; NULL while closed. */
 };
 
@@ -55,6 +56,10 @@ bool trip_record(struct trip *trip, const struct breaker_settings *settings, uin
 
 /* Opens a closed breaker because of its run of failures. */
 void trip_open(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
+
+/* Call it when a call is rejected, which shows that callers obey the breaker. Returns true once
+ * for each fast trip, with a bucket of `key` for a report that is sent at once. */
+bool trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_bucket *ret);
 
 /* Opens a closed breaker because of its error rate. */
 void trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings,

@@ -281,6 +281,7 @@ init_breaker_input(struct circuit_ctx *d)
 	d->in.demands = demands;
 	d->in.ctx = d;
 	d->in.local = d->object.circuit->spec.scope == ROW_AGENT;
+	d->in.is_event = d->object.tick->is_event;
 	d->in.stopped = d->object.stop->known;
 	circuit_window_read(d);
 	d->evaluated = &d->stats;
@@ -800,7 +801,7 @@ static void
 decide_breaker(struct circuit_ctx *d)
 {
 	breaker_decide(d->object.arena, &d->in, &d->breaker, &d->decision);
-	if (d->breaker.mode == BREAKER_FORCED_OPEN ||
+	if (d->in.is_event || d->breaker.mode == BREAKER_FORCED_OPEN ||
 	    d->breaker.mode == BREAKER_FORCED_CLOSED || !zone_is_gone(d))
 		return;
 	d->removed = d->object.instance.len != 0;
@@ -943,6 +944,8 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 	} else {
 		decide_breakers(&set);
 		build_result(&set, ret);
+		if (tick->is_event && !ret->opened)
+			ret->row = VALUE_UNDEF;
 		ret->quiet_until_s = circuit_quiet_until_s(&set, ret);
 		if (tick->explain)
 			ret->explanation = build_explanation(&set);

@@ -7,6 +7,7 @@
 enum {
 	HIST_SPAN_S = 10, /* Time span of one latency histogram. */
 	DISCONNECTED_MAX = 64, /* Disconnected agents that are still in the windows. */
+	SUCCESS_WINDOW_S = 10, /* An agent with a success in this time must agree to an event. */
 	STREAK_WINDOW_S = 30, /* Window for counting consecutive failures. */
 };
 
@@ -89,6 +90,47 @@ circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 	return 0;
 }
 
+/* Returns the agent's run of failures, or 0. Call it in the order of the agents' names. */
+static uint64_t
+take_run(struct window_probes **next, const struct window_probes *end, struct str agent)
+{
+	while (*next < end && str_cmp((*next)->agent, agent) < 0)
+		++*next;
+	return *next < end && str_eq((*next)->agent, agent) ? (*next)->failed : 0;
+}
+
+/* Counts the trips that agents have announced, or reported for the last second. The calls of
+ * this second are unknown, so there are none unless every agent that had successes has tripped. */
+static void
+read_announced_trips(struct circuit_ctx *d)
+{
+	const struct window_store *windows = d->object.tick->windows;
+	int64_t at_s = object_tick_s(&d->object);
+	size_t max = circuit_agents_max(d), n;
+	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
+	struct window_probes *announced = arena_array(d->object.arena, 2 * max, sizeof(*announced));
+	struct window_probes *reported = announced + max;
+	const struct window_probes *announced_end = announced + window_store_probes(windows,
+	    d->metric_key, METRIC_TRIP_EVENT_GEN, at_s - 1, at_s + 1, announced, max);
+	const struct window_probes *reported_end = reported + window_store_probes(windows,
+	    d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported, max);
+
+	n = window_store_shares(windows, d->metric_key, SUCCESS_WINDOW_S, at_s, shares, max);
+	for (size_t i = 0; i < n; i++) {
+		uint64_t run = take_run(&announced, announced_end, shares[i].agent);
+
+		/* As at a tick, a reported trip counts only if callers obey it. */
+		if (run == 0 && shares[i].rejected != 0)
+			run = take_run(&reported, reported_end, shares[i].agent);
+		if (run == 0 && shares[i].requests > shares[i].errors) {
+			d->in.tripped_agents = 0;
+			return;
+		}
+		d->in.tripped_agents += run != 0;
+		d->in.tripped_failures += run;
+	}
+}
+
 void
 circuit_read_trips(struct circuit_ctx *d)
 {
@@ -96,9 +138,14 @@ circuit_read_trips(struct circuit_ctx *d)
 	size_t max = circuit_agents_max(d);
 	struct window_probes *trips;
 
+	if (d->settings.trip_failures == 0 || d->object.circuit->spec.each.len != 0)
+		return;
+	if (d->in.is_event) {
+		read_announced_trips(d);
+		return;
+	}
 	/* If callers ignore a trip, their calls provide the usual evidence. */
-	if (d->stats.sums.errors == 0 || d->stats.sums.rejected == 0 ||
-	    d->settings.trip_failures == 0 || d->object.circuit->spec.each.len != 0)
+	if (d->stats.sums.errors == 0 || d->stats.sums.rejected == 0)
 		return;
 	trips = arena_array(d->object.arena, max, sizeof(*trips));
 	d->in.tripped_agents = window_store_probes(d->object.tick->windows, d->metric_key,

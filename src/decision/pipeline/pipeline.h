@@ -171,6 +171,9 @@ struct pipeline_tick {
 	/* Store anomaly baselines. It requires that all members support them. */
 	bool store_baselines;
 	bool learn; /* Forecasters learn from this tick, rather than only predict. */
+	/* This is an event between ticks, and `tick_ns` is the current time. A trip can only open
+	 * a circuit, and a surge can only add replicas. Any other result has no row. */
+	bool is_event;
 	struct value recorded_forecast; /* input.forecast in a replay, or undefined. */
 };
 

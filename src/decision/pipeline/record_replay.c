@@ -62,6 +62,7 @@ encode_recording(const struct pipeline_tick *tick, const struct object *object,
 	    .observed = target ? observed_value(object->arena, observed) :
 				 VALUE_UNDEF,
 	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
+	    .event = tick->is_event ? value_bool(true) : VALUE_UNDEF,
 	    .queried = target ? object_query_results(object) : VALUE_UNDEF,
 	    .samples = target ? samples_decode(object->arena, observed->samples) : VALUE_UNDEF,
 	    .samples_time = target && observed->samples.len != 0 ?
@@ -331,6 +332,7 @@ restore_tick(const struct pipeline_policy *policy,
 		recording->queried };
 	if (value_defined(recording->queried))
 		tick.queried = value_object_from(queried, 1);
+	tick.is_event = recording->event;
 	tick.allowance = recording->allowance;
 	tick.recorded_forecast = recording->forecast;
 	pipeline_tick_circuits(&tick, arena,

@@ -128,6 +128,74 @@ windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 	rates_read(d, key);
 }
 
+/* Surges. Between two ticks, the policy and the guards see the metrics that surged at their
+ * level of the last two seconds. */
+
+/* A burst looks like a surge, and is undone after the default stabilization of five minutes. With
+ * this pause after each scale-in, repeated bursts hold extra replicas a seventh of the time. */
+enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
+
+/* Returns true unless the target's owner has asked for slower or exact steps. The following
+ * ticks do not see all of the surge yet, so stabilization must keep the count for a window. */
+static bool
+allows_surge(const struct target_ctx *d)
+{
+	const struct row_target *target = d->object.target;
+	const struct scale_settings *s = &d->settings;
+
+	return target->spec.mode != ROW_OBSERVE && !target->spec.group.known &&
+	    d->object.queries.len == 0 && !target->override.known && !target->stop.known &&
+	    row_size_is_usable(row_target_size(target)) && s->emulate == SCALE_EMULATE_OFF &&
+	    (s->windows == SCALE_WINDOWS_BOTH || s->windows == SCALE_WINDOWS_PANIC) &&
+	    s->scale_up_stabilization_s == 0 && s->scale_down_stabilization_s >= s->window_s &&
+	    (d->memory->direction >= 0 || d->object.tick->tick_ns - d->memory->scaled_ns >=
+		PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
+}
+
+/* Returns true if the window has one of the surge's metrics. */
+static bool
+raise_to_surge(struct window_stats *stats, const struct window_surge *surge)
+{
+	double rate = window_request_rate(stats, false);
+	bool raised = rate >= 0 && surge->request_rate > rate;
+
+	if (raised)
+		stats->gap_calls += (surge->request_rate - rate) * window_rate_seconds(stats);
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		for (const struct metric_gauge *gauge = surge->gauges;
+		    gauge < surge->gauges + surge->n_gauges; gauge++)
+			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
+				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
+				raised = true;
+			}
+	return raised;
+}
+
+/* Raises the metrics in both windows to the level of a surge. Returns false if there is none, or
+ * if the target must wait for its tick. */
+static bool
+apply_surge(struct target_ctx *d)
+{
+	const struct object *object = &d->object;
+	struct window_surge surge;
+
+	if (!allows_surge(d) || !window_store_surge(object->tick->windows,
+	    pipeline_metric_key(object->arena, object->key, object->service),
+	    object_tick_s(object), &surge))
+		return false;
+	IGNORE_RESULT(raise_to_surge(&d->windows->short_window, &surge));
+	d->in.is_surge = raise_to_surge(&d->windows->long_window, &surge);
+	return d->in.is_surge;
+}
+
+/* Returns true if the decision on a surge adds replicas to a size that Regent controls. */
+static bool
+surge_scales_out(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	return !d->adopted && !d->in.observe && d->takeover == d->before.takeover &&
+	    decision->raw > d->in.desired && decision->desired > d->in.desired;
+}
+
 /* Callbacks of the guards */
 
 /* Returns the metrics scaled to `load` times the load per replica. */
@@ -524,6 +592,8 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	const char *line = guard_line(decision), *reasons, *one;
 	struct buf text = { 0 };
 
+	if (d->in.is_surge)
+		buf_add_c(&text, "surge in the last 2 s: ");
 	if (d->adopted)
 		buf_printf(&text, "found %u running, starting from %u; ",
 		    d->in.existing, d->in.desired);
@@ -593,7 +663,8 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 	    !value_defined(d->baseline);
 
 	*ret_memory_only = awaits_first_report(d) ||
-	    (d->in.woken && decision->desired == 0);
+	    (d->in.woken && decision->desired == 0) ||
+	    (d->in.is_surge && !surge_scales_out(d, decision));
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
 	*ret_memory_only = !size_changed(d, decision) &&
@@ -654,6 +725,13 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 	struct str agent = row_target_lease(target).agent;
 	double budget;
 
+	ret->evidence = d->in.evidence;
+	ret->capped = d->windows->long_window.capped != NULL;
+	ret->input = d->input;
+	ret->sampled = d->sampled;
+	ret->frozen = d->in.freeze_in != NULL;
+	ret->anomaly = d->anomaly;
+	ret->candidate_divergence = d->candidate_divergence;
 	ret->calls = d->windows->long_window.sums.requests;
 	ret->errors = d->windows->long_window.sums.errors;
 	ret->has_source_error = d->has_query_error;
@@ -699,6 +777,10 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	}
 	memcpy(&previous, &memory, sizeof(previous));
 	windows_read(&d, observed);
+	if (tick->is_event && !apply_surge(&d)) {
+		object_fini(&d.object);
+		return;
+	}
 	build_input(&d, observed);
 	target_decide(&d, &decision);
 	if (tick->shadow != NULL)
@@ -708,7 +790,6 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->failure = d.object.failure;
 	ret->text = d.object.text;
 	ret->row = build_row(&d, &decision, &previous, &ret->memory_only);
-	ret->evidence = d.in.evidence;
 	summarize(&d, ret);
 	ret->proposed = decision.raw;
 	ret->desired = decision.desired;
@@ -720,16 +801,10 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);
-	ret->frozen = d.in.freeze_in != NULL;
-	ret->anomaly = d.anomaly;
-	ret->candidate_divergence = d.candidate_divergence;
 	ret->compared = decision.compared;
 	ret->agreement = decision.agreement;
 	if (target.spec.mode == ROW_OBSERVE)
 		ret->sample = target_observe_sample(&d, &decision, observed->own_size);
-	ret->capped = windows.long_window.capped != NULL;
-	ret->input = d.input;
-	ret->sampled = d.sampled;
 	ret->trace = decision.trace;
 	ret->n_trace = decision.n_trace;
 	if (tick->explain)

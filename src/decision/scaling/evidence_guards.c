@@ -295,6 +295,23 @@ is_growing(const struct guard_ctx *g)
 	    S_TO_NS(g->input->settings->window_s);
 }
 
+/* Two seconds may be a burst, so the tick decides about anything above this multiple. It covers
+ * a doubling from the upper end of the tolerance. One surge can cause several decisions. */
+static void
+limit_surge(struct guard_ctx *g)
+{
+	enum { SURGE_FACTOR_MAX = 3, SURGE_S = 5 };
+	uint64_t desired = g->input->desired;
+	uint64_t added = events_sum(g->memory->ups, g->memory->n_ups, g->input->tick_ns,
+	    S_TO_NS(SURGE_S));
+	uint64_t limit = MAX((desired - MIN(added, desired)) * SURGE_FACTOR_MAX, desired);
+
+	if (g->n <= limit)
+		return;
+	g->n = (uint32_t)limit;
+	g->reason = "a surge at most triples the count";
+}
+
 /* The short window can enlarge an absolute scale-out, but never reduces it. */
 void
 guard_windows(struct guard_ctx *g)
@@ -304,7 +321,9 @@ guard_windows(struct guard_ctx *g)
 	uint32_t before = g->n, short_window;
 	bool undefined;
 
-	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
+	if (in->is_surge)
+		limit_surge(g);
+	if (in->is_surge || in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    mode == SCALE_WINDOWS_OFF ||
 	    (mode == SCALE_WINDOWS_IN && g->n >= in->desired) ||
 	    (mode == SCALE_WINDOWS_BOTH && g->n == in->desired &&

@@ -10,6 +10,7 @@ struct reporter {
 	struct window_store *windows;
 	struct arena *scratch;
 	uint64_t seq;
+	bool has_event;
 	size_t n_instances;
 	struct str *keys; /* The key of each instance, then the object's own. */
 	size_t n_agents;
@@ -18,6 +19,14 @@ struct reporter {
 		struct buckets *buckets;
 	} agents[];
 };
+
+static void
+on_event(void *arg, struct str key, bool is_circuit)
+{
+	UNUSED(key);
+	UNUSED(is_circuit);
+	((struct reporter *)arg)->has_event = true;
+}
 
 struct reporter *
 reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
@@ -30,6 +39,7 @@ reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
 
 	r->sim = sim;
 	r->windows = window_store_new();
+	window_store_on_event(r->windows, on_event, r);
 	r->scratch = arena_new();
 	r->n_agents = n_agents;
 	r->n_instances = n_instances;
@@ -111,6 +121,24 @@ reporter_send(struct reporter *r, int64_t start_s)
 			IGNORE_RESULT(window_store_add(r->windows, &report, now_s));
 		arena_reset(r->scratch);
 	}
+}
+
+void
+reporter_announce(struct reporter *r, size_t agent, const struct metric_bucket *bucket)
+{
+	const struct metric_report report = { .agent = str_from_c(r->agents[agent].name),
+		.epoch = 1, .seq = ++r->seq, .buckets = bucket, .n_buckets = 1 };
+
+	IGNORE_RESULT(window_store_add(r->windows, &report, bucket->start_s));
+}
+
+bool
+reporter_take_event(struct reporter *r)
+{
+	bool has_event = r->has_event;
+
+	r->has_event = false;
+	return has_event;
 }
 
 const char *

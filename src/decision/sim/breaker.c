@@ -362,6 +362,22 @@ get_series(const struct regent *r, const struct call *call)
 	return reporter_series(r->object.reporter, call->agent, call->instance);
 }
 
+static void publish(struct regent *r, const struct pipeline_result *result, int64_t at_ms);
+
+/* Sends a trip to the leader at once, as agent/sync/waker.c does. */
+static void
+announce_trip(struct regent *r, size_t agent, struct str key)
+{
+	struct pipeline_result result;
+	struct metric_bucket bucket;
+
+	if (!trip_announce(&r->trips[agent].trip, key, wall_ns(r->loop->now_ms), &bucket))
+		return;
+	reporter_announce(r->object.reporter, agent, &bucket);
+	if (sim_object_event(&r->object, r->loop->now_ms, NULL, &result))
+		publish(r, &result, r->loop->now_ms);
+}
+
 static bool
 regent_admits(void *rule, struct call *call)
 {
@@ -384,6 +400,8 @@ regent_admits(void *rule, struct call *call)
 	else
 		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection,
 		    to.now_s));
+	if (!admitted)
+		announce_trip(r, call->agent, to.key);
 	return admitted;
 }
 
@@ -503,6 +521,17 @@ report_transitions(const struct regent *r, int64_t at_s)
 		    state_value(&current->each[i]));
 }
 
+static void
+publish(struct regent *r, const struct pipeline_result *result, int64_t at_ms)
+{
+	r->opened += result->opened;
+	if (value_defined(result->row) && !result->memory_only) {
+		push_update(r, at_ms);
+		report_transitions(r, at_ms / 1000);
+	}
+	r->loop->circuit = r->object.driver.row;
+}
+
 static enum err
 regent_second(void *rule, int64_t at_s, const char **ret_note,
     struct diag *diag)
@@ -521,12 +550,7 @@ regent_second(void *rule, int64_t at_s, const char **ret_note,
 		return OK;
 	if (sim_object_tick(&r->object, NULL, &result, diag) != OK)
 		return ERR_EVAL;
-	r->opened += result.opened;
-	if (value_defined(result.row) && !result.memory_only) {
-		push_update(r, at_s * 1000);
-		report_transitions(r, at_s);
-	}
-	r->loop->circuit = r->object.driver.row;
+	publish(r, &result, at_s * 1000);
 	if (r->loop->options->second != NULL)
 		*ret_note = describe_state(r);
 	return OK;

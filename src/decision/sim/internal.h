@@ -232,6 +232,10 @@ bool sim_same_service(const struct sim_ctx *sim);
 /* Starts the tick of second `at_s` and frees the previous tick's data. Returns
  * false while the controllers have no leader. */
 bool sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s);
+/* Decides on an event at `at_ms`, if there is one and a leader. Returns true if that committed a
+ * decision. A policy's failure is left to the next tick. */
+bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
+    const struct pipeline_observed *observed, struct pipeline_result *ret);
 /* Runs that tick, like driver_tick(). Returns ERR_EVAL if the policy failed. A real
  * cluster would keep the current state, but the policy's author needs to know. */
 MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
@@ -267,6 +271,10 @@ struct report_series reporter_series(const struct reporter *reporter,
 void reporter_load(struct reporter *reporter, double cpu, int64_t start_s);
 /* Sends every agent's report for the second that began at `start_s`. */
 void reporter_send(struct reporter *reporter, int64_t start_s);
+/* Sends one bucket of an agent at once. */
+void reporter_announce(struct reporter *reporter, size_t agent, const struct metric_bucket *bucket);
+/* Returns true if the windows have signaled an event since the last call. */
+bool reporter_take_event(struct reporter *reporter);
 enum { SIM_NAME_SIZE = 24 }; /* Bytes of an agent or instance name, with the NUL. */
 /* Writes the id of agent `i` to `name` and returns it. */
 const char *agent_name(char name[SIM_NAME_SIZE], size_t i);

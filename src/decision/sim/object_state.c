@@ -76,20 +76,44 @@ sim_object_fini(struct sim_object *sim_object)
 	driver_fini(&sim_object->driver);
 }
 
-bool
-sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
+static bool
+has_leader(const struct sim_scenario *s, int64_t at_s)
 {
-	const struct sim_scenario *s = sim_object->sim->scenario;
-
-	arena_reset(sim_object->tick_arena);
-	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) *
-	    NS_PER_S;
 	for (size_t i = 0; i < s->n_events; i++)
 		if (s->events[i].leaderless != 0 &&
 		    (double)at_s >= s->events[i].from_s &&
 		    (double)at_s < s->events[i].to_s)
 			return false;
 	return true;
+}
+
+bool
+sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
+{
+	arena_reset(sim_object->tick_arena);
+	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) *
+	    NS_PER_S;
+	return has_leader(sim_object->sim->scenario, at_s);
+}
+
+bool
+sim_object_event(struct sim_object *sim_object, int64_t at_ms,
+    const struct pipeline_observed *observed, struct pipeline_result *ret)
+{
+	struct pipeline_tick tick = sim_object->tick;
+
+	if (!reporter_take_event(sim_object->reporter) ||
+	    !has_leader(sim_object->sim->scenario, at_ms / 1000))
+		return false;
+	tick.tick_ns = SIM_BEGIN_S * NS_PER_S + at_ms * NS_PER_MS;
+	tick.is_event = true;
+	tick.learn = false;
+	tick.queried = VALUE_UNDEF;
+	if (observed != NULL && value_defined(sim_object->sim->circuit))
+		pipeline_tick_circuits(&tick, sim_object->tick_arena,
+		    value_array(&sim_object->sim->circuit, 1));
+	driver_tick(&sim_object->driver, &tick, observed, sim_object->tick_arena, ret);
+	return value_defined(ret->row);
 }
 
 enum err

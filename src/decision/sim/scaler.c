@@ -183,14 +183,11 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 			reporter_load(t->object.reporter, t->loop->cpu, SIM_BEGIN_S + at_s - 1);
 		reporter_send(t->object.reporter, SIM_BEGIN_S + at_s - 1);
 	}
-	if (at_s <= PIPELINE_LATE_S ||
-	    (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S != 0)
-		return OK;
-	if (!begin_tick(t, at_s))
-		return OK;
-	if (sim_object_tick(&t->object, &observed, &result, diag) != OK)
+	if (at_s > PIPELINE_LATE_S && (at_s - PIPELINE_LATE_S) % PIPELINE_SCALE_S == 0 &&
+	    begin_tick(t, at_s) && sim_object_tick(&t->object, &observed, &result, diag) != OK)
 		return ERR_EVAL;
-	t->decided = result.desired;
+	IGNORE_RESULT(sim_object_event(&t->object, at_s * 1000, &observed, &result));
+	t->decided = t->object.driver.desired;
 	sim_object_notify(&t->object, at_s, "target", value_int(previous),
 	    value_int(t->decided));
 	return OK;

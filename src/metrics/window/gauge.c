@@ -100,6 +100,15 @@ gauges_put(struct series *series, struct part *part,
 
 /* -- Queries -- */
 
+double
+gauge_sample(const struct part *part, size_t gauge, int64_t at)
+{
+	const struct gauge_slot *slot = part->gauges == NULL || at <= 0 ? NULL :
+	    &gauge_ring(part, gauge)[at % RING_SECONDS];
+
+	return slot != NULL && slot->at == at ? slot->value : -1;
+}
+
 struct gauge_reading { /* One agent's values in a window. */
 	double mean; /* Or the last value before the window. */
 	double last;

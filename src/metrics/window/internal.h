@@ -529,6 +529,8 @@ struct window_store {
 	/* The newest restored interval, if it is incomplete. */
 	int64_t partial_step;
 	unsigned partial_s;
+	window_event_fn *on_event; /* May be NULL. */
+	void *on_event_arg;
 	bool only_watched; /* Restore only watched keys. */
 	struct window_recording *recording; /* NULL unless recording or replaying. */
 };
@@ -554,3 +556,16 @@ bool window_is_covered(const struct window_store *store, unsigned window_s,
 /* Marks the first `n` seconds of an interval as covered. */
 void window_store_cover_interval(struct window_store *store, int64_t step,
     unsigned n);
+
+/* -- Events (surge.c) -- */
+
+/* Runs the store's callback if the bucket that was just added for the second `at` is an event. */
+void events_notify(const struct window_store *store, const struct series *series,
+    const struct part *part, const struct metric_bucket *bucket, int64_t at);
+
+/* Implements window_store_surge(), without recording. */
+void window_surge(const struct window_store *store, struct str key, int64_t now_s,
+    struct window_surge *ret);
+
+/* Returns an agent's value of a gauge in the second `at`, or -1 (gauge.c). */
+double gauge_sample(const struct part *part, size_t gauge, int64_t at);

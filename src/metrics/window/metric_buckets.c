@@ -58,8 +58,8 @@ struct buckets {
 	struct map series;
 	struct namespace_share keys;
 	bool overflowed;
-	buckets_request_fn *on_request; /* May be NULL. */
-	void *on_request_arg;
+	buckets_request_fn *on_request, *on_rejection; /* May be NULL. */
+	void *on_request_arg, *on_rejection_arg;
 };
 
 struct buckets *
@@ -306,6 +306,13 @@ buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg)
 	set->on_request_arg = arg;
 }
 
+void
+buckets_watch_rejections(struct buckets *set, buckets_request_fn *fn, void *arg)
+{
+	set->on_rejection = fn;
+	set->on_rejection_arg = arg;
+}
+
 static void
 notify_request(const struct buckets *set, struct str key)
 {
@@ -375,6 +382,8 @@ buckets_add_outcome(struct buckets *set, struct str key,
 		notify_request(set, key);
 	if (outcome->rejected) {
 		sums->rejected += outcome->count;
+		if (series->is_circuit && outcome->count != 0 && set->on_rejection != NULL)
+			set->on_rejection(set->on_rejection_arg, key);
 		return true;
 	}
 	sums->requests += uncounted;

@@ -66,6 +66,9 @@ typedef void buckets_request_fn(void *arg, struct str key);
 /* Registers the one callback for counted requests; NULL removes it. */
 void buckets_watch_requests(struct buckets *set, buckets_request_fn *fn, void *arg);
 
+/* Registers the one callback for a circuit's rejected calls; NULL removes it. */
+void buckets_watch_rejections(struct buckets *set, buckets_request_fn *fn, void *arg);
+
 /* Sets the observer of the keys that are refused. */
 void buckets_observe_share(struct buckets *set, struct share_observer observer);
 

@@ -24,6 +24,7 @@ enum query_type {
 	QUERY_FLOW,
 	QUERY_ZONES,
 	QUERY_FRESHNESS,
+	QUERY_SURGE,
 	QUERY_FIELDS = 4, /* Elements of an entry before the result. */
 };
 
@@ -410,6 +411,27 @@ window_store_freshness(const struct window_store *store, struct str key,
 		codec_bounded(&t, &sample->sources, (1u << METRIC_SOURCE__COUNT) - 1);
 	}
 	entry_end(&t);
+}
+
+bool
+window_store_surge(const struct window_store *store, struct str key, int64_t now_s,
+    struct window_surge *ret)
+{
+	*ret = (struct window_surge){ .n_gauges = 0 };
+	if (!is_replaying(store))
+		window_surge(store, key, now_s, ret);
+	if (store->recording != NULL) {
+		struct codec t = entry_begin(store, QUERY_SURGE, key, 0, now_s);
+
+		codec_double(&t, &ret->request_rate);
+		ret->n_gauges = codec_length(&t, ret->n_gauges, METRIC_GAUGES_MAX);
+		for (size_t i = 0; i < ret->n_gauges; i++) {
+			codec_name(&t, &ret->gauges[i].name);
+			codec_double(&t, &ret->gauges[i].value);
+		}
+		entry_end(&t);
+	}
+	return ret->request_rate > 0 || ret->n_gauges != 0;
 }
 
 /* -- Per-agent queries -- */

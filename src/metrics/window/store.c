@@ -382,9 +382,9 @@ count_gap_report(struct window_store *store, const struct agent *agent, int64_t 
 	fill->n++;
 }
 
-/* Adds the bucket to `series`, which may be NULL. Returns false if a limit has kept it out of
- * the agent's partition. */
-static bool
+/* Adds the bucket to `series`, which may be NULL. Returns the agent's partition, or NULL if a
+ * limit has kept the bucket out of it. */
+static struct part *
 add_to_series(struct window_store *store, struct series *series, struct agent *agent,
     const struct metric_bucket *bucket, int64_t at)
 {
@@ -395,10 +395,11 @@ add_to_series(struct window_store *store, struct series *series, struct agent *a
 	else if (series != NULL && series->watched != 0)
 		series_add_unattributed(series, agent, bucket, at);
 	store->counts.full += part == NULL;
-	return part != NULL;
+	return part;
 }
 
-/* Does the same for the series of the agent's zone or the called instance, if there is one. */
+/* Does the same for the series of the agent's zone or the called instance, if there is one.
+ * Returns false at a limit. */
 static bool
 add_to_zone(struct window_store *store, struct series *series, struct agent *agent,
     struct str zone_name, const struct metric_bucket *bucket, int64_t at)
@@ -407,7 +408,7 @@ add_to_zone(struct window_store *store, struct series *series, struct agent *age
 	bool wanted = series->by_zone || (series->by_instance && name.len != 0);
 
 	return !wanted ||
-	    add_to_series(store, zones_series(store, series, name), agent, bucket, at);
+	    add_to_series(store, zones_series(store, series, name), agent, bucket, at) != NULL;
 }
 
 /* Returns the bucket as the service-wide circuit sees it. Generations of a
@@ -456,6 +457,7 @@ add_bucket(struct window_store *store, struct agent *agent,
 	struct generation_flow words[METRIC_FLOWS_MAX];
 	struct metric_bucket service_bucket = without_instance(bucket, words);
 	int64_t at = bucket->start_s - skew_s;
+	struct part *part;
 	bool fits;
 
 	if (!is_authorized(series, report, bucket->key)) {
@@ -479,11 +481,14 @@ add_bucket(struct window_store *store, struct agent *agent,
 	}
 	if (series == NULL)
 		series = window_store_get_series(store, bucket->key, agent);
-	fits = add_to_series(store, series, agent, &service_bucket, at);
+	part = add_to_series(store, series, agent, &service_bucket, at);
+	fits = part != NULL;
 	if (!fits && (series == NULL || series->watched == 0))
 		return WINDOW_FULL;
 	store->counts.accepted += fits;
 	fits &= add_to_zone(store, series, agent, report->zone, bucket, at);
+	if (part != NULL)
+		events_notify(store, series, part, bucket, at);
 	count_gap_report(store, agent, at);
 	reporter_touch(agent, report->epoch, at);
 	return fits ? WINDOW_ACCEPTED : WINDOW_FULL;

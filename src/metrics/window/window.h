@@ -135,6 +135,10 @@ struct generation_flow {
  * be exact in any JSON parser. */
 #define METRIC_INSTANCE_GEN_MIN (UINT64_C(1) << 48)
 
+/* An agent announces a trip at once, as failed probes of this generation in a bucket of the
+ * current second. No circuit ever reaches it. */
+#define METRIC_TRIP_EVENT_GEN (METRIC_INSTANCE_GEN_MIN - 2)
+
 /* The origin of the call counts in a target's bucket. Reports carry these numbers. */
 enum metric_calls {
 	METRIC_CALLS_EVENTS, /* Calls are reported as they end, so none means idle. */
@@ -481,6 +485,25 @@ void window_discount_worst(struct window_stats *stats, uint64_t calls);
 /* Rounds the finite `d` to six significant digits, or to an integer if it has
  * more integer digits. Magnitudes below 10^-6 or from 10^15 on are unchanged. */
 struct value metric_round(struct arena *arena, double d);
+
+/* -- Events -- */
+
+/* Receives a key whose latest bucket announces a trip, or may be part of a surge. */
+typedef void window_event_fn(void *arg, struct str key, bool is_circuit);
+
+/* Registers the one callback that window_store_add() runs for events; NULL removes it. */
+void window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg);
+
+/* The metrics of a target that were far above the preceding minute in each of the last two
+ * reported seconds, with the lower of those two values. */
+struct window_surge {
+	double request_rate; /* 0 unless it is among them. */
+	struct metric_gauge gauges[METRIC_GAUGES_MAX]; /* The names are borrowed from the store. */
+	size_t n_gauges;
+};
+/* Looks for a surge during the second `now_s`, and returns true if there is one. */
+bool window_store_surge(const struct window_store *store, struct str key, int64_t now_s,
+    struct window_surge *ret);
 
 /* -- Record and replay -- */
 

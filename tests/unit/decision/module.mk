@@ -11,6 +11,7 @@ decision_tests = \
 	tests/unit/decision/pipeline/test_circuit \
 	tests/unit/decision/pipeline/test_circuit_incident \
 	tests/unit/decision/pipeline/test_group_budget \
+	tests/unit/decision/pipeline/test_events \
 	tests/unit/decision/pipeline/test_guards \
 	tests/unit/decision/pipeline/test_bad_inputs \
 	tests/unit/decision/pipeline/test_leader_changes \
@@ -66,6 +67,7 @@ tests_unit_decision_pipeline_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -6,6 +6,7 @@
 #include "controller/evaluator/status_cache.h"
 #include "controller/evaluator/cpu_budget.h"
 #include "controller/evaluator/evaluator.h"
+#include "controller/evaluator/event_queue.h"
 #include "controller/replica/eval_inputs.h"
 
 static int64_t now_ns;
@@ -29,6 +30,7 @@ __wrap_clock_mono_ns(void)
 /* Fake CPU budget and Prometheus */
 
 static unsigned n_budgeted; /* objects checked against a CPU budget */
+static int64_t object_cost_ns; /* by which each of them advances the clock */
 static unsigned ticks; /* scaling ticks */
 
 bool
@@ -40,6 +42,7 @@ cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
 	UNUSED(key);
 	UNUSED(at_ns);
 	n_budgeted++;
+	now_ns += object_cost_ns;
 	return true;
 }
 
@@ -213,6 +216,83 @@ namespace_waits_only_for_its_own_queries(void **state)
 	}
 	queries.only_blog = false;
 	queries.duration_ns = 0;
+}
+
+static int64_t
+last_tick_ns(enum row_object kind)
+{
+	return status_cache_last_tick(m.seen, kind) * NS_PER_S;
+}
+
+static void
+long_scaling_tick_yields_to_circuits(void **state)
+{
+	const char *keys[60];
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		keys[i] = arena_printf(m.f->arena, "eu/n%zu/deployment/t%zu", i % 2, i);
+		put_target(m.f, keys[i], 1, 9);
+	}
+	run_30_s();
+	object_cost_ns = 35 * NS_PER_MS;
+	for (int64_t end_ns = now_ns + 40 * NS_PER_S; now_ns < end_ns;) {
+		int64_t before_ns = last_tick_ns(ROW_TARGET);
+
+		advance_200_ms();
+		assert_true(now_ns - last_tick_ns(ROW_CIRCUIT) < (PIPELINE_LATE_S + 2) * NS_PER_S);
+		if (last_tick_ns(ROW_TARGET) == before_ns)
+			continue;
+		assert_int_equal(last_tick_ns(ROW_TARGET), before_ns + 10 * NS_PER_S);
+		for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+			assert_int_equal(evaluated_ns(keys[i]), last_tick_ns(ROW_TARGET));
+	}
+	assert_true(now_ns - last_tick_ns(ROW_TARGET) < 20 * NS_PER_S);
+	object_cost_ns = 0;
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", keys[i]));
+}
+
+static void
+quiet_circuit_is_skipped_until_it_changes(void **state)
+{
+	static const char key[] = "eu/b/circuit/pay";
+
+	UNUSED(state);
+	for (int i = 0; i < 2; i++)
+		does(m.f, STATE_PUT_CIRCUIT, json(m.f,
+		    "{\"key\":\"eu/%c/circuit/pay\",\"spec\":{\"service\":\"pay\"}}", 'a' + i));
+	run_30_s();
+	run_30_s();
+	assert_in_range(n_budgeted, 0, ticks + 2); /* There is one target. */
+	assert_non_null(status_cache_find(m.seen, str_from_c(key)));
+	does(m.f, STATE_PUT_CIRCUIT, json(m.f,
+	    "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"shadow\"}}", key));
+	m.replica.revision = status_of(m.f).revision;
+	for (int i = 0; i < 10; i++)
+		advance_200_ms();
+	assert_int_equal(status_cache_find(m.seen, str_from_c(key))->facts.mode, BREAKER_SHADOW);
+	for (int i = 0; i < 2; i++)
+		does(m.f, STATE_DELETE_CIRCUIT,
+		    json(m.f, "{\"key\":\"eu/%c/circuit/pay\"}", 'a' + i));
+	run_30_s();
+	assert_null(status_cache_find(m.seen, str_from_c(key)));
+}
+
+static void
+flood_of_events_leaves_other_namespaces_their_turn(void **state)
+{
+	struct event_queue *queue = keep_alive(event_queue_new());
+
+	UNUSED(state);
+	for (int i = 0; i < 300; i++)
+		event_queue_push(queue,
+		    str_from_c(arena_printf(m.f->arena, "eu/a/circuit/%d", i % 100)));
+	event_queue_push(queue, STR("eu/b/circuit/pay"));
+	for (int i = 0; i <= 100; i++)
+		assert_int_equal(str_eq_c(event_queue_pop(queue, m.f->arena), "eu/b/circuit/pay"),
+		    i == 1);
+	assert_true(event_queue_is_empty(queue));
 }
 
 /* It leaves the ticks behind, and therefore runs last. */
@@ -546,6 +626,9 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(single_region_is_not_budgeted),
 		cmocka_unit_test(namespace_waits_only_for_its_own_queries),
+		cmocka_unit_test(long_scaling_tick_yields_to_circuits),
+		cmocka_unit_test(quiet_circuit_is_skipped_until_it_changes),
+		cmocka_unit_test(flood_of_events_leaves_other_namespaces_their_turn),
 		cmocka_unit_test(many_targets_are_decided_in_little_memory),
 		cmocka_unit_test(
 		    halving_version_is_never_promoted),

@@ -1,0 +1,196 @@
+/* Change detection for a target's request rate and gauges: the last two seconds against the
+ * mean and the peak of the minute before them. The peak accounts for whatever noise and bursts
+ * the metric usually has. CPU is left out, because garbage collection looks like a surge.
+ *
+ * Ingestion applies only a loose test in constant time, which selects the keys to examine. */
+#include <math.h>
+
+#include "metrics/window/internal.h"
+
+enum {
+	/* These last seconds are not part of the baseline: the two that are tested, the one in
+	 * which the rise began, and one for a late report. */
+	RECENT_S = 4,
+	BASELINE_MIN = 5, /* Samples, of which the highest is the peak. */
+	CATCH_UP_S = 10, /* Calls that were held up for this long are no new load. */
+};
+#define SURGE_FACTOR 1.5 /* Of the mean: halfway to a doubling, and five times the tolerance. */
+#define HINT_FACTOR 1.25 /* Of one earlier sample, which may be above the mean. */
+
+struct baseline {
+	double low, mean, peak;
+	unsigned n;
+};
+
+static void
+baseline_add(struct baseline *b, double value)
+{
+	b->low = b->n == 0 ? value : MIN(b->low, value);
+	b->peak = MAX(b->peak, value);
+	b->mean += (value - b->mean) / ++b->n;
+}
+
+/* The peak of a minute is about 2.3 standard deviations above the mean, so this asks for 4.6.
+ * Two seconds of independent noise do that less than once in a thousand years. */
+static bool
+is_surge(const struct baseline *b, double level)
+{
+	return b->n >= BASELINE_MIN && level >= SURGE_FACTOR * b->mean &&
+	    level - b->peak > b->peak - b->mean;
+}
+
+static double
+calls_between(const struct series *series, int64_t from_s, int64_t to_s)
+{
+	return (double)series_sums(&series->seconds, from_s, to_s).v[SUM_REQUESTS];
+}
+
+/* Returns the lower call count of the two seconds before `at_s`. */
+static double
+calls_level(const struct series *series, int64_t at_s)
+{
+	return MIN(calls_between(series, at_s - 2, at_s - 1),
+	    calls_between(series, at_s - 1, at_s));
+}
+
+/* -- Ingestion -- */
+
+void
+window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg)
+{
+	store->on_event = fn;
+	store->on_event_arg = arg;
+}
+
+static bool
+may_surge(const struct series *series, const struct part *part,
+    const struct metric_bucket *bucket, int64_t at)
+{
+	for (size_t i = 0; i < series->n_gauges; i++) {
+		double before = gauge_sample(part, i, at - RECENT_S);
+
+		if (before < 0)
+			before = gauge_sample(part, i, at - RECENT_S + 1);
+		if (before > 0 && gauge_sample(part, i, at) >= HINT_FACTOR * before)
+			return true;
+	}
+	return bucket->sums.requests != 0 && calls_level(series, at + 1) * CATCH_UP_S >
+	    HINT_FACTOR * calls_between(series, at - RECENT_S - CATCH_UP_S, at - RECENT_S);
+}
+
+void
+events_notify(const struct window_store *store, const struct series *series,
+    const struct part *part, const struct metric_bucket *bucket, int64_t at)
+{
+	if (store->on_event != NULL && (series->is_circuit ?
+	    bucket->probe_generation == METRIC_TRIP_EVENT_GEN :
+	    may_surge(series, part, bucket, at)))
+		store->on_event(store->on_event_arg, bucket->key, series->is_circuit);
+}
+
+/* -- Queries -- */
+
+/* Returns the request rate of a surge, or 0. */
+static double
+calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
+{
+	double level = calls_level(series, at_s), deficit;
+	struct baseline b = { .n = 0 };
+
+	for (int64_t s = at_s - WINDOW_EXACT_S; s < at_s; s++) {
+		struct sums sums = series_sums(&series->seconds, s, s + 1);
+
+		/* Around an open circuit, calls do not follow the demand. */
+		if (sums.v[SUM_REJECTED] != 0)
+			return 0;
+		if (s < at_s - RECENT_S && sums.v[SUM_BUCKETS] != 0)
+			baseline_add(&b, (double)sums.v[SUM_REQUESTS]);
+	}
+	deficit = MIN(b.n, (unsigned)CATCH_UP_S) * b.mean -
+	    calls_between(series, at_s - 2 - CATCH_UP_S, at_s - 2);
+	/* A few seconds may understate the variation, which is at least that of Poisson counts. */
+	b.peak = MAX(b.peak, b.mean + 2 * sqrt(MAX(b.mean, 1.0)));
+	if (b.mean == 0 || !is_surge(&b, level) ||
+	    level - MAX(deficit, 0.0) / 2 < SURGE_FACTOR * b.mean)
+		return 0;
+	/* A target's calls have no per-agent seconds. Under the cap of query.c, one agent can
+	 * double them at most. */
+	return n_agents >= WINDOW_CAP_AGENTS ? MIN(level, 2 * b.mean) : level;
+}
+
+/* Returns the lower of an agent's last two samples, and sets its baseline. */
+static double
+gauge_level(const struct part *part, size_t gauge, int64_t at_s, struct baseline *ret)
+{
+	struct baseline last = { .n = 0 };
+
+	*ret = last;
+	for (int64_t s = at_s - 1; s >= at_s - WINDOW_EXACT_S; s--) {
+		double value = gauge_sample(part, gauge, s);
+
+		if (value >= 0 && last.n < 2)
+			baseline_add(&last, value);
+		if (value >= 0 && s < at_s - RECENT_S)
+			baseline_add(ret, value);
+	}
+	return last.low;
+}
+
+/* Returns the gauge's value in a surge, or 0. A queue that was empty within the minute fills
+ * in batches, so it has none. */
+static double
+gauge_surge(const struct series *series, size_t gauge, int64_t at_s)
+{
+	enum metric_merge merge = series->gauges[gauge].merge;
+	struct baseline all = { .n = 0 }, own, levels = { .n = 0 };
+	double level = 0;
+	struct map_entry *e;
+
+	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
+		const struct part *part = e->data;
+		double value = gauge_level(part, gauge, at_s, &own);
+
+		if (own.n == 0 || reporter_has_left(part->agent, at_s))
+			continue;
+		baseline_add(&levels, value);
+		level += value;
+		if (merge == METRIC_MERGE_SUM)
+			all = (struct baseline){ all.low + own.low, all.mean + own.mean,
+				all.peak + own.peak, MAX(all.n, own.n) };
+		else
+			all = (struct baseline){ MAX(all.low, own.low), MAX(all.mean, own.mean),
+				MAX(all.peak, own.peak), MAX(all.n, own.n) };
+	}
+	if (merge != METRIC_MERGE_SUM)
+		level = merge == METRIC_MERGE_MAX ? levels.peak : levels.low;
+	else if (levels.n >= WINDOW_CAP_AGENTS)
+		level = MIN(level, 2 * (level - levels.peak));
+	return all.low > 0 && is_surge(&all, level) ? level : 0;
+}
+
+void
+window_surge(const struct window_store *store, struct str key, int64_t now_s,
+    struct window_surge *ret)
+{
+	const struct series *series = map_get(&store->keys, key);
+	int64_t at_s = now_s;
+	struct map_entry *e;
+
+	if (series == NULL || series->is_circuit)
+		return;
+	/* Without some agent's part of the last second, the count would rise in several steps. */
+	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
+		const struct presence *presence = &((const struct part *)e->data)->presence;
+
+		if (presence_at(presence, now_s - 2) && !presence_at(presence, now_s - 1))
+			at_s = now_s - 1;
+	}
+	ret->request_rate = calls_surge(series, at_s, series->parts.n);
+	for (size_t i = 0; i < series->n_gauges; i++) {
+		double value = gauge_surge(series, i, at_s);
+
+		if (value > 0)
+			ret->gauges[ret->n_gauges++] =
+			    (struct metric_gauge){ str_from_c(series->gauges[i].name), value };
+	}
+}

@@ -1,0 +1,303 @@
+/* Tests what happens between ticks: trips, surges, and circuits that need no evaluation. */
+#include "circuit_fixture.h"
+
+#include <math.h>
+
+#define WEB "eu/shop/deployment/web"
+#define TARGET(metric, spec, more) \
+	"{\"key\": \"" WEB "\", \"revision\": 7, \"desired\": 4, \"decided\": {\"revision\": 7}, " \
+	"\"spec\": {\"min\": 1, \"max\": 500, \"metrics\": [{\"name\": \"" metric "\", " \
+	"\"per_replica\": 100}]" spec "}" more "}"
+#define SETTINGS(settings) TARGET("queue", ", \"settings\": {" settings "}", "")
+#define DEFAULT_CIRCUIT(spec) \
+	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", \"mode\": \"auto\", " \
+	"\"since\": 1600000000000000000, \"spec\": {\"service\": \"pay\"" spec "}}"
+
+static const char *const agents[] = { "a0", "a1", "a2", "a3", "a4" };
+static bool has_event;
+
+static void
+on_event(void *arg, struct str key, bool is_circuit)
+{
+	UNUSED(arg);
+	UNUSED(key);
+	UNUSED(is_circuit);
+	has_event = true;
+}
+
+/* Decides if the windows have signaled an event, and checks that the decision replays. */
+static void
+decide_event(struct fixture *w, struct value (*decide)(struct fixture *))
+{
+	struct pipeline_tick tick = w->tick;
+
+	w->tick.is_event = true;
+	if (has_event)
+		decide(w);
+	has_event = false;
+	w->tick = tick;
+}
+
+/* Surges */
+
+static void
+target_init(struct fixture *w, const char *row)
+{
+	struct window_watch watch;
+
+	fixture_init(w, NULL, "{}", row);
+	assert_true(pipeline_subscription(NULL, ROW_TARGET, w->row, w->arena, &watch));
+	window_store_watch_begin(w->fleet);
+	window_store_watch(w->fleet, &watch);
+	window_store_watch_end(w->fleet);
+	window_store_on_event(w->fleet, on_event, NULL);
+}
+
+/* Runs seconds without ticks, in which the first agent reports `first` as calls and as a gauge,
+ * and each other agent `others`. Returns the desired count. */
+static int64_t
+load(struct fixture *w, int seconds, size_t n_agents, uint64_t first, uint64_t others)
+{
+	for (int s = 0; s < seconds; s++) {
+		w->tick.tick_ns += NS_PER_S;
+		for (size_t i = 0; i < n_agents; i++) {
+			uint64_t n = i == 0 ? first : others;
+
+			fixture_report(w, agents[i], &(struct metric_bucket){ .key = STR(WEB),
+			    .start_s = fixture_now(w) - 1, .sums.requests = n, .n_gauges = 1,
+			    .gauges = &(struct metric_gauge){ STR("queue"), (double)n } });
+			w->observed = (struct pipeline_observed){ .known = true, .replicas = 4,
+				.at_ns = w->tick.tick_ns };
+			decide_event(w, fixture_target);
+		}
+	}
+	return fixture_int(w->row, "desired");
+}
+
+static void
+surge_scales_out_within_the_guards(void **state)
+{
+	static const struct {
+		const char *row;
+		size_t n_agents;
+		int seconds;
+		uint64_t first, others; /* 400 in all before. */
+		int64_t desired;
+	} cases[] = {
+		{ SETTINGS(""), 1, 2, 800, 0, 8 },
+		{ SETTINGS(""), 4, 2, 200, 200, 8 },
+		{ TARGET("request_rate", "", ""), 1, 2, 800, 0, 8 },
+		{ TARGET("request_rate", "", ""), 4, 2, 200, 200, 8 },
+		{ SETTINGS(""), 1, 1, 40000, 0, 4 }, /* One second is no evidence. */
+		{ TARGET("request_rate", "", ""), 1, 1, 40000, 0, 4 },
+		{ SETTINGS(""), 1, 9, 40000, 0, 12 },
+		{ SETTINGS(""), 1, 9, 500, 0, 4 },
+		{ SETTINGS(""), 1, 9, 10, 0, 4 },
+		{ SETTINGS(""), 4, 9, 40000, 100, 6 }, /* One agent is capped, as at a tick. */
+		{ SETTINGS("\"up_replicas\": 1"), 1, 9, 800, 0, 5 },
+		{ SETTINGS("\"max\": 6"), 1, 9, 800, 0, 6 },
+		{ SETTINGS("\"windows\": \"in\""), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"emulate\": \"hpa\""), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"scale_up_stabilization_s\": 5"), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"scale_down_stabilization_s\": 0"), 1, 9, 800, 0, 4 },
+		{ TARGET("queue", ", \"mode\": \"observe\"", ""), 1, 9, 800, 0, 4 },
+		{ TARGET("other", "", ""), 1, 9, 800, 0, 4 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		size_t n = cases[i].n_agents;
+		struct fixture w;
+
+		target_init(&w, cases[i].row);
+		assert_int_equal(load(&w, 70, n, 400 / n, 400 / n), 4);
+		load(&w, cases[i].seconds, n, cases[i].first, cases[i].others);
+		if (load(&w, 9, n, 400 / n, 400 / n) != cases[i].desired)
+			fail_msg("case %zu: %d", i, (int)fixture_int(w.row, "desired"));
+		fixture_fini(&w);
+	}
+}
+
+static void
+usual_bursts_and_delayed_calls_are_no_surge(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	target_init(&w, TARGET("request_rate", "", ""));
+	for (int i = 0; i < 5; i++) {
+		load(&w, 3, 1, 1000, 0);
+		assert_int_equal(load(&w, 40, 1, 300, 0), 4);
+	}
+	load(&w, 60, 1, 400, 0);
+	load(&w, 3, 1, 0, 0);
+	assert_int_equal(load(&w, 3, 1, 800, 0), 4);
+	fixture_fini(&w);
+}
+
+static void
+poisson_noise_is_no_surge(void **state)
+{
+	static const double means[] = { 0.05, 0.5, 3, 20, 100 };
+	struct window_surge surge;
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (size_t i = 0; i < ARRAY_LEN(means); i++) {
+		struct fixture w;
+
+		target_init(&w, SETTINGS(""));
+		window_store_on_event(w.fleet, NULL, NULL);
+		for (int s = 0; s < 6 * 3600; s++) {
+			uint64_t n = 0;
+
+			for (double p = rng_double(&rng); p > exp(-means[i]); n++)
+				p *= rng_double(&rng);
+			load(&w, 1, 1, n, 0);
+			if (s > 60 &&
+			    window_store_surge(w.fleet, STR(WEB), fixture_now(&w), &surge))
+				fail_msg("mean %g, second %d", means[i], s);
+		}
+		fixture_fini(&w);
+	}
+}
+
+static void
+surge_waits_for_the_tick_after_a_scale_in(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	target_init(&w, SETTINGS(""));
+	for (int i = 0; i < 40; i++) {
+		load(&w, 10, 1, 200, 0);
+		w.observed.replicas = (uint32_t)fixture_int(w.row, "desired");
+		fixture_target(&w);
+		w.tick.tick_ns -= w.tick.period_ns;
+	}
+	assert_int_equal(load(&w, 2, 1, 600, 0), 2);
+	load(&w, 1800, 1, 200, 0);
+	assert_int_equal(load(&w, 2, 1, 600, 0), 6);
+	fixture_fini(&w);
+}
+
+/* Trips */
+
+static void
+announce(struct fixture *w, size_t agent)
+{
+	fixture_report(w, agents[agent], &(struct metric_bucket){ .key = STR(KEY),
+	    .start_s = fixture_now(w), .probe_generation = METRIC_TRIP_EVENT_GEN,
+	    .probes_failed = 5 });
+	decide_event(w, fixture_circuit);
+}
+
+static void
+circuit_opens_once_every_calling_agent_has_tripped(void **state)
+{
+	static const struct {
+		const char *policy, *row;
+		unsigned n_idle, n_calling;
+		const char *state;
+	} cases[] = {
+		{ NULL, DEFAULT_CIRCUIT(""), 1, 1, "open" },
+		{ NULL, DEFAULT_CIRCUIT(""), 5, 5, "open" },
+		{ NULL, DEFAULT_CIRCUIT(""), 5, 2, "open" },
+		{ NULL, DEFAULT_CIRCUIT(""), 5, 1, "closed" }, /* No quorum. */
+		{ NULL, DEFAULT_CIRCUIT(", \"mode\": \"shadow\""), 2, 2, "closed" },
+		{ NULL, DEFAULT_CIRCUIT(", \"scope\": \"agent\""), 2, 2, "closed" },
+		{ CIRCUIT "open := false", DEFAULT_CIRCUIT(""), 2, 2, "closed" },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		circuit_fixture(&w, cases[i].policy, cases[i].row);
+		window_store_on_event(w.fleet, on_event, NULL);
+		second(&w, cases[i].n_idle, 0, 0);
+		for (int s = 0; s < 5; s++)
+			second(&w, cases[i].n_calling, 100, 0);
+		for (size_t k = 0; k < cases[i].n_calling; k++) {
+			assert_string_equal(state_of(&w), "closed");
+			announce(&w, k);
+		}
+		assert_string_equal(state_of(&w), cases[i].state);
+		/* No event closes it, and the successes before the trip do not either. */
+		w.tick.tick_ns += NS_PER_S;
+		announce(&w, 0);
+		for (int s = 0; s < 3; s++)
+			second(&w, cases[i].n_calling, 0, 0);
+		assert_string_equal(state_of(&w), cases[i].state);
+		fixture_fini(&w);
+	}
+}
+
+/* Quiet circuits */
+
+/* Returns how many of the next `n` ticks must evaluate the circuit. */
+static int
+count_evaluations(struct fixture *w, int n)
+{
+	int count = 0;
+
+	for (int i = 0; i < n; i++) {
+		if (pipeline_circuit_is_quiet(&w->tick, STR(KEY), w->result.quiet_until_s)) {
+			w->tick.tick_ns += w->tick.period_ns;
+		} else {
+			fixture_circuit(w);
+			count++;
+		}
+	}
+	return count;
+}
+
+static void
+only_a_closed_circuit_without_calls_is_quiet(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, BY_ERRORS, ROW);
+	count_evaluations(&w, 5);
+	assert_int_equal(count_evaluations(&w, 120), 2);
+	fixture_calls(&w, "a0", KEY, 1, 1, 0);
+	assert_int_equal(count_evaluations(&w, 60), 60);
+	assert_int_equal(count_evaluations(&w, 120), 2);
+	open_it(&w, 2);
+	assert_int_equal(count_evaluations(&w, 120), 120);
+	fixture_fini(&w);
+}
+
+static void
+settings_of_a_quiet_circuit_follow_the_time(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout_ms\": 700} if "
+	    "time.now_ns() > 1700000100000000000\nelse := {\"timeout_ms\": 500}", ROW);
+	assert_in_range(count_evaluations(&w, 100), 10, 12);
+	assert_int_equal(fixture_int(fixture_get(w.row, "settings"), "timeout_ms"), 500);
+	w.tick.period_ns = 5 * NS_PER_S; /* Four of five ticks are missed. */
+	count_evaluations(&w, 3);
+	assert_int_equal(fixture_int(fixture_get(w.row, "settings"), "timeout_ms"), 700);
+	fixture_fini(&w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(surge_scales_out_within_the_guards),
+		cmocka_unit_test(usual_bursts_and_delayed_calls_are_no_surge),
+		cmocka_unit_test(poisson_noise_is_no_surge),
+		cmocka_unit_test(surge_waits_for_the_tick_after_a_scale_in),
+		cmocka_unit_test(circuit_opens_once_every_calling_agent_has_tripped),
+		cmocka_unit_test(only_a_closed_circuit_without_calls_is_quiet),
+		cmocka_unit_test(settings_of_a_quiet_circuit_follow_the_time),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
