@@ -1,0 +1,13 @@
+# shellcheck shell=bash
+# The group `reaction`: the time from an outage or a doubled load to Regent's action.
+
+group_reaction() {
+	prepare regent regentd regent-agent
+	python3 "$top/tests/bench/bench_reaction.py" --build "$build" >reaction.out ||
+		fail "bench_reaction.py failed"
+	row reaction circuit.p50 "$(median reaction.out circuit.p50)" s '<=' 0.5
+	row reaction gauge.p50 "$(median reaction.out gauge.p50)" s '<=' 3
+	for name in rate.p50 circuit.max gauge.max rate.max; do
+		row reaction $name "$(median reaction.out $name)" s
+	done
+}
