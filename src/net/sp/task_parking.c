@@ -12,7 +12,7 @@
 enum {
 	THREADS_PER_CPU = 2, /* This and the maximum are those of nng 1.5. */
 	THREADS_MAX = 16,
-	PARK_MS = 1000, /* An idle daemon wakes each thread this often. */
+	PARK_S = 1, /* An idle daemon wakes each thread this often. */
 	SUSPEND_MS = 1000,
 };
 
@@ -25,12 +25,14 @@ static void
 park(void *data)
 {
 	nng_aio **marker = data;
-	int64_t until_ns = clock_system_ns() + PARK_MS * NS_PER_MS, left_ns;
-	const struct timespec until = { until_ns / NS_PER_S, until_ns % NS_PER_S };
+	struct timespec until;
+	int64_t left_ns;
 
+	MUST(clock_gettime(CLOCK_MONOTONIC, &until) == 0);
+	until.tv_sec += PARK_S;
 	pthread_mutex_lock(&mutex);
 	if (suspended_until_ns <= clock_mono_ns())
-		IGNORE_RESULT(pthread_cond_timedwait(&suspended, &mutex, &until));
+		IGNORE_RESULT(pthread_cond_clockwait(&suspended, &mutex, CLOCK_MONOTONIC, &until));
 	left_ns = MAX(suspended_until_ns - clock_mono_ns(), 0);
 	pthread_mutex_unlock(&mutex);
 	nng_sleep_aio((nng_duration)(left_ns / NS_PER_MS + 1), *marker);
