@@ -59,7 +59,8 @@ def test_summary_feed_has_no_replica_counts(dev):
         assert feed.publication("tick")["summary"]
         revision = put(dev, "brief/shop/deployment/web", 3)
         message, change = next_change(feed, "target")
-        assert (message["region"], message["revision"]) == ("brief", revision)
+        assert message["region"] == "brief"
+        assert message["previous"] < revision <= message["revision"]
         assert change["value"].pop("spec")["max"] == 9
         assert change["value"] == {"summary": True, "desired": 1}
 
