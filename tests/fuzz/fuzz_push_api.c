@@ -1,9 +1,10 @@
-/* Fuzzes the agent's push API for outcomes and signals, and the names of a watch.
- * Accepted input must produce buckets that the controller can parse. */
+/* Fuzzes the agent's push API for outcomes and signals, the names of a watch, and the records
+ * of its state file. Accepted input must produce buckets that the controller can parse. */
 #include <stdlib.h>
 
 #include "agent/ingest/push_api.h"
 #include "agent/server/watch.h"
+#include "agent/state/state_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -60,6 +61,34 @@ post_body(struct agent_ingest *ingest, const struct agent_state *state,
 	arena_free(arena);
 }
 
+/* A record has a checksum, so the input also becomes the rows of a valid one. */
+static void
+read_state_file(struct str input)
+{
+	struct arena *arena = arena_new();
+	struct state_record record = { .cluster = STR("c0ffee"), .revision = 1 }, decoded;
+	struct state_cache *cache = NULL;
+	struct buf file = { 0 };
+	struct diag diag = { 0 };
+	struct str rest = input;
+
+	while (state_file_decode(&rest, arena, &decoded))
+		must(rest.len < input.len);
+	if (value_from_json(arena, input, NULL, &record.rows, &diag) == OK)
+		state_file_encode(&record, &file);
+	rest = buf_str(&file);
+	if (state_file_decode(&rest, arena, &decoded)) {
+		must(rest.len == 0);
+		must(state_cache_open("", "eu", &cache, &diag) == OK);
+		state_cache_set_agent(cache, "a1", false);
+		IGNORE_RESULT(state_cache_apply_catch_up(cache, decoded.cluster, decoded.timeline,
+		    decoded.revision, true, decoded.rows, &diag));
+		state_cache_close(cache);
+	}
+	buf_fini(&file);
+	arena_free(arena);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -76,6 +105,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct agent_ingest *ingest;
 	struct diag diag = { 0 };
 
+	read_state_file(str_from((const char *)data, size));
 	must(uv_loop_init(&loop) == 0);
 	must(agent_state_open(&runtime, &state, &diag) == OK);
 	must(breakers_open(&runtime, state, &breakers, &diag) == OK);
