@@ -7,6 +7,8 @@
  * therefore determines exactly which others must exist. */
 #include "storage/state/internal.h"
 
+enum { RECORD_USUAL_BYTES = 1024 }; /* Most records fit without a reallocation. */
+
 void
 audit_hash(struct value record, unsigned char ret[SHA256_SIZE])
 {
@@ -17,8 +19,9 @@ audit_hash(struct value record, unsigned char ret[SHA256_SIZE])
 	for (uint32_t i = 0; i < record.len; i++)
 		if (!value_eq(record.pairs[i].key, value_string_c("hash")))
 			pairs[n++] = record.pairs[i];
-	row_encode(value_object_sorted(pairs, n), &canonical);
-	sha256_bytes(canonical.data + 1, canonical.len - 1, ret); /* without the format */
+	buf_reserve(&canonical, RECORD_USUAL_BYTES);
+	value_to_msgpack(value_object_sorted(pairs, n), &canonical);
+	sha256_bytes(canonical.data, canonical.len, ret);
 	buf_fini(&canonical);
 	mem_free(pairs);
 }
