@@ -99,6 +99,20 @@ take_run(struct window_probes **next, const struct window_probes *end, struct st
 	return *next < end && str_eq((*next)->agent, agent) ? (*next)->failed : 0;
 }
 
+/* Returns true if the totals have calls that `shares` lack, as they do at the windows' memory
+ * limit. The trips of those agents are unknown. */
+static bool
+has_unknown_callers(const struct circuit_ctx *d, const struct window_share *shares, size_t n)
+{
+	struct metric_sums totals;
+	uint64_t known = 0;
+
+	for (size_t i = 0; i < n; i++)
+		known += shares[i].requests;
+	return window_store_sums(d->object.tick->windows, d->metric_key, SUCCESS_WINDOW_S,
+	    object_tick_s(&d->object), &totals) && totals.requests > known;
+}
+
 /* Counts the trips that agents have announced, or reported for the last second. The calls of
  * this second are unknown, so there are none unless every agent that had successes has tripped. */
 static void
@@ -116,6 +130,8 @@ read_announced_trips(struct circuit_ctx *d)
 	    d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported, max);
 
 	n = window_store_shares(windows, d->metric_key, SUCCESS_WINDOW_S, at_s, shares, max);
+	if (has_unknown_callers(d, shares, n))
+		return;
 	for (size_t i = 0; i < n; i++) {
 		uint64_t run = take_run(&announced, announced_end, shares[i].agent);
 

@@ -185,9 +185,9 @@ surge_waits_for_the_tick_after_a_scale_in(void **state)
 /* Trips */
 
 static void
-announce(struct fixture *w, size_t agent)
+announce(struct fixture *w, const char *agent)
 {
-	fixture_report(w, agents[agent], &(struct metric_bucket){ .key = STR(KEY),
+	fixture_report(w, agent, &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(w), .probe_generation = METRIC_TRIP_EVENT_GEN,
 	    .probes_failed = 5 });
 	decide_event(w, fixture_circuit);
@@ -221,17 +221,64 @@ circuit_opens_once_every_calling_agent_has_tripped(void **state)
 			second(&w, cases[i].n_calling, 100, 0);
 		for (size_t k = 0; k < cases[i].n_calling; k++) {
 			assert_string_equal(state_of(&w), "closed");
-			announce(&w, k);
+			announce(&w, agents[k]);
 		}
 		assert_string_equal(state_of(&w), cases[i].state);
 		/* No event closes it, and the successes before the trip do not either. */
 		w.tick.tick_ns += NS_PER_S;
-		announce(&w, 0);
+		announce(&w, agents[0]);
 		for (int s = 0; s < 3; s++)
 			second(&w, cases[i].n_calling, 0, 0);
 		assert_string_equal(state_of(&w), cases[i].state);
 		fixture_fini(&w);
 	}
+}
+
+/* Reports one call from each of the first `n` agents, and returns how many got a partition. */
+static int
+call_from_fleet(struct fixture *w, const char *key, int n)
+{
+	struct metric_bucket bucket = { .key = str_from_c(key), .start_s = fixture_now(w) - 1,
+		.sums.requests = 1 };
+	struct metric_report report = { .epoch = 1, .seq = ++w->seq, .buckets = &bucket,
+		.n_buckets = 1 };
+	int n_accepted = 0;
+	char name[16];
+
+	for (int i = 0; i < n; i++) {
+		report.agent = str_from(name, (size_t)snprintf(name, sizeof(name), "a%d", i));
+		n_accepted += window_store_add(w->fleet, &report, fixture_now(w)) ==
+		    WINDOW_ACCEPTED;
+	}
+	return n_accepted;
+}
+
+static void
+trips_of_a_sample_of_the_agents_are_no_event(void **state)
+{
+	enum { FLEET = 100, CROWDED = 660 }; /* Their gauges exceed a namespace's share. */
+	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 }, .n_windows = 1 };
+	struct fixture w;
+
+	UNUSED(state);
+	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(""));
+	window_store_watch_begin(w.fleet);
+	window_store_watch(w.fleet, &watch);
+	for (; watch.n_gauges < METRIC_GAUGES_MAX; watch.n_gauges++)
+		watch.gauges[watch.n_gauges].name = str_from(&"abcdefgh"[watch.n_gauges], 1);
+	for (int i = 0; i < CROWDED; i++) {
+		watch.key = str_from_c(arena_printf(w.arena, "eu/production/d/%d", i));
+		window_store_watch(w.fleet, &watch);
+	}
+	window_store_watch_end(w.fleet);
+	for (int i = 0; i < CROWDED; i++)
+		call_from_fleet(&w, arena_printf(w.arena, "eu/production/d/%d", i), FLEET);
+	assert_int_equal(call_from_fleet(&w, KEY, FLEET), WINDOW_SAMPLE_AGENTS);
+	window_store_on_event(w.fleet, on_event, NULL);
+	for (int i = 0; i < WINDOW_SAMPLE_AGENTS; i++)
+		announce(&w, arena_printf(w.arena, "a%d", i));
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
 }
 
 /* Quiet circuits */
@@ -295,6 +342,7 @@ main(void)
 		cmocka_unit_test(poisson_noise_is_no_surge),
 		cmocka_unit_test(surge_waits_for_the_tick_after_a_scale_in),
 		cmocka_unit_test(circuit_opens_once_every_calling_agent_has_tripped),
+		cmocka_unit_test(trips_of_a_sample_of_the_agents_are_no_event),
 		cmocka_unit_test(only_a_closed_circuit_without_calls_is_quiet),
 		cmocka_unit_test(settings_of_a_quiet_circuit_follow_the_time),
 	};
