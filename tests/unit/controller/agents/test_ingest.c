@@ -28,6 +28,18 @@ __wrap_sp_respond(struct sp_request *request, struct str bytes)
 	n_busy += str_eq_c(bytes, "BUSY");
 }
 
+/* Replaces check_in.c, which needs a real replica. These reports carry no check-in. */
+bool
+check_in_handle(struct agent_server *server, struct sp_request *request,
+    const struct agent_peer *peer, struct str bytes)
+{
+	UNUSED(server);
+	UNUSED(request);
+	UNUSED(peer);
+	UNUSED(bytes);
+	return false;
+}
+
 static int
 open_env(void **state)
 {
