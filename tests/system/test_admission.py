@@ -168,18 +168,25 @@ def test_collapse_by_max_is_held_without_metrics_and_on_resuming(fleet):
 
 
 def test_undoing_the_latest_edit_is_not_held(fleet):
-    def put(kind, key, *args, **spec):
-        return run(fleet, kind, "put", f"undo/shop/{key}", "-", "--create-region", *args, stdin=spec)
-    for kind, key, first, second in (
-            ("circuit", "circuit/pay", PAY | {"retries": 3}, PAY | {"timeout_ms": 3}),
-            ("target", "deployment/web", {"min": 1, "max": 2}, {"min": 30, "max": 60})):
-        assert put(kind, key, **first).code == OK
-        for _ in range(2):  # Putting the same spec again is no edit.
-            assert put(kind, key, "--approve", "a mistake", **second).code == OK
-        assert_held(put(kind, key, **first, labels={"other": "spec"}))
-        result = put(kind, key, **first)
-        assert result.code == OK, result
-    assert_held(put("circuit", "circuit/pay", **PAY, timeout_ms=3))  # A rollback has no undo.
+    def put(*args, **spec):
+        return run(fleet, "circuit", "put", "undo/shop/circuit/pay", "-", "--create-region", *args,
+                   stdin=PAY | spec)
+    assert put(retries=3).code == OK
+    for _ in range(2):  # Putting the same spec again is no edit.
+        assert put("--approve", "a mistake", timeout_ms=3).code == OK
+    assert_held(put(retries=3, labels={"other": "spec"}))
+    result = put(retries=3)
+    assert result.code == OK, result
+    assert_held(put(timeout_ms=3))  # A rollback has no undo.
+
+
+def test_undo_is_held_if_the_target_has_outgrown_its_max(fleet):
+    def put(**spec):
+        return run(fleet, "target", "put", "undo/shop/deployment/web", "-", "--create-region",
+                   stdin=spec)
+    assert put(min=1, max=2).code == OK
+    assert put(min=30, max=60).code == OK
+    assert_held(put(min=1, max=2), "30 -> 2")
 
 
 def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):

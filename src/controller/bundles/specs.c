@@ -40,13 +40,16 @@ resumes(const struct edit *edit)
 
 /* Sets the row with which the dry run compares the new spec, for a target with at least
  * `running` replicas. Returns false if the edit cannot do harm, as when it pauses a target,
- * which is an override. */
+ * which is an override. Of a rollback, only `max` is judged, because the load may have
+ * outgrown it. */
 static bool
 set_baseline(struct edit *edit, uint64_t running)
 {
 	struct arena *arena = edit->request->arena;
 	struct value spec = edit->change.spec, row = edit->row, baseline = wire_get(row, "spec");
 
+	if (state_spec_is_rollback(row, spec, clock_wall_ns()))
+		baseline = spec;
 	for (size_t i = 0; i < ARRAY_LEN(neutral_fields); i++)
 		baseline = spec_with_field_of(arena, baseline, neutral_fields[i], spec);
 	if (edit->change.kind == ROW_TARGET) {
@@ -78,9 +81,8 @@ edit_may_harm(struct edit *edit, struct state_view *view)
 {
 	struct str region = state_path_scope(edit->request->routing.key).region;
 
-	return !state_spec_is_rollback(edit->row, edit->change.spec, clock_wall_ns()) &&
-	    (resumes(edit) || (set_baseline(edit, 0) &&
-	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena)));
+	return resumes(edit) || (set_baseline(edit, 0) &&
+	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena));
 }
 
 /* A new circuit is compared with one that does not limit calls. Returns false if that is the
