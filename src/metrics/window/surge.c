@@ -12,9 +12,10 @@ enum {
 	 * which the rise began, and one for a late report. */
 	RECENT_S = 4,
 	BASELINE_MIN = 5, /* Samples, of which the highest is the peak. */
-	CATCH_UP_S = 10, /* Calls that were held up for this long are no new load. */
+	SPAN_S = 10, /* Calls are summed over this time to tell a deficit from noise. */
 };
 #define SURGE_FACTOR 1.5 /* Of the mean: halfway to a doubling, and five times the tolerance. */
+#define DIP_SHARE 0.1 /* Of the calls: the tolerance, within which the load counts as steady. */
 #define HINT_FACTOR 1.25 /* Of one earlier sample, which may be above the mean. */
 
 struct baseline {
@@ -45,12 +46,20 @@ calls_between(const struct series *series, int64_t from_s, int64_t to_s)
 	return (double)series_sums(&series->seconds, from_s, to_s).v[SUM_REQUESTS];
 }
 
-/* Returns the lower call count of the two seconds before `at_s`. */
+static double
+successes_at(const struct series *series, int64_t s)
+{
+	struct sums sums = series_sums(&series->seconds, s, s + 1);
+
+	return MAX((double)sums.v[SUM_REQUESTS] - (double)sums.v[SUM_ERRORS], 0.0);
+}
+
+/* Returns the lower call count of the two seconds before `at_s`. Failed calls are left out,
+ * because they return quickly and are retried. */
 static double
 calls_level(const struct series *series, int64_t at_s)
 {
-	return MIN(calls_between(series, at_s - 2, at_s - 1),
-	    calls_between(series, at_s - 1, at_s));
+	return MIN(successes_at(series, at_s - 2), successes_at(series, at_s - 1));
 }
 
 /* -- Ingestion -- */
@@ -74,8 +83,8 @@ may_surge(const struct series *series, const struct part *part,
 		if (before > 0 && gauge_sample(part, i, at) >= HINT_FACTOR * before)
 			return true;
 	}
-	return bucket->sums.requests != 0 && calls_level(series, at + 1) * CATCH_UP_S >
-	    HINT_FACTOR * calls_between(series, at - RECENT_S - CATCH_UP_S, at - RECENT_S);
+	return bucket->sums.requests != 0 && calls_level(series, at + 1) * SPAN_S >
+	    HINT_FACTOR * calls_between(series, at - RECENT_S - SPAN_S, at - RECENT_S);
 }
 
 void
@@ -90,6 +99,23 @@ events_notify(const struct window_store *store, const struct series *series,
 
 /* -- Queries -- */
 
+/* Returns true if the calls stopped or fell within the minute, so that a rise may be their
+ * backlog. Poisson counts rarely fall by five standard deviations. */
+static bool
+calls_dipped(const struct series *series, int64_t at_s)
+{
+	double top = 0;
+
+	for (int64_t s = at_s - WINDOW_EXACT_S; s + SPAN_S <= at_s - 2; s++) {
+		double calls = calls_between(series, s, s + SPAN_S);
+
+		top = MAX(top, calls);
+		if (calls == 0 || top - calls > MAX(DIP_SHARE * top, 5 * sqrt(top)))
+			return true;
+	}
+	return false;
+}
+
 /* Returns the request rate of a surge, or 0. */
 static double
 calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
@@ -100,17 +126,17 @@ calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
 	for (int64_t s = at_s - WINDOW_EXACT_S; s < at_s; s++) {
 		struct sums sums = series_sums(&series->seconds, s, s + 1);
 
-		/* Around an open circuit, calls do not follow the demand. */
-		if (sums.v[SUM_REJECTED] != 0)
+		/* Around an open circuit or a gap, calls do not follow the demand. */
+		if (sums.v[SUM_REJECTED] != 0 || sums.v[SUM_BUCKETS] == 0)
 			return 0;
-		if (s < at_s - RECENT_S && sums.v[SUM_BUCKETS] != 0)
+		if (s < at_s - RECENT_S)
 			baseline_add(&b, (double)sums.v[SUM_REQUESTS]);
 	}
-	deficit = MIN(b.n, (unsigned)CATCH_UP_S) * b.mean -
-	    calls_between(series, at_s - 2 - CATCH_UP_S, at_s - 2);
-	/* A few seconds may understate the variation, which is at least that of Poisson counts. */
+	/* A stall that is too short for a dip. */
+	deficit = SPAN_S * b.mean - calls_between(series, at_s - 2 - SPAN_S, at_s - 2);
+	/* A minute may understate the variation, which is at least that of Poisson counts. */
 	b.peak = MAX(b.peak, b.mean + 2 * sqrt(MAX(b.mean, 1.0)));
-	if (b.mean == 0 || !is_surge(&b, level) ||
+	if (!is_surge(&b, level) || calls_dipped(series, at_s) ||
 	    level - MAX(deficit, 0.0) / 2 < SURGE_FACTOR * b.mean)
 		return 0;
 	/* A target's calls have no per-agent seconds. Under the cap of query.c, one agent can
@@ -118,9 +144,25 @@ calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
 	return n_agents >= WINDOW_CAP_AGENTS ? MIN(level, 2 * b.mean) : level;
 }
 
-/* Returns the lower of an agent's last two samples, and sets its baseline. */
+/* Returns true if the gauge has a source that repeats each sample until the next one
+ * (collect/rate_smoothing.c). */
+static bool
+gauge_repeats(const struct series *series, size_t gauge, int64_t at_s)
+{
+	const int64_t *source_s;
+
+	if (series->samples == NULL)
+		return false;
+	source_s = series->samples[MEASURE_GAUGE + gauge].source_s;
+	return MAX(source_s[METRIC_SOURCE_SCRAPE], MAX(source_s[METRIC_SOURCE_REMOTE_WRITE],
+	    source_s[METRIC_SOURCE_OTLP])) > MAX(at_s - WINDOW_EXACT_S, (int64_t)0);
+}
+
+/* Returns the lower of an agent's last two samples, and sets its baseline. If the source
+ * `repeats`, only another value is another sample. */
 static double
-gauge_level(const struct part *part, size_t gauge, int64_t at_s, struct baseline *ret)
+gauge_level(const struct part *part, size_t gauge, bool repeats, int64_t at_s,
+    struct baseline *ret)
 {
 	struct baseline last = { .n = 0 };
 
@@ -128,7 +170,7 @@ gauge_level(const struct part *part, size_t gauge, int64_t at_s, struct baseline
 	for (int64_t s = at_s - 1; s >= at_s - WINDOW_EXACT_S; s--) {
 		double value = gauge_sample(part, gauge, s);
 
-		if (value >= 0 && last.n < 2)
+		if (value >= 0 && last.n < 2 && !(repeats && last.n == 1 && value == last.low))
 			baseline_add(&last, value);
 		if (value >= 0 && s < at_s - RECENT_S)
 			baseline_add(ret, value);
@@ -143,12 +185,13 @@ gauge_surge(const struct series *series, size_t gauge, int64_t at_s)
 {
 	enum metric_merge merge = series->gauges[gauge].merge;
 	struct baseline all = { .n = 0 }, own, levels = { .n = 0 };
+	bool repeats = gauge_repeats(series, gauge, at_s);
 	double level = 0;
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
 		const struct part *part = e->data;
-		double value = gauge_level(part, gauge, at_s, &own);
+		double value = gauge_level(part, gauge, repeats, at_s, &own);
 
 		if (own.n == 0 || reporter_has_left(part->agent, at_s))
 			continue;

@@ -135,6 +135,112 @@ usual_bursts_and_delayed_calls_are_no_surge(void **state)
 	fixture_fini(&w);
 }
 
+/* Reports the next second, and returns true if there is a surge. */
+static bool
+surges_after(struct fixture *w, struct metric_bucket bucket)
+{
+	struct window_surge surge;
+
+	w->tick.tick_ns += NS_PER_S;
+	bucket.key = STR(WEB);
+	bucket.start_s = fixture_now(w) - 1;
+	fixture_report(w, agents[0], &bucket);
+	return window_store_surge(w->fleet, STR(WEB), fixture_now(w), &surge);
+}
+
+static uint64_t
+between(struct rng *rng, unsigned low, unsigned high)
+{
+	return low + (uint64_t)(rng_double(rng) * (high - low + 1));
+}
+
+/* A part of a constant load is held back, and then delivered over a few seconds. */
+static void
+stalls_and_batches_are_no_surge(void **state)
+{
+	struct rng rng;
+
+	UNUSED(state);
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 300; i++) {
+		uint64_t rate = 4 * between(&rng, i % 2 ? 3 : 50, i % 2 ? 50 : 2000);
+		uint64_t held = i % 2 ? rate : rate / 4 * between(&rng, 1, 4);
+		bool is_silent = held == rate && i % 3 == 0;
+		struct fixture w;
+
+		target_init(&w, TARGET("request_rate", "", ""));
+		load(&w, 70, 1, rate, 0);
+		for (int round = 0; round < 8; round++) {
+			uint64_t stall = between(&rng, 1, held == rate ? 90 : 45);
+			uint64_t flush = between(&rng, 1, 10), owed = 0;
+			uint64_t end = stall + flush + between(&rng, 0, 1) * between(&rng, 0, 90);
+
+			for (uint64_t s = 0; s < end; s++) {
+				uint64_t n = s < stall ? rate - held : owed == 0 ? rate :
+				    rate + owed / (stall + flush - s);
+
+				owed = owed + rate - n;
+				if (n == 0 && is_silent)
+					w.tick.tick_ns += NS_PER_S;
+				else if (surges_after(&w,
+				    (struct metric_bucket){ .sums.requests = n }))
+					fail_msg("case %d: %d of %d for %d s", i, (int)held,
+					    (int)rate, (int)stall);
+			}
+		}
+		fixture_fini(&w);
+	}
+}
+
+static void
+failed_calls_are_no_surge(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	target_init(&w, TARGET("request_rate", "", ""));
+	load(&w, 70, 1, 400, 0);
+	/* Neither their burst, nor the successes after a minute of failures. */
+	for (int s = 0; s < 90; s++)
+		assert_false(surges_after(&w, (struct metric_bucket){
+		    .sums = { .requests = s < 5 ? 1200 : 400,
+			.errors = s < 5 ? 1200 : s < 80 ? 300 : 0 } }));
+	fixture_fini(&w);
+}
+
+static void
+repeated_gauge_sample_is_no_surge(void **state)
+{
+	static const struct {
+		enum metric_source source;
+		double step; /* Between the high values. */
+		bool surges;
+	} cases[] = {
+		{ METRIC_SOURCE_SCRAPE, 0, false },
+		{ METRIC_SOURCE_REMOTE_WRITE, 0, false },
+		{ METRIC_SOURCE_OTLP, 0, false },
+		{ METRIC_SOURCE_SCRAPE, 1, true },
+		{ METRIC_SOURCE_PUSH, 0, true },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		bool surged = false;
+		struct fixture w;
+
+		target_init(&w, SETTINGS(""));
+		for (int s = 0; s < 90; s++) {
+			struct metric_gauge gauge = { STR("queue"),
+				s >= 70 && s < 75 ? 1200 + s * cases[i].step : 400 };
+
+			surged |= surges_after(&w, (struct metric_bucket){ .gauges = &gauge,
+			    .n_gauges = 1, .sources[MEASURE_GAUGE] = cases[i].source });
+		}
+		assert_int_equal(surged, cases[i].surges);
+		fixture_fini(&w);
+	}
+}
+
 static void
 poisson_noise_is_no_surge(void **state)
 {
@@ -339,6 +445,9 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(surge_scales_out_within_the_guards),
 		cmocka_unit_test(usual_bursts_and_delayed_calls_are_no_surge),
+		cmocka_unit_test(stalls_and_batches_are_no_surge),
+		cmocka_unit_test(failed_calls_are_no_surge),
+		cmocka_unit_test(repeated_gauge_sample_is_no_surge),
 		cmocka_unit_test(poisson_noise_is_no_surge),
 		cmocka_unit_test(surge_waits_for_the_tick_after_a_scale_in),
 		cmocka_unit_test(circuit_opens_once_every_calling_agent_has_tripped),
