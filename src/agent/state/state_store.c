@@ -6,6 +6,7 @@
 #include "agent/state/state_cache_internal.h"
 
 #include "agent/state/state_file.h"
+#include "base/log.h"
 
 enum {
 	LOG_BYTES_MIN = 64 << 10, /* A small file is not worth replacing. */
@@ -149,6 +150,9 @@ load_records(struct state_cache *cache, struct str file)
 	store->base_bytes = store->bytes - file.len;
 	while (intact && file.len != 0)
 		intact = load_record(cache, &file);
+	if (!intact)
+		log_warn("saved state is damaged or incomplete, using an older revision: "
+		    "path=%s revision=%llu", cache->path, (unsigned long long)cache->revision);
 	store->rewrite = !intact; /* Nothing can be appended to a damaged record. */
 	store->revision = cache->revision;
 	cache->needs_snapshot = store->lossy;
