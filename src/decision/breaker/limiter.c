@@ -8,7 +8,8 @@
  * 1. Errors, timeouts or a constant latency alone never start a limit.
  * 2. A limit that lowers the goodput, but not the latency, is raised again.
  * 3. A limit ends at most IDLE_S after the last rejection, or after outcomes were last due.
- * 4. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls. */
+ * 4. Without a queue, a limit ends soon, whatever the jitter, the bursts and the hung calls,
+ *    and even if the calls are so slow that most of them time out. */
 #include "decision/breaker/limiter.h"
 
 #include <math.h>
@@ -31,6 +32,14 @@ enum {
 	/* At N times the capacity, N timeouts of work are queued when the first call times
 	 * out. The dependency gets this many to answer again. */
 	DRAIN_TIMEOUTS = 5,
+	/* A call that succeeds met less than a timeout of queued work. Under a limit, that is
+	 * gone within this many timeouts. */
+	SLOW_TIMEOUTS = 2,
+	/* If 70% of the calls time out, this many follow a success once in 90,000 times. */
+	SLOW_FAILURES = 32,
+	/* A limit that admits more than one in this many of the usual calls costs too little to
+	 * risk an overload: many agents with one call each also keep a queue from draining. */
+	SLOW_COST = 6,
 	ROUND_MIN_MS = 200, /* Just below the clients' report interval. */
 	ROUND_CALLS = 8, /* Their mean has an error of 35%. With fewer, a round lasts a second. */
 	/* Time in which the limits of several agents converge to equal shares: four slow rounds,
@@ -139,10 +148,20 @@ limiter_add_ended(struct limiter *l, uint64_t n, bool ok, double duration_ms, in
 	add_ended(l, &l->batch, (double)n, ok, duration_ms);
 	if (!ok && is_timeout(l, duration_ms))
 		l->timeout_ms = duration_ms;
+	if (l->limit == 0)
+		return;
 	/* Calls from before the limit say nothing about it. */
-	if (l->limit != 0)
-		add_ended(l, duration_ms <= 1000 * seconds(l->since_ns, now_ns) ? &l->round :
-		    &l->backlog, (double)n, ok, duration_ms);
+	if (duration_ms > 1000 * seconds(l->since_ns, now_ns)) {
+		add_ended(l, &l->backlog, (double)n, ok, duration_ms);
+		return;
+	}
+	add_ended(l, &l->round, (double)n, ok, duration_ms);
+	if (ok && !is_delayed(l, duration_ms))
+		l->slow = (struct limiter_calls){ 0 };
+	else if (l->slow.since_ns != 0)
+		add_ended(l, &l->slow, (double)n, ok, duration_ms);
+	else if (ok)
+		l->slow.since_ns = now_ns;
 }
 
 /* Without a limit */
@@ -178,6 +197,7 @@ track_queue(struct limiter *l, int64_t now_ns)
 		learn(l, q->ok + b->ok, q->ok_ms + b->ok_ms, elapsed_s);
 	}
 	*q = (struct limiter_calls){ .since_ns = now_ns };
+	l->is_slow = false;
 }
 
 /* A dependency that has a queue works at its capacity. */
@@ -247,6 +267,9 @@ is_collapse(const struct limiter *l, int64_t now_ns)
 {
 	if (l->timing_out < 2.0 / 3)
 		return false;
+	/* Some slow calls succeed, but none behind a queue that outlasts the timeout. */
+	if (l->is_slow && l->silent.failed < SLOW_FAILURES)
+		return false;
 	if (queue_explains(l, l->timeout_ms, now_ns))
 		return !may_drain(l, now_ns) && !has_subsided(l, queued_goodput(l));
 	return l->silent.failed >= CHANCE_CALLS && has_doubled(l, normal_goodput(l));
@@ -264,6 +287,7 @@ begin_limit(struct limiter *l, int64_t now_ns)
 	l->surge_goodput = is_surge(l, now_ns) ? goodput : 0;
 	l->steady_ms = l->delayed_s = 0;
 	l->increases = l->mistakes = 0;
+	l->slow = (struct limiter_calls){ 0 };
 	l->normal_ms = l->base_ms;
 }
 
@@ -412,6 +436,20 @@ is_idle(const struct limiter *l, int64_t now_ns)
 	    seconds(l->ended_ns, now_ns) >= IDLE_S + MAX(l->timeout_ms, l->latency_ms) / 1000;
 }
 
+/* Returns true if calls at the usual demand still time out when a queue would have
+ * drained. If the timeouts then return in full, the next limit stays. */
+static bool
+is_only_slow(const struct limiter *l, int64_t now_ns)
+{
+	double normal = normal_goodput(l);
+
+	return !l->is_slow && l->slow.timeouts > l->slow.ok / 4 &&
+	    is_near_timeout(l, l->latency_ms) &&
+	    1000 * seconds(l->slow.since_ns, now_ns) >= SLOW_TIMEOUTS * l->timeout_ms &&
+	    normal * l->timeout_ms / 1000 >= SLOW_COST * limiter_get(l) &&
+	    l->demand < normal + 3 * sqrt(normal);
+}
+
 static void
 adjust_limit(struct limiter *l, int64_t now_ns)
 {
@@ -431,9 +469,13 @@ adjust_limit(struct limiter *l, int64_t now_ns)
 		l->limit = MAX(l->limit / 2, 1);
 		*r = (struct limiter_calls){ .since_ns = now_ns };
 	}
-	if (is_idle(l, now_ns) || was_false_alarm(l, now_ns) ||
-	    (l->fitting.ok >= FITTING_CALLS && seconds(l->fitting.since_ns, r->since_ns) >= 1))
+	if (is_only_slow(l, now_ns)) {
+		l->is_slow = true;
 		end_limit(l, now_ns);
+	} else if (is_idle(l, now_ns) || was_false_alarm(l, now_ns) ||
+	    (l->fitting.ok >= FITTING_CALLS && seconds(l->fitting.since_ns, r->since_ns) >= 1)) {
+		end_limit(l, now_ns);
+	}
 }
 
 void

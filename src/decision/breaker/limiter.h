@@ -34,6 +34,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	double failing, timing_out; /* Shares of the recent calls. */
 	int64_t served_ns; /* The last time at which few calls failed. */
 	struct limiter_calls queued; /* Successes since the last one without a delay. */
+	bool is_slow; /* A limit did not remove the current delay. */
 	/* With a limit. */
 	int64_t since_ns, rejected_ns; /* Its start, and the last rejection. */
 	bool is_allowed; /* The policy's answer at `asked_ns`. */
@@ -41,6 +42,7 @@ struct limiter { /* All zeros is a limiter without a limit or a history. */
 	int64_t ended_ns; /* Time of the last outcome, or at which none was due. */
 	double surge_goodput; /* The supposed capacity if a surge began it; 0 if timeouts did. */
 	struct limiter_calls backlog; /* Calls that began before it. */
+	struct limiter_calls slow; /* Its calls since the first of a run of delayed successes. */
 	double capacity; /* The best goodput under it, in calls per second. */
 	unsigned increases; /* Consecutive rounds without a queue. */
 	struct limiter_calls round; /* Calls since the last adjustment. */

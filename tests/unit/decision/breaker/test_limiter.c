@@ -162,11 +162,12 @@ struct queueless { /* A dependency on which no call delays another. */
 	unsigned burst;
 	double call_ms, spread; /* A call takes `call_ms`, plus or minus that share. */
 	double hangs; /* Share of the calls. */
+	int limited_ms; /* The result: for how long there was a limit. */
 };
 
 /* Returns the time of the last rejection in milliseconds, or 0. */
 static int
-run_queueless(struct limiter *limiter, const struct queueless *d, struct rng *rng, int64_t from_ns)
+run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int64_t from_ns)
 {
 	static struct { int end_ms; double ms; } calls[IN_FLIGHT_MAX];
 	int rejected_ms = 0;
@@ -185,6 +186,7 @@ run_queueless(struct limiter *limiter, const struct queueless *d, struct rng *rn
 		}
 		if (ms % 250 == 0)
 			limiter_commit(limiter, false, now_ns);
+		d->limited_ms += limiter_get(limiter) != 0 ? STEP_MS : 0;
 		for (unsigned i = 0; is_burst && i < d->burst; i++) {
 			if (limiter_get(limiter) != 0 && n >= limiter_get(limiter)) {
 				limiter_add_rejected(limiter, 1);
@@ -194,6 +196,7 @@ run_queueless(struct limiter *limiter, const struct queueless *d, struct rng *rn
 			limiter_add_started(limiter, 1);
 			calls[n].ms = rng_double(rng) < d->hangs ? TIMEOUT_MS :
 			    d->call_ms * (1 + d->spread * (2 * rng_double(rng) - 1));
+			calls[n].ms = MIN(calls[n].ms, TIMEOUT_MS);
 			calls[n].end_ms = ms + (int)calls[n].ms;
 			n++;
 		}
@@ -211,7 +214,7 @@ limit_without_a_queue_ends_soon(void **state)
 		bool was_overloaded = seed % 4 != 0, is_slower = seed % 4 == 3;
 		struct limiter limiter = { 0 };
 		int64_t now_ns = NS_PER_S;
-		struct queueless d;
+		struct queueless d = { 0 };
 		double base_ms;
 		struct rng rng;
 		int last_ms;
@@ -230,6 +233,31 @@ limit_without_a_queue_ends_soon(void **state)
 		if (last_ms > 1000 * (!was_overloaded ? 0 : is_slower ? 90 : 20))
 			fail_msg("seed %d: calls are rejected until %d ms", (int)seed, last_ms);
 	}
+}
+
+/* The demand stays the same, but calls become so slow that 30% to 70% of them time out. */
+static void
+limit_on_slow_calls_without_a_queue_ends_soon(void **state)
+{
+	int total_ms = 0;
+
+	UNUSED(state);
+	for (uint64_t seed = 0; seed < 100; seed++) {
+		struct queueless d = { .burst = 1, .call_ms = 50 };
+		struct limiter limiter = { 0 };
+		struct rng rng;
+
+		rng_seed(&rng, seed);
+		d.rate = 10 * pow(8, rng_double(&rng));
+		assert_int_equal(run_queueless(&limiter, &d, &rng, NS_PER_S), 0);
+		d.call_ms = TIMEOUT_MS * (0.85 + 0.35 * rng_double(&rng));
+		d.spread = 0.42 + 0.1 * rng_double(&rng);
+		run_queueless(&limiter, &d, &rng, NS_PER_S + RUN_MS * NS_PER_MS);
+		if (d.limited_ms > 30000)
+			fail_msg("seed %d: the limit lasts %d ms", (int)seed, d.limited_ms);
+		total_ms += d.limited_ms;
+	}
+	assert_in_range(total_ms / 100, 0, 6000);
 }
 
 enum { ONSET_MS = 10000, END_MS = 40000, CALLS_MAX = 20000, PROCESSES_MAX = 50 };
@@ -316,6 +344,7 @@ main(void)
 		cmocka_unit_test(only_timeouts_after_a_queue_start_a_limit),
 		cmocka_unit_test(limit_ends_although_rejections_continue),
 		cmocka_unit_test(limit_without_a_queue_ends_soon),
+		cmocka_unit_test(limit_on_slow_calls_without_a_queue_ends_soon),
 		cmocka_unit_test(processes_use_the_capacity),
 	};
 
