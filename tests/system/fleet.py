@@ -427,8 +427,9 @@ class Controller(Process):
     def regent(self, *args, stdin=None, timeout=None):
         """Runs `regent`. With `approves_holds`, repeats a held spec or bundle with --approve."""
         # The process may run longer than any --timeout that a test passes.
+        default_s = 60 if args[:2] in (("data", "put"), ("data", "delete")) else 10
         result = run_regent(*args, "--socket", self.socket, "--timeout",
-                            timeout or f"{10 * SLOW:.0f}s", stdin=stdin,
+                            timeout or f"{default_s * SLOW:.0f}s", stdin=stdin,
                             seconds=150 * SLOW)
         if self.approves_holds and "repeat the command with --approve" in result.err and \
                 "--approve" not in args and "--strict" not in args:

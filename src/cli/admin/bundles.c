@@ -44,8 +44,6 @@ static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option one_version_table[] = { CLIENT_OPTIONS,
 	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
 
-enum { PUSH_TIMEOUT_S = 60 }; /* the bundle's tests may use a third of it */
-
 /* Packs and verifies the bundle. The archive in `out` holds exactly the bytes
  * that were verified. */
 static MUST_CHECK enum err
@@ -84,7 +82,7 @@ run_bundle_push(const struct call *call)
 		return command_usage(call->command, "--no-activate starts no rollout; pass "
 		    "the rollout flags to `regent bundle activate` instead");
 	if (client.timeout_ns == 0)
-		client.timeout_ns = PUSH_TIMEOUT_S * NS_PER_S;
+		client.timeout_ns = CONFIRM_TIMEOUT_S * NS_PER_S;
 	if (pack_bundle(call, path, &archive, &diag) != OK) {
 		buf_fini(&archive);
 		return client_error_diag(EXIT_REFUSED, &diag);

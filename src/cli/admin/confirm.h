@@ -6,6 +6,10 @@
 #include "cli/client/client.h"
 #include "cli/rollout/flags.h"
 
+/* The default timeout of a change for which the controller runs the tests of bundles. Each run
+ * may use a third of it. */
+enum { CONFIRM_TIMEOUT_S = 60 };
+
 struct confirm_options {
 	bool yes, strict, dry_run;
 	uint64_t change; /* UINT64_MAX if unset */

@@ -113,11 +113,14 @@ call_change(const struct call *call, const char *cmd, struct value extra, struct
 {
 	const struct data_options *options = call->options;
 	struct confirm_options confirm = options->confirm;
+	struct client_options client = options->client;
 
 	if (options->approve != NULL && options->approve[0] == '\0')
 		return command_usage(call->command, "--approve needs a reason");
 	confirm.yes = true;
-	return confirm_and_call(&confirm, &options->client, call->arena,
+	if (client.timeout_ns == 0)
+		client.timeout_ns = CONFIRM_TIMEOUT_S * NS_PER_S;
+	return confirm_and_call(&confirm, &client, call->arena,
 	    confirm.dry_run ? "data dry-run" : cmd, request_args(call, extra), body);
 }
 
@@ -274,7 +277,8 @@ run_data_list(const struct call *call)
 #define ABOUT_HOLD \
 	"A dry run compares the decisions before and after the change. A change that would " \
 	"collapse a target, open a circuit or break an evaluation is held, even with --yes: " \
-	"it is stored without effect until data approve, and the command fails."
+	"it is stored without effect until data approve, and the command fails. " \
+	"The default timeout is 1m."
 
 #define DATA(ident, words, arguments_, n, summary_, about_, table) \
 	const struct command command_##ident = { \
