@@ -29,6 +29,7 @@ class Run:
         self.output, self.started = log, time.monotonic()
         self.stopping, self.affected, self.broken = threading.Event(), set(), set()
         self.last_member_id, self.counts = 3, {}
+        self.sole_member = None  # The survivor of a recovery, until the others start again.
         self.impaired = set()  # The IDs of the processes whose disk has a fault now.
         self.preload = not is_sanitized()
         self.options = options

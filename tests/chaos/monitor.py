@@ -60,8 +60,9 @@ class Monitor:
         daemons = [*run.controllers(), *run.agents()]
         links = [((daemon.id, member), proxy)
                  for daemon in daemons for member, proxy in daemon.proxies.items()]
+        members = [run.sole_member] if run.sole_member else run.controllers()
         return World(
-            quiet=run.quiet, members=frozenset(c.id for c in run.controllers()),
+            quiet=run.quiet, members=frozenset(c.id for c in members),
             live=frozenset(daemon.id for daemon in daemons if is_live(daemon)),
             impaired=frozenset(run.impaired), revoked=frozenset(run.revoked),
             cut=frozenset(link for link, proxy in links if not proxy.is_forwarding()),

@@ -169,6 +169,7 @@ def recover(run):
         for member in lost:
             member.kill()
         yield
+        run.sole_member = survivor
         if survivor.is_running():
             run.command("cluster", "recover")
         else:
@@ -179,6 +180,7 @@ def recover(run):
         shutil.rmtree(member.folder)
         member.init()
         run.start(member)
+    run.sole_member = None
 
 
 def change_bounds(run, member, name):
