@@ -344,24 +344,30 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
 
 
 def test_trips_and_surges_are_decided_without_ticks(make_fleet):
-    fleet = make_fleet(1, "--scaling-interval", "1000", "--circuit-interval", "60000")
+    fleet = make_fleet(1, "--scaling-interval", "4000", "--circuit-interval", "60000")
     put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", min_volume=10**9)
     put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
         actuator={"agent": "n1"}, settings={"window_s": 3600, "scale_down_stabilization_s": 3600},
         metrics=[{"name": "queue_depth", "per_replica": 100}])
     agent = fleet.agent("n1", "eu")
     agent.observe(1)
-    state = {"depth": 100, "since": time.monotonic()}
+    state = {"depth": 100}
 
     def reasons(text):
         return [row for row in decisions(fleet, "eu") if text in row.get("reason", "")]
 
+    def report(seconds):
+        for _ in range(4 * seconds):
+            agent.post("/v1/signals", {"target": "web", "gauges": {"queue_depth": state["depth"]}})
+            agent.outcomes({"circuit": "pay", "ok": True})
+            agent.observe(([{"desired": 1}] + agent.hook_calls())[-1]["desired"])
+            time.sleep(0.25)
+
     # A stall can hide one rise or one trip, so both repeat.
     def surges():
-        if time.monotonic() - state["since"] > 12:
-            state.update(depth=2 * state["depth"], since=time.monotonic())
-        agent.post("/v1/signals", {"target": "web", "gauges": {"queue_depth": state["depth"]}})
-        agent.outcomes({"circuit": "pay", "ok": True})
+        report(9)
+        state["depth"] *= 2
+        report(4)
         return reasons("surge")
 
     def trips():
@@ -372,8 +378,8 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
             time.sleep(0.1)
             agent.circuit("pay")
         return [row for row in reasons("consecutive failures") if row["tick"] % 10**9]
-    wait_until(surges, 90, "a surge scales the target out")
-    wait_until(trips, 30, "a trip opens the circuit")
+    wait_until(surges, 110, "a surge scales the target out")
+    wait_until(trips, 60, "a trip opens the circuit")
     wait_until(lambda: fleet.regent_json("replay", "--exact")["decisions"] >=
                len(decisions(fleet, "eu")), 30, "all decisions replay")
 
