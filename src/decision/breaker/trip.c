@@ -197,6 +197,8 @@ trip_record(struct trip *trip, const struct breaker_settings *settings, uint64_t
 	struct breaker *b = &trip->breaker;
 	int64_t probing_ns = MAX(now_ns - b->since_ns, 0);
 
+	if (ok + failed != 0)
+		trip->last_failed = ok == 0;
 	if (trip->by_rate)
 		return false;
 	if (ok != 0) {
@@ -226,8 +228,10 @@ trip_next_probe_ns(const struct trip *trip)
 {
 	const struct trip_schedule *s = &trip->schedule;
 
+	/* The agents with turns may have a fault of their own, and an agent that rarely calls
+	 * may never get one. It therefore probes once unless its own last call failed. */
 	if (s->since_ns != 0 && s->first_ns == 0)
-		return INT64_MAX;
+		return trip->last_failed ? INT64_MAX : trip->breaker.open_until_ns;
 	if (s->cycle_ns == 0)
 		return trip->breaker.open_until_ns;
 	/* The first turn after the opening. Clock skew can only shift the turns. */

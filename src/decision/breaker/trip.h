@@ -19,7 +19,7 @@ enum { TRIP_POLICY_PAUSE_MS = 100 }; /* Between evaluations of a policy that ref
 
 struct trip_schedule { /* One agent's turns to probe during a confirmed outage. */
 	int64_t since_ns; /* Start of the outage; 0 if there is none. */
-	int64_t first_ns; /* The first turn; 0 if only other agents probe. */
+	int64_t first_ns; /* The first turn; 0 if only other agents have turns. */
 	int64_t cycle_ns; /* Time between turns; 0 if no other agent probes. */
 };
 
@@ -27,6 +27,7 @@ struct trip { /* All zeros is a closed breaker without history. */
 	struct breaker breaker;
 	struct str key; /* Seeds the jitter. */
 	bool by_rate; /* The error rate opened it, and it has not closed since. */
+	bool last_failed; /* The last call failed. Unlike `run`, this outlasts trip_close(). */
 	uint64_t probes_ok, probes_failed; /* With `by_rate`: outcomes of this generation. */
 	int64_t succeeded_ns; /* Time of the last successful call. */
 	uint64_t run; /* Consecutive failures. */
@@ -75,5 +76,6 @@ void trip_close(struct trip *trip, int64_t now_ns);
 void trip_advance(struct trip *trip, const struct breaker_settings *settings,
     const struct trip_schedule *schedule, int64_t now_ns);
 
-/* Returns when an open breaker admits its next probe, or INT64_MAX if it has no turn. */
+/* Returns when an open breaker admits its next probe, or INT64_MAX if it has no turn and its
+ * last call failed. */
 int64_t trip_next_probe_ns(const struct trip *trip);

@@ -417,7 +417,7 @@ new_schedule_has_no_missed_turns(void **state)
 {
 	const struct breaker_settings settings = { .open_ms = 5000 };
 	struct trip_schedule schedule = { .since_ns = NS_PER_S, .cycle_ns = 35 * NS_PER_S };
-	struct trip trip = { 0 };
+	struct trip trip = { .last_failed = true };
 
 	UNUSED(state);
 	trip_advance(&trip, &settings, &schedule, 3 * NS_PER_S);
@@ -520,6 +520,49 @@ new_agent_without_a_turn_is_not_stuck(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+agent_without_a_turn_or_a_failure_probes_once(void **state)
+{
+	static const struct {
+		const char *mode;
+		uint32_t failed_before;
+		bool recovered;
+		unsigned allowed;
+	} cases[] = {
+		{ "auto", 0, true, 45 }, /* Every call after `open_ms`. */
+		{ "auto", 0, false, 1 },
+		{ "auto", 1, false, 0 },
+		{ "auto", 5, false, 0 },
+		{ "forced_open", 0, true, 0 },
+	};
+	struct fixture fixture;
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		unsigned allowed = 0;
+
+		begin(&fixture, "hold", "auto");
+		fixture.config.disconnect_grace_ms = 60000;
+		report(&fixture, 0, cases[i].failed_before, NOW_S);
+		/* The error rate opens the circuit first, which ends the agent's own trip. */
+		set_row(&fixture, 4, "\"state\":\"open\",\"since\":1900000000000000000");
+		local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
+		set_row(&fixture, 5, arena_printf(fixture.arena, "\"state\":\"open\","
+		    "\"mode\":\"%s\",\"since\":1900000000000000000,"
+		    "\"permits\":{\"over_ms\":8000,\"agents\":{\"x\":1,\"y\":1}}",
+		    cases[i].mode));
+		for (int64_t at_s = NOW_S; at_s < NOW_S + 50; at_s++) {
+			local_trip_refresh(fixture.breakers, at_s * NS_PER_S);
+			if (!check(&fixture, at_s).allow)
+				continue;
+			allowed++;
+			report(&fixture, cases[i].recovered, !cases[i].recovered, at_s);
+		}
+		assert_int_equal(allowed, cases[i].allowed);
+		fixture_stop(&fixture);
+	}
+}
+
 int
 main(void)
 {
@@ -545,6 +588,7 @@ main(void)
 		cmocka_unit_test(partial_failure_that_returns_does_not_trip),
 		cmocka_unit_test(probing_continues_after_an_overloaded_or_lost_probe),
 		cmocka_unit_test(new_agent_without_a_turn_is_not_stuck),
+		cmocka_unit_test(agent_without_a_turn_or_a_failure_probes_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
