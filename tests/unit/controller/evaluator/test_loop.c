@@ -264,7 +264,7 @@ quiet_circuit_is_skipped_until_it_changes(void **state)
 		    "{\"key\":\"eu/%c/circuit/pay\",\"spec\":{\"service\":\"pay\"}}", 'a' + i));
 	run_30_s();
 	run_30_s();
-	assert_in_range(n_budgeted, 0, ticks + 2); /* There is one target. */
+	assert_in_range(n_budgeted, 0, 10); /* Without skipping, the circuits alone add 60. */
 	assert_non_null(status_cache_find(m.seen, str_from_c(key)));
 	does(m.f, STATE_PUT_CIRCUIT, json(m.f,
 	    "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"shadow\"}}", key));
