@@ -147,7 +147,8 @@ fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits,
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return err_set(diag, ERR_IO,
 		    "cannot create the sandbox pipe: %s", strerror(errno));
-	*sandbox = (struct sandbox){ .fd = fds[0], .pid = fork() };
+	*sandbox = (struct sandbox){ .fd = fds[0], .pid = fork(),
+		.deadline_ns = clock_mono_ns() + (int64_t)limits->wall_ms * NS_PER_MS };
 	if (sandbox->pid == 0) {
 		IGNORE_RESULT(dup2(input_fd, STDIN_FILENO));
 		MUST(dup2(fds[1], STDOUT_FILENO) >= 0);
@@ -201,20 +202,42 @@ sandbox_is_running(const struct sandbox *sandbox)
 {
 	struct pollfd from = { .fd = sandbox->fd, .events = POLLIN };
 
-	return poll(&from, 1, 0) <= 0;
+	return poll(&from, 1, 0) <= 0 && clock_mono_ns() < sandbox->deadline_ns;
+}
+
+/* Waits for output or its end. Returns false at the deadline, which the child's own timer
+ * cannot enforce while the child is stopped. */
+static bool
+wait_readable(const struct sandbox *sandbox)
+{
+	struct pollfd from = { .fd = sandbox->fd, .events = POLLIN };
+	int n;
+
+	do {
+		int64_t left_ms = (sandbox->deadline_ns - clock_mono_ns()) / NS_PER_MS;
+
+		n = poll(&from, 1, (int)MAX(left_ms, 0));
+	} while (n < 0 && errno == EINTR);
+	return n != 0;
 }
 
 enum sandbox_result
 sandbox_wait(struct sandbox *sandbox, struct buf *output)
 {
+	bool in_time;
 	int status = 0;
-	ssize_t n;
 
-	do {
+	while ((in_time = wait_readable(sandbox))) {
+		ssize_t n;
+
 		buf_reserve(output, BUFSIZ);
 		n = read(sandbox->fd, output->data + output->len, BUFSIZ);
+		if (n == 0 || (n < 0 && errno != EINTR))
+			break;
 		output->len += n > 0 ? (size_t)n : 0;
-	} while (n > 0 || (n < 0 && errno == EINTR));
+	}
+	if (!in_time)
+		IGNORE_RESULT(kill(sandbox->pid, SIGKILL));
 	while (waitpid(sandbox->pid, &status, 0) < 0 && errno == EINTR)
 		;
 	close(sandbox->fd);
@@ -222,7 +245,7 @@ sandbox_wait(struct sandbox *sandbox, struct buf *output)
 		return SANDBOX_DEADLOCKED;
 	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGXCPU)
 		return SANDBOX_CPU_EXCEEDED;
-	if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM)
+	if (!in_time || (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM))
 		return SANDBOX_TIMED_OUT;
 	if (WIFEXITED(status) && WEXITSTATUS(status) == STATUS_EXEC_FAILED)
 		return SANDBOX_EXEC_FAILED;

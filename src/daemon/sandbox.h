@@ -26,6 +26,7 @@ struct sandbox_limits {
 struct sandbox {
 	pid_t pid;
 	int fd;
+	int64_t deadline_ns; /* monotonic */
 };
 
 /* Calls of sandbox_fork() while the child deadlocks. Each costs only a fork. If a lock that the
@@ -55,7 +56,7 @@ void sandbox_serve(const char *name, sandbox_fn *fn);
  * policies that have passed validation. */
 MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn,
     void *data, const struct sandbox_limits *limits, struct diag *diag);
-/* Returns false if the child has output or has exited. Does not block. */
+/* Returns false if the child has output, has exited or is overdue. Does not block. */
 bool sandbox_is_running(const struct sandbox *sandbox);
 /* Waits for the child to exit, appends its output, and releases the sandbox. */
 enum sandbox_result sandbox_wait(struct sandbox *sandbox, struct buf *output);

@@ -125,6 +125,27 @@ waiting_for_a_lock_is_a_deadlock(void **state)
 	assert_int_equal(run_forked(spin, NULL), SANDBOX_DEADLOCKED);
 }
 
+static void
+stop(void *data, struct buf *out)
+{
+	UNUSED(data);
+	UNUSED(out);
+	raise(SIGSTOP);
+}
+
+static void
+stopped_child_is_killed_at_the_deadline(void **state)
+{
+	const struct sandbox_limits brief = { .wall_ms = 300, .cpu_s = 60 };
+	struct buf output = { 0 };
+	struct sandbox sandbox;
+
+	UNUSED(state);
+	assert_int_equal(sandbox_fork(&sandbox, stop, NULL, &brief, NULL), OK);
+	assert_int_equal(sandbox_wait(&sandbox, &output), SANDBOX_TIMED_OUT);
+	buf_fini(&output);
+}
+
 int
 main(void)
 {
@@ -132,6 +153,7 @@ main(void)
 		cmocka_unit_test(executed_child_reaches_nothing),
 		cmocka_unit_test(forked_child_can_only_read),
 		cmocka_unit_test(waiting_for_a_lock_is_a_deadlock),
+		cmocka_unit_test(stopped_child_is_killed_at_the_deadline),
 	};
 
 	sandbox_serve(NAME, attack);

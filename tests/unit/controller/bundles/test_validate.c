@@ -384,44 +384,6 @@ validation_has_a_wall_clock_limit(void **state)
 	expect_error(w, "after 120 s");
 }
 
-/* Stops the main thread's first child process, to imitate a deadlock. */
-static void *
-stop_child(void *data)
-{
-	char path[64];
-	pid_t *pid = data;
-
-	snprintf(path, sizeof(path), "/proc/self/task/%d/children", getpid());
-	while (*pid == 0) {
-		FILE *file = fopen(path, "re");
-
-		assert_non_null(file);
-		if (fscanf(file, "%d", pid) != 1)
-			*pid = 0;
-		fclose(file);
-	}
-	IGNORE_RESULT(kill(*pid, SIGSTOP));
-	return NULL;
-}
-
-static void
-hung_sandbox_is_retried(void **state)
-{
-	struct env *w = *state;
-	pthread_t thread;
-	pid_t pid = 0;
-	enum err e;
-
-	file_put(w, "scaling.rego", SCALING);
-	file_put(w, "scaling_test.rego", LONG_TEST);
-	assert_int_equal(pthread_create(&thread, NULL, stop_child, &pid), 0);
-	e = validate(w);
-	assert_int_equal(pthread_join(thread, NULL), 0);
-	assert_int_equal(kill(pid, 0), -1);
-	assert_int_equal(e, ERR_REFUSED);
-	expect_error(w, "failed with an error");
-}
-
 /* Documents */
 
 #define BY_DOCUMENT "package scaling\n\ndesired_replicas := data.external.least\n"
@@ -502,7 +464,6 @@ main(void)
 		WITH_ENV(builtins_that_need_the_system_work_in_the_sandbox),
 		WITH_ENV(test_has_a_fuel_limit),
 		WITH_ENV(validation_has_a_wall_clock_limit),
-		WITH_ENV(hung_sandbox_is_retried),
 		WITH_ENV(tests_see_external_documents),
 		WITH_ENV(a_document_that_fails_the_tests_is_refused),
 		WITH_ENV(documents_may_lie_outside_of_the_roots),
