@@ -9,6 +9,10 @@
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
 
+/* Each metric may have this many series beyond the limit, so that the series of objects cannot
+ * displace those of the process, whose labels have a few dozen values. */
+enum { RESERVED_SERIES = 64 };
+
 enum metric_type {
 	METRIC_COUNTER,
 	METRIC_GAUGE,
@@ -155,7 +159,7 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 
 	if (series != NULL)
 		return series;
-	if (metrics->n >= LIMIT_METRIC_SERIES && id != METRIC_DROPPED) {
+	if (metrics->n >= LIMIT_METRIC_SERIES && metrics->series[id].n >= RESERVED_SERIES) {
 		limit_reached(LIMIT_ID_METRIC_SERIES);
 		metric_add(metrics, METRIC_DROPPED, NULL, NULL, 1);
 		return NULL;

@@ -82,6 +82,8 @@ series_have_a_limit(void **state)
 	}
 	assert_true(metric_value(metrics, METRIC_DESIRED, "t0", NULL) == 1);
 	assert_true(metric_value(metrics, METRIC_DESIRED, name, NULL) == 0);
+	metric_add(metrics, METRIC_TICKS, "scale", NULL, 1);
+	assert_true(metric_value(metrics, METRIC_TICKS, "scale", NULL) == 1);
 	metrics_free(metrics);
 }
 
