@@ -1,0 +1,1 @@
+"""Plugins that let regent-agent scale platforms and read their metrics."""
