@@ -1,6 +1,7 @@
 """Tests a deployment of two clusters whose contexts list their regions."""
 import json
 import os
+import signal
 import subprocess
 
 import pytest
@@ -180,6 +181,19 @@ def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end,
         regent.set_first_down(False)
         regent.ok(*command)
         assert [bool(read(c)) for c in (regent.a, regent.b)] == [fully, fully]
+
+
+def test_hung_cluster_does_not_hold_up_a_stop(regent):
+    regent.a.send(signal.SIGSTOP)
+    with subprocess.Popen([program("regent"), "target", "pause", "--all", "--timeout",
+                           f"{30 * SLOW:.0f}s"], env={**os.environ, **regent.env},
+                          stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as command:
+        try:
+            wait_until(lambda: regent.b.status().get("stops"), 29, "b has stopped")
+        finally:
+            regent.a.send(signal.SIGCONT)
+    assert command.returncode == OK and regent.a.status().get("stops")
+    regent.ok("target", "resume", "--all")
 
 
 def test_token_of_one_cluster_is_not_offered_to_another(regent):

@@ -4,7 +4,8 @@
  * An unavailable cluster never keeps a command from the others, except for a rollback. A
  * bundle or a manifest goes no further once a cluster rejects it, which limits the blast
  * radius of a bad change. Nothing is undone automatically; the output lists the clusters
- * that were changed, and the command can be repeated.
+ * that were changed, and the command can be repeated. Other changes, such as an emergency
+ * stop, go first to the clusters that respond promptly.
  *
  * A rollback requires the same active bundle in all clusters. Otherwise a
  * repeated rollback, or one after a partial push, would deactivate good
@@ -66,6 +67,7 @@ struct cluster {
 	struct str id;
 	enum state state;
 	bool is_down; /* it has already failed, and is not tried again */
+	bool is_prompt; /* it has just answered a probe */
 };
 
 struct fanout {
@@ -423,7 +425,7 @@ run_in(const struct fanout *fanout, struct cluster *cluster, const struct call *
 {
 	struct client *client = NULL;
 	bool changed = false;
-	enum exit_code code = fanout->kind == READ ? EXIT_OK :
+	enum exit_code code = fanout->kind == READ || cluster->is_prompt ? EXIT_OK :
 	    client_open(call->options, call->arena, &client);
 
 	client_close(client);
@@ -506,6 +508,37 @@ print_outcome(struct fanout *fanout)
 	return code;
 }
 
+/* Returns true if a cluster answers a read, which needs a quorum, in a tenth of the timeout. */
+static bool
+probe(const struct fanout *fanout, const struct cluster *cluster)
+{
+	enum { TIMEOUT_DIVISOR = 10 };
+	struct client_options *options = options_for(fanout, cluster);
+	struct buf ignored = { 0 };
+	struct client_rows rows;
+	enum exit_code code;
+
+	options->timeout_ns = client_timeout_ns(options) / TIMEOUT_DIVISOR;
+	client_capture_errors(&ignored);
+	code = client_list(options, fanout->call->arena, "region list",
+	    value_object_from(NULL, 0), 0, &rows);
+	client_capture_errors(NULL);
+	buf_fini(&ignored);
+	return code == EXIT_OK;
+}
+
+/* Runs the command in the pending clusters that respond promptly, so that they do not wait
+ * for one that hangs. The others are tried afterward, with the whole timeout. */
+static void
+run_in_prompt(struct fanout *fanout)
+{
+	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
+		c->is_prompt = c->state == PENDING && probe(fanout, c);
+		if (c->is_prompt)
+			record_failure(fanout, run_for(fanout, c));
+	}
+}
+
 /* Runs the command in each pending cluster, and prints the results. */
 static enum exit_code
 run_each(struct fanout *fanout)
@@ -516,8 +549,10 @@ run_each(struct fanout *fanout)
 	if (count(fanout, SKIPPED) == fanout->n)
 		return client_error(EXIT_USAGE, "no context lists the command's region; see "
 		    "regent context list");
+	if ((fanout->kind == SET || fanout->kind == UNSET) && count(fanout, PENDING) > 1)
+		run_in_prompt(fanout);
 	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
-		if (c->state != PENDING || c->is_down)
+		if (c->state != PENDING || c->is_down || c->is_prompt)
 			continue;
 		code = run_for(fanout, c);
 		record_failure(fanout, code);

@@ -321,8 +321,8 @@ client_flags(const struct client_options *options)
 		options->token_file, .region = options->region, .is_routed = options->is_routed };
 }
 
-static int64_t
-get_timeout_ns(const struct client_options *options)
+int64_t
+client_timeout_ns(const struct client_options *options)
 {
 	return options->timeout_ns > 0 ? options->timeout_ns : CLIENT_TIMEOUT_S * NS_PER_S;
 }
@@ -343,7 +343,7 @@ client_discover(struct client_options *options, struct arena *arena)
 		admin_conn_close(&local);
 		return EXIT_OK;
 	}
-	if (kubectl_discover(arena, clock_mono_ns() + get_timeout_ns(options), &server,
+	if (kubectl_discover(arena, clock_mono_ns() + client_timeout_ns(options), &server,
 	    &diag) != OK)
 		return client_error(EXIT_UNREACHABLE, "cannot find a controller at %s or in "
 		    "kubectl's current context: %s", endpoint.socket, diag.text);
@@ -370,7 +370,7 @@ client_open(const struct client_options *options, struct arena *arena,
 	client->arena = arena;
 	client->json = options->json;
 	client->stale = options->stale;
-	client->timeout_ns = get_timeout_ns(options);
+	client->timeout_ns = client_timeout_ns(options);
 	code = endpoint.socket != NULL ? open_local(client, endpoint.socket, options->startup_ns) :
 	    open_remote(client, &endpoint);
 	client->open = code == EXIT_OK;

@@ -84,6 +84,8 @@ struct client_response {
 
 /* Returns the endpoint that the flags specify, for the functions of context_file.h. */
 struct context client_flags(const struct client_options *options);
+/* Returns --timeout, or its default. */
+int64_t client_timeout_ns(const struct client_options *options);
 /* Prefixes subsequent error messages with a context name; NULL removes the
  * prefix. The string is borrowed. */
 void client_set_error_prefix(const char *context);
