@@ -15,7 +15,9 @@
 enum {
 	IDLE_NS = 300 * 1000, /* quiet time before on_idle is reported */
 	LAZY_COMMIT_NS = 10 * NS_PER_MS, /* commit interval in lazy mode */
-	SYNC_DELAY_NS = 10 * NS_PER_MS, /* quiet time before a sync */
+	/* Quiet time before a sync. It outlasts the gap between the entries of a busy
+	 * cluster, whose commits would otherwise wait behind a second sync. */
+	SYNC_DELAY_NS = 100 * NS_PER_MS,
 	GROUP_COMMIT_MAX = 64, /* entries per commit */
 };
 
