@@ -105,6 +105,17 @@ limit_reached(enum limit_id id)
 	limit_reached_in(id, STR(""));
 }
 
+bool
+limit_was_reached(enum limit_id id)
+{
+	bool reached;
+
+	MUST(pthread_mutex_lock(&mutex) == 0);
+	reached = is_recent(&streaks[id], clock_mono_ns() / NS_PER_S);
+	MUST(pthread_mutex_unlock(&mutex) == 0);
+	return reached;
+}
+
 size_t
 limit_events_list(struct arena *arena, struct limit_event **ret_events)
 {

@@ -61,6 +61,9 @@ void limit_reached(enum limit_id id);
 /* Notes that `scope`, a region or REGION/NAMESPACE, has just reached a limit. */
 void limit_reached_in(enum limit_id id, struct str scope);
 
+/* Returns true if the whole process has reached a limit recently, even if only briefly. */
+bool limit_was_reached(enum limit_id id);
+
 struct limit_event {
 	enum limit_id id;
 	struct str scope; /* Empty for the whole process. */

@@ -14,6 +14,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/limit_events.h"
+
 #define PREFIX "done-"
 
 enum {
@@ -31,8 +33,10 @@ remember(struct actuator *actuator, const char *path, struct str line)
 	char *owned;
 
 	mem_free(map_delete(lines, str_from_c(path)));
-	if (lines->n == LINES_MAX)
+	if (lines->n == LINES_MAX) {
+		limit_reached(LIMIT_ID_JOURNAL);
 		mem_free(map_delete(lines, map_next(lines, &(size_t){ 0 })->key));
+	}
 	buf_add(&entry, path, strlen(path) + 1);
 	buf_add_str(&entry, line);
 	owned = mem_memdup0(entry.data, entry.len);

@@ -23,6 +23,7 @@
 #include <stdlib.h>
 
 #include "agent/breaker/internal.h"
+#include "base/limit_events.h"
 #include "base/scoped_name.h"
 
 enum {
@@ -103,8 +104,12 @@ get_cohort(struct call_tracker *tracker, uint64_t generation, unsigned tick)
 {
 	struct cohort *cohort = find_cohort(tracker, generation, tick);
 
-	if (cohort != NULL || tracker->cohorts.n == COHORTS_MAX)
+	if (cohort != NULL)
 		return cohort;
+	if (tracker->cohorts.n == COHORTS_MAX) {
+		limit_reached(LIMIT_ID_CALL_GROUPS);
+		return NULL;
+	}
 	vec_push(&tracker->cohorts,
 	    ((struct cohort){ .tick = tick, .generation = generation }));
 	return &vec_last(&tracker->cohorts);

@@ -29,6 +29,8 @@ struct report_queue { /* The undelivered reports for one controller. */
 	bool in_flight;
 	/* Polls since the last response. Unlike a clock, they stop while the agent stalls. */
 	unsigned silent_s;
+	bool dropped; /* A report was dropped since the last poll. */
+	unsigned dropping_s; /* Consecutive polls with a drop while the controller responds. */
 	struct buf check_in; /* The unanswered request, unless it was sent on its own. */
 	bool carries_check_in; /* The report in flight has it as its body. */
 	sp_message_fn *on_checked_in;
@@ -60,8 +62,10 @@ queue_push(struct reporter *reporter, size_t i, struct str bytes)
 	struct report_queue *queue = &reporter->queues[i];
 	struct buf *slot;
 
-	while (queue->n == QUEUE_MAX || queue->size > QUEUE_BYTES_MAX)
+	while (queue->n == QUEUE_MAX || queue->size > QUEUE_BYTES_MAX) {
 		queue_pop(queue);
+		queue->dropped = true;
+	}
 	slot = &queue->bytes[(queue->head + queue->n) % QUEUE_MAX];
 	queue->size += bytes.len;
 	buf_add_str(slot, bytes);
@@ -183,6 +187,24 @@ agent_sync_report_samples(struct agent_sync *sync, struct value samples)
 		send_extra(sync, &(struct wire_report_values){ .samples = samples });
 }
 
+/* Returns true if a controller keeps accepting reports too slowly. An unreachable one is
+ * a different problem, and the drops at the start and the end of an outage are brief. */
+static bool
+poll_overflow(struct agent_sync *sync)
+{
+	bool overflows = false;
+
+	for (size_t i = 0; i < sync->runtime->n_controllers; i++) {
+		struct report_queue *queue = &sync->reporter->queues[i];
+
+		queue->dropping_s = queue->dropped && queue->silent_s < NODE_UNREACHED_S ?
+		    queue->dropping_s + 1 : 0;
+		queue->dropped = false;
+		overflows |= queue->dropping_s > NODE_UNREACHED_S;
+	}
+	return overflows;
+}
+
 /* Reports the limits that the agent exceeds. Older controllers reject that field too. */
 static void
 report_limits(struct agent_sync *sync, struct arena *arena)
@@ -196,6 +218,7 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		{ limit_infos[LIMIT_ID_OBSERVERS].name,
 		    actuator_observing_is_late(sync->actuator) },
 		{ limit_infos[LIMIT_ID_METRIC_KEYS].name, buckets_check_overflow(sync->buckets) },
+		{ limit_infos[LIMIT_ID_REPORT_QUEUE].name, poll_overflow(sync) },
 	};
 	VEC(struct value) names = { 0 };
 

@@ -3,6 +3,8 @@
 
 #include <math.h>
 
+#include "base/limit_events.h"
+
 #define CUT_MAX 0.999 /* Of a bucket's range. Rounding must not swap its ends. */
 
 size_t
@@ -12,14 +14,18 @@ rule_matches_find(const struct mapping_rules *rules,
 {
 	size_t i, n = 0;
 
-	for (i = 0; i < rules->n && n < RULE_MATCHES_MAX; i++) {
+	for (i = 0; i < rules->n; i++) {
 		struct mapping_rule *rule = &rules->items[i];
 
-		if (rule_accepts_type(rule, s) && mapping_rule_matches(rule,
-		    &s->sample, to))
-			ret[n++] = (struct rule_match){ rule, str_from(
-			    mem_memdup0(to->data, to->len), to->len), NAN,
-			    mapping_unit_factor(rule, &s->sample) };
+		if (!rule_accepts_type(rule, s) || !mapping_rule_matches(rule, &s->sample, to))
+			continue;
+		if (n == RULE_MATCHES_MAX) {
+			limit_reached(LIMIT_ID_RULE_MATCHES);
+			break;
+		}
+		ret[n++] = (struct rule_match){ rule, str_from(
+		    mem_memdup0(to->data, to->len), to->len), NAN,
+		    mapping_unit_factor(rule, &s->sample) };
 	}
 	return n;
 }

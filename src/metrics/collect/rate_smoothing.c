@@ -1,5 +1,6 @@
 /* Rate smoothing: spreads the counts of one scrape evenly over the seconds
  * until the next. */
+#include "base/limit_events.h"
 #include "base/scoped_name.h"
 #include "metrics/collect/internal.h"
 #include "metrics/collect/mapping_match.h"
@@ -113,8 +114,10 @@ gauges_add(struct stream *stream, const struct metric_update *update,
 			if (str_eq(stream->gauges[k].name,
 			    update->gauges[i].name))
 				break;
-		if (k == METRIC_GAUGES_MAX)
+		if (k == METRIC_GAUGES_MAX) {
+			limit_reached(LIMIT_ID_RULE_MATCHES);
 			continue;
+		}
 		if (k == stream->n_gauges)
 			stream->gauges[stream->n_gauges++] =
 			    (struct metric_gauge){ update->gauges[i].name, 0 };

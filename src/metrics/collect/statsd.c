@@ -191,8 +191,12 @@ get_gauge(struct statsd *statsd)
 	buf_add_str(&statsd->key, line->raw_tags);
 	gauge = map_get(&statsd->gauges, buf_str(&statsd->key));
 	if (gauge == NULL) {
-		if (statsd->gauges.n >= STATSD_GAUGES_MAX)
+		if (statsd->gauges.n >= STATSD_GAUGES_MAX) {
+			/* An eviction loses nothing unless an update needs the old value. */
+			if (line->values[0].delta)
+				limit_reached(LIMIT_ID_STATSD_GAUGES);
 			gauges_evict(statsd);
+		}
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
 		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key,

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/fair_share.h"
+#include "base/limit_events.h"
 #include "net/io/wakeup.h"
 
 #define LOOP_SLICE_NS (100 * NS_PER_US) /* shortest slice that Linux allows */
@@ -254,8 +255,10 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 
 	if (pool->stopping)
 		return ERR_CLOSED;
-	if (pool->n_jobs == pool->queue_max)
+	if (pool->n_jobs == pool->queue_max) {
+		limit_reached(LIMIT_ID_JOBS);
 		return ERR_BUSY;
+	}
 	job = mem_alloc(sizeof(*job));
 	*job = (struct job){ NULL, pool, run, done, data, NULL };
 	pool->n_jobs++;

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
+
 enum {
 	PATH_BYTES = 4200,
 	READ_BYTES = 64 << 10,
@@ -140,6 +142,7 @@ evict_oldest(struct spool *spool)
 		spool->lost += spool_count(buf_str(&text));
 	}
 	buf_fini(&text);
+	limit_reached(LIMIT_ID_LOG_SPOOL);
 	remove_oldest(spool);
 }
 

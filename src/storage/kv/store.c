@@ -19,6 +19,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "storage/kv/internal.h"
 
 /* The address space of a growable store. The restore of a backup holds the old state, the
@@ -512,9 +513,11 @@ store_view(struct store *store, struct store_txn **ret_view, struct diag *diag)
 	if (!full)
 		store->n_views++;
 	pthread_mutex_unlock(&store->mutex);
-	if (full)
+	if (full) {
+		limit_reached(LIMIT_ID_VIEWS);
 		return err_set(diag, ERR_BUSY,
 		    "store: more than %d concurrent views", STORE_VIEWS_MAX);
+	}
 	e = txn_begin(store, false, ret_view, diag);
 	if (e != OK)
 		view_release(store);

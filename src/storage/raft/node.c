@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limit_events.h"
 #include "storage/raft/codec.h"
 #include "storage/raft/truncate.h"
 #include "storage/raft/internal.h"
@@ -406,8 +407,10 @@ cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
 	if (!cluster_is_leader(cluster) || cluster->quiescing)
 		return ERR_NOTLEADER;
 	if (cluster->n_queued == CLUSTER_QUEUE_MAX ||
-	    cluster->queued_bytes + len > CLUSTER_QUEUE_BYTES_MAX)
+	    cluster->queued_bytes + len > CLUSTER_QUEUE_BYTES_MAX) {
+		limit_reached(LIMIT_ID_PROPOSALS);
 		return ERR_BUSY;
+	}
 	command = mem_alloc(sizeof(*command) + len);
 	command->next = NULL;
 	command->done = done;

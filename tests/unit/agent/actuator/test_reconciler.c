@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "agent/actuator/internal.h"
+#include "base/limit_events.h"
 
 static void
 the_hook_gets_the_decision(void **state)
@@ -823,6 +824,30 @@ waiting_namespaces_take_turns(void **state)
 	fixture_stop(&fixture);
 }
 
+static void
+full_journal_is_reported(void **state)
+{
+	struct managed_target target = { .journal_path = NULL };
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	target.actuator = fixture.actuator;
+	for (int i = 0; i < 2 * STATE_CACHE_ROWS_MAX - 1; i++) {
+		char *line = mem_strdup(arena_printf(fixture.arena, "%d", i));
+
+		IGNORE_RESULT(map_put(&fixture.actuator->journal_lines, str_from_c(line), line));
+	}
+	for (int i = 0; i < 2; i++) {
+		target.journal_path = arena_printf(fixture.arena, "%s/%d",
+		    fixture.config.data_dir, i);
+		journal_save(&target);
+		journal_detach(&target);
+		assert_int_equal(limit_was_reached(LIMIT_ID_JOURNAL), i);
+	}
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -864,6 +889,7 @@ main(void)
 		    override_with_applied_count_runs_once),
 		cmocka_unit_test(an_old_observation_is_not_reported_as_new),
 		cmocka_unit_test(waiting_namespaces_take_turns),
+		cmocka_unit_test(full_journal_is_reported),
 		cmocka_unit_test(only_unchanged_confirmed_sizes_are_reported_less_often),
 	};
 

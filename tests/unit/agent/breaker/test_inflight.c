@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "api/row/call_settings.h"
+#include "base/limit_events.h"
 
 #define KEY "eu/shop/circuit/payments"
 #define S(seconds) ((int64_t)(seconds)*NS_PER_S)
@@ -514,6 +515,20 @@ only_an_enforced_adaptive_circuit_has_a_limit(void **state)
 	}
 }
 
+static void
+too_many_cohorts_are_reported(void **state)
+{
+	struct fixture fixture;
+	uint64_t generation = 0;
+
+	UNUSED(state);
+	begin(&fixture, "");
+	for (; generation < 5000 && !limit_was_reached(LIMIT_ID_CALL_GROUPS); generation++)
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, generation, 1, 1);
+	assert_int_equal(generation, 2048 + 1);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -525,6 +540,7 @@ main(void)
 		    hung_calls_count_as_slow_once),
 		cmocka_unit_test(namespace_gets_only_its_share_of_trackers),
 		cmocka_unit_test(early_hang_is_detected),
+		cmocka_unit_test(too_many_cohorts_are_reported),
 		cmocka_unit_test(end_may_arrive_before_start),
 		cmocka_unit_test(unreported_calls_are_not_hung),
 		cmocka_unit_test(call_without_outcome_is_abandoned),

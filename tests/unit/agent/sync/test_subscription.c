@@ -2,6 +2,7 @@
  * failover, registration and report delivery. */
 #include "unit/agent/fixture.h"
 #include "agent/sync/internal.h"
+#include "api/node_status.h"
 
 #define CLOSED_ROW \
 	"{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":3," \
@@ -673,6 +674,59 @@ reachable_controller_gets_longer_timeout(void **state)
 	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
 }
 
+/* Queues more reports than fit, and polls. */
+static void
+overflow_once(struct fixture *fixture)
+{
+	for (int i = 0; i < 70; i++)
+		reporter_send_wake(fixture->sync, VALUE_UNDEF, VALUE_UNDEF);
+	agent_sync_report(fixture->sync, false);
+	fixture->n_reports = 0;
+}
+
+/* The agent sends the second only after the first was acknowledged. */
+static bool
+got_two_reports(struct fixture *fixture)
+{
+	return fixture->n_reports >= 2;
+}
+
+static bool
+is_drained(struct fixture *fixture)
+{
+	return got_two_reports(fixture) && !agent_sync_is_reporting(fixture->sync);
+}
+
+static bool
+got_overflow(struct fixture *fixture)
+{
+	for (size_t i = 0; i < fixture->n_reports; i++)
+		if (value_eq(wire_get(fixture->reports[i], "limits"),
+		    fixture_json(fixture, "[\"report_queue\"]")))
+			return true;
+	return false;
+}
+
+static void
+overflow_is_reported_unless_the_controller_is_unreachable(void **state)
+{
+	struct fixture fixture;
+
+	UNUSED(state);
+	begin(&fixture, 1);
+	net_timer_stop(fixture.poll_timer);
+	for (int i = 0; i < 3 * NODE_UNREACHED_S; i++)
+		overflow_once(&fixture); /* No response arrives while the loop does not run. */
+	fixture_run_until(&fixture, is_drained);
+	assert_false(got_overflow(&fixture));
+	for (int i = 0; i <= NODE_UNREACHED_S; i++) {
+		overflow_once(&fixture);
+		fixture_run_until(&fixture, got_two_reports);
+	}
+	fixture_run_until(&fixture, got_overflow);
+	fixture_stop(&fixture);
+}
+
 int
 main(void)
 {
@@ -706,6 +760,7 @@ main(void)
 		cmocka_unit_test(closed_buckets_go_to_every_controller_once),
 		cmocka_unit_test(status_and_check_in_travel_with_reports),
 		cmocka_unit_test(queued_reports_are_delivered_after_outage),
+		cmocka_unit_test(overflow_is_reported_unless_the_controller_is_unreachable),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
  * not block and reports keep their order. */
 #include "unit/storage/state/common.h"
 
+#include "base/limit_events.h"
 #include "controller/agents/server_internal.h"
 #include "unit/controller/fake_replica.h"
 
@@ -164,6 +165,9 @@ report_is_queued_without_lock_if_no_view_is_free(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(views); i++)
 		assert_int_equal(state_view_open(w->f->state, &views[i], NULL),
 		    OK);
+	assert_int_equal(state_view_open(w->f->state, &(struct state_view *){ NULL }, NULL),
+	    ERR_BUSY);
+	assert_true(limit_was_reached(LIMIT_ID_VIEWS));
 	send_report(w, "one");
 	assert_non_null(w->server.backlog);
 	assert_true(windows_trylock(w->server.windows));

@@ -3,6 +3,9 @@
 
 #include <math.h>
 
+#include "base/limit_events.h"
+#include "metrics/collect/mapping_match.h"
+
 struct fixture {
 	struct arena *arena;
 	struct mapping_rules rules;
@@ -250,6 +253,26 @@ invalid_rule_error_names_the_field(void **state)
 	arena_free(arena);
 }
 
+static void
+ignored_rules_are_reported(void **state)
+{
+	const struct exposition_sample sample = { .sample.name = STR("n"), .type = EXPOSE_GAUGE };
+	struct rule_match matches[RULE_MATCHES_MAX];
+	struct buf yaml = { 0 };
+
+	UNUSED(state);
+	for (size_t n = 1; n <= RULE_MATCHES_MAX + 1; n++) {
+		struct fixture *f;
+
+		buf_printf(&yaml, "- {match: 'n', target: t%zu, signal: replicas}\n", n);
+		f = fixture_new(buf_cstr(&yaml));
+		rule_matches_fini(matches, rule_matches_find(&f->rules, &sample, &f->to, matches));
+		assert_int_equal(limit_was_reached(LIMIT_ID_RULE_MATCHES), n > RULE_MATCHES_MAX);
+		fixture_free(f);
+	}
+	buf_fini(&yaml);
+}
+
 int
 main(void)
 {
@@ -261,6 +284,7 @@ main(void)
 		cmocka_unit_test(fractional_counts_carry_over),
 		cmocka_unit_test(invalid_numbers_are_rejected),
 		cmocka_unit_test(duration_goes_to_its_bucket),
+		cmocka_unit_test(ignored_rules_are_reported),
 		cmocka_unit_test(ranges_give_the_quantiles_of_prometheus),
 		cmocka_unit_test(invalid_rule_error_names_the_field),
 	};

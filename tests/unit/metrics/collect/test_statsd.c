@@ -1,6 +1,7 @@
 /* Tests of the statsd parser and collector. */
 #include "fixture.h"
 
+#include "base/limit_events.h"
 #include "metrics/collect/statsd.h"
 
 static const char rules_yaml[] =
@@ -251,7 +252,9 @@ lines_values_tags_and_gauges_are_limited(void **state)
 		buf_printf(&packet, "a.n:1|g|#i:%zu", i);
 		statsd_packet(f->statsd, buf_str(&packet));
 	}
+	assert_false(limit_was_reached(LIMIT_ID_STATSD_GAUGES));
 	send_packet(f, "a.n:+1|g|#i:first");
+	assert_true(limit_was_reached(LIMIT_ID_STATSD_GAUGES));
 	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 1);
 	buf_fini(&packet);
 	fixture_free(f);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "net/io/wakeup.h"
 #include "net/net.h"
 
@@ -118,6 +119,7 @@ jobs_run_on_threads_and_are_reported_on_the_loop(void **state)
 	}
 	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more),
 	    ERR_BUSY);
+	assert_true(limit_was_reached(LIMIT_ID_JOBS));
 	while (n_done < 8)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more), OK);

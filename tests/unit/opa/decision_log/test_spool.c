@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "opa/decision_log/spool.h"
 
 enum { SPOOL_BYTES = 64 << 10, ALL = 1 << 20 };
@@ -182,6 +183,7 @@ full_spool_evicts_the_oldest_events(void **state)
 		spool_ack(f->spool);
 	}
 	assert_int_equal(kept + spool_lost(f->spool), 200);
+	assert_true(limit_was_reached(LIMIT_ID_LOG_SPOOL));
 	assert_true(kept > 200 * SPOOL_BYTES / (200 * 1000) / 2);
 	assert_int_equal(memcmp(found.data + found.len - 905 + 0, "{199", 4),
 	    0);

@@ -11,6 +11,8 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
+
 enum {
 	OUTSTANDING_MAX = 8, /* commands per node */
 	COMMAND_MAX = 64,
@@ -374,12 +376,16 @@ on_load(void *data)
 	UNUSED(data);
 	snprintf(path, sizeof(path), "%s/pause", node_base);
 	if (access(path, F_OK) != 0) {
-		while (node.outstanding < OUTSTANDING_MAX) {
+		while (node.outstanding < OUTSTANDING_MAX + node_load.extra_outstanding) {
 			unsigned before = node.outstanding;
 
 			issue();
 			if (node.outstanding == before)
 				break;
+		}
+		if (node_load.extra_outstanding != 0 && limit_was_reached(LIMIT_ID_PROPOSALS)) {
+			write_line(node.notes_fd, "queue is full");
+			node_load.extra_outstanding = 0;
 		}
 		if (cluster_is_leader(node.cluster))
 			IGNORE_RESULT(cluster_read(node.cluster, on_read, NULL));

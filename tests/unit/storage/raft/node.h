@@ -16,6 +16,7 @@ extern unsigned node_count;
 extern struct node_load {
 	unsigned snapshot_entries, snapshot_trailing;
 	size_t padding; /* bytes per command, to lengthen the log */
+	unsigned extra_outstanding; /* commands beyond the usual few */
 } node_load;
 
 /* Formats "BASE/ID/NAME". A node writes `acks` (acknowledged commands), `notes`

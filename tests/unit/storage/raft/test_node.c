@@ -531,6 +531,17 @@ single_member_becomes_leader(void **state)
 	check_all();
 }
 
+static void
+full_queue_is_reported_and_drained(void **state)
+{
+	UNUSED(state);
+	node_load.extra_outstanding = CLUSTER_QUEUE_MAX;
+	start_node(0);
+	WAIT_FOR(has_log_line(1, "queue is full"));
+	wait_for_progress(20);
+	check_all();
+}
+
 /* Flips a byte early in the segment that the member was writing. */
 static void
 damage_open_segment(uint64_t id)
@@ -628,6 +639,7 @@ main(int argc, char **argv)
 		TEST(diverged_member_resynchronizes),
 		TEST(restored_disk_resynchronizes),
 		TEST_ONE(single_member_becomes_leader),
+		TEST_ONE(full_queue_is_reported_and_drained),
 		TEST_ONE(corrupt_log_refuses_to_start),
 		TEST(log_behind_applied_index_refuses_to_start),
 		TEST(wrong_directory_refuses_to_start),
