@@ -6,6 +6,7 @@
 
 enum {
 	INSERTION_MAX = 16, /* longest run for insertion sort */
+	LINEAR_MAX = 8, /* largest object that is searched linearly for a name */
 	RADIX_MIN = 64, /* shortest run for radix sort */
 	/* Sets of at least this size are deduplicated with a hash table before
 	 * sorting, if a sample shows duplicates. */
@@ -554,10 +555,21 @@ value_object_get(struct value object, struct value key)
 	return NULL;
 }
 
+/* Decoders ask small objects for many fields that they lack. The first byte rules out most
+ * of them, without measuring the name or comparing strings. */
 const struct value *
 value_object_get_c(struct value object, const char *key)
 {
-	return value_object_get(object, value_string_c(key));
+	if (object.tag != VALUE_OBJECT || object.len > LINEAR_MAX || key[0] == '\0')
+		return value_object_get(object, value_string_c(key));
+	for (uint32_t i = 0; i < object.len; i++) {
+		const struct value *name = &object.pairs[i].key;
+
+		if (name->tag == VALUE_STRING && name->len != 0 && name->text[0] == key[0] &&
+		    str_eq_c(value_str(*name), key))
+			return &object.pairs[i].val;
+	}
+	return NULL;
 }
 
 /* Returns the set's own element that equals `item`, or NULL. */
