@@ -71,7 +71,7 @@ block_try_set(struct chart_metric *metric, size_t i, uint16_t point)
 	return true;
 }
 
-/* Changes the number of words of a block, and leaves their content undefined. */
+/* Changes the number of words of a block. If it differs, the block loses its points. */
 static void
 block_resize(struct chart_metric *metric, struct frame *frame, unsigned bits)
 {
@@ -93,6 +93,17 @@ block_resize(struct chart_metric *metric, struct frame *frame, unsigned bits)
 	frame->bits = (uint8_t)bits;
 }
 
+/* Returns a bit for each point that the block has. */
+static uint64_t
+block_points(const struct chart_metric *metric, const struct frame *frame)
+{
+	uint64_t present = 0;
+
+	for (unsigned j = 0; j < frame->bits; j++)
+		present |= metric->words[frame->offset + j];
+	return present;
+}
+
 /* Sets a point, and gives its block the narrowest frame, centered on its points. */
 static void
 block_repack(struct chart_metric *metric, size_t i, uint16_t point)
@@ -100,10 +111,13 @@ block_repack(struct chart_metric *metric, size_t i, uint16_t point)
 	struct frame *frame = &metric->frames[i / BLOCK_POINTS];
 	size_t first = i - i % BLOCK_POINTS;
 	uint32_t min = UINT16_MAX, max = 0, top_code = CODE_NO_POINT;
+	uint64_t present = block_points(metric, frame) | UINT64_C(1) << (i - first);
 	uint16_t points[BLOCK_POINTS];
 	unsigned bits = 0;
 
-	for (size_t k = 0; k < BLOCK_POINTS; k++) {
+	for (uint64_t rest = present; rest != 0; rest &= rest - 1) {
+		size_t k = (size_t)__builtin_ctzll(rest);
+
 		points[k] = first + k == i ? point : block_get(metric, first + k);
 		if (points[k] == 0) {
 			top_code = CODE_ZERO;
@@ -118,8 +132,11 @@ block_repack(struct chart_metric *metric, size_t i, uint16_t point)
 		bits++;
 	block_resize(metric, frame, bits);
 	frame->base = (uint16_t)(min - MIN(min, ((1u << bits) - 1 - top_code) / 2));
-	for (size_t k = 0; k < BLOCK_POINTS; k++)
+	for (uint64_t rest = present; rest != 0; rest &= rest - 1) {
+		size_t k = (size_t)__builtin_ctzll(rest);
+
 		MUST(block_try_set(metric, first + k, points[k]));
+	}
 }
 
 /* At the end of a block, the points that needed a wider frame may have been overwritten. */
@@ -163,16 +180,21 @@ point_get(const struct chart_metric *metric, const struct ring *ring, int64_t at
 	return f;
 }
 
-static void
+/* Returns false if the ring already has this point. */
+static bool
 point_set(struct chart_metric *metric, const struct ring *ring, int64_t at_s, float f)
 {
 	int64_t i = point_index(metric, ring, at_s);
+	uint16_t point;
 	uint32_t bits;
 
 	memcpy(&bits, &f, sizeof(bits));
+	point = isfinite(f) ? (uint16_t)((bits + 0x7fff) >> 16) : NO_POINT;
+	if (i >= 0 && block_get(metric, (size_t)i) == point)
+		return false;
 	if (i >= 0)
-		block_set(metric, (size_t)i,
-		    isfinite(f) ? (uint16_t)((bits + 0x7fff) >> 16) : NO_POINT);
+		block_set(metric, (size_t)i, point);
+	return true;
 }
 
 /* Returns the maximum in [from_s, to_s), or NaN if there is no point. */
@@ -196,11 +218,14 @@ ring_advance(struct chart_metric *metric, const struct ring *ring, int64_t at_s)
 		block_set(metric, (size_t)(ring->offset + (i + 1) % ring->n), NO_POINT);
 }
 
+/* A new leader starts all metrics at once, so it must not clear their empty rings. */
 static void
 advance(struct chart_metric *metric, int64_t at_s)
 {
-	ring_advance(metric, &fine, at_s);
-	ring_advance(metric, &coarse, at_s);
+	if (metric->words != NULL && at_s > metric->last_s) {
+		ring_advance(metric, &fine, at_s);
+		ring_advance(metric, &coarse, at_s);
+	}
 	metric->last_s = MAX(metric->last_s, at_s);
 }
 
@@ -249,7 +274,8 @@ chart_series_put(struct chart_series *set, struct str name, int64_t from_s, int6
 		int64_t minute_s = s - s % CHART_COARSE_S;
 
 		advance(metric, s);
-		point_set(metric, &fine, s, f);
+		if (!point_set(metric, &fine, s, f))
+			continue;
 		/* Recompute the maximum if possible, because a correction may lower it. */
 		point_set(metric, &coarse, s, point_index(metric, &fine, minute_s) < 0 ?
 		    fmaxf(f, point_get(metric, &coarse, s)) :
@@ -333,6 +359,15 @@ chart_series_read(const struct chart_series *set, const struct chart_span *span,
 			value_array(points.items, points.n) };
 	}
 	return value_object_from(pairs, n);
+}
+
+double
+chart_series_get(const struct chart_series *set, const char *name, int64_t at_s)
+{
+	for (size_t i = 0; i < set->metrics.n; i++)
+		if (strcmp(name, set->metrics.items[i]->name) == 0)
+			return point_get(set->metrics.items[i], &fine, at_s - CHART_FINE_S);
+	return NAN;
 }
 
 struct value

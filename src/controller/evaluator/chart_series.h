@@ -48,6 +48,9 @@ void chart_series_merge(struct chart_series *set, const struct chart_series *old
 struct value chart_series_read(const struct chart_series *set,
     const struct chart_span *span, const char *only, struct arena *arena);
 
-/* Returns {metric: value} in `arena` for the last interval that ends by `at_s`. */
+/* Returns a metric's value in the last interval that ends by `at_s`, or NaN. */
+double chart_series_get(const struct chart_series *set, const char *name, int64_t at_s);
+
+/* Returns {metric: value} in `arena` for that interval. */
 struct value chart_series_at(const struct chart_series *set, int64_t at_s,
     struct arena *arena);

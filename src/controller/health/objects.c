@@ -235,13 +235,12 @@ add_open_circuit(const struct object_check *s)
 static bool
 check_limits(const struct object_check *s)
 {
-	struct value rate = value_get(chart_series_at(&s->object->metrics, s->object->tick_s,
-	    s->arena), value_string_c("rejected_rate"));
-	double percent = value_is_number(rate) ? 100 * value_to_double(rate) : 0;
+	double percent = 100 * chart_series_get(&s->object->metrics, "rejected_rate",
+	    s->object->tick_s);
 	struct value agents;
 	unsigned n = 0;
 
-	if (percent < ERRORS_PERCENT)
+	if (isnan(percent) || percent < ERRORS_PERCENT)
 		return false;
 	agents = local_breakers_get(s->scan->sources->registry, s->arena,
 	    str_from_c(s->object->key));

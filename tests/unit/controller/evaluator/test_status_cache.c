@@ -1,6 +1,8 @@
 /* Tests the status cache: steps, metric series, alerts and pagination. */
 #include "controller/evaluator/status_cache.h"
 
+#include <math.h>
+
 #include "unit/controller/json_helpers.h"
 
 #define WEB "eu/shop/deployment/web"
@@ -318,10 +320,13 @@ packed_points_are_read_back(void **state)
 		for (int k = MAX(i - KEPT, 0); i % 37 == 0 && k <= i; k++) {
 			struct value got = value_get(chart_series_at(&set,
 			    BEGIN_S + k * CHART_FINE_S, arena), value_string_c("a"));
+			double number = chart_series_get(&set, "a", BEGIN_S + k * CHART_FINE_S);
 
 			assert_int_equal(value_defined(got), value_defined(points[k]));
 			assert_true(!value_defined(got) ||
 			    value_to_double(got) == value_to_double(points[k]));
+			assert_true(value_defined(got) ? number == value_to_double(got) :
+			    isnan(number));
 		}
 	}
 	chart_series_clear(&set);
