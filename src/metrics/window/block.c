@@ -195,12 +195,8 @@ put_extension(struct buf *buf, struct series *series, const struct block_span *s
 static bool
 has_any(const struct series *series, const struct block_span *span, bool dirty_only)
 {
-	struct sums sums = series_sums(&series->intervals, step_from(span),
-	    step_to(span));
-
-	if (dirty_only && (series->dirty >> (step_from(span) % 64) & 1) == 0)
-		return false;
-	return sums.v[SUM_BUCKETS] != 0;
+	return (!dirty_only || (series->dirty & dirty_bit(span->start_s)) != 0) &&
+	    series_sums(&series->intervals, step_from(span), step_to(span)).v[SUM_BUCKETS] != 0;
 }
 
 static void
@@ -281,13 +277,17 @@ size_t
 window_store_write_block(struct window_store *store,
     const struct block_span *span, bool dirty_only, struct buf *buf)
 {
-	uint64_t bit = UINT64_C(1) << (step_from(span) % 64);
+	uint64_t bit = dirty_bit(span->start_s);
 	struct buf body = { 0 };
 	size_t i, n = 0, all = 0;
 	struct map_entry *e;
 
 	assert(span->start_s > 0 && span->start_s % span->width_s == 0);
 	assert(span->known_s <= span->width_s);
+	if (dirty_only && (store->dirty & bit) == 0)
+		return 0;
+	if (dirty_only)
+		store->dirty &= ~bit;
 	number_agents(store);
 	for (i = 0; (e = map_next(&store->keys, &i)) != NULL;) {
 		struct series *series = e->data;

@@ -247,7 +247,7 @@ struct series {
 	struct interval_latency *latency; /* One entry per interval. */
 	struct flow_slot *flows; /* RING_SECONDS entries, or NULL. */
 	struct sample_log *samples; /* Indexed like window_freshness, or NULL. */
-	uint64_t dirty; /* Bit step % 64: changed since last written. */
+	uint64_t dirty; /* The intervals that changed since they were last written. */
 	struct rolling rolling[WINDOW_PER_KEY_MAX];
 	size_t n_rolling;
 	struct prefix unattributed; /* Buckets per second that have no partition. */
@@ -269,6 +269,13 @@ struct series {
 	const struct endpoint *new_duplicate; /* A duplicate not yet reported. */
 	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
 };
+
+/* Returns the bit of `dirty` for the interval of the second `at_s`. */
+static inline uint64_t
+dirty_bit(int64_t at_s)
+{
+	return UINT64_C(1) << (at_s / WINDOW_INTERVAL_S % 64);
+}
 
 /* Creates an empty series with a copy of `key`. */
 struct series *series_new(struct str key);
@@ -533,6 +540,7 @@ struct window_store {
 	void *on_event_arg;
 	bool only_watched; /* Restore only watched keys. */
 	struct window_recording *recording; /* NULL unless recording or replaying. */
+	uint64_t dirty; /* As in a series, for any of them. */
 };
 
 /* Finds or creates the agent REGION/ID. Returns NULL at the limit. */

@@ -366,7 +366,7 @@ add_counts(struct series *series, struct part *part,
 			dominant_add(series, part, bucket, step);
 		hist_cells_add(&series_interval(series, step)->all, bucket->latency,
 		    bucket->n_latency);
-		series->dirty |= UINT64_C(1) << (step % 64);
+		series->dirty |= dirty_bit(at);
 	}
 	for (i = 0; i < series->n_rolling; i++)
 		if (rolling_has(series, &series->rolling[i], step))
@@ -435,7 +435,7 @@ series_add_rejected(struct series *series, uint64_t n, int64_t at)
 	series_advance(series, step);
 	prefix_add(&series->seconds, at, sums.v);
 	prefix_add(&series->intervals, step, sums.v);
-	series->dirty |= UINT64_C(1) << (step % 64);
+	series->dirty |= dirty_bit(at);
 }
 
 /* -- Retention -- */

@@ -472,6 +472,7 @@ add_bucket(struct window_store *store, struct agent *agent,
 		store->counts.ahead++;
 		at = now_s;
 	}
+	store->dirty |= dirty_bit(at);
 	remove_foreign_calls(series, report->agent, &service_bucket);
 	if (service_bucket.is_passive) {
 		if (series != NULL && !series->is_circuit)
