@@ -129,7 +129,7 @@ map_has(const struct map *map, struct str key)
 static void
 map_rebuild(struct map *map)
 {
-	size_t i, live = 0, n_slots = 16;
+	size_t i, live = 0, n_slots = 4; /* Most maps of an object have one or two entries. */
 
 	while (n_slots * 3 / 4 < map->n * 2 + 1)
 		n_slots *= 2;

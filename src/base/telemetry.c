@@ -51,11 +51,8 @@ static const struct {
 const double metric_bounds[METRIC_BOUNDS] = { 0.0001, 0.00025, 0.0005, 0.001,
 	0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10 };
 
-/* A label set and its value. `key` is the rendered label text that /metrics
- * prints, and `first` is the value of the first label. */
+/* A value, followed by its key in the map: the rendered label text that /metrics prints. */
 struct series {
-	char *key;
-	char *first;
 	int64_t since_ns;
 	double value;
 	uint64_t counts[]; /* METRIC_BOUNDS + 1 buckets, for histograms only */
@@ -73,14 +70,6 @@ metrics_new(void)
 	return mem_zalloc(sizeof(struct metrics));
 }
 
-static void
-series_free(struct series *series)
-{
-	mem_free(series->key);
-	mem_free(series->first);
-	mem_free(series);
-}
-
 void
 metrics_free(struct metrics *metrics)
 {
@@ -91,7 +80,7 @@ metrics_free(struct metrics *metrics)
 		return;
 	for (id = 0; id < METRIC__COUNT; id++) {
 		for (i = 0; (e = map_next(&metrics->series[id], &i)) != NULL;)
-			series_free(e->data);
+			mem_free(e->data);
 		map_fini(&metrics->series[id]);
 	}
 	buf_fini(&metrics->key);
@@ -155,7 +144,7 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 {
 	struct str key = series_key(metrics, id, label1, label2, state);
 	struct series *series = map_get(&metrics->series[id], key);
-	bool is_histogram = metric_table[id].type == METRIC_HISTOGRAM;
+	size_t n_counts = metric_table[id].type == METRIC_HISTOGRAM ? METRIC_BOUNDS + 1 : 0;
 
 	if (series != NULL)
 		return series;
@@ -164,13 +153,10 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 		metric_add(metrics, METRIC_DROPPED, NULL, NULL, 1);
 		return NULL;
 	}
-	series = mem_zalloc(sizeof(*series) +
-	    (is_histogram ? METRIC_BOUNDS + 1 : 0) * sizeof(series->counts[0]));
-	series->key = mem_memdup0(key.p, key.len);
-	series->first = mem_strdup(label1 == NULL ? "" : label1);
+	series = mem_zalloc(sizeof(*series) + n_counts * sizeof(series->counts[0]) + key.len + 1);
 	series->since_ns = clock_wall_ns();
-	IGNORE_RESULT(map_put(&metrics->series[id], str_from(series->key, key.len),
-	    series));
+	key.p = memcpy(series->counts + n_counts, buf_cstr(&metrics->key), key.len);
+	IGNORE_RESULT(map_put(&metrics->series[id], key, series));
 	metrics->n++;
 	return series;
 }
@@ -225,7 +211,7 @@ series_remove(struct metrics *metrics, enum metric_id id, struct str key)
 
 	if (series == NULL)
 		return;
-	series_free(series);
+	mem_free(series);
 	metrics->n--;
 }
 
@@ -244,7 +230,7 @@ metric_clear(struct metrics *metrics, enum metric_id id)
 	struct map_entry *e;
 
 	for (size_t i = 0; (e = map_next(map, &i)) != NULL;) {
-		series_free(e->data);
+		mem_free(e->data);
 		metrics->n--;
 	}
 	map_fini(map);
@@ -274,19 +260,14 @@ void
 metric_remove_by_label(struct metrics *metrics, enum metric_id id,
     const char *label1)
 {
-	struct map *map = &metrics->series[id];
+	const char *labels = metric_table[id].labels;
 	struct map_entry *e;
-	size_t i = 0;
 
-	while ((e = map_next(map, &i)) != NULL) {
-		struct series *series = e->data;
-
-		if (strcmp(series->first, label1) != 0)
-			continue;
-		IGNORE_RESULT(map_delete(map, e->key));
-		series_free(series);
-		metrics->n--;
-	}
+	buf_clear(&metrics->key);
+	add_label(&metrics->key, next_label(&labels), label1);
+	for (size_t i = 0; (e = map_next(&metrics->series[id], &i)) != NULL;)
+		if (str_starts_with(e->key, buf_str(&metrics->key)))
+			series_remove(metrics, id, e->key);
 }
 
 double
@@ -371,9 +352,9 @@ render_sample(const char *name, const char *suffix, struct str labels,
 
 /* Renders a histogram with cumulative bucket counts. */
 static void
-render_histogram(const char *name, const struct series *series, struct buf *out)
+render_histogram(const char *name, struct str labels, const struct series *series,
+    struct buf *out)
 {
-	struct str labels = str_from_c(series->key);
 	struct buf all = { 0 };
 	uint64_t n = 0;
 
@@ -423,7 +404,7 @@ metrics_render_filtered(const struct metrics *metrics,
 			if (keep != NULL && !keep(ctx, e->key))
 				continue;
 			if (type == METRIC_HISTOGRAM)
-				render_histogram(name, series, out);
+				render_histogram(name, e->key, series, out);
 			else
 				render_sample(name, metric_types[type].suffix,
 				    e->key, series->value, out);

@@ -18,9 +18,7 @@ enum metric_id {
 
 enum {
 	METRIC_LABELS_MAX = 2, /* labels per metric */
-	/* Cardinality limit over all metrics, sized for about 20,000 targets
-	 * and circuits. Updates of further series are dropped and counted. */
-	METRIC_BOUNDS = 15,
+	METRIC_BOUNDS = 15, /* entries of metric_bounds */
 };
 
 /* Inclusive upper bounds of the histogram buckets, in seconds. An additional

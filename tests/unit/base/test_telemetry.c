@@ -59,6 +59,7 @@ remove_by_label_drops_all_its_series(void **state)
 	metric_add(metrics, METRIC_CHECKS, "pay", "deny", 1);
 	metric_add(metrics, METRIC_CHECKS, "cart", "allow", 7);
 	metric_remove_by_label(metrics, METRIC_CHECKS, "pay");
+	metric_remove_by_label(metrics, METRIC_CHECKS, "car");
 	assert_true(metric_value(metrics, METRIC_CHECKS, "pay", "deny") == 0);
 	metrics_render(metrics, &out);
 	assert_null(strstr(buf_cstr(&out), "pay"));
