@@ -374,7 +374,7 @@ decide_within_budget(struct walk *walk, struct region *region, struct value row,
 		return false;
 	begin_ns = clock_thread_ns(); /* CPU time, so that a busy host does not count */
 	outcome = decide_one(walk, &region->rollout, row, key, arena);
-	avec_push(job->arena, &job->outcomes, outcome);
+	vec_push(&job->outcomes, outcome);
 	spent_ns = clock_thread_ns() - begin_ns;
 	region->spent_ns[job->kind] += spent_ns;
 	region->recorded |= value_defined(vec_last(&job->outcomes).recorded_inputs);
@@ -750,7 +750,7 @@ decide_surge(struct walk *walk, struct str key, struct arena *arena)
 			decide_event(walk, evaluator->services.items[i].key, arena);
 }
 
-static enum err
+static void
 decide_events(struct walk *walk)
 {
 	struct tick_job *job = walk->job;
@@ -764,7 +764,6 @@ decide_events(struct walk *walk)
 		arena_reset(arena);
 	}
 	arena_free(arena);
-	return OK;
 }
 
 static void
@@ -785,8 +784,6 @@ decide_objects(struct walk *walk, struct diag *diag)
 	struct str after = job->resume_after;
 
 	job->resume_after = STR("");
-	if (job->is_event)
-		return decide_events(walk);
 	if (job->woken.n != 0)
 		return decide_woken(walk, diag);
 	if (job->kind == TICK_CIRCUITS)
@@ -801,7 +798,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	bool targets = job->kind == TICK_TARGETS, is_tick = tick_job_is_tick(job);
 	struct walk walk = { .job = job, .view = view };
 	struct pipeline_tick *tick = &walk.tick;
-	enum err e;
+	enum err e = OK;
 
 	if (job->tick_ns == 0)
 		return table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
@@ -817,7 +814,10 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	window_store_tick(windows_store(job->evaluator->windows),
 	    clock_wall_ns() / NS_PER_S);
 	windows_unlock(job->evaluator->windows);
-	e = decide_objects(&walk, diag);
+	if (job->is_event)
+		decide_events(&walk);
+	else
+		e = decide_objects(&walk, diag);
 	if (e == OK)
 		e = walk.e;
 	if (e == OK)

@@ -47,7 +47,7 @@ struct tick_job {
 	/* The namespaces that this pass and the previous one leave to a later pass, as from
 	 * prometheus_waiting(). They are empty in the last and in the first pass. */
 	struct value waiting, waited;
-	VEC(struct tick_outcome) outcomes;
+	VEC(struct tick_outcome) outcomes; /* on the heap; the arena would keep each smaller copy */
 	size_t first_outcome; /* of this pass or slice */
 	int64_t slice_ns; /* how long a scaling tick may keep the worker; 0 = no limit */
 	struct str resume_after; /* the last key of a slice that is not the pass's last, or "" */

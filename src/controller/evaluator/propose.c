@@ -120,6 +120,7 @@ job_free(void *data)
 	struct tick_job *job = data;
 
 	map_fini(&job->stale);
+	vec_fini(&job->outcomes);
 	arena_free(job->arena);
 	mem_free(job);
 }
