@@ -32,7 +32,8 @@ baseline_add(struct baseline *b, double value)
 }
 
 /* The peak of a minute is about 2.3 standard deviations above the mean, so this asks for 4.6.
- * Two seconds of independent noise do that less than once in a thousand years. */
+ * That is very rare for independent normal noise. Real load has bursts, and one that exceeds
+ * those of the last minute by this much passes the test. */
 static bool
 is_surge(const struct baseline *b, double level)
 {
