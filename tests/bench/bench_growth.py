@@ -29,7 +29,7 @@ from fleet import Fleet, wait_until
 SHARED_OBJECTS, KEYS = 100, 10  # of each kind: in the part `agents`, and per agent
 REPORTERS = 10  # agents that divide the objects of the other parts
 PROMISED_AGENTS = 10000
-TICK_S, TICK_LAG_S, CHECKPOINT_S = 10, 2, 600
+TICK_S, TICK_LAG_S, CHECKPOINT_S, SUBSCRIBE_S = 10, 2, 600, 10
 RATE = 90  # calls per second, which need two replicas
 SCALED = {"min": 1, "max": 100, "replicas": 2,
           "metrics": [{"name": "request_rate", "per_replica": 50}]}
@@ -229,7 +229,7 @@ class Benchmark:
         """Circuits without traffic: the leader's cores."""
         cluster = self.start_cluster()
         cluster.create(circuits=self.options.circuits)
-        time.sleep(self.options.warmup / 4)
+        time.sleep(SUBSCRIBE_S + 2)  # Each member reads the new circuits once more.
         usage = cluster.usage(self.options.seconds / 2)
         self.report("quiet.leader.cpu", usage["leader"][0])
         self.add_row(f"{self.options.circuits:,} circuits without traffic", usage, "")
@@ -294,7 +294,7 @@ class Benchmark:
                    "the targets have forecasts")
 
         def count_ticks_above(before):
-            time.sleep(0.3)  # Reading the metrics of many objects is expensive.
+            time.sleep(max(0.3, count / 20000))  # Reading the metrics of many objects is expensive.
             now = sum(map(scaling_ticks, cluster.controllers.values()))
             return now if now > before else 0
         end, ticks = clock.now() + CHECKPOINT_S + 2 * TICK_S, count_ticks_above(0)
@@ -345,7 +345,7 @@ def count_missed_ticks(cluster, clock):
     leader = cluster.leader()
     counts = {member: scaling_ticks(member) for member in cluster.controllers.values()}
     first, served = int(period()) + 1, set()
-    kill_at, end = first + 1.8, first + 4
+    kill_at, end = first + 1.75, first + 4
     while period() < end:
         if period() >= kill_at and leader.is_running():
             leader.kill()
@@ -353,7 +353,7 @@ def count_missed_ticks(cluster, clock):
             counts[member] = max(before, scaling_ticks(member))
             if counts[member] > before:
                 served.add(int(period()))
-        time.sleep(0.5)
+        time.sleep(1)
     return len(set(range(first, end)) - served)
 
 
@@ -367,9 +367,12 @@ def count_forecasts(cluster, sample):
 
 
 def write_guide(rows):
+    """Adds the rows to the guide's table. Each replaces the row of the same load."""
+    def update(table):
+        by_load = {row.split("|")[1]: row for row in [*table[1].splitlines(True), *rows]}
+        return TABLE_HEAD + "".join(by_load.values())
     with open(GUIDE, encoding="utf-8") as file:
-        text, n = re.subn(re.escape(TABLE_HEAD) + r"(\|.*\n)*", TABLE_HEAD + "".join(rows),
-                          file.read())
+        text, n = re.subn(re.escape(TABLE_HEAD) + r"((?:\|.*\n)*)", update, file.read())
     assert n == 1, f"{GUIDE} must have one table that starts with {TABLE_HEAD}"
     with open(GUIDE, "w", encoding="utf-8") as file:
         file.write(text)
@@ -396,7 +399,7 @@ def main():
                             help=f"{text} (default: {default})")
     parser.add_argument("--other-build", help=f"also run {', '.join(COMPARED)} from this build")
     parser.add_argument("--write-guide", action="store_true",
-                        help="replace the table in the sizing guide with the parts that ran")
+                        help="update the sizing guide's rows for the loads that ran")
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
     builds = {"": fleet.BUILD, "other.": options.other_build}
