@@ -21,7 +21,6 @@
 #include "regent/version.h"
 
 enum {
-	POLL_MS = 1000,
 	STOP_TIMEOUT_MS = 2000, /* Longest wait for the controllers at shutdown. */
 	LINGER_MS = 100, /* Time for the last report to leave the socket. */
 	CLOSE_ITERATIONS = 4, /* Loop iterations that free closed handles. */
@@ -131,6 +130,9 @@ on_poll(void *data)
 	struct agent *agent = data;
 	struct arena *arena = arena_new();
 
+	uv_update_time(&agent->loop); /* The timer counts from the loop's time. */
+	net_timer_start(agent->poll_timer,
+	    buckets_flush_delay_ms(clock_wall_ns(), agent->runtime->epoch), 0);
 	agent_sync_poll(agent->sync);
 	agent_state_poll(agent->state);
 	breakers_poll(agent->breakers);
@@ -256,7 +258,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	local_trip_watch(agent->breakers, publish_circuits, agent);
 	agent->refresh_timer = net_timer_new(&agent->loop, refresh_targets, agent);
 	agent->poll_timer = net_timer_new(&agent->loop, on_poll, agent);
-	net_timer_start(agent->poll_timer, 0, POLL_MS);
+	net_timer_start(agent->poll_timer, 0, 0);
 	return OK;
 }
 

@@ -16,7 +16,7 @@ enum {
 	REPORT_BYTES_MAX = 512 << 10, /* Bytes of buckets per report. */
 	OBSERVED_BYTES_MAX = 256 << 10, /* Bytes of observations per report. */
 	WARNING_INTERVAL_S = 60,
-	REPORT_IDLE_S = 3, /* An idle agent sends a heartbeat at this interval. */
+	REPORT_IDLE_MS = 2500, /* An idle agent sends a heartbeat at every third poll. */
 	STATUS_INTERVAL_S = 5,
 };
 
@@ -346,8 +346,7 @@ agent_sync_report(struct agent_sync *sync, bool last)
 		local_breakers = status = VALUE_UNDEF;
 		last = last && more;
 	}
-	if (clock_mono_ns() - sync->reporter->sent_ns >=
-	    REPORT_IDLE_S * NS_PER_S)
+	if (clock_mono_ns() - sync->reporter->sent_ns >= REPORT_IDLE_MS * NS_PER_MS)
 		enqueue_report(sync, arena, none, none, none, VALUE_UNDEF, VALUE_UNDEF, false);
 	for (i = 0; i < sync->runtime->n_controllers; i++) {
 		queue_flush(&sync->reporter->queues[i]);

@@ -803,3 +803,19 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 	}
 	return value_array(buckets, n);
 }
+
+/* A closed bucket should not wait long, but a fleet must not report all at once. */
+uint64_t
+buckets_flush_delay_ms(int64_t now_ns, uint64_t seed)
+{
+	enum {
+		SECOND_MS = 1000,
+		EARLIEST_MS = 20, /* A timer that fires early must not precede the second. */
+		SPREAD_MS = 300,
+		SLEW_MS = 100, /* Timeouts that count flushes stay accurate to a tenth. */
+	};
+	int64_t early_ms = EARLIEST_MS + (int64_t)(seed % SPREAD_MS) -
+	    now_ns / NS_PER_MS % SECOND_MS;
+
+	return (uint64_t)(SECOND_MS + MAX(MIN(early_ms, (int64_t)SLEW_MS), (int64_t)-SLEW_MS));
+}

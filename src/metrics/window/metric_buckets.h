@@ -135,3 +135,6 @@ bool buckets_check_overflow(struct buckets *set);
  * empty array of buckets in report format, allocated in `arena`. */
 struct value buckets_flush(struct buckets *set, struct arena *arena,
     int64_t now_s);
+/* Returns the time from a flush at `now_ns` to the next, 900 to 1,100 ms. Flushes thereby move
+ * to the first third of each second, to an offset that the random `seed` selects. */
+uint64_t buckets_flush_delay_ms(int64_t now_ns, uint64_t seed);

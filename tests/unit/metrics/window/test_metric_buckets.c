@@ -600,6 +600,26 @@ p99_above_the_highest_bound_is_flagged(void **state)
 	}
 }
 
+/* Timers fire up to 3 ms late here, which would add up without a correction. */
+static void
+flushes_move_to_the_start_of_each_second(void **state)
+{
+	UNUSED(state);
+	for (uint64_t seed = 0; seed < 1000; seed++) {
+		int64_t now_ms = 100000 + (int64_t)(seed * 37 % 997);
+
+		for (int64_t i = 1; i < 500; i++) {
+			uint64_t delay_ms = buckets_flush_delay_ms(now_ms * NS_PER_MS, seed);
+
+			assert_in_range(delay_ms, 900, 1100);
+			now_ms += (int64_t)delay_ms + i % 4;
+			assert_int_equal(now_ms / 1000, 100 + i);
+			if (i > 10)
+				assert_in_range(now_ms % 1000, 20 + seed % 300, 23 + seed % 300);
+		}
+	}
+}
+
 int
 main(void)
 {
@@ -617,6 +637,7 @@ main(void)
 		cmocka_unit_test(idle_target_outlasts_the_keys_of_another_namespace),
 		cmocka_unit_test(large_counts_cannot_starve_single_calls),
 		cmocka_unit_test(every_outcome_is_flushed_once),
+		cmocka_unit_test(flushes_move_to_the_start_of_each_second),
 		cmocka_unit_test(failed_source_never_lowers_the_rate),
 		cmocka_unit_test(source_with_constant_counters_is_idle),
 		cmocka_unit_test(removed_replica_leaves_no_gap),
