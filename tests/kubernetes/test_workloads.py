@@ -266,6 +266,32 @@ def test_scaled_object_blocks_even_an_override(plane, fleet, namespace, target):
     web.wait_applied(3)
 
 
+def test_scaled_object_that_only_serves_metrics_is_no_conflict(plane, namespace, target):
+    """A person's pause, paused-replicas and an HPA with the annotation remain conflicts."""
+    if plane.request("GET", "/apis/keda.sh")[0] != 200:
+        install_crd(plane, "keda.sh", "ScaledObject")
+    path = plane.deployment(namespace, "web", 2)
+    paused, handover = "autoscaling.keda.sh/paused", {"autoscaling.keda.sh/paused": "regent"}
+    hpa = plane.hpa(namespace, "web")
+    plane.patch(hpa, {"metadata": {"annotations": handover}})
+    others = {name: plane.create({
+        "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
+        "metadata": {"namespace": namespace, "name": name, "annotations": annotations},
+        "spec": {"scaleTargetRef": {"name": "web"}}}) for name, annotations in {
+            "a": {paused: "true"}, "b": {**handover, f"{paused}-replicas": "2"}}.items()}
+    web = target(min=3)
+    web.wait_problem("Conflict", "HorizontalPodAutoscaler web")
+    plane.delete(hpa)
+    for name, scaled_object in others.items():
+        web.wait(f"Conflict: ScaledObject {name}", f"{paused}=regent")
+        assert generation(plane, path) == 1
+        plane.patch(scaled_object,
+                    {"metadata": {"annotations": {**handover, f"{paused}-replicas": None}}})
+    web.wait_applied(3)
+    plane.patch(others["a"], {"metadata": {"annotations": None}})
+    web.wait("Conflict: ScaledObject a")
+
+
 def test_stalls_are_shown_with_their_cause(plane, namespace, target):
     quota = plane.create({"apiVersion": "v1", "kind": "ResourceQuota",
                           "metadata": {"namespace": namespace, "name": "disk"},

@@ -5,9 +5,10 @@
 static const struct autoscaler_kind {
 	const char *api_version, *kind, *plural;
 	bool optional; /* Its CRD may be absent. The informer then keeps trying. */
+	bool pausable; /* It obeys KEDA's annotations. */
 } kinds[] = {
-	{ "autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers", false },
-	{ "keda.sh/v1alpha1", "ScaledObject", "scaledobjects", true },
+	{ "autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers", false, false },
+	{ "keda.sh/v1alpha1", "ScaledObject", "scaledobjects", true, true },
 };
 
 struct autoscaler {
@@ -57,15 +58,23 @@ on_upsert(void *owner, struct str key, struct value object)
 {
 	struct autoscaler_watch *watch = owner;
 	struct map *index = &watch->autoscalers->by_workload;
-	struct autoscaler *autoscaler = mem_zalloc(sizeof(*autoscaler));
+	struct autoscaler_object fields = autoscaler_object_read(object);
+	struct autoscaler *autoscaler;
 	struct str name = k8s_string(object, "metadata.name");
 	struct buf title = { 0 };
 
 	on_deleted(watch, key);
+	/* A paused ScaledObject only serves metrics. Its HPA, which gets the same annotations,
+	 * counts until KEDA has stopped scaling and deleted it. */
+	if (fields.handed_over && watch->kind->pausable) {
+		mem_free(fields.reference);
+		return;
+	}
+	autoscaler = mem_zalloc(sizeof(*autoscaler));
 	buf_printf(&title, "%s " STR_FMT, watch->kind->kind, STR_ARG(name));
 	autoscaler->title = buf_take(&title);
 	autoscaler->key = mem_memdup0(key.p, key.len);
-	autoscaler->fields = autoscaler_object_read(object);
+	autoscaler->fields = fields;
 	autoscaler->next = map_delete(index, str_from_c(autoscaler->fields.reference));
 	IGNORE_RESULT(map_put(index, str_from_c(autoscaler->fields.reference), autoscaler));
 	IGNORE_RESULT(map_put(&watch->objects, str_from(autoscaler->key, key.len), autoscaler));

@@ -4,6 +4,7 @@
 #include <ctype.h>
 
 #include "kubernetes/client/client.h"
+#include "kubernetes/resources/keda.h"
 #include "kubernetes/resources/selector.h"
 
 #define FOLLOW_ANNOTATION "regent.example/follow"
@@ -136,7 +137,14 @@ workload_object_read_scale(struct workload_object *object, struct value from)
 const char *const autoscaler_object_fields[] = { "spec.scaleTargetRef",
 	"spec.metrics.external.metric.name", "spec.triggers.metadata.url",
 	"spec.triggers.metadata.scalerAddress", "metadata.ownerReferences.kind",
-	("metadata.annotations." FOLLOW_ANNOTATION), NULL };
+	("metadata.annotations." FOLLOW_ANNOTATION), ("metadata.annotations." KEDA_PAUSED),
+	("metadata.annotations." KEDA_PAUSED "-replicas"), NULL };
+
+static struct value
+annotation_get(struct value object, const char *name)
+{
+	return value_get(k8s_field(object, "metadata.annotations"), value_string_c(name));
+}
 
 static bool
 follows_regent(struct value autoscaler)
@@ -148,8 +156,7 @@ follows_regent(struct value autoscaler)
 		{ "spec.triggers", "metadata.url", "/v1/keda/" },
 		{ "spec.triggers", "metadata.scalerAddress", "regent" },
 	};
-	struct value annotation = value_get(k8s_field(autoscaler, "metadata.annotations"),
-	    value_string_c(FOLLOW_ANNOTATION));
+	struct value annotation = annotation_get(autoscaler, FOLLOW_ANNOTATION);
 
 	if (annotation.tag == VALUE_STRING)
 		return str_eq_c(value_str(annotation), "true");
@@ -164,6 +171,15 @@ follows_regent(struct value autoscaler)
 	return false;
 }
 
+/* With paused-replicas, KEDA still sets the size. */
+static bool
+is_handed_over(struct value object)
+{
+	return value_eq(annotation_get(object, KEDA_PAUSED),
+	    value_string_c(KEDA_PAUSED_FOR_REGENT)) &&
+	    !value_defined(annotation_get(object, KEDA_PAUSED "-replicas"));
+}
+
 struct autoscaler_object
 autoscaler_object_read(struct value from)
 {
@@ -175,6 +191,7 @@ autoscaler_object_read(struct value from)
 		    kind.len != 0 ? kind : STR("Deployment"), /* KEDA's default. */
 		    k8s_string(from, "metadata.namespace"), k8s_string(target, "name")),
 		.follows = follows_regent(from),
+		.handed_over = is_handed_over(from),
 	};
 
 	for (uint32_t i = 0; i < owners.len; i++)

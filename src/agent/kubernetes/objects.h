@@ -43,6 +43,7 @@ struct autoscaler_object {
 	char *reference; /* Of its workload. The caller frees it. */
 	bool follows; /* It reads Regent's decisions. */
 	bool generated; /* It is the HPA of a ScaledObject. */
+	bool handed_over; /* Its annotations tell KEDA to leave the workload to Regent. */
 };
 
 /* The paths that autoscaler_object_read() needs, for an informer. */

@@ -5,6 +5,7 @@
 
 #include "agent/kubernetes/internal.h"
 #include "agent/kubernetes/pods.h"
+#include "kubernetes/resources/keda.h"
 
 /* The fields of struct workload. */
 #define STRINGS(X) X(key) X(namespace) X(name) X(api_version) X(kind) X(uid) X(selector) \
@@ -124,8 +125,10 @@ check_ownership(struct evaluation *ev)
 		entry->parked = entry->may_wake;
 	state->autoscaler = autoscalers_find(autoscalers, entry->reference, &state->follows);
 	if (entry->enforce && state->autoscaler[0] != '\0' && !state->follows)
-		report(ev, "Conflict", "%s also scales this workload, so Regent does not: delete "
-		    "it, or set the target's mode to observe", state->autoscaler);
+		report(ev, "Conflict", "%s also scales this workload, so Regent does not: %s, or "
+		    "set the target's mode to observe", state->autoscaler,
+		    str_starts_with(str_from_c(state->autoscaler), STR("ScaledObject ")) ?
+		    "annotate it with " KEDA_HANDOVER " and without paused-replicas" : "delete it");
 	if (entry->enforce && alias != NULL)
 		report(ev, "Conflict", "the target %s names the same workload, so neither scales "
 		    "it: delete one of them", alias);
@@ -196,7 +199,8 @@ check_unmanaged(struct evaluation *ev)
 	    find_alias(entry) == NULL &&
 	    autoscalers_status(entry->workloads->autoscalers, state->namespace, NULL) == OK)
 		report(ev, "NoAutoscaler", "Regent only observes this workload, and no HPA or "
-		    "ScaledObject scales it: set the target's mode to enforce, or create one");
+		    "ScaledObject scales it: set the target's mode to enforce, or create or "
+		    "unpause one");
 }
 
 /* Replaces an owned string, or NULL, with a copy of `text`. Returns true if it differs. */
