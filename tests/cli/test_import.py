@@ -190,7 +190,6 @@ def test_every_field_changes_the_result_or_is_named(name):
     scaled_object(CPU, trigger("prometheus", query="x" * 5000, threshold="1")),
     scaled_object(CPU, cron("0 0 24 12 *", "0 0 27 12 *")),
     scaled_object(CPU, cron("*/2 * * * *", "1/2 * * * *")),
-    scaled_object(CPU, advanced={"scalingModifiers": {"formula": "a + b", "target": "2"}}),
     hpa(targetCPUUtilizationPercentage=50, metrics=[
         {"type": "Resource", "resource": {"name": "example.com/gpu", "targetAverageValue": 1}}]),
 ])
@@ -366,6 +365,10 @@ def test_rabbitmq_url_selects_the_virtual_host(host, vhost):
     hpa("a", maxReplicas="many"),
     hpa("${NAME}"),
     scaled_object(CPU),
+    scaled_object(trigger("redis", listName="a"), name="a", minReplicaCount=2, idleReplicaCount=0),
+    scaled_object(trigger("redis"), name="a", advanced={"scalingModifiers": {"formula": "a"}}),
+    scaled_object(trigger("redis"), name="a", advanced={"scalingModifiers": {
+        "formula": "a", "target": "1", "activationTarget": "-1"}}),
     scaled_object(*[trigger("redis", listName="a")] * 17, name="a"),
 ])
 def test_refused_object_fails_and_leaves_the_others(source):
@@ -403,3 +406,82 @@ def test_paused_direction_gives_the_hpa_a_behavior():
     source = scaled_object(CPU)
     source["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-scale-in": "true"}
     assert target_spec(source)["settings"] == {**HPA_DEFAULTS, "down_select": "disabled"}
+
+
+def with_generated_hpa(source, *metrics):
+    """Returns a ScaledObject and KEDA's HPA for it. A metric is (name, target)."""
+    generated = hpa("keda-hpa-web", metrics=[
+        {"type": "External", "external": {"metric": {"name": name}, "target": target}}
+        for name, target in metrics])
+    generated["metadata"]["ownerReferences"] = [{"kind": "ScaledObject", "name": "web"}]
+    return source, generated
+
+
+def from_keda(metric):
+    return {"metric": metric, "selector": "scaledobject.keda.sh/name=web"}
+
+
+def test_keda_serves_the_triggers_without_a_source_in_regent():
+    source = scaled_object(
+        trigger("prometheus", serverAddress="http://p", query="x", threshold="1"),
+        trigger("redis", listName="a", activationListLength="3", activationValue="9"),
+        {**trigger("postgresql", connectionFromEnv="URL"), "metricType": "Value", "name": "rows"},
+        cron("0 0 24 12 *", "0 0 27 12 *"), trigger("github-runner"), *[CPU] * 6,
+        trigger("artemis-queue"))
+    objects = with_generated_hpa(
+        source, ("s11-artemis-q", {"averageValue": "10"}), ("s0-prometheus", {"averageValue": "1"}),
+        ("s1-redis-a", {"averageValue": "5"}), ("s2-postgresql", {"value": "1500m"}),
+        ("s3-cron-UTC", {"averageValue": "1"}), ("s4-github-runner-o", {"averageValue": "2"}))
+    (resource,), notes = run_import(*objects, flags=("-n", "shop"))
+    assert resource["spec"]["metrics"] == [
+        {"name": "prometheus", "query": "x", "ifEmpty": 0, "perReplica": 1, "activation": 0},
+        {"name": "redis", "external": from_keda("s1-redis-a"), "perReplica": 5, "activation": 3},
+        {"name": "rows", "external": from_keda("s2-postgresql"), "value": 1.5, "activation": 0},
+        {"name": "cron", "external": from_keda("s3-cron-UTC"), "perReplica": 1, "activation": 0},
+        {"name": "github-runner", "external": from_keda("s4-github-runner-o"), "perReplica": 2,
+         "activation": 1},
+        {"resource": "cpu", "utilization": 50},
+        {"name": "artemis-queue", "external": from_keda("s11-artemis-q"), "perReplica": 10,
+         "activation": 10}]
+    assert "kubectl -n shop annotate --overwrite scaledobject web autoscaling.keda.sh/paused=regent" \
+        in notes and "exporter" not in notes and "no source" not in notes
+
+    objects[1]["metadata"]["namespace"] = "other"
+    resources, notes = run_import(*objects)
+    assert "external" not in str(resources) and "import from the cluster" in notes
+
+
+def test_formula_replaces_all_triggers_but_cpu_and_memory():
+    spec = target_spec(scaled_object(
+        CPU, trigger("redis", listName="a"), cron("0 8 * * *", "0 9 * * *"), advanced={
+            "scalingModifiers": {"formula": "a + b", "target": "2", "activationTarget": "5"}}))
+    assert spec["metrics"] == [{"resource": "cpu", "utilization": 50}, {
+        "name": "formula", "external": from_keda("composite-metric"), "per_replica": 2,
+        "activation": 5}]
+    assert "schedule" not in spec["settings"]
+
+
+@pytest.mark.parametrize("source, spec, reason", [
+    (trigger("external-push"), {}, "whether it is active"),
+    (trigger("novel", activationValue="1"), {}, "whether it is active"),
+    (trigger("rabbitmq", mode="MessageRate"), {}, "whether it is active"),
+    (trigger("kafka", excludePersistentLag="true"), {}, "whether it is active"),
+    (trigger("kafka", activationLagThreshold="5"), {}, "per partition"),
+    (trigger("nsq", activationDepthThresholdFromEnv="N"), {}, "environment"),
+    (trigger("redis", activationListLength="10"),
+     {"fallback": {"failureThreshold": 1, "replicas": 2}}, "stop all replicas"),
+])
+def test_activation_that_would_change_refuses_only_scale_to_zero(source, spec, reason):
+    def run(status, **bounds):
+        return run_import(*with_generated_hpa(scaled_object(source, **spec, **bounds),
+                                              ("s0-a", {"averageValue": "5"})), status=status)
+    assert reason in run(1)[1] and reason in run(1, minReplicaCount=1, idleReplicaCount=0)[1]
+    (resource,), _ = run(0, minReplicaCount=1)
+    assert resource["spec"]["metrics"][0]["external"] == from_keda("s0-a")
+
+
+def test_scaled_object_that_only_serves_metrics_is_not_imported_again():
+    source = scaled_object(CPU)
+    source["metadata"]["annotations"] = {"autoscaling.keda.sh/paused": "regent"}
+    resources, notes = run_import(source)
+    assert resources == [] and "skipped" in notes

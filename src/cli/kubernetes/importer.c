@@ -66,6 +66,7 @@ struct run {
 	struct importer *importer;
 	bool name_servers;
 	struct map origins; /* from each key to the title of the object that it came from */
+	struct map keda_hpas;
 	struct map names, ignored_kinds; /* sets */
 	struct buf sections[ARRAY_LEN(result_kinds)];
 	size_t n_incomplete;
@@ -291,12 +292,14 @@ object_import(struct run *run, const struct source_kind *kind, struct value obje
 	struct importer *importer = run->importer;
 	struct arena *arena = arena_new();
 	struct item item = { .kind = kind->result, .t = { .arena = arena,
-		.reader.arena = arena, .name_servers = run->name_servers } };
+		.reader.arena = arena, .name_servers = run->name_servers,
+		.keda_hpas = &run->keda_hpas } };
 	struct translation *t = &item.t;
 
 	item.object = (struct source_field){ &t->reader, object, "", false };
 	t->spec = OBJECT(arena, { "mode", value_string_c(result_kinds[item.kind].mode) });
 	metadata_read(importer, &item);
+	t->namespace = item.namespace;
 	if (value_total_size(object) > OBJECT_BYTES_MAX / sizeof(struct value))
 		source_reject(source_get(item.object, "spec"), "the object is larger than %d MiB",
 		    OBJECT_BYTES_MAX >> 20);
@@ -348,6 +351,8 @@ importer_run(struct importer *importer)
 	struct run run = { .importer = importer, .name_servers =
 		keda_uses_several_servers(importer->objects.items, importer->objects.n) };
 
+	keda_index_hpas(importer->arena, importer->objects.items, importer->objects.n,
+	    &run.keda_hpas);
 	for (size_t i = 0; i < importer->objects.n; i++) {
 		struct value object = importer->objects.items[i];
 		struct str kind = wire_str_or(object, "kind", STR(""));
@@ -368,6 +373,7 @@ importer_run(struct importer *importer)
 	}
 	summary_write(&run);
 	map_fini(&run.origins);
+	map_fini(&run.keda_hpas);
 	map_fini(&run.names);
 	map_fini(&run.ignored_kinds);
 }

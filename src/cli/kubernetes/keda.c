@@ -1,9 +1,11 @@
 /* Translates KEDA ScaledObjects.
  *
  * Triggers fail closed. A metric keeps its source only if each field of the trigger was
- * translated or is known to be harmless, because a query with another value looks healthy. */
+ * translated or is known to be harmless, because a query with another value looks healthy.
+ * Where Regent has no source of its own, KEDA keeps serving the metric (keda_served.c). */
 #include "base/ascii.h"
 #include "cli/kubernetes/translation.h"
+#include "kubernetes/resources/keda.h"
 
 #define ANNOTATION_PREFIX "autoscaling.keda.sh/"
 
@@ -145,8 +147,8 @@ resource_read(struct arena *arena, const char *resource, struct source_field met
 	    { "container", container[0] == '\0' ? VALUE_UNDEF : value_string_c(container) });
 }
 
-static void
-metric_type_read(struct metric_draft *draft)
+void
+keda_read_metric_type(struct metric_draft *draft)
 {
 	struct source_field type = source_get(draft->origin, "metricType");
 	const char *choice = source_text(type, "AverageValue");
@@ -203,9 +205,9 @@ unused_reject(struct source_field object, bool is_trigger, const struct keda_har
 	}
 }
 
-/* Returns true if the trigger can start a workload that has no replicas. */
-static bool
-trigger_translate(struct translation *t, struct source_field trigger)
+/* Translates a trigger so that it needs no KEDA, or rejects fields. */
+static struct metric_draft
+trigger_read(struct translation *t, struct source_field trigger)
 {
 	static const struct keda_harmless local = { "", "metricType=AverageValue" };
 	const struct keda_harmless *harmless = &local;
@@ -225,7 +227,7 @@ trigger_translate(struct translation *t, struct source_field trigger)
 	else
 		harmless = keda_broker_translate(type, metadata, &draft);
 	if (!is_resource && !is_cron)
-		metric_type_read(&draft);
+		keda_read_metric_type(&draft);
 	draft.name = source_text(source_get(trigger, "name"), draft.name);
 	if (harmless != NULL) {
 		unused_reject(trigger, true, harmless);
@@ -235,25 +237,61 @@ trigger_translate(struct translation *t, struct source_field trigger)
 		    "%s trigger; export its value to Prometheus", translation_slug(t->arena, type));
 		thresholds_guess(metadata, TARGET_KEYS, &draft);
 	}
-	if (!is_cron || translation_failed_since(t, draft.first_note))
-		translation_add_metric(t, &draft);
-	return !is_resource;
+	return draft;
 }
 
 static void
-formula_translate(struct translation *t, struct source_field modifiers)
+trigger_translate(struct keda_served *served, struct source_field trigger, uint32_t index)
 {
-	struct metric_draft draft = translation_begin_metric(modifiers);
+	struct translation *t = served->t;
+	const char *type = source_peek(source_get(trigger, "type"));
+	size_t n_periods = t->schedule.n;
+	struct metric_draft draft = trigger_read(t, trigger);
+	bool failed = translation_failed_since(t, draft.first_note);
 
-	if (source_peek(source_get(modifiers, "formula"))[0] == '\0')
-		return;
-	source_reject(source_get(modifiers, "formula"), "not translated, so each trigger scales "
-	    "out by its own threshold; write the formula as one query, and remove the metrics "
-	    "that it combines");
-	draft.name = "formula";
-	metric_type_read(&draft);
-	thresholds_guess(modifiers, "target", &draft);
-	translation_add_metric(t, &draft);
+	if (failed || !source_matches("cpu|memory|cron|prometheus", type)) {
+		/* KEDA is known to work, unlike an exporter that may not be installed. */
+		if (keda_serves_trigger(served, index)) {
+			t->reader.notes.n = draft.first_note;
+			t->schedule.n = n_periods;
+			keda_served_translate_trigger(served, trigger, index);
+			return;
+		}
+		if (!source_matches("cpu|memory", type))
+			source_remark(trigger, "to keep KEDA as the source instead, import from "
+			    "the cluster, where the HPA of an unpaused ScaledObject names the "
+			    "metric");
+	}
+	if (failed || strcmp(type, "cron") != 0)
+		translation_add_metric(t, &draft);
+}
+
+/* Returns true if a trigger can start a workload that has no replicas. A formula replaces all
+ * triggers but those for CPU and memory. */
+static bool
+triggers_translate(struct keda_served *served, struct source_field triggers,
+    struct source_field modifiers)
+{
+	bool has_formula = source_peek(source_get(modifiers, "formula"))[0] != '\0';
+	uint32_t n = source_count(triggers);
+	bool can_wake = false;
+
+	if (n == 0)
+		source_reject(triggers, "at least one trigger is required");
+	for (uint32_t i = 0; i < n; i++) {
+		struct source_field trigger = source_at(triggers, i);
+		bool is_resource = source_matches("cpu|memory",
+		    source_peek(source_get(trigger, "type")));
+
+		if (has_formula && !is_resource)
+			keda_served_use_trigger(trigger);
+		else
+			trigger_translate(served, trigger, i);
+		can_wake |= !is_resource;
+	}
+	if (has_formula)
+		keda_served_translate_formula(served, modifiers);
+	return can_wake;
 }
 
 /* Sizes */
@@ -308,8 +346,8 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 	if (min == 1 && idle_replicas == 0)
 		min = 0;
 	if (idle_replicas != min)
-		source_note(idle, "no equivalent, so an idle workload keeps %lld replicas; for "
-		    "none, set the minimum to 0 and settings.zero to allowed", (long long)min);
+		source_reject(idle, "a target has one minimum, whether or not it is idle; remove "
+		    "this field, or lower minReplicaCount to 1, or leave this workload to KEDA");
 	if (min == 0 && !can_wake) {
 		source_note(minimum, "the minimum is 1, as in KEDA, because CPU and memory "
 		    "cannot start a workload; add another metric to scale to 0");
@@ -324,7 +362,7 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 
 static void
 fallback_translate(struct translation *t, struct source_field fallback,
-    struct source_field polling)
+    struct source_field polling, bool keda_serves)
 {
 	struct source_field behavior = source_get(fallback, "behavior");
 	struct source_field threshold = source_get(fallback, "failureThreshold");
@@ -333,7 +371,7 @@ fallback_translate(struct translation *t, struct source_field fallback,
 	    TRANSLATION_REPLICAS_MAX);
 	int64_t wanted_s = source_integer(threshold, SOURCE_REQUIRED, INT32_MAX), after_s;
 
-	if (!source_matches("currentReplicas|currentReplicasIfHigher", choice))
+	if (!keda_serves && !source_matches("currentReplicas|currentReplicasIfHigher", choice))
 		source_note(behavior, "Regent never scales in without metrics, so a workload "
 		    "above the fallback size keeps its size; use `regent target set` to lower it");
 	if (source_matches("currentReplicas|currentReplicasIfLower", choice))
@@ -355,7 +393,7 @@ static void
 pauses_translate(struct translation *t, struct source_field annotations)
 {
 	struct source_field replicas = source_get(annotations, ANNOTATION_PREFIX "paused-replicas");
-	bool paused = source_bool(source_get(annotations, ANNOTATION_PREFIX "paused"), false);
+	bool paused = source_bool(source_get(annotations, KEDA_PAUSED), false);
 
 	if (source_has(replicas))
 		translation_set(t, "paused_replicas", value_int(source_integer(replicas,
@@ -389,23 +427,25 @@ keda_translate(struct translation *t, struct source_field object)
 	struct source_field triggers = source_get(spec, "triggers");
 	struct source_field advanced = source_get(spec, "advanced");
 	struct source_field annotations = source_get(source_get(object, "metadata"), "annotations");
-	uint32_t n = source_count(triggers);
-	bool can_wake = false;
+	struct keda_served served = keda_served_begin(t, object);
+	bool can_wake;
 
+	if (strcmp(source_peek(source_get(annotations, KEDA_PAUSED)),
+	    KEDA_PAUSED_FOR_REGENT) == 0) {
+		t->skipped = "it has left its workload to Regent (" KEDA_HANDOVER ")";
+		return;
+	}
 	translation_set_workload(t, source_get(spec, "scaleTargetRef"));
-	if (n == 0)
-		source_reject(triggers, "at least one trigger is required");
-	for (uint32_t i = 0; i < n; i++)
-		can_wake |= trigger_translate(t, source_at(triggers, i));
+	can_wake = triggers_translate(&served, triggers, source_get(advanced, "scalingModifiers"));
 	if (t->schedule.n != 0)
 		source_remark(triggers, "a cron trigger becomes a minimum that starts and ends "
 		    "on time; in KEDA, stabilization and rate limits delay both steps");
-	formula_translate(t, source_get(advanced, "scalingModifiers"));
 	behavior_translate(t, source_get(source_get(advanced, "horizontalPodAutoscalerConfig"),
 	    "behavior"), annotations);
 	bounds_translate(t, spec, can_wake);
 	if (source_has(source_get(spec, "fallback")))
 		fallback_translate(t, source_get(spec, "fallback"),
-		    source_get(spec, "pollingInterval"));
+		    source_get(spec, "pollingInterval"), served.is_used);
 	pauses_translate(t, annotations);
+	keda_served_finish(&served);
 }

@@ -11,6 +11,8 @@ struct translation {
 	struct arena *arena;
 	struct source_reader reader;
 	bool name_servers; /* The input uses more than one Prometheus server. */
+	const struct map *keda_hpas; /* from keda_index_hpas() */
+	const char *namespace; /* of the object, or "" */
 	struct value spec, workload; /* `workload` is the scaleTargetRef. */
 	VEC(struct value) metrics, schedule;
 	bool incomplete; /* A metric has no source. */
@@ -32,6 +34,15 @@ struct metric_draft {
 struct keda_harmless {
 	const char *connection; /* keys that only say how to reach the system, also by FromEnv */
 	const char *defaults; /* KEY=VALUE of options that the query already follows */
+};
+
+/* The part of a ScaledObject's translation that reads metrics from KEDA. */
+struct keda_served {
+	struct translation *t;
+	const char *name;
+	struct source_field spec, hpa_metrics; /* The latter is absent without KEDA's HPA. */
+	bool reaches_zero; /* Activation thresholds apply. */
+	bool is_used; /* The target has a metric from KEDA. */
 };
 
 /* What to say about the fields that no translator uses (advice.c). */
@@ -73,6 +84,31 @@ void keda_translate(struct translation *t, struct source_field object);
 
 /* Returns true if the `n` objects have triggers for more than one Prometheus server. */
 bool keda_uses_several_servers(const struct value *objects, size_t n);
+
+/* Sets the draft's `target_key` from the `metricType` of a trigger or formula. */
+void keda_read_metric_type(struct metric_draft *draft);
+
+/* Adds the HPAs that KEDA generated to `index`, which borrows from `arena` and `objects`. */
+void keda_index_hpas(struct arena *arena, struct value *objects, size_t n, struct map *index);
+
+/* Starts with a ScaledObject, and finds its HPA. */
+struct keda_served keda_served_begin(struct translation *t, struct source_field object);
+
+/* Returns true if KEDA's HPA shows a metric of the trigger at `index`. */
+bool keda_serves_trigger(const struct keda_served *served, uint32_t index);
+
+/* Adds the metrics of such a trigger. Rejects a field whose meaning would change. */
+void keda_served_translate_trigger(struct keda_served *served, struct source_field trigger,
+    uint32_t index);
+
+/* Uses a trigger that KEDA keeps evaluating. */
+void keda_served_use_trigger(struct source_field trigger);
+
+/* Adds the metric of `scalingModifiers`. Rejects a field whose meaning would change. */
+void keda_served_translate_formula(struct keda_served *served, struct source_field modifiers);
+
+/* Says how to switch, if the target has a metric from KEDA. */
+void keda_served_finish(const struct keda_served *served);
 
 /* Sets the query and thresholds of a broker's trigger, and returns its harmless fields.
  * Returns NULL, using no field, if no standard exporter has the metric. */
