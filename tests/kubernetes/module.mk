@@ -9,6 +9,7 @@ kubernetes_tests += tests/kubernetes/test_client.py
 kubernetes_tests += tests/kubernetes/test_service_accounts.py
 kubernetes_tests += tests/kubernetes/test_report.py
 kubernetes_tests += tests/kubernetes/test_metrics.py
+kubernetes_tests += tests/kubernetes/test_keda_operator.py
 TESTS += $(kubernetes_tests)
 EXTRA_DIST += $(kubernetes_tests) \
 	tests/kubernetes/api_client.py \

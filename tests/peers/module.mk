@@ -34,6 +34,7 @@ EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/autoscaler_helpers.py \
 	tests/peers/hpa_trajectories.txt \
 	tests/peers/hpa_workloads.py \
+	tests/peers/trim-keda \
 	tests/peers/go/hpa/go.mod tests/peers/go/hpa/go.sum \
 	tests/peers/go/hpa/main.go \
 	tests/peers/go/keda/go.mod tests/peers/go/keda/go.sum \
