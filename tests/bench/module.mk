@@ -55,6 +55,7 @@ tests_bench_bench_publish_latency_LDADD = $(API_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += tests/bench/http_load_generator
 EXTRA_DIST += tests/bench/envoy_authz.rego tests/bench/go/authz/main.go \
+	tests/bench/bench_aws.py \
 	tests/bench/bench_reaction.py \
 	tests/bench/bench_scale_latency.py
 tests_bench_http_load_generator_SOURCES = \

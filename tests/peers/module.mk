@@ -10,6 +10,7 @@ peers_tests = \
 	tests/peers/test_proxies.py \
 	tests/peers/test_hooks.py \
 	tests/peers/test_plugin_conformance.py \
+	tests/peers/test_aws.py \
 	tests/peers/test_hpa.py \
 	tests/peers/test_opa_java_client.py \
 	tests/peers/test_opa_javascript_sdk.py \
@@ -23,6 +24,7 @@ peers_tests = \
 	tests/peers/test_rego_cpp.py
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
+	tests/peers/aws_emulator.py \
 	tests/peers/browser.py \
 	tests/peers/plugin_helpers.py \
 	tests/peers/pool_helpers.py \

@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# The group `aws`: the cost of observing 100 idle Auto Scaling groups, in an emulator.
+
+group_aws() {
+	prepare regent regentd regent-agent
+	"$top/contrib/peers" aws || fail "cannot install moto"
+	python3 "$top/tests/bench/bench_aws.py" --build "$build" >aws.out ||
+		fail "bench_aws.py failed"
+	row aws calls "$(median aws.out calls)" /min '<=' 12
+	row aws cores "$(median aws.out cores)" cores '<=' 0.02
+}

@@ -1,0 +1,238 @@
+"""The plugin's methods: the rules that apply to every kind of AWS resource."""
+import dataclasses
+import math
+import random
+import sys
+import time
+
+from ..protocol import TEXT_MAX, Busy, Failure, check_deadline, describe
+from .api import Api, attempt
+from .groups import Groups
+from .metrics import Metrics
+from .services import Services
+from .workload import TOKEN_TAG
+
+AUTOSCALERS_CACHE_S = 120  # For groups, this is one call a minute.
+# Details cost up to two calls for each resource that is not settled. In a zone's outage that is
+# every resource, and the account's rate limit is needed for recovery.
+DETAILS_CACHE_S = 30
+DETAILS_PER_OBSERVATION = 5
+TAG_VALUE_MAX = 256
+CPU_TARGET_PERCENT = 60  # The rest is for the minutes that a metric and a new instance take.
+
+
+class Plugin:
+    """Each kind of resource has these methods, of which those that call AWS raise as Api does:
+
+    names()                       lists all resources
+    batches(names)                splits names into the lists that read() takes
+    read(names)                   returns the descriptions by name, without the missing ones
+    parse(name, description)      returns a Workload
+    autoscalers(name=None)        returns members of Workload by name, from other autoscalers
+    details(workload)             returns the members of Workload that need more calls
+    store_token(workload, value)  sets TOKEN_TAG
+    resize(workload, size)        sets the requested count
+    cpu_series(name)              returns the namespace, name and dimensions in CloudWatch
+    """
+    interval_s = 10
+
+    def __init__(self, session):
+        self.api = Api(session)
+        self.kinds = {kind.kind: kind(self.api) for kind in (Groups, Services)}
+        self.source = Metrics(self.api, self.locate)
+        self.metrics = self.source.read
+        self.autoscalers = {}  # By kind: (time of the read, result).
+        self.details = {}  # By resource: (time of the read, result).
+
+    def locate(self, resource):
+        """Returns the kind and the name. AWS would reject a whole batch for an invalid name."""
+        prefix, _, name = resource.partition("/")
+        if prefix not in self.kinds or not self.kinds[prefix].name_pattern.fullmatch(name):
+            raise Failure(f"invalid resource {resource!r}: expected "
+                          + " or ".join(kind.form for kind in self.kinds.values()))
+        return self.kinds[prefix], name
+
+    def cached_autoscalers(self, kind):
+        """Keeps the last result while AWS fails, so that a scale-out does not depend on it."""
+        read_at, found = self.autoscalers.get(kind, (None, None))
+        if read_at is None or time.monotonic() - read_at >= AUTOSCALERS_CACHE_S:
+            try:
+                found = kind.autoscalers()
+            except (Busy, Failure):
+                if found is None:
+                    raise
+            self.autoscalers[kind] = time.monotonic(), found
+        return found
+
+    def parse(self, kind, name, descriptions, autoscalers):
+        if name not in descriptions:
+            raise Failure(f"{kind.kind}/{name} does not exist in {self.api.session.region_name}")
+        return dataclasses.replace(kind.parse(name, descriptions[name]),
+                                   **autoscalers.get(name, {}))
+
+    def read_batch(self, kind, names):
+        descriptions, autoscalers = kind.read(names), self.cached_autoscalers(kind)
+        return {name: attempt(self.parse, kind, name, descriptions, autoscalers) for name in names}
+
+    def read(self, resources):
+        """Returns a Workload or an exception for each resource."""
+        found = {resource: attempt(self.locate, resource) for resource in resources}
+        places = [place for place in found.values() if isinstance(place, tuple)]
+        for kind in self.kinds.values():
+            batches = kind.batches([name for other, name in places if other is kind])
+            random.shuffle(batches)  # Throttling must not always hit the same resources.
+            for names in batches:
+                batch = attempt(self.read_batch, kind, names)
+                for name in names:
+                    found[f"{kind.kind}/{name}"] = \
+                        batch if isinstance(batch, Exception) else batch[name]
+        return found
+
+    def update_details(self, workloads):
+        """Reads the details of the unsettled resources that have waited longest."""
+        now, due = time.monotonic(), []
+        for resource, workload in workloads.items():
+            read_at = self.details.get(resource, (-math.inf,))[0]
+            if workload.is_settled():
+                self.details.pop(resource, None)
+            elif now - read_at >= DETAILS_CACHE_S:
+                due.append((read_at, resource))
+        for _, resource in sorted(due)[:DETAILS_PER_OBSERVATION]:
+            try:
+                self.details[resource] = now, self.locate(resource)[0].details(workloads[resource])
+            except Busy:
+                break
+            except Failure as error:
+                self.details[resource] = now, {"problem": str(error)}
+
+    def observe(self, resources):
+        found = self.read(resources)
+        self.update_details({resource: workload for resource, workload in found.items()
+                             if not isinstance(workload, Exception)})
+        return [self.observation(resource, found[resource]) for resource in resources]
+
+    def observation(self, resource, workload):
+        if isinstance(workload, Exception):
+            return describe(workload)
+        self.source.record(resource, workload.ready)
+        texts = {"autoscaler": workload.autoscaler, "problem": workload.problem,
+                 "deploying": workload.deploying or workload.protected,
+                 **self.details.get(resource, (0, {}))[1]}
+        return {"requested": workload.requested, "replicas": workload.replicas,
+                "ready": workload.ready,
+                **{name: text[:TEXT_MAX] for name, text in texts.items() if text}}
+
+    def scale(self, request):
+        check_deadline(request)
+        self.api.on_behalf_of(request)
+        try:
+            self.apply(request, *self.locate(request["resource"]))
+        finally:
+            self.api.on_behalf_of(None)
+
+    def apply(self, request, kind, name):
+        """A scale-out makes as few calls as possible. A scale-in relies on nothing cached."""
+        autoscalers = self.autoscalers.get(kind, (0, None))[1]
+        if autoscalers is None:
+            autoscalers = kind.autoscalers(name)
+        workload = self.parse(kind, name, kind.read([name]), autoscalers)
+        size = choose_size(request, workload)
+        if size < workload.requested:
+            autoscalers, details = kind.autoscalers(name), kind.details(workload)
+            # AWS has no conditional write, so the count is read as late as possible.
+            workload = self.parse(kind, name, kind.read([name]), autoscalers)
+            size = choose_size(request, dataclasses.replace(workload, **details))
+        if size != workload.requested:
+            store_token(request, kind, workload)
+            kind.resize(workload, size)
+
+    def discover(self):
+        """Skips a kind that the credentials do not cover, unless that is every kind."""
+        resources, errors = [], []
+        for kind in self.kinds.values():
+            try:
+                resources += [f"{kind.kind}/{name}" for name in kind.names()]
+            except Failure as error:
+                errors.append(error)
+        if len(errors) == len(self.kinds):
+            raise errors[0]
+        results = []
+        for resource, workload in self.read(resources).items():
+            if isinstance(workload, Busy):
+                raise workload
+            if isinstance(workload, Exception):
+                errors.append(workload)
+            else:
+                results.append(proposal(resource, workload))
+        for text in dict.fromkeys(map(str, errors)):
+            print(f"skipped: {text}", file=sys.stderr)
+        return results
+
+
+def token_value(request, token):
+    return f"{token}@{request['target']}"[:TAG_VALUE_MAX]
+
+
+def check_token(request, workload):
+    """Tokens are ordered only within one target, so that of a former target does not count."""
+    stored = workload.tags.get(TOKEN_TAG, "")
+    token = stored.partition("@")[0]
+    if token.isdecimal() and stored == token_value(request, token) and \
+            int(token) > request["token"]:
+        raise Failure(f"another agent has taken over: fencing token {request['token']} is below "
+                      f"{token}; if the cluster was replaced, remove the tag {TOKEN_TAG}")
+
+
+def store_token(request, kind, workload):
+    """A resource that cannot be tagged must still scale. The deadline protects it."""
+    value = token_value(request, request["token"])
+    if workload.tags.get(TOKEN_TAG) != value:
+        try:
+            kind.store_token(workload, value)
+        except Failure as error:
+            print(f"cannot store the fencing token of {request['resource']}: {error}",
+                  file=sys.stderr)
+
+
+def choose_size(request, workload):
+    """Returns the count to request from AWS. Raises Busy or Failure if none may be."""
+    desired, current = request["desired"], workload.requested
+    check_token(request, workload)
+    if desired == current:
+        return current
+    if workload.autoscaler:
+        raise Busy(f"{workload.autoscaler} controls the size")
+    if request.get("requested", current) != current:
+        raise Busy(f"someone else has changed the size from {request['requested']} to {current}")
+    if desired > current:
+        if workload.no_scale_out:
+            raise Failure(workload.no_scale_out)
+        if workload.max is not None and current >= workload.max:
+            raise Failure(f"the maximum in AWS is {workload.max}; raise it, or lower the "
+                          "target's max")
+        return desired if workload.max is None else min(desired, workload.max)
+    size = max(desired, workload.min)
+    if size >= current:
+        raise Busy(f"the minimum in AWS is {workload.min}; lower it, or raise the target's min")
+    if reason := workload.no_scale_in or workload.deploying:
+        raise Busy(f"scale-in waits: {reason}")
+    if workload.starting and 0 < size < workload.replicas:
+        raise Busy("scale-in waits: AWS could remove ready replicas, and keep those that start")
+    return size
+
+
+def proposal(resource, workload):
+    """Returns an entry of `discover`. CPU cannot start a first replica, so none that runs is
+    allowed to reach 0. One that is at 0, such as an idle blue/green half, may stay there."""
+    kind, name = resource.split("/", 1)
+    entry = {"resource": resource, "kind": kind, "name": name.replace("/", "-"),
+             "requested": workload.requested, "metrics": [{
+                 "name": "total_cpu", "plugin": {"metric": "cpu", "selector": resource},
+                 "per_replica": CPU_TARGET_PERCENT}]}
+    if workload.max is None:  # Nothing says that fewer replicas than today's are enough.
+        entry["min"] = workload.requested
+    else:
+        entry |= {"min": max(workload.min, min(workload.requested, workload.max, 1)), "max": workload.max}
+    if workload.autoscaler:
+        entry["autoscaler"] = workload.autoscaler
+    return entry
