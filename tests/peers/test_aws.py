@@ -440,6 +440,16 @@ def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):
     assert read(plugin, queries[0]) == ["error"]
 
 
+def test_cloudwatch_metrics_added_at_different_times_share_one_call(aws, plugin, clock):
+    for minute in range(2):
+        aws.calls.clear()
+        for poll in range(6):
+            read(plugin, *(("cloudwatch/Shop/Load", f"Pool={i}")
+                           for i in range(6 if minute else poll + 1)))
+            clock.s += plugin.interval_s
+    assert len(aws.calls) == 1
+
+
 def test_cpu_is_a_total_that_a_scale_out_does_not_change(aws, plugin, clock, name):
     resource = aws.create_group(name)
     put_metric(aws, clock.s - 290, 90, "AWS/EC2", "CPUUtilization", AutoScalingGroupName=name)

@@ -94,7 +94,8 @@ class Metrics:
 
     def __init__(self, api, locate):
         self.api, self.locate = api, locate
-        self.points = {}  # By Series: (time of the read, [(start, value)], newest first).
+        self.points = {}  # By Series: [(start, value)], newest first.
+        self.points_expire = 0  # All at once, so that one call reads them again.
         self.queue_urls = {}
         self.loads, self.lock = collections.defaultdict(CpuLoad), threading.Lock()
 
@@ -155,17 +156,16 @@ class Metrics:
                              AttributeNames=[VISIBLE, IN_FLIGHT])["Attributes"]
 
     def read_cloudwatch(self, wanted):
-        now = time.monotonic()
-        self.points = {series: entry for series, entry in self.points.items()
-                       if now - entry[0] < CACHE_S}
-        data = {series: self.points[series][1] for series in wanted if series in self.points}
-        for batch in chunks([series for series in wanted if series not in data], BATCH_SIZE):
+        if time.monotonic() >= self.points_expire:
+            self.points, self.points_expire = {}, time.monotonic() + CACHE_S
+        errors = {}
+        for batch in chunks([series for series in wanted if series not in self.points], BATCH_SIZE):
             found = attempt(self.get_metric_data, batch)
-            for i, series in enumerate(batch):
-                data[series] = found if isinstance(found, Exception) else found[i]
-                if found is not data[series]:
-                    self.points[series] = now, found[i]
-        return data
+            if isinstance(found, Exception):
+                errors |= dict.fromkeys(batch, found)
+            else:
+                self.points.update(zip(batch, found))
+        return self.points | errors
 
     def get_metric_data(self, batch):
         end = int(time.time()) // 60 * 60  # The current minute is incomplete.
