@@ -183,13 +183,14 @@ def test_group_in_other_units_or_being_deleted_is_refused(aws, plugin, name, mem
 
 def test_bounds_of_the_group_are_reached_and_never_changed(aws, plugin, name):
     resource = aws.create_group(name, MinSize=1, MaxSize=3)
-    scale(plugin, resource, 9)
-    with pytest.raises(Failure, match="maximum in AWS is 3"):
-        scale(plugin, resource, 9, 3)
-    scale(plugin, resource, 0, 3)
-    with pytest.raises(Busy, match="minimum in AWS is 1"):
-        scale(plugin, resource, 0, 1)
-    assert aws.size(resource) == 1
+    for requested in (2, 3):
+        with pytest.raises(Failure, match="maximum in AWS is 3"):
+            scale(plugin, resource, 9, requested)
+        assert aws.size(resource) == 3
+    for requested in (3, 1):
+        with pytest.raises(Busy, match="minimum in AWS is 1"):
+            scale(plugin, resource, 0, requested)
+        assert aws.size(resource) == 1
 
 
 def test_instance_refresh_blocks_only_scale_in(aws, plugin, name):
@@ -329,7 +330,8 @@ def test_application_auto_scaling_counts_until_it_is_suspended(aws, plugin, cloc
         "ScheduledScalingSuspended": True})
     clock.s += 120
     assert "autoscaler" not in observe(plugin, resource)
-    scale(plugin, resource, 9)
+    with pytest.raises(Failure, match="maximum in AWS is 4"):
+        scale(plugin, resource, 9)
     assert aws.size(resource) == 4
 
 

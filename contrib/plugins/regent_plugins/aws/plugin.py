@@ -145,6 +145,12 @@ class Plugin:
         if size != workload.requested:
             store_token(request, kind, workload)
             kind.resize(workload, size)
+        # The agent would take a success for the whole step, and neither retry nor report it.
+        if size > request["desired"]:
+            raise Busy(f"the minimum in AWS is {workload.min}; lower it, or raise the target's min")
+        if size < request["desired"]:
+            raise Failure(f"the maximum in AWS is {workload.max}; raise it, or lower the "
+                          "target's max")
 
     def discover(self):
         """Skips a kind that the credentials do not cover, unless that is every kind."""
@@ -207,13 +213,10 @@ def choose_size(request, workload):
     if desired > current:
         if workload.no_scale_out:
             raise Failure(workload.no_scale_out)
-        if workload.max is not None and current >= workload.max:
-            raise Failure(f"the maximum in AWS is {workload.max}; raise it, or lower the "
-                          "target's max")
-        return desired if workload.max is None else min(desired, workload.max)
+        return desired if workload.max is None else max(min(desired, workload.max), current)
     size = max(desired, workload.min)
     if size >= current:
-        raise Busy(f"the minimum in AWS is {workload.min}; lower it, or raise the target's min")
+        return current
     if reason := workload.no_scale_in or workload.deploying:
         raise Busy(f"scale-in waits: {reason}")
     if workload.starting and 0 < size < workload.replicas:
