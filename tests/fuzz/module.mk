@@ -14,6 +14,7 @@ fuzzers = \
 	tests/fuzz/fuzz_graphql \
 	tests/fuzz/fuzz_grpc \
 	tests/fuzz/fuzz_import \
+	tests/fuzz/fuzz_plugin_discovery \
 	tests/fuzz/fuzz_json \
 	tests/fuzz/fuzz_kubernetes_client \
 	tests/fuzz/fuzz_json_schema \
@@ -102,6 +103,10 @@ tests_fuzz_fuzz_history_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(importer_sources) $(FUZZ_MAIN)
 tests_fuzz_fuzz_import_LDADD = $(CLI_LIBS)
 tests_fuzz_fuzz_import_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_plugin_discovery_SOURCES = tests/fuzz/fuzz_plugin_discovery.c \
+	src/cli/client/connection.c src/cli/setup/plugin_discovery.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_plugin_discovery_LDADD = $(CLI_LIBS)
+tests_fuzz_fuzz_plugin_discovery_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_json_LDADD = $(API_LIBS)
 tests_fuzz_fuzz_json_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

@@ -1,6 +1,7 @@
 """Tests `regent init` against a real Prometheus, and `regent cluster bootstrap`."""
 import collections
 import contextlib
+import json
 import math
 import os
 import re
@@ -159,6 +160,53 @@ def controller(project, port):
 @pytest.fixture
 def project(tmp_path_factory):
     return tmp_path_factory.mktemp("p") / "shop"  # The path of a socket must be short.
+
+
+def plugin(folder, name, response):
+    """Writes a plugin that answers `discover` with a text, and returns its command."""
+    script = write(str(folder), f"regent-plugin-{name}", """read -r line
+echo '{"id": 1, "version": 1, "methods": ["discover"]}'
+read -r line
+cat "$0.out"
+""")
+    write(str(folder), f"regent-plugin-{name}.out", response)
+    return f"sh {script}"
+
+
+@needs_prometheus
+def test_init_proposes_the_resources_of_plugins(project, prometheus):
+    metric = {"name": "backlog", "per_replica": 5, "plugin": {"metric": "sqs/messages"}}
+    command = plugin(project.parent, "aws", json.dumps({"id": 2, "results": [
+        {"resource": "asg/cart", "kind": "asg", "name": "cart", "requested": 5, "min": 0, "max": 8},
+        {"resource": "asg/a\n#", "kind": "a b", "name": "@NAME@", "requested": 0, "max": 0,
+         "autoscaler": "cpu\x1b[2J", "metrics": [metric]}, {}]}) + "\n")
+    out = regent("init", project, "--prometheus", prometheus, "--plugin", command,
+                 "--plugin", command.replace(" ", " -e ")).out
+    assert "autoscaler: cpu" in out and "\x1b" not in out and "Omitted 2" in out
+    assert [(entry["name"], entry["command"][-1], entry["namespaces"]) for entry in yaml.safe_load(
+        (project / "regent-agent.yaml").read_text())["plugins"]] == [
+            (name, command.split()[1], ["shop"]) for name in ("aws", "aws-2")]
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    assert targets["local/shop/a-b/NAME--2"] == {
+        "mode": "observe", "min": 0, "max": 1,
+        "actuator": {"agent": "node-1", "plugin": "aws-2", "resource": "asg/a\n#"},
+        "metrics": [{**metric, "plugin": {"name": "aws-2", "metric": "sqs/messages"}}]}
+    # Two resources have this name, so neither gets the service's histogram.
+    assert "cart-2 has no metric" in out and "histogram" not in targets["local/shop/asg/cart-2"]
+    regent("init", project / "one", "--namespace", "shop", "--prometheus", prometheus,
+           "--plugin", command)
+    targets = yaml.safe_load((project / "one/targets.yaml").read_text())["targets"]
+    cart = targets["local/shop/asg/cart"]
+    assert (cart["min"], cart["max"], cart["actuator"]["resource"]) == (2, 8, "asg/cart")
+    assert "histogram" in cart and "local/shop/deployment/cart" not in targets
+
+
+@pytest.mark.parametrize("response, error", [
+    ('{"error": "no credentials"}\n', "no credentials"), ("", "exited"), ("[]\n", "no list"),
+    ("x" * (2 << 20), "exceeds")])
+def test_init_writes_nothing_if_a_plugin_fails(project, response, error):
+    result = run_regent("init", str(project), "--plugin", plugin(project.parent, "x", response))
+    assert result.code != OK and error in result.err and not project.exists()
 
 
 @needs_prometheus

@@ -6,6 +6,7 @@
 #include "base/redact.h"
 #include "cli/client/client.h"
 #include "cli/setup/discovery.h"
+#include "cli/setup/plugin_discovery.h"
 #include "cli/setup/scaffold.h"
 
 enum {
@@ -16,6 +17,7 @@ enum {
 struct init_options {
 	const char *region, *space, *agent;
 	struct discovery_source prometheus;
+	struct option_list plugins;
 };
 
 #define AT(field) offsetof(struct init_options, field)
@@ -26,6 +28,8 @@ static const struct option init_table[] = {
 	    "Send the Name: value lines of this file as headers", NULL },
 	{ "prometheus-pki", 0, OPTION_TEXT, AT(prometheus.pki), "DIR",
 	    "Use ca.pem, cert.pem and key.pem in this directory for TLS", NULL },
+	{ "plugin", 0, OPTION_LIST, AT(plugins), "COMMAND",
+	    "Propose a target for each resource that this plugin can scale", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Put the objects into this region (default local)", NULL },
 	{ "namespace", 0, OPTION_TEXT, AT(space), "NAME",
@@ -42,6 +46,7 @@ struct project {
 	const char *dir;
 	const char *first; /* the name of the first target */
 	struct map keys;
+	struct plugin_proposals *proposals;
 	struct buf targets, circuits, config, report;
 };
 
@@ -73,25 +78,51 @@ propose_slo_ms(double p99_ms)
 }
 
 static void
+add_proposal(struct project *p, struct plugin_proposal *proposal, const char *prefix,
+    const char *name)
+{
+	proposal->is_used = true;
+	buf_printf(&p->targets, "  %s/%s/%s:\n%s", prefix, to_name(p->arena, proposal->kind), name,
+	    proposal->spec);
+	buf_printf(&p->report, "Found %s\n", proposal->summary);
+}
+
+/* Returns a name that no other target under `prefix` has. */
+static const char *
+claim_name(struct project *p, const char *prefix, const char *text)
+{
+	const char *base = to_name(p->arena, text), *name = base;
+
+	for (unsigned n = 2; map_put(&p->keys,
+	    str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) != NULL; n++)
+		name = arena_printf(p->arena, "%s-%u", base, n);
+	if (p->first == NULL)
+		p->first = name;
+	return name;
+}
+
+static void
 add_service(struct project *p, const struct service *service)
 {
 	struct arena *arena = p->arena;
 	const char *prefix = arena_printf(arena, "%s/%s", p->options.region,
 	    service->space == NULL ? p->options.space : to_name(arena, service->space));
-	const char *base = to_name(arena, service->name), *name = base;
+	const char *name = claim_name(p, prefix, service->name);
+	/* A plugin serves only the project's namespace. */
+	struct plugin_proposal *proposal = service->space == NULL ||
+	    strcmp(service->space, p->options.space) == 0 ?
+	    plugin_proposals_find(p->proposals, name) : NULL;
 	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
 
-	for (unsigned n = 2; map_put(&p->keys,
-	    str_from_c(arena_printf(arena, "%s/%s", prefix, name)), p) != NULL; n++)
-		name = arena_printf(arena, "%s-%u", base, n);
-	if (p->first == NULL)
-		p->first = name;
 	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: shadow}\n", prefix, name,
 	    scaffold_quote(arena, name));
-	buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
-	    "    max: %u\n    actuator: {agent: %s}\n    slo: {p99_latency: %ums}\n", prefix, name,
-	    MIN(instances, 2u), MAX(4 * instances, 10u), scaffold_quote(arena, p->options.agent),
-	    propose_slo_ms(service->p99_ms));
+	if (proposal != NULL)
+		add_proposal(p, proposal, prefix, name);
+	else
+		buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
+		    "    max: %u\n    actuator: {agent: %s}\n", prefix, name, MIN(instances, 2u),
+		    MAX(4 * instances, 10u), scaffold_quote(arena, p->options.agent));
+	buf_printf(&p->targets, "    slo: {p99_latency: %ums}\n", propose_slo_ms(service->p99_ms));
 	if (service->histogram == NULL)
 		return;
 	buf_printf(&p->targets, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
@@ -109,6 +140,35 @@ add_service(struct project *p, const struct service *service)
 		buf_printf(&p->report, "; using the metrics of %s", service->proxy);
 	buf_add_c(&p->report, service->has_errors ? "\n" :
 	    "; its metrics have no status label, so errors are not counted\n");
+}
+
+/* Adds the plugins' resources that no service in Prometheus is named after. */
+static void
+add_other_proposals(struct project *p)
+{
+	const char *prefix = arena_printf(p->arena, "%s/%s", p->options.region, p->options.space);
+	struct plugin_proposals *found = p->proposals;
+
+	for (struct plugin_proposal *item = found->items; item < found->items + found->n; item++) {
+		const char *name;
+
+		if (item->is_used)
+			continue;
+		name = claim_name(p, prefix, item->name);
+		add_proposal(p, item, prefix, name);
+		if (item->has_metrics)
+			continue;
+		buf_add_c(&p->targets, "    #metrics: [{name: request_rate, per_replica: 50}]\n");
+		buf_printf(&p->report, "  The target %s has no metric. Add `metrics` or "
+		    "`histogram`: see regent help metric-sources.\n", name);
+	}
+	if (found->omitted != 0)
+		buf_printf(&p->report, "Omitted %zu resources above the limit of %d, or without a "
+		    "name. Add them to targets.yaml by hand.\n", found->omitted,
+		    PLUGIN_PROPOSALS_MAX);
+	if (found->config != NULL && found->n == 0)
+		buf_add_c(&p->report, "The plugins found nothing to scale. Check their permissions "
+		    "and options.\n");
 }
 
 static void
@@ -143,7 +203,7 @@ add_discovered(struct project *p)
 		buf_printf(&p->report, "Omitted %zu services above the limit of %d, or with very "
 		    "long labels. Add them to targets.yaml by hand.\n", found->omitted,
 		    DISCOVERY_SERVICES_MAX);
-	if (found->n == 0)
+	if (found->n == 0 && p->proposals->n == 0)
 		buf_add_c(&p->report, "Prometheus has no histogram of request durations, so the "
 		    "target is an example. For other metrics, see regent help metric-sources.\n");
 	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
@@ -158,11 +218,13 @@ write_project(struct project *p)
 	const char *dir = p->dir;
 	struct diag diag = { 0 };
 
+	add_other_proposals(p);
 	if (p->first == NULL)
 		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
 	if (scaffold_write(p->arena, "project.in", dir, (struct scaffold_value[]){
 	    { "REGION", p->options.region }, { "AGENT", p->options.agent }, { "NAME", p->first },
 	    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
+	    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
 	    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } }, &diag) != OK)
 		return client_error_diag(EXIT_FAILED, &diag);
 	buf_printf(&p->report, "Created %s with targets, circuits, a policy with tests and a CI "
@@ -193,6 +255,12 @@ init_run(const struct call *call)
 	    name_check(NAME_ID, str_from_c(p.options.space), "--namespace", &diag) != OK ||
 	    name_check(NAME_ID, str_from_c(p.options.agent), "--agent", &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
+	p.proposals = arena_alloc(p.arena, sizeof(*p.proposals));
+	*p.proposals = (struct plugin_proposals){ .arena = p.arena, .agent = p.options.agent,
+		.space = p.options.space };
+	if (plugins_discover(p.proposals, p.options.plugins.items, p.options.plugins.n,
+	    &diag) != OK)
+		return client_error(EXIT_FAILED, "%s; nothing was written", diag.text);
 	if (p.options.prometheus.url != NULL)
 		code = add_discovered(&p);
 	else
@@ -212,7 +280,7 @@ const struct command command_init = {
 	.arguments = "DIR",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Create a project, with targets for the services in Prometheus",
+	.summary = "Create a project, with targets for the services that it finds",
 	.about = "Writes targets in observe mode, circuits in shadow mode, a policy with tests, a "
 	    "CI workflow, and the configuration of a controller and an agent on this machine. It "
 	    "needs no controller and overwrites no file. See regent help first-service.",

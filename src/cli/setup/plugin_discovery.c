@@ -1,0 +1,298 @@
+/* A blocking client for the methods hello and discover of the plugin protocol. */
+#include "cli/setup/plugin_discovery.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+#include "api/wire/wire.h"
+#include "base/clock.h"
+#include "base/control_chars.h"
+#include "base/name_validation.h"
+#include "cli/client/connection.h"
+
+enum {
+	PROTOCOL_VERSION = 1,
+	RESPONSE_BYTES_MAX = 1 << 20, /* the protocol's limit for a line */
+	RESPONSE_DEPTH_MAX = 16, /* a metric's `plugin` map is at depth 6 */
+	RESPONSE_TIMEOUT_S = 120, /* listing a large account takes many throttled calls */
+	COMMAND_WORDS_MAX = 64,
+	REPLICAS_MAX = 100000, /* the largest valid `max` */
+};
+
+/* Returns `text` on one line, without characters that could control a terminal. */
+static const char *
+printable(struct arena *arena, struct str text)
+{
+	struct buf escaped = { 0 };
+	char *line;
+
+	control_chars_escape(text, &escaped);
+	line = arena_strdup(arena, buf_cstr(&escaped));
+	buf_fini(&escaped);
+	for (char *c = line; (c = strpbrk(c, "\r\n")) != NULL;)
+		*c = ' ';
+	return line;
+}
+
+/* Returns `v` as JSON, which is also a YAML value on one line. */
+static const char *
+to_yaml(struct arena *arena, struct value v)
+{
+	struct buf json = { 0 };
+	const char *text;
+
+	value_to_json(v, JSON_COMPACT, &json);
+	text = printable(arena, buf_str(&json));
+	buf_fini(&json);
+	return text;
+}
+
+/* -- Proposals ------------------------------------------------------------ */
+
+static void
+add_metrics(struct arena *arena, const char *plugin, struct value metrics, struct buf *spec)
+{
+	buf_add_c(spec, "    metrics:\n");
+	for (uint32_t i = 0; i < metrics.len; i++) {
+		struct value entry = metrics.items[i], source = wire_get(entry, "plugin");
+
+		if (value_defined(source))
+			entry = value_object_with(arena, entry, value_string_c("plugin"),
+			    value_object_with(arena, source, value_string_c("name"),
+			    value_string_c(plugin)));
+		buf_printf(spec, "    - %s\n", to_yaml(arena, entry));
+	}
+}
+
+static unsigned
+count_or(struct value result, const char *name, unsigned fallback)
+{
+	return (unsigned)MIN(wire_u64_or(result, name, fallback), (uint64_t)REPLICAS_MAX);
+}
+
+static struct plugin_proposal
+propose(const struct plugin_proposals *found, const char *plugin, struct value result)
+{
+	struct arena *arena = found->arena;
+	struct value resource = wire_get(result, "resource"), metrics = wire_get(result, "metrics");
+	const char *autoscaler = printable(arena, wire_str_or(result, "autoscaler", STR("")));
+	unsigned requested = count_or(result, "requested", 1);
+	/* A platform's minimum is often 0, but scaling to zero is the operator's choice. */
+	unsigned min = MAX(count_or(result, "min", 0), MIN(requested, 2u));
+	unsigned max = count_or(result, "max", MAX(4 * requested, 10u));
+	struct plugin_proposal proposal = {
+		.kind = printable(arena, wire_str_or(result, "kind", STR("deployment"))),
+		.name = printable(arena, wire_str_or(result, "name", value_str(resource))),
+		.summary = arena_printf(arena, "%s: %u replica%s%s%s",
+		    printable(arena, value_str(resource)), requested, requested == 1 ? "" : "s",
+		    autoscaler[0] == '\0' ? "" : "; Regent does not scale it while it has another "
+		    "autoscaler: ", autoscaler),
+		.has_metrics = metrics.tag == VALUE_ARRAY && metrics.len != 0,
+	};
+	struct buf spec = { 0 };
+
+	buf_printf(&spec, "    mode: observe\n    min: %u\n    max: %u\n"
+	    "    actuator: {agent: \"%s\", plugin: \"%s\", resource: %s}\n", min,
+	    MAX(max, MAX(min, 1u)), found->agent, plugin, to_yaml(arena, resource));
+	if (proposal.has_metrics)
+		add_metrics(arena, plugin, metrics, &spec);
+	proposal.spec = arena_strdup(arena, buf_cstr(&spec));
+	buf_fini(&spec);
+	return proposal;
+}
+
+static enum err
+parse_response(struct arena *arena, struct str line, struct value *ret, struct diag *diag)
+{
+	static const struct json_limits limits = { .bytes = RESPONSE_BYTES_MAX,
+		.depth = RESPONSE_DEPTH_MAX };
+	struct value response;
+	struct str refusal;
+	enum err e = value_from_json(arena, line, &limits, &response, diag);
+
+	if (e != OK)
+		return e;
+	refusal = wire_str_or(response, "error", wire_str_or(response, "busy", STR("")));
+	if (refusal.len != 0)
+		return err_set(diag, ERR_IO, "%s", printable(arena, refusal));
+	*ret = response;
+	return OK;
+}
+
+enum err
+plugin_proposals_add(struct plugin_proposals *found, const char *plugin, struct str response,
+    struct diag *diag)
+{
+	struct value results = VALUE_UNDEF;
+	enum err e = parse_response(found->arena, response, &results, diag);
+
+	if (e != OK)
+		return e;
+	results = wire_get(results, "results");
+	if (results.tag != VALUE_ARRAY)
+		return err_set(diag, ERR_INVAL, "its response has no list of results");
+	for (uint32_t i = 0; i < results.len; i++) {
+		if (found->n == PLUGIN_PROPOSALS_MAX ||
+		    wire_str_or(results.items[i], "resource", STR("")).len == 0)
+			found->omitted++;
+		else
+			found->items[found->n++] = propose(found, plugin, results.items[i]);
+	}
+	return OK;
+}
+
+struct plugin_proposal *
+plugin_proposals_find(struct plugin_proposals *found, const char *name)
+{
+	struct plugin_proposal *match = NULL;
+
+	for (size_t i = 0; i < found->n; i++) {
+		if (found->items[i].is_used || strcmp(found->items[i].name, name) != 0)
+			continue;
+		if (match != NULL)
+			return NULL;
+		match = &found->items[i];
+	}
+	return match;
+}
+
+/* -- The child process ---------------------------------------------------- */
+
+/* Sends a request, and reads its response into `line`. */
+static enum err
+call(struct admin_conn *conn, const char *request, struct buf *line, struct diag *diag)
+{
+	int64_t deadline = clock_mono_ns() + RESPONSE_TIMEOUT_S * NS_PER_S;
+	enum err e = admin_conn_send(conn, request, strlen(request), diag);
+
+	line->len = 0;
+	while (e == OK && (line->len == 0 || memchr(line->data, '\n', line->len) == NULL)) {
+		if (line->len > RESPONSE_BYTES_MAX)
+			return err_set(diag, ERR_LIMIT, "its response exceeds %d bytes",
+			    RESPONSE_BYTES_MAX);
+		e = admin_conn_read(conn, deadline, line, diag);
+	}
+	if (e == ERR_TIMEOUT)
+		return err_set(diag, e, "it did not respond within %d s", RESPONSE_TIMEOUT_S);
+	return e == OK ? OK : err_set(diag, e, "it exited without a response");
+}
+
+static enum err
+check_hello(struct arena *arena, struct str line, struct diag *diag)
+{
+	struct value hello = VALUE_UNDEF, methods;
+	enum err e = parse_response(arena, line, &hello, diag);
+
+	if (e != OK)
+		return e;
+	if (wire_u64_or(hello, "version", 0) != PROTOCOL_VERSION)
+		return err_set(diag, ERR_INVAL, "it does not use version %d of the protocol",
+		    PROTOCOL_VERSION);
+	methods = wire_get(hello, "methods");
+	for (uint32_t i = 0; methods.tag == VALUE_ARRAY && i < methods.len; i++)
+		if (value_eq(methods.items[i], value_string_c("discover")))
+			return OK;
+	return err_set(diag, ERR_INVAL, "it has no method discover, so add its targets by hand");
+}
+
+static enum err
+run_plugin(struct plugin_proposals *found, const char *name, const char *const argv[],
+    struct diag *diag)
+{
+	struct admin_conn conn;
+	struct buf line = { 0 };
+	enum err e = admin_conn_open_command(argv, false, &conn, diag);
+
+	if (e != OK)
+		return e;
+	e = call(&conn, arena_printf(found->arena,
+	    "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n", PROTOCOL_VERSION), &line, diag);
+	if (e == OK)
+		e = check_hello(found->arena, buf_str(&line), diag);
+	if (e == OK)
+		e = call(&conn, "{\"id\":2,\"method\":\"discover\"}\n", &line, diag);
+	if (e == OK)
+		e = plugin_proposals_add(found, name, buf_str(&line), diag);
+	admin_conn_close(&conn);
+	buf_fini(&line);
+	return e;
+}
+
+/* Splits a command at spaces. A relative path becomes absolute, because the agent may run in
+ * another directory. Links are kept, because a virtual environment depends on them. */
+static enum err
+split_command(struct arena *arena, const char *command, const char *argv[], struct diag *diag)
+{
+	char *rest = arena_strdup(arena, command), *state = NULL, directory[PATH_MAX];
+	size_t n = 0;
+
+	for (; (argv[n] = strtok_r(rest, " ", &state)) != NULL; rest = NULL)
+		if (++n > COMMAND_WORDS_MAX)
+			return err_set(diag, ERR_LIMIT, "it has over %d words", COMMAND_WORDS_MAX);
+	if (n == 0)
+		return err_set(diag, ERR_INVAL, "the command is empty");
+	if (argv[0][0] == '/' || strchr(argv[0], '/') == NULL)
+		return OK;
+	if (getcwd(directory, sizeof(directory)) == NULL)
+		return err_errno(diag, "getcwd");
+	argv[0] = arena_printf(arena, "%s/%s", directory, argv[0]);
+	return OK;
+}
+
+/* Returns NAME for regent-plugin-NAME or the module regent_plugins.NAME, and else "plugin". */
+static const char *
+plugin_name(const char *const argv[])
+{
+	static const char *const prefixes[] = { "regent-plugin-", "regent_plugins." };
+
+	for (; *argv != NULL; argv++) {
+		for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
+			const char *at = strstr(*argv, prefixes[i]);
+			const char *name = at == NULL ? "" : at + strlen(prefixes[i]);
+
+			if (name_check(NAME_ID, str_from_c(name), "plugin", NULL) == OK)
+				return name;
+		}
+	}
+	return "plugin";
+}
+
+static enum err
+add_plugin(struct plugin_proposals *found, const char *command, struct map *names,
+    struct diag *diag)
+{
+	struct arena *arena = found->arena;
+	const char *argv[COMMAND_WORDS_MAX + 1], *base, *name, *words = "";
+	enum err e = split_command(arena, command, argv, diag);
+
+	if (e != OK)
+		return e;
+	name = base = plugin_name(argv);
+	for (unsigned n = 2; map_put(names, str_from_c(name), found) != NULL; n++)
+		name = arena_printf(arena, "%s-%u", base, n);
+	for (size_t i = 0; argv[i] != NULL; i++)
+		words = arena_printf(arena, "%s%s%s", words, i == 0 ? "" : ", ",
+		    to_yaml(arena, value_string_c(argv[i])));
+	found->config = arena_printf(arena, "%s- name: \"%s\"\n  command: [%s]\n"
+	    "  namespaces: [\"%s\"]\n", found->config == NULL ? "plugins:\n" : found->config, name,
+	    words, found->space);
+	return run_plugin(found, name, argv, diag);
+}
+
+enum err
+plugins_discover(struct plugin_proposals *found, const char *const commands[], size_t n,
+    struct diag *diag)
+{
+	struct map names = { 0 };
+	struct diag cause = { 0 };
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < n; i++) {
+		e = add_plugin(found, commands[i], &names, &cause);
+		if (e != OK)
+			e = err_set(diag, e, "cannot list the resources of the plugin \"%s\": %s",
+			    commands[i], cause.text);
+	}
+	map_fini(&names);
+	return e;
+}
