@@ -11,6 +11,8 @@ peers_tests = \
 	tests/peers/test_hooks.py \
 	tests/peers/test_plugin_conformance.py \
 	tests/peers/test_aws.py \
+	tests/peers/test_nomad.py \
+	tests/peers/test_docker.py \
 	tests/peers/test_hpa.py \
 	tests/peers/test_opa_java_client.py \
 	tests/peers/test_opa_javascript_sdk.py \
@@ -38,6 +40,8 @@ EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/autoscaler_helpers.py \
 	tests/peers/hpa_trajectories.txt \
 	tests/peers/hpa_workloads.py \
+	tests/peers/fake_docker.py \
+	tests/peers/plugin_process.py \
 	tests/peers/go/hpa/go.mod tests/peers/go/hpa/go.sum \
 	tests/peers/go/hpa/main.go \
 	tests/peers/go/keda/go.mod tests/peers/go/keda/go.sum \

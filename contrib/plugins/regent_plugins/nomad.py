@@ -1,0 +1,298 @@
+"""Scales the task groups of Nomad service jobs. See `regent help nomad`."""
+import argparse
+import os
+from dataclasses import dataclass
+from urllib.parse import quote
+
+import nomad
+from nomad.api.exceptions import BaseNomadException
+
+from .protocol import Busy, Failure, check_deadline, describe, serve
+
+ENDED = ("successful", "failed", "cancelled")  # Any other deployment blocks scaling.
+# Nomad reports these transient states only in the text of a response.
+TRANSIENT = ("due to active deployment", "conflicting job modify index", "No cluster leader")
+TOO_MANY_REQUESTS = 429
+API_TIMEOUT_S = 20  # Less than the 30 s for which an agent waits by default.
+
+
+class Unreachable(Failure):
+    """A request got no response."""
+
+
+def call(endpoint, namespace, *path, body=None, **params):
+    """Sends a request to one of the client's endpoints, and returns the response's JSON.
+
+    The client's own methods cannot scale, and only some of them take a namespace.
+    """
+    try:
+        return endpoint.request(*(quote(part, safe="") for part in path), json=body,
+                                method="post" if body else "get",
+                                params={"namespace": namespace, **params}).json()
+    except BaseNomadException as error:
+        response = error.nomad_resp
+    if isinstance(response, Exception):
+        raise Unreachable(f"cannot reach Nomad: check NOMAD_ADDR and NOMAD_CACERT: {response}")
+    text = response.text.strip()
+    if response.status_code == TOO_MANY_REQUESTS or any(part in text for part in TRANSIENT):
+        raise Busy(f"Nomad answered: {text}")
+    if response.status_code == 403:
+        raise Failure(f"Nomad answered: {text}: NOMAD_TOKEN needs list-jobs, read-job and "
+                      f"scale-job in the namespace {namespace}")
+    raise Failure(f"Nomad answered: {text}")
+
+
+def parse(resource):
+    parts = resource.split("/")
+    if len(parts) != 3 or not all(parts) or parts[0] == "*":
+        raise Failure(f"the resource {resource!r} must be NAMESPACE/JOB/GROUP")
+    return parts
+
+
+def autoscaler(group):
+    """Returns the `autoscaler` member. A scaling block without a policy only sets limits."""
+    scaling = group.get("Scaling") or {}
+    if scaling.get("Enabled") and scaling.get("Policy"):
+        return {"autoscaler": "the Nomad Autoscaler, until the scaling block has enabled = false"}
+    return {}
+
+
+@dataclass
+class Job:
+    """A job with the allocations that it wants to run, and its latest deployment."""
+    spec: dict
+    allocations: list
+    deployment: dict
+
+    def group(self, name):
+        spec = self.spec
+        if spec["Type"] != "service":
+            raise Failure(f"{spec['ID']} is a {spec['Type']} job: only service jobs can be scaled")
+        if spec["Stop"]:
+            raise Failure(f"the job {spec['ID']} is stopped: start it, or delete its target")
+        for group in spec["TaskGroups"]:
+            if group["Name"] == name:
+                return group
+        raise Failure(f"the job {spec['ID']} has no group {name}")
+
+    def placed(self, name):
+        return [each for each in self.allocations if each["TaskGroup"] == name]
+
+    def is_deploying(self):
+        return bool(self.deployment) and self.deployment["Status"] not in ENDED
+
+    def has_old_allocations(self):
+        return any(each["JobVersion"] != self.spec["Version"] for each in self.allocations)
+
+    def is_ready(self, allocation):
+        if allocation["ClientStatus"] != "running":
+            return False
+        healthy = (allocation.get("DeploymentStatus") or {}).get("Healthy")
+        if healthy is not None:
+            return healthy
+        # Scaling erases the health of the existing allocations, which still serve.
+        return not self.is_deploying() or \
+            allocation["CreateIndex"] < self.deployment["CreateIndex"]
+
+    def is_settled(self):
+        """Returns true if every further change will be visible in the list of jobs."""
+        return not self.is_deploying() and not self.has_old_allocations() and all(
+            len(self.placed(group["Name"])) == group["Count"] for group in self.spec["TaskGroups"])
+
+    def deploying(self):
+        return (f"deployment {self.deployment['ID'][:8]} is {self.deployment['Status']}, "
+                "and Nomad refuses to scale until it ends")
+
+    def needs_operator(self):
+        """Returns why the job cannot be scaled until a person acts, or None."""
+        status, short_id = self.deployment.get("Status"), self.deployment.get("ID", "")[:8]
+        if status == "failed" and self.has_old_allocations():
+            # Scaling registers a new version, which replaces the remaining good allocations.
+            return (f"deployment {short_id} failed, and scaling would resume it: "
+                    "run nomad job revert, or deploy a working version")
+        if status == "paused":
+            return f"a paused deployment blocks scaling: run nomad deployment resume {short_id}"
+        if self.is_deploying() and any(
+                0 < state["DesiredCanaries"] <= state["HealthyAllocs"] and
+                not state["Promoted"] and not state["AutoPromote"]
+                for state in self.deployment["TaskGroups"].values()):
+            return f"canaries block scaling: run nomad deployment promote {short_id}, or fail it"
+        return None
+
+    def stalled(self, name):
+        """Returns a warning if the latest deployment has failed, or None."""
+        if self.deployment.get("Status") != "failed":
+            return None
+        spec = self.spec
+        return (f"deployment {self.deployment['ID'][:8]} failed, so Nomad places no missing "
+                "allocations until the job changes: run nomad job scale -namespace "
+                f"{spec['Namespace']} {spec['ID']} {name} {self.group(name)['Count']}")
+
+
+class Plugin:
+    interval_s = 10  # Idle jobs then cost six requests a minute for each namespace.
+
+    def __init__(self):
+        # The client reads the other NOMAD_ variables, but by default verifies no certificate.
+        self.client = nomad.Nomad(verify=os.environ.get("NOMAD_CACERT") or True,
+                                  timeout=API_TIMEOUT_S)
+        # Maps (namespace, job) to its indexes and the Job. Only observe() uses it. It has at
+        # most one entry for each job that Nomad lists.
+        self.settled = {}
+
+    def list_jobs(self, namespace):
+        return call(self.client.jobs, namespace, filter='Type == "service"')
+
+    def read(self, namespace, name):
+        # In this order, allocations of the current version imply that its deployment is seen.
+        spec = call(self.client.job, namespace, name)
+        allocations = [each for each in call(self.client.job, namespace, name, "allocations")
+                       if each["DesiredStatus"] == "run" and
+                       each["ClientStatus"] in ("pending", "running")]
+        deployment = call(self.client.job, namespace, name, "deployment") or {}
+        if deployment.get("JobCreateIndex") != spec["CreateIndex"]:
+            deployment = {}  # It belongs to a purged job of the same name.
+        return Job(spec, allocations, deployment)
+
+    def read_jobs(self, namespace, names):
+        """Returns a Job or an exception for each name. Reads only the jobs that have changed."""
+        try:
+            indexes = {stub["ID"]: (stub["ModifyIndex"], stub["JobSummary"]["ModifyIndex"])
+                       for stub in self.list_jobs(namespace)}
+        except (Busy, Failure) as error:
+            return dict.fromkeys(names, error)
+        self.settled = {key: entry for key, entry in self.settled.items()
+                        if key[0] != namespace or entry[0] == indexes.get(key[1])}
+        jobs, overload = {}, None
+        for name in names:
+            if (namespace, name) in self.settled:
+                jobs[name] = self.settled[namespace, name][1]
+                continue
+            try:
+                jobs[name] = job = overload or self.read(namespace, name)
+                if not overload and name in indexes and job.is_settled():
+                    self.settled[namespace, name] = indexes[name], job
+            except (Busy, Unreachable) as error:
+                jobs[name] = overload = error  # More requests would only add load or timeouts.
+            except Failure as error:
+                jobs[name] = error
+        return jobs
+
+    def placement_failure(self, job, name):
+        """Returns why the scheduler cannot place the group's allocations, or None."""
+        try:
+            evaluations = call(self.client.job, job.spec["Namespace"], job.spec["ID"],
+                               "evaluations")
+        except (Busy, Failure):
+            return None  # The counts are more important than the reason.
+        for evaluation in evaluations:
+            failure = (evaluation.get("FailedTGAllocs") or {}).get(name)
+            if evaluation["Status"] == "blocked" and failure:
+                causes = [f"{what} exhausted" for what in failure["DimensionExhausted"] or ()]
+                causes += [f"constraint {what}" for what in failure["ConstraintFiltered"] or ()]
+                return "Nomad cannot place all allocations: " + \
+                    (", ".join(causes) or "no node is available")
+        return None
+
+    def counts(self, job, name):
+        if isinstance(job, Exception):
+            return describe(job)
+        group, placed = job.group(name), job.placed(name)
+        result = {"requested": group["Count"], "replicas": len(placed),
+                  "ready": sum(map(job.is_ready, placed)), **autoscaler(group)}
+        if job.is_deploying():
+            result["deploying"] = job.deploying()
+        problem = job.needs_operator() or job.stalled(name)
+        if not problem and len(placed) < group["Count"]:
+            problem = self.placement_failure(job, name)
+        return {**result, "problem": problem} if problem else result
+
+    def observe(self, resources):
+        results, namespaces = {}, {}
+        for resource in resources:
+            try:
+                namespace, job, group = parse(resource)
+                namespaces.setdefault(namespace, {})[resource] = job, group
+            except Failure as error:
+                results[resource] = describe(error)
+        for namespace, wanted in namespaces.items():
+            jobs = self.read_jobs(namespace, dict.fromkeys(job for job, _ in wanted.values()))
+            for resource, (job, group) in wanted.items():
+                try:
+                    results[resource] = self.counts(jobs[job], group)
+                except Failure as error:
+                    results[resource] = describe(error)
+        return [results[resource] for resource in resources]
+
+    def check_token(self, request, namespace, job, group):
+        """Refuses a fencing token below that of the target's latest scaling event."""
+        events = call(self.client.job, namespace, job, "scale")["TaskGroups"][group]["Events"]
+        for event in events or ():  # The newest is first.
+            meta = event.get("Meta") or {}
+            if meta.get("regent_target") == request["target"]:
+                if request["token"] < int(meta["regent_token"]):
+                    raise Failure(f"fencing token {request['token']} is older than "
+                                  f"{meta['regent_token']}: see regent help nomad")
+                return
+
+    def scale(self, request):
+        namespace, name, group_name = parse(request["resource"])
+        job = self.read(namespace, name)
+        group, desired = job.group(group_name), request["desired"]
+        count, limits = group["Count"], group.get("Scaling")
+        if count == desired:
+            return
+        if count != request.get("requested", count):
+            raise Busy(f"the count has just been changed to {count}")
+        if autoscaler(group):
+            raise Failure(f"the group is scaled by {autoscaler(group)['autoscaler']}")
+        if job.is_deploying():
+            raise Busy(job.needs_operator() or job.deploying())
+        if job.needs_operator():
+            raise Failure(job.needs_operator())
+        if job.has_old_allocations() and job.deployment.get("JobVersion") != job.spec["Version"]:
+            # The deployment has not started, or it failed and was garbage collected.
+            raise Busy("scaling would roll out the job's latest version: if that has failed, "
+                       "run nomad job revert")
+        # Nomad rejects a count outside the limits, which would leave an overload unanswered.
+        allowed = min(max(desired, limits["Min"]), limits["Max"]) if limits else desired
+        if allowed != count:
+            self.check_token(request, namespace, name, group_name)
+            check_deadline(request)
+            call(self.client.job, namespace, name, "scale", body={
+                "Target": {"Group": group_name}, "Count": allowed,
+                "JobModifyIndex": job.spec["JobModifyIndex"],
+                "Message": f"Regent: {request.get('reason') or 'scaled'}",
+                "Meta": {"regent_target": request["target"], "regent_token": str(request["token"])}})
+        if allowed != desired:
+            raise Failure(f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
+                          f"replicas, not {desired}: change it, or the target's min and max")
+
+    def discover(self):
+        found = []
+        for stub in self.list_jobs(os.environ.get("NOMAD_NAMESPACE") or "*"):
+            if stub["Stop"]:
+                continue
+            namespace, name = stub["Namespace"], stub["ID"]
+            groups = call(self.client.job, namespace, name)["TaskGroups"]
+            for group in groups:
+                resource, limits = f"{namespace}/{name}/{group['Name']}", group.get("Scaling")
+                if resource.count("/") == 2:
+                    found.append({
+                        "resource": resource, "kind": "group", "requested": group["Count"],
+                        "name": name if len(groups) == 1 else f"{name}-{group['Name']}",
+                        **({"min": limits["Min"], "max": limits["Max"]} if limits else {}),
+                        **autoscaler(group)})
+        return found
+
+
+def main():
+    argparse.ArgumentParser(
+        prog="regent-plugin-nomad", description=__doc__,
+        epilog="It reads NOMAD_ADDR, NOMAD_TOKEN, NOMAD_REGION, NOMAD_CACERT, NOMAD_CLIENT_CERT "
+               "and NOMAD_CLIENT_KEY.").parse_args()
+    serve(Plugin())
+
+
+if __name__ == "__main__":
+    main()
