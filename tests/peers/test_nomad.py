@@ -304,7 +304,8 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         nomad.run("checkout", 2, version=2, update={})
         deployment = nomad.deployment("checkout")["ID"][:8]
         apply(min=3, mode="enforce")
-        shows(deployment)
-        assert "critical" not in regent("status").out.lower()
+        shows(f"busy; deployment {deployment}")
+        problems = json.loads(regent("status", "--json").out)["problems"]
+        assert "actuator_failing" not in [problem["type"] for problem in problems]
         nomad.finish("checkout")
         wait_until(lambda: nomad.count("checkout") == 3, 60, lambda: regent("explain", "target", key))
