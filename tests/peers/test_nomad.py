@@ -90,6 +90,10 @@ class Nomad(Process):
         deployment_id = self.deployment(name)["ID"]
         wait_until(lambda: self.mark_healthy(deployment_id), 60, f"the deployment of {name}")
 
+    def fail(self, name):
+        deployment_id = self.deployment(name)["ID"]
+        self.api(f"deployment/fail/{deployment_id}", {"DeploymentID": deployment_id})
+
     def stop_jobs(self):
         """Ends all tasks, which would outlive the agent."""
         for job in self.api("jobs"):
@@ -100,7 +104,7 @@ class Nomad(Process):
 
 
 class Proxy(http.server.ThreadingHTTPServer):
-    """Records requests. It can throttle them, or call `before_write` before a POST."""
+    """Records requests. It can throttle them, or call `before_write` before a job is scaled."""
 
     def __init__(self, nomad):
         self.paths, self.throttles, self.before_write = [], False, lambda: None
@@ -116,7 +120,8 @@ class Proxy(http.server.ThreadingHTTPServer):
                 self.wfile.write(text)
 
             def do_POST(self):
-                proxy.before_write()
+                if "/scale" in self.path:
+                    proxy.before_write()
                 self.do_GET(self.rfile.read(int(self.headers["Content-Length"])))
 
             def log_message(self, *args):
@@ -214,7 +219,7 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
     wait_until(lambda: nomad.mark_healthy(deployment) or "promote" in
                plugin.observe(web).get("problem", ""), 60, "a healthy canary")
     assert plugin.observe(web)["replicas"] == 3 and "promote" in plugin.scale(web, 3)["busy"]
-    nomad.api(f"deployment/fail/{deployment}", {"DeploymentID": deployment})
+    nomad.fail("web")
     observed(plugin, web, lambda result: "revert" in result.get("problem", ""))
     assert "revert" in plugin.scale(web, 3)["error"]
     wait_until(lambda: nomad.api("system/gc", {}) or
@@ -223,18 +228,46 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
     assert nomad.count("web") == 2
 
 
-def test_missing_capacity_is_reported_and_does_not_block_for_ever(nomad, plugin):
-    big = nomad.run("big", 1, update={}, task={"Resources": {"CPU": 1, "MemoryMB": 6000}})
+def sized(megabytes):
+    return {"Resources": {"CPU": 1, "MemoryMB": megabytes}}
+
+
+def test_scale_out_stops_at_the_capacity(nomad, plugin):
+    full = nomad.run("full", 1, update={"AutoRevert": True}, task=sized(4000))
+    nomad.finish("full")
+    assert "memory exhausted" in plugin.scale(full, 5).get("error", "")
+    assert nomad.count("full") == 2
+    nomad.finish("full")
+    version = nomad.api("job/full")["Version"]
+    assert "memory exhausted" in plugin.scale(full, 5)["error"]
+    assert nomad.api("job/full")["Version"] == version
+    assert plugin.scale(full, 1) == {}
+
+
+def test_only_a_failed_deployment_of_regent_is_repaired(nomad, proxy, plugin):
+    big = nomad.run("big", 1, update={}, task=sized(4000))
     nomad.finish("big")
+
+    def lose_capacity():
+        nomad.run("rival", 1, task=sized(4000))
+        wait_until(lambda: nomad.api("job/rival/allocations"), 60, "the rival's allocation")
+
+    proxy.before_write = lose_capacity
     assert plugin.scale(big, 2) == {}
+    proxy.before_write = lambda: None
     result = observed(plugin, big, lambda result: "problem" in result and "deploying" in result)
     assert "memory exhausted" in result["problem"] and result["replicas"] == 1
-    assert "busy" in plugin.scale(big, 1)
-    deployment = nomad.deployment("big")["ID"]
-    nomad.api(f"deployment/fail/{deployment}", {"DeploymentID": deployment})
-    assert "nomad job scale -namespace shop big app 2" in plugin.observe(big)["problem"]
-    assert plugin.scale(big, 1) == {}
-    observed(plugin, big, lambda result: "problem" not in result)
+    nomad.fail("big")
+    assert "requested" not in plugin.observe(big)
+    assert "memory exhausted" in plugin.scale(big, 2)["error"]
+    nomad.finish("big")
+    observed(plugin, big, steady(1))
+
+    nomad.api("job/big/scale", {"Target": {"Group": "app"}, "Count": 2})
+    nomad.fail("big")
+    result, version = plugin.observe(big), nomad.api("job/big")["Version"]
+    assert result["requested"] == 2 and "nomad job scale -namespace shop big" in result["problem"]
+    assert plugin.scale(big, 2) == {} and nomad.api("job/big")["Version"] == version
 
 
 def test_job_that_is_submitted_during_a_request_is_left_alone(nomad, proxy, plugin):
@@ -301,7 +334,8 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         wait_until(lambda: nomad.count("checkout") == 2, 60, lambda: regent("explain", "target", key))
         nomad.finish("checkout")
 
-        nomad.run("checkout", 2, version=2, update={})
+        nomad.run("checkout", 2, version=2, update={}, RestartPolicy={"Attempts": 0, "Mode": "fail"},
+                  ReschedulePolicy={"Delay": 5 * SECOND})
         deployment = nomad.deployment("checkout")["ID"][:8]
         apply(min=3, mode="enforce")
         shows(f"busy; deployment {deployment}")
@@ -309,3 +343,14 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         assert "actuator_failing" not in [problem["type"] for problem in problems]
         nomad.finish("checkout")
         wait_until(lambda: nomad.count("checkout") == 3, 60, lambda: regent("explain", "target", key))
+
+        # After a failed deployment, Nomad does not replace a failed allocation by itself.
+        def running():
+            return {each["ID"] for each in nomad.api("job/checkout/allocations")
+                    if (each["DesiredStatus"], each["ClientStatus"]) == ("run", "running")}
+
+        apply(min=3, mode="enforce", settings={"progress_s": 1})
+        before = wait_until(lambda: len(ids := running()) == 3 and ids, 60, "three allocations")
+        nomad.fail("checkout")
+        nomad.api(f"client/allocation/{min(before)}/signal", {"Signal": "SIGKILL"})
+        wait_until(lambda: running() - before, 60, lambda: regent("explain", "target", key))

@@ -1,6 +1,7 @@
 """Scales the task groups of Nomad service jobs. See `regent help nomad`."""
 import argparse
 import os
+import sys
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -57,12 +58,20 @@ def autoscaler(group):
     return {}
 
 
+def shortage(failure):
+    """Describes one of an evaluation's FailedTGAllocs."""
+    causes = [f"{what} exhausted" for what in failure["DimensionExhausted"] or ()]
+    causes += [f"constraint {what}" for what in failure["ConstraintFiltered"] or ()]
+    return "Nomad cannot place all allocations: " + (", ".join(causes) or "no node is available")
+
+
 @dataclass
 class Job:
     """A job with the allocations that it wants to run, and its latest deployment."""
     spec: dict
     allocations: list
     deployment: dict
+    scaling: dict  # The groups' scaling events. They are read only after a failed deployment.
 
     def group(self, name):
         spec = self.spec
@@ -119,11 +128,22 @@ class Job:
             return f"canaries block scaling: run nomad deployment promote {short_id}, or fail it"
         return None
 
+    def failed_scaling(self, name):
+        """Returns Regent's scaling event of a group if its deployment has failed, or None."""
+        version = self.spec["Version"]
+        if self.deployment.get("JobVersion") != version or self.has_old_allocations():
+            return None
+        return next((event for event in self.scaling.get(name, {}).get("Events") or ()
+                     if (event.get("Meta") or {}).get("regent_version") == str(version)), None)
+
     def stalled(self, name):
         """Returns a warning if the latest deployment has failed, or None."""
         if self.deployment.get("Status") != "failed":
             return None
         spec = self.spec
+        if self.failed_scaling(name):
+            return (f"deployment {self.deployment['ID'][:8]} of Regent's count failed: an enforcing "
+                    "target scales again if an allocation is missing, which Nomad would not place")
         return (f"deployment {self.deployment['ID'][:8]} failed, so Nomad places no missing "
                 "allocations until the job changes: run nomad job scale -namespace "
                 f"{spec['Namespace']} {spec['ID']} {name} {self.group(name)['Count']}")
@@ -152,7 +172,9 @@ class Plugin:
         deployment = call(self.client.job, namespace, name, "deployment") or {}
         if deployment.get("JobCreateIndex") != spec["CreateIndex"]:
             deployment = {}  # It belongs to a purged job of the same name.
-        return Job(spec, allocations, deployment)
+        scaling = call(self.client.job, namespace, name, "scale")["TaskGroups"] \
+            if deployment.get("Status") == "failed" else {}
+        return Job(spec, allocations, deployment, scaling)
 
     def read_jobs(self, namespace, names):
         """Returns a Job or an exception for each name. Reads only the jobs that have changed."""
@@ -188,10 +210,7 @@ class Plugin:
         for evaluation in evaluations:
             failure = (evaluation.get("FailedTGAllocs") or {}).get(name)
             if evaluation["Status"] == "blocked" and failure:
-                causes = [f"{what} exhausted" for what in failure["DimensionExhausted"] or ()]
-                causes += [f"constraint {what}" for what in failure["ConstraintFiltered"] or ()]
-                return "Nomad cannot place all allocations: " + \
-                    (", ".join(causes) or "no node is available")
+                return shortage(failure)
         return None
 
     def counts(self, job, name):
@@ -200,6 +219,9 @@ class Plugin:
         group, placed = job.group(name), job.placed(name)
         result = {"requested": group["Count"], "replicas": len(placed),
                   "ready": sum(map(job.is_ready, placed)), **autoscaler(group)}
+        if job.failed_scaling(name):
+            # Nomad no longer maintains the count. Without it, missing replicas are drift.
+            del result["requested"]
         if job.is_deploying():
             result["deploying"] = job.deploying()
         problem = job.needs_operator() or job.stalled(name)
@@ -235,12 +257,47 @@ class Plugin:
                                   f"{meta['regent_token']}: see regent help nomad")
                 return
 
+    def plan(self, job, name, count):
+        """Returns how many of `count` allocations fit, and why the others do not."""
+        spec = {**job.spec, "TaskGroups": [{**group, "Count": count} if group["Name"] == name
+                                           else group for group in job.spec["TaskGroups"]]}
+        try:
+            plan = call(self.client.job, spec["Namespace"], spec["ID"], "plan", body={"Job": spec})
+        except Failure as error:  # Older versions allow a plan only with submit-job.
+            print(f"scaling {spec['ID']} without a plan, which needs plan-job: {error}",
+                  file=sys.stderr)
+            return count, None
+        failure = (plan.get("FailedTGAllocs") or {}).get(name)
+        if not failure:
+            return count, None
+        return count - 1 - failure["CoalescedFailures"], shortage(failure)
+
+    def allowed_count(self, job, name, desired):
+        """Returns the count closest to `desired` that can be set, and why it differs."""
+        group, failed = job.group(name), job.failed_scaling(name)
+        allowed, why, limits = desired, None, group.get("Scaling")
+        if limits and not limits["Min"] <= desired <= limits["Max"]:
+            # Nomad rejects a count outside the limits, which would leave an overload unanswered.
+            allowed = min(max(desired, limits["Min"]), limits["Max"])
+            why = (f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
+                   f"replicas, not {desired}: change it, or the target's min and max")
+        # Missing capacity takes back at most Regent's own failed step.
+        floor = max(failed["PreviousCount"] if failed else group["Count"], len(job.placed(name)))
+        if allowed > floor:
+            # A count that does not fit would block scaling until its deployment fails.
+            fitting, cause = self.plan(job, name, allowed)
+            if cause:
+                allowed = max(fitting, floor)
+                why = f"{cause}: the count is {allowed}, not {desired}, until you add capacity"
+        return allowed, why
+
     def scale(self, request):
         namespace, name, group_name = parse(request["resource"])
         job = self.read(namespace, name)
         group, desired = job.group(group_name), request["desired"]
-        count, limits = group["Count"], group.get("Scaling")
-        if count == desired:
+        # Only a new version of the job ends the state that a failed deployment leaves.
+        count, repairs = group["Count"], job.failed_scaling(group_name)
+        if count == desired and not repairs:
             return
         if count != request.get("requested", count):
             raise Busy(f"the count has just been changed to {count}")
@@ -254,19 +311,18 @@ class Plugin:
             # The deployment has not started, or it failed and was garbage collected.
             raise Busy("scaling would roll out the job's latest version: if that has failed, "
                        "run nomad job revert")
-        # Nomad rejects a count outside the limits, which would leave an overload unanswered.
-        allowed = min(max(desired, limits["Min"]), limits["Max"]) if limits else desired
-        if allowed != count:
+        allowed, why = self.allowed_count(job, group_name, desired)
+        if allowed != count or repairs:
             self.check_token(request, namespace, name, group_name)
             check_deadline(request)
             call(self.client.job, namespace, name, "scale", body={
                 "Target": {"Group": group_name}, "Count": allowed,
                 "JobModifyIndex": job.spec["JobModifyIndex"],
                 "Message": f"Regent: {request.get('reason') or 'scaled'}",
-                "Meta": {"regent_target": request["target"], "regent_token": str(request["token"])}})
-        if allowed != desired:
-            raise Failure(f"the group's scaling block allows {limits['Min']} to {limits['Max']} "
-                          f"replicas, not {desired}: change it, or the target's min and max")
+                "Meta": {"regent_target": request["target"], "regent_token": str(request["token"]),
+                         "regent_version": str(job.spec["Version"] + 1)}})
+        if why:
+            raise Failure(why)
 
     def discover(self):
         found = []
