@@ -38,7 +38,7 @@ class Engine(socketserver.ThreadingUnixStreamServer):
         super().__init__(path, Handler)
         self.containers, self.networks, self.services, self.tasks = [], [], [], []
         self.requests, self.serial, self.image = [], itertools.count(1), "sha256:" + "a" * 64
-        self.stop_timeouts = []
+        self.stop_timeouts, self.events = [], []
         self.before = lambda method, path: None  # It can block, or raise Refusal.
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -66,8 +66,14 @@ class Engine(socketserver.ThreadingUnixStreamServer):
         runs = action == "start"
         if not runs:
             self.stop_timeouts.append(query.get("t"))
-        find(self.containers, key).update(State={"Status": "running" if runs else "exited"},
-                                          Text="Up 1 second" if runs else "Exited (0)")
+        container = find(self.containers, key)
+        self.add_event(container, *(("start",) if runs else ("kill", "15")))
+        container.update(State={"Status": "running" if runs else "exited", "ExitCode": 0},
+                         Text="Up 1 second" if runs else "Exited (0)")
+
+    def add_event(self, container, action, signal=None):
+        self.events.append({"Action": action, "Actor": {
+            "ID": container["Id"], "Attributes": {"signal": signal} if signal else {}}})
 
     def remove_container(self, query, _body, key):
         container = find(self.containers, key)
@@ -97,6 +103,8 @@ class Engine(socketserver.ThreadingUnixStreamServer):
             "GET /version": lambda *_: {"ApiVersion": API_VERSION, "Version": "27.5.1"},
             "GET /info": lambda *_: {"Swarm": {"ControlAvailable": bool(self.services)}},
             "GET /images/.*/json": lambda *_: {"Id": self.image, "Config": {}},
+            "GET /events": lambda *_: "".join(json.dumps(each) + "\n"
+                                              for each in list(self.events)).encode(),
             "GET /volumes": lambda *_: {"Volumes": []},
             "GET /networks": lambda *_: [each for each in self.networks
                                          if matches(each["Labels"], query)],
@@ -132,7 +140,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             status = 200
         except Refusal as refusal:
             status, result = refusal.args[0], {"message": refusal.args[1]}
-        text = b"" if result is None else json.dumps(result).encode()
+        text = (result or b"") if result is None or isinstance(result, bytes) else \
+            json.dumps(result).encode()
         self.send_response(status)
         for header in (("Api-Version", API_VERSION), ("Content-Type", "application/json"),
                        ("Content-Length", len(text))):

@@ -4,6 +4,7 @@ import copy
 import subprocess
 import tempfile
 import threading
+import time
 
 import pytest
 import yaml
@@ -94,8 +95,35 @@ def test_compose_scales_to_zero_and_back(engine, plugin, compose):
     assert plugin.scale(WEB, 0) == {}
     wait_until(lambda: states(engine) == {"web-1": "exited"}, 60, lambda: states(engine))
     assert plugin.observe(WEB)["replicas"] == 0
-    assert plugin.scale(WEB, 1) == {}
+    restarted = PluginProcess("docker", **plugin.env)
+    with contextlib.closing(restarted):
+        assert restarted.scale(WEB, 1, previous=0) == {}
     assert plugin.observe(WEB)["replicas"] == 1
+
+
+def test_compose_leaves_a_stopped_service_alone(engine, plugin, compose):
+    compose(scale=2)
+    subprocess.run(["docker-compose", "--project-name=shop", "stop"], env=plugin.env, check=True,
+                   timeout=TIMEOUT_S)
+    engine.requests.clear()
+    engine.events.clear()  # Docker keeps only the latest ones.
+    for previous in (2, 0):  # A stopped service has no load, so its count may fall to 0.
+        assert "docker compose start" in plugin.scale(WEB, 2, previous=previous).get("busy", "")
+    assert not writes(engine)
+
+
+def test_compose_waits_for_a_stop_in_progress_but_restarts_after_a_crash(engine, plugin, compose):
+    compose()
+    web = container(engine, "web-1")
+    # The stop begins during Compose's dry run.
+    engine.before = lambda _, path: "/images/" in path and engine.add_event(web, "kill", "15")
+    assert "stopping" in plugin.scale(WEB, 2, previous=2).get("busy", "")
+    engine.before = lambda *_: None
+    engine.add_event(web, "start")
+    engine.add_event(web, "kill", "1")
+    web["State"] = {"Status": "exited", "ExitCode": 137, "OOMKilled": True}
+    assert plugin.scale(WEB, 1, previous=1) == {}
+    assert states(engine) == {"web-1": "running"}
 
 
 def test_compose_keeps_a_running_container_among_stopped_ones(engine, plugin, compose):
@@ -142,6 +170,17 @@ def test_swarm_changes_only_the_count_and_only_of_the_version_it_read(engine, pl
     engine.before = lambda method, _: method == "POST" and service["Version"].update(Index=99)
     assert "out of sequence" in plugin.scale("swarm/web", 4)["busy"]
     assert service["Spec"] == expected
+
+
+def test_swarm_keeps_the_rollback_of_a_new_release_unless_capacity_is_needed(engine, plugin):
+    service = add_service(engine, "web", {"Replicated": {"Replicas": 2}})
+    release = {"State": "completed",
+               "CompletedAt": time.strftime("%Y-%m-%dT%H:%M:%S.123456789Z", time.gmtime())}
+    service["UpdateStatus"] = release
+    assert "rollback" in plugin.scale("swarm/web", 1).get("busy", "") and not writes(engine)
+    assert plugin.scale("swarm/web", 3) == {}
+    service["UpdateStatus"] = {**release, "CompletedAt": "2020-01-01T00:00:00Z"}
+    assert plugin.scale("swarm/web", 1) == {}
 
 
 def test_swarm_states_that_prevent_scaling(engine, plugin):

@@ -1,11 +1,14 @@
 """Scales Docker Compose and Swarm services. See `regent help docker`."""
 import argparse
+import calendar
 import functools
+import json
 import os
 import re
 import subprocess
 import sys
 import threading
+import time
 
 import docker
 import requests
@@ -16,6 +19,10 @@ API_TIMEOUT_S = 20  # Less than the 30 s for which an agent waits by default.
 COMPOSE_TIMEOUT_S = 120  # Only for a hung command: the agent reports a slow one earlier.
 STOP_TIMEOUT_S = 10  # Docker's default, for a service without stop_grace_period.
 TOO_MANY_REQUESTS = 429
+ROLLBACK_WINDOW_S = 3600  # Long enough to notice a bad release. It costs only surplus replicas.
+STOP_WINDOW_S = 3600  # Longer than usual grace periods. It ends the wait for an ignored signal.
+RELOAD_SIGNALS = ("1", "10", "12")  # SIGHUP, SIGUSR1 and SIGUSR2 do not ask a container to stop.
+STOP_EXIT_CODES = (0, 137, 143)  # A clean exit, SIGKILL and SIGTERM.
 
 LABEL = "com.docker.compose."
 TOKEN_LABEL = "regent.example/fencing-token"  # Its value is "TOKEN TARGET".
@@ -31,6 +38,17 @@ def explain(error):
     if isinstance(error, (docker.errors.DockerException, requests.RequestException)):
         return Failure(f"cannot reach Docker: check DOCKER_HOST and the socket's group: {error}")
     return error
+
+
+def send(api, method, path, **arguments):
+    """Sends a request for which the SDK has no suitable method, and returns the response."""
+    response = api.request(method, f"{api.base_url}/v{api.api_version}/{path}",
+                           timeout=API_TIMEOUT_S, **arguments)
+    try:
+        response.raise_for_status()
+    except requests.HTTPError as error:
+        docker.errors.create_api_error_from_http_exception(error)
+    return response
 
 
 def check_unchanged(request, count):
@@ -67,6 +85,14 @@ class Swarm:
                                 f"docker service rollback {name}, or deploy a working version")
         return notes
 
+    @staticmethod
+    def is_new_release(service):
+        status = service.get("UpdateStatus") or {}
+        if status.get("State") != "completed" or "CompletedAt" not in status:
+            return False
+        completed = time.strptime(status["CompletedAt"][:19], "%Y-%m-%dT%H:%M:%S")
+        return time.time() - calendar.timegm(completed) < ROLLBACK_WINDOW_S
+
     def observe(self, api, service):
         count, running = self.count(service), service["ServiceStatus"]["RunningTasks"]
         result = {"requested": count, "replicas": running, "ready": running}
@@ -90,6 +116,10 @@ class Swarm:
             raise Busy(notes["deploying"])
         if "problem" in notes:
             raise Failure(notes["problem"])
+        if request["desired"] < count and self.is_new_release(service):
+            # Swarm keeps one previous spec, and every write replaces it.
+            raise Busy(f"scale-in waits for {ROLLBACK_WINDOW_S // 60} minutes after an update, "
+                       "so that docker service rollback can still undo the update")
         labels = spec["Labels"] = spec.get("Labels") or {}
         token, _, target = labels.get(TOKEN_LABEL, "").partition(" ")
         if target == request["target"] and request["token"] < int(token):
@@ -100,13 +130,8 @@ class Swarm:
         check_deadline(request)
         # The SDK's update_service() drops the fields that it does not know, which would
         # replace every task. The version makes this a compare-and-set.
-        response = api.post(f"{api.base_url}/v{api.api_version}/services/{service['ID']}/update",
-                            params={"version": service["Version"]["Index"]}, json=spec,
-                            timeout=API_TIMEOUT_S)
-        try:
-            response.raise_for_status()
-        except requests.HTTPError as error:
-            docker.errors.create_api_error_from_http_exception(error)
+        send(api, "POST", f"services/{service['ID']}/update", json=spec,
+             params={"version": service["Version"]["Index"]})
 
     def discover(self, api):
         if not api.info()["Swarm"].get("ControlAvailable"):
@@ -154,15 +179,38 @@ def number(container):
     return int(container["Labels"][LABEL + "container-number"])
 
 
+def signaled(api):
+    """Returns the IDs of containers that were told to stop, and have not started since."""
+    now, ids = time.time(), set()
+    # The SDK's events() has no timeout.
+    response = send(api, "GET", "events", params={
+        "since": f"{now - STOP_WINDOW_S:.9f}", "until": f"{now:.9f}",
+        "filters": json.dumps({"type": ["container"], "event": ["kill", "start"]})})
+    for event in map(json.loads, response.content.splitlines()):
+        if event["Action"] == "start":
+            ids.discard(event["Actor"]["ID"])
+        elif event["Actor"]["Attributes"].get("signal") not in RELOAD_SIGNALS:
+            ids.add(event["Actor"]["ID"])
+    return ids
+
+
+def looks_stopped(api, container):
+    """Returns true if a container has exited as docker stop makes it, and not by a crash."""
+    state = api.inspect_container(container["Id"])["State"]
+    return state["Status"] == "exited" and state.get("ExitCode") in STOP_EXIT_CODES and \
+        not state.get("OOMKilled")
+
+
 class Compose:
     """Services of Compose projects. They have no stored count, so the containers are counted."""
     parts = 2
 
     def __init__(self):
         self.stopping = set()  # The IDs of containers in their grace period.
+        self.stopped_by_regent = {}  # True or false by ID, for stopped containers, if known.
 
     def list(self, api):
-        services, stopping = {}, set(self.stopping)
+        services, stopping, known = {}, set(self.stopping), set(self.stopped_by_regent)
         # Containers also inherit project and service labels from images that Compose built.
         for container in api.containers(all=True, filters={"label": LABEL + "oneoff=False"}):
             labels = container["Labels"]
@@ -170,6 +218,10 @@ class Compose:
                 container["Stopping"] = container["Id"] in stopping
                 services.setdefault((labels[LABEL + "project"], labels[LABEL + "service"]),
                                     []).append(container)
+                if not is_up(container):
+                    known.discard(container["Id"])
+        for started_or_removed in known:
+            self.stopped_by_regent.pop(started_or_removed, None)
         return services
 
     @staticmethod
@@ -215,7 +267,27 @@ class Compose:
                     f"--scale={service}={count}", "--", service]
         return run(command)
 
+    def check_not_stopping(self, told, containers):
+        if any(each["Id"] in told for each in self.replicas(containers)):
+            raise Busy("someone is stopping the service's containers")
+
+    def check_not_stopped(self, api, containers, request):
+        """Raises Busy if someone else has stopped the service, or is stopping it."""
+        told = signaled(api)
+        self.check_not_stopping(told, containers)
+        if self.replicas(containers):
+            return
+        for each in containers:
+            # The agent's last count outlives this process, and shows whether Regent chose 0.
+            if request.get("previous") != 0 and not each["Stopping"] and (
+                    each["Id"] in told or looks_stopped(api, each)):
+                self.stopped_by_regent.setdefault(each["Id"], False)
+        causes = {self.stopped_by_regent.get(each["Id"]) for each in containers}
+        if False in causes and True not in causes:
+            raise Busy("someone has stopped the service: run docker compose start to resume")
+
     def scale_out(self, api, containers, request):
+        self.check_not_stopped(api, containers, request)
         newest = max(containers, key=lambda each: (is_up(each), each["Created"]))
         # Compose counts every container. It starts the stopped ones, and if there are too many,
         # removes those with the highest numbers, even if they run.
@@ -233,6 +305,7 @@ class Compose:
         if change := re.search(r"^.* (Recreate|Stopping|Removing)\b.*$", plan, re.MULTILINE):
             raise Failure("the service's files, variables or image differ from its containers, so "
                           f"scaling would deploy them: run docker compose up ({change[0].strip()})")
+        self.check_not_stopping(signaled(api), containers)  # The dry run takes seconds.
         check_deadline(request)
         self.up(newest, count, "--no-recreate")
 
@@ -241,7 +314,9 @@ class Compose:
             timeout = api.inspect_container(container["Id"])["Config"].get("StopTimeout")
             # With an explicit timeout, the SDK waits that much longer for the response.
             api.stop(container["Id"], timeout=STOP_TIMEOUT_S if timeout is None else timeout)
-            if not keep:
+            if keep:
+                self.stopped_by_regent[container["Id"]] = True
+            else:
                 api.remove_container(container["Id"])
         except (docker.errors.DockerException, requests.RequestException) as error:
             # If it still runs, it is counted again, and the agent repeats the request.
