@@ -165,6 +165,8 @@ regent_SOURCES = \
 	src/cli/setup/discovery.c \
 	src/cli/setup/discovery.h \
 	src/cli/setup/init.c \
+	src/cli/setup/plugin_discovery.c \
+	src/cli/setup/plugin_discovery.h \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
 	src/cli/tui/plot.c \
@@ -203,7 +205,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 	sizing tls troubleshooting upgrades
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
 	queue-workers retries uninstall
-guide_topics += aws plugins
+guide_topics += aws docker nomad plugins
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
 	errors feed hook input limits manifest metrics rollout-analysis scenarios settings sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
