@@ -7,6 +7,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/problem.h \
 	src/api/node_status.c \
 	src/api/node_status.h \
+	src/api/notify_formats.def \
 	src/api/rollout_state.c \
 	src/api/rollout_state.h \
 	src/api/row/active_bundle.def \

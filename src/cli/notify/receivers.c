@@ -13,7 +13,12 @@ struct add_options {
 	unsigned format; /* index in `formats` */
 };
 
-static const char *const formats[] = { "auto", "json", "slack", "alertmanager", NULL };
+static const char *const formats[] = {
+	"auto",
+#define FORMAT(id, name, ...) name,
+#include "api/notify_formats.def"
+	NULL,
+};
 
 #define CATEGORY_WORD(id, name) " " name
 #define CATEGORY_WORDS PROBLEM_CATEGORIES(CATEGORY_WORD)

@@ -3,20 +3,19 @@
 #include "controller/notify/internal.h"
 #include "controller/rpc/typo_check.h"
 
-#define ALERTS_PATH "/api/v2/alerts"
+static const char format_words[] =
+#define FORMAT(id, name, ...) " " name
+#include "api/notify_formats.def"
+    ;
 
 #define NOTIFY_ARGS(FIELD) \
 	FIELD(name, STR, REQUIRED, "name of the receiver") \
 	FIELD(webhook, STR, OPTIONAL, "http or https URL") \
-	FIELD(format, STR, OPTIONAL, "json, slack or alertmanager; inferred if absent") \
+	FIELD(format, STR, OPTIONAL, "name of a format; inferred if absent") \
 	FIELD(on, LIST, OPTIONAL, "names of categories; absent for all") \
 	FIELD(note, STR, OPTIONAL, "note from the user") \
 	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region")
 RPC_ARGS(notify_args, NOTIFY_ARGS)
-
-struct webhook { /* the parts of a URL; empty if it is invalid */
-	struct str origin, path;
-};
 
 static struct webhook
 webhook_parse(struct str url, struct arena *arena)
@@ -38,27 +37,15 @@ webhook_parse(struct str url, struct arena *arena)
 	return webhook;
 }
 
-static enum message_format
-infer_format(const struct webhook *webhook)
-{
-	if (str_ends_with(webhook->path, STR(ALERTS_PATH)) ||
-	    (str_ends_with(webhook->origin, STR(":9093")) && str_eq_c(webhook->path, "/")))
-		return MESSAGE_ALERTMANAGER;
-	if (str_eq_c(webhook->origin, "https://hooks.slack.com:443") ||
-	    str_ends_with(webhook->path, STR("/slack")))
-		return MESSAGE_SLACK;
-	return MESSAGE_JSON;
-}
-
-/* Appends the API's path to the base URL of an Alertmanager. */
+/* Appends the path of an API to its base URL. */
 static const char *
-with_alerts_path(const char *url, struct arena *arena)
+with_path(const char *url, const char *path, struct arena *arena)
 {
 	size_t end = strcspn(url, "?#");
 	struct str base = str_from(url, end - (url[end - 1] == '/'));
 
-	return arena_printf(arena, STR_FMT "%s%s", STR_ARG(base),
-	    str_ends_with(base, STR(ALERTS_PATH)) ? "" : ALERTS_PATH, url + end);
+	return path[0] == '\0' ? url : arena_printf(arena, STR_FMT "%s%s", STR_ARG(base),
+	    str_ends_with(base, str_from_c(path)) ? "" : path, url + end);
 }
 
 static enum err
@@ -93,14 +80,14 @@ run_add(struct request *request)
 	struct webhook webhook = webhook_parse(args.webhook, arena);
 	const char *url = arena_strndup(arena, args.webhook.p, args.webhook.len);
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_ADMIN;
-	enum message_format format = args.format.p == NULL ? infer_format(&webhook) :
+	enum message_format format = args.format.p == NULL ? message_format_infer(&webhook) :
 	    message_format_parse(args.format);
 	struct diag diag = { 0 };
 
 	if (webhook.origin.len == 0)
 		request_fail(request, ERR_INVAL, "webhook: expected an http or https URL");
 	else if (format == MESSAGE_FORMATS)
-		request_fail(request, ERR_INVAL, "format: expected json, slack or alertmanager");
+		request_fail(request, ERR_INVAL, "format: expected one of:%s", format_words);
 	else if (check_categories(args.on, arena, &diag) != OK ||
 	    typo_check_region(request, request->routing.region, &diag) != OK)
 		request_fail_diag(request, &diag);
@@ -111,9 +98,8 @@ run_add(struct request *request)
 		request_propose(request, STATE_PUT_RECEIVER, wire_object(arena,
 		    ARGS_FIELDS(put_receiver, .region = value_string(request_region(request)),
 		    .name = wire_text(args.name), .on = args.on, .note = wire_text(args.note),
-		    .webhook = value_string_c(format == MESSAGE_ALERTMANAGER ?
-			with_alerts_path(url, arena) : url),
-		    .format = value_string_c(message_format_names[format]),
+		    .webhook = value_string_c(with_path(url, message_formats[format].path, arena)),
+		    .format = value_string_c(message_formats[format].name),
 		    .regional = value_bool(regional))));
 }
 

@@ -6,6 +6,8 @@
 
 #include "base/control_chars.h"
 
+#define ALERTS_PATH "/api/v2/alerts"
+
 enum {
 	DETAILED_MAX = 3, /* a text with more incidents has only their summaries */
 	LISTED_MAX = 20, /* incidents in a text */
@@ -15,18 +17,6 @@ enum {
 	ALERT_TTL_S = 3600,
 	TEST_TTL_S = 120, /* longer than Alertmanager's default group_wait */
 };
-
-const char *const message_format_names[MESSAGE_FORMATS] = { "json", "slack", "alertmanager" };
-
-enum message_format
-message_format_parse(struct str name)
-{
-	enum message_format format = 0;
-
-	while (format < MESSAGE_FORMATS && !str_eq_c(name, message_format_names[format]))
-		format++;
-	return format;
-}
 
 static struct value
 time_text(struct arena *arena, int64_t wall_ns)
@@ -194,23 +184,56 @@ alert(const struct message *message, const struct incident *incident, int64_t tt
 	    { NULL, VALUE_UNDEF } });
 }
 
+/* Formats */
+
+static bool
+is_slack_url(const struct webhook *webhook)
+{
+	return str_eq_c(webhook->origin, "https://hooks.slack.com:443") ||
+	    str_ends_with(webhook->path, STR("/slack"));
+}
+
 static struct value
-message_value(const struct message *message, bool test, struct arena *arena)
+slack_body(const struct message *message, bool test, struct arena *arena)
+{
+	UNUSED(test);
+	return wire_object(arena, (struct wire_field[]){
+	    { "text", chat_text(message, arena) },
+	    { "mrkdwn", value_bool(false) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static bool
+is_alertmanager_url(const struct webhook *webhook)
+{
+	return str_ends_with(webhook->path, STR(ALERTS_PATH)) ||
+	    (str_ends_with(webhook->origin, STR(":9093")) && str_eq_c(webhook->path, "/"));
+}
+
+static struct value
+alertmanager_body(const struct message *message, bool test, struct arena *arena)
 {
 	const struct outbox_batch *batch = message->batch;
 	struct value *items = arena_array(arena, batch->n, sizeof(*items));
 
-	if (message->format == MESSAGE_SLACK)
-		return wire_object(arena, (struct wire_field[]){
-		    { "text", chat_text(message, arena) },
-		    { "mrkdwn", value_bool(false) },
-		    { NULL, VALUE_UNDEF } });
-	if (message->format == MESSAGE_ALERTMANAGER) {
-		for (size_t i = 0; i < batch->n; i++)
-			items[i] = alert(message, batch->items[i], test ? TEST_TTL_S : ALERT_TTL_S,
-			    arena);
-		return value_array(items, batch->n);
-	}
+	for (size_t i = 0; i < batch->n; i++)
+		items[i] = alert(message, batch->items[i], test ? TEST_TTL_S : ALERT_TTL_S, arena);
+	return value_array(items, batch->n);
+}
+
+static bool
+is_any_url(const struct webhook *webhook)
+{
+	UNUSED(webhook);
+	return true;
+}
+
+static struct value
+json_body(const struct message *message, bool test, struct arena *arena)
+{
+	const struct outbox_batch *batch = message->batch;
+	struct value *items = arena_array(arena, batch->n, sizeof(*items));
+
 	for (size_t i = 0; !test && i < batch->n; i++)
 		items[i] = json_incident(message, batch->items[i], arena);
 	return wire_object(arena, (struct wire_field[]){
@@ -221,6 +244,31 @@ message_value(const struct message *message, bool test, struct arena *arena)
 	    { "receiver", value_string(message->receiver) },
 	    { "incidents", value_array(items, test ? 0 : batch->n) },
 	    { NULL, VALUE_UNDEF } });
+}
+
+const struct message_format_row message_formats[MESSAGE_FORMATS] = {
+#define FORMAT(id, ...) { __VA_ARGS__ },
+#include "api/notify_formats.def"
+};
+
+enum message_format
+message_format_infer(const struct webhook *webhook)
+{
+	enum message_format format = MESSAGE_FORMATS - 1;
+
+	while (!message_formats[format].matches_url(webhook))
+		format--;
+	return format;
+}
+
+enum message_format
+message_format_parse(struct str name)
+{
+	enum message_format format = 0;
+
+	while (format < MESSAGE_FORMATS && !str_eq_c(name, message_formats[format].name))
+		format++;
+	return format;
 }
 
 void
@@ -235,6 +283,7 @@ message_render(const struct message *message, struct buf *out)
 
 	if (message->batch == NULL)
 		copy.batch = &test_batch;
-	value_to_json(message_value(&copy, message->batch == NULL, arena), JSON_COMPACT, out);
+	value_to_json(message_formats[message->format].render(&copy, message->batch == NULL, arena),
+	    JSON_COMPACT, out);
 	arena_free(arena);
 }

@@ -127,6 +127,15 @@ notifier_allowlist(const struct notifier *notifier, bool regional)
 	return &notifier->rt->config->notify_egress[regional];
 }
 
+/* A format that only a newer member knows is sent as JSON. */
+static enum message_format
+receiver_format(const struct receiver *receiver)
+{
+	enum message_format format = message_format_parse(receiver->row.format);
+
+	return format == MESSAGE_FORMATS ? MESSAGE_JSON : format;
+}
+
 /* Sends `batch`, or a test message if it is NULL. Calls `done` once, possibly at once. */
 static void
 post(struct receiver *receiver, const struct outbox_batch *batch, unsigned timeout_ms,
@@ -138,7 +147,7 @@ post(struct receiver *receiver, const struct outbox_batch *batch, unsigned timeo
 	enum err e;
 
 	buf_add_str(&url, receiver->row.webhook);
-	message_render(&(struct message){ .format = message_format_parse(receiver->row.format),
+	message_render(&(struct message){ .format = receiver_format(receiver),
 	    .cluster = notifier->rt->config->cluster_name, .member = notifier->rt->config->id,
 	    .receiver = receiver->row.name, .wall_ns = clock_wall_ns(), .batch = batch }, &body);
 	e = http_call(notifier->http, &(struct http_call_options){ .url = buf_cstr(&url),
@@ -195,9 +204,9 @@ pause_for(struct receiver *receiver, unsigned ms)
 }
 
 static bool
-is_alertmanager(const struct receiver *receiver)
+wants_refresh(const struct receiver *receiver)
 {
-	return message_format_parse(receiver->row.format) == MESSAGE_ALERTMANAGER;
+	return message_formats[receiver_format(receiver)].wants_refresh;
 }
 
 static void
@@ -208,7 +217,7 @@ on_reply(void *owner, const struct http_reply *reply)
 	receiver->call = NULL;
 	if (record_attempt(receiver, reply)) {
 		outbox_acknowledge(&receiver->batch, clock_mono_ns());
-		if (!is_alertmanager(receiver))
+		if (!wants_refresh(receiver))
 			pause_for(receiver, MESSAGE_GAP_MS);
 	} else {
 		unsigned backoff_s = MIN(1U << MIN(receiver->n_failures, 16U),
@@ -230,7 +239,7 @@ advance(struct receiver *receiver)
 	    !is_current(receiver) || (receiver->term != 0 && store_changes(receiver)))
 		return;
 	if (receiver->call == NULL && !receiver->paused && outbox_next(&receiver->outbox,
-	    is_alertmanager(receiver), clock_mono_ns(), &receiver->batch))
+	    wants_refresh(receiver), clock_mono_ns(), &receiver->batch))
 		post(receiver, &receiver->batch, HTTP_TIMEOUT_MS, on_reply);
 }
 

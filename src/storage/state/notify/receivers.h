@@ -17,7 +17,7 @@ enum {
 	FIELD(region, STR, REQUIRED, "region, or * for all regions and the cluster") \
 	FIELD(name, STR, REQUIRED, "unique in its region") \
 	FIELD(webhook, STR, REQUIRED, "the URL, which is a secret") \
-	FIELD(format, STR, REQUIRED, "json, slack or alertmanager") \
+	FIELD(format, STR, REQUIRED, "a name from api/notify_formats.def") \
 	FIELD(on, LIST, OPTIONAL, "names of categories; absent for all") \
 	FIELD(regional, BOOL, OPTIONAL, "added by a user who is not an admin of all regions") \
 	FIELD(created, U64, REQUIRED, "revision of the first write") \
