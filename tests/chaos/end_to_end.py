@@ -331,7 +331,7 @@ class EndToEndRun(Run):
             for read in self.monitor.reads))
         write(folder, "notifications", "".join(
             body.decode() + "\n" for _, body in self.receiver.posted))
-        for command in ("status",), ("decisions", "--stale", "--limit", "1000"):
+        for command in ("status",), ("decisions", "--all", "--stale", "--limit", "1000"):
             if result := self.try_command(*command):
                 write(folder, command[0], result.out + result.err)
 

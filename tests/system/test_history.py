@@ -283,9 +283,11 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     wait_until(lambda: "unusual desired count of 20 replicas" in
                fleet.regent("status").out, 30, "status shows the anomaly")
     baseline_text = "about 4 at this hour of the last 7 days"
-    lines = [line for line in fleet.regent("decisions").out.splitlines()
+    lines = [line for line in fleet.regent("decisions", "--all").out.splitlines()
              if baseline_text in line]
     assert len(lines) == 1 and "; anomaly: " in lines[0], lines
+    shown = fleet.regent("target", "show", WEB).out
+    assert "desired" in shown and not re.search(r"^(baseline|memory)\b", shown, re.M), shown
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
     assert fleet.regent_json("target", "show", WEB)["status"]["unusual"] in baseline_text
     assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \

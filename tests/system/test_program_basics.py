@@ -453,9 +453,9 @@ def test_sigterm_stops_controller_with_following_client(make_fleet):
     dev = fleet.any()
     dev.regent_json("target", "put", "e/shop/deployment/web", "-",
                     stdin="min: 1\nmax: 2\n")
-    wait_until(lambda: dev.regent("decisions").out, 30, "a decision is recorded")
+    wait_until(lambda: dev.regent("decisions", "--all").out, 30, "a decision is recorded")
     client = subprocess.Popen(
-        [program("regent"), "decisions", "--follow", "--socket", dev.socket],
+        [program("regent"), "decisions", "--all", "--follow", "--socket", dev.socket],
         stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
         assert b"e/shop/deployment/web" in client.stdout.readline()

@@ -462,7 +462,7 @@ def test_team_manages_its_namespace(fleet, tmp_path):
             return result.out
 
         assert key in output("apply", "-f", manifest, "--name", "blog")
-        wait_until(lambda: key in output("decisions"), 30, "a decision")
+        wait_until(lambda: key in output("decisions", "--all"), 30, "a decision")
         output("target", "set", "posts", "4")
         for args in (("target", "list"), ("explain", "target", "posts")):
             assert key in output(*args)

@@ -29,10 +29,16 @@ static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	    "Select only this target or circuit", NULL },
 	OPTION_LIMIT,
 	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
-	    "List every round of probes, as --json does", NULL },
+	    "Also list unchanged sizes and every round of probes, as --json does", NULL },
 	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL,
 	    "Stream new decisions as they are made", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
+
+static bool
+shows_only_changes(const struct decisions_options *options)
+{
+	return !options->all && !options->client.json;
+}
 
 static struct value
 request_args(const struct call *call)
@@ -42,6 +48,7 @@ request_args(const struct call *call)
 	return wire_object(call->arena, (struct wire_field[]){
 	    { "region", wire_text_c(options->region) },
 	    { "target", wire_text_c(options->target) },
+	    { "only_changes", value_bool(shows_only_changes(options)) },
 	    { NULL, VALUE_UNDEF } });
 }
 
@@ -58,6 +65,10 @@ read_newest(const struct call *call, const char *cmd, struct value *ret)
 	if (code != EXIT_OK)
 		return code;
 	*ret = rows.all;
+	if (rows.all.len == 0 && shows_only_changes(options))
+		IGNORE_RESULT(client_error(EXIT_OK, "no recent changes%s%s; --all also lists the "
+		    "decisions that kept a size", options->target == NULL ? "" : " of ",
+		    options->target == NULL ? "" : options->target));
 	if (rows.more && options->limit == 0)
 		show_truncated(&options->client, DEFAULT_LIMIT);
 	return EXIT_OK;
@@ -71,7 +82,7 @@ show_decisions(const struct decisions_options *options, struct value rows,
 	struct buf out = { 0 };
 	uint32_t i;
 
-	if (!options->all && !options->client.json)
+	if (shows_only_changes(options))
 		rows = decisions_fold_probes(arena, rows, newest_first);
 	for (i = 0; i < rows.len; i++) {
 		struct value row =
@@ -174,7 +185,7 @@ run_decisions(const struct call *call)
 const struct command command_decisions = {
 	.name = "decisions",
 	.arguments = "",
-	.summary = "List recent decisions, newest last",
+	.summary = "List recent decisions that changed something, newest last",
 	.options = decisions_table,
 	.options_size = sizeof(struct decisions_options),
 	.run = run_decisions,

@@ -175,9 +175,20 @@ resource_list(const struct call *call, const char *cmd,
 enum exit_code
 resource_call_for_key(const struct call *call, const char *cmd)
 {
-	return resource_call_and_print(call, cmd, (struct wire_field[]){
+	const struct resource_options *options = call->options;
+	struct value row;
+	enum exit_code code = resource_call(call, cmd, (struct wire_field[]){
 	    { "key", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } });
+	    { NULL, VALUE_UNDEF } }, &row);
+
+	if (code != EXIT_OK)
+		return code;
+	/* These fields are packed for the controllers, and mean nothing to a reader. */
+	if (!options->client.json && row.tag == VALUE_OBJECT)
+		row = ROW_REWRITE(call->arena, row, target, .baseline = VALUE_NIL,
+		    .memory = VALUE_NIL);
+	show_value(&options->client, row);
+	return EXIT_OK;
 }
 
 enum exit_code

@@ -7,6 +7,7 @@
 #define WATCH_ARGS(FIELD) \
 	FIELD(before, U64, OPTIONAL, "only revisions below this one") \
 	FIELD(since, U64, NO_DEFAULT, "only changes after this revision") \
+	FIELD(only_changes, BOOL, OPTIONAL, "omit the decisions that kept a target's size") \
 	FIELD(follow, BOOL, OPTIONAL, "keep streaming updates")
 RPC_ARGS(watch_args, WATCH_ARGS)
 
@@ -25,6 +26,7 @@ send_new_decisions(struct request *request, struct state_view *view, uint64_t si
 		.region = request->routing.region,
 		.after = since,
 		.oldest_first = true,
+		.only_changes = get_watch_args(request).only_changes,
 		.limit = PAGE_ROWS,
 		.bytes = PAGE_BYTES,
 	};
@@ -50,6 +52,7 @@ run_decisions(struct request *request)
 		.key = request->routing.target,
 		.region = request->routing.region,
 		.before = get_watch_args(request).before,
+		.only_changes = get_watch_args(request).only_changes,
 		.cursor = request->routing.cursor,
 		.limit = request_limit(request, PAGE_ROWS_RECENT),
 		.bytes = PAGE_BYTES,

@@ -326,13 +326,17 @@ state_list(struct state_view *view, enum state_table table,
 /* Decisions */
 
 static bool
-decision_matches(const struct state_view *view, struct value row, struct str region)
+decision_matches(const struct state_view *view, struct value row,
+    const struct state_decision_query *q)
 {
-	struct row_object_ref ref;
+	struct row_decision decision;
 
-	row_object_ref_read(row, &ref);
-	return (region.len == 0 || str_is_below(ref.key, region)) &&
-	    state_access_can_read(view->access, ref.key);
+	row_decision_read(row, &decision);
+	if (q->only_changes && value_is_number(decision.before) &&
+	    value_to_double(decision.before) == (double)decision.desired)
+		return false;
+	return (q->region.len == 0 || str_is_below(decision.key, q->region)) &&
+	    state_access_can_read(view->access, decision.key);
 }
 
 /* Reads a decision by its primary key, which is also the suffix of its index key. */
@@ -404,7 +408,7 @@ state_decisions_page(struct state_view *view,
 		e = decision_read(view, primary_key, arena, &row, &bytes, diag);
 		if (e != OK)
 			break;
-		if (decision_matches(view, row, q->region) &&
+		if (decision_matches(view, row, q) &&
 		    !page_add(&rows, key, row, bytes.len, arena, &page))
 			break;
 	}

@@ -457,6 +457,7 @@ struct state_decision_query {
 	size_t limit; /* 0 = 100; at most STATE_LIST_MAX */
 	size_t bytes; /* soft size limit; 0 = none */
 	bool oldest_first;
+	bool only_changes; /* omit the decisions that kept a target's size */
 };
 /* Lists one page of decisions, newest first by default. */
 MUST_CHECK enum err state_decisions_page(struct state_view *view,

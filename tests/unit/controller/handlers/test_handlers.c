@@ -374,6 +374,10 @@ decisions_are_of_a_target_newest_first(void **state)
 	run_command("decisions", "\"target\":\"" A "\",\"limit\":1");
 	assert_string_equal(keys(), A " ");
 	assert_int_equal(wire_i64_or(m.response.result.items[0], "tick", 0), 20);
+	/* The second decision kept the size, and does not count toward the limit. */
+	run_command("decisions", "\"target\":\"" A "\",\"limit\":1,\"only_changes\":true");
+	assert_string_equal(keys(), A " ");
+	assert_int_equal(wire_i64_or(m.response.result.items[0], "tick", 0), 10);
 }
 
 /* The request stays open for later decisions. */
