@@ -1,0 +1,72 @@
+/* Supervises plugins: long-running child processes that answer requests as JSON lines
+ * (src/docs/reference/plugin.md). A plugin starts with its first request. One that exits,
+ * breaks the protocol or misses a timeout is killed with its process group, and restarts with
+ * exponential backoff. Call all functions on the event loop thread. */
+#pragma once
+
+#include "agent/runtime/runtime.h"
+#include "api/row/row.h"
+
+enum { PLUGIN_BATCH_MAX = 500 }; /* Resources or queries in one request. */
+
+struct plugins; /* All plugins of an agent. */
+struct plugin; /* Valid until plugins_close(), even if a reload removes it. */
+struct plugin_call; /* A request that awaits its response. */
+
+/* A response, or an item of its `results`. It is valid during the callback. */
+struct plugin_response {
+	/* OK, or one of:
+	 * - ERR_BUSY: nothing was changed, and a later request may succeed;
+	 * - ERR_REFUSED: the plugin answered with an error, or lacks the method;
+	 * - ERR_TIMEOUT: it did not answer in time, and was killed;
+	 * - ERR_IO: it is not running, has exited, or broke the protocol;
+	 * - ERR_CANCELLED: `until_ns` had passed, so the request was not sent. */
+	enum err e;
+	const char *text; /* Why, as bounded and valid UTF-8; "" for OK. */
+	struct value body; /* The object; undefined unless `e` is OK. */
+};
+
+/* Receives a response. It may start and cancel calls. */
+typedef void plugin_fn(void *owner, const struct plugin_response *response);
+
+struct plugin_request {
+	const char *method; /* A string literal. */
+	struct value members; /* An object without `id` and `method`. It is copied. */
+	/* For a write, the time (clock_boot_ns) after which it must not start; otherwise 0. The
+	 * plugin receives it as `deadline`. */
+	int64_t until_ns;
+	uint64_t timeout_ms; /* 0 selects hook-timeout. */
+	plugin_fn *done;
+	void *owner;
+};
+
+/* Creates the supervisor of the configured plugins. Borrows `runtime`. */
+struct plugins *plugins_open(const struct agent_runtime *runtime);
+
+/* Kills the plugins and frees them. Cancel all calls first. Accepts NULL. */
+void plugins_close(struct plugins *plugins);
+
+/* Applies a validated configuration. Only plugins whose command has changed restart. */
+void plugins_reload(struct plugins *plugins, const struct agent_config *config);
+
+/* Finds the plugin `name` for a target. Returns ERR_NOTFOUND if there is none, and ERR_DENIED
+ * if the target may not use it. Look it up before each call, because a reload changes both. */
+MUST_CHECK enum err plugins_find(const struct plugins *plugins, struct str name, struct str key,
+    const struct row_target *row, struct plugin **ret, struct diag *diag);
+
+/* Returns the shortest interval at which to poll the plugin, or 0 if it has named none. */
+uint64_t plugin_interval_ms(const struct plugin *plugin);
+
+/* Queues a request. `done` runs exactly once, in a later loop iteration, unless the call is
+ * canceled. The result is valid until then. Callers bound the queue: each has at most one call
+ * per target in progress. */
+struct plugin_call *plugin_call(struct plugin *plugin, const struct plugin_request *request);
+
+/* Drops the callback. A request that was already sent still runs. Accepts NULL. */
+void plugin_cancel(struct plugin_call *call);
+
+/* Returns item `index` of the `results` of a batch with `n` items. An error of the whole
+ * response, such as a wrong number of results, becomes that of each item. The result borrows
+ * from `arena` and `response`. */
+struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
+    size_t index, size_t n);
