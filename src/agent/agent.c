@@ -11,6 +11,7 @@
 #include "agent/ingest/ingest.h"
 #include "agent/kubernetes/kubernetes.h"
 #include "agent/operator/operator.h"
+#include "agent/plugin/plugin.h"
 #include "agent/pod_metrics/pod_metrics.h"
 #include "agent/preflight.h"
 #include "agent/server/listeners.h"
@@ -37,6 +38,7 @@ struct agent {
 	struct agent_state *state;
 	struct breakers *breakers;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
+	struct plugins *plugins;
 	struct pod_metrics *pod_metrics; /* NULL without Kubernetes. */
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
@@ -183,9 +185,12 @@ apply_reload(void *data, const void *config, struct diag *diag)
 	if (e != OK)
 		return e;
 	agent->otlp_exporter = exporter;
-	/* The registration tells the controllers whether this agent can scale. */
-	if ((next->scale_command.n == 0) != (old->scale_command.n == 0))
+	/* The registration tells the controllers whether this agent can scale, and for whom. */
+	if ((next->scale_command.n == 0) != (old->scale_command.n == 0) ||
+	    next->plugins.tag != old->plugins.tag ||
+	    (value_defined(next->plugins) && !value_eq(next->plugins, old->plugins)))
 		agent_sync_register_again(agent->sync);
+	plugins_reload(agent->plugins, next);
 	actuator_set_observe_interval(agent->actuator, next->observe_ms);
 	net_timer_start(agent->refresh_timer, 0, 0);
 	daemon_configure_log(next->log_format, next->verbose);
@@ -200,7 +205,7 @@ plan_descriptors(const struct agent_config *config)
 	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
 	    /* Scrapes, the API server, pods, and token reviews. */
 	    [FD_HTTP_CLIENT] = (config->kubernetes ? 3U : 1U) + agent_reviews_tokens(config),
-	    [FD_HOOKS] = !config->kubernetes });
+	    [FD_HOOKS] = !config->kubernetes || value_defined(config->plugins) });
 }
 
 /* Constructs all components. The caller must call agent_close() even after a failure. */
@@ -231,8 +236,9 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		e = agent_kubernetes_open(runtime, &agent->kubernetes, diag);
 	if (e != OK)
 		return e;
+	agent->plugins = plugins_open(runtime);
 	agent->pod_metrics = pod_metrics_new(runtime, agent->state, agent->kubernetes);
-	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes);
+	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes, agent->plugins);
 	e = agent_ingest_open(runtime, agent->state, agent->breakers,
 	    agent->actuator, &agent->ingest, diag);
 	if (e == OK)
@@ -276,6 +282,7 @@ agent_close(struct agent *agent)
 	agent_ingest_close(agent->ingest);
 	actuator_close(agent->actuator);
 	pod_metrics_free(agent->pod_metrics);
+	plugins_close(agent->plugins);
 	agent_kubernetes_close(agent->kubernetes);
 	breakers_close(agent->breakers);
 	agent_state_close(agent->state);

@@ -8,6 +8,7 @@
  *	runtime		event loop, metrics registry, credentials, controller addresses
  *	state		cached region state and bundle, connectivity, metric buckets
  *	breaker		admission control, local breakers, shared-memory table
+ *	plugin		supervision of plugin processes
  *	actuator	reconciliation of replica counts
  *	ingest		metrics from applications and collectors
  *	api		per-request policy and the OPA REST API

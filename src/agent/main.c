@@ -4,6 +4,7 @@
 
 #include "agent/actuator/actuator.h"
 #include "agent/agent.h"
+#include "agent/plugin/plugin.h"
 #include "agent/preflight.h"
 #include "agent/sync/sync.h"
 #include "base/log_output.h"
@@ -35,7 +36,7 @@ run_check(const struct agent_config *config)
 	if (agent_config_check(config, &diag) != OK)
 		status = print_error(&diag, STATUS_USAGE);
 	else if (agent_preflight(config, &summary, &diag) != OK ||
-	    actuator_check_pools(config, NULL, &diag) != OK)
+	    actuator_check_pools(config, NULL, &diag) != OK || plugins_check(config, &diag) != OK)
 		status = print_error(&diag, STATUS_FAILED);
 	else
 		printf("Configuration is valid.%s\n", buf_cstr(&summary));

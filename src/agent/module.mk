@@ -3,19 +3,24 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/actuator/actuator.c \
 	src/agent/actuator/actuator.h \
 	src/agent/actuator/backend.c \
+	src/agent/actuator/backend.h \
 	src/agent/actuator/drift.c \
 	src/agent/actuator/drift.h \
 	src/agent/actuator/exec_hook.c \
 	src/agent/actuator/exec_hook.h \
+	src/agent/actuator/hook_backend.c \
 	src/agent/actuator/internal.h \
 	src/agent/actuator/journal.c \
 	src/agent/actuator/kubernetes_backend.c \
 	src/agent/actuator/lease.c \
 	src/agent/actuator/observer.c \
+	src/agent/actuator/plugin_backend.c \
 	src/agent/actuator/pool_backend.c \
 	src/agent/actuator/reconciler.c \
 	src/agent/actuator/run_queue.c \
+	src/agent/actuator/scale_input.c \
 	src/agent/actuator/takeover.c \
+	src/agent/actuator/target.c \
 	src/agent/agent.c \
 	src/agent/agent.h \
 	src/agent/preflight.c \
@@ -41,6 +46,8 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/breaker/shm_publisher.c \
 	src/agent/config/config.c \
 	src/agent/config/config.h \
+	src/agent/config/plugins.c \
+	src/agent/config/plugins.h \
 	src/agent/config/pools.c \
 	src/agent/config/pools.h \
 	src/agent/envoy/access_log.c \
@@ -88,6 +95,12 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/operator/resources.c \
 	src/agent/operator/status.c \
 	src/agent/operator/status_writer.c \
+	src/agent/plugin/plugin.c \
+	src/agent/plugin/plugin.h \
+	src/agent/plugin/process.c \
+	src/agent/plugin/process.h \
+	src/agent/plugin/protocol.c \
+	src/agent/plugin/protocol.h \
 	src/agent/pod_metrics/internal.h \
 	src/agent/pod_metrics/metrics_api.c \
 	src/agent/pod_metrics/pod_metrics.c \

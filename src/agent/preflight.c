@@ -1,6 +1,7 @@
 /* Runs the validation step of each of the agent's components, without starting them. */
 #include "agent/preflight.h"
 
+#include "agent/config/plugins.h"
 #include "agent/sync/sync.h"
 #include "daemon/preflight.h"
 #include "kubernetes/client/client.h"
@@ -58,6 +59,19 @@ check_identity(struct agent_config config, struct buf *summary, struct diag *dia
 	return e;
 }
 
+static enum err
+check_plugin_programs(const struct agent_config *config, struct diag *diag)
+{
+	struct arena *arena = arena_new();
+	struct plugin_configs plugins = { 0 };
+	enum err e = plugin_configs_parse(arena, config, &plugins, diag);
+
+	for (size_t i = 0; e == OK && i < plugins.n; i++)
+		e = preflight_command("plugins", &plugins.items[i].command, diag);
+	arena_free(arena);
+	return e;
+}
+
 enum err
 agent_preflight(const struct agent_config *config, struct buf *summary, struct diag *diag)
 {
@@ -77,6 +91,8 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 		e = preflight_command("scale-command", &config->scale_command, diag);
 	if (e == OK)
 		e = preflight_command("observe-command", &config->observe_command, diag);
+	if (e == OK)
+		e = check_plugin_programs(config, diag);
 	if (e == OK)
 		e = preflight_for_key("sources",
 		    collector_set_check(config->sources, config->insecure, diag), diag);

@@ -49,6 +49,7 @@ fuzzers += \
 	tests/fuzz/fuzz_history \
 	tests/fuzz/fuzz_kubernetes_scale \
 	tests/fuzz/fuzz_oidc \
+	tests/fuzz/fuzz_plugin \
 	tests/fuzz/fuzz_push_api \
 	tests/fuzz/fuzz_raft_codec \
 	tests/fuzz/fuzz_websocket \
@@ -148,6 +149,9 @@ tests_fuzz_fuzz_projection_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_promql_SOURCES = tests/fuzz/fuzz_promql.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_promql_LDADD = $(METRICS_LIBS) $(REGO_LIBS)
 tests_fuzz_fuzz_promql_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
+tests_fuzz_fuzz_plugin_SOURCES = tests/fuzz/fuzz_plugin.c $(FUZZ_MAIN)
+tests_fuzz_fuzz_plugin_LDADD = $(AGENT_LIBS)
+tests_fuzz_fuzz_plugin_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)
 tests_fuzz_fuzz_push_api_SOURCES = tests/fuzz/fuzz_push_api.c $(FUZZ_MAIN)
 tests_fuzz_fuzz_push_api_LDADD = $(AGENT_LIBS)
 tests_fuzz_fuzz_push_api_LDFLAGS = $(AM_LDFLAGS) $(LIBFUZZER_FLAG)

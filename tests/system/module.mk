@@ -24,6 +24,7 @@ system_tests = \
 	tests/system/test_ext_authz.py \
 	tests/system/test_failure_modes.py \
 	tests/system/test_overrides.py \
+	tests/system/test_plugins.py \
 	tests/system/test_emergency_stop.py \
 	tests/system/test_audit.py \
 	tests/system/test_backup.py \
@@ -73,6 +74,7 @@ EXTRA_DIST += $(system_tests) \
 	tests/system/fleet.py \
 	tests/system/tls_client.py \
 	tests/system/tls_flood.py \
+	tests/system/scripted_plugin.py \
 	tests/system/tcp_proxy.py \
 	tests/system/wire.py
 

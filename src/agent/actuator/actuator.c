@@ -1,12 +1,13 @@
 /* Tracks which targets are assigned to this agent, and builds the actuator's part of the
  * reports. */
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
+#include "agent/config/plugins.h"
 #include "api/row/summary.h"
-#include "agent/kubernetes/kubernetes.h"
 
 enum {
 	/* A run result is repeated at this interval for controllers that restarted. */
 	RESULT_REPEAT_S = 30,
+	FAILURE_REPEAT_S = 10, /* The same for a failure, whose duration they judge. */
 	RESULT_BYTES_MAX = 512 << 10, /* Per second, approximately; the others wait. */
 	/* Unchanged observations are spread over a few reports of this size or more. */
 	OBSERVATIONS_PER_S = 256,
@@ -18,7 +19,20 @@ enum {
 static struct value
 text_value(struct arena *arena, const char *text)
 {
-	return text[0] == '\0' ? VALUE_UNDEF : value_string_c(arena_strdup(arena, text));
+	return text == NULL || text[0] == '\0' ? VALUE_UNDEF :
+	    value_string_c(arena_strdup(arena, text));
+}
+
+/* Returns since when runs fail, or else observations fail, or else runs are busy, or 0. */
+static int64_t
+unsuccessful_since_ns(const struct managed_target *target)
+{
+	if (target->last_run.result == NULL || strcmp(target->last_run.result, "ok") == 0 ||
+	    target->status.read_only || !target->enforce)
+		return target->unobserved_ns;
+	if (strcmp(target->last_run.result, "busy") != 0)
+		return target->failing_ns;
+	return target->unobserved_ns != 0 ? target->unobserved_ns : target->busy_ns;
 }
 
 struct value
@@ -33,30 +47,25 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 	while (bytes < RESULT_BYTES_MAX &&
 	    (e = map_next(targets, &actuator->results_cursor)) != NULL) {
 		struct managed_target *target = e->data;
-		const struct workload *workload = target->kube.workload;
-		struct value problem = text_value(arena,
-		    target->pool.problem != NULL ? target->pool.problem : "");
-		/* A failure is history once Regent no longer writes to the workload. */
-		bool has_run = target->last_run.result != NULL && (workload == NULL ||
-		    workload->writable);
+		const struct target_status *status = &target->status;
+		bool has_run = target->last_run.result != NULL && !status->read_only;
+		int64_t since_ns = unsuccessful_since_ns(target);
 
 		if (!target->assigned ||
-		    (!has_run && workload == NULL && target->pool.problem == NULL &&
-			target->observe_error == NULL) ||
-		    (target->last_run.reported_ns != 0 &&
-			now - target->last_run.reported_ns <
-			    RESULT_REPEAT_S * NS_PER_S))
+		    (!has_run && !status->known && target->observe_error == NULL) ||
+		    (target->last_run.reported_ns != 0 && now - target->last_run.reported_ns <
+			(since_ns != 0 ? FAILURE_REPEAT_S : RESULT_REPEAT_S) * NS_PER_S))
 			continue;
 		target->last_run.reported_ns = now;
 		list[n++] = wire_object(arena, WIRE_FIELDS(hook,
 		    .key = value_string_c(target->key),
 		    .result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
-		    .reason = workload != NULL ? text_value(arena, workload->reason) :
-			value_defined(problem) ? value_string_c("PoolDegraded") : VALUE_UNDEF,
-		    .message = workload == NULL ? problem :
-			text_value(arena, workload->message),
-		    .autoscaler = workload == NULL ? VALUE_UNDEF :
-			text_value(arena, workload->autoscaler),
+		    .reason = text_value(arena, status->reason),
+		    .message = text_value(arena, status->message),
+		    .autoscaler = text_value(arena, status->autoscaler),
+		    .plugin = text_value(arena, status->plugin),
+		    .failing_s = since_ns == 0 ? VALUE_UNDEF :
+			value_int((now - since_ns) / NS_PER_S),
 		    .status = value_int(target->last_run.status),
 		    .signal = target->last_run.signal == 0 ? VALUE_UNDEF :
 			value_int(target->last_run.signal),
@@ -65,8 +74,7 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 		    .revision = wire_u64(arena, target->last_run.decision.revision),
 		    .time = value_int(target->last_run.time_ns),
 		    .token = wire_u64(arena, target->token),
-		    .observe_error = target->observe_error == NULL ? VALUE_UNDEF :
-			text_value(arena, target->observe_error),
+		    .observe_error = text_value(arena, target->observe_error),
 		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
 			target->last_run.errors))));
 		bytes += value_total_size(list[n - 1]) * sizeof(struct value);
@@ -80,11 +88,20 @@ static void
 on_observe_timer(void *data)
 {
 	struct actuator *actuator = data;
+	bool awaits_backend = false;
 	struct map_entry *e;
-	size_t i = 0;
 
-	while ((e = map_next(&actuator->targets, &i)) != NULL)
-		reconciler_observe(e->data);
+	/* Targets with the same period are due together, so a back end can batch them. */
+	for (size_t i = 0; (e = map_next(&actuator->targets, &i)) != NULL;) {
+		struct managed_target *target = e->data;
+
+		awaits_backend |= target->awaits_backend;
+		if (actuator->observe_ticks % target_observe_period(target) == 0)
+			reconciler_observe(target);
+	}
+	actuator->observe_ticks++;
+	if (awaits_backend)
+		actuator_refresh(actuator);
 }
 
 bool
@@ -93,7 +110,7 @@ actuator_record_replicas(struct actuator *actuator, struct str key,
 {
 	struct managed_target *target = map_get(&actuator->targets, key);
 
-	if (target == NULL || !target->assigned || backend_has_observer(target))
+	if (target == NULL || !target->assigned || target_has_observer(target))
 		return false;
 	observer_record(target, &(struct wire_counted){ .replicas = replicas,
 	    .requested = requested, .ready = ready }, false);
@@ -124,7 +141,7 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 	while ((e = map_next(targets, &i)) != NULL) {
 		const struct managed_target *target = e->data;
 
-		if (!target->assigned || !observer_is_fresh(target))
+		if (!target->assigned || !target_is_observed(target))
 			continue;
 		list[n++] = wire_object(arena, WIRE_FIELDS(observed,
 		    .key = value_string_c(target->key),
@@ -133,12 +150,10 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 		    .ready = target_ready_value(target, arena),
 		    .takeover = target->takeover.id == 0 ? VALUE_UNDEF :
 			wire_u64(arena, target->takeover.id),
-		    .yielded = target->kube.workload != NULL && target->kube.workload->yielded ?
-			value_bool(true) : VALUE_UNDEF,
-		    .delegated = target->kube.workload != NULL && target->kube.workload->follows ?
-			value_bool(true) : VALUE_UNDEF,
-		    .rolling = target->kube.rolling ? value_bool(true) : VALUE_UNDEF,
-		    .sampled = target->kube.workload != NULL ? value_bool(true) : VALUE_UNDEF,
+		    .yielded = target->status.yielded ? value_bool(true) : VALUE_UNDEF,
+		    .delegated = target->status.delegated ? value_bool(true) : VALUE_UNDEF,
+		    .rolling = target->status.rolling ? value_bool(true) : VALUE_UNDEF,
+		    .sampled = target->status.sampled ? value_bool(true) : VALUE_UNDEF,
 		    .revision = wire_u64(arena, target->applied.revision),
 		    .time = value_int(target->observed_ns),
 		    .token = wire_u64(arena, target->token)));
@@ -183,6 +198,13 @@ actuator_scaling_is_late(const struct actuator *actuator)
 	return run_queue_delay_ms(&actuator->scale_queue) > SCALE_DELAY_MAX_MS;
 }
 
+bool
+actuator_observing_is_late(const struct actuator *actuator)
+{
+	return run_queue_delay_ms(&actuator->observe_queue) >
+	    OBSERVED_SLACK_MS + (int64_t)actuator->runtime->config->observe_ms;
+}
+
 /* Returns the managed target with this key, creating it if necessary. */
 static struct managed_target *
 get_target(struct actuator *actuator, struct str key)
@@ -197,10 +219,17 @@ get_target(struct actuator *actuator, struct str key)
 	return target;
 }
 
-/* Kubernetes takes the namespace from the key, so one team cannot name another's workload.
- * A hook or a pool may ignore it. */
-struct value
-actuator_scope(const struct actuator *actuator, struct arena *arena)
+static struct value
+namespace_prefix(const struct agent_config *config, const char *name, struct arena *arena)
+{
+	return value_string_c(strcmp(name, "*") == 0 ? config->region :
+	    arena_printf(arena, "%s/%s", config->region, name));
+}
+
+/* Returns the scope without the namespaces of plugins. Kubernetes takes the namespace from the
+ * key, so one team cannot name another's workload. A hook or a pool may ignore it. */
+static struct value
+base_scope(const struct actuator *actuator, struct arena *arena)
 {
 	const struct agent_config *config = actuator->runtime->config;
 	const struct config_list *names = &config->scale_namespaces;
@@ -209,9 +238,26 @@ actuator_scope(const struct actuator *actuator, struct arena *arena)
 	list[0] = value_string_c(config->kubernetes || !actuator_can_scale(actuator) ?
 	    config->region : "*");
 	for (size_t i = 0; i < names->n; i++)
-		list[i] = value_string_c(strcmp(names->items[i], "*") == 0 ? config->region :
-		    arena_printf(arena, "%s/%s", config->region, names->items[i]));
+		list[i] = namespace_prefix(config, names->items[i], arena);
 	return value_array(list, MAX(names->n, (size_t)1));
+}
+
+struct value
+actuator_scope(const struct actuator *actuator, struct arena *arena)
+{
+	const struct agent_config *config = actuator->runtime->config;
+	struct value base = base_scope(actuator, arena);
+	struct plugin_configs plugins = { 0 };
+	VEC(struct value) list = { 0 };
+
+	MUST(plugin_configs_parse(arena, config, &plugins, NULL) == OK);
+	for (uint32_t i = 0; i < base.len; i++)
+		avec_push(arena, &list, base.items[i]);
+	for (size_t i = 0; i < plugins.n; i++)
+		for (size_t j = 0; j < plugins.items[i].namespaces.n; j++)
+			avec_push(arena, &list,
+			    namespace_prefix(config, plugins.items[i].namespaces.items[j], arena));
+	return value_array(list.items, list.n);
 }
 
 static bool
@@ -248,15 +294,6 @@ drop_unassigned(struct actuator *actuator)
 	}
 }
 
-bool
-actuator_can_scale(const struct actuator *actuator)
-{
-	const struct agent_config *config = actuator->runtime->config;
-
-	return config->kubernetes || config->scale_command.n != 0 || actuator->pools.n != 0 ||
-	    backend_has_directory(config);
-}
-
 /* Returns the revision of a `target set` override, or 0. */
 static uint64_t
 override_revision(const struct row_target *row)
@@ -276,7 +313,7 @@ void
 actuator_refresh(struct actuator *actuator)
 {
 	struct arena *arena = arena_new();
-	struct value scope = actuator_scope(actuator, arena);
+	struct value scope = actuator_scope(actuator, arena), base = base_scope(actuator, arena);
 	struct map_entry *e;
 	const struct row_target *row;
 	struct str key;
@@ -284,16 +321,17 @@ actuator_refresh(struct actuator *actuator)
 
 	for (i = 0; (e = map_next(&actuator->targets, &i)) != NULL;)
 		((struct managed_target *)e->data)->assigned = false;
+	backends_prepare(actuator);
 	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
 		struct managed_target *target = is_assigned(actuator, scope, key, row) ?
 		    get_target(actuator, key) : NULL;
-		bool resumed;
+		bool resumed, moved;
 
 		if (target == NULL)
 			continue;
 		target->assigned = true;
-		target->enforce = row->spec.mode != ROW_OBSERVE &&
-		    !scaling_spec_is_suspended(&row->spec);
+		target->enforce = target_row_enforces(row);
+		target->in_scope = row_agent_actuates(base, key, row->namespace_assigned);
 		target->size = size_basis(row);
 		target->override_revision = override_revision(row);
 		target->latest = (struct replica_decision){
@@ -304,10 +342,9 @@ actuator_refresh(struct actuator *actuator)
 		target->takeover.decided_id = row->takeover;
 		resumed = takeover_refresh_stop(target, row);
 		lease_refresh(target, row);
-		pool_backend_refresh(target);
-		if (actuator->workloads != NULL)
-			kubernetes_backend_refresh(target, row);
-		if (resumed || (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran))
+		moved = backend_refresh(target, row);
+		if (resumed || moved ||
+		    (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran))
 			reconciler_observe(target);
 		reconciler_run(target);
 	}
@@ -318,7 +355,8 @@ actuator_refresh(struct actuator *actuator)
 
 struct actuator *
 actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, const struct agent_kubernetes *kubernetes)
+    const struct agent_state *state, const struct agent_kubernetes *kubernetes,
+    struct plugins *plugins)
 {
 	const struct agent_config *config = runtime->config;
 	struct actuator *actuator = mem_zalloc(sizeof(*actuator));
@@ -329,14 +367,12 @@ actuator_open(const struct agent_runtime *runtime,
 	actuator->connectivity = agent_state_connectivity(state);
 	actuator->journal_writer = agent_state_writer(state);
 	journal_open(actuator);
-	if (backend_has_directory(config))
+	if (config->scale_directory != NULL && config->scale_directory[0] != '\0')
 		actuator->directory_writer = file_writer_new(runtime->loop);
 	actuator->arena = arena_new();
-	MUST(pools_parse(actuator->arena, config, &actuator->pools, NULL) == OK);
-	if (kubernetes != NULL) {
-		actuator->workloads = agent_kubernetes_workloads(kubernetes);
-		workloads_subscribe(actuator->workloads, kubernetes_backend_on_change, actuator);
-	}
+	actuator->kubernetes = kubernetes;
+	actuator->plugins = plugins;
+	backends_open(actuator);
 	run_queue_init(&actuator->scale_queue, runtime->loop, reconciler_run);
 	run_queue_init(&actuator->observe_queue, runtime->loop, reconciler_observe);
 	actuator->observe_timer =
@@ -368,8 +404,7 @@ actuator_close(struct actuator *actuator)
 	journal_close(actuator);
 	run_queue_fini(&actuator->scale_queue);
 	run_queue_fini(&actuator->observe_queue);
-	if (actuator->workloads != NULL)
-		workloads_unsubscribe(actuator->workloads, actuator);
+	backends_close(actuator);
 	arena_free(actuator->arena);
 	mem_free(actuator);
 }

@@ -1,9 +1,9 @@
 /* The actuator applies scaling decisions to the targets assigned to this agent, and
  * observes their replica counts.
  *
- * It scales a target by running scale-command (the hook), by writing a file, as a process
- * pool, or through the Kubernetes API. At most one scale run and one observation per target are
- * in progress at a time. Call all functions on the event loop thread.
+ * Each target has one back end (backend.h): a plugin, Kubernetes, a process pool, or one-shot
+ * hooks. At most one scale run and one observation per target are in progress at a time. Call
+ * all functions on the event loop thread.
  *
  * Invariants:
  *  1. A decision never runs after a newer one, ordered by (timeline, revision).
@@ -12,13 +12,13 @@
  *     that record only briefly, so after a crash on a slow disk it may be repeated.
  *  3. A decision for the replica count that was applied last needs no run, unless
  *     another run has started in between.
- *  4. A failed run is retried with exponential backoff. A newer decision does not
- *     wait for the backoff.
+ *  4. A failed run is retried with exponential backoff, and one that found the platform
+ *     busy within a few seconds. A newer decision does not wait for either.
  *  5. No run starts without the lease: the cached row names this agent, and the leader
  *     confirmed that for a request sent less than WIRE_LEASE_GIVE_UP_MS ago, including
  *     time in suspend. The child process checks the deadline again just before exec,
- *     because the agent may have stalled. Under a new lease the journal proves
- *     nothing, and the row records what other holders applied.
+ *     because the agent may have stalled; a plugin receives it. Under a new lease the
+ *     journal proves nothing, and the row records what other holders applied.
  *  6. A desired count is never reported as observed, and an old observation is never
  *     reported as new.
  *  7. A count that is unknown or outdated (enum row_size) never runs. A provisional
@@ -26,15 +26,17 @@
  *     observations fail, it must not be below the last one.
  *  8. If the target drifts (drift.h), the agent that applied the decision applies it
  *     again under the same token. Another lease holder first requests a new revision.
- *  9. A Kubernetes workload is written only while it is observed and has no other
- *     autoscaler, and never with a decision from before Regent took it over.
+ *  9. A Kubernetes workload or a plugin's resource is written only while it is observed and
+ *     has no other autoscaler, and never with a decision from before Regent took it over.
  * 10. No platform maintains a pool, so each observation also applies the latest decision
  *     if a scale run could. It therefore never overlaps a scale run. Otherwise it only
  *     replaces replicas that have exited, which needs no lease.
  * 11. A size that someone set while this agent had no lease is not overwritten by a
  *     decision that did not start from it (takeover.c).
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
- *     set during it, unless a `target set` is still in effect. */
+ *     set during it, unless a `target set` is still in effect.
+ * 13. The platform is not written if an observation since the last run shows that it was
+ *     already asked for the count. The decision then counts as applied. */
 #pragma once
 
 #include "agent/state/agent_state.h"
@@ -49,11 +51,13 @@ enum {
 
 struct actuator;
 struct agent_kubernetes;
+struct plugins;
 
 /* Creates the actuator and starts reconciling the targets in the saved state. Borrows
- * its arguments. `kubernetes` may be NULL. */
+ * its arguments. `kubernetes` and `plugins` may be NULL. */
 struct actuator *actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, const struct agent_kubernetes *kubernetes);
+    const struct agent_state *state, const struct agent_kubernetes *kubernetes,
+    struct plugins *plugins);
 
 /* Frees the actuator and kills its observers. A running scale command is left to
  * finish; if the process exits first, the next start repeats it. Accepts NULL. */
@@ -92,7 +96,7 @@ bool actuator_can_scale(const struct actuator *actuator);
 struct value actuator_scope(const struct actuator *actuator, struct arena *arena);
 
 /* Records a replica count that an application or collector reported. Returns false if
- * the target is not assigned to this agent, or if Kubernetes, a pool or observe-command is
+ * the target is not assigned to this agent, or if its back end is
  * the source of its count. `requested` and `ready` may be ACTUATOR_READY_UNKNOWN. */
 bool actuator_record_replicas(struct actuator *actuator, struct str key,
     uint64_t requested, uint64_t replicas, uint64_t ready);

@@ -255,7 +255,7 @@ hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 		n = snprintf(text, HOOK_TEXT_MAX, "printed more than %d bytes "
 		    "and was killed", HOOK_OUTPUT_MAX);
 	else if (result->e == ERR_DENIED)
-		n = snprintf(text, HOOK_TEXT_MAX, "Kubernetes request failed");
+		n = snprintf(text, HOOK_TEXT_MAX, "request failed");
 	else if (result->signal != 0)
 		n = snprintf(text, HOOK_TEXT_MAX, "killed by signal %d",
 		    result->signal);
@@ -267,20 +267,14 @@ hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 }
 
 enum err
-hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *ret,
-    struct diag *diag)
+hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { WIRE_COUNTED(WIRE_SPEC) };
 	struct wire_counted counts;
-	struct value v;
-	enum err e = value_from_json(arena, output, NULL, &v, diag);
+	enum err e = v.tag == VALUE_OBJECT ?
+	    wire_check_types(v, fields, ARRAY_LEN(fields), "output", diag) :
+	    err_set(diag, ERR_INVAL, "expected an object, got %s", value_type_name(v));
 
-	if (e == OK && v.tag != VALUE_OBJECT)
-		e = err_set(diag, ERR_INVAL, "expected an object, got %s",
-		    value_type_name(v));
-	if (e == OK)
-		e = wire_check_types(v, fields, ARRAY_LEN(fields), "output",
-		    diag);
 	if (e != OK)
 		return e;
 	wire_counted_read(v, &counts);
@@ -292,6 +286,16 @@ hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *r
 		    ACTUATOR_REPLICAS_MAX);
 	*ret = counts;
 	return OK;
+}
+
+enum err
+hook_parse_counts(struct arena *arena, struct str output, struct wire_counted *ret,
+    struct diag *diag)
+{
+	struct value v;
+	enum err e = value_from_json(arena, output, NULL, &v, diag);
+
+	return e == OK ? hook_read_counts(v, ret, diag) : e;
 }
 
 /* -- Spawning --------------------------------------------------------------- */

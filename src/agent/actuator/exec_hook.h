@@ -24,7 +24,8 @@ struct hook_result {
 	 * - ERR_REFUSED: its exit status was not 0;
 	 * - ERR_LIMIT: it printed too much;
 	 * - ERR_CANCELLED: `until_ns` had passed, so nothing ran;
-	 * - ERR_DENIED: a Kubernetes request failed. */
+	 * - ERR_DENIED: a back end's request failed;
+	 * - ERR_BUSY: a back end changed nothing, and a later run may succeed. */
 	enum err e;
 	int status; /* Exit status, or -1. */
 	int signal; /* The terminating signal, or 0. */
@@ -40,6 +41,8 @@ const char *hook_result_text(const struct hook_result *result,
  * ACTUATOR_REPLICAS_MAX. */
 MUST_CHECK enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
+/* Does the same for parsed output. */
+MUST_CHECK enum err hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag);
 
 /* Receives the result of a run, exactly once. Its strings are valid during the call. */
 typedef void hook_fn(void *owner, const struct hook_result *result);

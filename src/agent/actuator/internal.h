@@ -1,46 +1,49 @@
-/* Per-target state shared by the files of the actuator component. */
+/* Per-target state shared by the files of the actuator component. Each section below uses only
+ * earlier ones. The back ends (backend.h) follow, and the reconciler reaches them only through
+ * their operations. */
 #pragma once
 
 #include "agent/actuator/actuator.h"
 #include "agent/actuator/drift.h"
 #include "agent/actuator/exec_hook.h"
-#include "agent/config/pools.h"
-#include "agent/kubernetes/workloads.h"
+#include "agent/plugin/plugin.h"
 #include "base/fair_queue.h"
 
 enum {
 	STDERR_LOG_MAX = 3500, /* Bytes of a command's standard error to log. */
-	TAKEOVER_NONCE_BITS = 20, /* The part of a takeover ID that changes each time. */
+	OBSERVED_SLACK_MS = 2000, /* By which an observation may be late. */
 };
 
-/* What a command of the back end is asked to do. */
+/* What an observation of a platform that does not maintain its replicas may also do. */
 enum backend_action {
 	BACKEND_OBSERVE,
-	BACKEND_SCALE,
-	BACKEND_RESTART, /* Observe a pool, and replace the replicas that have exited. */
+	BACKEND_SCALE, /* Apply the latest decision. */
+	BACKEND_RESTART, /* Replace the replicas that have exited. */
 };
 
 struct replica_decision {
 	uint64_t timeline, revision, desired;
 };
 
-/* A target's state in the Kubernetes back end. All zeros with other back ends. */
-struct kubernetes_target {
-	const struct workload *workload;
-	bool needs_new_id; /* The next takeover cannot continue that of the row. */
-	bool may_wake; /* The row allows scaling up from zero. */
-	bool rolling; /* A rolling update explains the number of pods. */
-	uint64_t updated; /* Updated pods at the last observation. */
-	int64_t updated_ns; /* When that count last changed (monotonic). */
-	uint64_t reason_hash, message_hash, autoscaler_hash; /* To detect changes. */
-	hook_fn *on_scaled;
-	uint64_t scaled_from; /* The requested count when the write started. */
+/* What a back end knows about a target besides its counts. Empty texts are NULL. */
+struct target_status {
+	bool known; /* The back end reports problems, so their absence is news too. */
+	char *reason, *message; /* The most important problem, as in a condition. */
+	char *autoscaler; /* Another autoscaler of the workload. */
+	char *plugin;
+	bool yielded; /* Regent leaves the size to someone else. */
+	bool read_only; /* Regent does not write now, so a failed run is history. */
+	bool delegated; /* The other autoscaler applies Regent's decisions. */
+	bool rolling; /* A deployment explains the number of replicas. */
+	bool sampled; /* The platform measures the workload. */
 };
 
 /* The handshake by which the leader starts from the live size (takeover.c). */
 struct takeover {
 	uint64_t id; /* 0 before the first one, and while Regent has no control. */
 	uint64_t decided_id; /* The ID on which the latest decision is based. */
+	bool has_identity; /* takeover_track() starts one for each gain of control. */
+	bool needs_new_id; /* The next one cannot continue that of the row. */
 	bool unchecked; /* The size may have been changed while there was no lease. */
 	bool after_stop; /* The size has not been checked since an emergency stop ended. */
 	bool awaits_observation; /* None has ended since the lease was gained, or that end. */
@@ -53,13 +56,18 @@ struct managed_target {
 	struct actuator *actuator; /* Invalid once `closing` is set. */
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
-	bool journal_durable; /* The journal must survive a power loss. */
 	bool awaits_journal; /* It has a slot for a run, which `retry` starts. */
 	char *file_path; /* The file in scale-directory that is being written, or NULL. */
 	bool closing; /* Freed when its last command has ended. */
 
+	const struct actuator_backend *backend; /* NULL until the first refresh. */
+	void *state, *shared; /* The back end's, for this target and for all of them. */
+	bool awaits_backend; /* Another one takes over when its commands have ended. */
+	struct target_status status;
+
 	/* Copied from the target's row. */
 	bool assigned; /* The row names this agent. */
+	bool in_scope; /* Not only because of a plugin's namespaces. */
 	bool enforce; /* The target is not in observe mode. */
 	bool stopped; /* An emergency stop covers it. */
 	enum row_size size; /* The basis of `latest`. */
@@ -83,14 +91,11 @@ struct managed_target {
 	struct replica_decision running; /* The decision of the newest run. */
 	uint64_t running_token; /* The token under which that run started. */
 	unsigned failures; /* Consecutive failed runs. */
+	unsigned deferrals; /* Consecutive runs that found the platform busy. */
+	/* The first failure, and the first busy run, since a success (monotonic), or 0. */
+	int64_t failing_ns, busy_ns;
 	bool backing_off; /* The retry timer is pending. */
 	struct net_timer *retry;
-	struct kubernetes_target kube;
-	struct {
-		const struct pool_config *config; /* NULL with other back ends. */
-		bool unresolved; /* It needs a pool, but none names it uniquely. */
-		char *problem; /* Empty if there is none; NULL until that is known. */
-	} pool;
 
 	/* Result of the last scale run, for the controllers. */
 	struct {
@@ -102,12 +107,13 @@ struct managed_target {
 		char *errors;
 	} last_run;
 
-	bool observing; /* An observation is in progress. */
-	bool overlapped; /* That observation overlaps a scale run. */
+	bool observing; /* `observer` is running. */
+	bool overlapped; /* The observation in progress overlaps a scale run. */
+	bool observed_since_run; /* The last one began after the last scale run had ended. */
 	struct hook *observer; /* The running observe-command, or NULL. */
 	bool observer_ran; /* An observation has ended, with any result. */
 	char *observe_error; /* NULL if no observation has failed; "" after a recovery. */
-	int64_t failure_logged_ns; /* Monotonic; 0 while observations succeed. */
+	int64_t unobserved_ns, failure_logged_ns; /* Monotonic; 0 while observations succeed. */
 	bool has_observed;
 	uint64_t observed; /* The existing replicas. */
 	uint64_t requested, ready; /* Either may be ACTUATOR_READY_UNKNOWN. */
@@ -136,11 +142,14 @@ struct actuator {
 	struct map journal_lines; /* By path; see journal.c. */
 	struct file_writer *journal_writer; /* Borrowed; NULL without a data directory. */
 	struct file_writer *directory_writer; /* NULL without scale-directory. */
-	struct workloads *workloads; /* NULL without Kubernetes. */
-	struct arena *arena; /* Holds `pools`. */
-	struct pool_configs pools;
+	const struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
+	const struct pool_configs *pools; /* Set by pool_backend.c. */
+	struct plugins *plugins; /* May be NULL. */
+	struct arena *arena; /* Lives as long as the actuator. */
+	void **shared; /* For each back end. */
 	struct actuator_supervisor supervisor;
 	struct net_timer *observe_timer;
+	uint64_t observe_ticks; /* Of that timer. */
 	struct run_queue scale_queue, observe_queue;
 	uint64_t round; /* Calls of actuator_collect_observations(). */
 	size_t results_cursor; /* Where in `targets` the next run results begin. */
@@ -148,6 +157,66 @@ struct actuator {
 	bool has_new_claims;
 	uint64_t revision; /* Of the state cache at the last refresh. */
 };
+
+/* -- target.c ------------------------------------------------------------- */
+
+/* Returns true if Regent applies the decisions of a target with this row. */
+static inline bool
+target_row_enforces(const struct row_target *row)
+{
+	return row->spec.mode != ROW_OBSERVE && !scaling_spec_is_suspended(&row->spec);
+}
+
+/* Returns the target's row in the state cache. */
+const struct row_target *target_row(const struct managed_target *target);
+
+/* Returns true if the lease allows a run to start now (invariant 5). */
+bool target_has_lease(const struct managed_target *target);
+
+/* Returns true if the back end is the source of the target's counts. */
+bool target_has_observer(const struct managed_target *target);
+
+/* Returns the time between periodic observations, as a multiple of observe-interval. */
+uint64_t target_observe_period(const struct managed_target *target);
+
+/* Returns true if the last observation is fresh: by default, about two periods old at most. */
+bool target_is_observed(const struct managed_target *target);
+
+/* Returns the observed size to compare with a decision: the requested count, or
+ * else the existing one. */
+uint64_t target_size(const struct managed_target *target);
+
+/* Returns the observed number of ready replicas, or undefined if it is unknown. */
+struct value target_ready_value(const struct managed_target *target, struct arena *arena);
+
+/* Returns the target's progress_s setting, from the bundle and its spec. */
+int64_t target_progress_s(const struct managed_target *target);
+
+/* Stores a copy of `text` in `field`, or NULL for "". Returns true if that is a change, which
+ * makes the target's next report due. */
+bool target_set_text(struct managed_target *target, char **field, const char *text);
+
+/* Sets the problem, or clears it for "". Returns true if the message has changed. */
+bool target_set_problem(struct managed_target *target, const char *reason, const char *message);
+
+/* Logs a problem that is about to be set, if its reason is new. */
+void target_log_problem(const struct managed_target *target, const char *reason,
+    const char *message);
+
+/* Frees the texts, and zeroes the status. */
+void target_status_fini(struct target_status *status);
+
+/* -- scale_input.c -------------------------------------------------------- */
+
+/* Returns the members of WIRE_SCALE. Borrows from `arena`, the target and its row. */
+struct value scale_input(const struct managed_target *target, uint64_t desired,
+    struct arena *arena);
+
+/* Starts writing the latest decision below scale-directory, unless the lease expires first.
+ * Sets `file_path`, which `on_done` must free; its owner is the target. Returns ERR_INVAL if
+ * the key would escape that directory. */
+MUST_CHECK enum err scale_input_write(struct managed_target *target, file_written_fn *on_done,
+    struct diag *diag);
 
 /* -- journal.c ------------------------------------------------------------ */
 
@@ -173,18 +242,11 @@ void journal_detach(const struct managed_target *target);
 /* Deletes the journal file of a deleted target, unless it is durable. */
 void journal_remove(const struct managed_target *target);
 
-/* -- lease.c -------------------------------------------------------------- */
-
-/* Copies the row's lease, which must name this agent. */
-void lease_refresh(struct managed_target *target, const struct row_target *row);
-
-/* Returns true if the lease allows a run to start now (invariant 5). */
-bool lease_is_confirmed(const struct managed_target *target);
-
 /* -- takeover.c ----------------------------------------------------------- */
 
-/* Starts a takeover under a new ID, with `identity` as its upper bits. */
-void takeover_begin(struct managed_target *target, uint64_t identity);
+/* Starts a takeover if Regent has gained control of the workload `name`, which is NULL while
+ * it is not observed. `variant` tells apart two ways of controlling it. */
+void takeover_track(struct managed_target *target, const char *name, bool variant);
 
 /* Starts a takeover if the last observation shows a size that someone set while this
  * agent had no lease. */
@@ -218,90 +280,21 @@ void run_queue_leave(struct run_queue *queue, const struct managed_target *targe
 /* Returns how long the first target has been waiting, or 0. */
 int64_t run_queue_delay_ms(const struct run_queue *queue);
 
-/* -- backend.c ------------------------------------------------------------ */
-
-/* Returns true if the target has a pool, scale-command or Kubernetes. */
-bool backend_has_scaler(const struct managed_target *target);
-
-/* Returns true if the target has a pool, observe-command or Kubernetes. */
-bool backend_has_observer(const struct managed_target *target);
-
-/* Returns true if scale-directory is configured. */
-bool backend_has_directory(const struct agent_config *config);
-
-/* Starts a scale run or an observation. BACKEND_SCALE changes nothing once the lease has
- * expired. `on_done` receives the target as its owner, and is not called after an error.
- * Kubernetes leaves `*ret` unchanged. */
-MUST_CHECK enum err backend_start(struct managed_target *target, enum backend_action action,
-    hook_fn *on_done, struct hook **ret, struct diag *diag);
-
-/* Starts writing the latest decision below scale-directory, and sets `file_path`, which
- * `on_done` must free. The deadline and the owner are as for backend_start(). Returns
- * ERR_INVAL if the key would escape that directory. */
-MUST_CHECK enum err backend_write_file(struct managed_target *target, file_written_fn *on_done,
-    struct diag *diag);
-
-/* Returns the observed number of ready replicas, or undefined if it is unknown. */
-struct value target_ready_value(const struct managed_target *target,
-    struct arena *arena);
-
-/* -- kubernetes_backend.c ------------------------------------------------- */
-
-/* Tracks the target's workload. Call after each change of its row. */
-void kubernetes_backend_refresh(struct managed_target *target, const struct row_target *row);
-
-/* Records the workload's cached counts, if they are current, and reconciles the target. */
-void kubernetes_backend_observe(struct managed_target *target);
-
-/* Handles a changed workload. It is the workloads_fn of the actuator `owner`. */
-void kubernetes_backend_on_change(void *owner, const struct workload *workload);
-
-/* Returns true if the latest decision may be written to the workload (invariant 9). */
-bool kubernetes_backend_may_scale(const struct managed_target *target);
-
-/* Starts a scale run with the deadlines and the callback of `run`. */
-MUST_CHECK enum err kubernetes_backend_scale(struct managed_target *target,
-    const struct hook_config *run, struct diag *diag);
-
-/* -- pool_backend.c ------------------------------------------------------- */
-
-/* Selects the target's pool. Call after each change of the state cache. */
-void pool_backend_refresh(struct managed_target *target);
-
-/* Starts the pool hook with the input, the deadlines and the callback of `run`. */
-MUST_CHECK enum err pool_backend_start(struct managed_target *target, enum backend_action action,
-    struct hook_config run, struct hook **ret, struct diag *diag);
-
-/* Records the problem that an observation found. Ignores a target without a pool. */
-void pool_backend_handle_result(struct managed_target *target, const struct hook_result *result);
-
 /* -- observer.c ----------------------------------------------------------- */
-
-/* Starts an observation, unless one is in progress or no observer is configured.
- * `on_done` must pass its result to observer_handle_result(). Only a pool takes an
- * `action` other than BACKEND_OBSERVE. */
-void observer_start(struct managed_target *target, enum backend_action action,
-    hook_fn *on_done);
-
-/* Records the count that an observation returned, or logs why it failed. */
-void observer_handle_result(struct managed_target *target,
-    const struct hook_result *result);
 
 /* Records a replica count. Drift detection ignores a count that `overlapped` a scale
  * run, because it does not show the effect of that run. */
 void observer_record(struct managed_target *target,
     const struct wire_counted *counts, bool overlapped);
 
-/* Returns the observed size to compare with a decision: the requested count, or
- * else the existing one. */
-uint64_t observer_size(const struct managed_target *target);
+/* Records a failed observation. Returns the level at which the caller logs it. */
+enum log_level observer_fail(struct managed_target *target, const char *error);
 
-/* Returns true if the last observation is at most about two intervals old, or in
- * Kubernetes, while the watch is healthy. */
-bool observer_is_fresh(const struct managed_target *target);
+/* Records that observations no longer fail. */
+void observer_clear_error(struct managed_target *target);
 
-/* Returns the target's progress_s setting, from the bundle and its spec. */
-int64_t target_progress_s(const struct managed_target *target);
+/* Forgets the observations, because they describe another workload. */
+void observer_forget(struct managed_target *target);
 
 /* -- reconciler.c --------------------------------------------------------- */
 
@@ -320,3 +313,15 @@ void reconciler_observe(struct managed_target *target);
 
 /* Returns true if the latest decision was applied and the target has drifted since. */
 bool reconciler_has_drifted(const struct managed_target *target);
+
+/* Returns what an observation may do besides counting (invariant 10). */
+enum backend_action reconciler_allowed_action(const struct managed_target *target);
+
+/* Returns the timeout of a scale run. It honors the target's spec, and ends within the lease,
+ * on which the leader relies for fencing. */
+unsigned reconciler_timeout_ms(const struct managed_target *target);
+
+/* -- lease.c -------------------------------------------------------------- */
+
+/* Copies the row's lease, which must name this agent. */
+void lease_refresh(struct managed_target *target, const struct row_target *row);

@@ -4,11 +4,8 @@
  * The file holds one line: the format version 1, then timeline, revision, desired
  * replicas, the dirty flag, the lease's token, the converged flag and the fencing token.
  * What follows that line is ignored. The files are read at the start and written in the
- * background, and a target that is assigned later gets its line from memory.
- *
- * With Kubernetes the file only has to survive a crash of the process. Scaling is
- * idempotent and always observed there, so thousands of fsyncs would buy nothing. */
-#include "agent/actuator/internal.h"
+ * background, and a target that is assigned later gets its line from memory. */
+#include "agent/actuator/backend.h"
 
 #include <dirent.h>
 #include <inttypes.h>
@@ -86,7 +83,6 @@ journal_load(struct managed_target *target, const char *directory)
 	uint64_t token = 0, fence = 0;
 	int dirty, converged = 0;
 
-	target->journal_durable = !target->actuator->runtime->config->kubernetes;
 	if (directory[0] != '\0') {
 		sha256_hex(target->key, strlen(target->key), hex);
 		buf_printf(&path, "%s/" PREFIX "%.*s", directory, NAME_DIGITS, hex);
@@ -112,7 +108,7 @@ journal_remove(const struct managed_target *target)
 {
 	struct actuator *actuator = target->actuator;
 
-	if (target->journal_path == NULL || target->journal_durable)
+	if (target->journal_path == NULL || !target->backend->volatile_journal)
 		return;
 	mem_free(map_delete(&actuator->journal_lines, str_from_c(target->journal_path)));
 	file_writer_submit(actuator->journal_writer,
@@ -147,7 +143,7 @@ journal_save(struct managed_target *target)
 	remember(target->actuator, target->journal_path, buf_str(&text));
 	file_writer_submit(target->actuator->journal_writer, (struct file_write){
 	    .path = target->journal_path, .content = text, .done = on_written, .owner = target,
-	    .mode = target->journal_durable ? FILE_WRITE_ATOMIC : FILE_WRITE_UNSYNCED });
+	    .mode = target->backend->volatile_journal ? FILE_WRITE_UNSYNCED : FILE_WRITE_ATOMIC });
 }
 
 bool

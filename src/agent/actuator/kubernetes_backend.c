@@ -1,70 +1,72 @@
 /* The Kubernetes back end: observes targets through the workload cache, and scales them
- * only after a takeover handshake with the leader.
- *
- * Whenever Regent gains control of a workload (it is new or recreated, its HPA is gone,
- * or its target leaves observe mode), the agent starts a takeover (takeover.c). The upper
- * bits of its ID identify the workload, so an agent that restarts or receives the lease
- * can keep the ID in the target's row. */
-#include "agent/actuator/internal.h"
+ * only after a takeover handshake with the leader (takeover.c). */
+#include "agent/actuator/backend.h"
+#include "agent/kubernetes/kubernetes.h"
+#include "agent/kubernetes/workloads.h"
 
-#include <stdlib.h>
+struct kubernetes_target {
+	const struct workload *workload;
+	bool may_wake; /* The row allows scaling up from zero. */
+	uint64_t updated; /* Updated pods at the last observation. */
+	int64_t updated_ns; /* When that count last changed (monotonic). */
+	hook_fn *on_scaled;
+	uint64_t scaled_from; /* The requested count when the write started. */
+};
 
-/* An ID fits the 53 bits that every JSON reader preserves. */
-enum { IDENTITY_HEX_DIGITS = 7 };
-
-/* Returns a nonzero hash of the object and the autoscaler that applies its decisions. */
-static uint64_t
-workload_identity(const struct workload *workload)
+static struct workloads *
+get_workloads(const struct actuator *actuator)
 {
-	char hex[SHA256_HEX_SIZE];
-
-	sha256_hex(workload->uid, strlen(workload->uid), hex);
-	hex[IDENTITY_HEX_DIGITS] = '\0';
-	return (strtoull(hex, NULL, 16) + 1) * 2 + workload->follows;
+	return agent_kubernetes_workloads(actuator->kubernetes);
 }
 
 static void
-update_takeover(struct managed_target *target)
+copy_status(struct managed_target *target, const struct workload *workload)
 {
-	struct kubernetes_target *kube = &target->kube;
-	struct takeover *takeover = &target->takeover;
-	uint64_t identity;
+	struct target_status *status = &target->status;
 
-	if (!target->enforce || kube->workload->yielded) {
-		takeover->id = 0;
-		kube->needs_new_id = true;
-		return;
-	}
-	if (!kube->workload->observed)
-		return;
-	identity = workload_identity(kube->workload);
-	if (takeover->id >> TAKEOVER_NONCE_BITS == identity)
-		return;
-	if (!kube->needs_new_id && takeover->decided_id >> TAKEOVER_NONCE_BITS == identity)
-		takeover->id = takeover->decided_id;
-	else
-		takeover_begin(target, identity);
-	kube->needs_new_id = true;
+	target_log_problem(target, workload->reason, workload->message);
+	target_set_problem(target, workload->reason, workload->message);
+	target_set_text(target, &status->autoscaler, workload->autoscaler);
+	status->yielded = workload->yielded;
+	status->read_only = !workload->writable;
+	status->delegated = workload->follows;
+	status->sampled = true;
+}
+
+static void
+update_takeover(struct managed_target *target, const struct workload *workload)
+{
+	takeover_track(target, workload->observed ? workload->uid : NULL, workload->follows);
 }
 
 static void
 track(struct managed_target *target)
 {
-	target->kube.workload = workloads_track(target->actuator->workloads,
-	    str_from_c(target->key), target->enforce, target->kube.may_wake ||
+	struct kubernetes_target *kube = target->state;
+
+	kube->workload = workloads_track(get_workloads(target->actuator), str_from_c(target->key),
+	    target->enforce, kube->may_wake ||
 	    (target->applied.revision != 0 && target->applied.desired == 0));
+	copy_status(target, kube->workload);
 }
 
-void
-kubernetes_backend_refresh(struct managed_target *target, const struct row_target *row)
+static void
+refresh(struct managed_target *target, const struct row_target *row)
 {
-	struct kubernetes_target *kube = &target->kube;
+	struct kubernetes_target *kube = target->state;
 
 	kube->may_wake = row->spec.min == 0 || row->desired == 0 ||
 	    target->override_revision != 0 || row->spec.paused_replicas != UINT64_MAX;
 	track(target);
 	if (!target->enforce || target->takeover.id == 0)
-		update_takeover(target);
+		update_takeover(target, kube->workload);
+}
+
+static void
+release(struct managed_target *target)
+{
+	workloads_untrack(get_workloads(target->actuator), str_from_c(target->key));
+	target->scaling = false;
 }
 
 /* Returns true if a rolling update explains why the pods differ from the requested count:
@@ -72,7 +74,7 @@ kubernetes_backend_refresh(struct managed_target *target, const struct row_targe
 static bool
 is_rolling(struct managed_target *target)
 {
-	struct kubernetes_target *kube = &target->kube;
+	struct kubernetes_target *kube = target->state;
 	const struct workload *workload = kube->workload;
 
 	if (workload->updated != kube->updated)
@@ -83,52 +85,39 @@ is_rolling(struct managed_target *target)
 		clock_mono_ns() - kube->updated_ns < target_progress_s(target) * NS_PER_S);
 }
 
-void
-kubernetes_backend_observe(struct managed_target *target)
+static void
+observe(struct managed_target *target)
 {
-	const struct workload *workload = target->kube.workload;
+	const struct kubernetes_target *kube = target->state;
+	const struct workload *workload = kube->workload;
 
-	if (!target->assigned)
-		return;
 	track(target);
 	if (!workload->observed)
 		return;
 	target->observer_ran = true;
-	target->kube.rolling = is_rolling(target);
+	target->status.rolling = is_rolling(target);
 	observer_record(target, &(struct wire_counted){ .replicas = workload->existing,
 	    .requested = workload->requested, .ready = workload->ready }, false);
 	reconciler_run(target);
 }
 
-/* Stores a hash of `text`, which is 0 if it is empty. Returns true if it has changed. */
 static bool
-update_hash(uint64_t *hash, const char *text)
+is_fresh(const struct managed_target *target)
 {
-	uint64_t previous = *hash;
+	const struct kubernetes_target *kube = target->state;
 
-	*hash = text[0] == '\0' ? 0 : hash_bytes(text, strlen(text));
-	return *hash != previous;
+	return kube->workload->observed;
 }
 
-void
-kubernetes_backend_on_change(void *owner, const struct workload *workload)
+static void
+on_change(void *owner, const struct workload *workload)
 {
 	struct actuator *actuator = owner;
 	struct managed_target *target = map_get(&actuator->targets, str_from_c(workload->key));
 
-	if (update_hash(&target->kube.reason_hash, workload->reason)) {
-		if (workload->reason[0] == '\0')
-			log_info("workload problem is resolved: target=%s", target->key);
-		else
-			log_warn("workload has a problem: target=%s reason=%s error=%s",
-			    target->key, workload->reason, workload->message);
-	}
-	if (update_hash(&target->kube.message_hash, workload->message))
-		target->last_run.reported_ns = 0;
-	if (update_hash(&target->kube.autoscaler_hash, workload->autoscaler))
-		target->last_run.reported_ns = 0;
-	update_takeover(target);
-	kubernetes_backend_observe(target);
+	copy_status(target, workload);
+	update_takeover(target, workload);
+	reconciler_observe(target);
 }
 
 void
@@ -137,15 +126,16 @@ actuator_set_supervisor(struct actuator *actuator, struct actuator_supervisor su
 	actuator->supervisor = supervisor;
 }
 
-bool
-kubernetes_backend_may_scale(const struct managed_target *target)
+static bool
+may_scale(const struct managed_target *target)
 {
 	const struct actuator_supervisor *supervisor = &target->actuator->supervisor;
+	const struct kubernetes_target *kube = target->state;
 
 	if (supervisor->may_scale != NULL &&
 	    !supervisor->may_scale(supervisor->arg, str_from_c(target->key)))
 		return false;
-	return target->kube.workload->writable;
+	return kube->workload->writable;
 }
 
 static void
@@ -153,22 +143,72 @@ on_scaled(void *owner, enum err e, const char *error)
 {
 	struct managed_target *target = owner;
 	const struct actuator_supervisor *supervisor = &target->actuator->supervisor;
+	const struct kubernetes_target *kube = target->state;
 
 	if (supervisor->on_scaled != NULL && e != ERR_CANCELLED)
 		supervisor->on_scaled(supervisor->arg, str_from_c(target->key),
-		    target->kube.scaled_from, target->running.desired, e == OK ? NULL : error);
-	target->kube.on_scaled(target, &(struct hook_result){ .e = e,
+		    kube->scaled_from, target->running.desired, e == OK ? NULL : error);
+	kube->on_scaled(target, &(struct hook_result){ .e = e,
 	    .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
 }
 
-enum err
-kubernetes_backend_scale(struct managed_target *target, const struct hook_config *run,
-    struct diag *diag)
+static enum err
+scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
 {
-	target->kube.on_scaled = run->fn;
-	target->kube.scaled_from = target->kube.workload->requested;
-	return workloads_scale(target->actuator->workloads, str_from_c(target->key),
+	struct kubernetes_target *kube = target->state;
+
+	kube->on_scaled = run->done;
+	kube->scaled_from = kube->workload->requested;
+	return workloads_scale(get_workloads(target->actuator), str_from_c(target->key),
 	    &(struct workload_write){ .replicas = target->latest.desired,
 		.until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,
 		.owner = target }, diag);
 }
+
+static bool
+is_configured(const struct actuator *actuator)
+{
+	return actuator->runtime->config->kubernetes;
+}
+
+static bool
+accepts(const struct managed_target *target, const struct row_target *row)
+{
+	UNUSED(row);
+	return target->actuator->kubernetes != NULL;
+}
+
+static void *
+subscribe(struct actuator *actuator)
+{
+	if (actuator->kubernetes != NULL)
+		workloads_subscribe(get_workloads(actuator), on_change, actuator);
+	return actuator;
+}
+
+static void
+unsubscribe(void *shared)
+{
+	struct actuator *actuator = shared;
+
+	if (actuator->kubernetes != NULL)
+		workloads_unsubscribe(get_workloads(actuator), actuator);
+}
+
+const struct actuator_backend kubernetes_backend = {
+	.state_size = sizeof(struct kubernetes_target),
+	/* It is a dry run, which reveals a missing permission before it matters. */
+	.runs_when_equal = true,
+	/* Scaling is idempotent and always observed, so thousands of fsyncs would buy nothing. */
+	.volatile_journal = true,
+	.is_configured = is_configured,
+	.open = subscribe,
+	.close = unsubscribe,
+	.accepts = accepts,
+	.refresh = refresh,
+	.release = release,
+	.observe = observe,
+	.is_fresh = is_fresh,
+	.may_scale = may_scale,
+	.scale = scale,
+};

@@ -24,12 +24,6 @@ lease_refresh(struct managed_target *target, const struct row_target *row)
 	};
 }
 
-bool
-lease_is_confirmed(const struct managed_target *target)
-{
-	return clock_boot_ns() < target->lease_until_ns;
-}
-
 static struct value
 claim_value(const struct managed_target *target, struct arena *arena)
 {
@@ -102,7 +96,7 @@ actuator_count_leases(const struct actuator *actuator)
 	for (size_t i = 0; (e = map_next(&actuator->targets, &i)) != NULL;) {
 		const struct managed_target *target = e->data;
 
-		n += target->assigned && lease_is_confirmed(target);
+		n += target->assigned && target_has_lease(target);
 	}
 	return n;
 }
@@ -110,7 +104,7 @@ actuator_count_leases(const struct actuator *actuator)
 static void
 extend_lease(struct managed_target *target, uint64_t fence, int64_t until_ns)
 {
-	bool gained = !lease_is_confirmed(target);
+	bool gained = !target_has_lease(target);
 
 	target->fence = MAX(target->fence, fence);
 	target->lease_until_ns = MAX(target->lease_until_ns, until_ns);

@@ -1,54 +1,8 @@
-/* Observation of replica counts: runs observe-command, and feeds the counts of any
- * source to drift detection. */
+/* Records observed replica counts and failed observations, and feeds the counts to takeover
+ * and drift detection. */
 #include "agent/actuator/internal.h"
 
-enum {
-	/* An observation is fresh for this many intervals, plus the slack. */
-	OBSERVED_INTERVALS = 2,
-	OBSERVED_SLACK_MS = 2000,
-	FAILURE_LOG_INTERVAL_S = 60,
-};
-
-bool
-observer_is_fresh(const struct managed_target *target)
-{
-	int64_t ms = OBSERVED_SLACK_MS +
-	    OBSERVED_INTERVALS *
-		(int64_t)target->actuator->runtime->config->observe_ms;
-
-	if (target->kube.workload != NULL)
-		return target->has_observed && target->kube.workload->observed;
-	return target->has_observed &&
-	    clock_mono_ns() - target->observed_mono_ns < ms * NS_PER_MS;
-}
-
-bool
-actuator_observing_is_late(const struct actuator *actuator)
-{
-	return run_queue_delay_ms(&actuator->observe_queue) >
-	    OBSERVED_SLACK_MS + (int64_t)actuator->runtime->config->observe_ms;
-}
-
-int64_t
-target_progress_s(const struct managed_target *target)
-{
-	const struct compiled_bundle *policy =
-	    bundle_cache_current(target->actuator->bundles);
-	const struct row_target *row = state_cache_target(target->actuator->cache,
-	    str_from_c(target->key));
-	struct scale_settings settings;
-
-	pipeline_scale_settings(policy == NULL ? NULL : policy->policy,
-	    str_from_c(target->key), row->spec.raw, &settings);
-	return settings.progress_s;
-}
-
-uint64_t
-observer_size(const struct managed_target *target)
-{
-	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested :
-	    target->observed;
-}
+enum { FAILURE_LOG_INTERVAL_S = 60 };
 
 /* Keeps the error, or "", for the controllers. Its start and its end are reported at once. */
 static void
@@ -63,14 +17,29 @@ set_error(struct managed_target *target, const char *error)
 }
 
 void
+observer_clear_error(struct managed_target *target)
+{
+	if (target->failure_logged_ns != 0)
+		set_error(target, "");
+	target->unobserved_ns = target->failure_logged_ns = 0;
+}
+
+void
+observer_forget(struct managed_target *target)
+{
+	observer_clear_error(target);
+	target->has_observed = target->observer_ran = target->observed_since_run = false;
+	target->takeover.has_known_size = false;
+	drift_reset(&target->drift, target->drift.converged, clock_mono_ns());
+}
+
+void
 observer_record(struct managed_target *target, const struct wire_counted *counts,
     bool overlapped)
 {
-	if (target->failure_logged_ns != 0) {
+	if (target->failure_logged_ns != 0)
 		log_info("observation succeeds again: target=%s", target->key);
-		set_error(target, "");
-	}
-	target->failure_logged_ns = 0;
+	observer_clear_error(target);
 	target->has_observed = true;
 	target->observed = counts->replicas;
 	target->requested = counts->requested;
@@ -79,81 +48,31 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	target->observed_ns = clock_wall_ns();
 	target->observed_mono_ns = clock_mono_ns();
 	target->takeover.awaits_observation = false;
-	if (overlapped || target->scaling)
+	target->observed_since_run = !overlapped && !target->scaling;
+	/* Without a requested count, the surplus of a deployment would look like a change. */
+	if (!target->observed_since_run ||
+	    (target->status.rolling && target->requested == ACTUATOR_READY_UNKNOWN))
 		return;
 	takeover_check_size(target);
 	if (target->applied.revision != 0 &&
-	    drift_observe(&target->drift, observer_size(target), target->applied.desired,
+	    drift_observe(&target->drift, target_size(target), target->applied.desired,
 	    target_progress_s(target), target->observed_mono_ns))
 		journal_save(target);
 }
 
-/* Returns the log level for a failed observation. A failure can repeat every
- * few seconds for hours, so it is a warning at first and then once per minute. */
-static enum log_level
-failure_log_level(struct managed_target *target)
+/* A failure can repeat every few seconds for hours, so it is a warning at first and then once
+ * per minute. */
+enum log_level
+observer_fail(struct managed_target *target, const char *error)
 {
 	int64_t now_ns = clock_mono_ns();
 
-	if (target->failure_logged_ns != 0 &&
-	    now_ns - target->failure_logged_ns < FAILURE_LOG_INTERVAL_S * NS_PER_S)
+	target->takeover.awaits_observation = false;
+	set_error(target, error);
+	if (target->failure_logged_ns == 0)
+		target->unobserved_ns = now_ns;
+	else if (now_ns - target->failure_logged_ns < FAILURE_LOG_INTERVAL_S * NS_PER_S)
 		return LOG_DEBUG;
 	target->failure_logged_ns = now_ns;
 	return LOG_WARN;
-}
-
-void
-observer_handle_result(struct managed_target *target,
-    const struct hook_result *result)
-{
-	struct arena *arena = arena_new();
-	struct wire_counted counts;
-	char text[HOOK_TEXT_MAX];
-	struct diag diag = { 0 };
-
-	target->observer_ran = true;
-	target->takeover.awaits_observation = false;
-	pool_backend_handle_result(target, result);
-	if (result->e != OK)
-		log_line(failure_log_level(target),
-		    "cannot observe replicas: target=%s error=%s output=" STR_FMT,
-		    target->key, hook_result_text(result, text),
-		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX),
-		    result->errors.p);
-	else if (hook_parse_counts(arena, result->output, &counts, &diag) != OK)
-		log_line(failure_log_level(target),
-		    "observe-command must print {\"replicas\":N} or "
-		    "{\"replicas\":N,\"ready\":M}: target=%s error=%s",
-		    target->key, diag.text);
-	else
-		observer_record(target, &counts, target->overlapped);
-	if (target->failure_logged_ns != 0)
-		set_error(target, result->e == OK ? diag.text : arena_printf(arena, "%s\n" STR_FMT,
-		    hook_result_text(result, text),
-		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX), result->errors.p));
-	arena_free(arena);
-}
-
-void
-observer_start(struct managed_target *target, enum backend_action action, hook_fn *on_done)
-{
-	struct diag diag = { 0 };
-
-	if (!backend_has_observer(target) && target->failure_logged_ns != 0) {
-		set_error(target, ""); /* A reload has removed the failing command. */
-		target->failure_logged_ns = 0;
-	}
-	if (!backend_has_observer(target) || (target->pool.config != NULL && target->scaling) ||
-	    !target->assigned || target->observing ||
-	    !run_queue_enter(&target->actuator->observe_queue, target))
-		return;
-	target->overlapped = target->scaling;
-	target->observing = backend_start(target, action, on_done, &target->observer, &diag) == OK;
-	if (target->observing)
-		return;
-	run_queue_leave(&target->actuator->observe_queue, target);
-	target->takeover.awaits_observation = false;
-	set_error(target, diag.text);
-	log_line(failure_log_level(target),
-	    "cannot start the observer: target=%s error=%s", target->key, diag.text);
 }

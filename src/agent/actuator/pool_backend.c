@@ -1,7 +1,10 @@
 /* The back end for process pools: selects a target's pool, and runs the pool hook. */
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
+#include "agent/config/pools.h"
 
 enum { PROBLEM_BYTES_MAX = 1000 };
+
+#define START_HINT " (pools need python3)"
 
 static void
 set_problem(struct managed_target *target, struct str text)
@@ -11,13 +14,10 @@ set_problem(struct managed_target *target, struct str text)
 	problem = mem_memdup0(text.len == 0 ? "" : text.p,
 	    MIN(text.len, (size_t)PROBLEM_BYTES_MAX));
 	utf8_sanitize(problem);
-	if (target->pool.problem == NULL || strcmp(problem, target->pool.problem) != 0) {
-		target->last_run.reported_ns = 0;
-		if (text.len != 0)
-			log_warn("pool has a problem: target=%s error=%s", target->key, problem);
-	}
-	mem_free(target->pool.problem);
-	target->pool.problem = problem;
+	if (target_set_problem(target, problem[0] == '\0' ? "" : "PoolDegraded", problem) &&
+	    text.len != 0)
+		log_warn("pool has a problem: target=%s error=%s", target->key, problem);
+	mem_free(problem);
 }
 
 /* Returns true if the authors of several namespaces could each create the pool's target. */
@@ -31,59 +31,53 @@ is_contested(const struct agent_config *config, const struct pool_config *pool)
 	return !has_namespace && (names->n > 1 || (names->n == 1 && names->items[0][0] == '*'));
 }
 
-void
-pool_backend_refresh(struct managed_target *target)
+/* Returns the pool that names the target, uniquely or not, or NULL. */
+static const struct pool_config *
+find_pool(const struct managed_target *target)
 {
-	struct actuator *actuator = target->actuator;
-	const struct agent_config *config = actuator->runtime->config;
-	struct str key = str_from_c(target->key), found;
+	const struct pool_configs *pools = target->actuator->pools;
 
-	target->pool.config = NULL;
-	target->pool.unresolved = actuator->pools.n != 0 && config->scale_command.n == 0 &&
-	    !backend_has_directory(config);
-	for (size_t i = 0; i < actuator->pools.n; i++) {
-		const struct pool_config *pool = &actuator->pools.items[i];
-
-		if (!pool_name_matches(pool->target, key))
-			continue;
-		/* A namesake in another namespace must not take over the pool. */
-		target->pool.unresolved = is_contested(config, pool) ||
-		    !state_cache_find_target(actuator->cache, pool->target, &found)->known ||
-		    !str_eq(found, key);
-		target->pool.config = target->pool.unresolved ? NULL : pool;
-	}
-	if (target->pool.unresolved)
-		set_problem(target, STR("no entry of the agent's pools names this "
-		    "target uniquely; set a pool's target to the whole key"));
-	else if (target->pool.config == NULL && target->pool.problem != NULL)
-		set_problem(target, STR("")); /* A reload has added scale-command. */
+	for (size_t i = 0; i < pools->n; i++)
+		if (pool_name_matches(pools->items[i].target, str_from_c(target->key)))
+			return &pools->items[i];
+	return NULL;
 }
 
-static enum err
-start_hook(uv_loop_t *loop, const struct hook_config *run, struct hook **ret, struct diag *diag)
+/* A namesake in another namespace must not take over the pool. */
+static bool
+accepts(const struct managed_target *target, const struct row_target *row)
 {
-	struct diag inner = { 0 };
-	enum err e = hook_run(loop, run, ret, &inner);
+	const struct pool_config *pool = find_pool(target);
+	struct str found;
 
-	return e == OK ? OK : err_set(diag, e, "%.900s (pools need python3)", inner.text);
+	UNUSED(row);
+	return pool != NULL && !is_contested(target->actuator->runtime->config, pool) &&
+	    state_cache_find_target(target->actuator->cache, pool->target, &found)->known &&
+	    str_eq_c(found, target->key);
 }
 
-enum err
-pool_backend_start(struct managed_target *target, enum backend_action action,
-    struct hook_config run, struct hook **ret, struct diag *diag)
+/* A restart must not carry out a decision that has not been applied. During an emergency
+ * stop, that includes a smaller count, which a pool would reach as its replicas exit. */
+static uint64_t
+restart_count(const struct managed_target *target)
+{
+	return target->stopped ? target->applied.desired :
+	    MIN(target->latest.desired, target->applied.desired);
+}
+
+static struct hook_command
+pool_command(const struct managed_target *target, enum backend_action action, const char *argv[4])
 {
 	static const char *const names[] = { [BACKEND_OBSERVE] = "observe",
 		[BACKEND_SCALE] = "scale", [BACKEND_RESTART] = "restart" };
-	const char *argv[] = { target->actuator->pools.hook, names[action],
-		target->pool.config->json, NULL };
-	enum err e;
 
-	run.argv = (char *const *)(uintptr_t)argv;
-	run.discard_output = false;
-	e = start_hook(target->actuator->runtime->loop, &run, ret, diag);
-	if (e != OK)
-		set_problem(target, str_from_c(diag->text));
-	return e;
+	argv[0] = target->actuator->pools->hook;
+	argv[1] = names[action];
+	argv[2] = find_pool(target)->json;
+	argv[3] = NULL;
+	return (struct hook_command){ .argv = argv, .hint = START_HINT,
+		.desired = action == BACKEND_RESTART ? restart_count(target) :
+		    target->latest.desired };
 }
 
 /* Returns the error output of a failed run, or else how it ended. */
@@ -96,14 +90,14 @@ failure_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 	return errors.len != 0 ? errors : str_from_c(hook_result_text(result, text));
 }
 
-void
-pool_backend_handle_result(struct managed_target *target, const struct hook_result *result)
+static void
+handle_result(struct managed_target *target, const struct hook_result *result)
 {
 	struct arena *arena;
 	char text[HOOK_TEXT_MAX];
 	struct value output = VALUE_UNDEF, exited;
 
-	if (target->pool.config == NULL || result->e == ERR_CANCELLED)
+	if (target->closing || result->e == ERR_CANCELLED)
 		return;
 	arena = arena_new();
 	if (result->e == OK && value_from_json(arena, result->output, NULL, &output, NULL) == OK)
@@ -116,6 +110,114 @@ pool_backend_handle_result(struct managed_target *target, const struct hook_resu
 		    (unsigned)exited.len);
 	arena_free(arena);
 }
+
+static void
+on_observed(void *owner, const struct hook_result *result)
+{
+	handle_result(owner, result);
+	hook_backend_on_observed(owner, result);
+}
+
+/* An observation may change the pool, so it never overlaps a scale run (invariant 10). */
+static void
+observe(struct managed_target *target)
+{
+	enum backend_action action = reconciler_allowed_action(target);
+	const char *argv[4];
+	struct hook_command command = pool_command(target, action, argv);
+	struct scale_run run = { 0, (unsigned)target->actuator->runtime->config->hook_ms,
+		on_observed };
+	struct diag diag = { 0 };
+
+	if (action == BACKEND_SCALE) {
+		run.until_ns = target->lease_until_ns;
+		run.timeout_ms = reconciler_timeout_ms(target);
+	}
+	if (!target->scaling && hook_backend_observe(target, &command, &run, &diag) != OK)
+		set_problem(target, str_from_c(diag.text));
+}
+
+static bool
+may_scale(const struct managed_target *target)
+{
+	return !target->observing;
+}
+
+static enum err
+scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
+{
+	const char *argv[4];
+	struct hook_command command = pool_command(target, BACKEND_SCALE, argv);
+	struct hook *hook; /* Unused, because only its timeout kills a scale run. */
+	enum err e = hook_backend_run(target, &command, run, &hook, diag);
+
+	if (e != OK)
+		set_problem(target, str_from_c(diag->text));
+	return e;
+}
+
+static bool
+is_configured(const struct actuator *actuator)
+{
+	return actuator->pools->n != 0;
+}
+
+static void *
+parse_pools(struct actuator *actuator)
+{
+	struct pool_configs *pools = arena_alloc(actuator->arena, sizeof(*pools));
+
+	MUST(pools_parse(actuator->arena, actuator->runtime->config, pools, NULL) == OK);
+	actuator->pools = pools;
+	return NULL;
+}
+
+const struct actuator_backend pool_backend = {
+	.runs_when_equal = true, /* No platform keeps the count, so only a run maintains it. */
+	.is_configured = is_configured,
+	.open = parse_pools,
+	.accepts = accepts,
+	.observe = observe,
+	.may_scale = may_scale,
+	.scale = scale,
+};
+
+/* Targets that need a pool, but that none names uniquely. They are never scaled. */
+
+static bool
+accepts_unresolved(const struct managed_target *target, const struct row_target *row)
+{
+	UNUSED(row);
+	return find_pool(target) != NULL ||
+	    (is_configured(target->actuator) && !hook_backend.is_configured(target->actuator));
+}
+
+static void
+explain_unresolved(struct managed_target *target, const struct row_target *row)
+{
+	UNUSED(row);
+	set_problem(target, STR("no entry of the agent's pools names this "
+	    "target uniquely; set a pool's target to the whole key"));
+}
+
+static void
+observe_unresolved(struct managed_target *target)
+{
+	hook_backend.observe(target);
+}
+
+static bool
+can_observe_unresolved(const struct managed_target *target)
+{
+	return hook_backend.can_observe(target);
+}
+
+const struct actuator_backend unresolved_pool_backend = {
+	.accepts = accepts_unresolved,
+	.refresh = explain_unresolved,
+	.observe = observe_unresolved,
+	.can_observe = can_observe_unresolved,
+};
 
 struct pool_check {
 	enum err e;
@@ -147,6 +249,7 @@ actuator_check_pools(const struct agent_config *config, struct buf *setup_output
 	struct pool_check check = { pools_parse(arena, config, &pools, diag), setup_output, diag };
 	char **argv = arena_zalloc(arena, (pools.n + 3) * sizeof(*argv));
 	struct hook *hook;
+	struct diag cause = { 0 };
 	uv_loop_t loop;
 
 	if (check.e == OK && pools.hook == NULL && setup_output != NULL)
@@ -158,8 +261,9 @@ actuator_check_pools(const struct agent_config *config, struct buf *setup_output
 		for (size_t i = 0; i < pools.n; i++)
 			argv[i + 2] = pools.items[i].json;
 		MUST(uv_loop_init(&loop) == 0);
-		check.e = start_hook(&loop, &(struct hook_config){ .argv = argv, .input = STR(""),
-		    .fn = on_check_done, .owner = &check }, &hook, diag);
+		if (hook_run(&loop, &(struct hook_config){ .argv = argv, .input = STR(""),
+		    .fn = on_check_done, .owner = &check }, &hook, &cause) != OK)
+			check.e = err_set(diag, cause.code, "%.900s" START_HINT, cause.text);
 		IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
 		MUST(uv_loop_close(&loop) == 0);
 	}

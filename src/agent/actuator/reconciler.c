@@ -1,19 +1,22 @@
 /* Level-triggered reconciliation loop for one target: decides whether the latest
  * decision needs a scale run, starts the run, and retries a failure with exponential
  * backoff. It upholds the invariants listed in actuator.h. */
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
 
 #include <inttypes.h>
 
-/* Longest delay of a run by its journal record. Capacity matters more than the record. */
-enum { JOURNAL_WAIT_MS = 1000 };
+enum {
+	/* Longest delay of a run by its journal record. Capacity matters more than the record. */
+	JOURNAL_WAIT_MS = 1000,
+	BUSY_RETRY_MAX_MS = 8000, /* About half a default tick, so that waiting costs little. */
+};
 
 /* Removes what the actuator and the metrics know about the target. */
 static void
 detach_target(struct managed_target *target)
 {
 	static const char *const results[] = { "ok", "timeout", "exit", "failed", "killed",
-		"not_started" };
+		"not_started", "busy" };
 
 	run_queue_leave(&target->actuator->scale_queue, target);
 	run_queue_leave(&target->actuator->observe_queue, target);
@@ -24,6 +27,8 @@ detach_target(struct managed_target *target)
 		target->file_path = NULL;
 		target->scaling = false;
 	}
+	if (target->backend->release != NULL)
+		target->backend->release(target);
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
 		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
 		    target->key, results[i]);
@@ -39,15 +44,12 @@ reconciler_close_target(struct managed_target *target)
 	target->retry = NULL;
 	if (target->observer != NULL)
 		hook_kill(target->observer);
-	if (target->kube.workload != NULL) {
-		workloads_untrack(target->actuator->workloads, str_from_c(target->key));
-		target->scaling = false;
-	}
 	if (target->scaling || target->observing)
 		return;
 	mem_free(target->observe_error);
 	mem_free(target->last_run.errors);
-	mem_free(target->pool.problem);
+	target_status_fini(&target->status);
+	mem_free(target->state);
 	mem_free(target->journal_path);
 	mem_free(target->key);
 	mem_free(target);
@@ -87,11 +89,17 @@ reconciler_new_target(struct actuator *actuator, struct str key)
 }
 
 static void
-schedule_retry(struct managed_target *target)
+schedule_retry(struct managed_target *target, bool busy)
 {
+	int64_t *since_ns = busy ? &target->busy_ns : &target->failing_ns;
+	int64_t ms = drift_backoff_ms(busy ? target->deferrals++ : target->failures++);
+
+	if (*since_ns == 0)
+		*since_ns = clock_mono_ns();
+	if (busy)
+		ms = MIN(ms, (int64_t)BUSY_RETRY_MAX_MS);
 	target->backing_off = true;
-	net_timer_start(target->retry,
-	    (uint64_t)drift_backoff_ms(target->failures++), 0);
+	net_timer_start(target->retry, (uint64_t)ms, 0);
 }
 
 static const char *
@@ -106,6 +114,8 @@ result_name(enum err e, int signal)
 		return "exit";
 	case ERR_DENIED:
 		return "failed";
+	case ERR_BUSY:
+		return "busy";
 	default:
 		return signal != 0 ? "killed" : "not_started";
 	}
@@ -123,6 +133,12 @@ record_result(struct managed_target *target, const struct hook_result *result)
 	target->last_run.reported_ns = 0;
 	target->last_run.errors = mem_memdup0(result->errors.p, result->errors.len);
 	utf8_sanitize(target->last_run.errors);
+}
+
+static void
+record_run(struct managed_target *target, const struct hook_result *result)
+{
+	record_result(target, result);
 	metric_add(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
 	    target->key, target->last_run.result, 1);
 }
@@ -130,15 +146,16 @@ record_result(struct managed_target *target, const struct hook_result *result)
 /* Records the current run as applied. If the token has changed since it
  * started, another holder may have scaled the target. */
 static void
-mark_applied(struct managed_target *target)
+mark_applied(struct managed_target *target, bool converged)
 {
 	bool same_token = target->token == target->running_token;
 
 	target->applied = target->running;
 	target->dirty = !same_token;
 	target->applied_here = same_token;
-	target->failures = 0;
-	drift_reset(&target->drift, false, clock_mono_ns());
+	target->failures = target->deferrals = 0;
+	target->failing_ns = target->busy_ns = 0;
+	drift_reset(&target->drift, converged, clock_mono_ns());
 	journal_save(target);
 }
 
@@ -150,7 +167,7 @@ on_scale_done(void *owner, const struct hook_result *result)
 
 	target->scaling = false;
 	if (result->e == OK && !target->closing)
-		mark_applied(target);
+		mark_applied(target, false);
 	/* The target was only kept until this run ended. */
 	if (!target->closing && !target->assigned)
 		IGNORE_RESULT(map_delete(&target->actuator->targets,
@@ -166,19 +183,24 @@ on_scale_done(void *owner, const struct hook_result *result)
 		reconciler_run(target); /* The lease may have been renewed meanwhile. */
 		return;
 	}
-	record_result(target, result);
+	record_run(target, result);
 	if (result->e == OK) {
 		log_info("scaled target: target=%s replicas=%" PRIu64
 			 " revision=%" PRIu64,
 		    target->key, target->running.desired,
 		    target->running.revision);
+	} else if (result->e == ERR_BUSY) {
+		log_line(target->deferrals == 0 ? LOG_INFO : LOG_DEBUG,
+		    "platform is busy, so scaling waits: target=%s replicas=%" PRIu64 " output=%s",
+		    target->key, target->running.desired, target->last_run.errors);
+		schedule_retry(target, true);
 	} else {
 		log_warn(
 		    "cannot scale target: target=%s error=%s output=" STR_FMT,
 		    target->key, hook_result_text(result, text),
 		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX),
 		    result->errors.p);
-		schedule_retry(target);
+		schedule_retry(target, false);
 	}
 	reconciler_run(target); /* A newer decision may be waiting. */
 	reconciler_observe(target); /* Observe the effect at once. */
@@ -193,10 +215,10 @@ record_start_failure(struct managed_target *target, const struct diag *diag)
 
 	diag_format(diag, error, sizeof(error));
 	result.errors = str_from_c(error);
-	record_result(target, &result);
+	record_run(target, &result);
 	log_error("cannot start the scale run: target=%s error=%s", target->key,
 	    error);
-	schedule_retry(target);
+	schedule_retry(target, false);
 }
 
 /* Returns true while the count must give way to an observation (invariant 7). */
@@ -206,13 +228,13 @@ awaits_adoption(const struct managed_target *target)
 	if (target->size != ROW_SIZE_PROVISIONAL)
 		return !row_size_is_usable(target->size);
 	/* Waking a target that this agent took to zero overrules nothing. */
-	if (observer_is_fresh(target))
-		return observer_size(target) != target->latest.desired &&
-		    (observer_size(target) != 0 || target->applied.revision == 0 ||
+	if (target_is_observed(target))
+		return target_size(target) != target->latest.desired &&
+		    (target_size(target) != 0 || target->applied.revision == 0 ||
 			target->applied.desired != 0);
 	/* The guards did not start from the live size, so they cannot have limited a scale-in. */
-	return backend_has_observer(target) && (!target->observer_ran ||
-	    (target->has_observed && target->latest.desired < observer_size(target)));
+	return target_has_observer(target) && (!target->observer_ran ||
+	    (target->has_observed && target->latest.desired < target_size(target)));
 }
 
 /* Returns true if a run may start now. */
@@ -220,10 +242,9 @@ static bool
 may_run(const struct managed_target *target)
 {
 	return target->assigned && target->enforce && !target->stopped && !target->scaling &&
-	    !awaits_adoption(target) && actuator_can_scale(target->actuator) &&
-	    !target->pool.unresolved && (target->pool.config == NULL || !target->observing) &&
-	    (target->kube.workload == NULL || kubernetes_backend_may_scale(target)) &&
-	    lease_is_confirmed(target) && !takeover_is_pending(target);
+	    !awaits_adoption(target) && !target->awaits_backend &&
+	    target->backend->may_scale != NULL && target->backend->may_scale(target) &&
+	    target_has_lease(target) && !takeover_is_pending(target);
 }
 
 /* Adopts a newer decision that another lease holder applied, so that it needs
@@ -244,7 +265,7 @@ bool
 reconciler_has_drifted(const struct managed_target *target)
 {
 	return target->applied.revision != 0 && target->enforce && !target->stopped &&
-	    target->drift.min_distance != 0 && observer_is_fresh(target) &&
+	    target->drift.min_distance != 0 && target_is_observed(target) &&
 	    !is_newer(&target->latest, &target->applied) &&
 	    drift_needs_correction(&target->drift, target_progress_s(target),
 		clock_mono_ns());
@@ -270,18 +291,46 @@ needs_run(struct managed_target *target)
 	    reconciler_has_drifted(target);
 }
 
+unsigned
+reconciler_timeout_ms(const struct managed_target *target)
+{
+	uint64_t ms = target->actuator->runtime->config->hook_ms;
+	uint64_t spec_ms = target_row(target)->spec.hook_ms;
+
+	if (spec_ms != 0)
+		ms = MIN(ms, spec_ms);
+	return (unsigned)MIN(ms,
+	    target->hold_ms - MIN(target->hold_ms, (uint64_t)WIRE_LEASE_GIVE_UP_MS));
+}
+
+/* Returns true if the platform was already asked for the count of the run (invariant 13). The
+ * number of existing replicas cannot show that: it may be on its way to another count. */
+static bool
+has_desired_count(const struct managed_target *target)
+{
+	return !target->backend->runs_when_equal && target->observed_since_run &&
+	    target_is_observed(target) && target->requested == target->running.desired;
+}
+
 /* Starts writing the file in scale-directory if `on_written` is set, or else the scaler. */
 static void
 start_step(struct managed_target *target, file_written_fn *on_written)
 {
-	struct hook *hook; /* Unused, because a scale run is never killed. */
+	struct scale_run run = { target->lease_until_ns, reconciler_timeout_ms(target),
+		on_scale_done };
 	struct diag diag = { 0 };
-	enum err e = on_written != NULL ?
-	    backend_write_file(target, on_written, &diag) :
-	    backend_start(target, BACKEND_SCALE, on_scale_done, &hook, &diag);
+	enum err e;
 
+	if (on_written == NULL && has_desired_count(target)) {
+		mark_applied(target, true);
+		record_result(target, &(struct hook_result){ .e = OK, .errors = STR("") });
+		return;
+	}
+	e = on_written != NULL ? scale_input_write(target, on_written, &diag) :
+	    target->backend->scale(target, &run, &diag);
 	target->scaling = e == OK;
 	target->overlapped = true;
+	target->observed_since_run &= on_written != NULL;
 	if (e != OK)
 		record_start_failure(target, &diag);
 }
@@ -291,7 +340,8 @@ static void
 on_file_written(void *owner, const struct diag *error)
 {
 	struct managed_target *target = owner;
-	bool is_complete = error == NULL && !backend_has_scaler(target);
+	bool is_complete = error == NULL && target->backend->has_scaler != NULL &&
+	    !target->backend->has_scaler(target);
 	bool is_canceled = !target->assigned || (error != NULL && error->code == ERR_CANCELLED);
 
 	mem_free(target->file_path);
@@ -318,7 +368,7 @@ start_run(struct managed_target *target)
 {
 	if (!is_newer(&target->latest, &target->applied)) {
 		log_info("correcting drift: target=%s observed=%" PRIu64 " desired=%" PRIu64,
-		    target->key, observer_size(target), target->latest.desired);
+		    target->key, target_size(target), target->latest.desired);
 		target->drift.corrections++;
 	}
 	if (is_newer(&target->latest, &target->running))
@@ -335,8 +385,7 @@ start_run(struct managed_target *target)
 static bool
 awaits_refresh(const struct managed_target *target)
 {
-	const struct row_target *row = state_cache_target(target->actuator->cache,
-	    str_from_c(target->key));
+	const struct row_target *row = target_row(target);
 
 	return !row->known || row->revision != target->latest.revision ||
 	    row->stop.known != target->stopped;
@@ -404,28 +453,10 @@ actuator_rewind(struct actuator *actuator)
 	}
 }
 
-static void
-on_observation_done(void *owner, const struct hook_result *result)
+enum backend_action
+reconciler_allowed_action(const struct managed_target *target)
 {
-	struct managed_target *target = owner;
-
-	target->observer = NULL;
-	target->observing = false;
-	if (target->closing) {
-		reconciler_close_target(target);
-		return;
-	}
-	run_queue_leave(&target->actuator->observe_queue, target);
-	observer_handle_result(target, result);
-	reconciler_run(target);
-}
-
-/* Returns what an observation may do besides counting (invariant 10). */
-static enum backend_action
-observation_action(const struct managed_target *target)
-{
-	if (target->pool.config == NULL || awaits_refresh(target) ||
-	    is_newer(&target->applied, &target->latest))
+	if (awaits_refresh(target) || is_newer(&target->applied, &target->latest))
 		return BACKEND_OBSERVE;
 	if (may_run(target))
 		return BACKEND_SCALE;
@@ -438,8 +469,8 @@ observation_action(const struct managed_target *target)
 void
 reconciler_observe(struct managed_target *target)
 {
-	if (target->kube.workload != NULL)
-		kubernetes_backend_observe(target);
-	else
-		observer_start(target, observation_action(target), on_observation_done);
+	if (!target_has_observer(target))
+		observer_clear_error(target); /* A reload may have removed the failing command. */
+	else if (target->assigned && !target->awaits_backend)
+		target->backend->observe(target);
 }

@@ -2,6 +2,7 @@
  * namespaces take turns. Starting a run can block on fork() and exec(), so only a few
  * start before the event loop gets its turn. */
 #include "agent/actuator/internal.h"
+#include "agent/config/plugins.h"
 #include "base/scoped_name.h"
 #include "net/io/fd_budget.h"
 
@@ -17,7 +18,9 @@ static bool
 has_room(const struct run_queue *queue)
 {
 	enum { FDS_PER_SLOT = 4 }; /* Two pipes per run, in each of the two queues. */
-	size_t max = fd_budget_share(FD_HOOKS, ACTUATOR_RUNS_MAX * FDS_PER_SLOT) / FDS_PER_SLOT;
+	enum { RESERVED = PLUGINS_MAX * PLUGIN_FDS };
+	unsigned fds = fd_budget_share(FD_HOOKS, ACTUATOR_RUNS_MAX * FDS_PER_SLOT + RESERVED);
+	size_t max = (MAX(fds, (unsigned)(RESERVED + FDS_PER_SLOT)) - RESERVED) / FDS_PER_SLOT;
 
 	return queue->running.n < max && queue->started < STARTS_PER_TURN;
 }

@@ -6,12 +6,25 @@
  *
  * An agent that gains or regains a lease takes over only if the size was changed meanwhile.
  * Otherwise the decisions already start from it, and a leader change would cost every
- * target a write, a tick and its stabilization window. */
+ * target a write, a tick and its stabilization window.
+ *
+ * A back end that identifies its workloads also takes over whenever Regent gains control of
+ * one: it is new or recreated, its other autoscaler is gone, or its target leaves observe mode.
+ * The upper bits of the ID then identify the workload, so an agent that restarts or receives
+ * the lease can keep the ID in the target's row. */
 #include "agent/actuator/internal.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
-void
+/* An ID fits the 53 bits that every JSON reader preserves. */
+enum {
+	TAKEOVER_NONCE_BITS = 20, /* The part that changes each time. */
+	IDENTITY_HEX_DIGITS = 7,
+};
+
+/* Starts a takeover under a new ID, with `identity` as its upper bits. */
+static void
 takeover_begin(struct managed_target *target, uint64_t identity)
 {
 	struct takeover *takeover = &target->takeover;
@@ -25,11 +38,38 @@ takeover_begin(struct managed_target *target, uint64_t identity)
 	target->dirty = true;
 }
 
+void
+takeover_track(struct managed_target *target, const char *name, bool variant)
+{
+	struct takeover *takeover = &target->takeover;
+	char hex[SHA256_HEX_SIZE];
+	uint64_t identity;
+
+	takeover->has_identity = true;
+	if (!target->enforce || target->status.yielded) {
+		takeover->id = 0;
+		takeover->needs_new_id = true;
+		return;
+	}
+	if (name == NULL)
+		return;
+	sha256_hex(name, strlen(name), hex);
+	hex[IDENTITY_HEX_DIGITS] = '\0';
+	identity = (strtoull(hex, NULL, 16) + 1) * 2 + variant;
+	if (takeover->id >> TAKEOVER_NONCE_BITS == identity)
+		return;
+	if (!takeover->needs_new_id && takeover->decided_id >> TAKEOVER_NONCE_BITS == identity)
+		takeover->id = takeover->decided_id;
+	else
+		takeover_begin(target, identity);
+	takeover->needs_new_id = true;
+}
+
 static void
 remember_size(struct managed_target *target)
 {
 	target->takeover.has_known_size = target->has_observed;
-	target->takeover.known_size = observer_size(target);
+	target->takeover.known_size = target_size(target);
 }
 
 /* Returns true if someone else has chosen the observed size. Missing replicas that were not
@@ -37,7 +77,7 @@ remember_size(struct managed_target *target)
 static bool
 is_foreign_size(const struct managed_target *target)
 {
-	uint64_t size = observer_size(target);
+	uint64_t size = target_size(target);
 
 	if (target->takeover.has_known_size && size == target->takeover.known_size)
 		return false;
@@ -49,7 +89,7 @@ static bool
 can_take_over(const struct managed_target *target)
 {
 	return target->enforce && target->override_revision == 0 &&
-	    (target->kube.workload == NULL || target->takeover.id != 0);
+	    (!target->takeover.has_identity || target->takeover.id != 0);
 }
 
 /* Returns true if the leader would keep a count that ignores the live size. */
@@ -63,7 +103,7 @@ static void
 take_over(struct managed_target *target, const char *when)
 {
 	log_info("size was changed %s, so scaling continues from it: target=%s observed=%" PRIu64
-	    " desired=%" PRIu64, when, target->key, observer_size(target), target->latest.desired);
+	    " desired=%" PRIu64, when, target->key, target_size(target), target->latest.desired);
 	remember_size(target);
 	takeover_begin(target, target->takeover.id >> TAKEOVER_NONCE_BITS);
 }
@@ -90,7 +130,7 @@ void
 takeover_check_size(struct managed_target *target)
 {
 	struct takeover *takeover = &target->takeover;
-	bool confirmed = lease_is_confirmed(target), unchecked = takeover->unchecked;
+	bool confirmed = target_has_lease(target), unchecked = takeover->unchecked;
 	bool after_stop = takeover->after_stop;
 
 	if (target->stopped)
@@ -99,10 +139,10 @@ takeover_check_size(struct managed_target *target)
 	takeover->after_stop = false;
 	/* The leader may have missed a short stop, or adopted an observation from its middle. */
 	if (after_stop && can_take_over(target) &&
-	    observer_size(target) != target->latest.desired) {
+	    target_size(target) != target->latest.desired) {
 		take_over(target, "during an emergency stop");
 	} else if (target->applied.revision != 0 &&
-	    observer_size(target) == target->applied.desired) {
+	    target_size(target) == target->applied.desired) {
 		takeover->has_known_size = false;
 	} else if (!needs_handshake(target)) {
 		remember_size(target);
@@ -126,7 +166,7 @@ takeover_is_pending(const struct managed_target *target)
 	/* The count of `target set` does not depend on an earlier size. */
 	if (target->override_revision != 0)
 		return false;
-	return (takeover->awaits_observation && backend_has_observer(target)) ||
-	    (takeover->after_stop && observer_is_fresh(target)) ||
+	return (takeover->awaits_observation && target_has_observer(target)) ||
+	    (takeover->after_stop && target_is_observed(target)) ||
 	    (takeover->id != 0 && takeover->id != takeover->decided_id);
 }

@@ -1,6 +1,7 @@
 /* Configuration keys of regent-agent, and their validation. The YAML file, the
  * flags, --help and the man page all come from one table. */
 #include "agent/config/config.h"
+#include "agent/config/plugins.h"
 #include "agent/config/pools.h"
 #include "api/row/row.h"
 #include "base/name_validation.h"
@@ -107,6 +108,16 @@ static const struct config_key agent_keys[] = {
 		       "#  unit: checkout@.service  # or command: checkout --port {port}\n"
 		       "#  port: 8001\n"
 		       "#  haproxy: /run/haproxy/regent.sock  # or nginx: FILE\n" },
+	{ .name = "plugins",
+	    .type = CONFIG_TREE,
+	    .offset = offsetof(struct agent_config, plugins),
+	    .unit = "",
+	    .help = "Run these programs to scale and observe the targets that name them, and "
+		    "to supply metrics. See regent help plugin.",
+	    .example = "#- name: aws\n"
+		       "#  command: [regent-plugin-aws, --region, eu-west-1]\n"
+		       "#  namespaces: [shop]  # whose targets may use it\n",
+	    CONFIG_RELOADABLE },
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
 	    "Scale and observe targets through the Kubernetes scale "
 	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
@@ -138,7 +149,8 @@ static const struct config_key agent_keys[] = {
 	KEY("observe-interval", DURATION, observe_ms, "5s", 100, 600000, "ms",
 	    "Observe each target at this interval.", CONFIG_RELOADABLE),
 	KEY("hook-timeout", DURATION, hook_ms, "30s", 100, 600000, "ms",
-	    "Kill a scale or observe command after this long.", CONFIG_RELOADABLE),
+	    "Kill a scale or observe command, or a plugin that does not answer, after this "
+	    "long.", CONFIG_RELOADABLE),
 	KEY("controller-timeout", DURATION, controller_timeout_ms, "3s", 500,
 	    600000, "ms",
 	    "Fail over to the next controller after this long without a tick "
@@ -384,11 +396,20 @@ check_scale_namespaces(const struct agent_config *config, struct diag *diag)
 }
 
 static enum err
-check_pools(const struct agent_config *config, struct diag *diag)
+check_pools_and_plugins(const struct agent_config *config, struct diag *diag)
 {
 	struct arena *arena = arena_new();
+	struct plugin_configs plugins = { 0 };
+	size_t namespaces = config->scale_namespaces.n;
 	enum err e = pools_parse(arena, config, &(struct pool_configs){ 0 }, diag);
 
+	if (e == OK)
+		e = plugin_configs_parse(arena, config, &plugins, diag);
+	for (size_t i = 0; i < plugins.n; i++)
+		namespaces += plugins.items[i].namespaces.n;
+	if (e == OK && namespaces > SCALE_NAMESPACES_MAX)
+		e = err_set(diag, ERR_LIMIT, "plugins: their namespaces and scale-namespaces have "
+		    "more than %d entries: run more agents", SCALE_NAMESPACES_MAX);
 	arena_free(arena);
 	return e;
 }
@@ -467,7 +488,7 @@ agent_config_check(const struct agent_config *config, struct diag *diag)
 		return err_set(diag, ERR_INVAL,
 		    "on-disconnect: %s is not one of hold, closed, local",
 		    config->on_disconnect);
-	return check_pools(config, diag);
+	return check_pools_and_plugins(config, diag);
 }
 
 struct str

@@ -45,6 +45,7 @@ struct agent_config {
 	bool kubernetes;
 	uint64_t observe_ms, hook_ms, controller_timeout_ms,
 	    disconnect_grace_ms, policy_timeout_us;
+	struct value plugins; /* Parsed by plugins.h. */
 };
 
 /* The key table and manual page of regent-agent, for config_load(). */

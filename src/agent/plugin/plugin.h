@@ -7,7 +7,10 @@
 #include "agent/runtime/runtime.h"
 #include "api/row/row.h"
 
-enum { PLUGIN_BATCH_MAX = 500 }; /* Resources or queries in one request. */
+enum {
+	PLUGIN_BATCH_MAX = 500, /* Resources or queries in one request. */
+	PLUGIN_TEXT_MAX = 1000, /* Bytes kept of a reason, an error or a log line. */
+};
 
 struct plugins; /* All plugins of an agent. */
 struct plugin; /* Valid until plugins_close(), even if a reload removes it. */
@@ -49,6 +52,10 @@ void plugins_close(struct plugins *plugins);
 /* Applies a validated configuration. Only plugins whose command has changed restart. */
 void plugins_reload(struct plugins *plugins, const struct agent_config *config);
 
+/* Starts each plugin of a validated configuration, verifies its answer to hello, and kills it.
+ * Blocks, and makes the process ignore SIGPIPE. */
+MUST_CHECK enum err plugins_check(const struct agent_config *config, struct diag *diag);
+
 /* Finds the plugin `name` for a target. Returns ERR_NOTFOUND if there is none, and ERR_DENIED
  * if the target may not use it. Look it up before each call, because a reload changes both. */
 MUST_CHECK enum err plugins_find(const struct plugins *plugins, struct str name, struct str key,
@@ -70,3 +77,6 @@ void plugin_cancel(struct plugin_call *call);
  * from `arena` and `response`. */
 struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
     size_t index, size_t n);
+
+/* Returns a copy of a text member of a result, as bounded and valid UTF-8, or "". */
+const char *plugin_text(struct arena *arena, struct value object, const char *name);

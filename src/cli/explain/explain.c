@@ -341,15 +341,27 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 #define HOOK(FIELD) \
 	FIELD(agent, ANY, REQUIRED, "agent that ran it") \
 	FIELD(desired, ANY, REQUIRED, "requested replica count") \
-	FIELD(result, STR, OPTIONAL, "ok, exit, killed, timeout or failed") \
+	FIELD(result, STR, OPTIONAL, "ok, busy, exit, killed, timeout or failed") \
 	FIELD(reason, ANY, OPTIONAL, "name of the workload's problem") \
 	FIELD(message, ANY, OPTIONAL, "its cause") \
 	FIELD(autoscaler, ANY, OPTIONAL, "another autoscaler of the workload") \
 	FIELD(status, ANY, OPTIONAL, "exit status") \
 	FIELD(signal, ANY, OPTIONAL, "terminating signal") \
 	FIELD(failures, ANY, OPTIONAL, "consecutive failures") \
+	FIELD(observe_error, ANY, OPTIONAL, "why observations fail") \
 	FIELD(errors, ANY, OPTIONAL, "error output")
 WIRE_STRUCT(hook, HOOK)
+
+/* Appends a text and ends its last line, unless it is empty. */
+static void
+show_lines(struct value text, struct buf *out)
+{
+	if (text.tag != VALUE_STRING || text.len == 0)
+		return;
+	show_text(text, out);
+	if (text.text[text.len - 1] != '\n')
+		buf_add_byte(out, '\n');
+}
 
 /* Appends the state of the workload and the result of the actuator's last run. */
 static void
@@ -372,6 +384,10 @@ explain_hook(struct value status, bool enforcing, struct buf *out)
 		show_text(hook.message, out);
 		buf_add_byte(out, '\n');
 	}
+	if (value_defined(hook.observe_error)) {
+		buf_add_c(out, "cannot observe: ");
+		show_lines(hook.observe_error, out);
+	}
 	if (hook.result.len == 0 || (!enforcing && str_eq_c(hook.result, "ok")))
 		return;
 	buf_add_c(out, "actuator on ");
@@ -381,6 +397,11 @@ explain_hook(struct value status, bool enforcing, struct buf *out)
 	buf_add_c(out, " replicas: ");
 	if (str_eq_c(hook.result, "ok")) {
 		buf_add_c(out, "ok\n");
+		return;
+	}
+	if (str_eq_c(hook.result, "busy")) {
+		buf_add_c(out, "waiting, because the platform is busy\n");
+		show_lines(hook.errors, out);
 		return;
 	}
 	if (str_eq_c(hook.result, "exit")) {
@@ -397,12 +418,8 @@ explain_hook(struct value status, bool enforcing, struct buf *out)
 	buf_add_c(out, ", consecutive failures: ");
 	show_text(hook.failures, out);
 	buf_add_byte(out, '\n');
-	if (hook.errors.tag != VALUE_STRING || hook.errors.len == 0 ||
-	    (value_defined(hook.message) && value_eq(hook.errors, hook.message)))
-		return;
-	show_text(hook.errors, out);
-	if (hook.errors.text[hook.errors.len - 1] != '\n')
-		buf_add_byte(out, '\n');
+	if (!value_defined(hook.message) || !value_eq(hook.errors, hook.message))
+		show_lines(hook.errors, out);
 }
 
 static void

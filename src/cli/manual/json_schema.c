@@ -42,8 +42,10 @@ static const struct {
 #define METRIC(name) "\"" name "\", "
 #include "api/row/builtin_metrics.def"
 	    "\"\"]}}", "maxProperties", "" },
-	[ACTUATOR] = { MAP_OF "false, \"minProperties\": 1, "
-	    "\"maxProperties\": 1, \"properties\": {\"agent\": {\"type\": "
+	[ACTUATOR] = { MAP_OF "false, \"oneOf\": [{\"required\": [\"agent\"]}, {\"required\": "
+	    "[\"labels\"]}], \"anyOf\": [{\"required\": [\"plugin\", \"resource\"]}, "
+	    "{\"maxProperties\": 1}], \"properties\": {\"plugin\": {\"type\": \"string\", "
+	    NAME_PATTERN "}, \"resource\": {" STRING_UP_TO(512) "}, \"agent\": {\"type\": "
 	    "\"string\", " NAME_PATTERN "}, \"labels\": {" MAP_OF "{\"type\": "
 	    "\"string\"}, \"minProperties\": 1", "maxProperties", "}}" },
 	[GROUP] = { MAP_OF "false, \"required\": [\"name\", \"max\"], "

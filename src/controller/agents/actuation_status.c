@@ -64,6 +64,7 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 {
 	struct actuation *actuation;
 	struct wire_hook hook;
+	bool unsuccessful;
 
 	wire_hook_read(item, &hook);
 	/* A lease token is a revision, so one above the applied revision is invalid. */
@@ -74,8 +75,9 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 	actuation = get_or_add(registry, hook.key);
 	if (actuation == NULL || (hook.token != 0 && hook.token < actuation->token))
 		return;
-	actuation->failed = hook.result.len != 0 && !str_eq_c(hook.result, "ok");
-	actuation->has_problem = actuation->failed || hook.reason.len != 0 ||
+	unsuccessful = hook.result.len != 0 && !str_eq_c(hook.result, "ok");
+	actuation->failed = unsuccessful && !str_eq_c(hook.result, "busy");
+	actuation->has_problem = unsuccessful || hook.reason.len != 0 ||
 	    hook.observe_error.len != 0;
 	actuation->token = hook.token;
 	actuation->reported_ns = now_ns;

@@ -7,6 +7,8 @@ enum {
 	RESTART_S = 15, /* for an agent to restart or reconnect, or a lease to move */
 	FIRST_READ_S = 40, /* for an HPA or KEDA to poll a controller that has restarted */
 	RETRY_S = 3, /* for the first retry of a failed hook */
+	FAILING_TICKS = 3, /* with RESTART_S, about a minute by default */
+	BUSY_TICKS = 18, /* about five minutes by default, as long as a usual deployment */
 	STDERR_TAIL_MAX = 600, /* bytes */
 };
 
@@ -72,7 +74,7 @@ describe_agent(struct object_check *s, const char *id, struct problem *problem)
 	} else {
 		if (s->facts->spec.enforcing && agent->actuates.len == 0)
 			problem->cause = arena_printf(s->arena, "Agent %s has no scale hook.", id);
-		problem->remedy = "Set the agent's pools, scale-command or kubernetes.";
+		problem->remedy = "Set the agent's plugins, pools, scale-command or kubernetes.";
 		return;
 	}
 	other = find_agent_region(s, id);
@@ -133,33 +135,78 @@ quote_stderr(struct arena *arena, struct str text)
 	return line;
 }
 
+/* A failure is a warning until it has outlasted a restart of the platform's API, and the next
+ * few decisions. The agent measures that, so a new leader does not start over. */
+static void
+add_failure(const struct object_check *s, const struct wire_hook *hook, struct problem problem)
+{
+	problem.type = hook->failing_s >= RESTART_S + FAILING_TICKS * (int64_t)s->tick_s ?
+	    PROBLEM_ACTUATOR_FAILING : PROBLEM_WORKLOAD_PROBLEM;
+	if (problem.type == PROBLEM_ACTUATOR_FAILING && problem.delay_s != PROBLEM_UNDECIDED)
+		problem.delay_s = 0;
+	if (hook->plugin.len != 0)
+		problem.remedy = "Fix the target's resource, or the plugin and its access to the "
+		    "platform. The agent retries.";
+	object_problem_add(s, problem);
+}
+
+/* Returns "AGENT: plugin NAME", or "AGENT: " and `command`. */
+static const char *
+name_caller(const struct object_check *s, const struct wire_hook *hook, const char *command)
+{
+	const char *agent = s->facts->texts[FACT_AGENT];
+
+	return hook->plugin.len == 0 ? arena_printf(s->arena, "%s: %s", agent, command) :
+	    arena_printf(s->arena, "%s: plugin " STR_FMT, agent, STR_ARG(hook->plugin));
+}
+
+/* A busy platform matters only if it withholds capacity for long. */
+static void
+check_busy(const struct object_check *s, const struct wire_hook *hook)
+{
+	if (hook->failing_s < BUSY_TICKS * (int64_t)s->tick_s ||
+	    (s->step->observed != UINT32_MAX && s->step->desired <= s->step->observed))
+		return;
+	object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+	    .instance = STR("busy"),
+	    .summary = arena_printf(s->arena, "%s waits to scale out to %u replicas", s->name,
+		s->step->desired),
+	    .cause = arena_printf(s->arena, "%s reports that the platform is busy%s",
+		name_caller(s, hook, "the scale command"), quote_stderr(s->arena, hook->errors)),
+	    .remedy = "Finish or cancel what keeps the platform busy. The agent retries." });
+}
+
 static bool
 check_hooks(const struct object_check *s, const struct wire_hook *hook)
 {
-	const char *agent = s->facts->texts[FACT_AGENT];
-	bool scale_fails = s->facts->spec.enforcing && hook->result.len != 0 &&
+	bool unapplied = s->facts->spec.enforcing && hook->result.len != 0 &&
 	    !str_eq_c(hook->result, "ok");
+	bool scale_fails = unapplied && !str_eq_c(hook->result, "busy");
 
 	if (scale_fails)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_ACTUATOR_FAILING,
-		    .instance = STR("scale"), .delay_s = hook->failures > 1 ? 0 : RETRY_S,
+		add_failure(s, hook, (struct problem){ .instance = STR("scale"),
+		    .delay_s = hook->failures > 1 ? 0 : RETRY_S,
 		    .summary = arena_printf(s->arena, "Cannot scale %s", s->name),
-		    .cause = arena_printf(s->arena, "%s: the scale command fails %s%s", agent,
-			str_eq_c(hook->result, "exit") ?
-			arena_printf(s->arena, "with exit status %lld", (long long)hook->status) :
-			arena_printf(s->arena, "(" STR_FMT ")", STR_ARG(hook->result)),
+		    .cause = arena_printf(s->arena, "%s fails%s%s",
+			name_caller(s, hook, "the scale command"),
+			hook->plugin.len != 0 ? "" : str_eq_c(hook->result, "exit") ?
+			arena_printf(s->arena, " with exit status %lld", (long long)hook->status) :
+			arena_printf(s->arena, " (" STR_FMT ")", STR_ARG(hook->result)),
 			quote_stderr(s->arena, hook->errors)),
 		    .remedy = "Fix the agent's scale hook, or what it calls. The agent retries." });
+	else if (unapplied && hook->observe_error.len == 0)
+		check_busy(s, hook);
 	/* Many observers have nothing to count until scaling has succeeded once. */
 	if (hook->observe_error.len != 0)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_ACTUATOR_FAILING,
-		    .instance = STR("observe"),
-		    .delay_s = scale_fails ? PROBLEM_UNDECIDED : RESTART_S + s->tick_s,
+		add_failure(s, hook, (struct problem){ .instance = STR("observe"),
+		    .delay_s = scale_fails ? PROBLEM_UNDECIDED :
+			hook->plugin.len != 0 ? RETRY_S : RESTART_S + s->tick_s,
 		    .summary = arena_printf(s->arena, "Cannot observe the size of %s", s->name),
-		    .cause = arena_printf(s->arena, "%s: the observe command fails%s", agent,
+		    .cause = arena_printf(s->arena, "%s fails%s",
+			name_caller(s, hook, "the observe command"),
 			quote_stderr(s->arena, hook->observe_error)),
 		    .remedy = "Fix the agent's observe-command to print {\"replicas\": N}." });
-	return scale_fails || hook->observe_error.len != 0;
+	return unapplied || hook->observe_error.len != 0;
 }
 
 void

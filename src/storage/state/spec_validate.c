@@ -280,7 +280,9 @@ check_gauges(const struct spec_row *row, struct value v, struct diag *diag)
 
 #define ACTUATOR(FIELD) \
 	FIELD(agent, STR, OPTIONAL, "agent id") \
-	FIELD(labels, MAP, OPTIONAL, "label selector")
+	FIELD(labels, MAP, OPTIONAL, "label selector") \
+	FIELD(plugin, NAME, OPTIONAL, "name of one of the agent's plugins") \
+	FIELD(resource, STR, OPTIONAL, "what the plugin scales")
 WIRE_STRUCT(actuator, ACTUATOR)
 
 static enum err
@@ -294,6 +296,13 @@ check_actuator(const struct spec_row *row, struct value v, struct diag *diag)
 	if (e != OK)
 		return e;
 	actuator_read(v, &actuator);
+	if ((actuator.plugin.p != NULL) != (actuator.resource.p != NULL))
+		return err_set(diag, ERR_INVAL, "%s: specify both plugin and resource, or neither",
+		    row->name);
+	if (actuator.resource.p != NULL)
+		e = name_check(NAME_TEXT, actuator.resource, "resource of the actuator", diag);
+	if (e != OK)
+		return e;
 	labels = actuator.labels;
 	if ((actuator.agent.p != NULL) == value_defined(labels))
 		return err_set(diag, ERR_INVAL,

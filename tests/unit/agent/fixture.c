@@ -469,7 +469,7 @@ fixture_try_open(struct fixture *fixture, struct diag *diag)
 		e = breakers_open(runtime, fixture->state, &fixture->breakers,
 		    diag);
 	if (e == OK)
-		fixture->actuator = actuator_open(runtime, fixture->state, NULL);
+		fixture->actuator = actuator_open(runtime, fixture->state, NULL, NULL);
 	if (e == OK)
 		e = agent_ingest_open(runtime, fixture->state, fixture->breakers,
 		    fixture->actuator, &fixture->ingest, diag);

@@ -1,0 +1,435 @@
+/* The back end for plugins (agent/plugin). It observes a plugin's targets in batches, with one
+ * request in progress at a time.
+ *
+ * As on Kubernetes, a resource is written only while it is observed and has no other
+ * autoscaler, and each gain of control starts a takeover. */
+#include "agent/actuator/backend.h"
+#include "agent/config/plugins.h"
+
+/* Throttling is a problem once a target has been without a size for four default ticks. */
+enum { THROTTLED_S = 60 };
+
+/* The observations of one plugin. */
+struct batcher {
+	struct plugin *plugin;
+	struct map waiting; /* Targets by key, in the order of their requests. */
+	struct managed_target *batch[PLUGIN_BATCH_MAX]; /* NULL if it has left. */
+	size_t n;
+	struct plugin_call *call;
+	struct net_timer *timer; /* Lets the requests of one loop iteration share a batch. */
+};
+
+/* The first two enforcing targets of the region that name a resource. */
+struct claim {
+	const char *keys[2];
+};
+
+struct plugin_shared {
+	struct actuator *actuator;
+	VEC(struct batcher *) batchers;
+	struct arena *arena; /* Holds `claims`. */
+	struct map claims; /* By resource_id(). */
+};
+
+struct plugin_target {
+	struct batcher *batcher; /* NULL if the plugin is unknown or forbidden. */
+	char *id; /* See resource_id(). */
+	const char *resource; /* The end of `id`. */
+	char *rival; /* Another target that names the resource, or NULL. */
+	char *problem; /* From the last observation, or NULL. */
+	int64_t throttled_ns; /* Since when observations are busy (monotonic), or 0. */
+	struct plugin_call *call; /* The scale run. */
+	hook_fn *on_scaled;
+};
+
+static struct str
+actuator_field(const struct row_target *row, const char *name)
+{
+	return wire_str_or(row->spec.actuator.raw, name, STR(""));
+}
+
+/* Returns PLUGIN/RESOURCE. */
+static const char *
+resource_id(struct arena *arena, const struct row_target *row)
+{
+	struct str plugin = actuator_field(row, "plugin");
+	struct str resource = actuator_field(row, "resource");
+
+	return arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(plugin), STR_ARG(resource));
+}
+
+static bool
+accepts(const struct managed_target *target, const struct row_target *row)
+{
+	UNUSED(target);
+	return actuator_field(row, "plugin").len != 0;
+}
+
+/* Derives the problem and the takeover from the row and the last observation. */
+static void
+update_status(struct managed_target *target, bool observed_now)
+{
+	struct plugin_target *state = target->state;
+	struct target_status *status = &target->status;
+	const char *reason = "Conflict";
+	struct buf message = { 0 };
+
+	status->yielded = target->enforce && (state->rival != NULL || status->autoscaler != NULL);
+	status->read_only = status->yielded || !target->enforce;
+	if (status->yielded && state->rival != NULL) {
+		buf_printf(&message, "the target %s names the same resource, so neither scales it: "
+		    "delete one of them, or rename a plugin if the resources differ", state->rival);
+	} else if (status->yielded) {
+		buf_printf(&message, "%s also scales this resource, so Regent does not: remove it, "
+		    "or set the target's mode to observe", status->autoscaler);
+	} else {
+		reason = state->problem != NULL ? "PlatformProblem" : "";
+		buf_add_c(&message, state->problem != NULL ? state->problem : "");
+	}
+	target_log_problem(target, reason, buf_cstr(&message));
+	target_set_problem(target, reason, buf_cstr(&message));
+	takeover_track(target, observed_now || target_is_observed(target) ? state->id : NULL, false);
+	buf_fini(&message);
+}
+
+/* -- Observing ------------------------------------------------------------ */
+
+static void
+record_busy(struct managed_target *target, const char *why)
+{
+	struct plugin_target *state = target->state;
+
+	observer_clear_error(target);
+	target->takeover.awaits_observation = false;
+	if (state->throttled_ns == 0)
+		state->throttled_ns = clock_mono_ns();
+	if (clock_mono_ns() - state->throttled_ns < THROTTLED_S * NS_PER_S)
+		return;
+	target_set_text(target, &state->problem, why);
+	update_status(target, false);
+}
+
+static void
+record_result(struct managed_target *target, struct plugin_response result, struct arena *arena)
+{
+	struct plugin_target *state = target->state;
+	struct wire_counted counts;
+	struct diag diag = { 0 };
+	enum log_level level;
+
+	target->observer_ran = true;
+	if (result.e == ERR_BUSY) {
+		record_busy(target, result.text);
+		return;
+	}
+	state->throttled_ns = 0;
+	if (result.e != OK || hook_read_counts(result.body, &counts, &diag) != OK) {
+		const char *error = result.e != OK ? result.text : diag.text;
+
+		level = observer_fail(target, error);
+		log_line(level, "cannot observe replicas: target=%s error=%s", target->key, error);
+		/* An outdated problem would hide the failure. */
+		if (target_set_text(target, &state->problem, ""))
+			update_status(target, false);
+		return;
+	}
+	target_set_text(target, &target->status.autoscaler,
+	    plugin_text(arena, result.body, "autoscaler"));
+	target_set_text(target, &state->problem, plugin_text(arena, result.body, "problem"));
+	target->status.rolling = plugin_text(arena, result.body, "deploying")[0] != '\0';
+	update_status(target, true);
+	observer_record(target, &counts, target->overlapped);
+}
+
+static void
+on_observed(void *owner, const struct plugin_response *response)
+{
+	struct batcher *batcher = owner;
+	struct arena *arena = arena_new();
+
+	for (size_t i = 0; i < batcher->n; i++) {
+		struct managed_target *target = batcher->batch[i];
+
+		if (target == NULL)
+			continue;
+		record_result(target, plugin_result(arena, response, i, batcher->n), arena);
+		reconciler_run(target);
+	}
+	batcher->call = NULL;
+	batcher->n = 0;
+	net_timer_start(batcher->timer, 0, 0);
+	arena_free(arena);
+}
+
+static void
+send_batch(void *data)
+{
+	struct batcher *batcher = data;
+	struct value resources[PLUGIN_BATCH_MAX];
+	struct value_pair member = { .key = value_string_c("resources") };
+	struct map_entry *entry;
+
+	if (batcher->call != NULL || batcher->waiting.n == 0)
+		return;
+	for (size_t i = 0; batcher->n < PLUGIN_BATCH_MAX &&
+	    (entry = map_next(&batcher->waiting, &i)) != NULL;) {
+		struct managed_target *target = map_delete(&batcher->waiting, entry->key);
+		const struct plugin_target *state = target->state;
+
+		target->overlapped = target->scaling;
+		resources[batcher->n] = value_string_c(state->resource);
+		batcher->batch[batcher->n++] = target;
+	}
+	member.val = value_array(resources, batcher->n);
+	batcher->call = plugin_call(batcher->plugin, &(struct plugin_request){ .method = "observe",
+	    .members = value_object_from(&member, 1), .done = on_observed, .owner = batcher });
+}
+
+static void
+observe(struct managed_target *target)
+{
+	const struct plugin_target *state = target->state;
+
+	if (state->batcher == NULL)
+		return;
+	IGNORE_RESULT(map_put(&state->batcher->waiting, str_from_c(target->key), target));
+	net_timer_start(state->batcher->timer, 0, 0);
+}
+
+static uint64_t
+interval_ms(const struct managed_target *target)
+{
+	const struct plugin_target *state = target->state;
+
+	return state->batcher == NULL ? 0 : plugin_interval_ms(state->batcher->plugin);
+}
+
+static void
+leave_batcher(struct managed_target *target)
+{
+	struct plugin_target *state = target->state;
+	struct batcher *batcher = state->batcher;
+
+	if (batcher == NULL)
+		return;
+	IGNORE_RESULT(map_delete(&batcher->waiting, str_from_c(target->key)));
+	for (size_t i = 0; i < batcher->n; i++)
+		if (batcher->batch[i] == target)
+			batcher->batch[i] = NULL;
+	state->batcher = NULL;
+}
+
+static struct batcher *
+get_batcher(struct plugin_shared *shared, struct plugin *plugin)
+{
+	struct batcher *batcher;
+
+	for (size_t i = 0; i < shared->batchers.n; i++)
+		if (shared->batchers.items[i]->plugin == plugin)
+			return shared->batchers.items[i];
+	batcher = mem_zalloc(sizeof(*batcher));
+	batcher->plugin = plugin;
+	batcher->timer = net_timer_new(shared->actuator->runtime->loop, send_batch, batcher);
+	vec_push(&shared->batchers, batcher);
+	return batcher;
+}
+
+/* -- Following the rows --------------------------------------------------- */
+
+/* Targets of other agents count, because a plugin's platform is usually not local to a host.
+ * Those that may not use the plugin do not, or any namespace could stop another's scaling. */
+static void
+collect_claims(void *data)
+{
+	struct plugin_shared *shared = data;
+	const struct actuator *actuator = shared->actuator;
+	const struct row_target *row;
+	struct plugin *plugin;
+	struct str key;
+
+	map_fini(&shared->claims);
+	shared->claims = (struct map){ 0 };
+	arena_free(shared->arena);
+	shared->arena = arena_new();
+	for (size_t i = 0; plugin_configs_count(actuator->runtime->config) != 0 &&
+	    state_cache_next_target(actuator->cache, &i, &key, &row);) {
+		struct claim *claim;
+		struct str id;
+
+		if (!accepts(NULL, row) || !target_row_enforces(row) || plugins_find(
+		    actuator->plugins, actuator_field(row, "plugin"), key, row, &plugin, NULL) != OK)
+			continue;
+		id = str_from_c(resource_id(shared->arena, row));
+		claim = map_get(&shared->claims, id);
+		if (claim == NULL) {
+			claim = arena_zalloc(shared->arena, sizeof(*claim));
+			IGNORE_RESULT(map_put(&shared->claims, id, claim));
+		}
+		claim->keys[claim->keys[0] != NULL] = arena_strndup(shared->arena, key.p, key.len);
+	}
+}
+
+static const char *
+find_rival(const struct managed_target *target, const char *id)
+{
+	const struct plugin_shared *shared = target->shared;
+	const struct claim *claim = map_get(&shared->claims, str_from_c(id));
+
+	return claim == NULL || claim->keys[1] == NULL ? "" :
+	    claim->keys[strcmp(claim->keys[0], target->key) == 0];
+}
+
+/* Starts over with another resource or plugin, or with none if `batcher` is NULL. */
+static void
+bind_resource(struct managed_target *target, struct batcher *batcher, const char *id)
+{
+	struct plugin_target *state = target->state;
+
+	leave_batcher(target);
+	observer_forget(target);
+	state->batcher = batcher;
+	state->throttled_ns = 0;
+	target_set_text(target, &state->id, id);
+	state->resource = strchr(state->id, '/') + 1;
+	target_set_text(target, &state->problem, "");
+	target_set_text(target, &target->status.autoscaler, "");
+	observe(target);
+}
+
+static void
+refresh(struct managed_target *target, const struct row_target *row)
+{
+	struct plugin_shared *shared = target->shared;
+	struct plugin_target *state = target->state;
+	struct str name = actuator_field(row, "plugin");
+	const char *id = resource_id(shared->arena, row);
+	struct plugin *plugin = NULL;
+	struct diag diag = { 0 };
+	enum err e = plugins_find(target->actuator->plugins, name, str_from_c(target->key), row,
+	    &plugin, &diag);
+	struct batcher *batcher = e == OK ? get_batcher(shared, plugin) : NULL;
+	const char *reason = e == ERR_DENIED ? "Forbidden" : "UnknownPlugin";
+
+	if (state->id == NULL || strcmp(id, state->id) != 0 || batcher != state->batcher)
+		bind_resource(target, batcher, id);
+	target_set_text(target, &target->status.plugin,
+	    arena_strndup(shared->arena, name.p, name.len));
+	target_set_text(target, &state->rival, find_rival(target, id));
+	if (e == OK) {
+		update_status(target, false);
+		return;
+	}
+	target->status.read_only = true;
+	target_log_problem(target, reason, diag.text);
+	target_set_problem(target, reason, diag.text);
+}
+
+static void
+release(struct managed_target *target)
+{
+	struct plugin_target *state = target->state;
+
+	leave_batcher(target);
+	if (state->call != NULL) {
+		plugin_cancel(state->call);
+		target->scaling = false;
+	}
+	mem_free(state->id);
+	mem_free(state->rival);
+	mem_free(state->problem);
+}
+
+/* -- Scaling -------------------------------------------------------------- */
+
+/* The plugin compares `requested` with the platform, so it must include the last run. */
+static bool
+may_scale(const struct managed_target *target)
+{
+	return target->observed_since_run && target_is_observed(target) && !target->status.yielded;
+}
+
+static void
+on_scaled(void *owner, const struct plugin_response *response)
+{
+	struct managed_target *target = owner;
+	struct plugin_target *state = target->state;
+	bool failed = response->e == ERR_REFUSED || response->e == ERR_IO;
+
+	state->call = NULL;
+	if (response->e == ERR_CANCELLED)
+		observe(target); /* The next run needs it. */
+	state->on_scaled(target, &(struct hook_result){ .e = failed ? ERR_DENIED : response->e,
+	    .status = response->e == OK ? 0 : -1, .errors = str_from_c(response->text) });
+}
+
+static enum err
+scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
+{
+	struct plugin_target *state = target->state;
+	struct arena *arena = arena_new();
+	struct value own = wire_object(arena, (const struct wire_field[]){
+	    { "resource", value_string_c(state->resource) },
+	    { "requested", target->requested == ACTUATOR_READY_UNKNOWN ? VALUE_UNDEF :
+		wire_u64(arena, target->requested) },
+	    { NULL, VALUE_UNDEF } });
+
+	UNUSED(diag);
+	state->on_scaled = run->done;
+	state->call = plugin_call(state->batcher->plugin, &(struct plugin_request){
+	    .method = "scale",
+	    .members = value_merge(arena, own, scale_input(target, target->latest.desired, arena)),
+	    .until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,
+	    .owner = target });
+	arena_free(arena);
+	return OK;
+}
+
+static bool
+is_configured(const struct actuator *actuator)
+{
+	return plugin_configs_count(actuator->runtime->config) != 0;
+}
+
+static void *
+open_shared(struct actuator *actuator)
+{
+	struct plugin_shared *shared = mem_zalloc(sizeof(*shared));
+
+	shared->actuator = actuator;
+	return shared;
+}
+
+static void
+close_shared(void *data)
+{
+	struct plugin_shared *shared = data;
+
+	for (size_t i = 0; i < shared->batchers.n; i++) {
+		struct batcher *batcher = shared->batchers.items[i];
+
+		plugin_cancel(batcher->call);
+		net_timer_free(batcher->timer);
+		map_fini(&batcher->waiting);
+		mem_free(batcher);
+	}
+	vec_fini(&shared->batchers);
+	map_fini(&shared->claims);
+	arena_free(shared->arena);
+	mem_free(shared);
+}
+
+const struct actuator_backend plugin_backend = {
+	.state_size = sizeof(struct plugin_target),
+	.checks_namespace = true,
+	.is_configured = is_configured,
+	.open = open_shared,
+	.prepare = collect_claims,
+	.close = close_shared,
+	.accepts = accepts,
+	.refresh = refresh,
+	.release = release,
+	.observe = observe,
+	.interval_ms = interval_ms,
+	.may_scale = may_scale,
+	.scale = scale,
+};

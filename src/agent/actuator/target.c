@@ -1,0 +1,118 @@
+/* Facts about one target that all other files of the actuator use. */
+#include "agent/actuator/backend.h"
+
+enum {
+	/* An observation is fresh for this many intervals, plus OBSERVED_SLACK_MS. */
+	OBSERVED_INTERVALS = 2,
+};
+
+const struct row_target *
+target_row(const struct managed_target *target)
+{
+	return state_cache_target(target->actuator->cache, str_from_c(target->key));
+}
+
+bool
+target_has_lease(const struct managed_target *target)
+{
+	return clock_boot_ns() < target->lease_until_ns;
+}
+
+bool
+target_has_observer(const struct managed_target *target)
+{
+	const struct actuator_backend *backend = target->backend;
+
+	return backend->observe != NULL &&
+	    (backend->can_observe == NULL || backend->can_observe(target));
+}
+
+uint64_t
+target_observe_period(const struct managed_target *target)
+{
+	uint64_t tick_ms = target->actuator->runtime->config->observe_ms;
+	uint64_t ms = target->backend->interval_ms == NULL ? 0 :
+	    target->backend->interval_ms(target);
+
+	return ms <= tick_ms ? 1 : (ms + tick_ms - 1) / tick_ms;
+}
+
+bool
+target_is_observed(const struct managed_target *target)
+{
+	uint64_t ms = OBSERVED_SLACK_MS + OBSERVED_INTERVALS * target_observe_period(target) *
+	    target->actuator->runtime->config->observe_ms;
+
+	if (!target->has_observed)
+		return false;
+	return target->backend->is_fresh != NULL ? target->backend->is_fresh(target) :
+	    clock_mono_ns() - target->observed_mono_ns < (int64_t)ms * NS_PER_MS;
+}
+
+uint64_t
+target_size(const struct managed_target *target)
+{
+	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested :
+	    target->observed;
+}
+
+struct value
+target_ready_value(const struct managed_target *target, struct arena *arena)
+{
+	return target->has_observed && target->ready != ACTUATOR_READY_UNKNOWN ?
+	    wire_u64(arena, target->ready) : VALUE_UNDEF;
+}
+
+int64_t
+target_progress_s(const struct managed_target *target)
+{
+	const struct compiled_bundle *policy = bundle_cache_current(target->actuator->bundles);
+	struct scale_settings settings;
+
+	pipeline_scale_settings(policy == NULL ? NULL : policy->policy,
+	    str_from_c(target->key), target_row(target)->spec.raw, &settings);
+	return settings.progress_s;
+}
+
+bool
+target_set_text(struct managed_target *target, char **field, const char *text)
+{
+	if (strcmp(*field != NULL ? *field : "", text) == 0)
+		return false;
+	mem_free(*field);
+	*field = text[0] == '\0' ? NULL : mem_strdup(text);
+	target->last_run.reported_ns = 0;
+	return true;
+}
+
+bool
+target_set_problem(struct managed_target *target, const char *reason, const char *message)
+{
+	if (!target->status.known)
+		target->last_run.reported_ns = 0;
+	target->status.known = true;
+	target_set_text(target, &target->status.reason, reason);
+	return target_set_text(target, &target->status.message, message);
+}
+
+void
+target_log_problem(const struct managed_target *target, const char *reason, const char *message)
+{
+	if (strcmp(target->status.reason != NULL ? target->status.reason : "", reason) == 0)
+		return;
+	if (reason[0] == '\0')
+		log_info("workload problem is resolved: target=%s", target->key);
+	else
+		log_warn("workload has a problem: target=%s reason=%s error=%s", target->key,
+		    reason, message);
+}
+
+void
+target_status_fini(struct target_status *status)
+{
+	mem_free(status->reason);
+	mem_free(status->message);
+	mem_free(status->autoscaler);
+	mem_free(status->plugin);
+	*status = (struct target_status){ 0 };
+}

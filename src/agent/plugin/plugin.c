@@ -1,0 +1,437 @@
+/* The plugin supervisor: starts each program on demand, matches responses to calls, and
+ * enforces their timeouts.
+ *
+ * A call that fails is completed by its own timer, so no callback runs while a plugin's calls
+ * are being iterated. */
+#include "agent/plugin/plugin.h"
+
+#include <inttypes.h>
+#include <signal.h>
+
+#include "agent/config/plugins.h"
+#include "agent/plugin/process.h"
+#include "agent/plugin/protocol.h"
+#include "api/wire/wire.h"
+#include "base/scoped_name.h"
+
+enum {
+	RESTART_MIN_MS = 1000,
+	RESTART_DOUBLINGS = 4, /* Up to 16 s, about one scaling tick. */
+};
+
+struct plugin_call {
+	struct plugin *plugin;
+	uint64_t id;
+	struct arena *arena; /* Holds the call, its members and its failure. */
+	struct plugin_request request; /* `done` is NULL once it is canceled. */
+	bool sent;
+	struct plugin_response failure; /* Unless `e` is OK, the timer delivers it. */
+	struct net_timer *timer;
+};
+
+struct plugin {
+	const struct agent_runtime *runtime;
+	char *name;
+	const struct plugin_config *config; /* NULL if a reload has removed it. */
+	struct map calls; /* By the bytes of their ID, oldest first. */
+	uint64_t last_id;
+	struct net_timer *dispatcher;
+
+	struct plugin_process *process; /* NULL while it is not running. */
+	struct plugin_call *hello; /* NULL unless it is starting. */
+	struct arena *methods_arena;
+	struct value methods;
+	uint64_t interval_ms;
+
+	unsigned failures; /* Since the last response other than to hello. */
+	int64_t restart_ns; /* Monotonic. Until then, calls fail with `error`. */
+	char *error;
+};
+
+struct plugins {
+	const struct agent_runtime *runtime;
+	struct arena *arena; /* Holds the configurations. */
+	struct map by_name;
+};
+
+/* -- Calls ---------------------------------------------------------------- */
+
+static struct str
+id_key(const uint64_t *id)
+{
+	return str_from((const char *)id, sizeof(*id));
+}
+
+static void
+finish_call(struct plugin_call *call, const struct plugin_response *response)
+{
+	IGNORE_RESULT(map_delete(&call->plugin->calls, id_key(&call->id)));
+	net_timer_free(call->timer);
+	if (call->request.done != NULL)
+		call->request.done(call->request.owner, response);
+	arena_free(call->arena);
+}
+
+static void
+fail_call(struct plugin_call *call, enum err e, const char *text)
+{
+	if (call->failure.e != OK)
+		return;
+	call->failure = (struct plugin_response){ .e = e, .text = arena_strdup(call->arena, text) };
+	net_timer_start(call->timer, 0, 0);
+}
+
+/* Kills the program, and fails all calls. `why` continues a sentence about the plugin. */
+static void
+stop(struct plugin *plugin, const char *why)
+{
+	struct buf error = { 0 };
+	struct map_entry *entry;
+
+	plugin_process_kill(plugin->process);
+	plugin->process = NULL;
+	plugin_cancel(plugin->hello);
+	plugin->hello = NULL;
+	buf_printf(&error, "the plugin %.*s", PLUGIN_TEXT_MAX, why);
+	mem_free(plugin->error);
+	plugin->error = buf_take(&error);
+	utf8_sanitize(plugin->error);
+	for (size_t i = 0; (entry = map_next(&plugin->calls, &i)) != NULL;)
+		fail_call(entry->data, ERR_IO, plugin->error);
+}
+
+static void
+on_failure(void *owner, const char *why)
+{
+	struct plugin *plugin = owner;
+	unsigned delay_ms = (unsigned)RESTART_MIN_MS << MIN(plugin->failures,
+	    (unsigned)RESTART_DOUBLINGS);
+
+	plugin->failures++;
+	plugin->restart_ns = clock_mono_ns() + delay_ms * NS_PER_MS;
+	stop(plugin, why);
+	log_warn("plugin failed: plugin=%s backoff_ms=%u error=%s", plugin->name, delay_ms,
+	    plugin->error);
+}
+
+/* A request that is overdue may still write, so the program dies before its caller learns. */
+static void
+on_call_timer(void *data)
+{
+	struct plugin_call *call = data;
+	const char *why;
+
+	if (call->failure.e == OK) {
+		why = arena_printf(call->arena, "did not answer %s within %" PRIu64 " ms",
+		    call->sent ? call->request.method : "hello", call->request.timeout_ms);
+		fail_call(call, ERR_TIMEOUT, arena_printf(call->arena, "the plugin %s", why));
+		if (call->sent)
+			on_failure(call->plugin, why);
+	}
+	finish_call(call, &call->failure);
+}
+
+struct plugin_call *
+plugin_call(struct plugin *plugin, const struct plugin_request *request)
+{
+	struct arena *arena = arena_new();
+	struct plugin_call *call = arena_alloc(arena, sizeof(*call));
+
+	*call = (struct plugin_call){ .plugin = plugin, .id = ++plugin->last_id, .arena = arena,
+		.request = *request,
+		.timer = net_timer_new(plugin->runtime->loop, on_call_timer, call) };
+	call->request.members = value_copy(arena, request->members);
+	if (request->timeout_ms == 0)
+		call->request.timeout_ms = plugin->runtime->config->hook_ms;
+	IGNORE_RESULT(map_put(&plugin->calls, id_key(&call->id), call));
+	net_timer_start(call->timer, call->request.timeout_ms, 0);
+	net_timer_start(plugin->dispatcher, 0, 0);
+	return call;
+}
+
+void
+plugin_cancel(struct plugin_call *call)
+{
+	if (call == NULL)
+		return;
+	call->request.done = NULL;
+	if (!call->sent)
+		fail_call(call, ERR_CANCELLED, "the request was canceled");
+}
+
+static void
+send_call(struct plugin_call *call)
+{
+	const struct plugin_request *request = &call->request;
+	/* In this order, a stall between the clocks makes the deadline earlier. */
+	int64_t wall_ns = clock_wall_ns();
+	int64_t left_ns = request->until_ns - clock_boot_ns();
+	struct buf line = { 0 };
+
+	value_to_json(value_merge(call->arena, request->members, wire_object(call->arena,
+	    (const struct wire_field[]){ { "id", wire_u64(call->arena, call->id) },
+		{ "method", value_string_c(request->method) },
+		{ "deadline", request->until_ns == 0 ? VALUE_UNDEF :
+		    value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) },
+		{ NULL, VALUE_UNDEF } })), JSON_COMPACT, &line);
+	buf_add_byte(&line, '\n');
+	if (request->until_ns != 0 && left_ns <= 0)
+		fail_call(call, ERR_CANCELLED, "the request expired before it was sent");
+	else if (line.len > PLUGIN_LINE_MAX)
+		fail_call(call, ERR_REFUSED, "the request is longer than 1 MiB");
+	else if (plugin_process_write(call->plugin->process, buf_str(&line)))
+		call->sent = true;
+	else
+		on_failure(call->plugin, "does not read its input");
+	buf_fini(&line);
+}
+
+static void
+on_line(void *owner, struct str line)
+{
+	struct plugin *plugin = owner;
+	struct arena *arena = arena_new();
+	struct plugin_response response;
+	struct plugin_call *call;
+	struct diag diag = { 0 };
+	uint64_t id;
+
+	if (plugin_parse_response(arena, line, &id, &response, &diag) != OK) {
+		on_failure(plugin, diag.text);
+	} else if ((call = map_get(&plugin->calls, id_key(&id))) == NULL || !call->sent ||
+	    call->failure.e != OK) {
+		on_failure(plugin, "answered a request twice, or one that was not sent");
+	} else {
+		if (call != plugin->hello)
+			plugin->failures = 0;
+		finish_call(call, &response);
+	}
+	arena_free(arena);
+}
+
+/* -- Starting ------------------------------------------------------------- */
+
+static void
+on_hello(void *owner, const struct plugin_response *response)
+{
+	struct plugin *plugin = owner;
+	struct plugin_hello hello = { 0 };
+	struct diag diag = { 0 };
+
+	plugin->hello = NULL;
+	if ((response->e == OK ? plugin_parse_hello(response->body, &hello, &diag) :
+	    err_set(&diag, response->e, "refused to start: %s", response->text)) != OK) {
+		on_failure(plugin, diag.text);
+		return;
+	}
+	arena_free(plugin->methods_arena);
+	plugin->methods_arena = arena_new();
+	plugin->methods = value_copy(plugin->methods_arena, hello.methods);
+	plugin->interval_ms = hello.interval_ms;
+	log_debug("started plugin: plugin=%s", plugin->name);
+	net_timer_start(plugin->dispatcher, 0, 0);
+}
+
+static void
+start(struct plugin *plugin)
+{
+	struct value_pair version = { value_string_c("version"), value_int(PLUGIN_PROTOCOL) };
+	struct diag diag = { 0 };
+
+	if (plugin_process_start(plugin->runtime->loop, &(struct plugin_process_config){
+	    .name = plugin->name, .argv = plugin->config->command.items, .on_line = on_line,
+	    .on_end = on_failure, .owner = plugin }, &plugin->process, &diag) != OK) {
+		on_failure(plugin, diag.text);
+		return;
+	}
+	plugin->hello = plugin_call(plugin, &(struct plugin_request){ .method = "hello",
+	    .members = value_object_from(&version, 1), .done = on_hello, .owner = plugin });
+	send_call(plugin->hello);
+}
+
+static bool
+has_method(const struct plugin *plugin, const char *method)
+{
+	for (uint32_t i = 0; i < plugin->methods.len; i++)
+		if (value_eq(plugin->methods.items[i], value_string_c(method)))
+			return true;
+	return false;
+}
+
+/* Sends or fails the calls that wait, or starts the program for them. */
+static void
+dispatch(void *data)
+{
+	struct plugin *plugin = data;
+	struct map_entry *entry;
+
+	for (size_t i = 0; plugin->hello == NULL &&
+	    (entry = map_next(&plugin->calls, &i)) != NULL;) {
+		struct plugin_call *call = entry->data;
+
+		if (call->sent || call->failure.e != OK)
+			continue;
+		if (plugin->process == NULL && plugin->config != NULL &&
+		    clock_mono_ns() >= plugin->restart_ns)
+			start(plugin);
+		else if (plugin->process == NULL)
+			fail_call(call, ERR_IO, plugin->error);
+		else if (!has_method(plugin, call->request.method))
+			fail_call(call, ERR_REFUSED, arena_printf(call->arena,
+			    "the plugin has no method %s", call->request.method));
+		else
+			send_call(call);
+	}
+}
+
+/* -- The set of plugins --------------------------------------------------- */
+
+static bool
+has_same_command(const struct plugin_config *a, const struct plugin_config *b)
+{
+	bool same = a->command.n == b->command.n;
+
+	for (size_t i = 0; same && i < a->command.n; i++)
+		same = strcmp(a->command.items[i], b->command.items[i]) == 0;
+	return same;
+}
+
+static void
+configure(struct plugin *plugin, const struct plugin_configs *configs)
+{
+	const struct plugin_config *next = NULL;
+
+	for (size_t i = 0; i < configs->n; i++)
+		if (strcmp(configs->items[i].name, plugin->name) == 0)
+			next = &configs->items[i];
+	if (plugin->config != NULL && (next == NULL || !has_same_command(plugin->config, next))) {
+		stop(plugin, "was stopped by a reload of the configuration");
+		plugin->failures = 0;
+		plugin->restart_ns = 0;
+	}
+	plugin->config = next;
+}
+
+void
+plugins_reload(struct plugins *plugins, const struct agent_config *config)
+{
+	struct arena *arena = arena_new();
+	struct plugin_configs *configs = arena_alloc(arena, sizeof(*configs));
+	struct map_entry *entry;
+
+	MUST(plugin_configs_parse(arena, config, configs, NULL) == OK);
+	for (size_t i = 0; i < configs->n; i++) {
+		struct plugin *plugin;
+
+		if (map_has(&plugins->by_name, str_from_c(configs->items[i].name)))
+			continue;
+		plugin = mem_zalloc(sizeof(*plugin));
+		plugin->runtime = plugins->runtime;
+		plugin->name = mem_strdup(configs->items[i].name);
+		plugin->dispatcher = net_timer_new(plugins->runtime->loop, dispatch, plugin);
+		IGNORE_RESULT(map_put(&plugins->by_name, str_from_c(plugin->name), plugin));
+	}
+	for (size_t i = 0; (entry = map_next(&plugins->by_name, &i)) != NULL;)
+		configure(entry->data, configs);
+	arena_free(plugins->arena);
+	plugins->arena = arena;
+}
+
+struct plugins *
+plugins_open(const struct agent_runtime *runtime)
+{
+	struct plugins *plugins = mem_zalloc(sizeof(*plugins));
+
+	plugins->runtime = runtime;
+	plugins_reload(plugins, runtime->config);
+	return plugins;
+}
+
+void
+plugins_close(struct plugins *plugins)
+{
+	struct map_entry *entry, *call;
+
+	if (plugins == NULL)
+		return;
+	for (size_t i = 0; (entry = map_next(&plugins->by_name, &i)) != NULL;) {
+		struct plugin *plugin = entry->data;
+
+		plugin_process_kill(plugin->process);
+		for (size_t j = 0; (call = map_next(&plugin->calls, &j)) != NULL;) {
+			plugin_cancel(call->data);
+			finish_call(call->data, NULL);
+		}
+		map_fini(&plugin->calls);
+		net_timer_free(plugin->dispatcher);
+		arena_free(plugin->methods_arena);
+		mem_free(plugin->error);
+		mem_free(plugin->name);
+		mem_free(plugin);
+	}
+	map_fini(&plugins->by_name);
+	arena_free(plugins->arena);
+	mem_free(plugins);
+}
+
+static bool
+is_allowed(const struct config_list *names, struct str key, const struct row_target *row)
+{
+	struct str namespace = scoped_name_namespace(key);
+
+	for (size_t i = 0; i < names->n; i++)
+		if (strcmp(names->items[i], "*") == 0 || str_eq_c(namespace, names->items[i]))
+			return true;
+	return names->n == 0 && !row->namespace_assigned;
+}
+
+enum err
+plugins_find(const struct plugins *plugins, struct str name, struct str key,
+    const struct row_target *row, struct plugin **ret, struct diag *diag)
+{
+	struct plugin *plugin = plugins == NULL ? NULL : map_get(&plugins->by_name, name);
+
+	if (plugin == NULL || plugin->config == NULL)
+		return err_set(diag, ERR_NOTFOUND, "the agent has no plugin " STR_FMT ": add it to "
+		    "the agent's plugins, or correct the name", STR_ARG(name));
+	if (!is_allowed(&plugin->config->namespaces, key, row))
+		return err_set(diag, ERR_DENIED, "the target's namespace may not use the plugin %s: "
+		    "have the agent's owner add it to the plugin's namespaces", plugin->name);
+	*ret = plugin;
+	return OK;
+}
+
+uint64_t
+plugin_interval_ms(const struct plugin *plugin)
+{
+	return plugin->interval_ms;
+}
+
+static enum err
+check_plugin(struct plugin *plugin, struct diag *diag)
+{
+	start(plugin);
+	while (plugin->hello != NULL)
+		IGNORE_RESULT(uv_run(plugin->runtime->loop, UV_RUN_ONCE));
+	return plugin->process != NULL ? OK :
+	    err_set(diag, ERR_INVAL, "plugins: %s: %s", plugin->name, plugin->error);
+}
+
+enum err
+plugins_check(const struct agent_config *config, struct diag *diag)
+{
+	uv_loop_t loop;
+	struct agent_runtime runtime = { .loop = &loop, .config = config };
+	struct plugins *plugins;
+	struct map_entry *entry;
+	enum err e = OK;
+
+	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR && uv_loop_init(&loop) == 0);
+	plugins = plugins_open(&runtime);
+	for (size_t i = 0; e == OK && (entry = map_next(&plugins->by_name, &i)) != NULL;)
+		e = check_plugin(entry->data, diag);
+	plugins_close(plugins);
+	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
+	MUST(uv_loop_close(&loop) == 0);
+	return e;
+}

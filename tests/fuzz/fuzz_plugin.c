@@ -1,0 +1,56 @@
+/* Fuzzes the responses of plugins. A line is either rejected with a message, or yields results
+ * whose texts are bounded and valid, and whose counts are plausible. */
+#include <stdlib.h>
+
+#include "agent/actuator/actuator.h"
+#include "agent/actuator/exec_hook.h"
+#include "agent/plugin/protocol.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void
+check_text(const char *text, bool may_be_empty)
+{
+	if (strlen(text) > PLUGIN_TEXT_MAX || !utf8_valid(str_from_c(text)) ||
+	    (!may_be_empty && text[0] == '\0'))
+		abort();
+}
+
+static void
+check_result(struct arena *arena, struct plugin_response result)
+{
+	struct wire_counted counts;
+
+	check_text(result.text, result.e == OK);
+	if (result.e != OK)
+		return;
+	check_text(plugin_text(arena, result.body, "problem"), true);
+	if (hook_read_counts(result.body, &counts, NULL) == OK &&
+	    counts.replicas > ACTUATOR_REPLICAS_MAX)
+		abort();
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	enum { BATCH_MAX = 3 };
+	struct arena *arena = arena_new();
+	struct plugin_response response;
+	struct plugin_hello hello;
+	struct diag diag = { 0 };
+	uint64_t id;
+
+	if (plugin_parse_response(arena, str_from((const char *)data, size), &id, &response,
+	    &diag) != OK) {
+		check_text(diag.text, false);
+	} else {
+		if (response.e == OK && plugin_parse_hello(response.body, &hello, NULL) == OK &&
+		    hello.interval_ms > PLUGIN_INTERVAL_MAX_S * 1000)
+			abort();
+		for (size_t n = 1; n <= BATCH_MAX; n++)
+			for (size_t i = 0; i < n; i++)
+				check_result(arena, plugin_result(arena, &response, i, n));
+	}
+	arena_free(arena);
+	return 0;
+}
