@@ -39,7 +39,7 @@ struct agent {
 	struct breakers *breakers;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct plugins *plugins;
-	struct pod_metrics *pod_metrics; /* NULL without Kubernetes. */
+	struct pod_metrics *pod_metrics;
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
 	struct agent_api *api;
@@ -237,7 +237,8 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	if (e != OK)
 		return e;
 	agent->plugins = plugins_open(runtime);
-	agent->pod_metrics = pod_metrics_new(runtime, agent->state, agent->kubernetes);
+	agent->pod_metrics = pod_metrics_new(runtime, agent->state, agent->kubernetes,
+	    agent->plugins);
 	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes, agent->plugins);
 	e = agent_ingest_open(runtime, agent->state, agent->breakers,
 	    agent->actuator, &agent->ingest, diag);

@@ -103,6 +103,7 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/plugin/protocol.h \
 	src/agent/pod_metrics/internal.h \
 	src/agent/pod_metrics/metrics_api.c \
+	src/agent/pod_metrics/plugin_source.c \
 	src/agent/pod_metrics/pod_metrics.c \
 	src/agent/pod_metrics/pod_metrics.h \
 	src/agent/pod_metrics/pod_sample.c \

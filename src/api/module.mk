@@ -89,6 +89,7 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/encode.c \
 	src/api/row/metric_entry.c \
 	src/api/row/metric_entry.h \
+	src/api/row/metric_sources.def \
 	src/api/row/request_histogram.c \
 	src/api/row/request_histogram.h \
 	src/api/row/scaling_spec.c \

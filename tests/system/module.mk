@@ -49,6 +49,7 @@ system_tests = \
 	tests/system/test_rollout_cli.py \
 	tests/system/test_dashboard_api.py \
 	tests/system/test_enrollment.py \
+	tests/system/test_plugin_metrics.py \
 	tests/system/test_promql_queries.py \
 	tests/system/test_libregent_circuits.py \
 	tests/system/test_program_basics.py \

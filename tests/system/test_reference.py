@@ -310,6 +310,7 @@ SPECS = [("target", {**TARGET, **more}) for more in [
         {"name": "a", "external": {"metric": "m"}, "activation": 0},
         {"name": "a", "external": {"metric": "m"}, "query": "x"},
         {"name": "a", "scrape": {"port": 80, "metric": "m"}},
+        {"name": "a", "plugin": {"name": "p", "metric": "m"}},
     ] for target in [{"average": 0.5}, {"value": 2}]),
 ]] + [("target", {"min": 1}), ("target", [])] + [("circuit", {**CIRCUIT, **more}) for more in [
     {}, {"scope": "zone"}, {"scope": "planet"}, {"each": "instance"}, {"each": "zone"},

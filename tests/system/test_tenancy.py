@@ -518,6 +518,24 @@ def test_team_can_assign_targets_only_to_agents_that_state_its_namespace(fleet):
         agent.stop()
 
 
+def test_team_cannot_redirect_a_plugin_that_an_operator_approved(fleet):
+    def put(user, selector, agent="node", per_replica=5):
+        return user.regent("target", "put", "polls/blog/unit/worker", "-", stdin=json.dumps({
+            "min": 1, "max": 5, "mode": "observe", "actuator": {"agent": agent},
+            "metrics": [{"name": "jobs", "per_replica": per_replica,
+                         "plugin": {"name": "aws", "metric": "m", "selector": selector}}]}))
+
+    fleet.root.write("target put", key="polls/blog/unit/worker",
+                     spec={"min": 1, "max": 5, "mode": "observe", "actuator": {"agent": "node"}})
+    with User(fleet, "poller", "author", region="polls", namespace="blog") as blog:
+        assert "ask one to add" in put(blog, "queue=blog").err
+        assert put(fleet.any(), "queue=blog").code == OK
+        assert put(blog, "queue=blog", per_replica=6).code == OK
+        assert "ask one to add" in put(blog, "queue=shop").err
+        # With an actuator of its own choice, the plugin's `namespaces` decide.
+        assert put(blog, "queue=shop", agent="other").code == OK
+
+
 def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
     first, second = "eu/one/circuit/db", "eu/two/circuit/db"
     fleet.root.write("circuit put", key=first, spec={"service": "db"})

@@ -23,6 +23,8 @@ struct poll {
 	struct arena *arena;
 	struct map readings;
 	struct k8s_call *call;
+	struct poll **batch_slot; /* Its place in a request that it shares with others. */
+	int64_t min_interval_ns; /* Before the next run, if the source asks for one. */
 };
 
 /* One metric of a target. Its strings are owned, and never NULL. */
@@ -30,13 +32,16 @@ struct source {
 	struct poll poll; /* A resource uses that of its namespace instead. */
 	struct polled_target *target;
 	char *name;
-	bool in_spec, has_target;
+	bool in_spec;
+	bool only_counts_calls; /* It is a scrape without a target value. */
 	bool needs_pods; /* It is per pod, or is multiplied by the ready pods. */
-	char *container, *metric, *selector, *api_version, *kind, *object, *path;
+	char *container, *metric, *selector, *api_version, *kind, *path;
+	char *object; /* The name of the Kubernetes object, or of the plugin. */
 	struct resource_query query;
 	unsigned port;
 	struct pod_scraper *scraper; /* NULL before the first scrape. */
 
+	int64_t added_ns; /* Monotonic. */
 	int64_t read_ns; /* Monotonic; 0 before the first result. */
 	struct wire_sample sample;
 	char *error; /* NULL if `sample` is valid. */
@@ -55,6 +60,7 @@ struct polled_target {
 	LIST_ENTRY(polled_target) link;
 	TAILQ_ENTRY(polled_target) unsent_link;
 	bool unsent;
+	bool has_workload; /* Kubernetes runs it. */
 	uint64_t spec_hash;
 	size_t n_sources;
 	struct source sources[];
@@ -72,7 +78,9 @@ struct poll_queue {
 struct pod_metrics {
 	const struct agent_runtime *runtime;
 	struct agent_state *state;
-	struct agent_kubernetes *kubernetes;
+	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
+	struct plugins *plugins;
+	LIST_HEAD(, plugin_batch) plugin_batches;
 	struct http_client *http; /* For scrapes; it has no credentials. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
@@ -101,6 +109,17 @@ void resource_poll_start(struct poll *poll);
 
 /* Starts to read a source from the custom or external metrics API. */
 void adapter_poll_start(struct poll *poll);
+
+/* Plugins (plugin_source.c) */
+
+/* Adds a source to the next request to its plugin, and leads to one poll_finish(). */
+void plugin_poll_start(struct poll *poll);
+
+/* Sends the requests that plugin_poll_start() has filled. Call it before removing a source. */
+void plugin_batches_send(struct pod_metrics *metrics);
+
+/* Cancels and frees all requests. Call it after removing all sources. */
+void plugin_batches_cancel(struct pod_metrics *metrics);
 
 /* Scraping (pod_scraper.c) */
 

@@ -3,8 +3,13 @@
  *
  * Polls fall on the same wall-clock grid as the controllers' ticks, which are evaluated
  * two seconds late. A tick therefore sees a sample that was read just before it. */
+#include <limits.h>
+
 #include "agent/pod_metrics/internal.h"
+#include "api/row/scaling_spec.h"
+#include "api/row/summary.h"
 #include "base/fair_share.h"
+#include "base/region_key.h"
 #include "net/http/client.h"
 
 enum {
@@ -17,13 +22,9 @@ static const struct {
 	void (*start)(struct poll *poll);
 	unsigned concurrency;
 	size_t cost_per_s; /* Polling slows down to stay below this rate. */
-	const char *failure;
 } kinds[METRIC_FROM__COUNT] = {
-	[METRIC_FROM_RESOURCE] = { resource_poll_start, 2, 1000, "FailedGetResourceMetric" },
-	[METRIC_FROM_PODS] = { adapter_poll_start, 2, 10, "FailedGetPodsMetric" },
-	[METRIC_FROM_OBJECT] = { adapter_poll_start, 2, 10, "FailedGetObjectMetric" },
-	[METRIC_FROM_EXTERNAL] = { adapter_poll_start, 3, 10, "FailedGetExternalMetric" },
-	[METRIC_FROM_SCRAPE] = { scrape_poll_start, 8, 200, "FailedScrape" },
+#define SOURCE(id, reader, shape, label, hpa_reason, ...) { __VA_ARGS__ },
+#include "api/row/metric_sources.def"
 };
 
 /* Polls */
@@ -67,6 +68,8 @@ poll_reset(struct poll *poll)
 	fair_queue_remove(&queue->turns, &poll->turn);
 	queue->cost -= poll->cost;
 	k8s_call_cancel(poll->call);
+	if (poll->batch_slot != NULL)
+		*poll->batch_slot = NULL;
 	map_fini(&poll->readings);
 	arena_free(poll->arena);
 	*poll = (struct poll){ poll->metrics, poll->from };
@@ -84,7 +87,7 @@ interval_ns(const struct pod_metrics *metrics, enum metric_from from)
 void
 poll_finish(struct poll *poll, enum err e, size_t cost)
 {
-	int64_t now_ns = clock_mono_ns(), period_ns;
+	int64_t now_ns = clock_mono_ns(), period_ns = poll->min_interval_ns;
 	/* A source that fails slowly must leave its slot to the others most of the time. */
 	int64_t pause_ns = e == OK ? 0 : 3 * MIN(now_ns - poll->started_ns,
 	    POLL_TIMEOUT_MS * NS_PER_MS);
@@ -93,7 +96,8 @@ poll_finish(struct poll *poll, enum err e, size_t cost)
 	poll_reset(poll);
 	poll->cost = cost;
 	poll->metrics->queues[poll->from].cost += cost;
-	period_ns = e == ERR_BUSY ? NS_PER_S : interval_ns(poll->metrics, poll->from);
+	period_ns = e == ERR_BUSY ? NS_PER_S :
+	    MAX(period_ns, interval_ns(poll->metrics, poll->from));
 	poll->due_ns = now_ns + pause_ns + period_ns - (clock_wall_ns() + pause_ns) % period_ns;
 	queue_run(poll->metrics, poll->from);
 }
@@ -112,6 +116,7 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 {
 	struct str name = metric_entry_name(arena, entry);
 	struct source *source = &target->sources[target->n_sources];
+	bool per_pod = metric_traits[entry->from].shape == METRIC_SHAPE_PER_POD;
 
 	for (size_t i = 0; i < target->n_sources; i++)
 		if (str_eq_c(name, target->sources[i].name))
@@ -121,9 +126,9 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 		target->namespace->poll.metrics->queues[entry->from].n_namespaces++;
 	*source = (struct source){ .poll = { target->namespace->poll.metrics, entry->from },
 		.target = target, .name = text_copy(name), .in_spec = in_spec,
-		.has_target = metric_entry_has_target(entry),
-		.needs_pods = entry->from == METRIC_FROM_SCRAPE ||
-		    !value_defined(entry->per_replica),
+		.added_ns = clock_mono_ns(),
+		.only_counts_calls = in_spec && per_pod && !metric_entry_has_target(entry),
+		.needs_pods = per_pod || !value_defined(entry->per_replica),
 		.container = text_copy(entry->container),
 		.metric = text_copy(k8s_string(entry->source, "metric")),
 		.selector = text_copy(k8s_string(entry->source, "selector")),
@@ -174,10 +179,14 @@ source_set(struct source *source, enum err e, const struct wire_sample *sample,
 
 /* Targets */
 
+/* Returns the Kubernetes workload of a target, or NULL unless it is observed. */
 static const struct workload *
 workload_get(const struct pod_metrics *metrics, struct str key)
 {
-	return workloads_get(agent_kubernetes_workloads(metrics->kubernetes), key);
+	const struct workload *workload = metrics->kubernetes == NULL ? NULL :
+	    workloads_get(agent_kubernetes_workloads(metrics->kubernetes), key);
+
+	return workload != NULL && workload->observed ? workload : NULL;
 }
 
 enum err
@@ -187,7 +196,7 @@ polled_target_pods(const struct polled_target *target, struct arena *arena,
 	const struct pod_metrics *metrics = target->namespace->poll.metrics;
 	const struct workload *workload = workload_get(metrics, str_from_c(target->key));
 
-	if (workload == NULL || !workload->observed)
+	if (workload == NULL)
 		return err_set(diag, ERR_NOTFOUND, "the workload cannot be read");
 	return pod_cache_select(agent_kubernetes_pods(metrics->kubernetes), arena,
 	    workload->namespace, workload->selector, ret, diag);
@@ -204,40 +213,42 @@ spec_metrics(const struct pod_metrics *metrics, struct str key)
 }
 
 static struct polled_namespace *
-namespace_get(struct pod_metrics *metrics, const char *name)
+namespace_get(struct pod_metrics *metrics, struct str name)
 {
-	struct polled_namespace *namespace = map_get(&metrics->namespaces, str_from_c(name));
+	struct polled_namespace *namespace = map_get(&metrics->namespaces, name);
 
 	if (namespace == NULL) {
 		namespace = mem_zalloc(sizeof(*namespace));
 		namespace->poll = (struct poll){ metrics, METRIC_FROM_RESOURCE };
-		namespace->name = mem_strdup(name);
+		namespace->name = text_copy(name);
 		map_put(&metrics->namespaces, str_from_c(namespace->name), namespace);
 	}
 	return namespace;
 }
 
-/* Every target gets cpu_avg and memory_avg, since any policy may read them. */
+/* Every workload gets cpu_avg and memory_avg, since any policy may read them. */
 static void
-target_add(struct pod_metrics *metrics, const struct workload *workload)
+target_add(struct pod_metrics *metrics, struct str key)
 {
-	struct value list = spec_metrics(metrics, str_from_c(workload->key));
+	struct value list = spec_metrics(metrics, key);
 	struct polled_target *target = mem_zalloc(sizeof(*target) +
 	    (list.len + POD_RESOURCES) * sizeof(*target->sources));
 	struct arena *arena = arena_new();
 	struct metric_entry entry;
 
-	target->key = mem_strdup(workload->key);
+	target->key = text_copy(key);
+	target->has_workload = workload_get(metrics, key) != NULL;
 	target->spec_hash = value_hash(list);
-	target->namespace = namespace_get(metrics, workload->namespace);
+	target->namespace = namespace_get(metrics, region_key_namespace(key));
 	LIST_INSERT_HEAD(&target->namespace->targets, target, link);
 	map_put(&metrics->targets, str_from_c(target->key), target);
 	for (uint32_t i = 0; i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
-		if (kinds[entry.from].start != NULL)
+		if (target->has_workload ? metric_is_sampled(entry.from) :
+		    metric_traits[entry.from].reader == METRIC_READER_ACTUATOR)
 			source_add(target, arena, &entry, true);
 	}
-	for (unsigned i = 0; i < POD_RESOURCES; i++)
+	for (unsigned i = 0; target->has_workload && i < POD_RESOURCES; i++)
 		source_add(target, arena, &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
 		    .resource = str_from_c(pod_resource_name(i)) }, false);
 	arena_free(arena);
@@ -264,24 +275,37 @@ target_remove(struct pod_metrics *metrics, struct polled_target *target)
 	mem_free(namespace);
 }
 
+static bool
+has_polled_sources(const struct pod_metrics *metrics, struct str key, const struct row_target *row)
+{
+	return str_eq_c(row_target_lease(row).agent, metrics->runtime->config->id) &&
+	    !row_is_summary(row->raw) &&
+	    (workload_get(metrics, key) != NULL ||
+		scaling_spec_has_reader(&row->spec, METRIC_READER_ACTUATOR));
+}
+
 static void
 targets_sync(struct pod_metrics *metrics)
 {
-	const struct workloads *workloads = agent_kubernetes_workloads(metrics->kubernetes);
-	const struct workload *workload;
+	const struct state_cache *cache = agent_state_cache(metrics->state);
+	const struct row_target *row;
 	struct map_entry *entry;
+	struct str key;
 
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
 		struct polled_target *target = entry->data;
 
-		workload = workloads_get(workloads, entry->key);
-		if (workload == NULL || !workload->observed ||
+		row = state_cache_target(cache, entry->key);
+		if (!has_polled_sources(metrics, entry->key, row) ||
+		    target->has_workload != (workload_get(metrics, entry->key) != NULL) ||
 		    target->spec_hash != value_hash(spec_metrics(metrics, entry->key)))
 			target_remove(metrics, target);
 	}
-	for (size_t i = 0; (workload = workloads_next(workloads, &i)) != NULL;)
-		if (workload->observed && !map_has(&metrics->targets, str_from_c(workload->key)))
-			target_add(metrics, workload);
+	if (state_cache_is_summary(cache))
+		return; /* This agent scales nothing. */
+	for (size_t i = 0; state_cache_next_target(cache, &i, &key, &row);)
+		if (has_polled_sources(metrics, key, row) && !map_has(&metrics->targets, key))
+			target_add(metrics, key);
 }
 
 /* Runs just after the start of each second. */
@@ -297,7 +321,8 @@ on_timer(void *data)
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
 		struct polled_target *target = entry->data;
 
-		poll_enqueue_if_due(&target->namespace->poll, target->namespace, now_ns);
+		if (target->has_workload)
+			poll_enqueue_if_due(&target->namespace->poll, target->namespace, now_ns);
 		for (size_t k = 0; k < target->n_sources; k++) {
 			pod_scraper_count_calls(target->sources[k].scraper);
 			if (target->sources[k].poll.from != METRIC_FROM_RESOURCE)
@@ -307,6 +332,7 @@ on_timer(void *data)
 	}
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
 		queue_run(metrics, from);
+	plugin_batches_send(metrics);
 	uv_update_time(metrics->runtime->loop);
 	net_timer_start(metrics->timer,
 	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
@@ -314,15 +340,12 @@ on_timer(void *data)
 
 struct pod_metrics *
 pod_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
-    struct agent_kubernetes *kubernetes)
+    struct agent_kubernetes *kubernetes, struct plugins *plugins)
 {
-	struct pod_metrics *metrics;
+	struct pod_metrics *metrics = mem_alloc(sizeof(*metrics));
 
-	if (kubernetes == NULL)
-		return NULL;
-	metrics = mem_alloc(sizeof(*metrics));
-	*metrics = (struct pod_metrics){ runtime, state, kubernetes,
-		.http = http_client_new(runtime->loop),
+	*metrics = (struct pod_metrics){ runtime, state, kubernetes, plugins,
+		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
@@ -340,6 +363,7 @@ pod_metrics_free(struct pod_metrics *metrics)
 		return;
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;)
 		target_remove(metrics, entry->data);
+	plugin_batches_cancel(metrics);
 	map_fini(&metrics->targets);
 	map_fini(&metrics->namespaces);
 	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
@@ -360,11 +384,11 @@ pod_metrics_error(const struct pod_metrics *metrics, struct str key, const char 
 
 	for (size_t i = 0; workload != NULL && i < target->n_sources; i++) {
 		const struct source *source = &target->sources[i];
-		enum metric_from from = source->poll.from;
+		const struct metric_traits *traits = &metric_traits[source->poll.from];
 
 		if (source->in_spec && source->error != NULL && (workload->requested != 0 ||
-		    from == METRIC_FROM_OBJECT || from == METRIC_FROM_EXTERNAL)) {
-			*ret_reason = kinds[from].failure;
+		    traits->shape == METRIC_SHAPE_TOTAL)) {
+			*ret_reason = traits->hpa_reason;
 			return source->error;
 		}
 	}
@@ -390,7 +414,7 @@ pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena)
 	struct polled_target *target;
 	struct buf bytes = { 0 };
 
-	while (metrics != NULL && bytes.len < REPORT_BYTES &&
+	while (bytes.len < REPORT_BYTES &&
 	    (target = TAILQ_FIRST(&metrics->unsent)) != NULL) {
 		struct value_pair pair = { value_string_c(target->key),
 			value_object_from(NULL, 0) };
@@ -399,9 +423,7 @@ pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena)
 		target->unsent = false;
 		for (size_t i = 0; i < target->n_sources; i++) {
 			const struct source *source = &target->sources[i];
-			/* An entry without a target value only counts calls. */
-			bool wanted = source->has_target || !source->in_spec ||
-			    source->error != NULL;
+			bool wanted = !source->only_counts_calls || source->error != NULL;
 
 			if (source->read_ns != 0 && wanted)
 				pair.val = value_object_with(arena, pair.val,

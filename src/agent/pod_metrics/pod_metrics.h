@@ -1,22 +1,22 @@
-/* Reads the metrics of this agent's Kubernetes targets: from the resource, custom and
- * external metrics APIs, and by scraping their pods.
+/* Reads the metrics of this agent's targets: from Kubernetes' resource, custom and
+ * external metrics APIs, by scraping their pods, and from plugins.
  *
  * Those sources have averaged their values already, so the controllers get the latest
- * sample of each metric rather than a window. A sample includes the pods that it
- * describes (api/wire/sample.h). Call all functions on the event loop thread. */
+ * sample of each metric rather than a window. A sample from Kubernetes includes the pods
+ * that it describes (api/wire/sample.h). Call all functions on the event loop thread. */
 #pragma once
 
 #include "agent/kubernetes/kubernetes.h"
+#include "agent/plugin/plugin.h"
 #include "agent/state/agent_state.h"
 
 struct pod_metrics;
 
-/* Starts polling. Returns NULL if `kubernetes` is NULL, which the other functions
- * accept. The arguments must outlive the result. */
+/* Starts polling. `kubernetes` may be NULL. The arguments must outlive the result. */
 struct pod_metrics *pod_metrics_new(const struct agent_runtime *runtime,
-    struct agent_state *state, struct agent_kubernetes *kubernetes);
+    struct agent_state *state, struct agent_kubernetes *kubernetes, struct plugins *plugins);
 
-/* Cancels all requests and frees the component. */
+/* Cancels all requests and frees the component. Accepts NULL. */
 void pod_metrics_free(struct pod_metrics *metrics);
 
 /* Returns why a metric that the target's spec names cannot be read, or NULL. Then sets

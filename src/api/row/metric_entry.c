@@ -10,12 +10,32 @@
 
 enum { LOCATION_SIZE = 96 }; /* Holds a text such as "metrics[0]: object: name". */
 
+const struct metric_traits metric_traits[METRIC_FROM__COUNT] = {
+#define SOURCE(id, reader, shape, label, hpa_reason, ...) \
+	{ METRIC_READER_##reader, METRIC_SHAPE_##shape, label, hpa_reason },
+#include "api/row/metric_sources.def"
+};
+
+enum {
+	TOTALS = 0 /* Bit set of the sources that have one value for the whole target. */
+#define SOURCE(id, reader, shape, ...) \
+	| (METRIC_SHAPE_##shape == METRIC_SHAPE_TOTAL) << METRIC_FROM_##id
+#include "api/row/metric_sources.def"
+};
+
 const struct metric_field metric_fields[] = {
 #define FIELD(parent, name, type, role, sources, choices, description) \
 	{ parent, name, METRIC_FIELD_##type, METRIC_ROLE_##role, sources, choices, description },
 #include "api/row/metric_fields.def"
 	{ NULL },
 };
+
+bool
+metric_is_sampled(enum metric_from from)
+{
+	return metric_traits[from].reader == METRIC_READER_KUBERNETES ||
+	    metric_traits[from].reader == METRIC_READER_ACTUATOR;
+}
 
 /* Returns the field that selects the entry's source, or NULL. */
 static const struct metric_field *

@@ -12,15 +12,34 @@ enum {
 };
 
 enum metric_from {
-	METRIC_FROM_AGENTS, /* The entry names no source. */
-	METRIC_FROM_RESOURCE,
-	METRIC_FROM_QUERY,
-	METRIC_FROM_PODS,
-	METRIC_FROM_OBJECT,
-	METRIC_FROM_EXTERNAL,
-	METRIC_FROM_SCRAPE,
+#define SOURCE(id, ...) METRIC_FROM_##id,
+#include "api/row/metric_sources.def"
 	METRIC_FROM__COUNT,
 };
+
+/* Who reads a source, which determines how its values reach the policy's input. */
+enum metric_reader {
+	METRIC_READER_WINDOWS, /* Any agent, whose reports fill the windows. */
+	METRIC_READER_CONTROLLER, /* The leader, at each tick. */
+	/* The target's actuator, which reports samples (api/wire/sample.h): */
+	METRIC_READER_KUBERNETES, /* Only of a Kubernetes workload, and with its pods. */
+	METRIC_READER_ACTUATOR, /* With any back end, and without pods. */
+};
+
+struct metric_traits {
+	enum metric_reader reader;
+	enum {
+		METRIC_SHAPE_TOTAL, /* One value, which also exists at zero replicas. */
+		METRIC_SHAPE_PER_POD,
+	} shape;
+	const char *label; /* The `source` in input.metric_status. */
+	const char *hpa_reason; /* Of the condition that reports a failed poll. */
+};
+/* The rows of metric_sources.def. */
+extern const struct metric_traits metric_traits[METRIC_FROM__COUNT];
+
+/* Returns true if the source's values arrive as samples. */
+bool metric_is_sampled(enum metric_from from);
 
 struct metric_field {
 	const char *parent, *name;

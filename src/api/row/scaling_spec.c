@@ -69,6 +69,19 @@ scaling_spec_entry(const struct row_target_spec *spec, struct str name)
 }
 
 bool
+scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_reader reader)
+{
+	struct metric_entry metric;
+
+	for (uint32_t i = 0; i < metric_count(spec); i++) {
+		metric_entry_read(spec->metrics.items[i], &metric);
+		if (metric_traits[metric.from].reader == reader)
+			return true;
+	}
+	return false;
+}
+
+bool
 scaling_spec_scrapes_calls(const struct row_target_spec *spec)
 {
 	return scaling_spec_entry(spec, STR("request_rate")).from == METRIC_FROM_SCRAPE;

@@ -53,6 +53,9 @@ struct value scaling_spec_queries(struct arena *arena,
 /* Returns the entry of `metrics` with this name. Without one, all fields are absent. */
 struct metric_entry scaling_spec_entry(const struct row_target_spec *spec, struct str name);
 
+/* Returns true if an entry of `metrics` has a source with this reader. */
+bool scaling_spec_has_reader(const struct row_target_spec *spec, enum metric_reader reader);
+
 /* Returns true if the target's calls and latencies come from scraping its pods. */
 bool scaling_spec_scrapes_calls(const struct row_target_spec *spec);
 

@@ -1,4 +1,4 @@
-/* The latest sample of a metric from Kubernetes, as an element of a report's `samples`.
+/* The latest sample of a metric from Kubernetes or a plugin, in a report's `samples`.
  *
  * A sample has sums and the pods behind them rather than an average, so it is never
  * combined with a pod count from another moment. Amounts are whole thousandths, as in

@@ -42,6 +42,7 @@ static void
 reset_samples(struct observed_replicas *observed, bool sampled)
 {
 	buf_fini(&observed->samples);
+	observed->sampled = sampled;
 	if (sampled)
 		value_to_msgpack(value_object_from(NULL, 0), &observed->samples);
 }
@@ -66,8 +67,7 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		observed = get_or_add(map, report.key);
 		if (observed == NULL)
 			continue; /* the map is full, but later targets may be in it */
-		if (!report.sampled || observed->samples.len == 0 ||
-		    !str_eq_c(agent, observed->agent))
+		if (report.sampled != observed->sampled || !str_eq_c(agent, observed->agent))
 			reset_samples(observed, report.sampled);
 		if (!verified) {
 			IGNORE_RESULT(snprintf(observed->agent,
@@ -108,7 +108,7 @@ observed_replicas_set_samples(struct map *map, struct str agent, struct value sa
 		observed->samples_ns = wall_ns;
 		if (observed->samples.len > SAMPLES_BYTES_MAX ||
 		    value_depth(samples.pairs[i].val) > 2)
-			reset_samples(observed, true);
+			reset_samples(observed, observed->sampled);
 	}
 }
 

@@ -23,6 +23,7 @@ struct observed_replicas {
 	int64_t since_ns; /* time of the last change; 0 if there was none */
 	struct buf samples; /* as in struct pipeline_observed */
 	int64_t samples_ns;
+	bool sampled; /* Kubernetes measures the workload */
 };
 
 /* Returns true if `agent` is the actuator of the target under the lease

@@ -22,7 +22,8 @@ target_emulation(const struct target_ctx *d)
 	    (enum scale_emulation)d->settings.emulate : SCALE_EMULATE_OFF;
 }
 
-/* KEDA serves the result to the HPA as an external metric, in whole thousandths. */
+/* KEDA serves the result of a query or scaler to the HPA as an external metric, in whole
+ * thousandths. */
 struct value
 target_with_query_replicas(const struct target_ctx *d, struct value replicas)
 {
@@ -36,7 +37,8 @@ target_with_query_replicas(const struct target_ctx *d, struct value replicas)
 		uint32_t n;
 
 		metric_entry_read(list.items[i], &entry);
-		if (entry.from != METRIC_FROM_QUERY)
+		if (metric_traits[entry.from].reader != METRIC_READER_CONTROLLER &&
+		    metric_traits[entry.from].reader != METRIC_READER_ACTUATOR)
 			continue;
 		result = value_get(d->queried, value_string(entry.name));
 		if (!value_is_number(result) || value_to_double(result) < 0)

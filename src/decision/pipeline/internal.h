@@ -239,7 +239,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct value baseline;
 	bool has_query_error;
 	struct value queried; /* Query results and samples by name, or undefined. */
-	struct value raw_samples; /* By name; undefined unless Kubernetes runs the workload. */
+	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
 	VEC(struct target_sample) samples;
 	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */

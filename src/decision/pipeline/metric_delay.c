@@ -19,8 +19,8 @@
 #include "decision/pipeline/internal.h"
 
 enum {
-	/* Assumed for a query without a rate: CloudWatch's five minutes, plus one
-	 * scrape interval. */
+	/* Assumed for a plugin, and for a query without a rate: CloudWatch's five minutes, plus
+	 * one scrape interval. */
 	UNKNOWN_DELAY_S = 360,
 	DURATION_MAX_S = 3600,
 	LOAD_STEPS = 1000, /* The stored load is in thousandths of a replica. */
@@ -76,7 +76,8 @@ query_timing(struct value query)
 static int64_t
 delay_bound_s(const struct target_ctx *d, struct value queries)
 {
-	int64_t longest = 0;
+	int64_t longest = scaling_spec_has_reader(&d->object.target->spec, METRIC_READER_ACTUATOR) ?
+	    UNKNOWN_DELAY_S : 0;
 
 	if (d->settings.metric_delay_s >= 0)
 		return d->settings.metric_delay_s == 0 ? 0 :

@@ -251,23 +251,18 @@ add_queries(struct survey *s)
 static void
 add_samples(struct survey *s)
 {
-	static const char *const apis[METRIC_FROM__COUNT] = {
-		[METRIC_FROM_RESOURCE] = "metrics.k8s.io",
-		[METRIC_FROM_PODS] = "custom.metrics.k8s.io",
-		[METRIC_FROM_OBJECT] = "custom.metrics.k8s.io",
-		[METRIC_FROM_EXTERNAL] = "external.metrics.k8s.io",
-		[METRIC_FROM_SCRAPE] = "scrape",
-	};
-
 	for (size_t i = 0; i < s->d->samples.n; i++) {
 		const struct target_sample *sample = &s->d->samples.items[i];
 		const struct builtin *builtin = find_builtin(sample->name);
 		bool present = value_is_number(sample->value), expected = sample->expected;
 		struct status status = { !present ? STATE_MISSING :
 			sample->age_s > SAMPLE_STALE_S ? STATE_STALE : STATE_FRESH,
-			present ? sample->age_s : -1, .api = apis[sample->source],
+			present ? sample->age_s : -1, .api = metric_traits[sample->source].label,
 			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
 
+		if (!present && sample->error == NULL && !s->d->in.observed_known &&
+		    metric_traits[sample->source].reader == METRIC_READER_ACTUATOR)
+			status.error = STR("the actuator has not reported a replica count");
 		/* A policy may depend on CPU or memory that the spec does not name. */
 		if (!expected && builtin != NULL && s->may_use_resources)
 			expected = was_reported(s, builtin->measure, &status);

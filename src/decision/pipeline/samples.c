@@ -1,5 +1,5 @@
-/* Turns the latest samples from Kubernetes (api/wire/sample.h) into metrics, evidence
- * and input.hpa_replicas. They bypass the windows, since their sources have averaged
+/* Turns the latest samples from Kubernetes and plugins (api/wire/sample.h) into metrics,
+ * evidence and input.hpa_replicas. They bypass the windows, since their sources have averaged
  * them already.
  *
  * Each metric has one source. It is the one that the spec names; `resource` means
@@ -10,6 +10,28 @@
 
 /* The time within which metrics-server reports a new pod, at its default resolution. */
 enum { SETTLE_S = 120 };
+
+/* Returns true if Kubernetes runs the workload. Its samples exist, though empty, before it
+ * has delivered any. Other workloads only have samples from their actuator's own sources. */
+static bool
+is_on_kubernetes(const struct target_ctx *d)
+{
+	const struct row_target_spec *spec = &d->object.target->spec;
+	struct value all = d->raw_samples;
+
+	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
+		struct value_pair pair = all.pairs[i];
+		uint64_t from = wire_u64_or(pair.val, "source", METRIC_FROM__COUNT);
+
+		/* A backtest has only the values. */
+		if (pair.val.tag != VALUE_OBJECT && pair.key.tag == VALUE_STRING)
+			from = scaling_spec_entry(spec, value_str(pair.key)).from;
+		if (from >= METRIC_FROM__COUNT ||
+		    metric_traits[from].reader != METRIC_READER_ACTUATOR)
+			return true;
+	}
+	return value_defined(all) && (all.tag != VALUE_OBJECT || all.len == 0);
+}
 
 /* Returns true if the spec takes the metric from anywhere but the agents' reports. */
 static bool
@@ -23,7 +45,7 @@ spec_names_source(const struct target_ctx *d, const char *name)
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
 		if (entry.from != METRIC_FROM_AGENTS && metric_entry_has_target(&entry) &&
-		    (entry.from != METRIC_FROM_RESOURCE || value_defined(d->raw_samples)) &&
+		    (entry.from != METRIC_FROM_RESOURCE || is_on_kubernetes(d)) &&
 		    str_eq_c(metric_entry_name(d->object.arena, &entry), name))
 			return true;
 	}
@@ -68,13 +90,15 @@ target_select_sources(struct target_ctx *d, const struct pipeline_observed *obse
 {
 	const struct object *object = &d->object;
 	struct window_stats *windows[] = { &d->windows->long_window, &d->windows->short_window };
+	bool polls = object->queries.len != 0 ||
+	    scaling_spec_has_reader(&object->target->spec, METRIC_READER_ACTUATOR);
 	bool cpu, memory, latency, unused;
 
 	d->raw_samples = samples_decode(object->arena, observed->samples);
 	if (!value_defined(d->raw_samples))
 		d->raw_samples = wire_get(value_get(object->tick->queried,
 		    value_string(object->key)), PIPELINE_SAMPLED);
-	if (!windows[0]->known || (!value_defined(d->raw_samples) && object->queries.len == 0))
+	if (!windows[0]->known || (!value_defined(d->raw_samples) && !polls))
 		return;
 	cpu = utilization_is_measured(d, "cpu_avg");
 	memory = utilization_is_measured(d, "memory_avg");
@@ -85,7 +109,7 @@ target_select_sources(struct target_ctx *d, const struct pipeline_observed *obse
 		windows[i]->latency.total *= !latency;
 	}
 	/* Reporters that contribute nothing must not count as evidence, or as its lack. */
-	unused = (cpu || memory || object->queries.len != 0) && has_no_reports(d, windows[0]);
+	unused = (cpu || memory || polls) && has_no_reports(d, windows[0]);
 	for (size_t i = 0; unused && i < ARRAY_LEN(windows); i++) {
 		windows[i]->known = false;
 		windows[i]->coverage = 1;
@@ -155,7 +179,9 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 	if (str_eq_c(ret->name, "cpu_avg") && is_mean(entry))
 		convert_cpu(d, &sample, &value);
 	ret->value = metric_round(d->object.arena, value);
-	ret->has_replicas = hpa_replicas(&d->in, entry, &sample, &ret->replicas);
+	/* A sample without pods is treated like a query result. */
+	ret->has_replicas = metric_traits[entry->from].reader == METRIC_READER_KUBERNETES &&
+	    hpa_replicas(&d->in, entry, &sample, &ret->replicas);
 }
 
 /* Returns a backtest's recorded value. rescale_input() converts cpu_avg to its size. */
@@ -179,7 +205,7 @@ sample_add(struct target_ctx *d, const struct pipeline_observed *observed, struc
 		.source = entry->from, .age_s = -1, .is_mean = is_mean(entry),
 		.value = VALUE_NIL };
 	struct value name = value_string(sample.name), raw = value_get(all, name);
-	bool needs_pods = sample.is_mean || entry->from == METRIC_FROM_SCRAPE;
+	bool needs_pods = metric_traits[entry->from].shape == METRIC_SHAPE_PER_POD;
 
 	if ((!value_defined(raw) && is_also_reported(entry, sample.name)) ||
 	    has_other_source(d, sample.name) || value_defined(value_get(d->sampled, name)))
@@ -236,7 +262,7 @@ target_read_samples(struct target_ctx *d, const struct pipeline_observed *observ
 
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
-		if (entry.from != METRIC_FROM_AGENTS && entry.from != METRIC_FROM_QUERY)
+		if (metric_is_sampled(entry.from))
 			sample_add(d, observed, all, &entry, true);
 	}
 	for (int i = 0; value_defined(all) && i < 2; i++) {

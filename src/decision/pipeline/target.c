@@ -270,9 +270,11 @@ without_utilization(struct arena *arena, struct value metrics)
 	    { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
 }
 
+/* Returns the metrics without those from Prometheus and plugins, which may be late. */
 static struct value
-without_queries(const struct object *object, struct value metrics)
+without_queries(const struct target_ctx *d, struct value metrics)
 {
+	const struct object *object = &d->object;
 	struct value queries = object->queries;
 	struct value_pair *pairs = arena_array(object->arena, queries.len,
 	    sizeof(*pairs));
@@ -280,6 +282,10 @@ without_queries(const struct object *object, struct value metrics)
 	for (uint32_t i = 0; i < queries.len; i++)
 		pairs[i] = (struct value_pair){ queries.pairs[i].key,
 			VALUE_NIL };
+	for (size_t i = 0; i < d->samples.n; i++)
+		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
+			metrics = value_object_without(object->arena, metrics,
+			    value_string(d->samples.items[i].name));
 	return metrics_with(object->arena, metrics,
 	    value_object_from(pairs, queries.len));
 }
@@ -373,7 +379,7 @@ propose(void *ctx, const struct scale_variant *variant)
 	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
 		metrics = without_utilization(arena, metrics);
 	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
-		metrics = without_queries(&d->object, metrics);
+		metrics = without_queries(d, metrics);
 	if (value_defined(metrics))
 		input = value_object_with(arena, input,
 		    value_string_c("metrics"), metrics);

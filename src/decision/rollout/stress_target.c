@@ -416,7 +416,7 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 		if (k->from == METRIC_FROM_QUERY)
 			queried = value_object_with(arena, queried, value_string(k->name),
 			    metric_round(arena, value));
-		else if (k->from != METRIC_FROM_AGENTS)
+		else if (metric_is_sampled(k->from))
 			samples = value_object_with(arena, samples, value_string(k->name),
 			    sample_value(arena, k, value, replicas));
 	}

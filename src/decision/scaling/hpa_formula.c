@@ -80,8 +80,7 @@ bool
 hpa_replicas(const struct scale_input *in, const struct metric_entry *entry,
     const struct wire_sample *s, uint32_t *ret)
 {
-	bool single = entry->from == METRIC_FROM_OBJECT || entry->from == METRIC_FROM_EXTERNAL ||
-	    entry->from == METRIC_FROM_QUERY;
+	bool single = metric_traits[entry->from].shape == METRIC_SHAPE_TOTAL;
 	double each = milli(value_defined(entry->average) ? entry->average : entry->per_replica);
 	double percent = value_to_double(entry->utilization), sum = (double)s->sum, replicas;
 

@@ -298,6 +298,28 @@ assigned_by(const struct row_target *target, const struct row_target_spec *spec,
 	return by_namespace && spec->actuator.known ? value_bool(true) : VALUE_NIL;
 }
 
+/* An agent lets a target use its plugins because an operator chose the actuator. The target's
+ * namespace must not turn that approval to other metrics. */
+static enum err
+check_plugin_metrics(const struct row_target *target, const struct row_target_spec *spec,
+    struct diag *diag)
+{
+	if (target->namespace_assigned || value_defined(assigned_by(target, spec, true)))
+		return OK;
+	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len; i++) {
+		struct metric_entry entry, approved;
+
+		metric_entry_read(spec->metrics.items[i], &entry);
+		approved = scaling_spec_entry(&target->spec, entry.name);
+		if (metric_traits[entry.from].reader == METRIC_READER_ACTUATOR &&
+		    (approved.from != entry.from || !value_eq(approved.source, entry.source)))
+			return err_set(diag, ERR_REFUSED, "metrics[%u]: an author of the whole "
+			    "region chose the actuator, so ask one to add or change this source",
+			    (unsigned)i);
+	}
+	return OK;
+}
+
 /* Returns the initial replica count of a target. */
 static uint64_t
 initial_replicas(const struct row_target_spec *spec)
@@ -371,6 +393,8 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	args_put_target_read(c->args, &args);
 	row_target_spec_read(args.spec, &spec);
 	e = object_get_owned(a, c, ROW_TARGET, &o);
+	if (e == OK && args.yield_name.tag == VALUE_TRUE)
+		e = check_plugin_metrics(&o.target, &spec, a->diag);
 	if (e == OK && !value_defined(o.row))
 		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX,
 		    "targets");

@@ -230,6 +230,25 @@ spec:
                       description: target for the metric divided by the replicas
                       exclusiveMinimum: true
                       minimum: 0
+                    plugin:
+                      type: object
+                      description: metric from a plugin of the agent that scales the target
+                      properties:
+                        name:
+                          type: string
+                          description: "name of the plugin in the agent's configuration"
+                          pattern: '^[-A-Za-z0-9_.]{1,63}$'
+                        metric:
+                          type: string
+                          description: 'name of the metric, such as sqs/messages'
+                          maxLength: 1024
+                          minLength: 1
+                        selector:
+                          type: string
+                          description: "what to measure, in the plugin's syntax, such as `queue=jobs`"
+                          maxLength: 1024
+                          minLength: 1
+                      required: [name, metric]
                     scrape:
                       type: object
                       description: "metric that the workload's pods serve in the Prometheus text format"
@@ -272,8 +291,8 @@ spec:
                   x-kubernetes-validations:
                   - message: specify either resource or name
                     rule: 'has(self.resource) != has(self.name)'
-                  - message: 'specify at most one of: resource, query, pods, object, external, scrape'
-                    rule: '[has(self.resource), has(self.query), has(self.pods), has(self.object), has(self.external), has(self.scrape)].filter(x, x).size() <= 1'
+                  - message: 'specify at most one of: resource, query, pods, object, external, scrape, plugin'
+                    rule: '[has(self.resource), has(self.query), has(self.pods), has(self.object), has(self.external), has(self.scrape), has(self.plugin)].filter(x, x).size() <= 1'
                   - message: 'specify exactly one of: utilization, average, perReplica, value, drain'
                     rule: '[has(self.utilization), has(self.average), has(self.perReplica), has(self.value), has(self.drain)].filter(x, x).size() == 1 || has(self.scrape) && has(self.name) && self.name == "request_rate"'
                   - message: 'container is only valid with: resource'

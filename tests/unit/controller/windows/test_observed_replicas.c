@@ -95,7 +95,8 @@ only_the_current_actuator_may_send_samples(void **state)
 	observed_replicas_set_samples(&w->map, STR("n1"), samples, T(60));
 	assert_int_equal(observed_replicas_get(&w->map, PAY).samples.len, 0);
 	observed_replicas_set_samples(&w->map, STR("n1"), samples, T(2));
-	assert_int_not_equal(observed_replicas_get(&w->map, PAY).samples.len, 0);
+	/* A plugin's samples outlast the next observation, although it is not of Kubernetes. */
+	assert_int_not_equal(report(w, 3, "\"replicas\":4").samples.len, 0);
 }
 
 static void

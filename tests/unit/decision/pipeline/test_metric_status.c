@@ -580,6 +580,98 @@ ignored_report_does_not_block_scale_in(void **state)
 	fixture_fini(&w);
 }
 
+/* Samples from plugins */
+
+#define POLLED(target) \
+	"{\"name\": \"jobs\", \"plugin\": {\"name\": \"p\", \"metric\": \"m\"}, " target "}"
+#define JOBS(milli, more) "{\"jobs\": {\"source\": 7, \"sum\": " #milli more "}}"
+
+static void
+plugin_sample_scales_the_ready_replicas(void **state)
+{
+#define PER_REPLICA TRACKS(POLLED("\"per_replica\": 5"), "")
+	static const struct {
+		const char *row, *samples;
+		uint32_t desired;
+	} cases[] = {
+		{ ROW("8", PER_REPLICA), JOBS(60000, ""), 12 },
+		{ ROW("8", PER_REPLICA), JOBS(20000, ""), 4 },
+		{ ROW("8", PER_REPLICA), JOBS(20000, ", \"age_s\": 36"), 8 },
+		{ ROW("8", PER_REPLICA), JOBS(0, ", \"error\": \"down\""), 8 },
+		{ ROW("8", TRACKS(POLLED("\"value\": 2"), "")), JOBS(3000, ""), 12 },
+		{ ROW("8", TRACKS(POLLED("\"value\": 2"), ", \"emulate\": \"hpa\"")),
+		    JOBS(3000, ""), 12 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		fixture_init(&w, NULL, NULL, cases[i].row);
+		if (decide_sampled(&w, 8, 8, cases[i].samples) != cases[i].desired)
+			fail_msg("case %zu: %u replicas", i, w.result.desired);
+		fixture_fini(&w);
+	}
+}
+
+static void
+plugin_sample_leaves_cpu_to_the_reports(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("8", TRACKS(CPU_50 "," POLLED("\"per_replica\": 5"), "")));
+	for (int s = 60; s > 0; s--)
+		report(&w, s, CPU);
+	assert_int_equal(decide_sampled(&w, 8, 8, JOBS(5000, "")), 4);
+	assert_status(&w, "jobs", "{'age_s':0,'source':'plugin','state':'fresh'}");
+	fixture_fini(&w);
+}
+
+/* The mean per replica stays at twice its target, because it is minutes old. */
+static void
+late_plugin_sample_causes_one_step(void **state)
+{
+	uint32_t size = 4;
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("4", TRACKS(POLLED("\"value\": 2"), "")));
+	for (int t = 0; t < 20; t++)
+		size = decide_sampled(&w, size, size, JOBS(4000, ""));
+	assert_int_equal(size, 8);
+	fixture_fini(&w);
+}
+
+static void
+plugin_sample_can_be_the_load_or_the_backlog(void **state)
+{
+	static const char *const rows[] = {
+		ROW("4", TRACKS(POLLED("\"per_replica\": 5, \"forecast\": true"), "")),
+		ROW("4", TRACKS(POLLED("\"drain\": \"1m\""), "")),
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		uint32_t size = 4;
+		struct fixture w;
+
+		fixture_init(&w, NULL, NULL, rows[i]);
+		w.tick.learn = true;
+		w.observed.forecaster = forecaster_new();
+		for (int t = 0; t < 30; t++) {
+			for (int s = 10; i == 1 && s > 0; s--)
+				report(&w, s, CALLS | LATENCY);
+			size = decide_sampled(&w, size, size, JOBS(600000000, ""));
+		}
+		assert_true(value_to_double(fixture_get(fixture_get(w.result.input, "forecast"),
+		    "load")) > 0);
+		assert_true(size > 4);
+		mem_free(w.observed.forecaster);
+		fixture_fini(&w);
+	}
+}
+
 /* A single reported call leaves a partial window, with a latency of its own. */
 static void
 report_does_not_change_a_forecast_from_queries(void **state)
@@ -647,6 +739,10 @@ main(void)
 		cmocka_unit_test(samples_follow_the_hpa_unless_data_is_missing),
 		cmocka_unit_test(reports_count_only_where_they_are_the_source),
 		cmocka_unit_test(ignored_report_does_not_block_scale_in),
+		cmocka_unit_test(plugin_sample_scales_the_ready_replicas),
+		cmocka_unit_test(plugin_sample_leaves_cpu_to_the_reports),
+		cmocka_unit_test(late_plugin_sample_causes_one_step),
+		cmocka_unit_test(plugin_sample_can_be_the_load_or_the_backlog),
 		cmocka_unit_test(report_does_not_change_a_forecast_from_queries),
 		cmocka_unit_test(backtest_converts_recorded_samples_to_its_size),
 		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),

@@ -157,6 +157,8 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "\"e\":\"sum\",\"f\":\"sum\",\"g\":\"sum\",\"h\":\"sum\"},"
 		    "\"metrics\":[{\"name\":\"i\",\"value\":1}]"),
 		    "metrics: a target has at most 16 queries and 8 gauges in total" },
+		{ METRICS("{\"name\":\"a\",\"plugin\":{\"name\":\"p\",\"metric\":\"m\"}}"),
+		    "metrics[0]: plugin takes either per_replica or value or drain" },
 		{ METRICS("{\"name\":\"a\",\"pods\":{\"metric\":\"m\"}}"),
 		    "metrics[0]: pods takes average" },
 		{ METRICS("{\"name\":\"a\",\"scrape\":{\"metric\":\"m\",\"port\":0}}"),
