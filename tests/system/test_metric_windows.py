@@ -249,7 +249,7 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     gauge = f'regent_target_missing_metrics{{target="{KEY}"}}'
     try:
         wait_for(0.55, "1 -> 6", "request_rate: fresh, from scrape, last sample",
-                 "cpu_avg: fresh, from statsd")
+                 "cpu_avg: fresh, from statsd", "(scrape, over 10 s, last sample")
         exporter.status = 500
         wait_for(0.55, "request_rate: missing, from scrape")
         wait_for(0.15, "raw 2", "freshness 6 (request_rate from scrape is missing)")

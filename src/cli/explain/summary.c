@@ -1,5 +1,6 @@
 /* The answer with which `regent explain` opens. Each topic gets one line, so a summary
  * never has more than eight. */
+#include "api/row/scaling_spec.h"
 #include "cli/explain/internal.h"
 #include "decision/pipeline/pipeline.h"
 
@@ -82,9 +83,21 @@ add_metric(struct str name, double value, struct buf *out)
 	    builtins[i].unit);
 }
 
+/* Returns true if the value aggregates the window, and is not the latest reading. */
+static bool
+is_windowed(const struct summary *s, struct str name, struct value source)
+{
+	struct row_target_spec spec = { .metrics = show_value_at(s->now.input, "spec.metrics") };
+
+	return scaling_spec_entry(&spec, name).from == METRIC_FROM_AGENTS &&
+	    !value_eq(source, value_string_c(metric_traits[METRIC_FROM_QUERY].label)) &&
+	    !value_eq(source, value_string_c(metric_traits[METRIC_FROM_RESOURCE].label));
+}
+
 /* Appends a metric's source and age, such as " (promql, 4s ago)". */
 static void
-add_origin(const struct summary *s, const struct metric_status *status, struct buf *out)
+add_origin(const struct summary *s, struct str name, const struct metric_status *status,
+    struct buf *out)
 {
 	bool queried = s->now.queried_at != 0 && value_eq(status->source, value_string_c("promql"));
 	int64_t age_s;
@@ -93,6 +106,9 @@ add_origin(const struct summary *s, const struct metric_status *status, struct b
 		return;
 	buf_add_c(out, " (");
 	add_field(out, "", status->source, ", ");
+	if (is_windowed(s, name, status->source))
+		add_field(out, "over ", show_value_at(s->now.input, "window.seconds"),
+		    " s, last sample ");
 	add_duration(out, "", s->now_ns - (queried ? s->now.queried_at : s->now.time) +
 	    age_s * NS_PER_S, " ago)");
 }
@@ -104,6 +120,7 @@ add_metrics(struct summary *s)
 	struct value metrics = show_value_at(s->now.input, "metrics");
 	struct value all = show_value_at(s->now.input, "metric_status");
 	struct metric_status last = { 0 }, status;
+	struct str name = STR("");
 
 	for (uint32_t i = 0; all.tag == VALUE_OBJECT && i < all.len; i++) {
 		struct value value = value_get(metrics, all.pairs[i].key);
@@ -112,12 +129,13 @@ add_metrics(struct summary *s)
 			continue;
 		metric_status_read(all.pairs[i].val, &status);
 		if (!value_eq(status.source, last.source) || !value_eq(status.age_s, last.age_s))
-			add_origin(s, &last, &s->line);
+			add_origin(s, name, &last, &s->line);
 		buf_add_c(&s->line, s->line.len == 0 ? "" : ", ");
-		add_metric(value_str(all.pairs[i].key), value_to_double(value), &s->line);
+		name = value_str(all.pairs[i].key);
+		add_metric(name, value_to_double(value), &s->line);
 		last = status;
 	}
-	add_origin(s, &last, &s->line);
+	add_origin(s, name, &last, &s->line);
 	if (s->line.len == 0)
 		buf_add_c(&s->line, "none");
 	end_topic(s, "Metrics:");
