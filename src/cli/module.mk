@@ -203,7 +203,8 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
 	queue-workers retries uninstall
 reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
-	errors feed hook input limits manifest metrics rollout-analysis scenarios settings sources target
+	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
+	sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)
 manual_files = src/docs/README.md src/docs/tutorial/tutorial.md \
 	src/docs/concepts.md src/docs/glossary.md \

@@ -91,7 +91,7 @@ class Platform:
 def cloud(fleet, tmp_path, request):
     platform = Platform(fleet, request.node.name[5:25].replace("_", "-").strip("-"), tmp_path)
     yield platform
-    if platform.agent is not None:
+    if platform.agent is not None and platform.agent.is_running():
         platform.agent.stop()
 
 
@@ -148,7 +148,7 @@ def test_busy_is_no_failure_and_only_a_lasting_failure_is_critical(cloud):
     cloud.start()
     cloud.put("web")
     cloud.set("web", 2)
-    cloud.wait_explained("web", "waiting, because the platform is busy\na deployment is running")
+    cloud.wait_explained("web", "waiting, because the platform is busy; a deployment is running")
     wait_until(lambda: len(cloud.log("scale")) >= 3, 60, "it retries")
     assert not {"actuator_failing", "target_stuck"} & set(cloud.problems("web"))
     cloud.script(scale={"error": "access denied"})
@@ -188,7 +188,7 @@ def test_conflicts_and_problems_are_reported_and_nothing_is_written(cloud):
 def test_reload_applies_namespaces_and_commands(cloud):
     def reload(**plugin):
         cloud.configure({"name": "cloud", "command": cloud.command, **plugin})
-        cloud.agent.signal(signal.SIGHUP)
+        cloud.agent.send(signal.SIGHUP)
 
     cloud.resize("web", 3)
     cloud.configure({"name": "cloud", "command": cloud.command, "namespaces": ["blog"]})
@@ -249,8 +249,9 @@ def test_random_faults_never_cause_a_wrong_write(cloud):
         cloud.resize(name, 1)
         cloud.put(name, settings={"progress_s": 2})
         cloud.set(name, 1)
-    cloud.script(seed=SEED)
     cloud.start("--hook-timeout", str(int(1500 * SLOW)))
+    cloud.wait_explained("d", "scaling to 1 replicas: ok")
+    cloud.script(seed=SEED)
     for count in range(2, int(os.environ.get("PLUGIN_STEPS", "20"))):
         name, seen = dice.choice(names), len(cloud.log("observe"))
         if dice.random() < 0.25:

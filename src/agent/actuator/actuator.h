@@ -36,7 +36,8 @@
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
  *     set during it, unless a `target set` is still in effect.
  * 13. The platform is not written if an observation since the last run shows that it was
- *     already asked for the count. The decision then counts as applied. */
+ *     already asked for the count. The decision then counts as applied. Kubernetes gets
+ *     a dry run instead, and for pools 10 holds. */
 #pragma once
 
 #include "agent/state/agent_state.h"

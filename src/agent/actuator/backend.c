@@ -15,8 +15,8 @@ explain_no_backend(struct managed_target *target, const struct row_target *row)
 {
 	UNUSED(row);
 	if (target->enforce && actuator_can_scale(target->actuator))
-		target_set_problem(target, "NoActuator", "the agent scales this namespace's targets "
-		    "only through plugins: set actuator.plugin and actuator.resource");
+		target_set_problem(target, "NoActuator", "the agent scales this namespace's "
+		    "targets only through plugins: set actuator.plugin and actuator.resource");
 	else if (target->status.known)
 		target_set_problem(target, "", "");
 }

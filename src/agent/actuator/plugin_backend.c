@@ -78,7 +78,8 @@ update_status(struct managed_target *target, bool observed_now)
 	status->read_only = status->yielded || !target->enforce;
 	if (status->yielded && state->rival != NULL) {
 		buf_printf(&message, "the target %s names the same resource, so neither scales it: "
-		    "delete one of them, or rename a plugin if the resources differ", state->rival);
+		    "delete one of them, or rename a plugin if the resources differ",
+		    state->rival);
 	} else if (status->yielded) {
 		buf_printf(&message, "%s also scales this resource, so Regent does not: remove it, "
 		    "or set the target's mode to observe", status->autoscaler);
@@ -256,8 +257,9 @@ collect_claims(void *data)
 		struct claim *claim;
 		struct str id;
 
-		if (!accepts(NULL, row) || !target_row_enforces(row) || plugins_find(
-		    actuator->plugins, actuator_field(row, "plugin"), key, row, &plugin, NULL) != OK)
+		if (!accepts(NULL, row) || !target_row_enforces(row) ||
+		    plugins_find(actuator->plugins, actuator_field(row, "plugin"), key, row,
+			&plugin, NULL) != OK)
 			continue;
 		id = str_from_c(resource_id(shared->arena, row));
 		claim = map_get(&shared->claims, id);

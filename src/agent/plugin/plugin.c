@@ -395,8 +395,8 @@ plugins_find(const struct plugins *plugins, struct str name, struct str key,
 		return err_set(diag, ERR_NOTFOUND, "the agent has no plugin " STR_FMT ": add it to "
 		    "the agent's plugins, or correct the name", STR_ARG(name));
 	if (!is_allowed(&plugin->config->namespaces, key, row))
-		return err_set(diag, ERR_DENIED, "the target's namespace may not use the plugin %s: "
-		    "have the agent's owner add it to the plugin's namespaces", plugin->name);
+		return err_set(diag, ERR_DENIED, "the target's namespace may not use the plugin "
+		    "%s: have the agent's owner add it to the plugin's namespaces", plugin->name);
 	*ret = plugin;
 	return OK;
 }

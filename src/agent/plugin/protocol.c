@@ -88,6 +88,6 @@ plugin_result(struct arena *arena, const struct plugin_response *response, size_
 	if (results.tag != VALUE_ARRAY || results.len != n ||
 	    results.items[index].tag != VALUE_OBJECT)
 		return (struct plugin_response){ .e = ERR_REFUSED,
-			.text = "the plugin's results are not a list with an object for each item" };
+			.text = "the plugin's results lack an object for each item" };
 	return classify(arena, results.items[index]);
 }

@@ -694,6 +694,56 @@ has_wanted_successes(struct fixture *fixture)
 	    (double)wanted;
 }
 
+static bool
+renews_until_busy_twice(struct fixture *fixture)
+{
+	refresh_with_lease(fixture);
+	return metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS, KEY, "busy") >= 2;
+}
+
+static void
+temporary_failure_is_busy_and_retried(void **state)
+{
+	struct fixture fixture;
+	struct value hook;
+
+	UNUSED(state);
+	begin(&fixture, "exit 75");
+	decide(&fixture, 4, 7, "");
+	fixture_run_until(&fixture, renews_until_busy_twice);
+	hook = only_result(&fixture);
+	assert_true(str_eq_c(wire_str_or(hook, "result", STR("")), "busy"));
+	assert_int_equal(wire_u64_or(hook, "failures", 1), 0);
+	fixture_stop(&fixture);
+}
+
+static bool
+has_applied(struct fixture *fixture)
+{
+	refresh_with_lease(fixture);
+	return claimed_revision(fixture) != 0;
+}
+
+static void
+count_that_the_platform_has_needs_no_run(void **state)
+{
+	struct fixture fixture;
+	struct value items[16];
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	fixture.config.observe_ms = 600000; /* A stall must not make the observation stale. */
+	fixture.config.observe_command = shell(&fixture, observe_argv,
+	    "echo '{\"replicas\":2,\"requested\":7}'");
+	decide(&fixture, 4, 7, "");
+	fixture_run_until(&fixture, has_applied);
+	assert_int_equal(runs(&fixture, items), 0);
+	decide(&fixture, 5, 2, ""); /* The platform is on its way to 7. */
+	wait_runs(&fixture, 1, items);
+	assert_int_equal(wire_u64_or(items[0], "desired", 0), 2);
+	fixture_stop(&fixture);
+}
+
 static void
 scale_command_runs_after_the_file_is_written(void **state)
 {
@@ -839,6 +889,8 @@ main(void)
 		cmocka_unit_test(
 		    failure_backs_off_but_new_decision_runs),
 		cmocka_unit_test(run_result_is_reported),
+		cmocka_unit_test(temporary_failure_is_busy_and_retried),
+		cmocka_unit_test(count_that_the_platform_has_needs_no_run),
 		cmocka_unit_test(start_failure_is_reported),
 		cmocka_unit_test(scale_command_output_is_unlimited),
 		cmocka_unit_test(decision_is_written_to_scale_directory),
