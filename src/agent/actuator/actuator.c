@@ -343,6 +343,9 @@ actuator_refresh(struct actuator *actuator)
 		resumed = takeover_refresh_stop(target, row);
 		lease_refresh(target, row);
 		moved = backend_refresh(target, row);
+		/* A failure does not persist while nothing is tried. */
+		if (!target->enforce || target->stopped || target->status.yielded)
+			target->failing_ns = target->busy_ns = 0;
 		if (resumed || moved ||
 		    (target->size != ROW_SIZE_CONFIRMED && !target->observer_ran))
 			reconciler_observe(target);
