@@ -140,9 +140,14 @@ else := concat("", [entry.resource, "_avg"])
 
 tracked[name] := replicas_for(name, entry, offered(name)) if some name, entry in entries
 
+# Running jobs keep their replicas. They add none, because each already has a worker, which
+# may be one that is being stopped or that belongs to another target.
+#
 # For a metric from Kubernetes, Regent has applied the formula to the individual pods.
 # That result does not include rejected calls.
-replicas_for(name, entry, value) := track(entry, value) if not input.hpa_replicas[name]
+replicas_for(name, entry, value) := min([round_up(value / entry.per_replica), current]) if entry.running
+
+else := track(entry, value) if not input.hpa_replicas[name]
 
 else := max([input.hpa_replicas[name], track(entry, value)]) if {
 	rejected > 0
@@ -281,6 +286,8 @@ percent(ratio) := round(ratio * 1000) / 10
 describe(name, entry) := sprintf("%s is %v%% with a target of %v%%", [replace(name, "_avg", ""), percent(metric(name)), rounded(entry.utilization)]) if entry.utilization
 
 else := sprintf("%s is %v per pod with a target of %v", [name, rounded(metric(name)), entry.average]) if entry.average
+
+else := sprintf("%s is %v, and keeps a replica for every %v", [name, rounded(metric(name)), entry.per_replica]) if entry.running
 
 else := sprintf("%s is %v with a target of %v per replica", [name, rounded(metric(name)), entry.per_replica]) if entry.per_replica
 

@@ -52,6 +52,19 @@ test_per_replica_divides_the_total if {
 	}
 }
 
+test_running_jobs_keep_replicas_and_add_none if {
+	spec := {"min": 0, "metrics": [
+		object.union(queue, {"activation": 5}),
+		{"name": "jobs", "per_replica": 4, "running": true},
+	]}
+	every jobs, replicas in {0: 0, 0.1: 1, 13: 4, 40: 10, 400: 10} {
+		desired(spec, {"queue_depth": 0, "jobs": jobs}, {"hpa_replicas": {"jobs": 100}}) == replicas
+	}
+	desired(spec, {"queue_depth": 1500, "jobs": 40}, {}) == 15
+	desired(spec, {"queue_depth": 0}, {}) == 10
+	desired(spec, {"queue_depth": 0, "jobs": 40}, {"current_replicas": 0}) == 0
+}
+
 test_value_scales_the_ready_replicas if {
 	lag := {"metrics": [{"name": "lag", "value": 30}]}
 	desired(lag, {"lag": 60}, {}) == 20

@@ -59,6 +59,7 @@ metric_entry_read(struct value from, struct metric_entry *ret)
 	READ(if_empty, ANY)
 	READ(activation, ANY)
 	READ(forecast, BOOL)
+	READ(running, BOOL)
 #undef READ
 	ret->drain_s = parse_duration_s(wire_get(from, "drain"));
 }

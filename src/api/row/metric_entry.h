@@ -57,7 +57,7 @@ struct metric_entry {
 	struct str name, resource, container, query, server;
 	struct value utilization, average, per_replica, value, if_empty, activation;
 	int64_t drain_s; /* 0 if it is absent. */
-	bool forecast;
+	bool forecast, running;
 };
 
 /* Parses an entry without validating it. The result borrows from `entry`. */

@@ -173,6 +173,10 @@ check_metric(struct arena *arena, const struct row_target_spec *spec, uint32_t i
 	    !value_defined(metric.utilization))
 		return err_set(diag, ERR_INVAL,
 		    "%s: forecast needs per_replica or utilization", at);
+	if (metric.running && (!value_defined(metric.per_replica) || metric.forecast ||
+	    value_defined(metric.activation)))
+		return err_set(diag, ERR_INVAL, "%s: running needs per_replica, and cannot be "
+		    "used with forecast or activation", at);
 	if (metric.name.p != NULL && metric.from != METRIC_FROM_AGENTS &&
 	    has_name(spec->queries, metric.name))
 		return err_set(diag, ERR_INVAL, "%s: " STR_FMT " already has a "

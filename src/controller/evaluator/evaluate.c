@@ -306,7 +306,7 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 	} else {
 		outcome.observed = windows_get_observed(job->evaluator->windows,
 		    key);
-		outcome.observed.woken = job->woken.n != 0;
+		outcome.observed.woken = job->woken.n != 0 && !job->is_polled;
 		outcome.observed.own_size = !tick_job_is_tick(job) ? NULL :
 		    rollup_recorder_own_size(&job->evaluator->recorder, key);
 		pipeline_target(tick, row, &outcome.observed, arena,

@@ -65,6 +65,7 @@ struct tick_job {
 	bool stores_rollups; /* all members support them */
 	/* If not empty, only these targets are evaluated, between two ticks. */
 	VEC(struct str) woken;
+	bool is_polled; /* their queries have woken them, not a request */
 	bool is_event; /* evaluates the queued events of its kind; not a tick */
 	bool watch; /* updates the window subscriptions; not a tick */
 	bool records_inputs, baselines; /* all members support recordings, and baselines */

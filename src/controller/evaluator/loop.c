@@ -211,6 +211,23 @@ job_take_woken(struct tick_job *job)
 		    parked->tick_ns : evaluator->scheduler.last_ns[TICK_TARGETS], job->arena);
 }
 
+/* Gives the job the targets at zero whose queries show work, except for those that the parked
+ * tick has not evaluated yet. */
+static void
+job_take_polled(struct tick_job *job)
+{
+	const struct tick_job *parked = job->evaluator->parked;
+
+	job->is_polled = true;
+	job->queried = prometheus_take_idle(job->evaluator->prometheus, job->arena);
+	for (uint32_t i = 0; i < job->queried.len; i++) {
+		struct str key = value_str(job->queried.pairs[i].key);
+
+		if (parked == NULL || !namespaces_contain(parked->waiting, key))
+			avec_push(job->arena, &job->woken, key);
+	}
+}
+
 /* Scheduling */
 
 static bool
@@ -286,7 +303,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 		job->waiting = prometheus_waiting(evaluator->prometheus, job->arena);
 	}
 	if (step->action == SCHEDULER_WAKE)
-		job_take_woken(job);
+		(evaluator->woken.n != 0 ? job_take_woken : job_take_polled)(job);
 	if ((step->action != SCHEDULER_WAKE || job->woken.n != 0) && job_submit(job))
 		return true;
 	arena_free(job->arena); /* the next poll retries */
@@ -384,7 +401,9 @@ on_timer(void *data)
 		.mono_ns = clock_mono_ns(),
 		.revision = replica_revision(evaluator->replica),
 		.timeline = replica_timeline(evaluator->replica),
-		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0,
+		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0 ||
+			(evaluator->scheduler.term != 0 && !evaluator->rt->stopping &&
+			prometheus_poll_idle(evaluator->prometheus)),
 		    [TURN_TRIPS] = !event_queue_is_empty(evaluator->events[TICK_CIRCUITS]),
 		    [TURN_SURGES] = !event_queue_is_empty(evaluator->events[TICK_TARGETS]) } };
 	struct scheduler_step step;

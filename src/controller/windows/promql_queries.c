@@ -33,6 +33,7 @@ enum {
 	BEFORE_S = 60, /* lookback for a drop in traffic */
 	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
+	IDLE_POLL_MS = 2000, /* leaves 3 s to start a worker within 5 s of its first job */
 };
 
 struct round_namespace { /* one that has targets */
@@ -89,6 +90,8 @@ struct round {
 	VEC(struct region_queue *) queues;
 	VEC(struct binding) bindings; /* sorted by target key */
 	VEC(struct round_namespace *) namespaces;
+	VEC(struct str) workers; /* keys of the targets that count running jobs */
+	bool is_idle_poll; /* it queries only those of `workers` that are at zero */
 	size_t n_released; /* complete namespaces at the last prometheus_release() */
 	size_t n_waiting;
 	struct net_timer *deadline; /* NULL unless queries are running */
@@ -107,6 +110,8 @@ struct prometheus {
 	LIST_HEAD(, round) trials;
 	struct round *previous; /* supplies the latest results while `round` runs */
 	bool warned; /* the previous round logged a warning */
+	struct round *idle_poll; /* NULL unless it runs, or has results to take */
+	int64_t idle_poll_ns; /* start of the last one; monotonic */
 };
 
 /* Collecting the queries, on a worker */
@@ -222,6 +227,17 @@ namespace_add(struct round *round, struct str scope)
 	avec_push(round->arena, &round->namespaces, namespace);
 }
 
+static bool
+counts_running_jobs(const struct row_target_spec *spec)
+{
+	struct metric_entry entry = { 0 };
+
+	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len &&
+	    !entry.running; i++)
+		metric_entry_read(spec->metrics.items[i], &entry);
+	return entry.running;
+}
+
 static void
 add_target_queries(void *data, struct value row, struct arena *arena)
 {
@@ -237,9 +253,31 @@ add_target_queries(void *data, struct value row, struct arena *arena)
 		return;
 	key = value_str(value_copy(round->arena, value_string(target.key)));
 	all = value_copy(round->arena, all);
+	if (!round->is_idle_poll && target.spec.mode != ROW_OBSERVE &&
+	    counts_running_jobs(&target.spec))
+		avec_push(round->arena, &round->workers, key);
 	for (uint32_t i = 0; i < all.len; i++)
 		binding_add(round, key, value_str(all.pairs[i].key), value_str(all.pairs[i].val),
 		    scaling_spec_entry(&target.spec, value_str(all.pairs[i].key)));
+}
+
+static void
+add_idle_queries(struct round *round, struct state_view *view)
+{
+	struct arena *arena = arena_new();
+	struct row_target target;
+	struct value row;
+
+	for (size_t i = 0; i < round->workers.n; i++) {
+		arena_reset(arena);
+		if (state_get(view, STATE_TABLE_TARGET, round->workers.items[i], arena, &row,
+		    NULL) != OK)
+			continue;
+		row_target_read(row, &target);
+		if (pipeline_can_wake(&target))
+			add_target_queries(round, row, arena);
+	}
+	arena_free(arena);
 }
 
 static void
@@ -250,8 +288,11 @@ round_list(void *data)
 	struct diag diag = { 0 };
 
 	if (replica_open_view(round->prometheus->replica, &view, &diag) == OK) {
-		IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET,
-		    add_target_queries, round, &diag));
+		if (round->is_idle_poll)
+			add_idle_queries(round, view);
+		else
+			IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET,
+			    add_target_queries, round, &diag));
 		state_view_close(view);
 	}
 	add_lookback_queries(round);
@@ -322,6 +363,8 @@ round_end(struct round *round)
 		return;
 	}
 	round->done = true;
+	if (round->is_idle_poll)
+		return; /* The ticks report failures. */
 	net_timer_free(round->deadline);
 	round->deadline = NULL;
 	for (size_t i = 0; i < round->queues.n; i++)
@@ -496,9 +539,11 @@ round_listed(void *data)
 		round->done = true;
 		return;
 	}
-	round->deadline = net_timer_new(round->prometheus->rt->loop,
-	    on_round_timeout, round);
-	set_deadline(round, round_timeout_ms(round));
+	if (!round->is_idle_poll) {
+		round->deadline = net_timer_new(round->prometheus->rt->loop,
+		    on_round_timeout, round);
+		set_deadline(round, round_timeout_ms(round));
+	}
 	round_send(round);
 }
 
@@ -700,6 +745,84 @@ prometheus_latest(struct prometheus *prometheus, struct arena *arena,
 		return false;
 	*ret = all_results(round, arena);
 	return true;
+}
+
+/* Polling the targets at zero between two ticks. Nothing waits for such a round, so it needs
+ * no deadline. */
+
+static bool
+has_activity(struct value results)
+{
+	for (uint32_t i = 0; i < results.len; i++)
+		if (value_is_number(results.pairs[i].val) &&
+		    value_to_double(results.pairs[i].val) > 0)
+			return true;
+	return false;
+}
+
+/* Returns the results of the targets that have one above 0. Those of a slow round are outdated. */
+static struct value
+active_results(const struct round *round, struct arena *arena)
+{
+	struct value all = all_results(round, arena);
+	VEC(struct value_pair) pairs = { 0 };
+
+	if (value_defined(all) && clock_wall_ns() - round->tick_ns <= ROUND_MS * NS_PER_MS)
+		for (uint32_t i = 0; i < all.len; i++)
+			if (has_activity(all.pairs[i].val))
+				avec_push(arena, &pairs, all.pairs[i]);
+	return value_object_from(pairs.items, pairs.n);
+}
+
+static void
+idle_poll_start(struct prometheus *prometheus, const struct round *latest)
+{
+	struct round *round = round_new(prometheus, clock_wall_ns());
+
+	prometheus->idle_poll = round;
+	prometheus->idle_poll_ns = clock_mono_ns();
+	round->is_idle_poll = true;
+	for (size_t i = 0; i < latest->workers.n; i++)
+		avec_push(round->arena, &round->workers, value_str(value_copy(round->arena,
+		    value_string(latest->workers.items[i]))));
+	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed, round) != OK)
+		round->done = true;
+}
+
+static void
+idle_poll_drop(struct prometheus *prometheus)
+{
+	round_free(prometheus->idle_poll);
+	prometheus->idle_poll = NULL;
+}
+
+bool
+prometheus_poll_idle(struct prometheus *prometheus)
+{
+	const struct round *latest = latest_round(prometheus);
+	struct round *round = prometheus->idle_poll;
+
+	if (round != NULL && !round->done)
+		return false;
+	if (round != NULL && active_results(round, round->arena).len != 0)
+		return true;
+	idle_poll_drop(prometheus);
+	if (latest != NULL && latest->workers.n != 0 && prometheus->rt->config->prometheus.n != 0 &&
+	    clock_mono_ns() - prometheus->idle_poll_ns >= IDLE_POLL_MS * NS_PER_MS)
+		idle_poll_start(prometheus, latest);
+	return false;
+}
+
+struct value
+prometheus_take_idle(struct prometheus *prometheus, struct arena *arena)
+{
+	struct value results;
+
+	if (prometheus->idle_poll == NULL || !prometheus->idle_poll->done)
+		return value_object_from(NULL, 0);
+	results = active_results(prometheus->idle_poll, arena);
+	idle_poll_drop(prometheus);
+	return results;
 }
 
 static void

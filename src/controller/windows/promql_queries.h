@@ -35,6 +35,14 @@ struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 bool prometheus_latest(struct prometheus *prometheus, struct arena *arena,
     struct value *ret);
 
+/* Queries the targets at zero that count running jobs, if that is due. Call it often, on the
+ * leader. Returns true if one of them has a result above 0. */
+bool prometheus_poll_idle(struct prometheus *prometheus);
+
+/* Returns the results that prometheus_poll_idle() has announced, in `arena` and in the format of
+ * pipeline_tick.queried, and forgets them. The object is empty if there are none. */
+struct value prometheus_take_idle(struct prometheus *prometheus, struct arena *arena);
+
 /* Receives {name: a number, an error text, {why: text} for an empty result with a known
  * cause, or null}, valid during the call. */
 typedef void prometheus_tried_fn(void *arg, struct value results);

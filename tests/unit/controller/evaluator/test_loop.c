@@ -119,6 +119,21 @@ prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 	return VALUE_UNDEF;
 }
 
+bool
+prometheus_poll_idle(struct prometheus *prometheus)
+{
+	UNUSED(prometheus);
+	return false;
+}
+
+struct value
+prometheus_take_idle(struct prometheus *prometheus, struct arena *arena)
+{
+	UNUSED(prometheus);
+	UNUSED(arena);
+	return value_object_from(NULL, 0);
+}
+
 /* Setup */
 
 static const struct controller_config config = {
