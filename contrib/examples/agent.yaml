@@ -69,7 +69,7 @@
 # Run commands, pools and scale-directory only for the targets of these namespaces, or of all for *. If it is empty, only an author of the whole region can assign a target to this agent.
 #scale-namespaces: [shop, billing]
 
-# Scale processes or systemd units behind HAProxy or nginx. The subcommand setup-pools grants the packaged agent the privileges for them. See regent help process-pools.
+# Scale processes or systemd units, as workers or behind a proxy. The subcommand setup-pools grants the packaged agent the privileges for them. See regent help process-pools.
 #pools:
 #- target: checkout
 #  unit: checkout@.service  # or command: checkout --port {port}

@@ -33,7 +33,7 @@ class Site(Process):
             "7420": agent_port, " :80": f" 127.0.0.1:{self.http}",
             " 80;": f" 127.0.0.1:{self.http};",
             "regent-agent": getpass.getuser(), "DynamicUser=yes": ""}
-        first, second, self.spec = map(yaml.safe_load, self.blocks("yaml"))
+        first, second, _, self.spec = map(yaml.safe_load, self.blocks("yaml"))
         unused = {"unit", "command", "haproxy", "nginx"} - {runner, proxy}
         self.pool = {key: value for key, value in (first["pools"][0] | second["pools"][0]).items()
                      if key not in unused}

@@ -247,7 +247,7 @@ def site():
 
 def hook_config(site):
     return site.pool | {"end_port": site.ports.stop, "directory": f"{site.folder}/state",
-                        "ready_timeout": 0, "drain_timeout": 1}
+                        "ready_timeout": 0, "drain_timeout": 1, "stop_timeout": 3600}
 
 
 def start_hook(site, desired, token=0):
@@ -341,6 +341,12 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
     ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
     ({"backend": "a; shutdown"}, "backend must be a name"),
     ({"drain_timeout": "soon"}, "such as 30s"),
+    ({"stop_timeout": "0s"}, "such as 30m"),
+    ({"busy_file": "/{replica}"}, "is for workers"),
+    ({"port": None, "haproxy": None}, "{port} requires port"),
+    ({"port": None, "haproxy": None, "command": "true", "drain_timeout": "1s"}, "stop_timeout"),
+    ({"port": None, "haproxy": None, "command": "true", "busy_file": "/a"}, "with {replica}"),
+    ({"port": None, "haproxy": None, "command": "/missing"}, "b: cannot run /missing"),
     ({"command": "/missing {port}"}, "b: cannot run /missing"),
     ({}, "b: cannot reach HAProxy at /missing.sock"),
 ])

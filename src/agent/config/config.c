@@ -100,7 +100,7 @@ static const struct config_key agent_keys[] = {
 	    .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, pools),
 	    .unit = "",
-	    .help = "Scale processes or systemd units behind HAProxy or nginx. The "
+	    .help = "Scale processes or systemd units, as workers or behind a proxy. The "
 		    "subcommand setup-pools grants the packaged agent the privileges for "
 		    "them. See regent help process-pools.",
 	    .example = "#- target: checkout\n"

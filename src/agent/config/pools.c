@@ -1,4 +1,4 @@
-/* Validates the `pools` key, and assigns each pool its port range and state directory. */
+/* Validates the `pools` key, and assigns each pool its replica numbers and state directory. */
 #include "agent/config/pools.h"
 
 #include <ctype.h>
@@ -12,20 +12,26 @@ enum {
 	POOL_PORTS_MAX = 256,
 	READY_TIMEOUT_S = 60, /* Default. */
 	DRAIN_TIMEOUT_S = 30, /* Default. */
+	/* Default. Brokers give up on a job no later: Celery's visibility timeout is an hour. */
+	STOP_TIMEOUT_S = 3600,
+	/* More than a node can run, so that workers that finish their jobs leave numbers free. */
+	POOL_WORKERS_MAX = 4096,
 };
 
 #define POOL_KEYS(FIELD) \
 	FIELD(target, STR, REQUIRED, "the target's key or name") \
 	FIELD(unit, STR, OPTIONAL, "systemd template unit") \
-	FIELD(command, ANY, OPTIONAL, "command with {port}") \
-	FIELD(port, U64, REQUIRED, "first port") \
+	FIELD(command, ANY, OPTIONAL, "command, with {port} or {replica}") \
+	FIELD(port, U64, OPTIONAL, "first port; workers have none") \
 	FIELD(haproxy, STR, OPTIONAL, "HAProxy's runtime socket") \
 	FIELD(backend, STR, OPTIONAL, "HAProxy's backend") \
 	FIELD(nginx, STR, OPTIONAL, "file with the servers of an nginx upstream") \
 	FIELD(reload, ANY, OPTIONAL, "command that reloads nginx") \
 	FIELD(health, STR, OPTIONAL, "path of the readiness check") \
 	FIELD(ready_timeout, STR, OPTIONAL, "duration until an unready replica is reported") \
-	FIELD(drain_timeout, STR, OPTIONAL, "longest duration of a drain")
+	FIELD(drain_timeout, STR, OPTIONAL, "longest duration of a drain") \
+	FIELD(stop_timeout, STR, OPTIONAL, "duration from SIGTERM to SIGKILL") \
+	FIELD(busy_file, STR, OPTIONAL, "file that exists while a worker has a job")
 WIRE_STRUCT(pool_entry, POOL_KEYS)
 
 bool
@@ -70,20 +76,39 @@ duration_s(struct str text, int64_t seconds)
 	return text.p == NULL || clock_parse_duration_in(text, "s", &seconds) ? seconds : 0;
 }
 
-/* Returns what is wrong with a pool, or NULL. */
-static const char *
-entry_error(const struct pool_entry *pool)
+static bool
+has_workers(const struct pool_entry *pool)
 {
-	bool has_unit = pool->unit.p != NULL, has_nginx = pool->nginx.p != NULL;
+	return pool->port == 0 && pool->haproxy.p == NULL && pool->nginx.p == NULL;
+}
 
-	if (!is_word(pool->target, "/-_.:"))
-		return "target must be the key or the name of a target";
-	if (has_unit == value_defined(pool->command))
-		return "set either unit or command";
-	if (has_unit && (!is_word(pool->unit, "@-_.:") ||
-	    !str_ends_with(pool->unit, STR("@.service"))))
-		return "unit must be a template, such as checkout@.service";
-	if (!has_unit && !is_command(pool->command, STR("{port}")))
+/* Returns what is wrong with a pool without a port and a proxy, or NULL. */
+static const char *
+workers_error(const struct pool_entry *pool)
+{
+	if (pool->unit.p == NULL && !is_command(pool->command, STR("")))
+		return "command must be a line or a list of words";
+	if (is_command(pool->command, STR("{port}")))
+		return "{port} requires port; the number of a worker is {replica}";
+	if (pool->backend.p != NULL || value_defined(pool->reload) || pool->health.p != NULL ||
+	    pool->ready_timeout.p != NULL || pool->drain_timeout.p != NULL)
+		return "backend, reload, health, ready_timeout and drain_timeout require a proxy; "
+		    "a worker has stop_timeout to finish its job";
+	if (pool->busy_file.p != NULL && (!str_starts_with(pool->busy_file, STR("/")) ||
+	    str_find(pool->busy_file, STR("{replica}"), 0) < 0))
+		return "busy_file must be an absolute path with {replica}";
+	return NULL;
+}
+
+/* Returns what is wrong with a pool behind a proxy, or NULL. */
+static const char *
+servers_error(const struct pool_entry *pool)
+{
+	bool has_nginx = pool->nginx.p != NULL;
+
+	if (pool->busy_file.p != NULL)
+		return "busy_file is for workers, which have no port and no proxy";
+	if (pool->unit.p == NULL && !is_command(pool->command, STR("{port}")))
 		return "command must contain {port}, which needs quotes in a list";
 	if (pool->port == 0 || pool->port > UINT16_MAX)
 		return "port must be between 1 and 65535";
@@ -103,6 +128,24 @@ entry_error(const struct pool_entry *pool)
 	return NULL;
 }
 
+/* Returns what is wrong with a pool, or NULL. */
+static const char *
+entry_error(const struct pool_entry *pool)
+{
+	bool has_unit = pool->unit.p != NULL;
+
+	if (!is_word(pool->target, "/-_.:"))
+		return "target must be the key or the name of a target";
+	if (has_unit == value_defined(pool->command))
+		return "set either unit or command";
+	if (has_unit && (!is_word(pool->unit, "@-_.:") ||
+	    !str_ends_with(pool->unit, STR("@.service"))))
+		return "unit must be a template, such as checkout@.service";
+	if (duration_s(pool->stop_timeout, 1) <= 0)
+		return "stop_timeout takes whole seconds, such as 30m";
+	return has_workers(pool) ? workers_error(pool) : servers_error(pool);
+}
+
 /* Returns the field in which two pools collide, or NULL. */
 static const char *
 shared_field(const struct pool_entry *a, const struct pool_entry *b)
@@ -111,7 +154,23 @@ shared_field(const struct pool_entry *a, const struct pool_entry *b)
 		return "target";
 	if (a->nginx.len != 0 && str_eq(a->nginx, b->nginx))
 		return "nginx file";
+	if (has_workers(a) || has_workers(b))
+		return a->unit.len != 0 && str_eq(a->unit, b->unit) ? "unit" : NULL;
 	return a->port == b->port ? "port" : NULL;
+}
+
+/* Returns the name of a pool's state directory. A target contains no "+". */
+static const char *
+directory_name(struct arena *arena, const struct pool_entry *pool)
+{
+	char *name;
+
+	if (!has_workers(pool))
+		return arena_printf(arena, "%u", (unsigned)pool->port);
+	name = arena_printf(arena, "workers-" STR_FMT, STR_ARG(pool->target));
+	for (char *slash = name; (slash = strchr(slash, '/')) != NULL;)
+		*slash = '+';
+	return name;
 }
 
 static enum err
@@ -141,13 +200,16 @@ parse_entry(struct arena *arena, const struct agent_config *config, uint32_t ind
 		if (other.port > pool.port)
 			end_port = MIN(end_port, other.port);
 	}
-	v = value_object_with(arena, v, value_string_c("end_port"), wire_u64(arena, end_port));
+	v = value_object_with(arena, v, value_string_c("end_port"), wire_u64(arena,
+	    has_workers(&pool) ? POOL_WORKERS_MAX + 1 : end_port));
 	v = value_object_with(arena, v, value_string_c("directory"), value_string_c(
-	    arena_printf(arena, "%s/pools/%u", config->data_dir, (unsigned)pool.port)));
+	    arena_printf(arena, "%s/pools/%s", config->data_dir, directory_name(arena, &pool))));
 	v = value_object_with(arena, v, value_string_c("ready_timeout"),
 	    value_int(duration_s(pool.ready_timeout, READY_TIMEOUT_S)));
 	v = value_object_with(arena, v, value_string_c("drain_timeout"),
 	    value_int(duration_s(pool.drain_timeout, DRAIN_TIMEOUT_S)));
+	v = value_object_with(arena, v, value_string_c("stop_timeout"),
+	    value_int(duration_s(pool.stop_timeout, STOP_TIMEOUT_S)));
 	value_to_json(v, JSON_COMPACT, &json);
 	*ret = (struct pool_config){ pool.target, arena_strdup(arena, buf_cstr(&json)) };
 	buf_fini(&json);

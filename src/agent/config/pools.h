@@ -1,4 +1,4 @@
-/* The agent's `pools` key: processes or systemd units behind HAProxy or nginx. The hook
+/* The agent's `pools` key: processes or systemd units, as workers or behind a proxy. The hook
  * contrib/integrations/hooks/pool does the work, and receives each pool as an argument. */
 #pragma once
 
