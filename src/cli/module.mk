@@ -165,6 +165,8 @@ regent_SOURCES = \
 	src/cli/setup/discovery.c \
 	src/cli/setup/discovery.h \
 	src/cli/setup/init.c \
+	src/cli/setup/queue_exporters.c \
+	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
 	src/cli/tui/plot.c \

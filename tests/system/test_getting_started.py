@@ -89,6 +89,30 @@ class ProxyExporter(Exporter):
                         'job="edge",envoy_cluster_name="envoyed"', 3 * n, 2000)]
 
 
+class QueueExporter(Exporter):
+    """Exports 7 waiting jobs per queue, under the names that the stock exporters use."""
+
+    def series(self, n):
+        return [f"{line}\n" for line in (
+            *(f'rq_jobs{{job="{job}",queue="rq",status="{status}"}} {count}'
+              for job in "ab" for status, count in (("queued", 7), ("started", 3), ("failed", 9))),
+            'celery_queue_length{job="a",queue_name="celery"} 7',
+            *(f'celery_worker_tasks_active{{job="a",hostname="w{i}"}} {i}' for i in (1, 2)),
+            *(f'celery_queue_length{{job="b",queue_name="{name}"}} 7\n'
+              f'celery_active_worker_count{{job="b",queue_name="{name}"}} {workers}'
+              for name, workers in (("stopped", 0), ("silent", 1))),
+            'sidekiq_queue_enqueued_jobs{name="sidekiq"} 7',
+            'sidekiq_queue_busy_workers{name="sidekiq"} 3',
+            'sidekiq_queue_enqueued_jobs{name="x --require evil\\n"} 7',
+            *(f'rabbitmq_queue_messages_ready{{vhost="/",queue="{name}"}} 7\n'
+              f'rabbitmq_queue_messages_{name}{{vhost="/",queue="{name}"}} 3'
+              for name in ("unacked", "unacknowledged")),
+            'rabbitmq_queue_messages_ready{job="aggregated"} 99',
+            *(f'kafka_consumergroup_{name}{{consumergroup="kafka",topic="t",partition="{i}"}} {v}'
+              for i, lag in enumerate((3, 4, -1)) for name, v in (("lag", lag), ("current_offset", n))),
+        )]
+
+
 class StallingExporter(Exporter):
     """Exports one service, whose scrapes wait while `is_free` is not set."""
 
@@ -230,6 +254,26 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert not [key for key in targets if "docker" in key]
     assert "haproxy_" in targets["local/shop/deployment/haproxied"]["queries"]["request_rate"]
+
+
+@needs_prometheus
+def test_init_proposes_workers_for_each_queue(project):
+    running_jobs = {"rq": 3, "rq-2": 3, "celery": 3, "stopped": 0, "silent": None, "sidekiq": 3,
+                    "x---require-evil-": 0, "unacked": 3, "unacknowledged": 3, "kafka": 1}
+    with scraping(project.parent, QueueExporter) as (_, url):
+        regent("init", project, "--prometheus", url)
+        with controller(project, free_port()) as client:
+            client("apply", "-f", project)
+            for name, count in running_jobs.items():
+                wait_metrics(client, name, lambda m: (m["waiting"], m.get("running")) == (7, count))
+    targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
+    assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"])
+            for key, spec in targets.items()} == {
+        f"local/shop/worker/{name}": ("observe", 0, "allowed") for name in running_jobs}
+    commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
+    pools = yaml.safe_load(commented.replace("\n#", "\n"))
+    assert [pool["target"] for pool in pools] == list(targets)
+    assert not [pool for pool in pools if "evil" in pool["command"]]
 
 
 @needs_prometheus

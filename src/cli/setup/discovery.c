@@ -377,6 +377,55 @@ measure(struct session *s, const struct candidate *c, struct service *ret, struc
 	return e;
 }
 
+/* Finding job queues */
+
+static int
+by_queue_matchers(const void *a, const void *b)
+{
+	return strcmp(((const struct job_queue *)a)->matchers,
+	    ((const struct job_queue *)b)->matchers);
+}
+
+static void
+add_queue(struct arena *arena, const struct queue_exporter *exporter, struct value labels,
+    struct services *ret)
+{
+	struct job_queue queue = { .exporter = exporter,
+		.name = get_label(arena, labels, exporter->name_label),
+		.space = get_label(arena, labels, "namespace") };
+	struct buf text = { 0 };
+
+	if (queue.name == NULL)
+		return; /* RabbitMQ sums over all queues by default. */
+	IGNORE_RESULT(match_label(arena, labels, "namespace", &text));
+	IGNORE_RESULT(match_label(arena, labels, "job", &text));
+	IGNORE_RESULT(match_label(arena, labels, exporter->scope_label, &text));
+	queue.broker_matchers = arena_strdup(arena, buf_cstr(&text));
+	add_matcher(&text, exporter->name_label, queue.name);
+	queue.matchers = arena_strdup(arena, buf_cstr(&text));
+	if (ret->n_queues == DISCOVERY_SERVICES_MAX || text.len > QUEUE_MATCHERS_MAX)
+		ret->omitted++;
+	else
+		ret->queues[ret->n_queues++] = queue;
+	buf_fini(&text);
+}
+
+static enum err
+find_queues(struct session *s, const struct queue_exporter *exporter, struct services *ret,
+    struct diag *diag)
+{
+	struct value series = VALUE_UNDEF;
+	size_t first = ret->n_queues;
+	enum err e = query_series(s, arena_printf(s->arena, "count by (namespace,job,%s,%s) (%s)",
+	    exporter->name_label, exporter->scope_label != NULL ? exporter->scope_label : "job",
+	    exporter->metric), &series, diag);
+
+	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
+		add_queue(s->arena, exporter, show_value_at(series.items[i], "metric"), ret);
+	qsort(ret->queues + first, ret->n_queues - first, sizeof(*ret->queues), by_queue_matchers);
+	return e;
+}
+
 static int
 by_matchers(const void *a, const void *b)
 {
@@ -427,6 +476,8 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 		else
 			e = measure(s, c, &ret->items[ret->n++], diag);
 	}
+	for (const struct queue_exporter *x = queue_exporters; e == OK && x->title != NULL; x++)
+		e = find_queues(s, x, ret, diag);
 	return e;
 }
 

@@ -1,7 +1,7 @@
-/* Finds services and their request duration histograms in Prometheus. */
+/* Finds services with their request duration histograms, and job queues, in Prometheus. */
 #pragma once
 
-#include "base/base.h"
+#include "cli/setup/queue_exporters.h"
 
 enum { DISCOVERY_SERVICES_MAX = 100 };
 
@@ -21,7 +21,8 @@ struct service {
 
 struct services {
 	struct service items[DISCOVERY_SERVICES_MAX];
-	size_t n, omitted;
+	struct job_queue queues[DISCOVERY_SERVICES_MAX];
+	size_t n, n_queues, omitted;
 };
 
 /* Queries the server, and blocks until it has responded. The strings are allocated in

@@ -21,7 +21,7 @@ struct init_options {
 #define AT(field) offsetof(struct init_options, field)
 static const struct option init_table[] = {
 	{ "prometheus", 0, OPTION_TEXT, AT(prometheus.url), "URL",
-	    "Propose a target for each service with a request histogram on this server", NULL },
+	    "Propose a target for each request histogram and job queue on this server", NULL },
 	{ "prometheus-headers", 0, OPTION_TEXT, AT(prometheus.headers), "FILE",
 	    "Send the Name: value lines of this file as headers", NULL },
 	{ "prometheus-pki", 0, OPTION_TEXT, AT(prometheus.pki), "DIR",
@@ -43,6 +43,7 @@ struct project {
 	const char *first; /* the name of the first target */
 	struct map keys;
 	struct buf targets, circuits, config, report;
+	struct buf pools; /* commented entries for the workers of queues */
 };
 
 /* Turns the last segment of a path or a job, such as "shop/checkout", into a valid name. */
@@ -72,20 +73,29 @@ propose_slo_ms(double p99_ms)
 	return p99_ms > 0 ? steps[i] : 500;
 }
 
+/* Returns a name that no other target under `prefix` has. */
+static const char *
+claim_name(struct project *p, const char *prefix, const char *text)
+{
+	const char *base = to_name(p->arena, text), *name = base;
+
+	for (unsigned n = 2; map_put(&p->keys,
+	    str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) != NULL; n++)
+		name = arena_printf(p->arena, "%s-%u", base, n);
+	if (p->first == NULL)
+		p->first = name;
+	return name;
+}
+
 static void
 add_service(struct project *p, const struct service *service)
 {
 	struct arena *arena = p->arena;
 	const char *prefix = arena_printf(arena, "%s/%s", p->options.region,
 	    service->space == NULL ? p->options.space : to_name(arena, service->space));
-	const char *base = to_name(arena, service->name), *name = base;
+	const char *name = claim_name(p, prefix, service->name);
 	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
 
-	for (unsigned n = 2; map_put(&p->keys,
-	    str_from_c(arena_printf(arena, "%s/%s", prefix, name)), p) != NULL; n++)
-		name = arena_printf(arena, "%s-%u", base, n);
-	if (p->first == NULL)
-		p->first = name;
 	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: shadow}\n", prefix, name,
 	    scaffold_quote(arena, name));
 	buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
@@ -120,6 +130,20 @@ add_path_key(struct project *p, const char *key, const char *path)
 		buf_printf(&p->config, "%s: %s\n", key, scaffold_quote(p->arena, absolute));
 }
 
+static void
+add_queue(struct project *p, const struct job_queue *queue)
+{
+	const char *prefix = arena_printf(p->arena, "%s/%s", p->options.region,
+	    queue->space == NULL ? p->options.space : to_name(p->arena, queue->space));
+	const char *name = claim_name(p, prefix, queue->name);
+	const char *key = arena_printf(p->arena, "%s/worker/%s", prefix, name);
+
+	queue_write_target(p->arena, queue, key, p->options.agent, &p->targets);
+	queue_write_pool(p->arena, queue, key, name, &p->pools);
+	buf_printf(&p->report, "Found %s: a queue of %s. %s\n", name, queue->exporter->title,
+	    queue->exporter->advice);
+}
+
 static enum exit_code
 add_discovered(struct project *p)
 {
@@ -139,11 +163,13 @@ add_discovered(struct project *p)
 		    diag.text);
 	for (size_t i = 0; i < found->n; i++)
 		add_service(p, &found->items[i]);
+	for (size_t i = 0; i < found->n_queues; i++)
+		add_queue(p, &found->queues[i]);
 	if (found->omitted != 0)
-		buf_printf(&p->report, "Omitted %zu services above the limit of %d, or with very "
-		    "long labels. Add them to targets.yaml by hand.\n", found->omitted,
-		    DISCOVERY_SERVICES_MAX);
-	if (found->n == 0)
+		buf_printf(&p->report, "Omitted %zu services or queues above the limit of %d, or "
+		    "with very long labels. Add them to targets.yaml by hand.\n",
+		    found->omitted, DISCOVERY_SERVICES_MAX);
+	if (found->n + found->n_queues == 0)
 		buf_add_c(&p->report, "Prometheus has no histogram of request durations, so the "
 		    "target is an example. For other metrics, see regent help metric-sources.\n");
 	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
@@ -161,6 +187,7 @@ write_project(struct project *p)
 	if (p->first == NULL)
 		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
 	if (scaffold_write(p->arena, "project.in", dir, (struct scaffold_value[]){
+	    { "POOLS", buf_cstr(&p->pools) },
 	    { "REGION", p->options.region }, { "AGENT", p->options.agent }, { "NAME", p->first },
 	    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
 	    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } }, &diag) != OK)
@@ -204,6 +231,7 @@ init_run(const struct call *call)
 	buf_fini(&p.circuits);
 	buf_fini(&p.config);
 	buf_fini(&p.report);
+	buf_fini(&p.pools);
 	return code;
 }
 

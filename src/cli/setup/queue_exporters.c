@@ -1,0 +1,113 @@
+/* A queue gets a target with two metrics: waiting jobs add replicas, and running jobs keep them.
+ *
+ * A replica is added for twice the jobs that it runs at once, so a job waits for about two
+ * others. With fewer, a burst starts a worker for each job, which then idles for longer than it
+ * has worked. The queries take the maximum, because several exporters may read one broker. */
+#include "cli/setup/queue_exporters.h"
+
+#include "cli/setup/scaffold.h"
+
+enum {
+	REPLICAS_MAX = 10, /* As for a small service. */
+	/* Running jobs keep their workers, so the window only has to bridge the time between two
+	 * jobs, and four scrapes at the usual interval of 15 s. */
+	STABILIZATION_S = 60,
+};
+
+#define CHECK_CONCURRENCY "Set per_replica of running to the jobs that a worker takes at once."
+
+const struct queue_exporter queue_exporters[] = {
+	/* github.com/mdawar/rq-exporter. The status depends on its version of prometheus_client. */
+	{ "RQ", "rq_jobs", "queue", NULL, "max(rq_jobs{$Q,status=~\"queued|JobStatus.QUEUED\"})",
+	    "max(rq_jobs{$Q,status=~\"started|JobStatus.STARTED\"})", 1, 2,
+	    "rq worker --url redis://127.0.0.1:6379 $Q", "Check that max suits your workers." },
+	/* github.com/danihodovic/celery-exporter. It counts running tasks per host name, and drops
+	 * the series of a worker that has stopped. */
+	{ "Celery", "celery_queue_length", "queue_name", NULL, "max(celery_queue_length{$Q})",
+	    "sum(max by (hostname) (celery_worker_tasks_active{$B})) or "
+	    "(max(celery_active_worker_count{$Q}) == 0)", 1, 2,
+	    "celery --app tasks worker --queues $Q --hostname celery@$B-{replica}.%h "
+	    "--concurrency 1 --prefetch-multiplier 1",
+	    CHECK_CONCURRENCY " Give the exporter --queues, so that it knows a queue without "
+	    "workers." },
+	/* github.com/Strech/sidekiq-prometheus-exporter. A queue without processes has no series
+	 * of busy workers. By default, Sidekiq has 5 threads, and ends its jobs 25 s after SIGTERM;
+	 * the timeout here is just below a pool's stop_timeout. */
+	{ "Sidekiq", "sidekiq_queue_enqueued_jobs", "name", NULL,
+	    "max(sidekiq_queue_enqueued_jobs{$Q})",
+	    "max(sidekiq_queue_busy_workers{$Q}) or 0 * max(sidekiq_queue_enqueued_jobs{$Q})",
+	    5, 10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY },
+	/* The plugin rabbitmq_prometheus, and github.com/kbudde/rabbitmq_exporter. */
+	{ "RabbitMQ", "rabbitmq_queue_messages_ready", "queue", "vhost",
+	    "max(rabbitmq_queue_messages_ready{$Q})",
+	    "max(rabbitmq_queue_messages_unacked{$Q} or "
+	    "rabbitmq_queue_messages_unacknowledged{$Q})",
+	    1, 2, "/usr/local/bin/$B", CHECK_CONCURRENCY },
+	/* github.com/danielqsj/kafka_exporter. The lag includes the records in progress, and is -1
+	 * without an offset. One job counts as running while the group commits offsets. The lag
+	 * per replica is KEDA's default. */
+	{ "Kafka", "kafka_consumergroup_lag", "consumergroup", NULL,
+	    "sum(max by (topic, partition) (clamp_min(kafka_consumergroup_lag{$Q}, 0)))",
+	    "max(changes(kafka_consumergroup_current_offset{$Q}[5m])) > bool 0", 1, 10,
+	    "/usr/local/bin/$B", "Set max to the number of partitions, and per_replica of waiting "
+	    "to the lag that you accept." },
+	{ NULL },
+};
+
+/* Returns `template` as a YAML scalar, with `q` for $Q and `b` for $B. */
+static const char *
+expand(struct arena *arena, const char *template, const char *q, const char *b)
+{
+	struct buf text = { 0 };
+	const char *quoted;
+
+	for (const char *c = template; *c != '\0'; c++)
+		if (*c == '$')
+			buf_add_c(&text, *++c == 'Q' ? q : b);
+		else
+			buf_add_str(&text, str_from(c, 1));
+	quoted = scaffold_quote(arena, buf_cstr(&text));
+	buf_fini(&text);
+	return quoted;
+}
+
+void
+queue_write_target(struct arena *arena, const struct job_queue *queue, const char *key,
+    const char *agent, struct buf *out)
+{
+	const struct queue_exporter *exporter = queue->exporter;
+
+	buf_printf(out, "  %s:\n    mode: observe\n    min: 0\n    max: %d\n"
+	    "    actuator: {agent: %s}\n    metrics:\n", key, REPLICAS_MAX,
+	    scaffold_quote(arena, agent));
+	buf_printf(out, "    - name: waiting\n      query: %s\n      per_replica: %u\n",
+	    expand(arena, exporter->waiting, queue->matchers, queue->broker_matchers),
+	    exporter->waiting_per_replica);
+	buf_printf(out, "    - name: running\n      query: %s\n      per_replica: %u\n"
+	    "      running: true\n",
+	    expand(arena, exporter->running, queue->matchers, queue->broker_matchers),
+	    exporter->concurrency);
+	buf_printf(out, "    settings: {zero: allowed, scale_down_stabilization_s: %d}\n",
+	    STABILIZATION_S);
+}
+
+/* Returns a label value as one word of a command line. It must not be able to add arguments. */
+static const char *
+command_word(const char *text)
+{
+	static const char plain[] =
+	    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/";
+
+	return text[0] != '-' && text[strspn(text, plain)] == '\0' ? text : "QUEUE";
+}
+
+void
+queue_write_pool(struct arena *arena, const struct job_queue *queue, const char *key,
+    const char *name, struct buf *out)
+{
+	if (out->len == 0)
+		buf_add_c(out, "\n# Queue workers. Use one `pools` key for all pools: "
+		    "regent help queue-workers\n#pools:\n");
+	buf_printf(out, "#- target: %s\n#  command: %s\n", key,
+	    expand(arena, queue->exporter->command, command_word(queue->name), name));
+}
