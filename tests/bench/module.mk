@@ -145,6 +145,7 @@ check_PROGRAMS += tests/bench/generate_history
 EXTRA_DIST += tests/bench/bench_backtest.py tests/bench/bench_envoy_retries.py
 EXTRA_DIST += tests/bench/bench_live.py tests/bench/live_replica.py
 EXTRA_DIST += tests/bench/bench_stock_servers.py tests/bench/stock_servers.py
+EXTRA_DIST += tests/bench/bench_workers.py
 EXTRA_DIST += tests/bench/kubernetes_scale.py tests/bench/bench_kubernetes.py
 tests_bench_generate_history_SOURCES = tests/bench/generate_history.c
 tests_bench_generate_history_LDADD = $(STORAGE_LIBS) \

@@ -7,6 +7,7 @@ peers_tests = \
 	tests/peers/test_envoy_runtime.py \
 	tests/peers/test_opa_go_client.py \
 	tests/peers/test_pools.py \
+	tests/peers/test_workers.py \
 	tests/peers/test_proxies.py \
 	tests/peers/test_hooks.py \
 	tests/peers/test_hpa.py \
@@ -25,6 +26,9 @@ EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/browser.py \
 	tests/peers/pool_helpers.py \
 	tests/peers/pool_replica.py \
+	tests/peers/pool_worker.py \
+	tests/peers/queue_helpers.py \
+	tests/peers/queue_jobs.py \
 	tests/peers/proxy_helpers.py \
 	tests/peers/Client.java \
 	tests/peers/client.js \
