@@ -197,6 +197,21 @@ def test_busy_file_selects_the_workers_to_keep(hook):
     hook.scale_until(1, lambda _: hook.replicas() == {2: True})
 
 
+def test_worker_that_overwrites_its_environment_is_stopped_after_its_wrapper(hook):
+    """RQ and Celery do so if setproctitle is installed."""
+    hook.config["command"] = ["sh", "-c", f"env -u REGENT_REPLICA_LOG {hook.worker}; true"]
+    job = hold(hook.folder, "job")
+    hook.add_job("job")
+    hook.scale(1)
+    wait_jobs(hook.folder, "started", "job")
+    hook.scale_until(0, lambda _: not marked_processes(hook.folder))
+    hook.scale(0)
+    job.unlink()
+    assert hook.replicas() == {1: False}
+    hook.scale_until(0, lambda _: not hook.replicas())
+    assert job_names(hook.folder, "finished") == ["job"]
+
+
 def test_worker_that_cannot_start_is_reported(hook):
     hook.config["command"] = ["sh", "-c", "echo no broker"]
     hook.scale_until(1, lambda counts: "before it was ready: no broker" in counts.get("problem", ""))
