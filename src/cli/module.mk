@@ -167,6 +167,8 @@ regent_SOURCES = \
 	src/cli/setup/init.c \
 	src/cli/setup/plugin_discovery.c \
 	src/cli/setup/plugin_discovery.h \
+	src/cli/setup/queue_exporters.c \
+	src/cli/setup/queue_exporters.h \
 	src/cli/setup/scaffold.c \
 	src/cli/setup/scaffold.h \
 	src/cli/tui/plot.c \
