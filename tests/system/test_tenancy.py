@@ -13,11 +13,13 @@ import io
 import itertools
 import json
 import os
+import pathlib
 import re
 import socket
 import ssl
 import struct
 import subprocess
+import sys
 import tarfile
 
 import pytest
@@ -516,6 +518,38 @@ def test_team_can_assign_targets_only_to_agents_that_state_its_namespace(fleet):
                lambda: (scaled(plain), scaled(shops)))
     for agent in (plain, shops):
         agent.stop()
+
+
+def test_plugin_serves_only_its_namespaces_and_opens_no_hook(fleet, tmp_path):
+    def put(user, key, **actuator):
+        user.write("target put", key="cloud/" + key, spec={
+            "min": 5, "max": 9, "replicas": 5, "actuator": {"agent": "cloud", **actuator}})
+
+    def wait_explained(key, text):
+        wait_until(lambda: text in fleet.regent("explain", "target", "cloud/" + key).out, 60,
+                   f"{key}: {text}")
+
+    script = pathlib.Path(__file__).with_name("scripted_plugin.py")
+    command = [sys.executable, "-S", str(script), str(tmp_path)]
+    (tmp_path / "web").write_text('{"requested": 2, "replicas": 2}')
+    (tmp_path / "agent.yaml").write_text(json.dumps({"plugins": [
+        {"name": "private", "command": command},
+        {"name": "blogs", "command": command, "namespaces": ["blog"]}]}))
+    put(fleet.root, "other/group/first")  # It creates the region.
+    agent = fleet.agent("cloud", "cloud", "--config", str(tmp_path / "agent.yaml"),
+                        "--scale-namespaces", "shop")
+    with User(fleet, "blogger", "author", region="cloud", namespace="blog") as blog, \
+            User(fleet, "vendor", "author", region="cloud", namespace="shop") as shop:
+        put(shop, "shop/group/a", plugin="private", resource="web")
+        put(shop, "shop/group/b", plugin="blogs", resource="web")
+        put(blog, "blog/group/hooked")
+        put(blog, "blog/group/web", plugin="blogs", resource="web")
+    for key, text in (("shop/group/a", "Forbidden"), ("shop/group/b", "Forbidden"),
+                      ("blog/group/hooked", "NoActuator"),
+                      ("blog/group/web", "scaling to 5 replicas: ok")):
+        wait_explained(key, text)
+    assert agent.hook_calls() == [] and "cloud/shop/" not in (tmp_path / "log").read_text()
+    agent.stop()
 
 
 def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):

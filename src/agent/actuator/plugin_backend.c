@@ -77,8 +77,8 @@ update_status(struct managed_target *target, bool observed_now)
 	status->yielded = target->enforce && (state->rival != NULL || status->autoscaler != NULL);
 	status->read_only = status->yielded || !target->enforce;
 	if (status->yielded && state->rival != NULL) {
-		buf_printf(&message, "the target %s names the same resource, so neither scales it: "
-		    "delete one of them, or rename a plugin if the resources differ",
+		buf_printf(&message, "the target %s names the same resource, so neither scales "
+		    "it: delete one of them, or rename a plugin if the resources differ",
 		    state->rival);
 	} else if (status->yielded) {
 		buf_printf(&message, "%s also scales this resource, so Regent does not: remove it, "
@@ -89,7 +89,8 @@ update_status(struct managed_target *target, bool observed_now)
 	}
 	target_log_problem(target, reason, buf_cstr(&message));
 	target_set_problem(target, reason, buf_cstr(&message));
-	takeover_track(target, observed_now || target_is_observed(target) ? state->id : NULL, false);
+	takeover_track(target, observed_now || target_is_observed(target) ? state->id : NULL,
+	    false);
 	buf_fini(&message);
 }
 
