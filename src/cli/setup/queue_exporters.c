@@ -10,8 +10,8 @@
 enum {
 	REPLICAS_MAX = 10, /* As for a small service. */
 	/* Running jobs keep their workers, so the window only has to bridge the time between two
-	 * jobs, and four scrapes at the usual interval of 15 s. */
-	STABILIZATION_S = 60,
+	 * jobs, and two scrapes at the usual interval of 15 s. */
+	STABILIZATION_S = 30,
 };
 
 #define CHECK_CONCURRENCY "Set per_replica of running to the jobs that a worker takes at once."
