@@ -268,6 +268,7 @@ struct series {
 	struct map endpoints; /* Name to struct endpoint. */
 	const struct endpoint *new_duplicate; /* A duplicate not yet reported. */
 	int64_t duplicate_s; /* Last duplicate scrape; 0 if never. */
+	int64_t repeated_s; /* After a clock moved back, seconds up to this one count twice. */
 };
 
 /* Returns the bit of `dirty` for the interval of the second `at_s`. */

@@ -239,7 +239,7 @@ series_clear_data(struct series *series)
 	series->flows = NULL;
 	mem_free(series->samples);
 	series->samples = NULL;
-	series->last_s = series->duplicate_s = series->overflow_s = 0;
+	series->last_s = series->duplicate_s = series->overflow_s = series->repeated_s = 0;
 	call_gaps_clear(series);
 	series->dirty = 0;
 	dedup_expire(series, INT64_MAX);
@@ -417,6 +417,8 @@ series_add(struct series *series, struct part *part,
 	note_bucket(series, bucket, at);
 	if (dedup_accepts(series, part, bucket, at))
 		add_counts(series, part, bucket, at);
+	if (at < part->presence.last_s && presence_at(&part->presence, at))
+		series->repeated_s = MAX(series->repeated_s, part->presence.last_s);
 	presence_add(&part->presence, at);
 	ring_add_shares(&part->seconds, at, shares);
 	ring_add_shares(&part->intervals, step, shares);

@@ -137,7 +137,7 @@ calls_surge(const struct series *series, int64_t at_s, size_t n_agents)
 	deficit = SPAN_S * b.mean - calls_between(series, at_s - 2 - SPAN_S, at_s - 2);
 	/* A minute may understate the variation, which is at least that of Poisson counts. */
 	b.peak = MAX(b.peak, b.mean + 2 * sqrt(MAX(b.mean, 1.0)));
-	if (!is_surge(&b, level) || calls_dipped(series, at_s) ||
+	if (!is_surge(&b, level) || at_s - 2 <= series->repeated_s || calls_dipped(series, at_s) ||
 	    level - MAX(deficit, 0.0) / 2 < SURGE_FACTOR * b.mean)
 		return 0;
 	/* A target's calls have no per-agent seconds. Under the cap of query.c, one agent can

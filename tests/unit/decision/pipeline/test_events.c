@@ -192,6 +192,24 @@ stalls_and_batches_are_no_surge(void **state)
 	}
 }
 
+/* The calls after a backward step are added to seconds that were already reported. */
+static void
+clock_step_is_no_surge(void **state)
+{
+	UNUSED(state);
+	for (int64_t step_s = 2; step_s < WINDOW_PAST_MAX_S; step_s++) {
+		struct fixture w;
+
+		target_init(&w, TARGET("request_rate", "", ""));
+		load(&w, 120, 1, 400, 0);
+		w.tick.tick_ns -= step_s * NS_PER_S;
+		if (load(&w, 120, 1, 400, 0) != 4)
+			fail_msg("step of %d s", (int)step_s);
+		assert_int_equal(load(&w, 2, 1, 800, 0), 8);
+		fixture_fini(&w);
+	}
+}
+
 static void
 failed_calls_are_no_surge(void **state)
 {
@@ -446,6 +464,7 @@ main(void)
 		cmocka_unit_test(surge_scales_out_within_the_guards),
 		cmocka_unit_test(usual_bursts_and_delayed_calls_are_no_surge),
 		cmocka_unit_test(stalls_and_batches_are_no_surge),
+		cmocka_unit_test(clock_step_is_no_surge),
 		cmocka_unit_test(failed_calls_are_no_surge),
 		cmocka_unit_test(repeated_gauge_sample_is_no_surge),
 		cmocka_unit_test(poisson_noise_is_no_surge),
