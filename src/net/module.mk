@@ -81,6 +81,8 @@ src_net_libnet_la_SOURCES += \
 	src/net/sp/message.h \
 	src/net/sp/server.c \
 	src/net/sp/server.h \
+	src/net/sp/stream.c \
+	src/net/sp/stream.h \
 	src/net/sp/task_barrier.c \
 	src/net/sp/task_barrier.h \
 	src/net/sp/task_parking.c \

@@ -39,6 +39,7 @@ struct operation { /* A pending request, or a subscriber's pending receive. */
 	struct sp_event event;
 	nng_ctx context;
 	nng_aio *aio;
+	struct sent_messages request;
 	sp_message_fn *on_message;
 	void *arg;
 };
@@ -373,6 +374,8 @@ on_operation_event(struct sp_event *event)
 	operation->state = OPERATION_IDLE;
 	if (operation->client->is_subscriber)
 		start_receive(operation);
+	else
+		sp_endpoint_retire(operation->client->endpoint, &operation->request);
 	mark_connected(operation->client, nng_msg_get_pipe(msg));
 	operation->on_message(operation->arg,
 	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
@@ -407,12 +410,15 @@ sp_client_request(struct sp_client *client, struct str bytes,
     sp_message_fn *on_response, void *arg)
 {
 	struct operation *operation = get_operation(client, on_response, arg);
+	nng_msg *msg;
 
 	assert(!client->is_subscriber);
 	if (operation == NULL)
 		return ERR_BUSY;
 	operation->state = OPERATION_SENDING;
-	nng_aio_set_msg(operation->aio, sp_message_new(bytes));
+	msg = sp_message_new(bytes);
+	sent_messages_add(&operation->request, msg);
+	nng_aio_set_msg(operation->aio, msg);
 	nng_ctx_send(operation->context, operation->aio);
 	return OK;
 }
@@ -514,6 +520,8 @@ teardown(void *owner)
 	}
 	close_dialers(client);
 	IGNORE_RESULT(nng_close(client->socket));
+	for (size_t i = 0; i < client->n_operations; i++)
+		sp_endpoint_retire(client->endpoint, &client->operations[i].request);
 	while ((dial = LIST_FIRST(&client->dials)) != NULL) {
 		LIST_REMOVE(dial, link);
 		if (!dial->joined)

@@ -8,7 +8,6 @@
  * a TLS engine is an nng_stream. That holds from nng 1.5 to 1.12. */
 #include "net/sp/endpoint.h"
 
-#include <arpa/inet.h>
 #include <openssl/ssl.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -20,6 +19,7 @@
 #include "net/io/framed_stream.h"
 #include "net/io/wakeup.h"
 #include "net/io/worker_pool.h"
+#include "net/sp/stream.h"
 #include "net/sp/task_parking.h"
 
 enum {
@@ -120,18 +120,6 @@ lock_and_unpin(struct sp_conn *conn)
 		pthread_cond_broadcast(&conn->endpoint->unpinned);
 }
 
-/* Makes nng retry its pending read, which it does whenever another read is queued. */
-static void
-retry_read(nng_stream *stream)
-{
-	nng_aio *empty_read;
-
-	MUST(nng_aio_alloc(&empty_read, NULL, NULL) == 0);
-	nng_stream_recv(stream, empty_read);
-	nng_aio_stop(empty_read);
-	nng_aio_free(empty_read);
-}
-
 static struct conn_list *
 pause_list(struct sp_conn *conn)
 {
@@ -220,21 +208,6 @@ extend_idle_deadline(struct sp_conn *conn)
 
 /* -- Calls from the TLS engine --------------------------------------------- */
 
-/* Returns false if the TCP connection has ended. */
-static bool
-get_peer_host(nng_stream *stream, char out[INET6_ADDRSTRLEN])
-{
-	nng_sockaddr peer;
-
-	if (nng_stream_get_addr(stream, NNG_OPT_REMADDR, &peer) != 0)
-		return false;
-	if (peer.s_family == NNG_AF_INET6)
-		inet_ntop(AF_INET6, peer.s_in6.sa_addr, out, INET6_ADDRSTRLEN);
-	else
-		inet_ntop(AF_INET, &peer.s_in.sa_addr, out, INET6_ADDRSTRLEN);
-	return true;
-}
-
 /* nng frees descriptors on one thread, which a flood of short connections can outrun.
  * It accepts connections one at a time, so waiting here slows the flood. */
 static void
@@ -261,7 +234,7 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->expires_wall_ns = INT64_MAX;
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
-	IGNORE_RESULT(get_peer_host(stream, conn->host));
+	IGNORE_RESULT(sp_stream_peer_host(stream, conn->host));
 	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) %
 	    HOST_BUCKETS);
 	pthread_mutex_lock(&endpoint->mutex);
@@ -292,18 +265,22 @@ void
 sp_conn_remove(struct sp_conn *conn)
 {
 	struct sp_endpoint *endpoint = conn->endpoint;
+	struct sp_conn *older;
 
 	pthread_mutex_lock(&endpoint->mutex);
 	mark_closing(conn, NULL);
 	while (conn->n_pins != 0)
 		pthread_cond_wait(&endpoint->unpinned, &endpoint->mutex);
+	/* A request may have been sent on several connections. */
+	if (!is_server(endpoint) && (older = TAILQ_PREV(conn, conn_list, link)) != NULL)
+		sent_messages_move(&older->sent, &conn->sent);
 	TAILQ_REMOVE(&endpoint->conns, conn, link);
 	endpoint->n_closing--;
 	pthread_cond_signal(&endpoint->removed);
 	if (conn->pipe_id != 0)
 		IGNORE_RESULT(map_delete(&endpoint->pipes, pipe_key(&conn->pipe_id)));
 	pthread_mutex_unlock(&endpoint->mutex);
-	sent_messages_fini(&conn->responses);
+	sent_messages_fini(&conn->sent);
 	mem_free(conn->denial);
 }
 
@@ -560,7 +537,7 @@ resume(struct sp_conn *conn)
 	conn->handshake_granted = true;
 	unpause_conn(conn);
 	pin_and_unlock(conn);
-	retry_read(conn->stream);
+	sp_stream_retry_read(conn->stream);
 	lock_and_unpin(conn);
 }
 
@@ -727,10 +704,10 @@ sweep(void *data)
 
 		if (conn->closing && conn->pipe_id != 0)
 			close_pipe(conn);
-		sent_messages_prune(&conn->responses);
+		sent_messages_prune(&conn->sent);
 		if (!ended && conn->probe_ns <= now_ns) {
 			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
-			ended = !get_peer_host(conn->stream, host);
+			ended = !sp_stream_peer_host(conn->stream, host);
 		}
 		if (!ended && conn->peer != NULL &&
 		    pki_peer_check_revoked(conn->peer, &diag) != OK)
@@ -876,7 +853,7 @@ sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id, nng_ctx cont
 		nng_ctx_send(context, aio); /* This frees the message. */
 		return;
 	}
-	sent_messages_add(&conn->responses, msg);
+	sent_messages_add(&conn->sent, msg);
 	pin_and_unlock(conn);
 	nng_ctx_send(context, aio);
 	lock_and_unpin(conn);
@@ -892,6 +869,19 @@ sp_endpoint_release(struct sp_endpoint *endpoint, uint32_t pipe_id)
 	if (conn != NULL && conn->n_requests != 0)
 		conn->n_requests--;
 	pthread_mutex_unlock(&endpoint->mutex);
+}
+
+void
+sp_endpoint_retire(struct sp_endpoint *endpoint, struct sent_messages *sent)
+{
+	struct sp_conn *newest;
+
+	sent_messages_prune(sent);
+	pthread_mutex_lock(&endpoint->mutex);
+	if ((newest = TAILQ_LAST(&endpoint->conns, conn_list)) != NULL)
+		sent_messages_move(&newest->sent, sent);
+	pthread_mutex_unlock(&endpoint->mutex);
+	sent_messages_fini(sent);
 }
 
 const char *

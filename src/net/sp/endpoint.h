@@ -49,7 +49,7 @@ struct sp_conn {
 	struct pki_peer *peer;
 	uint32_t pipe_id; /* 0 until nng has made it a pipe */
 	unsigned n_requests; /* messages read and not yet released */
-	struct sent_messages responses;
+	struct sent_messages sent;
 	int64_t expires_wall_ns; /* end of the peer's certificate */
 	/* Monotonic times; 0 if they do not apply. */
 	int64_t paused_ns, paid_ns, probe_ns;
@@ -132,6 +132,10 @@ struct sp_endpoint *sp_endpoint_ref(struct sp_endpoint *endpoint);
 
 /* Drops a reference. */
 void sp_endpoint_unref(struct sp_endpoint *endpoint);
+
+/* Takes the messages of a client's requests that nng will not send again, and empties
+ * `sent`. Leaked ones are freed when all current connections are gone. */
+void sp_endpoint_retire(struct sp_endpoint *endpoint, struct sent_messages *sent);
 
 /* Returns a server's HOST:PORT, or NULL for a client. */
 const char *sp_endpoint_address(const struct sp_endpoint *endpoint);

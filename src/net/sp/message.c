@@ -79,6 +79,16 @@ sent_messages_prune(struct sent_messages *sent)
 }
 
 void
+sent_messages_move(struct sent_messages *to, struct sent_messages *from)
+{
+	while (from->held.n != 0) {
+		nng_msg *msg = from->held.items[--from->held.n];
+
+		vec_push(&to->held, msg);
+	}
+}
+
+void
 sent_messages_fini(struct sent_messages *sent)
 {
 	for (size_t i = 0; i < sent->held.n; i++) {

@@ -1,7 +1,7 @@
 /* nng messages, and a workaround for their leak. Private to net/sp.
  *
  * nng's WebSocket transport never frees a message whose write fails. A peer could
- * therefore leak a large response with each connection that it aborts. To tell such a
+ * therefore leak a large message with each connection that it aborts. To tell such a
  * message from one that nng has freed, we keep a reference of our own. */
 #pragma once
 
@@ -12,7 +12,7 @@
 /* Returns a new message with a copy of `bytes`, at most SP_MESSAGE_MAX of them. */
 nng_msg *sp_message_new(struct str bytes);
 
-/* The messages that were sent to one connection, and that nng may still hold.
+/* The messages that were sent, and that nng may still hold.
  * Zero-initialize it. Not thread-safe. */
 struct sent_messages {
 	VEC(nng_msg *) held;
@@ -25,5 +25,8 @@ void sent_messages_add(struct sent_messages *sent, nng_msg *msg);
 /* Frees the messages that nng has released. */
 void sent_messages_prune(struct sent_messages *sent);
 
-/* Frees all messages, including leaked ones. The connection's pipe must be gone. */
+/* Moves all messages of `from` to `to`. */
+void sent_messages_move(struct sent_messages *to, struct sent_messages *from);
+
+/* Frees all messages, including leaked ones. The pipes that had them must be gone. */
 void sent_messages_fini(struct sent_messages *sent);

@@ -57,6 +57,7 @@ struct nng_tls_engine_conn {
 	size_t http_done; /* bytes of `http` that have been passed on */
 	struct ws_upgrade upgrade;
 	struct ws_scanner scanner; /* of the incoming frames */
+	bool send_queued; /* The last send returned NNG_EAGAIN. */
 	bool is_pipe; /* Everything that nng sends is now a frame. */
 	uint8_t header[WS_FRAME_HEADER_MAX]; /* the unsent part of an outgoing header */
 	size_t header_len;
@@ -464,7 +465,7 @@ send_frames(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 }
 
 static int
-conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
+send_bytes(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 {
 	int rv = conn_handshake(c);
 
@@ -476,6 +477,23 @@ conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
 	if (str_ends_with(buf_str(&c->http), STR("\r\n\r\n")))
 		c->phase = PHASE_ACCEPT;
 	return 0;
+}
+
+/* `bytes` is valid only in the first call for a write, which nng's HTTP layer makes with
+ * its lock held. When that layer is canceled or closed, the frame is freed while the write
+ * is still queued here. A queued write therefore completes with no bytes, and the HTTP
+ * layer submits it again if it still has the frame. */
+static int
+conn_send(nng_tls_engine_conn *c, const uint8_t *bytes, size_t *len)
+{
+	int rv = 0;
+
+	if (c->send_queued)
+		*len = 0;
+	else
+		rv = send_bytes(c, bytes, len);
+	c->send_queued = rv == NNG_EAGAIN;
+	return rv;
 }
 
 static int

@@ -1,265 +1,16 @@
 /* Tests the nng server and client against each other and against raw TCP peers. The
  * clocks can jump, so that timeouts need no waiting. */
-#include "unit/net/pki/fixture.h"
+#include "unit/net/sp/fixture.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <malloc.h>
-#include <nng/nng.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <unistd.h>
 
 #include "base/resource_limits.h"
-#include "net/io/worker_pool.h"
-#include "net/sp/client.h"
-#include "net/sp/endpoint.h"
-#include "net/sp/server.h"
 #include "net/sp/task_barrier.h"
-
-enum { WAIT_S = 60, CLIENTS_MAX = 24, HELD_MAX = 64 };
-
-static struct env {
-	struct pki_fixture *certs;
-	uv_loop_t loop;
-	struct net_timer *timer; /* keeps RUN_UNTIL() from sleeping */
-	struct pki *member, *agent; /* NULL for plaintext */
-	struct sp_server *server;
-	char address[SP_ADDRESS_MAX];
-	struct sp_client *clients[CLIENTS_MAX];
-	struct pki *credentials[CLIENTS_MAX];
-	size_t n_clients, n_credentials;
-	bool hold; /* Keep requests in `held` instead of answering them. */
-	struct sp_request *held[HELD_MAX];
-	unsigned n_held, n_requests;
-	size_t response_len; /* 0 echoes the request */
-	char peer[NAME_ID_BYTES + 1], rejection[DIAG_TEXT_MAX];
-} w;
-
-struct inbox {
-	unsigned n;
-	size_t len;
-};
-
-static _Atomic int64_t mono_offset_ns, wall_offset_ns;
-static _Atomic int64_t thread_step_ns; /* CPU time that each reading adds */
-static _Atomic int64_t frozen_ns; /* if not 0, the monotonic clock stands at this time */
-static atomic_uint n_queued; /* handshakes that had to wait */
-
-int64_t __real_clock_mono_ns(void), __wrap_clock_mono_ns(void);
-int64_t __real_clock_wall_ns(void), __wrap_clock_wall_ns(void);
-int64_t __wrap_clock_thread_ns(void);
-bool __real_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
-bool __wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake);
-
-bool
-__wrap_sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
-{
-	bool was_running = conn->paused_ns == 0;
-	bool granted = __real_sp_conn_take_turn(conn, needs_handshake);
-
-	n_queued += was_running && !granted;
-	return granted;
-}
-
-int64_t
-__wrap_clock_mono_ns(void)
-{
-	return (frozen_ns != 0 ? frozen_ns : __real_clock_mono_ns()) + mono_offset_ns;
-}
-
-int64_t
-__wrap_clock_wall_ns(void)
-{
-	return __real_clock_wall_ns() + wall_offset_ns;
-}
-
-int64_t
-__wrap_clock_thread_ns(void)
-{
-	static _Thread_local int64_t now_ns;
-
-	return now_ns += thread_step_ns;
-}
-
-#define RUN_UNTIL(condition) \
-	for (int64_t end_ns_ = __real_clock_mono_ns() + WAIT_S * NS_PER_S; \
-	    !(condition); uv_run(&w.loop, UV_RUN_ONCE)) \
-		assert_true(__real_clock_mono_ns() < end_ns_)
-
-/* Gives something that must not happen the time to happen. */
-static void
-settle(void)
-{
-	int64_t until_ns = __real_clock_mono_ns() + 200 * NS_PER_MS;
-
-	RUN_UNTIL(__real_clock_mono_ns() > until_ns);
-}
-
-static void
-on_request(void *owner, struct sp_request *request, const struct pki_identity *peer,
-    struct str bytes)
-{
-	static const char large[SP_MESSAGE_MAX];
-
-	UNUSED(owner);
-	w.n_requests++;
-	snprintf(w.peer, sizeof(w.peer), "%s", peer == NULL ? "" : peer->name);
-	if (w.hold && w.n_held < HELD_MAX)
-		w.held[w.n_held++] = request;
-	else
-		sp_respond(request, w.response_len == 0 ? bytes :
-		    str_from(large, w.response_len));
-}
-
-static void
-on_rejected(void *owner, unsigned count, const char *host, const char *error)
-{
-	UNUSED(owner);
-	UNUSED(count);
-	UNUSED(host);
-	snprintf(w.rejection, sizeof(w.rejection), "%s", error);
-}
-
-static void
-on_message(void *arg, struct str bytes)
-{
-	struct inbox *inbox = arg;
-
-	inbox->n++;
-	inbox->len = bytes.len;
-}
-
-static void
-do_nothing(void *data)
-{
-	UNUSED(data);
-}
-
-static struct pki *
-issue(const char *authority, const char *name)
-{
-	const char *folder = arena_printf(w.certs->arena, "c%zu", w.n_credentials);
-
-	certs_issue(w.certs, authority, name, CERT_YEAR_NS / 2, folder);
-	return w.credentials[w.n_credentials++] = certs_open(w.certs, folder);
-}
-
-static enum err
-try_listen(const char *address, const struct pki *pki, struct sp_server **ret)
-{
-	return sp_server_open(&w.loop, &(struct sp_server_config){ .address = address,
-	    .pki = pki, .on_rpc = on_request, .on_report = on_request,
-	    .on_rejected = on_rejected }, ret, NULL);
-}
-
-static void
-restart_server(const struct pki *pki)
-{
-	sp_server_close(w.server);
-	assert_int_equal(try_listen("127.0.0.1:0", pki, &w.server), OK);
-	snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", sp_server_port(w.server));
-}
-
-static struct sp_client *
-dial(struct sp_client *client)
-{
-	sp_client_dial(client, w.address);
-	return w.clients[w.n_clients++] = client;
-}
-
-static struct sp_client *
-dial_rpc(const struct pki *pki)
-{
-	return dial(sp_requester_new(&w.loop, pki, SP_RPC));
-}
-
-static struct sp_client *
-subscribe(const struct pki *pki, const char *region, struct inbox *inbox)
-{
-	return dial(sp_subscriber_new(&w.loop, pki, region, on_message, inbox));
-}
-
-static void
-round_trip(struct sp_client *client)
-{
-	struct inbox inbox = { 0 };
-
-	assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox), OK);
-	RUN_UNTIL(inbox.n == 1);
-}
-
-/* Publishes until the inbox receives a further message. */
-static void
-deliver(const char *region, const struct inbox *inbox)
-{
-	unsigned before = inbox->n;
-
-	RUN_UNTIL(sp_publish(w.server, str_from_c(region), STR("x")) == OK &&
-	    inbox->n > before);
-}
-
-static void
-expect_error(struct sp_client *client, const char *text)
-{
-	RUN_UNTIL(strstr(sp_client_status(client)->error, text) != NULL);
-	assert_false(sp_client_status(client)->connected);
-}
-
-static int
-begin(bool tls)
-{
-	void *certs;
-
-	w = (struct env){ 0 };
-	wall_offset_ns = 0;
-	thread_step_ns = 0;
-	frozen_ns = 0;
-	n_queued = 0;
-	assert_int_equal(certs_setup(&certs), 0);
-	w.certs = certs;
-	assert_int_equal(uv_loop_init(&w.loop), 0);
-	w.timer = net_timer_new(&w.loop, do_nothing, NULL);
-	net_timer_start(w.timer, 5, 5);
-	if (tls) {
-		w.member = issue("ours", "member/1");
-		w.agent = issue("ours", "agent/eu/n1");
-	}
-	restart_server(w.member);
-	return 0;
-}
-
-static int
-setup_tls(void **state)
-{
-	UNUSED(state);
-	return begin(true);
-}
-
-static int
-setup_plain(void **state)
-{
-	UNUSED(state);
-	return begin(false);
-}
-
-static int
-teardown(void **state)
-{
-	void *certs = w.certs;
-
-	UNUSED(state);
-	for (size_t i = 0; i < w.n_clients; i++)
-		sp_client_close(w.clients[i]);
-	sp_server_close(w.server);
-	net_timer_free(w.timer);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w.loop), 0);
-	for (size_t i = 0; i < w.n_credentials; i++)
-		pki_close(w.credentials[i]);
-	return certs_teardown(&certs);
-}
 
 /* -- Well-behaved peers ---------------------------------------------------- */
 
@@ -798,6 +549,73 @@ aborted_responses_are_freed(void **state)
 	RUN_UNTIL(heap_bytes() < before + 4 * SP_MESSAGE_MAX);
 }
 
+/* Each request fails on a connection that is never upgraded, and succeeds on the next. */
+static void
+aborted_requests_are_freed(void **state)
+{
+	static const char large[SP_MESSAGE_MAX];
+	struct sp_client *client = dial_rpc(NULL);
+	struct inbox inbox = { 0 };
+	size_t before = heap_bytes();
+
+	UNUSED(state);
+	w.response_len = 1;
+	for (unsigned i = 1; i <= 10; i++) {
+		int listener = raw_listen(), fd;
+		char byte;
+
+		sp_client_dial(client, w.address);
+		RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
+		RUN_UNTIL(recv(fd, &byte, 1, MSG_DONTWAIT) >= 0);
+		assert_int_equal(sp_client_request(client, str_from(large, sizeof(large)),
+		    on_message, &inbox), OK);
+		snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", sp_server_port(w.server));
+		sp_client_dial(client, w.address);
+		RUN_UNTIL(inbox.n == i);
+		close(fd);
+		close(listener);
+	}
+	RUN_UNTIL(heap_bytes() < before + 4 * SP_MESSAGE_MAX);
+}
+
+/* nng frees a canceled frame while its write is still queued for the engine. This test
+ * writes in place of nng's HTTP layer, to a client that must wait for its upgrade, and
+ * reuses the buffer while the write is queued. */
+static void
+queued_write_does_not_read_its_buffer(void **state)
+{
+	char frame[] = "\x82\x00", request[1024] = "", sent[2];
+	int listener = raw_listen(), fd;
+	size_t len = 0;
+	nng_aio *aio;
+
+	UNUSED(state);
+	frozen_ns = __real_clock_mono_ns();
+	pipe_stream = NULL;
+	dial_rpc(NULL);
+	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
+	for (; strstr(request, "\r\n\r\n") == NULL; len++)
+		RUN_UNTIL(recv(fd, request + len, 1, MSG_DONTWAIT) == 1);
+	RUN_UNTIL(pipe_stream != NULL);
+	assert_int_equal(nng_aio_alloc(&aio, NULL, NULL), 0);
+	do {
+		frame[0] = '\x82';
+		assert_int_equal(nng_aio_set_iov(aio, 1, &(nng_iov){ frame, 2 }), 0);
+		nng_stream_send(pipe_stream, aio);
+		frame[0] = '!';
+		if (len != 0)
+			raw_send(fd, STR("HTTP/1.1 101 OK\r\n\r\n"));
+		len = 0;
+		nng_aio_wait(aio);
+		assert_int_equal(nng_aio_result(aio), 0);
+	} while (nng_aio_count(aio) == 0);
+	nng_aio_free(aio);
+	RUN_UNTIL(recv(fd, sent, sizeof(sent), MSG_DONTWAIT) == sizeof(sent));
+	assert_memory_equal(sent, "\x82\x00", sizeof(sent));
+	close(fd);
+	close(listener);
+}
+
 static void
 costly_connection_is_paused(void **state)
 {
@@ -975,6 +793,8 @@ main(void)
 		PLAIN(client_waits_for_a_slow_server),
 		PLAIN(client_redials_after_a_failure_behind_messages),
 		PLAIN(aborted_responses_are_freed),
+		PLAIN(aborted_requests_are_freed),
+		PLAIN(queued_write_does_not_read_its_buffer),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
 	};
