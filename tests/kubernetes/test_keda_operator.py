@@ -22,8 +22,9 @@ AT_ONCE = {"stabilizationWindowSeconds": 0,
            "policies": [{"type": "Pods", "value": 100, "periodSeconds": 1}]}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="module", autouse=True)
 def programs():
+    """Skips the tests before a control plane is started for them."""
     return peer("keda_operator"), installed("redis-server")
 
 

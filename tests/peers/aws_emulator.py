@@ -21,6 +21,7 @@ class Emulator:
 
     def __init__(self):
         import boto3
+        from botocore.config import Config
         from moto.server import DomainDispatcherApplication, create_backend_app
         from werkzeug.serving import make_server
         self.moto = DomainDispatcherApplication(create_backend_app)
@@ -34,8 +35,9 @@ class Emulator:
                     "PYTHONPATH": f"{PACKAGE}:{peer('aws')}"}
         os.environ.update({name: value for name, value in self.env.items() if name != "PYTHONPATH"})
         self.session = boto3.Session()
-        self.autoscaling, self.ecs = map(self.session.client, ("autoscaling", "ecs"))
-        ec2 = self.session.client("ec2")
+        self.autoscaling, self.ecs, ec2 = (
+            self.session.client(service, config=Config(read_timeout=600))
+            for service in ("autoscaling", "ecs", "ec2"))  # moto loads each at its first call.
         ec2.create_launch_template(LaunchTemplateName="web", LaunchTemplateData={
             "ImageId": "ami-12345678", "InstanceType": "t3.small"})
 

@@ -33,6 +33,7 @@ def find(objects, key):
 
 class Engine(socketserver.ThreadingUnixStreamServer):
     daemon_threads = True
+    request_queue_size = 128  # A full backlog of a Unix socket refuses connections.
 
     def __init__(self, path):
         super().__init__(path, Handler)

@@ -21,5 +21,6 @@ def __getattr__(name):
         raise AttributeError(name)
     import celery
     app = globals()["app"] = celery.Celery("jobs")
+    app.conf.worker_proc_alive_timeout = 120  # By default, a child has 4 s to start.
     app.task(work, name="work")
     return app

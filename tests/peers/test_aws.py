@@ -20,6 +20,10 @@ sys.path.insert(0, PACKAGE)
 from regent_plugins.protocol import Busy, Failure  # noqa: E402
 
 COMMAND = [sys.executable, "-m", "regent_plugins.aws"]
+# The same with long timeouts, for callers that do not retry. moto takes seconds to load a service.
+PATIENT_COMMAND = [
+    sys.executable, "-c", "from regent_plugins.aws import api, main\n"
+    "api.CONFIG = api.CONFIG.merge(api.Config(connect_timeout=99, read_timeout=99))\nmain()"]
 KEY = "eu/shop/asg/web"
 DESCRIBE, WRITE = "autoscaling:DescribeAutoScalingGroups", "autoscaling:SetDesiredCapacity"
 POLICIES, REFRESHES = "autoscaling:DescribePolicies", "autoscaling:DescribeInstanceRefreshes"
@@ -48,7 +52,7 @@ def name(request):
 
 @pytest.fixture
 def clock():
-    now = types.SimpleNamespace(s=time.time() // 60 * 60)
+    now = types.SimpleNamespace(s=time.time() // 3600 * 3600)
     now.time = now.monotonic = lambda: now.s
     return now
 
@@ -124,7 +128,8 @@ def test_plugin_conforms(aws, name, create):
     resource = getattr(aws, create)(name)
     aws.session.client("sqs").create_queue(QueueName="empty")
     status, lines = conformance("--resource", resource, "--allow-scale", "--metric", "sqs/messages",
-                                "--selector", "queue=empty", "--", *COMMAND, env=aws.env)
+                                "--selector", "queue=empty", "--timeout", 120, "--",
+                                *PATIENT_COMMAND, env=aws.env)
     assert status == 0 and not lines["skip"] and aws.size(resource) == 2, lines
 
 
@@ -513,12 +518,12 @@ def test_agent_observes_a_group_and_then_scales_it_on_a_queue(aws, make_fleet, t
 
     def wait_for(gauge, count):
         wait_until(lambda: fleet.leader().metric(
-            f'regent_target_{gauge}_replicas{{target="{KEY}"}}') == count, 90,
+            f'regent_target_{gauge}_replicas{{target="{KEY}"}}') == count, 180,
             lambda: fleet.regent("explain", "target", KEY).out)
 
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "observe"}))
     wait_for("observed", 2)
-    wait_until(lambda: "sqs:GetQueueAttributes" in aws.calls, 60, "the queue is read")
+    wait_until(lambda: "sqs:GetQueueAttributes" in aws.calls, 180, "the queue is read")
     assert WRITE not in aws.calls
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({**spec, "mode": "enforce"}))
     wait_for("observed", 4)

@@ -16,6 +16,7 @@ from plugin_helpers import guide
 from plugin_process import TIMEOUT_S, PluginProcess
 
 SECOND = 10**9
+WAIT_S = 180  # A step can take two observations and two ticks with default settings.
 
 
 class Nomad(Process):
@@ -73,7 +74,7 @@ class Nomad(Process):
         """Waits for the deployment of the job's current version, and returns it."""
         version = self.api(f"job/{name}")["Version"]
         return wait_until(lambda: (found := self.api(f"job/{name}/deployment")) and
-                          found["JobVersion"] == version and found, 60, "a deployment")
+                          found["JobVersion"] == version and found, WAIT_S, "a deployment")
 
     def mark_healthy(self, deployment_id):
         """Passes the manual health checks so far. Returns true once the deployment has ended."""
@@ -88,7 +89,7 @@ class Nomad(Process):
 
     def finish(self, name):
         deployment_id = self.deployment(name)["ID"]
-        wait_until(lambda: self.mark_healthy(deployment_id), 60, f"the deployment of {name}")
+        wait_until(lambda: self.mark_healthy(deployment_id), WAIT_S, f"the deployment of {name}")
 
     def fail(self, name):
         deployment_id = self.deployment(name)["ID"]
@@ -100,7 +101,7 @@ class Nomad(Process):
             if not job["Stop"]:
                 self.api("jobs", {"Job": {**self.api(f"job/{job['ID']}"), "Stop": True}})
         wait_until(lambda: all(each["ClientStatus"] not in ("pending", "running")
-                               for each in self.api("allocations")), 60, "all tasks to end")
+                               for each in self.api("allocations")), WAIT_S, "all tasks to end")
 
 
 class Proxy(http.server.ThreadingHTTPServer):
@@ -136,14 +137,14 @@ def nomad(tmp_path_factory):
     agent = Nomad(tmp_path_factory.mktemp("nomad")).start()
     try:
         wait_until(lambda: b"127.0.0.1:" in agent.send_request("/v1/status/leader", None, "")[1],
-                   60, agent.log_text)
+                   WAIT_S, agent.log_text)
         agent.token = agent.api("acl/bootstrap", {})["SecretID"]
         agent.api("namespace/shop", {"Name": "shop"})
         rules = re.search("```hcl\n(.*?)```", guide("nomad"), re.DOTALL)[1]
         agent.api("acl/policy/regent", {"Name": "regent", "Rules": rules})
         agent.plugin_token = agent.api("acl/token",
                                        {"Type": "client", "Policies": ["regent"]})["SecretID"]
-        wait_until(lambda: any(node["Status"] == "ready" for node in agent.api("nodes")), 60,
+        wait_until(lambda: any(node["Status"] == "ready" for node in agent.api("nodes")), WAIT_S,
                    agent.log_text)
         yield agent
     finally:
@@ -171,7 +172,7 @@ def observed(plugin, resource, condition):
     def attempt():
         result = plugin.observe(resource)
         return (condition(result) if callable(condition) else result == condition) and result
-    return wait_until(attempt, 60, lambda: plugin.observe(resource))
+    return wait_until(attempt, WAIT_S, lambda: plugin.observe(resource))
 
 
 def steady(count):
@@ -191,7 +192,7 @@ def test_idle_jobs_cost_one_request_and_changes_are_seen(nomad, proxy, plugin):
         assert plugin.call("observe", resources=resources) == {"results": [steady(0)] * 10}
         return len(proxy.paths)
 
-    wait_until(lambda: requests() == 1, 60, lambda: proxy.paths)
+    wait_until(lambda: requests() == 1, WAIT_S, lambda: proxy.paths)
     nomad.run("idle-3", 1)
     observed(plugin, resources[3], steady(1))
     proxy.throttles = True
@@ -206,7 +207,8 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
     web = nomad.run("web", 1, update={})
     nomad.finish("web")
     assert plugin.scale(web, 2) == {}
-    wait_until(lambda: nomad.api("job/web/summary")["Summary"]["app"]["Running"] == 2, 60, "tasks")
+    wait_until(lambda: nomad.api("job/web/summary")["Summary"]["app"]["Running"] == 2, WAIT_S,
+               "tasks")
     result = plugin.observe(web)
     assert (result["replicas"], result["ready"], "problem" in result) == (2, 1, False)
     assert "deploying" in result and "busy" in plugin.scale(web, 3)
@@ -217,13 +219,13 @@ def test_deployments_delay_scaling_and_a_failed_one_is_not_resumed(nomad, plugin
     nomad.run("web", 2, version=2, update={"Canary": 1})
     deployment = nomad.deployment("web")["ID"]
     wait_until(lambda: nomad.mark_healthy(deployment) or "promote" in
-               plugin.observe(web).get("problem", ""), 60, "a healthy canary")
+               plugin.observe(web).get("problem", ""), WAIT_S, "a healthy canary")
     assert plugin.observe(web)["replicas"] == 3 and "promote" in plugin.scale(web, 3)["busy"]
     nomad.fail("web")
     observed(plugin, web, lambda result: "revert" in result.get("problem", ""))
     assert "revert" in plugin.scale(web, 3)["error"]
     wait_until(lambda: nomad.api("system/gc", {}) or
-               nomad.api("job/web/deployment")["ID"] != deployment, 60, "garbage collection")
+               nomad.api("job/web/deployment")["ID"] != deployment, WAIT_S, "garbage collection")
     assert "revert" in plugin.scale(web, 3)["busy"]
     assert nomad.count("web") == 2
 
@@ -250,7 +252,7 @@ def test_only_a_failed_deployment_of_regent_is_repaired(nomad, proxy, plugin):
 
     def lose_capacity():
         nomad.run("rival", 1, task=sized(4000))
-        wait_until(lambda: nomad.api("job/rival/allocations"), 60, "the rival's allocation")
+        wait_until(lambda: nomad.api("job/rival/allocations"), WAIT_S, "the rival's allocation")
 
     proxy.before_write = lose_capacity
     assert plugin.scale(big, 2) == {}
@@ -307,7 +309,7 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
     spec = yaml.safe_load(path.read_text())["targets"][key]
 
     def regent(*args):
-        return run_regent(*args, "-s", str(project / "admin.sock"))
+        return run_regent(*args, "-s", str(project / "admin.sock"), "--timeout", "50s")
 
     def apply(**changes):
         path.write_text(yaml.dump({"targets": {key: {**spec, **changes}}}))
@@ -315,7 +317,7 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         assert result.code == OK, result
 
     def shows(text):
-        wait_until(lambda: text in regent("explain", "target", key).out, 60,
+        wait_until(lambda: text in regent("explain", "target", key).out, WAIT_S,
                    lambda: regent("explain", "target", key))
 
     with contextlib.ExitStack() as stack:
@@ -326,12 +328,13 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
             daemon.env = plugin.env
             stack.callback(daemon.assert_no_crash)
             stack.callback(daemon.start().stop)
-        wait_until(lambda: regent("cluster", "status").code == OK, 60, "a leader")
+        wait_until(lambda: regent("cluster", "status").code == OK, WAIT_S, "a leader")
         apply(min=2)
         shows("1 ready")
         assert nomad.count("checkout") == 1
         apply(min=2, mode="enforce")
-        wait_until(lambda: nomad.count("checkout") == 2, 60, lambda: regent("explain", "target", key))
+        wait_until(lambda: nomad.count("checkout") == 2, WAIT_S,
+                   lambda: regent("explain", "target", key))
         nomad.finish("checkout")
 
         nomad.run("checkout", 2, version=2, update={}, RestartPolicy={"Attempts": 0, "Mode": "fail"},
@@ -339,10 +342,11 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
         deployment = nomad.deployment("checkout")["ID"][:8]
         apply(min=3, mode="enforce")
         shows(f"busy; deployment {deployment}")
-        problems = json.loads(regent("status", "--json").out)["problems"]
+        problems = regent("status", "--json").json().get("problems", [])
         assert "actuator_failing" not in [problem["type"] for problem in problems]
         nomad.finish("checkout")
-        wait_until(lambda: nomad.count("checkout") == 3, 60, lambda: regent("explain", "target", key))
+        wait_until(lambda: nomad.count("checkout") == 3, WAIT_S,
+                   lambda: regent("explain", "target", key))
 
         # After a failed deployment, Nomad does not replace a failed allocation by itself.
         def running():
@@ -350,7 +354,8 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
                     if (each["DesiredStatus"], each["ClientStatus"]) == ("run", "running")}
 
         apply(min=3, mode="enforce", settings={"progress_s": 1})
-        before = wait_until(lambda: len(ids := running()) == 3 and ids, 60, "three allocations")
+        before = wait_until(lambda: len(ids := running()) == 3 and ids, WAIT_S,
+                            "three allocations")
         nomad.fail("checkout")
         nomad.api(f"client/allocation/{min(before)}/signal", {"Signal": "SIGKILL"})
-        wait_until(lambda: running() - before, 60, lambda: regent("explain", "target", key))
+        wait_until(lambda: running() - before, WAIT_S, lambda: regent("explain", "target", key))

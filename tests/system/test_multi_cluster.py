@@ -184,15 +184,17 @@ def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end,
 
 
 def test_hung_cluster_does_not_hold_up_a_stop(regent):
+    """A cluster counts as hung after a tenth of the timeout, which b must not reach."""
     regent.a.send(signal.SIGSTOP)
-    with subprocess.Popen([program("regent"), "target", "pause", "--all", "--timeout",
-                           f"{30 * SLOW:.0f}s"], env={**os.environ, **regent.env},
-                          stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as command:
+    with subprocess.Popen([program("regent"), "target", "pause", "--all", "--timeout", "150s"],
+                          env={**os.environ, **regent.env}, stdin=subprocess.DEVNULL,
+                          stdout=subprocess.DEVNULL) as command:
         try:
-            wait_until(lambda: regent.b.status().get("stops"), 29, "b has stopped")
+            wait_until(lambda: regent.b.status().get("stops"), 120, "b has stopped")
         finally:
             regent.a.send(signal.SIGCONT)
-    assert command.returncode == OK and regent.a.status().get("stops")
+    assert command.returncode == OK
+    wait_until(lambda: regent.a.status().get("stops"), 60, "a has stopped")
     regent.ok("target", "resume", "--all")
 
 

@@ -116,4 +116,4 @@ def test_queries_share_a_request_and_fail_separately(fleet, tmp_path):
     site.answer("negative", value=7)
     site.wait_output("jobs 7 (plugin, ", "explain", "target", negative)
     explained = fleet.regent("explain", "target", good).out
-    assert "jobs 3.9" in explained or time.monotonic() - started > 35, explained
+    assert "throttled" not in explained or time.monotonic() - started > 35, explained

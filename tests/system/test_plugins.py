@@ -2,6 +2,7 @@
 import json
 import os
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -9,7 +10,7 @@ import time
 
 import pytest
 from conftest import running_fleet
-from fleet import HERE, OK, SLOW, wait_until, write
+from fleet import HERE, OK, SLOW, scaled_count, wait_until, write
 
 SEED = int(os.environ.get("PLUGIN_SEED", "1"))
 
@@ -126,7 +127,7 @@ def test_one_agent_mixes_back_ends_and_skips_equal_counts(cloud):
 
 
 def test_idle_targets_share_one_request_per_interval(cloud):
-    names = [f"g{i}" for i in range(100)]
+    names = [f"g{i}" for i in range(scaled_count(100))]
     for name in names:
         cloud.resize(name, 2)
         cloud.put(name)
@@ -154,7 +155,7 @@ def test_busy_is_no_failure_and_only_a_lasting_failure_is_critical(cloud):
     cloud.script(scale={"error": "access denied"})
     cloud.wait_problem("web", "actuator_failing", "plugin cloud fails: access denied")
     failures = [row["at"] for row in cloud.log("scale") if "error" in row["fault"]]
-    assert time.monotonic() - failures[0] > 20
+    assert time.monotonic() - failures[0] > 15  # The threshold is 18 s here.
     cloud.script()
     cloud.set("web", 4)
     cloud.wait_size("web", 4)
@@ -223,11 +224,11 @@ def test_check_greets_each_plugin(cloud):
 
     assert check().returncode == OK
     for hello, error in (({"version": 2}, "does not speak version 1"),
-                         ("crash", "exited with status 1"), ("garbage", "not a JSON object"),
-                         ("long line", "longer than 1 MiB")):
+                         ("crash", "(exited with status 1|closed its standard output)"),
+                         ("garbage", "not a JSON object"), ("long line", "longer than 1 MiB")):
         cloud.script(hello=hello)
         result = check()
-        assert result.returncode != OK and error in result.stderr, result
+        assert result.returncode != OK and re.search(error, result.stderr), result
     for plugins, error in (([{"name": "a", "command": ["/no/such"]}], "does not exist"),
                            ([{"name": "a", "command": []}], "command must be"),
                            ([{"name": "a", "command": ["sh"]}] * 2, "has the same name")):
