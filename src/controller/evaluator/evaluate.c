@@ -760,8 +760,13 @@ decide_events(struct walk *walk)
 
 	while (!walk->stop && clock_mono_ns() < until_ns &&
 	    (key = event_queue_pop(job->evaluator->events[job->kind], arena)).len != 0) {
+		bool had_circuits = value_defined(job->circuits);
+
 		(job->kind == TICK_TARGETS ? decide_surge : decide_event)(walk, key, arena);
 		arena_reset(arena);
+		/* Reading many circuits takes a whole slice, and the next job would repeat it. */
+		if (!had_circuits && value_defined(job->circuits))
+			until_ns = clock_mono_ns() + EVENTS_SLICE_MS * NS_PER_MS;
 	}
 	arena_free(arena);
 }
