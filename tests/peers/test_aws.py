@@ -8,6 +8,7 @@ import json
 import math
 import re
 import sys
+import threading
 import time
 import types
 
@@ -61,6 +62,7 @@ def plugin(aws, clock, monkeypatch):
     for module in (protocol, api, groups, metrics, plugin):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(api, "CONFIG", api.CONFIG.merge(Config(connect_timeout=99, read_timeout=99)))
+    monkeypatch.setattr(api, "ROUND_S", 99)
     return plugin.Plugin(aws.session)
 
 
@@ -383,13 +385,14 @@ def test_throttled_reads_back_off_and_do_not_delay_a_scale_out(aws, plugin, cloc
     for _ in range(30):
         clock.s += plugin.interval_s
         assert list(observe(plugin, resource)) == ["busy"]
-    assert 6 <= len(aws.calls) <= 9
+    assert 6 <= aws.calls.count(DESCRIBE) <= 9
     aws.replies.clear()
     scale(plugin, resource, 3)
     assert observe(plugin, resource)["requested"] == 3
 
 
-def test_failing_side_calls_block_only_scale_in(aws, plugin, clock, name):
+@pytest.mark.parametrize("code", ["LimitExceeded", "Throttling"])
+def test_failing_side_calls_block_only_scale_in(aws, plugin, clock, name, code):
     resource = aws.create_group(name)
     aws.replies[POLICIES] = error_reply(POLICIES, "AccessDenied", 403)
     assert POLICIES in observe(plugin, resource)["error"]  # Other autoscalers are unknown.
@@ -397,7 +400,7 @@ def test_failing_side_calls_block_only_scale_in(aws, plugin, clock, name):
     observe(plugin, resource)
     tag = "autoscaling:CreateOrUpdateTags"
     aws.replies.update({POLICIES: error_reply(POLICIES, "Throttling"),
-                        tag: error_reply(tag, "LimitExceeded")})
+                        tag: error_reply(tag, code)})
     clock.s += 120
     assert observe(plugin, resource)["replicas"] == 2
     assert_only_scales_out(aws, plugin, resource, "Throttling")
@@ -427,6 +430,30 @@ def test_sqs_metrics_share_one_call(aws, plugin):
     assert read(plugin, ("sqs/visible", "queue=gone"), ("sqs/visible", f"url={url}")) == ["error"] * 2
     aws.replies["sqs:GetQueueAttributes"] = error_reply("sqs:", "RequestThrottled", 403)
     assert read(plugin, ("sqs/visible", "queue=jobs")) == ["busy"]
+
+
+def test_failing_queue_spoils_no_other(aws, plugin):
+    queries = [("sqs/messages", f"queue={name}") for name in ("bad", "good")]
+    for name in ("bad", "good"):
+        aws.session.client("sqs").create_queue(QueueName=name)
+    aws.replies["sqs:GetQueueAttributes"] = error_reply("sqs:", "InternalFailure", 500)
+    assert read(plugin, queries[0]) == ["error"]
+    aws.replies.clear()
+    assert read(plugin, queries[1]) == [0]
+
+
+def test_slow_reads_are_busy_before_the_agent_kills_the_plugin(aws, plugin, monkeypatch):
+    from regent_plugins.aws import api
+    answered = threading.Event()
+
+    def hang(action, **_):
+        answered.wait(10)
+        raise Failure(action)
+    monkeypatch.setattr(api, "ROUND_S", 0.01)
+    monkeypatch.setattr(plugin.api, "call", hang)
+    assert read(plugin, ("sqs/messages", "queue=a"), ("cloudwatch/A/B", "")) == ["busy"] * 2
+    assert list(observe(plugin, "ecs/a/web")) == ["busy"]
+    answered.set()
 
 
 def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):

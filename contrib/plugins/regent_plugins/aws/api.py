@@ -1,4 +1,5 @@
 """Calls to AWS, with timeouts, exponential backoff, and a deadline for writes."""
+import concurrent.futures
 import random
 import threading
 import time
@@ -16,6 +17,9 @@ THROTTLED = {"Throttling", "ThrottlingException", "RequestLimitExceeded", "Reque
 BACKOFF_MIN_S = 5  # This is below the polling interval, so one failure skips no poll.
 BACKOFF_MAX_S = 60
 PAGES_MAX = 100
+# The agent kills a plugin that takes 30 s to answer, and an observation has two rounds of reads.
+ROUND_S = 11  # This is above the read timeout, so that a call that hangs is reported as such.
+THREADS = 8  # boto3 keeps 10 connections for each service.
 
 
 def chunks(items, size):
@@ -30,6 +34,20 @@ def attempt(function, *args):
         return error
 
 
+def attempt_all(calls):
+    """Runs attempt(*call) for each value of a dictionary, and returns the results by its keys.
+
+    The calls run concurrently, so a slow one spoils no other. After ROUND_S, the rest are Busy.
+    """
+    keys = random.sample(list(calls), len(calls))  # The same ones must not always be left out.
+    pool = concurrent.futures.ThreadPoolExecutor(THREADS)
+    futures = {key: pool.submit(attempt, *calls[key]) for key in keys}
+    done = concurrent.futures.wait(futures.values(), ROUND_S).done
+    pool.shutdown(wait=False, cancel_futures=True)
+    return {key: futures[key].result() if futures[key] in done else
+            Busy(f"AWS did not answer all reads within {ROUND_S} s") for key in calls}
+
+
 class Api:
     """Thread-safe. An action has its name in IAM, as SERVICE:OPERATION.
 
@@ -38,7 +56,7 @@ class Api:
 
     def __init__(self, session):
         self.session, self.clients, self.lock = session, {}, threading.Lock()
-        self.backoffs = {}  # By action: (end, duration, class of the error, its text).
+        self.backoffs = {}  # By action: (end, duration, text of the error).
         self.thread = threading.local()
 
     def client(self, service):
@@ -62,9 +80,9 @@ class Api:
         self.thread.request = request
 
     def call(self, action, **parameters):
-        end, duration, kind, text = self.backoffs.get(action, (0, 0, None, None))
+        end, duration, text = self.backoffs.get(action, (0, 0, None))
         if time.monotonic() < end and not getattr(self.thread, "request", None):
-            raise kind(text)
+            raise Busy(text)
         service, operation = action.split(":")
         try:
             response = getattr(self.client(service), xform_name(operation))(**parameters)
@@ -72,17 +90,15 @@ class Api:
             return response
         except exceptions.ClientError as error:
             code, message = (error.response["Error"].get(key) for key in ("Code", "Message"))
-            kind, text = Busy if code in THROTTLED else Failure, f"{action}: {code}: {message}"
-            if kind is Failure and error.response["ResponseMetadata"]["HTTPStatusCode"] < 500:
+            text = f"{action}: {code}: {message}"
+            if code not in THROTTLED:
                 raise Failure(text) from None  # It may concern only this resource.
-        except exceptions.ParamValidationError as error:
-            raise Failure(f"{action}: {error}") from None
         except exceptions.BotoCoreError as error:
-            kind, text = Failure, f"{action}: {error}"
+            raise Failure(f"{action}: {error}") from None
         duration = min(max(2 * duration, BACKOFF_MIN_S), BACKOFF_MAX_S)
         end = time.monotonic() + duration * random.uniform(0.75, 1)
-        self.backoffs[action] = end, duration, kind, text
-        raise kind(text)
+        self.backoffs[action] = end, duration, text
+        raise Busy(text)
 
     def items(self, action, member, **parameters):
         """Returns the list `member` of all pages."""

@@ -5,7 +5,7 @@ import threading
 import time
 
 from ..protocol import Busy, Failure, describe
-from .api import attempt, chunks
+from .api import attempt, attempt_all, chunks
 
 VISIBLE, IN_FLIGHT = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"
 SQS_METRICS = {"sqs/visible": [VISIBLE], "sqs/in-flight": [IN_FLIGHT],
@@ -106,9 +106,7 @@ class Metrics:
     def read(self, queries):
         plans = [attempt(self.plan, query) for query in queries]
         sources = list(dict.fromkeys(plan[0] for plan in plans if isinstance(plan, tuple)))
-        data = self.read_cloudwatch([source for source in sources if isinstance(source, Series)])
-        data |= {source: attempt(self.read_queue, *source)
-                 for source in sources if source not in data}
+        data = self.read_sources(sources)
 
         def value(plan):
             if isinstance(plan, Exception):
@@ -155,17 +153,22 @@ class Metrics:
         return self.api.call("sqs:GetQueueAttributes", QueueUrl=self.queue_urls[name, account],
                              AttributeNames=[VISIBLE, IN_FLIGHT])["Attributes"]
 
-    def read_cloudwatch(self, wanted):
+    def read_sources(self, sources):
+        """Returns the data or an exception for each Series and queue."""
         if time.monotonic() >= self.points_expire:
             self.points, self.points_expire = {}, time.monotonic() + CACHE_S
-        errors = {}
-        for batch in chunks([series for series in wanted if series not in self.points], BATCH_SIZE):
-            found = attempt(self.get_metric_data, batch)
-            if isinstance(found, Exception):
-                errors |= dict.fromkeys(batch, found)
+        queues = [source for source in sources if not isinstance(source, Series)]
+        batches = chunks(tuple(source for source in sources
+                               if isinstance(source, Series) and source not in self.points),
+                         BATCH_SIZE)
+        data = attempt_all({queue: (self.read_queue, *queue) for queue in queues} |
+                           {batch: (self.get_metric_data, batch) for batch in batches})
+        for batch in batches:
+            if isinstance(found := data.pop(batch), Exception):
+                data |= dict.fromkeys(batch, found)
             else:
                 self.points.update(zip(batch, found))
-        return self.points | errors
+        return self.points | data
 
     def get_metric_data(self, batch):
         end = int(time.time()) // 60 * 60  # The current minute is incomplete.

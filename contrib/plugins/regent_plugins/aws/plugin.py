@@ -1,12 +1,11 @@
 """The plugin's methods: the rules that apply to every kind of AWS resource."""
 import dataclasses
 import math
-import random
 import sys
 import time
 
 from ..protocol import TEXT_MAX, Busy, Failure, check_deadline, describe
-from .api import Api, attempt
+from .api import Api, attempt, attempt_all
 from .groups import Groups
 from .metrics import Metrics
 from .services import Services
@@ -52,17 +51,19 @@ class Plugin:
                           + " or ".join(kind.form for kind in self.kinds.values()))
         return self.kinds[prefix], name
 
-    def cached_autoscalers(self, kind):
-        """Keeps the last result while AWS fails, so that a scale-out does not depend on it."""
-        read_at, found = self.autoscalers.get(kind, (None, None))
-        if read_at is None or time.monotonic() - read_at >= AUTOSCALERS_CACHE_S:
-            try:
-                found = kind.autoscalers()
-            except (Busy, Failure):
-                if found is None:
-                    raise
-            self.autoscalers[kind] = time.monotonic(), found
-        return found
+    def autoscalers_are_due(self, kind):
+        return time.monotonic() - self.autoscalers.get(kind, (-math.inf,))[0] >= AUTOSCALERS_CACHE_S
+
+    def cache_autoscalers(self, kind, found):
+        """Takes a result, an exception or None. Keeps the last result while AWS fails, so that a
+        scale-out does not depend on it."""
+        cached = self.autoscalers.get(kind, (None, None))[1]
+        if isinstance(found, Exception) and cached is None:
+            return found
+        if found is not None:
+            cached = cached if isinstance(found, Exception) else found
+            self.autoscalers[kind] = time.monotonic(), cached
+        return cached
 
     def parse(self, kind, name, descriptions, autoscalers):
         if name not in descriptions:
@@ -70,22 +71,22 @@ class Plugin:
         return dataclasses.replace(kind.parse(name, descriptions[name]),
                                    **autoscalers.get(name, {}))
 
-    def read_batch(self, kind, names):
-        descriptions, autoscalers = kind.read(names), self.cached_autoscalers(kind)
-        return {name: attempt(self.parse, kind, name, descriptions, autoscalers) for name in names}
-
     def read(self, resources):
         """Returns a Workload or an exception for each resource."""
         found = {resource: attempt(self.locate, resource) for resource in resources}
         places = [place for place in found.values() if isinstance(place, tuple)]
-        for kind in self.kinds.values():
-            batches = kind.batches([name for other, name in places if other is kind])
-            random.shuffle(batches)  # Throttling must not always hit the same resources.
-            for names in batches:
-                batch = attempt(self.read_batch, kind, names)
-                for name in names:
-                    found[f"{kind.kind}/{name}"] = \
-                        batch if isinstance(batch, Exception) else batch[name]
+        batches = [(kind, tuple(names)) for kind in self.kinds.values()
+                   for names in kind.batches([name for other, name in places if other is kind])]
+        kinds = {kind for kind, _ in batches}
+        results = attempt_all(
+            {(kind, names): (kind.read, list(names)) for kind, names in batches} |
+            {kind: (kind.autoscalers,) for kind in kinds if self.autoscalers_are_due(kind)})
+        autoscalers = {kind: self.cache_autoscalers(kind, results.get(kind)) for kind in kinds}
+        for kind, names in batches:
+            parts = results[kind, names], autoscalers[kind]
+            error = next((part for part in parts if isinstance(part, Exception)), None)
+            for name in names:
+                found[f"{kind.kind}/{name}"] = error or attempt(self.parse, kind, name, *parts)
         return found
 
     def update_details(self, workloads):
@@ -97,13 +98,12 @@ class Plugin:
                 self.details.pop(resource, None)
             elif now - read_at >= DETAILS_CACHE_S:
                 due.append((read_at, resource))
-        for _, resource in sorted(due)[:DETAILS_PER_OBSERVATION]:
-            try:
-                self.details[resource] = now, self.locate(resource)[0].details(workloads[resource])
-            except Busy:
-                break
-            except Failure as error:
-                self.details[resource] = now, {"problem": str(error)}
+        results = attempt_all({resource: (self.locate(resource)[0].details, workloads[resource])
+                               for _, resource in sorted(due)[:DETAILS_PER_OBSERVATION]})
+        for resource, found in results.items():
+            if not isinstance(found, Busy):
+                self.details[resource] = \
+                    now, {"problem": str(found)} if isinstance(found, Exception) else found
 
     def observe(self, resources):
         found = self.read(resources)
@@ -195,7 +195,7 @@ def store_token(request, kind, workload):
     if workload.tags.get(TOKEN_TAG) != value:
         try:
             kind.store_token(workload, value)
-        except Failure as error:
+        except (Busy, Failure) as error:
             print(f"cannot store the fencing token of {request['resource']}: {error}",
                   file=sys.stderr)
 
