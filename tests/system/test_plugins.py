@@ -143,7 +143,7 @@ def test_idle_targets_share_one_request_per_interval(cloud):
 
 
 def test_busy_is_no_failure_and_only_a_lasting_failure_is_critical(cloud):
-    cloud.resize("web", 3, deploying="canary")
+    cloud.resize("web", 3, deploying="canary", problem="it must not hide a failure")
     cloud.script(scale={"busy": "a deployment is running"})
     cloud.start()
     cloud.put("web")

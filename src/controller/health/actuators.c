@@ -216,15 +216,18 @@ health_check_actuator(struct object_check *s)
 	const char *agent = s->facts->texts[FACT_AGENT], *workload = NULL;
 	struct str key = str_from_c(s->object->key);
 	struct wire_hook hook;
+	bool explained;
 
 	if (check_missing(s))
 		return;
 	wire_hook_read(agent != NULL && actuation_status_has_problem(registry, key, agent) ?
 	    actuation_status_get(registry, s->arena, key) : VALUE_UNDEF, &hook);
+	/* The reason of a pool or of Kubernetes describes a failure too. A plugin's does not. */
+	explained = (hook.reason.len == 0 || hook.plugin.len != 0) && check_hooks(s, &hook);
 	if (hook.reason.len != 0)
 		workload = arena_printf(s->arena, STR_FMT ": " STR_FMT, STR_ARG(hook.reason),
 		    STR_ARG(hook.message));
-	else if (check_hooks(s, &hook))
+	else if (explained)
 		return;
 	if (s->facts->stuck)
 		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_STUCK,
