@@ -161,6 +161,38 @@ def test_busy_is_no_failure_and_only_a_lasting_failure_is_critical(cloud):
     wait_until(lambda: "actuator_failing" not in cloud.problems("web"), 60, "the problem ends")
 
 
+def test_increase_by_someone_else_is_kept(cloud):
+    cloud.resize("web", 3)
+    cloud.start()
+    cloud.put("web")
+    cloud.wait_explained("web", "scaling to 3 replicas: ok")
+    cloud.resize("web", 9)
+    wait_until(lambda: cloud.log("scale") or "scaling to 9 replicas: ok" in cloud.explain("web"),
+               90, lambda: cloud.explain("web"))
+    assert cloud.log("scale") == []
+
+
+def test_success_without_effect_is_reported(cloud):
+    cloud.resize("web", 3)
+    cloud.script(scale={"ignored": True})
+    cloud.start()
+    cloud.put("web", min=5)
+    cloud.wait_explained("web", "accepted a count of 5, but the platform has 3")
+    cloud.resize("web", 5)
+    wait_until(lambda: "accepted a count" not in cloud.explain("web"), 60, "the problem ends")
+
+
+def test_deadline_leaves_half_of_the_timeout_for_reads(cloud):
+    cloud.resize("web", 3)
+    cloud.start()
+    cloud.put("web")
+    cloud.wait_explained("web", "scaling to 3 replicas: ok")
+    before = time.time()
+    cloud.set("web", 5)
+    cloud.wait_size("web", 5)
+    assert before + 14 < cloud.log("scale", "write")[0]["deadline"] < time.time() + 16
+
+
 def test_conflicts_and_problems_are_reported_and_nothing_is_written(cloud):
     cloud.resize("taken", 3, autoscaler="the policy cpu-50")
     cloud.resize("shared", 3)

@@ -3,6 +3,8 @@
  *
  * As on Kubernetes, a resource is written only while it is observed and has no other
  * autoscaler, and each gain of control starts a takeover. */
+#include <inttypes.h>
+
 #include "agent/actuator/backend.h"
 #include "agent/config/plugins.h"
 
@@ -110,6 +112,23 @@ record_busy(struct managed_target *target, const char *why)
 	update_status(target, false);
 }
 
+/* Returns the plugin's problem, or else that a successful run had no effect, or "". */
+static const char *
+find_problem(const struct managed_target *target, struct value body, uint64_t requested,
+    struct arena *arena)
+{
+	const char *problem = plugin_text(arena, body, "problem");
+
+	if (problem[0] != '\0' || !target->enforce || !target->applied_here || target->dirty ||
+	    target->drift.converged || requested == ACTUATOR_READY_UNKNOWN ||
+	    requested == target->applied.desired ||
+	    clock_mono_ns() - target->drift.since_ns < DRIFT_GRACE_S * NS_PER_S)
+		return problem;
+	return arena_printf(arena, "the plugin accepted a count of %" PRIu64 ", but the platform "
+	    "has %" PRIu64 ": check its limits, and what else changes the count",
+	    target->applied.desired, requested);
+}
+
 static void
 record_result(struct managed_target *target, struct plugin_response result, struct arena *arena)
 {
@@ -136,7 +155,8 @@ record_result(struct managed_target *target, struct plugin_response result, stru
 	}
 	target_set_text(target, &target->status.autoscaler,
 	    plugin_text(arena, result.body, "autoscaler"));
-	target_set_text(target, &state->problem, plugin_text(arena, result.body, "problem"));
+	target_set_text(target, &state->problem,
+	    find_problem(target, result.body, counts.requested, arena));
 	target->status.rolling = plugin_text(arena, result.body, "deploying")[0] != '\0';
 	update_status(target, true);
 	observer_record(target, &counts, target->overlapped);
@@ -364,6 +384,15 @@ on_scaled(void *owner, const struct plugin_response *response)
 	    .status = response->e == OK ? 0 : -1, .errors = str_from_c(response->text) });
 }
 
+/* A hook that starts in time may write until its timeout, and the lease is held for that long.
+ * A plugin gets the first half for the reads that precede its write. */
+static int64_t
+write_deadline_ns(const struct scale_run *run)
+{
+	return MAX(run->until_ns,
+	    MIN(run->until_ns, clock_boot_ns()) + (int64_t)run->timeout_ms / 2 * NS_PER_MS);
+}
+
 static enum err
 scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
 {
@@ -380,8 +409,8 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 	state->call = plugin_call(state->batcher->plugin, &(struct plugin_request){
 	    .method = "scale",
 	    .members = value_merge(arena, own, scale_input(target, target->latest.desired, arena)),
-	    .until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,
-	    .owner = target });
+	    .until_ns = write_deadline_ns(run), .timeout_ms = run->timeout_ms,
+	    .done = on_scaled, .owner = target });
 	arena_free(arena);
 	return OK;
 }
@@ -423,6 +452,8 @@ close_shared(void *data)
 const struct actuator_backend plugin_backend = {
 	.state_size = sizeof(struct plugin_target),
 	.checks_namespace = true,
+	/* Reverting it would terminate machines without any of the guards against scale-in. */
+	.keeps_increase = true,
 	.is_configured = is_configured,
 	.open = open_shared,
 	.prepare = collect_claims,

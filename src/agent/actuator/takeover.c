@@ -12,7 +12,7 @@
  * one: it is new or recreated, its other autoscaler is gone, or its target leaves observe mode.
  * The upper bits of the ID then identify the workload, so an agent that restarts or receives
  * the lease can keep the ID in the target's row. */
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -148,6 +148,9 @@ takeover_check_size(struct managed_target *target)
 		remember_size(target);
 	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
 		take_over(target, "while this agent had no lease");
+	} else if (target->backend->keeps_increase && target->requested != ACTUATOR_READY_UNKNOWN &&
+	    target->requested > target->latest.desired && is_foreign_size(target)) {
+		take_over(target, "on the platform");
 	}
 }
 
