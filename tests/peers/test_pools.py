@@ -358,3 +358,14 @@ def test_check_names_the_mistake(tmp_path, changes, error):
          json.dumps([first, first | {"target": "b", "port": 9101} | changes])],
         capture_output=True, text=True, check=False)
     assert result.returncode != 0 and error in result.stderr, result.stderr
+
+
+def test_drained_server_has_less_time_to_exit_than_a_worker(tmp_path):
+    agent = shutil.copy(program("regent-agent"), tmp_path)  # It runs the hook beside it.
+    os.chmod(write(tmp_path, "pool-hook", '#!/bin/sh\nshift; printf "%s\\n" "$@" >"$0.log"\n'), 0o755)
+    server = {"target": "a", "command": "true {port}", "port": 9001, "haproxy": "/missing.sock"}
+    subprocess.run([agent, "--check", "--id", "n", "--region", "eu", "--controllers", "127.0.0.1",
+                    "--data-dir", tmp_path, "--shm-dir", "", "--pools",
+                    json.dumps([server, {"target": "b", "command": "true"}])], check=False)
+    pools = map(json.loads, (tmp_path / "pool-hook.log").read_text().splitlines())
+    assert [pool["stop_timeout"] for pool in pools] == [90, 3600]

@@ -14,6 +14,8 @@ enum {
 	DRAIN_TIMEOUT_S = 30, /* Default. */
 	/* Default. Brokers give up on a job no later: Celery's visibility timeout is an hour. */
 	STOP_TIMEOUT_S = 3600,
+	/* Default for a server's process, which is already drained. It is that of systemd. */
+	SERVER_STOP_TIMEOUT_S = 90,
 	/* More than a node can run, so that workers that finish their jobs leave numbers free. */
 	POOL_WORKERS_MAX = 4096,
 };
@@ -209,7 +211,8 @@ parse_entry(struct arena *arena, const struct agent_config *config, uint32_t ind
 	v = value_object_with(arena, v, value_string_c("drain_timeout"),
 	    value_int(duration_s(pool.drain_timeout, DRAIN_TIMEOUT_S)));
 	v = value_object_with(arena, v, value_string_c("stop_timeout"),
-	    value_int(duration_s(pool.stop_timeout, STOP_TIMEOUT_S)));
+	    value_int(duration_s(pool.stop_timeout, has_workers(&pool) || pool.unit.p != NULL ?
+	    STOP_TIMEOUT_S : SERVER_STOP_TIMEOUT_S)));
 	value_to_json(v, JSON_COMPACT, &json);
 	*ret = (struct pool_config){ pool.target, arena_strdup(arena, buf_cstr(&json)) };
 	buf_fini(&json);
