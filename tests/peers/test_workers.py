@@ -160,6 +160,29 @@ def test_policy_starts_workers_between_two_ticks(make_fleet):
         server.shutdown()
 
 
+def test_slow_prometheus_is_polled_less_often(make_fleet):
+    polls = set()
+
+    class Slow(BetweenTicks):
+        def do_GET(self):
+            at = float(dict(urllib.parse.parse_qsl(self.path))["time"])
+            if at % 1:
+                polls.add(at)
+                time.sleep(1)
+            super().do_GET()
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Slow) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        fleet = make_fleet(0, "--scaling-interval", "2s", "--prometheus-url",
+                           f"http://127.0.0.1:{server.server_port}")
+        fleet.regent_json("target", "put", "eu/shop/worker/mail", "-", stdin=json.dumps({
+            "min": 0, "max": 9, "replicas": 0, "settings": {"zero": "allowed"}, "metrics": [
+                {"name": "running", "query": "running", "per_replica": 1, "running": True}]}))
+        wait_until(lambda: len(polls) > 1, 120, "two polls")
+        first, second = sorted(polls)[:2]
+        assert second - first > 4
+        server.shutdown()
+
+
 # -- The hook alone --
 
 @pytest.mark.parametrize("kind, command", [

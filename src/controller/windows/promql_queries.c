@@ -34,6 +34,7 @@ enum {
 	DIAGNOSIS_MS = 2000, /* into a trial, after which it sends no further query */
 	TRIALS_MAX = 4, /* rounds of prometheus_try() at a time */
 	IDLE_POLL_MS = 2000, /* leaves 3 s to start a worker within 5 s of its first job */
+	IDLE_PAUSE_FACTOR = 4, /* times a poll's duration, so polls take at most 20% of the time */
 };
 
 struct round_namespace { /* one that has targets */
@@ -111,7 +112,8 @@ struct prometheus {
 	struct round *previous; /* supplies the latest results while `round` runs */
 	bool warned; /* the previous round logged a warning */
 	struct round *idle_poll; /* NULL unless it runs, or has results to take */
-	int64_t idle_poll_ns; /* start of the last one; monotonic */
+	int64_t idle_poll_ns; /* earliest start of the next one; monotonic */
+	int64_t idle_started_ns; /* of the last one; monotonic */
 };
 
 /* Collecting the queries, on a worker */
@@ -363,8 +365,14 @@ round_end(struct round *round)
 		return;
 	}
 	round->done = true;
-	if (round->is_idle_poll)
+	if (round->is_idle_poll) {
+		struct prometheus *prometheus = round->prometheus;
+		int64_t now_ns = clock_mono_ns();
+
+		prometheus->idle_poll_ns = MAX(prometheus->idle_poll_ns,
+		    now_ns + IDLE_PAUSE_FACTOR * (now_ns - prometheus->idle_started_ns));
 		return; /* The ticks report failures. */
+	}
 	net_timer_free(round->deadline);
 	round->deadline = NULL;
 	for (size_t i = 0; i < round->queues.n; i++)
@@ -501,12 +509,21 @@ send_next(struct region_queue *queue)
 		query_close(query);
 }
 
+/* Returns true for a poll whose results would be too old to use. */
+static bool
+is_outdated(const struct round *round)
+{
+	return round->is_idle_poll &&
+	    clock_mono_ns() - round->prometheus->idle_started_ns > ROUND_MS * NS_PER_MS;
+}
+
 static void
 round_send(struct round *round)
 {
 	struct region_queue *queue;
 
-	while (!round->prometheus->rt->stopping && (queue = next_queue(round)) != NULL)
+	while (!round->prometheus->rt->stopping && !is_outdated(round) &&
+	    (queue = next_queue(round)) != NULL)
 		send_next(queue);
 	if (round->n_waiting == 0 && !round->done)
 		round_end(round);
@@ -760,14 +777,14 @@ has_activity(struct value results)
 	return false;
 }
 
-/* Returns the results of the targets that have one above 0. Those of a slow round are outdated. */
+/* Returns the results of the targets that have one above 0. */
 static struct value
 active_results(const struct round *round, struct arena *arena)
 {
 	struct value all = all_results(round, arena);
 	VEC(struct value_pair) pairs = { 0 };
 
-	if (value_defined(all) && clock_wall_ns() - round->tick_ns <= ROUND_MS * NS_PER_MS)
+	if (value_defined(all) && !is_outdated(round))
 		for (uint32_t i = 0; i < all.len; i++)
 			if (has_activity(all.pairs[i].val))
 				avec_push(arena, &pairs, all.pairs[i]);
@@ -780,7 +797,8 @@ idle_poll_start(struct prometheus *prometheus, const struct round *latest)
 	struct round *round = round_new(prometheus, clock_wall_ns());
 
 	prometheus->idle_poll = round;
-	prometheus->idle_poll_ns = clock_mono_ns();
+	prometheus->idle_started_ns = clock_mono_ns();
+	prometheus->idle_poll_ns = prometheus->idle_started_ns + IDLE_POLL_MS * NS_PER_MS;
 	round->is_idle_poll = true;
 	for (size_t i = 0; i < latest->workers.n; i++)
 		avec_push(round->arena, &round->workers, value_str(value_copy(round->arena,
@@ -808,7 +826,7 @@ prometheus_poll_idle(struct prometheus *prometheus)
 		return true;
 	idle_poll_drop(prometheus);
 	if (latest != NULL && latest->workers.n != 0 && prometheus->rt->config->prometheus.n != 0 &&
-	    clock_mono_ns() - prometheus->idle_poll_ns >= IDLE_POLL_MS * NS_PER_MS)
+	    clock_mono_ns() >= prometheus->idle_poll_ns)
 		idle_poll_start(prometheus, latest);
 	return false;
 }
