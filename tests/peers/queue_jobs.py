@@ -12,6 +12,7 @@ def work(folder, name, seconds):
     time.sleep(seconds)
     while pathlib.Path(folder, f"{name}.hold").exists():
         time.sleep(0.1)
+    print("done", name, flush=True)  # Fails if the reader of the worker's output has gone.
     record("finished")
 
 

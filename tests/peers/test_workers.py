@@ -186,7 +186,8 @@ def test_slow_prometheus_is_polled_less_often(make_fleet):
 # -- The hook alone --
 
 @pytest.mark.parametrize("kind, command", [
-    ("rq", "rq worker --url {url} q{{replica}}"),
+    ("rq", "sh -c 'exec rq worker --url {url} q{{replica}} "
+           "$(test {{replica}} = 1 && echo --with-scheduler)'"),
     ("celery", "celery -A queue_jobs:app worker -Q q{{replica}} -n w{{replica}} -c 2 -l info "
                "--without-mingle")], ids=["rq", "celery"])
 def test_idle_worker_stops_first_and_busy_one_finishes(hook, kind, command):
@@ -231,6 +232,24 @@ def test_worker_that_overwrites_its_environment_is_stopped_after_its_wrapper(hoo
     hook.scale(0)
     job.unlink()
     assert hook.replicas() == {1: False}
+    hook.scale_until(0, lambda _: not hook.replicas())
+    assert job_names(hook.folder, "finished") == ["job"]
+
+
+@pytest.mark.parametrize("wrapper", [
+    "trap 'kill $!' TERM; %s & wait", "trap : EXIT; %s; true", "%s | cat"],
+    ids=["forwards_the_signal", "keeps_the_signal", "pipeline"])
+def test_job_outlives_the_wrapper_of_its_worker(hook, wrapper):
+    hook.config["command"] = ["bash", "-c", wrapper % hook.worker]
+    job = hold(hook.folder, "job")
+    hook.add_job("job")
+    hook.scale(1)
+    wait_jobs(hook.folder, "started", "job")
+    pid = json.loads((hook.folder / "state/state.json").read_text())["replicas"]["1"]["main"][1]
+    hook.scale_until(0, lambda _: pid not in marked_processes(hook.folder))
+    for _ in range(3):
+        hook.scale(0)
+    job.unlink()
     hook.scale_until(0, lambda _: not hook.replicas())
     assert job_names(hook.folder, "finished") == ["job"]
 
