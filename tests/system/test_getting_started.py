@@ -97,6 +97,10 @@ class QueueExporter(Exporter):
         return [f"{line}\n" for line in (
             *(f'rq_jobs{{job="{job}",queue="rq",status="{status}"}} {count}'
               for job in "ab" for status, count in (("queued", 7), ("started", 3), ("failed", 9))),
+            *(f'rq_jobs{{job="a",queue="later",status="{status}"}} {count}'
+              for status, count in (("queued", 0), ("started", 0), ("scheduled", 9))),
+            'sidekiq_queue_enqueued_jobs{job="c",name="retried"} 0',
+            'sidekiq_scheduled_jobs{job="c"} 0', 'sidekiq_retry_jobs{job="c"} 9',
             'celery_queue_length{job="a",queue_name="celery"} 7',
             *(f'celery_worker_tasks_active{{job="a",hostname="w{i}"}} {i}' for i in (1, 2)),
             *(f'celery_queue_length{{job="b",queue_name="{name}"}} 7\n'
@@ -314,10 +318,16 @@ def test_init_proposes_workers_for_each_queue(project):
             client("apply", "-f", project)
             for name, count in running_jobs.items():
                 wait_metrics(client, name, lambda m: (m["waiting"], m.get("running")) == (7, count))
+            # Only a worker moves these jobs to the queue.
+            for name in "later", "retried":
+                wait_metrics(client, name, lambda m: (m["waiting"], m.get("running")) == (1, 0))
+            for name, count in {"rq": 4, "celery": 4, "sidekiq": 8, "unacked": 4}.items():
+                wait_metrics(client, name, lambda m: m.get("stalled") == count)
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
-    assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"])
-            for key, spec in targets.items()} == {
-        f"local/shop/worker/{name}": ("observe", 0, "allowed") for name in running_jobs}
+    assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"],
+                  spec["settings"]["fallback_replicas"]) for key, spec in targets.items()} == {
+        f"local/shop/worker/{name}": ("observe", 0, "allowed", 1)
+        for name in (*running_jobs, "later", "retried")}
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))
     assert [pool["target"] for pool in pools] == list(targets)

@@ -1,8 +1,12 @@
-/* A queue gets a target with two metrics: waiting jobs add replicas, and running jobs keep them.
+/* A queue gets a target in which waiting jobs add replicas, and running jobs keep them.
  *
  * A replica is added for twice the jobs that it runs at once, so a job waits for about two
  * others. With fewer, a burst starts a worker for each job, which then idles for longer than it
- * has worked. The queries take the maximum, because several exporters may read one broker. */
+ * has worked. The queries take the maximum, because several exporters may read one broker.
+ *
+ * The others may run for hours, so a queue that has not been empty for five minutes gets one
+ * replica more than are busy. Jobs that are scheduled or to be retried count as one waiting job
+ * where only a worker moves them to the queue. */
 #include "cli/setup/queue_exporters.h"
 
 #include "cli/setup/scaffold.h"
@@ -17,10 +21,14 @@ enum {
 #define CHECK_CONCURRENCY "Set per_replica of running to the jobs that a worker takes at once."
 
 const struct queue_exporter queue_exporters[] = {
-	/* github.com/mdawar/rq-exporter. The status depends on its version of prometheus_client. */
-	{ "RQ", "rq_jobs", "queue", NULL, "max(rq_jobs{$Q,status=~\"queued|JobStatus.QUEUED\"})",
+	/* github.com/mdawar/rq-exporter. The status depends on its version of prometheus_client.
+	 * One worker runs the scheduler. If it stops, another one takes over within a minute with
+	 * these options, and otherwise after more than ten. */
+	{ "RQ", "rq_jobs", "queue", NULL, "max(rq_jobs{$Q,status=~\"queued|JobStatus.QUEUED\"} or "
+	    "rq_jobs{$Q,status=~\"scheduled|JobStatus.SCHEDULED\"} > bool 0)",
 	    "max(rq_jobs{$Q,status=~\"started|JobStatus.STARTED\"})", 1, 2,
-	    "rq worker --url redis://127.0.0.1:6379 $Q", "Check that max suits your workers." },
+	    "rq worker --url redis://127.0.0.1:6379 --with-scheduler --maintenance-interval 30 "
+	    "--worker-ttl 60 $Q", "Check that max suits your workers." },
 	/* github.com/danihodovic/celery-exporter. It counts running tasks per host name, and drops
 	 * the series of a worker that has stopped. */
 	{ "Celery", "celery_queue_length", "queue_name", NULL, "max(celery_queue_length{$Q})",
@@ -34,7 +42,8 @@ const struct queue_exporter queue_exporters[] = {
 	 * of busy workers. By default, Sidekiq has 5 threads, and ends its jobs 25 s after SIGTERM;
 	 * the timeout here is just below a pool's stop_timeout. */
 	{ "Sidekiq", "sidekiq_queue_enqueued_jobs", "name", NULL,
-	    "max(sidekiq_queue_enqueued_jobs{$Q})",
+	    "max(sidekiq_queue_enqueued_jobs{$Q} or "
+	    "sidekiq_scheduled_jobs{$B} + sidekiq_retry_jobs{$B} > bool 0)",
 	    "max(sidekiq_queue_busy_workers{$Q}) or 0 * max(sidekiq_queue_enqueued_jobs{$Q})",
 	    5, 10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY },
 	/* The plugin rabbitmq_prometheus, and github.com/kbudde/rabbitmq_exporter. */
@@ -50,7 +59,7 @@ const struct queue_exporter queue_exporters[] = {
 	    "sum(max by (topic, partition) (clamp_min(kafka_consumergroup_lag{$Q}, 0)))",
 	    "max(changes(kafka_consumergroup_current_offset{$Q}[5m])) > bool 0", 1, 10,
 	    "/usr/local/bin/$B", "Set max to the number of partitions, and per_replica of waiting "
-	    "to the lag that you accept." },
+	    "to the lag that you accept.", .is_partitioned = true },
 	{ NULL },
 };
 
@@ -87,8 +96,15 @@ queue_write_target(struct arena *arena, const struct job_queue *queue, const cha
 	    "      running: true\n",
 	    expand(arena, exporter->running, queue->matchers, queue->broker_matchers),
 	    exporter->concurrency);
-	buf_printf(out, "    settings: {zero: allowed, scale_down_stabilization_s: %d}\n",
-	    STABILIZATION_S);
+	if (!exporter->is_partitioned)
+		buf_printf(out, "    - name: stalled\n      query: %s\n      per_replica: %u\n",
+		    expand(arena, arena_printf(arena,
+		    "((%s) + %u) * (min_over_time(%s[5m:15s]) > bool 0)", exporter->running,
+		    exporter->concurrency, exporter->waiting), queue->matchers,
+		    queue->broker_matchers), exporter->concurrency);
+	/* Without the fallback, no worker would start while the exporter or Prometheus is down. */
+	buf_printf(out, "    settings: {zero: allowed, scale_down_stabilization_s: %d, "
+	    "fallback_replicas: 1}\n", STABILIZATION_S);
 }
 
 /* Returns a label value as one word of a command line. It must not be able to add arguments. */

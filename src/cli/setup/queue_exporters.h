@@ -3,8 +3,9 @@
 
 #include "base/base.h"
 
-/* Bytes of a queue's matchers. A query repeats them at most twice, and stays below its limit. */
-enum { QUEUE_MATCHERS_MAX = 1024 };
+/* Bytes of a queue's matchers. A query repeats them at most five times, and stays below its
+ * limit. */
+enum { QUEUE_MATCHERS_MAX = 700 };
 
 /* In the queries, $Q stands for the matchers of the queue, and $B for those of its broker. */
 struct queue_exporter {
@@ -17,6 +18,7 @@ struct queue_exporter {
 	unsigned waiting_per_replica;
 	const char *command; /* $Q is the name of the queue, and $B that of the target. */
 	const char *advice; /* What the user must check. */
+	bool is_partitioned; /* A further replica cannot take what waits behind a long job. */
 };
 
 /* The last one has no title. */
