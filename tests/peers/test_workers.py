@@ -160,10 +160,34 @@ def test_policy_starts_workers_between_two_ticks(make_fleet):
         server.shutdown()
 
 
+def test_slow_prometheus_is_polled_less_often(make_fleet):
+    polls = set()
+
+    class Slow(BetweenTicks):
+        def do_GET(self):
+            at = float(dict(urllib.parse.parse_qsl(self.path))["time"])
+            if at % 1:
+                polls.add(at)
+                time.sleep(1)
+            super().do_GET()
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Slow) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        fleet = make_fleet(0, "--scaling-interval", "2s", "--prometheus-url",
+                           f"http://127.0.0.1:{server.server_port}")
+        fleet.regent_json("target", "put", "eu/shop/worker/mail", "-", stdin=json.dumps({
+            "min": 0, "max": 9, "replicas": 0, "settings": {"zero": "allowed"}, "metrics": [
+                {"name": "running", "query": "running", "per_replica": 1, "running": True}]}))
+        wait_until(lambda: len(polls) > 1, 120, "two polls")
+        first, second = sorted(polls)[:2]
+        assert second - first > 4
+        server.shutdown()
+
+
 # -- The hook alone --
 
 @pytest.mark.parametrize("kind, command", [
-    ("rq", "rq worker --url {url} q{{replica}}"),
+    ("rq", "sh -c 'exec rq worker --url {url} q{{replica}} "
+           "$(test {{replica}} = 1 && echo --with-scheduler)'"),
     ("celery", "celery -A queue_jobs:app worker -Q q{{replica}} -n w{{replica}} -c 2 -l info "
                "--without-mingle")], ids=["rq", "celery"])
 def test_idle_worker_stops_first_and_busy_one_finishes(hook, kind, command):
@@ -208,6 +232,24 @@ def test_worker_that_overwrites_its_environment_is_stopped_after_its_wrapper(hoo
     hook.scale(0)
     job.unlink()
     assert hook.replicas() == {1: False}
+    hook.scale_until(0, lambda _: not hook.replicas())
+    assert job_names(hook.folder, "finished") == ["job"]
+
+
+@pytest.mark.parametrize("wrapper", [
+    "trap 'kill $!' TERM; %s & wait", "trap : EXIT; %s; true", "%s | cat"],
+    ids=["forwards_the_signal", "keeps_the_signal", "pipeline"])
+def test_job_outlives_the_wrapper_of_its_worker(hook, wrapper):
+    hook.config["command"] = ["bash", "-c", wrapper % hook.worker]
+    job = hold(hook.folder, "job")
+    hook.add_job("job")
+    hook.scale(1)
+    wait_jobs(hook.folder, "started", "job")
+    pid = json.loads((hook.folder / "state/state.json").read_text())["replicas"]["1"]["main"][1]
+    hook.scale_until(0, lambda _: pid not in marked_processes(hook.folder))
+    for _ in range(3):
+        hook.scale(0)
+    job.unlink()
     hook.scale_until(0, lambda _: not hook.replicas())
     assert job_names(hook.folder, "finished") == ["job"]
 
