@@ -556,7 +556,7 @@ def test_plugin_serves_only_its_namespaces_and_opens_no_hook(fleet, tmp_path):
     put(fleet.root, "other/group/first")  # It creates the region.
     agent = fleet.agent("cloud", "cloud", "--config", str(tmp_path / "agent.yaml"),
                         "--scale-namespaces", "shop")
-    with User(fleet, "blogger", "author", region="cloud", namespace="blog") as blog, \
+    with User(fleet, "editor", "author", region="cloud", namespace="blog") as blog, \
             User(fleet, "vendor", "author", region="cloud", namespace="shop") as shop:
         put(shop, "shop/group/a", plugin="private", resource="web")
         put(shop, "shop/group/b", plugin="blogs", resource="web")
