@@ -183,6 +183,16 @@ def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end,
         assert [bool(read(c)) for c in (regent.a, regent.b)] == [fully, fully]
 
 
+def test_stop_of_one_cluster_names_the_others(regent):
+    for name, value in ("REGENT_SOCKET", f"/.{regent.a.socket}"), ("REGENT_CONTEXT", "a"):
+        for command in "target pause", "target resume", "circuit force closed", "circuit release":
+            result = regent.ok(*command.split(), "--all", **{name: value})
+            assert f"not sent to b, because {name} selects" in result.err, result
+    for command in "pause", "resume":
+        result = regent.ok("target", command, "--all", "--context", "all", REGENT_CONTEXT="a")
+        assert "not sent" not in result.err, result
+
+
 def test_hung_cluster_does_not_hold_up_a_stop(regent):
     """A cluster counts as hung after a tenth of the timeout, which b must not reach."""
     regent.a.send(signal.SIGSTOP)

@@ -12,6 +12,8 @@
  * bundles. */
 #include "cli/admin/multi_cluster.h"
 
+#include <sys/stat.h>
+
 #include "cli/admin/resource.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
@@ -606,6 +608,47 @@ multi_cluster_apply(const struct call *call, const struct manifest_set *objects,
 	return fanout->n == 0 ? fn(call, objects, &only, &changed) : run_each(fanout);
 }
 
+static bool
+is_same_endpoint(const struct context *a, const struct context *b)
+{
+	struct stat x, y;
+
+	for (size_t i = 0; i < a->n_servers; i++)
+		for (size_t k = 0; k < b->n_servers; k++)
+			if (strcmp(a->servers[i], b->servers[k]) == 0)
+				return true;
+	if (a->socket == NULL || b->socket == NULL)
+		return false;
+	if (stat(a->socket, &x) != 0 || stat(b->socket, &y) != 0)
+		return strcmp(a->socket, b->socket) == 0;
+	return x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+/* Names the contexts that an emergency stop in one cluster, or its end, has left out. */
+static void
+warn_uncovered(const struct call *call, struct contexts *contexts)
+{
+	const struct context flags = client_flags(call->options);
+	const char *file = contexts_file(call->arena), *names = NULL;
+	const char *why = flags.socket != NULL ? "--socket" : flags.n_servers != 0 ? "--server" :
+	    flags.name != NULL ? "--context" : contexts_env_override();
+	struct diag diag = { 0 };
+	struct context used;
+
+	if (file == NULL || contexts_read(call->arena, file, contexts, &diag) != OK ||
+	    contexts_resolve(call->arena, &flags, &used, &diag) != OK)
+		return;
+	for (const struct context *c = contexts->items; c < contexts->items + contexts->n; c++)
+		if (!is_same_endpoint(c, &used) &&
+		    (flags.region == NULL || context_lists(c, str_from_c(flags.region))))
+			names = names == NULL ? c->name :
+			    arena_printf(call->arena, "%s, %s", names, c->name);
+	if (names != NULL)
+		client_error(EXIT_OK, "warning: not sent to %s, because %s selects one cluster; "
+		    "to cover every cluster, use --context all instead", names,
+		    why != NULL ? why : "the context file");
+}
+
 static enum exit_code
 run_in_several(const struct call *call, enum kind kind)
 {
@@ -615,8 +658,14 @@ run_in_several(const struct call *call, enum kind kind)
 
 	if (code != EXIT_OK)
 		return code;
-	if (fanout->n == 0)
-		return call->command->run(call);
+	if (fanout->n == 0) {
+		code = call->command->run(call);
+		/* Only the commands of emergency stops have both this kind and --all. */
+		if ((kind == SET || kind == UNSET) && code != EXIT_USAGE &&
+		    options_find(call->command->options, "all") != NULL)
+			warn_uncovered(call, &fanout->contexts);
+		return code;
+	}
 	if (write != NULL && (write->version != 0 || write->if_revision != UINT64_MAX))
 		return command_usage(call->command, "--version and --if-revision apply to one "
 		    "cluster; select it with --context NAME");
