@@ -93,6 +93,10 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     put(fleet, min=2, max=9, paused=True)
     agent.observe(7)
     wait_until(lambda: show(fleet)["status"]["observed"] == 7, 30, "the new size is seen")
+    out = fleet.regent("status").out
+    assert "remove paused" in out and "target resume" not in out, out
+    wait_until(lambda: "remove paused" in fleet.regent("status", "--json").out, 30,
+               "the problem has the same remedy")
     put(fleet, min=2, max=9)
     expect(7)
 

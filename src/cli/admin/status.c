@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "api/problem.h"
+#include "api/row/row.h"
 #include "cli/explain/explain.h"
 #include "cli/admin/resource.h"
 #include "cli/core/cluster_summary.h"
@@ -72,14 +73,20 @@ add_overrides(const struct member_status *status, struct buf *out)
 {
 	for (uint32_t i = 0; i < status->overrides.len; i++) {
 		struct overridden object;
+		struct row_override override;
 
 		overridden_read(status->overrides.items[i], &object);
 		buf_add_c(out, "= ");
 		override_line(status->overrides.items[i], out);
-		buf_printf(out, "    regent %s " STR_FMT "\n",
-		    value_defined(object.override) ? "target resume" :
-						 "circuit release",
-		    STR_ARG(object.key));
+		/* The status has no specs, so the override of one is known by its note. */
+		row_override_read(object.override, &override);
+		if (override.unbounded && str_eq_c(override.note, "paused in the spec"))
+			buf_add_c(out, "    To resume, remove paused and paused_replicas from "
+			    "the spec.\n");
+		else
+			buf_printf(out, "    regent %s " STR_FMT "\n",
+			    value_defined(object.override) ? "target resume" : "circuit release",
+			    STR_ARG(object.key));
 	}
 	if (status->overrides_truncated)
 		buf_printf(out, "  showing the first %u overrides; see regent "

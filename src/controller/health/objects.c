@@ -1,6 +1,7 @@
 /* Health checks of targets and circuits, from the facts of their latest tick. */
 #include <math.h>
 
+#include "api/row/scaling_spec.h"
 #include "api/row/stop.h"
 #include "controller/health/object_check.h"
 
@@ -298,7 +299,8 @@ add_override_problem(struct health_scan *scan, const struct row_override *overri
 	problem.until_s = override->until == INT64_MAX ? 0 : override->until / NS_PER_S;
 	problem.cause = arena_printf(scan->arena, "By " STR_FMT "%s" STR_FMT,
 	    STR_ARG(override->user), override->note.len == 0 ? "" : ": ", STR_ARG(override->note));
-	problem.remedy = "End the override when it is no longer needed.";
+	if (problem.remedy == NULL)
+		problem.remedy = "End the override when it is no longer needed.";
 	problem_add(scan, &problem);
 }
 
@@ -322,13 +324,14 @@ add_override(struct health_scan *scan, struct value row)
 	struct row_target target;
 	const struct row_override *override;
 	const char *key, *name;
-	bool forced;
+	bool forced, by_spec;
 
 	row_circuit_read(row, &circuit);
 	row_target_read(row, &target);
 	key = arena_strndup(arena, target.key.p, target.key.len);
 	name = strrchr(key, '/') + 1;
 	forced = circuit.mode != ROW_AUTO;
+	by_spec = !forced && scaling_spec_is_paused(&target.spec);
 	override = forced ? &circuit.override : &target.override;
 	add_override_problem(scan, override, (struct problem){ .key = target.key,
 	    .summary = forced ? arena_printf(arena, "%s is forced %s", name,
@@ -336,8 +339,10 @@ add_override(struct health_scan *scan, struct value row)
 		arena_printf(arena, "%s is %s %llu", name,
 		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
 		    (unsigned long long)target.desired),
+	    .remedy = by_spec ? "To resume, remove paused and paused_replicas from the spec." :
+		NULL,
 	    .command = arena_printf(arena, "regent %s %s",
-		forced ? "circuit release" : "target resume", key) });
+		forced ? "circuit release" : by_spec ? "target show" : "target resume", key) });
 }
 
 /* Agents do not report which targets a source feeds, so this is only a likely cause. */
