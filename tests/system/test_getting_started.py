@@ -229,6 +229,16 @@ def test_init_proposes_the_resources_of_plugins(project, prometheus):
     assert "histogram" in cart and "local/shop/deployment/cart" not in targets
 
 
+def test_init_finds_a_script_by_its_relative_path(project, monkeypatch):
+    script = project.parent / "mine.py"
+    os.rename(plugin(project.parent, "x", "").split()[1], script)
+    write(str(project.parent), "mine.py.out", '{"id": 2, "results": []}\n')
+    monkeypatch.chdir(project.parent)
+    assert "checkout is an example" in regent("init", project, "--plugin", "sh mine.py a.b").out
+    entry, = yaml.safe_load((project / "regent-agent.yaml").read_text())["plugins"]
+    assert (entry["name"], entry["command"]) == ("mine", ["sh", str(script), "a.b"])
+
+
 @pytest.mark.parametrize("response, error", [
     ('{"error": "no credentials"}\n', "no credentials"), ("", "exited"), ("[]\n", "no list"),
     ("x" * (2 << 20), "exceeds")])

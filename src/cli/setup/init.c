@@ -168,8 +168,9 @@ add_other_proposals(struct project *p)
 		    "name. Add them to targets.yaml by hand.\n", found->omitted,
 		    PLUGIN_PROPOSALS_MAX);
 	if (found->config != NULL && found->n == 0)
-		buf_add_c(&p->report, "The plugins found nothing to scale. Check their permissions "
-		    "and options.\n");
+		buf_printf(&p->report, "The plugins found nothing to scale. Check their "
+		    "permissions and options.%s\n",
+		    p->first == NULL ? " The target checkout is an example." : "");
 }
 
 static void

@@ -219,7 +219,8 @@ run_plugin(struct plugin_proposals *found, const char *name, const char *const a
 }
 
 /* Splits a command at spaces. A relative path becomes absolute, because the agent may run in
- * another directory. Links are kept, because a virtual environment depends on them. */
+ * another directory. An argument is a path if it exists and has a dot or a slash. Links are
+ * kept, because a virtual environment depends on them. */
 static enum err
 split_command(struct arena *arena, const char *command, const char *argv[], struct diag *diag)
 {
@@ -231,24 +232,34 @@ split_command(struct arena *arena, const char *command, const char *argv[], stru
 			return err_set(diag, ERR_LIMIT, "it has over %d words", COMMAND_WORDS_MAX);
 	if (n == 0)
 		return err_set(diag, ERR_INVAL, "the command is empty");
-	if (argv[0][0] == '/' || strchr(argv[0], '/') == NULL)
-		return OK;
 	if (getcwd(directory, sizeof(directory)) == NULL)
 		return err_errno(diag, "getcwd");
-	argv[0] = arena_printf(arena, "%s/%s", directory, argv[0]);
+	for (size_t i = 0; i < n; i++)
+		if (argv[i][0] != '/' && (i == 0 ? strchr(argv[i], '/') != NULL :
+		    strpbrk(argv[i], "./") != NULL && access(argv[i], F_OK) == 0))
+			argv[i] = arena_printf(arena, "%s/%s", directory, argv[i]);
 	return OK;
 }
 
-/* Returns NAME for regent-plugin-NAME or the module regent_plugins.NAME, and else "plugin". */
+/* Returns NAME for regent-plugin-NAME, the module regent_plugins.NAME or the script NAME.py,
+ * and else "plugin". */
 static const char *
-plugin_name(const char *const argv[])
+plugin_name(struct arena *arena, const char *const argv[])
 {
 	static const char *const prefixes[] = { "regent-plugin-", "regent_plugins." };
 
 	for (; *argv != NULL; argv++) {
+		const char *file = strrchr(*argv, '/'), *dot = strrchr(*argv, '.');
+
 		for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
 			const char *at = strstr(*argv, prefixes[i]);
 			const char *name = at == NULL ? "" : at + strlen(prefixes[i]);
+
+			if (name_check(NAME_ID, str_from_c(name), "plugin", NULL) == OK)
+				return name;
+		}
+		if (file != NULL && dot != NULL && strcmp(dot, ".py") == 0) {
+			const char *name = arena_strndup(arena, file + 1, (size_t)(dot - file - 1));
 
 			if (name_check(NAME_ID, str_from_c(name), "plugin", NULL) == OK)
 				return name;
@@ -267,7 +278,7 @@ add_plugin(struct plugin_proposals *found, const char *command, struct map *name
 
 	if (e != OK)
 		return e;
-	name = base = plugin_name(argv);
+	name = base = plugin_name(arena, argv);
 	for (unsigned n = 2; map_put(names, str_from_c(name), found) != NULL; n++)
 		name = arena_printf(arena, "%s-%u", base, n);
 	for (size_t i = 0; argv[i] != NULL; i++)
