@@ -2,8 +2,8 @@
 """Autoscales RQ and Celery through bursts of one-minute jobs and back to zero. Prints the
 arguments of `row` in contrib/bench, and a timeline on standard error.
 
-Regent has its default settings, and the target and the pool that `regent init` proposes. The
-stock exporters are scraped every 15 s.
+Regent has its default settings, and the target and the pool that `regent init` proposes, with
+`min: 0` for Celery too. The stock exporters are scraped every 15 s.
 
 KEDA is a model of its defaults, on the same arrivals. It polls the list every 30 s, starts one
 replica if the list is not empty, and stops all of them 300 s after it last was. In between, the
@@ -133,7 +133,7 @@ class Run:
                         "node-1", "local", "--pools", json.dumps([pool]), "--observe-interval",
                         "5s", hook=(), env=broker.env)  # The default, which the fixture changes.
                 fleet.regent_json("target", "put", key, "-",
-                                  stdin=json.dumps(spec | {"mode": "enforce"}))
+                                  stdin=json.dumps(spec | {"mode": "enforce", "min": 0}))
                 wait_until(lambda: "waiting is 0" in fleet.regent("explain", "target", key).out,
                            90, "a decision")
                 fleet.wait_ticks("scale", 2)

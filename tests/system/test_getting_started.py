@@ -326,7 +326,8 @@ def test_init_proposes_workers_for_each_queue(project):
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"],
                   spec["settings"]["fallback_replicas"]) for key, spec in targets.items()} == {
-        f"local/shop/worker/{name}": ("observe", 0, "allowed", 1)
+        f"local/shop/worker/{name}": (
+            "observe", int(name in ("celery", "stopped", "silent")), "allowed", 1)
         for name in (*running_jobs, "later", "retried")}
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))

@@ -30,14 +30,17 @@ const struct queue_exporter queue_exporters[] = {
 	    "rq worker --url redis://127.0.0.1:6379 --with-scheduler --maintenance-interval 30 "
 	    "--worker-ttl 60 $Q", "Check that max suits your workers." },
 	/* github.com/danihodovic/celery-exporter. It counts running tasks per host name, and drops
-	 * the series of a worker that has stopped. */
+	 * the series of a worker that has stopped. It sees neither tasks with an ETA nor those that
+	 * a crashed worker has left in Redis, which only another worker returns to the queue. */
 	{ "Celery", "celery_queue_length", "queue_name", NULL, "max(celery_queue_length{$Q})",
 	    "sum(max by (hostname) (celery_worker_tasks_active{$B})) or "
 	    "(max(celery_active_worker_count{$Q}) == 0)", 1, 2,
 	    "celery --app tasks worker --queues $Q --hostname celery@$B-{replica}.%h "
 	    "--concurrency 1 --prefetch-multiplier 1",
 	    CHECK_CONCURRENCY " Give the exporter --queues, so that it knows a queue without "
-	    "workers." },
+	    "workers. One worker stays, because no metric shows delayed tasks or those of a "
+	    "crashed worker; before you set min: 0, see regent help queue-workers.",
+	    .hides_jobs = true },
 	/* github.com/Strech/sidekiq-prometheus-exporter. A queue without processes has no series
 	 * of busy workers. By default, Sidekiq has 5 threads, and ends its jobs 25 s after SIGTERM;
 	 * the timeout here is just below a pool's stop_timeout. */
@@ -86,8 +89,8 @@ queue_write_target(struct arena *arena, const struct job_queue *queue, const cha
 {
 	const struct queue_exporter *exporter = queue->exporter;
 
-	buf_printf(out, "  %s:\n    mode: observe\n    min: 0\n    max: %d\n"
-	    "    actuator: {agent: %s}\n    metrics:\n", key, REPLICAS_MAX,
+	buf_printf(out, "  %s:\n    mode: observe\n    min: %d\n    max: %d\n"
+	    "    actuator: {agent: %s}\n    metrics:\n", key, exporter->hides_jobs, REPLICAS_MAX,
 	    scaffold_quote(arena, agent));
 	buf_printf(out, "    - name: waiting\n      query: %s\n      per_replica: %u\n",
 	    expand(arena, exporter->waiting, queue->matchers, queue->broker_matchers),

@@ -19,6 +19,7 @@ struct queue_exporter {
 	const char *command; /* $Q is the name of the queue, and $B that of the target. */
 	const char *advice; /* What the user must check. */
 	bool is_partitioned; /* A further replica cannot take what waits behind a long job. */
+	bool hides_jobs; /* Some jobs are in no metric until a worker runs, so `min` is 1. */
 };
 
 /* The last one has no title. */
