@@ -313,7 +313,9 @@ def test_init_proposes_workers_for_each_queue(project):
     running_jobs = {"rq": 3, "rq-2": 3, "celery": 3, "stopped": 0, "silent": None, "sidekiq": 3,
                     "x---require-evil-": 0, "unacked": 3, "unacknowledged": 3, "kafka": 1}
     with scraping(project.parent, QueueExporter) as (_, url):
-        regent("init", project, "--prometheus", url)
+        report = str(regent("init", project, "--prometheus", url))
+        assert "Check min and max" in report and "first-service" not in report
+        assert "haproxy" not in (project / "regent-agent.yaml").read_text()
         with controller(project, free_port()) as client:
             client("apply", "-f", project)
             for name, count in running_jobs.items():

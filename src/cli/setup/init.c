@@ -229,10 +229,20 @@ add_discovered(struct project *p)
 	return EXIT_OK;
 }
 
+static const char *
+server_pool(const struct project *p)
+{
+	return arena_printf(p->arena,
+	    "\n# Processes behind HAProxy. For systemd units or nginx: regent help process-pools\n"
+	    "#pools:\n#- target: %s\n#  command: /usr/local/bin/%s --port {port}\n"
+	    "#  port: 8001\n#  haproxy: /run/haproxy/admin.sock\n", p->first, p->first);
+}
+
 static enum exit_code
 write_project(struct project *p)
 {
 	const char *dir = p->dir;
+	bool only_queues = p->pools.len != 0 && p->circuits.len == 0; /* A service has a circuit. */
 	struct diag diag = { 0 };
 
 	add_other_proposals(p);
@@ -240,20 +250,23 @@ write_project(struct project *p)
 		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
 	if (scaffold_write(p->arena, "project.in", dir, (struct scaffold_value[]){
 	    { "POOLS", buf_cstr(&p->pools) },
-	    { "REGION", p->options.region }, { "AGENT", p->options.agent }, { "NAME", p->first },
+	    { "REGION", p->options.region }, { "AGENT", p->options.agent },
+	    { "SERVER_POOL", only_queues ? "" : server_pool(p) },
 	    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
 	    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
 	    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } }, &diag) != OK)
 		return client_error_diag(EXIT_FAILED, &diag);
 	buf_printf(&p->report, "Created %s with targets, circuits, a policy with tests and a CI "
-	    "workflow.\n\nCheck min, max and slo in %s/targets.yaml, and choose how to scale in "
-	    "%s/regent-agent.yaml. Then run:\n\n", dir, dir, dir);
+	    "workflow.\n\nCheck %s in %s/targets.yaml, and choose how to scale in "
+	    "%s/regent-agent.yaml. Then run:\n\n", dir,
+	    only_queues ? "min and max" : "min, max and slo", dir, dir);
 	buf_printf(&p->report, "  regentd --config %s/regentd.yaml &\n"
 	    "  regent-agent --config %s/regent-agent.yaml &\n"
 	    "  regent apply -f %s -s %s/admin.sock\n"
 	    "  regent explain target %s -s %s/admin.sock\n\n"
 	    "The targets only observe. To scale, set mode: enforce and apply again. "
-	    "See regent help first-service.\n", dir, dir, dir, dir, p->first, dir);
+	    "See regent help %s.\n", dir, dir, dir, dir, p->first, dir,
+	    only_queues ? "queue-workers" : "first-service");
 	command_print(&p->report);
 	return EXIT_OK;
 }
