@@ -160,6 +160,17 @@ def test_policy_starts_workers_between_two_ticks(make_fleet):
         server.shutdown()
 
 
+def test_status_says_that_a_target_at_zero_may_not_start(make_fleet):
+    fleet = make_fleet(0, "--scaling-interval", "1s", "--prometheus-url",
+                       f"http://127.0.0.1:{free_port()}")
+    fleet.agent("node-1", "eu", "--pools", '[{"target": "mail", "command": "true"}]', hook=())
+    fleet.regent_json("target", "put", "eu/shop/worker/mail", "-", stdin=json.dumps({
+        "min": 0, "max": 9, "mode": "observe", "actuator": {"agent": "node-1"},
+        "metrics": [{"name": "waiting", "query": "waiting", "per_replica": 1}]}))
+    wait_until(lambda: "may not start one" in json.dumps(fleet.any().status()), 120,
+               fleet.any().status)
+
+
 def test_slow_prometheus_is_polled_less_often(make_fleet):
     polls = set()
 

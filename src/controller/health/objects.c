@@ -75,6 +75,8 @@ check_metrics(const struct object_check *s)
 	char *const *texts = facts->texts;
 	const char *source_error = map_get(&s->source_errors, s->object->group->region);
 	int64_t uptime_s = s->object->tick_s - s->scan->sources->rt->started_ns / NS_PER_S;
+	const char *effect = s->step->observed == 0 ?
+	    "No replica runs, and waiting work may not start one" : "Scale-in is blocked";
 	struct problem lost = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s,
 		.remedy = "Check that the source is up, and that its names or labels match." };
 
@@ -83,13 +85,12 @@ check_metrics(const struct object_check *s)
 		    .hold_s = s->tick_s,
 		    .summary = arena_printf(s->arena, "A Prometheus query of %s fails", s->name),
 		    .cause = texts[FACT_QUERY_ERROR],
-		    .remedy = "Correct the query, or fix the server or the access to it. "
-			"Scale-in is blocked until then." });
+		    .remedy = arena_printf(s->arena, "Correct the query, or fix the server or the "
+			"access to it. %s until then.", effect) });
 	if (texts[FACT_MISSING_METRICS] != NULL) {
 		lost.summary = arena_printf(s->arena, "Metrics of %s are missing or stale",
 		    s->name);
-		lost.cause = arena_printf(s->arena, "Scale-in is blocked: %s.",
-		    texts[FACT_MISSING_METRICS]);
+		lost.cause = arena_printf(s->arena, "%s: %s.", effect, texts[FACT_MISSING_METRICS]);
 	} else if (lacks_all_metrics(s)) {
 		lost.summary = arena_printf(s->arena, "%s has no metrics", s->name);
 		lost.cause = "No agent or query delivers any, so its size cannot follow its load.";
