@@ -8,6 +8,7 @@ import pathlib
 import random
 import re
 import runpy
+import shutil
 import signal
 import subprocess
 import sys
@@ -90,6 +91,9 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
         fleet.regent_json("target", "set", key, "0", "--for", "1h", "--note", "test")
         log, = pathlib.Path(agent.folder).glob("pools/*/1.log")
         wait_until(lambda: "warm shut down" in log.read_text().lower(), 90, log.read_text)
+        wait_until(lambda: re.search(r"workload: 1 worker is finishing its job; .* 5\d min",
+                                     fleet.regent("explain", "target", key).out), 90, "the note")
+        assert "finishing" not in fleet.regent("status").out
         agent.stop()
         agent.start()
         fleet.regent_json("target", "resume", key)
@@ -123,6 +127,16 @@ def test_killed_worker_is_a_problem_in_status(make_fleet, tmp_path):
     finally:
         agent.kill()
         kill_replicas(fleet.home)
+
+
+def test_missing_hook_is_not_blamed_on_python(tmp_path):
+    if os.path.exists("/usr/share/regent/hooks/pool"):
+        pytest.skip("the hook is installed")
+    result = subprocess.run(
+        [shutil.copy(program("regent-agent"), tmp_path), "--check", "--id", "a", "--region", "eu",
+         "--controllers", "127.0.0.1", "--data-dir", tmp_path, "--pools",
+         '[{"target": "mail", "command": "true"}]'], capture_output=True, text=True, check=False)
+    assert "provides this hook" in result.stderr, result
 
 
 class BetweenTicks(http.server.BaseHTTPRequestHandler):

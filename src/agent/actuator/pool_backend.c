@@ -1,23 +1,37 @@
 /* The back end for process pools: selects a target's pool, and runs the pool hook. */
+#include <unistd.h>
+
 #include "agent/actuator/backend.h"
 #include "agent/config/pools.h"
 
 enum { PROBLEM_BYTES_MAX = 1000 };
 
-#define START_HINT " (pools need python3)"
+/* The kernel gives the same error for a missing script as for its missing interpreter. */
+static const char *
+start_hint(const char *hook)
+{
+	return access(hook, X_OK) == 0 ? " (pools need python3)" :
+	    " (the agent's package or make install provides this hook)";
+}
+
+/* Without a reason, the message is only shown by `regent explain`. */
+static void
+set_message(struct managed_target *target, struct str text, bool is_problem)
+{
+	char *message;
+
+	message = mem_memdup0(text.len == 0 ? "" : text.p,
+	    MIN(text.len, (size_t)PROBLEM_BYTES_MAX));
+	utf8_sanitize(message);
+	if (target_set_problem(target, is_problem ? "PoolDegraded" : "", message) && is_problem)
+		log_warn("pool has a problem: target=%s error=%s", target->key, message);
+	mem_free(message);
+}
 
 static void
 set_problem(struct managed_target *target, struct str text)
 {
-	char *problem;
-
-	problem = mem_memdup0(text.len == 0 ? "" : text.p,
-	    MIN(text.len, (size_t)PROBLEM_BYTES_MAX));
-	utf8_sanitize(problem);
-	if (target_set_problem(target, problem[0] == '\0' ? "" : "PoolDegraded", problem) &&
-	    text.len != 0)
-		log_warn("pool has a problem: target=%s error=%s", target->key, problem);
-	mem_free(problem);
+	set_message(target, text, text.len != 0);
 }
 
 /* Returns true if the authors of several namespaces could each create the pool's target. */
@@ -75,7 +89,7 @@ pool_command(const struct managed_target *target, enum backend_action action, co
 	argv[1] = names[action];
 	argv[2] = find_pool(target)->json;
 	argv[3] = NULL;
-	return (struct hook_command){ .argv = argv, .hint = START_HINT,
+	return (struct hook_command){ .argv = argv, .hint = start_hint(argv[0]),
 		.desired = action == BACKEND_RESTART ? restart_count(target) :
 		    target->latest.desired };
 }
@@ -100,10 +114,12 @@ handle_result(struct managed_target *target, const struct hook_result *result)
 	if (target->closing || result->e == ERR_CANCELLED)
 		return;
 	arena = arena_new();
-	if (result->e == OK && value_from_json(arena, result->output, NULL, &output, NULL) == OK)
+	if (result->e != OK || value_from_json(arena, result->output, NULL, &output, NULL) != OK)
+		set_problem(target, failure_text(result, text));
+	else if (value_defined(wire_get(output, "problem")))
 		set_problem(target, WIRE_READ_STR(output, "problem", OPTIONAL));
 	else
-		set_problem(target, failure_text(result, text));
+		set_message(target, WIRE_READ_STR(output, "note", OPTIONAL), false);
 	exited = wire_get(output, "exited");
 	if (exited.tag == VALUE_ARRAY && exited.len != 0)
 		log_warn("replicas exited unexpectedly: target=%s count=%u", target->key,
@@ -263,7 +279,8 @@ actuator_check_pools(const struct agent_config *config, struct buf *setup_output
 		MUST(uv_loop_init(&loop) == 0);
 		if (hook_run(&loop, &(struct hook_config){ .argv = argv, .input = STR(""),
 		    .fn = on_check_done, .owner = &check }, &hook, &cause) != OK)
-			check.e = err_set(diag, cause.code, "%.900s" START_HINT, cause.text);
+			check.e = err_set(diag, cause.code, "%.900s%s", cause.text,
+			    start_hint(pools.hook));
 		IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
 		MUST(uv_loop_close(&loop) == 0);
 	}

@@ -343,7 +343,7 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 	FIELD(desired, ANY, REQUIRED, "requested replica count") \
 	FIELD(result, STR, OPTIONAL, "ok, busy, exit, killed, timeout or failed") \
 	FIELD(reason, ANY, OPTIONAL, "name of the workload's problem") \
-	FIELD(message, ANY, OPTIONAL, "its cause") \
+	FIELD(message, ANY, OPTIONAL, "its cause, or a note if there is no problem") \
 	FIELD(autoscaler, ANY, OPTIONAL, "another autoscaler of the workload") \
 	FIELD(status, ANY, OPTIONAL, "exit status") \
 	FIELD(signal, ANY, OPTIONAL, "terminating signal") \
@@ -377,10 +377,12 @@ explain_hook(struct value status, bool enforcing, struct buf *out)
 		show_text(hook.autoscaler, out);
 		buf_add_byte(out, '\n');
 	}
-	if (value_defined(hook.reason)) {
+	if (value_defined(hook.reason) || value_defined(hook.message)) {
 		buf_add_c(out, "workload: ");
-		show_text(hook.reason, out);
-		buf_add_c(out, ": ");
+		if (value_defined(hook.reason)) {
+			show_text(hook.reason, out);
+			buf_add_c(out, ": ");
+		}
 		show_text(hook.message, out);
 		buf_add_byte(out, '\n');
 	}
