@@ -323,7 +323,9 @@ def test_init_proposes_workers_for_each_queue(project):
     running_jobs = {"rq": 3, "rq-2": 3, "celery": 3, "stopped": 0, "silent": None, "sidekiq": 3,
                     "x---require-evil-": 0, "unacked": 3, "unacknowledged": 3, "kafka": 1}
     with scraping(project.parent, QueueExporter) as (_, url):
-        regent("init", project, "--prometheus", url)
+        report = str(regent("init", project, "--prometheus", url))
+        assert "Check min and max" in report and "first-service" not in report
+        assert "haproxy" not in (project / "regent-agent.yaml").read_text()
         with controller(project, free_port()) as client:
             client("apply", "-f", project)
             for name, count in running_jobs.items():
@@ -336,7 +338,8 @@ def test_init_proposes_workers_for_each_queue(project):
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"],
                   spec["settings"]["fallback_replicas"]) for key, spec in targets.items()} == {
-        f"local/shop/worker/{name}": ("observe", 0, "allowed", 1)
+        f"local/shop/worker/{name}": (
+            "observe", int(name in ("celery", "stopped", "silent")), "allowed", 1)
         for name in (*running_jobs, "later", "retried")}
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))
