@@ -189,6 +189,9 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 	struct status status = reported_status(s, name, sample,
 	    builtin->measure == MEASURE_CALLS ? 0 : LEVEL_VALID_S);
 	bool queried = has_member(s->queries, name), expected = false;
+	/* After a restart, restored blocks show zero calls even if nothing counts them. */
+	bool is_unproven = builtin->measure == MEASURE_CALLS && s->idle && sample->sample_s == 0 &&
+	    *last_s == 0;
 
 	/* Latencies are as sparse as the calls, so their age proves nothing. */
 	if (builtin->measure == MEASURE_LATENCY && status.state == STATE_STALE)
@@ -197,7 +200,7 @@ add_builtin(struct survey *s, const struct builtin *builtin)
 		*last_s = 0;
 	if (queried || has_member(s->d->sampled, name))
 		return;
-	if (!is_excused(s, builtin))
+	if (!is_excused(s, builtin) && !is_unproven)
 		expected = builtin->primary && s->d->in.emulate == SCALE_EMULATE_OFF &&
 		    was_reported(s, builtin->measure, &status);
 	if (status.state != STATE_FRESH && !is_excused(s, builtin))

@@ -162,6 +162,43 @@ metric_that_stops_blocks_scale_in_until_it_returns(void **state)
 	}
 }
 
+/* Blocks do not record that nothing counts a target's calls, so they read as no calls. */
+static void
+restart_does_not_make_calls_expected(void **state)
+{
+	const struct metric_gauge gauge = { STR("depth"), 5 };
+	struct buf block = { 0 };
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SHRINK, NOW(""), ROW("50", ", \"gauges\": {\"depth\": \"sum\"}"));
+	watch(&w);
+	for (int tick = 0; tick < 4; tick++) {
+		int64_t now_s = fixture_now(&w);
+
+		for (int s = 10; s > 0; s--)
+			fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
+			    .start_s = now_s - s, .calls = METRIC_CALLS_UNKNOWN,
+			    .gauges = &gauge, .n_gauges = 1 });
+		if (tick == 1) {
+			assert_int_equal(window_store_write_block(w.fleet, &(struct block_span){
+			    now_s - WINDOW_INTERVAL_S, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
+			    false, &block), 1);
+			window_store_free(w.fleet);
+			w.tick.windows = w.fleet = window_store_new();
+			watch(&w);
+			assert_int_equal(window_store_restore_block(w.fleet, buf_str(&block), NULL),
+			    OK);
+			window_store_restore_end(w.fleet);
+		}
+		decide(&w, 50);
+	}
+	assert_status(&w, "request_rate", "");
+	assert_int_equal(w.result.evidence.n_missing_metrics, 0);
+	buf_fini(&block);
+	fixture_fini(&w);
+}
+
 static void
 missing_metric_does_not_block_scale_out(void **state)
 {
@@ -723,6 +760,7 @@ main(void)
 		cmocka_unit_test(input_has_age_and_source),
 		cmocka_unit_test(steady_state_writes_no_rows),
 		cmocka_unit_test(metric_that_stops_blocks_scale_in_until_it_returns),
+		cmocka_unit_test(restart_does_not_make_calls_expected),
 		cmocka_unit_test(missing_metric_does_not_block_scale_out),
 		cmocka_unit_test(slow_sampling_is_not_stale),
 		cmocka_unit_test(counts_that_stop_are_stale_within_seconds),
