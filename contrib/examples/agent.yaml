@@ -76,6 +76,12 @@
 #  port: 8001
 #  haproxy: /run/haproxy/regent.sock  # or nginx: FILE
 
+# Run these programs to scale and observe the targets that name them, and to supply metrics. See regent help plugin. Reloadable.
+#plugins:
+#- name: aws
+#  command: [regent-plugin-aws, --region, eu-west-1]
+#  namespaces: [shop]  # whose targets may use it
+
 # Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
 #kubernetes: false
 
@@ -103,7 +109,7 @@
 # Observe each target at this interval. Reloadable.
 #observe-interval: 5s
 
-# Kill a scale or observe command after this long. Reloadable.
+# Kill a scale or observe command, or a plugin that does not answer, after this long. Reloadable.
 #hook-timeout: 30s
 
 # Fail over to the next controller after this long without a tick or without a leader.

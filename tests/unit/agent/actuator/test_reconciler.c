@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "agent/actuator/internal.h"
+#include "agent/actuator/backend.h"
 #include "base/limit_events.h"
 
 static void
@@ -877,7 +877,7 @@ waiting_namespaces_take_turns(void **state)
 static void
 full_journal_is_reported(void **state)
 {
-	struct managed_target target = { .journal_path = NULL };
+	struct managed_target target = { .backend = &hook_backend };
 	struct fixture fixture;
 
 	UNUSED(state);
