@@ -31,7 +31,6 @@ struct inflight_entry {
 	uint64_t index;
 	struct command *commands; /* NULL for a barrier */
 	size_t n_commands;
-	int64_t proposed_ns, committed_ns; /* monotonic */
 	struct read *reads; /* reads that complete with this entry */
 };
 
@@ -87,7 +86,6 @@ struct cluster {
 	struct read *reads; /* reads that fall back to a log entry */
 	struct inflight_entry inflight;
 	size_t expected; /* expected size of the next batch */
-	bool split; /* the next batch takes at most that many commands */
 	bool busy; /* an entry was just applied */
 	struct buf entry;
 	uint64_t applied; /* applied index, as seen by the loop */

@@ -31,10 +31,6 @@ enum {
 	INSTALL_TIMEOUT_MS = 30000,
 	BACKLOG_MAX = 64 << 20, /* bytes of unapplied entries */
 	BATCH_COMMANDS_MAX = 1024, /* commands per entry */
-	/* See plan_next_batch(). Admitting half as many commands takes about a millisecond,
-	 * which is what a second entry costs. */
-	SPLIT_COMMANDS_MIN = 32,
-	SPLIT_COMMIT_MAX_MS = 5,
 	WATCHDOG_MS = 100,
 	STALL_MS = 5000, /* or five election timeouts, if that is longer */
 };
@@ -161,20 +157,6 @@ commands_end(struct command *command, enum err e,
 	}
 }
 
-/* Sizes the next batch after `last`. Clients that all share one entry wait in lockstep: the
- * loop is idle while the entry is replicated and applied, and the disk while the loop admits
- * the next commands. Two alternating halves overlap these phases. With a slow disk or
- * network, the second round trip would cost more than that saves. */
-static void
-plan_next_batch(struct cluster *cluster, const struct inflight_entry *last)
-{
-	size_t pending = last->n_commands + cluster->n_queued;
-
-	cluster->split = pending >= SPLIT_COMMANDS_MIN && last->committed &&
-	    last->committed_ns - last->proposed_ns <= SPLIT_COMMIT_MAX_MS * NS_PER_MS;
-	cluster->expected = cluster->split ? (pending + 1) / 2 : pending;
-}
-
 /* Completes the in-flight proposal. It is cleared first, because callbacks may
  * propose again. */
 static void
@@ -183,7 +165,7 @@ proposal_end(struct cluster *cluster, enum err e, struct cluster_results *result
 	struct inflight_entry proposal = cluster->inflight;
 
 	cluster->inflight = (struct inflight_entry){ .active = false };
-	plan_next_batch(cluster, &proposal);
+	cluster->expected = proposal.n_commands + cluster->n_queued;
 	commands_end(proposal.commands, e, results);
 	/* A read has no side effects, so it is always safe to retry. */
 	reads_end(proposal.reads, e == OK ? OK : ERR_NOTLEADER);
@@ -221,7 +203,6 @@ on_proposed(enum err e, raft_index index, void *data)
 		return;
 	}
 	proposal->committed = true;
-	proposal->committed_ns = clock_mono_ns();
 	proposal->index = index;
 	if (proposal->commands == NULL)
 		applier_after_queued(cluster->applier, on_barrier_applied, cluster);
@@ -301,9 +282,9 @@ make_entry(struct cluster *cluster)
 {
 	struct cluster_command commands[BATCH_COMMANDS_MAX];
 	const struct command *command = cluster->queue;
-	size_t max = cluster->split ? cluster->expected : SIZE_MAX, n = 0, taken;
+	size_t n = 0, taken;
 
-	for (; command != NULL && n < MIN(max, ARRAY_LEN(commands)); n++) {
+	for (; command != NULL && n < BATCH_COMMANDS_MAX; n++) {
 		commands[n] = (struct cluster_command){ command->bytes,
 			command->len };
 		command = command->next;
@@ -328,7 +309,7 @@ propose_next(struct cluster *cluster)
 	enum err e;
 
 	*proposal = (struct inflight_entry){ .active = true,
-		.reads = cluster->reads, .proposed_ns = clock_mono_ns() };
+		.reads = cluster->reads };
 	cluster->reads = NULL;
 	if (cluster->queue == NULL) {
 		e = shim_barrier(cluster->shim, on_proposed, cluster);
