@@ -217,7 +217,8 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 	}
 	if (at == text || *at != '\0' || !(total < 9e18))
 		return false;
-	*ret_ns = (int64_t)total;
+	/* A fraction such as 4.1s would otherwise come out one nanosecond short. */
+	*ret_ns = (int64_t)(total + 0.5);
 	return true;
 }
 
@@ -231,10 +232,8 @@ clock_parse_duration_in(struct str text, const char *unit, int64_t *ret)
 	if (text.len == 0 || text.len >= sizeof(copy))
 		return false;
 	memcpy(copy, text.p, text.len);
-	/* A fraction such as 4.1s can come out one nanosecond short. */
-	if (strlen(copy) != text.len || !clock_parse_duration(copy, &ns) ||
-	    (ns + 1) % unit_ns > 1)
+	if (strlen(copy) != text.len || !clock_parse_duration(copy, &ns) || ns % unit_ns != 0)
 		return false;
-	*ret = (ns + 1) / unit_ns;
+	*ret = ns / unit_ns;
 	return true;
 }

@@ -5,6 +5,8 @@ src_value_libvalue_la_SOURCES = \
 	src/value/collection.c \
 	src/value/collection_size.h \
 	src/value/big_float.c \
+	src/value/duration.c \
+	src/value/duration.h \
 	src/value/json_count.h \
 	src/value/json_read.c \
 	src/value/json_scan.h \

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "value/duration.h"
 #include "value/value.h"
 
 static int
@@ -224,6 +225,31 @@ integers_of_each_length_are_written(void **state)
 		}
 }
 
+static void
+durations_need_a_unit_and_are_written_exactly(void **state)
+{
+	static const char *const cases[][2] = {
+		{ "0", "0s" }, { "\"0\"", "0s" }, { "\"4.1s\"", "4100ms" }, { "\"1m30s\"", "90s" },
+		{ "\"3600s\"", "1h" }, { "2000", "t: 2000 needs a unit, as in 2000ms" },
+		{ "\"2\"", "t: expected a duration such as 500ms, 30s or 5m" },
+		{ "true", "t: expected a duration such as 500ms, 30s or 5m, got boolean" },
+		{ "\"1.5ms\"", "t: 1500us is not a multiple of 1ms" },
+		{ "\"61m\"", "t: 61m is not between 0s and 1h" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct diag diag = { 0 };
+		struct value v;
+		int64_t ms;
+
+		assert_int_equal(value_from_json(*state, str_from_c(cases[i][0]), NULL, &v, NULL), OK);
+		if (duration_read(v, "t", NS_PER_MS, 0, 3600000, &ms, &diag) == OK)
+			assert_string_equal(DURATION_TEXT(ms * NS_PER_MS), cases[i][1]);
+		else
+			assert_string_equal(diag.text, cases[i][1]);
+	}
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -238,6 +264,7 @@ main(void)
 		TEST(doubles_have_their_shortest_text),
 		TEST(unsigned_numbers_past_int64_are_text),
 		TEST(integers_of_each_length_are_written),
+		TEST(durations_need_a_unit_and_are_written_exactly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
