@@ -94,6 +94,8 @@ command_unknown(const struct command *parent, const char *word)
 {
 	struct str suggestion = closest_command(word);
 
+	if (strcmp(word, "oracle") == 0 || strcmp(word, "refactor") == 0)
+		return command_usage(parent, "%s is not supported; use opa %s", word, word);
 	return suggestion.len == 0 ?
 	    command_usage(parent, "unknown command %s", word) :
 	    command_usage(parent, "unknown command %s; did you mean " STR_FMT

@@ -131,9 +131,7 @@ regent_SOURCES = \
 	src/cli/rego/opa_config.h \
 	src/cli/rego/opa_settings.c \
 	src/cli/rego/opa_settings.h \
-	src/cli/rego/oracle.c \
 	src/cli/rego/parse.c \
-	src/cli/rego/refactor.c \
 	src/cli/rego/run.c \
 	src/cli/rego/serve.c \
 	src/cli/rego/serve.h \

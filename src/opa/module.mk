@@ -42,7 +42,6 @@ src_opa_libopa_la_SOURCES = \
 	src/opa/server/compile.c \
 	src/opa/server/data_read.c \
 	src/opa/server/eval.c \
-	src/opa/server/data_filter.c \
 	src/opa/server/health.c \
 	src/opa/server/internal.h \
 	src/opa/server/rule_labels.c \

@@ -174,13 +174,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/host/http_request.h \
 	src/rego/host/http_client.c \
 	src/rego/host/http_client.h \
-	src/rego/ir_export/call.c \
-	src/rego/ir_export/data_ref.c \
-	src/rego/ir_export/internal.h \
-	src/rego/ir_export/emit.c \
-	src/rego/ir_export/plan.c \
-	src/rego/ir_export/plan.h \
-	src/rego/ir_export/statement.c \
 	src/rego/lsp/completion.c \
 	src/rego/lsp/internal.h \
 	src/rego/lsp/protocol.c \
@@ -296,10 +289,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool/dependencies.c \
 	src/rego/tool/dependencies.h \
 	src/rego/tool/trace_failed_expr.c \
-	src/rego/tool/data_filter.c \
-	src/rego/tool/data_filter_targets.def \
-	src/rego/tool/data_filter.h \
-	src/rego/tool/data_filter_sql.c \
 	src/rego/tool/inspect_annotations.c \
 	src/rego/tool/inspect_annotations.h \
 	src/rego/tool/file_loader.c \
@@ -310,8 +299,6 @@ src_rego_librego_la_SOURCES = \
 	src/rego/tool/path_abbrev.h \
 	src/rego/tool/profiler.c \
 	src/rego/tool/profiler.h \
-	src/rego/tool/refactor.c \
-	src/rego/tool/refactor.h \
 	src/rego/tool/repl.c \
 	src/rego/tool/repl.h \
 	src/rego/tool/repl_commands.c \

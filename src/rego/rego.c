@@ -375,44 +375,6 @@ rego_policy_rule_ast(const struct rego_policy *policy, size_t i)
 	return policy->compiled->rules[i];
 }
 
-struct rego_filter_info
-rego_policy_filter(const struct rego_policy *policy, const char *path,
-    struct arena *arena)
-{
-	const struct compiled *compiled = policy->compiled;
-	struct annotation_chain chain = { 0 };
-	VEC(const char *) unknowns = { 0 };
-	const char *mask = NULL;
-	size_t rule = 0;
-
-	while (rule < compiled->n_rules &&
-	    strcmp(policy->rules[rule].path, path) != 0)
-		rule++;
-	if (rule < compiled->n_rules)
-		chain = annotation_chain(arena, &compiled->annotations,
-		    compiled->rules[rule]);
-	for (size_t i = 0; i < chain.n; i++) {
-		const struct ast_compile *annotation = chain.items[i].annotation ==
-			NULL ?
-		    NULL :
-		    chain.items[i].annotation->compile;
-
-		for (size_t k = 0;
-		     annotation != NULL && k < annotation->unknowns.n; k++)
-			avec_push(arena, &unknowns,
-			    print_term_to_arena(arena,
-				annotation->unknowns.items[k]));
-		if (annotation == NULL || annotation->mask_rule == NULL ||
-		    mask != NULL)
-			continue;
-		mask = print_term_to_arena(arena, annotation->mask_rule);
-		if (strncmp(mask, "data.", 5) != 0)
-			mask = arena_printf(arena, "%s.%s",
-			    policy->rules[rule].package, mask);
-	}
-	return (struct rego_filter_info){ unknowns.items, unknowns.n, mask };
-}
-
 struct value
 rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
     struct arena *arena)

@@ -110,18 +110,6 @@ struct rego_rule_info rego_policy_rule(const struct rego_policy *policy,
     size_t i);
 /* Returns the compiled syntax tree of rule `i`, which the policy owns. */
 const struct ast_rule *rego_policy_rule_ast(const struct rego_policy *policy, size_t i);
-/* The data filtering annotations of a rule: the refs that are unknown, and the
- * rule that masks columns (NULL if there is none). */
-struct rego_filter_info {
-	const char *const *unknowns;
-	size_t n_unknowns;
-	const char *mask;
-};
-
-/* Returns the data filtering annotations of the rule at `path`, such as
- * "data.a.b". The strings are allocated in `arena`. */
-struct rego_filter_info rego_policy_filter(const struct rego_policy *policy,
-    const char *path, struct arena *arena);
 
 /* Returns true if `path`, such as "data.a.b", names a rule, a package or a
  * prefix of one. */

@@ -39,7 +39,7 @@ def test_completes_commands_flags_values_and_files(shell, tmp_path):
     (tmp_path / "policy.rego").write_text("package a\n")
     for words, want in {
         ("ev",): {"eval"},
-        ("refactor", ""): {"move"},
+        ("notify", "t"): {"test"},
         ("eval", "--cov"): {"--coverage", "--coverage-runs"},
         ("eval", "--format", "p"): {"pretty"},
         ("eval", "-d", "x", "-f", "r"): {"raw"},

@@ -138,7 +138,9 @@ def test_unsupported_configuration_is_rejected(folder, words, cause):
     assert done.returncode == 1 and cause in done.stderr and done.stdout == "", done
 
 
-@pytest.mark.parametrize("words", ["--format proto", "--plan-addons unplanned_rules"])
-def test_unsupported_plan_flags_are_rejected(folder, words):
-    done = run(folder, f"build -t plan -e p/allow -o plan.tar.gz {words} bun")
-    assert done.returncode == 64 and words.split()[0] in done.stderr, done
+@pytest.mark.parametrize("words", [
+    "build -t plan -e p/allow bun", "build --plan-addons unplanned_rules bun",
+    "oracle find-definition a.rego:1", "refactor move -p data.p:data.q bun"])
+def test_unsupported_tools_refer_to_opa(folder, words):
+    done = run(folder, words)
+    assert done.returncode == 64 and f"use opa {words.split()[0]}" in done.stderr, done

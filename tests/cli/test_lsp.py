@@ -1,4 +1,4 @@
-"""End-to-end tests of regent lsp over JSON-RPC, and of regent oracle."""
+"""End-to-end tests of regent lsp over JSON-RPC."""
 import contextlib
 import json
 import os
@@ -222,17 +222,3 @@ def test_malformed_message_terminates_the_server():
         done = subprocess.run([REGENT, "lsp"], input=bad, capture_output=True, timeout=60,
                               check=False)
         assert done.returncode == 1 and done.stdout == b"", bad
-
-
-def test_oracle_finds_the_definition(folder):
-    def request(offset, *words, **options):
-        done = subprocess.run([REGENT, "oracle", "find-definition", "-b", ".", *words,
-                               f"shop.rego:{offset}"], cwd=folder, capture_output=True,
-                              text=True, timeout=60, check=False, **options)
-        assert done.returncode == 0, done
-        return json.loads(done.stdout)
-    assert request(SHOP.index("first")) == {"result": {"file": "shop.rego", "row": 10, "col": 1}}
-    assert request(hex(SHOP.index("holiday")))["result"]["row"] == 3
-    assert request(0) == {"error": {"code": "oracle_no_match_found"}}
-    assert request(SHOP.index("hour"))["error"]["code"] == "oracle_no_definition_found"
-    assert request(16, "--stdin-buffer", input="package a\n\nb := c\n\nc := 1\n")["result"]["row"] == 5

@@ -22,15 +22,12 @@ def run(*words, **options):
                           timeout=60, check=False, **options)
 
 
-@pytest.mark.parametrize("words", [
-    ["fmt", "-w"], ["refactor", "move", "-w", "-p", "data.a:data.longer"]],
-    ids=["fmt", "refactor"])
-def test_failed_rewrite_keeps_the_old_contents(tmp_path, words):
+def test_failed_rewrite_keeps_the_old_contents(tmp_path):
     path = tmp_path / "long.rego"
     text = "package a\nb:=1\nc:=2\nd:=3\ne:=4\n"
     path.write_text(text, encoding="utf-8")
     assert len(text) <= LIMIT
-    done = run(*words, str(path), preexec_fn=limit_files)
+    done = run("fmt", "-w", str(path), preexec_fn=limit_files)
     assert done.returncode != 0 and "too large" in done.stderr, done
     assert path.read_text(encoding="utf-8") == text
 

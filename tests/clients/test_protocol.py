@@ -28,7 +28,6 @@ def agent(dev, tmp_path_factory):
     bundle = str(tmp_path_factory.mktemp("bundle"))
     write(bundle, "c.rego", "package circuit_breaker\nopen := false\n")
     write(bundle, "s.rego", "package system\nmain := 1\nhealth.live := true\n")
-    write(bundle, "f.rego", "package f\ninclude if input.t.x == 1\n")
     dev.regent_json("bundle", "push", bundle, "--region", "eu")
     dev.regent_json("target", "put", TARGET, "-", stdin="{min: 1, max: 9, replicas: 1, "
                     "metrics: [{name: in_flight, per_replica: 5}]}")
@@ -185,7 +184,6 @@ EXCHANGES = [
     ("postQuery", "/v1/query", {"query": "x = 1"}, 200),
     ("postQuery", "/v1/query", {"query": 1}, 400),
     ("compileQuery", "/v1/compile", {"query": "input.x == 1"}, 200),
-    ("compileFilter", "/v1/compile/f/include", {"unknowns": ["input.t"]}, 200),
     ("getConfig", "/v1/config", None, 200),
     ("getStatus", "/v1/status", None, 500),
     ("getHealthRule", "/health/live", None, 200),
@@ -254,8 +252,7 @@ def test_exchange_matches_the_document(agent, document, operations, validator,
     if body is not None:
         schema = operation["requestBody"]["content"]["application/json"]["schema"]
         assert validator(schema).is_valid(body) == (status != 400)
-    accept = "application/vnd.opa.sql.postgresql+json" if name == "compileFilter" else "*/*"
-    with request(agent, method, url, body, Accept=accept) as response:
+    with request(agent, method, url, body) as response:
         media = response.headers.get_content_type()
         text = response.readline() if media.endswith("ndjson") else response.read()
     assert response.status == status and b"no such path" not in text, text

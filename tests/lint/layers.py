@@ -43,7 +43,7 @@ FOLDER_ORDER = {
     "api": "wire row shm .",
     "net": "pki io sp http grpc",
     "rego": "regex types builtin schema template graphql syntax format compile "
-            "plan bytecode vm explain partial . host tool lsp ir_export",
+            "plan bytecode vm explain partial . host tool lsp",
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",

@@ -23,8 +23,7 @@ peers_tests = \
 	tests/peers/test_opa_sidecar.py \
 	tests/peers/test_opentelemetry.py \
 	tests/peers/test_dashboard.py \
-	tests/peers/test_hpa_trajectories.py \
-	tests/peers/test_rego_cpp.py
+	tests/peers/test_hpa_trajectories.py
 TESTS += $(peers_tests)
 EXTRA_DIST += $(peers_tests) tests/peers/conftest.py tests/peers/peers.py \
 	tests/peers/aws_emulator.py \

@@ -33,25 +33,16 @@ odd["a b"]["c/d"] := 1
 noted if trace("here")
 """,
     "main.rego": 'package system\n\nmain := {"user": input.user}\n',
-    "fruit.rego": """# METADATA
-# scope: package
-# compile:
-#   unknowns: [input.fruits]
-#   mask_rule: masks
-package fruit
+    "fruit.rego": """package fruit
 
 cheap if {
 	input.fruits.name == "banana"
 	input.fruits.price <= input.budget
 }
 
-blue if input.fruits.colour in {"blue"}
-
 always if input.budget > 1
 
 never if input.budget < 1
-
-masks.fruits.price.replace.value := "***"
 """,
     "scaling.rego": "package scaling\n\ndesired_replicas := 1\n"}
 

@@ -58,9 +58,6 @@ READ_CASES = [
     (call("Compile", text="data.fruit.never", input={"budget": 5}, unknowns=[]), 200, []),
     (call("Compile", text="data.shop.door.allow == false"),
      200, ["data.partial.shop.door.allow = false", "package partial.shop.door"]),
-    (call("Filter", "fruit/blue", accept="application/vnd.opa.sql.sqlite+json"),
-     200, {"result": {"query": "WHERE fruits.colour IN ('blue')",
-                      "masks": {"fruits": {"price": {"replace": {"value": "***"}}}}}}),
     (call("GetPolicy", "none.rego"), 404, NOT_FOUND),
     # Without OPA's parameters a daemon returns extra fields, which strict decoding
     # rejects.

@@ -1,5 +1,5 @@
-"""Runs every method of OPA's JavaScript SDK, through client.js, against each server in
-opa_servers.py. Key order is compared too, because JavaScript preserves it.
+"""Runs every method of OPA's JavaScript SDK, except those for data filters, through client.js,
+against each server in opa_servers.py. Key order is compared too, because JavaScript preserves it.
 """
 import json
 import os
@@ -8,20 +8,10 @@ import subprocess
 import peers
 from opa_servers import ALICE, BOB, server  # noqa: F401, a fixture
 
-BUDGET, LONG = {"budget": 5}, {"user": "a" * 2000}
+LONG = {"user": "a" * 2000}
 BATCH_INPUTS = {"fine": {"a": 1}, "torn": {"a": 1, "b": 1}}
-MASKS = {"fruits": {"price": {"replace": {"value": "***"}}}}
-UCAST = {"query": {"operator": "and", "type": "compound", "value": [
-    {"field": "fruits.name", "operator": "eq", "type": "field", "value": "banana"},
-    {"field": "fruits.price", "operator": "lte", "type": "field", "value": 5}]},
-    "masks": MASKS}
 NO_BATCHES = {"thrown": "SDKError", "status": 404}
 EVALUATING = "error(s) occurred while evaluating query"
-
-
-def sql(mark="", name="fruits.name", price="fruits.price"):
-    return {"query": f"WHERE ({name} = {mark}'banana' AND {price} <= {mark}'5')",
-            "masks": MASKS}
 
 
 def failed(code, row):
@@ -52,23 +42,6 @@ READ_CASES = [
      {"a": True, "b": False}),
     ("evaluateBatch", "more/torn", BATCH_INPUTS, {"fallback": True, "rejectMixed": True},
      failed("eval_conflict_error", 9)),
-    *[("getFilters", "fruit/cheap", BUDGET, {"target": target}, expected) for target, expected in {
-        "postgresql": sql("E"), "sqlserver": sql("N"), "mysql": sql(), "sqlite": sql(),
-        "ucastALL": UCAST, "ucastLinq": UCAST, "ucastMinimal": UCAST}.items()],
-    ("getFilters", "fruit/cheap", BUDGET, "fruits", {"masks": MASKS, "query": {
-        "AND": [{"name": {"equals": "banana"}}, {"price": {"lte": 5}}]}}),
-    ("getFilters", "fruit/cheap", BUDGET,
-     {"target": "mysql", "unknowns": ["input.fruits"],
-      "tableMappings": {"fruits": {"$self": "f", "name": "n"}}}, sql("", "f.n", "f.price")),
-    ("getFilters", "fruit/always", BUDGET, {"target": "mysql"}, {"query": "", "masks": MASKS}),
-    ("getFilters", "fruit/never", BUDGET, {"target": "mysql"}, {"thrown": "Error"}),
-    ("getFilters", "fruit/blue", BUDGET, {"target": "ucastMinimal"},
-     {"thrown": "ClientError", "code": "evaluation_error", "message": EVALUATING,
-      "errors": [["pe_fragment_error", 13]]}),
-    ("getMultipleFilters", "fruit/cheap", BUDGET,
-     {"targets": ["sqlite", "mysql", "ucastPrisma", "sqlserver", "postgresql"]},
-     {"ucast": UCAST, "postgresql": sql("E"), "mysql": sql(), "sqlserver": sql("N"),
-      "sqlite": sql()}),
     # The low-level client.
     ("health", {"healthyServer": {}}),
     ("health", True, True, ["x", "y"], {"healthyServer": {}}),
@@ -82,13 +55,6 @@ READ_CASES = [
     ("executeDefaultPolicyWithInput", LONG, True, "gzip", {"result": LONG}),
     ("executeBatchPolicyWithInput", {"path": "shop", "requestBody": {"inputs": BATCH_INPUTS}},
      NO_BATCHES),
-    ("compileQueryWithPartialEvaluation", {"path": "fruit/cheap", "requestBody": {}},
-     {"thrown": "ClientError", "code": "invalid_parameter",
-      "message": "Accept header: multiple headers not supported"}),
-    ("compileQueryWithPartialEvaluation",
-     {"path": "fruit/cheap", "contentEncoding": "gzip", "requestBody": {"input": BUDGET}},
-     {"acceptHeaderOverride": "application/vnd.opa.sql.mysql+json"},
-     {"compileResultSQL": {"result": sql()}}),
 ]
 
 

@@ -19,7 +19,7 @@ struct build_options {
 	struct policy_unused unused;
 };
 
-enum { TARGET_REGO, TARGET_WASM, TARGET_PLAN };
+/* Only the first target is supported. The others get an error that refers to opa. */
 static const char *const targets[] = { "rego", "wasm", "plan", NULL };
 static const char *const plan_formats[] = { "json", NULL };
 
@@ -47,7 +47,7 @@ static const struct option build_table[] = {
 	    "each data key that the input can select",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
-	    "Set the build target (plan adds /plan.json for other runtimes)",
+	    "Set the build target; only rego is supported",
 	    targets },
 	SIGNING_SIGN_OPTIONS(struct build_options, signing),
 	SIGNING_ALG(struct build_options, signing),
@@ -59,7 +59,7 @@ static const struct option build_table[] = {
 	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
 	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
 	POLICY_UNSUPPORTED("plan-addons", 0,
-	    "not supported: a plan contains only what its entrypoints need"),
+	    "not supported; use opa build"),
 	{ 0 },
 };
 #undef AT
@@ -79,7 +79,6 @@ struct builder {
 	struct bundle_prefixes places;
 	VEC(struct bundle) bundles;
 	struct value data, manifest;
-	struct str plan; /* p is NULL without a plan */
 };
 
 static void
@@ -380,31 +379,6 @@ optimize(struct builder *b)
 	    &b->errors, &b->diag);
 }
 
-/* Compiles the entrypoints to an IR plan for /plan.json. */
-static MUST_CHECK enum err
-add_plan(struct builder *b)
-{
-	const struct rego_options opts = compile_options(b);
-	const struct option_list *entries = &b->options->entrypoints;
-	struct buf text = { 0 };
-	enum err e;
-
-	if (b->options->target == TARGET_REGO)
-		return OK;
-	if (entries->n == 0)
-		return err_set(&b->diag, ERR_INVAL,
-		    "%s compilation requires at least one entrypoint",
-		    targets[b->options->target]);
-	if (b->options->target != TARGET_PLAN)
-		return OK;
-	e = tool_export_plan(b->sources.items, b->sources.n, &opts, entries->items,
-	    entries->n, &text, &b->errors);
-	b->plan = str_from(arena_strndup(b->arena, text.data, text.len),
-	    text.len);
-	buf_fini(&text);
-	return e;
-}
-
 /* -- Writing -------------------------------------------------------------- */
 
 static void
@@ -489,12 +463,6 @@ write_bundle(struct builder *b)
 		format(b, &b->sources.items[i]);
 		b->sources.items[i].file = b->bundle_paths.items[i];
 	}
-	if (b->plan.p != NULL) {
-		struct rego_source plan = { .file = "plan.json",
-			.text = b->plan };
-
-		avec_push(b->arena, &b->sources, plan);
-	}
 	if (b->options->revision != NULL)
 		set_manifest(b, "revision", value_string_c(b->options->revision));
 	parts.sources = b->sources.items;
@@ -544,10 +512,9 @@ build_run(const struct call *call)
 	    options->signing.signing_key != NULL;
 	enum err e;
 
-	if (options->target == TARGET_WASM)
-		return command_usage(&command_build,
-		    "--target wasm is not supported; use --target plan for "
-		    "other runtimes");
+	if (options->target != 0)
+		return command_usage(&command_build, "--target %s is not supported; use opa build",
+		    targets[options->target]);
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &b.diag) != OK)
 		return command_usage(&command_build, "%s", b.diag.text);
@@ -565,8 +532,6 @@ build_run(const struct call *call)
 		e = check(&b);
 	if (e == OK)
 		e = optimize(&b);
-	if (e == OK)
-		e = add_plan(&b);
 	if (e == OK)
 		e = write_bundle(&b);
 	return e == OK ? EXIT_OK : print_errors(&b);

@@ -51,15 +51,14 @@ headers(struct exchange *x)
 }
 
 /* Splits the path into segments. An escaped slash stays within its segment,
- * except in policy and compile paths. */
+ * except in policy paths. */
 static struct value
 path(struct exchange *x)
 {
 	struct str rest = x->path;
 	VEC(struct value) list = { 0 };
 
-	if (str_starts_with(rest, STR("/v1/policies/")) ||
-	    str_starts_with(rest, STR("/v1/compile/")))
+	if (str_starts_with(rest, STR("/v1/policies/")))
 		IGNORE_RESULT(opa_url_decode(x->arena, rest, false, &rest));
 	while (rest.len > 0) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 1);

@@ -1,7 +1,9 @@
 /* POST /v1/compile: partial evaluation of a query with unknowns. */
 #include "opa/server/internal.h"
 
-enum err
+/* Reads a field that is an array of strings, or returns ERR_INVAL. Leaves
+ * `*ret` unchanged if the field is absent. */
+static MUST_CHECK enum err
 compile_texts(struct exchange *x, struct value object, const char *name,
     const char *const **ret, size_t *ret_n, struct diag *diag)
 {
@@ -56,7 +58,10 @@ compile_post(struct exchange *x)
 	struct eval_call call = { .adhoc = true, .unknowns = &unknowns };
 	struct diag diag = { 0 };
 
-	if (read_body(x, &call, &unknowns, &diag) != OK) {
+	if (x->path.len > 0) {
+		reply_fail(x, 400, "invalid_operation", NULL,
+		    "data filters (/v1/compile/PATH) are not supported; use opa run --server");
+	} else if (read_body(x, &call, &unknowns, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "error(s) occurred while decoding request: %s", diag.text);
 	} else if (call.query.len == 0) {

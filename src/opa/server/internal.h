@@ -264,12 +264,7 @@ exchange_fn data_get, data_post, data_webhook, data_default;
 exchange_fn write_put, write_patch, write_delete;
 exchange_fn policies_list, policies_get, policies_put, policies_delete;
 exchange_fn query_get, query_post;
-exchange_fn compile_post, filter_post;
-/* Reads a field that is an array of strings, or returns ERR_INVAL. Leaves
- * `*ret` unchanged if the field is absent. */
-MUST_CHECK enum err compile_texts(struct exchange *x, struct value object,
-    const char *name, const char *const **ret, size_t *ret_n,
-    struct diag *diag);
+exchange_fn compile_post;
 /* Parses a body with "query" and "input". `*ret_input` is undefined if there is
  * no input. */
 MUST_CHECK enum err query_read(struct exchange *x, struct value *ret_body,

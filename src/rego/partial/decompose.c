@@ -76,8 +76,7 @@ select_member(struct partial *p, const struct partial_side *side,
 	size_t n = partial_n_members(ref->items[0]);
 
 	/* Members of a set, such as 1 and 1.0, may merge at run time. */
-	if ((ref->items[0]->kind == TERM_SET && partial_is_exact(p)) ||
-	    !partial_branches_fit(p, ret, n))
+	if ((ref->items[0]->kind == TERM_SET && partial_is_exact(p)) || n > ret->max)
 		return false;
 	for (size_t i = 0; i < n; i++) {
 		struct ast_pair member = partial_member(p, ref->items[0], i);

@@ -199,7 +199,7 @@ partial_eval_known(struct partial *p, struct ast_expr *expr,
 		return false;
 	if (rows.list.n > 1)
 		drop_duplicates(p, &rows, outputs.n);
-	if (!partial_branches_fit(p, ret, rows.list.n))
+	if (rows.list.n > ret->max)
 		return false;
 	for (size_t i = 0; i < rows.list.n; i++) {
 		struct ast_body *branch = partial_add_branch(p, ret, outputs.n);

@@ -164,7 +164,7 @@ inline_rules(struct partial *p, struct rule_use *m, struct partial_branches *ret
 	    !partial_is_virtual(p, m->ref) ||
 	    !add_rules(p, m, p->plan->compiled->root, 1) ||
 	    (partial_is_exact(p) && !cannot_conflict(&m->rules)) ||
-	    !partial_branches_fit(p, ret, m->rules.n))
+	    m->rules.n > ret->max)
 		return false;
 	for (size_t i = 0; i < m->rules.n; i++)
 		inline_rule(p, m, partial_fresh_rule(p, m->rules.items[i]), ret);

@@ -59,7 +59,6 @@ struct partial {
 	unsigned n_vars; /* The number of generated variables. */
 	bool folded; /* A document was evaluated or a rule was inlined. */
 	bool may_conflict; /* A kept expression can raise a conflict error. */
-	bool too_large; /* An expression was kept because it had too many branches. */
 };
 
 /* Returns true when rules are optimized, which must preserve every answer. The
@@ -218,8 +217,6 @@ struct partial_branches {
 	size_t max; /* The limit on branches; at least 1. */
 	bool is_residual; /* The bodies need no further evaluation. */
 };
-/* Returns true if `n` branches are within the limit. */
-bool partial_branches_fit(struct partial *p, const struct partial_branches *branches, size_t n);
 /* Adds a branch with room for `n` expressions. The pointer is valid until the
  * next one is added. */
 struct ast_body *partial_add_branch(struct partial *p, struct partial_branches *branches, size_t n);

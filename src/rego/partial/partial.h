@@ -58,18 +58,11 @@ struct partial_options {
 	/* Enumerates known collections that an unknown indexes or `every`
 	 * iterates over, and expands `or` into several bodies. */
 	bool enumerates;
-	/* Generates no support modules. The queries keep referring to the
-	 * original rules and documents. */
-	bool queries_only;
 	/* The bundle roots, as an array of paths such as "a/b". Documents
 	 * outside them or missing from the data are unknown, since they may be
 	 * loaded later. VALUE_UNDEF means that the data is complete. */
 	struct value roots;
 };
-
-/* Returns true if `ref` is `above` or a descendant of it. A variable in `above`
- * matches any key. */
-bool partial_ref_is_below(const struct ast_list *ref, const struct ast_list *above);
 
 /* A replacement for the source text of a rule. */
 struct partial_edit {
@@ -99,9 +92,7 @@ struct partial_module {
 struct partial_result {
 	/* A disjunction, with one expression per line. An empty query always holds. */
 	VEC(struct str) queries;
-	VEC(struct ast_body) bodies; /* The AST of each query. */
 	VEC(struct partial_module) modules; /* Support rules, as data.partial.a.b. */
-	bool hit_branch_limit; /* Expansion stopped at PARTIAL_QUERIES_MAX. */
 };
 
 /* Partially evaluates a query. The residual needs only the unknowns, except

@@ -131,7 +131,7 @@ finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (head != NULL && (head->kind == TERM_SCALAR ||
 	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
-	    !r->p->options->queries_only && !fold_ref(r->p, term)) {
+	    !fold_ref(r->p, term)) {
 		if (ast_is_var(head, "data"))
 			redirect_to_support(r, term);
 		else
@@ -594,7 +594,6 @@ write_query(struct residual *r, const struct ast_body *body)
 		return;
 	(void)var_set_add(arena, &r->written, copy);
 	avec_push(arena, &r->ret->queries, copy);
-	avec_push(arena, &r->ret->bodies, *body);
 }
 
 enum err
@@ -616,9 +615,7 @@ partial_query(const struct plan *plan, const struct partial_options *options,
 	body = restore_var_names(&p, query);
 	head = query_head(&p, query->vars, query->n_vars);
 	cases = solve(&r, &head, &body);
-	result.hit_branch_limit = p.too_large;
-	if (!options->queries_only)
-		write_support_rules(&r);
+	write_support_rules(&r);
 	if (r.needs_input)
 		attach_known_input(&r, &cases);
 	for (size_t i = 0; i < cases.n && p.stopped == OK; i++)

@@ -62,13 +62,6 @@ partial_spend(struct partial *p, uint64_t steps)
 
 /* Branches */
 
-bool
-partial_branches_fit(struct partial *p, const struct partial_branches *branches, size_t n)
-{
-	p->too_large |= n > branches->max && p->nested == 0;
-	return n <= branches->max;
-}
-
 struct ast_body *
 partial_add_branch(struct partial *p, struct partial_branches *branches, size_t n)
 {

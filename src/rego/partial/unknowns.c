@@ -28,8 +28,10 @@ refs_overlap(const struct ast_list *a, const struct ast_list *b)
 	return true;
 }
 
-bool
-partial_ref_is_below(const struct ast_list *ref, const struct ast_list *above)
+/* Returns true if `ref` is `above` or a descendant of it. A variable in `above`
+ * matches any key. */
+static bool
+is_below_ref(const struct ast_list *ref, const struct ast_list *above)
 {
 	bool below = ref->n >= above->n;
 
@@ -206,7 +208,7 @@ bool
 partial_is_within_unknown(const struct partial *p, const struct ast_list *ref)
 {
 	for (size_t i = 0; i < p->options->n_unknowns; i++)
-		if (partial_ref_is_below(ref, &p->options->unknowns[i]))
+		if (is_below_ref(ref, &p->options->unknowns[i]))
 			return true;
 	return false;
 }

@@ -166,12 +166,6 @@ builtin_value(struct arena *arena, const struct builtin *b, bool names)
 	return value_object_from(pairs, n);
 }
 
-struct value
-tool_builtin_decl(struct arena *arena, const struct builtin *builtin)
-{
-	return function_value(arena, type_from_decl(arena, builtin->type), true);
-}
-
 /* -- serialization -- */
 
 static void write_list(struct value list, const char *const *keys,

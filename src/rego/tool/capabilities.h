@@ -19,10 +19,6 @@ bool tool_capabilities_for_release(const char *version, struct buf *out);
 /* Appends the known OPA releases, one per line: the first release of each minor
  * version, and TOOL_CAPABILITIES_VERSION. */
 void tool_capabilities_versions(struct buf *out);
-/* Returns a builtin's type declaration in the format of a capabilities
- * document, allocated in `arena`. */
-struct value tool_builtin_decl(struct arena *arena,
-    const struct builtin *builtin);
 /* Parses a capabilities file and appends it in the format of
  * tool_capabilities(). Fails if the text is not a JSON object. */
 MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text,

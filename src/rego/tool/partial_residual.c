@@ -65,29 +65,9 @@ unwrap(struct arena *arena, struct str text)
 	return move_to_arena(arena, &out);
 }
 
-/* Restores the original locations of expressions and operators. The user never
- * sees the generated text that was parsed. */
-static void
-restore_locations(struct ast_body *body, const struct ast_body *original)
-{
-	for (size_t i = 0; i < body->n; i++) {
-		struct ast_expr *expr = body->exprs[i];
-		const struct ast_expr *old = original->n == body->n ?
-		    original->exprs[i] :
-		    NULL;
-
-		expr->loc = old != NULL ? old->loc : &ast_no_location;
-		if (expr->kind == EXPR_CALL)
-			expr->call.items[0]->loc =
-			    old != NULL && old->kind == EXPR_CALL ?
-			    old->call.items[0]->loc :
-			    expr->loc;
-	}
-}
-
 static MUST_CHECK enum err
-read_query(struct arena *arena, struct str query, const struct ast_body *original,
-    struct residual_parts *ret, struct rego_errors *errors)
+read_query(struct arena *arena, struct str query, struct residual_parts *ret,
+    struct rego_errors *errors)
 {
 	struct residual_part part = { .json = STR("[]") };
 	struct buf text = { 0 }, formatted = { 0 }, json = { 0 };
@@ -100,10 +80,8 @@ read_query(struct arena *arena, struct str query, const struct ast_body *origina
 		    &formatted, &module, errors);
 	if (e == OK && query.len > 0) {
 		part.text = unwrap(arena, buf_str(&formatted));
-		part.body = module->rules[0]->body;
-		ast_dump_json_body(&part.body, &json);
+		ast_dump_json_body(&module->rules[0]->body, &json);
 		part.json = move_to_arena(arena, &json);
-		restore_locations(&part.body, original);
 	}
 	buf_fini(&text);
 	buf_fini(&formatted);
@@ -320,8 +298,7 @@ read_residual(struct arena *arena, const struct partial_result *result,
 	enum err e = OK;
 
 	for (size_t i = 0; i < result->queries.n && e == OK; i++)
-		e = read_query(arena, result->queries.items[i],
-		    &result->bodies.items[i], &ret->queries, errors);
+		e = read_query(arena, result->queries.items[i], &ret->queries, errors);
 	for (size_t i = 0; i < result->modules.n && e == OK; i++)
 		e = read_module(arena, buf_str(&result->modules.items[i].text),
 		    &ret->modules, errors);
@@ -338,7 +315,6 @@ tool_partial_eval(const struct rego_query *query,
 		.n_unknowns = options->refs != NULL ? options->n_refs : 1,
 		.n_preserved = options->n_no_inline,
 		.eval_nondeterministic = options->nondeterministic,
-		.queries_only = options->bare,
 		.inlines = !options->shallow,
 		.enumerates = true };
 	struct rego_errors internal_errors = { .arena = arena };
@@ -355,10 +331,8 @@ tool_partial_eval(const struct rego_query *query,
 		    errors);
 	if (e != OK)
 		return e;
-	*ret = (struct tool_residual){ .unknowns = partial.unknowns,
-		.n_unknowns = partial.n_unknowns,
-		.too_many_queries = result.hit_branch_limit };
-	if (!options->bare && !is_well_typed(&result))
+	*ret = (struct tool_residual){ 0 };
+	if (!is_well_typed(&result))
 		erase_residual_types(arena, &result);
 	e = read_residual(arena, &result, ret, &internal_errors);
 	partial_result_fini(&result);

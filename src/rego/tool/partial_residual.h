@@ -8,16 +8,12 @@
  * empty query is always true. */
 struct residual_part {
 	struct str text, json;
-	struct ast_body body; /* queries only; locations refer to the original policies */
 };
 struct residual_parts {
 	VEC(struct residual_part) list;
 };
 struct tool_residual {
 	struct residual_parts queries, modules;
-	const struct ast_list *unknowns; /* as refs */
-	size_t n_unknowns;
-	bool too_many_queries; /* the number of alternatives exceeded PARTIAL_QUERIES_MAX */
 };
 
 struct tool_unknowns {
@@ -26,7 +22,6 @@ struct tool_unknowns {
 	const char *const *no_inline; /* documents that are not inlined, such as "data.a.b" */
 	size_t n_no_inline;
 	bool shallow; /* do not inline any rule that depends on an unknown */
-	bool bare; /* passed on to the partial evaluator; see rego/partial/partial.h */
 	bool nondeterministic; /* also evaluate nondeterministic builtins (time, random, network) */
 };
 

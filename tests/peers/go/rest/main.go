@@ -27,7 +27,6 @@ type call struct {
 	Method   string // a key of methods
 	Path     string // appended to the method's path
 	Params   map[string]string
-	Accept   string
 	Input    *any   // the input, or the data to write
 	Text     string // a query or a policy
 	Unknowns *[]string
@@ -51,7 +50,6 @@ var methods = map[string]method{
 	"GetQuery":     {"GET", "/v1/query", nil, read[types.QueryResponseV1]},
 	"PostQuery":    {"POST", "/v1/query", queryRequest, read[types.QueryResponseV1]},
 	"Compile":      {"POST", "/v1/compile", compileRequest, readCompiled},
-	"Filter":       {"POST", "/v1/compile/", compileRequest, read[types.CompileResponseV1]},
 	"ListPolicies": {"GET", "/v1/policies", nil, readPolicies},
 	"GetPolicy":    {"GET", "/v1/policies/", nil, readPolicy},
 	"PutPolicy":    {"PUT", "/v1/policies/", source, read[types.PolicyPutResponseV1]},
@@ -86,12 +84,8 @@ func (m method) request(server string, c call) (*http.Request, error) {
 	for name, value := range c.Params {
 		params.Set(name, value)
 	}
-	request, err := http.NewRequest(m.verb, server+m.path+c.Path+"?"+params.Encode(),
+	return http.NewRequest(m.verb, server+m.path+c.Path+"?"+params.Encode(),
 		bytes.NewReader(body))
-	if err == nil && c.Accept != "" {
-		request.Header.Set("Accept", c.Accept)
-	}
-	return request, err
 }
 
 // Responses.

@@ -155,6 +155,21 @@ fast_path_handles_only_cheap_queries(void **state)
 	opa_free(opa);
 }
 
+static void
+data_filters_refer_to_opa(void **state)
+{
+	const struct opa_config config = { .version = REGO_V1 };
+	struct opa *opa = opa_new(&config);
+	struct buf response = { 0 };
+
+	UNUSED(state);
+	assert_int_equal(call_api(opa, "POST", "/v1/compile/a/b", "{\"query\":\"true\"}",
+	    &response), 400);
+	assert_non_null(strstr(buf_cstr(&response), "use opa"));
+	buf_fini(&response);
+	opa_free(opa);
+}
+
 /* Compile time grows much faster than the query's length. */
 static void
 a_long_query_is_refused(void **state)
@@ -425,6 +440,7 @@ main(void)
 		cmocka_unit_test(canceled_evaluation_returns_an_error),
 		cmocka_unit_test(print_output_is_returned),
 		cmocka_unit_test(fast_path_handles_only_cheap_queries),
+		cmocka_unit_test(data_filters_refer_to_opa),
 		cmocka_unit_test(a_long_query_is_refused),
 		cmocka_unit_test(decisions_have_ids_of_their_own),
 		cmocka_unit_test(

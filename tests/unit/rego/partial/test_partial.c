@@ -513,7 +513,7 @@ exponential_growth_is_bounded(void **state)
 			     "input.a = n }",
 			     "data.t.p", &rest),
 	    OK);
-	assert_true(rest.too_many_queries);
+	assert_in_range(rest.queries.list.n, 1, PARTIAL_QUERIES_MAX);
 	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
 	    "x+ := [x#, x#]\n", 40, "x40 = input.b }"), "data.t.p", &rest), OK);
 	assert_int_equal(partial_eval(f,
