@@ -440,7 +440,7 @@ enum breaker_mode {
 	BREAKER_AUTO,
 	BREAKER_FORCED_OPEN,
 	BREAKER_FORCED_CLOSED,
-	BREAKER_SHADOW, /* Decisions are recorded but not enforced. */
+	BREAKER_OBSERVE, /* Decisions are recorded but not enforced. */
 };
 enum breaker_stage { /* Substates of ROW_HALF_OPEN. */
 	BREAKER_PROBES, /* Probes and their ramp use counted permits. */
@@ -456,7 +456,7 @@ enum {
 };
 
 /* Returns the state that callers experience, given the mode. A circuit in
- * shadow mode is always closed for callers. */
+ * observe mode is always closed for callers. */
 enum row_state breaker_effective(enum breaker_mode mode, enum row_state state);
 
 /* The replicated state of one circuit. */

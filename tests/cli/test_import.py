@@ -141,7 +141,7 @@ def test_directory_as_targets():
     assert list(file["targets"]) == ["eu/bank/statefulset.apps.kruise.io/api",
                                      "eu/bank/deployment/mailer", "eu/bank/deployment/old"]
     assert file["circuits"] == {"eu/bank/circuit/ledger-rule": {
-        "service": "ledger", "mode": "shadow", "each": "instance",
+        "service": "ledger", "mode": "observe", "each": "instance",
         "settings": {"consecutive_failures": 3, "open_ms": 90000, "max_open_ms": 300000,
                      "max_ejection_percent": 10}}}
     for text in (result.stdout, result.stderr):

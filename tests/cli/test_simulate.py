@@ -181,8 +181,8 @@ def test_slow_probes_close_the_circuit(folder):
     assert 700 < run["p50_latency_ms"] <= run["p99_latency_ms"] < 1020
 
 
-def test_shadow_circuit_denies_nothing(folder):
-    run = one_scenario(folder, circuit={"mode": "shadow"}, events=[{"from_s": 30, "fails": 1}])
+def test_observed_circuit_denies_nothing(folder):
+    run = one_scenario(folder, circuit={"mode": "observe"}, events=[{"from_s": 30, "fails": 1}])
     assert run["opened"] >= 1 and run["denied"] == 0
 
 

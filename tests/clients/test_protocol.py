@@ -72,7 +72,7 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
 
 def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
     optional = {"passive": True, "slow_ms": 700, "instances": True}
-    put_circuit(dev, "rich", mode="shadow", each="instance", settings={"slow_ms": 700})
+    put_circuit(dev, "rich", mode="observe", each="instance", settings={"slow_ms": 700})
     put_circuit(dev, "plain")
     with watch(agent, "rich,plain") as stream:
         read_until(stream, "rich", **optional)

@@ -512,7 +512,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     fleet = make_fleet(3, "--scaling-interval", "1000",
                        "--prometheus-url", prometheus.url.rstrip("/"))
     fleet.regent_json("circuit", "put", PAYMENTS, "-",
-                      stdin="{service: payments, error_percent: 40, mode: shadow}")
+                      stdin="{service: payments, error_percent: 40, mode: observe}")
     fleet.regent_json("target", "put", CHECKOUT, "-", stdin=(
         "{min: 2, max: 8, replicas: 3, slo: {p99_latency: 500ms},"
         " metrics: [{name: queue, query: depth, value: 50}]}"))

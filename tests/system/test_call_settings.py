@@ -56,7 +56,7 @@ def test_policy_overrides_spec_and_invalid_result_keeps_last_settings(dev, tmp_p
     policy = HEAD + 'settings := {"retries": 1, "timeout_ms": to_number(input.labels.ms)}'
 
     def set_timeout(ms):
-        assert put(dev, "eu", mode="shadow", retries={"max": 3, "backoff_ms": 500},
+        assert put(dev, "eu", mode="observe", retries={"max": 3, "backoff_ms": 500},
                    labels={"ms": ms}).code == OK
 
     def wait_delivered(retries, **more):

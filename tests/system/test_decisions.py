@@ -484,10 +484,10 @@ class Callers:
             thread.join()
 
 
-def test_shadow_circuit_opens_without_denying(fleet, tmp_path):
+def test_observed_circuit_opens_without_denying(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "s1")
     circuit = Circuit(fleet, "s1", zones=("",), min_volume=50, open_ms=60000,
-                      mode="shadow")
+                      mode="observe")
     agent = circuit.agents[0]
     wait_until(lambda: agent.circuit("pay"), 30, "the agent knows the circuit")
 
@@ -498,7 +498,7 @@ def test_shadow_circuit_opens_without_denying(fleet, tmp_path):
     wait_until(opened, 90, "the computed state is open")
     assert circuit.row()["state"] == "closed"
     assert agent.circuit("pay")["allow"] is True
-    assert "shadow mode" in fleet.leader().regent("explain", "circuit", circuit.key).out
+    assert "observe mode" in fleet.leader().regent("explain", "circuit", circuit.key).out
 
 
 def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):

@@ -58,7 +58,7 @@ tests:
       - {series: 'regent_target_lease_missing{target="a"}', values: "1x10"}
       - {series: 'regent_target_lease_missing{target="b"}', values: "0x10"}
       - {series: 'regent_target_limited{target="a",guard="override"}', values: "1x300"}
-      - series: 'regent_circuit_mode{circuit="s",regent_circuit_mode="shadow"}'
+      - series: 'regent_circuit_mode{circuit="s",regent_circuit_mode="observe"}'
         values: "1x300"
       - series: 'regent_circuit_shedding_ineffective{circuit="q"}'
         values: "_x5 1x10"

@@ -127,7 +127,7 @@ get_allotment(const struct breakers *breakers, struct str key,
 	    breakers->runtime->config->id, 0);
 
 	/* An open circuit may have probes too. */
-	allotment.limited = !mode_is_shadow(row) && (row->state ==
+	allotment.limited = !mode_is_observe(row) && (row->state ==
 	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN &&
 	    !local_trip_has_schedule(breakers, key)));
 
@@ -581,7 +581,7 @@ admission_peek(const struct breakers *breakers, struct str key,
 		.state = breaker_effective(mode, row->state),
 		.allow = true, .reason = "",
 		.generation = row->generation,
-		.passive = mode == BREAKER_SHADOW || mode == BREAKER_FORCED_CLOSED,
+		.passive = mode == BREAKER_OBSERVE || mode == BREAKER_FORCED_CLOSED,
 		.settings = row->settings };
 	struct local_breaker_state local = local_breaker_get(breakers, key);
 
@@ -596,8 +596,8 @@ admission_peek(const struct breakers *breakers, struct str key,
 			result.state = ROW_CLOSED;
 			result.reason = "the circuit's state expired while no "
 			    "controller was reachable";
-		} else if (mode == BREAKER_SHADOW) {
-			result.reason = "the circuit is open, but in shadow mode";
+		} else if (mode == BREAKER_OBSERVE) {
+			result.reason = "the circuit is open, but in observe mode";
 		} else if (row->state == ROW_HALF_OPEN) {
 			result.allow = false;
 			result.limited = true;
@@ -611,7 +611,7 @@ admission_peek(const struct breakers *breakers, struct str key,
 			result.limited = true;
 		}
 	}
-	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_SHADOW) &&
+	if (result.allow && (mode == BREAKER_AUTO || mode == BREAKER_OBSERVE) &&
 	    local.state != ROW_CLOSED)
 		apply_local_breaker(&result, &local, now_ns);
 	if (mode == BREAKER_AUTO && local.state == ROW_OPEN &&

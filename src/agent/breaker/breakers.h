@@ -50,7 +50,7 @@ struct admission_result {
 	/* The normalized call settings, or undefined. Like `key`, they are
 	 * valid until the state cache changes. */
 	struct value settings;
-	bool passive; /* Shadow mode or forced closed: clients reject nothing by themselves. */
+	bool passive; /* Observe mode or forced closed: clients reject nothing by themselves. */
 	bool counted; /* The call is accounted for elsewhere, or is not made. */
 };
 

@@ -51,8 +51,8 @@ struct breakers {
 
 /* -- mode.c --------------------------------------------------------------- */
 
-/* Returns true if the circuit is in shadow mode, where it denies no calls. */
-bool mode_is_shadow(const struct row_circuit *row);
+/* Returns true if the circuit is in observe mode, where it denies no calls. */
+bool mode_is_observe(const struct row_circuit *row);
 
 /* Returns when the cached state expires if no controller updates it, or INT64_MAX if
  * it never does. */

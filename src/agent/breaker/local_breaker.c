@@ -196,7 +196,7 @@ local_breaker_decides(const struct breakers *breakers, const struct row_circuit 
 {
 	return (has_agent_scope(row) || (falls_back_to_local(breakers) &&
 	    connectivity_is_disconnected(breakers->connectivity))) &&
-	    row->mode == ROW_AUTO && !mode_is_shadow(row) &&
+	    row->mode == ROW_AUTO && !mode_is_observe(row) &&
 	    (row->state == ROW_CLOSED || now_ns > mode_expiry_ns(breakers, row));
 }
 

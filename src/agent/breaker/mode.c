@@ -1,11 +1,11 @@
-/* Computes a circuit's effective mode (automatic, shadow or override) and when
+/* Computes a circuit's effective mode (automatic, observe or override) and when
  * its cached state expires while the agent is disconnected. */
 #include "agent/breaker/internal.h"
 
 bool
-mode_is_shadow(const struct row_circuit *row)
+mode_is_observe(const struct row_circuit *row)
 {
-	return row->spec.mode == ROW_SHADOW;
+	return row->spec.mode == ROW_OBSERVE;
 }
 
 /* An open or half-open state expires one grace period after the controllers
@@ -54,5 +54,5 @@ mode_effective(const struct breakers *breakers, const struct row_circuit *row,
 	if (row->mode != ROW_AUTO && !override_is_expired(breakers, row, now_ns))
 		return row->mode == ROW_FORCED_OPEN ? BREAKER_FORCED_OPEN :
 		    BREAKER_FORCED_CLOSED;
-	return mode_is_shadow(row) ? BREAKER_SHADOW : BREAKER_AUTO;
+	return mode_is_observe(row) ? BREAKER_OBSERVE : BREAKER_AUTO;
 }

@@ -181,7 +181,7 @@ publish_circuit(struct breakers *breakers, struct str key,
 	struct circuit_entry entry = {
 		.state = state_numbers[result.state],
 		.mode = mode_numbers[row->mode],
-		.shadow = mode_is_shadow(row),
+		.observe = mode_is_observe(row),
 		.qualified = state_cache_needs_namespace(breakers->cache, key),
 		.generation = result.generation,
 		.limit = result.limit,

@@ -43,7 +43,7 @@
 #define ROW_SCOPES(X) /* breaker scopes */ \
 	X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
 #define ROW_ENFORCEMENTS(X) /* enforcement modes */ \
-	X(ENFORCE, "enforce") X(OBSERVE, "observe") X(SHADOW, "shadow")
+	X(ENFORCE, "enforce") X(OBSERVE, "observe")
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_SIZES(X) /* what a target's desired count is based on */ \

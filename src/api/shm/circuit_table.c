@@ -120,7 +120,7 @@ slot_publish(struct circuit_table *table, struct entry *entry,
 	entry->published.settings = str_from_c(entry->settings);
 	entry->status.used = true;
 	entry->status.qualified = e->qualified;
-	entry->status.shadow = e->shadow;
+	entry->status.observe = e->observe;
 	entry->status.state = e->state;
 	entry->status.mode = e->mode;
 	entry->status.copy ^= 1;
@@ -148,7 +148,7 @@ is_published(const struct entry *entry, const struct circuit_entry *e)
 
 	return entry->status.used && published->state == e->state &&
 	    published->mode == e->mode &&
-	    published->shadow == e->shadow && published->generation == e->generation &&
+	    published->observe == e->observe && published->generation == e->generation &&
 	    published->limit == e->limit &&
 	    published->permits == e->permits && published->share == e->share &&
 	    is_near(published->until_ns, e->until_ns) &&

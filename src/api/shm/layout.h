@@ -9,7 +9,7 @@
  * a closed circuit. The remaining data is double-buffered and read like a
  * seqlock: the agent fills the inactive copy, then switches the word.
  *
- *   word   | used | state | mode | copy | version | qualified | shadow | stamp | incarnation |
+ *   word   | used | state | mode | copy | version | qualified | observe | stamp | incarnation |
  *
  * `incarnation` changes when the slot is reused for another circuit. `stamp`
  * changes with the circuit's generation and identifies outdated reports and
@@ -86,7 +86,7 @@ enum circuit_state { CIRCUIT_CLOSED, CIRCUIT_OPEN, CIRCUIT_HALF_OPEN };
 struct circuit_slot_status {
 	bool used;
 	bool qualified; /* only names that include the namespace match */
-	bool shadow; /* local breakers of applications must reject nothing */
+	bool observe; /* local breakers of applications must reject nothing */
 	unsigned state, mode; /* enum circuit_state; mode as in regent/circuit.h */
 	unsigned copy; /* 0 or 1 */
 	unsigned version; /* 10 bits */
@@ -105,7 +105,7 @@ slot_status_pack(const struct circuit_slot_status *m)
 	return (uint64_t)m->used | (uint64_t)(m->state & 3) << 1 |
 	    (uint64_t)(m->mode & 3) << 3 | (uint64_t)(m->copy & 1) << 5 |
 	    (uint64_t)(m->version & 0x3ff) << 6 | (uint64_t)m->qualified << 16 |
-	    (uint64_t)m->shadow << 17 |
+	    (uint64_t)m->observe << 17 |
 	    (uint64_t)(m->stamp & (CIRCUIT_STAMPS - 1)) << 32 |
 	    (uint64_t)(m->incarnation & 0xffff) << 48;
 }
@@ -116,7 +116,7 @@ slot_status_unpack(uint64_t word)
 {
 	return (struct circuit_slot_status){ .used = word & 1, .qualified = word >> 16 & 1,
 		.state = (unsigned)(word >> 1) & 3, .mode = SLOT_MODE(word),
-		.shadow = word >> 17 & 1, .copy = (unsigned)(word >> 5) & 1,
+		.observe = word >> 17 & 1, .copy = (unsigned)(word >> 5) & 1,
 		.version = (unsigned)(word >> 6) & 0x3ff,
 		.stamp = SLOT_STAMP(word),
 		.incarnation = SLOT_INCARNATION(word) };

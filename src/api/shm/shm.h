@@ -46,7 +46,7 @@ struct circuit_entry {
 	unsigned state; /* 0 closed, 1 open, 2 half open */
 	unsigned mode; /* 0 auto, 1 forced open, 2 forced closed */
 	bool qualified; /* only names that include the namespace match */
-	bool shadow; /* the circuit is in shadow mode */
+	bool observe; /* the circuit is in observe mode */
 	uint64_t generation;
 	uint32_t permits; /* probe permits of this agent */
 	uint64_t share; /* admitted share of calls; 0 = probes only */

@@ -284,8 +284,8 @@ summarize_circuit(struct summary *s)
 	if (status.incident.known && status.incident.end == 0)
 		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
 		    " ago");
-	buf_add_c(s->out, circuit.spec.mode == ROW_SHADOW ?
-	    " (shadow mode: the state denies no calls, but timeouts, retries and "
+	buf_add_c(s->out, circuit.spec.mode == ROW_OBSERVE ?
+	    " (observe mode: the state denies no calls, but timeouts, retries and "
 	    "max_concurrency apply).\n" : ".\n");
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");

@@ -79,7 +79,7 @@
   spec:
     description: the service, and when to stop calling it
     properties:
-      mode: {default: Enforce, description: Enforce denies calls; Shadow only records decisions}
+      mode: {default: Enforce, description: Enforce denies calls; Observe only records decisions}
   status:
     <<: *common_status
     key: *key

@@ -185,7 +185,7 @@ const struct command command_import = {
 	.summary = "Convert HPAs, KEDA and Istio objects to Regent's",
 	.about = "Reads HorizontalPodAutoscalers, KEDA ScaledObjects and the outlier detection "
 	    "of Istio DestinationRules from files, or from a cluster through kubectl. Prints "
-	    "ScalingTargets in observe mode and Circuits in shadow mode. It changes nothing "
+	    "ScalingTargets and Circuits in observe mode. It changes nothing "
 	    "and needs no controller. Every field that is not translated is named on standard "
 	    "error and in a comment. If an object cannot be imported, the others are printed "
 	    "and the exit status is 1. See regent help kubernetes-migration.",

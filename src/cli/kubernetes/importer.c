@@ -52,13 +52,13 @@ static const struct source_kind {
 };
 
 static const struct result_kind {
-	const char *kind, *section, *mode;
+	const char *kind, *section;
 	enum row_object row;
 	enum err (*check)(struct value spec, struct diag *diag);
 } result_kinds[] = {
-	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", "observe", ROW_TARGET,
+	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", ROW_TARGET,
 	    state_check_target },
-	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", "shadow", ROW_CIRCUIT,
+	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", ROW_CIRCUIT,
 	    state_check_circuit },
 };
 
@@ -297,7 +297,7 @@ object_import(struct run *run, const struct source_kind *kind, struct value obje
 	struct translation *t = &item.t;
 
 	item.object = (struct source_field){ &t->reader, object, "", false };
-	t->spec = OBJECT(arena, { "mode", value_string_c(result_kinds[item.kind].mode) });
+	t->spec = OBJECT(arena, { "mode", row_enum_value(ROW_ENUM_enforcement, ROW_OBSERVE) });
 	metadata_read(importer, &item);
 	t->namespace = item.namespace;
 	if (value_total_size(object) > OBJECT_BYTES_MAX / sizeof(struct value))

@@ -115,7 +115,7 @@ add_service(struct project *p, const struct service *service)
 	    plugin_proposals_find(p->proposals, name) : NULL;
 	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
 
-	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: shadow}\n", prefix, name,
+	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: observe}\n", prefix, name,
 	    scaffold_quote(arena, name));
 	if (proposal != NULL)
 		add_proposal(p, proposal, prefix, name);
@@ -314,7 +314,7 @@ const struct command command_init = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create a project, with targets for the services that it finds",
-	.about = "Writes targets in observe mode, circuits in shadow mode, a policy with tests, a "
+	.about = "Writes targets and circuits in observe mode, a policy with tests, a "
 	    "CI workflow, and the configuration of a controller and an agent on this machine. It "
 	    "needs no controller and overwrites no file. See regent help first-service.",
 	.options = init_table,

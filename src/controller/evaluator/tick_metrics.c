@@ -48,12 +48,12 @@ static const char *const kinds[2] = { [ROW_TARGET] = "scale",
 	[ROW_CIRCUIT] = "circuit" };
 static const char *const states[] = { "closed", "open", "half_open", NULL };
 static const char *const modes[] = { "auto", "forced_open", "forced_closed",
-	"shadow", NULL };
+	"observe", NULL };
 /* The name tables follow the order of their enums. */
 static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
     "order of state names");
 static_assert(BREAKER_AUTO == 0 && BREAKER_FORCED_OPEN == 1 &&
-    BREAKER_FORCED_CLOSED == 2 && BREAKER_SHADOW == 3, "order of mode names");
+    BREAKER_FORCED_CLOSED == 2 && BREAKER_OBSERVE == 3, "order of mode names");
 
 struct tick_metrics *
 tick_metrics_new(struct metrics *metrics)

@@ -268,7 +268,7 @@ check_circuit(const struct object_check *s)
 		[BREAKER_AUTO] = " The circuit is closed.",
 		[BREAKER_FORCED_OPEN] = " The circuit is forced open.",
 		[BREAKER_FORCED_CLOSED] = " The circuit is forced closed.",
-		[BREAKER_SHADOW] = (" The circuit is in shadow mode: it does not open, but its "
+		[BREAKER_OBSERVE] = (" The circuit is in observe mode: it does not open, but its "
 		    "timeouts, retries and max_concurrency apply."),
 	};
 

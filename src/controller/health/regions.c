@@ -142,7 +142,7 @@ check_rollout(struct health_scan *scan, struct value row)
 		problem.since_s = rollout->since / NS_PER_S;
 		problem.summary = arena_printf(arena, "Version %llu of " STR_FMT " runs %s",
 		    (unsigned long long)rollout->version, STR_ARG(active.region),
-		    shadow ? "in shadow mode" : "as a canary");
+		    shadow ? "in shadow" : "as a canary");
 		problem.cause = arena_printf(arena, "Its %s are compared with version %llu.",
 		    shadow ? "shadow results" : "decisions", (unsigned long long)active.version);
 		problem.remedy = "Wait for its verdict.";

@@ -30,7 +30,7 @@ breaker_effective(enum breaker_mode mode, enum row_state state)
 		[BREAKER_AUTO] = state,
 		[BREAKER_FORCED_OPEN] = ROW_OPEN,
 		[BREAKER_FORCED_CLOSED] = ROW_CLOSED,
-		[BREAKER_SHADOW] = ROW_CLOSED,
+		[BREAKER_OBSERVE] = ROW_CLOSED,
 	};
 
 	return effective[mode];
@@ -232,11 +232,11 @@ closed_tick(struct breaker_ctx *m)
 
 /* Running one tick */
 
-/* Advances a circuit in shadow mode. No call is rejected, so probes and
+/* Advances a circuit in observe mode. No call is rejected, so probes and
  * trials would measure nothing. The circuit records its first transition, and
  * closes when the policy no longer wants it open. */
 static void
-shadow_tick(struct breaker_ctx *m)
+observe_tick(struct breaker_ctx *m)
 {
 	const struct decision_evidence *e = &m->input->evidence;
 	struct breaker_verdict verdict = { .open = false };
@@ -275,8 +275,8 @@ state_tick(struct breaker_ctx *m)
 		return;
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
-	else if (b->mode == BREAKER_SHADOW)
-		shadow_tick(m);
+	else if (b->mode == BREAKER_OBSERVE)
+		observe_tick(m);
 	else if (b->state == ROW_OPEN && b->scheduled_ns != 0)
 		outage_tick(m);
 	else if (!adaptive && b->stage != BREAKER_PROBES)

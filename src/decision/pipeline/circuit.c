@@ -196,7 +196,7 @@ breaker_read(struct circuit_ctx *d, struct diag *diag)
 	b->state = state->state;
 	b->mode = circuit_mode(row);
 	if (d->object.override_ended != NULL && !row->stop.known)
-		b->mode = row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW :
+		b->mode = row->spec.mode == ROW_OBSERVE ? BREAKER_OBSERVE :
 		    BREAKER_AUTO;
 	/* A zone without stored state is as old as the circuit. */
 	b->since_ns = state->known ? state->since : row->since;
@@ -580,8 +580,8 @@ trace_value(const struct breaker_set *set)
 
 /* The decision row */
 
-/* Returns true if an operator ended an override or shadow mode since the
- * effective state was last recorded. The effective state of a shadow circuit is
+/* Returns true if an operator ended an override or observe mode since the
+ * effective state was last recorded. The effective state of an observed circuit is
  * always recorded. */
 static bool
 override_was_removed(const struct object *object)
@@ -591,7 +591,7 @@ override_was_removed(const struct object *object)
 	row_status_read(object->status, &recorded_value);
 	return recorded_value.state.len != 0 && object->override == NULL &&
 	    object->changed->revision > object->decided->revision &&
-	    (object->circuit->spec.mode != ROW_SHADOW ||
+	    (object->circuit->spec.mode != ROW_OBSERVE ||
 	    !str_eq_c(recorded_value.state, "closed"));
 }
 

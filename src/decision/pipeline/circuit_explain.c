@@ -114,10 +114,10 @@ explain_open(const struct circuit_ctx *d, struct buf *out)
 {
 	bool expired = d->in.tick_ns >= d->previous.open_until_ns;
 
-	if (d->previous.mode == BREAKER_SHADOW)
-		buf_add_c(out, "open in shadow mode, so no calls are rejected; ");
+	if (d->previous.mode == BREAKER_OBSERVE)
+		buf_add_c(out, "open in observe mode, so no calls are rejected; ");
 	buf_add_c(out, expired ? "the open period ended at " :
-	    d->previous.mode == BREAKER_SHADOW ? "next evaluation at " :
+	    d->previous.mode == BREAKER_OBSERVE ? "next evaluation at " :
 	    "next probes at ");
 	append_time(d->previous.open_until_ns, out);
 	if (expired)
@@ -145,8 +145,8 @@ explain_half_open(const struct circuit_ctx *d, struct buf *out)
 	uint64_t ok = d->in.probes_ok, failed = d->in.probes_failed;
 	const char *label = d->previous.step == 0 ? "probes" : "ramp calls";
 
-	if (d->previous.mode == BREAKER_SHADOW)
-		buf_add_c(out, "half-open in shadow mode, so no calls are "
+	if (d->previous.mode == BREAKER_OBSERVE)
+		buf_add_c(out, "half-open in observe mode, so no calls are "
 		    "rejected and the effect is not measured");
 	else if (d->previous.stage == BREAKER_INEFFECTIVE)
 		explain_ineffective(d, out);

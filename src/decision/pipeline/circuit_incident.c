@@ -172,7 +172,7 @@ circuit_reason(const struct breaker_set *set, const char *note)
 		if (!set->items[i].decision.changed)
 			continue;
 		buf_add_c(&text, text.len != 0 ? "; " :
-		    first->breaker.mode == BREAKER_SHADOW ? "shadow mode: " : "");
+		    first->breaker.mode == BREAKER_OBSERVE ? "observe mode: " : "");
 		add_change(&set->items[i], set->incident.end != first->object.tick->tick_ns &&
 		    set->items[i].previous.forced_closed_ns == 0, &text);
 	}

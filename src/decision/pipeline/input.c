@@ -78,7 +78,7 @@ zone_states(struct arena *arena, const struct row_circuit *row)
 	struct value zones = row->zones;
 	struct value_pair *pairs;
 
-	if (zones.tag != VALUE_OBJECT || row->spec.mode == ROW_SHADOW)
+	if (zones.tag != VALUE_OBJECT || row->spec.mode == ROW_OBSERVE)
 		return VALUE_UNDEF;
 	pairs = arena_array(arena, zones.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < zones.len; i++) {

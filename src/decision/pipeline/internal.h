@@ -443,7 +443,7 @@ struct value history_value(struct arena *arena,
 struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
     const struct scale_settings *settings);
 /* Returns the circuit's mode. A stop takes precedence over an override, and that over
- * shadow mode. */
+ * observe mode. */
 enum breaker_mode circuit_mode(const struct row_circuit *row);
 /* Describes the circuit that blocks scale-in of the target, and the open circuit
  * of a dependency. Each result is NULL if there is none. */

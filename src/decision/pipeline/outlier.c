@@ -257,7 +257,7 @@ outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 
 	d->decision = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
 		.limited_by = "", .reason = "" };
-	if (service->mode != BREAKER_AUTO && service->mode != BREAKER_SHADOW)
+	if (service->mode != BREAKER_AUTO && service->mode != BREAKER_OBSERVE)
 		return false;
 	if (!is_limiting(service)) {
 		if (d->ejection_limited)

@@ -37,7 +37,7 @@ circuit_mode(const struct row_circuit *row)
 	case ROW_AUTO:
 		break;
 	}
-	return row->spec.mode == ROW_SHADOW ? BREAKER_SHADOW : BREAKER_AUTO;
+	return row->spec.mode == ROW_OBSERVE ? BREAKER_OBSERVE : BREAKER_AUTO;
 }
 
 enum row_state
@@ -58,9 +58,9 @@ pipeline_circuit_for_display(struct arena *arena, struct value value)
 	    row_enum_value(ROW_ENUM_state, (int)worst_state(&row)));
 	value = value_object_with(arena, value, value_string_c("state"),
 	    row_enum_value(ROW_ENUM_state, (int)state));
-	if (circuit_mode(&row) == BREAKER_SHADOW)
+	if (circuit_mode(&row) == BREAKER_OBSERVE)
 		value = value_object_with(arena, value, value_string_c("mode"),
-		    value_string_c("shadow"));
+		    value_string_c("observe"));
 	return state != ROW_HALF_OPEN || !value_defined(row.permits.share) ?
 	    value : value_object_with(arena, value, value_string_c("share"),
 	    row.permits.share);

@@ -65,7 +65,7 @@ struct regent {
 	struct sim_object object;
 	struct update updates[UPDATES_MAX]; /* Newest first. */
 	uint64_t seed; /* For sampling callers. */
-	bool is_shadow; /* Decisions are not enforced. */
+	bool is_observed; /* Decisions are not enforced. */
 	unsigned opened;
 	size_t n_instances; /* Instances with their own breaker. */
 	struct agent_breaker agents[]; /* Per agent: each instance, then the service. */
@@ -162,7 +162,7 @@ apply_settings(struct regent *r)
 	struct row_circuit row;
 
 	row_circuit_read(r->object.driver.row, &row);
-	r->is_shadow = row.spec.mode == ROW_SHADOW || !has_circuit(r->loop);
+	r->is_observed = row.spec.mode == ROW_OBSERVE || !has_circuit(r->loop);
 	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
 	    &settings);
 	r->settings = settings;
@@ -259,7 +259,7 @@ advance_trip(struct regent *r, const struct verdict *verdict, size_t agent)
 {
 	const struct trip_schedule none = { 0 };
 	struct trip *trip = &r->trips[agent].trip;
-	bool enabled = !r->is_shadow && r->n_instances == 0 &&
+	bool enabled = !r->is_observed && r->n_instances == 0 &&
 	    (verdict->state == ROW_CLOSED || verdict->schedules != NULL);
 
 	if (!enabled || (verdict->state == ROW_CLOSED && trip->schedule.since_ns != 0))
@@ -314,7 +314,7 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 
 	if (advance_trip(r, verdict, call->agent))
 		return passes_trip(&r->trips[call->agent]);
-	if (verdict->state == ROW_CLOSED || r->is_shadow)
+	if (verdict->state == ROW_CLOSED || r->is_observed)
 		return true;
 	if (verdict->share != 0)
 		return (r->loop->scenario->nameless != 0 ?
@@ -334,7 +334,7 @@ policy_allows_limit(void *ctx)
 	struct row_circuit row;
 
 	row_circuit_read(r->object.driver.row, &row);
-	return !r->is_shadow && pipeline_local_allows_limit(r->loop->options->policy, &row,
+	return !r->is_observed && pipeline_local_allows_limit(r->loop->options->policy, &row,
 	    &r->settings, wall_ns(r->loop->now_ms));
 }
 
@@ -437,7 +437,7 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	    r->settings.strategy != BREAKER_ADAPTIVE ||
 	    !limiter_explains(&limit->limiter, outcome.duration_ms, now_ns))
 		record_trip(r, verdict, call, ok);
-	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_shadow)
+	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_observed)
 		return;
 	/* A slow probe that succeeds counts as a success. */
 	agent = get_agent_breaker(r, verdict, call);

@@ -358,7 +358,7 @@ client_read_view(struct regent_circuit *circuit)
 		return view;
 	view.from_agent = client_agent_is_alive(circuit, now_ns);
 	view.limit = view.from_agent ? (uint32_t)slot.numbers[CIRCUIT_LIMIT] : 0;
-	view.passive = slot.mark.shadow || slot.mark.mode == REGENT_CIRCUIT_FORCED_CLOSED;
+	view.passive = slot.mark.observe || slot.mark.mode == REGENT_CIRCUIT_FORCED_CLOSED;
 	if (!has_expired(circuit, &slot, now_ns))
 		view.state = public_state(&slot.mark);
 	view.admits_all = view.state == REGENT_CIRCUIT_CLOSED ||

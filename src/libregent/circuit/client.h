@@ -43,7 +43,7 @@ struct client_view { /* What the table says about the circuit. */
 	bool from_agent; /* A live agent knows it. */
 	uint32_t limit; /* On calls in flight, under overload; 0 if there is none. */
 	bool admits_all;
-	bool passive; /* It is forced closed or in shadow mode. */
+	bool passive; /* It is forced closed or in observe mode. */
 };
 
 struct client_events {

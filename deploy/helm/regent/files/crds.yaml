@@ -683,9 +683,9 @@ spec:
                 pattern: '^[-A-Za-z0-9_.]{1,63}$'
               mode:
                 type: string
-                description: 'Enforce denies calls; Shadow only records decisions'
+                description: 'Enforce denies calls; Observe only records decisions'
                 default: Enforce
-                enum: [Enforce, Shadow]
+                enum: [Enforce, Observe]
               agents:
                 type: array
                 description: 'agents allowed to report metrics (default: all in the region)'

@@ -102,7 +102,7 @@ override_takes_precedence(void **state)
 }
 
 static void
-shadow_mode_denies_nothing(void **state)
+observe_mode_denies_nothing(void **state)
 {
 	static const char *const states[] = { "open", "half_open" };
 	struct fixture fixture;
@@ -112,17 +112,17 @@ shadow_mode_denies_nothing(void **state)
 		char text[128];
 
 		IGNORE_RESULT(snprintf(text, sizeof(text), "\"state\":\"%s\","
-		    "\"spec\":{\"mode\":\"shadow\"}", states[i]));
+		    "\"spec\":{\"mode\":\"observe\"}", states[i]));
 		begin(&fixture, text);
 		assert_true(check(&fixture, 0).allow);
 		assert_int_equal(check(&fixture, 0).state, ROW_CLOSED);
 		assert_string_equal(check(&fixture, 0).reason,
-		    "the circuit is open, but in shadow mode");
+		    "the circuit is open, but in observe mode");
 		fixture_stop(&fixture);
 	}
-	/* An override applies even in shadow mode. */
+	/* An override applies even in observe mode. */
 	begin(&fixture, "\"mode\":\"forced_open\",\"spec\":{\"mode\":"
-	    "\"shadow\"}");
+	    "\"observe\"}");
 	assert_false(check(&fixture, 0).allow);
 	fixture_stop(&fixture);
 }
@@ -615,7 +615,7 @@ main(void)
 		    circuit_is_found_by_key_or_suffix),
 		cmocka_unit_test(open_circuit_returns_retry_after),
 		cmocka_unit_test(override_takes_precedence),
-		cmocka_unit_test(shadow_mode_denies_nothing),
+		cmocka_unit_test(observe_mode_denies_nothing),
 		cmocka_unit_test(permits_are_limited_to_allotment),
 		cmocka_unit_test(outcomes_settle_only_outstanding_permits),
 		cmocka_unit_test(outcomes_of_an_old_generation_are_stale),

@@ -504,7 +504,7 @@ limit_only_tightens_the_settings(void **state)
 static void
 only_an_enforced_adaptive_circuit_has_a_limit(void **state)
 {
-	static const char *const specs[] = { "\"mode\":\"shadow\"", "\"strategy\":\"threshold\"" };
+	static const char *const specs[] = { "\"mode\":\"observe\"", "\"strategy\":\"threshold\"" };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {

@@ -313,7 +313,7 @@ trip_yields_to_the_operator_and_the_controllers(void **state)
 {
 	static const char *const rows[] = {
 		"\"mode\":\"forced_closed\"",
-		"\"spec\":{\"mode\":\"shadow\"}",
+		"\"spec\":{\"mode\":\"observe\"}",
 		"\"spec\":{\"each\":\"instance\"}",
 		"\"spec\":{\"settings\":{\"trip_failures\":0}}",
 		"\"spec\":{\"settings\":{\"ramp_s\":5}}",

@@ -136,9 +136,9 @@ table_mirrors_admission_results(void **state)
 	assert_false(check(&app).allow);
 	put(&app, 5, "\"state\":\"open\",\"mode\":\"forced_closed\"");
 	assert_true(check(&app).allow);
-	for (unsigned shadow = 0; shadow <= 1; shadow++) {
-		put(&app, 6 + shadow, shadow ? "\"spec\":{\"mode\":\"shadow\"}" : "\"spec\":{}");
-		assert_int_equal(client_read_view(app.circuit).passive, shadow);
+	for (unsigned observe = 0; observe <= 1; observe++) {
+		put(&app, 6 + observe, observe ? "\"spec\":{\"mode\":\"observe\"}" : "\"spec\":{}");
+		assert_int_equal(client_read_view(app.circuit).passive, observe);
 	}
 	fixture_set_state(&app.fixture, 8, "[]");
 	shm_publisher_refresh(app.fixture.breakers);
@@ -164,7 +164,7 @@ static void
 table_has_the_limit_only_while_it_is_enforced(void **state)
 {
 	static const char *const passive[] = { "\"mode\":\"forced_closed\"",
-		"\"spec\":{\"mode\":\"shadow\"}" };
+		"\"spec\":{\"mode\":\"observe\"}" };
 	struct application app;
 	uint32_t limit;
 

@@ -282,11 +282,11 @@ quiet_circuit_is_skipped_until_it_changes(void **state)
 	assert_in_range(n_budgeted, 0, 10); /* Without skipping, the circuits alone add 60. */
 	assert_non_null(status_cache_find(m.seen, str_from_c(key)));
 	does(m.f, STATE_PUT_CIRCUIT, json(m.f,
-	    "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"shadow\"}}", key));
+	    "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"observe\"}}", key));
 	m.replica.revision = status_of(m.f).revision;
 	for (int i = 0; i < 10; i++)
 		advance_200_ms();
-	assert_int_equal(status_cache_find(m.seen, str_from_c(key))->facts.mode, BREAKER_SHADOW);
+	assert_int_equal(status_cache_find(m.seen, str_from_c(key))->facts.mode, BREAKER_OBSERVE);
 	for (int i = 0; i < 2; i++)
 		does(m.f, STATE_DELETE_CIRCUIT,
 		    json(m.f, "{\"key\":\"eu/%c/circuit/pay\"}", 'a' + i));

@@ -201,7 +201,7 @@ override_sets_the_effective_state(void **state)
 	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "open"));
 	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "closed"));
 	assert_true(has_state(w, METRIC_CIRCUIT_MODE, "forced_open"));
-	circuit(w, 2, ROW_OPEN, BREAKER_SHADOW, 0);
+	circuit(w, 2, ROW_OPEN, BREAKER_OBSERVE, 0);
 	assert_true(has_state(w, METRIC_CIRCUIT_STATE, "closed"));
 	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "open"));
 }

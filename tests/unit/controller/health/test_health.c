@@ -130,7 +130,7 @@ error_rate_needs_evidence_and_does_not_flap(void **state)
 	}
 	circuit = (struct pipeline_result){ .state = ROW_OPEN, .calls = 50, .errors = 50 };
 	assert_string_equal(after(20), "circuit_open");
-	circuit.mode = BREAKER_SHADOW;
+	circuit.mode = BREAKER_OBSERVE;
 	assert_string_equal(after(20), "high_error_rate");
 }
 

@@ -315,9 +315,9 @@ outage_after_ineffective_trial_opens(void **state)
 	bench_free(loop.b);
 }
 
-/* Shadow mode rejects nothing, so there is only one transition. */
+/* Observe mode rejects nothing, so there is only one transition. */
 static void
-shadow_mode_records_one_transition(void **state)
+observe_mode_records_one_transition(void **state)
 {
 	static const double fails[] = { 0.25, 0.6, 1 };
 
@@ -325,7 +325,7 @@ shadow_mode_records_one_transition(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(fails); i++) {
 		struct loop loop = loop_new();
 
-		loop.b->breaker.mode = BREAKER_SHADOW;
+		loop.b->breaker.mode = BREAKER_OBSERVE;
 		loop.deaf = true;
 		pass_all(&loop, 60);
 		loop.fails = fails[i];
@@ -536,7 +536,7 @@ main(void)
 		cmocka_unit_test(load_independent_failures_admit_all_calls),
 		cmocka_unit_test(lasting_error_rate_above_the_threshold_opens),
 		cmocka_unit_test(outage_after_ineffective_trial_opens),
-		cmocka_unit_test(shadow_mode_records_one_transition),
+		cmocka_unit_test(observe_mode_records_one_transition),
 		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
 		cmocka_unit_test(distant_stored_times_take_bounded_work),
 		cmocka_unit_test(one_burst_of_late_calls_changes_nothing),

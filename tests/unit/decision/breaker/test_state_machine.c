@@ -449,12 +449,12 @@ consecutive_failures_count_below_min_volume(void **state)
 }
 
 static void
-shadow_circuit_closes_when_policy_recovers(void **state)
+observed_circuit_closes_when_policy_recovers(void **state)
 {
 	struct bench *b = bench_new(3, 3);
 
 	UNUSED(state);
-	b->breaker.mode = BREAKER_SHADOW;
+	b->breaker.mode = BREAKER_OBSERVE;
 	assert_int_equal(tick(b), ROW_OPEN);
 	for (unsigned i = 0; i < 300; i++) {
 		assert_int_equal(tick(b), ROW_OPEN);
@@ -503,7 +503,7 @@ main(void)
 		    state_before_override_is_not_restored),
 		cmocka_unit_test(consecutive_failures_count_below_min_volume),
 		cmocka_unit_test(
-		    shadow_circuit_closes_when_policy_recovers),
+		    observed_circuit_closes_when_policy_recovers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -181,9 +181,9 @@ display_shows_the_effective_state(void **state)
 		{ "{\"state\": \"open\", \"mode\": \"forced_closed\"}",
 		    "closed", "open", "forced_closed", "" },
 		{ "{\"state\": \"open\", \"mode\": \"auto\", \"spec\": "
-		  "{\"mode\": \"shadow\"}}", "closed", "open", "shadow", "" },
+		  "{\"mode\": \"observe\"}}", "closed", "open", "observe", "" },
 		{ "{\"state\": \"open\", \"mode\": \"forced_open\", "
-		  "\"spec\": {\"mode\": \"shadow\"}}",
+		  "\"spec\": {\"mode\": \"observe\"}}",
 		    "open", "open", "forced_open", "" },
 		{ "{\"state\": \"closed\", \"mode\": \"auto\", \"zones\": "
 		  "{\"a\": {\"state\": \"open\"}, \"b\": {\"state\": "
@@ -220,7 +220,7 @@ display_shows_the_effective_state(void **state)
 }
 
 static void
-a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
+a_circuit_in_observe_mode_is_decided_and_freezes_nothing(void **state)
 {
 	struct fixture w;
 	struct pipeline_tick tick;
@@ -230,18 +230,18 @@ a_circuit_in_shadow_is_decided_and_freezes_nothing(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
-	    fixture_json(&w, "{\"mode\": \"shadow\", \"min_volume\": 50, "
+	    fixture_json(&w, "{\"mode\": \"observe\", \"min_volume\": 50, "
 	    "\"service\": \"pay\"}"));
 	for (i = 0; i < 60 && !opened; i++) {
 		second(&w, 3, 10, 10);
 		opened = strcmp(state_of(&w), "open") == 0;
 	}
 	assert_true(opened);
-	assert_int_equal(w.result.mode, BREAKER_SHADOW);
+	assert_int_equal(w.result.mode, BREAKER_OBSERVE);
 	/* The effective state did not change. */
 	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
 	    "state"), "closed");
-	assert_memory_equal(fixture_text(&w, w.row, "reason"), "shadow mode: ", 13);
+	assert_memory_equal(fixture_text(&w, w.row, "reason"), "observe mode: ", 14);
 	tick = w.tick;
 	pipeline_tick_circuits(&tick, w.arena, value_array(&w.row, 1));
 	assert_false(value_defined(tick.by_service));
@@ -922,7 +922,7 @@ main(void)
 		cmocka_unit_test(a_forced_circuit_stays),
 		cmocka_unit_test(display_shows_the_effective_state),
 		cmocka_unit_test(
-		    a_circuit_in_shadow_is_decided_and_freezes_nothing),
+		    a_circuit_in_observe_mode_is_decided_and_freezes_nothing),
 		cmocka_unit_test(all_result_forms_are_parsed),
 		cmocka_unit_test(the_only_agent_opens_by_a_percentile),
 		cmocka_unit_test(

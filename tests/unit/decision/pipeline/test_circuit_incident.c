@@ -189,7 +189,7 @@ switch_to_threshold_ends_shedding(void **state)
 }
 
 static void
-override_ends_an_incident_and_shadow_has_none(void **state)
+override_ends_an_incident_and_observe_mode_has_none(void **state)
 {
 	struct fixture w;
 
@@ -204,12 +204,12 @@ override_ends_an_incident_and_shadow_has_none(void **state)
 	assert_int_equal(w.result.transition, TRANSITION_PROGRESS);
 	fixture_fini(&w);
 
-	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD ", \"mode\": \"shadow\""));
+	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD ", \"mode\": \"observe\""));
 	fail_until_tripped(&w, 40);
 	assert_false(incident_of(&w).known);
 	for (int i = 0; i < 60 && !is_in(&w, "closed"); i++)
 		second(&w, 3, 100, 0);
-	assert_reason(&w, "shadow mode: open -> closed: error rate ");
+	assert_reason(&w, "observe mode: open -> closed: error rate ");
 	assert_reason(&w, "the outage lasted ");
 	fixture_fini(&w);
 }
@@ -273,7 +273,7 @@ main(void)
 		cmocka_unit_test(threshold_opens_on_a_hang_unless_error_percent_is_set),
 		cmocka_unit_test(threshold_outage_is_one_incident_and_never_sheds),
 		cmocka_unit_test(switch_to_threshold_ends_shedding),
-		cmocka_unit_test(override_ends_an_incident_and_shadow_has_none),
+		cmocka_unit_test(override_ends_an_incident_and_observe_mode_has_none),
 		cmocka_unit_test(threshold_strategy_probes_in_rounds_after_a_trip),
 		cmocka_unit_test(turn_of_a_departed_agent_is_reassigned),
 	};

@@ -329,7 +329,7 @@ circuit_opens_once_every_calling_agent_has_tripped(void **state)
 		{ NULL, DEFAULT_CIRCUIT(""), 5, 5, "open" },
 		{ NULL, DEFAULT_CIRCUIT(""), 5, 2, "open" },
 		{ NULL, DEFAULT_CIRCUIT(""), 5, 1, "closed" }, /* No quorum. */
-		{ NULL, DEFAULT_CIRCUIT(", \"mode\": \"shadow\""), 2, 2, "closed" },
+		{ NULL, DEFAULT_CIRCUIT(", \"mode\": \"observe\""), 2, 2, "closed" },
 		{ NULL, DEFAULT_CIRCUIT(", \"scope\": \"agent\""), 2, 2, "closed" },
 		{ CIRCUIT "open := false", DEFAULT_CIRCUIT(""), 2, 2, "closed" },
 	};

@@ -320,7 +320,7 @@ make_calls(struct regent_circuit *circuit, const struct regent_call_options *opt
 }
 
 static void
-lost_agent_leaves_a_breaker_unless_in_shadow_mode(void **state)
+lost_agent_leaves_a_breaker_unless_in_observe_mode(void **state)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
@@ -333,7 +333,7 @@ lost_agent_leaves_a_breaker_unless_in_shadow_mode(void **state)
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 0);
 	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
-	env.entry.shadow = true;
+	env.entry.observe = true;
 	shm_env_publish(&env, CIRCUIT_CLOSED, env.entry.generation);
 	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
 	assert_int_equal(make_calls(circuit, NULL, REGENT_RESULT_ERROR, 8).rejected, 3);
@@ -515,7 +515,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(local_breaker_passes_the_test_vectors),
-		cmocka_unit_test(lost_agent_leaves_a_breaker_unless_in_shadow_mode),
+		cmocka_unit_test(lost_agent_leaves_a_breaker_unless_in_observe_mode),
 		cmocka_unit_test(deleting_the_table_of_a_stopped_agent_lifts_an_override),
 		cmocka_unit_test(agent_can_turn_off_the_default_retries),
 		cmocka_unit_test(late_result_is_returned_and_counts_as_one_failure),

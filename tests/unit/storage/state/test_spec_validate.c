@@ -113,9 +113,9 @@ invalid_circuit_error_names_field(void **state)
 	assert_string_equal(f->diag.text,
 	    "window_s: 9 is not between 10 and 3600");
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"mode\":\"observe\"}"), &f->diag), ERR_INVAL);
+	    "\"mode\":\"on\"}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
-	    "mode: expected \"enforce\" or \"shadow\"");
+	    "mode: expected \"enforce\" or \"observe\"");
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
 	    "\"open_ms\":9000,\"max_open_ms\":1000}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text, "max_open_ms is below open_ms");
