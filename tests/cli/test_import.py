@@ -113,7 +113,7 @@ def test_v1_annotations_in_a_typed_list():
 
 def test_scaled_object():
     spec = target_spec(manifest("keda.yaml"))
-    assert (spec["min"], spec["max"], spec["paused_replicas"]) == (0, 100, 0)
+    assert (spec["min"], spec["max"], spec["paused"]) == (0, 100, {"replicas": 0})
     assert "rabbitmq_queue_messages_ready" in spec["metrics"][1].pop("query")
     assert spec["metrics"] == [
         {"name": "age", "value": 0.5, "activation": 0.1, "if_empty": 0,

@@ -355,6 +355,16 @@ def test_action_requires_role_and_note(backend, chromium):
                     "note": "incident 42"}
 
 
+@pytest.mark.parametrize("paused,offered", [(False, 1), (True, 0), ({"replicas": 0}, 0)])
+def test_pause_in_the_spec_offers_no_action(backend, chromium, paused, offered):
+    key = "eu/shop/deployment/search"
+    backend.static_responses["whoami"]["roles"] = {"eu": "operator"}
+    backend.static_responses["explain/" + key] = {"object": {"spec": {"paused": paused}}}
+    chromium.open(backend.url + "#/" + key)
+    chromium.wait_for_text("search has")
+    assert chromium.run("document.querySelectorAll('[data-act]').length") == offered
+
+
 def test_header_links_the_other_clusters(backend, chromium):
     links = [{"name": "eu", "url": backend.url}, {"name": "<us>", "url": "https://us.example/"}]
     backend.static_responses["whoami"] = {"roles": {}, "links": links}

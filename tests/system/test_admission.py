@@ -118,7 +118,7 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
     assert_held(put(parameters={"n": 2}), "12 -> 2")
     assert_held(put(settings={"max": 2, "cooldown_s": 7}), "12 -> 2", "cooldown_s 0 -> 7")
     for edits in ({"max": 20}, {"min": 4}, {}, {"labels": {"team": "shop"}},
-                  {"settings": {"scale_down_stabilization_s": 60}}, {"paused_replicas": 0}):
+                  {"settings": {"scale_down_stabilization_s": 60}}, {"paused": {"replicas": 0}}):
         result = put(**edits)
         assert result.code == OK, result
     assert put("--approve", "the shop is closed", max=1).code == OK

@@ -304,7 +304,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"parameters": {"tier": [1, {"a": None}]}}, {"parameters": []}, {"slo": None},
     {"hook_ms": 99}, {"settings": {"scale_down_stabilization_s": 60}},
     {"settings": {"down_window": 60}}, {"settings": {"prefer": "speed"}},
-    {"paused": True}, {"paused": "true"}, {"paused_replicas": 0}, {"paused_replicas": -1},
+    {"paused": True}, {"paused": "true"}, {"paused": False}, {"paused": {}}, {"paused": 3},
+    *({"paused": {"replicas": n}} for n in (0, -1, 100001)),
     *({"metrics": [{**source, **target}]} for source in [
         {"resource": "memory", "container": "app"}, {"resource": "cpu", "activation": 1},
         {"name": "a", "server": "b"}, {"name": "a", "query": "x", "server": "b", "if_empty": 0},

@@ -73,7 +73,7 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
         assert show(fleet)["desired"] == count
 
     agent.observe(5)
-    put(fleet, min=2, max=9, paused_replicas=0)
+    put(fleet, min=2, max=9, paused={"replicas": 0})
     expect(0)
     assert set(told(agent)) == {0} and KEY in fleet.regent("status").out
     assert fleet.regent("target", "resume", KEY).code == REFUSED

@@ -323,6 +323,30 @@ check_parameters(struct value parameters, struct diag *diag)
 	    "documents with `regent data put`", len, SPEC_PARAMETERS_MAX);
 }
 
+#define PAUSED(FIELD) FIELD(replicas, U64, REQUIRED, "size to hold")
+
+static enum err
+check_paused(const struct row_target_spec *spec, struct diag *diag)
+{
+	static const struct wire_spec fields[] = { PAUSED(WIRE_SPEC) };
+	enum err e;
+
+	if (spec->paused.tag != VALUE_OBJECT)
+		return value_is_bool(spec->paused) ? OK : err_set(diag, ERR_INVAL, "paused: "
+		    "expected true, false or {replicas: N}, got %s", value_type_name(spec->paused));
+	e = wire_check(spec->paused, fields, ARRAY_LEN(fields), "paused", diag);
+	if (e == OK && scaling_spec_paused_replicas(spec) > SPEC_PAUSED_REPLICAS_MAX)
+		e = err_set(diag, ERR_INVAL, "paused: replicas is not between 0 and %d",
+		    SPEC_PAUSED_REPLICAS_MAX);
+	return e;
+}
+
+uint64_t
+scaling_spec_paused_replicas(const struct row_target_spec *spec)
+{
+	return wire_u64_or(spec->paused, "replicas", UINT64_MAX);
+}
+
 enum err
 scaling_spec_check(struct value spec, struct diag *diag)
 {
@@ -342,6 +366,8 @@ scaling_spec_check(struct value spec, struct diag *diag)
 		e = slo_parse(parsed.slo, &latency_ms, &budget, diag);
 	if (e == OK && value_defined(parsed.parameters))
 		e = check_parameters(parsed.parameters, diag);
+	if (e == OK && value_defined(parsed.paused))
+		e = check_paused(&parsed, diag);
 	return e;
 }
 

@@ -1,5 +1,5 @@
-/* The fields of a target spec that state how it should scale: `metrics`, `slo`
- * and `parameters`. All functions are thread-safe. */
+/* The fields of a target spec that state how it should scale: `metrics`, `slo`,
+ * `parameters` and `paused`. All functions are thread-safe. */
 #pragma once
 
 #include "api/row/metric_entry.h"
@@ -9,6 +9,7 @@ enum {
 	SPEC_METRICS_MAX = 16, /* Entries of `metrics`. */
 	SPEC_SOURCES_MAX = 16, /* Queries of one target. */
 	SPEC_GAUGES_MAX = 8, /* Gauges of one target. */
+	SPEC_PAUSED_REPLICAS_MAX = 100000, /* As for `max`. */
 	SPEC_PARAMETERS_MAX = 2048, /* Bytes of `parameters` as JSON. */
 };
 /* The default and the range of `slo.budget`. */
@@ -16,23 +17,26 @@ enum {
 #define SPEC_BUDGET_MIN 0.0001
 #define SPEC_BUDGET_MAX 0.5
 
-/* Validates `metrics`, `histogram`, `slo` and `parameters` of a target spec. Returns
+/* Validates `metrics`, `histogram`, `slo`, `parameters` and `paused` of a target spec. Returns
  * ERR_INVAL with the offending field. */
 MUST_CHECK enum err scaling_spec_check(struct value spec, struct diag *diag);
 
-/* Returns true if the spec has `paused` or `paused_replicas`. */
+/* Returns true if the spec is paused, with or without a size. */
 static inline bool
 scaling_spec_is_paused(const struct row_target_spec *spec)
 {
-	return spec->known && (spec->paused || spec->paused_replicas != UINT64_MAX);
+	return spec->paused.tag == VALUE_TRUE || spec->paused.tag == VALUE_OBJECT;
 }
 
 /* Returns true if the spec is paused without a size, so that others may set one. */
 static inline bool
 scaling_spec_is_suspended(const struct row_target_spec *spec)
 {
-	return spec->paused && spec->paused_replicas == UINT64_MAX;
+	return spec->paused.tag == VALUE_TRUE;
 }
+
+/* Returns the size at which `paused` holds the target, or UINT64_MAX if it names none. */
+uint64_t scaling_spec_paused_replicas(const struct row_target_spec *spec);
 
 /* Returns true if versions without Kubernetes support understand the spec. */
 bool scaling_spec_is_legacy(struct value spec);

@@ -78,11 +78,9 @@ add_overrides(const struct member_status *status, struct buf *out)
 		overridden_read(status->overrides.items[i], &object);
 		buf_add_c(out, "= ");
 		override_line(status->overrides.items[i], out);
-		/* The status has no specs, so the override of one is known by its note. */
 		row_override_read(object.override, &override);
-		if (override.unbounded && str_eq_c(override.note, "paused in the spec"))
-			buf_add_c(out, "    To resume, remove paused and paused_replicas from "
-			    "the spec.\n");
+		if (override.from_spec)
+			buf_add_c(out, "    To resume, remove paused from the spec.\n");
 		else
 			buf_printf(out, "    regent %s " STR_FMT "\n",
 			    value_defined(object.override) ? "target resume" : "circuit release",

@@ -396,7 +396,7 @@ pauses_translate(struct translation *t, struct source_field annotations)
 	bool paused = source_bool(source_get(annotations, KEDA_PAUSED), false);
 
 	if (source_has(replicas))
-		translation_set(t, "paused_replicas", value_int(source_integer(replicas,
+		translation_set(t, "paused/replicas", value_int(source_integer(replicas,
 		    SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
 	else if (paused)
 		translation_set(t, "paused", value_bool(true));

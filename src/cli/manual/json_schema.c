@@ -18,7 +18,7 @@ static_assert(SPEC_QUERY_MAX == 4096 && SPEC_TEXT_MAX == 1024 &&
 
 enum type {
 	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, GROUP, MAP,
-	METRICS, SLO, PARAMETERS, BOOL, CALL
+	METRICS, SLO, PARAMETERS, PAUSED, CALL
 };
 
 /* Schema text for each field type: the part before the upper limit, the keyword of
@@ -55,7 +55,10 @@ static const struct {
 	    "\"maximum\": 1000000}, \"priority\": {\"type\": \"integer\"}}", NULL, "" },
 	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
 	    NULL, "" },
-	[BOOL] = { "\"type\": \"boolean\"", NULL, "" },
+	[PAUSED] = { "\"type\": [\"boolean\", \"object\"], \"additionalProperties\": false, "
+	    "\"required\": [\"replicas\"], \"properties\": {\"replicas\": {\"description\": "
+	    "\"size to hold, which may be outside min and max\", \"type\": \"integer\", "
+	    "\"minimum\": 0, \"maximum\": 100000}}", NULL, "" },
 	[METRICS] = { "\"type\": \"array\"", "maxItems", "" },
 	[SLO] = { MAP_OF "false, \"required\": [\"p99_latency\"], "
 	    "\"properties\": {\"p99_latency\": {\"type\": \"string\", "

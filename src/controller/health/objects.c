@@ -340,8 +340,7 @@ add_override(struct health_scan *scan, struct value row)
 		arena_printf(arena, "%s is %s %llu", name,
 		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
 		    (unsigned long long)target.desired),
-	    .remedy = by_spec ? "To resume, remove paused and paused_replicas from the spec." :
-		NULL,
+	    .remedy = by_spec ? "To resume, remove paused from the spec." : NULL,
 	    .command = arena_printf(arena, "regent %s %s",
 		forced ? "circuit release" : by_spec ? "target show" : "target resume", key) });
 }

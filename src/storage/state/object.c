@@ -345,10 +345,11 @@ desired_for_spec(const struct row_target *target,
 {
 	bool is_initial = !target->known ||
 	    (spec->replicas != UINT64_MAX && !state_is_decided(target));
+	uint64_t held = scaling_spec_paused_replicas(spec);
 
-	if (spec->paused_replicas != UINT64_MAX)
-		return spec->paused_replicas;
-	if (target->known && (spec->paused ||
+	if (held != UINT64_MAX)
+		return held;
+	if (target->known && (scaling_spec_is_suspended(spec) ||
 	    (target->override.unbounded && !scaling_spec_is_paused(&target->spec))))
 		return target->desired;
 	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
@@ -364,10 +365,10 @@ override_for_spec(struct apply *a, const struct row_target *target,
 
 	if (!scaling_spec_is_paused(spec))
 		return was_paused ? VALUE_NIL : VALUE_UNDEF;
-	if (was_paused && spec->paused_replicas == target->spec.paused_replicas)
+	if (was_paused && value_eq(spec->paused, target->spec.paused))
 		return VALUE_UNDEF;
 	return ROW_REWRITE(a->arena, new_override(a, 0, STR("paused in the spec")), override,
-	    .replicas = desired, .unbounded = value_bool(true),
+	    .replicas = desired, .unbounded = value_bool(true), .from_spec = value_bool(true),
 	    .kind = row_enum_value(ROW_ENUM_override_kind,
 		scaling_spec_is_suspended(spec) ? ROW_OVERRIDE_PAUSE : ROW_OVERRIDE_SET));
 }
@@ -376,7 +377,7 @@ static enum err
 paused_by_spec(struct apply *a, const struct object *o)
 {
 	return err_set(a->diag, ERR_REFUSED, STR_FMT " is paused in its spec: change or "
-	    "remove paused and paused_replicas there", STR_ARG(o->text));
+	    "remove paused there", STR_ARG(o->text));
 }
 
 enum err

@@ -121,7 +121,6 @@ state_object_key(struct str text, enum row_object kind,
 
 enum spec_kind { SPEC_TARGET, SPEC_CIRCUIT };
 enum spec_type {
-	SPEC_BOOL,
 	SPEC_INT,
 	SPEC_TEXT,
 	SPEC_CHOICE,
@@ -137,6 +136,7 @@ enum spec_type {
 	SPEC_METRICS,
 	SPEC_SLO,
 	SPEC_PARAMETERS,
+	SPEC_PAUSED,
 	SPEC_CALL,
 };
 
@@ -346,9 +346,6 @@ static enum err
 check_field(const struct spec_row *row, struct value v, struct diag *diag)
 {
 	switch (row->type) {
-	case SPEC_BOOL:
-		return value_is_bool(v) ? OK : err_set(diag, ERR_INVAL,
-		    "%s: expected true or false, got %s", row->name, value_type_name(v));
 	case SPEC_INT:
 		if (v.tag != VALUE_INT)
 			return err_set(diag, ERR_INVAL,
@@ -391,6 +388,7 @@ check_field(const struct spec_row *row, struct value v, struct diag *diag)
 		return call_settings_check_field("", value_string_c(row->name), v, NULL, diag);
 	case SPEC_METRICS:
 	case SPEC_SLO:
+	case SPEC_PAUSED:
 	case SPEC_PARAMETERS: /* scaling_spec_check() validates the contents. */
 		return v.tag != VALUE_NULL ? OK : err_set(diag, ERR_INVAL,
 		    "%s: expected a value, got null", row->name);

@@ -326,13 +326,8 @@ spec:
                 description: free-form map passed to the policy as input.spec.parameters
                 x-kubernetes-preserve-unknown-fields: true
               paused:
-                type: boolean
-                description: stops scaling and leaves the size as it is
-              pausedReplicas:
-                type: integer
-                description: 'stops scaling and holds this size, which may be outside min and max'
-                maximum: 100000
-                minimum: 0
+                description: 'stops scaling: true leaves the size as it is, and {replicas: N} holds that size'
+                x-kubernetes-preserve-unknown-fields: true
               queries:
                 type: object
                 description: PromQL queries by metric name

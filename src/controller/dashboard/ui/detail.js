@@ -97,7 +97,7 @@ function viewObject(data) {
 		last[2] == null ? `The size of ${id.name} is unknown` : `${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
 	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status)}${title}</h1>
 ${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.title)}</b> ${renderAdvice(a.text, a.remedy)}</div>`)}
-<div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
+<div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${!explanation.object?.spec?.paused && renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
 <div class="toolbar">${Object.keys(RANGES).map(s => html`<button data-span="${s}" aria-pressed="${+s === span}">${formatRange(s)}</button>`)}
 <button data-go="-1">← previous decision</button><button data-go="1">next →</button>
 ${id.circuit ? html`<div class="legend">${['closed', 'half_open', 'open'].map(state =>
